@@ -137,6 +137,8 @@ func (q *request) delPath() Result {
 		return Fail(genl.ErrInvalidRequest, "no such path")
 	case s.Established && q.conn.Info.State > genl.TearDown:
 		return Fail(genl.ErrInvalidRequest, "cannot remove the path that is in use, disconnect first")
+	case len(q.conn.Paths) == 1 && q.conn.Info.State > genl.Disconnecting:
+		return Fail(genl.ErrInvalidRequest, "cannot remove the last path while the peer is looked for, disconnect first")
 	}
 	return q.backend.DelPath(q.ctx, q.peer(), p)
 }

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/urbd/urbd/control"
@@ -21,6 +19,7 @@ func (n *Node) NewPeer(ctx context.Context, p control.Peer, c control.NetConf) c
 		}
 		r.mu.Lock()
 		r.conns = append(r.conns, &connection{peer: p.NodeID, net: c, pds: map[uint32]control.PeerDeviceConf{}})
+		r.redial()
 		r.mu.Unlock()
 		return r.accepted()
 	})
@@ -35,6 +34,7 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 		}
 		r.mu.Lock()
 		r.conns = slices.DeleteFunc(r.conns, func(o *connection) bool { return o == c })
+		r.redial()
 		r.mu.Unlock()
 		n.keepPorts()
 		return r.accepted()
@@ -46,6 +46,7 @@ func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) c
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
 		r.mu.Lock()
 		c.paths = append(c.paths, path)
+		r.redial()
 		r.mu.Unlock()
 		n.keepPorts()
 		return r.accepted()
@@ -55,11 +56,17 @@ func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) c
 // DelPath is control.Backend.
 func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
+		alone := r.standsAlone(uint8(c.peer))
 		r.mu.Lock()
-		if i := slices.Index(c.paths, path); i >= 0 {
-			c.paths = slices.Delete(c.paths, i, i+1)
+		inUse := !alone && r.dialings[c.peer].over(path) // since Control has looked, or not Connected yet
+		if i := slices.Index(c.paths, path); i >= 0 && !inUse {
+			c.paths = slices.Concat(c.paths[:i], c.paths[i+1:]) // the journal may be reading the old one
+			r.redial()
 		}
 		r.mu.Unlock()
+		if inUse {
+			return control.Fail(genl.ErrInvalidRequest, "cannot remove the path that is in use, disconnect first")
+		}
 		n.keepPorts()
 		return r.accepted()
 	})
@@ -73,6 +80,11 @@ func (n *Node) Connect(ctx context.Context, p control.Peer, parms genl.ConnectPa
 }
 
 func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectParms) control.Result {
+	if r.standsAlone(uint8(c.peer)) {
+		r.mu.Lock()
+		r.dialings[c.peer] = nil
+		r.mu.Unlock()
+	}
 	net := netConf(&c.net)
 	net.DiscardMyData, net.Tentative = p.DiscardMyData, p.Tentative
 	res := r.do(ctx, &replication.Command{Kind: replication.CmdConnect, Peer: uint8(c.peer), Net: net})
@@ -107,6 +119,7 @@ func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) c
 		if res.Succeeded() {
 			r.mu.Lock()
 			c.net = o
+			r.redial()
 			r.mu.Unlock()
 		}
 		return r.after(res)
@@ -153,19 +166,4 @@ func (n *Node) StartOV(ctx context.Context, p control.PeerVolume, v genl.StartOV
 		return r.do(ctx, &replication.Command{Kind: replication.CmdVerify, Peer: uint8(p.NodeID), Vol: int(p.Volume),
 			Start: unit.Sector(v.Start), Stop: unit.Sector(v.Stop)})
 	})
-}
-
-// errNoPath is why a connection can't be dialed.
-var errNoPath = errors.New("no path")
-
-// pathOf returns the path of a connection.
-func (r *resource) pathOf(peer uint32) (control.Path, control.NetConf, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, c := range r.conns {
-		if c.peer == peer && len(c.paths) > 0 {
-			return c.paths[0], c.net, nil
-		}
-	}
-	return control.Path{}, control.NetConf{}, fmt.Errorf("connection to node %d: %w", peer, errNoPath)
 }

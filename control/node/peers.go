@@ -14,29 +14,23 @@ import (
 // peers makes the connections of the resource. What is queued when one is
 // stopped has default ping-timeout, 500 ms, to go out.
 func (r *resource) peers() engine.Peers {
-	return &peers{&bind.TCP{Connector: &r.n.connector, Params: r.dialParams, Options: transport.Options{Lock: true}}, r}
+	return &peers{&bind.TCP{Options: transport.Options{Lock: true}}, r}
 }
 
-// dialParams says how to reach a peer, by the options as they are now.
-func (r *resource) dialParams(peer uint8) (tcp.Params, error) {
-	path, net, err := r.pathOf(uint32(peer))
-	if err != nil {
-		return tcp.Params{}, err
-	}
+// dialParams says how to reach a peer, in the transport's words.
+func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	tenth := func(n uint32) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
-	r.mu.Lock()
-	connections, node := len(r.conns), uint8(r.opts.NodeID)
-	r.mu.Unlock()
+	net := &p.net
 	return tcp.Params{
-		Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort,
+		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret,
-		NodeID: node, PeerNodeID: peer, Connections: connections,
+		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 101, Features: wire.Features84,
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) { r.notConnected(peer, err.Error()) },
 		Log:     r.log.With().Uint8("peer_node_id", peer).Logger(),
-	}, nil
+	}
 }
 
 // keepPorts has the ports of all connections that are to be up stay ours between one
@@ -60,8 +54,11 @@ func (r *resource) appendPorts(ports []netip.AddrPort) []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
-		if c.connect && len(c.paths) > 0 {
-			ports = append(ports, c.paths[0].MyAddr.AddrPort)
+		if !c.connect {
+			continue
+		}
+		for _, p := range c.paths {
+			ports = append(ports, p.MyAddr.AddrPort)
 		}
 	}
 	return ports

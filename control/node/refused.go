@@ -38,7 +38,7 @@ type peers struct {
 
 // Dial is engine.Peers.
 func (p *peers) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
-	s, err := p.TCP.Dial(ctx, node)
+	s, err := p.r.dial(ctx, node%maxNodes)
 	var refused *engine.Refused
 	switch {
 	case errors.As(err, &refused):

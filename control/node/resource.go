@@ -54,6 +54,7 @@ type resource struct {
 	waits    string              // why it has not
 	down     [maxNodes]string    // by node-id: why it is not connected, "" if it is
 	refusals refusals
+	dialings [maxNodes]*dialing // by node-id; nil: none since the last connect
 }
 
 // volume is a volume of a resource on this node.

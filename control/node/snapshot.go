@@ -112,8 +112,8 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 			out.Stats.Why = explain(r.down[c.peer%maxNodes])
 		}
 	}
-	for i, p := range c.paths {
-		out.Paths = append(out.Paths, control.PathState{Path: p, Established: i == 0 && out.Info.State == genl.Connected})
+	for _, p := range c.paths {
+		out.Paths = append(out.Paths, control.PathState{Path: p, Established: r.dialings[c.peer].over(p) && out.Info.State == genl.Connected})
 	}
 	for _, v := range r.volumes {
 		out.PeerDevices = append(out.PeerDevices, peerDeviceSnapshot(v, c, st))

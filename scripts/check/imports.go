@@ -33,7 +33,7 @@ var rules = []rule{
 	{dir: "replication/engine", allow: append([]string{"replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
 	{dir: "replication/sim", allow: []string{"replication/...", "transport/wire"}},
-	{dir: "transport", allow: []string{"transport/...", "internal/digests", "replication/unit", "ublk/uring", unix, zerolog}},
+	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/route", "replication/unit", "ublk/uring", unix, zerolog}},
 	{dir: "control/node/bind", allow: []string{"replication/...", "transport/...", "ublk/...", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},
 	{dir: "ublk", allow: []string{"ublk/...", unix, zerolog}},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -29,6 +30,9 @@ type Options struct {
 	Down     bool     // the resource is configured, and not up
 	Logs     string   // folder for logs that are to be kept
 	Faults   bool     // disks and network can fail: Disk.Fault and Node.Wire
+
+	Diskless    []string // those of Nodes that have no disks
+	Connections string   // sections that take the place of the full mesh
 }
 
 // Cluster is nodes with a daemon each and one resource.
@@ -60,7 +64,9 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	c.Each(func(n *Node) {
 		n.Boot()
-		n.Run("urbdadm", "create-md", "--force", "all")
+		if !slices.Contains(o.Diskless, n.Name) {
+			n.Run("urbdadm", "create-md", "--force", "all")
+		}
 	})
 	if !o.Down {
 		c.up()
@@ -85,14 +91,18 @@ func (c *Cluster) up() {
 	c.InSync()
 }
 
+// Configure changes the configuration on all nodes, and applies nothing.
+func (c *Cluster) Configure(change func(*Options)) {
+	c.t.Helper()
+	change(&c.o)
+	c.Each(func(n *Node) { n.WriteFile("/etc/urbd.conf", c.Expand(c.o.config())) })
+}
+
 // Adjust changes the configuration on all nodes and has it applied.
 func (c *Cluster) Adjust(change func(*Options)) {
 	c.t.Helper()
-	change(&c.o)
-	c.Each(func(n *Node) {
-		n.WriteFile("/etc/urbd.conf", c.Expand(c.o.config()))
-		n.Run("urbdadm", "adjust", Resource)
-	})
+	c.Configure(change)
+	c.Each(func(n *Node) { n.Run("urbdadm", "adjust", Resource) })
 	c.InSync()
 }
 
@@ -132,11 +142,16 @@ func (o *Options) config() string {
 	for i, name := range o.Nodes {
 		fmt.Fprintf(&b, "on %s { node-id %d; address ${%[1]s.addr}:7789;\n", name, i)
 		for v := range o.Volumes {
-			fmt.Fprintf(&b, "volume %d { device minor %d; disk ${%s.disk%d}; meta-disk internal; }\n", v, Minor(i, v), name, v)
+			disk := fmt.Sprintf("disk ${%s.disk%d}; meta-disk internal;", name, v)
+			if slices.Contains(o.Diskless, name) {
+				disk = "disk none;"
+			}
+			fmt.Fprintf(&b, "volume %d { device minor %d; %s }\n", v, Minor(i, v), disk)
 		}
 		b.WriteString("}\n")
 	}
-	if len(o.Nodes) > 2 {
+	b.WriteString(o.Connections)
+	if len(o.Nodes) > 2 && o.Connections == "" {
 		fmt.Fprintf(&b, "connection-mesh { hosts %s; }\n", strings.Join(o.Nodes, " "))
 	}
 	b.WriteString("}\n")

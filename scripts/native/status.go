@@ -13,12 +13,16 @@ type Status struct {
 	Suspended string
 	Disks     map[string]string // state by volume
 	Peers     map[string]*Peer  // by host name
+
+	MayPromote, Score string
+	Quorum            map[string]string // by volume
 }
 
 // Peer is a connection of a resource, as one node sees it.
 type Peer struct {
 	State, Role string
 	Volumes     map[string]PeerVolume
+	Path        string // the peer's end of the established one
 }
 
 // PeerVolume is the state of a volume towards a peer.
@@ -74,7 +78,7 @@ func (s *Status) Alone() bool {
 
 func (s *Status) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, suspended:%s, disks %v", s.Role, s.Suspended, s.Disks)
+	fmt.Fprintf(&b, "%s, suspended:%s, may_promote:%s %s, disks %v", s.Role, s.Suspended, s.MayPromote, s.Score, s.Disks)
 	for _, name := range slices.Sorted(maps.Keys(s.Peers)) {
 		p := s.Peers[name]
 		fmt.Fprintf(&b, "; %s %s %s %v", name, p.State, p.Role, p.Volumes)
@@ -85,7 +89,7 @@ func (s *Status) String() string {
 // objects are what events2 told of, each with its latest fields.
 type objects map[string]map[string]string
 
-// take notes a line of events2. Objects are kept by kind, peer and volume.
+// take notes a line of events2. Objects are kept by kind, peer, volume and path.
 func (o objects) take(line string) {
 	f := strings.Fields(line)
 	if len(f) < 3 || f[1] == "-" {
@@ -96,7 +100,7 @@ func (o objects) take(line string) {
 		key, value, _ := strings.Cut(word, ":")
 		is[key] = value
 	}
-	key := strings.Join([]string{is["name"], f[1], is["conn-name"], is["volume"]}, " ")
+	key := strings.Join([]string{is["name"], f[1], is["conn-name"], is["volume"], is["local"], is["peer"]}, " ")
 	switch {
 	case f[0] == "destroy":
 		delete(o, key)
@@ -109,7 +113,7 @@ func (o objects) take(line string) {
 
 // status puts together what is known of a resource.
 func (o objects) status(resource string) *Status {
-	s := &Status{Disks: map[string]string{}, Peers: map[string]*Peer{}}
+	s := &Status{Disks: map[string]string{}, Peers: map[string]*Peer{}, Quorum: map[string]string{}}
 	peer := func(name string) *Peer {
 		if s.Peers[name] == nil {
 			s.Peers[name] = &Peer{Volumes: map[string]PeerVolume{}}
@@ -123,8 +127,14 @@ func (o objects) status(resource string) *Status {
 		switch is["kind"] {
 		case "resource":
 			s.Role, s.Suspended = is["role"], is["suspended"]
+			s.MayPromote, s.Score = is["may_promote"], is["promotion_score"]
 		case "device":
 			s.Disks[is["volume"]] = is["disk"]
+			s.Quorum[is["volume"]] = is["quorum"]
+		case "path":
+			if is["established"] == "yes" {
+				peer(is["conn-name"]).Path = is["peer"]
+			}
 		case "connection":
 			p := peer(is["conn-name"])
 			p.State, p.Role = is["connection"], is["role"]

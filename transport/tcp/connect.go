@@ -7,9 +7,11 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
 )
@@ -64,28 +66,32 @@ func (p *Params) trouble(err error) {
 
 // Retry has those who dial from a local address connect now, not at the end of
 // connect-int.
-func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(plain(local)) }
+func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(route.Plain(local)) }
 
 // once is one attempt. Mirrors conn_connect.
 func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
-	a := &attempt{p: p, challenges: &c.challenges}
+	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges}
 	defer a.close()
-	w, err := c.listeners.join(p)
-	if err != nil {
-		return nil, err
-	}
-	a.w = w
-	err = a.establish(ctx)
-	w.leave()
+	err := a.establish(ctx)
+	a.w.leave()
+	drop(&a.early.conn)
 	if err != nil {
 		return nil, err
 	}
 	res, err := a.handshake(ctx)
 	if err != nil {
+		// Somebody else may answer there: he must not keep us from the other paths.
+		p.Paths = startingAt(p.Paths, slices.Index(p.Paths, a.path)+1)
 		return nil, err
 	}
 	if err := a.handOver(res); err != nil {
 		return nil, err
+	}
+	if len(p.Paths) > 1 {
+		p.Log.Info().Stringer("local", a.path.Local).Stringer("peer", a.path.Remote).Msg("path established")
+	}
+	if p.Took != nil {
+		p.Took(a.path)
 	}
 	return res, nil
 }
@@ -98,11 +104,18 @@ type attempt struct {
 	challenges *challenges // of all that this node connects
 
 	data, control *net.TCPConn // nil: not there yet
+	path          route.Path   // of both
+	early         socket       // came in while we were connecting
+	astray        bool         // the last one that came in was over another path than ours
+	deaf          bool         // it was logged that a path is of no use
 	resolve       bool         // RESOLVE_CONFLICTS: control was accepted
 	dialed        bool         // data was not accepted
 	crossings     int          // so far
 	hurry         bool         // Retry ended the last turn
 }
+
+// begun tells whether there is one of the two.
+func (a *attempt) begun() bool { return a.data != nil || a.control != nil }
 
 func (a *attempt) close() {
 	drop(&a.data)
@@ -121,23 +134,40 @@ func drop(slot **net.TCPConn) {
 func (a *attempt) establish(ctx context.Context) error {
 	for ctx.Err() == nil {
 		turn, end := a.w.turn(ctx)
-		done := a.try(ctx, turn)
+		paths, err := a.usable()
+		done := err != nil || a.try(ctx, turn, paths)
 		a.hurry = turn.Err() != nil
 		end()
 		if done {
-			return nil
+			return err
 		}
 	}
 	return ctx.Err()
 }
 
+// usable returns the paths to try, in order. The error is that there is none.
+func (a *attempt) usable() ([]route.Path, error) {
+	paths, err := a.w.listen()
+	if len(paths) == 0 {
+		return nil, err
+	}
+	if err != nil && !a.deaf {
+		a.deaf = true
+		a.p.Log.Warn().Err(err).Msg("a path is of no use for now: going on with the others")
+	}
+	if a.begun() {
+		paths = startingAt(paths, slices.Index(paths, a.path))
+	}
+	return paths, nil
+}
+
 // try connects once and then waits for the peer, until turn ends.
-func (a *attempt) try(ctx, turn context.Context) bool {
-	a.connect(turn)
+func (a *attempt) try(ctx, turn context.Context, paths []route.Path) bool {
+	a.connect(turn, paths)
 	if a.established(ctx) {
 		return true
 	}
-	if a.data != nil || a.control != nil {
+	if a.begun() {
 		turn = ctx // the peer is there: one more connect would only cross its own
 	}
 	for a.accept(ctx, turn) {
@@ -146,42 +176,27 @@ func (a *attempt) try(ctx, turn context.Context) bool {
 }
 
 // connect tries one outgoing connection and puts it where one is missing.
-func (a *attempt) connect(ctx context.Context) {
-	c, err := a.p.dial(ctx)
+func (a *attempt) connect(ctx context.Context, paths []route.Path) {
+	s, err := a.reach(ctx, paths)
 	if err != nil {
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && err != errOvertaken {
 			a.p.trouble(err)
 		}
 		a.p.Log.Debug().Err(err).Msg("peer not (yet) available")
 		return
 	}
+	a.moveTo(s.path)
 	slot, first := &a.data, wire.PInitialData
 	if a.data != nil {
 		slot, first = &a.control, wire.PInitialMeta
 		a.resolve = false
 	}
-	if err := a.sendFirst(ctx, c, first); err != nil {
-		_ = c.Close()
+	if err := a.sendFirst(ctx, s.conn, first); err != nil {
+		_ = s.conn.Close()
 		return
 	}
-	*slot = c
+	*slot = s.conn
 	a.dialed = a.dialed || slot == &a.data
-}
-
-// dial is one connect from the configured address.
-func (p *Params) dial(ctx context.Context) (*net.TCPConn, error) {
-	d := net.Dialer{
-		Timeout:   p.ConnectInt,
-		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(p.Local.Addr(), 0)),
-		KeepAlive: -1,
-		Control:   p.beforeConnect,
-	}
-	d.SetMultipathTCP(false)
-	c, err := d.DialContext(ctx, network(p.Remote), p.Remote.String())
-	if err != nil {
-		return nil, err
-	}
-	return c.(*net.TCPConn), nil
 }
 
 // established tells whether both sockets are there, and still are a while later:
@@ -195,7 +210,7 @@ func (a *attempt) established(ctx context.Context) bool {
 		return false
 	}
 	if sure := a.dialed && a.resolve && a.crossings == 0; !sure {
-		awaitInput(ctx, a.data, a.p.SockCheckTimeo)
+		peek(ctx, a.data, make([]byte, 1), a.p.SockCheckTimeo)
 	}
 	return a.check() && ctx.Err() == nil
 }
@@ -215,27 +230,34 @@ func (a *attempt) check() bool {
 // After Retry, too: the kernel tells of an address before it has routes for it.
 const crossedWait = 2 * time.Second
 
-// accept waits for one incoming connection, for connect-int and a seventh more
-// or less, and tells whether to wait for another at once.
+// accept waits for one incoming connection, and tells whether to wait for another at once.
 func (a *attempt) accept(ctx, turn context.Context) (again bool) {
+	s := a.early
+	if a.early = (socket{}); s.conn == nil {
+		select {
+		case s = <-a.w.conns:
+		case <-time.After(a.patience()):
+			return false
+		case <-turn.Done():
+			return false
+		}
+	}
+	return a.sort(ctx, s) && a.yields() && ctx.Err() == nil
+}
+
+// patience is how long accept waits: as a rule connect-int, and a seventh more or less.
+func (a *attempt) patience() time.Duration {
 	d := a.p.ConnectInt
-	if a.crossings > 0 || a.hurry {
+	switch {
+	case a.crossings == 0 && a.path.Shared && a.begun(): // the other stream may be ours to make
+		d = min(d, a.p.SockCheckTimeo)
+	case a.crossings > 0 || a.hurry:
 		d = min(d, crossedWait)
 	}
 	if a.p.coin() {
-		d += d / 7
-	} else {
-		d -= d / 7
+		return d + d/7
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case c := <-a.w.conns:
-		return a.sort(ctx, c) && a.yields() && ctx.Err() == nil
-	case <-t.C:
-	case <-turn.Done():
-	}
-	return false
+	return d - d/7
 }
 
 // addressesDecide is for how many crossings of an attempt the addresses say who waits.
@@ -248,49 +270,57 @@ const addressesDecide = 3
 // where addresses are translated, both may come to the same: then it is a coin.
 func (a *attempt) yields() bool {
 	a.crossings++
-	if a.crossings <= addressesDecide {
-		return a.p.Local.Compare(a.p.Remote) > 0
+	switch {
+	case a.crossings > addressesDecide:
+		return a.p.coin()
+	case a.astray: // each would compare the addresses of another path
+		return a.p.NodeID > a.p.PeerNodeID
 	}
-	return a.p.coin()
+	return a.path.Local.Compare(a.path.Remote) > 0
 }
 
 // sort puts an accepted connection where its first packet says, and tells
 // whether it crossed another one, or is of no use: then one of us goes on
 // waiting, the other tries again.
-func (a *attempt) sort(ctx context.Context, c *net.TCPConn) (crossed bool) {
-	code, err := a.receiveFirst(ctx, c)
+func (a *attempt) sort(ctx context.Context, s socket) (crossed bool) {
+	code, err := a.receiveFirst(ctx, s.conn)
 	a.check()
 	switch {
 	case err == nil && code == wire.PInitialData:
 		a.dialed = false
-		return a.take(&a.data, c, "initial packet S crossed")
+		return a.take(&a.data, s, "initial packet S crossed")
 	case err == nil && code == wire.PInitialMeta:
 		a.resolve = true
-		return a.take(&a.control, c, "initial packet M crossed")
+		return a.take(&a.control, s, "initial packet M crossed")
 	case err == nil:
 		err = fmt.Errorf("peer begins with %v", code)
 	}
 	a.p.Log.Warn().Err(err).Msg("Error receiving initial packet")
-	_ = c.Close()
+	_ = s.conn.Close()
 	return true
 }
 
-// take puts c into slot, in place of what is there.
-func (a *attempt) take(slot **net.TCPConn, c *net.TCPConn, crossed string) bool {
+// take puts s into slot, in place of what is there.
+func (a *attempt) take(slot **net.TCPConn, s socket, crossed string) bool {
+	a.astray = !s.path.Alike(a.path) && a.moveTo(s.path)
 	was := *slot != nil
 	if was {
 		a.p.Log.Warn().Msg(crossed)
 	}
 	drop(slot)
-	*slot = c
-	return was
+	*slot = s.conn
+	return was || a.astray
 }
 
 // sendFirst sends one of the two packets that say what a socket is for.
 func (a *attempt) sendFirst(ctx context.Context, c *net.TCPConn, code wire.Code) error {
 	p := wire.Packet{Code: code}
+	b := p.Append(nil, wire.Level{})
+	if a.path.Shared {
+		nameSender(b, a.p.NodeID)
+	}
 	return within(ctx, c, a.p.firstTimeout(), func() error {
-		_, err := c.Write(p.Append(nil, wire.Level{}))
+		_, err := c.Write(b)
 		return err
 	})
 }

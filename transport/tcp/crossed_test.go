@@ -93,7 +93,7 @@ func TestYields(t *testing.T) {
 	for _, remote := range []string{"127.200.0.1:1", "127.1.0.1:1"} {
 		a.Remote, b.Remote = netip.MustParseAddrPort(remote), netip.MustParseAddrPort(remote)
 		a.Rand, b.Rand = rand.New(rand.NewPCG(1, 2)), rand.New(rand.NewPCG(3, 4))
-		one, other := attempt{p: &a}, attempt{p: &b}
+		one, other := attempt{p: &a, path: a.withDefaults().Paths[0]}, attempt{p: &b, path: b.withDefaults().Paths[0]}
 		crossings := 1
 		for one.yields() == other.yields() {
 			if crossings++; crossings > 20 {

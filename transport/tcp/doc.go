@@ -9,8 +9,10 @@
 // Both nodes do the same at the same time, so their connects may cross; the
 // rules that sort this out are those of DRBD 8.4 (conn_connect). A listener is
 // open while somebody waits for a peer, and shared by all who wait at the same
-// address; who may connect is decided by source address.
+// address; who may connect is decided by source address, or by node-id where that
+// does not tell (shared.go). Of several paths the first that answers carries both
+// streams (paths.go).
 //
-// Everything here runs in ordinary goroutines: one per listener, and the
-// caller's own per Dial.
+// Everything here runs in ordinary goroutines: one per listener, one per connect,
+// and the caller's own per Dial.
 package tcp

@@ -3,6 +3,7 @@ package tcp
 import (
 	"context"
 	"errors"
+	"iter"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/route"
 	"golang.org/x/sys/unix"
 )
 
@@ -18,6 +20,8 @@ type listeners struct {
 	mu   sync.Mutex
 	open map[netip.AddrPort]*listener
 	kept []netip.AddrPort // whose ports are not given up while nobody waits
+
+	waiters []*waiter // all, also those who can listen nowhere
 }
 
 // listener accepts for all who wait at one local address.
@@ -29,94 +33,31 @@ type listener struct {
 	resting chan struct{} // closed when somebody waits again; nil: it listens
 	log     zerolog.Logger
 	noted   time.Time // when a stranger was last logged
+
+	unsorted int // connections that dispatchByName has
 }
 
-// waiter is one Dial that a peer may connect to.
-type waiter struct {
-	l     *listener
-	peer  netip.Addr
-	conns chan *net.TCPConn
-	again context.CancelFunc // ends its turn
-}
-
-// backlog is how many connections wait for a Dial that is busy (8.4 has 5).
-const backlog = 5
-
-// join waits for connections from p.Remote's address to p.Local.
-func (ls *listeners) join(p *Params) (*waiter, error) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	l := ls.open[p.Local]
-	var err error
-	switch {
-	case l == nil:
-		l, err = ls.listen(p)
-	case l.resting != nil:
-		err = l.wake(p)
+// listener returns one that listens at an address; the lock is held.
+func (ls *listeners) listener(at netip.AddrPort, p *Params) (*listener, error) {
+	if l := ls.open[at]; l != nil {
+		if l.resting != nil {
+			return l, l.wake(p)
+		}
+		return l, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	w := &waiter{l: l, peer: plain(p.Remote.Addr()), conns: make(chan *net.TCPConn, backlog)}
-	l.waiters = append(l.waiters, w)
-	return w, nil
-}
-
-func (ls *listeners) listen(p *Params) (*listener, error) {
 	lc := net.ListenConfig{Control: p.beforeConnect, KeepAlive: -1}
 	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(context.Background(), network(p.Local), p.Local.String())
+	ln, err := lc.Listen(context.Background(), network(at), at.String())
 	if err != nil {
 		return nil, err // it says who wanted to listen where
 	}
-	l := &listener{all: ls, addr: p.Local, ln: ln.(*net.TCPListener), log: p.Log}
+	l := &listener{all: ls, addr: at, ln: ln.(*net.TCPListener), log: p.Log}
 	if ls.open == nil {
 		ls.open = make(map[netip.AddrPort]*listener)
 	}
-	ls.open[p.Local] = l
+	ls.open[at] = l
 	go l.run()
 	return l, nil
-}
-
-// turn begins one try to connect. It ends with ctx, or early by retry.
-func (w *waiter) turn(ctx context.Context) (context.Context, context.CancelFunc) {
-	w.l.all.mu.Lock()
-	defer w.l.all.mu.Unlock()
-	ctx, w.again = context.WithCancel(ctx)
-	return ctx, w.again
-}
-
-// retry ends the turns of all who wait at a local address.
-func (ls *listeners) retry(local netip.Addr) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for at, l := range ls.open {
-		if plain(at.Addr()) != local {
-			continue
-		}
-		for _, w := range l.waiters {
-			if w.again != nil {
-				w.again()
-			}
-		}
-	}
-}
-
-// leave ends the waiting and closes what nobody took.
-func (w *waiter) leave() {
-	l, ls := w.l, w.l.all
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	l.waiters = slices.DeleteFunc(l.waiters, func(o *waiter) bool { return o == w })
-	switch {
-	case len(l.waiters) > 0:
-	case !slices.Contains(ls.kept, l.addr) || l.rest() != nil:
-		l.close()
-	}
-	close(w.conns)
-	for c := range w.conns {
-		_ = c.Close()
-	}
 }
 
 // run accepts until the listener is closed.
@@ -139,30 +80,40 @@ func (l *listener) run() {
 
 // dispatch hands c to the first who waits for its source address.
 func (l *listener) dispatch(c *net.TCPConn) {
-	from := plain(c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()
 	known := false
-	for _, w := range l.waiters {
-		if w.peer != from {
-			continue
-		}
-		select {
-		case w.conns <- c:
+	for w, path := range l.expecting(c) {
+		known = true
+		switch {
+		case path.Shared && l.unsorted < mostUnsorted:
+			l.unsorted++
+			go l.dispatchByName(c, w.p.firstTimeout())
 			return
-		default:
-			known = true
+		case !path.Shared && w.offer(socket{c, path}):
+			return
 		}
 	}
 	_ = c.Close() // it brought nothing yet
 	if !known && time.Since(l.noted) > time.Second {
 		l.noted = time.Now()
-		l.log.Warn().Stringer("from", from).Msg("Closing unexpected connection")
+		l.log.Warn().Stringer("from", route.Plain(source(c).Addr())).Msg("Closing unexpected connection")
 	}
 }
 
-// plain is an address without zone, an IPv4 one in its own form.
-func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
+// expecting yields who waits for the source address of c, and on which path; the lock is held.
+func (l *listener) expecting(c *net.TCPConn) iter.Seq2[*waiter, route.Path] {
+	came := route.Path{Local: l.addr, Remote: source(c)}
+	return func(yield func(*waiter, route.Path) bool) {
+		for _, w := range l.waiters {
+			if i := slices.IndexFunc(w.p.Paths, came.Alike); i >= 0 && !yield(w, w.p.Paths[i]) {
+				return
+			}
+		}
+	}
+}
+
+func source(c *net.TCPConn) netip.AddrPort { return c.RemoteAddr().(*net.TCPAddr).AddrPort() }
 
 func network(a netip.AddrPort) string {
 	if a.Addr().Unmap().Is4() {

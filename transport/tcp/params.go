@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -14,7 +15,8 @@ import (
 // Params are what a connection is made with. Zero values mean DRBD's defaults
 // where there are any.
 type Params struct {
-	Local, Remote netip.AddrPort
+	Local, Remote netip.AddrPort // the one path, where there are no Paths
+	Paths         []route.Path   // the preferred one first
 
 	ConnectInt     time.Duration // connect-int: of one connect, and between two of them; default 10 s
 	PingTimeo      time.Duration // ping-timeout; the peer has four of it for each packet of the handshake; default 500 ms
@@ -33,6 +35,8 @@ type Params struct {
 
 	// Trouble is told why the peer is not reached, each time; nil: nobody is.
 	Trouble func(error)
+	// Took is told the path of the Result, before Dial returns it; nil: nobody is.
+	Took func(route.Path)
 
 	Rand *rand.Rand // tosses the coins; nil: the process's. For one Dial at a time
 	Log  zerolog.Logger
@@ -70,17 +74,26 @@ func (p Params) withDefaults() Params {
 	if p.MaxVersion == 0 {
 		p.MinVersion, p.MaxVersion, p.Features = 100, 101, wire.Features84
 	}
-	p.Log = p.Log.With().Stringer("local", p.Local).Stringer("peer", p.Remote).Logger()
+	if len(p.Paths) == 0 {
+		p.Paths = []route.Path{{Local: p.Local, Remote: p.Remote}}
+	}
+	if len(p.Paths) == 1 {
+		p.Log = p.Log.With().Stringer("local", p.Paths[0].Local).Stringer("peer", p.Paths[0].Remote).Logger()
+	}
 	return p
 }
 
 // check refuses what can never work.
 func (p *Params) check() error {
+	for _, path := range p.Paths {
+		switch {
+		case !path.Local.IsValid() || !path.Remote.IsValid():
+			return refuse("address %v or peer address %v is missing", path.Local, path.Remote)
+		case network(path.Local) != network(path.Remote):
+			return refuse("address %v and peer address %v are of different families", path.Local, path.Remote)
+		}
+	}
 	switch {
-	case !p.Local.IsValid() || !p.Remote.IsValid():
-		return refuse("address %v or peer address %v is missing", p.Local, p.Remote)
-	case p.Local.Addr().Unmap().Is4() != p.Remote.Addr().Unmap().Is4():
-		return refuse("address %v and peer address %v are of different families", p.Local, p.Remote)
 	case p.CramAlg == "":
 		return nil
 	case p.Secret == "":

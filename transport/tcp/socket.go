@@ -81,20 +81,23 @@ func alive(c *net.TCPConn) bool {
 	return err == nil && ok
 }
 
-// awaitInput waits until something can be read from c, which stays unread, or the
-// peer has closed it, but no longer than d.
-func awaitInput(ctx context.Context, c *net.TCPConn, d time.Duration) {
+// peek waits until b can be filled from c, or the peer has closed it, but no longer than
+// d. It returns how much is there, which stays unread.
+func peek(ctx context.Context, c *net.TCPConn, b []byte, d time.Duration) (n int) {
 	raw, err := c.SyscallConn()
 	if err != nil {
-		return
+		return 0
 	}
 	_ = within(ctx, c, d, func() error { // however it ends, the caller looks
 		return raw.Read(func(fd uintptr) bool {
-			var b [1]byte
-			_, _, err := unix.Recvfrom(int(fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-			return err != unix.EAGAIN && err != unix.EINTR
+			if n, _, err = unix.Recvfrom(int(fd), b, unix.MSG_PEEK|unix.MSG_DONTWAIT); err != nil {
+				n = 0
+				return err != unix.EAGAIN && err != unix.EINTR
+			}
+			return n == 0 || n == len(b)
 		})
 	})
+	return n
 }
 
 // within lets do use c for at most d, and not after the end of ctx.

@@ -186,7 +186,12 @@ func (d *differ) paths(k link, c *config.ConnectionSection, t *turn) (interrupte
 		t.add(stageNetDisconnect, setup(d.t.res.Name, "disconnect", d.t.res.Name, k.id()))
 	}
 	for _, at := range surplus {
-		t.add(stageNetPrepDown, pathCall("del-path", d.t, k.id(), at.here, at.there))
+		del := pathCall("del-path", d.t, k.id(), at.here, at.there)
+		if !interrupted && !standAlone(c) { // it may be the one in use, which show does not tell
+			again := *del
+			del.or(setup(d.t.res.Name, "disconnect", d.t.res.Name, k.id()), &again, d.a.connect(d.t, k)).hideElse = true
+		}
+		t.add(stageNetPrepDown, del)
 	}
 	for _, p := range k.Paths {
 		if at := (pair{p.Ends[k.side].Address, p.Remote(k.side)}); wanted[pair{plain(at.here), plain(at.there)}] {

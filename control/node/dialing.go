@@ -1,0 +1,109 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/route"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/transport/tcp"
+	"golang.org/x/sys/unix"
+)
+
+// A peer may be away for weeks, and paths and options change meanwhile. A connection is
+// always made by those that hold when it comes up: who dials by others begins again.
+
+// plan is all that a connection is made by.
+type plan struct {
+	paths       []route.Path
+	net         control.NetConf
+	node        uint8 // ours
+	connections int   // of the resource
+}
+
+func (p *plan) equal(o *plan) bool {
+	return slices.Equal(p.paths, o.paths) && p.net == o.net && p.connections == o.connections
+}
+
+// dialing is the latest try to reach a peer. The resource's mu guards it.
+type dialing struct {
+	plan   *plan
+	cancel context.CancelFunc
+	took   route.Path // zero until it succeeded
+}
+
+// over tells whether it succeeded over a path.
+func (d *dialing) over(p control.Path) bool {
+	return d != nil && d.took.Local == p.MyAddr.AddrPort && d.took.Remote == p.PeerAddr.AddrPort
+}
+
+// planFor returns how a peer is to be reached now; r.mu is held.
+func (r *resource) planFor(peer uint8) *plan {
+	p := &plan{node: uint8(r.opts.NodeID), connections: len(r.conns)}
+	var others []route.Path
+	for _, c := range r.conns {
+		list := &others
+		if c.peer == uint32(peer) {
+			list, p.net = &p.paths, c.net
+		}
+		for _, path := range c.paths {
+			*list = append(*list, route.Path{Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort})
+		}
+	}
+	for i, path := range p.paths {
+		p.paths[i].Shared = slices.ContainsFunc(others, path.Alike)
+	}
+	return p
+}
+
+// redial has those begin again who dial by a plan that no longer holds; r.mu is held.
+func (r *resource) redial() {
+	for peer, d := range r.dialings {
+		if d != nil && !d.plan.equal(r.planFor(uint8(peer))) {
+			d.cancel()
+		}
+	}
+}
+
+// dial connects to a peer.
+func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error) {
+	for ctx.Err() == nil {
+		if s, stale, err := r.dialOnce(ctx, peer); !stale {
+			return s, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// dialOnce connects by the plan of this moment, unless it becomes stale.
+func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams, stale bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.mu.Lock()
+	d := &dialing{plan: r.planFor(peer), cancel: cancel}
+	r.dialings[peer] = d
+	r.mu.Unlock()
+	if len(d.plan.paths) == 0 {
+		return nil, false, &engine.Refused{Why: fmt.Sprintf("connection to node %d: no path", peer)}
+	}
+
+	var took route.Path
+	params := r.dialParams(peer, d.plan)
+	params.Took = func(p route.Path) { took = p }
+	dialer := bind.TCP{Connector: &r.n.connector, Params: func(uint8) (tcp.Params, error) { return params, nil }}
+	s, err = dialer.Dial(ctx, peer)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() == nil {
+		d.took = took
+		return s, false, err
+	}
+	if s != nil {
+		_, _ = unix.Close(s.Data), unix.Close(s.Control) // they carried no data
+	}
+	return nil, true, nil
+}

@@ -1,0 +1,102 @@
+package tcp
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/route"
+)
+
+// DRBD tries one path after the other, each for as long as connect-int. Here a path has
+// only a head start on the next, so a dead one costs a fraction of ping-timeout.
+
+// errOvertaken is why we gave up connecting: the peer has reached us.
+var errOvertaken = errors.New("the peer connected first")
+
+// headStart is how long a path is tried alone.
+func (a *attempt) headStart() time.Duration {
+	if a.begun() { // it has just worked, and another one would cost the stream that we have
+		return a.p.PingTimeo
+	}
+	return a.p.PingTimeo / time.Duration(4*len(a.p.Paths))
+}
+
+// reach connects over the first of some paths that answers. The error is that of the
+// last to fail. A connection that comes in meanwhile is kept as a.early, and soon ends it.
+func (a *attempt) reach(ctx context.Context, paths []route.Path) (socket, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	type outcome struct {
+		socket
+		err error
+	}
+	outcomes := make(chan outcome)
+	running := 0
+	dial := func(path route.Path) {
+		c, err := a.p.dial(ctx, path)
+		outcomes <- outcome{socket{c, path}, err}
+	}
+	defer func() {
+		cancel()
+		for ; running > 0; running-- {
+			late := <-outcomes
+			drop(&late.conn)
+		}
+	}()
+	next, incoming := time.After(0), a.w.conns
+	var overtaken <-chan time.Time
+	for {
+		select {
+		case <-next:
+			if len(paths) > 0 {
+				go dial(paths[0])
+				paths, running, next = paths[1:], running+1, time.After(a.headStart())
+			}
+		case o := <-outcomes:
+			if running--; o.err == nil || running+len(paths) == 0 {
+				return o.socket, o.err
+			}
+			next = time.After(0)
+		case a.early = <-incoming:
+			incoming, overtaken = nil, time.After(a.headStart())
+		case <-overtaken:
+			return socket{}, errOvertaken
+		}
+	}
+}
+
+// dial is one connect from the configured address.
+func (p *Params) dial(ctx context.Context, path route.Path) (*net.TCPConn, error) {
+	d := net.Dialer{
+		Timeout:   p.ConnectInt,
+		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(path.Local.Addr(), 0)),
+		KeepAlive: -1,
+		Control:   p.beforeConnect,
+	}
+	d.SetMultipathTCP(false)
+	c, err := d.DialContext(ctx, network(path.Remote), path.Remote.String())
+	if err != nil {
+		return nil, err
+	}
+	return c.(*net.TCPConn), nil
+}
+
+// moveTo makes a path that of the attempt, and tells whether that cost a stream: both go
+// over one path.
+func (a *attempt) moveTo(path route.Path) (crossed bool) {
+	if crossed = a.begun() && path != a.path; crossed {
+		a.p.Log.Info().Stringer("from", a.path.Remote).Stringer("to", path.Remote).Msg("the streams came over different paths: going on with the later")
+		a.close()
+		a.dialed = false
+	}
+	a.path = path
+	return crossed
+}
+
+// startingAt returns the paths in their cyclic order, from the i-th on.
+func startingAt(paths []route.Path, i int) []route.Path {
+	return slices.Concat(paths[i:], paths[:i])
+}
