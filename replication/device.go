@@ -33,6 +33,7 @@ type Device struct {
 	pinned  unit.Sector // size of a block device that can't change it, 0: free to grow
 	moving  bool        // the meta data are on their way to another place
 	wanted  *resizing   // a resize that somebody waits for
+	sizing  sizing9
 	meta    metaQueue
 	alBlock uint64  // where in the ring the transaction in flight goes
 	evict   []int32 // bitmap pages that have to be written before it
@@ -141,6 +142,21 @@ type before struct {
 	exposed uint64
 	disk    state.Disk
 	written uint64
+}
+
+// sizing9 is a volume's part in resizes by transaction.
+type sizing9 struct {
+	own       *proposal // what an administrator of this node waits for
+	measuring bool      // the shell is looking at the backing device, for another node
+}
+
+// proposal is a resize that we put to the cluster.
+type proposal struct {
+	cmd   *Command
+	tries uint
+	rv    state.RV // what to answer if it comes to nothing
+	text  string
+	then  func(state.RV, string)
 }
 
 // resizing is a resize that somebody waits for.

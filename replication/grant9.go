@@ -20,6 +20,8 @@ func (c *Core) carryOut9() {
 		switch {
 		case o.To != twopc.NoNode:
 			c.send9(o.To, &o.Message)
+		case o.Change.Resize.Is:
+			c.resizeEnded(&o)
 		case o.Initiator == t.Self:
 			c.ended9(&o)
 		case o.Kind == twopc.Commit:
@@ -37,6 +39,10 @@ var codes9 = [...]wire.Code{twopc.Prepare: wire.PTwoPCPrepare, twopc.Commit: wir
 func (c *Core) send9(to int, m *twopc.Message) {
 	n := c.connOf(uint8(to))
 	if n == nil || !n.usable() {
+		return
+	}
+	if m.Change.Resize.Is {
+		n.sendResize(codes9[m.Kind], m)
 		return
 	}
 	k := wire.Packet{Code: codes9[m.Kind], Volume: m.Change.Volume}
@@ -63,6 +69,7 @@ func (c *Core) send9(to int, m *twopc.Message) {
 // onTwoPC takes a packet of a transaction.
 func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 	m := message9(ev.Packet, n.has(wire.FF2PCV2))
+	readResize(&m, ev.Packet)
 	if m.Kind == twopc.Prepare && m.Change.Target == int(c.cfg.NodeID) && m.Change.Link == twopc.Connects {
 		n.link.joined = false // it begins anew
 		n.pds(func(p *PeerDevice) { p.words().offer = 0 })
@@ -120,6 +127,9 @@ func wish9(ch *twopc.Change) wish {
 
 // tryChange says whether a change of another node's could be made.
 func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
+	if m.Change.Resize.Is {
+		return c.tryResize(m)
+	}
 	v := twopc.Vote{Kind: twopc.Yes}
 	if self := nodes.Of(int(c.cfg.NodeID)); c.inUse() {
 		v.Primaries, v.Weak = self, ^(c.near9() | self | nodes.Of(m.Initiator))

@@ -238,6 +238,10 @@ func (c *Core) onBarrier(n *Connection, _ *PeerDevice, ev *Event) error {
 // resync. Mirrors receive_DataRequest.
 func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	k, d := ev.Packet, p.dev
+	if k.Code != wire.PDataRequest && d.beingResized() { // the target has heard of the commit before us
+		p.sendAck(wire.PRSCancel, k.Sector, k.Size, k.BlockID)
+		return nil
+	}
 	if err := d.inDevice(k.Sector, k.Size, wire.MaxBioSize); err != nil {
 		return err
 	}

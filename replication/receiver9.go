@@ -24,7 +24,7 @@ var handlers9 = [0x60]packetHandler{
 	wire.PTwoPCYes:      (*Core).onTwoPC,
 	wire.PTwoPCNo:       (*Core).onTwoPC,
 	wire.PTwoPCRetry:    (*Core).onTwoPC,
-	wire.PTwoPCPrepRsz:  (*Core).onResize9,
+	wire.PTwoPCPrepRsz:  (*Core).onTwoPC,
 	wire.PDisconnect:    (*Core).onDisconnect9,
 	wire.PConfirmStable: (*Core).onConfirmStable,
 	wire.PDagtag:        (*Core).onDagtag,
@@ -163,14 +163,6 @@ func (c *Core) onDisconnect9(n *Connection, _ *PeerDevice, _ *Event) error {
 		why = "the peer has given up the connection"
 	}
 	n.giveUp(why)
-	return nil
-}
-
-// onResize9 refuses to resize: we don't follow by a transaction yet.
-func (c *Core) onResize9(n *Connection, _ *PeerDevice, ev *Event) error {
-	q := ev.Packet.TwoPC
-	n.send(wire.Control).Packet = wire.Packet{Code: wire.PTwoPCNo, Volume: ev.Packet.Volume,
-		Vote: &wire.TwoPCReply{TID: q.TID, Initiator: uint32(q.Initiator), Reachable: 1 << c.cfg.NodeID}}
 	return nil
 }
 

@@ -26,11 +26,19 @@ func (d *Device) resize(cmd *Command) {
 	if rv != state.SSSuccess {
 		d.c.reply(cmd.ID, rv, text)
 		if cmd.Asked {
+			d.measured()
 			d.answerSizes(sizeUnchanged)
 		}
 		return
 	}
-	if !cmd.Asked {
+	switch {
+	case cmd.Asked && (d.sizing.measuring || d.c.speaks9()):
+		d.makeRoom(cmd)
+		return
+	case d.c.speaks9():
+		d.resizeCluster(cmd)
+		return
+	case !cmd.Asked:
 		d.userSize, d.conf.DiskSize = cmd.Size, cmd.Size
 	}
 	dds := cmd.dds()
@@ -47,13 +55,67 @@ func (d *Device) resize(cmd *Command) {
 		d.resized(cmd, d.determineSize(dds&wire.DDSFForced != 0, dds&wire.DDSFNoResync != 0))
 		return
 	}
-	d.moveMeta(k, dds, func(ok bool, change sizeChange) {
+	size := func() unit.Sector { return d.newSize(d.userSize, dds&wire.DDSFForced != 0) }
+	d.moveMeta(k, size, dds, func(ok bool, change sizeChange) {
 		if !ok {
 			d.c.reply(cmd.ID, state.SSUnknownError, "the meta data could not be written")
 			return
 		}
 		d.resized(cmd, change)
 	})
+}
+
+// resizeCluster is an administrator's resize in DRBD 9's dialect. Meta data move before the
+// volume grows over their old place, and after it has shrunk away from their new one.
+func (d *Device) resizeCluster(cmd *Command) {
+	answer := func(rv state.RV, text string) { d.c.reply(cmd.ID, rv, text) }
+	if k := cmd.Capacity; k == nil || k.MaxSize >= d.size {
+		d.takeCapacity(cmd, func() { d.propose(cmd, answer) })
+		return
+	}
+	d.propose(cmd, func(rv state.RV, text string) {
+		if !rv.OK() {
+			answer(rv, text)
+			return
+		}
+		d.takeCapacity(cmd, func() { answer(rv, text) })
+	})
+}
+
+// outcomePatience is how long the shell is kept waiting for the end of another node's resize, in ns.
+const outcomePatience = 5e9
+
+// makeRoom takes what the shell has measured for another node's resize. The shell is answered when
+// the size is known, since it then makes a block device of that size.
+func (d *Device) makeRoom(cmd *Command) {
+	c := d.c
+	d.takeCapacity(cmd, func() {
+		c.whenOrAt(c.now+outcomePatience, func() bool { return !d.beingResized() && len(c.nine.two.Out) == 0 },
+			func() { c.reply(cmd.ID, state.SSSuccess, "") })
+	})
+	d.measured()
+}
+
+// takeCapacity takes over what the backing device offers, and leaves the volume at its size. If that
+// fails the command is answered.
+func (d *Device) takeCapacity(cmd *Command, then func()) {
+	switch k := cmd.Capacity; {
+	case k == nil:
+		then()
+	case k.MaxSize < d.size:
+		d.c.reply(cmd.ID, errImplicitShrink, fmt.Sprintf("%d sectors are in use, the backing device offers %d", d.size, k.MaxSize))
+	case k.Layout == d.layout:
+		d.maxSize, d.spare = k.MaxSize, k.Spare
+		then()
+	default:
+		d.moveMeta(k, func() unit.Sector { return d.size }, 0, func(ok bool, _ sizeChange) {
+			if !ok {
+				d.c.reply(cmd.ID, state.SSUnknownError, "the meta data could not be written")
+				return
+			}
+			then()
+		})
+	}
 }
 
 // mayResize checks what can be known before anything has changed.
@@ -66,9 +128,11 @@ func (d *Device) mayResize(cmd *Command) (state.RV, string) {
 		return state.SSInTransientState, "the meta data are being moved"
 	case d.c.suspended() && d.inLog > 0:
 		return state.SSInTransientState, "I/O is suspended, and there are requests under way"
+	case d.beingResized() && !(cmd.Asked && d.sizing.measuring):
+		return state.SSInTransientState, "a resize is under way"
 	case cmd.Asked:
 		return state.SSSuccess, ""
-	case d.wanted != nil:
+	case d.wanted != nil || d.sizing.own != nil:
 		return state.SSInTransientState, "a resize is under way"
 	case p != nil && (p.conn.asksRole() || p.conn.granted): // the role decides who is the source of new space
 		return state.SSInTransientState, "a promotion is under way"
@@ -81,12 +145,6 @@ func (d *Device) mayResize(cmd *Command) (state.RV, string) {
 	}
 	return state.SSSuccess, ""
 }
-
-// Codes of drbd_adm_resize that are no state changes' (enum drbd_ret_code).
-const (
-	errResizeResync   state.RV = 130
-	errImplicitShrink state.RV = 170
-)
 
 // resized goes on when this node's part is done: peers are told, and who wanted
 // the resize is answered when they have done theirs.
@@ -140,7 +198,7 @@ func (d *Device) answerSizes(change sizeChange) {
 // The superblock is written to the new place first and says that the bitmap and
 // the activity log mean nothing: a crash before they are written leads to a full
 // resync. What was at the old place is overwritten as it comes.
-func (d *Device) moveMeta(k *Capacity, dds uint16, then func(ok bool, change sizeChange)) {
+func (d *Device) moveMeta(k *Capacity, size func() unit.Sector, dds uint16, then func(ok bool, change sizeChange)) {
 	d.moving = true
 	d.freeze(d.logIdle, func(thaw func()) {
 		end := func(ok bool, change sizeChange) {
@@ -157,19 +215,19 @@ func (d *Device) moveMeta(k *Capacity, dds uint16, then func(ok bool, change siz
 				end(false, sizeUnchanged)
 				return
 			}
-			d.switchPlace(k, dds, end)
+			d.switchPlace(k, size, dds, end)
 		})
 	})
 }
 
 // switchPlace is moveMeta from the moment at which no meta-data I/O is under way.
-func (d *Device) switchPlace(k *Capacity, dds uint16, end func(ok bool, change sizeChange)) {
+func (d *Device) switchPlace(k *Capacity, size func() unit.Sector, dds uint16, end func(ok bool, change sizeChange)) {
 	d.layout, d.maxSize, d.spare = k.Layout, k.MaxSize, k.Spare
 	d.super.Place(k.Layout)
 	d.super.Ring = k.Ring
 	d.newLog()
 	marked := d.markForFullSync()
-	s, change := d.newSize(d.userSize, dds&wire.DDSFForced != 0), sizeUnchanged
+	s, change := size(), sizeUnchanged
 	if unit.BitsFor(s) != d.bm.Bits() {
 		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), dds&wire.DDSFNoResync == 0)
 	}
@@ -194,7 +252,7 @@ func (d *Device) switchPlace(k *Capacity, dds uint16, end func(ok bool, change s
 		}
 		d.updateFlags()
 		d.meta.sync(func(ok bool) {
-			if ok {
+			if ok && change != sizeUnchanged { // else a transaction may have changed it since
 				d.setSize(s)
 			}
 			end(ok, change)

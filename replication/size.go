@@ -4,9 +4,17 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
+)
+
+// Codes of drbd_adm_resize that are no state changes' (enum drbd_ret_code).
+const (
+	errResizeResync   state.RV = 130
+	errImplicitShrink state.RV = 170
 )
 
 // newSize is drbd_new_dev_size of 8.4: what both disks and the option size
@@ -38,10 +46,40 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	default:
 		s = max(mine, peer)
 	}
+	if la != 0 && !assume && d.c.several() {
+		s = minNonZero(s, d.sizeWithAbsent())
+	}
 	if user != 0 && user <= s {
 		s = user
 	}
 	return s
+}
+
+// sizeWithAbsent is the limit while the disk of some node is out of sight, which may have no room
+// for more: the largest size that a node has already. 0 if all have told theirs.
+func (d *Device) sizeWithAbsent() unit.Sector {
+	var told nodes.Set
+	most := max(d.size, d.super.EffectiveSize)
+	for _, p := range d.pds() {
+		if p != nil && p.conn.state == state.Connected && p.peerSize != 0 {
+			told |= nodes.Of(int(p.conn.peer))
+			most = max(most, p.peerHad)
+		}
+	}
+	if _, some := d.diskOutside(told); !some {
+		return 0
+	}
+	return most
+}
+
+// diskOutside finds another node that is known to have a disk, and is not one of these.
+func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
+	for id := range d.super.Peers {
+		if id != int(d.c.cfg.NodeID) && !(these | d.clients).Has(id) && d.super.Peers[id].Flags&md.PeerDeviceSeen != 0 {
+			return id, true
+		}
+	}
+	return 0, false
 }
 
 func minNonZero(a, b unit.Sector) unit.Sector {
@@ -55,7 +93,11 @@ func minNonZero(a, b unit.Sector) unit.Sector {
 // superblock, and the device that applications see. New bits are set unless
 // noResync. Mirrors drbd_determine_dev_size.
 func (d *Device) determineSize(assume, noResync bool) sizeChange {
-	s := d.newSize(d.userSize, assume)
+	return d.changeSize(d.newSize(d.userSize, assume), noResync)
+}
+
+// changeSize is determineSize for a size that is known.
+func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 	if s == d.size && d.bm != nil && d.bm.Bits() == unit.BitsFor(s) {
 		return sizeUnchanged
 	}

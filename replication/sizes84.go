@@ -50,12 +50,16 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	local := d.maxSize
 	dds := s.DDSFlags
-	if s.CSize == 0 && p.established() && c.cfg.AskSize {
+	if s.CSize == 0 && p.established() && c.cfg.AskSize && !n.nine() {
 		p.asked = asked{true, dds}
 		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
 		return nil
 	}
 	change := d.determineSize(dds&wire.DDSFForced != 0, dds&wire.DDSFNoResync != 0)
+	if n.nine() {
+		p.followedSizes9(change, dds)
+		return nil
+	}
 	if p.established() && (s.CSize != d.size || local != d.maxSize) {
 		p.sendSizes(false, dds)
 	}

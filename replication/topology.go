@@ -62,7 +62,7 @@ func (c *Core) delVolume(cmd *Command) {
 			inUse()
 			return
 		}
-		idle := func() bool { return !d.busy() }
+		idle := func() bool { return !d.busy() && d.sizing.own == nil }
 		d.leavePeers(func() {
 			c.when(idle, func() {
 				if w := d.wanted; w != nil { // a resize still waits for the peers' answers

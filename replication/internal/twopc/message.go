@@ -52,6 +52,7 @@ type Change struct {
 	Target      int // NoNode: all
 	Mask, Value uint32
 	Link        Link
+	Resize      Resize
 }
 
 // Message is what nodes send each other.
@@ -64,6 +65,7 @@ type Message struct {
 	Reachable nodes.Set // of an answer, and of a commit
 	Primaries nodes.Set
 	Weak      nodes.Set // nodes that lack what a Primary writes
+	Size      uint64    // of a resize, in sectors: what there is room for in an answer, the new size in a commit
 }
 
 // Vote is what a node says of a change that it tried.

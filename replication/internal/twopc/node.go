@@ -12,6 +12,8 @@ type Out struct {
 	To int
 	Message
 	Why Kind // of the end of an own transaction that was not made: No, or Retry
+
+	Parents, Asked nodes.Set // of an end: who asked us, and whom we asked
 }
 
 // Node is one member. Near are the nodes it is connected to; the caller keeps it up to date,
@@ -40,6 +42,7 @@ type transaction struct {
 	result    Vote
 	reachable nodes.Set
 	behind    nodes.Set // of a disconnect: what the target reaches without us
+	room      uint64    // of a resize: the least that anybody has, 0: nobody has told yet
 	answered  bool
 	deadline  int64
 }
@@ -181,6 +184,7 @@ func (n *Node) answer(from int, m Message) {
 	t.result.worse(m.Kind)
 	t.result.Primaries |= m.Primaries
 	t.result.Weak |= m.Weak
+	t.narrow(m.Size)
 	if t.Change.Link == Disconnects && t.Initiator == n.Self && t.Change.Target == from {
 		t.behind |= m.Reachable
 	} else {
@@ -197,7 +201,7 @@ func (v *Vote) worse(k Kind) {
 }
 
 func (t *transaction) vote() Message {
-	return Message{Kind: t.result.Kind, ID: t.ID, Change: t.Change, Reachable: t.reachable, Primaries: t.result.Primaries, Weak: t.result.Weak}
+	return Message{Kind: t.result.Kind, ID: t.ID, Change: t.Change, Reachable: t.reachable, Primaries: t.result.Primaries, Weak: t.result.Weak, Size: t.room}
 }
 
 // decide goes on when everybody has answered that we asked.
@@ -256,8 +260,8 @@ func (n *Node) finish(m, mine Message) {
 	t := n.now
 	n.now, n.last = nil, t.ID
 	t.asked.Each(func(to int) { n.send(to, m) })
-	n.Out = append(n.Out, Out{To: NoNode, Message: mine})
-	if m.Kind == Commit && n.Ruled != nil {
+	n.Out = append(n.Out, Out{To: NoNode, Message: mine, Parents: t.parents, Asked: t.asked})
+	if m.Kind == Commit && n.Ruled != nil && !t.Change.Resize.Is {
 		n.Ruled(m.Primaries)
 	}
 }

@@ -1,0 +1,237 @@
+package replication
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// A cluster resizes a volume by a transaction. A node has moved its meta data before it tells how
+// much room it has, so the commit waits for nothing: the next packet may be about the new space.
+// Mirrors change_cluster_wide_device_size.
+
+// anyRoom is what a node without a disk offers, in sectors.
+const anyRoom = math.MaxInt64 / unit.SectorSize
+
+// speaks9 tells whether a peer is there that speaks DRBD 9's dialect.
+func (c *Core) speaks9() bool {
+	for _, n := range c.connections() {
+		if n != nil && n.usable() && n.nine() {
+			return true
+		}
+	}
+	return false
+}
+
+// beingResized tells whether the transaction that runs is about the volume's size.
+func (d *Device) beingResized() bool {
+	ch := d.c.nine.two.Tally().Change
+	return ch.Resize.Is && ch.Volume == d.vol
+}
+
+// propose puts an administrator's resize to the cluster, and calls then with the answer.
+func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
+	d.sizing.own = &proposal{cmd: cmd, then: then}
+	d.c.when(d.c.nine.free, d.prepareResize)
+}
+
+// prepareResize begins the transaction. We vote last.
+func (d *Device) prepareResize() {
+	c, w := d.c, d.sizing.own
+	if rv, text := d.mayPropose(); !rv.OK() {
+		d.proposed(rv, text)
+		return
+	}
+	t := c.transactions()
+	id := twopc.ID{Initiator: t.Self, TID: uint32(c.random()) | 1}
+	t.Begin(c.now, id.TID, twopc.Change{Volume: d.vol, Target: twopc.NoNode,
+		Resize: twopc.Resize{Is: true, UserSize: uint64(w.cmd.Size), Flags: w.cmd.dds()}}, twopc.Vote{Kind: twopc.Later})
+	c.kick = true
+	c.when(func() bool { return t.Tally().ID != id || t.LeftToUs() }, func() {
+		if t.Tally().ID == id {
+			d.decideResize()
+			c.kick = true
+		}
+	})
+}
+
+// mayPropose checks what may have changed since the command was given.
+func (d *Device) mayPropose() (state.RV, string) {
+	if d.disk < state.Inconsistent || d.leaving {
+		return state.SSNoLocalDisk, "the disk was lost meanwhile"
+	}
+	if d.inMotion() {
+		return errResizeResync, ""
+	}
+	for _, p := range d.pds() {
+		if p != nil && p.disk == state.UpToDate && d.disk != state.UpToDate {
+			return state.SSNoUpToDateDisk, fmt.Sprintf("this disk can't be the source of new space: resize on node %d", p.conn.peer)
+		}
+	}
+	return state.SSSuccess, ""
+}
+
+// inMotion tells whether the bitmap is needed as it is: by an attach, a resync or a verify.
+func (d *Device) inMotion() bool {
+	for _, p := range d.pds() {
+		if p != nil && (p.repl > state.Established || p.conn.held > 0) {
+			return true
+		}
+	}
+	return d.disk == state.Attaching || d.disk == state.Negotiating
+}
+
+// decideResize commits the size that all have room for, if that is a new one.
+func (d *Device) decideResize() {
+	t, w := d.c.transactions(), d.sizing.own
+	votes, size := t.Tally(), d.size
+	switch w.rv, w.text = d.mayPropose(); {
+	case !w.rv.OK():
+	case votes.Kind != twopc.Yes:
+		w.rv, w.text = state.SSCWFailedByPeer, "a node is in a resync or a verify, or is Primary and would shrink: see the status of each"
+	default:
+		size, w.rv, w.text = d.agreeable(w.cmd, &votes)
+	}
+	if size == d.size {
+		t.Decide(twopc.No)
+		return
+	}
+	t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(size))
+}
+
+// agreeable is the size that the votes allow, and why that is not what was asked for.
+func (d *Device) agreeable(cmd *Command, votes *twopc.Message) (unit.Sector, state.RV, string) {
+	want := minNonZero(d.offer(), cmd.Size)
+	size := minNonZero(want, unit.Sector(votes.Size))
+	measured := votes.Reachable
+	for _, p := range d.pds() {
+		if p != nil && p.disk < state.Inconsistent {
+			measured &^= nodes.Of(int(p.conn.peer))
+		}
+	}
+	absent, some := d.diskOutside(measured)
+	stays := fmt.Sprintf("the volume stays at %d sectors", d.size)
+	switch {
+	case size < d.size && size != cmd.Size:
+		return d.size, errImplicitShrink, fmt.Sprintf("%s: a node has room for %d only", stays, size)
+	case size < d.size && (d.c.inUse() || votes.Primaries != 0):
+		return d.size, state.SSDeviceInUse, stays + ": a Primary's volume does not shrink"
+	case size > d.size && some && !cmd.Force:
+		return d.size, state.SSSuccess, fmt.Sprintf("%s until node %d is connected and has a disk", stays, absent)
+	case size == d.size && size < want && votes.Primaries != 0:
+		return size, state.SSNotSupported, stays + ": the backing device of a node has not grown, or the Primary's device is in use and its kernel can't resize it (UPDATE_SIZE, Linux 6.16)"
+	case size == d.size && size < want:
+		return size, state.SSSuccess, stays + ": that is what another node offers"
+	}
+	return size, state.SSSuccess, ""
+}
+
+// proposed answers the administrator.
+func (d *Device) proposed(rv state.RV, text string) {
+	w := d.sizing.own
+	d.sizing.own = nil
+	if rv.OK() {
+		d.userSize, d.conf.DiskSize = w.cmd.Size, w.cmd.Size
+	}
+	w.then(rv, text)
+}
+
+// tryResize takes part in another node's resize. We vote when the backing device is measured.
+func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
+	for _, n := range c.connections() {
+		if n != nil && n.wish != nil { // the shell measures nothing before that command has ended
+			return twopc.Vote{Kind: twopc.Retry}
+		}
+	}
+	id, d := m.ID, c.device(m.Change.Volume)
+	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.inMotion() && !d.moving && d.sizing == (sizing9{}) {
+		d.sizing.measuring = true
+		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
+	}
+	over := func() bool { return c.nine.two.Tally().ID != id }
+	c.waiters = append(c.waiters, waiter{ // not at once: the transaction does not wait for us yet
+		ready: func() bool { return over() || d == nil || d.bm == nil || !d.sizing.measuring && !d.moving },
+		then: func() {
+			if !over() {
+				c.voteOnResize(d)
+				c.kick = true
+			}
+		}})
+	c.kick = true
+	return twopc.Vote{Kind: twopc.Later}
+}
+
+// measured notes that the shell has answered Effects.Resize.
+func (d *Device) measured() {
+	if d.sizing.measuring {
+		d.sizing.measuring, d.c.kick = false, true
+	}
+}
+
+// voteOnResize tells how much room there is; d is nil if the volume is not configured here.
+func (c *Core) voteOnResize(d *Device) {
+	t := c.transactions()
+	switch asked := unit.Sector(t.Tally().Change.Resize.UserSize); {
+	case d != nil && (d.inMotion() || asked != 0 && asked < d.size && c.inUse()):
+		t.Decide(twopc.No)
+	case d == nil || d.disk < state.Inconsistent:
+		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
+	default:
+		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(d.offer()))
+	}
+}
+
+// resizeEnded does what a transaction about a size came to.
+func (c *Core) resizeEnded(o *twopc.Out) {
+	d := c.device(o.Change.Volume)
+	if d == nil {
+		return
+	}
+	if o.Kind == twopc.Commit {
+		d.commitSize(o)
+	}
+	switch w := d.sizing.own; {
+	case w == nil || o.Initiator != int(c.cfg.NodeID):
+	case o.Kind == twopc.Abort && o.Why == twopc.Retry:
+		w.tries = min(w.tries+1, 5)
+		c.whenOrAt(c.now+int64(c.random()%1e8)<<w.tries, func() bool { return false }, func() { c.when(c.nine.free, d.prepareResize) })
+	default:
+		d.proposed(w.rv, w.text)
+	}
+}
+
+// commitSize gives the volume the size that was agreed on. Mirrors drbd_commit_size_change.
+func (d *Device) commitSize(o *twopc.Out) {
+	size, asked := unit.Sector(o.Size), o.Change.Resize
+	disk := d.disk >= state.Negotiating
+	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.moving) {
+		for _, p := range d.pds() {
+			if p != nil && p.conn.usable() {
+				p.conn.fail(state.ProtocolError, fmt.Sprintf("volume %d can't follow node %d from %d to %d sectors", d.vol, o.Initiator, d.size, size))
+			}
+		}
+		return
+	}
+	for _, p := range d.pds() {
+		if p != nil && p.peerSize != 0 {
+			p.peerSize, p.peerHad = size, size
+		}
+	}
+	if d.pinned != 0 { // a block device that was made since the vote shows a part of the volume
+		d.pinned = size
+	}
+	if !disk {
+		d.setSize(size)
+		return
+	}
+	d.userSize, d.conf.DiskSize = unit.Sector(asked.UserSize), unit.Sector(asked.UserSize)
+	if clean := asked.Flags&wire.DDSFNoResync != 0; d.changeSize(size, clean) == sizeGrew && !clean {
+		d.syncNewSpace(o.Primaries, o.Parents, o.Asked)
+		d.claimForAbsent()
+	}
+}
