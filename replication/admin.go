@@ -217,16 +217,34 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		}
 	}
 	d.meta.writeBitmap(func(ok bool) {
-		if skip && p.conn.usable() {
+		if skip {
+			d.skipInitialSync(p)
+		}
+		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+	})
+}
+
+// skipInitialSync has the first peer, and all others that are there, take their disks for equal to ours.
+func (d *Device) skipInitialSync(first *PeerDevice) {
+	var equal []*PeerDevice
+	for _, p := range d.pds() {
+		if p != nil && p.conn.usable() && (p == first || p.repl == state.Established) {
 			p.sendUUIDs(uuid.FlagSkipInitialSync)
 			d.ids.DropBitmap(int(p.conn.peer))
 			d.ids.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // it will not say so
-			d.meta.dirty = true
-			c.request("cleared bitmap UUID", func(s *resource.State) {
-				d.of(s).Move(state.UpToDate)
-				p.of(s).Disk = state.UpToDate
-			})
+			equal = append(equal, p)
 		}
-		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+	}
+	if len(equal) == 0 {
+		return
+	}
+	d.meta.dirty = true
+	d.c.request("cleared bitmap UUID", func(s *resource.State) {
+		d.of(s).Move(state.UpToDate)
+		for _, p := range equal {
+			if p.disk >= state.Inconsistent || !p.conn.nine() {
+				p.of(s).Disk = state.UpToDate
+			}
+		}
 	})
 }
