@@ -15,12 +15,14 @@ var ackEvents = [...]reqEvent{
 	wire.PRecvAck:    recvAckedByPeer,
 	wire.PWriteAck:   writeAckedByPeer,
 	wire.PRSWriteAck: writeAckedByPeerAndSIS,
+
+	wire.PWriteAckInSync: writeAckedByPeerAndSIS,
 }
 
 // onBlockAck is the peer's word that it has a block. Mirrors got_BlockAck.
 func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
-	if k.BlockID == wire.IDSyncer {
+	if n.acksResync(k) {
 		p.resyncAcked(k.Sector, k.Size, true)
 		return nil
 	}
@@ -37,7 +39,7 @@ func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 // be gone. Mirrors got_NegAck.
 func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
-	if k.BlockID == wire.IDSyncer {
+	if n.acksResync(k) {
 		p.resyncAcked(k.Sector, k.Size, false)
 		return nil
 	}

@@ -89,8 +89,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	case r.thin && ev.Zero:
 		p.unacked--
-		k := &p.sendOn(wire.Data, wire.PRSDeallocated).Packet
-		k.Sector, k.Size = r.sector, r.bytes
+		p.sendDeallocated(r)
 		c.putPeerReq(r)
 		return
 	}

@@ -127,6 +127,10 @@ func (n *Connection) joined() {
 		if !n.usable() || p.established() {
 			return
 		}
+		if said := p.words().said; n.version >= 124 && said != nil && uuid.Same(said.Current, p.sent.Current) && p.sent.DirtyBits == 0 && p.weight() > 0 {
+			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
+			return
+		}
 		if err := c.onState(n, p, &Event{Now: c.now, Packet: &wire.Packet{Code: wire.PState, State: p.words().offer}}); err != nil {
 			n.fail(state.ProtocolError, err.Error())
 		}

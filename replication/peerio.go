@@ -221,7 +221,7 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 	case r.flags&wire.DPSendWriteAck != 0:
 		code := wire.PWriteAck
 		if p.repl.MaySetInSync() && r.flags&wire.DPMaySetInSync != 0 {
-			code = wire.PRSWriteAck
+			code = p.conn.ackInSync()
 			p.setInSync(r.sector, r.sectors())
 			p.rs.progress(p)
 		}

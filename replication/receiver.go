@@ -24,6 +24,8 @@ var dataHandlers = [0x60]packetHandler{
 	wire.PDataReply:        (*Core).onDataReply,
 	wire.PRSDataReply:      (*Core).onRSDataReply,
 	wire.PRSDeallocated:    (*Core).onRSDeallocated,
+	wire.PRSDeallocatedID:  (*Core).onRSDeallocated,
+	wire.PFlushRequests:    (*Core).onFlushRequests,
 	wire.PBarrier:          (*Core).onBarrier,
 	wire.PBitmap:           (*Core).onBitmap,
 	wire.PCompressedBitmap: (*Core).onBitmap,
@@ -64,6 +66,11 @@ var controlHandlers = [0x60]packetHandler{
 	wire.PRSCancel:       (*Core).onNegRSDReply,
 	wire.PRSIsInSync:     (*Core).onIsInSync,
 	wire.POVResult:       (*Core).onOVResult,
+	wire.POVResultID:     (*Core).onOVResult,
+	wire.PWriteAckInSync: (*Core).onBlockAck,
+	wire.PRSNegAck:       (*Core).onNegAck,
+	wire.PRSCancelAhead:  (*Core).onNegRSDReply,
+	wire.PFlushForward:   (*Core).onFlushForward,
 	wire.PBarrierAck:     (*Core).onBarrierAck,
 	wire.PStateChgReply:  (*Core).onStateChgReply,
 	wire.PConnStChgReply: (*Core).onStateChgReply,
@@ -74,7 +81,7 @@ var controlHandlers = [0x60]packetHandler{
 func ofConnection(code wire.Code) bool {
 	switch code {
 	case wire.PBarrier, wire.PUnplugRemote, wire.PDelayProbe, wire.PProtocol, wire.PProtocolUpdate, wire.PConnStChgReq,
-		wire.PPing, wire.PPingAck, wire.PBarrierAck, wire.PConnStChgReply:
+		wire.PPing, wire.PPingAck, wire.PBarrierAck, wire.PConnStChgReply, wire.PFlushRequests, wire.PFlushForward:
 		return true
 	}
 	return false

@@ -23,7 +23,7 @@ func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	case ack && p.repl > state.Established:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
 	case ack:
-		p.sendAck(wire.PNegAck, r.sector, r.bytes, r.id)
+		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
 	p.rs.dropRequest(r.idx)
 	p.dev.c.putPeerReq(r)
@@ -224,7 +224,7 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
 	} else {
 		p.rs.failed += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
-		p.sendAck(wire.PNegAck, r.sector, r.bytes, r.id)
+		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
 	c.putPeerReq(r)
 	p.more()

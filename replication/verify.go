@@ -208,7 +208,7 @@ func (c *Core) onOVReply(n *Connection, p *PeerDevice, ev *Event) error {
 	p.rs.sectOut -= uint64(r.sectors())
 	c.preqs.keep(r, k.Digest)
 	c.releasePeerReq(r)
-	r.kind = prOVCompare
+	r.kind, r.id = prOVCompare, k.BlockID
 	c.startPeerReq(r)
 	return nil
 }
@@ -229,7 +229,7 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 		result = wire.IDOutOfSync
 		p.differs(r.sector, r.sectors())
 	}
-	p.sendAck(wire.POVResult, r.sector, r.bytes, result)
+	p.sendVerified(r, result)
 	p.verified(r)
 }
 
@@ -241,7 +241,7 @@ func (c *Core) verifySkipped(r *peerReq) {
 		return
 	}
 	p.ov.skipped += uint64(r.sectors())
-	p.sendAck(wire.POVResult, r.sector, r.bytes, wire.IDInSync)
+	p.sendVerified(r, wire.IDInSync)
 	p.verified(r)
 }
 
@@ -267,7 +267,7 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil {
 		return err
 	}
-	switch k.BlockID {
+	switch verifyFound(k) {
 	case wire.IDOutOfSync:
 		p.differs(r.sector, r.sectors())
 	case wire.IDSkipped:

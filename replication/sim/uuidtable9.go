@@ -20,6 +20,7 @@ type side9 struct {
 	disk    state.Disk
 	decides bool // RESOLVE_CONFLICTS
 	async   bool // protocol A or B
+	spent   bool // neither has a bit set, at a level at which that ends a resync
 }
 
 const unsaid = ^uint64(0) &^ 1
@@ -62,7 +63,9 @@ func contains(list []uint64, v uint64) bool {
 }
 
 // missedEnd tells whether a still counts for b, which has the same data and counts for nobody.
-func missedEnd(a, b *side9) bool { return a.bm != 0 && a.bm != unsaid && a.bm != a.cur && b.bm == 0 }
+func missedEnd(a, b *side9) bool {
+	return !a.spent && a.bm != 0 && a.bm != unsaid && a.bm != a.cur && b.bm == 0
+}
 
 func lostDisk9(a, b *side9) bool {
 	u := a.bm
@@ -181,6 +184,8 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	a.decides, b.decides = p.resolve, !p.resolve
 	a.async = n.w.linkOf(n, p.node).Async
 	b.async = a.async
+	a.spent = n.w.linkOf(n, p.node).Version >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0
+	b.spent = a.spent
 	if raw, _ := compareUUIDs9(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.has(wire.UUIDFlagDiscardMyData) || b.has(wire.UUIDFlagDiscardMyData) {
 		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {
 			return

@@ -10,6 +10,9 @@ import (
 // Mirrors drbd_sync_handshake of DRBD 9.
 func Handshake(l *Link, self, peer *Said, in *uuid.Input) (uuid.Outcome, Verdict) {
 	l.Missed(self, peer)
+	if l.Version >= 124 && in.Self.DirtyBits == 0 && in.Peer.DirtyBits == 0 { // nothing is left of that resync
+		l.SourceMissedEnd, l.PeerMissedEnd = false, false
+	}
 	v := Compare(l, self, peer)
 	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
 	s, byDisks := l.byDisks(v, in.Self.Disk, in.Peer.Disk)

@@ -1,0 +1,66 @@
+package replication
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// From level 123 on a kernel ends no resync as a target before it has heard of every write that it
+// did not get. It asks the Primary, and waits for an answer from each node with good data:
+//
+//	target --P_FLUSH_REQUESTS--> Primary --peer acks, P_FLUSH_FORWARD--> others
+//	target <--P_FLUSH_REQUESTS_ACK-- Primary and others
+//
+// We answer, and don't ask.
+
+// onFlushRequests answers when all peers have been told who has our writes so far. Mirrors
+// receive_flush_requests.
+func (c *Core) onFlushRequests(n *Connection, _ *PeerDevice, ev *Event) error {
+	seq, upTo, session := ev.Packet.FlushSeq, c.nine.dagtag, n.session
+	gone := func() bool { return !n.usable() || n.session != session }
+	c.startEpoch()
+	c.when(func() bool { return gone() || c.overUpTo(upTo) }, func() {
+		if gone() {
+			return
+		}
+		c.sendPeerAcks9()
+		n.ackFlush(seq, c.cfg.NodeID)
+		for _, o := range c.connections() {
+			if o != nil && o != n && o.knowsFlush() {
+				o.send(wire.Control).Packet = wire.Packet{Code: wire.PFlushForward, FlushSeq: seq, NodeID: uint32(n.peer)}
+			}
+		}
+	})
+	return nil
+}
+
+// overUpTo tells whether our writes up to a dagtag have left the transfer log.
+func (c *Core) overUpTo(dagtag uint64) bool {
+	over := true
+	c.tl.walk(func(r *Request) bool {
+		over = !r.isWrite() || int64(r.dagtag-dagtag) > 0
+		return !r.isWrite()
+	})
+	return over
+}
+
+// onFlushForward answers at once: what the peer acks before it made us say is on its way. Mirrors
+// got_flush_forward.
+func (c *Core) onFlushForward(n *Connection, _ *PeerDevice, ev *Event) error {
+	k := ev.Packet
+	if k.NodeID >= md.MaxNodes {
+		return fmt.Errorf("node-id %d", k.NodeID)
+	}
+	if asker := c.connOf(uint8(k.NodeID)); asker != nil && asker.knowsFlush() {
+		asker.ackFlush(k.FlushSeq, n.peer)
+	}
+	return nil
+}
+
+func (n *Connection) knowsFlush() bool { return n.usable() && n.version >= 123 }
+
+func (n *Connection) ackFlush(seq uint64, primary uint8) {
+	n.send(wire.Data).Packet = wire.Packet{Code: wire.PFlushRequestsAck, FlushSeq: seq, NodeID: uint32(primary)}
+}
