@@ -91,7 +91,11 @@ func (d *Device) continues(said *uuid.Announced) bool {
 // new and the administrator said they are equal.
 func (c *Core) skipInitialSync(p *PeerDevice) {
 	d := p.dev
-	d.bm.ClearAll(p.slot)
+	for _, q := range d.pds() {
+		if q != nil && q.slot >= 0 {
+			d.bm.ClearAll(q.slot)
+		}
+	}
 	d.meta.writeBitmap(nil)
 	d.ids.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
 	d.meta.dirty = true
