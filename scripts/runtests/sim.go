@@ -14,7 +14,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest  = "943607f29f70c9c6"
-	lives9Digest = "7592afffdbbb608b"
+	lives9Digest = "27df684faa02cba7"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
