@@ -51,7 +51,9 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 		p.setOutOfSync(k.Sector, unit.SectorsOf(uint64(k.Size)))
 		return nil
 	}
-	if c.role == state.Primary && n.role == state.Primary && p.disk == state.UpToDate {
+	if c.cluster.is {
+		p.dev.newUUID = true // the news of its disk comes on the other stream
+	} else if c.role == state.Primary && n.role == state.Primary && p.disk == state.UpToDate {
 		// Its disk is gone; that comes on the other stream, and may never. If both nodes
 		// crash the generations have to tell whose data are newer.
 		p.contactLost()
@@ -111,7 +113,7 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 	if count != size {
 		return fmt.Errorf("barrier ack for %d writes of epoch %d, %d were sent", size, number, count)
 	}
-	if !c.several() {
+	if !c.cluster.is {
 		c.ackPeer9(n, first, count)
 	}
 	c.ackEpoch(n, number, first)

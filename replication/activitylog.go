@@ -61,6 +61,7 @@ func (d *Device) peerAL(r *peerReq) bool {
 	}
 	st, ticket := d.al.Begin(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
 	if st == actlog.Full {
+		d.freeLog()
 		d.meta.al = d.meta.al || d.al.Pending() > 0
 		return false
 	}

@@ -31,10 +31,6 @@ func (c *Core) onCommand(cmd *Command) {
 	case CmdDisconnect:
 		c.disconnect(cmd)
 	case CmdPrimary:
-		if c.noQuorum && !cmd.Force {
-			c.reply(cmd.ID, state.SSNoQuorum, "")
-			return
-		}
 		c.whenGone(-1, func() { c.promote(cmd) })
 	case CmdResumePrimary:
 		c.resumePrimary(cmd)
@@ -67,6 +63,7 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		if cmd.Attach != nil && d.bm != nil {
 			d.meta.pages = cmd.Attach.Pages
 		}
+		d.client = d.client || cmd.Client
 		d.detachDisk(cmd)
 	case CmdInvalidate:
 		d.invalidate(cmd)
@@ -102,6 +99,7 @@ func (c *Core) onPeerCommand(d *Device, cmd *Command) {
 	switch cmd.Kind {
 	case CmdPeerDeviceOpts:
 		p.conf = *cmd.PeerDev
+		p.followClient()
 		if n.usable() && p.established() {
 			p.sendSyncParam()
 		}
@@ -146,6 +144,12 @@ func (c *Core) connect(cmd *Command) {
 	case n.running:
 		c.reply(cmd.ID, state.SSInTransientState, "the connection is still going down")
 		return
+	}
+	for _, d := range c.vols {
+		if p := d.peers[n.idx]; d.bm != nil && p.slot < 0 && !p.conf.Client {
+			c.reply(cmd.ID, state.SSUnknownError, d.misfit())
+			return
+		}
 	}
 	if cmd.Net != nil {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
@@ -197,6 +201,11 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	p := d.connectedPeer()
+	if c.cluster.is && p != nil && cmd.ClearBitmap && d.unused() {
+		d.skipFirstSync(c.random())
+		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+		return
+	}
 	skip := p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
 	if !skip {
 		for _, q := range d.pds() {

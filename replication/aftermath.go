@@ -12,7 +12,6 @@ import (
 // after does what follows from a state change. Mirrors after_state_ch and
 // after_conn_state_ch of 8.4.
 func (c *Core) after(ch *change) {
-	c.followQuorum()
 	for k, d := range c.vols {
 		if k >= len(ch.old.Volumes) || k >= len(ch.is.Volumes) {
 			break // a new volume has no past
@@ -23,22 +22,16 @@ func (c *Core) after(ch *change) {
 			}
 		}
 		d.after(ch.old.Volumes[k].Disk, ch.is.Volumes[k].Disk)
-		if ch.old.Role != state.Primary && ch.is.Role == state.Primary {
+		if ch.old.Role != state.Primary && ch.is.Role == state.Primary && !c.cluster.is {
 			d.promotedAlone()
 		}
 	}
+	c.followQuorum()
 	c.afterSusp(ch)
 	c.callHelpers(ch)
 	for _, d := range c.vols {
 		d.updateFlags()
 	}
-}
-
-// pdMove is a change seen from one peer device.
-type pdMove struct {
-	disk, wasDisk state.Disk // ours
-	conn, wasConn resource.Connection
-	was, is       resource.PeerDevice
 }
 
 func (ch *change) toward(dev, conn int) *pdMove {
@@ -47,6 +40,20 @@ func (ch *change) toward(dev, conn int) *pdMove {
 }
 
 func (p *PeerDevice) after(m *pdMove) {
+	if p.dev.c.cluster.is {
+		p.afterInCluster(m)
+	} else {
+		p.afterInPair(m)
+	}
+	n := p.conn
+	p.afterRepl(m.was.Repl, m.is.Repl)
+	if m.wasConn.State == state.Connected && m.conn.State < state.Connected && n.c.role == state.Primary &&
+		n.net.Fencing != FPDontCare && m.is.Disk > state.Outdated {
+		n.fence()
+	}
+}
+
+func (p *PeerDevice) afterInPair(m *pdMove) {
 	d, n := p.dev, p.conn
 	if m.wasDisk == state.Inconsistent && m.was.Disk == state.Inconsistent &&
 		m.wasConn.Role == state.Secondary && m.conn.Role == state.Primary {
@@ -75,17 +82,6 @@ func (p *PeerDevice) after(m *pdMove) {
 		p.sendUUIDs(0) // the peer attached a disk
 		p.sendState()
 	}
-	p.afterRepl(m.was.Repl, m.is.Repl)
-	if m.wasConn.State == state.Connected && m.conn.State < state.Connected && n.c.role == state.Primary &&
-		n.net.Fencing != FPDontCare && m.is.Disk > state.Outdated {
-		n.fence()
-	}
-	if m.was.Disk != m.is.Disk && m.was.Repl == m.is.Repl {
-		p.gotData9()
-	}
-	if (m.was.Repl.IsSource() || m.was.Repl.IsTarget()) && m.is.Repl == state.Established && m.disk < state.UpToDate && n.usable() && n.c.several() {
-		p.sendState() // it gets the rest when we have it, or from others
-	}
 }
 
 // lostData is DRBD's test for having lost contact to data that the peer had.
@@ -100,7 +96,7 @@ func (m *pdMove) mayRefuse(role state.Role) bool {
 
 // afterRepl begins and ends the bookkeeping of a resync.
 func (p *PeerDevice) afterRepl(was, is state.Repl) {
-	if was != is {
+	if was != is && !p.dev.c.cluster.is {
 		p.finishLeft(was, is)
 	}
 	if was.Syncing() && !is.Syncing() || was == state.WFSyncUUID && is < state.WFSyncUUID {
@@ -109,7 +105,7 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 	if was != is && is.Syncing() {
 		p.resyncMoved(was, is)
 	}
-	if was == state.StartingSyncS && is <= state.Established {
+	if was == state.StartingSyncS && is <= state.Established && !p.dev.c.cluster.is {
 		p.fullSyncLost()
 	}
 	if was != is && is == state.Ahead {
@@ -126,6 +122,13 @@ func (d *Device) after(was, is state.Disk) {
 			d.passed = d.ids.Current()
 		}
 		d.startFailing()
+	}
+	if d.c.cluster.is {
+		if was == state.Attaching && is >= state.Negotiating {
+			d.announceAttach()
+		}
+		d.afterInCluster(was, is)
+		return
 	}
 	if (was == state.Attaching || was == state.Negotiating) && is == state.UpToDate && d.disk == is &&
 		d.c.role == state.Primary && d.lacking() != 0 && d.peerHasOurs() {
@@ -149,9 +152,6 @@ func (d *Device) after(was, is state.Disk) {
 				d.crashed = false
 			}
 		}
-	}
-	if was != is && is >= state.Inconsistent {
-		d.tellOthers9()
 	}
 }
 
@@ -256,17 +256,23 @@ func (d *Device) onlyPeer() *PeerDevice {
 
 // followQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
 func (c *Core) followQuorum() {
-	if c.cfg.Options.Quorum.Nodes == 0 && !c.noQuorum || !c.several() {
+	opts := &c.cfg.Options.Quorum
+	if opts.Nodes == 0 && !c.noQuorum || !c.cluster.is {
 		return
 	}
-	was := c.noQuorum
 	c.noQuorum = false
 	for _, d := range c.vols {
-		conf := quorum.Conf{Quorum: quorum.Rule(c.cfg.Options.Quorum.Nodes), Redundancy: quorum.Rule(c.cfg.Options.Quorum.Redundancy)}
-		d.quorate = quorum.Have(conf, d.votes(), d.quorate)
+		had := d.quorate
+		d.quorate = quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(), had)
 		c.noQuorum = c.noQuorum || !d.quorate
+		if had != d.quorate {
+			c.out.Trace = append(c.out.Trace, Transition{Kind: StQuorum, Vol: int(d.vol), Conn: -1, From: bit(had), To: bit(d.quorate), Why: "quorum"})
+		}
+		if had && !d.quorate && c.role == state.Primary {
+			c.runHandler("quorum-lost", d, nil)
+		}
 	}
-	freeze := c.noQuorum && c.role == state.Primary && c.cfg.Options.Quorum.Suspend && !c.failIO
+	freeze := c.noQuorum && c.role == state.Primary && opts.Suspend && !c.failIO
 	if frozen := c.susp&SuspQuorum != 0; freeze != frozen {
 		why := "quorum is back"
 		if freeze {
@@ -274,23 +280,11 @@ func (c *Core) followQuorum() {
 		}
 		c.request(why, func(s *resource.State) { s.Susp ^= SuspQuorum })
 	}
-	if was == c.noQuorum {
-		return
-	}
-	for _, d := range c.vols {
-		d.sendStates()
-		if c.role != state.Primary {
-			continue
-		}
-		if !d.quorate {
-			c.runHandler("quorum-lost", d, nil)
-		} else if !c.suspended() && d.disk == state.UpToDate && d.lacking() != 0 && d.peerHasOurs() {
-			d.newCurrentUUID(nil) // put off while it was not sure that nobody else goes on
-		}
-	}
 }
 
-// failsWithoutQuorum tells whether requests fail since too few nodes are there.
-func (c *Core) failsWithoutQuorum() bool {
-	return c.noQuorum && !c.cfg.Options.Quorum.Suspend
+func bit(on bool) uint8 {
+	if on {
+		return 1
+	}
+	return 0
 }

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -46,7 +48,7 @@ func (c *Core) begin9(a *agreement, meets *Connection, ch twopc.Change, vote two
 	}
 	if primary {
 		own.Primaries = nodes.Of(int(c.cfg.NodeID))
-		own.Weak = ^(c.near9() | own.Primaries | nodes.Of(max(ch.Target, 0)))
+		own.Weak = c.weakBeside(max(ch.Target, 0))
 	}
 	c.transactions().Begin(c.now, uint32(c.random())|1, ch, own)
 	c.kick = true
@@ -103,4 +105,13 @@ func (c *Core) timer9() int64 {
 		c.kick = true
 	}
 	return t.Next()
+}
+
+// weakBeside are the nodes that lack what we write as Primary, once we are connected to one more; none
+// if we have no data to write to.
+func (c *Core) weakBeside(node int) nodes.Set {
+	if c.cluster.is && !slices.ContainsFunc(c.vols, (*Device).hasData) {
+		return 0
+	}
+	return ^(c.near9() | c.self() | nodes.Of(node))
 }

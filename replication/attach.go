@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -65,7 +66,13 @@ func (d *Device) adoptDisk(cmd *Command) {
 	}
 	d.applyFullSync()
 	d.negotiated, d.negPeer = d.diskByFlags()
-	d.meta.dirty = true
+	d.meta.dirty, d.client = true, false
+	if c.peersConfigured()+len(d.unconfigured()) > 1 {
+		c.becomeCluster()
+	}
+	if c.cluster.is {
+		d.attached9()
+	}
 	c.request("attach", d.leaveAttaching)
 	d.meta.sync(func(ok bool) {
 		if !ok { // nobody closes the disk before its I/O has ended
@@ -84,7 +91,7 @@ func (d *Device) misfit() string {
 		return fmt.Sprintf("the backing device is too small: %d < %d sectors", next, d.size)
 	}
 	for _, p := range d.pds() {
-		if p != nil && p.slot < 0 {
+		if p != nil && p.slot < 0 && !p.conf.Client {
 			return fmt.Sprintf("Not enough free bitmap slots: none is left for node %d", p.conn.peer)
 		}
 	}
@@ -96,6 +103,9 @@ func (d *Device) misfit() string {
 func (d *Device) rival() string {
 	p := d.upToDatePeer()
 	if p == nil || !d.c.inUse() || d.ids.MayExpose(d.ids.Current()) {
+		return ""
+	}
+	if kin := p.words().said; d.c.cluster.is && kin != nil && d.descent().KinTo(kin) <= uuid9.Older {
 		return ""
 	}
 	in := p.handshakeInput(p.disk, p.conn.role)
@@ -135,7 +145,9 @@ func (d *Device) leaveAttaching(s *resource.State) {
 	d.of(s).Move(d.negotiated)
 	for _, p := range d.pds() {
 		if p != nil && p.conn.state < state.Connected {
-			p.of(s).Disk = d.negPeer
+			if p.of(s).Disk = d.negPeer; d.c.cluster.is && p.excused {
+				p.of(s).Disk = state.Outdated
+			}
 		}
 	}
 }
@@ -143,7 +155,7 @@ func (d *Device) leaveAttaching(s *resource.State) {
 // forgetUnseen takes back a generation that may have reached the disk as it failed: peers that
 // went on know the one before it.
 func (d *Device) forgetUnseen(s *md.Superblock) {
-	if d.unseen == 0 || !uuid.Same(s.CurrentUUID, d.unseen) {
+	if d.unseen == 0 || d.c.cluster.is || !uuid.Same(s.CurrentUUID, d.unseen) {
 		return
 	}
 	for i := range s.Peers {
@@ -177,7 +189,7 @@ func (d *Device) take(a *Attach) {
 	d.failing, d.errors = false, 0
 	d.evict = d.evict[:0]
 	d.meta.attach(a.Pages)
-	d.meta.stable = a.Super.Flags
+	d.meta.stable, d.meta.stableGen = a.Super.Flags, a.Super.CurrentUUID
 	d.newLog()
 }
 

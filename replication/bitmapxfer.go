@@ -1,36 +1,10 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
-
-// slotBits shows one slot of a bitmap to the codec.
-type slotBits struct {
-	b    *bitmap.Bitmap
-	slot int
-}
-
-func (s slotBits) NextSet(from unit.Bit) unit.Bit {
-	if i, ok := s.b.FindNext(s.slot, from); ok {
-		return i
-	}
-	return s.b.Bits()
-}
-
-func (s slotBits) NextClear(from unit.Bit) unit.Bit {
-	if i, ok := s.b.FindNextClear(s.slot, from); ok {
-		return i
-	}
-	return s.b.Bits()
-}
-
-func (s slotBits) SetBits(from, end unit.Bit) {
-	s.b.Set(s.slot, from, min(end, s.b.Bits()))
-}
 
 // chunksInFlight is how many packets of a bitmap are sent ahead of TCP.
 const chunksInFlight = 16
@@ -75,6 +49,7 @@ func (p *PeerDevice) pumpBitmap() {
 		if !s.codec.Next(&k, slotBits{p.dev.bm, p.slot}, mem[:0:n.level().BitmapChunk()]) {
 			then := s.then
 			*s = bitmapSender{}
+			n.c.unsettle()
 			if then != nil {
 				then()
 			}
@@ -120,6 +95,10 @@ func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	p.recv = bitmapReceiver{}
+	if c.cluster.is {
+		p.gotBitmap9()
+		return nil
+	}
 	switch p.repl {
 	case state.WFBitMapT:
 		if n.nine() {
@@ -133,4 +112,21 @@ func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 		p.startSource()
 	}
 	return nil
+}
+
+// gotBitmap9 takes a whole bitmap: the answer to our offer, or one of the peer's.
+func (p *PeerDevice) gotBitmap9() {
+	switch w, peers := p.words(), state.Repl(p.lastConn); {
+	case p.repl == state.WFBitMapS && peers == state.WFBitMapS:
+		w.crossed = true
+	case p.repl == state.WFBitMapS:
+		p.startSource()
+	case p.conn.ours() && peers != state.WFBitMapS: // of a resync that a lost disk has ended
+	default:
+		w.offered = true
+		if !p.conn.ours() {
+			w.course = courseTake
+		}
+	}
+	p.dev.c.unsettle()
 }

@@ -63,6 +63,7 @@ type Command struct {
 	Force       bool
 	ClearBitmap bool
 	NoResync    bool
+	Client      bool // new volume, detach: it is meant to have no disk
 	Asked       bool // the answer to Effects.Resize
 	Undo        bool // secondary: the promotion before came to nothing, nobody had a device to open
 	Size        unit.Sector

@@ -70,7 +70,7 @@ func (p *PeerDevice) wentAhead() {
 // newGeneration9 begins a generation that a peer lacks from which writes are kept from now on: when
 // they meet anew, equal ones would pass for equal data.
 func (p *PeerDevice) newGeneration9() {
-	if own := p.gen(); p.conn.nine() && p.dev.ids.HasOurs(&own) {
+	if own := p.gen(); p.conn.nine() && !p.dev.c.cluster.is && p.dev.ids.HasOurs(&own) {
 		p.dev.newCurrentFor(p.dev.lacking()|nodes.Of(int(p.conn.peer)), p.dev.c.random(), p.dev.tellUUIDs)
 	}
 }

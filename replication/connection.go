@@ -63,10 +63,6 @@ type Connection struct {
 
 	got    gotWrites
 	before uint64 // our dagtag when the connection last ended
-	agreed bool   // with the peer, on who got more of the writes of a node that is gone
-	gone   bool   // it broke, and what the peer sent last is marked for the others
-	lost   uint8  // a node that the peer had lost when we met, and
-	lostAt uint64 // how far it had got in its writes, 0: none
 
 	held    int // handlers that run before a resync
 	chunks  int // bitmap chunks in flight

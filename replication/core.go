@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -34,16 +33,15 @@ type Core struct {
 	epoch currentEpoch
 	nine  cluster9
 
+	cluster membership
+
 	changing bool
 	old, new resource.State // of the change that is made
 	changes  []change       // made, and not followed up yet
 	settling bool           // after runs
 	wishes   []agreement    // state changes that wait for a peer's agreement
 	own      ownWrites
-	ruling   nodes.Set        // who was Primary when the cluster last made a change
-	told9    bool             // that is news
 	noQuorum bool             // a volume lacks it
-	written  bool             // a peer is Primary
 	rising   []func(state.RV) // who waits for the cluster's agreement to our promotion
 	waiters  []waiter
 	demoting bool // new requests wait until we are Secondary, or not, or for the next core
@@ -73,6 +71,13 @@ type currentEpoch struct {
 
 // change is a state change: what was and what is.
 type change struct{ old, is resource.State }
+
+// pdMove is a change seen from one peer device.
+type pdMove struct {
+	disk, wasDisk state.Disk // ours
+	conn, wasConn resource.Connection
+	was, is       resource.PeerDevice
+}
 
 // agreement is a wish that is on its way. Mirrors drbd_req_state with CS_CLUSTER_WIDE.
 type agreement struct {
@@ -159,27 +164,6 @@ func (c *Core) position(d *Device) int {
 // connections returns the live part of the table; entries may be nil.
 func (c *Core) connections() []*Connection { return c.conns[:c.nconn] }
 
-// several tells whether more than one peer is configured.
-func (c *Core) several() bool {
-	k := 0
-	for _, n := range c.connections() {
-		if n != nil {
-			k++
-		}
-	}
-	return k > 1
-}
-
-// writers is how many Primaries we are connected to.
-func (c *Core) writers() (k int) {
-	for _, n := range c.connections() {
-		if n != nil && n.usable() && n.role == state.Primary {
-			k++
-		}
-	}
-	return k
-}
-
 // connOf returns the connection to a node, or nil.
 func (c *Core) connOf(node uint8) *Connection {
 	for _, n := range c.connections() {
@@ -232,4 +216,13 @@ func (c *Core) reply(id uint64, rv state.RV, text string) {
 	if id != 0 {
 		c.out.Reply = append(c.out.Reply, Reply{id, rv, text})
 	}
+}
+
+func (c *Core) peersConfigured() (k int) {
+	for _, n := range c.connections() {
+		if n != nil {
+			k++
+		}
+	}
+	return k
 }

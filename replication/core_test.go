@@ -267,12 +267,16 @@ func TestCore_NoSlot(t *testing.T) {
 	r.bitmap()
 }
 
-// A second peer for a disk with one slot.
+// A second peer for a disk with one slot connects only if it is to have no disk.
 func TestCore_NoSlotForNewPeer(t *testing.T) {
 	r := newRig(t)
 	r.pair()
-	id := r.command(Command{Kind: CmdNewPeer, Peer: 2, Net: &r.net})
-	if _, made := r.c.ConnOf(2); made || r.replies[id].OK() || r.c.nconn != 1 {
-		t.Errorf("new-peer: %v, made %v", r.replies[id], made)
+	r.command(Command{Kind: CmdNewPeer, Peer: 2, Net: &r.net})
+	if id := r.command(Command{Kind: CmdConnect, Peer: 2}); r.replies[id].OK() || r.c.connOf(2).state != state.StandAlone {
+		t.Errorf("connect: %v, %v", r.replies[id], r.c.connOf(2).state)
+	}
+	r.command(Command{Kind: CmdPeerDeviceOpts, Peer: 2, PeerDev: &PeerDeviceConf{Client: true}})
+	if id := r.command(Command{Kind: CmdConnect, Peer: 2}); !r.replies[id].OK() {
+		t.Errorf("connect to a client: %v", r.replies[id])
 	}
 }

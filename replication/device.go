@@ -2,7 +2,6 @@ package replication
 
 import (
 	"fmt"
-	"github.com/urbd/urbd/replication/internal/nodes"
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
@@ -61,7 +60,9 @@ type Device struct {
 	unflushed  bool             // a resync wrote since the last flush
 	cached     bool             // an application wrote since the activity log last had it flushed
 	quorate    bool             // enough of its nodes are there
-	clients    nodes.Set        // peers that are meant to have no disk
+	client     bool             // it is meant to have no disk
+	absent     uint32           // slots that count for nodes without a connection
+	place      place            // in a cluster
 	leaving    bool             // a detach was agreed on
 	removing   bool             // the peers are told that the volume goes: nobody uses it any more
 	removed    bool             // who asked for that was told so: it waits for the last word of the peers
@@ -88,20 +89,21 @@ type Device struct {
 // metaQueue serialises the meta-data I/O of a volume, as DRBD's one meta-data
 // buffer does. An activity-log transaction costs no allocation.
 type metaQueue struct {
-	dev    *Device
-	pages  []byte
-	jobs   []metaJob
-	phase  metaPhase
-	cur    metaJob
-	left   int      // I/Os of this phase that are out
-	bad    bool     // one of this job failed
-	al     bool     // a transaction is wanted
-	dirty  bool     // the superblock differs from the one on disk
-	flags  md.Flags // of the superblock that is being written
-	stable md.Flags // of the one on disk
-	next   int      // bitmap page to go on with
-	inUse  [bitmapPagesInFlight]int32
-	staged int // pages that are encoded and wait for a flush
+	dev            *Device
+	pages          []byte
+	jobs           []metaJob
+	phase          metaPhase
+	cur            metaJob
+	left           int      // I/Os of this phase that are out
+	bad            bool     // one of this job failed
+	al             bool     // a transaction is wanted
+	dirty          bool     // the superblock differs from the one on disk
+	flags          md.Flags // of the superblock that is being written
+	stable         md.Flags // of the one on disk
+	next           int      // bitmap page to go on with
+	inUse          [bitmapPagesInFlight]int32
+	gen, stableGen uint64 // current UUID of the superblock that is being written, and of the one on disk
+	staged         int    // pages that are encoded and wait for a flush
 }
 
 // metaJob is one thing to bring to the disk. Jobs of a volume are done one

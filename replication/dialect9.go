@@ -33,6 +33,10 @@ type link9 struct {
 	tagged  bool   // the peer knows how far our writes have got
 	dagtag  uint64 // what it knows
 
+	owed   nodes.Set // writers that we have lost, and it is yet to hear of
+	lost   uint8     // one that it has lost, and
+	lostAt uint64    // how far it got in its writes, 0: none
+
 	words map[uint16]*words9 // by volume
 }
 
@@ -41,6 +45,8 @@ type words9 struct {
 	said  *uuid9.Said    // what the peer last said of its generations, nil: nothing
 	told  uuid9.Said     // what it was told
 	offer wire.StateWord // its P_STATE of the connect transaction, in 8.4's numbers; 0: none yet
+
+	dealings
 }
 
 // words are what was said of a volume since the connection came up.
@@ -75,3 +81,6 @@ func (c *Core) near9() (near nodes.Set) {
 	}
 	return near
 }
+
+// far tells whether we are not connected to one of some nodes.
+func (c *Core) far(set nodes.Set) bool { return set&^(c.near9()|c.self()) != 0 }

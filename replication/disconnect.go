@@ -35,7 +35,7 @@ func (c *Core) disconnect(cmd *Command) {
 		return
 	}
 	w := wish{kind: wantDisconnect, outdatesPeer: rv == state.SSPrimaryNOP}
-	if c.cfg.Options.Quorum.Nodes != 0 && c.several() && c.role != n.role { // else it might go on, and would count
+	if c.cfg.Options.Quorum.Nodes != 0 && c.cluster.is && c.role != n.role { // else it might go on, and would count
 		w.outdatesSelf, w.outdatesPeer = n.role == state.Primary, c.role == state.Primary
 	}
 	c.askDisconnect(n, cmd, w)
@@ -46,6 +46,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w wish) {
 		switch {
 		case rv.OK() || !n.usable():
 			n.leaving = append(n.leaving, cmd.ID)
+			n.agreedDown = n.agreedDown || c.cluster.is && rv.OK()
 			if w.outdatesPeer && rv.OK() {
 				c.request("disconnect", func(s *resource.State) {
 					n.pds(func(p *PeerDevice) {

@@ -85,7 +85,7 @@ func (d *Device) lastFlush() bool {
 // see from now on: it may have started while we still had a disk. One whose resync
 // ended for us but not for it has another's.
 func (d *Device) exposePeer() {
-	if p := d.upToDatePeer(); p != nil {
+	if p := d.upToDatePeer(); p != nil && !d.c.cluster.is {
 		if said, ok := d.ids.Heard(int(p.conn.peer)); ok && said.Flags&uuid.FlagInconsistent == 0 {
 			d.ids.Expose(said.Current)
 		}

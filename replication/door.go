@@ -60,7 +60,7 @@ func (d *Device) pend(r *Request) {
 // inc_ap_bio.
 func (d *Device) admit(r *Request) bool {
 	c := d.c
-	if !c.failIO && (c.resuming || c.suspended() || c.demoting || d.frozen > 0 || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
+	if !c.failIO && (c.resuming || c.suspended() || c.demoting || d.frozen > 0 || d.place.closed || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
 		return false
 	}
 	if c.role != state.Primary || c.failIO || c.failsWithoutQuorum() || r.end() > d.size {

@@ -159,6 +159,7 @@ const (
 	StCurrentUUID // the current UUID changed
 	StSize        // the size of a volume changed
 	StOutOfSync   // an online verify found differences; Why says where
+	StQuorum      // From/To: 1 if the volume has it
 )
 
 // Transition is one change of state, for the log and for admin events.

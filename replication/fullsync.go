@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"cmp"
+
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -16,6 +18,12 @@ func (p *PeerDevice) mayFullSync(source bool) state.RV {
 // of bitmaps: StartingSyncS or StartingSyncT.
 func (p *PeerDevice) startFullSync(source bool) {
 	c := p.dev.c
+	if c.cluster.is && p.conn.ours() { // a source is found as for any other disk that lacks data
+		if !source {
+			p.dev.discardAll(func(bool) {})
+		}
+		return
+	}
 	to := state.StartingSyncT
 	if source {
 		to = state.StartingSyncS
@@ -86,13 +94,15 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 func (d *Device) invalidate(cmd *Command) {
 	c := d.c
 	p := d.connectedPeer()
+	if c.cluster.is {
+		p = cmp.Or(d.directLeader(), d.upToDatePeer(), p)
+	}
 	if p == nil {
 		if rv := c.states().MayInvalidate(c.position(d)); !rv.OK() {
 			c.reply(cmd.ID, rv, "")
 			return
 		}
-		c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
-		d.setAllBits(func(ok bool) {
+		d.discardAll(func(ok bool) {
 			if !ok {
 				c.reply(cmd.ID, state.SSUnknownError, "the meta data could not be written")
 				return
@@ -118,21 +128,30 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 		return
 	}
 	c.request("invalidate-remote", func(s *resource.State) { p.of(s).Disk = state.Inconsistent })
-	if d := p.dev; d.newUUID && d.disk == state.UpToDate && d.peerHasOurs() {
+	if d := p.dev; d.newUUID && !c.cluster.is && d.disk == state.UpToDate && d.peerHasOurs() {
 		d.newUUID = false // it waits for I/O to be resumed; without it nothing would be resynchronised
 		d.newCurrentUUID(nil)
 	}
 	p.fullSync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
 }
 
-func (d *Device) setAllBits(then func(bool)) {
-	for _, p := range d.pds() {
-		if p != nil && p.slot >= 0 {
-			p.fullSync(then)
-			return
+// discardAll makes our disk Inconsistent, and all of it dirty toward each peer.
+func (d *Device) discardAll(then func(ok bool)) {
+	d.c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	left, all := 1, true
+	done := func(ok bool) {
+		all = all && ok
+		if left--; left == 0 {
+			then(all)
 		}
 	}
-	then(true)
+	for _, p := range d.pds() {
+		if p != nil && p.slot >= 0 {
+			left++
+			p.fullSync(done)
+		}
+	}
+	done(true)
 }
 
 // fullSync marks everything dirty toward a peer and has it written, protected

@@ -28,7 +28,6 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 	}
 	d.ids.Begin(lacking, next, d.c.role == state.Primary)
 	d.forgetAcks()
-	d.announce9(lacking)
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
 	d.syncHeld(func(ok bool) {
 		if !ok {
@@ -81,6 +80,9 @@ func (d *Device) forgetAcks() {
 // under way when I/O was suspended is answered nevertheless, and a peer that is back
 // before I/O is resumed must not pass for equal.
 func (d *Device) generationDue() bool {
+	if d.c.cluster.is {
+		return d.awaitsTurn() || d.superHold > 0
+	}
 	if d.newUUID && d.bm != nil && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newUUID = false
 		d.newCurrentUUID(d.tellUUIDs)
@@ -115,57 +117,19 @@ func (p *PeerDevice) contactLost() {
 	d := p.dev
 	primary := d.c.role == state.Primary && !d.c.handed
 	for _, q := range d.pds() {
-		primary = primary || q != nil && q.conn.role == state.Primary && !(q.conn.nine() && d.c.several()) // there its own word counts
+		primary = primary || q != nil && q.conn.role == state.Primary
 	}
 	lacking := d.lacking() | nodes.Of(int(p.conn.peer))
 	hasOurs := d.ids.Any(lacking, d.ids.HasOurs)
 	switch {
-	case !primary || d.bm == nil || d.disk < state.UpToDate || d.c.failsWithoutQuorum():
+	case !primary || d.bm == nil || d.disk < state.UpToDate:
 	case d.c.suspended():
 		d.newUUID = d.newUUID || hasOurs
-	case hasOurs && d.c.cfg.Options.Quorum.Nodes != 0 && d.c.several():
-		d.beginIfQuorate()
 	case !hasOurs:
 		d.forgetAcks()
 	default:
 		d.newCurrentFor(lacking, d.besideLostDisk(), d.tellUUIDs)
 	}
-}
-
-// beginIfQuorate begins a generation once those peers have answered that seem to be there: if they
-// are gone, too, others may go on, and ours would be split brain. No write is completed meanwhile.
-func (d *Device) beginIfQuorate() {
-	c := d.c
-	d.superHold++
-	c.whenAllAnswered(func() {
-		d.superHold--
-		switch {
-		case c.suspended():
-			d.newUUID = d.newUUID || d.peerHasOurs()
-		case !c.noQuorum && d.disk == state.UpToDate && d.peerHasOurs():
-			d.newCurrentUUID(d.tellUUIDs)
-		}
-		c.releaseHeld()
-	})
-}
-
-// whenAllAnswered calls then when each peer has answered a ping, or has gone.
-func (c *Core) whenAllAnswered(then func()) {
-	left := map[*Connection]uint32{}
-	for _, n := range c.connections() {
-		if n != nil && n.usable() {
-			left[n] = n.session
-			n.afterPing(func() { delete(left, n) })
-		}
-	}
-	c.when(func() bool {
-		for n, session := range left {
-			if n.usable() && n.session == session {
-				return false
-			}
-		}
-		return true
-	}, then)
 }
 
 // writesAlone starts a generation if the peer is a Primary without a disk: what
@@ -233,7 +197,7 @@ func (d *Device) passedOn() uuid.Flags {
 // our generation, such as those of new space: if the connection breaks before they are
 // synchronised, the next handshake finds them.
 func (p *PeerDevice) claimBitmap() {
-	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 {
+	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.cluster.is {
 		d.ids.Claim(int(p.conn.peer), d.c.random())
 		d.meta.sync(nil)
 	}

@@ -49,7 +49,7 @@ func (c *Core) peerPromotes(n *Connection, p *PeerDevice, raises bool) state.RV 
 	}
 	c.request("peer promotes", func(s *resource.State) {
 		n.of(s).Role = state.Primary
-		if raises {
+		if raises && !c.cluster.is {
 			p.of(s).Disk = state.UpToDate
 		}
 	})

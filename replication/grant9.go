@@ -17,6 +17,9 @@ func (c *Core) carryOut9() {
 		c.kick = true // somebody may wait for the next one
 		o := t.Out[0]
 		t.Out = t.Out[1:]
+		if o.To == twopc.NoNode && o.Kind == twopc.Commit && !o.Change.Resize.Is {
+			c.ruled(&o.Message)
+		}
 		switch {
 		case o.To != twopc.NoNode:
 			c.send9(o.To, &o.Message)
@@ -58,6 +61,9 @@ func (c *Core) send9(to int, m *twopc.Message) {
 		q.SetChange(wire.StateWord(m.Change.Mask), wire.StateWord(m.Change.Value))
 	case m.Kind == twopc.Commit:
 		q.Body = [2]uint64{uint64(m.Primaries), uint64(m.Reachable)}
+		if m.Primaries != 0 && m.Weak == 0 {
+			q.Flags |= wire.TwoPCPriIncapable
+		}
 	}
 	k.TwoPC = q
 	n.send(wire.Data).Packet = k
@@ -97,7 +103,9 @@ func message9(k *wire.Packet, reachable bool) twopc.Message {
 	q := k.TwoPC
 	m.ID, m.Reach = twopc.ID{Initiator: int(q.Initiator), TID: q.TID}, nodes.Set(q.NodesToReach)
 	if m.Change.Volume, m.Change.Target = k.Volume, int(q.Target); m.Kind != twopc.Prepare {
-		m.Primaries = nodes.Set(q.Body[0])
+		if m.Primaries = nodes.Set(q.Body[0]); q.Flags&wire.TwoPCPriIncapable == 0 {
+			m.Weak = ^m.Primaries // a commit tells no more than that there are some
+		}
 		if reachable && q.Flags&wire.TwoPCHasReachable != 0 {
 			m.Reachable = nodes.Set(q.Body[1])
 		}
@@ -132,10 +140,10 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	}
 	v := twopc.Vote{Kind: twopc.Yes}
 	if self := nodes.Of(int(c.cfg.NodeID)); c.inUse() {
-		v.Primaries, v.Weak = self, ^(c.near9() | self | nodes.Of(m.Initiator))
+		v.Primaries, v.Weak = self, c.weakBeside(m.Initiator)
 	}
 	n := c.connOf(uint8(m.Initiator))
-	if n == nil || m.Change.Target != twopc.NoNode && m.Change.Target != int(c.cfg.NodeID) {
+	if !c.concerns(n, m) {
 		return v // it is between others
 	}
 	if m.Change.Link == twopc.Connects {
@@ -150,6 +158,14 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		}
 	})
 	return v
+}
+
+// concerns tells whether a change is about us and its initiator, to whom n leads.
+func (c *Core) concerns(n *Connection, m *twopc.Message) bool {
+	if n == nil || m.Change.Target != twopc.NoNode && m.Change.Target != int(c.cfg.NodeID) {
+		return false
+	}
+	return n.usable() && (n.link.joined || m.Change.Link == twopc.Connects) || !c.cluster.is
 }
 
 // of9 calls f for the peer devices that a change is about.
@@ -184,7 +200,7 @@ func (p *PeerDevice) mayGrant(w wish) state.RV {
 // make9 makes the change of another node.
 func (c *Core) make9(m *twopc.Message) {
 	n := c.connOf(uint8(m.Initiator))
-	if n == nil || m.Change.Target != twopc.NoNode && m.Change.Target != int(c.cfg.NodeID) {
+	if !c.concerns(n, m) {
 		return
 	}
 	switch w := wish9(&m.Change); m.Change.Link {

@@ -30,7 +30,7 @@ func (c *Core) handOver(cmd *Command) {
 
 // atRest tells whether every request in our hands waits at a door, and the peers
 // have everything that was completed on stable storage, or are known not to.
-func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 }
+func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() }
 
 // handedOver has PRIMARY_IND cleared and answers when that is stable.
 func (c *Core) handedOver(cmd *Command) {

@@ -28,6 +28,7 @@ func (c *Core) onConnUp(ev *Event) {
 	if n.more84() {
 		return
 	}
+	c.cluster.is = c.cluster.is && n.nine()
 	c.request("connected", func(s *resource.State) { n.of(s).Move(state.Connected) })
 	n.sendProtocol(wire.PProtocol)
 	if n.nine() {
@@ -37,21 +38,13 @@ func (c *Core) onConnUp(ev *Event) {
 	}
 }
 
-func (c *Core) peersConfigured() (k int) {
-	for _, n := range c.connections() {
-		if n != nil {
-			k++
-		}
-	}
-	return k
-}
-
 // connected starts everything over that lives as long as a connection.
 func (p *PeerDevice) connected() {
 	p.seq, p.peerSeq, p.lastConn, p.syncUUID, p.unsized = 0, 0, 0, 0, 0
 	p.dev.ids.Forget(int(p.conn.peer))
 	p.dev.before = nil // the peer hears of our generation
 	p.peerSize, p.peerMax = 0, 0
+	delete(p.conn.link.words, p.dev.vol)
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 	p.leaving, p.resizing, p.grew, p.late = false, false, false, false
 }

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"fmt"
+
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
@@ -13,7 +15,6 @@ import (
 
 // connect9 goes on with a connection that has its streams: the lower node-id begins.
 func (n *Connection) connect9() {
-	n.lostAt = 0
 	if n.c.cfg.NodeID < n.peer {
 		n.meet9()
 	}
@@ -38,11 +39,6 @@ func (n *Connection) meet9() {
 // introduce9 tells the peer all that it compares.
 func (n *Connection) introduce9() {
 	n.told = n.c.role
-	for _, w := range n.c.connections() {
-		if w != nil && w != n && w.gone && w.got.dagtag != 0 {
-			n.tellLost(w)
-		}
-	}
 	n.pds(func(p *PeerDevice) { p.introduce(state.Repl(state.Connecting)) })
 }
 
@@ -89,11 +85,13 @@ func (p *PeerDevice) clash() string {
 	if err != nil {
 		return err.Error()
 	}
+	if c.cluster.is && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.outruns() {
+		return fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.ids.Exposed)
+	}
 	if p.words().said == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
 		return ""
 	}
-	in := p.handshakeInput(real, role)
-	out := p.compare9(&in)
+	out := p.meeting(real, role)
 	if out.Action != uuid.Disconnect {
 		return ""
 	}
@@ -122,22 +120,29 @@ func (n *Connection) refuse9() {
 // joined makes a connection: what the peer told while it was prepared counts from now on.
 func (n *Connection) joined() {
 	c := n.c
-	n.link.joined, n.link.met, n.gone = true, true, false
+	n.link.joined, n.link.met = true, true
 	n.pds(func(p *PeerDevice) {
 		if !n.usable() || p.established() {
 			return
 		}
-		if said := p.words().said; n.version >= 124 && said != nil && uuid.Same(said.Current, p.sent.Current) && p.sent.DirtyBits == 0 && p.weight() > 0 {
+		if said := p.words().said; n.version >= 124 && !(c.cluster.is && n.ours()) && said != nil && uuid.Same(said.Current, p.sent.Current) && p.sent.DirtyBits == 0 && p.weight() > 0 {
 			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
 			return
 		}
-		if err := c.onState(n, p, &Event{Now: c.now, Packet: &wire.Packet{Code: wire.PState, State: p.words().offer}}); err != nil {
+		var err error
+		if c.cluster.is {
+			err = p.onMemberState(p.words().offer)
+		} else {
+			err = c.onState(n, p, &Event{Now: c.now, Packet: &wire.Packet{Code: wire.PState, State: p.words().offer}})
+			p.equal9()
+		}
+		if err != nil {
 			n.fail(state.ProtocolError, err.Error())
 		}
-		p.equal9()
-		p.upgrade9()
-		p.leaveOthers()
 	})
+	if c.cluster.is && n.usable() {
+		n.discardOnce, n.refused = false, false
+	}
 }
 
 // compare is the handshake of a volume in the connection's dialect.
@@ -151,48 +156,38 @@ func (p *PeerDevice) compare(in *uuid.Input) uuid.Outcome {
 // compare9 is the handshake of a volume by 9's rules.
 func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	n := p.conn
-	if p.words().said == nil || p.leftToPrimary(in) {
+	if p.words().said == nil {
 		return uuid.Outcome{}
 	}
-	l := uuid9.Link{Self: int(n.c.cfg.NodeID), Peer: int(n.peer), Version: n.version, Async: n.net.Protocol != ProtocolC, ResolveConflicts: n.resolve}
+	l := p.link9()
 	said, _ := p.dev.ids.Heard(l.Peer)
 	in.Peer.Announced = said
 	if !p.established() {
 		l.Missed(&p.words().told, p.words().said)
 	}
-	out, v := uuid9.Handshake(&l, &p.words().told, p.words().said, in)
-	if n.c.several() && (out.Result.IsSource() && in.Self.Disk == state.Inconsistent || out.Result.IsTarget() && in.Peer.Disk == state.Inconsistent) {
-		return uuid.Outcome{} // whose data are newer is getting the rest of them from a third node
+	out, v := uuid9.Handshake(l, &p.words().told, p.words().said, in)
+	if n.c.cluster.is && out.Reason == uuid.ReasonInconsistentSource {
+		out.Action = uuid.BecomeSource // when it has got the rest from a third node
 	}
-	if n.c.several() && (v.Rule == "sync-source-missed-finish" && in.Self.Disk != state.UpToDate ||
+	if n.c.cluster.is && (v.Rule == "sync-source-missed-finish" && in.Self.Disk != state.UpToDate ||
 		v.Rule == "sync-target-peer-missed-finish" && in.Peer.Disk != state.UpToDate) {
 		return uuid.Outcome{} // who counts for the other has to get all data from a third node itself
-	}
-	if out.Action == uuid.Stay && min(in.Self.Disk, in.Peer.Disk) == state.UpToDate && n.c.several() && !p.established() &&
-		uuid.Same(in.Self.Current, in.Peer.Current) {
-		p.settleRest(&out, said.DirtyBits)
 	}
 	return out
 }
 
-// settleRest has two nodes of one generation synchronise what a Primary that died may have sent to
-// one of them alone: who got more of its writes is the source.
-func (p *PeerDevice) settleRest(out *uuid.Outcome, theirs uint64) {
-	n, mine, more := p.conn, p.sent.DirtyBits, int64(0)
-	if w := n.c.connOf(n.lost); n.lostAt != 0 && w != nil && w.got.dagtag != 0 {
-		more = int64(w.got.dagtag - n.lostAt)
-	}
-	switch {
-	case mine == 0 && theirs == 0:
+func (p *PeerDevice) link9() *uuid9.Link {
+	n := p.conn
+	return &uuid9.Link{Self: int(n.c.cfg.NodeID), Peer: int(n.peer), Version: n.version, Async: n.net.Protocol != ProtocolC, ResolveConflicts: n.resolve}
+}
+
+// equal9 ends the counting for the other node of a pair, if that has the same data. It does the same.
+func (p *PeerDevice) equal9() {
+	d := p.dev
+	said := p.words().said
+	if p.repl != state.Established || said == nil || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
+		p.gen().Bitmap == 0 && p.weight() == 0 || !uuid.Same(d.ids.Current(), said.Current) {
 		return
-	case theirs == 0:
-		more = 1
-	case mine == 0:
-		more = -1
-	case more == 0:
-		more = int64(n.peer) - int64(n.c.cfg.NodeID)
 	}
-	if out.Action, out.Result = uuid.BecomeSource, uuid.SourceBitmap; more < 0 {
-		out.Action, out.Result = uuid.BecomeTarget, uuid.TargetBitmap
-	}
+	p.forgetBits()
 }

@@ -51,6 +51,10 @@ func (c *Core) DumpState() string {
 			if p != nil {
 				fmt.Fprintf(&b, "    rs active %v finishing %v pos %d again %v reqs %d failed %d credit %d out %d\n", p.rs.active, p.rs.finishing, p.rs.pos,
 					p.rs.again, len(p.rs.reqs), p.rs.failed, p.rs.credit, p.rs.sectOut)
+				if c.cluster.is && p.established() {
+					w := p.words()
+					fmt.Fprintf(&b, "      to %d: %v\n      from it: %v\n      marked %d doubts %v offered %v course %d\n", p.conn.peer, p.mine(), p.theirs(), p.marked, p.doubts, w.offered, w.course)
+				}
 			}
 		}
 	}
@@ -59,6 +63,9 @@ func (c *Core) DumpState() string {
 			fmt.Fprintf(&b, "  conn %d: running %v up %v want %v ackWaiters %d orphans %d epochs in %d chunks %d\n", n.idx, n.running, n.up, n.want,
 				n.ackWaiters, n.orphans, n.in.count, n.chunks)
 		}
+	}
+	if c.cluster.is {
+		fmt.Fprintf(&b, "  cluster %+v, quorum %v, transaction %v\n", c.cluster, !c.noQuorum, c.nine.two.Busy())
 	}
 	return b.String()
 }

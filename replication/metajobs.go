@@ -83,6 +83,9 @@ func (q *metaQueue) forgetPages() {
 	}
 }
 
+// stateFlags say what the disk is.
+const stateFlags = md.Consistent | md.WasUpToDate
+
 // logFlags decide whether an attach after a crash goes by the activity log.
 const logFlags = md.PrimaryInd | md.ALDisabled | md.ALClean
 

@@ -20,7 +20,7 @@ func (d *Device) syncNewSpace(primaries, from, to nodes.Set) {
 		from, to = primaries, 0
 	}
 	for _, p := range d.pds() {
-		if p == nil || p.slot < 0 {
+		if p == nil || p.slot < 0 || d.c.cluster.is && (p.conn.ours() || d.source() != nil) {
 			continue
 		}
 		switch peer, ready := int(p.conn.peer), p.repl == state.Established && p.disk.HasData() && d.disk.HasData(); {
@@ -31,6 +31,7 @@ func (d *Device) syncNewSpace(primaries, from, to nodes.Set) {
 			p.resyncAfterGrow(true)
 		}
 	}
+	d.grew9()
 }
 
 // selfIfPrimary is our part of the primaries. A promotion that was agreed on counts as made.
@@ -74,5 +75,25 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 	}
 	if lower := nodes.Of(int(d.c.cfg.NodeID)) - 1; grew && told != 0 {
 		d.syncNewSpace(primaries, told&lower, told&^lower)
+	} else if grew {
+		d.grew9()
+	}
+}
+
+// grew9 has new space made equal among ours in a cluster, as any other difference is. Of the disks that
+// a Primary writes to one stays good: its own, or that with the lowest node-id.
+func (d *Device) grew9() {
+	if !d.c.cluster.is || d.disk <= state.Inconsistent || d.place.leads {
+		return
+	}
+	if !d.place.follows {
+		d.restamp(d.place.stamp.Rank)
+		return
+	}
+	for p := range d.members() {
+		if p.conn.ours() && p.disk == state.UpToDate && (p.leads() || p.conn.peer < d.c.cfg.NodeID) {
+			d.c.request("resync of new space", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+			return
+		}
 	}
 }

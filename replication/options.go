@@ -148,6 +148,9 @@ type PeerDeviceConf struct {
 	CFillTarget  uint32 // sectors
 	CMaxRate     uint32 // KiB/s
 	CMinRate     uint32 // KiB/s
+
+	Client       bool // the peer is meant to have no disk: bitmap no
+	NoTiebreaker bool // and does not break a tie
 }
 
 // DefaultPeerDeviceConf has DRBD's defaults.

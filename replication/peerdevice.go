@@ -48,6 +48,10 @@ type PeerDevice struct {
 	unsure         bool           // it acknowledged writes, was lost while I/O was suspended, and may have lost them
 	syncUUID       uint64         // P_SYNC_UUID came before our bits were set
 
+	marked  uint64 // how far the writes had got when a bit was last set for one that it lacks
+	doubts  bool   // such bits were set in a generation that it has, too
+	excused bool   // it is away, and knows that its data are old
+
 	seq      uint32 // packet_seq
 	peerSeq  uint32
 	seqWait  []seqWaiter // writes of the peer that came before acks that it sent before them
@@ -123,6 +127,9 @@ type resync struct {
 	asked     bool       // source: the target has asked for a block
 	lacks     span       // source: where our disk failed to do writes that the target has
 	said      state.Disk // source: the target has ended the resync, with this disk; Diskless: not yet
+	marked    bool       // source: bits were set since it began that an ack may be older than
+	written   uint64     // target: answers that were written
+	through   bool       // target in a cluster: nothing is left to ask for
 	started   int64
 	pausedAt  int64
 	paused    int64
@@ -185,6 +192,9 @@ func (p *PeerDevice) gen() uuid.Gen { return p.dev.ids.Toward(int(p.conn.peer)) 
 // wantsData is drbd_should_do_remote, but for StartingSyncS: a peer that asked for a full sync
 // may not have heard our yes, and count its disk as UpToDate.
 func (p *PeerDevice) wantsData() bool {
+	if p.dev.c.cluster.is && p.repl == state.Established && p.disk == state.Inconsistent {
+		return true // a third node may synchronise it
+	}
 	return p.disk == state.UpToDate && p.established() && p.repl != state.Ahead ||
 		p.disk >= state.Inconsistent && p.disk != state.DUnknown &&
 			(p.repl == state.StartingSyncS || p.repl >= state.WFBitMapT && p.repl < state.Ahead)

@@ -88,7 +88,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
 		return false
 	}
-	if r.wantAL && !d.peerAL(r) {
+	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.cluster.is || d.absent != 0) && !r.p.thirdsKnow(r) {
 		return false
 	}
 	d.local++
@@ -127,7 +127,7 @@ func (c *Core) peerDiskDone(ev *Event) {
 	}
 	if errno != 0 {
 		// Of what a Primary without a disk writes ours is the only copy.
-		d.ioError(r.op != OpRead && r.p.disk >= state.Inconsistent)
+		d.ioError(r.op != OpRead && (r.p.disk >= state.Inconsistent || c.cluster.is && d.peerServes()))
 		if r.kind != prOVRead && r.kind != prOVCompare { // their digest of zeroes says so
 			c.peerReqFailed(r)
 			return
@@ -137,7 +137,6 @@ func (c *Core) peerDiskDone(ev *Event) {
 	case prWrite:
 		c.peerWriteDone(r, true)
 	case prRSWrite:
-		r.p.markThirds(r.sector, r.sectors())
 		c.resyncWritten(r, true)
 	case prRSRead:
 		c.serveResync(r, ev)
@@ -179,6 +178,7 @@ func (c *Core) putPeerReq(r *peerReq) {
 	}
 	if n.orphans--; n.orphans == 0 {
 		n.reconnect()
+		c.unsettle()
 	}
 }
 
@@ -228,7 +228,7 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 		p.sendAck(code, r.sector, r.bytes, r.id)
 	}
 	n := p.conn
-	n.keepLog(r)
+	n.wrote9(r, ok)
 	if n.in.has(r.epoch) {
 		n.in.at(r.epoch).active--
 	}

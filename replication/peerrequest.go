@@ -2,7 +2,6 @@ package replication
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/interval"
@@ -198,29 +197,10 @@ type gotWrites struct {
 }
 
 type gotWrite struct {
+	at     uint64 // of our stamp, with it
 	dagtag uint64
 	dev    *Device
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // that holds its extents, nil: none
-}
-
-// got9 notes a write of the peer, which other nodes may get, too.
-func (n *Connection) got9(r *peerReq) {
-	n.got.dagtag += uint64(r.sectors())
-	r.dagtag = n.got.dagtag
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, dev: r.p.dev, from: r.sector, n: r.sectors()})
-}
-
-// keepLog leaves the extents of a write that is done in the activity log, until the Primary tells
-// who else has it.
-func (n *Connection) keepLog(r *peerReq) {
-	if r.dagtag == 0 || !r.inAL {
-		return
-	}
-	q := n.got.list[n.got.first:]
-	i, ok := slices.BinarySearchFunc(q, r.dagtag, func(w gotWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
-	if ok {
-		q[i].al, r.inAL = r.p.dev.al, false
-	}
 }

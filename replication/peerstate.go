@@ -26,6 +26,9 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if role > state.Secondary {
 		return fmt.Errorf("role %d", w.Role())
 	}
+	if p.unforeseen(real) {
+		return nil
+	}
 	if isNew(w) {
 		p.heardNew()
 		if p.dev.removing {
@@ -108,6 +111,15 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	p.adopt(w, role, real, next, wasReport)
 	return nil
+}
+
+// unforeseen gives up a peer that has a disk for which we keep no bitmap.
+func (p *PeerDevice) unforeseen(disk state.Disk) bool {
+	if p.slot >= 0 || !p.dev.attached() || disk < state.Negotiating {
+		return false
+	}
+	p.conn.giveUp("the peer has a disk, and is configured here as having none (bitmap no): correct the configuration and adjust")
+	return true
 }
 
 // peerDiskOf converts a disk state of the wire; Negotiating becomes what the

@@ -3,16 +3,14 @@ package replication
 import (
 	"math/bits"
 
-	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
 // A node may be connected to the cluster and not to its Primary. It does not get what that writes,
-// so its data are old. With each change the cluster tells who is Primary.
+// so its data are old. With each change the cluster tells who is Primary; who loses a peer asks
+// for a change of nothing.
 
 // mayRule tells whether a change that everybody has agreed to leaves no more Primaries than may be.
 func (c *Core) mayRule(ch *twopc.Change, v twopc.Vote) bool {
@@ -20,6 +18,9 @@ func (c *Core) mayRule(ch *twopc.Change, v twopc.Vote) bool {
 	rises := ch.Link == twopc.Connects || mask&wire.StateRole != 0 && state.Role(value.Role()) == state.Primary
 	if !rises || bits.OnesCount64(uint64(v.Primaries)) < 2 {
 		return true
+	}
+	if ch.Link != twopc.Connects && c.far(v.Primaries) {
+		return false // neither would get the other's writes
 	}
 	for _, n := range c.connections() {
 		if n != nil && !n.net.TwoPrimaries {
@@ -29,32 +30,34 @@ func (c *Core) mayRule(ch *twopc.Change, v twopc.Vote) bool {
 	return true
 }
 
-// followPrimaries outdates our disks if a Primary goes on without them.
-func (c *Core) followPrimaries() {
-	if !c.told9 || c.nine.two.Busy() || len(c.nine.two.Out) > 0 {
+// ruled takes what a change that is made tells of the cluster.
+func (c *Core) ruled(m *twopc.Message) {
+	if bits.OnesCount64(uint64(m.Reachable)) > 2 {
+		c.becomeCluster()
+	}
+	if c.cluster.ruling = m.Primaries; m.Weak == 0 {
+		c.cluster.ruling = 0 // they have no data to write to
+	}
+	c.unsettle()
+}
+
+// lookAround asks who is Primary after a connection broke.
+func (c *Core) lookAround() {
+	m := &c.cluster
+	if m.asked != m.looked || m.looked == m.losses {
 		return
 	}
-	c.told9 = false
-	if c.inUse() || !c.farPrimary() {
-		return
-	}
-	for _, d := range c.vols {
-		if d.disk > state.Outdated {
-			c.request("a Primary writes that is not connected", func(s *resource.State) { d.of(s).Move(state.Outdated) })
+	m.asked = m.losses
+	for _, n := range c.connections() {
+		if n == nil || !n.usable() || !n.link.joined {
+			continue
 		}
+		c.askPeer(n, nil, wish{}, func(state.RV) { // a peer that goes instead is another loss
+			m.looked = m.asked
+			m.bereft = m.bereft && m.looked != m.losses
+			c.unsettle()
+		})
+		return
 	}
-}
-
-// farPrimary tells whether there is a Primary that we are not connected to.
-func (c *Core) farPrimary() bool {
-	return c.ruling&^(c.near9()|nodes.Of(int(c.cfg.NodeID))) != 0
-}
-
-// upgrade9 makes a disk UpToDate that has the same data as a peer's which is.
-func (p *PeerDevice) upgrade9() {
-	d, said := p.dev, p.words().said
-	if p.repl == state.Established && p.disk == state.UpToDate && (d.disk == state.Outdated || d.disk == state.Consistent) && said != nil &&
-		uuid.Same(d.ids.Current(), said.Current) && !d.c.farPrimary() {
-		d.c.request("the peer has the same data", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
-	}
+	m.looked, m.ruling, m.bereft = m.losses, 0, false
 }

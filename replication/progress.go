@@ -61,7 +61,7 @@ func (p *PeerDevice) resyncMoved(from, to state.Repl) {
 func (p *PeerDevice) stopResync() {
 	p.rs.stop()
 	for _, idx := range p.rs.reqs {
-		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest {
+		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest || p.dev.c.cluster.is {
 			r.stale = true
 		}
 	}

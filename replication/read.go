@@ -23,6 +23,10 @@ func (c *Core) submitRead(r *Request) {
 // noData answers a request that no disk can serve, or keeps it
 // (on-no-data-accessible).
 func (c *Core) noData(r *Request) {
+	if c.cluster.is && !c.failIO && (c.suspended() || r.dev.place.closed) {
+		c.backToDoor(r)
+		return
+	}
 	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO {
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 		c.backToDoor(r)
@@ -44,7 +48,7 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	first, to := unit.Outward(from, end-from)
 	syncs := false // before that the source's bits are not known here
 	for _, p := range d.pds() {
-		if p != nil && p.slot >= 0 && d.bm.Count(p.slot, first, to) > 0 {
+		if p != nil && p.slot >= 0 && (!d.c.cluster.is || p.repl.IsTarget()) && d.bm.Count(p.slot, first, to) > 0 {
 			return false
 		}
 		syncs = syncs || p != nil && p.repl.Syncing() && p.repl.IsTarget() && p.disk == state.UpToDate

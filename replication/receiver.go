@@ -196,6 +196,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 	p.recvSect += uint64(unit.SectorsOf(uint64(bytes)))
 	e := n.in.at(n.in.open())
 	e.size++
+	p.count9(unit.SectorsOf(uint64(bytes)))
 	if d.disk < state.Inconsistent || !p.established() { // this volume has not met the peer's yet: it was for the one before
 		p.sawSeq(k.Seq) // nothing to conflict with
 		p.refuseWrite(k.Sector, bytes, k.BlockID)
@@ -217,9 +218,11 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 		r.flags &^= wire.DPMaySetInSync
 		r.wantAL = d.needsAL()
 	}
-	if n.nine() && c.several() {
-		n.got9(r)
+	if c.cluster.is {
+		p.got9(r)
 		r.wantAL = d.needsAL()
+	} else {
+		d.markAbsent(r.sector, r.sectors())
 	}
 	if early {
 		p.waitForSeq(r, k.Seq)
@@ -255,6 +258,9 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	kind, refusal := prRead, wire.PNegDReply
 	if k.Code != wire.PDataRequest {
 		kind, refusal = prRSRead, wire.PNegRSDReply
+	}
+	if c.cluster.is && kind == prRSRead {
+		refusal = wire.PRSCancel // it finds another source
 	}
 	if d.disk != state.UpToDate {
 		p.sendAck(refusal, k.Sector, k.Size, k.BlockID)
@@ -303,5 +309,8 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 		return err
 	}
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))
+	if c.cluster.is {
+		p.spoil(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
+	}
 	return nil
 }

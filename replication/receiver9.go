@@ -15,8 +15,8 @@ import (
 // This file takes what DRBD 9 has packets of its own for.
 
 var handlers9 = [0x60]packetHandler{
-	wire.PState:         (*Core).onStateOfSeveral,
-	wire.PUUIDs110:      (*Core).onGenerations9,
+	wire.PState:         (*Core).onState9,
+	wire.PUUIDs110:      (*Core).onUUIDs110,
 	wire.PCurrentUUID:   (*Core).onCurrentUUID,
 	wire.PTwoPCPrepare:  (*Core).onTwoPC,
 	wire.PTwoPCCommit:   (*Core).onTwoPC,
@@ -35,6 +35,9 @@ var handlers9 = [0x60]packetHandler{
 
 // handler9 returns what takes a packet that is DRBD 9's, nil if it is none.
 func (n *Connection) handler9(code wire.Code) packetHandler {
+	if code == wire.PStanding {
+		return (*Core).onStanding
+	}
 	if !n.nine() || int(code) >= len(handlers9) {
 		return nil
 	}
@@ -65,6 +68,12 @@ func (c *Core) onPacket9(n *Connection, ev *Event) bool {
 	if err != nil {
 		n.fail(state.ProtocolError, fmt.Sprintf("packet %v: %v", k.Code, err))
 	}
+	if k.Code != wire.PPeerAck && k.Code != wire.PDagtag || !n.ours() && k.Code == wire.PDagtag {
+		c.unsettle()
+	}
+	if k.Code == wire.PState || k.Code == wire.PTwoPCCommit || !n.ours() {
+		c.settle9() // the next packet may be a write that depends on it
+	}
 	return true
 }
 
@@ -84,10 +93,14 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	w = w.Disks84()
+	p.hearStanding()
 	if !n.link.joined {
 		p.words().offer = w
 		c.weigh(n)
 		return nil
+	}
+	if c.cluster.is {
+		return p.onMemberState(w)
 	}
 	raw, _ := state.DiskFrom84(w.Disk())
 	attaches := raw == state.Negotiating || p.dev.disk == state.Negotiating
@@ -113,9 +126,14 @@ func (c *Core) onDemoted9(n *Connection) error {
 // onUUIDs110 keeps what the peer says of its generations.
 func (c *Core) onUUIDs110(n *Connection, p *PeerDevice, ev *Event) error {
 	u, d := ev.Packet.UUIDs110, p.dev
-	p.words().said = &uuid9.Said{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
-	as84 := p.words().said.Toward(int(c.cfg.NodeID))
-	p.hear(uuid.Announced{Gen: as84, DirtyBits: u.DirtyBits, Flags: uuid.Flags(u.Flags) & uuid.FlagsWire84})
+	said := &uuid9.Said{Current: u.Current, Bitmaps: u.Bitmap, History: u.History, Flags: uuid9.Flags(u.Flags)}
+	as84 := uuid.Announced{Gen: said.Toward(int(c.cfg.NodeID)), DirtyBits: u.DirtyBits, Flags: uuid.Flags(u.Flags) & uuid.FlagsWire84}
+	if c.cluster.is {
+		p.hearDescent(u, said, as84)
+		return nil
+	}
+	p.words().said, p.words().heard.Shown = said, u.Current
+	p.hear(as84)
 	if !p.established() || min(d.disk, p.disk) < state.Inconsistent { // a disk that is attached is compared first
 		return nil
 	}
@@ -149,7 +167,16 @@ func (d *Device) followGeneration(p *PeerDevice, current uint64, weak uint64) {
 // onCurrentUUID is what a node without a disk says in the place of generations: what its
 // applications see.
 func (c *Core) onCurrentUUID(n *Connection, p *PeerDevice, ev *Event) error {
-	p.words().said = nil
+	if p == nil {
+		return nil
+	}
+	if c.cluster.is {
+		if !n.ours() {
+			p.kernelShows(ev.Packet.UUID, p.established(), nodes.Set(ev.Packet.Nodes))
+		}
+		return nil
+	}
+	p.words().said, p.words().heard.Shown = nil, ev.Packet.UUID
 	if d := p.dev; p.established() && n.role == state.Primary && d.disk == state.UpToDate && !uuid.Same(ev.Packet.UUID, d.ids.Current()) {
 		d.followGeneration(p, ev.Packet.UUID, ev.Packet.Nodes|1<<n.peer)
 	}

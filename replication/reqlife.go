@@ -75,6 +75,12 @@ func (p *PeerDevice) expectedAck(r *Request) rq {
 
 // missed marks a write dirty that the peer, or our own disk, does not have.
 func (p *PeerDevice) missed(r *Request) {
+	if d := p.dev; d.c.cluster.is && r.isWrite() {
+		p.lacked(d.place.stamp.At)
+		if r.done { // it was answered, and the peer may have lost it
+			d.awaitsTurn()
+		}
+	}
 	switch {
 	case !r.isWrite():
 	case p.conn.usable() && p.wantsOutOfSync():
@@ -172,6 +178,12 @@ func (c *Core) complete(r *Request) bool {
 	}
 	if !ok && r.op == OpRead {
 		return c.retryRead(r)
+	}
+	if c.cluster.is && r.op != OpRead && (!ok || !all && d.newUUID && !d.goesOn()) {
+		if ok = false; !c.failIO && (c.suspended() || d.place.closed) {
+			c.backToDoor(r) // it is sent again, to those who are there then
+			return false
+		}
 	}
 	if !ok && c.mayStartAnew(r) {
 		return false

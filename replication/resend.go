@@ -15,7 +15,7 @@ import (
 //
 // Mirrors tl_clear and tl_mark_for_resend_by_connection.
 func (c *Core) connectionLost(n *Connection) {
-	frozen := c.suspended()
+	frozen := c.suspended() && !c.cluster.is // there a request starts anew: see complete
 	c.kick = c.kick || len(c.waiters) > 0
 	c.tl.walk(func(r *Request) bool {
 		s := &r.net[n.idx]
@@ -66,7 +66,7 @@ func (r *Request) eachKept(f func(*PeerDevice)) {
 // do not get, and no new generation is due.
 func (c *Core) forgetNewUUIDs() {
 	for _, d := range c.vols {
-		d.newUUID = d.newUUID && d.lacking() != 0
+		d.newUUID = d.newUUID && (d.lacking() != 0 || c.cluster.is)
 	}
 }
 
@@ -107,7 +107,7 @@ func (p *PeerDevice) wasRestarted() bool {
 func (c *Core) resumeFrozen() {
 	c.forgetNewUUIDs()
 	for _, d := range c.vols {
-		if d.newUUID {
+		if d.newUUID && !c.cluster.is {
 			d.newUUID = false
 			if d.bm != nil && d.peerHasOurs() && d.disk >= state.UpToDate {
 				d.newCurrentUUID(nil)

@@ -116,7 +116,7 @@ func (p *PeerDevice) nextRequest() unit.Sector {
 		from := first.Sector()
 		to := min(end.Sector(), d.size)
 		s.pos = end
-		if d.active.Overlaps(from, to, interval.Any) {
+		if d.active.Overlaps(from, to, interval.Any) || p.contested(from, to) {
 			s.again = true // applications write there; later
 			continue
 		}
@@ -200,6 +200,9 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	s.sectIn += uint64(r.sectors())
 	s.sectOut -= uint64(r.sectors())
 	p.recvSect += uint64(r.sectors())
+	if c.cluster.is {
+		p.words().needs = p.words().heard.Stamp.At
+	}
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
 	ev.Buf = 0
@@ -220,7 +223,11 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	p.unacked--
 	if ok {
 		p.dev.unflushed = true
-		p.setInSync(r.sector, r.sectors())
+		if p.rs.written++; r.stale {
+			p.rs.again = true
+		} else {
+			p.setInSync(r.sector, r.sectors())
+		}
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
 	} else {
 		p.rs.failed += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
@@ -257,6 +264,9 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 // isEqual clears what a target says it has as we have it, but for what our disk failed to do:
 // what was read of it may be older than a write that the target got meanwhile.
 func (p *PeerDevice) isEqual(sector, n unit.Sector) {
+	if p.dev.c.cluster.is && (p.rs.marked || !p.repl.Syncing()) {
+		return // its bits tell; ours go when the disks are known to be equal
+	}
 	p.setInSync(sector, n)
 	if from, end := max(sector, p.rs.lacks.from), min(sector+n, p.rs.lacks.end); from < end {
 		p.setOutOfSync(from, end-from)

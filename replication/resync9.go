@@ -12,6 +12,10 @@ const region9 = 128 << 20 / unit.SectorSize
 // region: the target takes none of them before it has the answer, which would come behind them.
 func (c *Core) putOff9(r *peerReq) bool {
 	p, n := r.p, r.p.conn
+	if c.cluster.is && n.ours() && !r.orphan && n.usable() {
+		p.tell(!p.dev.place.leads) // of which data the answer is
+		return false
+	}
 	if !n.nine() || r.orphan || n.has(wire.FFResyncDagtag) {
 		return false
 	}

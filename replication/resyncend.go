@@ -11,6 +11,13 @@ import (
 // nothing is under way. Both sides see it on their own and end after a round
 // trip of a ping.
 func (s *resync) progress(p *PeerDevice) {
+	if p.dev.c.cluster.is {
+		was := s.through
+		if s.through = s.active && p.repl == state.SyncTarget && p.weight() <= s.failed && len(s.reqs) == 0; s.through && !was {
+			p.dev.c.unsettle() // progress9 ends it
+		}
+		return
+	}
 	if !s.active || s.finishing || p.repl != state.SyncSource && p.repl != state.SyncTarget {
 		return
 	}

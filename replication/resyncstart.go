@@ -63,6 +63,7 @@ func (p *PeerDevice) enterTarget() {
 		d.of(s).Move(state.Inconsistent)
 	})
 	p.rs.active, p.rs.entering = false, true
+	p.markThirdsAhead()
 	d.meta.writeBitmap(nil) // the source clears its bits as we write
 	d.meta.sync(func(ok bool) {
 		p.rs.entering = false

@@ -25,8 +25,13 @@ func (p *PeerDevice) enterSource9() {
 func (p *PeerDevice) startTarget9() {
 	d := p.dev
 	if said := p.words().said; said != nil && uuid.Same(d.ids.Current(), uuid.JustCreated) {
+		if d.c.cluster.is {
+			defer d.ids.Expose(d.ids.Exposed) // applications see a peer's data
+		}
 		if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
 			d.ids.SetCurrent(since, d.c.role == state.Primary)
+		} else if d.c.cluster.is {
+			d.ids.SetCurrent(said.Current, d.c.role == state.Primary)
 		}
 	}
 	p.beforeResync("before-resync-target", func() {

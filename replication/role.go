@@ -3,6 +3,9 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -14,6 +17,7 @@ type promotion struct {
 	raised map[*Device]bool // disks that become UpToDate with it
 	left   int              // answers of peers that are outstanding
 	rv     state.RV
+	waited bool // for the cluster to know whose disk is good
 	again  bool // a peer was Primary at the first try
 }
 
@@ -29,6 +33,11 @@ func (c *Core) promote(cmd *Command) {
 }
 
 func (c *Core) tryPromotion(m *promotion) {
+	if c.cluster.is && !m.waited {
+		m.waited = true
+		c.whenOrAt(c.now+twopc.Patience, c.knowsDisks, func() { c.tryPromotion(m) })
+		return
+	}
 	rv := c.mayPromote(m)
 	if rv == state.SSNoUpToDateDisk && c.fenceForPromotion(m) {
 		return
@@ -50,6 +59,25 @@ func (c *Core) tryPromotion(m *promotion) {
 		}
 	}
 	c.promotionAnswer(m, state.SSSuccess)
+}
+
+// knowsDisks tells whether the cluster has found out what has become of its last Primary.
+func (c *Core) knowsDisks() bool {
+	if c.cluster.unsettled || c.cluster.bereft {
+		return false
+	}
+	for _, d := range c.vols {
+		if d.place.writers != d.leaders() || d.disk == state.Negotiating || !d.hasData() && d.waitsFor((*PeerDevice).undecided) {
+			return false
+		}
+	}
+	return true
+}
+
+// undecided tells whether the peer's disk, or ours by its word, is about to be UpToDate or Outdated.
+func (p *PeerDevice) undecided() bool {
+	s := p.theirs()
+	return s.Writers&^p.dev.c.cluster.ruling != 0 || s.Disk == state.Consistent && (s.Is(standing.Vouched) || !p.conn.ours())
 }
 
 // promoteLater has a promotion beside a Primary tried once more: that may be one no longer, and
@@ -144,6 +172,9 @@ func (c *Core) fenceForPromotion(m *promotion) bool {
 // mayPromote checks a promotion and notes which disks it makes UpToDate.
 func (c *Core) mayPromote(m *promotion) state.RV {
 	raises, rv := c.states().MayPromote(m.cmd.Force, m.fenced)
+	if rv.OK() && c.noQuorum && !m.cmd.Force {
+		rv = state.SSNoQuorum
+	}
 	m.raised = map[*Device]bool{}
 	for _, k := range raises {
 		m.raised[c.vols[k]] = true
@@ -184,12 +215,15 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 		}
 	}
 	for _, d := range c.vols {
+		if c.cluster.is {
+			d.promoted9(cmd.Force && raised[d])
+		}
 		if d.disk < state.Inconsistent {
 			d.tellPromoted(false)
 			continue
 		}
-		forced := cmd.Force && raised[d]
-		if d.promotionBegins(forced) {
+		forced := cmd.Force && raised[d] && !c.cluster.is
+		if !c.cluster.is && d.promotionBegins(forced) {
 			next := d.c.random()
 			if !forced {
 				next = d.afterLostDisk()
@@ -257,6 +291,14 @@ func (c *Core) resumePrimary(cmd *Command) {
 		}
 		// A generation that we began from what they saw has all of it.
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
+		if c.cluster.is {
+			d.stampAttached()
+			ours = uuid.Same(shown.UUID, d.ids.Current()) || uuid9.IsChild(d.ids.Current(), shown.UUID, int(c.cfg.NodeID))
+			if d.disk == state.Inconsistent {
+				d.ids.Expose(shown.UUID)
+				continue
+			}
+		}
 		older := !ours || shown.Strayed && d.disk > state.Inconsistent
 		if d.disk < state.Inconsistent || older { // applications saw a peer's data
 			d.ids.Expose(shown.UUID)
@@ -406,7 +448,11 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 	})
 	left := len(poor)
 	for _, d := range poor {
-		d.newCurrent(c.random(), d.giveAll)
+		if c.cluster.is {
+			d.promoted9(true)
+		} else {
+			d.newCurrent(c.random(), d.giveAll)
+		}
 		d.meta.sync(func(bool) {
 			if left--; left == 0 {
 				c.reply(cmd.ID, state.SSSuccess, "")

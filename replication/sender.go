@@ -2,7 +2,6 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -117,7 +116,6 @@ func (p *PeerDevice) announced(extra uuid.Flags) uuid.Announced {
 func (p *PeerDevice) sendUUIDs(extra uuid.Flags) {
 	if p.conn.nine() {
 		p.sendUUIDs110(extra)
-		p.sayStable()
 		return
 	}
 	d := p.dev
@@ -155,11 +153,22 @@ func (p *PeerDevice) sendState() {
 }
 
 func (p *PeerDevice) sendStateAs(conn uint8) {
+	w := p.word(conn)
+	if p.dev.c.cluster.is {
+		if p.words().word = w; p.conn.ours() {
+			p.sendStanding()
+		}
+	}
+	p.sendOn(wire.Data, wire.PState).Packet.State = w
+}
+
+// word is stateWord in the connection's dialect.
+func (p *PeerDevice) word(conn uint8) wire.StateWord {
 	w := p.conn.word(p.stateWord(conn))
 	if p.dev.c.noQuorum {
 		w &^= wire.StateQuorum
 	}
-	p.sendOn(wire.Data, wire.PState).Packet.State = w
+	return w
 }
 
 // sendAck answers a block on the control stream. Mirrors drbd_send_ack.
@@ -217,20 +226,4 @@ func (d *Device) tellUUIDs() {
 			p.sendUUIDs(0)
 		}
 	}
-}
-
-// sayStable adds to what a peer is told of our generations whether we are.
-func (p *PeerDevice) sayStable() {
-	c := p.dev.c
-	last := len(c.out.Send) - 1
-	if !c.several() || last < 0 || c.out.Send[last].Packet.UUIDs110 == nil {
-		return
-	}
-	u := c.out.Send[last].Packet.UUIDs110
-	if c.role == state.Primary || c.writers() == 0 {
-		u.Flags |= wire.UUIDFlagStable
-	} else {
-		u.Flags &^= wire.UUIDFlagStable
-	}
-	p.words().told.Flags = uuid9.Flags(u.Flags)
 }

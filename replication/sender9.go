@@ -74,8 +74,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 		return
 	}
 	if d.bm == nil || d.disk < state.Negotiating {
-		k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
-		k.UUID, k.Nodes = d.ids.Exposed, ^uint64(0)
+		p.sendExposed()
 		return
 	}
 	u := p.say9(extra)
@@ -83,6 +82,14 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 		p.words().said = &uuid9.Said{Current: u.Current, History: u.History} // the peer adopts it, and does not say so
 	}
 	p.sendOn(wire.Data, wire.PUUIDs110).Packet.UUIDs110 = u
+}
+
+// sendExposed tells the generation that applications see.
+func (p *PeerDevice) sendExposed() {
+	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
+	if k.UUID, k.Nodes = p.dev.ids.Exposed, ^uint64(0); p.dev.c.cluster.is {
+		k.Nodes = uint64(p.dev.weak())
+	}
 }
 
 // say9 is what the peer is about to hear of our generations.
@@ -107,6 +114,9 @@ func (p *PeerDevice) say9(extra uuid.Flags) *wire.UUIDs110 {
 		u.Flags |= wire.UUIDFlagStable
 	} else {
 		u.NodeMask = 1 << n.peer
+	}
+	if d.c.cluster.is {
+		p.clusterFlags(u)
 	}
 	if t.Primary && !p.established() {
 		u.NodeMask = uint64(^(n.c.near9() | nodes.Of(t.Self)))

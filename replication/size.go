@@ -46,7 +46,7 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	default:
 		s = max(mine, peer)
 	}
-	if la != 0 && !assume && d.c.several() {
+	if la != 0 && !assume && d.c.cluster.is {
 		s = minNonZero(s, d.sizeWithAbsent())
 	}
 	if user != 0 && user <= s {
@@ -74,8 +74,13 @@ func (d *Device) sizeWithAbsent() unit.Sector {
 
 // diskOutside finds another node that is known to have a disk, and is not one of these.
 func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
+	for _, p := range d.pds() {
+		if p != nil && p.client() {
+			these |= p.conn.node()
+		}
+	}
 	for id := range d.super.Peers {
-		if id != int(d.c.cfg.NodeID) && !(these | d.clients).Has(id) && d.super.Peers[id].Flags&md.PeerDeviceSeen != 0 {
+		if id != int(d.c.cfg.NodeID) && !these.Has(id) && d.super.Peers[id].Flags&md.PeerDeviceSeen != 0 {
 			return id, true
 		}
 	}
@@ -143,6 +148,7 @@ func (d *Device) writeSize(s unit.Sector) {
 
 // setSize is the only place that moves the size.
 func (d *Device) setSize(s unit.Sector) {
+	d.c.unsettle()
 	if s != d.size {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSize, Vol: int(d.vol), Conn: -1,
 			Why: fmt.Sprintf("%d -> %d sectors", d.size, s)})

@@ -66,6 +66,8 @@ type PeerDeviceStatus struct {
 	Disk       state.Disk
 	BitmapUUID uint64
 	Flags      uint32
+	Stable     bool // no other node writes to the peer
+	Client     bool // it is meant to have no disk
 	AftrISP    bool
 	PeerISP    bool
 	UserISP    bool
@@ -159,6 +161,9 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 		AftrISP: p.pause&resource.PauseAfter != 0, PeerISP: p.pause&resource.PausePeer != 0, UserISP: p.pause&resource.PauseUser != 0,
 		Sent: p.sentSect, Received: p.recvSect,
 		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
+	if s.Client = p.client(); p.established() {
+		s.Stable = p.conn.role == state.Primary || p.dev.c.role != state.Primary && (!p.dev.c.cluster.is || p.theirs().Writers == 0)
+	}
 	if p.dev.bm != nil {
 		s.Flags = uint32(p.dev.super.Peers[p.conn.peer].Flags)
 	}

@@ -3,7 +3,6 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -17,7 +16,7 @@ func New(cfg Config) *Core {
 	c.reqs.grow(requestsKept)
 	c.preqs.init()
 	c.tl.init(&c.reqs)
-	c.nine.two.May, c.nine.two.Ruled = c.mayRule, func(primaries nodes.Set) { c.ruling, c.told9 = primaries, true }
+	c.nine.two.May = c.mayRule
 	return c
 }
 
@@ -42,10 +41,12 @@ func (c *Core) Step(ev *Event) {
 	case EvConnDown:
 		c.onConnDown(ev)
 		c.lost9(ev.Conn)
+		c.unsettle()
 	case EvCommand:
 		c.epoch.urgent = true
 		c.closeEpochs() // before whatever it says to the peers
 		c.onCommand(ev.Cmd)
+		c.unsettle()
 	case EvHandlerDone:
 		c.onHandlerDone(ev)
 	default:
@@ -58,13 +59,13 @@ func (c *Core) Step(ev *Event) {
 // activity-log transactions) is put together here. The result is valid until
 // the next Ready.
 func (c *Core) Ready() *Effects {
-	for again := true; again; again = c.kick || c.resumed {
+	for again := true; again; again = c.kick || c.resumed || c.cluster.unsettled {
 		c.timers()
+		c.settle9()
 		c.retry()
 		c.carryOut9()
 		c.weighLate()
-		c.followPrimaries()
-		c.followWriters()
+		c.settle9()
 		c.startMeta() // may end jobs at once, and so let other things start
 	}
 	c.closeEpochs()
@@ -166,6 +167,7 @@ func (c *Core) timers() {
 	}
 	for _, d := range c.vols {
 		c.wake(d.paceTimer())
+		d.answerTimer()
 		for _, p := range d.pds() {
 			if p != nil && p.rs.active {
 				c.wake(p.resyncTimer())

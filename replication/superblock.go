@@ -1,8 +1,6 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -20,9 +18,13 @@ func (d *Device) updateFlags() {
 	f |= flagIf(d.crashed, md.CrashedPrimary) | flagIf(d.disk > state.Inconsistent, md.Consistent) |
 		flagIf(d.disk > state.Outdated, md.WasUpToDate) | flagIf(!d.conf.ALUpdates || d.moving, md.ALDisabled)
 	primary := d.c.role == state.Primary && !d.c.handed
+	if d.c.cluster.is { // there PRIMARY_IND is of Secondaries, too
+		f |= flagIf(primary, md.CrashedPrimary)
+		primary = primary || d.place.writers != 0
+	}
 	for _, p := range d.pds() {
 		if p != nil {
-			primary = primary || (p.disk < state.Inconsistent || p.conn.nine() && d.c.several()) && p.conn.role == state.Primary
+			primary = primary || (p.disk < state.Inconsistent || d.c.cluster.is) && p.conn.role == state.Primary
 			p.updateFlags()
 		}
 	}
@@ -60,7 +62,7 @@ func (d *Device) clearPrimaryInd() {
 	})
 }
 
-func flagIf[F ~uint32](on bool, f F) F {
+func flagIf[F ~uint32 | ~uint64](on bool, f F) F {
 	if on {
 		return f
 	}
@@ -70,7 +72,11 @@ func flagIf[F ~uint32](on bool, f F) F {
 func (p *PeerDevice) updateFlags() {
 	rec := &p.dev.super.Peers[p.conn.peer]
 	f := rec.Flags &^ (md.PeerConnected | md.PeerOutdated | md.PeerFencing)
-	f |= flagIf(p.established(), md.PeerConnected) | flagIf(p.disk >= state.Inconsistent && p.disk <= state.Outdated, md.PeerOutdated)
+	outdated := p.disk >= state.Inconsistent && p.disk <= state.Outdated
+	if p.dev.c.cluster.is {
+		outdated = p.excused
+	}
+	f |= flagIf(p.established(), md.PeerConnected) | flagIf(outdated, md.PeerOutdated)
 	if p.dev.super.Version == md.V09 {
 		f |= flagIf(p.conn.net.Fencing != FPDontCare, md.PeerFencing) |
 			flagIf(p.disk >= state.Inconsistent && p.disk != state.DUnknown, md.PeerDeviceSeen) | md.NodeExists
@@ -111,6 +117,7 @@ func (d *Device) assignSlots() {
 		}
 	}
 	d.super.NodeID = int32(self)
+	d.countAbsent()
 	for _, p := range d.pds() {
 		if p != nil {
 			return
@@ -131,6 +138,10 @@ func (d *Device) assignSlot(p *PeerDevice) {
 		d.super.Assign(int(d.c.cfg.NodeID), node)
 	}
 	had := d.super.Peers[node].BitmapIndex >= 0
+	if p.conf.Client && !had {
+		p.slot = -1
+		return
+	}
 	slot, ok := d.super.AllocateSlot(node)
 	if !ok || slot >= d.bm.Slots() {
 		p.slot = -1
@@ -143,43 +154,21 @@ func (d *Device) assignSlot(p *PeerDevice) {
 	}
 }
 
-// votes are what the nodes of a volume count for, when it is about quorum.
-func (d *Device) votes() []quorum.Vote {
-	mine := quorum.Present
-	switch {
-	case d.disk == state.UpToDate:
-		mine = quorum.UpToDate
-	case d.disk <= state.Failed:
-		mine = quorum.Unknown
+// followClient takes the slot from a peer that is meant to have no disk and never had one, and gives
+// one to a peer that is to get a disk.
+func (p *PeerDevice) followClient() {
+	d := p.dev
+	switch rec := &d.super.Peers[p.conn.peer]; {
+	case d.bm == nil || d.super.Version != md.V09:
+		return
+	case p.conf.Client && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
+		rec.BitmapIndex, p.slot = -1, -1
+		d.ids.DropBitmap(int(p.conn.peer))
+	case !p.conf.Client && p.slot < 0:
+		d.assignSlot(p)
+	default:
+		return
 	}
-	all := []quorum.Vote{mine}
-	for _, p := range d.pds() {
-		if p != nil {
-			all = append(all, p.vote())
-		}
-	}
-	return all
-}
-
-// vote is what a peer counts for. One that is connected and never had a disk is meant to have none.
-func (p *PeerDevice) vote() quorum.Vote {
-	d, node := p.dev, int(p.conn.peer)
-	if p.established() && p.disk == state.Diskless && d.bm != nil && d.super.Peers[node].Flags&md.PeerDeviceSeen == 0 {
-		d.clients |= nodes.Of(node)
-	} else if p.disk >= state.Inconsistent && p.disk != state.DUnknown {
-		d.clients &^= nodes.Of(node)
-	}
-	switch there := p.established(); {
-	case d.clients.Has(node) && there:
-		return quorum.Diskless
-	case d.clients.Has(node):
-		return quorum.MissingDiskless
-	case there && p.disk == state.UpToDate:
-		return quorum.UpToDate
-	case there:
-		return quorum.Present
-	case p.disk >= state.Inconsistent && p.disk <= state.Outdated:
-		return quorum.Outdated
-	}
-	return quorum.Unknown
+	d.countAbsent()
+	d.meta.sync(nil)
 }

@@ -52,7 +52,7 @@ func (c *Core) failFrozen() {
 		return true
 	})
 	for _, d := range c.vols {
-		d.newUUID = false
+		d.newUUID = d.newUUID && c.cluster.is
 	}
 	c.request("secondary --force", func(s *resource.State) { s.Susp &^= SuspNoData | SuspFencing | SuspQuorum })
 	c.tl.walk(func(r *Request) bool {

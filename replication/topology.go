@@ -15,6 +15,7 @@ func (c *Core) newVolume(cmd *Command) {
 		return
 	}
 	d := newDevice(c, uint16(cmd.Vol))
+	d.client = cmd.Client
 	c.nextMark++
 	d.mark = c.nextMark & 63
 	i := 0
@@ -116,14 +117,10 @@ func (c *Core) newPeer(cmd *Command) {
 	for _, d := range c.vols {
 		d.addPeer(n)
 	}
-	for _, d := range c.vols {
-		if d.bm != nil && d.peers[i].slot < 0 {
-			text := d.misfit()
-			c.forget(n)
-			c.reply(cmd.ID, state.SSUnknownError, text)
-			return
-		}
+	if c.peersConfigured() > 1 {
+		c.becomeCluster()
 	}
+	c.followQuorum()
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
@@ -140,6 +137,7 @@ func (d *Device) addPeer(n *Connection) {
 	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
 	if d.bm != nil {
 		d.assignSlot(p)
+		d.countAbsent()
 	}
 }
 
@@ -164,8 +162,12 @@ func (c *Core) delPeer(cmd *Command) {
 // forget takes a connection out of the tables.
 func (c *Core) forget(n *Connection) {
 	for _, d := range c.vols {
+		if d.bm != nil {
+			d.fillSuper() // its record stays
+		}
 		d.peers[n.idx] = nil
 		d.ids.Remove(int(n.peer))
+		d.countAbsent()
 	}
 	c.conns[n.idx] = nil
 	for c.nconn > 0 && c.conns[c.nconn-1] == nil {

@@ -120,7 +120,7 @@ type ownWrite struct {
 
 // owe9 notes a write that peers are to be told of.
 func (c *Core) owe9(r *Request) {
-	if c.several() {
+	if c.cluster.is {
 		c.own.list = append(c.own.list, ownWrite{dagtag: r.dagtag})
 	}
 }

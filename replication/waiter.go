@@ -50,6 +50,11 @@ func (c *Core) orphansDone() bool {
 // known not to have it. Nobody can wait for what is kept while I/O is suspended;
 // a peer that is there still answers.
 func (c *Core) logEmpty() bool {
+	for _, d := range c.vols {
+		if d.place.turn != turnNone {
+			return false
+		}
+	}
 	kept := c.suspended()
 	c.tl.walk(func(r *Request) bool {
 		kept = kept && r.kept()

@@ -10,6 +10,9 @@ import (
 // submit sends a request where it has to go: to the local disk, to peers, or
 // both. Mirrors drbd_send_and_submit.
 func (c *Core) submit(r *Request) {
+	if c.cluster.is && r.op != OpRead && !c.mayWrite9(r) {
+		return
+	}
 	switch r.op {
 	case OpRead:
 		c.submitRead(r)
@@ -18,6 +21,22 @@ func (c *Core) submit(r *Request) {
 	default:
 		c.submitWrite(r)
 	}
+}
+
+// mayWrite9 tells whether a write or flush in a cluster may start. If not it has been dealt with.
+func (c *Core) mayWrite9(r *Request) bool {
+	switch d := r.dev; {
+	case c.failIO || c.failsWithoutQuorum():
+		r.errno = errIO
+		c.finish(r)
+	case d.place.closed || d.awaitsTurn():
+		c.backToDoor(r)
+	case !d.hasData():
+		c.noData(r)
+	default:
+		return true
+	}
+	return false
 }
 
 // submitWrite sends a write to the peers and to the local disk.
@@ -64,6 +83,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			p.sendOutOfSync(r)
 		}
 	}
+	d.place.stamp.At++
 	d.markMissed(r)
 	return remote
 }
@@ -75,8 +95,10 @@ func (d *Device) markMissed(r *Request) {
 	for i, p := range d.pds() {
 		if p != nil && r.net[i]&netMask == 0 {
 			p.setOutOfSync(r.sector, r.sectors())
+			p.lacked(d.place.stamp.At)
 		}
 	}
+	d.markAbsent(r.sector, r.sectors())
 }
 
 // sendWrite sends a write, behind the barrier of the epoch before its own.

@@ -1,4 +1,4 @@
-// Command urbd-sim lives random lives of pairs of nodes: one for each seed. Of
+// Command urbd-sim lives random lives of pairs or clusters: one for each seed. Of
 // a life that goes wrong it prints what is wrong, what happened before, and the
 // command that repeats it.
 package main
@@ -33,6 +33,7 @@ var (
 	looks    = flag.Int("looks", 0, "a full life ends after so many looks, 0: when it is long enough")
 	mute     = flag.String("mute", "", "looks of a full life at which nothing happens, as 1-5,9")
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
+	cluster  = flag.Bool("cluster", false, "lives of clusters of 3 to 7 nodes")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
 	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
 )
@@ -58,11 +59,19 @@ func main() {
 	os.Exit(many())
 }
 
+// live lives the life of a pair, or of a cluster.
+func live(o sim.Options) sim.Life {
+	if *cluster {
+		return sim.LiveCluster(o)
+	}
+	return sim.Live(o)
+}
+
 // one shows the life of one seed.
 func one(seed uint64) int {
 	o := options(seed)
 	o.Log = func(line string) { fmt.Println(line) }
-	if l := sim.Live(o); l.Fail != nil {
+	if l := live(o); l.Fail != nil {
 		fmt.Printf("FAILED: %s\n", l.Fail.What)
 		return 1
 	}
@@ -143,7 +152,7 @@ func (r *run) work() {
 		seed := r.next
 		r.next++
 		r.Unlock()
-		l := sim.Live(options(seed))
+		l := live(options(seed))
 		r.Lock()
 		for k, v := range l.Cover {
 			r.total[k] += v
@@ -167,7 +176,7 @@ func report(seed uint64, fail *sim.Failure) {
 	o := options(seed)
 	if !*keep {
 		o.Log = func(string) {} // the same life, with its trace kept
-		for _, line := range sim.Live(o).Fail.Trace {
+		for _, line := range live(o).Fail.Trace {
 			fmt.Println(line)
 		}
 	}
@@ -177,6 +186,9 @@ func report(seed uint64, fail *sim.Failure) {
 // again is the command that repeats a life.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./cmd/urbd-sim -seed %d", o.Seed)
+	if *cluster {
+		return s + " -cluster"
+	}
 	if o.Level != 101 {
 		s += fmt.Sprintf(" -level %d", o.Level)
 	}

@@ -25,7 +25,7 @@ type backing struct{ *bind.Backing }
 // NewMinor is control.Backend.
 func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, c control.DeviceConf) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number)})
+		res := r.do(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: c.IntentionalDiskless})
 		if !res.Succeeded() {
 			return res
 		}
@@ -176,14 +176,14 @@ func (n *Node) DiskOpts(ctx context.Context, minor uint32, c control.DiskConf) c
 // when its last I/O came back, much later. Who has the turn may be waiting for that disk.
 func (n *Node) Detach(ctx context.Context, minor uint32, p genl.DetachParms) control.Result {
 	if r, v := n.findMinor(minor); p.Force && r != nil && r.life.Err() == nil {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: true})
+		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: true, Client: p.IntentionalDiskless})
 		if res.Succeeded() {
 			r.reap(ctx, v)
 		}
 		return r.after(res)
 	}
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number)})
+		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Client: p.IntentionalDiskless})
 		if res.Succeeded() {
 			r.reap(ctx, v)
 		}

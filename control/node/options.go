@@ -53,6 +53,6 @@ func diskConf(c *control.DiskConf) replication.DiskConf {
 func peerDeviceConf(c *control.PeerDeviceConf) *replication.PeerDeviceConf {
 	return &replication.PeerDeviceConf{
 		ResyncRate: c.ResyncRate, CPlanAhead: c.CPlanAhead, CDelayTarget: c.CDelayTarget,
-		CFillTarget: c.CFillTarget, CMaxRate: c.CMaxRate, CMinRate: c.CMinRate,
+		CFillTarget: c.CFillTarget, CMaxRate: c.CMaxRate, CMinRate: c.CMinRate, Client: !c.Bitmap, NoTiebreaker: !c.PeerTiebreaker,
 	}
 }

@@ -143,7 +143,7 @@ func (r *resource) rebuild(ctx context.Context) error {
 func (r *resource) reconfigure(ctx context.Context) error {
 	var cmds []*replication.Command
 	for _, v := range r.volumeList() {
-		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number)})
+		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless})
 	}
 	if r.suspend {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdSuspendIO})

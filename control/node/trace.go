@@ -30,7 +30,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StRole: "role", replication.StPeerRole: "peer role", replication.StConn: "connection state",
 	replication.StDisk: "disk state", replication.StPeerDisk: "peer disk state", replication.StRepl: "replication state",
 	replication.StSuspended: "suspended", replication.StResyncPause: "resync paused", replication.StSyncDone: "resync",
-	replication.StCurrentUUID: "current UUID", replication.StSize: "size", replication.StOutOfSync: "online verify",
+	replication.StCurrentUUID: "current UUID", replication.StSize: "size", replication.StQuorum: "quorum", replication.StOutOfSync: "online verify",
 }
 
 func (r *resource) logTransition(t replication.Transition) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -13,17 +14,21 @@ type Cluster struct {
 	*World
 	Conf  PairConfig
 	Apart map[[2]uint8]bool // nodes without a connection between them, the lower id first
+
+	clients  nodes.Set      // that are meant to have no disk
+	resuming map[*Node]bool // its applications wait for a new engine to be Primary
 }
 
 // NewCluster makes n nodes whose cores run, with nothing configured.
 func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
-	c := &Cluster{World: New(seed), Conf: conf, Apart: map[[2]uint8]bool{}}
+	c := &Cluster{World: New(seed), Conf: conf, Apart: map[[2]uint8]bool{}, resuming: map[*Node]bool{}}
+	c.localFlush = false
 	conf.Slots = uint32(n - 1)
 	for i := range n {
 		node := c.AddNode(uint8(i))
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
-			l.Version, l.Features = 121, wire.Features84|wire.FF2PCV2
+			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding
 		}
 		for k := range conf.Volumes {
 			v := node.AddVolumeAt(uint16(k), conf.Sectors, conf.MD, conf.Slots, conf.Meta)
@@ -34,20 +39,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		node.seen = conf.Seen
 		node.Start(conf.Res)
 	}
-	c.probe = c.judgeNone
 	return c
-}
-
-// judgeNone keeps the table that knows what two nodes make of their generations out of it: of
-// several, some leave the resync to others.
-func (c *Cluster) judgeNone() {
-	for _, n := range c.Nodes {
-		for _, p := range n.peers {
-			for _, t := range p.talks {
-				t.late = true
-			}
-		}
-	}
 }
 
 // peersOf are the nodes that a node is configured to connect to.
@@ -63,7 +55,7 @@ func (c *Cluster) peersOf(n *Node) (peers []*Node) {
 // Up is what urbdadm up does.
 func (c *Cluster) Up(n *Node) {
 	for _, v := range n.vols {
-		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num)})
+		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: c.client(n)})
 	}
 	n.Command(replication.Command{Kind: replication.CmdResOpts, Res: &c.Conf.Res})
 	peers := c.peersOf(n)
@@ -77,11 +69,17 @@ func (c *Cluster) Up(n *Node) {
 		n.peers = append(n.peers, &peer{own: n, node: o, idx: idx})
 		for _, v := range n.vols {
 			dev := c.Conf.PeerDev
+			dev.Client = c.client(o)
 			n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &dev})
 		}
 	}
 	for _, v := range n.vols {
-		v.Attach(c.Conf.Disk)
+		if !c.client(n) && (n.exposed == nil || v.had) {
+			v.Attach(c.Conf.Disk)
+		}
+	}
+	if n.exposed != nil {
+		n.Command(replication.Command{Kind: replication.CmdResumePrimary, Exposed: n.exposed})
 	}
 	for _, o := range peers {
 		n.Command(replication.Command{Kind: replication.CmdConnect, Peer: o.ID})
@@ -136,7 +134,8 @@ func (c *Cluster) lost(n, o *Node) bool {
 func (c *Cluster) InSync() bool {
 	for _, n := range c.Nodes {
 		if n.Core != nil && !n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
-			return o.Core == nil || d.Disk == state.UpToDate && p.Disk == state.UpToDate && p.Repl == state.Established && p.OutOfSync == 0
+			return o.Core == nil || (d.Disk == state.UpToDate || c.client(n)) && (p.Disk == state.UpToDate || c.client(o)) &&
+				p.Repl == state.Established && p.OutOfSync == 0
 		}) {
 			return false
 		}
@@ -172,7 +171,7 @@ func (c *Cluster) Quiet() bool {
 // IO does n requests on a Primary and waits for their end.
 func (c *Cluster) IO(node *Node, n int) {
 	for n > 0 {
-		if c.request(node.vols[c.rng.Intn(len(node.vols))]) {
+		if c.request(node.vols[c.rng.Intn(len(node.vols))]) != nil {
 			n--
 		}
 		c.Run(c.rng.Between(0, 200e3))
@@ -187,25 +186,27 @@ func (c *Cluster) IO(node *Node, n int) {
 	})
 }
 
-func (c *Cluster) request(v *Volume) bool {
-	op, n := replication.OpWrite, 1<<c.rng.Intn(7)
+// request submits one at random, nil if there is no tag for it. Only under protocol C is any flushed:
+// elsewhere that says nothing of the peers.
+func (c *Cluster) request(v *Volume) *operation {
+	op, n, flushes := replication.OpWrite, 1<<c.rng.Intn(7), c.Conf.Net.Protocol == replication.ProtocolC
 	switch k := c.rng.Intn(20); {
 	case k < 5:
 		op = replication.OpRead
-	case k == 5:
-		return v.Submit(replication.OpFlush, 0, 0, false, nil) != nil
-	case k == 6:
+	case k < 7 && flushes:
+		return v.Submit(replication.OpFlush, 0, 0, false, nil)
+	case k == 7:
 		op = replication.OpWriteZeroes
 	}
 	at := unit.Sector(c.rng.Intn(int(c.Conf.Sectors) - n))
-	return v.Submit(op, at, n, c.rng.Chance(0.1), nil) != nil
+	return v.Submit(op, at, n, flushes && op == replication.OpWrite && c.rng.Chance(0.1), nil)
 }
 
 // CheckSettled compares the nodes that live, which are in sync and idle.
 func (c *Cluster) CheckSettled() {
 	var first *Node
 	for _, n := range c.Nodes {
-		if n.Core == nil {
+		if n.Core == nil || c.client(n) {
 			continue
 		}
 		if first == nil {

@@ -3,8 +3,10 @@ package sim
 import (
 	"errors"
 	"fmt"
+	mathbits "math/bits"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -516,7 +518,10 @@ func (p *described) String() string {
 		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x", u.Current, u.Bitmap, u.History[0], u.History[1], u.DirtyBits, u.Flags)
 	case wire.PUUIDs110:
 		u := p.UUIDs110
-		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x nodes %x", u.Current, u.Bitmap[:2], u.History[0], u.History[1], u.DirtyBits, u.Flags, u.NodeMask)
+		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x nodes %x", u.Current, u.Bitmap[:mathbits.Len64(u.BitmapMask)], u.History[0], u.History[1], u.DirtyBits, u.Flags, u.NodeMask)
+	case wire.PStanding:
+		st, _ := standing.Decode(p.Bytes)
+		return s + " " + st.String()
 	case wire.PCurrentUUID:
 		return s + fmt.Sprintf(" %016X", p.UUID)
 	case wire.PTwoPCPrepare, wire.PTwoPCCommit, wire.PTwoPCAbort:

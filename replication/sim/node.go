@@ -221,7 +221,12 @@ func (n *Node) transition(t *replication.Transition) {
 	n.tracef("%s v%d c%d: %s -> %s (%s)", stateKinds[t.Kind], t.Vol, t.Conn, from, to, t.Why)
 	n.w.Cover[fmt.Sprintf("%s %s -> %s", stateKinds[t.Kind], from, to)]++
 	n.w.changes++
-	n.judgeMeeting(t)
+	if len(n.w.Nodes) == 2 { // the table knows what two nodes make of their generations
+		n.judgeMeeting(t)
+	}
+	if n.w.moved != nil {
+		n.w.moved(n, t)
+	}
 	n.w.truths.transition(n, t)
 	if t.Kind == replication.StRole && state.Role(t.To) == state.Secondary && n.Demoted != nil {
 		n.Demoted()
@@ -235,7 +240,7 @@ func (n *Node) transition(t *replication.Transition) {
 var stateKinds = map[replication.StateKind]string{
 	replication.StRole: "role", replication.StPeerRole: "peer-role", replication.StConn: "conn", replication.StDisk: "disk",
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
-	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
+	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size", replication.StQuorum: "quorum",
 }
 
 // Command gives a command to the core.

@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"fmt"
 	"strings"
+
+	"github.com/urbd/urbd/replication"
 )
 
 // World is a cluster with its clock. Everything that happens is an event in
@@ -22,8 +24,9 @@ type World struct {
 	at    int
 	Log   func(line string) // every trace line, if set
 
-	probe      func() // looks at every moment, if set
-	Events     uint64 // handled so far
+	moved      func(*Node, *replication.Transition) // is told of each change of state, if set
+	probe      func()                               // looks at every moment, if set
+	Events     uint64                               // handled so far
 	digest     digest
 	requests   int    // of applications
 	changes    uint64 // of states

@@ -87,6 +87,9 @@ const (
 	PEnableReplicationNext Code = 0x58
 	PEnableReplication     Code = 0x59
 
+	// PStanding is urbd's own, with FFStanding: where a node of a cluster stands, in Packet.Bytes.
+	PStanding Code = 0x7501
+
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2
 	PConnectionFeatures Code = 0xfffe

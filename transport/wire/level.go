@@ -21,6 +21,9 @@ const (
 	FFBMBlockShift             = 0x100 // bitmap granularity in P_SIZES
 	FFReconcileReconnect       = 0x200 // P_PEER_DAGTAG during the connect handshake
 
+	// FFStanding is urbd's own, far from DRBD's: P_STANDING. A kernel ignores it.
+	FFStanding = 1 << 30
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

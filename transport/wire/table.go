@@ -76,6 +76,7 @@ const (
 	layoutFlush                     // p_flush_requests
 	layoutFlushNode                 // p_flush_forward, p_flush_requests_ack
 	layoutEnable                    // p_enable_replication
+	layoutStanding                  // bytes that the core reads
 )
 
 // layouts holds the name of each structure and its fixed size in bytes, digest
@@ -123,6 +124,7 @@ var layouts = [...]struct {
 	layoutFlush:       {"p_flush_requests", 8},
 	layoutFlushNode:   {"p_flush_requests_ack", 12},
 	layoutEnable:      {"p_enable_replication", 4},
+	layoutStanding:    {"standing", 96},
 }
 
 // String returns the name of the structure.
@@ -243,7 +245,10 @@ var (
 	features    = Row{"P_CONNECTION_FEATURES", Data, ScopeConnection, layoutFeatures, 0, 0, 0, false}
 )
 
-// rowOf returns nil for a number that DRBD never assigned.
+// standing is not DRBD's, and not in its catalogue.
+var standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
+
+// rowOf returns nil for a number that nobody assigned.
 func rowOf(c Code) *Row {
 	if int(c) < len(packets) {
 		if r := &packets[c]; r.Name != "" {
@@ -252,6 +257,8 @@ func rowOf(c Code) *Row {
 		return nil
 	}
 	switch c {
+	case PStanding:
+		return &standing
 	case PInitialMeta:
 		return &initialMeta
 	case PInitialData:

@@ -263,11 +263,11 @@ var peerDeviceOptions = in(SectionDisk, GroupPeerDevice,
 		says("Limit of a resync's speed; 0: none."),
 	done(number("c-min-rate", 0, 4<<20, "250", UnitKiB, "bytes/second", pd(6, "c_min_rate", 32))).
 		says("What a resync gets at least beside applications; 0: applications do not slow it down."),
-	boolean("bitmap", "yes", pd(7, "bitmap", 1)).
+	done(boolean("bitmap", "yes", pd(7, "bitmap", 1))).
 		says("Changes that this peer lacks are noted."),
 	boolean("resync-without-replication", "yes", pd(8, "resync_without_replication", 1)).
 		says("A resync copies old data first and new writes near its end."),
-	boolean("peer-tiebreaker", "yes", pd(9, "peer_tiebreaker", 1)).
+	done(boolean("peer-tiebreaker", "yes", pd(9, "peer_tiebreaker", 1))).
 		says("This diskless peer counts for quorum."),
 )
 

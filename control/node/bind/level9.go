@@ -14,6 +14,6 @@ var dialect9 string
 // offer9 offers a peer DRBD 9's dialect, too, where we do so.
 func offer9(p *tcp.Params) {
 	if dialect9 != "" {
-		p.MaxVersion, p.Features = 124, wire.Features84|wire.FF2PCV2
+		p.MaxVersion, p.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding
 	}
 }

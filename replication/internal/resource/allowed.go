@@ -19,9 +19,12 @@ func (v *Volume) Established() bool {
 }
 
 // PeerServes tells whether a peer has good data of a volume, and is going to keep its disk.
-func (v *Volume) PeerServes() bool {
+func (v *Volume) PeerServes() bool { return v.otherServes(-1) }
+
+// otherServes is PeerServes for all but one connection.
+func (v *Volume) otherServes(conn int) bool {
 	for i := range v.Peers {
-		if p := &v.Peers[i]; p.Known && p.Repl >= state.Established && p.Disk == state.UpToDate && !p.Leaving {
+		if p := &v.Peers[i]; i != conn && p.Known && p.Repl >= state.Established && p.Disk == state.UpToDate && !p.Leaving {
 			return true
 		}
 	}
@@ -74,7 +77,7 @@ func (s *State) MayDisconnect(conn int) state.RV {
 		p := &v.Peers[conn]
 		switch {
 		case !p.Known || s.Role != state.Primary:
-		case v.Disk < state.UpToDate && p.Disk == state.UpToDate:
+		case v.Disk < state.UpToDate && p.Disk == state.UpToDate && !v.otherServes(conn):
 			rv = state.SSNoUpToDateDisk
 		case s.Conns[conn].Fences && rv.OK():
 			rv = state.SSPrimaryNOP
@@ -94,7 +97,7 @@ func (s *State) PeerMayDisconnect(conn int, outdatesItself, outdatesUs bool) sta
 		case !p.Known || s.Role != state.Primary:
 		case outdatesUs:
 			rv = state.SSPrimaryNOP
-		case v.Disk < state.UpToDate && p.Disk == state.UpToDate:
+		case v.Disk < state.UpToDate && p.Disk == state.UpToDate && !v.otherServes(conn):
 			rv = state.SSNoUpToDateDisk
 		case s.Conns[conn].Fences && !outdatesItself && p.Disk > state.Outdated:
 			rv = state.SSPrimaryNOP
@@ -108,7 +111,7 @@ func (s *State) MayDetach(vol int) state.RV {
 	v := &s.Volumes[vol]
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		if p.Known && p.Repl >= state.Established && s.Conns[i].Role == state.Primary && p.Disk < state.UpToDate && v.Disk == state.UpToDate {
+		if p.Known && p.Repl >= state.Established && s.Conns[i].Role == state.Primary && p.Disk < state.UpToDate && v.Disk == state.UpToDate && !s.Cluster { // there the Primary says
 			return state.SSNoUpToDateDisk
 		}
 	}
@@ -121,7 +124,7 @@ func (s *State) MayDetach(vol int) state.RV {
 // PeerMayDetach checks whether applications, ours or the peer's, can do without its disk.
 func (s *State) PeerMayDetach(vol, conn int) state.RV {
 	v := &s.Volumes[vol]
-	if (s.Role == state.Primary || s.Conns[conn].Role == state.Primary) && (v.Disk < state.UpToDate || v.Leaving) {
+	if (s.Role == state.Primary || s.Conns[conn].Role == state.Primary && !s.Cluster) && (v.Disk < state.UpToDate || v.Leaving) && !v.otherServes(conn) {
 		return state.SSNoUpToDateDisk
 	}
 	return state.SSSuccess

@@ -6,11 +6,10 @@ import "github.com/urbd/urbd/replication/state"
 // Mirrors sanitize_state of 8.4.
 func (s *State) Sanitize84(was *State) {
 	for v := range s.Volumes {
-		if s.Several() {
-			s.oneSource(v, was)
-		}
 		for i := range s.Conns {
-			if s.Volumes[v].Peers[i].Known {
+			if known := s.Volumes[v].Peers[i].Known; known && s.Cluster {
+				s.sanitizeMember(&s.Volumes[v], i)
+			} else if known {
 				before := state.Off
 				if v < len(was.Volumes) {
 					before = was.Volumes[v].Peers[i].Repl
@@ -18,32 +17,15 @@ func (s *State) Sanitize84(was *State) {
 				s.sanitizePeer(&s.Volumes[v], i, before)
 			}
 		}
-		s.sanitizeAlone(&s.Volumes[v])
+		if !s.Cluster {
+			s.sanitizeAlone(&s.Volumes[v])
+		}
 	}
 	s.sanitizeSusp(was)
 }
 
-// oneSource has a disk get data from one peer at a time, a Primary if there is one, and give none
-// meanwhile.
-func (s *State) oneSource(v int, was *State) {
-	peers, keep := &s.Volumes[v].Peers, -1
-	for i := range peers {
-		if !peers[i].Repl.IsTarget() {
-			continue
-		}
-		before := v < len(was.Volumes) && was.Volumes[v].Peers[i].Repl.IsTarget()
-		if keep < 0 || s.Conns[i].Role == state.Primary || before && s.Conns[keep].Role != state.Primary {
-			keep = i
-		}
-	}
-	for i := range peers {
-		if keep >= 0 && i != keep && (peers[i].Repl.IsTarget() || peers[i].Repl.IsSource()) {
-			peers[i].Move(state.Established)
-		}
-	}
-}
-
-func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
+// sanitizeLost forgets what is not known of a peer that is not there.
+func (s *State) sanitizeLost(v *Volume, conn int) {
 	p, n := &v.Peers[conn], &s.Conns[conn]
 	if n.State < state.Connected {
 		p.Move(state.Off)
@@ -56,6 +38,11 @@ func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
 	if n.State == state.StandAlone && v.Disk == state.Diskless && s.Role == state.Secondary {
 		p.Pause &^= PauseAfter
 	}
+}
+
+func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
+	p := &v.Peers[conn]
+	s.sanitizeLost(v, conn)
 	if p.Repl > state.Established && (v.Disk <= state.Failed || p.Disk <= state.Failed) {
 		p.targetStays(v)
 		p.Move(state.Established)
@@ -63,7 +50,7 @@ func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
 	if p.Repl.Verifying() && (v.Disk == state.Inconsistent || p.Disk == state.Inconsistent) {
 		p.Move(state.Established) // DRBD 8.4 makes the disk that missed a write UpToDate again
 	}
-	if p.Repl >= state.Established && p.Repl < state.Ahead && !s.Several() { // of several peers one may lack what another has
+	if p.Repl >= state.Established && p.Repl < state.Ahead {
 		// DRBD 8.4 takes an Outdated disk for good also if the other node has none, and so can't
 		// know. Here that has to follow from what they did together until now.
 		mine, peers := v.Disk, p.Disk

@@ -43,6 +43,7 @@ type State struct {
 
 	// rules:
 	WaitForData bool // on-no-data-accessible is suspend-io
+	Cluster     bool // there are more than two nodes
 	Resuming    bool // applications wait for us to be Primary again
 }
 
@@ -86,17 +87,6 @@ type PeerDevice struct {
 	Heard     bool // it has told its generations
 	OwesSizes bool // its answer to our resize is outstanding
 	Resizes   bool // and ours to its
-}
-
-// Several tells whether more than one peer is configured.
-func (s *State) Several() bool {
-	k := 0
-	for i := range s.Conns {
-		if s.Conns[i].Known {
-			k++
-		}
-	}
-	return k > 1
 }
 
 // Move changes the state of a connection. A move that DRBD does not know is a bug.

@@ -80,11 +80,10 @@ func TestBusyTarget(t *testing.T) {
 func TestMay(t *testing.T) {
 	for _, primaries := range []nodes.Set{nodes.Of(0), nodes.Of(0, 2)} {
 		n := &Node{Self: 0, Near: nodes.Of(1), May: func(_ *Change, v Vote) bool { return v.Primaries == nodes.Of(0) }}
-		var ruled nodes.Set
-		n.Ruled = func(p nodes.Set) { ruled = p }
 		n.Begin(1, 7, Change{Target: NoNode}, Vote{Kind: Yes, Primaries: nodes.Of(0)})
 		n.Receive(1, 1, Message{Kind: Yes, ID: ID{0, 7}, Primaries: primaries})
 		last := n.Out[len(n.Out)-1]
+		ruled := last.Primaries
 		if made := last.Kind == Commit; made != (primaries == nodes.Of(0)) || made != (ruled == nodes.Of(0)) || !made && last.Why != No {
 			t.Errorf("Primaries %b: %+v, told %b", primaries, last, ruled)
 		}

@@ -24,8 +24,6 @@ type Node struct {
 	Try  func(*Message) Vote      // tries a change and forgets it
 	May  func(*Change, Vote) bool // whether we may go on with our change, after all said yes; nil: always
 
-	Ruled func(primaries nodes.Set) // is told who is Primary in the cluster, with each change that is made; nil: nobody is
-
 	Out []Out // what came of the last calls; the caller takes it
 
 	now  *transaction
@@ -261,9 +259,6 @@ func (n *Node) finish(m, mine Message) {
 	n.now, n.last = nil, t.ID
 	t.asked.Each(func(to int) { n.send(to, m) })
 	n.Out = append(n.Out, Out{To: NoNode, Message: mine, Parents: t.parents, Asked: t.asked})
-	if m.Kind == Commit && n.Ruled != nil && !t.Change.Resize.Is {
-		n.Ruled(m.Primaries)
-	}
 }
 
 // end takes the end of a transaction from a neighbour.

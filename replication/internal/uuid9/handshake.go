@@ -96,3 +96,26 @@ func (l *Link) Missed(self, peer *Said) {
 	l.SourceMissedEnd = theirs == 0 && mine != 0 && !same(mine, self.Current)
 	l.PeerMissedEnd = mine == 0 && theirs != 0 && !same(theirs, peer.Current)
 }
+
+// Meet is Handshake between two of ours in a cluster, where stamps decide within a generation, and
+// the generation that both stem from may be named for any node.
+func Meet(l *Link, self, peer *Said, in *uuid.Input) uuid.Outcome {
+	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
+	mine, theirs := in.Self.Disk > state.Inconsistent, in.Peer.Disk > state.Inconsistent
+	s := SplitBrainRecover
+	switch kin := self.KinTo(peer); {
+	case kin == Same || !mine && !theirs:
+		s = NoSync
+	case kin == Forked && !self.Related(peer):
+		s = Unrelated
+	case kin == Older || kin == Forked && !mine:
+		s = TargetUseBitmap
+	case kin == Newer || !theirs:
+		s = SourceUseBitmap
+	}
+	s = l.discards(s, in)
+	if s == TargetUseBitmap && !theirs && !in.Self.Primary || s == SourceUseBitmap && !mine && !in.Peer.Primary {
+		s = NoSync // the newer one is yet to get the rest from a third
+	}
+	return uuid.Decide(in, results[s])
+}

@@ -1,0 +1,72 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is what follows at once from a change of states in a cluster. The rest is settle9's.
+
+func (p *PeerDevice) afterInCluster(m *pdMove) {
+	d, c := p.dev, p.dev.c
+	if c.role == state.Primary && m.leftOut() {
+		d.newUUID = true
+	}
+	if m.wasConn.State == state.Connected && m.conn.State < state.Connected {
+		p.lostMember(m)
+	}
+	if p.owesSizes && p.disk < state.Inconsistent {
+		d.peerResized(p)
+	}
+	if m.was.Repl != m.is.Repl && (m.is.Repl.Syncing() || m.was.Repl.Syncing()) || min(m.disk, m.is.Disk) <= state.Failed {
+		w := p.words()
+		w.offered, w.replied, w.crossed, w.stale, w.course = false, false, false, false, courseNone
+	}
+	if min(m.disk, m.is.Disk) <= state.Failed {
+		p.send, p.recv = bitmapSender{}, bitmapReceiver{}
+	}
+	if m.is.Repl >= state.Established {
+		p.excused = false
+	} else if m.was.Repl < state.Established && m.was.Disk != m.is.Disk {
+		p.excused = m.is.Disk >= state.Inconsistent && m.is.Disk <= state.Outdated // by the fence-peer handler
+	}
+}
+
+// leftOut tells whether a disk that may have our generation gets no writes from now on.
+func (m *pdMove) leftOut() bool {
+	fed := func(p *resource.PeerDevice) bool {
+		return p.Repl >= state.Established && p.Repl != state.WFBitMapS && p.Repl != state.Ahead && (p.Disk == state.UpToDate || p.Disk == state.Inconsistent)
+	}
+	return m.was.Disk != m.is.Disk && (m.was.Disk == state.UpToDate || m.is.Disk == state.Consistent) || fed(&m.was) && !fed(&m.is)
+}
+
+// lostMember notes a connection that has ended. Only a node that left as agreed is sure to know that
+// its data are old; any other may bring those back to life that did.
+func (p *PeerDevice) lostMember(m *pdMove) {
+	c, n := p.dev.c, p.conn
+	if m.was.Repl < state.Established {
+		return
+	}
+	c.cluster.losses++
+	if c.cluster.ruling&n.node() != 0 || m.wasConn.Role == state.Primary {
+		c.cluster.bereft = true
+	}
+	p.excused = n.agreedDown && m.was.Disk >= state.Inconsistent && m.was.Disk <= state.Outdated
+	for _, q := range p.dev.pds() {
+		if q != nil && !p.excused && !p.client() && q.conn.net.Fencing == FPDontCare {
+			q.excused = false
+		}
+	}
+}
+
+func (d *Device) afterInCluster(was, is state.Disk) {
+	if was == state.UpToDate && is != was && d.c.role == state.Primary {
+		d.newUUID = true
+	}
+	if is == state.UpToDate && was != is {
+		d.strayed = false
+	}
+	if d.disk == state.UpToDate && d.peerServes() {
+		d.crashed = false
+	}
+}

@@ -1,0 +1,46 @@
+package standing
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/urbd/urbd/replication/state"
+)
+
+// Size is how many bytes a Standing has in P_STANDING: its fields in their order, big-endian,
+// then zeroes that a receiver ignores.
+const Size = 96
+
+// Encode returns the body of a P_STANDING.
+func (s *Standing) Encode() []byte {
+	b := make([]byte, Size)
+	if _, err := binary.Encode(b, binary.BigEndian, s); err != nil {
+		panic("standing: " + err.Error())
+	}
+	return b
+}
+
+// Decode reads one.
+func Decode(b []byte) (s Standing, err error) {
+	if _, err := binary.Decode(b, binary.BigEndian, &s); err != nil {
+		return s, fmt.Errorf("a body of %d bytes: %w", len(b), err)
+	}
+	if s.Disk > state.UpToDate || s.Disk == state.DUnknown {
+		return s, fmt.Errorf("disk state %d", s.Disk)
+	}
+	return s, nil
+}
+
+var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines"}
+
+// String is for traces.
+func (s Standing) String() string {
+	text := fmt.Sprintf("%v gen %04X shown %04X stamp %d/%04x/%d sure %d writers %x serial %d echo %d", s.Disk, s.Gen>>48, s.Shown>>48,
+		s.Stamp.Rank, s.Stamp.Line>>48, s.Stamp.At, s.Sure, s.Writers, s.Serial, s.Echo)
+	for i, name := range flagNames {
+		if s.Is(1 << i) {
+			text += " " + name
+		}
+	}
+	return text
+}

@@ -1,0 +1,268 @@
+package replication
+
+import (
+	"math/bits"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file is how good a disk of a cluster is. It is Outdated if it may lack writes that were
+// answered, and Consistent while that is not known, or another disk of its generation goes first.
+
+// followWriters notes who writes to us. One that has ceased to counts until all that it sent is on
+// stable storage, and marked for those that lack it: until then our stamp says too much.
+func (d *Device) followWriters() {
+	pl := &d.place
+	pl.writers |= d.leaders()
+	gone := pl.writers &^ d.leaders()
+	if gone == 0 || pl.resting || !d.c.restsFrom(gone) {
+		return
+	}
+	pl.resting = true
+	at := pl.stamp.At
+	rested := func(bool) {
+		pl.resting = false
+		if d.c.unsettle(); pl.writers == gone && pl.stamp.At != at {
+			return // it was back meanwhile
+		}
+		if (pl.leads || bits.OnesCount64(uint64(pl.writers)) > 1) && d.c.far(gone) {
+			d.restamp(standing.Counted) // the count does not tell whose writes they were
+		}
+		pl.writers &^= gone
+		d.updateFlags()
+	}
+	if d.disk < state.Inconsistent || !d.c.far(gone) { // who becomes Secondary has had its barriers answered
+		rested(true)
+		return
+	}
+	d.meta.syncData(rested)
+}
+
+// restsFrom tells whether nothing is under way that some nodes sent.
+func (c *Core) restsFrom(set nodes.Set) bool {
+	for _, n := range c.connections() {
+		if n != nil && set.Has(int(n.peer)) && (n.orphans > 0 || n.got.first < len(n.got.list)) {
+			return false
+		}
+	}
+	return true
+}
+
+// judgeDisk moves the disk of a Secondary between Outdated, Consistent and UpToDate.
+func (d *Device) judgeDisk() {
+	pl := &d.place
+	from := d.source()
+	if d.disk < state.Outdated || d.c.role == state.Primary || from != nil && (from.repl != state.WFBitMapT || from.words().replied) {
+		pl.follows = false
+		return
+	}
+	to, why := d.verdict()
+	if to == d.disk {
+		return
+	}
+	d.c.request(why, func(s *resource.State) {
+		if from != nil && to == state.UpToDate {
+			from.of(s).Move(state.Established)
+		}
+		d.of(s).Move(to)
+	})
+}
+
+// verdict is what our disk is, and why. If it is equal to one that goes first it takes that one's stamp.
+func (d *Device) verdict() (state.Disk, string) {
+	c, pl, doubtful := d.c, &d.place, min(d.disk, state.Consistent)
+	followed := pl.follows
+	pl.follows = false
+	if d.superseded() {
+		return state.Outdated, "a peer has newer data"
+	}
+	for p := range d.members() {
+		if !p.leads() {
+			continue
+		}
+		switch leader := p.theirs(); {
+		case followed && uuid.Same(leader.Shown, d.ids.Current()) && !d.awaitsKernel() && p.conn.ours():
+		case followed && d.leaders() != p.conn.node():
+		case !uuid.Same(leader.Shown, d.ids.Current()):
+			if d.descent().Stems(leader.Shown) {
+				return d.disk, "" // it will hear that it is behind
+			}
+			return state.Outdated, "the Primary has other data"
+		case d.awaitsKernel() || !d.hasDataOf(p, &leader):
+			return doubtful, "the Primary's last writes differ"
+		default:
+			d.takeStamp(leader.Stamp)
+		}
+		pl.follows, pl.vouched = true, true
+		return state.UpToDate, "the Primary has the same data"
+	}
+	switch {
+	case c.cluster.bereft || c.far(pl.writers):
+		return doubtful, "the Primary has gone"
+	case c.far(c.cluster.ruling):
+		return state.Outdated, "a Primary writes that is not connected"
+	case pl.writers != 0:
+		return d.disk, ""
+	}
+	return d.verdictAtRest()
+}
+
+// superseded tells whether a peer has a newer generation, and not just got it before us.
+func (d *Device) superseded() bool {
+	for p := range d.members() {
+		theirs := p.theirs()
+		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && theirs.Is(standing.Follows)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasDataOf tells whether our disk has what a Primary of our generation shows.
+func (d *Device) hasDataOf(p *PeerDevice, leader *standing.Standing) bool {
+	if !p.conn.ours() || d.place.stamp.Same(leader.Stamp) {
+		return true // a kernel would have begun a resync
+	}
+	for q := range d.members() {
+		mine, theirs := q.mine(), q.theirs()
+		if !theirs.Is(standing.Follows) || theirs.Echo != mine.Serial && q != p {
+			continue
+		}
+		if theirs.Stamp.Same(leader.Stamp) && standing.Alike(&mine, &theirs) ||
+			!q.conn.ours() && !mine.Is(standing.Direct) && !q.doubts && uuid.Same(mine.Gen, theirs.Gen) {
+			return true
+		}
+	}
+	return false
+}
+
+// takeStamp gives our disk the stamp of one that is equal.
+func (d *Device) takeStamp(s standing.Stamp) {
+	if d.place.stamp.Line != s.Line {
+		d.askAnew()
+	}
+	d.place.stamp = s
+}
+
+// verdictAtRest is the verdict where no Primary is known of.
+func (d *Device) verdictAtRest() (state.Disk, string) {
+	pl := &d.place
+	good, behind := d.disk > state.Outdated && pl.vouched || d.seesAll(), d.awaitsKernel()
+	for p := range d.members() {
+		mine, theirs := p.mine(), p.theirs()
+		if theirs.Writers != 0 {
+			return d.disk, "" // it is going to tell what has become of its Primary
+		}
+		if !theirs.Whole() || !uuid.Same(mine.Gen, theirs.Gen) {
+			continue
+		}
+		good = good || theirs.Disk == state.UpToDate
+		switch {
+		case !theirs.Is(standing.Vouched) || !mine.Stamp.Less(theirs.Stamp):
+		case standing.Alike(&mine, &theirs):
+			d.takeStamp(theirs.Stamp)
+		default:
+			behind = true
+		}
+	}
+	switch pl.vouched = good; {
+	case !good:
+		return min(d.disk, state.Consistent), "a node that is not there may have newer data"
+	case behind:
+		return state.Consistent, "a peer got more of the last writes"
+	}
+	return state.UpToDate, "nobody has newer data"
+}
+
+// seesAll tells whether all disks of the volume are there to be compared with ours.
+func (d *Device) seesAll() bool {
+	for _, p := range d.pds() {
+		if p != nil && !p.client() && (!p.established() || p.words().claim < state.Inconsistent) {
+			return false
+		}
+	}
+	return d.c.peersConfigured() > 1 && len(d.unconfigured()) == 0
+}
+
+// judgePeer has the peer's disk count for what it is to us.
+func (p *PeerDevice) judgePeer() {
+	if why := p.rivals(); why != "" {
+		p.conn.fail(state.NetworkFailure, why)
+		return
+	}
+	if disk := p.view(); disk != p.disk {
+		p.dev.c.request("peer state", func(s *resource.State) { p.of(s).Disk = disk })
+	}
+}
+
+// view is what the peer's disk is to us. It may call itself UpToDate and be yet to hear what we know.
+func (p *PeerDevice) view() state.Disk {
+	d, w, theirs := p.dev, p.words(), p.theirs()
+	switch {
+	case theirs.Disk <= state.Inconsistent:
+		return theirs.Disk
+	case p.repl == state.SyncSource || p.repl == state.PausedSyncS:
+		return state.Inconsistent
+	case p.repl.IsSource() || p.repl == state.Ahead:
+		return min(theirs.Disk, p.disk, state.Consistent)
+	case theirs.Disk < state.UpToDate:
+		return theirs.Disk
+	case !d.c.inUse():
+		if p.behindOthers(&theirs) {
+			return state.Outdated
+		}
+		return state.UpToDate
+	}
+	current := d.shows(theirs.Gen)
+	answered := p.conn.ours() && w.hears && theirs.Echo == w.serial
+	follows := !p.conn.ours() && w.course != courseGive || answered && theirs.Is(standing.Follows) && theirs.Writers&d.c.self() != 0
+	switch {
+	case p.disk == state.UpToDate && (follows || p.conn.ours() && !answered || d.place.closed && !d.place.leads),
+		current && (follows && d.place.leads && uuid.Same(theirs.Gen, d.ids.Exposed) || d.c.resuming):
+		return state.UpToDate
+	case p.disk == state.Inconsistent && (follows || !answered):
+		return state.Inconsistent // it goes on getting all writes, and with them the generation
+	case current:
+		return state.Consistent
+	}
+	return state.Outdated
+}
+
+// behindOthers tells whether we, or another peer, have a newer generation than this one.
+func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
+	if theirs.Is(standing.Follows) {
+		return false
+	}
+	for q := range p.dev.members() {
+		if w := q.words(); w.said != nil && w.claim >= state.Inconsistent && w.said.Stems(theirs.Gen) && q.words().ruled == uuid9.Same {
+			return true
+		}
+	}
+	kin, _ := p.kin()
+	return kin == uuid9.Newer
+}
+
+// rivals tells why a connection can't stay as it is, "" if it can. The next handshake shows both
+// nodes what is the matter, and applies the policies.
+func (p *PeerDevice) rivals() string {
+	d, theirs := p.dev, p.theirs()
+	kin, ok := p.kin()
+	switch {
+	case !ok || p.sharesWriter(&theirs) && theirs.Is(standing.Follows) && (d.place.follows || d.place.leads):
+	case kin == uuid9.Forked && min(d.disk, theirs.Disk) >= state.Inconsistent && max(d.disk, theirs.Disk) == state.UpToDate:
+		return "the data generations have parted: connecting anew"
+	case kin == uuid9.Older && d.c.role == state.Primary && d.disk == state.UpToDate:
+		return "the peer has newer data than those in use here: connecting anew"
+	}
+	return ""
+}
+
+// sharesWriter tells whether we hear at first hand of all that is written to the peer.
+func (p *PeerDevice) sharesWriter(theirs *standing.Standing) bool {
+	return theirs.Writers != 0 && !p.dev.c.far(theirs.Writers)
+}

@@ -1,0 +1,250 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file is the Primary of a cluster. It names the data that applications see, its own or a
+// peer's; the others follow if they have the same. Before it answers a write that one of them
+// does not get, it begins a generation, and waits until all that follow have it on disk.
+
+// answerPatience is how long requests wait for a peer to say where it stands, in ns, if there is no
+// time-out for its acks.
+const answerPatience = 60e9
+
+// lead keeps what applications see in step with who has it.
+func (d *Device) lead() {
+	pl := &d.place
+	if d.c.role != state.Primary {
+		pl.leads = false
+		d.closeDoor(false)
+		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
+			d.ids.Expose(p.theirs().Gen)
+		}
+		return
+	}
+	d.judgeOwnDisk()
+	if d.disk == state.UpToDate && !pl.leads {
+		d.ids.Expose(d.ids.Current())
+		d.name(pl.stamp)
+	}
+	if pl.closed && d.waitsFor((*PeerDevice).silent) {
+		return
+	}
+	for p := range d.members() {
+		p.judgePeer()
+	}
+	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() {
+		d.closeDoor(false)
+	}
+}
+
+// judgeOwnDisk ends the doubt about the disk of a Primary: it has what applications see, or gets it.
+func (d *Device) judgeOwnDisk() {
+	if d.disk != state.Outdated && d.disk != state.Consistent {
+		return
+	}
+	if d.peerServes() || d.strayed || !d.shows(d.ids.Current()) {
+		d.c.request("applications see a peer's data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+		return
+	}
+	d.restamp(standing.Counted)
+	d.place.leads = false
+	d.c.request("the disk has what applications see", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
+}
+
+// choose names the best data that a peer has of our generation. It returns false if there are no
+// others than it named before.
+func (d *Device) choose() bool {
+	var best *standing.Standing
+	for p := range d.members() {
+		theirs := p.theirs()
+		if !theirs.Whole() || !d.shows(theirs.Gen) || p.repl.IsSource() || d.c.far(theirs.Writers) {
+			continue
+		}
+		same := best != nil && uuid.Same(best.Gen, theirs.Gen)
+		if best == nil || same && best.Stamp.Less(theirs.Stamp) || !same && d.ids.MayExpose(best.Gen) {
+			best = &theirs
+		}
+	}
+	pl := &d.place
+	if best == nil {
+		pl.leads = false
+		return false
+	}
+	if pl.turn == turnTells || pl.leads && pl.stamp.Same(best.Stamp) && d.ids.MayExpose(best.Gen) {
+		return false
+	}
+	d.ids.Expose(best.Gen)
+	d.name(best.Stamp)
+	return true
+}
+
+// name has the peers say whether they have these data.
+func (d *Device) name(s standing.Stamp) {
+	s.Rank = standing.Counted
+	d.place.stamp, d.place.leads, d.place.vouched, d.newUUID = s, true, true, true
+	d.askMembers()
+	d.closeDoor(true)
+}
+
+// askMembers has each peer answer, or be found dead soon.
+func (d *Device) askMembers() {
+	d.place.asked = d.c.now
+	for p := range d.members() {
+		p.words().serial++
+		p.conn.sendPing()
+	}
+	d.c.unsettle()
+}
+
+// silent tells whether the peer is yet to answer.
+func (p *PeerDevice) silent() bool {
+	w := p.words()
+	return p.conn.ours() && (!w.hears || w.heard.Echo != w.serial)
+}
+
+// waitsFor tells whether a peer is late.
+func (d *Device) waitsFor(late func(*PeerDevice) bool) bool {
+	for p := range d.members() {
+		if late(p) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *PeerDevice) answerDue() int64 {
+	if net := &p.conn.net; net.Timeout != 0 && net.KoCount != 0 {
+		return p.dev.place.asked + int64(net.Timeout)*1e8*int64(net.KoCount)
+	}
+	return p.dev.place.asked + answerPatience
+}
+
+// answerTimer gives up peers whose answer is overdue.
+func (d *Device) answerTimer() {
+	if !d.place.closed && d.place.turn == turnNone {
+		return
+	}
+	for p := range d.members() {
+		if due := p.answerDue(); due > d.c.now {
+			d.c.wake(due)
+		} else if p.silent() || d.place.turn == turnTells && p.lags() {
+			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
+		}
+	}
+}
+
+func (d *Device) closeDoor(closed bool) {
+	if d.place.closed != closed {
+		d.place.closed = closed
+		d.c.unsettle()
+	}
+}
+
+// moveTurn goes on with the beginning of a generation.
+func (d *Device) moveTurn() {
+	pl := &d.place
+	switch {
+	case pl.turn == turnWanted && !d.anyLacks():
+		d.newUUID = false
+		d.endTurn()
+	case pl.turn == turnWanted:
+		// If those that seem to be there are gone, too, others may go on: ours would be split brain.
+		pl.turn = turnAsks
+		d.askMembers()
+		d.pingKernels()
+	case pl.turn == turnAsks && !pl.closed && !d.waitsFor(func(p *PeerDevice) bool { return p.silent() || p.words().pinged }):
+		if !pl.leads || !d.goesOn() {
+			d.endTurn()
+			return
+		}
+		d.beginGeneration()
+	case pl.turn == turnTells && !d.waitsFor((*PeerDevice).lags) && (d.firm() || d.disk < state.Inconsistent):
+		if d.disk != state.UpToDate && !d.peerServes() { // nobody is known to have it, and nothing was written in it
+			d.unseen, d.newUUID = d.ids.Exposed, true
+			d.ids.Expose(d.seen)
+		}
+		d.endTurn()
+	}
+}
+
+// anyLacks tells whether the volume has a disk that is not known to get all writes.
+func (d *Device) anyLacks() bool {
+	for _, p := range d.pds() {
+		if p != nil && !p.client() && (!p.established() || p.disk != state.UpToDate) {
+			return true
+		}
+	}
+	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2
+}
+
+// lags tells whether a peer that follows is yet to have our generation on disk.
+func (p *PeerDevice) lags() bool {
+	theirs := p.theirs()
+	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.ids.MayExpose(theirs.Gen))
+}
+
+func (d *Device) endTurn() {
+	d.place.turn, d.seen = turnNone, 0
+	d.superHold--
+	d.c.releaseHeld()
+	d.c.unsettle()
+}
+
+// beginGeneration begins one, for all that follow. One that may have reached a peer which was lost
+// meanwhile is begun once more, and then another: so all descend from each other.
+func (d *Device) beginGeneration() {
+	c, self := d.c, int(d.c.cfg.NodeID)
+	next := uuid9.Child(d.ids.Exposed, self, c.random())
+	if d.newUUID = uuid9.IsChild(d.unseen, d.ids.Exposed, self); d.newUUID {
+		next = d.unseen
+	}
+	d.place.turn, d.place.asked, d.seen, d.unseen = turnTells, c.now, d.ids.Exposed, 0
+	if d.ids.Expose(next); d.disk == state.UpToDate {
+		d.advance(next, nil)
+	}
+	c.startEpoch()
+	for p := range d.members() {
+		switch {
+		case p.conn.ours():
+		case d.disk == state.UpToDate:
+			p.sendUUIDs(uuid.Flags(wire.UUIDFlagNewDatagen))
+		default:
+			p.sendExposed()
+		}
+	}
+	c.unsettle()
+}
+
+// advance takes our disk to the next generation; leader, if not nil, is who began it.
+func (d *Device) advance(next uint64, leader *uuid9.Said) {
+	t := d.generations()
+	t.Advance(next, leader, d.c.random)
+	d.keepGenerations(t)
+	for _, p := range d.pds() {
+		if p != nil {
+			p.doubts = false // the generations tell
+		}
+	}
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
+	d.meta.sync(nil)
+}
+
+// promoted9 is a volume's part of a promotion in a cluster. Only data that were forced to be good
+// begin a generation before they are written to.
+func (d *Device) promoted9(forced bool) {
+	if forced {
+		d.advance(d.c.random(), nil)
+		d.restamp(standing.Counted)
+		d.forceKernels()
+	}
+	d.place.leads = false
+	d.askMembers()
+	d.closeDoor(true)
+}

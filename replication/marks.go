@@ -1,0 +1,208 @@
+package replication
+
+import (
+	"math/bits"
+
+	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file marks blocks for nodes that had no part in a write. Each block in which two disks of a
+// volume differ has a bit on one of the two, or is in its activity log: so any node can
+// synchronise any other.
+
+// countAbsent finds the slots that count for nodes without a connection: those that had one, and
+// free ones where the meta data say that they count from the first day on, as a kernel's do.
+func (d *Device) countAbsent() {
+	var taken, free uint32
+	if d.absent = 0; d.bm == nil {
+		return
+	}
+	for i := range d.super.Peers {
+		switch r := &d.super.Peers[i]; {
+		case i == int(d.c.cfg.NodeID):
+		case r.BitmapIndex >= 0:
+			taken |= 1 << r.BitmapIndex
+		case r.BitmapUUID != 0:
+			free = ^uint32(0)
+		}
+	}
+	d.absent = (taken | free) & (1<<d.bm.Slots() - 1)
+	for _, p := range d.pds() {
+		if p != nil && p.slot >= 0 {
+			d.absent &^= 1 << p.slot
+		}
+	}
+}
+
+// markAbsent marks a range in them.
+func (d *Device) markAbsent(from, n unit.Sector) (newly uint64) {
+	if d.absent == 0 || d.bm == nil || n == 0 || from >= d.size {
+		return 0
+	}
+	first, end := unit.Outward(from, min(n, d.size-from))
+	for slots := d.absent; slots != 0; slots &= slots - 1 {
+		newly += d.bm.Set(bits.TrailingZeros32(slots), first, end)
+	}
+	return newly
+}
+
+// markThirds marks what a resync brings from this peer for all others: they may lack it, too.
+func (p *PeerDevice) markThirds(from, n unit.Sector) (newly uint64) {
+	for _, q := range p.dev.pds() {
+		if q != nil && q != p {
+			newly += q.setOutOfSync(from, n)
+			q.rs.marked = true
+		}
+	}
+	return newly + p.dev.markAbsent(from, n)
+}
+
+// markThirdsAhead does so for all that a resync is going to bring. It is on disk before any of that.
+func (p *PeerDevice) markThirdsAhead() {
+	if d := p.dev; !d.c.cluster.is && d.absent == 0 || p.slot < 0 {
+		return
+	}
+	slot := slotBits{p.dev.bm, p.slot}
+	for first := slot.NextSet(0); first < slot.b.Bits(); {
+		end := slot.NextClear(first)
+		p.markThirds(first.Sector(), (end - first).Sector())
+		first = slot.NextSet(end)
+	}
+}
+
+// thirdsKnow tells whether a block of a resync may be written. One that became dirty after the
+// resync began waits until the bits for third nodes are on disk.
+func (p *PeerDevice) thirdsKnow(r *peerReq) bool {
+	d := p.dev
+	if p.markThirds(r.sector, r.sectors()) > 0 {
+		d.place.marks++
+		d.meta.writeBitmap(nil)
+		d.meta.sync(func(bool) { d.place.marks-- })
+	}
+	return d.place.marks == 0
+}
+
+// lacked notes that a peer did not get a write, the one that brought us to position at.
+func (p *PeerDevice) lacked(at uint64) {
+	p.marked = max(p.marked, at)
+	p.doubts = p.doubts || p.gen().Bitmap == 0
+	if p.established() && p.slot >= 0 && !p.words().sent.Is(standing.Dirty) && p.conn.ours() {
+		p.dev.c.unsettle()
+	}
+}
+
+// lacksThirds marks a write of a third node that the peer did not get, and tells it if it gets a
+// resync from us.
+func (p *PeerDevice) lacksThirds(w *gotWrite) {
+	p.setOutOfSync(w.from, w.n)
+	p.lacked(w.at)
+	switch {
+	case !p.conn.usable():
+	case p.repl.IsSource():
+		p.rs.marked = true
+		k := &p.sendOn(wire.Data, wire.POutOfSync).Packet
+		k.Sector, k.Size = w.from, uint32(w.n.Bytes())
+	default:
+		p.words().missed = w.at
+	}
+}
+
+// spoil has what we asked a source for of a range asked for again: the answer may be older than a
+// write that we have just heard of.
+func (p *PeerDevice) spoil(from, end unit.Sector) {
+	for _, idx := range p.rs.reqs {
+		if r := p.dev.c.preqs.reqs[idx]; r.sector < end && r.end() > from {
+			r.stale = true
+		}
+	}
+}
+
+// contested tells whether a third node has written to a range, and the peer may be yet to get that.
+func (p *PeerDevice) contested(from, end unit.Sector) bool {
+	if p.dev.place.pending == 0 {
+		return false
+	}
+	for _, n := range p.dev.c.connections() {
+		if n == nil || n == p.conn {
+			continue
+		}
+		for _, w := range n.got.list[n.got.first:] {
+			if w.dev == p.dev && w.from < end && w.from+w.n > from {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// forgetBits ends the counting for a peer that has the same data.
+func (p *PeerDevice) forgetBits() {
+	d := p.dev
+	t := d.generations()
+	t.Equal(int(p.conn.peer))
+	d.keepGenerations(t)
+	d.bm.ClearAll(p.slot)
+	p.doubts = false
+	d.meta.writeBitmap(nil)
+	d.meta.sync(nil)
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSyncDone, Vol: int(d.vol), Conn: int(p.conn.idx), Why: "the peer has the same data"})
+}
+
+// freeLog takes the peers' writes that are done out of an activity log that is full: the Primary tells
+// who has them only when their epoch has ended, which needs the log. Bits stand in for it until then.
+func (d *Device) freeLog() {
+	for _, n := range d.c.connections() {
+		if n == nil {
+			continue
+		}
+		for i := n.got.first; i < len(n.got.list); i++ {
+			w := &n.got.list[i]
+			if w.dev != d || w.al != d.al {
+				continue
+			}
+			d.peers[n.idx].markThirds(w.from, w.n)
+			for _, p := range d.pds() {
+				if p != nil {
+					p.marked = max(p.marked, w.at)
+				}
+			}
+			w.endAL()
+			d.c.unsettle()
+		}
+	}
+}
+
+// endAL lets the extents of a write go.
+func (w *gotWrite) endAL() {
+	if w.al != nil && w.al == w.dev.al {
+		w.al.End(unit.ExtentOf(w.from), unit.ExtentOf(w.from+w.n-1))
+		w.al, w.dev.c.kick = nil, true
+	}
+}
+
+// slotBits shows one slot of a bitmap as runs of bits.
+type slotBits struct {
+	b    *bitmap.Bitmap
+	slot int
+}
+
+func (s slotBits) NextSet(from unit.Bit) unit.Bit {
+	if i, ok := s.b.FindNext(s.slot, from); ok {
+		return i
+	}
+	return s.b.Bits()
+}
+
+func (s slotBits) NextClear(from unit.Bit) unit.Bit {
+	if i, ok := s.b.FindNextClear(s.slot, from); ok {
+		return i
+	}
+	return s.b.Bits()
+}
+
+func (s slotBits) SetBits(from, end unit.Bit) {
+	s.b.Set(s.slot, from, min(end, s.b.Bits()))
+}

@@ -1,0 +1,355 @@
+package replication
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file takes what a peer in a cluster says of a volume.
+
+// becomeCluster notes that the resource has more than two nodes.
+func (c *Core) becomeCluster() {
+	if c.cluster.is {
+		return
+	}
+	for _, n := range c.connections() {
+		if n != nil && n.usable() && !n.nine() {
+			return // 8.4 knows two
+		}
+	}
+	c.cluster.is = true
+	c.tl.walk(func(r *Request) bool {
+		if r.dagtag != 0 && c.owed(r) {
+			c.owe9(r)
+		}
+		return true
+	})
+	for _, d := range c.vols {
+		d.stampAttached()
+		d.place.vouched = d.disk == state.UpToDate
+		for p := range d.members() {
+			p.words().claim, p.words().quorate = p.disk, true
+		}
+		if c.role == state.Primary {
+			d.promoted9(false)
+		}
+	}
+	c.unsettle()
+}
+
+// stampAttached stamps a disk that we know nothing of but its meta data.
+func (d *Device) stampAttached() {
+	if d.place.leads {
+		return // the stamp is of what applications see
+	}
+	rank := standing.Attached
+	for _, n := range d.c.connections() {
+		if n != nil && d.crashed {
+			if rank = max(rank, standing.Crashed); n.net.Protocol != ProtocolC {
+				rank = standing.Foremost
+			}
+		}
+	}
+	if d.c.resuming {
+		rank = standing.Foremost
+	}
+	d.restamp(rank)
+}
+
+// onStanding keeps a P_STANDING for the P_STATE that comes behind it.
+func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
+	if p == nil || !n.ours() {
+		return fmt.Errorf("it was not agreed on, or is of no volume")
+	}
+	s, err := standing.Decode(ev.Packet.Bytes)
+	if err == nil {
+		p.words().next = &s
+		c.becomeCluster()
+	}
+	return err
+}
+
+// hearStanding takes it. Who follows a Primary goes on to the generations that it begins.
+func (p *PeerDevice) hearStanding() {
+	d, w := p.dev, p.words()
+	if w.nextSaid != nil {
+		w.said, w.nextSaid, p.answered = w.nextSaid, nil, true
+	}
+	if w.next == nil {
+		return
+	}
+	was, is := w.heard, *w.next
+	w.heard, w.hears, w.next = is, true, nil
+	if !is.Is(standing.Leads) {
+		return
+	}
+	goesOn := was.Is(standing.Leads) && was.Stamp.Same(is.Stamp)
+	if !goesOn || !was.Is(standing.Feeds) {
+		w.fedFrom = is.Stamp.At
+	}
+	two := is.Writers != p.conn.node()
+	if !goesOn && !two || !is.Is(standing.Feeds) {
+		d.place.follows = false // it has to be shown anew
+	}
+	if !goesOn && !two {
+		for q := range d.members() {
+			q.words().missed, q.words().needs, q.marked = 0, 0, min(q.marked, is.Stamp.At)
+		}
+	}
+	if (d.place.follows || d.place.leads) && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
+		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
+	}
+}
+
+// hearDescent takes a P_UUIDS110.
+func (p *PeerDevice) hearDescent(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
+	d, w := p.dev, p.words()
+	d.ids.Hear(int(p.conn.peer), as84)
+	if p.conn.ours() {
+		w.nextSaid = said
+	} else {
+		w.said, p.answered = said, true
+		p.hearKernel(u)
+	}
+	if u.Flags&wire.UUIDFlagSkipInitialSync != 0 && p.repl == state.Established {
+		if d.unused() {
+			d.skipFirstSync(u.Current)
+		}
+		if !p.conn.ours() {
+			w.claim = state.UpToDate
+		}
+	}
+}
+
+// unused tells whether our disk has never had data.
+func (d *Device) unused() bool {
+	return d.disk == state.Inconsistent && uuid.Same(d.ids.Current(), uuid.JustCreated) && d.source() == nil
+}
+
+// skipFirstSync calls an unused disk equal to those of the peers, which do the same.
+func (d *Device) skipFirstSync(gen uint64) {
+	d.ids.SetCurrent(gen, d.c.role == state.Primary)
+	for slot := range d.bm.Slots() {
+		d.bm.ClearAll(slot)
+	}
+	d.meta.writeBitmap(nil)
+	d.meta.dirty, d.place.vouched = true, true
+	for p := range d.members() {
+		if said := p.words().said; said != nil && uuid.Same(said.Current, uuid.JustCreated) {
+			p.sendUUIDs(uuid.FlagSkipInitialSync)
+		}
+	}
+	d.c.request("skipped initial sync", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
+}
+
+// shownOrOwn is the generation that a Primary shows, or a Secondary has.
+func (d *Device) shownOrOwn() uint64 {
+	if d.place.leads {
+		return d.ids.Exposed
+	}
+	return d.ids.Current()
+}
+
+// followGeneration goes on to one that the peer has begun, on its own disk or not.
+func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
+	d, leader := p.dev, p.words().said
+	if !onDisk {
+		leader = nil
+	}
+	if d.ids.Expose(next); d.disk == state.UpToDate {
+		d.advance(next, leader)
+	}
+}
+
+// onMemberState is a peer's P_STATE, in 8.4's numbers.
+func (p *PeerDevice) onMemberState(word wire.StateWord) error {
+	d, n, w := p.dev, p.conn, p.words()
+	claim, ok := state.DiskFrom84(word.Disk())
+	role := state.Role(word.Role())
+	switch {
+	case !ok || claim == state.DUnknown || role > state.Secondary:
+		return fmt.Errorf("role %d, disk state %d", word.Role(), word.Disk())
+	case n.agreedDown, p.unforeseen(claim):
+		return nil
+	case role == state.Primary && d.c.inUse() && !n.net.TwoPrimaries:
+		n.giveUp("Multiple primaries not allowed by config")
+		return nil
+	}
+	if isNew(word) {
+		if p.heardNew(); d.removing {
+			return nil // the peer's goodbye
+		}
+	}
+	meets, was, before := !p.established(), state.Repl(p.lastConn), w.claim
+	w.claim, w.quorate, p.lastConn = claim, word.Has(wire.StateQuorum), word.Conn()
+	p.leaving = p.leaving && claim == before && word != w.last
+	w.last = word
+	if meets {
+		p.rule(role)
+	}
+	if !n.ours() {
+		p.mirror(meets, before, was, role)
+	}
+	p.takeState(word, role, p.nextRepl(was))
+	if !n.usable() {
+		return nil
+	}
+	if meets {
+		p.met9(word)
+	} else if claim == state.Negotiating && before != claim {
+		p.sendSizes(false, 0)
+		p.sendUUIDs(0)
+		p.sendState()
+	}
+	p.followPeersResync(was)
+	return nil
+}
+
+// nextRepl is what replication becomes by the peer's word; was is what it said before.
+func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
+	is := state.Repl(p.lastConn)
+	switch kin, _ := p.kin(); {
+	case !p.established() && p.owesOffer():
+		return state.WFBitMapS
+	case !p.established() && kin == uuid9.Older && p.dev.source() == nil && p.dev.disk >= state.Inconsistent && !p.dev.c.inUse():
+		return state.WFBitMapT
+	case !p.established():
+		return state.Established
+	case p.repl.IsSource() && was.IsTarget() && was.Syncing() && !is.Syncing() && is != state.Behind:
+		if p.repl.Syncing() {
+			p.report("source")
+			p.dev.meta.writeBitmap(nil)
+		}
+		return state.Established
+	case is == state.Ahead && p.dev.disk >= state.Inconsistent && state.ReplMayChange(p.repl, state.Behind):
+		return state.Behind
+	}
+	return p.repl
+}
+
+func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.Repl) {
+	disk := p.view()
+	paused := word.Has(wire.StateAftrISP) || word.Has(wire.StateUserISP)
+	if next != p.repl || role != p.conn.role || disk != p.disk || paused != (p.pause&resource.PausePeer != 0) {
+		p.dev.c.request("peer state", func(s *resource.State) {
+			p.of(s).Move(next)
+			p.conn.of(s).Role, p.of(s).Disk = role, disk
+			p.of(s).PauseIf(paused, resource.PausePeer)
+		})
+	}
+	p.dev.c.followQuorum()
+	p.dev.c.unsettle()
+}
+
+// met9 answers the first P_STATE of a volume.
+func (p *PeerDevice) met9(word wire.StateWord) {
+	d, w := p.dev, p.words()
+	w.stable = d.stable() && d.disk >= state.Outdated
+	if d.c.role == state.Primary && d.ids.MayExpose(p.theirs().Gen) {
+		d.newUUID = true
+	}
+	p.tellAgain(word)
+	if isNew(word) || p.repl == state.WFBitMapS || !p.conn.ours() {
+		p.sendState()
+	}
+	if p.repl == state.WFBitMapS {
+		p.sendOffer()
+	}
+}
+
+// followPeersResync follows what the peer begins or ends without a bitmap.
+func (p *PeerDevice) followPeersResync(was state.Repl) {
+	is := state.Repl(p.lastConn)
+	switch {
+	case p.repl == state.VerifyT && p.ov.begun && is == state.Established:
+		p.verifyEnds()
+	case p.repl == state.Behind && was == state.Ahead && is.Syncing():
+		p.startTarget9()
+	case was.IsSource() && is == state.Established && p.repl != state.Established && p.source() && (p.repl != state.WFBitMapT || p.words().replied):
+		p.conn.fail(state.NetworkFailure, "the source has left the resync: connecting anew")
+	case was == state.WFBitMapS && is == state.Established && !p.words().replied:
+		p.words().offered, p.recv = false, bitmapReceiver{}
+	}
+}
+
+// source tells whether we get a resync from the peer, or are about to.
+func (p *PeerDevice) source() bool { return p.dev.source() == p }
+
+// meeting is what generations, policies and administrators make of two disks that meet.
+func (p *PeerDevice) meeting(disk state.Disk, role state.Role) uuid.Outcome {
+	w := p.words()
+	in := p.handshakeInput(disk, role)
+	if !p.conn.ours() || !p.dev.c.cluster.is {
+		return p.compare9(&in)
+	}
+	in.Peer.Announced, _ = p.dev.ids.Heard(int(p.conn.peer))
+	return uuid9.Meet(p.link9(), &w.told, w.said, &in)
+}
+
+// rule notes who gives way where the generations don't tell, or are overruled.
+func (p *PeerDevice) rule(role state.Role) {
+	d, w := p.dev, p.words()
+	disk, err := p.peerDiskOf(w.claim.To84())
+	if _, ok := p.kin(); !ok || err != nil {
+		return
+	}
+	out, kin := p.meeting(disk, role), w.told.KinTo(w.said)
+	switch {
+	case out.Action == uuid.BecomeTarget && (kin == uuid9.Forked || kin == uuid9.Newer):
+		w.ruled, w.loser = uuid9.Older, w.told.Current
+	case out.Action == uuid.BecomeSource && (kin == uuid9.Forked || kin == uuid9.Older):
+		w.ruled, w.loser = uuid9.Newer, w.said.Current
+	default:
+		return
+	}
+	d.c.helpers(out.Helpers, d, p.conn)
+}
+
+// outruns tells whether the peer's disk has gone on from what applications see here.
+func (p *PeerDevice) outruns() bool {
+	d, said := p.dev, p.words().said
+	return d.c.inUse() && said != nil && !d.shows(said.Current) && said.Stems(d.ids.Exposed)
+}
+
+// attached9 reads what the meta data of a disk say of a cluster.
+func (d *Device) attached9() {
+	written := d.super.Flags&md.PrimaryInd != 0
+	d.crashed, d.place.vouched, d.negPeer = d.super.Flags&md.CrashedPrimary != 0, true, state.DUnknown
+	for _, p := range d.pds() {
+		if p != nil {
+			p.doubts = written && p.gen().Bitmap == 0
+			p.excused = !p.established() && (p.excused || d.super.Peers[p.conn.peer].Flags&md.PeerOutdated != 0)
+			d.place.vouched = d.place.vouched && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
+		}
+	}
+	if !d.place.vouched || d.c.role == state.Primary {
+		d.negotiated = min(d.negotiated, state.Consistent)
+	}
+	d.stampAttached()
+}
+
+// endNegotiation makes an attached disk what its meta data say when all peers have answered. Whether
+// it is UpToDate is judged next.
+func (d *Device) endNegotiation() {
+	if d.disk != state.Negotiating {
+		return
+	}
+	for p := range d.members() {
+		if !p.answered && p.words().claim >= state.Negotiating {
+			return
+		}
+	}
+	for p := range d.members() {
+		if !p.conn.ours() {
+			p.decideAsKernel(p.conn.role)
+		}
+	}
+	d.c.request("attach", func(s *resource.State) { d.of(s).Move(min(d.negotiated, state.Consistent)) })
+}

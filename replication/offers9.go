@@ -1,0 +1,134 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file is who synchronises whom in a cluster. Each node that has what a peer lacks offers it, by
+// sending its bitmap. The peer takes one offer at a time and declines the others. Only the target
+// ends what was offered, so both always know which resync a packet is about.
+
+// owesOffer tells whether we have to offer the peer a resync.
+func (p *PeerDevice) owesOffer() bool {
+	kin, ok := p.kin()
+	if !ok || p.slot < 0 || p.dev.leaving {
+		return false
+	}
+	mine, theirs := p.mine(), p.theirs()
+	if !p.conn.ours() {
+		return p.words().course == courseGive && mine.Disk == state.UpToDate && kin != uuid9.Older
+	}
+	return p.words().hears && standing.Gives(&mine, &theirs, kin.Mirror())
+}
+
+// takes tells whether we want a resync from the peer.
+func (p *PeerDevice) takes() bool {
+	d, w := p.dev, p.words()
+	kin, ok := p.kin()
+	if !ok || p.slot < 0 || p.disk != state.UpToDate || d.disk == state.UpToDate || d.disk < state.Inconsistent || d.place.writers != d.leaders() {
+		return false
+	}
+	mine, theirs := p.mine(), p.theirs()
+	if !p.conn.ours() && kin == uuid9.Same && mine.Disk > state.Inconsistent {
+		return w.course == courseTake && !w.stale && standing.Serves(&theirs, &mine)
+	}
+	return standing.Gives(&theirs, &mine, kin)
+}
+
+// offer begins a resync as source, if one is due.
+func (p *PeerDevice) offer() {
+	w := p.words()
+	if w.crossed && !p.send.active {
+		w.crossed = false
+		if p.repl == state.WFBitMapS {
+			p.moveTo(state.Established, "both offer a resync")
+		}
+	}
+	peers := state.Repl(p.lastConn)
+	if p.repl != state.Established || w.offered || p.recv.active || p.send.active || peers > state.Established && peers != state.WFBitMapT || !p.owesOffer() {
+		return
+	}
+	p.moveTo(state.WFBitMapS, "the peer lacks data")
+	p.sendOffer()
+}
+
+// moveTo changes the state of replication, and tells the peer.
+func (p *PeerDevice) moveTo(to state.Repl, why string) {
+	p.dev.c.request(why, func(s *resource.State) { p.of(s).Move(to) })
+	p.sendState()
+}
+
+// sendOffer sends our bitmap, all set where it does not reach back to what the peer has.
+func (p *PeerDevice) sendOffer() {
+	w := p.words()
+	w.course, p.ov.found = courseNone, 0
+	since := p.gen().Bitmap
+	if uuid.Same(w.said.Current, p.dev.ids.Current()) || p.conn.ours() && w.said.Covers(since) || uuid.Same(w.said.Current, since) {
+		p.startBitmap()
+		return
+	}
+	moves := p.moves
+	p.fullSync(func(ok bool) {
+		if ok && p.moves == moves {
+			p.startBitmap()
+		}
+	})
+}
+
+// seekSource gets our disk what it lacks.
+func (d *Device) seekSource() {
+	if from := d.source(); from != nil {
+		from.keepSource()
+	}
+	for p := range d.members() {
+		w := p.words()
+		if d.source() == nil && p.repl == state.Established && !w.replied && p.takes() {
+			p.askKernel()
+			p.moveTo(state.WFBitMapT, "the peer has data that we lack")
+		}
+		switch {
+		case !w.offered || w.replied:
+		case p.repl == state.WFBitMapT:
+			w.replied, p.ov.found = true, 0
+			p.sendBitmap(p.startTarget9)
+		case p.repl == state.Established && (p.conn.ours() || d.disk == state.UpToDate):
+			p.decline()
+		}
+	}
+}
+
+// keepSource goes on with a resync as target, or ends it if it can't make the disks equal any more.
+func (p *PeerDevice) keepSource() {
+	w := p.words()
+	switch {
+	case p.repl == state.WFBitMapT && !w.replied && !p.takes():
+		p.moveTo(state.Established, "no resync from this peer")
+	case !p.repl.Syncing():
+	case !p.serves():
+		p.moveTo(state.Established, "the source can't give all data any more")
+	default:
+		p.progress9()
+	}
+}
+
+// decline answers an offer as if the resync had begun and ended. A kernel needs a bitmap for that.
+func (p *PeerDevice) decline() {
+	w := p.words()
+	end := func() {
+		w.offered, w.replied, w.stale, w.course = false, false, false, courseNone
+		p.sendStateAs(uint8(state.PausedSyncT))
+		p.sendUUIDs(0)
+		p.sendState()
+		p.dev.c.unsettle()
+	}
+	if p.conn.ours() {
+		end()
+		return
+	}
+	w.replied = true
+	p.sendBitmap(end)
+}

@@ -1,0 +1,94 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file ends a resync in a cluster, where a third node may write to both disks meanwhile.
+
+// serves tells whether the resync from the peer can still end with equal disks.
+func (p *PeerDevice) serves() bool {
+	mine, theirs := p.mine(), p.theirs()
+	kin, ok := p.kin()
+	return ok && (kin == uuid9.Older || kin == uuid9.Same || theirs.Is(standing.Follows)) && p.disk == state.UpToDate &&
+		standing.Serves(&theirs, &mine) && p.dev.place.writers == p.dev.leaders()
+}
+
+// caughtUp tells whether our disk has all that the source has, and gets all that it gets.
+func (p *PeerDevice) caughtUp() bool {
+	d, w := p.dev, p.words()
+	if p.repl != state.SyncTarget || p.weight() > p.rs.failed || len(p.rs.reqs) > 0 || p.awaitsEnd9() || !p.serves() || !p.level() {
+		return false
+	}
+	source := p.theirs()
+	for q := range d.members() {
+		leader := q.theirs()
+		if q.leads() && (!leader.Is(standing.Feeds) || !uuid.Same(leader.Shown, source.Gen) ||
+			q != p && !p.leads() && w.hears && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < w.needs)) {
+			return false
+		}
+	}
+	return !d.place.leads || d.ids.MayExpose(source.Gen) && d.place.turn == turnNone && !d.place.closed
+}
+
+// progress9 makes what was synchronised stable when nothing is left, and then our disk as good as
+// the source's.
+func (p *PeerDevice) progress9() {
+	d, s := p.dev, &p.rs
+	if s.through = s.through && p.weight() <= s.failed; !s.active || s.finishing || !p.caughtUp() {
+		return
+	}
+	s.finishing = true
+	moves, got := p.moves, s.written
+	d.meta.writeBitmap(nil)
+	d.meta.syncData(func(ok bool) {
+		if s.finishing = false; ok && p.moves == moves && s.written == got && p.caughtUp() {
+			p.finish9()
+		}
+		d.c.unsettle()
+	})
+}
+
+func (p *PeerDevice) finish9() {
+	d, w := p.dev, p.words()
+	p.report("target")
+	if w.failed = p.rs.failed > 0; !w.failed {
+		p.inherit()
+	}
+	d.c.request("resync finished", func(s *resource.State) {
+		if p.of(s).Move(state.Established); !w.failed {
+			d.of(s).Move(state.UpToDate)
+		}
+	})
+	d.c.runHandler("after-resync-target", d, p)
+}
+
+// inherit gives our disk the source's generations, and the stamp that goes with its data.
+func (p *PeerDevice) inherit() {
+	d, pl := p.dev, &p.dev.place
+	t := d.generations()
+	t.Inherit(p.words().said)
+	d.keepGenerations(t)
+	if pl.vouched = true; !pl.leads {
+		if pl.stamp = p.theirs().Stamp; !p.conn.ours() {
+			d.restamp(standing.Counted)
+		}
+	}
+	for q := range d.members() {
+		if q.leads() && !pl.leads {
+			pl.stamp, pl.follows = q.theirs().Stamp, true
+		}
+		w := q.words()
+		w.stale, w.stable = q != p && w.course == courseTake, w.stable || q == p
+	}
+	d.askAnew()
+	for _, q := range d.pds() {
+		if q != nil {
+			q.marked, q.doubts = pl.stamp.At, false
+		}
+	}
+}

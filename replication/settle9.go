@@ -1,0 +1,91 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// settle9 does what is due in a cluster, by where all nodes stand now. It does not matter in which
+// order they came there.
+func (c *Core) settle9() {
+	if !c.cluster.unsettled {
+		return
+	}
+	for c.cluster.unsettled {
+		c.cluster.unsettled = false
+		c.lookAround()
+		for _, d := range c.vols {
+			d.settle()
+		}
+	}
+	for _, d := range c.vols {
+		d.place.watches = d.place.writers != d.leaders()
+		for p := range d.members() {
+			progress := p.watchesProgress()
+			d.place.watches = d.place.watches || progress
+			p.tell(progress)
+		}
+	}
+	c.tellLost()
+	c.kick = true
+}
+
+func (d *Device) settle() {
+	d.endNegotiation()
+	d.followWriters()
+	d.lead()
+	d.judgeDisk()
+	for p := range d.members() {
+		p.judgePeer()
+		p.forgetIfEqual()
+	}
+	d.seekSource()
+	for p := range d.members() {
+		p.offer()
+	}
+	d.moveTurn()
+}
+
+// watchesProgress tells whether something between us and the peer waits for a third node's writes
+// to get further.
+func (p *PeerDevice) watchesProgress() bool {
+	mine, theirs := p.mine(), p.theirs()
+	switch {
+	case mine.Writers == 0:
+		return true // nothing moves
+	case min(mine.Disk, theirs.Disk) < state.Inconsistent || mine.Writers != theirs.Writers:
+		return false
+	case mine.Is(standing.Follows) && theirs.Is(standing.Follows):
+		return mine.Is(standing.Dirty) || p.conn.ours() && theirs.Is(standing.Dirty) || p.gen().Bitmap != 0 || p.countsForUs()
+	}
+	return !mine.Is(standing.Direct)
+}
+
+// countsForUs tells whether the peer has a bitmap UUID toward us.
+func (p *PeerDevice) countsForUs() bool {
+	said := p.words().said
+	return said != nil && said.Toward(int(p.dev.c.cfg.NodeID)).Bitmap != 0
+}
+
+// forgetIfEqual ends the counting for a peer that has our data. What a verify found stays.
+func (p *PeerDevice) forgetIfEqual() {
+	if p.slot < 0 || !p.dev.attached() || p.weight() == 0 && p.gen().Bitmap == 0 {
+		p.doubts = false
+		return
+	}
+	w := p.words()
+	if p.repl != state.Established || w.offered || p.recv.active || p.ov.found > 0 {
+		return
+	}
+	mine, theirs := p.mine(), p.theirs()
+	equal := standing.Forgets(&mine, &theirs, p.marked)
+	if !p.conn.ours() {
+		equal = min(mine.Disk, p.disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen) && w.course == courseNone && !p.doubts &&
+			(p.dev.place.pending == 0 || mine.Sure >= p.marked)
+	}
+	if equal {
+		p.forgetBits()
+		p.dev.c.unsettle()
+	}
+}

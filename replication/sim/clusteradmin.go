@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is what operators do with a whole cluster.
+
+// begin brings all nodes up with equal disks, by a first sync or without. The first is Primary then.
+func (c *Cluster) begin(skipSync bool) {
+	for _, n := range c.Nodes {
+		c.Up(n)
+	}
+	c.await("all are connected", func() bool { return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return !c.Joined(n) }) })
+	first := c.Nodes[0]
+	if skipSync {
+		for _, v := range first.vols {
+			c.Do(first, replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num), ClearBitmap: true})
+		}
+		c.await("all disks are good", c.InSync)
+	}
+	c.Do(first, replication.Command{Kind: replication.CmdPrimary, Force: !skipSync})
+	c.await("initial sync", c.InSync)
+}
+
+// within is Until for a condition that is dear to test, and lasts.
+func (c *Cluster) within(d int64, cond func() bool) bool {
+	for end, step := c.now+d, int64(1e6); c.now < end; step = min(2*step, Second/2) {
+		if c.Run(step); cond() {
+			return true
+		}
+	}
+	return false
+}
+
+// await fails if such a condition does not come about.
+func (c *Cluster) await(what string, cond func() bool) {
+	if !c.within(120*Second, cond) {
+		c.failf("not within 120 s: %s\n%s", what, c.Dump())
+	}
+}
+
+func (c *Cluster) client(n *Node) bool { return c.clients.Has(int(n.ID)) }
+
+func (c *Cluster) eachLink(n *Node, do func(*link)) {
+	for _, o := range c.Nodes {
+		if o != n {
+			do(c.linkOf(n, o))
+		}
+	}
+}
+
+func (c *Cluster) isolate(n *Node) { c.eachLink(n, (*link).Cut) }
+
+func (c *Cluster) healAll() {
+	for _, l := range c.links {
+		l.Heal()
+	}
+}
+
+func (c *Cluster) restartAll() {
+	for _, n := range c.Nodes {
+		if n.Core == nil {
+			c.Restart(n)
+		}
+	}
+}
+
+func (c *Cluster) attachAll() {
+	for _, n := range c.Nodes {
+		for _, v := range n.vols {
+			if n.Core != nil && !c.client(n) {
+				v.Attach(c.Conf.Disk)
+			}
+		}
+	}
+}
+
+// connectAll connects what is StandAlone; loses, if not nil, tells who discards its data.
+func (c *Cluster) connectAll(loses func(n, o *Node) bool) {
+	for _, n := range c.Nodes {
+		if n.Core == nil {
+			continue
+		}
+		for _, x := range n.Core.Status().Conns {
+			discard := loses != nil && loses(n, c.Nodes[x.Peer])
+			if discard && x.State == state.Connecting {
+				c.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: x.Peer, Force: true})
+			} else if x.State != state.StandAlone {
+				continue
+			}
+			n.Command(replication.Command{Kind: replication.CmdConnect, Peer: x.Peer, Net: &replication.NetConf{DiscardMyData: discard}})
+		}
+	}
+}
+
+// replaceEngine kills the engine of a Primary, and starts the next one below the same devices.
+func (c *Cluster) replaceEngine(n *Node) {
+	n.KillEngine()
+	c.Restart(n)
+	c.resuming[n] = true
+	n.Reissue()
+}
+
+// resumeAll has those engines try to be Primary again.
+func (c *Cluster) resumeAll() {
+	for _, n := range c.Nodes {
+		if c.resuming[n] && !n.rising() {
+			r := n.Command(replication.Command{Kind: replication.CmdPrimary})
+			r.then = append(r.then, func(r *Pending) { c.resuming[n] = c.resuming[n] && !r.OK() })
+		}
+	}
+}
+
+// rolesAgree tells whether each node knows the role of each peer, and no command is open: no change
+// is half done.
+func (c *Cluster) rolesAgree() bool {
+	for _, n := range c.Nodes {
+		for _, x := range n.Core.Status().Conns {
+			if c.resuming[n] || len(n.replies) > 0 || (x.Role == state.Primary) != c.Nodes[x.Peer].Core.Primary() {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// idle tells whether no core has anything left to do.
+func (c *Cluster) idle() bool {
+	return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return n.Core != nil && n.Core.CheckIdle() != nil })
+}

@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// descent knows all generations of a cluster's volumes, and which of them have what was answered.
+type descent struct {
+	parent map[uint64]uint64
+	truth  map[uint16]uint64 // by volume: in which the last write was answered
+	at     map[uint16]uint64 // and when that began
+}
+
+// gen is the generation of a volume's disk, 0 without one.
+func (v *Volume) gen() uint64 {
+	d, _ := v.status()
+	return d.CurrentUUID &^ uuid.PrimaryBit
+}
+
+// shown is the one that its applications see.
+func (v *Volume) shown() uint64 {
+	d, _ := v.status()
+	return d.ExposedUUID &^ uuid.PrimaryBit
+}
+
+// begin takes the data of a node for the first.
+func (d *descent) begin(n *Node) {
+	*d = descent{map[uint64]uint64{}, map[uint16]uint64{}, map[uint16]uint64{}}
+	for _, v := range n.vols {
+		d.parent[v.gen()], d.truth[v.num] = 0, v.gen()
+	}
+}
+
+// begun notes the generation that a disk has gone on to.
+func (d *descent) begun(v *Volume) {
+	gen := v.gen()
+	if _, known := d.parent[gen]; known {
+		return
+	}
+	for g := range d.parent {
+		for _, n := range v.n.w.Nodes {
+			if uuid9.IsChild(gen, g, int(n.ID)) {
+				d.parent[gen] = g
+				return
+			}
+		}
+	}
+}
+
+// answered notes a write that an application has been told is done.
+func (d *descent) answered(v *Volume, op *operation) {
+	if gen := v.shown(); op.begin > d.at[v.num] || d.stems(gen, d.truth[v.num]) {
+		d.truth[v.num], d.at[v.num] = gen, op.begin
+	}
+}
+
+// stems tells whether gen is from, or stems from it.
+func (d *descent) stems(gen, from uint64) bool {
+	for ; gen != 0; gen = d.parent[gen] {
+		if gen == from {
+			return true
+		}
+	}
+	return false
+}
+
+// forked tells whether each of two generations has something of its own.
+func (d *descent) forked(a, b uint64) bool {
+	return a != 0 && b != 0 && !d.stems(a, b) && !d.stems(b, a)
+}
+
+// everForked tells whether some generation was gone on from twice.
+func (d *descent) everForked() bool {
+	seen := map[uint64]bool{}
+	for _, p := range d.parent {
+		if seen[p] && p != 0 {
+			return true
+		}
+		seen[p] = true
+	}
+	return false
+}
+
+// good tells whether a disk is of a generation that has all that was answered.
+func (d *descent) good(v *Volume) bool { return d.stems(v.gen(), d.truth[v.num]) }
+
+// hasChild tells whether some disk has gone on from a generation.
+func (d *descent) hasChild(gen uint64) bool {
+	return slices.Contains(slices.Collect(maps.Values(d.parent)), gen)
+}

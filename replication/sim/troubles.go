@@ -1,0 +1,190 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// troubles are what happens to a node of a cluster, and what is mended.
+var troubles = []struct {
+	name string
+	do   func(s *saga, n *Node)
+}{
+	{"link cut", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
+	{"link reset", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
+	{"one-way partition", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).CutTo(n) }},
+	{"node isolated", func(s *saga, n *Node) { s.isolate(n) }},
+	{"links of a node healed", func(s *saga, n *Node) { s.eachLink(n, (*link).Heal) }},
+	{"network healed", func(s *saga, _ *Node) { s.healAll() }},
+	{"all mended", func(s *saga, _ *Node) { s.healAll(); s.restartAll(); s.attachAll() }},
+	{"slow network", (*saga).slowLink},
+	{"slow disk", (*saga).stuckDisk},
+	{"process paused", func(s *saga, n *Node) { n.Pause(s.dice.Between(1e6, 5e9)) }},
+	{"node killed", func(s *saga, n *Node) { s.kill(n, false) }},
+	{"power cut", func(s *saga, n *Node) { s.kill(n, true) }},
+	{"engine replaced", (*saga).killEngine},
+	{"nodes restarted", func(s *saga, _ *Node) { s.restartAll() }},
+	{"promotion", (*saga).promote},
+	{"switch-over", (*saga).switchOver},
+	{"disconnect", func(s *saga, n *Node) {
+		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.other(n).ID, Force: s.guarded || s.dice.Chance(0.3)})
+	}},
+	{"connect", func(s *saga, _ *Node) { s.connectAll(nil) }},
+	{"detach", (*saga).detach},
+	{"disk fails", (*saga).failDisk},
+	{"invalidate", (*saga).invalidate},
+	{"attach", func(s *saga, _ *Node) { s.attachAll() }},
+}
+
+func (s *saga) other(n *Node) *Node {
+	return s.Nodes[(int(n.ID)+1+s.dice.Intn(len(s.Nodes)-1))%len(s.Nodes)]
+}
+
+func (s *saga) slowLink(n *Node) {
+	l := s.linkOf(n, s.other(n))
+	l.Min, l.Max = 1e6, s.dice.Between(5e6, 150e6)
+	s.after(s.dice.Between(1e9, 20e9), func() { l.Min, l.Max = 20e3, 300e3 })
+}
+
+func (s *saga) stuckDisk(n *Node) { n.vols[0].disk.stick(s.dice.Between(1e7, 5e9)) }
+
+func (s *saga) kill(n *Node, power bool) {
+	if n.Core == nil {
+		return
+	}
+	if power && s.Conf.Volatile || s.Conf.Net.Protocol != replication.ProtocolC {
+		s.oracle.powerCut()
+	}
+	s.resuming[n] = false
+	n.Kill(power)
+	n.exposed = nil
+}
+
+func (s *saga) killEngine(n *Node) {
+	if n.Core != nil && n.open() && n.paused <= s.now {
+		s.replaceEngine(n)
+	}
+}
+
+// promote has a node try to become Primary. Without the guard of quorum the operator makes sure that
+// there is no other, and that what was answered is on the node or on one of its peers.
+func (s *saga) promote(n *Node) {
+	if n.Core == nil || slices.Contains(s.inUse(), n) {
+		return
+	}
+	if s.guarded {
+		n.Command(replication.Command{Kind: replication.CmdPrimary})
+		return
+	}
+	if len(s.inUse()) > 0 {
+		return
+	}
+	r := n.Command(replication.Command{Kind: replication.CmdPrimary})
+	s.Wait(200*Second, "the promotion is answered", func() bool { return r.Done })
+	for _, v := range n.vols {
+		if r.OK() && !s.descent.stems(v.shown(), s.descent.truth[v.num]) {
+			s.Try(n, replication.Command{Kind: replication.CmdSecondary})
+			return
+		}
+	}
+}
+
+func (s *saga) switchOver(n *Node) {
+	for _, p := range s.inUse() {
+		if p.open() {
+			s.Until(20e6, func() bool { return p.vols[0].Busy() == 0 })
+			r := p.Command(replication.Command{Kind: replication.CmdSecondary, Force: s.dice.Chance(0.3)})
+			s.Until(Second, func() bool { return r.Done })
+		}
+	}
+	s.promote(n)
+}
+
+func (s *saga) detach(n *Node) {
+	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil && !s.resuming[n] {
+		v.Detach(false)
+	}
+}
+
+// spare tells whether the data of a node may be destroyed: all others have them.
+func (s *saga) spare(n *Node) bool {
+	return n.Core != nil && !s.resuming[n] && s.InSync() && !slices.ContainsFunc(s.links, (*link).dead) &&
+		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || o.paused > s.now })
+}
+
+func (s *saga) failDisk(n *Node) {
+	if d := n.vols[0].disk; s.spare(n) {
+		d.full = true
+		s.applications()
+		s.Until(30*Second, s.Quiet)
+		d.full = false
+	}
+}
+
+func (s *saga) invalidate(n *Node) {
+	if s.spare(n) {
+		s.Try(n, replication.Command{Kind: replication.CmdInvalidate})
+	}
+}
+
+// repair mends everything. The cluster then has to become equal by itself, but for what only an
+// operator may decide: which of two Primaries stays, and who gives way after split brain.
+func (s *saga) repair() {
+	s.tracef("repair")
+	s.healAll()
+	s.restartAll()
+	settled := func() bool { return s.Quiet() && s.InSync() && s.rolesAgree() }
+	for round := 0; !s.within(10*Second, settled); round++ {
+		if round == 20 {
+			s.failf("the cluster was not repaired\n%s", s.Dump())
+		}
+		s.demoteRivals()
+		s.attachAll()
+		s.connectAll(s.loses)
+		s.resumeAll()
+	}
+	if slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.split || n.unrelated }) && !s.descent.everForked() {
+		s.failf("split brain was reported, and there is none")
+	}
+	s.applications()
+	if !s.within(100*Second, func() bool { return settled() && s.idle() }) {
+		s.failf("the cluster does not stay equal\n%s", s.Dump())
+	}
+	s.CheckSettled()
+}
+
+// demoteRivals demotes all if there is more than one Primary, and one that others have gone on without.
+func (s *saga) demoteRivals() {
+	all := s.inUse()
+	for _, n := range all {
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) {
+			s.resuming[n] = false
+			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
+		}
+	}
+}
+
+// passed tells whether some disk has a generation that the applications of a volume know nothing of.
+func (s *saga) passed(v *Volume) bool {
+	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
+		gen := o.vols[v.num].gen()
+		return gen != 0 && !s.descent.stems(v.shown(), gen) || gen == 0 && o == v.n && !s.client(o) && s.descent.hasChild(v.shown())
+	})
+}
+
+// loses tells whether n has to discard its data when it connects to o.
+func (s *saga) loses(n, o *Node) bool {
+	whole := func(x *Node) bool {
+		return !slices.ContainsFunc(x.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
+	}
+	winner := slices.IndexFunc(s.Nodes, whole)
+	if winner < 0 {
+		return false
+	}
+	forked := func(a, b *Node) bool {
+		return slices.ContainsFunc(a.vols, func(v *Volume) bool { return s.descent.forked(v.gen(), b.vols[v.num].gen()) })
+	}
+	return forked(n, s.Nodes[winner]) && forked(n, o) && !forked(o, s.Nodes[winner])
+}

@@ -1,0 +1,218 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file is where we and a peer stand, and tells the peer.
+
+// mine is where we stand toward the peer.
+func (p *PeerDevice) mine() standing.Standing {
+	d, w, pl := p.dev, p.words(), &p.dev.place
+	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
+		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial}
+	own := pl.leads && d.disk == state.UpToDate
+	if pl.leads {
+		s.Writers |= d.c.self()
+	}
+	if pl.pending > 0 {
+		s.Sure = pl.sure
+	}
+	from := d.source()
+	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |
+		standing.Follows.If(own || pl.follows && d.disk == state.UpToDate) | standing.Direct.If(own || d.directLeader() != nil) |
+		standing.Vouched.If(pl.vouched && d.disk > state.Outdated) | standing.Firm.If(d.firm()) |
+		standing.Feeds.If(pl.leads && p.wantsData()) | standing.Dirty.If(p.weight() > 0) |
+		standing.Declines.If(w.failed || from != nil && from != p && p != d.directLeader())
+	return s
+}
+
+// theirs is where the peer stands. Of a kernel it is put together from what that says.
+func (p *PeerDevice) theirs() standing.Standing {
+	w, n := p.words(), p.conn
+	if w.hears {
+		return w.heard
+	}
+	s := standing.Standing{Disk: w.claim, Shown: w.heard.Shown, Size: p.dev.size, Stamp: standing.Stamp{Line: ^uint64(n.peer)}, Flags: standing.Dirty}
+	if w.said != nil {
+		s.Gen = w.said.Current
+	}
+	if n.ours() { // it is yet to hear that there are more than two
+		return s
+	}
+	s.Writers, s.Echo = w.heard.Writers, w.serial
+	if n.role == state.Primary {
+		s.Stamp.Rank, s.Stamp.At, s.Writers = standing.Counted, n.got.dagtag, n.node()
+		s.Flags |= standing.Primary | standing.Leads | standing.Feeds
+	}
+	s.Flags |= standing.Firm | standing.Follows.If(s.Disk == state.UpToDate && s.Writers != 0)
+	return s
+}
+
+// leads tells whether the peer is a Primary that has data.
+func (p *PeerDevice) leads() bool {
+	if p.conn.role != state.Primary {
+		return false
+	}
+	s := p.theirs()
+	return s.Is(standing.Leads)
+}
+
+// directLeader is a Primary with good data on its own disk, nil if there is none.
+func (d *Device) directLeader() *PeerDevice {
+	for p := range d.members() {
+		if p.words().claim == state.UpToDate && p.leads() {
+			return p
+		}
+	}
+	return nil
+}
+
+// descent is our generation and those that it stems from.
+func (d *Device) descent() *uuid9.Said { return d.generations().Say(0) }
+
+// kin is what our generation is to the peer's; ok is false if one of both has no disk.
+func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
+	d, w := p.dev, p.words()
+	switch {
+	case !d.attached() || w.said == nil || w.claim < state.Negotiating:
+		return uuid9.Same, false
+	case uuid.Same(d.ids.Current(), w.said.Current):
+		return uuid9.Same, true
+	case w.ruled == uuid9.Older && uuid.Same(w.loser, d.ids.Current()), w.ruled == uuid9.Newer && uuid.Same(w.loser, w.said.Current):
+		return w.ruled, true
+	}
+	return d.descent().KinTo(w.said), true
+}
+
+// firm tells whether generation and state of our disk are those that an attach would find.
+func (d *Device) firm() bool {
+	return d.bm == nil || (d.meta.stable^d.super.Flags)&stateFlags == 0 && uuid.Same(d.meta.stableGen, d.ids.Current())
+}
+
+// tell sends the peer what has changed. How far the writes have got is news only if progress says so.
+func (p *PeerDevice) tell(progress bool) {
+	d, w := p.dev, p.words()
+	if !p.conn.ours() {
+		p.tellKernel()
+		return
+	}
+	s, was := p.mine(), w.sent
+	if !progress {
+		was.Stamp.At, was.Sure = s.Stamp.At, s.Sure
+	}
+	if s == was && p.word(uint8(p.repl)) == w.word && (!d.attached() || !p.descentIsNews()) {
+		return
+	}
+	p.sendStateAs(uint8(p.repl))
+}
+
+// descentIsNews tells whether the peer was told other generations than we have.
+func (p *PeerDevice) descentIsNews() bool {
+	told, t := &p.words().told, p.dev.generations()
+	for i, r := range t.Peers {
+		if r.Slot >= 0 && i != t.Self && r.Bitmap != told.Bitmaps[i] {
+			return true
+		}
+	}
+	return !uuid.Same(told.Current, t.Current)
+}
+
+// sendStanding goes before each P_STATE to one of ours, which takes them together.
+func (p *PeerDevice) sendStanding() {
+	if p.dev.attached() && p.descentIsNews() {
+		p.sendUUIDs(0)
+	}
+	w := p.words()
+	w.sent = p.mine()
+	p.sendOn(wire.Data, wire.PStanding).Packet.Bytes = w.sent.Encode()
+}
+
+// tellKernel is tell toward a kernel, which takes what it hears for stable.
+func (p *PeerDevice) tellKernel() {
+	d, w := p.dev, p.words()
+	if !d.firm() || d.disk == state.Attaching || d.disk == state.Negotiating {
+		return
+	}
+	stable := d.stable()
+	if d.attached() && (p.descentIsNews() || stable != (w.told.Flags&wire.UUIDFlagStable != 0)) {
+		p.sendUUIDs(0)
+	}
+	if (p.word(uint8(p.repl))^w.word)&^(wire.StatePDsk|wire.StatePeer) != 0 {
+		p.sendState()
+	}
+	rests := stable && d.disk >= state.Outdated
+	if rests && !w.stable && d.c.role != state.Primary && p.repl == state.Established {
+		p.sendUUIDs(uuid.Flags(wire.UUIDFlagGotStable))
+	}
+	w.stable = rests
+}
+
+// stable is DRBD's word for a node whose data no other changes.
+func (d *Device) stable() bool { return d.c.role == state.Primary || d.place.writers == 0 }
+
+// weak are the nodes that do not get what we write.
+func (d *Device) weak() nodes.Set {
+	var set nodes.Set
+	if d.disk == state.UpToDate {
+		set = d.c.self()
+	}
+	for p := range d.members() {
+		if p.wantsData() {
+			set |= p.conn.node()
+		}
+	}
+	return ^set
+}
+
+// clusterFlags puts into a P_UUIDS110 what it says of a cluster. A kernel drops all bits when it
+// meets its own generation, unless a flag tells it that they count.
+func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
+	d := p.dev
+	u.Flags &^= wire.UUIDFlagStable
+	if u.NodeMask = uint64(d.place.writers); d.stable() {
+		u.Flags, u.NodeMask = u.Flags|wire.UUIDFlagStable, 0
+	}
+	if u.Flags&wire.UUIDFlagNewDatagen != 0 {
+		u.NodeMask = uint64(d.weak())
+	}
+	if !p.doubts || p.weight() == 0 || p.established() && d.disk != state.Negotiating {
+		return
+	}
+	switch u.Flags &^= wire.UUIDFlagReconnect; {
+	case d.place.leads || d.place.follows:
+		u.Flags |= wire.UUIDFlagPrimaryLostQuorum
+	case p.conn.net.Protocol == ProtocolC:
+		u.Flags |= wire.UUIDFlagCrashedPrimary
+	}
+}
+
+// leaders are the peers whose writes are for us.
+func (d *Device) leaders() (set nodes.Set) {
+	for p := range d.members() {
+		if p.leads() {
+			set |= p.conn.node()
+		}
+	}
+	return set
+}
+
+// level tells whether the source of a resync has told all that it got of a third node's writes and
+// we did not, and has all that we got.
+func (p *PeerDevice) level() bool {
+	w := p.words()
+	if !w.hears || p.leads() {
+		return true
+	}
+	for q := range p.dev.members() {
+		if q.leads() && w.heard.Sure < max(q.words().fedFrom, w.missed) {
+			return false
+		}
+	}
+	return true
+}
