@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // connections fills res.Connections: those written, those of every mesh, or the
 // one that follows from two hosts with addresses.
@@ -124,15 +127,12 @@ func (c *Connection) addPath(res *Resource, pos Pos, ends []EndSection) {
 	path := &Path{Pos: pos}
 	var hosts [2]*Host
 	for i, e := range ends {
-		hosts[i] = res.HostNamed(e.Host)
-		if hosts[i] == nil {
-			fail(e.Pos, "in resource %s a hostname (\"%s\") is given\n\twith a \"host\" keyword, has no matching host section (\"on\" keyword)", res.Name, e.Host)
-		}
+		hosts[i] = hostOf(res, e)
 		path.Ends[i] = endpoint(res, hosts[i], e)
 	}
 	switch {
 	case c.Hosts[0] == nil:
-		c.Hosts, c.refs = hosts, [2]string{ends[0].Host, ends[1].Host}
+		c.Hosts, c.refs = hosts, [2]string{cmp.Or(ends[0].Host, hosts[0].reference()), cmp.Or(ends[1].Host, hosts[1].reference())}
 	case hosts == [2]*Host{c.Hosts[1], c.Hosts[0]}:
 		path.Ends[0], path.Ends[1] = path.Ends[1], path.Ends[0]
 	case hosts != c.Hosts:
@@ -142,6 +142,24 @@ func (c *Connection) addPath(res *Resource, pos Pos, ends []EndSection) {
 	checkPath(res, path)
 	c.Paths = append(c.Paths, path)
 }
+
+// hostOf finds the host at an end, by its name or else by its address.
+func hostOf(res *Resource, e EndSection) *Host {
+	if e.byAddress() {
+		i := slices.IndexFunc(res.Hosts, func(h *Host) bool { return h.Address == e.Address })
+		if i < 0 {
+			fail(e.Pos, "in resource %s: no 'floating' or 'on' section has the address %s", res.Name, e.Address.HostPort())
+		}
+		return res.Hosts[i]
+	}
+	h := res.HostNamed(e.Host)
+	if h == nil {
+		fail(e.Pos, "in resource %s a hostname (\"%s\") is given\n\twith a \"host\" keyword, has no matching host section (\"on\" keyword)", res.Name, e.Host)
+	}
+	return h
+}
+
+func (e EndSection) byAddress() bool { return e.Host == "" && !e.Address.IsZero() }
 
 func endpoint(res *Resource, h *Host, e EndSection) Endpoint {
 	a := e.Address

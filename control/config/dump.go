@@ -303,7 +303,9 @@ func (d *dumper) ends(ends []EndSection) {
 
 func (d *dumper) end(e EndSection) {
 	host := "host " + quote(e.Host)
-	if !e.Address.IsZero() {
+	if e.byAddress() {
+		host = fmt.Sprintf("%-16s %s %s", "address", e.Address.Family, e.Address.HostPort())
+	} else if !e.Address.IsZero() {
 		host = fmt.Sprintf("%s%*s%-15s %s %s", host, 1+4*d.depth, "", "address", e.Address.Family, e.Address.HostPort())
 	}
 	if e.Port != 0 {

@@ -10,13 +10,10 @@ func (p *parser) connection(r *ResourceSection, t token) {
 		p.warn(t.pos, "explicitly named connections are deprecated!\n\tits name ('%s') will be ignored", c.Name)
 	}
 	owner := r.Name + ":connection " + t.pos.String()
+	end := p.oneOfTwo(&c.Ends, "connection")
 	p.block([]statement{
-		{"host", func(t token) {
-			if len(c.Ends) == 2 {
-				fail(t.pos, "only two 'host' keywords per connection allowed")
-			}
-			c.Ends = append(c.Ends, p.end(t))
-		}},
+		{"host", end},
+		{"address", end},
 		{"path", func(t token) { c.Paths = append(c.Paths, p.path(t)) }},
 		{"net", func(t token) { c.Net = p.section(SectionNet, t, c.Net, owner) }},
 		{"disk", func(t token) { c.Disk = p.peerDeviceSection(t, owner) }},
@@ -69,13 +66,10 @@ func (p *parser) peerVolume(c *ConnectionSection, t token, owner string) {
 
 func (p *parser) path(t token) *PathSection {
 	path := &PathSection{Pos: t.pos}
+	end := p.oneOfTwo(&path.Ends, "path")
 	p.block([]statement{
-		{"host", func(t token) {
-			if len(path.Ends) == 2 {
-				fail(t.pos, "only two 'host' keywords per path allowed")
-			}
-			path.Ends = append(path.Ends, p.end(t))
-		}},
+		{"host", end},
+		{"address", end},
 		{"_this_host", func(token) { path.Local = p.address(); p.want(";") }},
 		{"_remote_host", func(token) { path.Remote = p.address(); p.want(";") }},
 	})
@@ -89,9 +83,25 @@ func (p *parser) path(t token) *PathSection {
 	return path
 }
 
-// end parses the rest of "host NAME [address A | port N] [via ...];".
+// oneOfTwo returns what parses an end of a connection or path.
+func (p *parser) oneOfTwo(ends *[]EndSection, of string) func(token) {
+	return func(t token) {
+		if len(*ends) == 2 {
+			fail(t.pos, "only two 'host' keywords per %s allowed", of)
+		}
+		*ends = append(*ends, p.end(t))
+	}
+}
+
+// end parses the rest of "host NAME [address A | port N] [via ...];", or of "address A [via ...];",
+// which is how floating hosts are named.
 func (p *parser) end(t token) EndSection {
-	e := EndSection{Pos: t.pos, Host: p.name("host name").text}
+	e := EndSection{Pos: t.pos}
+	if t.is("address") {
+		e.Address = p.address()
+	} else {
+		e.Host = p.name("host name").text
+	}
 	for {
 		t := p.lx.next()
 		switch {

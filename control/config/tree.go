@@ -137,7 +137,7 @@ type PathSection struct {
 // EndSection is a host statement: one end of a path.
 type EndSection struct {
 	Pos     Pos
-	Host    string
+	Host    string  // "": the one that has Address
 	Address Address // zero: that of the host section
 	Port    int     // 0: that of Address
 	Outside Address // via outside-address: where the peer reaches this end
