@@ -20,6 +20,8 @@ func (c *Core) onCommand(cmd *Command) {
 		c.newPeer(cmd)
 	case CmdDelPeer:
 		c.delPeer(cmd)
+	case CmdForgetPeer:
+		c.forgetPeer(cmd)
 	case CmdResOpts:
 		c.cfg.Options = *cmd.Res
 		c.request("resource options", func(*resource.State) {}) // quorum may be lost, or back

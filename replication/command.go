@@ -42,6 +42,7 @@ const (
 	CmdPin                    // Vol, Force: it has a block device that can't change its size; else it has none any more
 	CmdResumePrimary          // Exposed: the engine before us was Primary; before CmdConnect, and CmdPrimary follows
 	CmdHandOver               // the engine will be stopped, another goes on with the block devices: drain
+	CmdForgetPeer             // Peer, which is not configured
 )
 
 // Shown is what applications saw of a volume.

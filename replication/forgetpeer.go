@@ -1,0 +1,66 @@
+package replication
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file takes a node that is gone for good out of the meta data: its bitmap slot is
+// free for another, and it no longer counts for quorum.
+
+// forgetPeer does so on each disk that is attached. Mirrors drbd_adm_forget_peer.
+func (c *Core) forgetPeer(cmd *Command) {
+	if cmd.Peer == c.cfg.NodeID || cmd.Peer > MaxPeers || c.connOf(cmd.Peer) != nil {
+		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("node %d is no former peer", cmd.Peer))
+		return
+	}
+	waits, code, text := 0, state.SSSuccess, ""
+	for _, d := range c.vols {
+		switch {
+		case d.client && d.bm == nil:
+		case d.bm == nil:
+			code, text = state.SSIsDiskless, fmt.Sprintf("volume %d has no disk attached: attach it, or use urbdmeta forget-peer", d.vol)
+		case d.super.Version != md.V09:
+			code, text = state.SSNotSupported, fmt.Sprintf("volume %d has v08 meta data, which name no peers", d.vol)
+		default:
+			waits++
+			d.forgetPeer(cmd.Peer, func(ok bool) {
+				if waits--; !ok {
+					code, text = state.SSUnknownError, fmt.Sprintf("volume %d: its disk has failed, or the peer was configured meanwhile", d.vol)
+				}
+			})
+		}
+	}
+	c.when(func() bool { return waits == 0 }, func() {
+		c.request("forget-peer", func(*resource.State) {}) // quorum may be back
+		c.reply(cmd.ID, code, text)
+	})
+}
+
+// forgetPeer clears the record of a node. Its slot has all bits set first: a kernel takes a
+// free slot for all that was ever written.
+func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
+	if slot := d.super.Peers[node].BitmapIndex; slot >= 0 {
+		d.bm.SetAll(int(slot))
+	}
+	d.meta.writeBitmap(func(ok bool) {
+		if !ok || d.c.connOf(node) != nil {
+			then(false)
+			return
+		}
+		d.super.Peers[node] = md.Peer{BitmapIndex: -1}
+		if d.genPeer == int(node) {
+			d.genPeer = -1
+		}
+		for _, p := range d.pds() {
+			if p != nil && p.slot < 0 { // its successor may be waiting
+				d.assignSlot(p)
+			}
+		}
+		d.countAbsent()
+		d.meta.sync(then)
+	})
+}
