@@ -93,6 +93,7 @@ func differs(a, b *Event) bool {
 	default:
 		was, is := a.PeerDevice, b.PeerDevice
 		equal := was.Stats.OutOfSync != 0 && is.Stats.OutOfSync == 0 // also by what both got from a third node
-		return was.Info != is.Info || equal || is.Info.ReplState.Syncing() && was.Stats != is.Stats
+		stability := was.Stats.UUIDFlags != is.Stats.UUIDFlags       // may_promote goes by it
+		return was.Info != is.Info || stability || equal || is.Info.ReplState.Syncing() && was.Stats != is.Stats
 	}
 }

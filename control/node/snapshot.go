@@ -137,9 +137,9 @@ func peerDeviceSnapshot(v *volume, c *connection, st *replication.ConnStatus) co
 			continue
 		}
 		out.Info = genl.PeerDeviceInfo{ReplState: genl.Repl(p.Repl), DiskState: genl.Disk(p.Disk),
-			SuspUser: bit(p.UserISP), SuspPeer: bit(p.PeerISP), SuspDependency: bit(p.AftrISP)}
+			SuspUser: bit(p.UserISP), SuspPeer: bit(p.PeerISP), SuspDependency: bit(p.AftrISP), PeerIntentionalDiskless: p.Client}
 		out.Stats = peerDeviceStatistics(p)
-		if out.Info.ReplState >= genl.Established && !p.Repl.IsSource() && !p.Repl.IsTarget() {
+		if p.Stable {
 			out.Stats.UUIDFlags = genl.UUIDFlagStable
 		}
 	}
