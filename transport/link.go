@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/urbd/urbd/internal/ktls"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -94,6 +95,8 @@ type Link struct {
 	paused bool // Pause, or no buffer
 	quiet  quiet
 
+	sendFlags int
+
 	mem   *uring.Mem
 	limit *unix.Timespec // of Stop
 	timer bool
@@ -129,6 +132,10 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	}
 	if err = l.quiet.open(l.mem); err != nil {
 		return errors.Join(err, l.mem.Close())
+	}
+	l.sendFlags = unix.MSG_NOSIGNAL
+	if !ktls.Active(data) { // which refuses the flag: what it leaves over goes with the next SENDMSG
+		l.sendFlags |= unix.MSG_WAITALL
 	}
 	level.DigestLen = 0
 	l.limit = uring.Carve[unix.Timespec](l.mem)

@@ -101,8 +101,12 @@ func (l *Link) whisper(q *sendQueue, timed bool) {
 	if timed {
 		step(l.ring.SQE().Await(k.timer)).Link()
 	}
-	step(l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, unix.MSG_WAITALL|unix.MSG_NOSIGNAL)).Link()
+	send := l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, l.sendFlags).SetToken(tok)
 	q.ticket = l.ring.Stats().SQEs + uint64(l.ring.Pending())
+	if l.sendFlags&unix.MSG_WAITALL == 0 {
+		return // a short send would pass for a success: the chain ends here, and completes like one that broke
+	}
+	step(send).Link()
 	if timed {
 		step(l.ring.SQE().Tick(k.timer)).Link()
 	}

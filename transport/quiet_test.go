@@ -62,10 +62,16 @@ func TestQuiet_PingGoesWithTheNext(t *testing.T) {
 
 // Pings, answers and others in any order and at any time arrive in that order.
 func TestQuiet_KeepsOrder(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { keepsOrder(t, 0) })
+	t.Run("as with TLS", func(t *testing.T) { keepsOrder(t, unix.MSG_WAITALL) })
+}
+
+func keepsOrder(t *testing.T, without int) {
 	r := newRing(t)
 	rng := rand.New(rand.NewPCG(3, 5))
 	fa, fb := streams(t)
 	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
+	a.link.sendFlags &^= without
 	var sent []wire.Code
 	for range 4000 {
 		p := []*wire.Packet{&ping, &pong, &ack}[rng.IntN(3)]

@@ -116,7 +116,7 @@ func (l *Link) deliver(r *reader) {
 // transmit submits a SENDMSG of what is queued.
 func (l *Link) transmit(q *sendQueue) {
 	q.fill()
-	l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, unix.MSG_WAITALL|unix.MSG_NOSIGNAL).SetToken(l.token(opSend, uint32(index(q.stream))))
+	l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))
 	st := l.ring.Stats()
 	q.ticket = st.SQEs + uint64(l.ring.Pending())
 	q.flying = true

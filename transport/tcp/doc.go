@@ -2,6 +2,7 @@
 //
 //	Connector.Dial ──► listen and connect, until there are two TCP connections
 //	                   P_INITIAL_DATA, P_INITIAL_META say which is which
+//	               ──► a TLS handshake on each, if they are to be encrypted
 //	               ──► P_CONNECTION_FEATURES both ways: level and features
 //	               ──► P_AUTH_CHALLENGE, P_AUTH_RESPONSE both ways, if there is a secret
 //	               ──► Result: two descriptors, out of Go's poller, nothing read ahead

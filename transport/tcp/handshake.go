@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/wire"
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -19,7 +21,15 @@ const (
 
 // handshake agrees on a level and authenticates, on the data stream.
 func (a *attempt) handshake(ctx context.Context) (*Result, error) {
+	if a.p.TLS != nil {
+		if err := a.secure(ctx); err != nil {
+			return nil, err
+		}
+	}
 	l, err := a.features(ctx)
+	if errors.Is(err, unix.EIO) { // an alert: a client is through before the server has judged it
+		return nil, fmt.Errorf("TLS handshake: the peer has broken it off, its log says why: %w", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -175,6 +185,9 @@ func (a *attempt) header(ctx context.Context, l wire.Level) (wire.Header, error)
 	b, err := a.read(ctx, l.HeaderLen())
 	if err != nil {
 		return wire.Header{}, err
+	}
+	if bytes.HasPrefix(b, []byte{0x16, 0x03}) { // a record of type handshake
+		return wire.Header{}, errors.New("the peer begins a TLS handshake, and we have 'tls no'")
 	}
 	return wire.DecodeHeader(b, l, wire.Data)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/ktls"
 	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/wire"
@@ -24,6 +25,8 @@ type Params struct {
 
 	CramAlg string // cram-hmac-alg, "": no authentication
 	Secret  string // shared-secret
+
+	TLS *ktls.Options // nil: in clear
 
 	NodeID, PeerNodeID uint8 // told and checked from level 110 on
 	Connections        int   // configured in the resource: more than one needs level 110

@@ -1,0 +1,107 @@
+package ktls
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+)
+
+// ConfigFiles are where tlshd looks for its configuration, in its order.
+var ConfigFiles = []string{"/etc/tlshd.conf", "/etc/tlshd/config"}
+
+// Credentials are who we are and whom we trust. Every node needs both roles.
+type Credentials struct{ client, server role }
+
+type role struct {
+	own     tls.Certificate
+	roots   *x509.CertPool // nil: those of the system
+	revoked []*x509.RevocationList
+}
+
+// Load reads the first of some configuration files of tlshd that is there, and what it names.
+func Load(files ...string) (*Credentials, error) {
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		var cr Credentials
+		for i, r := range []*role{&cr.client, &cr.server} {
+			title := []string{"[authenticate.client]", "[authenticate.server]"}[i]
+			if err := r.load(section(string(text), title)); err != nil {
+				return nil, fmt.Errorf("%s, %s: %w", file, title, err)
+			}
+		}
+		return &cr, nil
+	}
+	return nil, fmt.Errorf("there is no %s: name certificate, key and trust store there, as for tlshd", strings.Join(files, " or "))
+}
+
+// section returns the lines KEY=VALUE below a title.
+func section(text, title string) map[string]string {
+	values, inside := map[string]string{}, false
+	for line := range strings.Lines(text) {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "[") {
+			inside = line == title
+		} else if key, value, ok := strings.Cut(line, "="); ok && inside {
+			values[strings.TrimSpace(key)] = strings.TrimSpace(value) // the # of a remark stays in its key
+		}
+	}
+	return values
+}
+
+func (r *role) load(conf map[string]string) (err error) {
+	certificate, key := conf["x509.certificate"], conf["x509.private_key"]
+	if certificate == "" || key == "" {
+		return errors.New("set x509.certificate and x509.private_key")
+	}
+	if r.own, err = tls.LoadX509KeyPair(certificate, key); err != nil {
+		return fmt.Errorf("load %s with %s: %w", certificate, key, err)
+	}
+	roots, err := readPEM(conf["x509.truststore"], "CERTIFICATE", x509.ParseCertificate)
+	if err != nil {
+		return err
+	}
+	if roots != nil {
+		r.roots = x509.NewCertPool()
+		for _, c := range roots {
+			r.roots.AddCert(c)
+		}
+	}
+	r.revoked, err = readPEM(conf["x509.crl"], "X509 CRL", x509.ParseRevocationList)
+	return err
+}
+
+// readPEM returns the blocks of a kind in a file, one at least; none if file is "".
+func readPEM[T any](file, kind string, parse func([]byte) (T, error)) (all []T, err error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != kind {
+			continue
+		}
+		one, err := parse(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		all = append(all, one)
+	}
+	if all == nil {
+		return nil, fmt.Errorf("%s has no %s in PEM form", file, kind)
+	}
+	return all, nil
+}

@@ -1,0 +1,104 @@
+package ktls
+
+import (
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+)
+
+// Options are what a connection is encrypted by.
+type Options struct {
+	Files   []string      // for Load
+	Peer    string        // the name in its certificate
+	Timeout time.Duration // of a handshake
+}
+
+// Secure does the handshake on c, within its deadline, with a peer that has to have that
+// name, and leaves the rest to the kernel. Who has accepted c is the server. After an error
+// c is of no use.
+func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) error {
+	k, err := cr.handshake(c, peer, server)
+	if err != nil {
+		return err
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := raw.Control(func(fd uintptr) { err = k.install(int(fd)) })
+	return errors.Join(closed, err)
+}
+
+// session is what a handshake has agreed on.
+type session struct {
+	suite         uint16
+	send, receive []byte // traffic secrets
+}
+
+func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session, error) {
+	r, begin, ours, theirs := &cr.client, tls.Client, "CLIENT_TRAFFIC_SECRET_0", "SERVER_TRAFFIC_SECRET_0"
+	if server {
+		r, begin, ours, theirs = &cr.server, tls.Server, theirs, ours
+	}
+	log := secrets{}
+	conn := begin(&recordwise{Conn: c}, &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		ServerName:             peer,
+		Certificates:           []tls.Certificate{r.own},
+		SessionTicketsDisabled: true, // a ticket would be a record that neither kernel has counted
+		KeyLogWriter:           log,
+
+		// One check for both roles takes the place of the library's, which asks no client for its name.
+		InsecureSkipVerify: true,
+		ClientAuth:         tls.RequireAnyClientCert,
+		VerifyConnection:   func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer) },
+	})
+	if err := conn.Handshake(); err != nil {
+		return nil, err
+	}
+	if log[ours] == nil || log[theirs] == nil {
+		panic("ktls: a handshake without traffic secrets")
+	}
+	return &session{conn.ConnectionState().CipherSuite, log[ours], log[theirs]}, nil
+}
+
+// secrets is a key log, by label: crypto/tls gives its secrets away in no other manner.
+type secrets map[string][]byte
+
+func (s secrets) Write(line []byte) (int, error) {
+	var label string
+	var random, secret []byte
+	_, err := fmt.Sscanf(string(line), "%s %x %x", &label, &random, &secret)
+	s[label] = secret
+	return len(line), err
+}
+
+// recordwise never reads beyond the end of a record, as crypto/tls would: what follows the
+// handshake has to stay in the socket.
+type recordwise struct {
+	net.Conn
+	header []byte // what was not handed on yet
+	body   int    // bytes that were not read yet
+}
+
+func (r *recordwise) Read(b []byte) (n int, err error) {
+	if len(r.header) == 0 && r.body == 0 {
+		header := make([]byte, 5) // type, version, length
+		if _, err := io.ReadFull(r.Conn, header); err != nil {
+			return 0, err
+		}
+		r.header, r.body = header, int(binary.BigEndian.Uint16(header[3:]))
+	}
+	if len(r.header) > 0 {
+		n = copy(b, r.header)
+		r.header = r.header[n:]
+		return n, nil
+	}
+	n, err = r.Conn.Read(b[:min(len(b), r.body)])
+	r.body -= n
+	return n, err
+}

@@ -1,0 +1,101 @@
+package ktls
+
+import (
+	"crypto/hkdf"
+	"crypto/sha256"
+	"crypto/sha512"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// Of linux/tls.h.
+const (
+	ulp   = "tls"
+	tlsTX = 1
+	tlsRX = 2
+)
+
+// Available says why this kernel can't encrypt, nil if it can. With CAP_NET_ADMIN it has the
+// module loaded.
+func Available() error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("ask the kernel for TLS: %w", err)
+	}
+	defer unix.Close(fd)
+	if err := attach(fd); !errors.Is(err, unix.ENOTCONN) {
+		return err
+	}
+	return nil
+}
+
+func attach(fd int) error {
+	switch err := unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_ULP, ulp); err {
+	case nil:
+		return nil
+	case unix.ENOENT:
+		return errors.New("this kernel has no TLS, and nothing is sent in clear: load its module (modprobe tls), or boot one with CONFIG_TLS")
+	default:
+		return fmt.Errorf("ask the kernel for TLS: %w", err)
+	}
+}
+
+// Active tells whether the kernel's TLS is on a socket.
+func Active(fd int) bool {
+	name, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_ULP)
+	return err == nil && name == ulp
+}
+
+// suite is a cipher suite of TLS 1.3, as the kernel wants it.
+type suite struct {
+	cipher    uint16 // TLS_CIPHER_*
+	key, salt int    // bytes; the salt is the beginning of the IV
+	hash      func() hash.Hash
+}
+
+var suites = map[uint16]suite{
+	tls.TLS_AES_128_GCM_SHA256:       {51, 16, 4, sha256.New},
+	tls.TLS_AES_256_GCM_SHA384:       {52, 32, 4, sha512.New384},
+	tls.TLS_CHACHA20_POLY1305_SHA256: {54, 32, 0, sha256.New},
+}
+
+// expand is HKDF-Expand-Label without a context (RFC 8446, 7.1).
+func (s suite) expand(secret []byte, label string, n int) []byte {
+	label = "tls13 " + label
+	out, err := hkdf.Expand(s.hash, secret, string([]byte{0, byte(n), byte(len(label))})+label+"\x00", n)
+	if err != nil {
+		panic(fmt.Sprintf("ktls: derive %s: %v", label, err))
+	}
+	return out
+}
+
+// cryptoInfo is struct tls12_crypto_info_* of a direction that has had no record yet.
+func (s suite) cryptoInfo(secret []byte) []byte {
+	const ivLen, sequenceLen = 12, 8
+	head := binary.NativeEndian.AppendUint16(binary.NativeEndian.AppendUint16(nil, tls.VersionTLS13), s.cipher)
+	iv := s.expand(secret, "iv", ivLen)
+	return slices.Concat(head, iv[s.salt:], s.expand(secret, "key", s.key), iv[:s.salt], make([]byte, sequenceLen))
+}
+
+// install hands a session to the kernel.
+func (k *session) install(fd int) error {
+	s, ok := suites[k.suite]
+	if !ok {
+		return fmt.Errorf("the kernel has no %s", tls.CipherSuiteName(k.suite))
+	}
+	if err := attach(fd); err != nil {
+		return err
+	}
+	err := errors.Join(unix.SetsockoptString(fd, unix.SOL_TLS, tlsTX, string(s.cryptoInfo(k.send))),
+		unix.SetsockoptString(fd, unix.SOL_TLS, tlsRX, string(s.cryptoInfo(k.receive))))
+	if err != nil {
+		return fmt.Errorf("give the kernel keys for %s (is the module of that cipher there?): %w", tls.CipherSuiteName(k.suite), err)
+	}
+	return nil
+}
