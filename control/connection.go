@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/internal/option"
 	"github.com/urbd/urbd/internal/digests"
 )
 
@@ -44,8 +43,8 @@ var (
 // checkNetConf finds values that are fine each and wrong together.
 func checkNetConf(c *NetConf) Result {
 	switch {
-	case c.TLS: // to go on without would send in clear what is to be encrypted
-		return Fail(genl.ErrInvalidRequest, "'tls yes' is not implemented: %s", option.Find(option.SectionNet, "tls").Refused)
+	case c.TLS && c.Name == "":
+		return Fail(genl.ErrInvalidRequest, "'tls yes' needs the name that the peer's certificate has: give --_name")
 	case c.WireProtocol != genl.ProtocolC && c.TwoPrimaries:
 		return Code(genl.ErrNotProtoC)
 	case c.WireProtocol == genl.ProtocolA && c.FencingPolicy == fencingStonith:

@@ -171,7 +171,7 @@ func TestRefused(t *testing.T) {
 		{"transport", genl.ErrCreateTransport, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 35, Value: "rdma"})}},
 		{"hash", genl.ErrAuthAlg, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 2, Value: "rot13"})}},
 		{"connection name", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 31, Value: "beta"})}},
-		{"tls, which there is not", genl.ErrInvalidRequest, genl.CmdChgNetOpts, []part{peer(1), net(fv{Number: 38, Value: true})}},
+		{"tls without a name", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(2), net(fv{Number: 38, Value: true})}},
 		{"two primaries without C", genl.ErrNotProtoC, genl.CmdChgNetOpts, []part{peer(1), net(fv{Number: 6, Value: uint32(1)}, fv{Number: 24, Value: true})}},
 		{"stonith with A", genl.ErrStonithAndProtA, genl.CmdChgNetOpts, []part{peer(1), net(fv{Number: 6, Value: uint32(1)}, fv{Number: 30, Value: uint32(2)})}},
 		{"pull-ahead with C", genl.ErrCongNotProtoA, genl.CmdChgNetOpts, []part{peer(1), net(fv{Number: 21, Value: uint32(1)})}},

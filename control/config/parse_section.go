@@ -118,7 +118,7 @@ func (p *parser) setting(to *Settings, s Section, owner string, t token, groups 
 	p.value(&v, negated)
 	p.want(";")
 	to.add(v, owner)
-	if !o.Implemented && o.Refused == "" && !p.warned[o] {
+	if !o.Implemented && !p.warned[o] {
 		p.warned[o] = true
 		p.warn(t.pos, "option '%s' of section %s is not implemented yet and has no effect", o.Name, o.Section)
 	}

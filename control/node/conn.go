@@ -13,6 +13,9 @@ import (
 // NewPeer is control.Backend.
 func (n *Node) NewPeer(ctx context.Context, p control.Peer, c control.NetConf) control.Result {
 	return n.change(ctx, p.Resource, func(r *resource) control.Result {
+		if res := checkTLS(&c); !res.Succeeded() {
+			return res
+		}
 		res := r.do(ctx, &replication.Command{Kind: replication.CmdNewPeer, Peer: uint8(p.NodeID), Net: netConf(&c)})
 		if !res.Succeeded() {
 			return res
@@ -38,6 +41,13 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 		r.mu.Unlock()
 		n.keepPorts()
 		return r.accepted()
+	})
+}
+
+// ForgetPeer is control.Backend.
+func (n *Node) ForgetPeer(ctx context.Context, p control.Peer) control.Result {
+	return n.change(ctx, p.Resource, func(r *resource) control.Result {
+		return r.do(ctx, &replication.Command{Kind: replication.CmdForgetPeer, Peer: uint8(p.NodeID)})
 	})
 }
 
@@ -115,6 +125,9 @@ func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) contr
 // NetOpts is control.Backend.
 func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
+		if res := r.switchTLS(c, &o); !res.Succeeded() {
+			return res
+		}
 		res := r.do(ctx, &replication.Command{Kind: replication.CmdNetOpts, Peer: uint8(p.NodeID), Net: netConf(&o)})
 		if res.Succeeded() {
 			r.mu.Lock()

@@ -35,6 +35,8 @@ type dialing struct {
 	took   route.Path // zero until it succeeded
 }
 
+func (d *dialing) succeeded() bool { return d != nil && d.took != route.Path{} }
+
 // over tells whether it succeeded over a path.
 func (d *dialing) over(p control.Path) bool {
 	return d != nil && d.took.Local == p.MyAddr.AddrPort && d.took.Remote == p.PeerAddr.AddrPort

@@ -42,6 +42,8 @@ type connRecord struct {
 	PDs     map[uint32]control.PeerDeviceConf
 	Connect bool
 	Absent  time.Duration `json:",omitempty"` // since boot: the daemon ended as planned, without this peer
+
+	TLSPaths []control.Path `json:",omitempty"` // in place of Paths
 }
 
 func utoa(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
@@ -62,7 +64,7 @@ func (r *resource) record() record {
 		k.Volumes = append(k.Volumes, volumeRecord{v.number, v.minor, v.conf, v.disk, v.tag, v.exposed})
 	}
 	for _, c := range r.conns {
-		k.Conns = append(k.Conns, connRecord{c.peer, c.net, c.paths, c.pds, c.connect, c.absent})
+		k.Conns = append(k.Conns, c.record())
 	}
 	return k
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/ktls"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport"
 	"github.com/urbd/urbd/transport/tcp"
@@ -21,10 +22,14 @@ func (r *resource) peers() engine.Peers {
 func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	tenth := func(n uint32) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
 	net := &p.net
+	var tls *ktls.Options
+	if net.TLS {
+		tls = &ktls.Options{Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout)}
+	}
 	return tcp.Params{
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
-		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret,
+		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, TLS: tls,
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 101, Features: wire.Features84,
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),

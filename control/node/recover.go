@@ -82,9 +82,11 @@ func (r *resource) load(k record) {
 		if c.PDs == nil {
 			c.PDs = map[uint32]control.PeerDeviceConf{}
 		}
-		if c.Net.TLS { // accepted by a version that did not know better
+		if c.Paths == nil {
+			c.Paths = c.TLSPaths
+		} else if c.Net.TLS { // accepted by a version that did not know better
 			c.Net.TLS = false
-			r.log.Error().Uint32("peer_node_id", c.Peer).Msg("tls is not implemented: the connection goes on, and its data go over the wire in clear, as they did under 'tls yes'")
+			r.log.Error().Uint32("peer_node_id", c.Peer).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
 		}
 		r.conns = append(r.conns, &connection{c.Peer, c.Net, c.Paths, c.PDs, c.Connect, c.Absent})
 	}

@@ -358,11 +358,6 @@ func (n *Node) ResourceOpts(ctx context.Context, name string, o control.Resource
 	})
 }
 
-// ForgetPeer is control.Backend.
-func (n *Node) ForgetPeer(context.Context, control.Peer) control.Result {
-	return control.Fail(genl.SSNotSupported, "forget-peer works on detached meta data: use urbdmeta forget-peer")
-}
-
 // SuspendIO is control.Backend. It is journalled first: who waits for the answer, and has
 // none when the daemon ends, must not find I/O going on.
 func (n *Node) SuspendIO(ctx context.Context, minor uint32, _ genl.SuspendIOParms) control.Result {

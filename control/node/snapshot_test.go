@@ -31,10 +31,21 @@ func TestWriteOrdering(t *testing.T) {
 // on, and status says that it is not.
 func TestRecordWithTLS(t *testing.T) {
 	r := &resource{log: testLog(t, "0")}
-	k := connRecord{Peer: 1, Net: control.NewNetConf()}
+	k := connRecord{Peer: 1, Net: control.NewNetConf(), Paths: make([]control.Path, 1)}
 	k.Net.TLS = true
 	r.load(record{Conns: []connRecord{k}})
 	if len(r.conns) != 1 || r.conns[0].net.TLS {
 		t.Errorf("%+v", r.conns)
+	}
+}
+
+// An encrypted connection is one for the next daemon, too; one without TLS finds no path.
+func TestRecordOfEncrypted(t *testing.T) {
+	c := connection{peer: 1, net: control.NetConf{TLS: true}, paths: make([]control.Path, 2)}
+	k := c.record()
+	r := &resource{log: testLog(t, "0")}
+	r.load(record{Conns: []connRecord{k}})
+	if got := r.conns[0]; len(k.Paths) > 0 || !got.net.TLS || len(got.paths) != 2 {
+		t.Errorf("%+v became %+v", k, got)
 	}
 }

@@ -41,6 +41,7 @@ var nextSteps = []struct{ has, do string }{
 	{"Multiple primaries", "Demote one of the two nodes, then connect on both"},
 	{"incompatible ", "Make the net section the same on both nodes (adjust), then connect"},
 	{"Different ", "Make the net section the same on both nodes (adjust), then connect"},
+	{"TLS handshake", "Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts"},
 	{"uthentication", "Make shared-secret and cram-hmac-alg the same on both nodes (adjust), then connect"},
 	{"too small", "Give the peer a disk as large as the volume, then connect"},
 	{"is smaller", "Give the peer a disk as large as the volume, then connect"},

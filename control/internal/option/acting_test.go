@@ -135,9 +135,6 @@ func TestActing(t *testing.T) {
 	u := product(t)
 	for g := option.GroupResource; g <= option.GroupPeerDevice; g++ {
 		for _, o := range option.Options(g) {
-			if o.Refused != "" { // read for that
-				continue
-			}
 			if field := fieldOf(t, o); u.acts(field) != o.Implemented {
 				t.Errorf("%s (%s): marked %v, read %v", o.Name, field, o.Implemented, u.acts(field))
 			}

@@ -89,7 +89,6 @@ type Option struct {
 	Clamp       bool   // out of range is adjusted by the server, not refused
 	CreateOnly  bool   // can't be changed with the *-options commands
 	Implemented bool   // urbd acts on it; others are kept, shown and warned about
-	Refused     string // why "yes" is refused, "": it is not
 	Help        string // what it does, in a sentence or two
 }
 
@@ -103,7 +102,7 @@ func (o *Option) Code(i int) int64 {
 
 // About is Help, with the word that it is not so yet where urbd does not act on o.
 func (o *Option) About() string {
-	if o.Implemented || o.Refused != "" {
+	if o.Implemented {
 		return o.Help
 	}
 	return "(no effect yet) " + o.Help

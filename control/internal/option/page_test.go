@@ -61,10 +61,7 @@ func page() string {
 }
 
 func (o *Option) marks() (s string) {
-	switch {
-	case o.Refused != "":
-		s = ` ("yes" is refused)`
-	case !o.Implemented:
+	if !o.Implemented {
 		s = " (no effect)"
 	}
 	if o.CreateOnly {

@@ -44,12 +44,6 @@ func (o Option) says(help string) Option {
 	return o
 }
 
-// refused marks a boolean whose "yes" is no option at all yet.
-func refused(o Option, why string) Option {
-	o.Refused = why
-	return o
-}
-
 // fixed marks an option that only counts when its object is made.
 func fixed(o Option) Option {
 	o.CreateOnly = true
@@ -185,9 +179,8 @@ var netOptions = in(SectionNet, GroupNet,
 		says("Pages of 4 KiB that a resync may have under way."),
 	boolean("allow-remote-read", "yes", nc(37, "allow_remote_read", 1)).
 		says("Reads may go to this peer."),
-	refused(boolean("tls", "no", nc(38, "tls", 1)),
-		"the data would go over the wire in clear. Take it out, and encrypt below the connection where it is needed (WireGuard, IPsec)").
-		says("The connection is encrypted."),
+	done(boolean("tls", "no", nc(38, "tls", 1))).
+		says("The connection is encrypted, with the certificates that /etc/tlshd.conf names."),
 	text("tls-keyring", "", nc(41, "tls_keyring", 32)).
 		says("Keyring that has the keys of tls."),
 	text("tls-privkey", "", nc(39, "tls_privkey", 32)).

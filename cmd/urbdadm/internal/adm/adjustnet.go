@@ -89,7 +89,7 @@ func (d *differ) surplus() []*config.ConnectionSection {
 // nil if there is none. One whose transport differs has to be made anew.
 func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]bool) (t *turn, interrupts bool) {
 	t = &turn{}
-	if c != nil && !sameTransport(k.Net, c.Net) {
+	if c != nil && !sameIn(k.Net, c.Net, "transport", "load-balance-paths") {
 		t.add(stageNetPrepDown, setup(d.t.res.Name, "del-peer", d.t.res.Name, k.id()))
 		c, interrupts = nil, true
 	}
@@ -106,7 +106,7 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 		t.add(stageNet, setup(res, "net-options", append(args, optionArgs(list)...)...))
 	}
 	d.peerDevices(k, c, fresh, t)
-	interrupts = d.paths(k, c, t)
+	interrupts = d.paths(k, c, t, !sameIn(k.Net, c.Net, "tls"))
 	if interrupts || standAlone(c) {
 		t.add(stageNetConnect, d.a.connect(d.t, k))
 		t.wait = d.waitFor(k)
@@ -131,8 +131,9 @@ func (d *differ) waitFor(k link) *call {
 		"--wfc-timeout", seconds, "--degr-wfc-timeout", seconds, "--outdated-wfc-timeout", seconds).tolerant()
 }
 
-func sameTransport(wanted config.List, have *config.Settings) bool {
-	for _, name := range []string{"transport", "load-balance-paths"} {
+// sameIn tells whether some net options are as wanted.
+func sameIn(wanted config.List, have *config.Settings, names ...string) bool {
+	for _, name := range names {
 		o := config.Find(config.SectionNet, name)
 		want, _ := wanted.Get(o)
 		is := o.Default
@@ -166,9 +167,9 @@ func (d *differ) peerDevices(k link, c *config.ConnectionSection, fresh map[int]
 	}
 }
 
-// paths queues new and surplus paths. If none of the running paths stays, the
+// paths queues new and surplus paths. If none of the running paths stays, or anyway, the
 // connection has to be interrupted; paths reports that.
-func (d *differ) paths(k link, c *config.ConnectionSection, t *turn) (interrupted bool) {
+func (d *differ) paths(k link, c *config.ConnectionSection, t *turn, anyway bool) (interrupted bool) {
 	type pair struct{ here, there config.Address }
 	wanted, surplus := map[pair]bool{}, []pair(nil)
 	for _, p := range k.Paths {
@@ -181,7 +182,7 @@ func (d *differ) paths(k link, c *config.ConnectionSection, t *turn) (interrupte
 			surplus = append(surplus, pair{p.Local, p.Remote})
 		}
 	}
-	interrupted = len(surplus) > 0 && len(surplus) == len(c.Paths)
+	interrupted = anyway || len(surplus) > 0 && len(surplus) == len(c.Paths)
 	if interrupted && !standAlone(c) {
 		t.add(stageNetDisconnect, setup(d.t.res.Name, "disconnect", d.t.res.Name, k.id()))
 	}

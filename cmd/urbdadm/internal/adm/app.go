@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/ktls"
 )
 
 // app is one run of urbdadm.
@@ -342,7 +343,10 @@ func (a *app) verifyFor(cmd *command, targets []target) (complaint string) {
 	return ""
 }
 
-// checkTLS refuses connections that are to be encrypted.
+// kernelTLS says why the kernel can't encrypt. Tests have their own.
+var kernelTLS = ktls.Available
+
+// checkTLS refuses connections that are to be encrypted, where the kernel can't.
 func (a *app) checkTLS(targets []target) (complaint string) {
 	tls := config.Find(config.SectionNet, "tls")
 	for _, t := range targets {
@@ -351,8 +355,11 @@ func (a *app) checkTLS(targets []target) (complaint string) {
 		}
 		for _, k := range t.links() {
 			for _, s := range k.Net {
-				if s.Option == tls && s.Value == "yes" {
-					return fmt.Sprintf("%v: in resource %s:\n\t'tls yes' is not implemented: %s.", s.Pos, t.res.Name, tls.Refused)
+				if s.Option != tls || s.Value != "yes" {
+					continue
+				}
+				if err := kernelTLS(); err != nil {
+					return fmt.Sprintf("%v: in resource %s:\n\t'tls yes': %v.", s.Pos, t.res.Name, err)
 				}
 			}
 		}

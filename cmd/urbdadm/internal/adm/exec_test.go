@@ -2,6 +2,7 @@ package adm
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -217,6 +218,8 @@ resource r0 { device minor 5; disk none; on alpha { node-id 0; address 10.0.0.1:
 
 // TestNoTLS: nothing is begun that would send in clear what is to be encrypted.
 func TestNoTLS(t *testing.T) {
+	defer func(was func() error) { kernelTLS = was }(kernelTLS)
+	kernelTLS = func() error { return errors.New("nothing is sent in clear") }
 	t.Setenv("__DRBD_NODE__", "alpha")
 	conf := filepath.Join(t.TempDir(), "conf")
 	text := `global { disable-ip-verification; } common { net { tls yes; } } resource r0 { device minor 5; disk /dev/x; meta-disk internal;
