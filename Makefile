@@ -123,6 +123,10 @@ lint: ## go vet and staticcheck
 guest-test: deps ## tests on real ublk (RUN=regexp KERNEL=backports)
 	@go run ./scripts/guesttest -run '$(RUN)'
 
+.PHONY: scenarios
+scenarios: ## situations of DRBD 9 clusters that have no test yet
+	@go run ./scripts/scenarios
+
 # --- beside others
 
 ROUNDS ?= 5

@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/guest/vm"
 )
 
@@ -85,10 +86,10 @@ func guestTests(ctx context.Context, o options) (failed int, err error) {
 	}
 	programs, err := build(ctx, bin)
 	if err == nil && o.other != "" {
-		err = buildOther(ctx, filepath.Join(bin, "urbd-next"), o.other)
+		err = gotool.BuildDaemon(ctx, filepath.Join(bin, "urbd-next"), o.other)
 	}
 	if err == nil && o.released != "" {
-		err = buildOther(ctx, filepath.Join(bin, "urbd-released"), o.released)
+		err = gotool.BuildDaemon(ctx, filepath.Join(bin, "urbd-released"), o.released)
 	}
 	if err != nil {
 		return 0, err

@@ -77,21 +77,6 @@ func build(ctx context.Context, bin string) ([]program, error) {
 	return all, nil
 }
 
-// buildOther builds the daemon of another commit.
-func buildOther(ctx context.Context, program, commit string) error {
-	dir, err := os.MkdirTemp("", "urbd-other-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	text, err := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", `git archive "$1" | tar -x -C "$2"`, "bash", commit, dir).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("guesttest: the tree of %s: %w\n%s", commit, err, text)
-	}
-	_, err = gotool.Run(ctx, "build", "-C", dir, "-trimpath", "-ldflags", "-X main.version="+commit, "-o", program, "./cmd/urbd")
-	return err
-}
-
 // plan sorts the tests that match, and don't match skip, into groups, the scenarios' by name, the packages'
 // into one. Those that take long come first.
 func plan(programs []program, match, skip string) ([]group, error) {

@@ -33,6 +33,7 @@ type Options struct {
 
 	Diskless    []string // those of Nodes that have no disks
 	Connections string   // sections that take the place of the full mesh
+	Program     string   // of the first daemons; "": the one under test
 }
 
 // Cluster is nodes with a daemon each and one resource.
@@ -60,7 +61,7 @@ func New(t testing.TB, o Options) *Cluster {
 	o.Volumes = cmp.Or(o.Volumes, 1)
 	c := &Cluster{t: t, o: o, Lab: lab.New(t, lab.Options{Nodes: o.Nodes, Disks: o.Volumes + o.Spare, DiskMB: o.DiskMB, Flakey: o.Faults, Wire: o.Faults, Logs: o.Logs, Config: o.config()})}
 	for _, n := range c.Lab.Nodes() {
-		c.Nodes = append(c.Nodes, &Node{Node: n, t: t, news: make(chan struct{}), heard: objects{}})
+		c.Nodes = append(c.Nodes, &Node{Node: n, Program: o.Program, t: t, news: make(chan struct{}), heard: objects{}})
 	}
 	c.Each(func(n *Node) {
 		n.Boot()

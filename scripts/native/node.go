@@ -2,6 +2,7 @@ package native
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"os/exec"
@@ -19,6 +20,8 @@ import (
 // test by name: n.Run("urbdadm", "primary", "r0").
 type Node struct {
 	*lab.Node
+	Program string // of the next daemon; "": the one under test
+
 	t      lab.TB
 	daemon *lab.Proc
 
@@ -32,7 +35,7 @@ type Node struct {
 // Boot starts the daemon, and returns when it is ready.
 func (n *Node) Boot() {
 	n.t.Helper()
-	n.daemon = n.StartDaemon(20*time.Second, "urbd", "urbd", "--log-format", "console")
+	n.daemon = n.StartDaemon(20*time.Second, "urbd", cmp.Or(n.Program, "urbd"), "--log-format", "console")
 	n.follow()
 }
 

@@ -136,7 +136,7 @@ const (
 
 // released is the commit that the last release came from. A daemon of it is upgraded, and
 // taken back to, below a mounted file system.
-const released = "de80b0e"
+const released = gotool.Released
 
 func guest(t *tally) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
@@ -144,7 +144,7 @@ func guest(t *tally) error {
 		return nil
 	}
 	args := []string{"run", "./scripts/guesttest", "-json", "-skip", longTests}
-	if err := exec.Command("git", "cat-file", "-e", released+"^{commit}").Run(); err == nil {
+	if gotool.HasCommit(released) {
 		args = append(args, "-released", released)
 	} else {
 		t.warn("NO UPGRADE FROM THE RELEASED VERSION: this checkout does not have the commit " + released)

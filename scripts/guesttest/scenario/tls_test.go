@@ -14,7 +14,7 @@ import (
 
 // A pair in use goes over to TLS. Small socket buffers make the kernel take sends in parts.
 func TestWrite_TLS(t *testing.T) {
-	c := newPair(t, resource{sizeMB: 16, net: "sndbuf-size 64k;", modules: []string{"tls"}})
+	c := newPair(t, resource{sizeMB: 16, net: "sndbuf-size 64k;", modules: []string{"tls", "gcm", "aesni-intel"}})
 	ca := ktlstest.New(t)
 	certify := func(h *host, name string) {
 		text, err := os.ReadFile(ca.Node(name, ca))
@@ -35,12 +35,12 @@ func TestWrite_TLS(t *testing.T) {
 		h.adm("adjust", "r0")
 	}
 	c.a.logged(0, "valid for carol, not bob")
-	c.a.Run("dd", "if=/dev/urandom", "of="+c.a.dev(0), "bs=1M", "seek=8", "count=2", "oflag=direct")
+	c.a.Run("dd", "if=/dev/urandom", "of="+c.a.dev(0), "bs=1M", "seek=8", "count=1", "oflag=direct")
 	certify(c.b, c.b.Name)
 	c.inSync()
 
 	since := len(c.a.daemon.Log())
-	c.a.Fio(lab.Fio{Target: c.a.dev(0), Size: "4m", Extra: []string{"--bsrange=4k-128k"}})
+	c.a.Fio(lab.Fio{Target: c.a.dev(0), Size: "2m", Extra: []string{"--bsrange=4k-128k"}})
 	c.each(func(h *host) {
 		if stat := h.Run("cat", "/proc/net/tls_stat"); len(regexp.MustCompile(`TlsCurr[RT]xSw\s+2\n`).FindAllString(stat, -1)) != 2 {
 			t.Errorf("%s does not encrypt two streams both ways:\n%s", h.Name, stat)

@@ -23,6 +23,7 @@ type Port struct {
 
 	mu       sync.Mutex
 	from, to direction
+	lost     *loss // nil: none
 }
 
 // Line describes what happens to packets in one direction; the zero value is a good line.
@@ -85,6 +86,9 @@ func (p *Port) forward() {
 		n, err := p.tap.Read(b)
 		if err != nil {
 			return // closed
+		}
+		if p.loses(b[:n]) {
+			continue
 		}
 		p.wire.mu.Lock()
 		ports := p.wire.ports

@@ -1,0 +1,35 @@
+package fault
+
+import (
+	"bytes"
+	"sync"
+)
+
+// loss is which packets of a node get nowhere.
+type loss struct {
+	pattern []byte
+	hit     func()
+}
+
+// Lose drops every packet from the node that has some bytes in it, until mend is called:
+// a TCP stream hangs at that point, and goes on then. hit is closed at the first.
+func (p *Port) Lose(pattern []byte) (hit <-chan struct{}, mend func()) {
+	set := func(l *loss) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.lost = l
+	}
+	c := make(chan struct{})
+	set(&loss{pattern, sync.OnceFunc(func() { close(c) })})
+	return c, func() { set(nil) }
+}
+
+func (p *Port) loses(packet []byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lost == nil || !bytes.Contains(packet, p.lost.pattern) {
+		return false
+	}
+	p.lost.hit()
+	return true
+}
