@@ -146,7 +146,7 @@ func (r *resource) born(ctl driver, v *volume) error {
 	if v.dev.registered {
 		return nil
 	}
-	d := ublk.Disk{Name: fmt.Sprintf("%s/%d", r.name, v.number), ID: v.dev.id, KernelMajor: major, KernelMinor: minor}
+	d := ublk.Disk{Name: fmt.Sprintf("%s/%d", r.name(), v.number), ID: v.dev.id, KernelMajor: major, KernelMinor: minor}
 	if err := r.n.registry.Add(r.n.major, v.minor, d); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (r *resource) born(ctl driver, v *volume) error {
 
 // publishName leaves what the udev rule names the device after.
 func (r *resource) publishName(v *volume) error {
-	text := fmt.Sprintf("DRBD_MINOR=%d\nDRBD_RESOURCE=%s\nDRBD_VOLUME=%d\n", v.minor, r.name, v.number)
+	text := fmt.Sprintf("DRBD_MINOR=%d\nDRBD_RESOURCE=%s\nDRBD_VOLUME=%d\n", v.minor, r.name(), v.number)
 	return os.WriteFile(r.nameFile(v), []byte(text), 0o644)
 }
 

@@ -26,7 +26,7 @@ func (n *Node) OwnerOf(minor uint32) (resource string, d *control.Device) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.name, &control.Device{Volume: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk}
+	return r.name(), &control.Device{Volume: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk}
 }
 
 // Listening is control.Finder.
@@ -59,7 +59,7 @@ func (r *resource) listens(at genl.Addr) bool {
 func (r *resource) outline() control.Resource {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := control.Resource{Name: r.name}
+	out := control.Resource{Name: r.name()}
 	for _, c := range r.conns {
 		k := control.Connection{PeerNodeID: c.peer}
 		for _, p := range c.paths {

@@ -31,7 +31,7 @@ func (h *handlers) Run(k replication.Handler) int {
 	s := r.status()
 	v, c := r.volumeNumber(k.Vol), r.connectionAt(s, k.Conn)
 	r.announce(genl.NotifyCall, k.Name, v, c, 0)
-	end, err := r.n.umh.Run(&umh.Call{Args: []string{r.n.cfg.Adm, k.Name, r.name}, Env: r.handlerEnv(&k, s, v, c)})
+	end, err := r.n.umh.Run(&umh.Call{Args: []string{r.n.cfg.Adm, k.Name, r.name()}, Env: r.handlerEnv(&k, s, v, c)})
 	shown, lvl := end.Exit, zerolog.InfoLevel
 	if err != nil {
 		shown = notRun
@@ -115,7 +115,7 @@ func family(six bool) string {
 // announce tells who listens that a handler is called, or has ended with a status
 // as wait(2) has it. Mirrors notify_helper.
 func (r *resource) announce(t genl.Notification, name string, v *volume, c *connection, status int) {
-	id := genl.Named(r.name)
+	id := genl.Named(r.name())
 	minor := uint32(genl.NoMinor)
 	if v != nil {
 		id.Volume, minor = v.number, v.minor

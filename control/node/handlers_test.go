@@ -16,7 +16,7 @@ func TestHandlerEnv(t *testing.T) {
 	addr := func(s string) genl.Addr { return genl.Addr{AddrPort: netip.MustParseAddrPort(s)} }
 	disk := &volume{number: 0, minor: 7, disk: &control.DiskConf{BackingDev: "/dev/vg/lv"}}
 	diskless := &volume{number: 1, minor: 8}
-	r := &resource{name: "r0", volumes: []*volume{disk, diskless}}
+	r := &resource{volumes: []*volume{disk, diskless}}
 	c := &connection{peer: 1, paths: []control.Path{{MyAddr: addr("[fd77::1]:7000"), PeerAddr: addr("[fd77::2]:7000")}}}
 	s := &replication.Status{NodeID: 0, Devices: []replication.DeviceStatus{{Vol: 0, Disk: state.Consistent}, {Vol: 1, Disk: state.Diskless}},
 		Conns: []replication.ConnStatus{{Peer: 1, Devices: []replication.PeerDeviceStatus{{Vol: 0, Disk: state.UpToDate}, {Vol: 1, Disk: state.Diskless}}}}}

@@ -116,7 +116,7 @@ func (n *Node) Settle(ctx context.Context) error {
 		case <-back:
 		case <-ctx.Done():
 			_, why := r.returning()
-			errs = append(errs, fmt.Errorf("resource %s: I/O of its block devices waits: %s", r.name, why))
+			errs = append(errs, fmt.Errorf("resource %s: I/O of its block devices waits: %s", r.name(), why))
 		}
 	}
 	return errors.Join(errs...)
@@ -152,7 +152,7 @@ func (n *Node) InUse() string {
 			live := v.dev != nil && v.dev.live
 			r.mu.Unlock()
 			if live {
-				names = append(names, fmt.Sprintf("%s/%d", r.name, v.number))
+				names = append(names, fmt.Sprintf("%s/%d", r.name(), v.number))
 			}
 		}
 	}

@@ -20,6 +20,7 @@ import (
 type record struct {
 	BootID  string
 	Name    string
+	Becomes string `json:",omitempty"` // the name, once the file has it
 	Opts    control.ResourceOpts
 	Primary bool
 	Suspend bool `json:",omitempty"` // suspend-io is in force
@@ -59,7 +60,7 @@ func bootID() string {
 func (r *resource) record() record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	k := record{BootID: bootID(), Name: r.name, Opts: r.opts, Primary: r.primary, Suspend: r.suspend}
+	k := record{BootID: bootID(), Name: r.name(), Opts: r.opts, Primary: r.primary, Suspend: r.suspend}
 	for _, v := range r.volumes {
 		k.Volumes = append(k.Volumes, volumeRecord{v.number, v.minor, v.conf, v.disk, v.tag, v.exposed})
 	}
@@ -69,7 +70,7 @@ func (r *resource) record() record {
 	return k
 }
 
-func (r *resource) journalFile() string { return r.n.path("res", r.name+".json") }
+func (r *resource) journalFile() string { return r.n.path("res", r.name()+".json") }
 
 // halfWritten ends the name of a record on its way.
 const halfWritten = ".new"
@@ -77,14 +78,16 @@ const halfWritten = ".new"
 // journal writes the record of the resource, atomically. The run directory is
 // memory: a crash of the machine ends the devices too.
 func (r *resource) journal() error {
-	defer r.n.publisher.changed(r.name)
+	defer r.n.publisher.changed(r.name())
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	return r.writeRecord()
 }
 
-func (r *resource) writeRecord() error {
-	b, err := json.MarshalIndent(r.record(), "", "\t")
+func (r *resource) writeRecord() error { return r.store(r.record()) }
+
+func (r *resource) store(k record) error {
+	b, err := json.MarshalIndent(k, "", "\t")
 	if err != nil {
 		return err
 	}
@@ -162,6 +165,9 @@ func readRecord(file string) (k record, err error) {
 	}
 	if err := json.Unmarshal(b, &k); err != nil {
 		return k, err
+	}
+	if k.Becomes != "" && k.Becomes+".json" == filepath.Base(file) {
+		k.Name = k.Becomes
 	}
 	if k.Name+".json" != filepath.Base(file) {
 		return k, fmt.Errorf("it is the record of %q", k.Name)

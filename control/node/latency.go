@@ -45,7 +45,7 @@ func (r *resource) latencies() (all []timing.Volume) {
 	for _, v := range r.volumes {
 		for i := range measured {
 			if m := &measured[i]; m.Vol == uint16(v.number) {
-				all = append(all, timing.Volume{Resource: r.name, Volume: v.number, Minor: v.minor,
+				all = append(all, timing.Volume{Resource: r.name(), Volume: v.number, Minor: v.minor,
 					Requests: genl.DeviceLatency{Reads: m.Reads, Writes: m.Writes, Flushes: m.Flushes}, Peers: r.ackTimes(m)})
 			}
 		}

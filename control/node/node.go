@@ -179,7 +179,7 @@ func (n *Node) changeVolume(ctx context.Context, minor uint32, f func(*resource,
 	if r == nil {
 		return unknown
 	}
-	return n.change(ctx, r.name, func(r *resource) control.Result {
+	return n.change(ctx, r.name(), func(r *resource) control.Result {
 		v := r.volumeOf(minor)
 		if v == nil {
 			return unknown

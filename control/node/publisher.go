@@ -14,6 +14,7 @@ import (
 type publisher struct {
 	n    *Node
 	wake chan struct{}
+	jobs chan func() // to be done between two looks
 	done chan struct{}
 	quit chan struct{}
 	once sync.Once
@@ -34,7 +35,7 @@ type publisher struct {
 
 func (p *publisher) init(n *Node) {
 	*p = publisher{n: n, wake: make(chan struct{}, 1), done: make(chan struct{}), quit: make(chan struct{}),
-		names: map[string]bool{}, minors: map[uint32]bool{},
+		jobs: make(chan func()), names: map[string]bool{}, minors: map[uint32]bool{},
 		last: map[string]control.Resource{}, syncing: map[string]bool{}, ordered: map[string]bool{}}
 	go p.run()
 }
@@ -84,6 +85,8 @@ func (p *publisher) run() {
 		case <-p.quit:
 			return
 		case <-p.wake:
+		case job := <-p.jobs:
+			job()
 		case <-tick.C:
 			ticks = false
 			for name := range p.syncing {
@@ -148,7 +151,7 @@ func (p *publisher) noted() (names map[string]bool) {
 	p.noting.Unlock()
 	for minor := range minors {
 		if r, _ := p.n.findMinor(minor); r != nil {
-			names[r.name] = true
+			names[r.name()] = true
 		}
 	}
 	opened := p.n.openings()

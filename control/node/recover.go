@@ -98,7 +98,7 @@ func (r *resource) rebuildInTurn(ctx context.Context) error {
 	}
 	defer r.release()
 	if err := r.rebuild(ctx); err != nil {
-		return fmt.Errorf("resource %s: %w", r.name, err)
+		return fmt.Errorf("resource %s: %w", r.name(), err)
 	}
 	return nil
 }

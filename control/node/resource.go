@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -26,9 +27,9 @@ import (
 // replacement of an engine. mu guards what snapshots, traces and dialers read
 // beside that, and is held for moments only.
 type resource struct {
-	n    *Node
-	log  zerolog.Logger
-	name string
+	n      *Node
+	log    zerolog.Logger
+	called atomic.Value // its name
 
 	turn  chan struct{}   // has an element while somebody has his turn
 	life  context.Context // ends when the resource is stopped
@@ -82,7 +83,9 @@ type connection struct {
 }
 
 func (n *Node) newResource(name string) *resource {
-	r := &resource{n: n, name: name, turn: make(chan struct{}, 1), refusals: refusals{pause: refusedPause}, log: n.cfg.Log.With().Str("resource", name).Logger()}
+	r := &resource{n: n, turn: make(chan struct{}, 1), refusals: refusals{pause: refusedPause}}
+	r.called.Store(name)
+	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.life, r.end = context.WithCancel(context.Background())
 	return r
 }
@@ -144,7 +147,7 @@ func (r *resource) startEngine() error {
 	var seed [8]byte
 	_, _ = rand.Read(seed[:]) // never fails
 	core := replication.New(replication.Config{
-		Name: r.name, NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
+		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
 		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.noteFile(), notedVolumes, int(r.n.cfg.Depth), !r.survivor)
@@ -153,7 +156,7 @@ func (r *resource) startEngine() error {
 	}
 	shown := notebook.Shown()
 	e, err := engine.Start(engine.Config{
-		Name: r.name, Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
+		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.traced, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes,
 	})
 	if err != nil {
@@ -173,7 +176,7 @@ func (r *resource) startEngine() error {
 // engines until they are given up.
 const notedVolumes = 64
 
-func (r *resource) noteFile() string { return r.n.path("notes", r.name) }
+func (r *resource) noteFile() string { return r.n.path("notes", r.name()) }
 
 // stop ends the engine, whatever state it is in, and all that works for the
 // resource. Block devices stay.
@@ -257,7 +260,7 @@ func (r *resource) status() *replication.Status {
 		}
 	}
 	if last == nil {
-		last = &replication.Status{Name: r.name}
+		last = &replication.Status{Name: r.name()}
 	}
 	return last
 }
@@ -331,11 +334,6 @@ func (n *Node) DelResource(ctx context.Context, name string) control.Result {
 		n.publisher.kick()
 		return control.OK()
 	})
-}
-
-// RenameResource is control.Backend.
-func (n *Node) RenameResource(context.Context, string, string) control.Result {
-	return control.Fail(genl.SSNotSupported, "renaming a resource is not implemented")
 }
 
 // ResourceOpts is control.Backend.

@@ -40,7 +40,7 @@ func (r *resource) snapshot(used map[uint32]bool) control.Resource {
 	r.expose(s)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := control.Resource{Name: r.name, Opts: r.opts}
+	out := control.Resource{Name: r.name(), Opts: r.opts}
 	out.Info = genl.ResourceInfo{Role: genl.Role(s.Role), Susp: s.SuspUser, SuspNoD: s.SuspNoData, SuspFen: s.SuspFencing, SuspQuorum: s.SuspQuorum, FailIO: s.FailIO}
 	out.Stats = genl.ResourceStatistics{WriteOrdering: r.writeOrdering()}
 	for _, v := range r.volumes {

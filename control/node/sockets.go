@@ -327,7 +327,7 @@ func (n *Node) newSockets() (*sockets, error) {
 		if r == nil {
 			return nil
 		}
-		return []string{fmt.Sprintf("%s/%d", r.name, v.number)}
+		return []string{fmt.Sprintf("%s/%d", r.name(), v.number)}
 	}
 	s.tag = func(id int) uint64 {
 		r, v := n.findMinor(uint32(id))

@@ -23,7 +23,7 @@ func (r *resource) traced(list []replication.Transition, lost uint64) {
 			r.followSize(uint32(t.Vol))
 		}
 	}
-	r.n.publisher.changed(r.name)
+	r.n.publisher.changed(r.name())
 }
 
 var kindNames = map[replication.StateKind]string{

@@ -381,6 +381,13 @@ func (s *Server) unclaim() {
 	s.mu.Unlock()
 }
 
+// Rename has the export known by other names to clients that come from now on.
+func (s *Server) Rename(names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.e.Names = names
+}
+
 // Resize has clients see another size when they next connect.
 func (s *Server) Resize(size uint64) {
 	s.mu.Lock()

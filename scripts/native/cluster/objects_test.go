@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -23,6 +24,45 @@ func TestScenario_invalid_names(t *testing.T) {
 	if after := n.Run("urbdsetup", "show"); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
+}
+
+// A Primary in use is renamed twice, and a new daemon knows it by the last name.
+func TestScenario_rename(t *testing.T) {
+	c, a, _ := two(t, native.Options{})
+	a.Run("urbdadm", "primary", r0)
+	var load native.Load
+	load.Start(a, native.Minor(0, 0), 1)
+	events := a.Start("events", "urbdsetup", "events2")
+	told := func(line string) {
+		t.Helper()
+		lab.Eventually(t, 30*time.Second, line, func() error {
+			if log := events.Log(); !strings.Contains(log, line) {
+				return errors.New(log)
+			}
+			return nil
+		})
+	}
+	told("exists -")
+	name := r0
+	for _, to := range []string{"one", "two"} {
+		a.Run("urbdsetup", "rename-resource", name, to)
+		told("rename resource name:" + name + " new_name:" + to)
+		a.Fails("urbdsetup", "status", name)
+		a.Run("test", "-S", "/run/urbd/nbd/by-res/"+to+"/0", "-a", "!", "-e", "/run/urbd/nbd/by-res/"+name)
+		load.Await(t)
+		name = to
+	}
+	load.End(t)
+	a.Run("urbdsetup", "secondary", name)
+	told("change resource name:two role:Secondary")
+	if log := events.Log(); strings.Contains(log, "create ") || strings.Contains(log, "destroy ") {
+		t.Errorf("objects came or went:\n%s", log)
+	}
+	events.Kill()
+	a.Kill()
+	a.Boot()
+	a.Run("urbdsetup", "rename-resource", name, r0)
+	c.Compare(&load, nil, native.Minor(0, 0))
 }
 
 // holdings are the kinds of files that a daemon has open, and those in its run directory, but
