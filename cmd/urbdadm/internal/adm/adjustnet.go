@@ -99,14 +99,18 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 		return t, interrupts
 	}
 	res := d.t.res.Name
+	at, switchesTLS := stageNet, !sameIn(k.Net, c.Net, "tls")
+	if switchesTLS {
+		at = stageNetPrepUp // where a failure is fatal: the connect behind it would be in clear
+	}
 	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.peer.Name}
 	if wanted := append(config.List{name}, k.Net...); !same(wanted, c.Net, config.GroupNet) {
 		args := append([]string{res, k.id(), "--set-defaults"}, k.name()...)
 		list := known(changeable(k.Net), c.Net)
-		t.add(stageNet, setup(res, "net-options", append(args, optionArgs(list)...)...))
+		t.add(at, setup(res, "net-options", append(args, optionArgs(list)...)...))
 	}
 	d.peerDevices(k, c, fresh, t)
-	interrupts = d.paths(k, c, t, !sameIn(k.Net, c.Net, "tls"))
+	interrupts = d.paths(k, c, t, switchesTLS)
 	if interrupts || standAlone(c) {
 		t.add(stageNetConnect, d.a.connect(d.t, k))
 		t.wait = d.waitFor(k)

@@ -3,6 +3,7 @@ package adm
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -235,6 +236,30 @@ func TestNoTLS(t *testing.T) {
 		}
 		if said := strings.Contains(stderr, "in clear"); strings.Contains(stderr, "no effect") || said != (want != 0 || command == "dump") {
 			t.Errorf("%s says\n%s", command, stderr)
+		}
+	}
+}
+
+// TestSwitchToTLS: the connection is made anew, and not at all if the option is refused.
+func TestSwitchToTLS(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	defer func(was func() error) { kernelTLS = was }(kernelTLS)
+	kernelTLS = func() error { return nil }
+	conf := filepath.Join(t.TempDir(), "conf")
+	text := `global { disable-ip-verification; } resource r0 { net { tls yes; } device minor 1; disk /dev/x; meta-disk internal;
+		on alpha { node-id 0; address 10.0.0.1:1; } on bravo { node-id 1; address 10.0.0.2:1; } }`
+	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	show := "*\"show r0\") cat <<'END'\n" + fmt.Sprintf(pairRunning, "10.0.0.1:1", "10.0.0.2:1") + "END\n;;"
+	const tried = "urbdsetup show r0\nurbdsetup disconnect r0 1\nurbdsetup net-options r0 1 --set-defaults --_name=bravo --tls=yes\n"
+	for _, command := range []string{"adjust", "adjust-with-progress"} {
+		for refusal, want := range map[string]string{"": tried + "urbdsetup connect r0 1\n", "*net-options*) exit 10;;": tried} {
+			argv0, log := fakeTools(t, show+refusal)
+			run(argv0, "-c", conf, command, "r0")
+			if got := logged(t, log); got != want {
+				t.Errorf("%s ran\n%swant\n%s", command, got, want)
+			}
 		}
 	}
 }
