@@ -156,6 +156,7 @@ func (c *Core) connect(cmd *Command) {
 	if cmd.Net != nil {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
 	}
+	c.outgrowPair()
 	n.want = state.Connecting
 	c.request("connect", func(s *resource.State) { n.of(s).Move(state.Unconnected) })
 	n.reconnect()
@@ -203,6 +204,10 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	p := d.connectedPeer()
+	if p != nil && cmd.Force && d.unused() && !d.hasData() {
+		d.forceResync(cmd)
+		return
+	}
 	if c.cluster.is && p != nil && cmd.ClearBitmap && d.unused() {
 		d.skipFirstSync(c.random())
 		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
@@ -258,4 +263,21 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 			}
 		}
 	})
+	if first.conn.nine() && first.disk == state.Diskless {
+		first.sendUUIDs(0) // it has no sync to skip
+		first.sendState()
+	}
+}
+
+// forceResync is new-current-uuid --force-resync: a disk that was never used becomes the source of
+// the first sync, without a promotion.
+func (d *Device) forceResync(cmd *Command) {
+	c := d.c
+	c.request("force-resync", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
+	if c.cluster.is {
+		d.forced9()
+	} else {
+		d.newCurrent(c.random(), d.giveAll)
+	}
+	d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
 }

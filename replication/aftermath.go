@@ -256,8 +256,11 @@ func (d *Device) onlyPeer() *PeerDevice {
 
 // followQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
 func (c *Core) followQuorum() {
-	opts := &c.cfg.Options.Quorum
-	if opts.Nodes == 0 && !c.noQuorum || !c.cluster.is {
+	opts := c.cfg.Options.Quorum
+	if !c.cluster.is {
+		opts.Nodes = 0
+	}
+	if opts.Nodes == 0 && !c.noQuorum {
 		return
 	}
 	c.noQuorum = false

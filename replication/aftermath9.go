@@ -51,7 +51,8 @@ func (p *PeerDevice) lostMember(m *pdMove) {
 	if c.cluster.ruling&n.node() != 0 || m.wasConn.Role == state.Primary {
 		c.cluster.bereft = true
 	}
-	p.excused = n.agreedDown && m.was.Disk >= state.Inconsistent && m.was.Disk <= state.Outdated
+	p.excused = n.agreedDown && m.was.Disk >= state.Inconsistent &&
+		(m.was.Disk <= state.Outdated || c.role == state.Primary && m.wasConn.Role != state.Primary)
 	for _, q := range p.dev.pds() {
 		if q != nil && !p.excused && !p.client() && q.conn.net.Fencing == FPDontCare {
 			q.excused = false

@@ -15,7 +15,7 @@ import (
 // transactions is our part in them, as of now.
 func (c *Core) transactions() *twopc.Node {
 	t := &c.nine.two
-	t.Self, t.Near = int(c.cfg.NodeID), c.near9()
+	t.Self, t.Near, t.Timeout = int(c.cfg.NodeID), c.near9(), int64(c.cfg.Options.TwoPCTimeout)*1e8
 	return t
 }
 
@@ -63,6 +63,10 @@ func (w wish) change9(peer int) twopc.Change {
 	}
 	mask, value := w.words84()
 	switch w.kind {
+	case wantFullSyncSource, wantFullSyncTarget:
+		if w.byBitmap {
+			value = value.WithConn(value.Conn() + uint8(state.WFBitMapS-state.StartingSyncS))
+		}
 	case wantDetach:
 		value = value.WithDisk(uint8(state.Detaching))
 	case wantPrimary:
@@ -92,6 +96,7 @@ func (c *Core) lost9(conn ConnIndex) {
 		return
 	}
 	n.link = link9{met: n.link.met}
+	n.pds(func(p *PeerDevice) { p.talk = nil })
 	c.transactions().Lost(c.now, int(n.peer))
 	c.lastVote9()
 	c.kick = true

@@ -32,7 +32,7 @@ func (d *Device) forceKernels() {
 	for p := range d.members() {
 		if w := p.words(); !p.conn.ours() && w.claim >= state.Inconsistent {
 			w.course = courseGive
-			p.sendUUIDs(flagIf(w.claim > state.Inconsistent, uuid.Flags(wire.UUIDFlagResync)))
+			p.sendUUIDs(flagIf(w.claim > state.Inconsistent || d.c.role != state.Primary, uuid.Flags(wire.UUIDFlagResync)))
 			p.sendState()
 		}
 	}

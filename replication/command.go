@@ -35,7 +35,7 @@ const (
 	CmdSuspendIO              // Vol is ignored: the resource
 	CmdResumeIO               //
 	CmdOutdate                // Vol
-	CmdNewCurrentUUID         // Vol, ClearBitmap
+	CmdNewCurrentUUID         // Vol, ClearBitmap, Force (force-resync)
 	CmdVerify                 // Peer, Vol, Start, Stop
 	CmdResyncAfter            // Vol, Force: resyncs of the volume wait for another one
 	CmdResize                 // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked
@@ -63,6 +63,8 @@ type Command struct {
 	Peer        uint8 // node-id
 	Force       bool
 	ClearBitmap bool
+	KeepBitmap  bool // invalidate, from level 120 on: only what has a bit is synchronised
+	FromPeer    bool // invalidate: Peer is asked to be the source
 	NoResync    bool
 	Client      bool // new volume, detach: it is meant to have no disk
 	Asked       bool // the answer to Effects.Resize

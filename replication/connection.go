@@ -22,6 +22,7 @@ type Connection struct {
 	features uint32
 	resolve  bool   // RESOLVE_CONFLICTS
 	running  bool   // between ConnStart and EvConnDown: the shell has it
+	lone     bool   // it was the only one then
 	up       bool   // EvConnUp came, packets may be sent
 	session  uint32 // counts the times it came up
 	mourned  uint32 // the last session whose end the disconnected handler was told of

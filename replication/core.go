@@ -94,6 +94,7 @@ type wish struct {
 	raises       bool // wantPrimary: the disk becomes UpToDate with it
 	outdatesSelf bool // wantDisconnect: so do, to Outdated, the disks of who wishes it
 	outdatesPeer bool // wantDisconnect: those of who is asked
+	byBitmap     bool // wantFullSyncSource, wantFullSyncTarget: not a full one after all
 }
 
 type wishKind uint8

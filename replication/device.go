@@ -78,6 +78,9 @@ type Device struct {
 	alWait queue        // requests that wait for their extents
 	pace   pace         // of a resync from here, beside the requests
 
+	lastRead ConnIndex // the peer that was last read from
+	readAway bool      // round-robin: the last read went to a peer
+
 	upper         int    // requests of ublk in our hands
 	inLog         int    // requests in the transfer log
 	frozen        int    // new requests wait: the disk is about to change

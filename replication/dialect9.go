@@ -37,7 +37,6 @@ type link9 struct {
 	lost   uint8     // one that it has lost, and
 	lostAt uint64    // how far it got in its writes, 0: none
 
-	words map[uint16]*words9 // by volume
 }
 
 // words9 is what the two nodes said of a volume.
@@ -51,16 +50,10 @@ type words9 struct {
 
 // words are what was said of a volume since the connection came up.
 func (p *PeerDevice) words() *words9 {
-	l := &p.conn.link
-	w := l.words[p.dev.vol]
-	if w == nil {
-		if l.words == nil {
-			l.words = map[uint16]*words9{}
-		}
-		w = &words9{}
-		l.words[p.dev.vol] = w
+	if p.talk == nil {
+		p.talk = &words9{}
 	}
-	return w
+	return p.talk
 }
 
 // word brings a state word into the connection's dialect. Without the option, every node has
@@ -84,3 +77,13 @@ func (c *Core) near9() (near nodes.Set) {
 
 // far tells whether we are not connected to one of some nodes.
 func (c *Core) far(set nodes.Set) bool { return set&^(c.near9()|c.self()) != 0 }
+
+// neighbour is one of the connections over which the cluster can be asked, nil if there is none.
+func (c *Core) neighbour() *Connection {
+	for _, n := range c.connections() {
+		if n != nil && n.usable() && n.link.joined {
+			return n
+		}
+	}
+	return nil
+}

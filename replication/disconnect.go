@@ -38,6 +38,9 @@ func (c *Core) disconnect(cmd *Command) {
 	if c.cfg.Options.Quorum.Nodes != 0 && c.cluster.is && c.role != n.role { // else it might go on, and would count
 		w.outdatesSelf, w.outdatesPeer = n.role == state.Primary, c.role == state.Primary
 	}
+	if n.nine() && n.net.Fencing != FPDontCare && n.role == state.Primary && c.role != state.Primary {
+		w.outdatesSelf = true // a no does not say why
+	}
 	c.askDisconnect(n, cmd, w)
 }
 
@@ -46,11 +49,14 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w wish) {
 		switch {
 		case rv.OK() || !n.usable():
 			n.leaving = append(n.leaving, cmd.ID)
-			n.agreedDown = n.agreedDown || c.cluster.is && rv.OK()
-			if w.outdatesPeer && rv.OK() {
+			n.agreedDown = n.agreedDown || rv.OK()
+			if (w.outdatesPeer || w.outdatesSelf) && rv.OK() {
 				c.request("disconnect", func(s *resource.State) {
 					n.pds(func(p *PeerDevice) {
-						if p.disk > state.Outdated {
+						if w.outdatesSelf && p.dev.disk > state.Outdated && !c.inUse() {
+							p.dev.of(s).Move(state.Outdated)
+						}
+						if w.outdatesPeer && p.disk > state.Outdated {
 							p.of(s).Disk = state.Outdated
 						}
 					})

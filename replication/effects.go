@@ -160,6 +160,7 @@ const (
 	StSize        // the size of a volume changed
 	StOutOfSync   // an online verify found differences; Why says where
 	StQuorum      // From/To: 1 if the volume has it
+	StOutrun      // others have gone on without a suspended Primary, which is to be forced to be Secondary
 )
 
 // Transition is one change of state, for the log and for admin events.

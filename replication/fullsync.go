@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/md"
@@ -14,16 +15,32 @@ func (p *PeerDevice) mayFullSync(source bool) state.RV {
 	return p.dev.c.states().MayFullSync(vol, conn, source)
 }
 
+// startInvalidated begins a resync that an administrator wants and both have agreed on. In a cluster
+// the source is found as for any other disk that lacks data.
+func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
+	d, c := p.dev, p.dev.c
+	switch ours := c.cluster.is && p.conn.ours(); {
+	case ours && source:
+	case ours && byBitmap:
+		p.markThirdsAhead()
+		c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	case ours:
+		d.discardAll(func(bool) {})
+	case byBitmap && source:
+		c.request("invalidate", func(s *resource.State) { p.of(s).Move(state.WFBitMapS) })
+		p.startBitmap()
+	case byBitmap:
+		p.words().course = courseTake
+		c.request("invalidate", func(s *resource.State) { p.of(s).Move(state.WFBitMapT) })
+	default:
+		p.startFullSync(source)
+	}
+}
+
 // startFullSync marks everything dirty and starts a resync without an exchange
 // of bitmaps: StartingSyncS or StartingSyncT.
 func (p *PeerDevice) startFullSync(source bool) {
 	c := p.dev.c
-	if c.cluster.is && p.conn.ours() { // a source is found as for any other disk that lacks data
-		if !source {
-			p.dev.discardAll(func(bool) {})
-		}
-		return
-	}
 	to := state.StartingSyncT
 	if source {
 		to = state.StartingSyncS
@@ -66,14 +83,14 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		c.reply(cmd.ID, rv, "")
 		return
 	}
-	w := wish{kind: wantFullSyncTarget}
+	w := wish{kind: wantFullSyncTarget, byBitmap: cmd.KeepBitmap && p.conn.version >= 120}
 	if source {
 		w.kind = wantFullSyncSource
 	}
 	c.agree(p.conn, p, w, func(rv state.RV) {
 		if rv.OK() {
 			if rv = p.mayFullSync(source); rv.OK() {
-				p.startFullSync(source)
+				p.startInvalidated(source, w.byBitmap)
 			} else if p.established() && p.conn.usable() {
 				p.sendState() // the peer, which said yes, may take our disk for one that is being overwritten
 			}
@@ -96,6 +113,12 @@ func (d *Device) invalidate(cmd *Command) {
 	p := d.connectedPeer()
 	if c.cluster.is {
 		p = cmp.Or(d.directLeader(), d.upToDatePeer(), p)
+	}
+	if n := c.connOf(cmd.Peer); cmd.FromPeer && c.cluster.is && n != nil {
+		p = d.peers[n.idx]
+	} else if cmd.FromPeer && c.cluster.is {
+		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
+		return
 	}
 	if p == nil {
 		if rv := c.states().MayInvalidate(c.position(d)); !rv.OK() {

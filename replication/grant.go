@@ -24,7 +24,7 @@ func (p *PeerDevice) grant(w wish) state.RV {
 		source := w.kind == wantFullSyncTarget
 		rv := p.mayFullSync(source)
 		if rv.OK() {
-			p.startFullSync(source)
+			p.startInvalidated(source, w.byBitmap)
 		}
 		return rv
 	case wantVerify:
@@ -70,6 +70,7 @@ func (c *Core) peerDisconnects(n *Connection, w wish) state.RV {
 	if rv := c.states().PeerMayDisconnect(int(n.idx), w.outdatesSelf, w.outdatesPeer); !rv.OK() {
 		return rv
 	}
+	n.agreedDown = true
 	c.request("peer disconnects", func(s *resource.State) {
 		n.pds(func(p *PeerDevice) {
 			if w.outdatesSelf && p.disk >= state.Inconsistent {
@@ -81,4 +82,9 @@ func (c *Core) peerDisconnects(n *Connection, w wish) state.RV {
 		})
 	})
 	return state.SSSuccess
+}
+
+// takeRole follows the peer's role.
+func (n *Connection) takeRole(role state.Role) {
+	n.c.request("peer role", func(s *resource.State) { n.of(s).Role = role })
 }

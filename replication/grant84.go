@@ -35,14 +35,13 @@ func (c *Core) onConnStChgReq(n *Connection, _ *PeerDevice, ev *Event) error {
 	case n.resolve && n.wish != nil:
 		rv = state.SSConcurrentStChg
 	case k.Mask&wire.StateConn != 0 && state.Conn(k.Value.Conn()) == state.Disconnecting:
-		rv = c.peerDisconnects(n, wish{wantDisconnect, false, k.Mask&wire.StateDisk != 0, k.Mask&wire.StatePDsk != 0})
+		rv = c.peerDisconnects(n, wish{kind: wantDisconnect, outdatesSelf: k.Mask&wire.StateDisk != 0, outdatesPeer: k.Mask&wire.StatePDsk != 0})
 	}
 	if n.usable() {
 		n.send(wire.Control).Packet = wire.Packet{Code: wire.PConnStChgReply, RetCode: int32(rv)}
 	}
 	if rv.OK() {
 		// The peer closes the streams. Until then nothing that comes counts.
-		n.agreedDown = true
 		c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 		c.out.Conn = append(c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	}

@@ -30,7 +30,7 @@ func (c *Core) carryOut9() {
 		case o.Kind == twopc.Commit:
 			c.make9(&o.Message)
 		default:
-			c.dropped9(&o.Message)
+			c.dropped9(&o)
 		}
 	}
 }
@@ -67,6 +67,9 @@ func (c *Core) send9(to int, m *twopc.Message) {
 	}
 	k.TwoPC = q
 	n.send(wire.Data).Packet = k
+	if m.Kind == twopc.Prepare && c.cluster.is {
+		n.ping() // all wait for it, also if it is dead
+	}
 	if m.Kind == twopc.Prepare && n == c.nine.meets {
 		n.introduce9()
 	}
@@ -128,7 +131,15 @@ func message9(k *wire.Packet, reachable bool) twopc.Message {
 func wish9(ch *twopc.Change) wish {
 	mask, value := wire.StateWord(ch.Mask), wire.StateWord(ch.Value)
 	if ch.Link == twopc.Disconnects {
-		return wish{wantDisconnect, false, mask&wire.StateDisk != 0, mask&wire.StatePDsk != 0}
+		return wish{kind: wantDisconnect, outdatesSelf: mask&wire.StateDisk != 0, outdatesPeer: mask&wire.StatePDsk != 0}
+	}
+	if mask&wire.StateConn != 0 {
+		switch state.Repl(value.Conn()) {
+		case state.WFBitMapS:
+			return wish{kind: wantFullSyncSource, byBitmap: true}
+		case state.WFBitMapT:
+			return wish{kind: wantFullSyncTarget, byBitmap: true}
+		}
 	}
 	return wish84(mask, value.Disks84())
 }
@@ -144,6 +155,9 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	}
 	n := c.connOf(uint8(m.Initiator))
 	if !c.concerns(n, m) {
+		if c.needsInvalidated(m) {
+			v.Kind = twopc.No
+		}
 		return v // it is between others
 	}
 	if m.Change.Link == twopc.Connects {
@@ -158,6 +172,22 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		}
 	})
 	return v
+}
+
+// needsInvalidated tells whether two others want to overwrite the last disk that our applications have.
+func (c *Core) needsInvalidated(m *twopc.Message) (needs bool) {
+	target := m.Initiator
+	switch wish9(&m.Change).kind {
+	case wantFullSyncTarget:
+	case wantFullSyncSource:
+		target = m.Change.Target
+	default:
+		return false
+	}
+	if n := c.connOf(uint8(target)); n != nil {
+		c.of9(n, m.Change.Volume, func(p *PeerDevice) { needs = needs || !c.states().PeerMayDetach(p.at()).OK() })
+	}
+	return needs
 }
 
 // concerns tells whether a change is about us and its initiator, to whom n leads.
@@ -211,6 +241,9 @@ func (c *Core) make9(m *twopc.Message) {
 			n.parted()
 		}
 	default:
+		if len(c.vols) == 0 && (w.kind == wantPrimary || w.kind == wantSecondary) {
+			n.takeRole(state.Role(wire.StateWord(m.Change.Value).Role()))
+		}
 		c.of9(n, m.Change.Volume, func(p *PeerDevice) {
 			p.mayBegin9(w.kind == wantFullSyncSource)
 			p.grant(w)
@@ -222,7 +255,6 @@ func (c *Core) make9(m *twopc.Message) {
 // that comes counts.
 func (n *Connection) parted() {
 	primary := n.role == state.Primary
-	n.agreedDown = true
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	n.c.leftPrimary(primary)
@@ -243,10 +275,12 @@ func (c *Core) leftPrimary(left bool) {
 }
 
 // dropped9 is the end of another node's transaction that came to nothing.
-func (c *Core) dropped9(m *twopc.Message) {
+func (c *Core) dropped9(m *twopc.Out) {
 	n := c.connOf(uint8(m.Initiator))
 	if n != nil && m.Change.Link == twopc.Connects && n.link.refused != "" {
 		n.giveUp(n.link.refused)
+	} else if m.Why == twopc.Retry && m.Change.Link == twopc.Connects && c.concerns(n, &m.Message) && n.usable() {
+		n.fail(state.Timeout, "the peer did not tell how connecting has ended") // it may count the connection as made
 	}
 }
 
@@ -281,7 +315,7 @@ func (c *Core) ended9(o *twopc.Out) {
 // againLater tries a transaction again that met another, each time later.
 func (c *Core) againLater(a *agreement, meets *Connection) {
 	c.nine.tries = min(c.nine.tries+1, 5)
-	wait := int64(c.random()%1e8) << c.nine.tries
+	wait := int64(c.random()%(1e8*uint64(max(c.cfg.Options.TwoPCRetry, 1)))) << c.nine.tries
 	c.whenOrAt(c.now+wait, func() bool { return false }, func() {
 		switch {
 		case meets != nil:

@@ -28,7 +28,10 @@ func (c *Core) onConnUp(ev *Event) {
 	if n.more84() {
 		return
 	}
-	c.cluster.is = c.cluster.is && n.nine()
+	if !n.nine() && !c.becomePair() {
+		n.fail(state.NetworkFailure, "a data generation is being begun: connecting anew")
+		return
+	}
 	c.request("connected", func(s *resource.State) { n.of(s).Move(state.Connected) })
 	n.sendProtocol(wire.PProtocol)
 	if n.nine() {
@@ -44,7 +47,7 @@ func (p *PeerDevice) connected() {
 	p.dev.ids.Forget(int(p.conn.peer))
 	p.dev.before = nil // the peer hears of our generation
 	p.peerSize, p.peerMax = 0, 0
-	delete(p.conn.link.words, p.dev.vol)
+	p.talk = nil
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 	p.leaving, p.resizing, p.grew, p.late = false, false, false, false
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/twopc"
@@ -57,12 +58,35 @@ func (c *Core) weigh(n *Connection) {
 			why = r
 		}
 	})
+	if c.cluster.is && n.waitsForDemotion(why) {
+		return
+	}
 	vote := twopc.Yes
 	if n.link.refused = why; why != "" {
 		vote = twopc.No
 	}
 	c.transactions().Decide(vote)
 	c.carryOut9()
+}
+
+// waitsForDemotion has a Primary that meets another, or newer data, try again in the place of
+// giving up, where its options say so. why is what clashes.
+func (n *Connection) waitsForDemotion(why string) bool {
+	c, outrun := n.c, false
+	n.pds(func(p *PeerDevice) {
+		rival := state.Role(p.words().offer.Role()) == state.Primary || p.theirs().Writers&^c.self() != 0
+		outrun = outrun || rival && !n.net.TwoPrimaries || p.outruns()
+	})
+	switch {
+	case c.role != state.Primary || !outrun:
+		return false
+	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO):
+		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
+	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect:
+		return false
+	}
+	n.fail(state.NetworkFailure, cmp.Or(why, "others have gone on without this Primary")+": connecting anew")
+	return true
 }
 
 // weighLate votes where the peer had told all before its transaction began here.
@@ -140,6 +164,7 @@ func (n *Connection) joined() {
 			n.fail(state.ProtocolError, err.Error())
 		}
 	})
+	n.tellRole()
 	if c.cluster.is && n.usable() {
 		n.discardOnce, n.refused = false, false
 	}

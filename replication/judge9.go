@@ -116,11 +116,16 @@ func (d *Device) verdict() (state.Disk, string) {
 func (d *Device) superseded() bool {
 	for p := range d.members() {
 		theirs := p.theirs()
-		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && theirs.Is(standing.Follows)) {
+		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
 			return true
 		}
 	}
 	return false
+}
+
+// isNext tells whether one of our Primaries has begun a generation right after ours.
+func (d *Device) isNext(gen uint64) bool {
+	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && uuid9.IsChild(gen, d.ids.Current(), int(p.conn.peer)) })
 }
 
 // hasDataOf tells whether our disk has what a Primary of our generation shows.

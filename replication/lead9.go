@@ -21,7 +21,9 @@ const answerPatience = 60e9
 func (d *Device) lead() {
 	pl := &d.place
 	if d.c.role != state.Primary {
-		pl.leads = false
+		if pl.leads {
+			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
+		}
 		d.closeDoor(false)
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
 			d.ids.Expose(p.theirs().Gen)
@@ -29,11 +31,19 @@ func (d *Device) lead() {
 		return
 	}
 	d.judgeOwnDisk()
+	for p := range d.members() {
+		if !pl.leads && d.disk != state.UpToDate && p.leads() && pl.closed {
+			d.ids.Expose(p.theirs().Shown) // the first of two Primaries goes on meanwhile
+		}
+	}
 	if d.disk == state.UpToDate && !pl.leads {
 		d.ids.Expose(d.ids.Current())
-		d.name(pl.stamp)
+		ahead := d.crashed && pl.stamp.Rank == standing.Foremost
+		if d.name(pl.stamp); ahead {
+			d.awaitsTurn() // what was answered before the crash may be nowhere else
+		}
 	}
-	if pl.closed && d.waitsFor((*PeerDevice).silent) {
+	if pl.closed && d.anyMember((*PeerDevice).silent) {
 		return
 	}
 	for p := range d.members() {
@@ -109,16 +119,6 @@ func (p *PeerDevice) silent() bool {
 	return p.conn.ours() && (!w.hears || w.heard.Echo != w.serial)
 }
 
-// waitsFor tells whether a peer is late.
-func (d *Device) waitsFor(late func(*PeerDevice) bool) bool {
-	for p := range d.members() {
-		if late(p) {
-			return true
-		}
-	}
-	return false
-}
-
 func (p *PeerDevice) answerDue() int64 {
 	if net := &p.conn.net; net.Timeout != 0 && net.KoCount != 0 {
 		return p.dev.place.asked + int64(net.Timeout)*1e8*int64(net.KoCount)
@@ -134,7 +134,7 @@ func (d *Device) answerTimer() {
 	for p := range d.members() {
 		if due := p.answerDue(); due > d.c.now {
 			d.c.wake(due)
-		} else if p.silent() || d.place.turn == turnTells && p.lags() {
+		} else if p.silent() || d.place.turn != turnNone && p.lags() {
 			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
 		}
 	}
@@ -151,7 +151,7 @@ func (d *Device) closeDoor(closed bool) {
 func (d *Device) moveTurn() {
 	pl := &d.place
 	switch {
-	case pl.turn == turnWanted && !d.anyLacks():
+	case (pl.turn == turnWanted || pl.turn == turnAsks) && !d.anyLacks():
 		d.newUUID = false
 		d.endTurn()
 	case pl.turn == turnWanted:
@@ -159,19 +159,26 @@ func (d *Device) moveTurn() {
 		pl.turn = turnAsks
 		d.askMembers()
 		d.pingKernels()
-	case pl.turn == turnAsks && !pl.closed && !d.waitsFor(func(p *PeerDevice) bool { return p.silent() || p.words().pinged }):
+	case pl.turn == turnAsks && !pl.closed && !d.anyMember((*PeerDevice).holdsUp):
 		if !pl.leads || !d.goesOn() {
 			d.endTurn()
 			return
 		}
 		d.beginGeneration()
-	case pl.turn == turnTells && !d.waitsFor((*PeerDevice).lags) && (d.firm() || d.disk < state.Inconsistent):
+	case pl.turn == turnTells && !d.anyMember((*PeerDevice).lags) && (d.firm() || d.disk < state.Inconsistent):
 		if d.disk != state.UpToDate && !d.peerServes() { // nobody is known to have it, and nothing was written in it
 			d.unseen, d.newUUID = d.ids.Exposed, true
 			d.ids.Expose(d.seen)
 		}
 		d.endTurn()
 	}
+}
+
+// holdsUp tells whether a generation can't begin yet for the peer's sake. Of two Primaries the one with
+// the lower node-id goes first, and the other when all have that one's.
+func (p *PeerDevice) holdsUp() bool {
+	d, theirs := p.dev, p.theirs()
+	return p.silent() || p.words().pinged || theirs.Is(standing.Turns) && p.conn.peer < d.c.cfg.NodeID || d.place.writers != 0 && p.lags()
 }
 
 // anyLacks tells whether the volume has a disk that is not known to get all writes.
@@ -240,11 +247,22 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 // begin a generation before they are written to.
 func (d *Device) promoted9(forced bool) {
 	if forced {
-		d.advance(d.c.random(), nil)
-		d.restamp(standing.Counted)
-		d.forceKernels()
+		d.forced9()
 	}
 	d.place.leads = false
 	d.askMembers()
 	d.closeDoor(true)
+}
+
+// forced9 begins the generation of a disk that an administrator has called good.
+func (d *Device) forced9() {
+	d.advance(d.c.random(), nil)
+	d.restamp(standing.Counted)
+	d.place.vouched = true
+	d.forceKernels()
+}
+
+// leadsAlong tells whether the peer is a second Primary that has never been apart from us.
+func (p *PeerDevice) leadsAlong() bool {
+	return p.leads() && (!p.conn.ours() || p.theirs().Stamp.Line == p.dev.place.stamp.Line)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -101,7 +102,7 @@ func (p *PeerDevice) lacksThirds(w *gotWrite) {
 	p.lacked(w.at)
 	switch {
 	case !p.conn.usable():
-	case p.repl.IsSource():
+	case p.repl.IsSource() || p.repl == state.Ahead:
 		p.rs.marked = true
 		k := &p.sendOn(wire.Data, wire.POutOfSync).Packet
 		k.Sector, k.Size = w.from, uint32(w.n.Bytes())
@@ -205,4 +206,20 @@ func (s slotBits) NextClear(from unit.Bit) unit.Bit {
 
 func (s slotBits) SetBits(from, end unit.Bit) {
 	s.b.Set(s.slot, from, min(end, s.b.Bits()))
+}
+
+// mayDiffer tells whether a third node's write to a block that is verified may have reached only one of
+// the two disks when they were read.
+func (p *PeerDevice) mayDiffer(r *peerReq) bool {
+	pl, w := &p.dev.place, p.words()
+	return pl.writers&^p.conn.node() != 0 && (r.rewritten || p.contested(r.sector, r.end()) || w.hears && w.heard.Stamp.At > pl.stamp.At)
+}
+
+// rewritten notes such a write, now that it is not kept in mind any more.
+func (p *PeerDevice) rewritten(w *gotWrite) {
+	for _, r := range p.dev.c.preqs.reqs {
+		if r.used && r.p == p && r.sector < w.from+w.n && r.end() > w.from {
+			r.rewritten = true
+		}
+	}
 }

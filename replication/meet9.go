@@ -6,62 +6,12 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file takes what a peer in a cluster says of a volume.
-
-// becomeCluster notes that the resource has more than two nodes.
-func (c *Core) becomeCluster() {
-	if c.cluster.is {
-		return
-	}
-	for _, n := range c.connections() {
-		if n != nil && n.usable() && !n.nine() {
-			return // 8.4 knows two
-		}
-	}
-	c.cluster.is = true
-	c.tl.walk(func(r *Request) bool {
-		if r.dagtag != 0 && c.owed(r) {
-			c.owe9(r)
-		}
-		return true
-	})
-	for _, d := range c.vols {
-		d.stampAttached()
-		d.place.vouched = d.disk == state.UpToDate
-		for p := range d.members() {
-			p.words().claim, p.words().quorate = p.disk, true
-		}
-		if c.role == state.Primary {
-			d.promoted9(false)
-		}
-	}
-	c.unsettle()
-}
-
-// stampAttached stamps a disk that we know nothing of but its meta data.
-func (d *Device) stampAttached() {
-	if d.place.leads {
-		return // the stamp is of what applications see
-	}
-	rank := standing.Attached
-	for _, n := range d.c.connections() {
-		if n != nil && d.crashed {
-			if rank = max(rank, standing.Crashed); n.net.Protocol != ProtocolC {
-				rank = standing.Foremost
-			}
-		}
-	}
-	if d.c.resuming {
-		rank = standing.Foremost
-	}
-	d.restamp(rank)
-}
 
 // onStanding keeps a P_STANDING for the P_STATE that comes behind it.
 func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
@@ -78,7 +28,7 @@ func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
 
 // hearStanding takes it. Who follows a Primary goes on to the generations that it begins.
 func (p *PeerDevice) hearStanding() {
-	d, w := p.dev, p.words()
+	w := p.words()
 	if w.nextSaid != nil {
 		w.said, w.nextSaid, p.answered = w.nextSaid, nil, true
 	}
@@ -94,16 +44,24 @@ func (p *PeerDevice) hearStanding() {
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
-	two := is.Writers != p.conn.node()
+	if p.established() { // else it may be a rival, with which there will be no connection
+		p.followLeader(&was, &is, goesOn)
+	}
+}
+
+// followLeader takes the word of a Primary. goesOn tells whether we know of all that it wrote since its last.
+func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
+	d := p.dev
+	// Each of two Primaries counts the writes of both, in an order of its own.
+	two := was.Is(standing.Leads) && was.Stamp.Line == is.Stamp.Line && was.Writers != p.conn.node() || is.Writers != p.conn.node()
+	if two && d.place.follows && is.Writers == p.conn.node() && d.place.stamp.Line == is.Stamp.Line {
+		d.place.stamp = is.Stamp
+	}
 	if !goesOn && !two || !is.Is(standing.Feeds) {
 		d.place.follows = false // it has to be shown anew
 	}
-	if !goesOn && !two {
-		for q := range d.members() {
-			q.words().missed, q.words().needs, q.marked = 0, 0, min(q.marked, is.Stamp.At)
-		}
-	}
-	if (d.place.follows || d.place.leads) && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
+	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
+	if (d.place.follows || beside) && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
 		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
 	}
 }
@@ -316,23 +274,6 @@ func (p *PeerDevice) rule(role state.Role) {
 func (p *PeerDevice) outruns() bool {
 	d, said := p.dev, p.words().said
 	return d.c.inUse() && said != nil && !d.shows(said.Current) && said.Stems(d.ids.Exposed)
-}
-
-// attached9 reads what the meta data of a disk say of a cluster.
-func (d *Device) attached9() {
-	written := d.super.Flags&md.PrimaryInd != 0
-	d.crashed, d.place.vouched, d.negPeer = d.super.Flags&md.CrashedPrimary != 0, true, state.DUnknown
-	for _, p := range d.pds() {
-		if p != nil {
-			p.doubts = written && p.gen().Bitmap == 0
-			p.excused = !p.established() && (p.excused || d.super.Peers[p.conn.peer].Flags&md.PeerOutdated != 0)
-			d.place.vouched = d.place.vouched && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
-		}
-	}
-	if !d.place.vouched || d.c.role == state.Primary {
-		d.negotiated = min(d.negotiated, state.Consistent)
-	}
-	d.stampAttached()
 }
 
 // endNegotiation makes an attached disk what its meta data say when all peers have answered. Whether

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"cmp"
+
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -67,7 +69,7 @@ func (p *PeerDevice) sendOffer() {
 	w := p.words()
 	w.course, p.ov.found = courseNone, 0
 	since := p.gen().Bitmap
-	if uuid.Same(w.said.Current, p.dev.ids.Current()) || p.conn.ours() && w.said.Covers(since) || uuid.Same(w.said.Current, since) {
+	if uuid.Same(w.said.Current, p.dev.ids.Current()) || p.conn.ours() && w.said.Covers(cmp.Or(since, p.dev.ids.Current())) || uuid.Same(w.said.Current, since) {
 		p.startBitmap()
 		return
 	}

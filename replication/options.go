@@ -56,6 +56,10 @@ const (
 type ResOpts struct {
 	OnNoData OnNoData
 	Quorum   QuorumOpts
+
+	ForceSecondary bool   // on-suspended-primary-outdated: see StOutrun
+	TwoPCTimeout   uint32 // 0.1 s, 0: the default
+	TwoPCRetry     uint32 // the same
 }
 
 // QuorumOpts are how many nodes of a volume have to be there for one to write. They count where
@@ -97,6 +101,7 @@ type NetConf struct {
 	Fencing       Fencing
 	DiscardMyData bool // of this connect only
 	Tentative     bool // dry run
+	NoRemoteRead  bool // allow-remote-read no
 	UseRLE        bool
 }
 

@@ -104,6 +104,8 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 		case p == nil:
 		case !has.Has(int(p.conn.peer)):
 			p.lacksThirds(w)
+		case p.conn != writer && p.repl == state.VerifyS:
+			p.rewritten(w)
 		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.level():
 			p.setInSync(w.from, w.n) // or a block that is written all the time would never be
 		}

@@ -23,6 +23,7 @@ type PeerDevice struct {
 	pause resource.Pause
 
 	sent     uuid.Announced // what we last said
+	talk     *words9        // in DRBD 9's dialect
 	peerSize unit.Sector    // p_size, 0 unknown
 	peerMax  uint32         // bytes, the peer's largest request
 	peerLim  QueueLimits
@@ -32,6 +33,7 @@ type PeerDevice struct {
 	considerResync bool           // the peer was forced Primary while both were Inconsistent (CONSIDER_RESYNC)
 	resizing       bool           // we grew and asked the peer to do so
 	gives          bool           // and are the source of the new space
+	givesLate      bool           // or are, if it was Secondary by the time it heard of it
 	grew           bool           // we grew during the handshake
 	peerHad        unit.Sector    // size of the peer's volume when it told us its sizes
 	owesSizes      bool           // the answer to our resize is outstanding

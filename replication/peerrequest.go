@@ -66,6 +66,8 @@ type peerReq struct {
 	ticket actlog.Ticket
 	iv     int32
 	next   int32 // waiting list
+
+	rewritten bool // of a verify: a third node wrote there meanwhile
 }
 
 func (r *peerReq) sectors() unit.Sector { return unit.SectorsOf(uint64(r.bytes)) }

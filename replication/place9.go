@@ -175,3 +175,13 @@ func (d *Device) peerServes() bool {
 func (d *Device) shows(gen uint64) bool {
 	return d.ids.Exposed == 0 || d.ids.MayExpose(gen) || uuid9.IsChild(gen, d.ids.Exposed, int(d.c.cfg.NodeID))
 }
+
+// anyMember tells whether something holds of one of the peers.
+func (d *Device) anyMember(holds func(*PeerDevice) bool) bool {
+	for p := range d.members() {
+		if holds(p) {
+			return true
+		}
+	}
+	return false
+}

@@ -48,10 +48,7 @@ func (c *Core) lookAround() {
 		return
 	}
 	m.asked = m.losses
-	for _, n := range c.connections() {
-		if n == nil || !n.usable() || !n.link.joined {
-			continue
-		}
+	if n := c.neighbour(); n != nil {
 		c.askPeer(n, nil, wish{}, func(state.RV) { // a peer that goes instead is another loss
 			m.looked = m.asked
 			m.bereft = m.bereft && m.looked != m.losses

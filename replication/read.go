@@ -10,10 +10,14 @@ import (
 func (c *Core) submitRead(r *Request) {
 	d := r.dev
 	if d.mayReadLocal(r.sector, r.end()) {
+		if p := d.balanced(r); p != nil {
+			c.readRemote(r, p)
+			return
+		}
 		c.readLocal(r)
 		return
 	}
-	if p := d.upToDatePeer(); p != nil {
+	if p := d.readPeer(); p != nil {
 		c.readRemote(r, p)
 		return
 	}
@@ -27,7 +31,7 @@ func (c *Core) noData(r *Request) {
 		c.backToDoor(r)
 		return
 	}
-	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO {
+	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO && !r.dev.unreadable() {
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 		c.backToDoor(r)
 		return
@@ -62,7 +66,7 @@ func (c *Core) readLocal(r *Request) {
 }
 
 func (c *Core) readRemote(r *Request, p *PeerDevice) {
-	r.epoch = c.epoch.number
+	r.epoch, r.dev.lastRead = c.epoch.number, p.conn.idx
 	c.mod(r, p, toBeSentRead)
 	c.tl.push(r)
 	p.sendReadRequest(r)
@@ -77,7 +81,7 @@ func (c *Core) retryRead(r *Request) bool {
 	r.forgetNet()
 	r.local = 0
 	r.tries++
-	p := d.upToDatePeer()
+	p := d.readPeer()
 	switch {
 	case r.tries > maxReadTries, r.failed && p == nil:
 		r.errno = errIO

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -87,8 +86,8 @@ func mayLackVolume(k *wire.Packet) bool {
 func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	w := ev.Packet.State
 	if p == nil { // the role of the whole resource
-		if state.Role(w.Role()) == state.Secondary && n.link.joined {
-			return c.onDemoted9(n)
+		if role := state.Role(w.Role()); n.link.joined && (role == state.Secondary || role == state.Primary && len(c.vols) == 0) {
+			n.takeRole(role)
 		}
 		return nil
 	}
@@ -115,12 +114,6 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 		p.equal9()
 	}
 	return err
-}
-
-// onDemoted9 follows the peer's role.
-func (c *Core) onDemoted9(n *Connection) error {
-	c.request("peer demotes", func(s *resource.State) { n.of(s).Role = state.Secondary })
-	return nil
 }
 
 // onUUIDs110 keeps what the peer says of its generations.

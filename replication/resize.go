@@ -132,6 +132,8 @@ func (d *Device) mayResize(cmd *Command) (state.RV, string) {
 		return state.SSInTransientState, "a resize is under way"
 	case cmd.Asked:
 		return state.SSSuccess, ""
+	case d.leaving:
+		return state.SSInTransientState, "the disk is being detached"
 	case d.wanted != nil || d.sizing.own != nil:
 		return state.SSInTransientState, "a resize is under way"
 	case p != nil && (p.conn.asksRole() || p.conn.granted): // the role decides who is the source of new space
@@ -161,6 +163,7 @@ func (d *Device) resized(cmd *Command, change sizeChange) {
 		}
 		p.resizing = change == sizeGrew && !cmd.NoResync
 		p.gives = p.givesNewSpace() // the peer sees these roles when it hears of it; they may change until it answers
+		p.givesLate = p.shownRole() == state.Primary || p.conn.granted || p.conn.resolve
 		if p.resizing && p.gives {
 			p.claimBitmap()
 		}

@@ -28,7 +28,7 @@ func (p *PeerDevice) caughtUp() bool {
 	for q := range d.members() {
 		leader := q.theirs()
 		if q.leads() && (!leader.Is(standing.Feeds) || !uuid.Same(leader.Shown, source.Gen) ||
-			q != p && !p.leads() && w.hears && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < w.needs)) {
+			q != p && !p.leads() && w.hears && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At))) {
 			return false
 		}
 	}

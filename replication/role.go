@@ -58,6 +58,10 @@ func (c *Core) tryPromotion(m *promotion) {
 			}
 		}
 	}
+	if n := c.neighbour(); n != nil && len(c.vols) == 0 {
+		m.left++
+		c.askPeer(n, nil, wish{kind: wantPrimary}, func(rv state.RV) { c.promotionAnswer(m, rv) })
+	}
 	c.promotionAnswer(m, state.SSSuccess)
 }
 
@@ -67,7 +71,7 @@ func (c *Core) knowsDisks() bool {
 		return false
 	}
 	for _, d := range c.vols {
-		if d.place.writers != d.leaders() || d.disk == state.Negotiating || !d.hasData() && d.waitsFor((*PeerDevice).undecided) {
+		if d.place.writers != d.leaders() || d.disk == state.Negotiating || !d.hasData() && d.anyMember((*PeerDevice).undecided) {
 			return false
 		}
 	}
@@ -96,7 +100,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 		}
 	}
 	c.whenOrAt(c.now+wait, func() bool { return m.rv.OK() && c.mayPromote(m) != state.SSTwoPrimaries }, func() {
-		m.rv = state.SSSuccess
+		m.rv, m.waited = state.SSSuccess, false
 		c.tryPromotion(m)
 	})
 	return true
@@ -140,6 +144,10 @@ func (c *Core) decidePromotion(m *promotion) {
 	default:
 		for _, d := range c.vols {
 			d.sendStates() // some may have agreed: no, we are not
+		}
+		if m.rv.OK() {
+			c.cluster.losses++ // and those further away hear it when we look around
+			c.unsettle()
 		}
 		c.reply(m.cmd.ID, rv, "")
 	}

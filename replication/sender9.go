@@ -216,3 +216,10 @@ func (p *PeerDevice) awaitsEnd9() bool {
 		return began != state.SyncSource && began != state.PausedSyncS
 	}
 }
+
+// tellRole tells the role of a resource that has no volume to tell it with.
+func (n *Connection) tellRole() {
+	if len(n.c.vols) == 0 && n.usable() {
+		n.send(wire.Data).Packet = wire.Packet{Code: wire.PState, Volume: wire.VolumeNone, State: wire.StateWord(0).WithRole(uint8(n.c.role))}
+	}
+}

@@ -79,7 +79,7 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	mine, theirs := p.mine(), p.theirs()
-	equal := standing.Forgets(&mine, &theirs, p.marked)
+	equal := standing.Forgets(&mine, &theirs, min(p.marked, mine.Stamp.At))
 	if !p.conn.ours() {
 		equal = min(mine.Disk, p.disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen) && w.course == courseNone && !p.doubts &&
 			(p.dev.place.pending == 0 || mine.Sure >= p.marked)

@@ -114,7 +114,7 @@ func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 		return
 	}
 	if sync && (pending && change != sizeShrunk || change == sizeGrew) && p.repl == state.Established && p.disk.HasData() && p.dev.disk.HasData() {
-		source := p.gives
+		source := p.gives || p.givesLate && p.conn.role == state.Secondary
 		if !pending {
 			source = p.givesNewSpace()
 		}

@@ -27,7 +27,7 @@ func (p *PeerDevice) mine() standing.Standing {
 	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |
 		standing.Follows.If(own || pl.follows && d.disk == state.UpToDate) | standing.Direct.If(own || d.directLeader() != nil) |
 		standing.Vouched.If(pl.vouched && d.disk > state.Outdated) | standing.Firm.If(d.firm()) |
-		standing.Feeds.If(pl.leads && p.wantsData()) | standing.Dirty.If(p.weight() > 0) |
+		standing.Feeds.If(pl.leads && p.wantsData()) | standing.Dirty.If(p.weight() > 0) | standing.Turns.If(pl.turn == turnAsks) |
 		standing.Declines.If(w.failed || from != nil && from != p && p != d.directLeader())
 	return s
 }
@@ -87,6 +87,9 @@ func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
 	case w.ruled == uuid9.Older && uuid.Same(w.loser, d.ids.Current()), w.ruled == uuid9.Newer && uuid.Same(w.loser, w.said.Current):
 		return w.ruled, true
 	}
+	if !p.descentIsNews() {
+		return w.told.KinTo(w.said), true
+	}
 	return d.descent().KinTo(w.said), true
 }
 
@@ -114,13 +117,13 @@ func (p *PeerDevice) tell(progress bool) {
 
 // descentIsNews tells whether the peer was told other generations than we have.
 func (p *PeerDevice) descentIsNews() bool {
-	told, t := &p.words().told, p.dev.generations()
-	for i, r := range t.Peers {
-		if r.Slot >= 0 && i != t.Self && r.Bitmap != told.Bitmaps[i] {
+	told := &p.words().told
+	for _, q := range p.dev.pds() {
+		if q != nil && q.slot >= 0 && q.gen().Bitmap != told.Bitmaps[q.conn.peer] {
 			return true
 		}
 	}
-	return !uuid.Same(told.Current, t.Current)
+	return !uuid.Same(told.Current, p.dev.ids.Current())
 }
 
 // sendStanding goes before each P_STATE to one of ours, which takes them together.
@@ -210,7 +213,7 @@ func (p *PeerDevice) level() bool {
 		return true
 	}
 	for q := range p.dev.members() {
-		if q.leads() && w.heard.Sure < max(q.words().fedFrom, w.missed) {
+		if q.leads() && w.heard.Sure < max(q.words().fedFrom, min(w.missed, q.theirs().Stamp.At)) {
 			return false
 		}
 	}

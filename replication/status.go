@@ -18,6 +18,7 @@ type Status struct {
 	SuspFencing bool
 	SuspQuorum  bool
 	FailIO      bool // since secondary --force until the next promotion
+	Cluster     bool // the resource is known to have more than two nodes
 	WriteOrder  string
 	Devices     []DeviceStatus
 	Conns       []ConnStatus
@@ -102,7 +103,7 @@ type VerifyStatus struct {
 func (c *Core) Status() *Status {
 	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Role: c.role,
 		SuspUser: c.susp&SuspUser != 0, SuspNoData: c.susp&SuspNoData != 0, SuspFencing: c.susp&SuspFencing != 0, SuspQuorum: c.susp&SuspQuorum != 0,
-		FailIO: c.failIO}
+		FailIO: c.failIO, Cluster: c.cluster.is}
 	for _, d := range c.vols {
 		s.Devices = append(s.Devices, d.status())
 	}

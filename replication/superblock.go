@@ -138,7 +138,7 @@ func (d *Device) assignSlot(p *PeerDevice) {
 		d.super.Assign(int(d.c.cfg.NodeID), node)
 	}
 	had := d.super.Peers[node].BitmapIndex >= 0
-	if p.conf.Client && !had {
+	if p.slotless() && !had {
 		p.slot = -1
 		return
 	}
@@ -161,7 +161,7 @@ func (p *PeerDevice) followClient() {
 	switch rec := &d.super.Peers[p.conn.peer]; {
 	case d.bm == nil || d.super.Version != md.V09:
 		return
-	case p.conf.Client && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
+	case p.slotless() && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
 		rec.BitmapIndex, p.slot = -1, -1
 		d.ids.DropBitmap(int(p.conn.peer))
 	case !p.conf.Client && p.slot < 0:
@@ -172,3 +172,6 @@ func (p *PeerDevice) followClient() {
 	d.countAbsent()
 	d.meta.sync(nil)
 }
+
+// slotless tells whether the peer is to leave the slots to others.
+func (p *PeerDevice) slotless() bool { return p.conf.Client && p.dev.c.peersConfigured() > 1 }

@@ -115,6 +115,11 @@ func (c *Core) newPeer(cmd *Command) {
 	c.conns[i] = n
 	c.nconn = max(c.nconn, i+1)
 	for _, d := range c.vols {
+		for _, p := range d.pds() {
+			if p != nil {
+				p.followClient()
+			}
+		}
 		d.addPeer(n)
 	}
 	if c.peersConfigured() > 1 {

@@ -147,6 +147,9 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 
 // verifyRead sends the digest of our block. Mirrors w_e_end_ov_req.
 func (c *Core) verifyRead(r *peerReq, sum []byte) {
+	if c.cluster.is && !r.orphan && r.p.conn.usable() && r.p.dev.place.writers != 0 {
+		r.p.tell(true) // see mayDiffer
+	}
 	p := r.p
 	if !r.orphan {
 		p.unacked--
@@ -220,7 +223,7 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 		c.putPeerReq(r)
 		return
 	}
-	if p.dev.ahead(r.sector, r.end()) {
+	if p.dev.ahead(r.sector, r.end()) || !equal && p.mayDiffer(r) {
 		c.verifySkipped(r)
 		return
 	}

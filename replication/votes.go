@@ -43,7 +43,7 @@ func (d *Device) votes() []quorum.Vote {
 
 func (p *PeerDevice) vote() quorum.Vote {
 	switch there := p.established(); {
-	case p.client() && p.conf.NoTiebreaker:
+	case p.client() && p.conf.NoTiebreaker, p.conn.net.NoRemoteRead:
 		return quorum.None
 	case p.client() && there:
 		return quorum.Diskless

@@ -85,6 +85,10 @@ func firstLine(s string) string {
 // search looks for a defect in lives, then in what power cuts leave behind: for
 // a tenth of the seeds, each of which takes as long as ten.
 func search(defect string) (where string, fail *sim.Failure) {
+	if strings.HasPrefix(defect, "cluster-") {
+		seed, fail := find(defect, *seeds, clusters)
+		return fmt.Sprint(seed), fail
+	}
 	if seed, fail := find(defect, *seeds, simulate); fail != nil {
 		return fmt.Sprint(seed), fail
 	}
@@ -105,6 +109,7 @@ var (
 		_, fail := sim.Simulate(seed, *chapters, nil)
 		return fail
 	}}
+	clusters  = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}
 	powerCuts = life{"images", func(seed uint64) *sim.Failure {
 		_, fail := sim.CrashImages(seed, 300, nil)
 		return fail

@@ -159,8 +159,10 @@ func (n *Node) peerCommand(ctx context.Context, p control.PeerVolume, kind repli
 }
 
 // InvalidatePeer is control.Backend.
-func (n *Node) InvalidatePeer(ctx context.Context, p control.PeerVolume, _ genl.InvalPeerParms) control.Result {
-	return n.peerCommand(ctx, p, replication.CmdInvalidatePeer)
+func (n *Node) InvalidatePeer(ctx context.Context, p control.PeerVolume, o genl.InvalPeerParms) control.Result {
+	return n.changePeer(ctx, p.Peer, func(r *resource, _ *connection) control.Result {
+		return r.do(ctx, &replication.Command{Kind: replication.CmdInvalidatePeer, Peer: uint8(p.NodeID), Vol: int(p.Volume), KeepBitmap: !o.ResetBitmap})
+	})
 }
 
 // PauseSync is control.Backend.

@@ -343,12 +343,13 @@ func (n *Node) NewCurrentUUID(ctx context.Context, minor uint32, p genl.NewCUUID
 	if p.ForceResync {
 		return control.Fail(genl.SSNotSupported, "--force-resync is not implemented")
 	}
-	return n.volumeCommand(ctx, minor, replication.Command{Kind: replication.CmdNewCurrentUUID, ClearBitmap: p.ClearBitmap})
+	return n.volumeCommand(ctx, minor, replication.Command{Kind: replication.CmdNewCurrentUUID, ClearBitmap: p.ClearBitmap, Force: p.ForceResync})
 }
 
 // Invalidate is control.Backend.
-func (n *Node) Invalidate(ctx context.Context, minor uint32, _ genl.InvalidateParms) control.Result {
-	return n.volumeCommand(ctx, minor, replication.Command{Kind: replication.CmdInvalidate})
+func (n *Node) Invalidate(ctx context.Context, minor uint32, p genl.InvalidateParms) control.Result {
+	return n.volumeCommand(ctx, minor, replication.Command{Kind: replication.CmdInvalidate, KeepBitmap: !p.ResetBitmap,
+		FromPeer: p.SyncFromPeerNodeID >= 0, Peer: uint8(p.SyncFromPeerNodeID)})
 }
 
 // Outdate is control.Backend.

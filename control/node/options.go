@@ -11,7 +11,8 @@ import (
 
 func resOpts(o *control.ResourceOpts) replication.ResOpts {
 	return replication.ResOpts{OnNoData: replication.OnNoData(o.OnNoData), Quorum: replication.QuorumOpts{
-		Nodes: quorumOf(o.Quorum), Redundancy: quorumOf(o.QuorumMinRedundancy), Suspend: o.OnNoQuorum != 0}}
+		Nodes: quorumOf(o.Quorum), Redundancy: quorumOf(o.QuorumMinRedundancy), Suspend: o.OnNoQuorum != 0},
+		ForceSecondary: o.OnSuspPrimaryOutdated != 0, TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetryTimeout}
 }
 
 // quorumOf is a number of nodes, or what stands for one.
@@ -35,7 +36,7 @@ func netConf(c *control.NetConf) *replication.NetConf {
 		CongFill: unit.Sector(c.CongFill), CongExtents: c.CongExtents,
 		Timeout: c.Timeout, PingInt: c.PingInt, PingTimeo: c.PingTimeo, KoCount: c.KOCount,
 		MaxBuffers: c.MaxBuffers, MaxEpochSize: c.MaxEpochSize,
-		Fencing: replication.Fencing(c.FencingPolicy), UseRLE: c.UseRLE,
+		Fencing: replication.Fencing(c.FencingPolicy), UseRLE: c.UseRLE, NoRemoteRead: !c.AllowRemoteRead,
 	}
 }
 

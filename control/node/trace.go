@@ -1,6 +1,8 @@
 package node
 
 import (
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -19,6 +21,9 @@ func (r *resource) traced(list []replication.Transition, lost uint64) {
 		if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
 			r.reapLater(uint32(t.Vol))
 		}
+		if t.Kind == replication.StOutrun {
+			r.spawn(r.giveWay)
+		}
 		if t.Kind == replication.StSize {
 			r.followSize(uint32(t.Vol))
 		}
@@ -30,7 +35,8 @@ var kindNames = map[replication.StateKind]string{
 	replication.StRole: "role", replication.StPeerRole: "peer role", replication.StConn: "connection state",
 	replication.StDisk: "disk state", replication.StPeerDisk: "peer disk state", replication.StRepl: "replication state",
 	replication.StSuspended: "suspended", replication.StResyncPause: "resync paused", replication.StSyncDone: "resync",
-	replication.StCurrentUUID: "current UUID", replication.StSize: "size", replication.StQuorum: "quorum", replication.StOutOfSync: "online verify",
+	replication.StCurrentUUID: "current UUID", replication.StSize: "size",
+	replication.StQuorum: "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
 
 func (r *resource) logTransition(t replication.Transition) {
@@ -81,4 +87,17 @@ func (r *resource) volumeList() []*volume {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]*volume(nil), r.volumes...)
+}
+
+// giveWay forces a suspended Primary to be Secondary that others have gone on without.
+func (r *resource) giveWay() {
+	res := r.n.change(r.life, r.name(), func(r *resource) control.Result {
+		if s := r.status(); !s.SuspQuorum && !s.SuspNoData && !s.FailIO {
+			return control.Result{Code: genl.NoError} // it has quorum or data again
+		}
+		return r.demote(r.life, true)
+	})
+	if !res.Succeeded() {
+		r.log.Error().Strs("why", res.Info).Msg("on-suspended-primary-outdated: secondary --force failed, and is tried again at the next connect")
+	}
 }

@@ -46,4 +46,21 @@ var All = []Defect{
 	{"orphans-overtaken", "a connection is tried again while writes of the last one are under way", ""},
 	{"stale-data-shown", "a Primary without a disk connects to data older than it showed",
 		"a Primary that loses its only disk while it has no peer"},
+
+	// These are sought in clusters: two-phase commit, quorum, generations, bits.
+	{"cluster-commit-unsent", "a commit is not sent to the highest node-id", ""},
+	{"cluster-abort-made", "a change that was dropped is made all the same", ""},
+	{"cluster-retry-forgotten", "a transaction that met another is not tried again", ""},
+	{"cluster-primaries-uncounted", "a second Primary is allowed where only third nodes see the first", ""},
+	{"cluster-lost-excused", "a node that was lost counts as one that left in order", ""},
+	{"cluster-quorum-unchecked", "requests go on without quorum", ""},
+	{"cluster-redundancy-miscounted", "any disk counts for quorum-minimum-redundancy", ""},
+	{"cluster-no-generation", "no generation begins when a peer is lost", ""},
+	{"cluster-descent-lost", "a target does not take over what its source stems from", ""},
+	{"cluster-thirds-unmarked", "what a resync brings is not marked for third nodes", ""},
+	{"cluster-last-writes-unmarked", "the last writes of a Primary that is lost count as being everywhere", ""},
+	{"cluster-stamps-ignored", "disks of one generation count as equal", ""},
+	{"cluster-older-chosen", "a Primary without a disk takes data of any generation", ""},
+	{"cluster-third-overwritten", "a resync overwrites what a third node has just written", ""},
+	{"cluster-absent-unmarked", "writes are not marked for a peer that was removed", ""},
 }

@@ -60,18 +60,7 @@ func (c *Cluster) Up(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdResOpts, Res: &c.Conf.Res})
 	peers := c.peersOf(n)
 	for _, o := range peers {
-		conf := c.Conf.Net
-		n.Command(replication.Command{Kind: replication.CmdNewPeer, Peer: o.ID, Net: &conf})
-		idx, ok := n.Core.ConnOf(o.ID)
-		if !ok {
-			c.failf("node %d: no connection to node %d", n.ID, o.ID)
-		}
-		n.peers = append(n.peers, &peer{own: n, node: o, idx: idx})
-		for _, v := range n.vols {
-			dev := c.Conf.PeerDev
-			dev.Client = c.client(o)
-			n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &dev})
-		}
+		c.addPeer(n, o)
 	}
 	for _, v := range n.vols {
 		if !c.client(n) && (n.exposed == nil || v.had) {
@@ -135,7 +124,7 @@ func (c *Cluster) InSync() bool {
 	for _, n := range c.Nodes {
 		if n.Core != nil && !n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
 			return o.Core == nil || (d.Disk == state.UpToDate || c.client(n)) && (p.Disk == state.UpToDate || c.client(o)) &&
-				p.Repl == state.Established && p.OutOfSync == 0
+				p.Repl == state.Established && (p.OutOfSync == 0 || c.client(o))
 		}) {
 			return false
 		}

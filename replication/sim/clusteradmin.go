@@ -11,10 +11,7 @@ import (
 
 // begin brings all nodes up with equal disks, by a first sync or without. The first is Primary then.
 func (c *Cluster) begin(skipSync bool) {
-	for _, n := range c.Nodes {
-		c.Up(n)
-	}
-	c.await("all are connected", func() bool { return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return !c.Joined(n) }) })
+	c.upAll()
 	first := c.Nodes[0]
 	if skipSync {
 		for _, v := range first.vols {
@@ -24,6 +21,13 @@ func (c *Cluster) begin(skipSync bool) {
 	}
 	c.Do(first, replication.Command{Kind: replication.CmdPrimary, Force: !skipSync})
 	c.await("initial sync", c.InSync)
+}
+
+func (c *Cluster) upAll() {
+	for _, n := range c.Nodes {
+		c.Up(n)
+	}
+	c.await("all are connected", func() bool { return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return !c.Joined(n) }) })
 }
 
 // within is Until for a condition that is dear to test, and lasts.
@@ -131,4 +135,30 @@ func (c *Cluster) rolesAgree() bool {
 // idle tells whether no core has anything left to do.
 func (c *Cluster) idle() bool {
 	return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return n.Core != nil && n.Core.CheckIdle() != nil })
+}
+
+// addPeer configures a connection.
+func (c *Cluster) addPeer(n, o *Node) {
+	conf := c.Conf.Net
+	n.Command(replication.Command{Kind: replication.CmdNewPeer, Peer: o.ID, Net: &conf})
+	idx, ok := n.Core.ConnOf(o.ID)
+	if !ok {
+		c.failf("node %d: no connection to node %d", n.ID, o.ID)
+	}
+	n.peers = append(n.peers, &peer{own: n, node: o, idx: idx})
+	for _, v := range n.vols {
+		dev := c.Conf.PeerDev
+		dev.Client = c.client(o)
+		n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &dev})
+	}
+}
+
+// delPeer removes one, and tells whether it could.
+func (c *Cluster) delPeer(n, o *Node) bool {
+	c.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID, Force: true})
+	if !c.Try(n, replication.Command{Kind: replication.CmdDelPeer, Peer: o.ID}).OK() {
+		return false
+	}
+	n.peers = slices.DeleteFunc(n.peers, func(p *peer) bool { return p.node == o })
+	return true
 }

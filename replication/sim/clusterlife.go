@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"runtime/debug"
+	"slices"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -59,6 +60,10 @@ func newSaga(seed uint64) *saga {
 		conf.Sectors, conf.Volumes, conf.Disk.ALExtents = 10*8192, 1, 7
 	} else if dice.Chance(0.3) {
 		conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = 1024, 0
+	}
+	conf.Net.VerifyAlg, conf.Meta.External = "sha1", dice.Chance(0.2)
+	if dice.Chance(0.2) {
+		conf.Disk.ReadBalancing = uint8(1 + dice.Intn(5))
 	}
 	conf.Net.PingInt = []uint32{2, 10}[dice.Intn(2)]
 	conf.Res.OnNoData = replication.OnNoData(dice.Intn(2))
@@ -163,10 +168,31 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !s.resuming[n]:
 		s.rose[n], s.ousted[n] = s.oracle.clock, 0
+		s.onlyPrimary(n)
+		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
+			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
+		}
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
 		s.oracle.powerCut() // what was answered may be nowhere else
 	}
+}
+
+// onlyPrimary checks that a node which has been promoted has no peer that another Primary writes to.
+func (s *saga) onlyPrimary(n *Node) {
+	joined := func(a, b *Node) bool {
+		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
+	}
+	for _, o := range s.inUse() {
+		if o != n && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
+			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
+		}
+	}
+}
+
+// replicates tells whether a node knows the role of another, as it does while they are connected.
+func (n *Node) replicates(o *Node) bool {
+	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role != state.RoleUnknown })
 }

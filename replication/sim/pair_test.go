@@ -236,6 +236,8 @@ var fullRegressions = []struct {
 	{Options{Seed: 9860004180}, "a node was promoted beside a peer without a disk, which took what it wrote for its own"},
 	{Options{Seed: 9870003058}, "two generations that began beside a Primary without a disk, a crash of both nodes apart, had one UUID"},
 	{Options{Seed: 9840000603}, "a disk was let go under a write that waited for the activity log"},
+	{Options{Seed: 9880003005}, "a disk grew while it was being detached, and came back as split brain"},
+	{Options{Seed: 9880003562}, "a resize crossed the peer's demotion, and both nodes waited to get the new space"},
 }
 
 // allBut returns the numbers up to n without some.

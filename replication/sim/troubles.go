@@ -35,6 +35,10 @@ var troubles = []struct {
 	{"detach", (*saga).detach},
 	{"disk fails", (*saga).failDisk},
 	{"invalidate", (*saga).invalidate},
+	{"peer removed and added", (*saga).remakePeer},
+	{"verify", func(s *saga, n *Node) {
+		n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.other(n).ID, Stop: 256})
+	}},
 	{"attach", func(s *saga, _ *Node) { s.attachAll() }},
 }
 
@@ -127,6 +131,18 @@ func (s *saga) invalidate(n *Node) {
 	if s.spare(n) {
 		s.Try(n, replication.Command{Kind: replication.CmdInvalidate})
 	}
+}
+
+// remakePeer has a node do without a connection for a while. One without a disk would forget the peer's vote.
+func (s *saga) remakePeer(n *Node) {
+	o := s.other(n)
+	if n.Core == nil || n.paused > s.now || s.guarded || !s.delPeer(n, o) {
+		return
+	}
+	s.applications()
+	s.Run(s.dice.Between(1e6, Second))
+	s.addPeer(n, o)
+	n.Command(replication.Command{Kind: replication.CmdConnect, Peer: o.ID})
 }
 
 // repair mends everything. The cluster then has to become equal by itself, but for what only an

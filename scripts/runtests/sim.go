@@ -9,19 +9,22 @@ import (
 )
 
 // livesDigest is the sum of everything that happens in the fixed lives of the simulator at level
-// 101, lives9Digest that of those at level 121, DRBD 9's. A change that is to keep behaviour keeps
+// 101, lives9Digest that of those at level 121, DRBD 9's, clusterDigest that of clusters.
+// A change that is to keep behaviour keeps
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest  = "943607f29f70c9c6"
-	lives9Digest = "27df684faa02cba7"
+	livesDigest   = "fcd75c6876d91990"
+	lives9Digest  = "76ecaf0016339cf2"
+	clusterDigest = "4a451a6fcc847383"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
 // chance. "make sim" lives others.
-var series = []struct{ stage, level, seeds, digest string }{
-	{"sim", "101", "300", livesDigest},
-	{"sim at level 121", "121", "80", lives9Digest},
+var series = []struct{ stage, flags, digest string }{
+	{"sim", "-full -claims -seeds 300", livesDigest},
+	{"sim at level 121", "-full -claims -level 121 -seeds 80", lives9Digest},
+	{"sim of clusters", "-cluster -seeds 300", clusterDigest},
 }
 
 // simulate lives full lives, a seed as a test. They have to come across everything that
@@ -29,7 +32,7 @@ var series = []struct{ stage, level, seeds, digest string }{
 func simulate(t *tally) error {
 	var errs []error
 	for _, s := range series {
-		c := command("nice", "-n", "19", "go", "run", "./cmd/urbd-sim", "-full", "-k", "-claims", "-from", "1", "-level", s.level, "-seeds", s.seeds)
+		c := command("nice", strings.Fields("-n 19 go run ./cmd/urbd-sim -k -from 1 "+s.flags)...)
 		errs = append(errs, t.count(s.stage, c, func(stage string, r io.Reader) { t.readLives(stage, s.digest, r) }))
 	}
 	return errors.Join(errs...)

@@ -91,9 +91,9 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("How much may be written before a third node is told that all have it."),
 	number("peer-ack-delay", 1, 10000, "100", UnitOne, "milliseconds", res(8, "peer_ack_delay", 32)).
 		says("A third node is told after this pause in the writing, too, that all have it."),
-	number("twopc-timeout", 50, 600, "300", UnitOne, tenths, res(6, "twopc_timeout", 32)).
+	done(number("twopc-timeout", 50, 600, "300", UnitOne, tenths, res(6, "twopc_timeout", 32))).
 		says("Limit for a change that all nodes have to agree to."),
-	number("twopc-retry-timeout", 1, 50, "1", UnitOne, tenths, res(7, "twopc_retry_timeout", 32)).
+	done(number("twopc-retry-timeout", 1, 50, "1", UnitOne, tenths, res(7, "twopc_retry_timeout", 32))).
 		says("Pause after two nodes wanted to change something at once."),
 	number("auto-promote-timeout", 0, 600, "20", UnitOne, tenths, res(9, "auto_promote_timeout", 32)).
 		says("How long an open waits until the node can be Primary."),
@@ -105,7 +105,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("What happens to I/O without quorum."),
 	done(symbolic("quorum-minimum-redundancy", 1, 32, "off", res(13, "quorum_min_redundancy", 32), "off", "majority", "all")).
 		says("How many nodes of the quorum need UpToDate disks."),
-	enum("on-suspended-primary-outdated", "disconnect", res(14, "on_susp_primary_outdated", 32), "disconnect", "force-secondary").
+	done(enum("on-suspended-primary-outdated", "disconnect", res(14, "on_susp_primary_outdated", 32), "disconnect", "force-secondary")).
 		says("What a Primary whose I/O is suspended does when it meets newer data."),
 	boolean("drbd8-api-compatibility", "no", res(16, "explicit_drbd8_compat", 1)).
 		says("Command lines and meta data as DRBD 8.4 has them."),
@@ -177,7 +177,7 @@ var netOptions = in(SectionNet, GroupNet,
 		says("What a Primary does that loses its peer: nothing, call the handler fence-peer, or suspend I/O until that handler has ended."),
 	done(number("max-buffers", 32, 131072, "2048", UnitOne, "", nc(36, "max_buffers", 32))).
 		says("Pages of 4 KiB that a resync may have under way."),
-	boolean("allow-remote-read", "yes", nc(37, "allow_remote_read", 1)).
+	done(boolean("allow-remote-read", "yes", nc(37, "allow_remote_read", 1))).
 		says("Reads may go to this peer."),
 	done(boolean("tls", "no", nc(38, "tls", 1))).
 		says("The connection is encrypted, with the certificates that /etc/tlshd.conf names."),
@@ -221,9 +221,9 @@ var diskOptions = in(SectionDisk, GroupDisk,
 		says("The device does not offer WRITE SAME."),
 	done(number("disk-timeout", 0, 6000, "0", UnitOne, tenths, dc(20, "disk_timeout", 32))).
 		says("A disk that leaves a request unanswered for this long is given up; 0: never."),
-	enum("read-balancing", "prefer-local", dc(21, "read_balancing", 32), "prefer-local", "prefer-remote",
+	done(enum("read-balancing", "prefer-local", dc(21, "read_balancing", 32), "prefer-local", "prefer-remote",
 		"round-robin", "least-pending", "when-congested-remote", "32K-striping", "64K-striping",
-		"128K-striping", "256K-striping", "512K-striping", "1M-striping").
+		"128K-striping", "256K-striping", "512K-striping", "1M-striping")).
 		says("Which node's disk serves a read."),
 	done(number("rs-discard-granularity", 0, 1048576, "0", UnitOne, "bytes", dc(25, "rs_discard_granularity", 32))).
 		says("A resync discards areas of this size that are all zero, instead of writing them; 0: none."),

@@ -50,7 +50,7 @@ func (s *State) sanitizePeer(v *Volume, conn int, before state.Repl) {
 	if p.Repl.Verifying() && (v.Disk == state.Inconsistent || p.Disk == state.Inconsistent) {
 		p.Move(state.Established) // DRBD 8.4 makes the disk that missed a write UpToDate again
 	}
-	if p.Repl >= state.Established && p.Repl < state.Ahead {
+	if p.Repl >= state.Established && p.Repl < state.Ahead && !s.Conns[conn].Parting {
 		// DRBD 8.4 takes an Outdated disk for good also if the other node has none, and so can't
 		// know. Here that has to follow from what they did together until now.
 		mine, peers := v.Disk, p.Disk

@@ -59,6 +59,7 @@ type Connection struct {
 	Stonith      bool // which is resource-and-stonith
 	TwoPrimaries bool // allow-two-primaries
 	Verifies     bool // it has a verify-alg
+	Parting      bool // its end was agreed on
 	Refused      bool // the peer went on without us while we were to be Primary again
 }
 

@@ -2,6 +2,7 @@ package standing
 
 import (
 	"cmp"
+	"math/bits"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -50,6 +51,7 @@ const (
 	Feeds          // the receiver gets the sender's writes
 	Dirty          // the sender has bits toward the receiver
 	Declines       // it wants no resync from the receiver
+	Turns          // a Primary that is about to begin a generation
 )
 
 // If is f where on holds.
@@ -132,6 +134,8 @@ func Serves(source, target *Standing) bool {
 	switch {
 	case source.Disk != state.UpToDate:
 		return false
+	case bits.OnesCount64(uint64(source.Writers)) > 1 && !target.Is(Leads):
+		return false // stamps can't tell when both have the writes of both
 	case source.Is(Leads):
 		return target.Writers&^source.Writers == 0
 	case source.Writers != target.Writers:

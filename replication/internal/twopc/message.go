@@ -5,9 +5,6 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 // Patience is how long a transaction may take, in ns (twopc-timeout).
 const Patience = int64(30e9)
 
-// busyPatience is how long a request waits for the end of its initiator's last one.
-const busyPatience = Patience / 20
-
 // NoNode stands for no target.
 const NoNode = -1
 

@@ -1,6 +1,7 @@
 package twopc
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -19,10 +20,11 @@ type Out struct {
 // Node is one member. Near are the nodes it is connected to; the caller keeps it up to date,
 // and tells Lost.
 type Node struct {
-	Self int
-	Near nodes.Set
-	Try  func(*Message) Vote      // tries a change and forgets it
-	May  func(*Change, Vote) bool // whether we may go on with our change, after all said yes; nil: always
+	Self    int
+	Near    nodes.Set
+	Timeout int64                    // ns; 0: Patience
+	Try     func(*Message) Vote      // tries a change and forgets it
+	May     func(*Change, Vote) bool // whether we may go on with our change, after all said yes; nil: always
 
 	Out []Out // what came of the last calls; the caller takes it
 
@@ -52,6 +54,10 @@ type held struct {
 	deadline int64
 }
 
+// patience is how long a transaction may take. A twentieth of it a request waits for the end of its
+// initiator's last one.
+func (n *Node) patience() int64 { return cmp.Or(n.Timeout, Patience) }
+
 // Busy tells whether a transaction runs here.
 func (n *Node) Busy() bool { return n.now != nil }
 
@@ -67,7 +73,7 @@ func (n *Node) Begin(now int64, tid uint32, c Change, own Vote) {
 		near |= nodes.Of(c.Target)
 	}
 	t := &transaction{Message: Message{Kind: Prepare, ID: ID{n.Self, tid}, Change: c, Reach: ^(near | nodes.Of(n.Self))},
-		asked: near, waits: near, result: own, reachable: near | nodes.Of(n.Self), deadline: now + Patience}
+		asked: near, waits: near, result: own, reachable: near | nodes.Of(n.Self), deadline: now + n.patience()}
 	if c.Link == Disconnects {
 		t.reachable &^= nodes.Of(c.Target)
 		t.behind = nodes.Of(c.Target)
@@ -128,7 +134,7 @@ func (n *Node) prepare(now int64, from int, m Message) {
 		n.drop(Retry) // the lower node-id goes first
 		n.accept(now, from, m)
 	case t.Initiator == m.Initiator && !t.parents.Has(from):
-		n.held = append(n.held, held{from, m, now + busyPatience})
+		n.held = append(n.held, held{from, m, now + n.patience()/20})
 	default:
 		n.send(from, Message{Kind: Retry, ID: m.ID, Change: m.Change})
 	}
@@ -136,7 +142,7 @@ func (n *Node) prepare(now int64, from int, m Message) {
 
 // accept tries the change of another node, and asks those that the asker can't reach.
 func (n *Node) accept(now int64, from int, m Message) {
-	t := &transaction{Message: m, parents: nodes.Of(from), reachable: n.Near | nodes.Of(n.Self), deadline: now + Patience}
+	t := &transaction{Message: m, parents: nodes.Of(from), reachable: n.Near | nodes.Of(n.Self), deadline: now + n.patience()}
 	if m.Change.Target == n.Self {
 		switch m.Change.Link {
 		case Connects:

@@ -1,0 +1,63 @@
+package standing
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// draw is a standing of one generation, from so few values that two are often alike.
+func draw(r *rand.Rand) Standing {
+	disks := []state.Disk{state.Diskless, state.Inconsistent, state.Outdated, state.Consistent, state.UpToDate}
+	s := Standing{Disk: disks[r.IntN(len(disks))], Flags: Flags(r.IntN(2 * int(Turns))), Gen: 8, Shown: r.Uint64(), Size: 64,
+		Stamp: Stamp{Rank(r.IntN(4)), r.Uint64N(2), 1 + r.Uint64N(2)}, Writers: nodes.Set(r.IntN(3)), Serial: r.Uint32N(2), Echo: r.Uint32N(2)}
+	s.Sure = s.Stamp.At - r.Uint64N(2)
+	return s
+}
+
+func TestRules(t *testing.T) {
+	r, gives, forgets := rand.New(rand.NewPCG(1, 2)), 0, 0
+	for range 100_000 {
+		a, b := draw(r), draw(r)
+		if a.Stamp != b.Stamp && a.Stamp.Less(b.Stamp) == b.Stamp.Less(a.Stamp) || Alike(&a, &b) != Alike(&b, &a) {
+			t.Fatalf("no order:\n%v\n%v", a, b)
+		}
+		if Gives(&a, &b, uuid9.Newer) || Gives(&a, &b, uuid9.Forked) {
+			t.Fatalf("data of its own are overwritten:\n%v\n%v", a, b)
+		}
+		if Gives(&a, &b, uuid9.Same) {
+			if gives++; Gives(&b, &a, uuid9.Same) || Alike(&a, &b) || b.Writers&^a.Writers != 0 {
+				t.Fatalf("a resync that is needless, or can't end:\n%v\n%v", a, b)
+			}
+		}
+		if Forgets(&a, &b, a.Stamp.At) {
+			if forgets++; !b.Whole() || b.Stamp.Line != a.Stamp.Line || b.Stamp.At < a.Stamp.At {
+				t.Fatalf("bits go toward a disk that lacks writes:\n%v\n%v", a, b)
+			}
+		}
+	}
+	if gives == 0 || forgets == 0 {
+		t.Errorf("%d resyncs, %d bitmaps dropped", gives, forgets)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	s := draw(rand.New(rand.NewPCG(3, 4)))
+	if got, err := Decode(s.Encode()); err != nil || got != s {
+		f.Fatalf("%v became %v, %v", s, got, err)
+	}
+	f.Add(s.Encode())
+	f.Add(s.Encode()[:20])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		s, err := Decode(b)
+		if err != nil {
+			return
+		}
+		if again, err := Decode(s.Encode()); err != nil || again != s {
+			t.Errorf("%v became %v, %v", s, again, err)
+		}
+	})
+}

@@ -1,0 +1,115 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is how a pair becomes a cluster, and a pair again.
+
+// becomeCluster notes that the resource has more than two nodes.
+func (c *Core) becomeCluster() {
+	if c.cluster.is {
+		return
+	}
+	for _, n := range c.connections() {
+		if n != nil && n.usable() && !n.nine() {
+			return // 8.4 knows two
+		}
+	}
+	c.cluster.is = true
+	c.tl.walk(func(r *Request) bool {
+		if r.dagtag != 0 && c.owed(r) {
+			c.owe9(r)
+		}
+		return true
+	})
+	for _, d := range c.vols {
+		d.stampAttached()
+		d.place.vouched = d.disk == state.UpToDate
+		for p := range d.members() {
+			p.words().claim, p.words().quorate = p.disk, true
+		}
+		if c.role == state.Primary {
+			d.promoted9(false)
+		}
+	}
+	c.unsettle()
+}
+
+// stampAttached stamps a disk that we know nothing of but its meta data.
+func (d *Device) stampAttached() {
+	if d.place.leads {
+		return // the stamp is of what applications see
+	}
+	rank := standing.Attached
+	for _, n := range d.c.connections() {
+		if n != nil && d.crashed {
+			if rank = max(rank, standing.Crashed); n.net.Protocol != ProtocolC {
+				rank = standing.Foremost
+			}
+		}
+	}
+	if d.c.resuming {
+		rank = standing.Foremost
+	}
+	d.restamp(rank)
+}
+
+// attached9 reads what the meta data of a disk say of a cluster.
+func (d *Device) attached9() {
+	written := d.super.Flags&md.PrimaryInd != 0
+	d.crashed, d.place.vouched, d.negPeer = d.super.Flags&md.CrashedPrimary != 0, true, state.DUnknown
+	for _, p := range d.pds() {
+		if p != nil {
+			p.doubts = written && p.gen().Bitmap == 0
+			p.excused = !p.established() && (p.excused || d.super.Peers[p.conn.peer].Flags&md.PeerOutdated != 0)
+			d.place.vouched = d.place.vouched && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
+		}
+	}
+	if !d.place.vouched || d.c.role == state.Primary {
+		d.negotiated = min(d.negotiated, state.Consistent)
+	}
+	d.stampAttached()
+}
+
+// outgrowPair has a connection made anew that was agreed on as that of a pair, below level 110, or
+// may be about to.
+func (c *Core) outgrowPair() {
+	if c.peersConfigured() < 2 {
+		return
+	}
+	for _, n := range c.connections() {
+		if n != nil && n.running && n.lone && (!n.usable() || n.version < 110) {
+			n.fail(state.NetworkFailure, "the resource has a third node: connecting anew")
+		}
+	}
+	c.becomeCluster()
+}
+
+// becomePair is for a peer that speaks 8.4's dialect, where generations have to tell all. It returns
+// false if a generation is just being begun.
+func (c *Core) becomePair() bool {
+	if !c.cluster.is {
+		return true
+	}
+	if slices.ContainsFunc(c.vols, func(d *Device) bool { return d.place.turn != turnNone || d.place.resting || d.place.marks > 0 }) {
+		return false
+	}
+	c.cluster = membership{}
+	for _, d := range c.vols {
+		d.place = place{}
+		if d.newUUID = false; c.role == state.Primary && d.disk == state.UpToDate && d.peerHasOurs() {
+			d.newCurrentUUID(nil)
+		}
+		for _, p := range d.pds() {
+			if p != nil && p.doubts && p.weight() > 0 {
+				p.claimBitmap()
+			}
+		}
+	}
+	return true
+}
