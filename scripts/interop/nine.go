@@ -51,12 +51,12 @@ func beside9(ctx context.Context, o options, all []*rows.Row) bool {
 	return outside(ctx, o, all)
 }
 
-// build builds the programs. Those for DRBD 9 speak its dialect, which others don't offer yet.
+// build builds the programs. Those for DRBD 9 speak its dialect in a pair of their own, too.
 func build(ctx context.Context, o options, bin string) error {
 	if !o.nine() {
 		return gotool.Build(ctx, bin, programs...)
 	}
-	_, err := gotool.Run(ctx, append([]string{"build", "-trimpath", "-ldflags", "-X github.com/urbd/urbd/control/node/bind.dialect9=yes", "-o", bin + "/"}, programs...)...)
+	_, err := gotool.Run(ctx, append([]string{"build", "-trimpath", "-ldflags", "-X github.com/urbd/urbd/control/node.pairs9=yes", "-o", bin + "/"}, programs...)...)
 	return err
 }
 

@@ -27,8 +27,8 @@ const (
 // programs are what a node needs.
 var programs = []string{"./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta"}
 
-// nineFlag has programs speak DRBD 9's dialect, too.
-const nineFlag = "-ldflags=-X github.com/urbd/urbd/control/node/bind.dialect9=yes"
+// nineFlag has programs speak DRBD 9's dialect in a pair, too.
+const nineFlag = "-ldflags=-X github.com/urbd/urbd/control/node.pairs9=yes"
 
 // Main9 is Main for clusters that speak DRBD 9's dialect, which other programs don't offer yet.
 func Main9(m *testing.M) { runInCell(m, nineFlag) }

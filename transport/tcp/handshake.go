@@ -8,9 +8,10 @@ import (
 	"io"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/wire"
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -79,7 +80,16 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			p.MinVersion, p.MaxVersion, f.ProtocolMin, high)
 	}
 	l := wire.Level{Version: min(p.MaxVersion, high), Features: p.Features & f.Flags}
+	if l.Has(wire.FFPair) {
+		l.Version = min(l.Version, level84)
+	}
+	if l.Version <= level84 {
+		l.Features &= wire.Features84
+	}
 	switch {
+	case l.Version > level84 && l.Version < level118 && p.Features&wire.FFPair != 0 && f.ProtocolMin <= level84:
+		p.MaxVersion, p.Features = level84, p.Features&wire.Features84
+		return l, fmt.Errorf("peer supports %d-%d, and I none of %d-%d: offering %d at most", f.ProtocolMin, high, level84+1, level118-1, level84)
 	case l.Version > level84 && l.Version < level118:
 		return l, refuse("incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
 			p.MinVersion, p.MaxVersion, level84+1, level118-1, f.ProtocolMin, high)

@@ -28,7 +28,6 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	if err != nil {
 		return nil, &engine.Refused{Why: err.Error()}
 	}
-	offer9(&p)
 	r, err := t.Connector.Dial(ctx, p)
 	var refused *tcp.Refused
 	switch {

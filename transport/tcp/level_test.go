@@ -1,0 +1,44 @@
+package tcp
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// What a node of a pair speaks with each kind of peer.
+func TestLevelOfPair(t *testing.T) {
+	const ours = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
+	for name, peer := range map[string]struct{ min, max, features, level, agreed uint32 }{
+		"8.4":                {86, 101, wire.Features84, 101, wire.Features84},
+		"9.0":                {86, 117, wire.Features84, 101, wire.Features84},
+		"9.3":                {118, 124, 0x3ff, 124, wire.Features84 | wire.FF2PCV2},
+		"ours, of a pair":    {100, 124, ours | wire.FFPair, 101, wire.Features84},
+		"ours, of a cluster": {100, 124, ours, 124, ours},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := quick(t)
+			a.MinVersion, a.MaxVersion, a.Features = 100, 124, ours|wire.FFPair
+			b.MinVersion, b.MaxVersion, b.Features = peer.min, peer.max, peer.features
+			a.NodeID, a.PeerNodeID, b.NodeID, b.PeerNodeID = 0, 1, 1, 0
+			a.PingTimeo, b.PingTimeo = unhurried, unhurried
+			ctx := testContext(t)
+			var ca, cb Connector
+			mine, theirs := make(chan node, 1), make(chan node, 1)
+			go side(ctx, &ca, a, mine)
+			side(ctx, &cb, b, theirs)
+			if peer.max == 117 { // this package refuses that level; a kernel would try again
+				refused(t, <-theirs, "incompatible DRBD dialects")
+				side(ctx, &cb, b, theirs)
+			}
+			for _, n := range []node{<-mine, <-theirs} {
+				if n.err != nil {
+					t.Fatal(n.err)
+				}
+				if n.res.close(); n.res.Version != peer.level || n.res.Features != peer.agreed {
+					t.Errorf("level %d, features %x", n.res.Version, n.res.Features)
+				}
+			}
+		})
+	}
+}
