@@ -14,7 +14,7 @@ import (
 
 // otherData are lines by which a row says that a pair holds or read other data than it
 // should.
-var otherData = regexp.MustCompile(`(?m)^.*( data is "|, "(A|B|AB) read .*said is ").*$`)
+var otherData = regexp.MustCompile(`(?m)^.*( data is "|, "[ABC]+ read .*said is "|the disks differ).*$`)
 
 // grave returns why a row that failed may not run again: other data, or a panic. The logs
 // of its guest tell of a panic in any of its rows.

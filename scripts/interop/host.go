@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/guest/vm"
 	"github.com/urbd/urbd/scripts/interop/rows"
 )
@@ -35,18 +36,24 @@ func newTally() *tally {
 	return &tally{done: map[string]bool{}, said: map[string]string{}, rules: map[int]bool{}}
 }
 
-// outside builds the programs, shares the rows out among guests and sums up.
-func outside(ctx context.Context, o options, all []*rows.Row) bool {
-	bin, err := filepath.Abs(o.bin)
-	if o.bin == "" {
-		bin, err = filepath.Abs(filepath.Join(o.out, "bin"))
-		if err == nil {
-			err = os.RemoveAll(o.out)
-		}
-		if err == nil {
-			err = build(ctx, o, bin)
-		}
+// build builds the programs, unless they are given, and returns where they are.
+func build(ctx context.Context, o options) (string, error) {
+	if o.bin != "" {
+		return filepath.Abs(o.bin)
 	}
+	bin, err := filepath.Abs(filepath.Join(o.out, "bin"))
+	if err == nil {
+		err = os.RemoveAll(o.out)
+	}
+	if err == nil {
+		err = gotool.Build(ctx, bin, programs...)
+	}
+	return bin, err
+}
+
+// outside shares the rows out among guests and sums up.
+func outside(ctx context.Context, o options, all []*rows.Row) bool {
+	bin, err := build(ctx, o)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "interop:", err)
 		return false
@@ -62,7 +69,9 @@ func outside(ctx context.Context, o options, all []*rows.Row) bool {
 		running.Go(func() { t.guest(ctx, o, bin, g, share) })
 	}
 	running.Wait()
-	t.repeat(ctx, o, bin, all)
+	if !o.once {
+		t.repeat(ctx, o, bin, all)
+	}
 	passed := 0
 	for _, r := range all {
 		if t.done[r.Name] {

@@ -33,7 +33,7 @@ func inside(o options, all []*rows.Row) {
 }
 
 // stage builds the pairs.
-func stage(t lab.TB, names []string, disks int) (pairs []*pair.Pair, err error) {
+func stage(t lab.TB, names []string, disks int) (pairs []*pair.Cluster, err error) {
 	spaces, root := pair.Hosts(names...)
 	load := func() error { return modprobe("drbd", "minor_count=64", "usermode_helper=disabled") }
 	if strings.Contains(names[0], "9") {
@@ -51,7 +51,7 @@ func stage(t lab.TB, names []string, disks int) (pairs []*pair.Pair, err error) 
 	l := lab.New(t, lab.Options{Nodes: spaces, Root: root, Disks: disks, DiskMB: diskMB, Flakey: true, Modules: []string{"ublk_drv"}})
 	l.StartRoot(strings.TrimSuffix(strings.TrimPrefix(kernelLog, "root-"), ".log"), "dmesg", "--follow")
 	for i, name := range names {
-		pairs = append(pairs, pair.New(l, name, i+1))
+		pairs = append(pairs, pair.NewCluster(l, name, i+1))
 	}
 	return pairs, nil
 }
@@ -70,7 +70,7 @@ func modprobe(args ...string) error { return lab.Here(append([]string{"modprobe"
 
 // runAll takes every pair through all rows, each at its own pace, and compares the
 // pairs as soon as all of them are through a row.
-func runAll(o options, pairs []*pair.Pair, all []*rows.Row) (ok bool) {
+func runAll(o options, pairs []*pair.Cluster, all []*rows.Row) (ok bool) {
 	type result struct {
 		row *rows.Row
 		out rows.Outcome
@@ -108,7 +108,7 @@ func runAll(o options, pairs []*pair.Pair, all []*rows.Row) (ok bool) {
 
 // through takes a pair through a row. Two kernel nodes say what is right, so theirs has
 // to be an answer.
-func through(p *pair.Pair, r *rows.Row) rows.Outcome {
+func through(p *pair.Cluster, r *rows.Row) rows.Outcome {
 	run := func() rows.Outcome { return rows.Run(p, r) }
 	if p.Name != pair.Reference {
 		return run()
@@ -117,7 +117,7 @@ func through(p *pair.Pair, r *rows.Row) rows.Outcome {
 }
 
 // expected is how many outcomes there will be.
-func expected(pairs []*pair.Pair, all []*rows.Row) (n int) {
+func expected(pairs []*pair.Cluster, all []*rows.Row) (n int) {
 	for _, r := range all {
 		for _, p := range pairs {
 			if r.Runs(p.Name) {

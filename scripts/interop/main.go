@@ -8,9 +8,10 @@
 //	go run ./scripts/interop -list
 //
 // Rows with the tag 9 run beside DRBD 9 as well, where URBD_DRBD9 names a folder with its modules for
-// the guest's kernel; with -pairs 99,9u,u9 these alone.
+// the guest's kernel; with -pairs 99,9u,u9 these alone. Rows with the tag three run on three nodes
+// there; with -pairs 999,u99,9uu these alone.
 //
-// The last line is "N rows, N passed, N failed", and the exit status 1 if any failed.
+// A series ends with "N rows, N passed, N failed", and the exit status 1 if any failed.
 package main
 
 import (
@@ -36,6 +37,7 @@ type options struct {
 	run     string
 	pairs   string
 	quick   bool
+	once    bool
 	list    bool
 	verbose bool
 	guests  int
@@ -45,11 +47,15 @@ type options struct {
 	bin     string
 }
 
+// allPairs are three series, each in guests of its own.
+var allPairs = strings.Join(pair.Names, ",") + " " + strings.Join(pair.Names9, ",") + " " + strings.Join(pair.Names3, ",")
+
 func main() {
 	var o options
 	flag.StringVar(&o.tables, "tables", "testdata/interop", "folder of the tables")
 	flag.StringVar(&o.run, "run", ".", "only rows that match this `regexp`")
-	flag.StringVar(&o.pairs, "pairs", strings.Join(pair.Names, ","), "which pairs; the first says what is right")
+	flag.StringVar(&o.pairs, "pairs", allPairs, "which clusters: lists, the first of each says what is right")
+	flag.BoolVar(&o.once, "once", false, "do not run a row again that has failed")
 	flag.BoolVar(&o.quick, "quick", false, "only rows that are tagged quick")
 	flag.BoolVar(&o.list, "list", false, "print the rows")
 	flag.BoolVar(&o.verbose, "v", false, "print what was seen after every step")
@@ -71,10 +77,11 @@ func main() {
 	case lab.InGuest():
 		inside(o, all)
 	default:
-		plain, nine := all, rows9(all)
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-		ok := o.nine() || outside(ctx, o, plain)
-		ok = beside9(ctx, o, nine) && ok
+		ok := true
+		for _, o.pairs = range strings.Fields(o.pairs) {
+			ok = series(ctx, o, all) && ok
+		}
 		stop()
 		if !ok {
 			os.Exit(1)
@@ -89,8 +96,8 @@ func choose(o options) (some []*rows.Row, err error) {
 		return nil, err
 	}
 	all, err := rows.Load(o.tables)
-	if lab.InGuest() && o.nine() {
-		all = rows9(all)
+	if lab.InGuest() {
+		all = rowsFor(o.reference(), all)
 	}
 	for _, r := range all {
 		if re.MatchString(r.Name) && (!o.quick || r.Has("quick")) {

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/interop/pair"
 	"github.com/urbd/urbd/scripts/interop/rows"
 )
 
@@ -22,10 +20,16 @@ const mark9 = "9:"
 // nine tells whether the pairs are of DRBD 9.
 func (o *options) nine() bool { return strings.Contains(o.pairs, "9") }
 
-// rows9 are the rows that are for DRBD 9, too.
-func rows9(all []*rows.Row) (some []*rows.Row) {
+// rowsFor are the rows for the clusters of a guest, the first of which is called reference.
+func rowsFor(reference string, all []*rows.Row) (some []*rows.Row) {
 	for _, r := range all {
-		if r.Has("9") {
+		switch {
+		case r.Has("three") != (len(reference) == 3):
+		case !strings.Contains(reference, "9"):
+			if !r.Has("only9") {
+				some = append(some, r)
+			}
+		case r.Has("9") || r.Has("only9") || r.Has("three"):
 			c := *r
 			c.Name = mark9 + r.Name
 			some = append(some, &c)
@@ -34,30 +38,23 @@ func rows9(all []*rows.Row) (some []*rows.Row) {
 	return some
 }
 
-// beside9 runs the rows that are for DRBD 9, where its modules are.
-func beside9(ctx context.Context, o options, all []*rows.Row) bool {
-	folder := os.Getenv(modules9Env)
+// reference is the cluster that says what is right.
+func (o *options) reference() string { return strings.Split(o.pairs, ",")[0] }
+
+// series runs the rows that are for the clusters of o. Those of DRBD 9 need its modules.
+func series(ctx context.Context, o options, all []*rows.Row) bool {
+	all = rowsFor(o.reference(), all)
 	if len(all) == 0 {
 		return true
 	}
-	if folder == "" {
-		fmt.Printf("%d rows beside DRBD 9 were left out: %s names no folder with its modules\n", len(all), modules9Env)
-		return true
+	if o.nine() {
+		if os.Getenv(modules9Env) == "" {
+			fmt.Printf("%d rows beside DRBD 9 (%s) were left out: %s names no folder with its modules\n", len(all), o.pairs, modules9Env)
+			return true
+		}
+		o.out = filepath.Join(o.out, o.reference())
 	}
-	if !o.nine() {
-		o.pairs = strings.Join(pair.Names9, ",")
-	}
-	o.out = filepath.Join(o.out, "nine")
 	return outside(ctx, o, all)
-}
-
-// build builds the programs. Those for DRBD 9 speak its dialect in a pair of their own, too.
-func build(ctx context.Context, o options, bin string) error {
-	if !o.nine() {
-		return gotool.Build(ctx, bin, programs...)
-	}
-	_, err := gotool.Run(ctx, append([]string{"build", "-trimpath", "-ldflags", "-X github.com/urbd/urbd/control/node.pairs9=yes", "-o", bin + "/"}, programs...)...)
-	return err
 }
 
 var programs = []string{"./cmd/urbd", "./cmd/urbdsetup", "./cmd/urbdmeta", "./scripts/interop"}

@@ -13,7 +13,7 @@ func TestRows9(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	some := rows9(all)
+	some := rowsFor("99", all)
 	if len(some) == 0 || len(some) == len(all) {
 		t.Fatalf("%d of %d rows", len(some), len(all))
 	}
@@ -23,7 +23,7 @@ func TestRows9(t *testing.T) {
 		}
 	}
 	t.Setenv(modules9Env, "")
-	if !beside9(context.Background(), options{}, some) {
+	if !series(context.Background(), options{pairs: "99,9u"}, all) {
 		t.Error("rows that can't run have failed")
 	}
 }

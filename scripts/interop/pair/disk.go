@@ -79,7 +79,7 @@ func (n *Node) openRaw(flags int) (*os.File, int64, error) {
 func (n *Node) CreateMD() error {
 	line := []string{drbdmeta, "--force", strconv.Itoa(n.Minor), n.format, n.Lower().Path, "internal", "create-md"}
 	if n.format == "v09" {
-		line = append(line, "1") // peer
+		line = append(line, strconv.Itoa(len(n.faces)))
 	}
 	_, err := n.Try(line...)
 	return err
@@ -117,6 +117,18 @@ func (n *Node) Keep() (*Image, error) {
 
 // Restore puts an image back. Nobody has the disk then.
 func (n *Node) Restore(i *Image) error { return n.Poke(0, i.bytes) }
+
+// Data reads data of the lower disk as they are now, past all caches.
+func (n *Node) Data(s Span) ([]byte, error) {
+	f, size, err := n.openRaw(os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b := Aligned(int(min(s.Length, uint64(size-metaRoom)-s.From)))
+	_, err = f.ReadAt(b, int64(s.From))
+	return b, err
+}
 
 // Digest is a checksum of the data on the lower disk as they are now, past all caches.
 func (n *Node) Digest(spans []Span) (string, error) {
@@ -215,6 +227,9 @@ func (n *Node) SetGeneration(g Generation) error {
 			return fmt.Errorf("no flag %q", name)
 		}
 		gen.Flags |= bit
+	}
+	if n.format == "v09" { // what the first attach does
+		m.Super.NodeID, m.Super.Peers[n.peer.ID].BitmapIndex = int32(n.ID), 0
 	}
 	m.Super.SetGen08(gen)
 	return m.Store()

@@ -26,7 +26,7 @@ func (n *Node) FailDisk(how string) error {
 // Hang stops the node: requests to its lower disk wait, and with urbd the daemon too.
 func (n *Node) Hang() error {
 	n.hung = true
-	if n.daemon != nil {
+	if n.Kind == Urbd {
 		n.daemon.Signal(syscall.SIGSTOP)
 		return nil
 	}
@@ -37,7 +37,7 @@ func (n *Node) Hang() error {
 func (n *Node) Revive() {
 	if n.hung {
 		n.hung = false
-		if n.daemon != nil {
+		if n.Kind == Urbd {
 			n.daemon.Signal(syscall.SIGCONT)
 		} else if err := n.Lower().Resume(); err != nil {
 			panic(err)
@@ -56,7 +56,9 @@ func (n *Node) ForceDown() error {
 			return nil
 		}
 		n.Admin("resume-io")
-		n.Admin("disconnect", "--force")
+		for _, f := range n.faces {
+			f.Admin("disconnect", "--force")
+		}
 		n.Admin("secondary")
 		err = n.Do("down")
 	}

@@ -8,8 +8,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/scripts/guesttest/lab"
 )
 
@@ -90,17 +96,40 @@ func (k kernel9) state(n *Node) (State, error) {
 	return s, err
 }
 
-// connection is the state of a connection that does not replicate, in 8.4's words.
+var family9 = sync.OnceValues(func() (*netlink.GenlFamily, error) { return netlink.GenlFamilyGet("drbd") })
+
+// connection is the state of a connection that does not replicate, in 8.4's words. No file has it,
+// and a process for each look would take most of the guest's time.
 func (kernel9) connection(n *Node) (string, error) {
-	o, err := n.Exec(30*time.Second, "", drbdsetup, "cstate", n.Name, strconv.Itoa(n.peer.ID))
-	switch s := strings.TrimSpace(o.Stdout); {
-	case err != nil:
+	family, err := family9()
+	if err != nil {
 		return "", err
-	case o.Status != 0:
-		return "StandAlone", nil // the resource went meanwhile
-	case s == "Connecting":
+	}
+	ask := genl.NewMessage(genl.CmdGetConnections, genl.NoMinor, 0)
+	req := nl.NewNetlinkRequest(int(family.ID), unix.NLM_F_DUMP)
+	req.AddRawData(ask.Append(nil))
+	answers, err := req.Execute(unix.NETLINK_GENERIC, 0)
+	if err != nil {
+		return "", fmt.Errorf("%s: connections: %w", n.Label, err)
+	}
+	var info genl.ConnectionInfo // StandAlone if the resource went meanwhile
+	for _, b := range answers {
+		m, err := genl.Parse(b)
+		if err != nil {
+			return "", err
+		}
+		of, err := m.Context()
+		if err == nil && of.ResourceName == n.Name && of.PeerNodeID == uint32(n.peer.ID) {
+			_, err = m.Get(&info)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	switch s := info.State.String(); s {
+	case "Connecting":
 		return "WFConnection", nil
-	case s == "Connected":
+	case "Connected":
 		return "WFReportParams", nil
 	default:
 		return s, nil

@@ -20,9 +20,9 @@ func (n *Node) Migrate(host *lab.Node) error {
 	}
 	n.Node = host
 	if n.Kind == Kernel {
-		n.Kind, n.sys = Urbd, urbd{}
+		n.runBy('u')
 	} else {
-		n.Kind, n.sys = Kernel, kernel{}
+		n.runBy('k')
 	}
 	if n.Kind == Urbd && n.daemon == nil {
 		n.StartDaemon()

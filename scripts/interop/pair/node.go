@@ -21,13 +21,22 @@ const (
 	Urbd
 )
 
-// Node is one node of a pair.
+// Node is a node as it faces one of its peers: states and commands of a connection are about
+// that one.
 type Node struct {
+	*member
+	peer *Node
+}
+
+// member is what a node is whichever peer it faces.
+type member struct {
 	*lab.Node
-	Label string // "A" or "B"
-	ID    int    // node-id, 0 or 1
+	Label string // "A", "B" or "C"
+	ID    int    // node-id, from 0
 	Kind  Kind
 	Minor int
+
+	Client bool // it is meant to have no disk
 
 	Volume int   // number of the volume that commands of a minor are about
 	Second *Node // the same node as its volume 1; nil in a lab with one disk per node
@@ -38,15 +47,46 @@ type Node struct {
 	Res  []string // options of the resource
 
 	sys    system
-	format string // of its meta data: v08 or v09
-	peer   *Node
+	format string  // of its meta data: v08 or v09
+	faces  []*Node // one for each peer
 	lower  *lab.Disk
 	daemon *lab.Proc       // urbd only
 	client *netlink.Client // urbd only: to look at its state
-	port   int             // TCP port of both ends
+	port   int             // TCP port of A and B
 	Family string          // "ipv4" if ""
 	hung   bool
 	via    string // address of a proxy that stands for the peer
+}
+
+// meet makes o a peer, and returns n as it faces o. n itself faces its first peer.
+func (n *Node) meet(o *Node) *Node {
+	if n.peer != nil {
+		n = &Node{member: n.member}
+	}
+	n.peer, n.faces = o, append(n.faces, n)
+	return n
+}
+
+// Faces returns the node as it faces each of the peers with these labels.
+func (n *Node) Faces(labels string) (some []*Node) {
+	for _, f := range n.faces {
+		if strings.Contains(labels, f.peer.Label) {
+			some = append(some, f)
+		}
+	}
+	return some
+}
+
+// runBy takes a letter of a cluster's name.
+func (n *Node) runBy(letter byte) {
+	switch letter {
+	case 'u':
+		n.Kind, n.sys = Urbd, urbd{}
+	case '9':
+		n.Kind, n.sys = Kernel, kernel9{}
+	default:
+		n.Kind, n.sys = Kernel, kernel{}
+	}
 }
 
 // system is what differs between kernel DRBD and urbd.
@@ -123,10 +163,41 @@ func (n *Node) Do(verb string, args ...string) error {
 // State is what the node says of its volume. A daemon that is stopped says nothing, and
 // who asks it would wait for as long.
 func (n *Node) State() (State, error) {
-	if n.hung && n.daemon != nil {
+	if n.hung && n.Kind == Urbd {
 		return State{Conn: "Stopped"}, nil
 	}
-	return n.sys.state(n)
+	s, err := n.sys.state(n)
+	if len(n.faces) > 1 && n.Kind == Kernel && s.Conn == "Connected" && s.Disk == "UpToDate" && s.PeerDisk == "UpToDate" {
+		s.OutOfSync = 0 // at times a kernel keeps the bits of a resync toward the third node, also among kernels
+	}
+	return s, err
+}
+
+// Marked is how many KiB the node has out of sync, whatever the disks are.
+func (n *Node) Marked() (int64, error) {
+	s, err := n.sys.state(n)
+	return s.OutOfSync, err
+}
+
+// Await waits until ok holds for what the node says.
+func (n *Node) Await(limit time.Duration, what string, ok func(State) bool) error {
+	p := Pair{A: n, B: n.peer.Faces(n.Label)[0]}
+	return p.Await(limit, n.Label+" "+what, func(s, _ State) bool { return ok(s) })
+}
+
+var quorumField = regexp.MustCompile(`"quorum": (\w+)`)
+
+// Quorum is what the status of a node of DRBD 9 or urbd says of it: "true" or "false".
+func (n *Node) Quorum() (string, error) {
+	r, err := n.Admin("status", "--json")
+	if err != nil {
+		return "", err
+	}
+	m := quorumField.FindStringSubmatch(r.Text)
+	if m == nil {
+		return "", fmt.Errorf("%s: the status says nothing of quorum: %s", n.Label, r.Text)
+	}
+	return m[1], nil
 }
 
 // Flags returns the flags of the generation, by v08's names.
@@ -144,19 +215,22 @@ func (n *Node) Capacity() (uint64, error) { return n.sys.capacity(n) }
 // Lower is the lower disk.
 func (n *Node) Lower() *lab.Disk { return n.lower }
 
+// linePort is the port of both ends. One kernel has no two resources with the same remote end.
+func (n *Node) linePort() int { return n.port + 100*(n.ID+n.peer.ID-1) }
+
 // local and remote are the ends of the connection as drbdsetup takes them.
 func (n *Node) local() string {
 	if n.Family == "ipv6" {
-		return fmt.Sprintf("ipv6:[%s]:%d", n.Addr6(), n.port)
+		return fmt.Sprintf("ipv6:[%s]:%d", n.Addr6(), n.linePort())
 	}
-	return fmt.Sprintf("ipv4:%s:%d", n.Addr, n.port)
+	return fmt.Sprintf("ipv4:%s:%d", n.Addr, n.linePort())
 }
 
 func (n *Node) remote() string {
 	if n.via != "" {
 		return "ipv4:" + n.via
 	}
-	return n.peer.local()
+	return n.peer.Faces(n.Label)[0].local()
 }
 
 // flags makes --name=value of options.

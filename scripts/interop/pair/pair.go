@@ -1,10 +1,8 @@
 package pair
 
 import (
-	"errors"
 	"fmt"
-	"strings"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/urbd/urbd/scripts/guesttest/lab"
@@ -12,7 +10,7 @@ import (
 
 // Pair is two nodes that are configured for each other.
 type Pair struct {
-	Name string // "kk", "ku", "uk", "uu", "99", "9u", "u9": what A and B are
+	Name string // of their cluster
 	A, B *Node
 	cut  bool // nothing gets through
 	slow bool
@@ -25,12 +23,13 @@ const Reference = "kk"
 var Names = []string{"kk", "ku", "uk", "uu"}
 
 // Hosts returns the names of the lab's nodes that the pairs need: those with
-// namespaces, and those in the root namespace.
+// namespaces, and those in the root namespace. Of three each has its own, so that every line
+// can be cut: DRBD 9 makes its sockets in the namespace of who adds the path.
 func Hosts(names ...string) (spaces, root []string) {
 	for _, name := range names {
-		for i, label := range []string{"a", "b"} {
-			host := name + "-" + label
-			if name[i] != 'u' {
+		for i := range name {
+			host := hostOf(name, i)
+			if name[i] != 'u' && len(name) == 2 {
 				root = append(root, host)
 			} else {
 				spaces = append(spaces, host)
@@ -40,42 +39,16 @@ func Hosts(names ...string) (spaces, root []string) {
 	return spaces, root
 }
 
+func hostOf(name string, i int) string { return name + "-" + "abc"[i:i+1] }
+
 // minorStep is between the first minors of two pairs.
 const minorStep = 10
 
 // New makes the pair called name from the nodes of l and starts its daemons. Pairs of
 // one lab have different numbers.
 func New(l *lab.Lab, name string, number int) *Pair {
-	p := &Pair{Name: name}
-	for i, label := range []string{"A", "B"} {
-		n := &Node{Node: l.Node(fmt.Sprintf("%s-%c", name, "ab"[i])), Label: label, ID: i,
-			Minor: minorStep*number + i, port: 7700 + number, sys: kernel{}}
-		n.lower = n.Disk(0)
-		switch name[i] {
-		case 'u':
-			n.Kind, n.sys = Urbd, urbd{}
-		case '9':
-			n.sys = kernel9{}
-		}
-		if n.format = "v08"; p.Nine() {
-			n.format = "v09"
-		}
-		if i == 0 {
-			p.A = n
-		} else {
-			p.B = n
-		}
-	}
-	p.A.peer, p.B.peer = p.B, p.A
-	p.seconds()
-	p.Defaults()
-	p.A.StartDaemon()
-	p.B.StartDaemon()
-	return p
+	return NewCluster(l, name, number).Pairs[0]
 }
-
-// Nine tells whether a node is kernel DRBD 9.
-func (p *Pair) Nine() bool { return strings.Contains(p.Name, "9") }
 
 // Both are the two nodes.
 func (p *Pair) Both() []*Node { return []*Node{p.A, p.B} }
@@ -87,20 +60,12 @@ func (p *Pair) Defaults() {
 		n.Net = []string{"protocol=C", "connect-int=1", "ping-int=1", "ping-timeout=30", "timeout=9", "ko-count=3"}
 		n.Attr, n.Res = nil, nil
 		n.Sync = []string{"c-plan-ahead=0", "resync-rate=100M"}
-		n.Family, n.via = "", ""
+		n.Family, n.via, n.Client = "", "", false
 	}
 }
 
 // Each does something on both nodes at once.
-func (p *Pair) Each(do func(*Node) error) error {
-	var both sync.WaitGroup
-	var errs [2]error
-	for i, n := range p.Both() {
-		both.Go(func() { errs[i] = do(n) })
-	}
-	both.Wait()
-	return errors.Join(errs[:]...)
-}
+func (p *Pair) Each(do func(*Node) error) error { return each(p.Both(), do) }
 
 // pollEvery is the pause between two looks at the states.
 const pollEvery = 100 * time.Millisecond
@@ -109,7 +74,7 @@ const pollEvery = 100 * time.Millisecond
 func (p *Pair) States() (s [2]State, err error) {
 	err = p.Each(func(n *Node) error {
 		var err error
-		s[n.ID], err = n.State()
+		s[slices.Index(p.Both(), n)], err = n.State()
 		return err
 	})
 	return s, err
@@ -124,7 +89,7 @@ type LateError struct {
 }
 
 func (e *LateError) Error() string {
-	return fmt.Sprintf("%s: not within %v: A %v, B %v, %v", e.What, e.Limit, e.States[0], e.States[1], e.Err)
+	return fmt.Sprintf("%s: not within %v: %v, and %v, %v", e.What, e.Limit, e.States[0], e.States[1], e.Err)
 }
 
 // Await waits until ok holds for what both nodes say.
@@ -135,7 +100,7 @@ func (p *Pair) Await(limit time.Duration, what string, ok func(a, b State) bool)
 			return nil
 		}
 		if time.Now().After(end) {
-			return &LateError{what, lab.Scale(limit), s, err}
+			return &LateError{p.A.Label + p.B.Label + " " + what, lab.Scale(limit), s, err}
 		}
 	}
 }
@@ -157,22 +122,6 @@ func (p *Pair) InSync(limit time.Duration) error {
 	return p.Await(limit, "in sync", func(a, b State) bool { return a.InSync() && b.InSync() })
 }
 
-// Settle waits until nothing is under way between the nodes any more and returns their
-// states then; ok is false if that took longer than limit.
-func (p *Pair) Settle(limit time.Duration) (s [2]State, ok bool, err error) {
-	var last [2]State
-	for end := time.Now().Add(lab.Scale(limit)); ; time.Sleep(pollEvery) {
-		s, err = p.States()
-		if err != nil || time.Now().After(end) {
-			return s, false, err
-		}
-		if s == last && p.settled(s[0], s[1]) {
-			return s, true, nil
-		}
-		last = s
-	}
-}
-
 // settled tells whether two states can stay as they are, together.
 func (p *Pair) settled(a, b State) bool {
 	switch {
@@ -189,25 +138,4 @@ func (p *Pair) settled(a, b State) bool {
 // sees tells whether what s says of its peer is what the peer says of itself.
 func (s State) sees(peer State) bool {
 	return s.PeerRole == peer.Role && s.PeerDisk == peer.Disk
-}
-
-// Down takes both nodes down, whatever state they are in. A daemon that cannot do so is
-// replaced, which is an error all the same.
-func (p *Pair) Down() error {
-	if p.cut || p.slow {
-		p.Mend()
-	}
-	return p.Each(func(n *Node) error {
-		err := n.ForceDown()
-		if err != nil && n.Kind == Urbd {
-			err = errors.Join(err, n.Restart())
-		}
-		return err
-	})
-}
-
-// Broken tells whether a node is left that could not be taken down.
-func (p *Pair) Broken() bool {
-	s, err := p.States()
-	return err != nil || s[0] != unconfigured || s[1] != unconfigured
 }

@@ -16,9 +16,9 @@ func (p *Pair) seconds() {
 		if len(n.Disks) < 2 {
 			return
 		}
-		c := *n
+		c := *n.member
 		c.Volume, c.Minor, c.lower = 1, n.Minor+secondMinor, n.Disk(1)
-		n.Second = &c
+		n.Second = &Node{member: &c}
 	}
 	p.A.Second.peer, p.B.Second.peer = p.B.Second, p.A.Second
 }

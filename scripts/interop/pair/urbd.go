@@ -36,7 +36,7 @@ func (u urbd) command(n *Node, verb string, args []string) [][]string {
 		return one(resource, peer)
 	case "invalidate-remote", "verify", "pause-sync", "resume-sync":
 		return one(resource, peer, strconv.Itoa(n.Volume))
-	case "primary", "secondary", "down", "resource-options":
+	case "primary", "secondary", "down", "resource-options", "status":
 		return one(resource)
 	case "new-path", "del-path":
 		return one(resource, peer, n.local(), n.remote())
@@ -50,14 +50,24 @@ func (u urbd) command(n *Node, verb string, args []string) [][]string {
 
 // create is what drbdadm does between new-resource and attach.
 func (urbd) create(n *Node) [][]string {
-	setup, peer := program("urbdsetup"), strconv.Itoa(n.peer.ID)
-	return [][]string{
-		append([]string{setup, "new-resource", resource, strconv.Itoa(n.ID)}, flags(n.Res)...),
-		{setup, "new-minor", resource, strconv.Itoa(n.Minor), "0"},
-		append([]string{setup, "new-peer", resource, peer, "--_name=" + n.peer.Label}, flags(n.netOptions())...),
-		{setup, "new-path", resource, peer, n.local(), n.remote()},
-		append([]string{setup, "peer-device-options", resource, peer, "0"}, flags(n.Sync)...),
+	setup := program("urbdsetup")
+	minor := []string{setup, "new-minor", resource, strconv.Itoa(n.Minor), "0"}
+	if n.Client {
+		minor = append(minor, "--diskless")
 	}
+	// Rows say who is Primary, as 8.4 wants it.
+	lines := [][]string{append([]string{setup, "new-resource", resource, strconv.Itoa(n.ID), "--auto-promote=no"}, flags(n.Res)...), minor}
+	for _, f := range n.faces {
+		peer, options := strconv.Itoa(f.peer.ID), flags(n.Sync)
+		if f.peer.Client {
+			options = append(options, "--bitmap=no")
+		}
+		lines = append(lines,
+			append([]string{setup, "new-peer", resource, peer, "--_name=" + f.peer.Label}, flags(n.netOptions())...),
+			[]string{setup, "new-path", resource, peer, f.local(), f.remote()},
+			append([]string{setup, "peer-device-options", resource, peer, "0"}, options...))
+	}
+	return lines
 }
 
 // 8.4 has fencing among the options of the disk, 9 among those of the connection;

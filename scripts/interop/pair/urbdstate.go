@@ -47,7 +47,7 @@ func (n *Node) look() (v urbdView, err error) {
 		{genl.CmdGetPeerDevices, []genl.Set{&v.peer, &v.bits}, &v.hasPeer},
 	} {
 		err := n.client.Dump(dumpOf(step.cmd), func(m *genl.Message) error {
-			if of, err := m.Context(); !m.Code().OK() || err != nil || of.Volume != genl.NoVolume && of.Volume != uint32(n.Volume) {
+			if of, err := m.Context(); !m.Code().OK() || err != nil || !n.concerns(of) {
 				return err
 			}
 			*step.seen = true
@@ -60,6 +60,12 @@ func (n *Node) look() (v urbdView, err error) {
 	}
 	v.hasDisk = v.dev.DiskState > genl.Diskless
 	return v, nil
+}
+
+// concerns tells whether a line of a dump is about the node's volume and the peer that it faces.
+func (n *Node) concerns(of genl.CfgContext) bool {
+	return (of.Volume == genl.NoVolume || of.Volume == uint32(n.Volume)) &&
+		(of.PeerNodeID == genl.NoNode || of.PeerNodeID == uint32(n.peer.ID))
 }
 
 func (n *Node) hangUp() {

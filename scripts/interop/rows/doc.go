@@ -13,11 +13,15 @@
 //	  A write 4M 4K
 //	  B connect
 //
-// A step is an admin command of DRBD 8.4, or one of nodeSteps and pairSteps. Tags:
+// A step is an admin command of DRBD 8.4, or one of nodeSteps and pairSteps. "B up" is
+// new, attach and connect; "A:C verify" is about A's peer C; "client C" is an option: C is meant
+// to have no disk. Tags:
 //
 //	quick              also in make test
 //	kk, ku, uk, uu     only these pairs; the first of them says what is right
 //	9                  also beside kernel DRBD 9, which then says what is right
+//	only9              beside DRBD 9, and not beside 8.4
+//	three              on nodes A, B and C, beside DRBD 9; kkk, kuk... name such clusters
 //	apart              nodes that refuse each other may end as StandAlone or WFConnection
 //	restless           two kernel nodes need not come to rest, see Reference
 //	history, anyuuid   the UUIDs of the history, or all, are not compared

@@ -1,9 +1,11 @@
 package rows
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -13,9 +15,10 @@ import (
 	"github.com/urbd/urbd/scripts/interop/pair"
 )
 
-// run is a row on its way through one pair.
+// run is a row on its way through one cluster.
 type run struct {
-	p     *pair.Pair
+	c     *pair.Cluster
+	p     *pair.Pair // A and B
 	row   *Row
 	names *names
 	step  int
@@ -28,7 +31,7 @@ type run struct {
 	proxy   *pair.Proxy
 	cuts    <-chan struct{}
 	held    []*os.File // devices that are open
-
+	app     *churn
 }
 
 // Outcome is what a pair made of a row.
@@ -55,12 +58,12 @@ const settledField = "settled"
 // settleLimit is for how long a step may have consequences (scaled).
 const settleLimit = 40 * time.Second
 
-// Run takes p through a row and leaves it as it found it: down, disks wiped at the
+// Run takes c through a row and leaves it as it found it: down, disks wiped at the
 // next row.
-func Run(p *pair.Pair, row *Row) (out Outcome) {
+func Run(c *pair.Cluster, row *Row) (out Outcome) {
 	start := time.Now()
-	r := &run{p: p, row: row, names: newNames(), seed: seedOf(row.Name), images: map[*pair.Node]*pair.Image{}}
-	out.Pair = p.Name
+	r := &run{c: c, p: c.Pairs[0], row: row, names: newNames(), seed: seedOf(row.Name), images: map[*pair.Node]*pair.Image{}}
+	out.Pair = c.Name
 	defer func() {
 		if x := recover(); x != nil {
 			out.Err = fmt.Errorf("%s: %v", r.where(), x)
@@ -116,12 +119,12 @@ func seedOf(name string) uint64 {
 
 // begin wipes the disks and sets the options of the row.
 func (r *run) begin() error {
-	r.p.Defaults()
+	r.c.Defaults()
 	for _, o := range r.row.Options {
-		for _, n := range r.p.Both() {
+		for _, n := range r.c.Nodes {
 			words := o.Words[1:]
-			if _, node := who[words[0]]; node {
-				if words[0] != n.Label && words[0] != "AB" {
+			if who.MatchString(words[0]) {
+				if !strings.Contains(words[0], n.Label) {
 					continue
 				}
 				words = words[1:]
@@ -135,26 +138,23 @@ func (r *run) begin() error {
 				n.Sync = override(n.Sync, words)
 			case "res":
 				n.Res = override(n.Res, words)
+			case "client":
+				n.Client = true
 			case "family":
 				n.Family = words[0]
 			}
 		}
 	}
-	return r.p.Each((*pair.Node).Wipe)
+	return r.c.Each((*pair.Node).Wipe)
 }
 
 // do carries out one step and returns what there is to compare of what it said.
 func (r *run) do(words []string) (string, error) {
-	labels, ok := who[words[0]]
-	if !ok {
+	if !who.MatchString(words[0]) {
 		return pairSteps[words[0]](r, words[1:])
 	}
-	var nodes []*pair.Node
-	for _, n := range r.p.Both() {
-		if strings.Contains(labels, n.Label) {
-			nodes = append(nodes, n)
-		}
-	}
+	own, peers, _ := strings.Cut(words[0], ":")
+	nodes := r.nodes(own)
 	said, errs := make([]string, len(nodes)), make([]error, len(nodes))
 	var all sync.WaitGroup
 	for i, n := range nodes {
@@ -164,7 +164,7 @@ func (r *run) do(words []string) (string, error) {
 					errs[i] = fmt.Errorf("%v", x)
 				}
 			}()
-			said[i], errs[i] = r.on(n, words[1], words[2:])
+			said[i], errs[i] = r.toward(n, peers, words[1], words[2:])
 		})
 	}
 	all.Wait()
@@ -176,13 +176,44 @@ func (r *run) do(words []string) (string, error) {
 	return strings.Join(said, " "), nil
 }
 
-// who are the nodes that a step is for.
-var who = map[string]string{"A": "A", "B": "B", "AB": "AB"}
+// who are the nodes that a step is for, and the peer that it is about.
+var who = regexp.MustCompile(`^[ABC]+(:[ABC])?$`)
+
+const everybody = "ABC"
+
+// labels are the nodes that a step of the whole cluster is limited to.
+func labels(args []string) string { return cmp.Or(strings.Join(args, ""), everybody) }
+
+func (r *run) nodes(labels string) []*pair.Node {
+	return slices.DeleteFunc(slices.Clone(r.c.Nodes), func(n *pair.Node) bool { return !strings.Contains(labels, n.Label) })
+}
+
+// ofEveryPeer are the steps that are about all peers unless one is named. Others are about the first.
+var ofEveryPeer = []string{"connect", "disconnect", "net-options", "is"}
+
+// toward carries out a step of one node for the peers that it is about.
+func (r *run) toward(n *pair.Node, peer, verb string, args []string) (string, error) {
+	if peer == "" && !slices.Contains(ofEveryPeer, verb) {
+		return r.on(n, verb, args)
+	}
+	var all []string
+	for _, f := range n.Faces(cmp.Or(peer, everybody)) {
+		said, err := r.on(f, verb, args)
+		if err != nil {
+			return "", err
+		}
+		all = append(all, said)
+	}
+	return strings.Join(all, " "), nil
+}
 
 // on carries out a step of one node: one of nodeSteps, or else an admin command.
 func (r *run) on(n *pair.Node, verb string, args []string) (string, error) {
 	if step := nodeSteps[verb]; step != nil {
 		return step(r, n, args)
+	}
+	if verb == "attach" && n.Client {
+		return "", nil
 	}
 	res, err := n.Admin(verb, args...)
 	if err == nil && res.Status != 0 && !r.row.Steps[r.step].Compare {
@@ -193,7 +224,7 @@ func (r *run) on(n *pair.Node, verb string, args []string) (string, error) {
 
 // look waits until nothing is under way and notes what the nodes say.
 func (r *run) look(line, said string) (Seen, error) {
-	states, ok, err := r.p.Settle(settleLimit)
+	states, ok, err := r.c.Settle(settleLimit)
 	if err != nil {
 		return Seen{}, err
 	}
@@ -201,15 +232,21 @@ func (r *run) look(line, said string) (Seen, error) {
 	if !ok {
 		seen.Fields = append(seen.Fields, Field{settledField, "no"})
 	}
-	if r.row.Has("apart") {
-		states = apart(states)
-	}
-	for i, n := range r.p.Both() {
-		f, err := r.fields(n, states[i])
-		if err != nil {
-			return seen, err
+	for k, p := range r.c.Pairs {
+		if r.row.Has("apart") {
+			states[k] = apart(states[k])
 		}
-		seen.Fields = append(seen.Fields, f...)
+		for i, n := range p.Both() {
+			label := n.Label
+			if len(r.c.Pairs) > 1 {
+				label += ":" + p.Both()[1-i].Label
+			}
+			f, err := r.fields(label, n, states[k][i])
+			if err != nil {
+				return seen, err
+			}
+			seen.Fields = append(seen.Fields, f...)
+		}
 	}
 	return seen, nil
 }
@@ -224,10 +261,10 @@ func apart(s [2]pair.State) [2]pair.State {
 }
 
 // fields is everything that is compared of a node.
-func (r *run) fields(n *pair.Node, s pair.State) (f []Field, err error) {
-	add := func(name, value string) { f = append(f, Field{n.Label + " " + name, value}) }
+func (r *run) fields(label string, n *pair.Node, s pair.State) (f []Field, err error) {
+	add := func(name, value string) { f = append(f, Field{label + " " + name, value}) }
 	add("state", s.String())
-	if s.Disk != "" && s.Disk != "Diskless" {
+	if s.Disk != "" && s.Disk != "Diskless" && !r.c.Nine() { // DRBD 9 begins a generation where nobody lacks anything
 		g, err := n.Generation()
 		if err != nil {
 			return nil, err
@@ -235,7 +272,7 @@ func (r *run) fields(n *pair.Node, s pair.State) (f []Field, err error) {
 		if r.row.Has("history") {
 			g.UUIDs[2], g.UUIDs[3] = 0, 0
 		}
-		if !r.row.Has("anyuuid") && !r.p.Nine() { // DRBD 9 begins a generation where nobody lacks anything
+		if !r.row.Has("anyuuid") {
 			add("uuids", r.names.generation(g))
 		}
 	}
@@ -258,14 +295,15 @@ func (r *run) cleanUp() error {
 	for _, l := range r.loads {
 		l.End()
 	}
+	r.churned(nil) // only a row that has failed leaves it running
 	r.release()
-	for _, n := range r.p.Both() {
+	for _, n := range r.c.Nodes {
 		n.Revive()
 	}
 	if r.proxy != nil {
 		defer r.proxy.Close()
 	}
-	err := r.p.Down()
+	err := r.c.Down()
 	for _, j := range r.jobs {
 		if e := j.wait(20 * time.Second); e != nil && err == nil {
 			err = e

@@ -15,20 +15,41 @@ import (
 
 type span = pair.Span
 
-// pairSteps concern both nodes or what is between them.
+// onPairs makes a step of what is done to a pair. Of three nodes it is done to all pairs, or to
+// those that are named: "cut AB" is one line, "cut A" both of A's.
+func onPairs(do func(*run, *pair.Pair) error) func(*run, []string) (string, error) {
+	return func(r *run, args []string) (string, error) {
+		pairs := r.c.Among(labels(args))
+		if len(pairs) == 0 {
+			return "", fmt.Errorf("no nodes %v", args)
+		}
+		for _, p := range pairs {
+			if err := do(r, p); err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	}
+}
+
+var unlinked = onPairs(func(_ *run, p *pair.Pair) error {
+	return p.Await(settleLimit, "loss of the peer", func(a, b pair.State) bool { return !a.Linked() && !b.Linked() })
+})
+
+// pairSteps concern all nodes or what is between them.
 var pairSteps = map[string]func(*run, []string) (string, error){
 	// linked waits for a connection.
-	"linked": func(r *run, _ []string) (string, error) {
-		return "", r.p.Await(settleLimit, "connection", func(a, b pair.State) bool { return a.Linked() && b.Linked() })
-	},
+	"linked": onPairs(func(_ *run, p *pair.Pair) error {
+		return p.Await(settleLimit, "connection", func(a, b pair.State) bool { return a.Linked() && b.Linked() })
+	}),
 	// unlinked waits until both know that there is none.
-	"unlinked": func(r *run, _ []string) (string, error) {
-		return "", r.p.Await(settleLimit, "loss of the peer", func(a, b pair.State) bool { return !a.Linked() && !b.Linked() })
-	},
+	"unlinked": unlinked,
 	// insync waits for equal disks.
-	"insync": func(r *run, _ []string) (string, error) { return "", r.p.InSync(60 * time.Second) },
-	"cut":    func(r *run, _ []string) (string, error) { r.p.Cut(); return "", nil },
-	"mend":   func(r *run, _ []string) (string, error) { r.p.Mend(); return "", nil },
+	"insync":  onPairs(func(_ *run, p *pair.Pair) error { return p.InSync(60 * time.Second) }),
+	"arrived": onPairs((*run).arrived),
+	"cut":     onPairs(func(_ *run, p *pair.Pair) error { p.Cut(); return nil }),
+	"mend":    onPairs(func(_ *run, p *pair.Pair) error { p.Mend(); return nil }),
+	"churned": (*run).churned,
 	// slow MBIT: what the line between the nodes carries per second, until it is mended.
 	"slow": func(r *run, args []string) (string, error) {
 		mbit, err := strconv.Atoi(args[0])
@@ -56,15 +77,15 @@ var pairSteps = map[string]func(*run, []string) (string, error){
 		r.loads = nil
 		return "", nil
 	},
-	// grown BYTES waits until both volumes have that size.
+	// grown BYTES waits until all volumes have that size.
 	"grown": func(r *run, args []string) (string, error) {
-		return "", r.p.AwaitSize(settleLimit, args[0])
+		return onPairs(func(_ *run, p *pair.Pair) error { return p.AwaitSize(settleLimit, args[0]) })(r, args[1:])
 	},
 	// second-insync waits for equal disks of volumes 1.
 	"second-insync": func(r *run, _ []string) (string, error) {
 		return "", r.p.AwaitSecond(60*time.Second, "second volumes in sync", func(a, b pair.State) bool { return a.InSync() && b.InSync() })
 	},
-	// same-data compares all of the two lower disks.
+	// same-data compares all of the lower disks.
 	"same-data": (*run).sameData,
 }
 
@@ -79,6 +100,21 @@ func init() {
 		"discard": (*run).discard,
 		"zero":    (*run).zero,
 		"flush":   (*run).flush,
+		"churn":   (*run).churn,
+		"seal":    (*run).seal,
+		"unseal":  (*run).unseal,
+		// marked KIB: so much has to be out of sync.
+		"marked": func(_ *run, n *pair.Node, args []string) (string, error) {
+			kib, err := n.Marked()
+			if err == nil && fmt.Sprint(kib) != args[0] {
+				err = fmt.Errorf("%d KiB are out of sync", kib)
+			}
+			return "", err
+		},
+		// quorum says whether the node has it.
+		"quorum": func(_ *run, n *pair.Node, _ []string) (string, error) { return n.Quorum() },
+		// run-by kernel|urbd: what runs the node, which is down, from now on.
+		"run-by": func(r *run, n *pair.Node, args []string) (string, error) { return "", r.c.RunBy(n, args[0]) },
 		// poke OFFSET LENGTH changes the lower disk behind DRBD's back.
 		"poke": (*run).poke,
 		// load MIB: fio writes at random and verifies, in the background.
@@ -186,15 +222,11 @@ func override(options, by []string) []string {
 
 func (r *run) is(n *pair.Node, args []string) (string, error) {
 	want := strings.Split(args[0], "|")
-	return "", r.p.Await(settleLimit, n.Label+" "+args[0], func(a, b pair.State) bool {
-		return slices.Contains(want, [2]pair.State{a, b}[n.ID].Conn)
-	})
+	return "", n.Await(settleLimit, args[0], func(s pair.State) bool { return slices.Contains(want, s.Conn) })
 }
 
 func (r *run) diskIs(n *pair.Node, args []string) (string, error) {
-	return "", r.p.Await(settleLimit, n.Label+" disk "+args[0], func(a, b pair.State) bool {
-		return [2]pair.State{a, b}[n.ID].Disk == args[0]
-	})
+	return "", n.Await(settleLimit, "disk "+args[0], func(s pair.State) bool { return s.Disk == args[0] })
 }
 
 func (r *run) setGeneration(n *pair.Node, args []string) (string, error) {
@@ -215,8 +247,10 @@ func (r *run) setGeneration(n *pair.Node, args []string) (string, error) {
 // crash is a node whose power fails: what is on its disk now is what the next attach
 // finds. The peer hears nothing more of it.
 func (r *run) crash(n *pair.Node, _ []string) (string, error) {
-	r.p.Cut()
-	defer r.p.Mend()
+	for _, p := range r.c.Among(n.Label) {
+		p.Cut()
+		defer p.Mend()
+	}
 	image, err := n.Keep()
 	if err != nil {
 		return "", err
@@ -227,7 +261,7 @@ func (r *run) crash(n *pair.Node, _ []string) (string, error) {
 	if err := n.Restore(image); err != nil {
 		return "", err
 	}
-	return "", r.p.Await(settleLimit, "the peer missed", func(a, b pair.State) bool { return !a.Linked() && !b.Linked() })
+	return unlinked(r, []string{n.Label})
 }
 
 func (r *run) load(n *pair.Node, args []string) (string, error) {
@@ -252,19 +286,6 @@ func (r *run) release() (err error) {
 	}
 	r.held = nil
 	return err
-}
-
-func (r *run) sameData(_ []string) (string, error) {
-	whole := []span{{From: 0, Length: pair.WholeDisk}}
-	a, err := r.p.A.Digest(whole)
-	if err != nil {
-		return "", err
-	}
-	b, err := r.p.B.Digest(whole)
-	if err == nil && a != b {
-		err = fmt.Errorf("the disks differ")
-	}
-	return "", err
 }
 
 func (r *run) chop(args []string) (string, error) {

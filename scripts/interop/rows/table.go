@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -34,7 +35,7 @@ func (r *Row) Has(tag string) bool { return slices.Contains(r.Tags, tag) }
 func (r *Row) Runs(name string) bool {
 	limited, name := false, strings.ReplaceAll(name, "9", "k")
 	for _, tag := range r.Tags {
-		if len(tag) == 2 && strings.Trim(tag, "ku") == "" {
+		if len(tag) == len(name) && strings.Trim(tag, "ku") == "" {
 			limited = true
 			if tag == name {
 				return true
@@ -114,6 +115,9 @@ func (r *Row) add(words []string) error {
 	}
 	if parts, ok := macros[words[0]]; ok && len(words) == 1 {
 		for _, p := range parts {
+			if r.Has("three") {
+				p = strings.Replace(p, "AB", everybody, 1)
+			}
 			if err := r.add(strings.Fields(p)); err != nil {
 				return err
 			}
@@ -121,8 +125,11 @@ func (r *Row) add(words []string) error {
 		r.Steps[len(r.Steps)-1].Compare = compare
 		return nil
 	}
+	if len(words) == 2 && words[1] == "up" {
+		return errors.Join(r.add([]string{"-", words[0], "new"}), r.add([]string{"-", words[0], "attach"}), r.add([]string{"-", words[0], "connect"}))
+	}
 	s := Step{strings.Join(words, " "), words, compare, deaf}
-	if slices.Contains([]string{"net", "disk", "sync", "res", "family"}, words[0]) {
+	if slices.Contains([]string{"net", "disk", "sync", "res", "family", "client"}, words[0]) {
 		r.Options = append(r.Options, s)
 		return nil
 	}
@@ -135,7 +142,7 @@ func (r *Row) add(words []string) error {
 
 // known finds mistakes before a guest is started for them.
 func known(words []string) error {
-	switch _, node := who[words[0]]; {
+	switch node := who.MatchString(words[0]); {
 	case node && len(words) > 1 && (nodeSteps[words[1]] != nil || slices.Contains(pair.Verbs, words[1])):
 		return nil
 	case !node && pairSteps[words[0]] != nil:
