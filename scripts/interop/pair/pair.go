@@ -94,7 +94,9 @@ func (e *LateError) Error() string {
 
 // Await waits until ok holds for what both nodes say.
 func (p *Pair) Await(limit time.Duration, what string, ok func(a, b State) bool) error {
-	for end := time.Now().Add(lab.Scale(limit)); ; time.Sleep(pollEvery) {
+	// Looks cost the guest's time, which the nodes need: the longer it takes, the fewer.
+	start := time.Now()
+	for end := start.Add(lab.Scale(limit)); ; time.Sleep(pollEvery + min(time.Since(start)/8, time.Second)) {
 		s, err := p.States()
 		if err == nil && ok(s[0], s[1]) {
 			return nil
