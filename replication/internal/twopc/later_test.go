@@ -89,3 +89,14 @@ func TestMay(t *testing.T) {
 		}
 	}
 }
+
+// A connection that goes between the peer's vote and ours does not keep the cluster busy.
+func TestTargetLostAfterItsVote(t *testing.T) {
+	n := &Node{Self: 0}
+	n.Begin(1, 7, Change{Target: 1, Link: Connects}, Vote{Kind: Later})
+	n.Receive(1, 1, Message{Kind: Yes, ID: ID{0, 7}})
+	n.Lost(2, 1)
+	if last := n.Out[len(n.Out)-1]; n.Busy() || last.Kind != Abort {
+		t.Errorf("busy %v, %+v", n.Busy(), last)
+	}
+}

@@ -301,6 +301,8 @@ func (n *Node) Lost(now int64, node int) {
 		n.drop(Retry) // nobody is left who would tell us how it ends
 	} else if t.waits.Has(node) {
 		n.answer(node, Message{Kind: Retry, ID: t.ID})
+	} else if n.Awaits(node) {
+		n.Decide(Retry) // what our vote waits for is not going to come
 	}
 	n.goOn(now)
 }
