@@ -102,8 +102,9 @@ type VerifyStatus struct {
 // Status returns a snapshot.
 func (c *Core) Status() *Status {
 	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Role: c.role,
-		SuspUser: c.susp&SuspUser != 0, SuspNoData: c.susp&SuspNoData != 0, SuspFencing: c.susp&SuspFencing != 0, SuspQuorum: c.susp&SuspQuorum != 0,
-		FailIO: c.failIO, Cluster: c.cluster.is}
+		SuspUser: c.susp&SuspUser != 0, SuspNoData: c.susp&SuspNoData != 0, SuspFencing: c.susp&SuspFencing != 0,
+		SuspQuorum: c.susp&SuspQuorum != 0 || c.noQuorum && c.cfg.Options.Quorum.Suspend && !c.failIO, // DRBD says so of a Secondary, too
+		FailIO:     c.failIO, Cluster: c.cluster.is}
 	for _, d := range c.vols {
 		s.Devices = append(s.Devices, d.status())
 	}
