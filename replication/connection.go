@@ -49,6 +49,7 @@ type Connection struct {
 	ackWaiters int    // requests that wait for the peer, for the ack timeout
 	ackSince   int64  // since when the oldest may have waited
 	pings      uint64 // sent on this connection
+	pingOwed   bool   // one more is to go when the last is answered
 	pingAcks   uint64 // answers that came
 	pingWait   []pingWaiter
 

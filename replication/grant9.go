@@ -23,6 +23,7 @@ func (c *Core) carryOut9() {
 		switch {
 		case o.To != twopc.NoNode:
 			c.send9(o.To, &o.Message)
+			c.repeatVote(o.To, o.Message)
 		case o.Change.Resize.Is:
 			c.resizeEnded(&o)
 		case o.Initiator == t.Self:
@@ -33,6 +34,20 @@ func (c *Core) carryOut9() {
 			c.dropped9(&o)
 		}
 	}
+}
+
+// repeatVote says yes once more, after a second, to a kernel that has passed a prepare on. It overlooks
+// an answer that comes before it is through its connections, and would wait for twopc-timeout.
+func (c *Core) repeatVote(to int, m twopc.Message) {
+	if n := c.connOf(uint8(to)); m.Kind != twopc.Yes || to == m.Initiator || n == nil || n.ours() {
+		return
+	}
+	over := func() bool { return c.nine.two.Tally().ID != m.ID }
+	c.whenOrAt(c.now+1e9, over, func() {
+		if !over() {
+			c.send9(to, &m)
+		}
+	})
 }
 
 // codes9 are the packets of a transaction.

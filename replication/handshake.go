@@ -21,6 +21,7 @@ func (c *Core) onConnUp(ev *Event) {
 	n.up, n.gotProtocol, n.agreedDown, n.peerDiscard = true, false, false, false
 	n.session++
 	n.lastRecv, n.lastData, n.pingSent, n.pingDue, n.pings, n.pingAcks = c.now, c.now, 0, 0, 0, 0
+	n.pingOwed = false
 	n.heard, n.follows = 0, false
 	n.out, n.ackSince = sendEpoch{}, c.now
 	n.in.reset()

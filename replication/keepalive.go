@@ -28,13 +28,15 @@ func (c *Core) onPingAck(n *Connection, _ *PeerDevice, _ *Event) error {
 	if n.pingAcks == n.pings {
 		return errors.New("nothing was asked")
 	}
-	n.pingAcks++
+	if n.pingAcks++; n.pingOwed {
+		n.sendPing()
+	}
 	for len(n.pingWait) > 0 && n.pingWait[0].ping <= n.pingAcks {
 		w := n.pingWait[0]
 		n.pingWait = n.pingWait[1:]
 		w.then()
 	}
-	if n.usable() && n.pingAcks == n.pings && n.heard == 1 && c.now >= n.pingDue-n.pingTimeout() {
+	if n.usable() && !n.mergesPings() && n.pingAcks == n.pings && n.heard == 1 && c.now >= n.pingDue-n.pingTimeout() {
 		n.follows = false
 		n.sendPingAt(n.lastRecv + n.pingInterval())
 	}

@@ -53,7 +53,7 @@ func (p *PeerDevice) hearKernel(u *wire.UUIDs110) {
 	if w.heard.Writers = 0; u.Flags&wire.UUIDFlagStable == 0 {
 		w.heard.Writers = nodes.Set(u.NodeMask)
 	}
-	if u.Flags&wire.UUIDFlagInconsistent == 0 || u.Flags&wire.UUIDFlagSyncTarget != 0 || w.heard.Shown == 0 {
+	if u.Flags&wire.UUIDFlagInconsistent == 0 || u.Flags&(wire.UUIDFlagSyncTarget|wire.UUIDFlagSkipInitialSync) != 0 || w.heard.Shown == 0 {
 		p.kernelShows(u.Current, u.Flags&wire.UUIDFlagNewDatagen != 0, nodes.Set(u.NodeMask))
 	}
 	switch {
@@ -80,6 +80,18 @@ func (p *PeerDevice) kernelShows(gen uint64, begun bool, weak nodes.Set) {
 	if begun && p.conn.role == state.Primary && (d.place.follows || d.place.leads) && weak&d.c.self() == 0 && !uuid.Same(gen, d.shownOrOwn()) {
 		p.followGeneration(gen, w.claim == state.UpToDate)
 		d.syncHeld(func(bool) {}) // it does not wait for us
+	}
+}
+
+// followDiskless keeps up with a Secondary without a disk. It goes on to the generation of its good
+// peers without a word, and does not tell it at a promotion either.
+func (p *PeerDevice) followDiskless() {
+	d, w := p.dev, p.words()
+	if p.conn.ours() || w.claim > state.Failed || p.conn.role == state.Primary || d.disk != state.UpToDate {
+		return
+	}
+	if was := w.heard.Shown; was == 0 || uuid.Same(was, uuid.JustCreated) || d.descent().Stems(was) {
+		w.heard.Shown = d.ids.Current()
 	}
 }
 
@@ -140,7 +152,7 @@ func (p *PeerDevice) reconcile(more int64) {
 	case more > 0:
 		w.course = courseGive
 	case more < 0:
-		w.course, w.stale = courseTake, false
+		w.course, w.stale, w.gotMore = courseTake, false, true
 	default:
 		p.doubts = false
 	}

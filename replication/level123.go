@@ -13,7 +13,7 @@ import (
 //	target --P_FLUSH_REQUESTS--> Primary --peer acks, P_FLUSH_FORWARD--> others
 //	target <--P_FLUSH_REQUESTS_ACK-- Primary and others
 //
-// We answer, and don't ask.
+// We ask only where our source is a kernel: askFlush.
 
 // onFlushRequests answers when all peers have been told who has our writes so far. Mirrors
 // receive_flush_requests.
@@ -56,6 +56,19 @@ func (c *Core) onFlushForward(n *Connection, _ *PeerDevice, ev *Event) error {
 	if asker := c.connOf(uint8(k.NodeID)); asker != nil && asker.knowsFlush() {
 		asker.ackFlush(k.FlushSeq, n.peer)
 	}
+	return nil
+}
+
+// onFlushAck takes an answer, which stands for all earlier ones.
+func (c *Core) onFlushAck(n *Connection, _ *PeerDevice, ev *Event) error {
+	n.pds(func(p *PeerDevice) {
+		for q := range p.dev.members() {
+			if f := &q.words().flush; uint32(q.conn.peer) == ev.Packet.NodeID && f.source == p && f.seq <= ev.Packet.FlushSeq {
+				f.acked = true
+			}
+		}
+	})
+	c.unsettle()
 	return nil
 }
 

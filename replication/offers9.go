@@ -35,6 +35,9 @@ func (p *PeerDevice) takes() bool {
 		return false
 	}
 	mine, theirs := p.mine(), p.theirs()
+	if uuid.Same(theirs.Gen, uuid.JustCreated) {
+		return false // a kernel that has skipped the initial sync, which we are about to hear of
+	}
 	if !p.conn.ours() && kin == uuid9.Same && mine.Disk > state.Inconsistent {
 		return w.course == courseTake && !w.stale && standing.Serves(&theirs, &mine)
 	}

@@ -22,6 +22,7 @@ type membership struct {
 	losses    uint32    // connections that broke
 	asked     uint32    // of them: before we last asked the cluster who is Primary
 	looked    uint32    // and before it last answered
+	flushes   uint64    // that we have asked for
 	bereft    bool      // a Primary has gone since, and may go on elsewhere
 }
 
@@ -86,11 +87,23 @@ type dealings struct {
 	needs   uint64 // what the source sent has writes up to here
 	missed  uint64 // it lacked one here
 
-	course course // a kernel has decided on a resync
-	stale  bool   // before we got the data elsewhere
-	stable bool   // it knows that our data are at rest
-	pinged bool   // it is yet to answer a ping
+	course  course     // a kernel has decided on a resync
+	stale   bool       // before we got the data elsewhere
+	gotMore bool       // of a lost Primary's writes than we did
+	stable  bool       // it knows that our data are at rest
+	pinged  bool       // it is yet to answer a ping
+	flush   flushAsked // the peer is Primary: what we last asked of it
 }
+
+// flushAsked is a P_FLUSH_REQUESTS of ours.
+type flushAsked struct {
+	seq    uint64
+	source *PeerDevice
+	moves  uint32 // of the source, which tell one resync from the next
+	acked  bool   // by the source
+}
+
+func (f flushAsked) isFor(p *PeerDevice) bool { return f.source == p && f.moves == p.moves }
 
 // ours tells whether the peer is urbd, and says where it stands. A kernel doesn't: kernel9.go.
 func (n *Connection) ours() bool { return n.has(wire.FFStanding) }

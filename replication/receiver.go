@@ -26,6 +26,7 @@ var dataHandlers = [0x60]packetHandler{
 	wire.PRSDeallocated:    (*Core).onRSDeallocated,
 	wire.PRSDeallocatedID:  (*Core).onRSDeallocated,
 	wire.PFlushRequests:    (*Core).onFlushRequests,
+	wire.PFlushRequestsAck: (*Core).onFlushAck,
 	wire.PBarrier:          (*Core).onBarrier,
 	wire.PBitmap:           (*Core).onBitmap,
 	wire.PCompressedBitmap: (*Core).onBitmap,
@@ -81,7 +82,7 @@ var controlHandlers = [0x60]packetHandler{
 func ofConnection(code wire.Code) bool {
 	switch code {
 	case wire.PBarrier, wire.PUnplugRemote, wire.PDelayProbe, wire.PProtocol, wire.PProtocolUpdate, wire.PConnStChgReq,
-		wire.PPing, wire.PPingAck, wire.PBarrierAck, wire.PConnStChgReply, wire.PFlushRequests, wire.PFlushForward:
+		wire.PPing, wire.PPingAck, wire.PBarrierAck, wire.PConnStChgReply, wire.PFlushRequests, wire.PFlushForward, wire.PFlushRequestsAck:
 		return true
 	}
 	return false

@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file ends a resync in a cluster, where a third node may write to both disks meanwhile.
@@ -39,6 +40,7 @@ func (p *PeerDevice) caughtUp() bool {
 // the source's.
 func (p *PeerDevice) progress9() {
 	d, s := p.dev, &p.rs
+	p.askFlush()
 	if s.through = s.through && p.weight() <= s.failed; !s.active || s.finishing || !p.caughtUp() {
 		return
 	}
@@ -89,6 +91,19 @@ func (p *PeerDevice) inherit() {
 	for _, q := range d.pds() {
 		if q != nil {
 			q.marked, q.doubts = pl.stamp.At, false
+		}
+	}
+}
+
+// askFlush has a source that is Secondary say when it has told of all writes that we did not get. The
+// Primary sends us the later ones: it hears first that our disk is Inconsistent.
+func (p *PeerDevice) askFlush() {
+	for q := range p.dev.members() {
+		if w, m := q.words(), &p.dev.c.cluster; p.rs.active && q.leads() && !p.leads() && p.awaitsFlush(q) && !w.flush.isFor(p) {
+			m.flushes++
+			w.flush = flushAsked{seq: m.flushes, source: p, moves: p.moves}
+			q.sendState()
+			q.conn.send(wire.Data).Packet = wire.Packet{Code: wire.PFlushRequests, FlushSeq: m.flushes}
 		}
 	}
 }

@@ -157,6 +157,8 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 	if p.dev.c.cluster.is {
 		if p.words().word = w; p.conn.ours() {
 			p.sendStanding()
+		} else if state.Repl(conn) == state.WFBitMapT && p.words().told.Flags&wire.UUIDFlagCrashedPrimary != 0 {
+			w = w.WithConn(uint8(state.Established)) // or a kernel compares anew, and gives up if its resync has begun
 		}
 	}
 	p.sendOn(wire.Data, wire.PState).Packet.State = w
@@ -180,7 +182,17 @@ func (p *PeerDevice) sendAck(code wire.Code, sector unit.Sector, size uint32, id
 	k.Sector, k.Size, k.BlockID, k.Seq = sector, size, id, p.nextSeq()
 }
 
-func (n *Connection) sendPing() { n.sendPingAt(n.c.now) }
+// mergesPings tells whether the peer may answer several pings at once, as kernel DRBD 9 does.
+// It gets one at a time, or answers could not be counted.
+func (n *Connection) mergesPings() bool { return n.nine() && !n.ours() }
+
+func (n *Connection) sendPing() {
+	if n.pingOwed = n.mergesPings() && n.pingAcks < n.pings; !n.pingOwed {
+		n.sendPingAt(n.c.now)
+	} else if n.pingSent == 0 {
+		n.pingSent = n.c.now
+	}
+}
 
 // sendPingAt sends a ping at a time, on the clock of Event.Now, or before
 // whatever else goes to the control stream until then.
@@ -198,7 +210,11 @@ func (n *Connection) sendPingAt(at int64) {
 // It is dropped if the connection goes.
 func (n *Connection) afterPing(f func()) {
 	n.sendPing()
-	n.pingWait = append(n.pingWait, pingWaiter{n.pings, f})
+	ping := n.pings
+	if n.pingOwed {
+		ping++
+	}
+	n.pingWait = append(n.pingWait, pingWaiter{ping, f})
 }
 
 // sendStates tells every connected peer the state of this volume.

@@ -37,6 +37,7 @@ func (d *Device) settle() {
 	d.lead()
 	d.judgeDisk()
 	for p := range d.members() {
+		p.followDiskless()
 		p.judgePeer()
 		p.forgetIfEqual()
 	}

@@ -45,6 +45,12 @@ func (p *PeerDevice) theirs() standing.Standing {
 	if n.ours() { // it is yet to hear that there are more than two
 		return s
 	}
+	if s.Disk == state.Consistent && w.gotMore && (w.course == courseTake || p.repl.IsTarget()) {
+		s.Disk = state.UpToDate // it does not say so before it has given us the rest
+	}
+	if s.Disk == state.UpToDate && w.said != nil {
+		s.Shown = s.Gen
+	}
 	s.Writers, s.Echo = w.heard.Writers, w.serial
 	if n.role == state.Primary {
 		s.Stamp.Rank, s.Stamp.At, s.Writers = standing.Counted, n.got.dagtag, n.node()
@@ -209,13 +215,20 @@ func (d *Device) leaders() (set nodes.Set) {
 // we did not, and has all that we got.
 func (p *PeerDevice) level() bool {
 	w := p.words()
-	if !w.hears || p.leads() {
+	if p.leads() {
 		return true
 	}
 	for q := range p.dev.members() {
-		if q.leads() && w.heard.Sure < max(q.words().fedFrom, min(w.missed, q.theirs().Stamp.At)) {
+		if q.leads() && (w.hears && w.heard.Sure < max(q.words().fedFrom, min(w.missed, q.theirs().Stamp.At)) || p.awaitsFlush(q)) {
 			return false
 		}
 	}
 	return true
+}
+
+// awaitsFlush is the same for a source that is a kernel, and the writes of a leader. Below level 123
+// it can't be asked.
+func (p *PeerDevice) awaitsFlush(leader *PeerDevice) bool {
+	f := leader.words().flush
+	return !p.conn.ours() && min(p.conn.version, leader.conn.version) >= 123 && !(f.isFor(p) && f.acked)
 }
