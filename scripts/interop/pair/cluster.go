@@ -27,7 +27,7 @@ func NewCluster(l *lab.Lab, name string, number int) *Cluster {
 	c := &Cluster{Name: name}
 	for i := range name {
 		n := &Node{member: &member{Node: l.Node(hostOf(name, i)), Label: "ABC"[i : i+1], ID: i,
-			Minor: minorStep*number + i, port: 7700 + number, format: "v08"}}
+			Minor: minorStep*number + i, port: 7700 + number, format: "v08", asking: new(sync.Mutex)}}
 		if c.Nine() {
 			n.format = "v09"
 		}

@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urbd/urbd/control/netlink"
@@ -52,6 +54,7 @@ type member struct {
 	lower  *lab.Disk
 	daemon *lab.Proc       // urbd only
 	client *netlink.Client // urbd only: to look at its state
+	asking *sync.Mutex     // held by who uses client
 	port   int             // TCP port of A and B
 	Family string          // "ipv4" if ""
 	hung   bool
@@ -201,7 +204,13 @@ func (n *Node) Quorum() (string, error) {
 }
 
 // Flags returns the flags of the generation, by v08's names.
-func (n *Node) Flags() ([]string, error) { return n.sys.flags(n) }
+func (n *Node) Flags() ([]string, error) {
+	all, err := n.sys.flags(n)
+	if n.peer.Client { // a kernel keeps no record of it
+		all = slices.DeleteFunc(all, func(f string) bool { return f == "connected" })
+	}
+	return all, err
+}
 
 // Generation returns the UUIDs of the data generation.
 func (n *Node) Generation() (Generation, error) { return n.sys.generation(n) }

@@ -31,6 +31,8 @@ func (n *Node) dial() (c *netlink.Client, err error) {
 
 // look asks the daemon, by the same dumps as urbdsetup status.
 func (n *Node) look() (v urbdView, err error) {
+	n.asking.Lock()
+	defer n.asking.Unlock()
 	if n.client == nil {
 		if n.client, err = n.dial(); err != nil {
 			return v, fmt.Errorf("%s: %w", n.Label, err)

@@ -87,6 +87,10 @@ func Run(c *pair.Cluster, row *Row) (out Outcome) {
 			out.Err = fmt.Errorf("%s: %w", r.where(), err)
 			return out
 		}
+		if !s.Compare && said == "hangs" {
+			out.Err = fmt.Errorf("%s: it hangs", r.where())
+			return out
+		}
 		if !s.Compare {
 			continue
 		}
@@ -240,6 +244,7 @@ func (r *run) look(line, said string) (Seen, error) {
 			label := n.Label
 			if len(r.c.Pairs) > 1 {
 				label += ":" + p.Both()[1-i].Label
+				states[k][i] = ofThree(states[k][i])
 			}
 			f, err := r.fields(label, n, states[k][i])
 			if err != nil {
@@ -256,6 +261,18 @@ func (r *run) look(line, said string) (Seen, error) {
 func apart(s [2]pair.State) [2]pair.State {
 	if s[0].Conn == "StandAlone" && s[1].Conn == "WFConnection" || s[0].Conn == "WFConnection" && s[1].Conn == "StandAlone" {
 		s[0].Conn, s[1].Conn = "StandAlone", "StandAlone"
+	}
+	return s
+}
+
+// ofThree leaves out what only a kernel learns by way of a third node: that a peer which is away has
+// become Outdated, and which blocks its own Outdated disk lacks.
+func ofThree(s pair.State) pair.State {
+	if !s.Linked() && s.PeerDisk == "Outdated" {
+		s.PeerDisk = "DUnknown"
+	}
+	if s.Disk == "Outdated" {
+		s.OutOfSync = 0
 	}
 	return s
 }
