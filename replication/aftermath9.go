@@ -21,7 +21,6 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 	if m.was.Repl != m.is.Repl && (m.is.Repl.Syncing() || m.was.Repl.Syncing()) || min(m.disk, m.is.Disk) <= state.Failed {
 		w := p.words()
 		w.offered, w.replied, w.crossed, w.stale, w.course = false, false, false, false, courseNone
-		w.gotMore = w.gotMore && m.is.Repl.Syncing()
 	}
 	if min(m.disk, m.is.Disk) <= state.Failed {
 		p.send, p.recv = bitmapSender{}, bitmapReceiver{}

@@ -31,6 +31,7 @@ func (p *PeerDevice) decideAsKernel(role state.Role) {
 // mirror follows a P_STATE; before and was are disk and replication by the one before.
 func (p *PeerDevice) mirror(meets bool, before state.Disk, was state.Repl, role state.Role) {
 	d, w := p.dev, p.words()
+	w.bereft = w.claim == state.Consistent && (w.bereft || before == state.UpToDate)
 	attaches := w.claim == state.Negotiating && before != w.claim
 	if attaches && d.attached() {
 		p.say9(0) // it compares with what it hears next
@@ -152,7 +153,7 @@ func (p *PeerDevice) reconcile(more int64) {
 	case more > 0:
 		w.course = courseGive
 	case more < 0:
-		w.course, w.stale, w.gotMore = courseTake, false, true
+		w.course, w.stale = courseTake, false
 	default:
 		p.doubts = false
 	}

@@ -87,12 +87,12 @@ type dealings struct {
 	needs   uint64 // what the source sent has writes up to here
 	missed  uint64 // it lacked one here
 
-	course  course     // a kernel has decided on a resync
-	stale   bool       // before we got the data elsewhere
-	gotMore bool       // of a lost Primary's writes than we did
-	stable  bool       // it knows that our data are at rest
-	pinged  bool       // it is yet to answer a ping
-	flush   flushAsked // the peer is Primary: what we last asked of it
+	course course     // a kernel has decided on a resync
+	stale  bool       // before we got the data elsewhere
+	bereft bool       // its disk is Consistent because its Primary has gone
+	stable bool       // it knows that our data are at rest
+	pinged bool       // it is yet to answer a ping
+	flush  flushAsked // the peer is Primary: what we last asked of it
 }
 
 // flushAsked is a P_FLUSH_REQUESTS of ours.

@@ -45,7 +45,7 @@ func (p *PeerDevice) theirs() standing.Standing {
 	if n.ours() { // it is yet to hear that there are more than two
 		return s
 	}
-	if s.Disk == state.Consistent && w.gotMore && (w.course == courseTake || p.repl.IsTarget()) {
+	if w.bereft && (w.course == courseTake || p.repl.IsTarget()) {
 		s.Disk = state.UpToDate // it does not say so before it has given us the rest
 	}
 	if s.Disk == state.UpToDate && w.said != nil {
