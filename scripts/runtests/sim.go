@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "fcd75c6876d91990"
-	lives9Digest  = "76ecaf0016339cf2"
-	clusterDigest = "4a451a6fcc847383"
+	lives9Digest  = "b6d7410fcceca082"
+	clusterDigest = "27e108d9af6bfd4d"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
