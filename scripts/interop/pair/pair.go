@@ -141,3 +141,6 @@ func (p *Pair) settled(a, b State) bool {
 func (s State) sees(peer State) bool {
 	return s.PeerRole == peer.Role && s.PeerDisk == peer.Disk
 }
+
+// Down is Cluster.Down for a pair that New has made.
+func (p *Pair) Down() error { return (&Cluster{p.Name, p.Both(), []*Pair{p}}).Down() }
