@@ -340,9 +340,6 @@ func (n *Node) volumeCommand(ctx context.Context, minor uint32, cmd replication.
 
 // NewCurrentUUID is control.Backend.
 func (n *Node) NewCurrentUUID(ctx context.Context, minor uint32, p genl.NewCUUIDParms) control.Result {
-	if p.ForceResync {
-		return control.Fail(genl.SSNotSupported, "--force-resync is not implemented")
-	}
 	return n.volumeCommand(ctx, minor, replication.Command{Kind: replication.CmdNewCurrentUUID, ClearBitmap: p.ClearBitmap, Force: p.ForceResync})
 }
 
