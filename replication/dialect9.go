@@ -45,6 +45,8 @@ type words9 struct {
 	told  uuid9.Said     // what it was told
 	offer wire.StateWord // its P_STATE of the connect transaction, in 8.4's numbers; 0: none yet
 
+	written bool // a node writes to the peer, as last traced
+
 	dealings
 }
 

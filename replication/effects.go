@@ -161,6 +161,7 @@ const (
 	StOutOfSync   // an online verify found differences; Why says where
 	StQuorum      // From/To: 1 if the volume has it
 	StOutrun      // others have gone on without a suspended Primary, which is to be forced to be Secondary
+	StPeerStable  // From/To: 1 if no node writes to the peer
 )
 
 // Transition is one change of state, for the log and for admin events.

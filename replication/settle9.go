@@ -25,10 +25,20 @@ func (c *Core) settle9() {
 			progress := p.watchesProgress()
 			d.place.watches = d.place.watches || progress
 			p.tell(progress)
+			p.traceStability()
 		}
 	}
 	c.tellLost()
 	c.kick = true
+}
+
+// traceStability tells of what no state shows, if the Primary is far away: whether we may promote
+// on the peer's data.
+func (p *PeerDevice) traceStability() {
+	if w, c := p.words(), p.dev.c; w.written != (p.theirs().Writers != 0) {
+		w.written = !w.written
+		c.out.Trace = append(c.out.Trace, Transition{Kind: StPeerStable, Vol: int(p.dev.vol), Conn: int(p.conn.idx), From: bit(w.written), To: bit(!w.written)})
+	}
 }
 
 func (d *Device) settle() {

@@ -14,6 +14,9 @@ func (r *resource) traced(list []replication.Transition, lost uint64) {
 		r.log.Warn().Uint64("lost", lost).Msg("state changes that were not logged")
 	}
 	for _, t := range list {
+		if t.Kind == replication.StPeerStable { // events tell what follows from it
+			continue
+		}
 		r.logTransition(t)
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)

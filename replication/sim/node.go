@@ -214,6 +214,9 @@ func (n *Node) start(fx *replication.Effects) {
 }
 
 func (n *Node) transition(t *replication.Transition) {
+	if t.Kind == replication.StPeerStable { // for who listens to events; nothing follows from it
+		return
+	}
 	from, to := t.Names()
 	if from == "" && to == "" {
 		from, to = fmt.Sprint(t.From), fmt.Sprint(t.To)
