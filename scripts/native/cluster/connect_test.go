@@ -93,6 +93,19 @@ func TestScenario_connect(t *testing.T) {
 	}
 }
 
+func TestScenario_connect_no_volumes(t *testing.T) {
+	c := withoutVolumes(t, 2)
+	for i, n := range c.Nodes {
+		for _, role := range []string{"Primary", "Secondary"} {
+			n.Run("urbdadm", strings.ToLower(role), r0)
+			c.Nodes[1-i].Await("a peer that is "+role, func(s *native.Status) bool { return s.Peers[n.Name].Role == role })
+		}
+	}
+	c.Nodes[0].Run("urbdadm", "disconnect", r0)
+	c.Each(func(n *native.Node) { n.Await("the end of the connection", (*native.Status).Alone) })
+	unbroken(t, c)
+}
+
 func TestScenario_concurrent_disconnect(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: hosts[:3], DiskMB: diskMB})
 	for _, verb := range []string{"disconnect", "del-peer", "disconnect", "del-peer"} {

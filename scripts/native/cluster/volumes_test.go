@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/scripts/guesttest/lab"
 	"github.com/urbd/urbd/scripts/native"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // disksAre waits until all nodes know the state of a volume's disk on each node.
@@ -69,6 +70,23 @@ func TestScenario_add_disk(t *testing.T) {
 			lab.SameData(t, a.Disk(v), n.Disk(v), (diskMB-1)<<20)
 		}
 	}
+	unbroken(t, c)
+}
+
+func TestScenario_add_disk_concurrent(t *testing.T) {
+	c, a, b := two(t, native.Options{Spare: 1, Faults: true})
+	c.Configure(func(o *native.Options) { o.Volumes = 2 })
+	everywhere(c, "create-md", "--force", r0+"/1")
+	a.Run("dd", "if=/dev/urandom", "of="+a.Disk(1).Path, "bs=1M", "count=1", "oflag=direct")
+	held, mend := hold(t, a, 1, wire.PState)
+	everywhere(c, "new-minor", r0+"/1")
+	held()
+	mend()
+	everywhere(c, "attach", r0+"/1")
+	disksAre(c, 1, "Inconsistent", "Inconsistent")
+	a.Run("urbdadm", "new-current-uuid", "--force-resync", r0+"/1")
+	disksAre(c, 1, "UpToDate", "UpToDate")
+	lab.SameData(t, a.Disk(1), b.Disk(1), (diskMB-1)<<20)
 	unbroken(t, c)
 }
 
