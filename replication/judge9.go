@@ -78,6 +78,9 @@ func (d *Device) verdict() (state.Disk, string) {
 	c, pl, doubtful := d.c, &d.place, min(d.disk, state.Consistent)
 	followed := pl.follows
 	pl.follows = false
+	if c.resuming && !d.shows(d.ids.Current()) {
+		return state.Outdated, "applications saw other data"
+	}
 	if d.superseded() {
 		return state.Outdated, "a peer has newer data"
 	}
@@ -163,6 +166,7 @@ func (d *Device) verdictAtRest() (state.Disk, string) {
 		if theirs.Writers != 0 {
 			return d.disk, "" // it is going to tell what has become of its Primary
 		}
+		good = good || p.conn.role == state.Primary && uuid.Same(theirs.Shown, mine.Gen) // its applications wait for these data
 		if !theirs.Whole() || !uuid.Same(mine.Gen, theirs.Gen) {
 			continue
 		}

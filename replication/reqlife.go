@@ -168,6 +168,7 @@ func (c *Core) complete(r *Request) bool {
 	d, all := r.dev, r.local&localOK != 0
 	mine := all && d.disk == state.UpToDate
 	ok := mine || r.good
+	all = all && !r.lacked
 	for i := range c.connections() {
 		if r.net[i]&netMask != 0 && r.net[i]&netOK == 0 {
 			all = false

@@ -28,6 +28,7 @@ type Request struct {
 	alone  bool // we went on without the peers that it was sent to
 	failed bool // a read that the local disk could not serve
 	frozen bool // it was kept while I/O was suspended
+	lacked bool // a peer did not get it that has been removed since
 	tries  uint8
 
 	local rq

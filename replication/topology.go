@@ -154,8 +154,10 @@ func (c *Core) delPeer(cmd *Command) {
 	}
 	c.tl.walk(func(r *Request) bool {
 		if s := r.net[n.idx]; s&netMask != 0 && s&netDone == 0 {
+			r.lacked = true
 			c.mod(r, r.dev.peers[n.idx], connectionLostWhilePending)
 		} else {
+			r.lacked = r.lacked || s&netMask != 0 && s&netOK == 0
 			r.net[n.idx] = 0
 		}
 		return true

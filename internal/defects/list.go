@@ -53,7 +53,7 @@ var All = []Defect{
 	{"cluster-retry-forgotten", "a transaction that met another is not tried again", ""},
 	{"cluster-primaries-uncounted", "a second Primary is allowed where only third nodes see the first", ""},
 	{"cluster-lost-excused", "a node that was lost counts as one that left in order", ""},
-	{"cluster-quorum-unchecked", "requests go on without quorum", ""},
+	{"cluster-minority-enough", "a node's own vote counts three times", ""},
 	{"cluster-redundancy-miscounted", "any disk counts for quorum-minimum-redundancy", ""},
 	{"cluster-no-generation", "no generation begins when a peer is lost", ""},
 	{"cluster-descent-lost", "a target does not take over what its source stems from", ""},

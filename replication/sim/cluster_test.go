@@ -303,3 +303,76 @@ func TestClusterSecondHand(t *testing.T) {
 		c.CheckSettled()
 	})
 }
+
+// What a rival says in a handshake that comes to nothing does not count.
+func TestRivalsGenerationIsNotTaken(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB, nC)
+		s.primary(nB)
+		s.write(nB, 0, 2)
+		s.healAll()
+		s.Run(5 * Second)
+		s.expect(s.vol(nA).gen() != s.vol(nB).gen(), "old data have the new generation")
+		s.secondary(nA)
+	}, majority)
+}
+
+// A write that a peer lacks needs a new generation, also if that peer is removed meanwhile.
+func TestWriteThatARemovedPeerLacks(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.link(nA, nB).Cut()
+		s.vol(nC).disk.stick(Second)
+		op := s.submit(nA, replication.OpWrite, 1)
+		s.delPeer(s.Nodes[nA], s.Nodes[nB])
+		s.ends(op, 0)
+		s.expect(s.vol(nA).gen() != s.vol(nB).gen(), "no generation was begun")
+		s.addPeer(s.Nodes[nA], s.Nodes[nB])
+	})
+}
+
+// The next engine of a Primary goes on with the data that applications saw: not with an older disk
+// of its own, and with a peer's also if that is Outdated.
+func TestNextEngineFindsItsData(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nA, detaching)
+		s.write(nA, 0, 2)
+		s.replaceEngine(s.Nodes[nA])
+		s.heal(nA, nB, nC)
+		s.Run(Second)
+		s.isolate(s.Nodes[nA])
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.cut(nA, nB, nC)
+		s.refuses(nA, promotion)
+		s.cut(nB, nC)
+		s.do(nB, command{Kind: replication.CmdOutdate})
+		s.heal(nA, nB)
+		s.await("it is Primary again", func() bool { s.resumeAll(); return !s.resuming[s.Nodes[nA]] })
+		s.write(nA, 2, 1)
+	})
+}
+
+// Each node that has data refuses one whose disk is too small for them.
+func TestSmallDiskIsRefused(t *testing.T) {
+	for seed := range uint64(10) {
+		s := &stage{Cluster: NewCluster(seed, 3, DefaultPair())}
+		run(t, s.World, func() {
+			small := s.Nodes[nC]
+			small.vols = nil
+			small.AddVolume(0, s.Conf.Sectors/2, s.Conf.MD, 2)
+			s.Up(s.Nodes[nA])
+			s.Up(s.Nodes[nB])
+			s.heal(nA, nB)
+			s.do(nA, byForce)
+			s.are(state.UpToDate, nB)
+			s.Up(small)
+			s.Run(10 * Second)
+			s.expect(s.conn(nA, nC).State == state.StandAlone && s.conn(nB, nC).State == state.StandAlone, "it is not refused")
+			s.write(nA, 0, 1)
+		})
+	}
+}

@@ -82,13 +82,14 @@ func (s *saga) promote(n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdPrimary})
 		return
 	}
-	if len(s.inUse()) > 0 {
+	others := len(s.inUse()) > 0
+	if others && n.vols[0].Disk() != state.Outdated { // one that knows of a Primary far away is to be refused
 		return
 	}
 	r := n.Command(replication.Command{Kind: replication.CmdPrimary})
 	s.Wait(200*Second, "the promotion is answered", func() bool { return r.Done })
 	for _, v := range n.vols {
-		if r.OK() && !s.descent.stems(v.shown(), s.descent.truth[v.num]) {
+		if r.OK() && (others || !s.descent.stems(v.shown(), s.descent.truth[v.num])) {
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary})
 			return
 		}

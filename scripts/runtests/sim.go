@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "fcd75c6876d91990"
 	lives9Digest  = "b6d7410fcceca082"
-	clusterDigest = "27e108d9af6bfd4d"
+	clusterDigest = "5405b1a531104aba"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

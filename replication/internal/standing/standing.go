@@ -134,7 +134,7 @@ func Serves(source, target *Standing) bool {
 	switch {
 	case source.Disk != state.UpToDate:
 		return false
-	case bits.OnesCount64(uint64(source.Writers)) > 1 && !target.Is(Leads):
+	case bits.OnesCount64(uint64(source.Writers)) > 1 && !(source.Is(Leads) && target.Is(Leads)):
 		return false // stamps can't tell when both have the writes of both
 	case source.Is(Leads):
 		return target.Writers&^source.Writers == 0
