@@ -61,6 +61,10 @@ func (w wish) change9(peer int) twopc.Change {
 		ch.Mask, ch.Value = uint32(wire.StateRole), uint32(wire.StateWord(0).WithRole(uint8(state.Secondary)))
 		return ch
 	}
+	if w.kind == wantAttach {
+		ch.Mask, ch.Value = uint32(wire.StateDisk), uint32(wire.StateWord(0).WithDisk(uint8(state.Negotiating)))
+		return ch
+	}
 	mask, value := w.words84()
 	switch w.kind {
 	case wantFullSyncSource, wantFullSyncTarget:

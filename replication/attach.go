@@ -74,6 +74,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		d.attached9()
 	}
 	c.request("attach", d.leaveAttaching)
+	d.attachBesideKernels()
 	d.meta.sync(func(ok bool) {
 		if !ok { // nobody closes the disk before its I/O has ended
 			c.when(func() bool { return d.disk == state.Diskless }, func() {
@@ -83,6 +84,26 @@ func (d *Device) adoptDisk(cmd *Command) {
 		}
 		c.reply(cmd.ID, state.SSSuccess, "")
 	})
+}
+
+// attachBesideKernels tells nodes of kernel DRBD 9 of the disk once more, behind a transaction: they
+// compare with no other. If that fails, attachTimer has a new connection compare.
+func (d *Device) attachBesideKernels() {
+	kernel := func(p *PeerDevice) bool { return p.conn.nine() && !p.conn.ours() }
+	tell := func(rv state.RV) {
+		for p := range d.members() {
+			if rv.OK() && kernel(p) {
+				p.sendUUIDs(d.passedOn())
+				p.sendState()
+			}
+		}
+	}
+	for p := range d.members() {
+		if kernel(p) && p.disk >= state.Inconsistent {
+			d.c.askPeer(p.conn, p, wish{kind: wantAttach}, tell)
+			return
+		}
+	}
 }
 
 // misfit says why the meta data of a disk don't fit, "" if they do.

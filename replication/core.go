@@ -110,6 +110,7 @@ const (
 	wantVolumeGone
 	wantDetach
 	wantDisconnect
+	wantAttach // only kernel DRBD 9 is asked
 )
 
 // waiter is a step of something an administrator wants that has to wait for

@@ -53,6 +53,8 @@ type Device struct {
 	unseen     uint64           // a generation that nobody saw anything of: the disk failed as it was written
 	seen       uint64           // while a new generation is being written: the one that applications have seen
 	strayed    bool             // writes were done, ours or a peer's, while there was no disk
+	usedDisk   bool             // we had one since we became Primary
+	named      *words9          // the connection over which a kernel was told a generation since it went
 	passed     uint64           // generation of the disk that we let go last, if an UpToDate peer had all of it
 	whole      uint64           // generation of our disk, if it came back with all that was answered without it
 	negotiated state.Disk       // what a Negotiating disk is by its meta data

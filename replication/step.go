@@ -68,6 +68,9 @@ func (c *Core) Ready() *Effects {
 		c.settle9()
 		c.startMeta() // may end jobs at once, and so let other things start
 	}
+	for _, d := range c.vols {
+		d.nameGeneration()
+	}
 	c.closeEpochs()
 	c.sendPeerAcks9()
 	done := c.out

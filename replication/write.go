@@ -42,6 +42,7 @@ func (c *Core) mayWrite9(r *Request) bool {
 // submitWrite sends a write to the peers and to the local disk.
 func (c *Core) submitWrite(r *Request) {
 	d := r.dev
+	d.nameGeneration()
 	remote := c.replicate(r)
 	local := d.disk >= state.Inconsistent
 	if !local && !remote {

@@ -116,7 +116,7 @@ func (c *PairConfig) speak(level uint32) {
 		return
 	}
 	if c.Level = level; level >= 110 {
-		c.Features |= wire.FF2PCV2
+		c.Features |= wire.FF2PCV2 | wire.FFStanding
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "fcd75c6876d91990"
-	lives9Digest  = "b6d7410fcceca082"
+	lives9Digest  = "76ecaf0016339cf2"
 	clusterDigest = "5405b1a531104aba"
 )
 
