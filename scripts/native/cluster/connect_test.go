@@ -136,6 +136,51 @@ func TestScenario_connect_abort(t *testing.T) {
 	replicates(t, c, 2)
 }
 
+func TestScenario_connect_differing_sizes(t *testing.T) {
+	large := func(t *testing.T) (c *native.Cluster, a, b, small *native.Node) {
+		c = unconnected(t, 3, native.Options{})
+		a, b, small = c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		for _, n := range c.Nodes[:2] {
+			n.Run("urbdadm", "wipe-md", "--force", r0)
+			n.Disk(0).Grow(2*diskMB, 0)
+			n.Run("urbdadm", "create-md", "--force", r0)
+			n.Run("urbdadm", "up", r0)
+		}
+		a.Await("beta", func(s *native.Status) bool { return !apart(b)(s) })
+		return c, a, b, small
+	}
+	t.Run("empty", func(t *testing.T) {
+		c, a, _, small := large(t)
+		small.Run("urbdadm", "up", r0)
+		disksAre(c, 0, "Inconsistent", "Inconsistent", "Inconsistent") // sizes are agreed on
+		a.Run("urbdadm", "primary", "--force", r0)
+		replicates(t, c, 0)
+		for _, n := range c.Nodes {
+			if size, want := n.Figures(0).Size, small.Figures(0).Size; size != want || size > diskMB<<10 {
+				t.Errorf("%s has %d KiB, the small node %d", n.Name, size, want)
+			}
+		}
+		unbroken(t, c)
+	})
+	t.Run("with data", func(t *testing.T) {
+		c, a, b, small := large(t)
+		a.Run("urbdadm", "primary", "--force", r0)
+		b.Await("the data", (*native.Status).UpToDate)
+		small.Run("urbdadm", "up", r0)
+		for _, n := range c.Nodes[:2] {
+			lab.Eventually(t, 30*time.Second, n.Name+" and the small node part", func() error {
+				if here, there := n.Run("urbdadm", "cstate", r0+":"+small.Name), small.Run("urbdadm", "cstate", r0+":"+n.Name); !strings.Contains(here+there, "StandAlone") {
+					return fmt.Errorf("%q, %q", here, there)
+				}
+				return nil
+			})
+			if f := n.Figures(0); f.Size <= diskMB<<10 || f.PeerDisk != "UpToDate" {
+				t.Errorf("%s: %+v", n.Name, f)
+			}
+		}
+	})
+}
+
 // BenchmarkTwoPhaseCommit is a promotion that six peers have to agree to, from the start of
 // urbdsetup to its end.
 func BenchmarkTwoPhaseCommit(b *testing.B) {

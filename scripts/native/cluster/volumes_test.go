@@ -100,7 +100,7 @@ func TestScenario_max_peers_differ(t *testing.T) {
 		c.Nodes[i].Run("urbdadm", "create-md", "--force", "--max-peers="+slots, r0)
 	}
 	everywhere(c, "up", r0)
-	meshed(c)
+	disksAre(c, 0, "Inconsistent", "Inconsistent", "Inconsistent") // sizes are agreed on
 	a.Run("urbdadm", "primary", "--force", r0)
 	c.InSync()
 	var load native.Load
