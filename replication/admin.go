@@ -38,6 +38,11 @@ func (c *Core) onCommand(cmd *Command) {
 		c.resumePrimary(cmd)
 	case CmdSecondary:
 		c.demote(cmd)
+	case CmdBeginReading:
+		c.beginReading(cmd)
+	case CmdEndReading:
+		c.reading = false
+		c.reply(cmd.ID, state.SSSuccess, "")
 	case CmdHandOver:
 		c.handOver(cmd)
 	case CmdSuspendIO:
@@ -84,6 +89,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.adminNewCurrent(cmd)
 	case CmdResize:
 		d.resize(cmd)
+	case CmdAdmit:
+		d.answerKnock(cmd)
 	case CmdPin:
 		d.pin(cmd)
 	default:

@@ -43,6 +43,9 @@ const (
 	CmdResumePrimary          // Exposed: the engine before us was Primary; before CmdConnect, and CmdPrimary follows
 	CmdHandOver               // the engine will be stopped, another goes on with the block devices: drain
 	CmdForgetPeer             // Peer, which is not configured
+	CmdBeginReading           // applications read, also while we are Secondary
+	CmdEndReading             // they have gone
+	CmdAdmit                  // Vol, Refused: the answer to Effects.Knock
 )
 
 // Shown is what applications saw of a volume.
@@ -68,6 +71,7 @@ type Command struct {
 	NoResync    bool
 	Client      bool // new volume, detach: it is meant to have no disk
 	Asked       bool // the answer to Effects.Resize
+	Auto        bool // primary: an opener wants it, no administrator
 	Undo        bool // secondary: the promotion before came to nothing, nobody had a device to open
 	Size        unit.Sector
 	Start, Stop unit.Sector   // of an online verify; VerifyFrom: where the last one stopped, at the end of the volume
@@ -79,6 +83,7 @@ type Command struct {
 	Disk     *DiskConf
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
+	Refused  *Knock // nil: it was granted
 }
 
 func (cmd *Command) dds() (dds uint16) {
@@ -124,4 +129,11 @@ type Capacity struct {
 // since a peer resizes the volume. The answer is CmdResize with Asked.
 type Resize struct {
 	Vol int
+}
+
+// Knock tells the shell that a request waits at a Secondary. The answer is one CmdAdmit, after
+// CmdPrimary or CmdBeginReading if the request is to be served.
+type Knock struct {
+	Vol   int
+	Write bool
 }

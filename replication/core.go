@@ -48,6 +48,8 @@ type Core struct {
 	handed   bool // the next core goes on: our meta data are those of a node without writes in flight
 	failIO   bool // requests fail, since secondary --force until the next promotion
 	resuming bool // a Primary's engine died: its device waits for this core to be Primary again
+	reading  bool // applications read, whatever the role
+	probing  int  // readers that wait for a Primary's sign of life
 	handlers []handlerWait
 	serial   uint32 // of IOIDs that are not of a pool
 
@@ -185,7 +187,7 @@ func (c *Core) ConnOf(node uint8) (ConnIndex, bool) {
 	return n.idx, true
 }
 
-// Primary tells the role; the shell shows disks while it is Primary.
+// Primary tells the role.
 func (c *Core) Primary() bool { return c.role == state.Primary }
 
 // inUse tells whether applications have the volumes open, or will go on with

@@ -64,6 +64,9 @@ func (d *Device) admit(r *Request) bool {
 		return false
 	}
 	if c.role != state.Primary || c.failIO || c.failsWithoutQuorum() || r.end() > d.size {
+		if c.role != state.Primary && c.cfg.AskAccess && !c.failIO && r.end() <= d.size {
+			return d.admitOnSecondary(r)
+		}
 		r.errno = errIO
 		c.finish(r)
 		return true

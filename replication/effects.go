@@ -21,6 +21,7 @@ type Effects struct {
 	Reply    []Reply
 	Handler  []Handler
 	Resize   []Resize
+	Knock    []Knock
 	Trace    []Transition
 }
 
@@ -34,6 +35,7 @@ func (e *Effects) reset() {
 	e.Reply = e.Reply[:0]
 	e.Handler = e.Handler[:0]
 	e.Resize = e.Resize[:0]
+	e.Knock = e.Knock[:0]
 	e.Trace = e.Trace[:0]
 }
 

@@ -47,6 +47,9 @@ func (c *Core) peerPromotes(n *Connection, p *PeerDevice, raises bool) state.RV 
 	if rv := c.states().PeerMayPromote(int(n.idx)); !rv.OK() {
 		return rv
 	}
+	if c.readerInWay(n) {
+		return state.SSPrimaryReader
+	}
 	c.request("peer promotes", func(s *resource.State) {
 		n.of(s).Role = state.Primary
 		if raises && !c.cluster.is {

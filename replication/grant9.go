@@ -229,6 +229,9 @@ func (p *PeerDevice) mayGrant(w wish) state.RV {
 	vol, conn := p.at()
 	switch w.kind {
 	case wantPrimary:
+		if p.dev.c.readerInWay(p.conn) {
+			return state.SSPrimaryReader
+		}
 		return s.PeerMayPromote(conn)
 	case wantFullSyncSource, wantFullSyncTarget:
 		return s.MayFullSync(vol, conn, w.kind == wantFullSyncTarget)

@@ -46,8 +46,9 @@ func (d *Device) shownRanges(l *QueueLimits, attached bool) {
 	if attached {
 		discard = minBytes(discard, l.MaxDiscard)
 	}
+	early := d.c.cfg.AskAccess && !d.c.inUse() // a Secondary's disk is made anew for a peer that takes less
 	for _, n := range d.c.connections() {
-		if n != nil {
+		if n != nil && (n.version != 0 || !early) {
 			discard = min(discard, n.maxDiscard())
 		}
 	}

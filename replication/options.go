@@ -192,6 +192,8 @@ type Config struct {
 
 	// AskSize has Effects.Resize asked before a peer's resize is followed.
 	AskSize bool
+	// AskAccess has Effects.Knock asked before a request fails for want of the role.
+	AskAccess bool
 
 	// LocalFlush has a flush return when it is done here, as DRBD's does: where a Primary is
 	// gone for good and its peer lost power, the peer may lack what was flushed.

@@ -27,11 +27,11 @@ func (c *Core) submitRead(r *Request) {
 // noData answers a request that no disk can serve, or keeps it
 // (on-no-data-accessible).
 func (c *Core) noData(r *Request) {
-	if c.cluster.is && !c.failIO && (c.suspended() || r.dev.place.closed) {
+	if c.cluster.is && c.inUse() && !c.failIO && (c.suspended() || r.dev.place.closed) {
 		c.backToDoor(r)
 		return
 	}
-	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO && !r.dev.unreadable() {
+	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO && c.inUse() && !r.dev.unreadable() {
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 		c.backToDoor(r)
 		return

@@ -48,6 +48,7 @@ type rig struct {
 	sent     []Outbound
 	handlers []Handler
 	done     []Completion
+	knocks   []Knock
 	replies  map[uint64]state.RV
 	answers  map[uint64]int
 	bufs     map[BufID]string // what was handed to the core, and for what
@@ -142,6 +143,7 @@ func (r *rig) carryOut(fx *Effects) {
 		}
 	}
 	r.done = append(r.done, fx.Complete...)
+	r.knocks = append(r.knocks, fx.Knock...)
 	r.handlers = append(r.handlers, fx.Handler...)
 	for _, h := range fx.Handler {
 		if strings.HasPrefix(h.Name, "before-resync") && !r.holdBefore {

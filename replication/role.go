@@ -183,6 +183,9 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
 	}
+	if rv.OK() && m.cmd.Auto {
+		rv = c.mayGoOn()
+	}
 	m.raised = map[*Device]bool{}
 	for _, k := range raises {
 		m.raised[c.vols[k]] = true

@@ -17,8 +17,10 @@ type Status struct {
 	SuspNoData  bool
 	SuspFencing bool
 	SuspQuorum  bool
-	FailIO      bool // since secondary --force until the next promotion
-	Cluster     bool // the resource is known to have more than two nodes
+	FailIO      bool     // since secondary --force until the next promotion
+	Cluster     bool     // the resource is known to have more than two nodes
+	MayRead     state.RV // what an opener for reading would be told
+	MayWrite    state.RV // one for writing, unless a peer objects
 	WriteOrder  string
 	Devices     []DeviceStatus
 	Conns       []ConnStatus
@@ -104,7 +106,7 @@ func (c *Core) Status() *Status {
 	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Role: c.role,
 		SuspUser: c.susp&SuspUser != 0, SuspNoData: c.susp&SuspNoData != 0, SuspFencing: c.susp&SuspFencing != 0,
 		SuspQuorum: c.susp&SuspQuorum != 0 || c.noQuorum && c.cfg.Options.Quorum.Suspend && !c.failIO, // DRBD says so of a Secondary, too
-		FailIO:     c.failIO, Cluster: c.cluster.is}
+		FailIO:     c.failIO, Cluster: c.cluster.is, MayRead: c.mayRead(), MayWrite: c.mayWrite()}
 	for _, d := range c.vols {
 		s.Devices = append(s.Devices, d.status())
 	}

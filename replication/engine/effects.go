@@ -35,6 +35,9 @@ func (e *Engine) start(fx *replication.Effects) {
 	for _, x := range fx.Resize {
 		go e.cfg.Resize(x)
 	}
+	for _, k := range fx.Knock {
+		go e.cfg.Knock(e, k)
+	}
 	e.tracer.put(fx.Trace)
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))

@@ -36,6 +36,10 @@ type Config struct {
 	// with Asked is the answer. nil if the core was made without AskSize.
 	Resize func(replication.Resize)
 
+	// Knock is called, in a goroutine, when a request waits at a Secondary: CmdAdmit to
+	// that engine is the answer. nil if the core was made without AskAccess.
+	Knock func(*Engine, replication.Knock)
+
 	// Refused is told, in a goroutine, of a request that was failed since engines
 	// before died with it. It may be nil.
 	Refused func(vol uint16, r Request)
