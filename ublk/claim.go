@@ -107,6 +107,9 @@ func claim(path string) (fd int, holders []Holder, err error) {
 	return fd, holders, err
 }
 
+// unknownHolder has the disk exclusively, and is in no list.
+var unknownHolder = Holder{Comm: "?", How: "claimed by an unknown user"}
+
 // tryClaim is one try. O_RDONLY, so that closing is no event for udev.
 func tryClaim(path string) (int, []Holder, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
@@ -124,7 +127,7 @@ func tryClaim(path string) (int, []Holder, error) {
 		err2 = errors.Join(err2, unix.Close(fd))
 	}
 	if err == unix.EBUSY && len(holders) == 0 {
-		holders = []Holder{{Comm: "?", How: "claimed by an unknown user"}}
+		holders = []Holder{unknownHolder}
 	}
 	return -1, holders, err2
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,10 +21,24 @@ type Openers struct {
 	disks  map[string]watched // by path
 	count  string             // path of the driver's reference count: openers by whatever node, and mounts
 	refs   string             // what it was
-	open   map[uint64]bool    // numbers of the block devices that were open at the last look
+	open   map[uint64]Use     // by number: block devices that were open at the last look
+	looked time.Time          // when that was
 	stale  bool               // a disk may have been opened or closed since
 	stirs  uint64             // how often that was so
+
+	stirred chan struct{}
 }
+
+// Use is how a disk is used.
+type Use struct {
+	Open       bool // by whatever means
+	Descriptor bool // a process has one
+	Writable   bool // one of them is for writing
+}
+
+// lookAgain is how long a look counts: the driver's count is the same
+// after one user came and another went.
+const lookAgain = 10 * time.Second
 
 type watched struct {
 	watch int // the same while the node is
@@ -36,7 +51,7 @@ func NewOpeners() *Openers {
 	if err != nil {
 		fd = -1
 	}
-	return &Openers{events: fd, disks: map[string]watched{}, count: "/sys/module/ublk_drv/refcnt"}
+	return &Openers{events: fd, stirred: make(chan struct{}, 1), disks: map[string]watched{}, count: "/sys/module/ublk_drv/refcnt"}
 }
 
 // Close ends the watch.
@@ -56,24 +71,38 @@ func (o *Openers) Close() error {
 // and its children, the server and its helpers. Unlike Holders it follows no path that
 // is not below /dev, and does not hang.
 func (o *Openers) InUse(paths []string) map[string]bool {
+	used := map[string]bool{}
+	for path, use := range o.Uses(paths) {
+		used[path] = use.Open
+	}
+	return used
+}
+
+// Uses is InUse, and says how.
+func (o *Openers) Uses(paths []string) map[string]Use {
+	if len(paths) == 0 {
+		return nil
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.stir()
 	o.watch(paths)
-	if o.stale {
-		o.open, o.stale = openDevices(), false
+	if o.stale || time.Since(o.looked) > lookAgain {
+		o.open, o.looked, o.stale = openDevices(), time.Now(), false
 	}
 	kernels := map[uint64]bool{}
 	mountedDevices("/proc/self/mountinfo", kernels)
 	swapDevices(kernels)
-	used := map[string]bool{}
+	used := map[string]Use{}
 	for _, path := range paths {
 		d, there := o.disks[path]
 		if !there {
 			continue
 		}
 		above, _ := stacked(d.devs) // what can't be read is gone
-		used[path] = len(above) > 0 || slices.ContainsFunc(d.devs, func(dev uint64) bool { return o.open[dev] || kernels[dev] })
+		use := o.open[d.devs[0]]
+		use.Open = len(above) > 0 || slices.ContainsFunc(d.devs, func(dev uint64) bool { return o.open[dev].Open || kernels[dev] })
+		used[path] = use
 	}
 	return used
 }
@@ -90,7 +119,11 @@ func (o *Openers) Changes() uint64 {
 // stir notes whether a disk may have been opened or closed since the last time.
 func (o *Openers) stir() {
 	refs, err := os.ReadFile(o.count) // a driver that is built in has none
-	if o.happened() || err != nil || string(refs) != o.refs {
+	happened := o.happened() || string(refs) != o.refs
+	if happened {
+		o.ring()
+	}
+	if happened || err != nil || o.events < 0 {
 		o.stale = true
 		o.stirs++
 	}
@@ -120,7 +153,7 @@ func (o *Openers) watch(paths []string) {
 // happened takes all events that are there.
 func (o *Openers) happened() (some bool) {
 	if o.events < 0 {
-		return true
+		return false
 	}
 	var buf [4096]byte
 	for {
@@ -134,8 +167,8 @@ func (o *Openers) happened() (some bool) {
 
 // openDevices looks at the descriptors of all processes, at the mounts of each mount
 // namespace and at loop devices.
-func openDevices() map[uint64]bool {
-	open, seen := map[uint64]bool{}, map[string]bool{}
+func openDevices() map[uint64]Use {
+	uses, open, seen := map[uint64]Use{}, map[uint64]bool{}, map[string]bool{}
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		dir := "/proc/" + e.Name()
@@ -144,8 +177,8 @@ func openDevices() map[uint64]bool {
 		}
 		devs := descriptors(dir)
 		if len(devs) > 0 && parent(dir) != os.Getpid() {
-			for _, dev := range devs {
-				open[dev] = true
+			for _, d := range devs {
+				uses[d.dev] = Use{Open: true, Descriptor: true, Writable: d.writable || uses[d.dev].Writable}
 			}
 		}
 		if ns, err := os.Readlink(dir + "/ns/mnt"); err == nil && !seen[ns] {
@@ -158,11 +191,21 @@ func openDevices() map[uint64]bool {
 		text, _ := os.ReadFile(f)
 		addNode(strings.TrimSpace(string(text)), open)
 	}
-	return open
+	for dev := range open {
+		if !uses[dev].Open {
+			uses[dev] = Use{Open: true}
+		}
+	}
+	return uses
 }
 
-// descriptors are the numbers of the block devices that a process has open.
-func descriptors(proc string) (devs []uint64) {
+type descriptor struct {
+	dev      uint64
+	writable bool
+}
+
+// descriptors are the block devices that a process has open.
+func descriptors(proc string) (devs []descriptor) {
 	fds, _ := os.ReadDir(proc + "/fd")
 	for _, fd := range fds {
 		link := filepath.Join(proc, "fd", fd.Name())
@@ -171,7 +214,8 @@ func descriptors(proc string) (devs []uint64) {
 		}
 		var st unix.Stat_t // by the link: the path may be another namespace's
 		if unix.Stat(link, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK {
-			devs = append(devs, st.Rdev)
+			var mode unix.Stat_t // a link's rights are the descriptor's mode
+			devs = append(devs, descriptor{st.Rdev, unix.Lstat(link, &mode) == nil && mode.Mode&unix.S_IWUSR != 0})
 		}
 	}
 	return devs

@@ -213,13 +213,17 @@ func Written(id int) (uint64, error) {
 // others are the holders that are no helpers like this one.
 func others(holders []Holder) []Holder { return slices.DeleteFunc(holders, leftBehind) }
 
-// leftBehind tells whether a holder is a helper like this one, which was told to let
-// go, and ends when the pages are written that we wait for, too.
+// leftBehind tells whether a holder is a helper like this one: the same program for the same
+// disk, whatever its verb. It ends when the pages are written that we wait for, too.
 func leftBehind(h Holder) bool {
 	if h.PID == 0 || h.How != "open" {
 		return false
 	}
 	his, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", h.PID))
 	ours, err2 := os.ReadFile("/proc/self/cmdline")
-	return err == nil && err2 == nil && len(his) > 0 && bytes.Equal(his, ours)
+	return err == nil && err2 == nil && len(his) > 0 && slices.Equal(withoutVerb(his), withoutVerb(ours))
+}
+
+func withoutVerb(cmdline []byte) []string {
+	return slices.DeleteFunc(strings.Split(string(cmdline), "\x00"), func(arg string) bool { return strings.HasSuffix(arg, "-disk") })
 }

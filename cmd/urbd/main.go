@@ -71,6 +71,12 @@ func main() {
 	case command == "write-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeWriteOut(args[1], os.Stdin, os.Stdout))
+	case command == "idle-disk" && len(args) == 2:
+		leaveUnit()
+		exit(ublk.ServeIdle(args[1], os.Stdin, os.Stdout))
+	case (command == "seal-disk" || command == "unseal-disk") && len(args) == 2:
+		leaveUnit()
+		exit(ublk.ServeSeal(args[1], command == "seal-disk", os.Stdin, os.Stdout))
 	case command == "tune-disk" && len(args) == 3:
 		exit(tuneDisk(args[1], args[2]))
 	case command == node.KeepSockets && len(args) == 1:
@@ -122,7 +128,7 @@ func tuneDisk(id, timeout string) error {
 		return err
 	}
 	leaveUnit()
-	return errors.Join(ublk.Unseal(n), ublk.SetScheduler(n, "none"), ublk.SetIOTimeout(n, d))
+	return errors.Join(ublk.SetScheduler(n, "none"), ublk.SetIOTimeout(n, d))
 }
 
 // flags are the options that the daemon and its successor have.

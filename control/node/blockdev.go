@@ -26,13 +26,14 @@ func sectors(n uint64) unit.Sector { return unit.Sector(n) }
 // the resource's turn changes it.
 type blockDevice struct {
 	id         int
-	registered bool        // in the node's registry, by us
-	live       bool        // started, or recovered by this daemon
-	served     bool        // the engine of now has its queue
-	waits      bool        // END_USER_RECOVERY was not sent yet
-	halted     bool        // stopped: nobody can open it any more
-	size       unit.Sector // that the kernel knows, 0: of a daemon before us
-	dropped    bool        // who has it open is not waited for
+	registered bool    // in the node's registry, by us
+	live       bool    // started, or recovered by this daemon
+	served     bool    // the engine of now has its queue
+	waits      bool    // END_USER_RECOVERY was not sent yet
+	halted     bool    // stopped: nobody can open it any more
+	shape      shape   // changed under the resource's mu
+	outlook    outlook // the same
+	dropped    bool    // who has it open is not waited for
 }
 
 // ioTimeout is the request timer of a disk: how soon the kernel finds out that
@@ -72,6 +73,8 @@ func taken(ctx context.Context, ctl driver, v *volume, why error) error {
 	switch {
 	case err != nil:
 		return err
+	case info.SrvPID < 0:
+		return fmt.Errorf("ublk device %d is stopped, and keeps its number while somebody has it open, as after secondary --force: close or unmount it", v.minor)
 	case info.SrvPID > 0 && unix.Kill(int(info.SrvPID), 0) == nil:
 		return fmt.Errorf("ublk device %d is served by process %d: give the volume another minor", v.minor, info.SrvPID)
 	}
@@ -216,6 +219,17 @@ func (r *resource) setDevice(v *volume, dev *blockDevice, tag uint64) {
 	r.mu.Lock()
 	v.dev, v.tag = dev, tag
 	r.mu.Unlock()
+}
+
+// drop notes that the users of some devices are not to be waited for.
+func (r *resource) drop(vols ...*volume) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range vols {
+		if v.dev != nil {
+			v.dev.dropped = true
+		}
+	}
 }
 
 func newTag() uint64 {

@@ -48,12 +48,19 @@ func (n *testNode) exists(parts ...string) bool {
 	return err == nil
 }
 
-func TestPrimaryHasADevice(t *testing.T) {
+// noDevice tells whether nothing is there of the block device, between two tries to make it.
+func (n *testNode) noDevice() (none bool) {
+	n.change(context.Background(), "r", func(*resource) control.Result {
+		none = n.ublk.count() == 0 && !n.exists("dev", "ublkb100") && !n.registered(100)
+		return control.OK()
+	})
+	return none
+}
+
+func TestDeviceLastsAsItsMinor(t *testing.T) {
 	n := alone(t)
 	ctx := context.Background()
-	if n.ublk.count() != 0 || n.exists("dev", "ublkb100") {
-		t.Error("a Secondary has a block device")
-	}
+	tag := n.live(100).info.SrvFlags
 	must(t, "primary", n.Primary(ctx, "r", false))
 	d := n.live(100)
 	if want := uint32(uapi.AttrVolatileCache | uapi.AttrFUA); d.param.Basic.Attrs&want != want {
@@ -74,12 +81,16 @@ func TestPrimaryHasADevice(t *testing.T) {
 		t.Error("the disk is not registered")
 	}
 	must(t, "secondary", n.Secondary(ctx, "r", false))
-	if n.ublk.count() != 0 || n.ublk.held != 0 || n.exists("dev", "ublkb100") || n.registered(100) {
-		t.Error("something is left of the block device")
-	}
 	must(t, "detach", n.Detach(ctx, 100, genl.DetachParms{}))
 	if n.exists("minors", "100") {
 		t.Error("the minor's file is left")
+	}
+	if n.live(100).info.SrvFlags != tag {
+		t.Error("the device was replaced")
+	}
+	must(t, "del-minor", n.DelMinor(ctx, 100))
+	if !n.noDevice() || n.ublk.held != 0 {
+		t.Error("something is left of the block device")
 	}
 }
 
@@ -89,17 +100,22 @@ func TestNoDevice(t *testing.T) {
 	n := alone(t)
 	ctx := context.Background()
 	for _, step := range []string{"set-params", "open", "start", "born"} {
-		n.ublk.failOnce(step)
+		n.change(ctx, "r", func(*resource) control.Result { // not within a try
+			n.ublk.change(func() { n.ublk.broken = step })
+			return control.OK()
+		})
+		must(t, "secondary --force", n.Secondary(ctx, "r", true)) // takes the device away
 		if r := n.Primary(ctx, "r", false); r.Succeeded() {
 			t.Errorf("%s: promotion succeeded", step)
 		}
-		if n.ublk.count() != 0 || n.exists("dev", "ublkb100") || n.registered(100) {
+		if !n.noDevice() {
 			t.Errorf("%s: something is left", step)
 		}
 		if role := n.Snapshot()[0].Info.Role; role != genl.RoleSecondary {
 			t.Errorf("%s: %v", step, role)
 		}
 	}
+	n.ublk.change(func() { n.ublk.broken = "" })
 	must(t, "primary", n.Primary(ctx, "r", false))
 	n.live(100)
 }
@@ -134,7 +150,7 @@ func TestDemotionRefused(t *testing.T) {
 		t.Error("status says that the volume is open")
 	}
 	n.ublk.failOnce("stop")
-	if r := n.Secondary(ctx, "r", false); r.Succeeded() || n.ublk.held != 0 {
+	if r := n.DelMinor(ctx, 100); r.Succeeded() || n.ublk.held != 0 {
 		t.Errorf("%+v, %d claims are left", r, n.ublk.held)
 	}
 	n.live(100)
@@ -154,14 +170,14 @@ func TestSecondVolumeFails(t *testing.T) {
 	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, control.NewDeviceConf()))
 	c := control.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = other.file, other.file, genl.MetaInternal
-	must(t, "attach", n.Attach(ctx, 101, c))
 	n.ublk.mu.Lock()
 	n.ublk.devs[101] = &fakeDevice{} // somebody else's
 	n.ublk.mu.Unlock()
+	must(t, "attach", n.Attach(ctx, 101, c))
 	if r := n.Primary(ctx, "r", true); r.Succeeded() {
 		t.Errorf("%+v", r)
 	}
-	if n.ublk.device(100) != nil || n.ublk.device(101) == nil || n.Snapshot()[0].Info.Role != genl.RoleSecondary {
+	if n.ublk.device(101) == nil || n.Snapshot()[0].Info.Role != genl.RoleSecondary {
 		t.Error("half promoted, or took what is not ours")
 	}
 }

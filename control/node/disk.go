@@ -36,19 +36,19 @@ func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, 
 	})
 }
 
-// DelMinor is control.Backend. The volume of a Primary goes if nobody has it open.
+// DelMinor is control.Backend. A volume goes if nobody has it open.
 func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.reap(ctx, v)
-		primary := r.isPrimary() && v.dev != nil
-		if primary {
+		shown := v.dev != nil && (r.isPrimary() || v.dev.served)
+		if shown {
 			if err := r.hide(ctx, v); err != nil {
 				return r.refusedDemotion(err)
 			}
 		}
 		res := r.do(ctx, &replication.Command{Kind: replication.CmdDelVolume, Vol: int(v.number)})
 		if !res.Succeeded() {
-			if primary {
+			if shown {
 				return r.showAgain(ctx, v, true, res)
 			}
 			return res
@@ -59,7 +59,7 @@ func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 			delete(c.pds, v.number)
 		}
 		r.mu.Unlock()
-		if v.dev != nil { // of a daemon that died in a demotion
+		if v.dev != nil { // of a daemon before us, and not taken over
 			if err := r.withdraw(ctx, v); err != nil {
 				r.log.Warn().Err(err).Uint32("minor", minor).Msg("stale block device")
 			}
@@ -68,7 +68,7 @@ func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 	})
 }
 
-// Attach is control.Backend. The volume of a Primary can be opened as soon as
+// Attach is control.Backend. A volume has its device as soon as
 // its size is known.
 func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
@@ -78,11 +78,8 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 			res = r.attach(v, &c)
 		}
 		res = r.after(res)
-		if res.Succeeded() && r.isPrimary() && v.dev == nil {
-			if err := r.show(ctx, v); err != nil {
-				r.log.Warn().Err(err).Msg("no block device yet: promote again")
-			}
-			r.accepted()
+		if res.Succeeded() && r.serving() {
+			_ = r.keepDevices(ctx) // it is logged, and tried again; a promotion says why
 		}
 		return res
 	})

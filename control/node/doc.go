@@ -4,7 +4,7 @@
 //
 //	control ──request──► Node ──► resource ──► engine.Engine (one thread each) ──► core
 //	                       │          ├─ disks: backing devices, read and checked here
-//	                       │          ├─ block devices: /dev/ublkbN, there while Primary
+//	                       │          ├─ block devices: /dev/ublkbN, from up to down
 //	                       │          └─ peers: dialed by transport/tcp
 //	                       └─ journal in the run directory: what a restarted daemon rebuilds
 //

@@ -49,6 +49,15 @@ type driver interface {
 	Claim(ctx context.Context, id int, patience time.Duration) (release func() error, err error)
 	// WriteOut is the part of Claim that writes, whoever uses the disk.
 	WriteOut(ctx context.Context, id int, patience time.Duration) error
+	// Idle is WriteOut, and returns a ublk.BusyError if the disk has a user that Uses can't see.
+	Idle(ctx context.Context, id int, patience time.Duration) error
+	// Uses says how devices are used.
+	Uses(ids []int) map[int]ublk.Use
+	// Seal makes a disk read-only or writable, and drops what its page cache has read.
+	Seal(ctx context.Context, id int, sealed bool) error
+	Sealed(id int) bool
+	// Announce has udev look at what is on a disk.
+	Announce(id int) error
 	Close() error
 }
 
@@ -112,7 +121,7 @@ func once(open engine.OpenQueue, closeIt func()) (engine.OpenQueue, func()) {
 }
 
 func (k *kernel) Born(id int) (major, minor uint32, err error) {
-	if d, err := ublk.IOTimeout(id); err != nil || d != ioTimeout || ublk.Sealed(id) {
+	if d, err := ublk.IOTimeout(id); err != nil || d != ioTimeout {
 		go k.tune(id)
 	}
 	return ublk.KernelNumbers(id)
@@ -133,14 +142,34 @@ func (k *kernel) Claim(ctx context.Context, id int, patience time.Duration) (fun
 }
 
 func (k *kernel) WriteOut(ctx context.Context, id int, patience time.Duration) error {
-	release, err := k.help(ctx, "write-disk", id, patience)
+	return k.errand(ctx, "write-disk", id, patience)
+}
+
+func (k *kernel) Idle(ctx context.Context, id int, patience time.Duration) error {
+	return k.errand(ctx, "idle-disk", id, patience)
+}
+
+func (k *kernel) Seal(ctx context.Context, id int, sealed bool) error {
+	if sealed {
+		return k.errand(ctx, "seal-disk", id, suspendedStall)
+	}
+	return k.errand(ctx, "unseal-disk", id, suspendedStall)
+}
+
+func (k *kernel) Sealed(id int) bool { return ublk.Sealed(id) }
+
+func (k *kernel) Announce(id int) error { return ublk.Announce(id) }
+
+// errand is help by a process that keeps nothing.
+func (k *kernel) errand(ctx context.Context, command string, id int, patience time.Duration) error {
+	release, err := k.help(ctx, command, id, patience)
 	if err != nil {
 		return err
 	}
 	return release()
 }
 
-// help starts a helper process that writes a page cache out.
+// help starts a helper process that opens a disk, and so may have to write its page cache out.
 func (k *kernel) help(ctx context.Context, command string, id int, patience time.Duration) (release func() error, err error) {
 	ctx, cancel := whileWritten(ctx, patience, func() (uint64, error) { return ublk.Written(id) })
 	defer cancel()

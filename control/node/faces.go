@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/urbd/urbd/replication/engine"
@@ -12,7 +13,7 @@ import (
 )
 
 // faces is the driver of a machine with ublk where some volumes are NBD sockets. A volume
-// is one or the other from its promotion on. Never both: the host's page cache would not
+// is one or the other from up to down. Never both: the host's page cache would not
 // hear of what comes by the socket, and nobody can keep a program from opening a block
 // device because another one has the socket.
 type faces struct {
@@ -86,17 +87,21 @@ func (f *faces) WriteOut(ctx context.Context, id int, patience time.Duration) er
 
 func (f *faces) Close() error { return errors.Join(f.sockets.Close(), f.driver.Close()) }
 
-// InUse returns those of the devices that somebody uses.
-func (f *faces) InUse(ids []int) map[int]bool {
-	used, blocks := f.sockets.InUse(ids), ids[:0:0]
-	for _, id := range ids {
-		if f.of(id) == f.driver {
-			blocks = append(blocks, id)
-		}
-	}
-	if d, ok := f.driver.(interface{ InUse(ids []int) map[int]bool }); ok {
-		maps.Copy(used, d.InUse(blocks))
-	}
+func (f *faces) Idle(ctx context.Context, id int, patience time.Duration) error {
+	return f.of(id).Idle(ctx, id, patience)
+}
+
+func (f *faces) Seal(ctx context.Context, id int, sealed bool) error {
+	return f.of(id).Seal(ctx, id, sealed)
+}
+
+func (f *faces) Sealed(id int) bool { return f.of(id).Sealed(id) }
+
+func (f *faces) Announce(id int) error { return f.of(id).Announce(id) }
+
+func (f *faces) Uses(ids []int) map[int]ublk.Use {
+	used := f.sockets.Uses(ids)
+	maps.Copy(used, f.driver.Uses(slices.DeleteFunc(slices.Clone(ids), f.sockets.has)))
 	return used
 }
 

@@ -78,11 +78,12 @@ func TestFaces(t *testing.T) {
 	_, err = io.WriteString(in, "read -P 1 0 1M\n")
 	noError(t, err, in.Close(), user.Wait())
 
-	must(t, "secondary", n.Secondary(ctx, "r", false))
+	n.down()
 	if left, _ := filepath.Glob(n.path("nbd", "*")); len(left) != 1 || len(left) == 1 && filepath.Base(left[0]) != "by-res" {
 		t.Errorf("left behind: %q", left)
 	}
 	n.list("other\n")
+	n.up(tcptest.Addr(t), tcptest.Addr(t))
 	must(t, "primary", n.Primary(ctx, "r", false))
 	if n.ublk.count() != 1 || n.exists("nbd", "100.sock") {
 		t.Errorf("%d block devices, or a socket", n.ublk.count())
@@ -96,9 +97,10 @@ func TestFaces(t *testing.T) {
 	n.ublk.mu.Lock()
 	n.ublk.busy = nil
 	n.ublk.mu.Unlock()
-	must(t, "secondary", n.Secondary(ctx, "r", false))
+	n.down()
 
 	n.list("# comment\nr group=no-such-group\n")
+	n.up(tcptest.Addr(t), tcptest.Addr(t))
 	if res := n.Primary(ctx, "r", false); res.Succeeded() || !strings.Contains(strings.Join(res.Info, " "), "sockets.conf:2: ") {
 		t.Errorf("a group that there isn't: %v %v", res.Code, res.Info)
 	}

@@ -25,18 +25,21 @@ type fakeUblk struct {
 	busy map[int][]ublk.Holder
 	held int
 
+	broken string // a command that fails each time
+
 	resizable bool   // UPDATE_SIZE
 	slow      bool   // it notices the end of a server when START_USER_RECOVERY comes
 	opened    func() // called when a char device was opened
 }
 
 type fakeDevice struct {
-	info  uapi.DevInfo
-	param uapi.Params
-	dirty []byte            // of sector 0 on, in the page cache: lost if it is there at STOP_DEV
-	queue *enginetest.Queue // of the server that it has
-	kill  bool              // the engine dies of the next completion
-	begun bool              // recovery was started, and nothing fetched since
+	info   uapi.DevInfo
+	param  uapi.Params
+	dirty  []byte            // of sector 0 on, in the page cache: lost if it is there at STOP_DEV
+	queue  *enginetest.Queue // of the server that it has
+	kill   bool              // the engine dies of the next completion
+	sealed bool
+	begun  bool // recovery was started, and nothing fetched since
 }
 
 func newFakeUblk() *fakeUblk {
@@ -51,6 +54,9 @@ func (u *fakeUblk) do(command string, id int, f func(*fakeDevice) error) error {
 		delete(u.fail, command)
 		return err
 	}
+	if command == u.broken {
+		return errInjected
+	}
 	d := u.devs[id]
 	if d == nil {
 		return unix.ENODEV
@@ -63,6 +69,13 @@ func (u *fakeUblk) failOnce(command string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.fail[command] = errInjected
+}
+
+// change has f change the driver.
+func (u *fakeUblk) change(f func()) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	f()
 }
 
 var errInjected = errors.New("injected")
@@ -266,15 +279,30 @@ func (u *fakeUblk) soil(id int, data []byte) {
 	u.devs[id].dirty = data
 }
 
-func (u *fakeUblk) InUse(ids []int) map[int]bool {
+func (u *fakeUblk) Uses(ids []int) map[int]ublk.Use {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	used := map[int]bool{}
+	used := map[int]ublk.Use{}
 	for _, id := range ids {
-		used[id] = u.busy[id] != nil
+		used[id] = ublk.Use{Open: u.busy[id] != nil, Descriptor: u.busy[id] != nil}
 	}
 	return used
 }
+
+func (u *fakeUblk) Idle(ctx context.Context, id int, patience time.Duration) error {
+	return u.WriteOut(ctx, id, patience)
+}
+
+func (u *fakeUblk) Seal(_ context.Context, id int, sealed bool) error {
+	return u.do("seal", id, func(d *fakeDevice) error { d.sealed = sealed; return nil })
+}
+
+func (u *fakeUblk) Sealed(id int) bool {
+	d := u.device(id)
+	return d != nil && d.sealed
+}
+
+func (u *fakeUblk) Announce(int) error { return nil }
 
 func (u *fakeUblk) Close() error { return nil }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
@@ -166,9 +167,10 @@ func TestSettleSaysWhy(t *testing.T) {
 
 // Who has the minor's ublk device is named.
 func TestTakenDeviceIsNamed(t *testing.T) {
-	n := alone(t)
+	n := newTestNode(t, 0)
 	n.ublk.devs[100] = &fakeDevice{info: uapi.DevInfo{DevID: 100, SrvPID: int32(os.Getpid()), State: uapi.DevLive}}
-	r := n.Primary(context.Background(), "r", false)
+	n.up(tcptest.Addr(t), tcptest.Addr(t))
+	r := n.Primary(context.Background(), "r", true)
 	if want := fmt.Sprintf("served by process %d", os.Getpid()); r.Succeeded() || !strings.Contains(strings.Join(r.Info, " "), want) {
 		t.Errorf("%v %v, want %s", r.Code, r.Info, want)
 	}

@@ -8,27 +8,41 @@ import (
 
 // inUse are the minors of some resources whose block device or socket somebody uses.
 func (n *Node) inUse(all []*resource) map[uint32]bool {
+	used := map[uint32]bool{}
+	for minor, use := range n.uses(all) {
+		used[minor] = use.Open
+	}
+	return used
+}
+
+// uses says how, by minor.
+func (n *Node) uses(all []*resource) map[uint32]ublk.Use {
 	n.mu.Lock()
-	ctl, ok := n.ublk.(interface{ InUse(ids []int) map[int]bool })
+	ctl := n.ublk
 	n.mu.Unlock()
-	if !ok {
+	if ctl == nil {
 		return nil
 	}
 	var ids []int
 	for _, r := range all {
-		r.mu.Lock()
-		for _, v := range r.volumes {
-			if v.dev != nil {
-				ids = append(ids, v.dev.id)
-			}
-		}
-		r.mu.Unlock()
+		ids = append(ids, r.deviceIDs()...)
 	}
-	used := map[uint32]bool{}
-	for id, is := range ctl.InUse(ids) {
-		used[uint32(id)] = is
+	used := map[uint32]ublk.Use{}
+	for id, use := range ctl.Uses(ids) {
+		used[uint32(id)] = use
 	}
 	return used
+}
+
+func (r *resource) deviceIDs() (ids []int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range r.volumes {
+		if v.dev != nil {
+			ids = append(ids, v.dev.id)
+		}
+	}
+	return ids
 }
 
 // openings counts how often a block device may have been opened or closed, as far as that
@@ -46,16 +60,15 @@ func (n *Node) openings() uint64 {
 // Openings counts how often a device may have been opened or closed.
 func (k *kernel) Openings() uint64 { return openers().Changes() }
 
-// openers is this machine's; the first status of a Primary needs it.
+// openers is this machine's.
 var openers = sync.OnceValue(ublk.NewOpeners)
 
-// InUse returns those of the devices that somebody uses.
-func (k *kernel) InUse(ids []int) map[int]bool {
+func (k *kernel) Uses(ids []int) map[int]ublk.Use {
 	paths := make([]string, len(ids))
 	for i, id := range ids {
 		paths[i] = ublk.BlockPath(id)
 	}
-	found, used := openers().InUse(paths), map[int]bool{}
+	found, used := openers().Uses(paths), map[int]ublk.Use{}
 	for i, id := range ids {
 		used[id] = found[paths[i]]
 	}

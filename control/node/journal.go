@@ -23,6 +23,8 @@ type record struct {
 	Becomes string `json:",omitempty"` // the name, once the file has it
 	Opts    control.ResourceOpts
 	Primary bool
+	Opened  bool `json:",omitempty"` // Primary by auto-promote
+	Forced  bool `json:",omitempty"` // Secondary by force
 	Suspend bool `json:",omitempty"` // suspend-io is in force
 	Volumes []volumeRecord
 	Conns   []connRecord
@@ -34,6 +36,8 @@ type volumeRecord struct {
 	Disk          *control.DiskConf `json:",omitempty"`
 	Tag           uint64            `json:",omitempty"` // of the block device, 0: there is none
 	Exposed       uint64            `json:",omitempty"` // generation of the data that applications saw
+	Shape         shape             `json:",omitzero"`  // of the block device
+	Dropped       bool              `json:",omitempty"` // it is to go, with its users
 }
 
 type connRecord struct {
@@ -45,6 +49,18 @@ type connRecord struct {
 	Absent  time.Duration `json:",omitempty"` // since boot: the daemon ended as planned, without this peer
 
 	TLSPaths []control.Path `json:",omitempty"` // in place of Paths
+}
+
+func (k *record) role() role {
+	switch {
+	case k.Primary && k.Opened:
+		return openedPrimary
+	case k.Primary:
+		return commandedPrimary
+	case k.Forced:
+		return forcedSecondary
+	}
+	return secondary
 }
 
 func utoa(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
@@ -60,9 +76,13 @@ func bootID() string {
 func (r *resource) record() record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	k := record{BootID: bootID(), Name: r.name(), Opts: r.opts, Primary: r.primary, Suspend: r.suspend}
+	k := record{BootID: bootID(), Name: r.name(), Opts: r.opts, Primary: r.role.primary(), Opened: r.role == openedPrimary, Forced: r.role == forcedSecondary, Suspend: r.suspend}
 	for _, v := range r.volumes {
-		k.Volumes = append(k.Volumes, volumeRecord{v.number, v.minor, v.conf, v.disk, v.tag, v.exposed})
+		x := volumeRecord{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed}
+		if v.dev != nil {
+			x.Shape, x.Dropped = v.dev.shape, v.dev.dropped
+		}
+		k.Volumes = append(k.Volumes, x)
 	}
 	for _, c := range r.conns {
 		k.Conns = append(k.Conns, c.record())
@@ -105,7 +125,7 @@ func (r *resource) expose(s *replication.Status) {
 	r.mu.Lock()
 	for _, v := range r.volumes {
 		for i := range s.Devices {
-			if d := &s.Devices[i]; d.Vol == int(v.number) && r.primary && s.Role == state.Primary && v.exposed != d.ExposedUUID {
+			if d := &s.Devices[i]; d.Vol == int(v.number) && r.role.primary() && s.Role == state.Primary && v.exposed != d.ExposedUUID {
 				v.exposed, changed = d.ExposedUUID, true
 			}
 		}

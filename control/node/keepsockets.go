@@ -82,7 +82,7 @@ func (s *sockets) inherit() {
 	left, files, err := s.takeKept()
 	for _, x := range left {
 		n := min(1+len(x.Server.Clients), len(files))
-		server, err2 := nbd.Inherit(x.Server, files[:n])
+		server, err2 := nbd.Inherit(x.Server, files[:n], s.gate(int(x.Info.DevID)))
 		if files = files[n:]; err2 != nil {
 			err = errors.Join(err, err2)
 			continue
@@ -93,7 +93,7 @@ func (s *sockets) inherit() {
 			server.Stop()
 			continue
 		}
-		server.Notify(func() { s.told(uint32(id)) })
+		server.Notify(s.told(id))
 		d := &socketDevice{info: x.Info, server: server}
 		s.link(id, d)
 		s.devs[id] = d

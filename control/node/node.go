@@ -60,6 +60,7 @@ type Node struct {
 	closed    bool
 
 	publisher publisher
+	watcher   watcher
 	order     syncOrder
 	paths     *nl.NetlinkSocket // tells of links and addresses; nil: not watched
 }
@@ -92,6 +93,7 @@ func New(cfg Config) (*Node, error) {
 	if n.major, err = n.registry.Register(cfg.Major, majorName); err != nil {
 		return nil, err
 	}
+	n.watcher.expected = make(chan struct{}, 1)
 	n.order.init(n)
 	n.publisher.init(n)
 	n.watchPaths()
@@ -130,6 +132,7 @@ func (n *Node) Close() error {
 	case <-time.After(closePatience):
 		return fmt.Errorf("%w within %v: its disk has I/O in flight that does not end", ErrStuck, closePatience)
 	}
+	n.watcher.stop()
 	n.publisher.stop()
 	n.order.stop()
 	n.mu.Lock()
@@ -168,6 +171,7 @@ func (n *Node) change(ctx context.Context, name string, f func(*resource) contro
 		return control.Fail(genl.ErrIntr, "%v", err)
 	}
 	defer n.publisher.changed(name)
+	defer r.wake()
 	defer r.release()
 	return f(r)
 }
@@ -215,7 +219,7 @@ func (n *Node) findMinor(minor uint32) (*resource, *volume) {
 var errClosing = errors.New("the daemon is stopping")
 
 // controller returns ublk's driver, which is opened at first use: a node
-// without Primaries needs none.
+// without volumes needs none.
 func (n *Node) controller(ctx context.Context) (driver, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

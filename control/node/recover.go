@@ -70,11 +70,11 @@ func (n *Node) sweepFiles(records []record) {
 }
 
 func (r *resource) load(k record) {
-	r.opts, r.primary, r.suspend = k.Opts, k.Primary, k.Suspend
+	r.opts, r.role, r.suspend = k.Opts, k.role(), k.Suspend
 	for _, v := range k.Volumes {
 		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed}
 		if v.Tag != 0 {
-			nv.dev = &blockDevice{id: int(v.Minor)}
+			nv.dev = &blockDevice{id: int(v.Minor), shape: v.Shape, dropped: v.Dropped}
 		}
 		r.volumes = append(r.volumes, nv)
 	}
@@ -105,8 +105,17 @@ func (r *resource) rebuildInTurn(ctx context.Context) error {
 
 // rebuild makes a new engine for a resource whose old one is dead, and gives it
 // everything that the old one had. The caller has the turn.
-func (r *resource) rebuild(ctx context.Context) error {
+func (r *resource) rebuild(ctx context.Context) (err error) {
 	early := r.survivor
+	back := make(chan struct{})
+	r.mu.Lock()
+	r.back, r.waits = back, ""
+	r.mu.Unlock()
+	defer func() {
+		if err != nil {
+			r.setWaits(err.Error())
+		}
+	}()
 	if err := r.startEngine(); err != nil {
 		return err
 	}
@@ -115,7 +124,7 @@ func (r *resource) rebuild(ctx context.Context) error {
 	}
 	for _, v := range r.volumeList() {
 		r.reattach(ctx, v)
-		if v.dev != nil { // until it is known whether it can be resized
+		if v.dev != nil && r.isPrimary() { // until it is known whether it can be resized
 			r.pin(v, true)
 		}
 	}
@@ -130,11 +139,9 @@ func (r *resource) rebuild(ctx context.Context) error {
 			r.connect(ctx, c, genl.ConnectParms{})
 		}
 	}
-	e, back := r.current(), make(chan struct{})
-	r.mu.Lock()
-	r.back, r.waits = back, ""
-	r.mu.Unlock()
+	e := r.current()
 	r.spawn(func() {
+		defer r.wake()
 		defer close(back)
 		r.resume(e, early)
 	})

@@ -82,8 +82,8 @@ func TestPrimaryRestarts(t *testing.T) {
 		t.Error("not registered")
 	}
 	must(t, "secondary", a.Secondary(context.Background(), "r", false))
-	if a.ublk.count() != 0 {
-		t.Error("the device is left")
+	if a.live(100).info.SrvFlags != tag {
+		t.Error("another device after the demotion")
 	}
 }
 
@@ -124,8 +124,9 @@ func TestPeerWentOnDiscard(t *testing.T) {
 	a.await("StandAlone", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
 		return c.State == genl.StandAlone
 	})
+	tag := a.ublk.device(100).info.SrvFlags
 	must(t, "secondary --force", a.Secondary(ctx, "r", true))
-	if a.ublk.count() != 0 {
+	if a.live(100).info.SrvFlags == tag {
 		t.Error("the device is left")
 	}
 	b.Connect(ctx, b.peer(), genl.ConnectParms{})
@@ -177,21 +178,20 @@ func TestJournal(t *testing.T) {
 	n.restart() // and is not heard of again
 }
 
-// TestSecondaryDevice: a daemon died in the middle of a demotion.
+// TestSecondaryDevice: it is taken over, unless a daemon died in the middle of a forced demotion.
 func TestSecondaryDevice(t *testing.T) {
 	n := alone(t)
-	ctx := context.Background()
-	must(t, "primary", n.Primary(ctx, "r", false))
-	r := n.find("r")
-	r.setPrimary(false)
-	if err := r.journal(); err != nil {
-		t.Fatal(err)
-	}
-	n.stop()
-	n.restart()
-	for end := time.Now().Add(patience); n.ublk.count() > 0; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the device is left")
+	tag := n.live(100).info.SrvFlags
+	for _, forced := range []bool{false, true} {
+		if r := n.find("r"); forced {
+			r.endTasks()
+			r.drop(r.volumeList()...)
+		}
+		n.stop()
+		n.restart()
+		noError(t, n.Settle(t.Context()))
+		if replaced := n.live(100).info.SrvFlags != tag; replaced != forced {
+			t.Errorf("forced: %v, replaced: %v", forced, replaced)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 
 	"github.com/rs/zerolog"
@@ -79,7 +78,7 @@ func (r *resource) renameDevice(ctx context.Context, v *volume) error {
 	if s := socketsOf(ctl); s != nil && s.has(v.dev.id) {
 		return s.rename(v.dev.id)
 	}
-	return os.WriteFile(fmt.Sprintf("/sys/block/ublkb%d/uevent", v.dev.id), []byte("change"), 0)
+	return ctl.Announce(v.dev.id)
 }
 
 func (s *sockets) rename(id int) error {

@@ -90,7 +90,7 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 		return control.Code(genl.ErrMDLayoutNoFit)
 	}
 	hidden := false
-	if v.dev != nil && !r.n.canResize() && wanted(k, p) != now {
+	if v.dev != nil && r.isPrimary() && !r.n.canResize() && wanted(k, p) != now {
 		if err := r.hide(ctx, v); err != nil {
 			return r.showAgain(ctx, v, v.dev == nil, r.inUse(err))
 		}
@@ -179,10 +179,13 @@ func (r *resource) hide(ctx context.Context, v *volume) error {
 // showAgain has the block device follow the size of the volume.
 func (r *resource) showAgain(ctx context.Context, v *volume, hidden bool, res control.Result) control.Result {
 	var err error
-	if hidden && r.isPrimary() {
+	switch {
+	case !r.isPrimary():
+		_ = r.keepDevices(ctx) // it is logged, and tried again
+	case hidden:
 		err = r.show(context.WithoutCancel(ctx), v)
 		r.accepted()
-	} else {
+	default:
 		err = r.updateSize(ctx, v)
 	}
 	if err != nil {
@@ -201,7 +204,7 @@ func (r *resource) updateSize(ctx context.Context, v *volume) error {
 		return nil
 	}
 	st, err := r.deviceStatus(v)
-	if err != nil || st.Size == v.dev.size {
+	if err != nil || st.Size == v.dev.shape.Size {
 		return nil // it will be told when there is one
 	}
 	ctl, err := r.n.controller(ctx)
@@ -211,7 +214,10 @@ func (r *resource) updateSize(ctx context.Context, v *volume) error {
 	if err := ctl.UpdateSize(ctx, v.dev.id, uint64(st.Size)); err != nil {
 		return fmt.Errorf("size of volume %d: %w", v.number, err)
 	}
-	v.dev.size = st.Size
+	r.mu.Lock()
+	v.dev.shape.Size = st.Size
+	r.mu.Unlock()
+	r.accepted()
 	r.log.Info().Uint32("volume", v.number).Uint64("sectors", uint64(st.Size)).Msg("block device resized")
 	return nil
 }
@@ -235,6 +241,13 @@ func (r *resource) followSize(number uint32) {
 // it, or lets it go.
 func (r *resource) pin(v *volume, on bool) {
 	r.do(r.life, &replication.Command{Kind: replication.CmdPin, Vol: int(v.number), Force: on})
+}
+
+// pinAll is pin for a change of the role: a Secondary's device is made anew where it has to be.
+func (r *resource) pinAll(on bool) {
+	for _, v := range r.volumeList() {
+		r.pin(v, on && !r.n.canResize())
+	}
 }
 
 // canResize tells whether a live disk can change its size.

@@ -36,6 +36,14 @@ type resource struct {
 	end   context.CancelFunc
 	tasks sync.WaitGroup // goroutines; they end with life
 
+	casting sync.Mutex    // held by who has the role: withRole
+	reading atomic.Bool   // the core was told that applications read
+	opens   atomic.Uint64 // that were heard of
+
+	woken         chan struct{} // of tend
+	awaitsClose   atomic.Bool   // the watcher is to wake it when no device is open
+	deviceTrouble string        // as it was logged last, by who has the turn
+
 	writing sync.Mutex // of the journal
 
 	mu       sync.Mutex
@@ -46,7 +54,7 @@ type resource struct {
 	shown    map[int]replication.Shown // by volume, as the engine before it noted
 	volumes  []*volume
 	conns    []*connection
-	primary  bool // what the journal says; a revived engine is made so again
+	role     role // what the journal says; a revived engine is made so again
 	suspend  bool // the same of suspend-io
 	gone     bool
 	deaths   []time.Time         // of engines, the latest
@@ -56,6 +64,9 @@ type resource struct {
 	down     [maxNodes]string    // by node-id: why it is not connected, "" if it is
 	refusals refusals
 	dialings [maxNodes]*dialing // by node-id; nil: none since the last connect
+
+	turnedAway turnedAway
+	resealed   chan struct{} // closed when the outlook of a disk changes
 }
 
 // volume is a volume of a resource on this node.
@@ -65,7 +76,7 @@ type volume struct {
 	conf    control.DeviceConf
 	disk    *control.DiskConf // nil: Diskless
 	backing backing
-	dev     *blockDevice      // nil while Secondary
+	dev     *blockDevice      // nil until its size is known
 	tag     uint64            // identity of the block device; 0 while there is none
 	reaping sync.Mutex        // held while the backing device is closed
 	hung    []<-chan struct{} // disks that were given up, closed when they are
@@ -86,7 +97,9 @@ func (n *Node) newResource(name string) *resource {
 	r := &resource{n: n, turn: make(chan struct{}, 1), refusals: refusals{pause: refusedPause}}
 	r.called.Store(name)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
+	r.woken, r.resealed = make(chan struct{}, 1), make(chan struct{})
 	r.life, r.end = context.WithCancel(context.Background())
+	r.spawn(r.tend)
 	return r
 }
 
@@ -148,7 +161,7 @@ func (r *resource) startEngine() error {
 	_, _ = rand.Read(seed[:]) // never fails
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, LocalFlush: r.n.cfg.LocalFlush,
+		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.noteFile(), notedVolumes, int(r.n.cfg.Depth), !r.survivor)
 	if err != nil {
@@ -157,7 +170,7 @@ func (r *resource) startEngine() error {
 	shown := notebook.Shown()
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
-		Tracer: r.traced, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes,
+		Tracer: r.traced, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes, Knock: r.knocked,
 	})
 	if err != nil {
 		return errors.Join(err, notebook.Close())
@@ -165,6 +178,7 @@ func (r *resource) startEngine() error {
 	r.mu.Lock()
 	r.engine, r.notebook, r.shown, r.survivor = e, notebook, shown, false
 	r.mu.Unlock()
+	r.reading.Store(false)
 	if r.opts.CPUMask != "" {
 		r.placeEngine(context.Background(), r.opts.CPUMask)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
@@ -40,6 +41,8 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 		}
 		r.awaitPeers(ctx)
 		fetching.Wait()
+	} else if r.hasUsers(ctx) { // their reads would fail for want of a peer
+		r.awaitPeers(ctx)
 	}
 	said := ""
 	for wait := resumeFirst; ; wait = min(2*wait, resumeLast) {
@@ -99,9 +102,7 @@ func (r *resource) resumeInTurn(ctx context.Context, e *engine.Engine) (done boo
 		return true, nil
 	}
 	if !r.isPrimary() {
-		if err := r.sweep(ctx); err != nil {
-			r.log.Warn().Err(err).Msg("stale block device")
-		}
+		r.adoptDevices(ctx)
 		return true, nil
 	}
 	if err := r.refused(); err != nil {
@@ -115,6 +116,7 @@ func (r *resource) resumeInTurn(ctx context.Context, e *engine.Engine) (done boo
 	for _, v := range r.volumeList() {
 		errs = appendError(errs, r.takeOver(ctx, v))
 	}
+	errs = appendError(errs, r.sealDisks(ctx)) // a helper may have been killed in a claim
 	r.accepted()
 	return len(errs) == 0, errors.Join(errs...)
 }
@@ -250,11 +252,43 @@ func (r *resource) abandon(v *volume) {
 	r.setDevice(v, nil, 0)
 }
 
-// sweep deletes block devices that a Secondary has no use for: their daemon
-// died between the steps of a promotion or demotion.
+// hasUsers tells whether somebody has a device open that an engine before this one served.
+func (r *resource) hasUsers(ctx context.Context) bool {
+	for _, id := range r.deviceIDs() {
+		ctl, err := r.n.controller(ctx)
+		if err != nil {
+			return false
+		}
+		if _, err := ctl.Info(ctx, id); err == nil && ctl.Uses([]int{id})[id].Open {
+			return true
+		}
+	}
+	return false
+}
+
+// adoptDevices takes the block devices of a Secondary over.
+func (r *resource) adoptDevices(ctx context.Context) {
+	for _, v := range r.volumeList() {
+		if v.dev == nil || v.dev.dropped {
+			continue
+		}
+		if err := r.takeOver(ctx, v); err != nil {
+			r.log.Warn().Err(err).Uint32("volume", v.number).Msg("block device not taken over")
+		}
+	}
+	if err := r.sweep(ctx); err != nil {
+		r.log.Warn().Err(err).Msg("stale block device")
+	}
+	if r.shut() == "" && r.hasUsers(ctx) {
+		r.withRole(ctx, func() control.Result { return r.setReading(true) }) // else their next request asks
+	}
+	_ = r.keepDevices(ctx) // it is logged, and tried again
+}
+
+// sweep deletes block devices of a Secondary that were not taken over.
 func (r *resource) sweep(ctx context.Context) error {
 	for _, v := range r.volumeList() {
-		if v.dev == nil {
+		if v.dev == nil || v.dev.served && !v.dev.waits || ctx.Err() != nil {
 			continue
 		}
 		ctl, err := r.n.controller(ctx)
@@ -266,8 +300,9 @@ func (r *resource) sweep(ctx context.Context) error {
 		case errors.Is(err, unix.ENODEV) || err == nil && info.SrvFlags != v.tag:
 			r.abandon(v)
 		case err == nil:
+			r.drop(v)
 			err = r.withdraw(ctx, v)
-			r.log.Info().Uint32("volume", v.number).Err(err).Msg("deleted the block device of a resource that is not Primary")
+			r.log.Info().Uint32("volume", v.number).Err(err).Msg("deleted a block device that was not taken over")
 		default:
 			return err
 		}

@@ -4,23 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 )
 
-// Primary is control.Backend: the block devices as far as they go without a
-// Primary, then the role, then the disks. It returns when they can be opened.
+// Primary is control.Backend. It returns when the devices can be written to.
 func (n *Node) Primary(ctx context.Context, name string, force bool) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result { return r.promote(ctx, force) })
 }
 
 func (r *resource) promote(ctx context.Context, force bool) control.Result {
+	was := r.roleNow()
+	if !was.primary() && !r.serving() {
+		r.adoptDevices(ctx)
+	}
 	made, err := r.prepareDisks(ctx)
 	if err != nil {
 		return noDevice(errors.Join(err, r.withdrawAll(ctx, made)))
 	}
-	res := r.do(ctx, &replication.Command{Kind: replication.CmdPrimary, Force: force})
+	res := r.commandPrimary(ctx, force)
 	if !res.Succeeded() {
 		if err := r.withdrawAll(ctx, made); err != nil {
 			res.Info = append(res.Info, err.Error())
@@ -35,14 +42,51 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 	if err == nil {
 		_, err = r.showDisks(ctx) // those that had no size before
 	}
+	if err == nil {
+		err = r.sealDisks(ctx)
+	}
 	if err != nil {
 		r.log.Error().Err(err).Msg("no block device")
-		return r.demoteAgain(ctx, err, made)
+		return r.demoteAgain(ctx, err, made, was)
 	}
-	r.setPrimary(true)
 	r.accepted()
-	res.Info = append(res.Info, r.socketHints(ctx, made)...)
+	if was != commandedPrimary {
+		r.announceDisks(ctx)
+		res.Info = append(res.Info, r.socketHints(ctx, r.volumeList())...)
+	}
 	return res
+}
+
+// readerPatience is how long a reader on a peer is waited for: it may be udev, or have gone
+// without that node knowing yet.
+const readerPatience = 2 * time.Second
+
+func (r *resource) commandPrimary(ctx context.Context, force bool) control.Result {
+	for end := time.Now().Add(readerPatience); ; {
+		res := r.withRole(ctx, func() control.Result {
+			if !r.isPrimary() && !r.devicesFit() {
+				return control.Fail(genl.SSDeviceInUse, misfit)
+			}
+			return r.raise(commandedPrimary, force)
+		})
+		if res.Code != genl.SSPrimaryReader && res.Code != genl.SSCWFailedByPeer || time.Now().After(end) || !r.pause(ctx, openPause) {
+			return res
+		}
+	}
+}
+
+// announceDisks has udev make the links to what is on the disks, which it may not have been able
+// to read before.
+func (r *resource) announceDisks(ctx context.Context) {
+	for _, id := range r.deviceIDs() {
+		ctl, err := r.n.controller(ctx)
+		if err == nil {
+			err = ctl.Announce(id)
+		}
+		if err != nil {
+			r.log.Warn().Err(err).Msg("links in /dev/disk may be missing: udevadm trigger makes them")
+		}
+	}
 }
 
 // prepareDisks prepares the block devices that are missing, and returns the volumes of
@@ -50,6 +94,9 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 // Primary all the same is for the core to say.
 func (r *resource) prepareDisks(ctx context.Context) (made []*volume, err error) {
 	for _, v := range r.volumeList() {
+		if err := r.dropMisfit(ctx, v); err != nil && !errors.Is(err, unix.EBUSY) {
+			return made, err
+		}
 		if _, err := r.deviceStatus(v); v.dev != nil || err != nil {
 			continue
 		}
@@ -78,12 +125,12 @@ func (r *resource) withdrawAll(ctx context.Context, made []*volume) error {
 // demoteAgain undoes a promotion whose disks did not come, though all was prepared;
 // made are the volumes whose block devices are new. A resource that was Primary before
 // stays it.
-func (r *resource) demoteAgain(ctx context.Context, why error, made []*volume) control.Result {
+func (r *resource) demoteAgain(ctx context.Context, why error, made []*volume, was role) control.Result {
 	why = errors.Join(why, r.withdrawAll(ctx, made))
-	if !r.isPrimary() {
+	if !was.primary() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanPatience)
 		defer cancel()
-		if res := r.do(ctx, &replication.Command{Kind: replication.CmdSecondary, Undo: true}); !res.Succeeded() {
+		if res := r.dismiss(ctx, &replication.Command{Kind: replication.CmdSecondary, Undo: true}); !res.Succeeded() {
 			why = errors.Join(why, fmt.Errorf("and it could not be made Secondary again: %v %v", res.Code, res.Info))
 		}
 	}
@@ -107,7 +154,7 @@ func (r *resource) showDisks(ctx context.Context) (shown []*volume, err error) {
 }
 
 // Secondary is control.Backend: what was written to the block devices is written
-// out, then they go, which is refused while somebody has one open. With force requests fail first, those that wait
+// out, which is refused while somebody has one open. With force requests fail first, those that wait
 // for suspended I/O among them, and who has a device open keeps a dead one.
 func (n *Node) Secondary(ctx context.Context, name string, force bool) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result { return r.demote(ctx, force) })
@@ -117,24 +164,21 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 	if force {
 		return r.demoteForced(ctx)
 	}
-	var res control.Result
-	if err := r.hideDisks(ctx, true); err != nil {
-		res = r.refusedDemotion(err)
-	} else {
-		res = r.do(ctx, &replication.Command{Kind: replication.CmdSecondary})
+	var used []*volume
+	uses := r.n.uses([]*resource{r})
+	for _, v := range r.volumeList() {
+		if r.isPrimary() || r.reading.Load() || uses[v.minor].Open {
+			used = append(used, v)
+		}
 	}
-	if res.Succeeded() {
-		r.setPrimary(false)
-		r.accepted()
-		return res
+	release, err := r.claimDisks(ctx, used, r.writePatience())
+	if err != nil {
+		return r.refusedDemotion(err)
 	}
-	if !r.isPrimary() {
-		return res
+	res := r.dismiss(ctx, &replication.Command{Kind: replication.CmdSecondary})
+	if err := errors.Join(release(), r.sealDisks(ctx)); err != nil {
+		r.log.Warn().Err(err).Msg("read-only flag of a block device")
 	}
-	if _, err := r.showDisks(ctx); err != nil { // Primary it stays: what was taken away comes back
-		res.Info = append(res.Info, err.Error())
-	}
-	r.accepted()
 	return res
 }
 
@@ -143,50 +187,32 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 // waits.
 func (r *resource) demoteForced(ctx context.Context) control.Result {
 	unwritten := r.writeOut(ctx)
-	res := r.do(ctx, &replication.Command{Kind: replication.CmdSecondary, Force: true})
+	res := r.dismiss(ctx, &replication.Command{Kind: replication.CmdSecondary, Force: true})
 	if !res.Succeeded() {
 		return res
-	}
-	r.setPrimary(false)
-	r.accepted()
-	for _, v := range r.volumeList() {
-		if v.dev != nil {
-			v.dev.dropped = true
-		}
 	}
 	if unwritten != nil {
 		r.log.Warn().Err(unwritten).Msg("secondary --force: given up")
 		res.Info = append(res.Info, "given up: "+unwritten.Error())
 	}
-	if err := r.hideDisks(ctx, false); err != nil {
+	if err := r.hideDisks(ctx); err != nil {
 		r.log.Error().Err(err).Msg("secondary --force: a block device could not be taken away")
 		res.Info = append(res.Info, err.Error())
 	}
+	_ = r.keepDevices(ctx) // a device's number is free when its last user has gone
 	r.accepted()
 	return res
 }
 
-// hideDisks takes the block devices of all volumes away. With claim, nothing is
-// touched unless all of them are unused. If one can't be stopped, those that
-// were go all the same.
-func (r *resource) hideDisks(ctx context.Context, claim bool) error {
+// hideDisks takes the block devices of all volumes away, whoever uses them. If one can't be
+// stopped, those that were go all the same.
+func (r *resource) hideDisks(ctx context.Context) error {
 	vols := r.volumeList()
-	release := func() error { return nil }
-	if claim {
-		var err error
-		if release, err = r.claimDisks(ctx, vols, r.writePatience()); err != nil {
-			return err
-		}
-		ctx = context.WithoutCancel(ctx) // what is begun is done to the end
-	}
 	var errs []error
 	for _, v := range vols {
 		if v.dev != nil && len(errs) == 0 {
 			errs = appendError(errs, r.halt(ctx, v))
 		}
-	}
-	if err := release(); err != nil { // before a delete, which would wait for it
-		r.log.Warn().Err(err).Msg("claim")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanPatience)
 	defer cancel()
@@ -203,16 +229,4 @@ func appendError(errs []error, err error) []error {
 		errs = append(errs, err)
 	}
 	return errs
-}
-
-func (r *resource) setPrimary(is bool) {
-	r.mu.Lock()
-	r.primary = is
-	r.mu.Unlock()
-}
-
-func (r *resource) isPrimary() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.primary
 }

@@ -16,10 +16,10 @@ import (
 
 // A block device comes in two steps. prepare does all that can fail: the driver has
 // the device and its engine fetches, but there is no disk yet. goLive makes the disk,
-// and needs a Primary: udev reads it at once. Between them a promotion changes the
-// role, and writes what can't be taken back.
+// which udev reads at once. A promotion that finds a device missing changes the role
+// between them, and so writes what can't be taken back only when little can go wrong.
 
-// show makes the block device of a Primary's volume: /dev/ublkbN with N the minor. If
+// show makes the block device of a volume: /dev/ublkbN with N the minor. If
 // it fails, nothing is left.
 func (r *resource) show(ctx context.Context, v *volume) error {
 	if err := r.prepare(ctx, v); err != nil {
@@ -35,7 +35,7 @@ func (r *resource) prepare(ctx context.Context, v *volume) error {
 	if err != nil {
 		return err
 	}
-	r.pin(v, !ctl.CanResize())
+	r.pin(v, r.isPrimary() && !ctl.CanResize())
 	st, err := r.deviceStatus(v)
 	if err != nil {
 		r.pin(v, false)
@@ -51,7 +51,7 @@ func (r *resource) prepare(ctx context.Context, v *volume) error {
 		r.pin(v, false)
 		return errors.Join(err, taken(ctx, ctl, v, err))
 	}
-	r.setDevice(v, &blockDevice{id: int(info.DevID), size: st.Size}, tag)
+	r.setDevice(v, &blockDevice{id: int(info.DevID), shape: r.shapeFor(v, st)}, tag)
 	if err := r.equip(ctx, ctl, v, &info, lim); err != nil {
 		return errors.Join(fmt.Errorf("volume %d: %w", v.number, err), r.withdraw(ctx, v))
 	}
@@ -63,7 +63,7 @@ func (r *resource) equip(ctx context.Context, ctl driver, v *volume, info *uapi.
 	if err := r.journal(); err != nil { // the next daemon has to know it before it is there
 		return err
 	}
-	params, err := lim.Params(uint64(v.dev.size), info.MaxIOBufBytes)
+	params, err := lim.Params(uint64(v.dev.shape.Size), info.MaxIOBufBytes)
 	if err != nil {
 		return err
 	}

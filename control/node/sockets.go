@@ -29,7 +29,8 @@ type sockets struct {
 	tag   func(id int) uint64   // identity of a device, as the journal has it
 	keep  []string              // command of a process that keeps them
 	log   zerolog.Logger
-	told  func(minor uint32) // is called when clients came or went; it must not wait
+	gate  func(id int) nbd.Gate
+	told  func(id int) func() // what is called when clients came or went; it must not wait
 
 	mu   sync.Mutex
 	came bool // what the daemon before us left was taken over
@@ -95,14 +96,14 @@ func (n *Node) socketPath(minor uint32) string {
 	return s.Path(int(minor))
 }
 
-// InUse returns which of the sockets have a client.
-func (s *sockets) InUse(ids []int) map[int]bool {
+func (s *sockets) Uses(ids []int) map[int]ublk.Use {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	used := map[int]bool{}
+	used := map[int]ublk.Use{}
 	for _, id := range ids {
-		if d := s.devs[id]; d != nil {
-			used[id] = d.server != nil && len(d.server.Clients()) > 0
+		if d := s.devs[id]; d != nil && d.server != nil {
+			open, writable := d.server.Use()
+			used[id] = ublk.Use{Open: open, Descriptor: open, Writable: writable}
 		}
 	}
 	return used
@@ -181,8 +182,8 @@ func (s *sockets) SetParams(_ context.Context, id int, p uapi.Params) error {
 		Size: p.Basic.DevSectors << 9, Block: 1 << p.Basic.LogicalBSShift, Preferred: max(uint32(1)<<p.Basic.IOMinShift, 4096),
 		MaxIO: d.info.MaxIOBufBytes, MaxDiscard: uint64(p.Discard.MaxSectors) << 9, MaxZeroes: uint64(p.Discard.MaxWriteZeroesSectors) << 9,
 		ReadOnly: p.Basic.Attrs&uapi.AttrReadOnly != 0, Names: s.names(id),
-	})
-	server.Notify(func() { s.told(uint32(id)) })
+	}, s.gate(id))
+	server.Notify(s.told(id))
 	s.mu.Lock()
 	d.server = server
 	s.mu.Unlock()
@@ -271,6 +272,17 @@ const leavePatience = 500 * time.Millisecond
 // WriteOut has nothing to do: there is no page cache between clients and us.
 func (s *sockets) WriteOut(context.Context, int, time.Duration) error { return nil }
 
+// Idle has nothing to add: Uses sees all clients.
+func (s *sockets) Idle(context.Context, int, time.Duration) error { return nil }
+
+// Seal is not needed: clients are refused as they come.
+func (s *sockets) Seal(context.Context, int, bool) error { return nil }
+
+func (s *sockets) Sealed(int) bool { return false }
+
+// Announce has nobody to tell: udev knows no sockets.
+func (s *sockets) Announce(int) error { return nil }
+
 func (s *sockets) Claim(ctx context.Context, id int, _ time.Duration) (func() error, error) {
 	d, err := s.find(id)
 	if err != nil {
@@ -310,7 +322,10 @@ func (n *Node) openDriver(ctx context.Context) (driver, error) {
 	d, err := n.openKernel(ctx)
 	switch {
 	case err == nil:
-		return n.withSockets(d)
+		if d, err = n.withSockets(d); err == nil {
+			n.watcher.start(n)
+		}
+		return d, err
 	case !errors.Is(err, ublk.ErrNoDriver):
 		return nil, err
 	}
@@ -321,13 +336,25 @@ func (n *Node) openDriver(ctx context.Context) (driver, error) {
 func (n *Node) openSockets(context.Context) (driver, error) { return n.newSockets() }
 
 func (n *Node) newSockets() (*sockets, error) {
-	s := &sockets{dir: n.path("nbd"), file: n.cfg.Sockets, told: n.publisher.changedMinor, keep: []string{n.cfg.Self, KeepSockets}, log: n.cfg.Log, devs: map[int]*socketDevice{}}
+	s := &sockets{dir: n.path("nbd"), file: n.cfg.Sockets, keep: []string{n.cfg.Self, KeepSockets}, log: n.cfg.Log, devs: map[int]*socketDevice{}}
 	s.names = func(id int) []string {
 		r, v := n.findMinor(uint32(id))
 		if r == nil {
 			return nil
 		}
 		return []string{fmt.Sprintf("%s/%d", r.name(), v.number)}
+	}
+	s.gate = func(id int) nbd.Gate {
+		return func(ctx context.Context, who nbd.Client) error { return n.admitClient(ctx, uint32(id), who) }
+	}
+	s.told = func(id int) func() {
+		r, _ := n.findMinor(uint32(id))
+		return func() {
+			n.publisher.changedMinor(uint32(id))
+			if r != nil {
+				r.wake()
+			}
+		}
 	}
 	s.tag = func(id int) uint64 {
 		r, v := n.findMinor(uint32(id))

@@ -86,7 +86,7 @@ func TestSockets(t *testing.T) {
 	}
 	noError(t, in.Close(), user.Wait())
 	must(t, "secondary", a.Secondary(ctx, "r", false))
-	if _, err := os.Stat(a.path("nbd", "100.sock")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(a.path("nbd", "100.sock")); err != nil {
 		t.Errorf("the socket of a Secondary: %v", err)
 	}
 	d, peers := a.data(), b.data()

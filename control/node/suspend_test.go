@@ -46,8 +46,8 @@ func TestForcedDemotion(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("the write is not answered")
 	}
-	if n.ublk.count() != 0 {
-		t.Error("the block device is left")
+	if now := n.live(100); now.info.SrvFlags == d.info.SrvFlags || !now.sealed {
+		t.Error("the block device is the same, or writable")
 	}
 	if info := n.Snapshot()[0].Info; info.Role != genl.RoleSecondary || !info.FailIO {
 		t.Errorf("%+v", info)

@@ -31,6 +31,7 @@ func (r *resource) traced(list []replication.Transition, lost uint64) {
 			r.followSize(uint32(t.Vol))
 		}
 	}
+	r.wake()
 	r.n.publisher.changed(r.name())
 }
 

@@ -50,13 +50,16 @@ const (
 )
 
 // Dial connects to the server behind a socket.
-func Dial(socket string) (*Client, error) {
+func Dial(socket string) (*Client, error) { return DialExport(socket, "") }
+
+// DialExport is Dial that asks for an export by its name.
+func DialExport(socket, name string) (*Client, error) {
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{conn: conn, waiting: map[uint64]*request{}}
-	if err := c.greet(); err != nil {
+	if err := c.greet(name); err != nil {
 		return nil, errors.Join(fmt.Errorf("NBD handshake: %w", err), conn.Close())
 	}
 	go c.receive()
@@ -66,8 +69,8 @@ func Dial(socket string) (*Client, error) {
 // Close ends the connection; what is under way gets an error.
 func (c *Client) Close() error { return c.conn.Close() }
 
-// greet asks for the unnamed export.
-func (c *Client) greet() error {
+// greet asks for an export.
+func (c *Client) greet(name string) error {
 	var hello struct {
 		Magic, Option uint64
 		Flags         uint16
@@ -83,9 +86,11 @@ func (c *Client) greet() error {
 		Magic        uint64
 		Option, Size uint32
 		Name         uint32
-		Infos        uint16
-	}{3, optionMagic, 7, 6, 0, 0}
+	}{3, optionMagic, 7, uint32(6 + len(name)), uint32(len(name))}
 	if err := binary.Write(c.conn, binary.BigEndian, goOption); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(c.conn, name+"\x00\x00"); err != nil { // and for no further information
 		return err
 	}
 	for {

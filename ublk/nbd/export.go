@@ -19,16 +19,21 @@ type Export struct {
 // limit, as the kernel's, send up to 32 MiB.
 const largest = 32 << 20
 
+// readOnlyName is how a client says that it only reads, for which the protocol has no flag.
+const readOnlyName = "read-only"
+
 // knows tells whether a client may ask for name.
-func (e *Export) knows(name string) bool { return name == "" || slices.Contains(e.Names, name) }
+func (e *Export) knows(name string) bool {
+	return name == "" || name == readOnlyName || slices.Contains(e.Names, name)
+}
 
 // flags are the export's transmission flags for a client.
-func (e *Export) flags(structured bool) uint16 {
+func (e *Export) flags(name string, structured bool) uint16 {
 	f := uint16(expHasFlags | expFlush | expFUA | expZeroes | expMultiConn | expFastZero)
 	if e.MaxDiscard > 0 {
 		f |= expTrim
 	}
-	if e.ReadOnly {
+	if e.ReadOnly || name == readOnlyName {
 		f |= expReadOnly
 	}
 	if structured {

@@ -81,7 +81,7 @@ func (s *Server) HandOver() (*Legacy, []*os.File, error) {
 
 // Inherit makes a server of what another process had. Clients wait for a queue, and
 // Resume. The files are closed.
-func Inherit(x *Legacy, files []*os.File) (*Server, error) {
+func Inherit(x *Legacy, files []*os.File, gate Gate) (*Server, error) {
 	defer func() {
 		for _, f := range files {
 			_ = f.Close()
@@ -94,7 +94,7 @@ func Inherit(x *Legacy, files []*os.File) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nbd: inherited socket: %w", err)
 	}
-	s, door := New(x.Config, x.Export), l.(*net.UnixListener)
+	s, door := New(x.Config, x.Export, gate), l.(*net.UnixListener)
 	s.listener = door
 	for i, w := range x.Clients {
 		if w.fd, err = unix.FcntlInt(files[1+i].Fd(), unix.F_DUPFD_CLOEXEC, 3); err != nil {

@@ -26,7 +26,7 @@ func (r *rig) next(gap func()) *rig {
 	x = new(Legacy)
 	check(r.t, gob.NewDecoder(&b).Decode(x))
 	n := &rig{t: r.t, disk: r.disk, late: r.late, rand: r.rand, drained: make(chan error, 2)}
-	n.Server, err = Inherit(x, files)
+	n.Server, err = Inherit(x, files, nil)
 	check(r.t, err)
 	n.serve()
 	return n

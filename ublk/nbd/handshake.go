@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 )
 
@@ -22,7 +23,7 @@ var errLeft = errors.New("the client left")
 type handshake struct {
 	c     io.ReadWriter
 	e     Export
-	admit func() bool // called once, when the client is to use the export
+	admit func(readOnly bool) error // called when the client is to use the export
 	got   agreed
 	stage stage
 	in    []byte // of the client's next message
@@ -114,6 +115,9 @@ func (h *handshake) option() error {
 		return err
 	}
 	done, err := h.answer(opt, h.in[optionSize:], h.stage == bare)
+	if errors.Is(err, os.ErrDeadlineExceeded) { // the option stays, for the next server
+		return err
+	}
 	if _, werr := h.c.Write(h.out); err == nil {
 		err = werr
 	}
@@ -167,11 +171,11 @@ func (h *handshake) exportName(name string, noZeroes bool) (done bool, err error
 	if !h.e.knows(name) {
 		return false, unknownName(name)
 	}
-	if !h.admit() {
-		return false, errClosed
+	if err := h.admit(name == readOnlyName); err != nil {
+		return false, err
 	}
 	b := binary.BigEndian.AppendUint64(h.out, h.e.Size)
-	b = binary.BigEndian.AppendUint16(b, h.e.flags(h.got.structured))
+	b = binary.BigEndian.AppendUint16(b, h.e.flags(name, h.got.structured))
 	if !noZeroes {
 		b = append(b, make([]byte, 124)...)
 	}
@@ -192,13 +196,19 @@ func (h *handshake) info(opt option, data []byte) (done bool, err error) {
 		h.refuse(opt, repUnknown, unknownName(name).Error())
 		return false, nil
 	}
-	if opt == optGo && !h.admit() {
-		h.refuse(opt, repShutdown, errClosed.Error())
-		return false, errClosed
+	if opt == optGo {
+		switch err := h.admit(name == readOnlyName); {
+		case errors.Is(err, errClosed):
+			h.refuse(opt, repShutdown, err.Error())
+			return false, err
+		case err != nil:
+			h.refuse(opt, repPolicy, err.Error())
+			return false, err
+		}
 	}
 	b := binary.BigEndian.AppendUint16(nil, infoExport)
 	b = binary.BigEndian.AppendUint64(b, h.e.Size)
-	h.reply(opt, repInfo, binary.BigEndian.AppendUint16(b, h.e.flags(h.got.structured)))
+	h.reply(opt, repInfo, binary.BigEndian.AppendUint16(b, h.e.flags(name, h.got.structured)))
 	for rest = rest[2:]; len(rest) > 0; rest = rest[2:] {
 		if binary.BigEndian.Uint16(rest) == infoName {
 			h.reply(opt, repInfo, append(binary.BigEndian.AppendUint16(nil, infoName), name...))

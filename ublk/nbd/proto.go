@@ -47,6 +47,7 @@ const (
 	repInfo        = 3
 	repMeta        = 4
 	repUnsupported = 1<<31 + 1
+	repPolicy      = 1<<31 + 2
 	repInvalid     = 1<<31 + 3
 	repUnknown     = 1<<31 + 6
 	repShutdown    = 1<<31 + 7

@@ -29,7 +29,7 @@ func (c *client) request(h *header) {
 	i := q.take(c)
 	t := &q.tags[i]
 	t.n, t.cookie, t.fua, t.left = h.n, h.cookie, h.flags&flagFUA != 0, 1
-	t.errno = q.check(h)
+	t.errno = q.check(h, c.who.ReadOnly)
 	if h.cmd == cmdWrite {
 		c.begin(i, h)
 		return
@@ -105,11 +105,11 @@ func (c *client) begin(i uint16, h *header) {
 }
 
 // check returns the errno of a request that can't be done.
-func (q *Queue) check(h *header) int32 {
+func (q *Queue) check(h *header, readOnly bool) int32 {
 	writes := h.cmd == cmdWrite || h.cmd == cmdTrim || h.cmd == cmdZeroes
 	block := uint64(q.e.Block)
 	switch {
-	case writes && q.e.ReadOnly:
+	case writes && (q.e.ReadOnly || readOnly):
 		return int32(unix.EPERM)
 	case h.cmd == cmdFlush:
 		return 0

@@ -40,7 +40,7 @@ func newRig(t testing.TB, size int, late bool) *rig {
 	r.Server = New(Config{Path: filepath.Join(dir, "7.sock"), Mode: 0o600, UID: os.Getuid(), GID: os.Getgid(), Depth: 16}, Export{
 		Size: uint64(size), Block: testBlock, Preferred: 4096, MaxIO: 64 << 10, MaxDiscard: 1 << 20, MaxZeroes: 256 << 10,
 		Names: []string{"data/0"},
-	})
+	}, nil)
 	r.serve()
 	check(t, r.Listen())
 	r.Resume()

@@ -30,14 +30,14 @@ type Client struct {
 	PID   int    // it may have ended, and left its socket to another or to the kernel
 	Name  string // of the process as it connected
 	Since time.Time
-}
 
-// errClosed is what clients hear that come when the export may not be used.
-var errClosed = errors.New("the volume is being taken away")
+	ReadOnly bool // it asked for the export by such a name
+}
 
 // Server offers one export on a socket. Its methods may be called from any goroutine.
 type Server struct {
-	cfg Config
+	cfg  Config
+	gate Gate // nil: everybody may
 
 	mu       sync.Mutex
 	e        Export
@@ -49,14 +49,15 @@ type Server struct {
 	open     bool          // the queue takes clients
 	waiting  []*Waiting    // that wait for that
 	claimed  bool
-	hands    sync.WaitGroup // goroutines of accept and handshakes
-	conns    map[net.Conn]bool
-	rests    bool // handshakes are left to the next server
+	written  bool                            // a client came for writing since there were none
+	hands    sync.WaitGroup                  // goroutines of accept and handshakes
+	conns    map[net.Conn]context.CancelFunc // that shake hands; it ends their wait at the gate
+	rests    bool                            // handshakes are left to the next server
 }
 
 // New makes a server that nobody can connect to yet.
-func New(cfg Config, e Export) *Server {
-	return &Server{cfg: cfg, e: e, changed: make(chan struct{}), conns: map[net.Conn]bool{}}
+func New(cfg Config, e Export, gate Gate) *Server {
+	return &Server{cfg: cfg, gate: gate, e: e, changed: make(chan struct{}), conns: map[net.Conn]context.CancelFunc{}}
 }
 
 // Notify has f called when clients come or go. It must not wait, nor call the server.
@@ -213,13 +214,15 @@ func (s *Server) shakeOn(w *Waiting) {
 func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	defer c.Close() // what it had was taken over, or is of no use
 	var who *Client
-	h.c, h.admit = c, func() bool {
-		who = s.admit(c)
-		return who != nil
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	h.c, h.admit = c, func(readOnly bool) (err error) {
+		who, err = s.admit(ctx, c, readOnly)
+		return err
 	}
 	s.mu.Lock()
 	h.e = s.e
-	s.conns[c] = true
+	s.conns[c] = cancel
 	s.limit(c)
 	s.mu.Unlock()
 	err := h.run()
@@ -248,6 +251,9 @@ func (s *Server) limit(c net.Conn) {
 	} else if s.listener == nil { // by Stop
 		read, write = past, past
 	}
+	if read.Equal(past) {
+		s.conns[c]()
+	}
 	_ = errors.Join(c.SetReadDeadline(read), c.SetWriteDeadline(write)) // they fail as what follows does
 }
 
@@ -260,19 +266,6 @@ func identify(c *net.UnixConn) *Client {
 	if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", who.PID)); err == nil {
 		who.Name = strings.TrimSpace(string(b))
 	}
-	return who
-}
-
-// admit notes a client, unless the export may not be used now.
-func (s *Server) admit(c *net.UnixConn) *Client {
-	who := identify(c)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.claimed || s.listener == nil || len(s.clients) >= maxClients {
-		return nil
-	}
-	s.clients = append(s.clients, who)
-	s.tell()
 	return who
 }
 
@@ -293,6 +286,7 @@ func (s *Server) leave(who *Client) {
 
 func (s *Server) forget(who *Client) {
 	s.clients = slices.DeleteFunc(s.clients, func(c *Client) bool { return c == who })
+	s.written = s.written && len(s.clients) > 0
 	s.tell()
 }
 

@@ -85,7 +85,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("CPUs that the resource's thread may run on, as a hexadecimal mask."),
 	done(enum("on-no-data-accessible", "io-error", res(2, "on_no_data", 32), "io-error", "suspend-io")).
 		says("What happens to I/O when no node has good data: it fails, or waits for a disk or a peer."),
-	boolean("auto-promote", "yes", res(3, "auto_promote", 1)).
+	done(boolean("auto-promote", "yes", res(3, "auto_promote", 1))).
 		says("Opening a device makes the node Primary, closing it Secondary."),
 	number("peer-ack-window", 2048, 204800, "4096", UnitSector, "bytes", res(5, "peer_ack_window", 32)).
 		says("How much may be written before a third node is told that all have it."),
@@ -95,7 +95,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("Limit for a change that all nodes have to agree to."),
 	done(number("twopc-retry-timeout", 1, 50, "1", UnitOne, tenths, res(7, "twopc_retry_timeout", 32))).
 		says("Pause after two nodes wanted to change something at once."),
-	number("auto-promote-timeout", 0, 600, "20", UnitOne, tenths, res(9, "auto_promote_timeout", 32)).
+	done(number("auto-promote-timeout", 0, 600, "20", UnitOne, tenths, res(9, "auto_promote_timeout", 32))).
 		says("How long an open waits until the node can be Primary."),
 	number("max-io-depth", 4, 4294967295, "8000", UnitOne, "", res(10, "nr_requests", 32)).
 		says("Requests under way on a volume."),

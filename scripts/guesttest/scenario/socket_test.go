@@ -13,9 +13,12 @@ import (
 // A volume is a socket beside ublk, and the kernel's own client makes a block device of it.
 // A file system there lives through a restart and an upgrade of the daemon, under load.
 func TestSocket_KernelClient(t *testing.T) {
-	c := newPair(t, resource{sizeMB: 96, modules: []string{"nbd", "ext4"}})
+	c := newCluster(t, resource{sizeMB: 96, modules: []string{"nbd", "ext4"}})
 	a := c.a
-	a.WriteFile("/etc/urbd-nbd.conf", "r0\n")
+	for _, h := range c.both() {
+		h.WriteFile("/etc/urbd-nbd.conf", "r0\n")
+	}
+	c.up()
 	a.adm("primary", "r0")
 	a.gone(a.dev(0))
 	// Over netlink the driver answers only in the machine's own network namespace.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -48,14 +49,16 @@ func TestKill_StaleDevices(t *testing.T) {
 	c.a.start()
 	c.a.readable(dev)
 
-	// A Secondary has no device.
+	// A forced demotion was cut short: the device is replaced.
 	c.a.daemon.Kill()
-	writeFile(t, journal, regexp.MustCompile(`"Primary": true`).ReplaceAllString(record, `"Primary": false`))
+	writeFile(t, journal, strings.NewReplacer(`"Primary": true`, `"Primary": false`, `"Tag":`, `"Dropped": true, "Tag":`).Replace(record))
 	c.a.start()
-	c.a.gone(dev)
 	c.a.adm("primary", "r0")
+	if incarnation(t, dev) == before {
+		t.Errorf("%s is still that of the users who were thrown out", dev)
+	}
 	c.a.readable(dev)
-	c.a.adm("down", "r0")
+	c.each(func(h *host) { h.adm("down", "r0") })
 	c.a.gone(dev)
 }
 

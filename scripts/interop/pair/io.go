@@ -8,16 +8,21 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk"
 )
 
-// open opens the device as an application does. A node that is Secondary shows
-// none (urbd) or refuses (kernel DRBD).
+// open opens the device as an application does. A node that is Secondary refuses
+// (kernel DRBD), or has a read-only device, which is as much as urbd can do.
 func (n *Node) open(flags int) (*os.File, error) {
+	if n.Kind == Urbd && ublk.Sealed(n.Minor) {
+		return nil, unix.EROFS
+	}
 	return os.OpenFile(n.Device(), flags|unix.O_DIRECT, 0)
 }
 
 // ErrorName is an I/O error as it can be compared. That a node is not Primary has one
-// name, though urbd then has no device and kernel DRBD one that cannot be opened.
+// name, whether it has no device yet or one that cannot be opened.
 func ErrorName(err error) string {
 	var no syscall.Errno
 	switch {

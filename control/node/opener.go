@@ -1,0 +1,212 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/ublk/nbd"
+)
+
+// This file lets applications in that come to a Secondary: auto-promote. lastclose.go is the
+// way back. Nothing here takes the resource's turn: who has that may be waiting for a page
+// cache to be written, and so for us.
+
+// openPause is between two tries of an open: a peer does not say when its reader has gone.
+const openPause = 50 * time.Millisecond
+
+// admitClient is the nbd.Gate of a minor's socket.
+func (n *Node) admitClient(ctx context.Context, minor uint32, who nbd.Client) error {
+	r, _ := n.findMinor(minor)
+	if r == nil {
+		return errGone
+	}
+	err := r.open(ctx, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.openPatience())
+	if err != nil && r.life.Err() != nil {
+		<-ctx.Done() // the socket is about to go to the next daemon, with this client
+	}
+	return err
+}
+
+// knocked answers a request that came to a Secondary, of an opener that nobody told us of.
+func (r *resource) knocked(e *engine.Engine, k replication.Knock) {
+	r.spawn(func() {
+		answer := &replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol}
+		if v := r.volumeNumber(k.Vol); v == nil || !r.admitRequest(v, k.Write) {
+			answer.Refused = &k
+		}
+		if r.life.Err() == nil {
+			_, _ = e.Command(r.life, answer) // else the request comes again to the next engine
+		}
+	})
+}
+
+func (r *resource) admitRequest(v *volume, write bool) bool {
+	use, sealed := r.n.uses([]*resource{r})[v.minor], r.isSealed(v)
+	who := fmt.Sprintf("a request for volume %d", v.number)
+	if r.open(r.life, write || use.Writable, who, r.requestPatience()) != nil {
+		if write || use.Writable {
+			r.mu.Lock()
+			r.turnedAway.writer = time.Now()
+			r.mu.Unlock()
+		}
+		return false
+	}
+	// What was in the way has gone just now. mount(8) found the disk read-only, or is about to,
+	// and would settle for that: its probe waits, the kernel's read fails.
+	return write || !sealed || use.Descriptor && r.awaitUnsealed(v)
+}
+
+// openPatience is auto-promote-timeout.
+func (r *resource) openPatience() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Duration(r.opts.AutoPromoteTimeout) * 100 * time.Millisecond
+}
+
+// requestPatience has a series of requests wait once, as their open would have.
+func (r *resource) requestPatience() time.Duration {
+	patience := r.openPatience()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.turnedAway.writer) < time.Second {
+		return 0
+	}
+	return patience
+}
+
+// open makes a Primary or a reader of the resource, or says why not. Mirrors drbd_open.
+func (r *resource) open(ctx context.Context, write bool, who string, patience time.Duration) error {
+	defer r.wake() // he may have gone meanwhile
+	if back, _ := r.returning(); back != nil && !r.isPrimary() {
+		select {
+		case <-back:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for end := time.Now().Add(patience); ; {
+		res := r.withRole(ctx, func() control.Result { return r.tryOpen(write, who) })
+		if res.Succeeded() {
+			return nil
+		}
+		if !mayPass(res.Code, write) || time.Now().After(end) || !r.pause(ctx, openPause) {
+			return r.turnAway(who, write, res)
+		}
+	}
+}
+
+// mayPass tells whether a refusal is worth waiting for its end. Few are to a reader, who is
+// mostly a program that looks at all disks.
+func mayPass(code genl.RetCode, write bool) bool {
+	switch code {
+	case genl.SSInTransientState, genl.SSConcurrentStChg:
+		return true
+	case genl.SSTwoPrimaries, genl.SSNoUpToDateDisk, genl.SSNeedConnection, genl.SSNoQuorum, genl.SSPrimaryReader, genl.SSCWFailedByPeer:
+		return write
+	}
+	return false
+}
+
+// tryOpen is one try, by who has the role.
+func (r *resource) tryOpen(write bool, who string) control.Result {
+	r.opens.Add(1)
+	if r.isPrimary() {
+		return control.OK()
+	}
+	if !r.serving() {
+		return control.Fail(genl.SSInTransientState, "it is being recovered: try again")
+	}
+	if why := r.shut(); why != "" {
+		return control.Fail(genl.ErrInvalidRequest, "%s: urbdadm primary", why)
+	}
+	if !r.devicesFit() {
+		return control.Fail(genl.ErrInvalidRequest, misfit)
+	}
+	if !write {
+		return r.setReading(true)
+	}
+	res := r.raise(openedPrimary, false)
+	if res.Succeeded() {
+		r.log.Info().Str("by", who).Msg("auto-promoted")
+	}
+	return res
+}
+
+// shut says why no open succeeds on a Secondary, whatever its states; "" if one may.
+func (r *resource) shut() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case !r.opts.AutoPromote:
+		return "auto-promote is off"
+	case r.role == forcedSecondary:
+		return "it was demoted by force"
+	}
+	return ""
+}
+
+// setReading tells the core whether applications read. The caller has the role.
+func (r *resource) setReading(is bool) control.Result {
+	kind := replication.CmdEndReading
+	if is {
+		kind = replication.CmdBeginReading
+	}
+	res := r.do(r.life, &replication.Command{Kind: kind})
+	if res.Succeeded() {
+		r.reading.Store(is)
+	}
+	return res
+}
+
+// turnedAway is the last refusal of an opener.
+type turnedAway struct {
+	why    string
+	logged time.Time
+	writer time.Time // when a request last waited in vain for a promotion
+}
+
+// turnAway puts a refusal into words, and logs it unless it just did: a block device's user
+// sees no more than EIO.
+func (r *resource) turnAway(who string, write bool, res control.Result) error {
+	what := "read"
+	if write {
+		what = "promoted"
+	}
+	why := fmt.Sprintf("the resource is Secondary here and can't be %s: %s", what, obstacle(res))
+	now := time.Now()
+	r.mu.Lock()
+	last := &r.turnedAway
+	news := why != last.why || now.Sub(last.logged) > time.Minute
+	if news {
+		last.why, last.logged = why, now
+	}
+	r.mu.Unlock()
+	if news {
+		r.log.Info().Str("of", who).Str("why", why).Msg("open refused")
+	}
+	return errors.New(why)
+}
+
+func obstacle(res control.Result) string {
+	switch res.Code {
+	case genl.SSTwoPrimaries:
+		return "a peer is Primary: use it there, or demote that"
+	case genl.SSPrimaryReader, genl.SSCWFailedByPeer:
+		return "a peer refuses, as it does while somebody reads there: see open: in its status"
+	case genl.SSNeedConnection:
+		return "a peer that may have newer data is not connected: wait for it, or go on alone by urbdadm primary"
+	case genl.SSNoUpToDateDisk:
+		return "no disk within reach is UpToDate: connect, or attach"
+	}
+	if len(res.Info) > 0 {
+		return strings.Join(res.Info, "; ")
+	}
+	return res.Code.String()
+}

@@ -1,0 +1,59 @@
+package node
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/ublk"
+)
+
+// Writers whose open nobody sees take turns on two nodes: each write waits for its promotion, and
+// the demotions that come in between cost none of them anything.
+func TestUnseenWriters(t *testing.T) {
+	t.Parallel()
+	a, b := couple(t)
+	must(t, "secondary", a.Secondary(t.Context(), "r", false))
+	nodes := []*testNode{a, b}
+	for _, n := range nodes {
+		o := n.Snapshot()[0].Opts
+		o.AutoPromoteTimeout = 300 // the machine may be busy
+		must(t, "resource-options", n.ResourceOpts(t.Context(), "r", o))
+	}
+	var want []byte
+	for i := range 40 {
+		n, block := nodes[i/4%2], bytes.Repeat([]byte{byte(i)}, 4096)
+		noError(t, n.live(int(100+n.id)).queue.Write(sectors(uint64(8*i)), block, false))
+		want = append(want, block...)
+	}
+	if !bytes.HasPrefix(a.data(), want) || !bytes.HasPrefix(b.data(), want) {
+		t.Error("a disk lacks what was written")
+	}
+}
+
+// A command that has the turn may wait for a write that has yet to promote.
+func TestPromotionNeedsNoTurn(t *testing.T) {
+	n := alone(t)
+	n.change(t.Context(), "r", func(*resource) control.Result {
+		noError(t, n.live(100).queue.Write(0, make([]byte, 4096), false))
+		return control.OK()
+	})
+}
+
+// The device of a Secondary follows the volume's size when nobody has it open. One that is too
+// large until then is no Primary's.
+func TestMisfit(t *testing.T) {
+	n := alone(t)
+	const size = testSize / 2 >> 9
+	n.ublk.change(func() { n.ublk.busy[100] = []ublk.Holder{{PID: 7, Comm: "cat", How: "open"}} })
+	must(t, "resize", n.Resize(t.Context(), 100, genl.ResizeParms{Size: size}))
+	if r := n.Primary(t.Context(), "r", false); r.Code != genl.SSDeviceInUse {
+		t.Errorf("primary: %+v", r)
+	}
+	n.ublk.change(func() { clear(n.ublk.busy) })
+	must(t, "primary", n.Primary(t.Context(), "r", false))
+	if got := n.live(100).param.Basic.DevSectors; got != size {
+		t.Errorf("%d sectors", got)
+	}
+}

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/urbd/urbd/replication/state"
+)
+
+// ublk can't refuse an open, and the page cache takes a write without asking us: dd would end
+// well, and its data be lost. So the disk of a Secondary that can't be promoted is read-only.
+
+// outlook is what a disk's flag and its page cache depend on.
+type outlook struct {
+	known    bool
+	sealed   bool
+	readable bool
+	syncs    bool   // a resync changes the data
+	data     uint64 // their generation
+}
+
+// sealDisks sets or clears the read-only flags, and drops what the page cache has of data that
+// others change. A flag that an administrator set stays until ours changes. The caller has the
+// turn.
+func (r *resource) sealDisks(ctx context.Context) error {
+	s := r.status()
+	primary := s.Role == state.Primary || r.isPrimary()
+	var errs []error
+	for _, st := range s.Devices {
+		v := r.volumeNumber(st.Vol)
+		if v == nil || v.dev == nil || !v.dev.live {
+			continue
+		}
+		now := outlook{known: true, readable: true}
+		if !primary {
+			now = outlook{true, !s.MayWrite.OK() || r.shut() != "", s.MayRead.OK(), st.Disk == state.Inconsistent, st.ExposedUUID}
+		}
+		if now != v.dev.outlook {
+			errs = appendError(errs, r.seal(ctx, v, now, primary))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r *resource) seal(ctx context.Context, v *volume, now outlook, primary bool) error {
+	ctl, err := r.n.controller(ctx)
+	if err != nil {
+		return err
+	}
+	was, sealed := v.dev.outlook, ctl.Sealed(v.dev.id)
+	flips := sealed != now.sealed && (!was.known || was.sealed != now.sealed)
+	cached := r.n.uses([]*resource{r})[v.minor].Open || r.reading.Load() // the last close empties the cache
+	if flips || cached && !primary {
+		if err := ctl.Seal(ctx, v.dev.id, sealed != flips); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v.dev.outlook = now
+	close(r.resealed)
+	r.resealed = make(chan struct{})
+	return nil
+}
+
+// isSealed tells whether we have made a volume's block device read-only.
+func (r *resource) isSealed(v *volume) bool {
+	r.mu.Lock()
+	ours := v.dev != nil && v.dev.outlook.sealed
+	r.mu.Unlock()
+	ctl, err := r.n.controller(r.life)
+	return ours && err == nil && ctl.Sealed(int(v.minor))
+}
+
+// unsealPatience is how long a request waits for the flag. That takes the turn, whose holder may
+// be waiting for the request.
+const unsealPatience = 3 * time.Second
+
+// awaitUnsealed tells whether a disk becomes writable soon.
+func (r *resource) awaitUnsealed(v *volume) bool {
+	ctx, cancel := context.WithTimeout(r.life, unsealPatience)
+	defer cancel()
+	for {
+		r.mu.Lock()
+		changed := r.resealed
+		r.mu.Unlock()
+		if !r.isSealed(v) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/ublk"
+)
+
+// watcher tells resources that their block devices were opened or closed, a moment after.
+type watcher struct {
+	expected chan struct{}
+	end      context.CancelFunc // nil: not started
+	tasks    sync.WaitGroup
+}
+
+// closeInterval is how often it is looked for a close of which there is no event, while a
+// resource waits for one: in another mount namespace, or below device mapper.
+const closeInterval = time.Second
+
+// expect says that a resource waits for its last close.
+func (w *watcher) expect() {
+	select {
+	case w.expected <- struct{}{}:
+	default:
+	}
+}
+
+// start is called once, with n.mu held.
+func (w *watcher) start(n *Node) {
+	ctx, end := context.WithCancel(context.Background())
+	w.end = end
+	w.tasks.Go(func() { w.run(ctx, n) })
+	w.tasks.Go(func() {
+		if err := openers().Follow(ctx); err != nil {
+			n.cfg.Log.Warn().Err(err).Msg("opens of block devices are noticed by their first request, closes a second late")
+		}
+	})
+}
+
+func (w *watcher) stop() {
+	if w.end != nil {
+		w.end()
+		w.tasks.Wait()
+	}
+}
+
+func (w *watcher) run(ctx context.Context, n *Node) {
+	var last map[uint32]ublk.Use
+	var tick <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-openers().Stirred():
+		case <-w.expected:
+		case <-tick:
+		}
+		begin := time.Now()
+		n.mu.Lock()
+		all := n.list()
+		n.mu.Unlock()
+		all = slices.DeleteFunc(all, func(r *resource) bool { return r.roleNow() == commandedPrimary })
+		now := n.uses(all)
+		tick = nil
+		for _, r := range all {
+			r.followUses(last, now)
+			if r.held() {
+				tick = time.After(closeInterval)
+			}
+		}
+		last = now
+		time.Sleep(min(3*time.Since(begin), longestRest)) // a look reads all of /proc
+	}
+}
+
+// followUses does for new openers of block devices what DRBD does in their open.
+func (r *resource) followUses(last, now map[uint32]ublk.Use) {
+	open := false
+	for _, id := range r.deviceIDs() {
+		was, is := last[uint32(id)], now[uint32(id)]
+		open = open || is.Open
+		if was == is || r.n.socketPath(uint32(id)) != "" {
+			continue
+		}
+		r.n.publisher.changed(r.name())
+		r.wake()
+		if is.Open && !was.Open || is.Writable && !was.Writable {
+			who := fmt.Sprintf("an opener of %s", ublk.BlockPath(id))
+			r.spawn(func() { _ = r.open(r.life, is.Writable, who, 0) }) // it is logged, and his requests fail
+		}
+	}
+	if !open && r.awaitsClose.Swap(false) { // he came and went between two looks
+		r.wake()
+	}
+}

@@ -1,0 +1,60 @@
+package nbd
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+)
+
+// Gate decides whether a client may use the export; its error is what the client is told. It
+// may take its time, until ctx ends. Meanwhile the client is one of Clients.
+type Gate func(ctx context.Context, who Client) error
+
+// errClosed is what clients hear that come when the export may not be used.
+var errClosed = errors.New("the volume is being demoted or taken away, or has too many clients")
+
+// admit notes a client, unless it may not use the export. Where the server came to rest
+// meanwhile the error is that of a read's deadline: the next server is asked.
+func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Client, error) {
+	who := identify(c)
+	who.ReadOnly = readOnly
+	if !s.note(who) {
+		return nil, errClosed
+	}
+	var err error
+	if s.gate != nil {
+		err = s.gate(ctx, *who)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limit(c) // the time was ours
+	if err == nil {
+		s.written = s.written || !readOnly
+		return who, nil
+	}
+	s.forget(who)
+	if s.rests {
+		err = os.ErrDeadlineExceeded
+	}
+	return nil, err
+}
+
+func (s *Server) note(who *Client) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.claimed || s.listener == nil || len(s.clients) >= maxClients {
+		return false
+	}
+	s.clients = append(s.clients, who)
+	s.tell()
+	return true
+}
+
+// Use tells whether there are clients, and whether one came for writing since there were none.
+func (s *Server) Use() (open, writable bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.clients) > 0, s.written || slices.ContainsFunc(s.clients, func(c *Client) bool { return !c.ReadOnly })
+}
