@@ -144,6 +144,12 @@ bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/performance.md)
 interop: deps ## beside kernel DRBD 8.4, case by case (RUN=regexp)
 	@go run ./scripts/interop -run '$(RUN)'
 
+.PHONY: ecosystem
+ecosystem: ## Pacemaker, DRBD's OCF agent and its units on urbd
+	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents
+	@go test -count=1 -tags ecosystem ./scripts/native/ecosystem
+	@go run ./scripts/guesttest -run '^TestUnits_OfDRBD$$'
+
 # --- faults and chance: docs/testing.md
 
 .PHONY: fuzz

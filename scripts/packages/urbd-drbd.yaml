@@ -20,6 +20,10 @@ depends:
 contents:
   - src: scripts/packages/modprobe.conf
     dst: /usr/lib/modprobe.d/urbd-drbd.conf
+  - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/drbd@.service.d/urbd.conf}
+  - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/pacemaker.service.d/urbd.conf}
+  - {src: scripts/packages/drbd.shellfuncs.sh, dst: /usr/share/urbd-drbd/drbd.shellfuncs.sh}
+  - {type: symlink, packager: deb, src: /usr/share/urbd-drbd/drbd.shellfuncs.sh, dst: /usr/lib/ocf/resource.d/linbit/drbd.shellfuncs.sh}
   - {type: symlink, packager: deb, src: urbdadm, dst: /usr/sbin/drbdadm}
   - {type: symlink, packager: deb, src: urbdsetup, dst: /usr/sbin/drbdsetup}
   - {type: symlink, packager: deb, src: urbdmeta, dst: /usr/sbin/drbdmeta}
