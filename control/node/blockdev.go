@@ -33,6 +33,7 @@ type blockDevice struct {
 	halted     bool    // stopped: nobody can open it any more
 	shape      shape   // changed under the resource's mu
 	outlook    outlook // the same
+	ready      bool    // to systemd: it has been a Primary's
 	dropped    bool    // who has it open is not waited for
 }
 
@@ -159,10 +160,36 @@ func (r *resource) born(ctl driver, v *volume) error {
 	return nil
 }
 
-// publishName leaves what the udev rule names the device after.
+// publishName leaves what the udev rule names the device after. Mount units wait for the first
+// promotion: at boot they would come before the peer, and fail.
 func (r *resource) publishName(v *volume) error {
 	text := fmt.Sprintf("DRBD_MINOR=%d\nDRBD_RESOURCE=%s\nDRBD_VOLUME=%d\n", v.minor, r.name(), v.number)
-	return os.WriteFile(r.nameFile(v), []byte(text), 0o644)
+	if v.dev.ready = r.isPrimary(); !v.dev.ready {
+		text += "SYSTEMD_READY=0\n"
+	}
+	next := r.n.path("dev", utoa(v.minor)+halfWritten) // udev may be reading
+	if err := os.WriteFile(next, []byte(text), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(next, r.nameFile(v))
+}
+
+// announceDisks tells udev of a Primary's disks, which it may not have been able to read before;
+// without again, only of those that are new as such. A demotion is not announced: what udev
+// starts would open the disk.
+func (r *resource) announceDisks(ctx context.Context, again bool) {
+	for _, v := range r.volumeList() {
+		if v.dev == nil || !v.dev.live || v.dev.ready && !again {
+			continue
+		}
+		ctl, err := r.n.controller(ctx)
+		if err == nil {
+			err = errors.Join(r.publishName(v), ctl.Announce(v.dev.id))
+		}
+		if err != nil {
+			r.log.Warn().Err(err).Uint32("volume", v.number).Msg("udev was not told of the promotion: run udevadm trigger")
+		}
+	}
 }
 
 func (r *resource) nameFile(v *volume) string {

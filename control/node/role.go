@@ -51,7 +51,7 @@ func (r *resource) promote(ctx context.Context, force bool) control.Result {
 	}
 	r.accepted()
 	if was != commandedPrimary {
-		r.announceDisks(ctx)
+		r.announceDisks(ctx, true)
 		res.Info = append(res.Info, r.socketHints(ctx, r.volumeList())...)
 	}
 	return res
@@ -71,20 +71,6 @@ func (r *resource) commandPrimary(ctx context.Context, force bool) control.Resul
 		})
 		if res.Code != genl.SSPrimaryReader && res.Code != genl.SSCWFailedByPeer || time.Now().After(end) || !r.pause(ctx, openPause) {
 			return res
-		}
-	}
-}
-
-// announceDisks has udev make the links to what is on the disks, which it may not have been able
-// to read before.
-func (r *resource) announceDisks(ctx context.Context) {
-	for _, id := range r.deviceIDs() {
-		ctl, err := r.n.controller(ctx)
-		if err == nil {
-			err = ctl.Announce(id)
-		}
-		if err != nil {
-			r.log.Warn().Err(err).Msg("links in /dev/disk may be missing: udevadm trigger makes them")
 		}
 	}
 }

@@ -81,6 +81,9 @@ func (r *resource) keepDevices(ctx context.Context) error {
 		}
 	}
 	err := errors.Join(append(errs, r.sealDisks(ctx))...)
+	if r.isPrimary() {
+		r.announceDisks(ctx, false)
+	}
 	if err == nil {
 		r.deviceTrouble = ""
 	} else if err.Error() != r.deviceTrouble && ctx.Err() == nil {

@@ -35,10 +35,10 @@ func (h *host) mustLVM(script string) string {
 }
 
 // A volume group lives on a volume: it keeps its node Primary while it is active, and goes to the
-// other node as LVM's users do it. Where the resource is not Primary nothing activates it, though the
+// other node as LVM's users do it. Without auto-promote nothing activates it on a Secondary, though the
 // lower disk looks like a physical volume.
 func TestWrite_VolumeGroup(t *testing.T) {
-	c := newPair(t, resource{modules: []string{"ext4", "dm_mod"}})
+	c := newPair(t, resource{extra: "options { auto-promote no; }", modules: []string{"ext4", "dm_mod"}})
 	c.a.adm("primary", "r0")
 	c.a.mustLVM(`pvcreate -q ` + c.a.dev(0) + `
 vgcreate -q data ` + c.a.dev(0) + `
