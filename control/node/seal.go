@@ -50,8 +50,8 @@ func (r *resource) seal(ctx context.Context, v *volume, now outlook, primary boo
 	}
 	was, sealed := v.dev.outlook, ctl.Sealed(v.dev.id)
 	flips := sealed != now.sealed && (!was.known || was.sealed != now.sealed)
-	cached := r.n.uses([]*resource{r})[v.minor].Open || r.reading.Load() // the last close empties the cache
-	if flips || cached && !primary {
+	cached := !primary && (r.n.uses([]*resource{r})[v.minor].Open || r.reading.Load()) // the last close empties the cache
+	if flips || cached {
 		if err := ctl.Seal(ctx, v.dev.id, sealed != flips); err != nil {
 			return err
 		}
