@@ -141,7 +141,7 @@ bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/performance.md)
 		-time '$(if $(filter file,$(origin TIME)),$(if $(QUICK),400ms,700ms),$(TIME))'
 
 .PHONY: interop
-interop: deps ## beside kernel DRBD 8.4, case by case (RUN=regexp)
+interop: deps ## beside kernel DRBD, case by case (RUN=regexp)
 	@go run ./scripts/interop -run '$(RUN)'
 
 .PHONY: ecosystem
