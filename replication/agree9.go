@@ -110,7 +110,9 @@ func (c *Core) lost9(conn ConnIndex) {
 func (c *Core) timer9() int64 {
 	t := &c.nine.two
 	if at := t.Next(); at != 0 && c.now >= at {
-		c.transactions().Tick(c.now)
+		if c.transactions().Tick(c.now) {
+			c.out.Trace = append(c.out.Trace, Transition{Kind: StTimedOut, Vol: -1, Conn: -1, Why: "twopc-timeout"})
+		}
 		c.kick = true
 	}
 	return t.Next()

@@ -164,6 +164,7 @@ const (
 	StQuorum      // From/To: 1 if the volume has it
 	StOutrun      // others have gone on without a suspended Primary, which is to be forced to be Secondary
 	StPeerStable  // From/To: 1 if no node writes to the peer
+	StTimedOut    // a transaction of the cluster was given up
 )
 
 // Transition is one change of state, for the log and for admin events.

@@ -78,6 +78,7 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		outrun = outrun || rival && !n.net.TwoPrimaries || p.outruns()
 	})
 	switch {
+	case c.role != state.Primary && n.told == state.Primary && outrun: // the peer judges by what we were
 	case c.role != state.Primary || !outrun:
 		return false
 	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO):

@@ -181,10 +181,11 @@ func (p *PeerDevice) holdsUp() bool {
 	return p.silent() || p.words().pinged || theirs.Is(standing.Turns) && p.conn.peer < d.c.cfg.NodeID || d.place.writers != 0 && p.lags()
 }
 
-// anyLacks tells whether the volume has a disk that is not known to get all writes.
+// anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that
+// is away: its applications may wait for the data as they are now.
 func (d *Device) anyLacks() bool {
 	for _, p := range d.pds() {
-		if p != nil && !p.client() && (!p.established() || p.disk != state.UpToDate) {
+		if p != nil && (!p.established() || !p.client() && p.disk != state.UpToDate) {
 			return true
 		}
 	}

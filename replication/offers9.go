@@ -91,6 +91,9 @@ func (d *Device) seekSource() {
 	}
 	for p := range d.members() {
 		w := p.words()
+		if p.repl == state.Established && state.Repl(p.lastConn) == state.Ahead && d.disk >= state.Inconsistent {
+			p.moveTo(state.Behind, "the peer is Ahead") // it said so while we did something else
+		}
 		if d.source() == nil && p.repl == state.Established && !w.replied && p.takes() {
 			p.askKernel()
 			p.moveTo(state.WFBitMapT, "the peer has data that we lack")

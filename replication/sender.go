@@ -30,7 +30,9 @@ func (p *PeerDevice) sendOutOfSync(r *Request) {
 	if p.setOutOfSync(r.sector, r.sectors()) == 0 {
 		return // the bitmap that is exchanged, or was, has it
 	}
-	p.conn.enter(r.epoch, false)
+	if !p.dev.c.cluster.is { // there the epoch goes on for others, and this peer may get more of it
+		p.conn.enter(r.epoch, false)
+	}
 	o := p.sendOn(wire.Data, wire.POutOfSync)
 	o.Packet.Sector, o.Packet.Size = r.sector, r.bytes
 }

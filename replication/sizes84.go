@@ -39,7 +39,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	was := d.userSize
 	d.userSize = user
 	next := d.newSize(user, false)
-	if next < d.size && d.disk >= state.Outdated && d.disk != state.Negotiating && (!p.established() || p.disk == state.Diskless) {
+	if next < d.size && (d.disk >= state.Outdated || c.cluster.is && d.peerServes()) && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
 		n.giveUp(fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size))
 		return nil

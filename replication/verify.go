@@ -175,7 +175,7 @@ func (c *Core) verifyRead(r *peerReq, sum []byte) {
 
 // verifyReq finds the request of a verify for a block.
 func (p *PeerDevice) verifyReq(sector unit.Sector, kind prKind) *peerReq {
-	idx, ok := p.dev.active.Owner(sector, interval.Verify)
+	idx, ok := p.dev.active.Owner(sector, interval.Verify, func(idx uint32) bool { return p.dev.c.preqs.reqs[idx].p == p })
 	if !ok {
 		return nil
 	}

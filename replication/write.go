@@ -64,12 +64,16 @@ func (c *Core) submitWrite(r *Request) {
 // replicate queues a write, or the notice that it was not sent, for every peer.
 func (c *Core) replicate(r *Request) (remote bool) {
 	d := r.dev
+	for _, p := range d.pds() {
+		if p != nil && p.conn.usable() {
+			p.maybePullAhead() // it ends the epoch, for all
+		}
+	}
 	first := true
 	for _, p := range d.pds() {
 		if p == nil || !p.conn.usable() {
 			continue
 		}
-		p.maybePullAhead()
 		switch {
 		case p.wantsData():
 			if first {

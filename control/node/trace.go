@@ -40,7 +40,8 @@ var kindNames = map[replication.StateKind]string{
 	replication.StDisk: "disk state", replication.StPeerDisk: "peer disk state", replication.StRepl: "replication state",
 	replication.StSuspended: "suspended", replication.StResyncPause: "resync paused", replication.StSyncDone: "resync",
 	replication.StCurrentUUID: "current UUID", replication.StSize: "size",
-	replication.StQuorum: "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
+	replication.StTimedOut: "a cluster-wide change was given up",
+	replication.StQuorum:   "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
 
 func (r *resource) logTransition(t replication.Transition) {

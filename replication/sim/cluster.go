@@ -28,6 +28,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		node := c.AddNode(uint8(i))
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
+			l.eager = seed%3 == 0
 			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding
 		}
 		for k := range conf.Volumes {

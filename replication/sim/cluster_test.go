@@ -356,7 +356,7 @@ func TestNextEngineFindsItsData(t *testing.T) {
 	})
 }
 
-// Each node that has data refuses one whose disk is too small for them.
+// Each node that has data, or is getting them, refuses one whose disk is too small for them.
 func TestSmallDiskIsRefused(t *testing.T) {
 	for seed := range uint64(10) {
 		s := &stage{Cluster: NewCluster(seed, 3, DefaultPair())}
@@ -368,7 +368,12 @@ func TestSmallDiskIsRefused(t *testing.T) {
 			s.Up(s.Nodes[nB])
 			s.heal(nA, nB)
 			s.do(nA, byForce)
-			s.are(state.UpToDate, nB)
+			if seed%2 == 0 {
+				s.are(state.UpToDate, nB)
+			} else {
+				s.do(nB, command{Kind: replication.CmdPauseSync, Peer: nA})
+				s.are(state.Inconsistent, nB)
+			}
 			s.Up(small)
 			s.Run(10 * Second)
 			s.expect(s.conn(nA, nC).State == state.StandAlone && s.conn(nB, nC).State == state.StandAlone, "it is not refused")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -172,6 +173,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
 			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
 		}
+	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
+		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 	}

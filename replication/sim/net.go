@@ -24,8 +24,10 @@ type link struct {
 	Window   int   // bytes that TCP takes without being read at the other end
 	Version  uint32
 	Features uint32
-	Async    bool // the nodes are configured for protocol A or B
-	busy     bool // a connection is being set up
+	Async    bool  // the nodes are configured for protocol A or B
+	eager    bool  // a first attempt to connect is made at once
+	tried    int64 // when that was
+	busy     bool  // a connection is being set up
 }
 
 // AddLink connects two nodes' networks.
@@ -133,7 +135,7 @@ func (l *link) meet() {
 		return
 	}
 	l.busy = true
-	l.w.after(l.w.rng.Between(1e6, 300e6), func() {
+	l.w.after(l.w.rng.Between(1e6, l.redial()), func() {
 		l.busy = false
 		pa, pb := l.ends()
 		if l.dead() || pa == nil || pb == nil || !pa.waits() || !pb.waits() {
@@ -144,6 +146,15 @@ func (l *link) meet() {
 		}
 		l.establish(pa, pb)
 	})
+}
+
+// redial is how long the next attempt to connect may take, in ns.
+func (l *link) redial() int64 {
+	if l.eager && l.w.now-l.tried > 100e6 {
+		l.tried = l.w.now
+		return 2e6
+	}
+	return 300e6
 }
 
 // waits tells whether the node tries to connect.

@@ -244,7 +244,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StRole: "role", replication.StPeerRole: "peer-role", replication.StConn: "conn", replication.StDisk: "disk",
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
-	replication.StQuorum: "quorum", replication.StOutrun: "outrun",
+	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out",
 }
 
 // Command gives a command to the core.

@@ -194,3 +194,17 @@ func TestClientsEngineIsReplaced(t *testing.T) {
 		}
 	}, clients(nC))
 }
+
+// The applications of a client that was cut off do not go on with data that others have changed.
+func TestClientIsOutrun(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.cut(nC, nA, nB)
+		s.use(nA, 0, 1)
+		s.healAll()
+		s.Run(5 * Second)
+		s.cantWrite(nC)
+		s.secondary(nC)
+	}, clients(nC))
+}

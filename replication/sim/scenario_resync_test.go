@@ -561,3 +561,17 @@ func TestVerifyWhileAThirdWrites(t *testing.T) {
 		}, slowly)
 	}
 }
+
+// A node verifies with all its peers at once.
+func TestVerifyWithTwoPeers(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.damage(nC, 5)
+		s.link(nA, nB).Min, s.link(nA, nB).Max = 5e6, 5e6
+		s.vol(nB).disk.stick(100e6)
+		s.vol(nC).disk.stick(200e6)
+		s.Nodes[nA].Command(command{Kind: replication.CmdVerify, Peer: nB, Stop: replication.VerifyFrom})
+		s.verify(nA, nC, 1)
+		s.never("conn Connected ->")
+		s.do(nC, command{Kind: replication.CmdInvalidate, KeepBitmap: true})
+	})
+}

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "fcd75c6876d91990"
 	lives9Digest  = "76ecaf0016339cf2"
-	clusterDigest = "5405b1a531104aba"
+	clusterDigest = "ddb08cf9ebb8815f"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

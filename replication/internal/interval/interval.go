@@ -188,11 +188,11 @@ func (v *interval) blocks(from, end unit.Sector, kinds Kind, stamp uint64) bool 
 	return v.kind&kinds != 0 && v.from < end && from < v.end && v.stamp < stamp
 }
 
-// Owner returns who holds a range of a kind from a sector on.
-func (t *Set) Owner(from unit.Sector, kind Kind) (idx uint32, ok bool) {
+// Owner returns who holds a range of a kind from a sector on, and is wanted: there may be several.
+func (t *Set) Owner(from unit.Sector, kind Kind, wanted func(idx uint32) bool) (idx uint32, ok bool) {
 	for node := *t.bucket(uint64(from) >> regionShift); node >= 0; {
 		v := &t.all[node/maxRegions]
-		if v.from == from && v.kind == kind {
+		if v.from == from && v.kind == kind && wanted(v.owner) {
 			return v.owner, true
 		}
 		node = v.next[node%maxRegions]

@@ -69,7 +69,7 @@ func TestSetIsAList(t *testing.T) {
 			if got := s.OverlapsBefore(v.handle, of); got != before {
 				t.Fatalf("seed %d, step %d: somebody came before %+v: %v", seed, step, v, got)
 			}
-			if owner, ok := s.Owner(v.from, v.kind); v.end-v.from < 256 && (!ok || s.all[v.handle].from != v.from || !known(list, v, owner)) {
+			if owner, ok := s.Owner(v.from, v.kind, func(uint32) bool { return true }); v.end-v.from < 256 && (!ok || s.all[v.handle].from != v.from || !known(list, v, owner)) {
 				t.Fatalf("seed %d, step %d: %+v belongs to %d, %v", seed, step, v, owner, ok)
 			}
 		}

@@ -100,3 +100,28 @@ func TestTargetLostAfterItsVote(t *testing.T) {
 		t.Errorf("busy %v, %+v", n.Busy(), last)
 	}
 }
+
+// A request that is dropped while it waits for its turn does not begin afterwards, and all that are
+// left of the next one are answered.
+func TestHeld(t *testing.T) {
+	n := &Node{Self: 4, Near: nodes.Of(1, 2, 3), Try: func(*Message) Vote { return Vote{Kind: Yes} }}
+	say := func(from int, k Kind, tid uint32) {
+		n.Receive(1, from, Message{Kind: k, ID: ID{0, tid}, Change: Change{Target: NoNode}})
+	}
+	say(1, Prepare, 1)
+	say(2, Prepare, 2)
+	say(2, Abort, 2)
+	say(2, Prepare, 3)
+	say(3, Prepare, 3)
+	n.Out = nil
+	say(1, Abort, 1)
+	var answered nodes.Set
+	for _, o := range n.Out {
+		if o.Kind == Yes && o.TID == 3 {
+			answered |= nodes.Of(o.To)
+		}
+	}
+	if answered != nodes.Of(2, 3) {
+		t.Errorf("%+v", n.Out)
+	}
+}

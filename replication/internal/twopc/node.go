@@ -269,6 +269,7 @@ func (n *Node) finish(m, mine Message) {
 
 // end takes the end of a transaction from a neighbour.
 func (n *Node) end(now int64, m Message) {
+	n.held = slices.DeleteFunc(n.held, func(h held) bool { return h.m.ID == m.ID })
 	t := n.now
 	if t == nil || t.ID != m.ID || t.Initiator == n.Self {
 		return
@@ -280,11 +281,14 @@ func (n *Node) end(now int64, m Message) {
 	n.goOn(now)
 }
 
-// goOn takes a request that waited.
+// goOn takes the requests that waited.
 func (n *Node) goOn(now int64) {
-	if len(n.held) > 0 && n.now == nil {
-		h := n.held[0]
-		n.held = n.held[1:]
+	if n.now != nil {
+		return
+	}
+	waited := n.held
+	n.held = nil
+	for _, h := range waited {
 		n.prepare(now, h.from, h.m)
 	}
 }
@@ -307,17 +311,18 @@ func (n *Node) Lost(now int64, node int) {
 	n.goOn(now)
 }
 
-// Tick gives up what has taken too long.
-func (n *Node) Tick(now int64) {
+// Tick gives up what has taken too long, and tells whether that was the transaction that ran.
+func (n *Node) Tick(now int64) (late bool) {
 	for len(n.held) > 0 && now >= n.held[0].deadline {
 		h := n.held[0]
 		n.held = n.held[1:]
 		n.send(h.from, Message{Kind: Retry, ID: h.m.ID, Change: h.m.Change})
 	}
-	if n.now != nil && now >= n.now.deadline {
+	if late = n.now != nil && now >= n.now.deadline; late {
 		n.drop(Retry)
 		n.goOn(now)
 	}
+	return late
 }
 
 // Next is when Tick has something to do, 0: never.
