@@ -97,3 +97,16 @@ func (d *Device) grew9() {
 		}
 	}
 }
+
+// completeResize tells our size to peers that have a smaller one when the cluster makes its next
+// change: the initiator of a resize was lost between their commit and ours.
+func (d *Device) completeResize() {
+	if !d.c.cluster.is || !d.attached() {
+		return
+	}
+	for p := range d.members() {
+		if w := p.words(); w.hears && w.heard.Size != 0 && w.heard.Size < d.size {
+			p.sendSizes(false, 0)
+		}
+	}
+}

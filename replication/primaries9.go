@@ -38,6 +38,9 @@ func (c *Core) ruled(m *twopc.Message) {
 	if c.cluster.ruling = m.Primaries; m.Weak == 0 {
 		c.cluster.ruling = 0 // they have no data to write to
 	}
+	for _, d := range c.vols {
+		d.completeResize()
+	}
 	c.unsettle()
 }
 
