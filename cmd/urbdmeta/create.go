@@ -63,15 +63,15 @@ func (c *call) fresh() (md.Superblock, error) {
 	if err != nil {
 		return md.Superblock{}, err
 	}
-	if c.opt.bitmapBlock != unit.BlockSize {
-		return md.Superblock{}, fail(exitBadInput, "bitmap-block-size %d is not supported, only %d is", c.opt.bitmapBlock, unit.BlockSize)
+	if b := c.opt.bitmapBlock; b < unit.BlockSize || b > 1<<20 || b&(b-1) != 0 {
+		return md.Superblock{}, fail(exitBadInput, "bitmap-block-size %d is not supported: say a power of two from 4k to 1M", b)
 	}
 	sb, err := md.New(c.version, md.Shape{
 		Placement:   c.placement,
 		Capacity:    c.dev.size,
 		MaxPeers:    peers,
 		Ring:        *ring,
-		BytesPerBit: unit.BlockSize,
+		BytesPerBit: uint32(c.opt.bitmapBlock),
 	})
 	if err != nil {
 		return sb, c.tooSmall(err)

@@ -67,7 +67,7 @@ var optionTable = []option{
 		o.stripeKB, err = size(v, 1)
 		return err
 	}},
-	{"bitmap-block-size", 'B', "BYTES", "4096, the only one (create-md)", func(o *options, v string) (err error) {
+	{"bitmap-block-size", 'B', "BYTES", "of a bit: a power of two, 4k to 1M (create-md)", func(o *options, v string) (err error) {
 		o.bitmapBlock, err = size(v, 1)
 		return err
 	}},

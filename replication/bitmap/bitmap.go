@@ -28,6 +28,7 @@ type Bitmap struct {
 	words  []uint64 // slots * stride, slot after slot
 	weight [MaxSlots]uint64
 	pages  pages
+	fold   int // a bit on disk stands for 1<<fold of these
 }
 
 // WordsFor returns the number of 64-bit words that a bitmap of bits bits in
@@ -154,7 +155,7 @@ func (b *Bitmap) Resize(to unit.Bit, words []uint64, setNew bool) (old []uint64)
 	b.bits, b.stride = to, strideFor(to)
 	b.words = b.memory(words)
 	b.weight = [MaxSlots]uint64{}
-	b.pages = was.pages.resized(PagesFor(to, b.slots))
+	b.pages = was.pages.resized(b.pagesOnDisk())
 	keep := min(to, was.bits)
 	for s := range b.slots {
 		b.adopt(s, was.slot(s), keep)

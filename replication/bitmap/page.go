@@ -67,8 +67,8 @@ func (b *Bitmap) PagesOf(from, to unit.Bit) (first, end int) {
 	if from >= to {
 		return 0, 0
 	}
-	half := int(from/halfBits) * b.slots
-	last := int((to-1)/halfBits)*b.slots + b.slots - 1
+	half := int(from>>b.fold/halfBits) * b.slots
+	last := int((to-1)>>b.fold/halfBits)*b.slots + b.slots - 1
 	return half / halvesOfPage, last/halvesOfPage + 1
 }
 
@@ -80,7 +80,9 @@ func (b *Bitmap) EncodePage(page int, dst []byte) {
 	slot, half := b.position(page)
 	for i := 0; i < PageSize; i += halfBits / 8 {
 		v := uint32(0)
-		if half < 2*b.stride {
+		if b.fold > 0 {
+			v = b.folded(slot, half)
+		} else if half < 2*b.stride {
 			v = uint32(b.words[slot*b.stride+half/2] >> (half % 2 * halfBits))
 		}
 		binary.LittleEndian.PutUint32(dst[i:], v)
@@ -97,7 +99,11 @@ func (b *Bitmap) DecodePage(page int, src []byte) {
 	b.checkPage(page, src)
 	slot, half := b.position(page)
 	for i := 0; i < PageSize && half < 2*b.stride; i += halfBits / 8 {
-		b.putHalf(slot, half, binary.LittleEndian.Uint32(src[i:]))
+		if v := binary.LittleEndian.Uint32(src[i:]); b.fold > 0 {
+			b.unfold(slot, half, v)
+		} else {
+			b.putHalf(slot, half, v)
+		}
 		if slot++; slot == b.slots {
 			slot, half = 0, half+1
 		}
@@ -173,7 +179,7 @@ func (b *Bitmap) touch(slot, w int, changed uint64, set bool) {
 }
 
 func (b *Bitmap) touchHalf(slot, half int, set bool) {
-	page := (half*b.slots + slot) / halvesOfPage
+	page := (half>>b.fold*b.slots + slot) / halvesOfPage
 	b.pages.dirty.add(page)
 	if set {
 		b.pages.set.add(page)
@@ -183,7 +189,7 @@ func (b *Bitmap) touchHalf(slot, half int, set bool) {
 // markUnknown marks every page that holds words of which not all bits lie below
 // keep: whatever the disk has there was never valid, or is no longer.
 func (b *Bitmap) markUnknown(keep unit.Bit) {
-	for page := int(keep/halfBits) * b.slots / halvesOfPage; page < b.Pages(); page++ {
+	for page := int(keep>>b.fold/halfBits) * b.slots / halvesOfPage; page < b.Pages(); page++ {
 		b.MarkDirty(page)
 	}
 }

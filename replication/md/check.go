@@ -15,8 +15,8 @@ func (sb *Superblock) Check(p Placement, capacity uint64, node int) (Layout, err
 	if err := sb.valid(); err != nil {
 		return Layout{}, err
 	}
-	if sb.BytesPerBit != unit.BlockSize {
-		return Layout{}, refuse(Invalid, "bm-byte-per-bit %d, only %d is supported", sb.BytesPerBit, unit.BlockSize)
+	if sb.Version == V08 && sb.BytesPerBit != unit.BlockSize {
+		return Layout{}, refuse(Invalid, "bm-byte-per-bit %d, v08 meta data have %d", sb.BytesPerBit, unit.BlockSize)
 	}
 	if err := sb.checkNode(node); err != nil {
 		return Layout{}, err

@@ -40,7 +40,7 @@ type Shape struct {
 	Capacity    uint64 // bytes of the device that carries the meta data
 	MaxPeers    uint32 // bitmap slots; 1 in version 8
 	Ring        actlog.Ring
-	BytesPerBit uint32 // 4096
+	BytesPerBit uint32 // a power of two, 4 KiB to 1 MiB
 }
 
 // Layout says where on the device everything is. Offsets and lengths without

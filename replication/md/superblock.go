@@ -84,6 +84,9 @@ func New(v Version, s Shape) (Superblock, error) {
 	if v == V08 && s.MaxPeers != 1 {
 		return Superblock{}, refuse(Invalid, "v08 meta data have one peer, not %d", s.MaxPeers)
 	}
+	if v == V08 && s.BytesPerBit != unit.BlockSize {
+		return Superblock{}, refuse(Invalid, "v08 meta data have %d bytes per bit, not %d", unit.BlockSize, s.BytesPerBit)
+	}
 	sb := Superblock{
 		Version:     v,
 		CurrentUUID: JustCreated,
@@ -118,7 +121,7 @@ func (sb *Superblock) Shape(p Placement, capacity uint64) Shape {
 // flight: it has to be replayed, or, by tools, applied.
 func (sb *Superblock) Unclean() bool { return sb.Flags&ALClean == 0 }
 
-// Bits returns the number of bits of each bitmap slot.
+// Bits returns the number of bits of each bitmap slot on disk.
 func (sb *Superblock) Bits() unit.Bit {
 	spb := unit.Sector(sb.BytesPerBit / unit.SectorSize)
 	return unit.Bit((sb.EffectiveSize + spb - 1) / spb)

@@ -47,7 +47,7 @@ func TestRefused(t *testing.T) {
 		{"al offset", func(b []byte) { be.PutUint32(b[offALOffset:], 8) }, WrongSize, 119},
 		{"bm offset", func(b []byte) { be.PutUint32(b[offBMOffset:], 72) }, WrongSize, 119},
 		{"other ring", func(b []byte) { be.PutUint32(b[off9Stripes:], 2) }, WrongSize, 119},
-		{"coarse bitmap", func(b []byte) { be.PutUint32(b[offBytesPerBit:], 65536) }, Invalid, 119},
+		{"too coarse a bitmap", func(b []byte) { be.PutUint32(b[offBytesPerBit:], 2<<20) }, Invalid, 119},
 		{"size", func(b []byte) { be.PutUint64(b[off9EffectiveSize:], 1<<30) }, WrongSize, 119},
 		{"absurd size", func(b []byte) { be.PutUint64(b[off9EffectiveSize:], 1<<63) }, Invalid, 119},
 	} {

@@ -137,12 +137,12 @@ func (b *Backing) mem(n int, o uring.MemOptions) ([]byte, error) {
 
 // bitmap reads the bitmap of the agreed size into memory off the Go heap.
 func (b *Backing) bitmap(lock bool) (*bitmap.Bitmap, error) {
-	bits, slots := b.MD.Super.Bits(), int(b.MD.Super.MaxPeers)
+	bits, slots := unit.BitsFor(b.MD.Super.EffectiveSize), int(b.MD.Super.MaxPeers)
 	words, err := b.words(bits, slots, lock)
 	if err != nil {
 		return nil, err
 	}
-	bm := bitmap.New(bits, slots, words)
+	bm := bitmap.NewFolded(bits, slots, b.MD.Super.BytesPerBit, words)
 	chunk := min(256, bm.Pages())
 	buf := make([]byte, chunk*bitmap.PageSize)
 	for first := 0; first < bm.Pages(); first += chunk {

@@ -23,7 +23,7 @@ func (f *File) ReplayAL() (actlog.Replayed, error) {
 // Applied is what ApplyAL did.
 type Applied struct {
 	Extents int    // that were marked
-	Bits    uint64 // that were clear before
+	Bits    uint64 // of 4 KiB each, that were clear before
 }
 
 // ApplyAL marks what a crashed Primary was writing to as out of sync, towards
@@ -131,18 +131,21 @@ func (f *File) bitmapBytes() uint64 {
 // end of the device are set as well, up to the end of the area, as drbdmeta
 // does; whoever loads the bitmap drops them.
 func (f *File) markExtents(extents []unit.Extent) (newly uint64, err error) {
-	perExtent := unit.ExtentSize / uint64(f.Super.BytesPerBit) / 8 * uint64(f.Super.MaxPeers)
+	perExtent := unit.ExtentSize / uint64(f.Super.BytesPerBit)
+	row := 4 * uint64(f.Super.MaxPeers) // bytes: a 32-bit word of each slot
 	p := pager{f: f, at: -1}
 	for _, e := range extents {
-		at := uint64(e) * perExtent
-		end := min(at+perExtent, f.bitmapBytes())
+		first := uint64(e) * perExtent
+		word := (uint64(1)<<min(perExtent, 32) - 1) << (first % 32) // with large blocks an extent is part of one
+		at, end := first/32*row, min((first+perExtent+31)/32*row, f.bitmapBytes())
 		for ; at < end; at++ {
 			b, err := p.byteAt(at)
 			if err != nil {
 				return newly, err
 			}
-			newly += uint64(bits.OnesCount8(^*b))
-			*b = 0xff
+			mask := byte(word >> (at % 4 * 8))
+			newly += uint64(bits.OnesCount8(mask&^*b)) * uint64(f.Super.BytesPerBit/unit.BlockSize)
+			*b |= mask
 		}
 	}
 	return newly, p.flush()

@@ -5,11 +5,12 @@ import (
 
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // LoadBitmap reads the bitmap of the agreed size.
 func (f *File) LoadBitmap() (*bitmap.Bitmap, error) {
-	b := bitmap.New(f.Super.Bits(), int(f.Super.MaxPeers), nil)
+	b := bitmap.NewFolded(unit.BitsFor(f.Super.EffectiveSize), int(f.Super.MaxPeers), f.Super.BytesPerBit, nil)
 	page := make([]byte, bitmap.PageSize)
 	for i := range b.Pages() {
 		if _, err := f.Device.ReadAt(page, f.pageAt(i)); err != nil {

@@ -1,0 +1,56 @@
+package bitmap
+
+import (
+	"fmt"
+	"math/bits"
+
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// NewFolded is New for meta data in which a bit stands for bytesPerBit bytes, a power of two from
+// 4 KiB on. In memory it stands for 4 KiB all the same, as on the wire: a bit on disk is set if
+// any of its blocks is dirty, and makes all of them so when it is read.
+func NewFolded(n unit.Bit, slots int, bytesPerBit uint32, words []uint64) *Bitmap {
+	if bytesPerBit < unit.BlockSize || bits.OnesCount32(bytesPerBit) != 1 {
+		panic(fmt.Sprintf("bitmap: %d bytes per bit", bytesPerBit))
+	}
+	b := New(n, slots, words)
+	b.fold = bits.TrailingZeros32(bytesPerBit / unit.BlockSize)
+	b.pages = newPages(b.pagesOnDisk())
+	return b
+}
+
+func (b *Bitmap) pagesOnDisk() int { return PagesFor((b.bits+1<<b.fold-1)>>b.fold, b.slots) }
+
+// blocks returns the bits in memory for the bits [from, to) of a 32-bit word of the disk.
+func (b *Bitmap) blocks(half, from, to int) (first, end unit.Bit) {
+	at := unit.Bit(half) * halfBits
+	return min((at+unit.Bit(from))<<b.fold, b.bits), min((at+unit.Bit(to))<<b.fold, b.bits)
+}
+
+// folded returns a 32-bit word of slot as the disk has it.
+func (b *Bitmap) folded(slot, half int) (v uint32) {
+	words := b.slot(slot)
+	for at, end := b.blocks(half, 0, halfBits); at < end; {
+		rest := words[at>>wordShift] >> (at % wordBits)
+		if rest == 0 {
+			at = (at | (wordBits - 1)) + 1
+			continue
+		}
+		dirty := (at + unit.Bit(bits.TrailingZeros64(rest))) >> b.fold
+		v |= 1 << (dirty % halfBits)
+		at = (dirty + 1) << b.fold
+	}
+	return v
+}
+
+// unfold is the reverse.
+func (b *Bitmap) unfold(slot, half int, v uint32) {
+	first, end := b.blocks(half, 0, halfBits)
+	b.Clear(slot, first, end)
+	for ; v != 0; v &= v - 1 {
+		i := bits.TrailingZeros32(v)
+		first, end = b.blocks(half, i, i+1)
+		b.Set(slot, first, end)
+	}
+}
