@@ -34,7 +34,7 @@ func (q *request) resumeSync() Result {
 	switch i := &q.pd.Info; {
 	case i.SuspUser != 0:
 		return q.backend.ResumeSync(q.ctx, q.peerVolume())
-	case i.SuspDependency != 0:
+	case i.SuspDependency|i.SuspMaxParallel != 0:
 		return Code(genl.ErrPicAfterDep)
 	case i.SuspPeer != 0:
 		return Code(genl.ErrPicPeerDep)

@@ -75,14 +75,9 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 	case CmdInvalidate:
 		d.invalidate(cmd)
 	case CmdResyncAfter:
-		c.request("resync-after", func(s *resource.State) {
-			for _, p := range d.pds() {
-				if p != nil {
-					p.of(s).PauseIf(cmd.Force, resource.PauseAfter)
-				}
-			}
-		})
-		c.reply(cmd.ID, state.SSSuccess, "")
+		d.holdResyncs(cmd, resource.PauseAfter, "resync-after")
+	case CmdResyncLimit:
+		d.holdResyncs(cmd, resource.PauseLimit, "max-parallel")
 	case CmdOutdate:
 		d.outdate(cmd)
 	case CmdNewCurrentUUID:
@@ -287,4 +282,16 @@ func (d *Device) forceResync(cmd *Command) {
 		d.newCurrent(c.random(), d.giveAll)
 	}
 	d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+}
+
+// holdResyncs gives all resyncs of the volume a reason to pause, or takes it away.
+func (d *Device) holdResyncs(cmd *Command, reason resource.Pause, why string) {
+	d.c.request(why, func(s *resource.State) {
+		for _, p := range d.pds() {
+			if p != nil {
+				p.of(s).PauseIf(cmd.Force, reason)
+			}
+		}
+	})
+	d.c.reply(cmd.ID, state.SSSuccess, "")
 }

@@ -46,6 +46,7 @@ const (
 	CmdBeginReading           // applications read, also while we are Secondary
 	CmdEndReading             // they have gone
 	CmdAdmit                  // Vol, Refused: the answer to Effects.Knock
+	CmdResyncLimit            // Vol, Force: resyncs of the volume wait until the node runs fewer
 )
 
 // Shown is what applications saw of a volume.

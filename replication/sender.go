@@ -143,7 +143,7 @@ func (p *PeerDevice) stateWord(conn uint8) wire.StateWord {
 		WithDisk(d.disk.To84()).WithPDsk(p.disk.To84())
 	w = w.WithFlag(wire.StateSusp, c.susp&SuspUser != 0).WithFlag(wire.StateSuspNod, c.susp&SuspNoData != 0).
 		WithFlag(wire.StateSuspFen, c.susp&SuspFencing != 0)
-	return w.WithFlag(wire.StateAftrISP, p.pause&resource.PauseAfter != 0).WithFlag(wire.StatePeerISP, p.pause&resource.PausePeer != 0).
+	return w.WithFlag(wire.StateAftrISP, p.pause&(resource.PauseAfter|resource.PauseLimit) != 0).WithFlag(wire.StatePeerISP, p.pause&resource.PausePeer != 0).
 		WithFlag(wire.StateUserISP, p.pause&resource.PauseUser != 0)
 }
 

@@ -72,6 +72,7 @@ type PeerDeviceStatus struct {
 	Stable     bool // no other node writes to the peer
 	Client     bool // it is meant to have no disk
 	AftrISP    bool
+	LimitISP   bool // by CmdResyncLimit
 	PeerISP    bool
 	UserISP    bool
 	Sent       uint64 // sectors
@@ -163,7 +164,8 @@ func (n *Connection) status() ConnStatus {
 func (p *PeerDevice) status() PeerDeviceStatus {
 	s := PeerDeviceStatus{Vol: int(p.dev.vol), Repl: p.repl, Disk: p.disk, BitmapUUID: p.gen().Bitmap,
 		AftrISP: p.pause&resource.PauseAfter != 0, PeerISP: p.pause&resource.PausePeer != 0, UserISP: p.pause&resource.PauseUser != 0,
-		Sent: p.sentSect, Received: p.recvSect,
+		LimitISP: p.pause&resource.PauseLimit != 0,
+		Sent:     p.sentSect, Received: p.recvSect,
 		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
 	if s.Client = p.client(); p.established() {
 		s.Stable = p.conn.role == state.Primary || p.dev.c.role != state.Primary && (!p.dev.c.cluster.is || p.theirs().Writers == 0)

@@ -75,7 +75,7 @@ func run(o options, from *predecessor) error {
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
 	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: "/var/lib/urbd", Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: beside(d.self, "urbdadm"), Log: d.log, Crashed: d.crashed,
-		LocalFlush: os.Getenv(localFlush) == "1"})
+		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log)})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -41,12 +42,25 @@ Example:
 Environment:
   URBD_LOCAL_FLUSH=1  a flush is answered when it is done on the Primary, as
                       DRBD's is, and not when the peers have done it, too
+  URBD_MAX_PARALLEL_RESYNCS=N
+                      no more than N volumes synchronise at once
 
 Options:
 `
 
 // localFlush is no flag: a successor of an older version would refuse one that it doesn't know.
 const localFlush = "URBD_LOCAL_FLUSH"
+
+// maxResyncs is none for the same reason. A mistake in it keeps no volume from being served.
+func maxResyncs(log zerolog.Logger) int {
+	const name = "URBD_MAX_PARALLEL_RESYNCS"
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), "0"), 10, 31)
+	if err != nil {
+		log.Warn().Err(err).Msg(name + " is ignored: set it to a number, 0 for no limit")
+		return 0
+	}
+	return int(n)
+}
 
 // version is what "urbd --version" prints; the build sets it.
 var version = "devel"

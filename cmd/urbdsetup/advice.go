@@ -56,6 +56,8 @@ func resyncAdvice(r *control.Resource, c *control.Connection) string {
 		switch info := &pd.Info; {
 		case info.SuspUser != 0:
 			return fmt.Sprintf("the resync with %s is paused by an administrator. To go on: urbdadm resume-sync %s", c.Net.Name, what)
+		case info.SuspMaxParallel != 0:
+			return fmt.Sprintf("the resync with %s waits until this node runs fewer (max_parallel_resyncs)", c.Net.Name)
 		case info.SuspPeer != 0:
 			return fmt.Sprintf("the resync is paused on %s. To go on, there: urbdadm resume-sync", c.Net.Name)
 		case info.SuspDependency != 0:

@@ -35,6 +35,9 @@ type Config struct {
 	// LocalFlush has a flush answered when it is done on the Primary, as DRBD's is.
 	LocalFlush bool
 
+	// MaxResyncs is how many volumes may synchronise at once, 0: all.
+	MaxResyncs int
+
 	// Crashed tells that the daemon before this one ended by a crash of its own. What its
 	// engines had in their hands may be why.
 	Crashed bool

@@ -29,7 +29,7 @@ type publisher struct {
 	// What follows is run's.
 	last    map[string]control.Resource
 	syncing map[string]bool // those whose progress is told
-	ordered map[string]bool // those that resync-after concerns
+	ordered map[string]bool // those that resync-after concerns, or the limit on resyncs holds
 	opened  uint64          // the node's openings when it was looked at them
 }
 
@@ -137,7 +137,7 @@ func (p *publisher) look() {
 	for i := range now {
 		p.remember(&now[i])
 	}
-	if len(p.ordered) > 0 {
+	if len(p.ordered) > 0 || len(p.syncing) > 0 && p.n.order.limit() > 0 {
 		p.n.order.see(slices.Collect(maps.Values(p.last)))
 	}
 }

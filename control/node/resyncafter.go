@@ -2,6 +2,7 @@ package node
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -14,11 +15,12 @@ import (
 // have to wait, or need not any more. Mirrors drbd_pause_after and
 // drbd_resume_next.
 type syncOrder struct {
-	n     *Node
-	trees chan []control.Resource // the youngest that was not looked at
-	quit  chan struct{}
-	done  chan struct{}
-	once  sync.Once
+	n      *Node
+	trees  chan []control.Resource // the youngest that was not looked at
+	quit   chan struct{}
+	done   chan struct{}
+	once   sync.Once
+	warned atomic.Bool // of a limit that is no number
 }
 
 func (o *syncOrder) init(n *Node) {
@@ -58,15 +60,22 @@ func (o *syncOrder) look(tree []control.Resource) {
 	all := volumesOf(tree)
 	for _, x := range all {
 		if wait := all.mustWait(x); dependency(x.r, x.d) != wait {
-			o.tell(x.r.Name, x.d, wait)
+			o.tell(x, replication.CmdResyncAfter, wait)
 		}
+	}
+	hold, free := all.ration(o.limit())
+	for _, x := range hold {
+		o.tell(x, replication.CmdResyncLimit, true)
+	}
+	for _, x := range free {
+		o.tell(x, replication.CmdResyncLimit, false)
 	}
 }
 
-// ordered tells whether resync-after concerns a resource: a volume waits, or would have to.
+// ordered tells whether the order concerns a resource: a volume waits, or would have to.
 func ordered(r *control.Resource) bool {
 	for i := range r.Devices {
-		if d := &r.Devices[i]; d.Disk != nil && d.Disk.ResyncAfter >= 0 || dependency(r, d) {
+		if d := &r.Devices[i]; d.Disk != nil && d.Disk.ResyncAfter >= 0 || dependency(r, d) || (placed{r, d}).has(limited) {
 			return true
 		}
 	}
@@ -92,22 +101,27 @@ func volumesOf(tree []control.Resource) ordering {
 	return all
 }
 
-func (o *syncOrder) tell(name string, d *control.Device, wait bool) {
-	r := o.n.find(name)
+func (o *syncOrder) tell(x placed, why replication.CmdKind, wait bool) {
+	r, d := o.n.find(x.r.Name), x.d
 	if r == nil {
 		return
 	}
-	res := r.do(r.life, &replication.Command{Kind: replication.CmdResyncAfter, Vol: int(d.Volume), Force: wait})
+	res := r.do(r.life, &replication.Command{Kind: why, Vol: int(d.Volume), Force: wait})
 	if !res.Succeeded() && r.life.Err() == nil {
-		r.log.Warn().Uint32("minor", d.Minor).Bool("wait", wait).Stringer("code", res.Code).Msg("resync-after")
+		r.log.Warn().Uint32("minor", d.Minor).Bool("wait", wait).Stringer("code", res.Code).Msg("order of resyncs")
 	}
 }
 
 // dependency tells whether the resyncs of a volume wait, as its engine has it.
 func dependency(r *control.Resource, d *control.Device) bool {
-	for i := range r.Connections {
-		for j := range r.Connections[i].PeerDevices {
-			if p := &r.Connections[i].PeerDevices[j]; p.Volume == d.Volume && p.Info.SuspDependency != 0 {
+	return placed{r, d}.has(func(p *genl.PeerDeviceInfo) bool { return p.SuspDependency != 0 })
+}
+
+// has tells whether something is true of the volume toward any peer.
+func (x placed) has(is func(*genl.PeerDeviceInfo) bool) bool {
+	for i := range x.r.Connections {
+		for j := range x.r.Connections[i].PeerDevices {
+			if p := &x.r.Connections[i].PeerDevices[j]; p.Volume == x.d.Volume && is(&p.Info) {
 				return true
 			}
 		}
@@ -129,7 +143,7 @@ func (all ordering) mustWait(x placed) bool {
 		if !there {
 			return false
 		}
-		if busySyncing(after.r, after.d) {
+		if after.has(busySyncing) {
 			return true
 		}
 		x = after
@@ -138,18 +152,6 @@ func (all ordering) mustWait(x placed) bool {
 }
 
 // busySyncing tells whether a volume synchronises, or is kept from it.
-func busySyncing(r *control.Resource, d *control.Device) bool {
-	for i := range r.Connections {
-		for j := range r.Connections[i].PeerDevices {
-			p := &r.Connections[i].PeerDevices[j]
-			if p.Volume != d.Volume {
-				continue
-			}
-			s := p.Info.ReplState
-			if s.Syncing() && !s.Verifying() || p.Info.SuspUser|p.Info.SuspPeer|p.Info.SuspDependency != 0 {
-				return true
-			}
-		}
-	}
-	return false
+func busySyncing(p *genl.PeerDeviceInfo) bool {
+	return resyncs(p) || p.SuspUser|p.SuspPeer|p.SuspDependency != 0
 }

@@ -137,7 +137,8 @@ func peerDeviceSnapshot(v *volume, c *connection, st *replication.ConnStatus) co
 			continue
 		}
 		out.Info = genl.PeerDeviceInfo{ReplState: genl.Repl(p.Repl), DiskState: genl.Disk(p.Disk),
-			SuspUser: bit(p.UserISP), SuspPeer: bit(p.PeerISP), SuspDependency: bit(p.AftrISP), PeerIntentionalDiskless: p.Client}
+			SuspUser: bit(p.UserISP), SuspPeer: bit(p.PeerISP), SuspDependency: bit(p.AftrISP), SuspMaxParallel: bit(p.LimitISP),
+			PeerIntentionalDiskless: p.Client}
 		out.Stats = peerDeviceStatistics(p)
 		if p.Stable {
 			out.Stats.UUIDFlags = genl.UUIDFlagStable

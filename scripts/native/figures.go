@@ -9,6 +9,7 @@ import (
 type Figures struct {
 	Replication string `json:"replication-state"`
 	PeerDisk    string `json:"peer-disk-state"`
+	Suspended   string `json:"resync-suspended"`
 	Received    int64  `json:"received"`
 	OutOfSync   int64  `json:"out-of-sync"`
 	Size        int64  `json:"-"`

@@ -28,6 +28,7 @@ const (
 	PauseAfter Pause = 1 << iota // another resync goes first
 	PausePeer
 	PauseUser
+	PauseLimit // the node runs as many as it may
 )
 
 // State is the state of a resource as one node sees it. It is a value: who wants a

@@ -1,0 +1,80 @@
+package node
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file limits how many volumes of a node synchronise at once: max_parallel_resyncs of DRBD's module.
+
+// limitFile is in the run directory. A number in it takes the place of Config.MaxResyncs.
+const limitFile = "max_parallel_resyncs"
+
+// limit is the one that holds now, 0 if none does.
+func (o *syncOrder) limit() int {
+	cfg := &o.n.cfg
+	path := filepath.Join(cfg.RunDir, limitFile)
+	text, err := os.ReadFile(path)
+	if err != nil || len(text) == 0 {
+		return cfg.MaxResyncs
+	}
+	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 31)
+	if warned := o.warned.Swap(err != nil); err == nil {
+		return int(n)
+	} else if !warned {
+		cfg.Log.Warn().Err(err).Str("file", path).Msg("this limit on resyncs is ignored: write a number into it, 0 for none")
+	}
+	return cfg.MaxResyncs
+}
+
+func limited(p *genl.PeerDeviceInfo) bool  { return p.SuspMaxParallel != 0 }
+func verifies(p *genl.PeerDeviceInfo) bool { return p.ReplState.Verifying() }
+func resyncs(p *genl.PeerDeviceInfo) bool  { return p.ReplState.Syncing() && !verifies(p) }
+
+func copies(p *genl.PeerDeviceInfo) bool {
+	return p.ReplState == genl.SyncSource || p.ReplState == genl.SyncTarget
+}
+
+// ration returns the volumes whose resyncs have to pause, and those that need not any more. A verify
+// takes a place, and can't pause.
+//
+// Who is let go may be paused for another reason, the peer's limit for one. It has no place at the next
+// look then, so nodes can't wait for each other. They go by the same order, and so agree in the end.
+func (all ordering) ration(limit int) (hold, free []placed) {
+	var running, waiting []placed
+	room := cmp.Or(limit, len(all))
+	for _, x := range all {
+		switch held := x.has(limited); {
+		case x.has(verifies):
+			if room--; held {
+				free = append(free, x)
+			}
+		case x.has(copies):
+			running = append(running, x)
+		case held && x.has(resyncs):
+			waiting = append(waiting, x)
+		case held:
+			free = append(free, x)
+		}
+	}
+	slices.SortFunc(running, byName)
+	slices.SortFunc(waiting, byName)
+	for i, x := range slices.Concat(running, waiting) {
+		if i < room && x.has(limited) {
+			free = append(free, x)
+		} else if i >= room && i < len(running) {
+			hold = append(hold, x)
+		}
+	}
+	return hold, free
+}
+
+func byName(a, b placed) int {
+	return cmp.Or(cmp.Compare(a.r.Name, b.r.Name), cmp.Compare(a.d.Volume, b.d.Volume))
+}
