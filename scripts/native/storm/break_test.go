@@ -178,6 +178,7 @@ func (s *storm) slowDisk() {
 }
 
 func (s *storm) setDisk(i int, f fault.DiskFault) {
+	s.failing[i] = f.Read != 0 || f.Write != 0 || f.Flush != 0
 	if err := s.node(i).Disk(0).Fault().Set(f); err != nil {
 		s.t.Fatalf("%s: %v", s.node(i).Name, err)
 	}

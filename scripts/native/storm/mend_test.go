@@ -17,6 +17,10 @@ func (s *storm) boot(i int) {
 	}
 	s.step("%s: start", n.Name)
 	n.Boot()
+	if s.failing[i] {
+		s.try(i, "adjust", native.Resource) // it may not get the disk; mend demands that
+		return
+	}
 	n.Run("urbdadm", "adjust", native.Resource)
 }
 

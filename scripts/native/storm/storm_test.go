@@ -79,10 +79,11 @@ type storm struct {
 	errors   int64
 	steps    []string
 	protocol string
-	dual     bool // both nodes may be Primary
-	size     int  // of the lower disks, MiB
-	known    bool // also what is known to go wrong
-	bad      bool // some disk failed in this round: the load may have got errors
+	dual     bool    // both nodes may be Primary
+	size     int     // of the lower disks, MiB
+	known    bool    // also what is known to go wrong
+	bad      bool    // some disk failed in this round: the load may have got errors
+	failing  [2]bool // the disk of a node does now
 }
 
 func (s *storm) pick(of ...string) string { return of[s.r.IntN(len(of))] }
