@@ -17,8 +17,8 @@ func (q *request) newPeer() Result {
 	if r := q.get(genl.NetOptions, &c); !r.Succeeded() {
 		return r
 	}
-	if c.TransportName != "" && c.TransportName != "tcp" {
-		return Fail(genl.ErrCreateTransport, "transport %q is not known, there is tcp", c.TransportName)
+	if !slices.Contains([]string{"", "tcp", "lb-tcp"}, c.TransportName) {
+		return Fail(genl.ErrCreateTransport, "transport %q is not known, there is tcp and lb-tcp", c.TransportName)
 	}
 	if r := checkNetConf(&c); !r.Succeeded() {
 		return r
@@ -131,10 +131,11 @@ func (q *request) delPath() Result {
 	if !r.Succeeded() {
 		return r
 	}
+	another := slices.ContainsFunc(q.conn.Paths, func(o PathState) bool { return o.Established && o.Path != p })
 	switch s := q.conn.path(p); {
 	case s == nil:
 		return Fail(genl.ErrInvalidRequest, "no such path")
-	case s.Established && q.conn.Info.State > genl.TearDown:
+	case s.Established && !another && q.conn.Info.State > genl.TearDown:
 		return Fail(genl.ErrInvalidRequest, "cannot remove the path that is in use, disconnect first")
 	case len(q.conn.Paths) == 1 && q.conn.Info.State > genl.Disconnecting:
 		return Fail(genl.ErrInvalidRequest, "cannot remove the last path while the peer is looked for, disconnect first")

@@ -15,8 +15,8 @@ func (l *Link) flushed() {
 		return
 	}
 	l.phase = lingering
-	for i := range l.send {
-		_ = unix.Shutdown(l.send[i].fd, unix.SHUT_WR) // a dead socket shows in its RECV
+	for _, fd := range l.sockets() {
+		_ = unix.Shutdown(fd, unix.SHUT_WR) // a dead socket shows in its RECV
 	}
 }
 
@@ -41,8 +41,11 @@ func (l *Link) fail(r Down, err error) {
 		l.reason, l.err = r, err
 	}
 	l.phase = closing
-	for i := range l.read {
-		fd := l.read[i].fd
+	if l.spread != nil {
+		l.ring.SQE().Cancel(l.token(opBell, 0)).SetToken(l.token(opAbort, 0))
+		l.inflight++
+	}
+	for _, fd := range l.sockets() {
 		_ = unix.Shutdown(fd, unix.SHUT_RDWR) // ENOTCONN: it is dead already
 		l.ring.SQE().CancelFD(fd).SetToken(l.token(opAbort, 0))
 		l.inflight++
@@ -60,17 +63,21 @@ func (l *Link) fail(r Down, err error) {
 func (l *Link) finish() {
 	l.phase = down
 	l.ring.Detach(l.kind)
-	var errs []error
 	for i := range l.read {
 		r := &l.read[i]
 		r.drop()
-		errs = append(errs, unix.Close(r.fd))
 		r.buf = nil
 		l.send[i] = sendQueue{}
 	}
-	errs = append(errs, l.quiet.close(), l.mem.Close())
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(l.closeSockets(), l.quiet.close(), l.mem.Close()); err != nil {
 		panic(fmt.Sprintf("transport: sockets of a connection were closed by somebody else: %v", err))
 	}
 	l.events.Down(l, l.reason, l.err)
+}
+
+func (l *Link) closeSockets() error {
+	if l.spread != nil {
+		return l.spread.bundle.Close()
+	}
+	return errors.Join(unix.Close(l.read[0].fd), unix.Close(l.read[1].fd))
 }

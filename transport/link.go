@@ -57,6 +57,8 @@ const (
 	opAbort  // cancels something
 	opQuiet  // a chain that sends, and completes only when it broke
 	opHasten // cancels it
+	opHeader // of a chunk; the index is that of headerToken
+	opBell   // of the lanes
 )
 
 // lives numbers all Links of the process, for their tokens.
@@ -73,6 +75,7 @@ type reader struct {
 	ended   bool // the peer will send nothing more
 
 	received uint32 // RECVs, see lateAcks
+	order    *order // nil without lanes
 }
 
 // Link is one connection: a data and a control stream. All methods are for the
@@ -94,6 +97,7 @@ type Link struct {
 	read   [2]reader
 	paused bool // Pause, or no buffer
 	quiet  quiet
+	spread *spread // nil without lanes
 
 	sendFlags int
 
@@ -144,6 +148,9 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	l.gen = uint16(lives.Add(1))
 	l.kind = l.ring.Attach(l)
 	l.phase = up
+	if l.o.Lanes != nil {
+		l.startSpread()
+	}
 	l.receive(&l.read[0])
 	l.receive(&l.read[1])
 	return nil
@@ -223,7 +230,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 	quiet := s == wire.Control && l.quiet.busy
 	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
 	switch {
-	case unseen && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
+	case unseen && q.cut == nil && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
 	case quiet:
 		l.hasten()
 	}
@@ -299,6 +306,10 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 		l.unquiet(&l.send[i], res)
 	case opHasten:
 		l.hastened()
+	case opHeader:
+		l.headerReceived(&l.spread.places[i/2], int(i%2), res)
+	case opBell:
+		l.rung()
 	}
 	if l.phase == closing && l.inflight == 0 && !l.quiet.busy {
 		l.finish()

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 )
@@ -31,6 +32,9 @@ type Options struct {
 	StopTimeout time.Duration
 	// Lock keeps the memory from being paged out (MLOCK_ONFAULT).
 	Lock bool
+	// Lanes are the sockets that the streams are spread over, those of Start
+	// among them. The Link closes them. Default: those two alone, and no chunks.
+	Lanes *lanes.Bundle
 }
 
 // controlRecvBytes is the receive buffer of the control stream.
@@ -58,6 +62,6 @@ func (o Options) withDefaults() Options {
 
 // newMem maps what a Link needs.
 func (o *Options) newMem() (*uring.Mem, error) {
-	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 4096
+	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*4096 + spreadBytes
 	return uring.NewMem(size, uring.MemOptions{DontFork: true, LockOnFault: o.Lock})
 }

@@ -48,6 +48,8 @@ type sendQueue struct {
 	flying     bool   // the SENDMSG was handed to the ring
 	broken     bool   // the socket takes nothing more
 	ticket     uint64 // count of SQEs that the kernel took once it took this one
+
+	cut *cutter // nil without lanes
 }
 
 func (s *sendQueue) init(stream wire.Stream, fd int, l wire.Level, o *Options, mem *uring.Mem) {
@@ -165,6 +167,10 @@ func (s *sendQueue) makeRoom() bool {
 func (s *sendQueue) fill() {
 	s.msg.Reset()
 	s.batch, s.bytes, s.eager = 0, 0, false
+	if s.cut != nil {
+		s.fillChunk()
+		return
+	}
 	for s.batch < s.n && s.extend() {
 	}
 }

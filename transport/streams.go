@@ -20,6 +20,11 @@ func (l *Link) receive(r *reader) {
 	} else {
 		b = r.buf // nobody looks at it
 	}
+	if r.order != nil {
+		if b = b[:min(len(b), l.nextChunk(r))]; len(b) == 0 {
+			return
+		}
+	}
 	s := l.ring.SQE().Recv(r.fd, b, flags).SetToken(l.token(opRecv, r.index))
 	if r.drained {
 		s.PollFirst()
@@ -32,6 +37,9 @@ func (l *Link) receive(r *reader) {
 func (l *Link) received(r *reader, res int32, flags uint32) {
 	r.flying, r.drained = false, flags&uring.CQESockNonempty == 0
 	r.lateAcks()
+	if r.order != nil && res > 0 && l.phase != closing {
+		l.chunkReceived(r, uint32(res))
+	}
 	switch {
 	case l.phase == closing:
 	case again(res):
@@ -58,10 +66,15 @@ func again(res int32) bool {
 // before. The first reason counts.
 func (l *Link) endOf(r *reader, why Down, err error) {
 	r.ended = true
-	switch other := &l.read[1-r.index]; {
-	case l.phase == flushing, other.ended:
+	if l.phase == flushing || l.read[1-r.index].ended {
 		l.fail(why, err)
-	case l.phase == up:
+	}
+	l.endSoon(why, err)
+}
+
+// endSoon leaves StopTimeout for what is on its way.
+func (l *Link) endSoon(why Down, err error) {
+	if l.phase == up && !l.ending {
 		l.ending, l.reason, l.err = true, why, err
 		l.startTimer()
 	}
@@ -152,6 +165,9 @@ func (l *Link) resume(q *sendQueue) {
 
 // taken tells which packets the socket took with n bytes more.
 func (l *Link) taken(q *sendQueue, n uint64) {
+	if q.cut != nil {
+		n = l.chunkTaken(q.cut, n)
+	}
 	n += q.skip
 	for q.n > 0 && n >= q.at(0).bytes() {
 		n -= q.at(0).bytes()

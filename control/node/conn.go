@@ -68,7 +68,7 @@ func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) c
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
 		alone := r.standsAlone(uint8(c.peer))
 		r.mu.Lock()
-		inUse := !alone && r.dialings[c.peer].over(path) // since Control has looked, or not Connected yet
+		inUse := !alone && r.dialings[c.peer].needs(path) // since Control has looked, or not Connected yet
 		if i := slices.Index(c.paths, path); i >= 0 && !inUse {
 			c.paths = slices.Concat(c.paths[:i], c.paths[i+1:]) // the journal may be reading the old one
 			r.redial()

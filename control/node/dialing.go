@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport/tcp"
@@ -32,14 +34,29 @@ func (p *plan) equal(o *plan) bool {
 type dialing struct {
 	plan   *plan
 	cancel context.CancelFunc
-	took   route.Path // zero until it succeeded
+	took   route.Path    // zero until it succeeded
+	lanes  *lanes.Bundle // nil unless it balances the load
 }
 
 func (d *dialing) succeeded() bool { return d != nil && d.took != route.Path{} }
 
-// over tells whether it succeeded over a path.
+// paths returns those that carry the connection.
+func (d *dialing) paths() []route.Path {
+	switch {
+	case !d.succeeded():
+		return nil
+	case d.lanes != nil:
+		return d.lanes.Paths()
+	}
+	return []route.Path{d.took}
+}
+
+// needs tells whether a path is the only one of them.
+func (d *dialing) needs(p control.Path) bool { return d.over(p) && len(d.paths()) == 1 }
+
+// over tells whether a path is one of them.
 func (d *dialing) over(p control.Path) bool {
-	return d != nil && d.took.Local == p.MyAddr.AddrPort && d.took.Remote == p.PeerAddr.AddrPort
+	return slices.ContainsFunc(d.paths(), func(o route.Path) bool { return o.Local == p.MyAddr.AddrPort && o.Remote == p.PeerAddr.AddrPort })
 }
 
 // planFor returns how a peer is to be reached now; r.mu is held.
@@ -64,7 +81,11 @@ func (r *resource) planFor(peer uint8) *plan {
 // redial has those begin again who dial by a plan that no longer holds; r.mu is held.
 func (r *resource) redial() {
 	for peer, d := range r.dialings {
-		if d != nil && !d.plan.equal(r.planFor(uint8(peer))) {
+		switch {
+		case d == nil:
+		case d.lanes != nil:
+			d.lanes.Want(r.planFor(uint8(peer)).paths)
+		case !d.plan.equal(r.planFor(uint8(peer))):
 			d.cancel()
 		}
 	}
@@ -95,16 +116,23 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	var took route.Path
 	params := r.dialParams(peer, d.plan)
 	params.Took = func(p route.Path) { took = p }
+	if net := &d.plan.net; net.LoadBalancePaths && net.TransportName != "tcp" {
+		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, Changed: func() { r.n.publisher.changed(r.name()) }}
+	}
 	dialer := bind.TCP{Connector: &r.n.connector, Params: func(uint8) (tcp.Params, error) { return params, nil }}
 	s, err = dialer.Dial(ctx, peer)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if ctx.Err() == nil {
-		d.took = took
+		if d.took = took; s != nil {
+			d.lanes, _ = s.Owner.(*lanes.Bundle)
+		}
 		return s, false, err
 	}
-	if s != nil {
+	if s != nil && s.Owner != nil {
+		_ = s.Owner.Close()
+	} else if s != nil {
 		_, _ = unix.Close(s.Data), unix.Close(s.Control) // they carried no data
 	}
 	return nil, true, nil

@@ -128,13 +128,14 @@ func (c *conn) dialed(attempt uint32, s *Streams, err error) {
 
 // up makes a link of new streams and tells the core.
 func (c *conn) up(s *Streams) {
+	c.streams = s // closed also if the engine dies of them
 	link, err := c.e.cfg.Peers.Link(c.e.ring, c.node, s, c, c)
 	if err != nil {
-		err = errors.Join(err, s.close())
+		c.streams, err = nil, errors.Join(err, s.close())
 		c.tellDown(replication.DownNetwork, err.Error())
 		return
 	}
-	c.link, c.streams = link, s
+	c.link = link
 	c.e.listIdlers()
 	c.paused, c.hungry, c.asleep = false, false, false
 	ev := c.e.event(replication.EvConnUp)
@@ -244,6 +245,9 @@ func (c *conn) release() error {
 func (s *Streams) close() error {
 	if s == nil {
 		return nil
+	}
+	if s.Owner != nil {
+		return s.Owner.Close()
 	}
 	return errors.Join(unix.Close(s.Data), unix.Close(s.Control))
 }

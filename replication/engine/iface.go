@@ -125,6 +125,8 @@ type Streams struct {
 	Version       uint32
 	Features      uint32
 	Resolve       bool // this side accepted the control stream: RESOLVE_CONFLICTS
+
+	Owner interface{ Close() error } // of the descriptors, where there are more than the two; else nil
 }
 
 // Peers makes the connections of a resource.

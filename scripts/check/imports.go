@@ -33,8 +33,8 @@ var rules = []rule{
 	{dir: "replication/engine", allow: append([]string{"replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
 	{dir: "replication/sim", allow: []string{"replication/...", "transport/wire"}},
-	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/ktls", "internal/route", "replication/unit", "ublk/uring", unix, zerolog}},
-	{dir: "control/node/bind", allow: []string{"replication/...", "transport/...", "ublk/...", unix, zerolog}},
+	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/ktls", "internal/lanes", "internal/route", "replication/unit", "ublk/uring", unix, zerolog}},
+	{dir: "control/node/bind", allow: []string{"internal/lanes", "replication/...", "transport/...", "ublk/...", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},
 	{dir: "ublk", allow: []string{"ublk/...", unix, zerolog}},
 
@@ -43,6 +43,7 @@ var rules = []rule{
 	{dir: "control/config", allow: []string{"control/internal/option"}},
 	{dir: "control/netlink", allow: []string{"control/genl", nl, unix}},
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
+	{dir: "internal/lanes", allow: []string{"internal/route", unix}},
 	{dir: "internal/ktls", allow: []string{unix}},
 	{dir: "internal/terminal", allow: []string{unix}},
 	{dir: "internal/tree", allow: []string{"control", "control/genl", "control/netlink"}},

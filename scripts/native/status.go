@@ -23,6 +23,7 @@ type Peer struct {
 	State, Role string
 	Volumes     map[string]PeerVolume
 	Path        string // the peer's end of the established one
+	Paths       int    // how many are
 }
 
 // PeerVolume is the state of a volume towards a peer.
@@ -134,6 +135,7 @@ func (o objects) status(resource string) *Status {
 		case "path":
 			if is["established"] == "yes" {
 				peer(is["conn-name"]).Path = is["peer"]
+				peer(is["conn-name"]).Paths++
 			}
 		case "connection":
 			p := peer(is["conn-name"])

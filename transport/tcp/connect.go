@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
@@ -70,12 +71,9 @@ func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(route.Plain(loca
 
 // once is one attempt. Mirrors conn_connect.
 func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
-	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges}
+	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges, chunked: p.balances()}
 	defer a.close()
-	err := a.establish(ctx)
-	a.w.leave()
-	drop(&a.early.conn)
-	if err != nil {
+	if err := a.sockets(ctx); err != nil {
 		return nil, err
 	}
 	res, err := a.handshake(ctx)
@@ -86,6 +84,13 @@ func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
 	}
 	if err := a.handOver(res); err != nil {
 		return nil, err
+	}
+	if a.chunked {
+		if err := c.bundle(a, res); err != nil {
+			return nil, err
+		}
+	} else if p.Balance != nil {
+		p.Log.Warn().Msg("one path at a time: load-balance-paths needs the same on the peer, 'tls no', and no other peer at the same address")
 	}
 	if len(p.Paths) > 1 {
 		p.Log.Info().Stringer("local", a.path.Local).Stringer("peer", a.path.Remote).Msg("path established")
@@ -112,6 +117,10 @@ type attempt struct {
 	dialed        bool         // data was not accepted
 	crossings     int          // so far
 	hurry         bool         // Retry ended the last turn
+
+	chunked bool // the sockets are a lane
+	joins   bool // of a connection that is up
+	chunks  chunks
 }
 
 // begun tells whether there is one of the two.
@@ -128,6 +137,13 @@ func drop(slot **net.TCPConn) {
 		_ = (*slot).Close() // what was sent on it does not matter
 		*slot = nil
 	}
+}
+
+// sockets is establish, after which nothing more is accepted.
+func (a *attempt) sockets(ctx context.Context) error {
+	defer drop(&a.early.conn)
+	defer a.w.leave()
+	return a.establish(ctx)
 }
 
 // establish fills both slots.
@@ -319,6 +335,9 @@ func (a *attempt) sendFirst(ctx context.Context, c *net.TCPConn, code wire.Code)
 	if a.path.Shared {
 		nameSender(b, a.p.NodeID)
 	}
+	if a.chunked {
+		b = append(firstChunk.Append(nil), b...)
+	}
 	return within(ctx, c, a.p.firstTimeout(), func() error {
 		_, err := c.Write(b)
 		return err
@@ -328,14 +347,21 @@ func (a *attempt) sendFirst(ctx context.Context, c *net.TCPConn, code wire.Code)
 // receiveFirst reads exactly one header. Mirrors receive_first_packet.
 func (a *attempt) receiveFirst(ctx context.Context, c *net.TCPConn) (wire.Code, error) {
 	var b [wire.FirstHeaderLen]byte
+	chunked := false
 	err := within(ctx, c, a.p.firstTimeout(), func() error {
 		_, err := io.ReadFull(c, b[:])
+		if chunked = err == nil && lanes.Decode(b[:]) == firstChunk; chunked {
+			_, err = io.ReadFull(c, b[:])
+		}
 		return err
 	})
 	if err != nil {
 		return wire.CodeNone, err
 	}
 	h, err := wire.DecodeHeader(b[:], wire.Level{}, wire.Data)
+	if err == nil {
+		err = a.follow(chunked)
+	}
 	return h.Code, err
 }
 
@@ -343,6 +369,11 @@ func (a *attempt) receiveFirst(ctx context.Context, c *net.TCPConn) (wire.Code, 
 func (a *attempt) handOver(res *Result) (err error) {
 	if err := a.data.SetKeepAliveConfig(keepAlive); err != nil {
 		return fmt.Errorf("keepalive of the data stream: %w", err)
+	}
+	if a.chunked {
+		if err := a.readyLane(); err != nil {
+			return err
+		}
 	}
 	data, control := a.data, a.control
 	a.data, a.control = nil, nil

@@ -185,7 +185,7 @@ func (a *attempt) expect(ctx context.Context, l wire.Level, c wire.Code, name st
 
 func (a *attempt) send(ctx context.Context, l wire.Level, p *wire.Packet) error {
 	return within(ctx, a.data, a.p.firstTimeout(), func() error {
-		_, err := a.data.Write(p.Append(nil, l))
+		_, err := a.stream().Write(p.Append(nil, l))
 		return err
 	})
 }
@@ -219,7 +219,7 @@ func (a *attempt) body(ctx context.Context, h wire.Header, l wire.Level, p *wire
 func (a *attempt) read(ctx context.Context, n int) ([]byte, error) {
 	b := make([]byte, n)
 	err := within(ctx, a.data, a.p.firstTimeout(), func() error {
-		_, err := io.ReadFull(a.data, b)
+		_, err := io.ReadFull(a.stream(), b)
 		return err
 	})
 	return b, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/urbd/urbd/internal/ktls"
+	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/wire"
@@ -26,7 +27,8 @@ type Params struct {
 	CramAlg string // cram-hmac-alg, "": no authentication
 	Secret  string // shared-secret
 
-	TLS *ktls.Options // nil: in clear
+	TLS     *ktls.Options  // nil: in clear
+	Balance *lanes.Options // load-balance-paths; nil: one path at a time
 
 	NodeID, PeerNodeID uint8 // told and checked from level 110 on
 	Connections        int   // configured in the resource: more than one needs level 110
@@ -52,6 +54,8 @@ type Result struct {
 	Version       uint32 // agreed protocol version
 	Features      uint32 // agreed features
 	Resolve       bool   // RESOLVE_CONFLICTS: we accepted the control stream
+
+	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil
 }
 
 // Level is how packets look on the connection.

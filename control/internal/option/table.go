@@ -115,8 +115,8 @@ var resourceOptions = in(SectionOptions, GroupResource,
 // share enum drbd_after_sb_p; each takes some of it.
 var netOptions = in(SectionNet, GroupNet,
 	done(fixed(text("transport", "tcp", nc(35, "transport_name", 0)))).
-		says("How the nodes are connected. There is tcp only."),
-	fixed(boolean("load-balance-paths", "no", nc(42, "load_balance_paths", 1))).
+		says("How the nodes are connected: tcp, or lb-tcp, which load-balance-paths implies."),
+	done(fixed(boolean("load-balance-paths", "no", nc(42, "load_balance_paths", 1)))).
 		says("All paths are used at the same time."),
 	done(coded(enum("protocol", "C", nc(6, "wire_protocol", 32), "A", "B", "C"), 1, 2, 3)).
 		says("When a write is complete: C when it is on both disks, B when it has arrived at the peer, A when it is on its way."),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport"
@@ -38,7 +39,11 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	case err != nil:
 		return nil, err
 	}
-	return &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Resolve: r.Resolve}, nil
+	s := &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Resolve: r.Resolve}
+	if r.Lanes != nil {
+		s.Owner = r.Lanes
+	}
+	return s, nil
 }
 
 // Link is engine.Peers.
@@ -49,6 +54,7 @@ func (t *TCP) Link(r *uring.Ring, _ uint8, s *engine.Streams, b engine.Buffers, 
 // Link runs connected streams on the ring. It takes their descriptors over
 // unless it fails.
 func Link(r *uring.Ring, s *engine.Streams, b engine.Buffers, ev engine.LinkEvents, o transport.Options) (engine.Link, error) {
+	o.Lanes, _ = s.Owner.(*lanes.Bundle)
 	l := transport.New(r, b, &linkEvents{ev}, o)
 	if err := l.Start(s.Data, s.Control, wire.Level{Version: s.Version, Features: s.Features}); err != nil {
 		return nil, err

@@ -108,7 +108,7 @@ func TestLine(t *testing.T) {
 		d := direction{Line: c.line, rand: rand.New(rand.NewPCG(1, 1))}
 		arrived := 0
 		for range packets {
-			copies, late := d.pass(1500)
+			copies, late := d.pass(make([]byte, 1500))
 			arrived += copies
 			if copies > 0 && (late < c.earliest || late > c.latest) {
 				t.Errorf("%+v: %v late", c.line, late)
@@ -120,9 +120,9 @@ func TestLine(t *testing.T) {
 	}
 	slow, begin := direction{Line: Line{MBit: 12}, rand: rand.New(rand.NewPCG(1, 1))}, time.Now()
 	for range 10 {
-		slow.pass(1500)
+		slow.pass(make([]byte, 1500))
 	}
-	if took := slow.free.Sub(begin); took < 10*time.Millisecond {
+	if took := slow.free[0].Sub(begin); took < 10*time.Millisecond {
 		t.Errorf("10 packets of 1500 bytes take %v at 12 Mbit/s, want 10ms", took)
 	}
 }

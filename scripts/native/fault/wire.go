@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -32,13 +33,14 @@ type Line struct {
 	Delay           time.Duration // of every packet
 	Jitter          time.Duration // more delay, at most: packets overtake each other
 	MBit            int           // per second, 0 for unlimited
+	Twin            bool          // IPv6 has as many of its own, as over a second cable
 }
 
 // direction is a line as it is used.
 type direction struct {
 	Line
 	rand *rand.Rand
-	free time.Time // when the next packet can leave
+	free [2]time.Time // when the next packet can leave, on each cable
 }
 
 // longestQueue is how long packets wait for a slow line before they are dropped.
@@ -104,11 +106,11 @@ func (p *Port) forward() {
 // carry takes a packet over both lines. b is the caller's.
 func (p *Port) carry(to *Port, b []byte) {
 	p.mu.Lock()
-	copies, delay := p.from.pass(len(b))
+	copies, delay := p.from.pass(b)
 	p.mu.Unlock()
 	for range copies {
 		to.mu.Lock()
-		more, d := to.to.pass(len(b))
+		more, d := to.to.pass(b)
 		to.mu.Unlock()
 		for range more {
 			to.after(delay+d, b)
@@ -116,8 +118,8 @@ func (p *Port) carry(to *Port, b []byte) {
 	}
 }
 
-// pass decides how often a packet of n bytes arrives, and how late.
-func (d *direction) pass(n int) (copies int, delay time.Duration) {
+// pass decides how often a packet arrives, and how late.
+func (d *direction) pass(b []byte) (copies int, delay time.Duration) {
 	if d.Line == (Line{}) {
 		return 1, 0
 	}
@@ -133,15 +135,18 @@ func (d *direction) pass(n int) (copies int, delay time.Duration) {
 		delay += time.Duration(d.rand.Int64N(int64(d.Jitter)))
 	}
 	if d.MBit > 0 {
-		now := time.Now()
-		if d.free.Before(now) {
-			d.free = now
+		now, free := time.Now(), &d.free[0]
+		if d.Twin && binary.BigEndian.Uint16(b[12:]) == unix.ETH_P_IPV6 {
+			free = &d.free[1]
 		}
-		if d.free.Sub(now) > longestQueue {
+		if free.Before(now) {
+			*free = now
+		}
+		if free.Sub(now) > longestQueue {
 			return 0, 0
 		}
-		d.free = d.free.Add(time.Duration(n) * 8 * time.Microsecond / time.Duration(d.MBit))
-		delay += d.free.Sub(now)
+		*free = free.Add(time.Duration(len(b)) * 8 * time.Microsecond / time.Duration(d.MBit))
+		delay += free.Sub(now)
 	}
 	return copies, delay
 }

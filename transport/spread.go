@@ -1,0 +1,121 @@
+package transport
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/internal/lanes"
+	"github.com/urbd/urbd/ublk/uring"
+	"golang.org/x/sys/unix"
+)
+
+// This file has lanes come and go while a Link spreads its streams over them. spreadsend.go
+// cuts the streams into chunks, spreadrecv.go puts them together.
+
+// spread is what a Link with Options.Lanes has more.
+type spread struct {
+	bundle *lanes.Bundle
+	places [lanes.Most]lane
+	lanes  []*lane // the places in use, oldest first
+	bell   []byte
+}
+
+// spreadBytes is the memory that it needs: headers that come and that go, and the bell's count.
+const spreadBytes = (2*lanes.Most + 2 + 1) * lanes.HeaderLen
+
+type lane struct {
+	*lanes.Lane
+	place   int
+	flows   [2]flow // data, control
+	leaving bool    // it gets no more chunks
+	shut    bool    // and the peer was told
+}
+
+// startSpread follows the setup of both streams.
+func (l *Link) startSpread() {
+	word := func() []byte { return l.mem.Carve(lanes.HeaderLen, 1) }
+	s := &spread{bundle: l.o.Lanes, bell: word()}
+	for i := range l.send {
+		l.send[i].cut = &cutter{spread: s, header: word()}
+		l.send[i].batchBytes = min(l.send[i].batchBytes, chunkBytes)
+		l.read[i].order = &order{}
+		for place := range s.places {
+			s.places[place].flows[i].header = word()
+		}
+	}
+	l.send[0].cut.number, l.read[0].order.number = s.bundle.Sent, s.bundle.Received
+	l.spread = s
+	l.sendFlags &^= unix.MSG_WAITALL // so that each send completes, a quiet one too
+	l.rung()
+}
+
+// rung takes up new lanes, and listens for the bell.
+func (l *Link) rung() {
+	s := l.spread
+	if l.phase != up {
+		return
+	}
+	for place, come := range s.bundle.Lanes() {
+		if n := &s.places[place]; come != nil && n.Lane == nil {
+			*n = lane{Lane: come, place: place, flows: [2]flow{{header: n.flows[0].header}, {header: n.flows[1].header}}}
+			s.lanes = append(s.lanes, n)
+			l.receiveHeader(n, 0)
+			l.receiveHeader(n, 1)
+		}
+	}
+	l.retire()
+	l.ring.SQE().Read(s.bundle.Bell, s.bell, 0, 0).SetToken(l.token(opBell, 0))
+	l.inflight++
+}
+
+// retire goes on with the lanes that either end wants no more. The last one stays: its end is
+// that of the connection.
+func (l *Link) retire() {
+	s := l.spread
+	for _, n := range slices.Clone(s.lanes) {
+		if !n.leaving && (!n.Wanted() || n.flows[0].ended || n.flows[1].ended) {
+			n.leaving = slices.ContainsFunc(s.lanes, func(o *lane) bool { return o != n && !o.leaving })
+		}
+		if n.leaving && l.phase == up {
+			l.leave(n)
+		}
+	}
+}
+
+// leave ends our side of a lane behind its last chunk, and closes it behind the peer's.
+func (l *Link) leave(n *lane) {
+	s := l.spread
+	if l.send[0].cut.lane == n || l.send[1].cut.lane == n {
+		if l.quiet.busy {
+			l.hasten()
+		}
+		return
+	}
+	if !n.shut {
+		n.shut = true
+		for _, fd := range n.Sockets {
+			_ = unix.Shutdown(fd, unix.SHUT_WR) // a dead socket shows in its RECV
+		}
+	}
+	if n.flows[0].ended && n.flows[1].ended {
+		s.lanes = slices.DeleteFunc(s.lanes, func(o *lane) bool { return o == n })
+		n.Lane = nil
+		if err := s.bundle.Release(n.place); err != nil {
+			l.fail(DownNetwork, err)
+		}
+	}
+}
+
+// sockets returns all that the Link has.
+func (l *Link) sockets() (fds []int) {
+	if l.spread == nil {
+		return []int{l.read[0].fd, l.read[1].fd}
+	}
+	for _, n := range l.spread.lanes {
+		fds = append(fds, n.Sockets[:]...)
+	}
+	return fds
+}
+
+func (l *Link) headerToken(n *lane, stream int) uring.Token {
+	return l.token(opHeader, uint32(2*n.place+stream))
+}

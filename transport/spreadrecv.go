@@ -1,0 +1,90 @@
+package transport
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/internal/lanes"
+	"golang.org/x/sys/unix"
+)
+
+// flow is what comes of one stream on one lane. A header is received as soon as it comes; its
+// chunk stays in the socket until its turn, and is then read like a stream of one socket.
+type flow struct {
+	header []byte
+	got    int         // bytes of it
+	chunk  lanes.Chunk // Bytes: those that are left; 0: a header is awaited
+	ended  bool
+}
+
+// order is where a reader is among the chunks.
+type order struct {
+	number uint32 // of the last one that is through
+	lane   *lane  // of the one that is read
+	waits  bool   // for a header, in place of a RECV
+}
+
+func (l *Link) receiveHeader(n *lane, stream int) {
+	f := &n.flows[stream]
+	l.ring.SQE().Recv(n.Sockets[stream], f.header[f.got:], unix.MSG_NOSIGNAL).SetToken(l.headerToken(n, stream))
+	l.inflight++
+}
+
+// headerReceived takes the completion of that.
+func (l *Link) headerReceived(n *lane, stream int, res int32) {
+	f, r := &n.flows[stream], &l.read[stream]
+	f.got += int(max(res, 0))
+	switch {
+	case l.phase == closing:
+	case again(res), res > 0 && f.got < lanes.HeaderLen:
+		l.receiveHeader(n, stream)
+	case res > 0:
+		f.chunk, f.got = lanes.Decode(f.header), 0
+		if f.chunk.Bytes == 0 || int32(f.chunk.Number-r.order.number) <= 0 { // as of a peer that has begun anew
+			l.fail(DownNetwork, fmt.Errorf("chunk %d of %d bytes came after chunk %d of the %v stream", f.chunk.Number, f.chunk.Bytes, r.order.number, r.stream))
+		}
+	case res < 0:
+		f.ended = true
+		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, unix.Errno(-res)))
+	case f.got > 0:
+		f.ended = true
+		l.endSoon(DownEOF, fmt.Errorf("peer closed a path of the %v stream within a chunk", r.stream))
+	default:
+		f.ended = true
+		l.retire()
+	}
+	if r.order.waits && l.phase != closing {
+		r.order.waits, r.flying = false, false
+		l.receive(r)
+	}
+}
+
+// nextChunk points r to the socket that has its next bytes, and returns how many. With 0 it
+// waits for them, or the stream has ended.
+func (l *Link) nextChunk(r *reader) int {
+	o, open := r.order, false
+	for _, n := range l.spread.lanes {
+		f := &n.flows[r.index]
+		if f.chunk.Bytes > 0 && f.chunk.Number == o.number+1 && (o.lane == nil || o.lane == n) {
+			r.drained = r.drained && o.lane == n
+			o.lane, r.fd = n, n.Sockets[r.index]
+			return int(f.chunk.Bytes)
+		}
+		open = open || !f.ended
+	}
+	if !open {
+		l.endOf(r, DownEOF, fmt.Errorf("peer closed the %v stream", r.stream))
+		return 0
+	}
+	o.waits, r.flying = true, true // it may be on a lane that the peer has sooner than we
+	return 0
+}
+
+// chunkReceived notes n bytes of the chunk that is read.
+func (l *Link) chunkReceived(r *reader, n uint32) {
+	o := r.order
+	f := &o.lane.flows[r.index]
+	if f.chunk.Bytes -= n; f.chunk.Bytes == 0 {
+		l.receiveHeader(o.lane, int(r.index))
+		o.number, o.lane = o.number+1, nil
+	}
+}

@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"math"
+
+	"github.com/urbd/urbd/internal/lanes"
+	"github.com/urbd/urbd/transport/wire"
+	"golang.org/x/sys/unix"
+)
+
+// chunkBytes is where a chunk stops taking further packets. It always has whole ones: DRBD
+// reads most parts of a packet from one socket.
+const chunkBytes = 128 << 10
+
+// cutter makes chunks of a sendQueue, one at a time.
+type cutter struct {
+	spread *spread
+	number uint32 // of the latest
+	header []byte
+	lane   *lane  // that it takes, nil: it is through
+	bytes  uint64 // behind the header
+	taken  uint64 // by the socket, with the header
+}
+
+// fillChunk is fill: the message is a new chunk, or what is left of one.
+func (s *sendQueue) fillChunk() {
+	c := s.cut
+	done := s.msg.Add(c.header, c.taken)
+	if c.lane != nil {
+		for s.bytes < c.bytes-done && s.extend() {
+		}
+		return
+	}
+	for s.batch < s.n && s.extend() {
+	}
+	c.number++
+	c.lane, c.bytes = c.choose(s.stream), s.bytes
+	lanes.Chunk{Number: c.number, Bytes: uint32(c.bytes)}.Append(c.header[:0])
+	s.fd = c.lane.Sockets[index(s.stream)]
+}
+
+// choose returns the lane with the fewest bytes on their way; for control, as DRBD, the first.
+func (c *cutter) choose(stream wire.Stream) (best *lane) {
+	least := math.MaxInt
+	for _, n := range c.spread.lanes {
+		if n.leaving {
+			continue
+		}
+		if stream == wire.Control || len(c.spread.lanes) == 1 {
+			return n
+		}
+		queued, _ := unix.IoctlGetUint32(n.Sockets[0], unix.SIOCOUTQ) // an error shows in the send
+		if int(queued) < least {
+			best, least = n, int(queued)
+		}
+	}
+	return best
+}
+
+// chunkTaken notes that the socket took n bytes, and returns how many of them were of packets.
+func (l *Link) chunkTaken(c *cutter, n uint64) uint64 {
+	ofHeader := min(n, lanes.HeaderLen-min(c.taken, lanes.HeaderLen))
+	if c.taken += n; c.taken == lanes.HeaderLen+c.bytes {
+		leaving := c.lane.leaving
+		if c.lane, c.taken = nil, 0; leaving {
+			l.retire()
+		}
+	}
+	return n - ofHeader
+}

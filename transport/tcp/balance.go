@@ -1,0 +1,125 @@
+package tcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/lanes"
+	"github.com/urbd/urbd/internal/route"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// With load-balance-paths a connection comes up over one path as ever, but all is sent in
+// chunks. The other paths join it later, with their first packets and no handshake.
+
+// firstChunk precedes the first packet of a socket.
+var firstChunk = lanes.Chunk{Bytes: wire.FirstHeaderLen}
+
+// balances tells whether that is wanted, and can be.
+func (p *Params) balances() bool {
+	return p.Balance != nil && p.TLS == nil && !slices.ContainsFunc(p.Paths, func(p route.Path) bool { return p.Shared })
+}
+
+// follow has the attempt go on as the peer does, in chunks or without. So nodes stay connected
+// while the option, or a version that acts on it, comes to one after the other.
+func (a *attempt) follow(chunked bool) error {
+	switch {
+	case chunked == a.chunked:
+		return nil
+	case a.joins:
+		return errors.New("the peer begins another connection")
+	case !a.p.balances():
+		return errors.New("the peer has 'load-balance-paths yes', which is off here")
+	}
+	a.close()
+	a.chunked, a.dialed = chunked, false
+	return nil
+}
+
+// chunks is the data stream during the handshake.
+type chunks struct {
+	conn           io.ReadWriter
+	sent, received uint32
+	left           int // of the last that was received
+}
+
+func (c *chunks) Write(b []byte) (int, error) {
+	c.sent++
+	n, err := c.conn.Write(append(lanes.Chunk{Number: c.sent, Bytes: uint32(len(b))}.Append(nil), b...))
+	return max(n-lanes.HeaderLen, 0), err
+}
+
+func (c *chunks) Read(b []byte) (int, error) {
+	if c.left == 0 {
+		var header [lanes.HeaderLen]byte
+		if _, err := io.ReadFull(c.conn, header[:]); err != nil {
+			return 0, err
+		}
+		got := lanes.Decode(header[:])
+		if c.received++; got.Number != c.received {
+			return 0, fmt.Errorf("chunk %d came in place of %d: the peer is still in the last connection", got.Number, c.received)
+		}
+		c.left = int(got.Bytes)
+	}
+	n, err := c.conn.Read(b[:min(len(b), c.left)])
+	c.left -= n
+	return n, err
+}
+
+// stream is what the handshake reads and writes.
+func (a *attempt) stream() io.ReadWriter {
+	if !a.chunked {
+		return a.data
+	}
+	a.chunks.conn = a.data
+	return &a.chunks
+}
+
+// readyLane has TCP notice a silent path about when pings would, which take only one.
+func (a *attempt) readyLane() error {
+	if a.chunks.left > 0 {
+		return errors.New("the peer's handshake ends within a chunk")
+	}
+	return a.control.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: a.p.Balance.PingInt,
+		Interval: time.Second, Count: 2 + int(a.p.PingTimeo/time.Second)})
+}
+
+// bundle makes the first lane of a result, and begins to connect the others.
+func (c *Connector) bundle(a *attempt, res *Result) (err error) {
+	p := *a.p
+	p.Rand, p.Trouble = nil, nil
+	res.Lanes, err = lanes.New(lanes.Config{
+		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Sent: a.chunks.sent, Received: a.chunks.received,
+		Join:    func(ctx context.Context, path route.Path) (lanes.Sockets, error) { return c.join(ctx, p, path) },
+		Changed: p.Balance.Changed,
+	})
+	if err == nil {
+		res.Lanes.Want(p.Paths)
+	}
+	return err
+}
+
+// join connects a path of a connection that is up.
+func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, error) {
+	p.Paths = []route.Path{path}
+	for ctx.Err() == nil {
+		a := &attempt{p: &p, path: path, w: c.listeners.join(&p), chunked: true, joins: true}
+		var res Result
+		err := a.sockets(ctx)
+		if err == nil {
+			err = a.handOver(&res)
+		}
+		if a.close(); err == nil {
+			p.Log.Info().Stringer("from", path.Local).Stringer("to", path.Remote).Msg("path joined")
+			return lanes.Sockets{res.Data, res.Control}, nil
+		}
+		p.Log.Debug().Err(err).Stringer("to", path.Remote).Msg("path not joined")
+		sleep(ctx, min(retryAfter, p.ConnectInt))
+	}
+	return lanes.Sockets{}, ctx.Err()
+}
