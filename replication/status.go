@@ -31,6 +31,7 @@ type DeviceStatus struct {
 	Vol         int
 	Disk        state.Disk
 	Size        unit.Sector // of the replicated device, 0 while unknown
+	SizeOption  unit.Sector // DiskConf.DiskSize, as the last resize of any node left it
 	Read        uint64      // sectors
 	Written     uint64      // sectors
 	ALWrites    uint64
@@ -120,7 +121,7 @@ func (c *Core) Status() *Status {
 }
 
 func (d *Device) status() DeviceStatus {
-	return DeviceStatus{Vol: int(d.vol), Disk: d.disk, Size: d.size, Read: d.read, Written: d.written,
+	return DeviceStatus{Vol: int(d.vol), Disk: d.disk, Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
 		ALWrites: d.alWrites, BMWrites: d.bmWrites, LowerPend: uint64(d.local), UpperPend: uint64(d.upper),
 		CurrentUUID: d.ids.Current(), NoQuorum: d.c.noQuorum && !d.quorate, ExposedUUID: d.shown(), Flags: uint32(d.super.Flags),
 		History: d.ids.History(), Limits: d.shownLimits()}

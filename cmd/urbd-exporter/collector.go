@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/build"
 	"github.com/urbd/urbd/internal/tree"
 )
 
@@ -42,6 +43,7 @@ func (s sender) daemon() error {
 	if err != nil {
 		return err
 	}
+	s.put(versions, 1, build.Module().String(), build.Utils.String())
 	s.put(resources, float64(len(t.Resources)))
 	for i := range t.Resources {
 		s.resource(&t.Resources[i])

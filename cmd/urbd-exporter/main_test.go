@@ -62,6 +62,7 @@ func TestMetrics(t *testing.T) {
 	text := printed(t)
 	for _, line := range []string{
 		`urbd_up 1`, `drbd_resource_resources 1`, // values and units as in drbd-reactor
+		`drbd_version{kmod="9.2.0",utils="9.34.0"} 1`,
 		`drbd_resource_role{drbd_resource_role="Primary",name="r0"} 1`,
 		`drbd_resource_role{drbd_resource_role="Secondary",name="r0"} 0`,
 		`drbd_connection_state{conn_name="beta",drbd_connection_state="Connected",name="r0",peer_node_id="1"} 1`,

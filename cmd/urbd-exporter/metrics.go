@@ -44,6 +44,7 @@ func counter(name, help string, labels []string) *metric {
 
 // What drbd-reactor's Prometheus plugin has.
 var (
+	versions       = gauge("drbd_version", "Releases of DRBD's module and tools that urbd stands for", nil, "kmod", "utils")
 	resources      = gauge("drbd_resource_resources", "Number of resources", nil)
 	role           = gauge("drbd_resource_role", "1 for the role of the resource, 0 for the others", ofResource, "drbd_resource_role")
 	suspended      = gauge("drbd_resource_suspended", "Whether I/O is suspended", ofResource)

@@ -59,7 +59,7 @@ func (t *tool) main(args []string) int {
 	case "xml-help":
 		return t.xmlHelp(args[1:])
 	case "--version", "-V":
-		fmt.Fprintf(t.out, "%s %s (urbd, speaks for drbdsetup %s)\n", t.name, build.Version(version), compatVersion)
+		fmt.Fprintf(t.out, "%s %s (urbd, speaks for drbdsetup %d.%d)\n", t.name, build.Version(version), build.Utils[0], build.Utils[1])
 		return exitOK
 	}
 	cmd := findCommand(args[0])
@@ -73,9 +73,6 @@ func (t *tool) main(args []string) int {
 
 // version is ours; the build sets it.
 var version string
-
-// compatVersion is the release of drbd-utils whose output this is.
-const compatVersion = "9.34"
 
 // commandFirst puts the command in front of the object and of options, where
 // drbdsetup 8 (0 role) and LINSTOR (--force primary r0) have it elsewhere.

@@ -72,15 +72,18 @@ func procDevice(out io.Writer, r *control.Resource, d *control.Device) {
 	}
 }
 
-// need orders peers: those that are not connected, those whose data are not good, others.
+// need orders peers: those that are not connected, those whose data are not good, others, and
+// last a client, which would look like a failed disk.
 func need(c *control.Connection, pd *control.PeerDevice) int {
 	switch {
 	case c.Info.State != genl.Connected:
-		return 2
+		return 3
+	case pd.Info.PeerIntentionalDiskless:
+		return 0
 	case pd.Info.ReplState != genl.Established || pd.Info.DiskState != genl.UpToDate:
-		return 1
+		return 2
 	}
-	return 0
+	return 1
 }
 
 // conn84 is the one state that 8.4 has for a connection and what runs over it.

@@ -73,7 +73,7 @@ func TestModuleVersion(t *testing.T) {
 		}
 	}
 	for version, want := range map[string]bool{"9.0.0": true, "9": true, "9.0.1": false, "0.0.0": false, "nine": false} {
-		t.Setenv(versionOverride, version)
+		t.Setenv("DRBD_DRIVER_VERSION_OVERRIDE", version)
 		if _, err := Parse("f", []byte("require-drbd-module-version-eq 9.0.0;")); (err == nil) != want {
 			t.Errorf("DRBD is said to have version %s: %v", version, err)
 		}

@@ -2,11 +2,12 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/urbd/urbd/internal/build"
 )
 
 // parser fills a Tree from one file after another. Its methods end with a panic
@@ -180,38 +181,10 @@ func (p *parser) topLevel() []statement {
 	return all
 }
 
-// versionOverride is the environment variable by which drbdadm, too, is told the version
-// of DRBD's kernel module.
-const versionOverride = "DRBD_DRIVER_VERSION_OVERRIDE"
-
-// moduleVersion is the version of DRBD's kernel module whose configuration this
-// is, and whose commands the server answers.
-func moduleVersion() []int {
-	if v, ok := version(os.Getenv(versionOverride)); ok {
-		return v
-	}
-	return []int{9, 2, 0}
-}
-
-// version reads x, x.y or x.y.z.
-func version(text string) (v []int, ok bool) {
-	for part := range strings.SplitSeq(text, ".") {
-		n, err := strconv.ParseUint(part, 10, 16)
-		if err != nil || len(v) == 3 {
-			return nil, false
-		}
-		v = append(v, int(n))
-	}
-	for len(v) < 3 {
-		v = append(v, 0)
-	}
-	return v, true
-}
-
-// requirement is a way to compare with moduleVersion.
+// requirement is a way to compare with build.Module.
 type requirement struct {
 	name, sign string
-	met        func(order int) bool // of moduleVersion and what is asked for
+	met        func(order int) bool // of build.Module and what is asked for
 }
 
 var requirements = []requirement{
@@ -223,14 +196,14 @@ var requirements = []requirement{
 // require parses a demand on the version of DRBD's kernel module.
 func (p *parser) require(r requirement) {
 	t := p.name("version x.y.z")
-	asked, ok := version(t.text)
+	asked, ok := build.ParseRelease(t.text)
 	if !ok {
 		expected(t, "version x.y.z")
 	}
 	p.want(";")
-	have := moduleVersion()
-	if !r.met(slices.Compare(have, asked)) {
-		fail(t.pos, "This configuration is for a DRBD module of version %s %s.\n\turbd stands for version %d.%d.%d.", r.sign, t.text, have[0], have[1], have[2])
+	have := build.Module()
+	if !r.met(slices.Compare(have[:], asked[:])) {
+		fail(t.pos, "This configuration is for a DRBD module of version %s %s.\n\turbd stands for version %v.", r.sign, t.text, have)
 	}
 }
 

@@ -22,17 +22,24 @@ func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) con
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		res := r.resize(ctx, v, &p, false)
 		if res.Succeeded() {
-			r.mu.Lock()
-			if v.disk != nil {
-				c := *v.disk
-				c.DiskSize = p.Size
-				v.disk = &c
-			}
-			r.mu.Unlock()
+			r.keepSizeOption(v, p.Size)
 			r.accepted()
 		}
 		return res
 	})
+}
+
+// keepSizeOption notes the size that a resize asked for: show has it, and the next daemon.
+func (r *resource) keepSizeOption(v *volume, size uint64) (changed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	changed = v.disk != nil && v.disk.DiskSize != size
+	if changed {
+		c := *v.disk
+		c.DiskSize = size
+		v.disk = &c
+	}
+	return changed
 }
 
 // peerPatience is how long a peer that resizes a volume may wait for our turn.
@@ -230,6 +237,9 @@ func (r *resource) followSize(number uint32) {
 		}
 		defer r.release()
 		if v := r.volumeNumber(int(number)); v != nil {
+			if st, err := r.deviceStatus(v); err == nil && st.Disk > state.Negotiating && r.keepSizeOption(v, uint64(st.SizeOption)) {
+				r.accepted()
+			}
 			if err := r.updateSize(r.life, v); err != nil {
 				r.log.Error().Err(err).Msg("resize: the block device")
 			}

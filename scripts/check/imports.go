@@ -40,7 +40,7 @@ var rules = []rule{
 
 	{dir: "control/internal/option"},
 	{dir: "control/genl", allow: []string{"control/internal/option", nl}},
-	{dir: "control/config", allow: []string{"control/internal/option"}},
+	{dir: "control/config", allow: []string{"control/internal/option", "internal/build"}},
 	{dir: "control/netlink", allow: []string{"control/genl", nl, unix}},
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
 	{dir: "internal/lanes", allow: []string{"internal/route", unix}},

@@ -110,7 +110,22 @@ func (c *Cluster) Adjust(change func(*Options)) {
 // InSync waits until all nodes call all disks equal.
 func (c *Cluster) InSync() {
 	c.t.Helper()
-	c.Each(func(n *Node) { n.Await("equal disks", (*Status).Synced) })
+	c.Each(func(n *Node) { n.Await("equal disks", func(s *Status) bool { return c.synced(n, s) }) })
+}
+
+// synced is Status.Synced, where some nodes are meant to have no disks.
+func (c *Cluster) synced(n *Node, s *Status) bool {
+	if len(c.o.Diskless) == 0 {
+		return s.Synced()
+	}
+	for name, p := range s.Peers {
+		for _, v := range p.Volumes {
+			if v.Replication != "Established" || !slices.Contains(c.o.Diskless, name) && (v.Disk != "UpToDate" || v.OutOfSync != "0") {
+				return false
+			}
+		}
+	}
+	return s.Connected() && (s.UpToDate() || slices.Contains(c.o.Diskless, n.Name))
 }
 
 // Each does something on all nodes at once, and ends the test if it failed on one.

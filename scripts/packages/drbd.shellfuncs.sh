@@ -2,9 +2,6 @@
 # place they get the original, and answers to what they would ask the kernel's module.
 source "${BASH_SOURCE[0]}.drbd-utils"
 
-# By the version the agent chooses DRBD 9's commands, which are urbd's.
-export DRBD_DRIVER_VERSION_OVERRIDE=${DRBD_DRIVER_VERSION_OVERRIDE:-9.2.0}
-
 # Between two daemons a resource is still up, and perhaps in use. The agent would call it
 # stopped, and then a Secondary while it asks its peers.
 urbd_recovers() {

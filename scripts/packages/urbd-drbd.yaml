@@ -22,6 +22,10 @@ contents:
     dst: /usr/lib/modprobe.d/urbd-drbd.conf
   - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/drbd@.service.d/urbd.conf}
   - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/pacemaker.service.d/urbd.conf}
+  - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/drbd-reactor.service.d/urbd.conf}
+  - {src: scripts/packages/needs-urbd.conf, dst: /usr/lib/systemd/system/linstor-satellite.service.d/urbd.conf}
+  - {src: scripts/packages/linstor-satellite.conf, dst: /usr/lib/systemd/system/linstor-satellite.service.d/urbd-files.conf}
+  - {src: scripts/packages/linstor-cat, dst: /usr/share/urbd-drbd/linstor/cat, file_info: {mode: 0755}}
   - {src: scripts/packages/drbd.shellfuncs.sh, dst: /usr/share/urbd-drbd/drbd.shellfuncs.sh}
   - {type: symlink, packager: deb, src: /usr/share/urbd-drbd/drbd.shellfuncs.sh, dst: /usr/lib/ocf/resource.d/linbit/drbd.shellfuncs.sh}
   - {type: symlink, packager: deb, src: urbdadm, dst: /usr/sbin/drbdadm}

@@ -1,22 +1,15 @@
 package adm
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/urbd/urbd/internal/build"
 )
 
-// The version that scripts are told: the first of drbd-utils that has everything
-// they look for here.
-const (
-	toolsVersion = "9.34.0"
-	toolsCode    = 0x092200
-	apiVersion   = 2
-)
+// apiVersion is that of DRBD 9's netlink family.
+const apiVersion = 2
 
 func (a *app) showHelp([]target) int {
 	if len(a.opts.targets) == 0 {
@@ -142,41 +135,16 @@ func (a *app) hiddenCommands([]target) int {
 	return 0
 }
 
-// printVersion prints lines that a shell can evaluate. What runs below is asked
-// through the setup tool. urbd itself has no version of DRBD's module: it lacks what
-// programs conclude from one. Who knows better says so in the environment.
+// printVersion prints lines that a shell can evaluate. It needs no daemon: programs ask once,
+// at their start, and give up on a node that has no version then.
 func (a *app) printVersion() int {
-	code, version := "0x000000", "0"
-	for _, l := range strings.Split(a.serverVersion(), "\n") {
-		name, value, _ := strings.Cut(l, "=")
-		switch name {
-		case "DRBD_KERNEL_VERSION_CODE":
-			code = value
-		case "DRBD_KERNEL_VERSION":
-			version = value
-		}
-	}
-	var x, y, z uint8
-	if n, _ := fmt.Sscanf(os.Getenv("DRBD_DRIVER_VERSION_OVERRIDE"), "%d.%d.%d", &x, &y, &z); n == 3 {
-		code, version = fmt.Sprintf("0x%02x%02x%02x", x, y, z), fmt.Sprintf("%d.%d.%d", x, y, z)
-	}
 	fmt.Fprintf(a.stdout, "DRBDADM_BUILDTAG=%s\n", line([]string{buildTag()}))
 	fmt.Fprintf(a.stdout, "DRBDADM_API_VERSION=%d\n", apiVersion)
-	fmt.Fprintf(a.stdout, "DRBD_KERNEL_VERSION_CODE=%s\n", code)
-	fmt.Fprintf(a.stdout, "DRBD_KERNEL_VERSION=%s\n", version)
-	fmt.Fprintf(a.stdout, "DRBDADM_VERSION_CODE=0x%06x\n", toolsCode)
-	fmt.Fprintf(a.stdout, "DRBDADM_VERSION=%s\n", toolsVersion)
+	fmt.Fprintf(a.stdout, "DRBD_KERNEL_VERSION_CODE=%s\n", build.Module().Code())
+	fmt.Fprintf(a.stdout, "DRBD_KERNEL_VERSION=%s\n", build.Module())
+	fmt.Fprintf(a.stdout, "DRBDADM_VERSION_CODE=%s\n", build.Utils.Code())
+	fmt.Fprintf(a.stdout, "DRBDADM_VERSION=%s\n", build.Utils)
 	return 0
-}
-
-func (a *app) serverVersion() string {
-	var out bytes.Buffer
-	c := &call{tool: toolSetup, name: "version", args: []string{"--version"}, patience: forever}
-	c.orElse = []*call{{}} // no word about a tool that isn't there
-	if a.child(c, &out) != 0 {
-		return ""
-	}
-	return out.String()
 }
 
 func buildTag() string {
