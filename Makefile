@@ -145,10 +145,11 @@ interop: deps ## beside kernel DRBD, case by case (RUN=regexp)
 	@go run ./scripts/interop -run '$(RUN)'
 
 .PHONY: ecosystem
-ecosystem: ## Pacemaker, DRBD's OCF agent and its units on urbd
-	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents
-	@go test -count=1 -tags ecosystem ./scripts/native/ecosystem
-	@go run ./scripts/guesttest -run '^TestUnits_OfDRBD$$'
+ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands
+	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients \
+		prometheus prometheus-node-exporter monitoring-plugins-contrib curl
+	@go test -count=1 -v -tags ecosystem ./scripts/native/ecosystem
+	@GOFLAGS=-tags=ecosystem go run ./scripts/guesttest -timeout 30m -run '^TestUnits_OfDRBD$$|^TestEcosystem_'
 
 # --- faults and chance: docs/testing.md
 

@@ -19,6 +19,7 @@ import (
 func events2(t *tool, c *call) int {
 	e, err := newEvents(t, c)
 	if err == nil && !(e.now && !e.poll) {
+		e.listen()
 		err = e.subscribeUnlessNow(c)
 	}
 	if err != nil {
@@ -31,7 +32,9 @@ func events2(t *tool, c *call) int {
 		return exitOK
 	}
 	defer e.client.Watch()()
-	e.listen()
+	if e.poll {
+		go e.commands()
+	}
 	for {
 		if err := e.step(); err != nil {
 			return e.end(err)
@@ -82,13 +85,14 @@ func (e *events) subscribeUnlessNow(c *call) error {
 	return e.subscribe(size)
 }
 
-// dump prints everything as existing.
+// dump prints everything as existing. One that is cut short lacks its last line.
 func (e *events) dump() error {
-	if _, err := e.reload(); err != nil {
-		return err
-	}
+	_, err := e.reload()
 	for _, r := range e.model.resources {
 		e.delta("exists", nil, r)
+	}
+	if err != nil {
+		return err
 	}
 	e.line("exists -")
 	return e.out.Flush()
@@ -157,7 +161,7 @@ func (e *events) step() error {
 // errQuit ends the stream because somebody wants it to.
 var errQuit = errors.New("quit")
 
-// listen turns signals and, with --poll, standard input into interrupts.
+// listen turns signals into interrupts.
 func (e *events) listen() {
 	sig := make(chan os.Signal, 1)
 	signal.Notify(sig, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGINT)
@@ -166,9 +170,6 @@ func (e *events) listen() {
 		e.quit.Store(true)
 		e.client.Interrupt()
 	}()
-	if e.poll {
-		go e.commands()
-	}
 }
 
 // commands reads standard input: n asks for the state again, end of file or

@@ -41,7 +41,7 @@ func (r *resource) snapshot(used map[uint32]bool) control.Resource {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := control.Resource{Name: r.name(), Opts: r.opts}
-	out.Info = genl.ResourceInfo{Role: genl.Role(s.Role), Susp: s.SuspUser, SuspNoD: s.SuspNoData, SuspFen: s.SuspFencing, SuspQuorum: s.SuspQuorum, FailIO: s.FailIO}
+	out.Info = genl.ResourceInfo{Role: genl.Role(s.Role), Susp: s.SuspUser, SuspNoD: s.SuspNoData, SuspFen: s.SuspFencing, SuspQuorum: s.SuspQuorum, FailIO: r.failsIO(s)}
 	out.Stats = genl.ResourceStatistics{WriteOrdering: r.writeOrdering()}
 	for _, v := range r.volumes {
 		out.Devices = append(out.Devices, v.snapshot(s, used[v.minor]))
@@ -50,6 +50,16 @@ func (r *resource) snapshot(used map[uint32]bool) control.Resource {
 		out.Connections = append(out.Connections, r.connSnapshot(c, s))
 	}
 	return out
+}
+
+// failsIO is force-io-failures. It ends when the users that a forced demotion threw out have let
+// go, which is when there are new devices: until then drbd-reactor does not choose this node.
+func (r *resource) failsIO(s *replication.Status) bool {
+	renewed := genl.Role(s.Role) != genl.RolePrimary
+	for _, v := range r.volumes {
+		renewed = renewed && v.dev != nil && !v.dev.dropped
+	}
+	return s.FailIO && !renewed
 }
 
 // writeOrdering is the weakest method that a volume is configured for, as an

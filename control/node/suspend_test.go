@@ -49,7 +49,7 @@ func TestForcedDemotion(t *testing.T) {
 	if now := n.live(100); now.info.SrvFlags == d.info.SrvFlags || !now.sealed {
 		t.Error("the block device is the same, or writable")
 	}
-	if info := n.Snapshot()[0].Info; info.Role != genl.RoleSecondary || !info.FailIO {
+	if info := n.Snapshot()[0].Info; info.Role != genl.RoleSecondary || info.FailIO { // there is a new device
 		t.Errorf("%+v", info)
 	}
 	must(t, "resume-io", n.ResumeIO(ctx, 100))

@@ -30,19 +30,26 @@ func fileHas(t *testing.T, path, text string) {
 	})
 }
 
-const mountOnPrimary = `cibadmin --create --scope constraints --xml-text '<constraints>
-<rsc_colocation id="with" rsc="files" with-rsc="data" with-rsc-role="Promoted" score="INFINITY"/>
-<rsc_order id="after" first="data" first-action="promote" then="files" then-action="start"/>
-<rsc_location id="first" rsc="data" role="Promoted" node="alice" score="100000"/>
-</constraints>'`
-
-const filesystemResource = `<primitive id="files" class="ocf" provider="heartbeat" type="Filesystem">
-<instance_attributes id="mount">
+// cib has a file system where the clone is promoted.
+const cib = `<cib validate-with="pacemaker-3.7" admin_epoch="1" epoch="1" num_updates="0"><configuration>
+<crm_config><cluster_property_set id="cib-bootstrap-options">
+<nvpair id="stonith" name="stonith-enabled" value="false"/>
+</cluster_property_set></crm_config>
+<nodes/>
+<resources>%s
+<primitive id="files" class="ocf" provider="heartbeat" type="Filesystem"><instance_attributes id="mount">
 <nvpair id="device" name="device" value="/run/volume"/>
 <nvpair id="directory" name="directory" value="/mnt"/>
 <nvpair id="fstype" name="fstype" value="ext4"/>
-</instance_attributes>
-</primitive>`
+</instance_attributes></primitive>
+</resources>
+<constraints>
+<rsc_colocation id="with" rsc="files" with-rsc="data" with-rsc-role="Promoted" score="INFINITY"/>
+<rsc_order id="after" first="data" first-action="promote" then="files" then-action="start"/>
+<rsc_location id="first" rsc="data" role="Promoted" node="alice" score="100000"/>
+</constraints>
+<op_defaults><meta_attributes id="defaults"><nvpair id="timeout" name="timeout" value="240"/></meta_attributes></op_defaults>
+</configuration><status/></cib>`
 
 // Pacemaker brings the resource up, mounts its file system, and moves both to the other node.
 func TestEcosystem_Pacemaker(t *testing.T) {
@@ -60,12 +67,10 @@ func TestEcosystem_Pacemaker(t *testing.T) {
 		h.StartDaemon(unhurried, "corosync", "corosync", "-f")
 	}
 	clone := strings.NewReplacer(`interval="2"`, `interval="200"`, `interval="3"`, `interval="300"`).Replace(readFile(t, ecosystemFile("clone.xml")))
-	a.RunFor(unhurried, "bash", "-euc", `export CIB_file=/var/lib/pacemaker/cib/cib.xml; cibadmin --empty >/run/cib; cp /run/cib $CIB_file
-		crm_attribute --name stonith-enabled --update false
-		crm_attribute --type op_defaults --name timeout --update 240
-		cibadmin --create --scope resources --xml-text "<resources>$1</resources>"
-		`+mountOnPrimary+`; chown -R hacluster:haclient /var/lib/pacemaker`, "bash", clone+filesystemResource)
-	c.each(func(h *host) { h.Start("pacemaker", "pacemakerd", "-V") })
+	c.each(func(h *host) {
+		h.Run("sh", "-ec", `cd /var/lib/pacemaker/cib; echo "$1" >cib.xml; chown hacluster:haclient cib.xml`, "sh", fmt.Sprintf(cib, clone))
+		h.Start("pacemaker", "pacemakerd", "-V")
+	})
 	mounted := func(h *host) { fileHas(t, fmt.Sprintf("/proc/%d/mounts", h.daemon.Pid()), " /mnt ext4") }
 
 	mounted(a)
@@ -100,6 +105,7 @@ func TestEcosystem_Libvirt(t *testing.T) {
 	role(c.b, "Secondary")
 	a.Run("bash", ecosystemFile("in-place.sh"))
 	a.Shell(`install -D -m 644 -t /run/udev/rules.d ` + filepath.Join(repo, "scripts/65-urbd.rules") + `
+		mount -t tmpfs none /usr/local/lib/guest # QEMU needs the real libraries
 		mkdir -p /etc/libvirt; getent passwd libvirt-qemu || useradd --system --user-group libvirt-qemu
 		printf '%s\n' 'stdio_handler = "file"' 'cgroup_controllers = []' 'remember_owner = 0' >/etc/libvirt/qemu.conf
 		echo 'auth_unix_rw = "none"' >/etc/libvirt/libvirtd.conf`)
@@ -122,4 +128,21 @@ func TestEcosystem_Libvirt(t *testing.T) {
 		a.Shell("if grep '!' /run/laps.out; then exit 1; fi; rm /run/laps.out; dd if=/dev/zero seek=1 count=16 conv=fsync of=" + name)
 		role(a, "Secondary")
 	}
+}
+
+// The drop-ins for LINSTOR's satellite, on a service that reads what it reads.
+func TestEcosystem_SatelliteUnit(t *testing.T) {
+	l := lab.New(t, lab.Options{Modules: []string{"ublk_drv"}, Config: strings.Replace((&resource{protocol: "C", volumes: 1, pingInt: 1}).config(), "minor 10", "minor 1000", 1)})
+	n := l.Nodes()[0]
+	n.Run("bash", ecosystemFile("in-place.sh"))
+	m := startManager(t, n, os.Getenv("URBD_BIN"))
+	m.run("bash", "-euc", `cd /run/units; echo "$2" >satellite.service; mkdir satellite.service.d
+		cp "$1"/{needs-urbd,linstor-satellite}.conf satellite.service.d
+		systemctl daemon-reload
+		systemctl start satellite.service || { journalctl --no-pager; exit 1; }`, "bash", filepath.Join(repo, "scripts/packages"), `[Service]
+Type=oneshot
+PrivateTmp=yes
+ExecStart=sh -ec 'drbdadm create-md --force r0; drbdadm adjust r0; cat /sys/block/drbd1000/size >/run/size; cat /var/lib/drbd/drbd-minor-1000.lkbd'`)
+	m.run("cmp", "/run/size", "/sys/block/ublkb1000/size")
+	m.run("drbdadm", "down", "r0")
 }

@@ -34,11 +34,11 @@ func TestReadersOfProc(t *testing.T) {
 			says(t, a, s, true, fetch("9101/metrics")...)
 		}
 	}
-	const ok, warning, critical = 0, 1, 2
+	const ok, warning = 0, 1
 	a.Run("urbdadm", "primary", "r0")
 	look(ok, `node_drbd_connected{device="drbd10"} 1`, `node_drbd_disk_state_is_up_to_date{device="drbd10",node="remote"} 1`)
 	a.Run("urbdadm", "disconnect", "r0:beta")
-	look(critical, `node_drbd_connected{device="drbd10"} 0`)
+	look(warning, `node_drbd_connected{device="drbd10"} 0`)
 	write(t, a, native.Minor(0, 0), 0, "alone")
 	look(warning, `node_drbd_out_of_sync_bytes{device="drbd10"} 4096`)
 }

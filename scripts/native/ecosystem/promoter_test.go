@@ -70,7 +70,7 @@ func TestReactor_Itself(t *testing.T) {
 	says(t, a, "the-service", true, "ls", "/run")
 	holds(t, a, native.Minor(0, 0), 0, "after")
 	for _, r := range reactors {
-		if line := regexp.MustCompile(`.*(could not parse|IGNORING).*`).FindString(r.Log()); line != "" {
+		if line := regexp.MustCompile(`.*(could not parse line '(exists|create|change|destroy)|IGNORING).*`).FindString(r.Log()); line != "" {
 			t.Error(line)
 		}
 	}

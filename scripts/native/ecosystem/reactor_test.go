@@ -46,4 +46,8 @@ func TestReactor_Questions(t *testing.T) {
 	a.Run("drbdsetup", "secondary", "--force", "r0")
 	b.Await("its turn", func(s *native.Status) bool { return s.MayPromote == "yes" })
 	b.Run("drbdsetup", "primary", "r0")
+	a.Mend()
+	c.InSync()
+	b.Run("drbdsetup", "secondary", "r0")
+	a.Await("its turn again", func(s *native.Status) bool { return s.MayPromote == "yes" })
 }

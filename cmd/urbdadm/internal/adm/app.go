@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/terminal"
 	"github.com/urbd/urbd/internal/ktls"
 )
 
@@ -200,6 +201,9 @@ func (a *app) unusedQuorum() (all []config.Warning) {
 func (a *app) warn(cmd *command) {
 	switch cmd.name {
 	case "up", "adjust", "adjust-with-progress", "dump", "dump-xml", "sh-nop":
+		if cmd.name == "dump" && !terminal.Is(a.stderr) {
+			break // a script, which may read both streams as one
+		}
 		for _, w := range a.conf.Warnings {
 			fmt.Fprintln(a.stderr, w)
 		}

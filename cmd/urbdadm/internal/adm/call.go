@@ -49,7 +49,7 @@ func setup(res, name string, args ...string) *call {
 // meta is a call of urbdmeta on a volume. Arguments before the command, such as
 // --node-id, go into before.
 func meta(res string, v *config.Volume, before []string, name string, args ...string) *call {
-	all := append([]string{itoa(v.Minor), "v09", v.MetaDevice(), metaIndex(v, true)}, before...)
+	all := append([]string{itoa(v.Minor), newFormat(), v.MetaDevice(), metaIndex(v, true)}, before...)
 	c := &call{tool: toolMeta, name: name, res: res, patience: forever, args: append(append(all, name), args...)}
 	if name != "create-md" { // which converts
 		c.volume = v

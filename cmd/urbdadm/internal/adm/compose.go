@@ -299,7 +299,10 @@ func (a *app) createMD(t target) []*call {
 		if a.option("effective-size") != "" && a.option("diskful-peers") == "" {
 			args = append(args, withDisk(t, v.VNR)...)
 		}
-		out = append(out, meta(t.res.Name, v, nil, "create-md", append([]string{peers}, args...)...))
+		if newFormat() == "v09" {
+			args = append([]string{peers}, args...)
+		}
+		out = append(out, meta(t.res.Name, v, nil, "create-md", args...))
 	}
 	return out
 }

@@ -72,6 +72,17 @@ func TestNewerTools(t *testing.T) {
 	}
 }
 
+// TestMetaDataFor84: told to stand for DRBD 8.4, create-md makes what that can take over.
+func TestMetaDataFor84(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	t.Setenv("DRBD_DRIVER_VERSION_OVERRIDE", "8.4.11")
+	argv0, log := fakeTools(t, "")
+	_, stderr, _ := run(argv0, "-c", "testdata/adjust.conf", "create-md", "--force", "r0/0")
+	if got := logged(t, log); got != "urbdmeta 1 v08 /dev/vg/r0 internal create-md --force\n" {
+		t.Error(got, stderr)
+	}
+}
+
 // TestBeforeUp: who forgot up hears of it.
 func TestBeforeUp(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "alpha")

@@ -5,11 +5,21 @@ import (
 	"os"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/build"
 	"github.com/urbd/urbd/replication/md"
 )
 
+// newFormat is the version of the meta data that create-md makes: that of the module which
+// urbd is told to stand for.
+func newFormat() string {
+	if build.Module()[0] == 8 {
+		return "v08"
+	}
+	return "v09"
+}
+
 // formatOf is the version of the meta data that a volume has, as urbdmeta wants it named.
-// Pairs with a node of DRBD 8.4 have v08. Where there are none it is what create-md makes.
+// Pairs with a node of DRBD 8.4 have v08. Where there are none it is v09.
 func formatOf(v *config.Volume) string {
 	if sb, err := superblockOf(v); err == nil && sb.Version == md.V08 {
 		return "v08"
