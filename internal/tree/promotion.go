@@ -50,6 +50,9 @@ func PromotionOf(r *control.Resource) Promotion {
 	return p
 }
 
+// drbdStable is the bit that DRBD has for genl.UUIDFlagStable.
+const drbdStable = 1 << 5
+
 // replicasOf counts the UpToDate replicas of a volume and says whether one of
 // them, ours or a peer's, is stable.
 func replicasOf(r *control.Resource, d *control.Device) (n int, stable bool) {
@@ -60,7 +63,7 @@ func replicasOf(r *control.Resource, d *control.Device) (n int, stable bool) {
 		pd := r.Connections[i].PeerDevice(d.Volume)
 		if pd != nil && pd.Info.DiskState == genl.UpToDate {
 			n++
-			stable = stable || pd.Stats.UUIDFlags&genl.UUIDFlagStable != 0
+			stable = stable || pd.Stats.UUIDFlags&(genl.UUIDFlagStable|drbdStable) != 0
 		}
 	}
 	return n, stable

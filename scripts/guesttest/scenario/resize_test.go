@@ -130,8 +130,18 @@ func TestAdmin_SuspendAndForce(t *testing.T) {
 	if s := c.a.status(); s.Role != "Secondary" {
 		t.Errorf("%v", s)
 	}
+	failing := func(want string) error {
+		if s := c.a.Run(program("urbdsetup"), "status", "-v"); !strings.Contains(s, "force-io-failures:"+want) {
+			return fmt.Errorf("%s", s)
+		}
+		return nil
+	}
+	if err := failing("yes"); err != nil {
+		t.Errorf("while mounted: %v", err)
+	}
 	c.a.Run("umount", "/mnt")
 	c.a.adm("resume-io", "r0")
+	lab.Eventually(t, 30*time.Second, "the end of force-io-failures", func() error { return failing("no") })
 	lab.Eventually(t, 30*time.Second, "promotion", func() error {
 		_, err := c.a.Try(program("urbdadm"), "primary", "r0")
 		return err

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/terminal"
 	"github.com/urbd/urbd/internal/ktls"
+	"github.com/urbd/urbd/internal/terminal"
 )
 
 // app is one run of urbdadm.
