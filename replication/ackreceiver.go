@@ -32,6 +32,7 @@ func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	r.net[n.idx] = r.net[n.idx]&^netQueued | netSent // TCP has it, the peer answered
 	c.mod(r, p, ackEvents[k.Code])
+	c.kick = c.kick || len(c.waiters) > 0 && c.cluster.is // see meetsLocal
 	return nil
 }
 
@@ -123,7 +124,7 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 // ackEpoch marks the epoch done for the peer, from its first request on, and flushes that
 // waited for no younger one.
 func (c *Core) ackEpoch(n *Connection, number uint32, first int32) {
-	n.oldest.some = false
+	n.oldest.some, n.out.hasty = false, n.out.hasty && int32(number-n.out.hastyAt) < 0
 	for i := first; i >= 0; {
 		r := c.tl.at(i)
 		i = r.next

@@ -24,6 +24,7 @@ func (c *Core) onCommand(cmd *Command) {
 		c.forgetPeer(cmd)
 	case CmdResOpts:
 		c.cfg.Options = *cmd.Res
+		c.considerCluster()
 		c.request("resource options", func(*resource.State) {}) // quorum may be lost, or back
 		c.reply(cmd.ID, state.SSSuccess, "")
 	case CmdNetOpts:

@@ -267,7 +267,10 @@ func (c *Core) followQuorum() {
 	for _, d := range c.vols {
 		had := d.quorate
 		d.quorate = quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(), had)
-		c.noQuorum = c.noQuorum || !d.quorate
+		if !d.quorate {
+			c.noQuorum = true
+			d.noteQuorumless(0)
+		}
 		if had != d.quorate {
 			c.out.Trace = append(c.out.Trace, Transition{Kind: StQuorum, Vol: int(d.vol), Conn: -1, From: bit(had), To: bit(d.quorate), Why: "quorum"})
 		}

@@ -26,7 +26,7 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 		p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 	}
 	if m.is.Repl >= state.Established {
-		p.excused = false
+		p.excused, p.quorumless = false, false
 	} else if m.was.Repl < state.Established && m.was.Disk != m.is.Disk {
 		p.excused = m.is.Disk >= state.Inconsistent && m.is.Disk <= state.Outdated // by the fence-peer handler
 	}
@@ -51,12 +51,27 @@ func (p *PeerDevice) lostMember(m *pdMove) {
 	if c.cluster.ruling&n.node() != 0 || m.wasConn.Role == state.Primary {
 		c.cluster.bereft = true
 	}
+	n.awaitReturn()
 	p.excused = n.agreedDown && m.was.Disk >= state.Inconsistent &&
 		(m.was.Disk <= state.Outdated || c.role == state.Primary && m.wasConn.Role != state.Primary)
 	for _, q := range p.dev.pds() {
 		if q != nil && !p.excused && !p.client() && q.conn.net.Fencing == FPDontCare {
 			q.excused = false
 		}
+	}
+}
+
+// awaitReturn keeps our disks Consistent, and so cluster managers from a fail-over, while a Primary
+// is upgraded: for ping-int at most.
+func (n *Connection) awaitReturn() {
+	if c := n.c; n.returns {
+		n.returns = false
+		c.awaited++
+		session := n.session
+		c.whenOrAt(c.now+int64(n.net.PingInt)*1e9, func() bool { return n.session != session && n.link.joined }, func() {
+			c.awaited--
+			c.unsettle()
+		})
 	}
 }
 

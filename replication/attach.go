@@ -43,6 +43,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		return
 	}
 	d.take(a)
+	first := d.beginFirstDay()
 	d.assignSlots()
 	d.takeGenerations()
 	text := d.misfit()
@@ -57,7 +58,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		return
 	}
 	d.size = d.super.EffectiveSize
-	if d.determineSize(false, false) == sizeGrew {
+	if d.determineSize(false, first) == sizeGrew {
 		for _, p := range d.pds() {
 			if p != nil {
 				p.grew = true
@@ -67,9 +68,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 	d.applyFullSync()
 	d.negotiated, d.negPeer = d.diskByFlags()
 	d.meta.dirty, d.client = true, false
-	if c.peersConfigured()+len(d.unconfigured()) > 1 {
-		c.becomeCluster()
-	}
+	c.considerCluster()
 	if c.cluster.is {
 		d.attached9()
 	}
@@ -228,18 +227,6 @@ func (d *Device) takeGenerations() {
 	inUse := s.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0
 	d.replayed = inUse && d.c.role == state.Primary && d.c.susp&SuspNoData != 0
 	d.crashed = inUse && !d.replayed
-}
-
-// bitmapUUID is the one that the superblock has for a node; -1: for the one that nobody has
-// configured yet.
-func (d *Device) bitmapUUID(node int) uint64 {
-	if node < 0 {
-		node = d.genPeer
-	}
-	if node < 0 {
-		return 0
-	}
-	return d.super.Peers[node].BitmapUUID
 }
 
 // applyFullSync marks everything dirty where the bitmap says nothing: a full

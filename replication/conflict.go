@@ -101,9 +101,9 @@ func (c *Core) decide(r *peerReq) {
 		c.putPeerReq(r)
 	case !found:
 		c.startPeerReq(r)
-	case covered && r.flags&wire.DPFUA == 0:
+	case covered && r.flags&wire.DPFUA == 0 && !c.cluster.is:
 		c.turnDown(r, wire.PSuperseded)
-	default: // also if ours is not as durable
+	default: // also if ours is not as durable, or a third node may have done the two in the other order
 		c.turnDown(r, wire.PRetryWrite)
 	}
 }
@@ -138,6 +138,9 @@ func (r *peerReq) conflict() (found, covered bool) {
 func (r *peerReq) meetsLocal() (meets bool) {
 	r.overlapping(func(_, _ unit.Sector, own *Request) {
 		meets = meets || own.waitsForLog(r.p) || own.local&localPending != 0
+		for i, n := range r.p.dev.c.connections() { // and to come behind it at third nodes
+			meets = meets || n != r.p.conn && own.net[i]&netPending != 0
+		}
 	})
 	return meets
 }

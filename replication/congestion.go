@@ -52,7 +52,7 @@ func (p *PeerDevice) congested() bool {
 // nothing until it is source again.
 func (p *PeerDevice) servesNoResync() bool {
 	p.draining = p.draining && p.mayPullAhead() && p.congested()
-	return p.draining || p.repl == state.Ahead
+	return p.draining || p.repl == state.Ahead || p.repl == state.StartingSyncS && p.conn.nine()
 }
 
 // wentAhead tells the peer, after the last barrier of what it gets. It becomes

@@ -39,6 +39,8 @@ type Connection struct {
 	refused     bool // while a dead engine's Primary was to go on, the peer's data did not go with ours
 	discardOnce bool // connect --discard-my-data, until a handshake succeeded
 	agreedDown  bool // a disconnect was agreed: late packets are ignored
+	leftWriter  bool // it was Primary then, and our disks were not outdated for that
+	returns     bool // it said that it is back in a moment, as Primary
 
 	lastRecv   int64  // on the control stream, Now
 	lastData   int64  // on the data stream
@@ -66,9 +68,10 @@ type Connection struct {
 	got    gotWrites
 	before uint64 // our dagtag when the connection last ended
 
-	held    int // handlers that run before a resync
-	chunks  int // bitmap chunks in flight
-	orphans int // peer requests of an ended connection that are not done
+	held     int // handlers that run before a resync
+	chunks   int // bitmap chunks in flight
+	orphans  int // peer requests of an ended connection that are not done
+	requests int // peer requests that it has
 }
 
 // sendEpoch is what a connection has sent of epochs. Mirrors
@@ -78,6 +81,9 @@ type sendEpoch struct {
 	number    uint32
 	writes    uint32
 	until     int64 // how long its barrier rests, 0: it may not go, or went
+
+	hasty   bool   // a flush was answered that the peer has not done yet
+	hastyAt uint32 // the last epoch before it
 }
 
 // recvEpochs are the unfinished epochs of a connection, oldest first; the last

@@ -41,6 +41,7 @@ type Core struct {
 	settling bool           // after runs
 	wishes   []agreement    // state changes that wait for a peer's agreement
 	own      ownWrites
+	awaited  int              // Primaries that are about to be back
 	noQuorum bool             // a volume lacks it
 	rising   []func(state.RV) // who waits for the cluster's agreement to our promotion
 	waiters  []waiter

@@ -75,10 +75,11 @@ type Device struct {
 
 	peers [MaxPeers]*PeerDevice // by ConnIndex
 
-	active interval.Set // ranges that are being written or resynchronised
-	door   queue        // requests that may not start yet, in order of arrival
-	alWait queue        // requests that wait for their extents
-	pace   pace         // of a resync from here, beside the requests
+	active   interval.Set // ranges that are being written or resynchronised
+	door     queue        // requests that may not start yet, in order of arrival
+	alWait   queue        // requests that wait for their extents
+	pace     pace         // of a resync from here, beside the requests
+	discards discardRuns
 
 	lastRead ConnIndex // the peer that was last read from
 	readAway bool      // round-robin: the last read went to a peer

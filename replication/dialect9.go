@@ -13,6 +13,9 @@ import (
 // nine tells whether the connection speaks DRBD 9's dialect.
 func (n *Connection) nine() bool { return n.version >= 118 }
 
+// ourPair tells whether the peer is urbd, and both decide as a pair does.
+func (n *Connection) ourPair() bool { return n.ours() && !n.c.cluster.is }
+
 // cluster9 is what a resource has for it.
 type cluster9 struct {
 	two    twopc.Node

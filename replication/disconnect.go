@@ -100,6 +100,7 @@ func (c *Core) onConnDown(ev *Event) {
 	n.pds(func(p *PeerDevice) { p.dropSeqWait() })
 	n.conflictAt = 0
 	c.orphanPeerReqs(n)
+	n.flushReceived()
 	n.in.reset()
 	n.pds(func(p *PeerDevice) {
 		p.rs.stop()
@@ -125,6 +126,24 @@ func (c *Core) onConnDown(ev *Event) {
 	}
 	n.disconnected()
 	n.lifeAfter()
+}
+
+// flushReceived has the last writes of a lost peer made stable before it is met again. By DRBD 9's
+// rules we are the source of a Primary that crashed, which forgets its activity log for that.
+func (n *Connection) flushReceived() {
+	if !n.nine() || n.c.cluster.is || n.in.idle() {
+		return
+	}
+	for _, d := range n.c.vols {
+		n.held++
+		n.c.when(func() bool { return n.orphans == 0 }, func() {
+			d.meta.syncData(func(bool) {
+				n.held--
+				n.c.kick = true
+				n.reconnect()
+			})
+		})
+	}
 }
 
 // broken is the state that a connection passes which ended without our doing.

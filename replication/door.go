@@ -91,8 +91,11 @@ func (d *Device) admit(r *Request) bool {
 
 // roomForWrite tells whether nothing overlaps. Writes of one range at the same
 // time would leave replicas different; a resync of the range would overwrite
-// what it does not know yet.
+// what it does not know yet. Another Primary's may still be on its way to a third node.
 func (d *Device) roomForWrite(r *Request) bool {
+	if d.place.pending > 0 && d.contested(r.sector, r.end(), nil) {
+		return false
+	}
 	return !r.awaitsWinner() && !d.active.Overlaps(r.sector, r.end(), interval.Any)
 }
 

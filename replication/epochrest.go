@@ -55,6 +55,9 @@ func (c *Core) flushEpoch() {
 	c.nextEpoch()
 	end := c.now + flushRest
 	for _, n := range c.connections() {
+		if n != nil && n.oldest.some {
+			n.out.hasty, n.out.hastyAt = true, n.out.number
+		}
 		if n != nil && n.out.writes > 0 && n.out.number != c.epoch.number {
 			if n.out.until == 0 || n.out.until > end {
 				n.out.until = end
@@ -64,7 +67,7 @@ func (c *Core) flushEpoch() {
 }
 
 // epochLife is how long an epoch is open at most where only a flush ends it, in ns. Its writes
-// keep their places in the transfer log; the peer's next writes wait while its disk flushes.
+// keep their places in the transfer log; a kernel's next writes wait while its disk flushes.
 const epochLife = 1e8
 
 // epochPerAnswer tells whether an epoch ends as soon as a write of it is answered, which is
@@ -83,6 +86,10 @@ func (c *Core) epochPerAnswer() bool {
 	}
 	return false
 }
+
+// unordered tells whether the peer may do the next write before earlier epochs are stable: it has done
+// each flush that applications were told of.
+func (n *Connection) unordered() bool { return n.c.epoch.until != 0 && !n.out.hasty && n.ours() }
 
 // endAnswered ends the epoch whose writes have what others wait for: extents of the activity
 // log, places in the transfer log.

@@ -6,14 +6,14 @@ import "github.com/urbd/urbd/replication/state"
 // epoch so that the peers do the same before they report the barrier. Where our disk
 // is not the one that counts, missing or being synchronised, their barrier ack is the answer.
 // Of two Primaries it is part of the answer: if both crash, the data of either may win. So it
-// is where epochs don't end by themselves.
+// is under protocol C.
 func (c *Core) submitFlush(r *Request) {
 	d := r.dev
 	if d.disk < state.UpToDate {
 		c.submitFlushRemote(r)
 		return
 	}
-	if (d.besidePrimary() || !c.epochPerAnswer()) && c.flushRemote(r) {
+	if (d.besidePrimary() || c.flushWaits()) && c.flushRemote(r) {
 		c.startEpoch()
 	} else {
 		c.flushEpoch()
@@ -25,6 +25,16 @@ func (c *Core) submitFlush(r *Request) {
 	}
 	r.local |= localOK | localCompleted
 	c.settle(r)
+}
+
+// flushWaits tells whether a flush is to be stable on the peers when it returns.
+func (c *Core) flushWaits() bool {
+	for _, n := range c.connections() {
+		if n != nil && n.usable() && n.net.Protocol != ProtocolC {
+			return false
+		}
+	}
+	return !c.cfg.LocalFlush
 }
 
 // besidePrimary tells whether a peer is Primary, too.

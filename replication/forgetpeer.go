@@ -40,11 +40,11 @@ func (c *Core) forgetPeer(cmd *Command) {
 	})
 }
 
-// forgetPeer clears the record of a node. Its slot has all bits set first: a kernel takes a
-// free slot for all that was ever written.
+// forgetPeer clears the record of a node. Its slot is written first: a free one
+// stands for all that was ever written.
 func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 	if slot := d.super.Peers[node].BitmapIndex; slot >= 0 {
-		d.bm.SetAll(int(slot))
+		d.releaseSlot(int(slot))
 	}
 	d.meta.writeBitmap(func(ok bool) {
 		if !ok || d.c.connOf(node) != nil {

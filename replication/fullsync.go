@@ -84,6 +84,9 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		return
 	}
 	w := wish{kind: wantFullSyncTarget, byBitmap: cmd.KeepBitmap && p.conn.version >= 120}
+	if p.conn.ourPair() && p.weight() == 0 {
+		w.byBitmap = false // as at level 101
+	}
 	if source {
 		w.kind = wantFullSyncSource
 	}

@@ -98,6 +98,11 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 		n.link.joined = false // it begins anew
 		n.pds(func(p *PeerDevice) { p.words().offer = 0 })
 	}
+	for _, o := range c.connections() {
+		if m.Kind == twopc.Prepare && o != nil && o != n && o.role == state.Primary {
+			o.ping() // the initiator may be waiting for it
+		}
+	}
 	t := c.transactions()
 	t.Try = c.tryChange
 	t.Receive(c.now, int(n.peer), m)
@@ -272,13 +277,15 @@ func (c *Core) make9(m *twopc.Message) {
 // parted ends a connection that the peer leaves: it closes the streams, and until then nothing
 // that comes counts.
 func (n *Connection) parted() {
-	primary := n.role == state.Primary
+	primary := n.role == state.Primary && !n.ourPair()
+	n.leftWriter = n.role == state.Primary && !primary
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	n.c.leftPrimary(primary)
 }
 
-// leftPrimary notes that a Primary goes on without us: our data are going to be old.
+// leftPrimary notes that a Primary goes on without us: our data are going to be old. In a pair
+// of ours only a fencing policy says so, at any level.
 func (c *Core) leftPrimary(left bool) {
 	if !left || c.role == state.Primary {
 		return
@@ -318,7 +325,8 @@ func (c *Core) ended9(o *twopc.Out) {
 		if a.p != nil {
 			a.p.mayBegin9(a.w.kind == wantFullSyncTarget)
 		}
-		left := a.w.kind == wantDisconnect && a.n.role == state.Primary
+		left := a.w.kind == wantDisconnect && a.n.role == state.Primary && !a.n.ourPair()
+		a.n.leftWriter = a.w.kind == wantDisconnect && a.n.role == state.Primary && !left
 		a.n.answered(state.SSSuccess)
 		c.leftPrimary(left)
 	case o.Why == twopc.Retry:

@@ -35,6 +35,7 @@ func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() }
 // handedOver has PRIMARY_IND cleared and answers when that is stable.
 func (c *Core) handedOver(cmd *Command) {
 	c.handed = true
+	c.unsettle()
 	c.claimMissed()
 	for _, d := range c.vols {
 		d.updateFlags()

@@ -33,6 +33,9 @@ func (c *Core) onConnUp(ev *Event) {
 		n.fail(state.NetworkFailure, "a data generation is being begun: connecting anew")
 		return
 	}
+	if n.nine() {
+		c.considerCluster() // the peer may have been upgraded
+	}
 	c.request("connected", func(s *resource.State) { n.of(s).Move(state.Connected) })
 	n.sendProtocol(wire.PProtocol)
 	if n.nine() {
@@ -113,9 +116,6 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 	if p.established() && in.Attaching && c.role == state.Primary || theirs && in.Peer.Primary {
 		in.Policies = uuid.Policies{RRConflict: in.Policies.RRConflict} // applications see the other's data, which stay
 	}
-	if c.resuming && n.net.TwoPrimaries && in.Peer.Primary {
-		in.Policies.RRConflict = uuid.ASBViolently // its applications wait, and the other's went on meanwhile
-	}
 	if n.peerDiscard {
 		said, _ := d.ids.Heard(int(n.peer))
 		said.Flags |= uuid.FlagDiscardMyData
@@ -166,12 +166,16 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 // handshakeInput is what both sides are, but for the generations.
 func (p *PeerDevice) handshakeInput(real state.Disk, role state.Role) uuid.Input {
 	d, n := p.dev, p.conn
+	conflict := uuid.Policy(n.net.RRConflict)
+	if d.c.resuming && n.net.TwoPrimaries && (role == state.Primary || d.c.cluster.is && p.theirs().Writers&^d.c.self() != 0) {
+		conflict = uuid.ASBViolently // its applications wait, and the other's went on meanwhile
+	}
 	return uuid.Input{
 		Self: uuid.Side{Announced: p.sent, Primary: d.c.inUse(), Disk: d.shownDisk()},
 		Peer: uuid.Side{Primary: role == state.Primary, Disk: real},
 		Link: uuid.Link{Version: n.version, Features: n.features, ResolveConflicts: n.resolve},
 		Policies: uuid.Policies{AfterSB0Pri: uuid.Policy(n.net.AfterSB0P), AfterSB1Pri: uuid.Policy(n.net.AfterSB1P),
-			AfterSB2Pri: uuid.Policy(n.net.AfterSB2P), AlwaysASBP: n.net.AlwaysASBP, RRConflict: uuid.Policy(n.net.RRConflict)},
+			AfterSB2Pri: uuid.Policy(n.net.AfterSB2P), AlwaysASBP: n.net.AlwaysASBP, RRConflict: conflict},
 		DryRun: n.net.Tentative || n.peerTentativ, Attaching: d.disk == state.Negotiating,
 	}
 }

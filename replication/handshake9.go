@@ -54,6 +54,7 @@ func (c *Core) weigh(n *Connection) {
 		return
 	}
 	n.pds(func(p *PeerDevice) {
+		p.catchUp()
 		if r := p.clash(); why == "" {
 			why = r
 		}
@@ -145,12 +146,13 @@ func (n *Connection) refuse9() {
 // joined makes a connection: what the peer told while it was prepared counts from now on.
 func (n *Connection) joined() {
 	c := n.c
-	n.link.joined, n.link.met = true, true
+	n.link.joined, n.link.met, n.leftWriter = true, true, false
 	n.pds(func(p *PeerDevice) {
 		if !n.usable() || p.established() {
 			return
 		}
-		if said := p.words().said; n.version >= 124 && !(c.cluster.is && n.ours()) && said != nil && uuid.Same(said.Current, p.sent.Current) && p.sent.DirtyBits == 0 && p.weight() > 0 {
+		if said := p.words().said; n.version >= 124 && !(c.cluster.is && n.ours()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
+			p.sent.DirtyBits == 0 && p.words().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 {
 			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
 			return
 		}
@@ -191,7 +193,11 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	if !p.established() {
 		l.Missed(&p.words().told, p.words().said)
 	}
+	if n.ourPair() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
+		in.Self.Disk = state.Consistent // as the peer takes it, which may be attaching, too
+	}
 	out, v := uuid9.Handshake(l, &p.words().told, p.words().said, in)
+	out.OverChanges = n.ourPair() && v.Rule != "lost-disk" && uuid9.OverChanges(&out, in)
 	if n.c.cluster.is && out.Reason == uuid.ReasonInconsistentSource {
 		out.Action = uuid.BecomeSource // when it has got the rest from a third node
 	}
@@ -204,7 +210,7 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 
 func (p *PeerDevice) link9() *uuid9.Link {
 	n := p.conn
-	return &uuid9.Link{Self: int(n.c.cfg.NodeID), Peer: int(n.peer), Version: n.version, Async: n.net.Protocol != ProtocolC, ResolveConflicts: n.resolve}
+	return &uuid9.Link{Self: int(n.c.cfg.NodeID), Peer: int(n.peer), Version: n.version, Ours: n.ours(), Async: n.net.Protocol != ProtocolC, ResolveConflicts: n.resolve}
 }
 
 // equal9 ends the counting for the other node of a pair, if that has the same data. It does the same.
@@ -212,8 +218,14 @@ func (p *PeerDevice) equal9() {
 	d := p.dev
 	said := p.words().said
 	if p.repl != state.Established || said == nil || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
-		p.gen().Bitmap == 0 && p.weight() == 0 || !uuid.Same(d.ids.Current(), said.Current) {
+		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.ids.Current(), said.Current) {
 		return
 	}
 	p.forgetBits()
+}
+
+// bothMarked tells whether the peer has bits, too, as after a verify. Between two of ours those stay.
+func (p *PeerDevice) bothMarked() bool {
+	heard, _ := p.dev.ids.Heard(int(p.conn.peer))
+	return p.conn.ours() && (heard.DirtyBits > 0 || p.words().said.Flags&uuid9.BitsUntold != 0)
 }

@@ -195,7 +195,15 @@ func (d *Device) seesAll() bool {
 			return false
 		}
 	}
-	return d.c.peersConfigured() > 1 && len(d.unconfigured()) == 0
+	return (d.c.peersConfigured() > 1 || d.anyMember((*PeerDevice).hasOnlyUs)) && len(d.unconfigured()) == 0
+}
+
+// hasOnlyUs tells whether the peer leads to no further node. A kernel does not say so.
+func (p *PeerDevice) hasOnlyUs() bool {
+	if p.conn.ours() {
+		return p.words().heard.Is(standing.Lone)
+	}
+	return p.dev.c.cluster.reached&^(p.conn.node()|p.dev.c.self()) == 0
 }
 
 // judgePeer has the peer's disk count for what it is to us.

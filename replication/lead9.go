@@ -189,7 +189,7 @@ func (d *Device) anyLacks() bool {
 			return true
 		}
 	}
-	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2
+	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.ids.Current())
 }
 
 // lags tells whether a peer that follows is yet to have our generation on disk.

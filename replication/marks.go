@@ -75,10 +75,10 @@ func (p *PeerDevice) markThirdsAhead() {
 }
 
 // thirdsKnow tells whether a block of a resync may be written. One that became dirty after the
-// resync began waits until the bits for third nodes are on disk.
+// resync began waits until the bits for third nodes are on disk, or the activity log stands for them.
 func (p *PeerDevice) thirdsKnow(r *peerReq) bool {
 	d := p.dev
-	if p.markThirds(r.sector, r.sectors()) > 0 {
+	if p.markThirds(r.sector, r.sectors()) > 0 && !(r.inAL && d.place.writers != 0) {
 		d.place.marks++
 		d.meta.writeBitmap(nil)
 		d.meta.sync(func(bool) { d.place.marks-- })
@@ -122,16 +122,19 @@ func (p *PeerDevice) spoil(from, end unit.Sector) {
 }
 
 // contested tells whether a third node has written to a range, and the peer may be yet to get that.
-func (p *PeerDevice) contested(from, end unit.Sector) bool {
-	if p.dev.place.pending == 0 {
+func (p *PeerDevice) contested(from, end unit.Sector) bool { return p.dev.contested(from, end, p.conn) }
+
+// contested tells whether a peer other than but has written to a range, and not told who has that.
+func (d *Device) contested(from, end unit.Sector, but *Connection) bool {
+	if d.place.pending == 0 {
 		return false
 	}
-	for _, n := range p.dev.c.connections() {
-		if n == nil || n == p.conn {
+	for _, n := range d.c.connections() {
+		if n == nil || n == but {
 			continue
 		}
 		for _, w := range n.got.list[n.got.first:] {
-			if w.dev == p.dev && w.from < end && w.from+w.n > from {
+			if w.dev == d && w.from < end && w.from+w.n > from {
 				return true
 			}
 		}

@@ -63,7 +63,7 @@ func (p *PeerDevice) dispensable() bool {
 	case p.dev.bm != nil && (p.slot < 0 || p.gen().Bitmap != 0): // it has no disk, or we went on without it before
 		return true
 	}
-	return p.conn.nine() && p.conn.state != state.StandAlone // a fail-over
+	return p.conn.nine() && p.conn.state != state.StandAlone && !p.conn.leftWriter // a fail-over
 }
 
 // readerInWay tells whether a peer's promotion would change data under somebody who reads them.

@@ -36,7 +36,7 @@ func (p *PeerDevice) hearStanding() {
 		return
 	}
 	was, is := w.heard, *w.next
-	w.heard, w.hears, w.next = is, true, nil
+	w.heard, w.hears, w.next, p.conn.returns = is, true, nil, is.Is(standing.Returns)
 	if !is.Is(standing.Leads) {
 		return
 	}
@@ -274,6 +274,13 @@ func (p *PeerDevice) rule(role state.Role) {
 func (p *PeerDevice) outruns() bool {
 	d, said := p.dev, p.words().said
 	return d.c.inUse() && said != nil && !d.shows(said.Current) && said.Stems(d.ids.Exposed)
+}
+
+// catchUp has applications that wait for this engine see what a second Primary has written meanwhile.
+func (p *PeerDevice) catchUp() {
+	if c := p.dev.c; c.cluster.is && c.resuming && p.conn.net.TwoPrimaries && p.theirs().Writers&^c.self() != 0 && p.outruns() {
+		p.dev.ids.Expose(p.words().said.Current)
+	}
 }
 
 // endNegotiation makes an attached disk what its meta data say when all peers have answered. Whether

@@ -10,7 +10,19 @@ import (
 
 // This file is how a pair becomes a cluster, and a pair again.
 
-// becomeCluster notes that the resource has more than two nodes.
+// considerCluster makes a cluster of a resource that has what a pair can't deal with: a third node,
+// quorum, or disks of day 0.
+func (c *Core) considerCluster() {
+	needs := func(d *Device) bool {
+		first, _ := d.firstDay()
+		return first != 0 || c.peersConfigured()+len(d.unconfigured()) > 1
+	}
+	if c.peersConfigured() > 1 || c.cfg.Options.Quorum.Nodes != 0 || slices.ContainsFunc(c.vols, needs) {
+		c.becomeCluster()
+	}
+}
+
+// becomeCluster has the resource decide as one from now on.
 func (c *Core) becomeCluster() {
 	if c.cluster.is {
 		return

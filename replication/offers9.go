@@ -76,6 +76,11 @@ func (p *PeerDevice) sendOffer() {
 		p.startBitmap()
 		return
 	}
+	if from := p.dev.everWritten(); from >= 0 && p.dev.isFirstDay(w.said.Current) {
+		p.dev.addSlot(from, p.slot)
+		p.startBitmap()
+		return
+	}
 	moves := p.moves
 	p.fullSync(func(ok bool) {
 		if ok && p.moves == moves {

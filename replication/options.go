@@ -62,8 +62,8 @@ type ResOpts struct {
 	TwoPCRetry     uint32 // the same
 }
 
-// QuorumOpts are how many nodes of a volume have to be there for one to write. They count where
-// there are more than two.
+// QuorumOpts are how many nodes of a volume have to be there for one to write. They do not count
+// beside a peer that speaks 8.4's dialect.
 type QuorumOpts struct {
 	Nodes      int  // 0: off; or QuorumMajority, QuorumAll
 	Redundancy int  // how many of them have to have good data
@@ -156,12 +156,14 @@ type PeerDeviceConf struct {
 
 	Client       bool // the peer is meant to have no disk: bitmap no
 	NoTiebreaker bool // and does not break a tie
+
+	ResyncWithoutReplication bool // as target in a cluster, we do without writes while much is left
 }
 
 // DefaultPeerDeviceConf has DRBD's defaults.
 func DefaultPeerDeviceConf() PeerDeviceConf {
 	return PeerDeviceConf{ResyncRate: 250, CPlanAhead: 20, CDelayTarget: 10, CFillTarget: 100,
-		CMaxRate: 102400, CMinRate: 250}
+		CMaxRate: 102400, CMinRate: 250, ResyncWithoutReplication: true}
 }
 
 // QueueLimits are what a backing device can do, for P_SIZES and for the disk

@@ -112,6 +112,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 	}
 	d.markAbsent(w.from, w.n)
 	d.place.pending--
+	d.c.kick = d.c.kick || d.place.leads // see roomForWrite
 	if d.place.sure = w.at; d.place.watches {
 		d.c.unsettle()
 	}

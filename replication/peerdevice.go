@@ -54,6 +54,8 @@ type PeerDevice struct {
 	doubts  bool   // such bits were set in a generation that it has, too
 	excused bool   // it is away, and knows that its data are old
 
+	quorumless bool // it is away, and has lost quorum
+
 	seq      uint32 // packet_seq
 	peerSeq  uint32
 	seqWait  []seqWaiter // writes of the peer that came before acks that it sent before them
@@ -132,6 +134,8 @@ type resync struct {
 	marked    bool       // source: bits were set since it began that an ack may be older than
 	written   uint64     // target: answers that were written
 	through   bool       // target in a cluster: nothing is left to ask for
+	withheld  withheld   // source
+	logged    bool       // target: it has bits that are not on disk, so its writes go through the activity log
 	started   int64
 	pausedAt  int64
 	paused    int64
@@ -145,6 +149,14 @@ type resync struct {
 	credit  int64  // sectors that may still be requested in this tick
 	pace    syncrate.Controller
 	speed   syncrate.Meter
+}
+
+// withheld is what a source needs that keeps writes from its target: withhold.go.
+type withheld struct {
+	on, stuck bool
+	served    []span      // requests that the target has not acknowledged
+	last      unit.Sector // of the last one
+	pass      uint64      // bits that were left when this pass began
 }
 
 // span is a range of sectors.

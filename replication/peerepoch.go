@@ -20,6 +20,9 @@ func (q *recvEpochs) at(serial uint32) *recvEpoch { return &q.ring[serial%uint32
 
 func (q *recvEpochs) open() uint32 { return q.first + q.count - 1 }
 
+// idle tells whether all that came has been reported stable.
+func (q *recvEpochs) idle() bool { return q.count == 1 && q.at(q.first).size == 0 }
+
 // has tells whether a serial number is of an epoch that is still there.
 func (q *recvEpochs) has(serial uint32) bool { return serial-q.first < q.count }
 

@@ -82,7 +82,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		c.peerReqFailed(r)
 		return true
 	}
-	if r.kind == prWrite && (r.p.rs.entering || d.superHold > 0 || !r.orphan && !r.p.conn.in.mayWrite(d, r.epoch)) {
+	if r.kind == prWrite && (r.p.rs.entering || d.superHold > 0 || !r.orphan && r.flags&wire.DPUnordered == 0 && !r.p.conn.in.mayWrite(d, r.epoch)) {
 		return false
 	}
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
@@ -91,7 +91,10 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.cluster.is || d.absent != 0) && !r.p.thirdsKnow(r) {
 		return false
 	}
-	d.local++
+	if d.local++; r.mergeable() {
+		d.queueDiscard(r)
+		return true
+	}
 	io := DiskIO{Vol: d.vol, Op: r.op, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx)}
 	switch r.op {
 	case OpRead:
@@ -113,6 +116,14 @@ func (c *Core) peerDiskDone(ev *Event) {
 	if r == nil {
 		panic("replication: disk I/O of a peer request that is gone")
 	}
+	if r.mergeable() {
+		r.p.dev.endDiscards(r, ev.Errno != 0, func(r *peerReq) { c.peerReqDone(r, ev) })
+		return
+	}
+	c.peerReqDone(r, ev)
+}
+
+func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 	d := r.p.dev
 	d.localDone()
 	if r.op == OpRead { // as drbd_endio_{read,write}_sec_final, whatever became of it

@@ -100,9 +100,10 @@ func (q *peerReqPool) add() {
 }
 
 // CanReceive tells whether another batch of packets may be read from the data
-// stream of a connection.
+// stream of a connection. No peer gets more than its share: it may not take our answers.
 func (c *Core) CanReceive(conn ConnIndex) bool {
-	return c.preqs.left() > peerReqReserve && (c.conns[conn] == nil || c.conns[conn].held == 0)
+	n := c.conns[conn]
+	return c.preqs.left() > peerReqReserve && (n == nil || n.held == 0 && n.requests*c.nconn < maxPeerRequests-peerReqReserve)
 }
 
 func (c *Core) takePeerReq(p *PeerDevice, kind prKind) *peerReq {
@@ -113,6 +114,7 @@ func (c *Core) takePeerReq(p *PeerDevice, kind prKind) *peerReq {
 	if len(q.free) == 0 {
 		q.add()
 	}
+	p.conn.requests++
 	n := len(q.free) - 1
 	r := q.reqs[q.free[n]]
 	q.free = q.free[:n]
@@ -127,6 +129,7 @@ func (c *Core) freePeerReq(r *peerReq) {
 	}
 	c.releasePeerReq(r)
 	r.used = false
+	r.p.conn.requests--
 	if r.buf != 0 {
 		c.out.Free = append(c.out.Free, r.buf)
 		r.buf = 0
@@ -205,4 +208,10 @@ type gotWrite struct {
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // that holds its extents, nil: none
+}
+
+// discardRuns are the discards of a resync.
+type discardRuns struct {
+	waiting []*peerReq
+	busy    int // runs that are on the disk
 }

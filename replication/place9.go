@@ -16,9 +16,10 @@ import (
 
 // membership is what a resource knows of its cluster.
 type membership struct {
-	is        bool      // it has more than two nodes
+	is        bool      // see considerCluster
 	unsettled bool      // something has changed that settle9 looks at
 	ruling    nodes.Set // Primaries with data, when the cluster last made a change
+	reached   nodes.Set // nodes that ever had a part in one
 	losses    uint32    // connections that broke
 	asked     uint32    // of them: before we last asked the cluster who is Primary
 	looked    uint32    // and before it last answered

@@ -38,8 +38,10 @@ func (c *Core) ruled(m *twopc.Message) {
 	if c.cluster.ruling = m.Primaries; m.Weak == 0 {
 		c.cluster.ruling = 0 // they have no data to write to
 	}
+	c.cluster.reached |= m.Reachable
 	for _, d := range c.vols {
 		d.completeResize()
+		d.noteQuorumless(m.Reachable)
 	}
 	c.unsettle()
 }
@@ -47,7 +49,7 @@ func (c *Core) ruled(m *twopc.Message) {
 // lookAround asks who is Primary after a connection broke.
 func (c *Core) lookAround() {
 	m := &c.cluster
-	if m.asked != m.looked || m.looked == m.losses {
+	if m.asked != m.looked || m.looked == m.losses || c.awaited > 0 {
 		return
 	}
 	m.asked = m.losses

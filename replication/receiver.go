@@ -274,6 +274,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		}
 		p.rs.inFlight++
 		p.rs.asked = true
+		p.serving(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
 	}
 	r := c.takePeerReq(p, kind)
 	r.op, r.sector, r.bytes, r.id = OpRead, k.Sector, k.Size, k.BlockID
@@ -310,7 +311,9 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 		return err
 	}
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))
-	if c.cluster.is {
+	if w := p.words(); p.repl.Syncing() && w.hears && w.heard.Writers == p.conn.node() {
+		p.rs.logged = true // no answer is older: see withholds
+	} else if c.cluster.is {
 		p.spoil(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
 	}
 	return nil

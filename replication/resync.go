@@ -205,6 +205,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	}
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
+	r.wantAL = s.logged && d.place.writers != 0 && d.needsAL()
 	ev.Buf = 0
 	p.unacked++
 	c.startPeerReq(r)
@@ -258,6 +259,7 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 	} else {
 		p.rs.failed += uint64(unit.BitsFor(sector+n) - unit.BitOf(sector))
 	}
+	p.doneServing(sector)
 	p.rs.progress(p)
 }
 

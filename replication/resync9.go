@@ -16,7 +16,7 @@ func (c *Core) putOff9(r *peerReq) bool {
 		p.tell(!p.dev.place.leads) // of which data the answer is
 		return false
 	}
-	if !n.nine() || r.orphan || n.has(wire.FFResyncDagtag) {
+	if !n.nine() || n.ours() || r.orphan || n.has(wire.FFResyncDagtag) {
 		return false
 	}
 	from, busy := r.sector/region9*region9, false

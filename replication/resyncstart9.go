@@ -17,6 +17,8 @@ func (p *PeerDevice) enterSource9() {
 		p.of(s).Move(state.SyncSource)
 		p.of(s).Disk = state.Inconsistent
 	})
+	p.served = !p.dev.c.inUse()
+	p.beginWithholding()
 	p.sendState()
 }
 

@@ -92,6 +92,10 @@ func (c *Core) promoteLater(m *promotion) bool {
 		return false
 	}
 	m.again = true
+	if c.cluster.is { // the others are to doubt it now, not when we have given it up
+		c.cluster.losses++
+		c.unsettle()
+	}
 	wait := int64(0)
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {

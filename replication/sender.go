@@ -93,7 +93,7 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 func (p *PeerDevice) announced(extra uuid.Flags) uuid.Announced {
 	d := p.dev
 	a := uuid.Announced{Gen: p.gen(), DirtyBits: p.weight(), Flags: extra}
-	if p.onlyNewSpace() && p.conn.version < 124 || p.served && !p.conn.nine() {
+	if p.onlyNewSpace() && (p.conn.version < 124 || p.conn.ourPair()) || p.served && (!p.conn.nine() || p.conn.ourPair()) {
 		a.DirtyBits = 0 // no changes of ours
 	}
 	if p.conn.discardOnce {

@@ -43,7 +43,7 @@ func (d *Device) keepGenerations(t *uuid9.Table) {
 	}
 	d.ids.Take(t.Current, [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 {
 		if peer < 0 {
-			return 0
+			return d.bitmapUUID(peer)
 		}
 		return t.Peers[peer].Bitmap
 	})
@@ -104,8 +104,18 @@ func (p *PeerDevice) say9(extra uuid.Flags) *wire.UUIDs110 {
 			u.Bitmap[i] = r.Bitmap
 		}
 	}
+	if first, i := d.firstDay(); first != 0 {
+		u.BitmapMask, u.Bitmap[i] = u.BitmapMask|1<<i, first
+		u.Flags |= wire.UUIDFlagHasUnalloc | uint64(i)<<wire.UUIDUnallocShift
+	}
 	if u.Bitmap[t.Self] = 0; extra&uuid.FlagSkipInitialSync != 0 {
 		u.Bitmap[n.peer] = 0
+	}
+	if n.ours() && u.DirtyBits == 0 && p.weight() > 0 {
+		u.Flags |= uint64(uuid9.BitsUntold)
+	}
+	if d.c.resuming && d.crashed && !d.c.cluster.is { // the peer is yet to hear that we are Primary
+		u.Flags |= wire.UUIDFlagPrimaryLostQuorum
 	}
 	if p.met {
 		u.Flags |= wire.UUIDFlagReconnect

@@ -44,12 +44,16 @@ func (p *PeerDevice) traceStability() {
 func (d *Device) settle() {
 	d.endNegotiation()
 	d.followWriters()
+	for p := range d.members() {
+		p.catchUp()
+	}
 	d.lead()
 	d.judgeDisk()
 	for p := range d.members() {
 		p.followDiskless()
 		p.judgePeer()
 		p.forgetIfEqual()
+		p.reviewWithholding()
 	}
 	d.seekSource()
 	for p := range d.members() {

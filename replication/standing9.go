@@ -27,8 +27,10 @@ func (p *PeerDevice) mine() standing.Standing {
 	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |
 		standing.Follows.If(own || pl.follows && d.disk == state.UpToDate) | standing.Direct.If(own || d.directLeader() != nil) |
 		standing.Vouched.If(pl.vouched && d.disk > state.Outdated) | standing.Firm.If(d.firm()) |
-		standing.Feeds.If(pl.leads && p.wantsData()) | standing.Dirty.If(p.weight() > 0) | standing.Turns.If(pl.turn == turnAsks) |
-		standing.Declines.If(w.failed || from != nil && from != p && p != d.directLeader())
+		standing.Feeds.If(pl.leads && p.wantsData() && !p.withholding()) | standing.Dirty.If(p.weight() > 0) | standing.Turns.If(pl.turn == turnAsks) |
+		standing.Lone.If(d.c.peersConfigured() == 1 && len(d.unconfigured()) == 0) | standing.Patient.If(p.patient()) |
+		standing.Returns.If(pl.leads && d.c.handed) |
+		standing.Declines.If(w.failed || w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && p != d.directLeader())
 	return s
 }
 

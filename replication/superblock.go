@@ -131,7 +131,7 @@ func (d *Device) assignSlots() {
 }
 
 // assignSlot gives a peer its slot in the bitmap. A slot that nobody had says
-// nothing of a device that was in use: everything counts as dirty.
+// nothing of a device that was in use: everything counts as dirty, unless it counts from day 0.
 func (d *Device) assignSlot(p *PeerDevice) {
 	node := int(p.conn.peer)
 	if d.super.Version == md.V08 {
@@ -148,7 +148,12 @@ func (d *Device) assignSlot(p *PeerDevice) {
 		return
 	}
 	p.slot, d.genPeer = slot, -1
-	if !had && d.super.EffectiveSize > 0 {
+	switch first, _ := d.firstDay(); {
+	case had || d.super.EffectiveSize == 0:
+	case first != 0:
+		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0
+		d.ids.SetBitmap(node, first)
+	default:
 		d.bm.SetAll(slot)
 		d.meta.writeBitmap(nil)
 	}
@@ -175,3 +180,15 @@ func (p *PeerDevice) followClient() {
 
 // slotless tells whether the peer is to leave the slots to others.
 func (p *PeerDevice) slotless() bool { return p.conf.Client && p.dev.c.peersConfigured() > 1 }
+
+// bitmapUUID is the one that the superblock has for a node; -1: for the one that nobody has
+// configured yet.
+func (d *Device) bitmapUUID(node int) uint64 {
+	if node < 0 {
+		node = d.genPeer
+	}
+	if node < 0 {
+		return 0
+	}
+	return d.super.Peers[node].BitmapUUID
+}

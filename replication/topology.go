@@ -122,9 +122,7 @@ func (c *Core) newPeer(cmd *Command) {
 		}
 		d.addPeer(n)
 	}
-	if c.peersConfigured() > 1 {
-		c.becomeCluster()
-	}
+	c.considerCluster()
 	c.followQuorum()
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
@@ -140,6 +138,14 @@ func (d *Device) addPeer(n *Connection) {
 	p.rs.init()
 	d.peers[n.idx] = p
 	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
+	if d.bm != nil && d.c.cluster.is { // there the records are kept up also while no peer is configured
+		d.ids.Take(d.ids.Current(), d.ids.History(), func(peer int) uint64 {
+			if peer == int(n.peer) {
+				return d.bitmapUUID(peer)
+			}
+			return d.ids.Toward(peer).Bitmap
+		})
+	}
 	if d.bm != nil {
 		d.assignSlot(p)
 		d.countAbsent()

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -55,8 +56,20 @@ func (p *PeerDevice) vote() quorum.Vote {
 		return quorum.Present
 	case p.excused:
 		return quorum.Outdated
+	case p.quorumless && p.dev.c.cfg.Options.Quorum.Redundancy == 0: // else fewer copies would do
+		return quorum.Quorumless
 	}
 	return quorum.Unknown
+}
+
+// noteQuorumless notes who had no part in a change that was made while we have quorum: those have none.
+// reached is 0 if that is not known.
+func (d *Device) noteQuorumless(reached nodes.Set) {
+	for _, p := range d.pds() {
+		if p != nil {
+			p.quorumless = d.quorate && reached != 0 && !reached.Has(int(p.conn.peer)) && !p.conn.usable()
+		}
+	}
 }
 
 // client tells whether the peer is meant to have no disk.

@@ -75,7 +75,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			continue
 		}
 		switch {
-		case p.wantsData():
+		case p.wantsData() && !p.withholds(r):
 			if first {
 				c.countInEpoch(r)
 				first = false
@@ -83,7 +83,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			c.mod(r, p, toBeSentWrite)
 			p.sendWrite(r)
 			remote = true
-		case p.wantsOutOfSync():
+		case p.wantsOutOfSync() || p.withholding():
 			c.mod(r, p, queueForSendOOS)
 			p.sendOutOfSync(r)
 		}
@@ -153,10 +153,13 @@ func (p *PeerDevice) dpFlags(r *Request) (f uint32) {
 	default:
 		f = wire.DPRWSync
 	}
+	if p.conn.unordered() {
+		f |= wire.DPUnordered
+	}
 	if r.fua {
 		f |= wire.DPFUA
 	}
-	if p.repl.MaySetInSync() {
+	if p.repl.MaySetInSync() && !p.withholding() {
 		f |= wire.DPMaySetInSync
 	}
 	switch s := r.net[p.conn.idx]; {

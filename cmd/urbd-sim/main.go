@@ -33,7 +33,7 @@ var (
 	looks    = flag.Int("looks", 0, "a full life ends after so many looks, 0: when it is long enough")
 	mute     = flag.String("mute", "", "looks of a full life at which nothing happens, as 1-5,9")
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
-	cluster  = flag.Bool("cluster", false, "lives of clusters of 3 to 7 nodes")
+	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
 	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
 )

@@ -18,20 +18,6 @@ func (r *resource) peers() engine.Peers {
 	return &peers{&bind.TCP{Options: transport.Options{Lock: true}}, r}
 }
 
-// pairs9 is not empty in programs for tests, two of which speak DRBD 9's dialect also as a pair:
-//
-//	go build -ldflags "-X github.com/urbd/urbd/control/node.pairs9=yes" ./cmd/urbd
-var pairs9 string
-
-// features are those that we offer a peer.
-func (r *resource) features(p *plan) uint32 {
-	const all = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
-	if p.connections > 1 || pairs9 != "" || r.status().Cluster {
-		return all
-	}
-	return all | wire.FFPair
-}
-
 // dialParams says how to reach a peer, in the transport's words.
 func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	tenth := func(n uint32) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
@@ -45,7 +31,7 @@ func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, TLS: tls,
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
-		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
+		MinVersion: 100, MaxVersion: 124, Features: wire.Features84 | wire.FF2PCV2 | wire.FFStanding,
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) { r.notConnected(peer, err.Error()) },
 		Log:     r.log.With().Uint8("peer_node_id", peer).Logger(),

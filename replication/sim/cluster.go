@@ -23,7 +23,7 @@ type Cluster struct {
 func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 	c := &Cluster{World: New(seed), Conf: conf, Apart: map[[2]uint8]bool{}, resuming: map[*Node]bool{}}
 	c.localFlush = false
-	conf.Slots = uint32(n - 1)
+	conf.Slots = max(conf.Slots, uint32(n-1))
 	for i := range n {
 		node := c.AddNode(uint8(i))
 		for _, o := range c.Nodes[:i] {

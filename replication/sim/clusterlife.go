@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// saga is a random life of a cluster of 3 to 7 nodes.
+// saga is a random life of a cluster of 2 to 7 nodes.
 type saga struct {
 	*Cluster
 	dice    *Rand
@@ -21,6 +22,9 @@ type saga struct {
 	guarded bool
 	rose    map[*Node]uint64 // when it was promoted, by the oracle's clock
 	ousted  map[*Node]uint64 // when another node first had a write answered since
+
+	preset    uint64 // the generation of new disks, 0: none
+	migrating bool   // two Primaries are meant
 }
 
 const sagaChapters = 4
@@ -39,10 +43,16 @@ func LiveCluster(o Options) (l Life) {
 			l.Fail = &Failure{What: fmt.Sprintf("panic: %v\n%s", r, debug.Stack()), Trace: s.Trace()}
 		}
 	}()
-	s.tracef("%d nodes, clients %b, guarded %v, protocol %d, %+v", len(s.Nodes), s.clients, s.guarded, s.Conf.Net.Protocol, s.Conf.Res)
-	s.begin(s.dice.Chance(0.5))
+	s.tracef("%d nodes, clients %b, guarded %v, protocol %d, %+v, day 0 %v, fencing %d, two %v", len(s.Nodes), s.clients, s.guarded, s.Conf.Net.Protocol, s.Conf.Res,
+		s.preset != 0, s.Conf.Net.Fencing, s.Conf.Net.TwoPrimaries)
+	if s.preset != 0 {
+		s.beginAtFirstDay()
+	} else {
+		s.begin(s.dice.Chance(0.5))
+	}
 	s.descent.begin(s.Nodes[0])
 	for range sagaChapters {
+		[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
 		for range 10 + s.dice.Intn(30) {
 			s.look()
 		}
@@ -53,7 +63,7 @@ func LiveCluster(o Options) (l Life) {
 
 func newSaga(seed uint64) *saga {
 	dice := &Rand{seed ^ 0xc105}
-	n := []int{3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}[dice.Intn(13)]
+	n := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}[dice.Intn(17)]
 	s := &saga{dice: dice, guarded: dice.Chance(0.35), rose: map[*Node]uint64{}, ousted: map[*Node]uint64{}}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
@@ -83,12 +93,34 @@ func newSaga(seed uint64) *saga {
 	if dice.Chance(0.15) {
 		conf.Net.CsumsAlg = "sha1"
 	}
+	s.equip(&conf, n)
 	s.Cluster = NewCluster(seed, n, conf)
+	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
+	for _, node := range s.Nodes {
+		node.Fence = func() int32 { return s.outdate(node) }
+	}
 	for id := n - 1; id >= 2 && dice.Chance(0.4) && (!s.guarded || id > 2); id-- {
 		s.clients |= 1 << id
 	}
 	s.moved = s.transition
 	return s
+}
+
+// equip draws what planned work needs. Two nodes are a cluster by quorum, or by disks of day 0.
+func (s *saga) equip(conf *PairConfig, nodes int) {
+	if s.dice.Chance(0.3) || nodes == 2 && conf.Res.Quorum.Nodes == 0 {
+		s.preset, conf.Slots = firstDay, uint32(nodes-s.dice.Intn(2))
+	}
+	if conf.Volumes == 1 && s.dice.Chance(0.4) {
+		conf.Disk.DiskSize = conf.Sectors - 2*growth
+	}
+	if s.dice.Chance(0.2) {
+		conf.Disk.RSDiscardGran = 16 << 10
+	}
+	conf.Net.TwoPrimaries = !s.guarded && conf.Net.Protocol == replication.ProtocolC && s.dice.Chance(0.4)
+	if !s.guarded && s.dice.Chance(0.15) {
+		conf.Net.Fencing = replication.FPResource
+	}
 }
 
 // look has applications work, and one thing happen meanwhile.
@@ -156,7 +188,7 @@ func (s *saga) watch(v *Volume, op *operation) {
 			s.failf("node %d had a write answered after another partition had one\n%s", n.ID, s.Dump())
 		}
 		for _, o := range s.inUse() {
-			if o != n && s.ousted[o] == 0 && op.begin > s.rose[o] && !(o.rising() && !s.resuming[o] && !o.Core.Primary()) {
+			if o != n && !s.migrating && s.ousted[o] == 0 && op.begin > s.rose[o] && !(o.rising() && !s.resuming[o] && !o.Core.Primary()) {
 				s.ousted[o] = s.oracle.clock
 			}
 		}
@@ -189,7 +221,7 @@ func (s *saga) onlyPrimary(n *Node) {
 		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
 	}
 	for _, o := range s.inUse() {
-		if o != n && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
+		if o != n && !s.migrating && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
 			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
 		}
 	}

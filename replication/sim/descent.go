@@ -18,6 +18,9 @@ type descent struct {
 // gen is the generation of a volume's disk, 0 without one.
 func (v *Volume) gen() uint64 {
 	d, _ := v.status()
+	if uuid.Same(d.CurrentUUID, uuid.JustCreated) {
+		return 0
+	}
 	return d.CurrentUUID &^ uuid.PrimaryBit
 }
 

@@ -57,6 +57,13 @@ func (d *Disk) mend() {
 	d.unreadable, d.unwritable, d.full, d.stuck = nil, nil, false, 0
 }
 
+// wipe has all data read as zeroes.
+func (d *Disk) wipe() {
+	d.flush(len(d.cache))
+	clear(d.now.data)
+	clear(d.stable.data)
+}
+
 // ill tells whether some I/O may fail.
 func (d *Disk) ill() bool {
 	return d.ReadErrors+d.WriteErrors+d.MetaErrors+d.FlushErrors > 0 || len(d.unreadable)+len(d.unwritable) > 0 || d.full

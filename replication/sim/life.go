@@ -65,6 +65,9 @@ func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) 
 // Live lives a story.
 func Live(o Options) (l Life) {
 	s := newStory(o)
+	if o.Level >= 124 && o.Seed%10 == 9 {
+		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & wire.Features84}
+	}
 	s.World.Log = o.Log
 	s.World.quiet = o.Log == nil && o.full()
 	defer func() {

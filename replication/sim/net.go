@@ -24,10 +24,11 @@ type link struct {
 	Window   int   // bytes that TCP takes without being read at the other end
 	Version  uint32
 	Features uint32
-	Async    bool  // the nodes are configured for protocol A or B
-	eager    bool  // a first attempt to connect is made at once
-	tried    int64 // when that was
-	busy     bool  // a connection is being set up
+	Async    bool       // the nodes are configured for protocol A or B
+	eager    bool       // a first attempt to connect is made at once
+	other    wire.Level // if set, now and then spoken in the place of Version: a node is upgraded, or goes back
+	tried    int64      // when that was
+	busy     bool       // a connection is being set up
 }
 
 // AddLink connects two nodes' networks.
@@ -176,6 +177,9 @@ func (l *link) ends() (pa, pb *peer) {
 
 // establish makes a connection; each side learns of it in its own time.
 func (l *link) establish(pa, pb *peer) {
+	if l.other.Version != 0 && l.w.rng.Chance(0.2) {
+		l.Version, l.Features, l.other = l.other.Version, l.other.Features, wire.Level{Version: l.Version, Features: l.Features}
+	}
 	level := wire.Level{Version: l.Version, Features: l.Features}
 	a := &endpoint{l: l, node: l.a, peer: pa, level: level}
 	b := &endpoint{l: l, node: l.b, peer: pb, level: level, other: a}

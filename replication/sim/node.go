@@ -224,7 +224,7 @@ func (n *Node) transition(t *replication.Transition) {
 	n.tracef("%s v%d c%d: %s -> %s (%s)", stateKinds[t.Kind], t.Vol, t.Conn, from, to, t.Why)
 	n.w.Cover[fmt.Sprintf("%s %s -> %s", stateKinds[t.Kind], from, to)]++
 	n.w.changes++
-	if len(n.w.Nodes) == 2 { // the table knows what two nodes make of their generations
+	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster { // the table knows what a pair makes of its generations
 		n.judgeMeeting(t)
 	}
 	if n.w.moved != nil {

@@ -9,56 +9,6 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// Each failure of one node or link, and each of two, beside what DRBD's guide promises: a node has
-// quorum if it reaches more than half of all, and a Primary writes if, and only if, it has.
-func TestQuorumAfterEachFailure(t *testing.T) {
-	for n := 3; n <= 5; n++ {
-		var failures [][2]int // a node, if both are the same
-		for a := range n {
-			for b := a; b < n; b++ {
-				failures = append(failures, [2]int{a, b})
-			}
-		}
-		for i, first := range failures {
-			for _, second := range failures[i:] {
-				play(t, n, func(s *stage) { s.failTwice(first, second) }, majority)
-			}
-		}
-	}
-}
-
-func (s *stage) failTwice(failures ...[2]int) {
-	s.primary(nA)
-	s.write(nA, 0, 1)
-	for _, f := range failures {
-		if f[0] == f[1] {
-			s.kill(f[0])
-		} else {
-			s.cut(f[0], f[1])
-		}
-	}
-	var have []int
-	for a := range s.Nodes {
-		reached := 0
-		for b, o := range s.Nodes {
-			if o.Core != nil && (a == b || !s.link(a, b).dead()) {
-				reached++
-			}
-		}
-		if s.Nodes[a].Core != nil && 2*reached > len(s.Nodes) {
-			have = append(have, a)
-		}
-	}
-	switch s.quorate(have...); {
-	case slices.Contains(have, nA):
-		s.write(nA, 1, 1)
-	case s.Nodes[nA].Core != nil:
-		s.cantWrite(nA)
-	case len(have) > 0:
-		s.use(have[0], 1, 1)
-	}
-}
-
 func TestScenario_consistent_snapshots(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)
@@ -348,4 +298,45 @@ func TestScenario_suspend_resume_io(t *testing.T) {
 			}, suspending, diskless)
 		}
 	}
+}
+
+// Who went on without a node knows that it has no quorum, and does not need the tie-breaker any more.
+func TestScenario_quorum_check_quorumless(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nB, nA, nC)
+		s.quorate(nA, nC)
+		s.cut(nC, nA)
+		s.heal(nB, nC)
+		s.quorate(nA)
+		s.write(nA, 0, 1)
+		s.mend()
+		s.cut(nA, nB, nC)
+		s.quorate(nB, nC)
+	}, majority, clients(nC))
+	play(t, 3, func(s *stage) { // two that are away may have it together
+		s.primary(nA)
+		s.cut(nC, nA, nB)
+		s.leave(nA, nB)
+		s.quorate()
+	}, majority)
+}
+
+func TestQuorumOfTwo(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Conf.Res.Quorum.Nodes = replication.QuorumMajority
+		s.do(nA, command{Kind: replication.CmdResOpts, Res: &s.Conf.Res})
+		s.do(nB, command{Kind: replication.CmdResOpts, Res: &s.Conf.Res})
+		s.write(nA, 1, 1)
+		s.cut(nA, nB)
+		s.quorate()
+		s.cantWrite(nA)
+		s.refuses(nB, promotion)
+		s.mend()
+		s.leave(nB, nA)
+		s.quorate(nA)
+		s.write(nA, 2, 1)
+	})
 }

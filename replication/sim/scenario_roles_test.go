@@ -296,3 +296,61 @@ func TestWritesWithoutPeer(t *testing.T) {
 		})
 	}
 }
+
+// Two Primaries write to the same blocks at the same time, which third nodes get in any order.
+func TestConflictsBesideThirdNodes(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nA)
+		s.primary(nB)
+		for b := range 200 {
+			s.submit(nA, replication.OpWrite, b)
+			s.Run(s.rng.Between(0, 500e3))
+			s.submit(nB, replication.OpWrite, b)
+			s.await("both are answered", s.Quiet)
+		}
+	}, func(s *stage) { s.Conf.Net.TwoPrimaries = true })
+}
+
+// Nobody is fit to be promoted while the Primary's engine is exchanged, unless that takes too long.
+func TestClusterAwaitsUpgrade(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		leave := func() {
+			s.write(nA, 0, 1)
+			s.do(nA, command{Kind: replication.CmdHandOver})
+			s.Run(10e6)
+			s.Nodes[nA].KillEngine()
+			s.Run(5 * Second)
+			s.expect(s.vol(nB).Disk() == state.Consistent && s.vol(nC).Disk() == state.Consistent, "the Primary is not waited for")
+		}
+		s.primary(nA)
+		leave()
+		s.start(nA)
+		s.Nodes[nA].Reissue()
+		s.heal(nA, nB, nC)
+		s.primary(nA)
+		s.expect(s.within(Second, s.InSync), "it is still waited for")
+		leave()
+		s.Nodes[nA].exposed = nil
+		s.use(nB, 1, 1)
+	}, majority)
+}
+
+// One of two Primaries gets a new engine while the other one writes.
+func TestUpgradeOfSecondPrimary(t *testing.T) {
+	for n := 2; n <= 3; n++ {
+		play(t, n, func(s *stage) {
+			s.primary(nA)
+			s.primary(nB)
+			s.write(nA, 0, 1)
+			s.do(nA, command{Kind: replication.CmdHandOver})
+			s.Nodes[nA].KillEngine()
+			s.write(nB, 1, 2)
+			s.start(nA)
+			s.Nodes[nA].Reissue()
+			s.await("it is back", func() bool { return s.Joined(s.Nodes[nA]) })
+			s.primary(nA)
+			s.ends(s.submit(nA, replication.OpRead, 1), 0)
+			s.write(nA, 3, 1)
+		}, func(s *stage) { s.Conf.Net.TwoPrimaries = true })
+	}
+}

@@ -29,8 +29,9 @@ type command = replication.Command
 // stage is a cluster on which a scenario is played.
 type stage struct {
 	*Cluster
-	unused bool              // it begins connected, and without data
-	cues   map[string]func() // what happens, once, when a line of the trace has some text
+	unused  bool              // it begins connected, and without data
+	prepare func()            // before any node is up
+	cues    map[string]func() // what happens, once, when a line of the trace has some text
 }
 
 type setup func(*stage)
@@ -66,10 +67,10 @@ func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 		for _, set := range setups {
 			set(s)
 		}
-		s.Conf.Disk.DiskSize = s.Conf.Sectors
+		s.Conf.Disk.DiskSize = cmp.Or(s.Conf.Disk.DiskSize, s.Conf.Sectors)
 		diskless := s.clients
 		s.Cluster = NewCluster(seed, n, s.Conf)
-		s.clients, s.Log = diskless, s.cue
+		s.clients, s.Log, s.Conf.Sectors = diskless, s.cue, s.Conf.Disk.DiskSize
 		if *clusterSeed != 0 {
 			s.Log = func(line string) { t.Log(line); s.cue(line) }
 		}
@@ -83,6 +84,9 @@ func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 }
 
 func (s *stage) open() {
+	if s.prepare != nil {
+		s.prepare()
+	}
 	if s.unused {
 		s.upAll()
 		return

@@ -39,6 +39,9 @@ var troubles = []struct {
 	{"verify", func(s *saga, n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.other(n).ID, Stop: 256})
 	}},
+	{"disk replaced", (*saga).replaceDisk},
+	{"volume grown", (*saga).grow},
+	{"migration", (*saga).migrate},
 	{"attach", func(s *saga, _ *Node) { s.attachAll() }},
 }
 
@@ -68,6 +71,10 @@ func (s *saga) kill(n *Node, power bool) {
 
 func (s *saga) killEngine(n *Node) {
 	if n.Core != nil && n.open() && n.paused <= s.now {
+		if s.dice.Chance(0.4) { // as planned
+			r := n.Command(replication.Command{Kind: replication.CmdHandOver})
+			s.within(Second, func() bool { return r.Done })
+		}
 		s.replaceEngine(n)
 	}
 }
@@ -83,7 +90,7 @@ func (s *saga) promote(n *Node) {
 		return
 	}
 	others := len(s.inUse()) > 0
-	if others && n.vols[0].Disk() != state.Outdated { // one that knows of a Primary far away is to be refused
+	if others && (n.vols[0].Disk() != state.Outdated || s.Conf.Net.TwoPrimaries) { // one that knows of a Primary far away is to be refused
 		return
 	}
 	r := n.Command(replication.Command{Kind: replication.CmdPrimary})

@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/lostdisk"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -45,6 +46,7 @@ func newSide9(u *wire.UUIDs110, w wire.StateWord, other uint8) side9 {
 
 func (s *side9) has(flag uint64) bool { return s.flags&flag != 0 }
 func (s *side9) crashed() bool        { return s.has(wire.UUIDFlagCrashedPrimary) }
+func (s *side9) waited() bool         { return s.has(wire.UUIDFlagPrimaryLostQuorum) }
 func (s *side9) empty() bool          { return s.cur == 0 || s.cur == justCreated }
 
 // counts tells whether a node counts changes for the other since generation v.
@@ -75,8 +77,7 @@ func lostDisk9(a, b *side9) bool {
 // hgFailed stands for "if both failed": a Primary is the source, else who the sign names.
 const hgFailed = 10
 
-// uuidTable9 has the rules in their order; the first that holds counts. Rules on the loss of
-// quorum are left out: nobody has the option.
+// uuidTable9 has the rules in their order; the first that holds counts.
 var uuidTable9 = []struct {
 	name   string
 	when   func(a, b *side9) bool
@@ -95,6 +96,8 @@ var uuidTable9 = []struct {
 	}, hgEqual},
 	{"crashed-primary", func(a, b *side9) bool { return a.cur == b.cur && a.async && a.crashed() && !b.crashed() }, hgSource},
 	{"crashed-primary", func(a, b *side9) bool { return a.cur == b.cur && a.async && b.crashed() && !a.crashed() }, -hgSource},
+	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && a.waited() && (!b.waited() || a.decides) }, hgFailed},
+	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && b.waited() }, -hgFailed},
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && b.crashed() && a.has(wire.UUIDFlagReconnect) }, hgFailed},
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && a.crashed() && b.has(wire.UUIDFlagReconnect) }, -hgFailed},
 	{"one reconnected", func(a, b *side9) bool {
@@ -142,7 +145,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 	switch {
 	case hg == hgUnrelated:
 		return hg, rule, false
-	case a.disk != b.disk && (failed || hg == hgEqual && one):
+	case a.disk != b.disk && (failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent) || hg == hgEqual && one):
 		hg = hgSource
 		if a.disk < b.disk {
 			hg = -hgSource
@@ -184,7 +187,7 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	a.decides, b.decides = p.resolve, !p.resolve
 	a.async = n.w.linkOf(n, p.node).Async
 	b.async = a.async
-	a.spent = n.w.linkOf(n, p.node).Version >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0
+	a.spent = n.w.linkOf(n, p.node).Version >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUntold) == 0
 	b.spent = a.spent
 	if raw, _ := compareUUIDs9(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.has(wire.UUIDFlagDiscardMyData) || b.has(wire.UUIDFlagDiscardMyData) {
 		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {

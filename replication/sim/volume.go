@@ -18,7 +18,8 @@ type Volume struct {
 	shape    md.Shape
 	place    mdfile.Place
 	attached bool
-	had      bool // attached when the core died
+	had      bool        // attached when the core died
+	unmade   unit.Sector // of the disk's end: it is yet to grow by that
 	inflight int
 	ios      []replication.DiskIO // in flight on the data
 	tags     [depth]tag
@@ -69,7 +70,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	v.attached = true
 	p := v.n.Command(replication.Command{Kind: replication.CmdAttach, Vol: int(v.num), Attach: &replication.Attach{
 		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf,
-		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors())}})
+		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors()-v.unmade)}})
 	p.then = append(p.then, func(p *Pending) {
 		if !p.Code.OK() {
 			v.detached()

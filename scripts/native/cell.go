@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 
@@ -27,16 +26,8 @@ const (
 // programs are what a node needs.
 var programs = []string{"./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta"}
 
-// nineFlag has programs speak DRBD 9's dialect in a pair, too.
-const nineFlag = "-ldflags=-X github.com/urbd/urbd/control/node.pairs9=yes"
-
-// Main9 is Main for clusters that speak DRBD 9's dialect, which other programs don't offer yet.
-func Main9(m *testing.M) { runInCell(m, nineFlag) }
-
 // Main runs the tests of a package in a cell, and ends the process.
-func Main(m *testing.M) { runInCell(m) }
-
-func runInCell(m *testing.M, build ...string) {
+func Main(m *testing.M) {
 	fault.Main()
 	if os.Getenv(buildEnv) != "" {
 		if err := furnish(); err != nil {
@@ -49,7 +40,7 @@ func runInCell(m *testing.M, build ...string) {
 		os.Setenv(whyEnv, "clusters need root, for namespaces and loop devices")
 		os.Exit(m.Run())
 	}
-	status, err := again(build)
+	status, err := again()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "native: %v\n", err)
 		status = 1
@@ -57,8 +48,8 @@ func runInCell(m *testing.M, build ...string) {
 	os.Exit(status)
 }
 
-// again builds the programs, with some more flags, and runs this one once more, in namespaces of its own.
-func again(build []string) (status int, err error) {
+// again builds the programs, and runs this one once more, in namespaces of its own.
+func again() (status int, err error) {
 	root, err := moduleRoot()
 	if err != nil {
 		return 0, err
@@ -68,7 +59,7 @@ func again(build []string) (status int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir) // the cell has done it, if there is one
-	args := append([]string{"build", "-C", root, "-trimpath", "-o", dir + "/"}, slices.Concat(build, programs)...)
+	args := append([]string{"build", "-C", root, "-trimpath", "-o", dir + "/"}, programs...)
 	if _, err := gotool.Run(context.Background(), args...); err != nil {
 		return 0, err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // livesDigest is the sum of everything that happens in the fixed lives of the simulator at level
-// 101, lives9Digest that of those at level 121, DRBD 9's, clusterDigest that of clusters.
+// 101, lives9Digest that of those at level 124, DRBD 9's, clusterDigest that of clusters.
 // A change that is to keep behaviour keeps
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
@@ -23,7 +23,7 @@ const (
 // chance. "make sim" lives others.
 var series = []struct{ stage, flags, digest string }{
 	{"sim", "-full -claims -seeds 300", livesDigest},
-	{"sim at level 121", "-full -claims -level 121 -seeds 80", lives9Digest},
+	{"sim at level 124", "-full -claims -level 124 -seeds 150", lives9Digest},
 	{"sim of clusters", "-cluster -seeds 300", clusterDigest},
 }
 

@@ -103,4 +103,7 @@ const (
 	DPSendWriteAck   = 0x100 // wants P_WRITE_ACK, protocol C
 	DPWSame          = 0x200 // never sent
 	DPZeroes         = 0x400 // P_ZEROES
+
+	// DPUnordered is urbd's own, sent only with FFStanding: the write need not wait for earlier epochs.
+	DPUnordered = 1 << 30
 )

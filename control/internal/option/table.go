@@ -258,8 +258,8 @@ var peerDeviceOptions = in(SectionDisk, GroupPeerDevice,
 		says("What a resync gets at least beside applications; 0: applications do not slow it down."),
 	done(boolean("bitmap", "yes", pd(7, "bitmap", 1))).
 		says("Changes that this peer lacks are noted."),
-	boolean("resync-without-replication", "yes", pd(8, "resync_without_replication", 1)).
-		says("A resync copies old data first and new writes near its end."),
+	done(boolean("resync-without-replication", "yes", pd(8, "resync_without_replication", 1))).
+		says("In a cluster of urbd, a resync copies old data first and new writes near its end."),
 	done(boolean("peer-tiebreaker", "yes", pd(9, "peer_tiebreaker", 1))).
 		says("This diskless peer counts for quorum."),
 )

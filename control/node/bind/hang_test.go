@@ -12,15 +12,15 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// TestDiskHangs has the disk of one node hang under load, be it that of the Primary.
+// TestScenario_disk_timeout has the disk of one node hang under load, be it that of the Primary.
 // Applications go on when it is given up, by detach --force or disk-timeout, and another
 // disk takes its place. It does what it was asked for much later.
-func TestDiskHangs(t *testing.T) {
+func TestScenario_disk_timeout(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		node    int
 		timeout bool
-	}{{"primary, detach", 0, false}, {"secondary, disk-timeout", 1, true}} {
+	}{{"primary, detach", 0, false}, {"primary, disk-timeout", 0, true}, {"secondary, disk-timeout", 1, true}} {
 		t.Run(c.name, func(t *testing.T) {
 			net := enginetest.NewNet()
 			nodes := [2]*node{newNode(t, 0, net.Node(0)), newNode(t, 1, net.Node(1))}

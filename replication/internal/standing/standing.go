@@ -52,6 +52,9 @@ const (
 	Dirty          // the sender has bits toward the receiver
 	Declines       // it wants no resync from the receiver
 	Turns          // a Primary that is about to begin a generation
+	Lone           // the sender knows no node but the receiver
+	Patient        // it does without the receiver's writes while much of a resync from that is left
+	Returns        // a Primary whose engine ends as planned: its applications wait for the next one
 )
 
 // If is f where on holds.

@@ -38,6 +38,7 @@ func (s Strategy) Mirror() Strategy { return mirrors[s] }
 type Link struct {
 	Self, Peer int
 	Version    uint32
+	Ours       bool // both are urbd
 	Async      bool // protocol A or B: a peer may lack what was completed
 
 	// What the end of a resync left open, see Missed.

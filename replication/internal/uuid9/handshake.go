@@ -10,12 +10,15 @@ import (
 // Mirrors drbd_sync_handshake of DRBD 9.
 func Handshake(l *Link, self, peer *Said, in *uuid.Input) (uuid.Outcome, Verdict) {
 	l.Missed(self, peer)
-	if l.Version >= 124 && in.Self.DirtyBits == 0 && in.Peer.DirtyBits == 0 { // nothing is left of that resync
+	if l.Version >= 124 && in.Self.DirtyBits == 0 && in.Peer.DirtyBits == 0 && !(self.Flags | peer.Flags).has(BitsUntold) { // nothing is left of that resync
 		l.SourceMissedEnd, l.PeerMissedEnd = false, false
 	}
 	v := Compare(l, self, peer)
 	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
 	s, byDisks := l.byDisks(v, in.Self.Disk, in.Peer.Disk)
+	if l.Ours && (self.Flags | peer.Flags).has(PrimaryLostQuorum) && min(in.Self.Disk, in.Peer.Disk) >= state.Consistent {
+		s, byDisks = v.Strategy, false // applications wait for a disk that fencing keeps Consistent
+	}
 	if !byDisks {
 		s = s.certain(in.Self.Primary, in.Peer.Primary)
 	}
@@ -118,4 +121,15 @@ func Meet(l *Link, self, peer *Said, in *uuid.Input) uuid.Outcome {
 		s = NoSync // the newer one is yet to get the rest from a third
 	}
 	return uuid.Decide(in, results[s])
+}
+
+// OverChanges is uuid.Verdict.OverChanges for a pair: the target of a newer generation has missed the
+// end of a resync as its source, and has bits since.
+func OverChanges(out *uuid.Outcome, in *uuid.Input) bool {
+	target := &in.Peer
+	if out.Result.IsTarget() {
+		target = &in.Self
+	}
+	return !same(in.Self.Current, in.Peer.Current) && target.Disk > state.Inconsistent && target.Bitmap != 0 && target.DirtyBits != 0 &&
+		target.Flags&uuid.FlagDiscardMyData == 0
 }

@@ -80,7 +80,10 @@ func (t *Table) Advance(next uint64, leader *Said, draw func() uint64) {
 func (t *Table) Inherit(source *Said) {
 	t.setCurrent(source.Current)
 	t.History = source.History
-	for n := range t.Peers {
+	for n, p := range t.Peers {
+		if p.Slot < 0 && source.Covers(p.Bitmap) {
+			continue // day 0, of both
+		}
 		if t.Peers[n].Bitmap, t.Peers[n].Dagtag = 0, 0; n != t.Self && t.Peers[n].Slot >= 0 {
 			t.Peers[n].Bitmap = source.Toward(n).Bitmap
 		}

@@ -18,6 +18,9 @@ const (
 	CrashedPrimary    Flags = 0x2
 	Reconnect         Flags = 0x100
 	PrimaryLostQuorum Flags = 0x400
+
+	// BitsUntold is urbd's own: the node has bits, and says that it has none since they are no changes.
+	BitsUntold Flags = 1 << 40
 )
 
 func (f Flags) has(x Flags) bool { return f&x != 0 }

@@ -1,0 +1,61 @@
+package replication
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Discards of a resync wait while the disk is at earlier ones. Then those that touch each other go to
+// it as one: a thin volume takes about as long for a large one as for a small one.
+
+// maxDiscardRun is the largest, in bytes.
+const maxDiscardRun = 128 << 20
+
+func (r *peerReq) mergeable() bool { return r.kind == prRSWrite && r.op == OpDiscard }
+
+// queueDiscard takes one that is ready for the disk.
+func (d *Device) queueDiscard(r *peerReq) {
+	if d.discards.waiting = append(d.discards.waiting, r); d.discards.busy == 0 {
+		d.submitDiscards()
+	}
+}
+
+// submitDiscards gives the disk all that wait. The first of a run leads to the others.
+func (d *Device) submitDiscards() {
+	q := &d.discards
+	slices.SortFunc(q.waiting, func(a, b *peerReq) int { return cmp.Compare(a.sector, b.sector) })
+	for rest := q.waiting; len(rest) > 0; q.busy++ {
+		r := rest[0]
+		io := DiskIO{Vol: d.vol, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx)}
+		for rest = rest[1:]; len(rest) > 0 && rest[0].sector == r.end() && io.Bytes+rest[0].bytes <= maxDiscardRun; rest = rest[1:] {
+			r.next = int32(rest[0].idx)
+			r = rest[0]
+			io.Bytes += r.bytes
+		}
+		r.next = -1
+		io.Op, io.MayUnmap = d.conf.discardBy(OpDiscard, false)
+		d.c.out.Disk = append(d.c.out.Disk, io)
+	}
+	q.waiting = q.waiting[:0]
+}
+
+// endDiscards calls done for each of the run that the disk has answered; if it has failed, also for
+// those that wait.
+func (d *Device) endDiscards(first *peerReq, failed bool, done func(*peerReq)) {
+	q := &d.discards
+	var lost []*peerReq
+	if failed {
+		lost, q.waiting = q.waiting, nil
+	}
+	if q.busy--; q.busy == 0 {
+		d.submitDiscards()
+	}
+	for i := int32(first.idx); i >= 0; {
+		r := d.c.preqs.reqs[i]
+		i = r.next
+		done(r)
+	}
+	for _, r := range lost {
+		done(r)
+	}
+}

@@ -1,0 +1,120 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file is planned work on a cluster that is whole. What goes wrong next may meet its aftermath.
+
+// firstDay is the generation of disks that read as zeroes.
+const firstDay = 0xda70da70da70da70
+
+// editMD changes the superblock of a disk that is not attached.
+func (v *Volume) editMD(edit func(*md.Superblock)) {
+	f, err := mdfile.Open(v.place)
+	if err == nil {
+		edit(&f.Super)
+		err = f.Store()
+	}
+	if err != nil {
+		v.n.w.failf("node %d: set-gi: %v", v.n.ID, err)
+	}
+}
+
+// provision gives a node that is down new disks, which are UpToDate in generation gen unless that is 0.
+func (n *Node) provision(gen uint64) {
+	for _, v := range n.vols {
+		v.disk.wipe()
+		if v.CreateMD(md.V09); gen != 0 {
+			v.editMD(func(s *md.Superblock) {
+				s.CurrentUUID, s.Flags = gen+2*uint64(v.num), s.Flags|md.Consistent|md.WasUpToDate
+			})
+		}
+	}
+}
+
+// beginAtFirstDay is begin with disks of day 0.
+func (c *Cluster) beginAtFirstDay() {
+	for _, n := range c.Nodes {
+		n.provision(firstDay)
+	}
+	c.upAll()
+	c.await("all disks are good", c.InSync)
+}
+
+func (s *saga) replaceDisk(n *Node) {
+	if !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
+		return
+	}
+	s.kill(n, false)
+	n.provision(s.preset)
+	s.Restart(n)
+	s.within(60*Second, func() bool { return s.Joined(n) && (!s.guarded || s.InSync()) }) // it has forgotten what it voted for
+}
+
+// growth is by how much a volume grows at a time.
+const growth unit.Sector = 256
+
+func (s *saga) grow(n *Node) {
+	to := s.Conf.Sectors + growth
+	if !s.spare(n) || s.Conf.Disk.DiskSize == 0 || to > n.vols[0].disk.sectors() {
+		return
+	}
+	s.applications()
+	s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
+	grown := func(o *Node) bool { d, _ := o.vols[0].status(); return d.Size == to }
+	if grown(n) {
+		s.Conf.Disk.DiskSize = to
+		s.await("all have grown", func() bool { return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return !grown(o) }) })
+		s.Conf.Sectors = to
+	}
+}
+
+// migrate moves the applications as a virtual machine moves: for a while two nodes are Primary. A third
+// one may die meanwhile.
+func (s *saga) migrate(to *Node) {
+	all := s.inUse()
+	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.spare(to) || !all[0].open() {
+		return
+	}
+	if s.Run(11 * Second); !s.spare(to) { // no loss is yet to be noticed
+		return
+	}
+	s.migrating = true
+	s.applications()
+	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {
+		s.Cover["two Primaries"]++
+		s.bothWork(all[0], to)
+		s.Do(all[0], replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+	}
+	s.migrating = false
+}
+
+func (s *saga) bothWork(from, to *Node) {
+	third, at := s.anyNode(), s.dice.Intn(8)
+	for i := range 4 {
+		s.applications()
+		if s.Run(s.dice.Between(0, 1e6)); i == at && third != from && third != to {
+			s.kill(third, true)
+		}
+	}
+	s.within(30*Second, s.Quiet)
+}
+
+// outdate is a fence-peer handler that reaches on another way all nodes that n has lost.
+func (s *saga) outdate(n *Node) int32 {
+	const outdated = 4
+	for _, o := range s.Nodes {
+		if o != n && o.Core != nil && !n.replicates(o) && !slices.Contains(s.inUse(), o) {
+			for _, v := range o.vols {
+				o.Command(replication.Command{Kind: replication.CmdOutdate, Vol: int(v.num)})
+			}
+		}
+	}
+	return outdated
+}

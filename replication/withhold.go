@@ -1,0 +1,69 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// resync-without-replication: while much of a resync is left, a Primary tells its target what it
+// writes and does not send it. The next pass brings each such block once, however often it was written.
+// A target ends no resync before it hears that it gets the writes again (standing.Feeds).
+
+// fewBlocks is what may be left of a resync when writes are sent again.
+const fewBlocks = 128
+
+// beginWithholding is for a resync that begins with us as its source.
+func (p *PeerDevice) beginWithholding() {
+	if d := p.dev; d.place.leads && d.place.writers == 0 && p.conn.ours() && p.words().heard.Is(standing.Patient) &&
+		p.conn.net.CsumsAlg == "" && p.rs.inFlight == 0 && p.weight() > fewBlocks {
+		p.rs.withheld = withheld{on: true, pass: p.weight()}
+	}
+}
+
+// withholding tells whether writes are kept from the peer.
+func (p *PeerDevice) withholding() bool {
+	return p.rs.withheld.on && (p.repl == state.SyncSource || p.repl == state.PausedSyncS)
+}
+
+// withholds tells that of one write. It is sent if the peer is about to call one of its blocks in sync.
+func (p *PeerDevice) withholds(r *Request) bool {
+	return p.withholding() && !slices.ContainsFunc(p.rs.withheld.served, func(s span) bool { return s.from < r.end() && s.end > r.sector })
+}
+
+// serving notes a request of the target. Each pass has to halve what is left.
+func (p *PeerDevice) serving(from, end unit.Sector) {
+	w := &p.rs.withheld
+	if !w.on {
+		return
+	}
+	if from < w.last {
+		w.stuck, w.pass = p.weight() > w.pass/2, p.weight()
+	}
+	w.last, w.served = from, append(w.served, span{from, end})
+	p.reviewWithholding()
+}
+
+// doneServing notes the target's ack.
+func (p *PeerDevice) doneServing(from unit.Sector) {
+	w := &p.rs.withheld
+	if i := slices.IndexFunc(w.served, func(s span) bool { return s.from == from }); i >= 0 {
+		w.served = slices.Delete(w.served, i, i+1)
+	}
+	p.reviewWithholding()
+}
+
+// reviewWithholding ends it when that is due.
+func (p *PeerDevice) reviewWithholding() {
+	if w := &p.rs.withheld; w.on && (w.stuck || p.weight() <= fewBlocks || p.rs.failed > 0 || p.dev.place.writers != 0 || !p.words().heard.Is(standing.Patient)) {
+		*w = withheld{}
+		p.dev.c.unsettle()
+	}
+}
+
+// patient tells whether we can do without the peer's writes while it gives us a resync.
+func (p *PeerDevice) patient() bool {
+	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.through)
+}
