@@ -49,6 +49,7 @@ type words9 struct {
 	offer wire.StateWord // its P_STATE of the connect transaction, in 8.4's numbers; 0: none yet
 
 	written bool // a node writes to the peer, as last traced
+	gave    bool // a resync from us has ended, and bits of it may be left
 
 	dealings
 }

@@ -183,6 +183,7 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 	case p.repl.IsSource() && was.IsTarget() && was.Syncing() && !is.Syncing() && is != state.Behind:
 		if p.repl.Syncing() {
 			p.report("source")
+			p.words().gave = true
 			p.dev.meta.writeBitmap(nil)
 		}
 		return state.Established

@@ -22,6 +22,7 @@ func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	switch {
 	case ack && p.repl > state.Established:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
+		p.tellInSync(r.sector)
 	case ack:
 		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
@@ -273,6 +274,7 @@ func (p *PeerDevice) isEqual(sector, n unit.Sector) {
 	if from, end := max(sector, p.rs.lacks.from), min(sector+n, p.rs.lacks.end); from < end {
 		p.setOutOfSync(from, end-from)
 	}
+	p.tellInSync(sector)
 }
 
 // onNegRSDReply is the source's refusal of a resync request: for good
@@ -319,6 +321,7 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	p.setInSync(r.sector, r.sectors())
+	p.tellInSync(r.sector)
 	p.rs.same += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
 	p.rs.sectOut -= uint64(r.sectors())
 	p.rs.sectIn += uint64(r.sectors())

@@ -86,7 +86,7 @@ func (p *PeerDevice) countsForUs() bool {
 // forgetIfEqual ends the counting for a peer that has our data. What a verify found stays.
 func (p *PeerDevice) forgetIfEqual() {
 	if p.slot < 0 || !p.dev.attached() || p.weight() == 0 && p.gen().Bitmap == 0 {
-		p.doubts = false
+		p.doubts, p.words().gave = false, false
 		return
 	}
 	w := p.words()
@@ -100,6 +100,7 @@ func (p *PeerDevice) forgetIfEqual() {
 			(p.dev.place.pending == 0 || mine.Sure >= p.marked)
 	}
 	if equal {
+		p.tellRest()
 		p.forgetBits()
 		p.dev.c.unsettle()
 	}
