@@ -22,12 +22,13 @@ type play struct {
 	results *results
 	drbd    *kernelPair
 	urbd    *urbdPair
+	threes  []*three
 	limits  []subject
 }
 
 // inside measures everything that was asked for.
 func inside(ctx context.Context, o options) error {
-	m := &play{ctx: ctx, o: o, results: &results{Rounds: o.rounds, Time: o.time, SizeMB: o.sizeMB}}
+	m := &play{ctx: ctx, o: o, results: &results{Rounds: o.rounds, Time: o.time, SizeMB: o.sizeMB, Nine: o.nine}}
 	if err := try(ctx, "modprobe", "-a", "ublk_drv", "loop"); err != nil {
 		return err
 	}
@@ -52,6 +53,9 @@ func (m *play) wants(subject string) bool {
 
 // setup makes disks and subjects of a medium. The first disk is that of the limits.
 func (m *play) setup(medium string) error {
+	if m.o.nine {
+		return m.setupThree(medium)
+	}
 	start := time.Now()
 	disks, err := m.disks(medium)
 	if err != nil {
@@ -140,16 +144,10 @@ func (m *play) disks(medium string) (paths []string, err error) {
 // teardown takes all subjects down and frees the ram disks.
 func (m *play) teardown() error {
 	var errs []error
-	for _, s := range m.limits {
+	for _, s := range append(m.limits, m.pairs()...) {
 		errs = append(errs, s.close())
 	}
-	if m.drbd != nil {
-		errs = append(errs, m.drbd.close())
-	}
-	if m.urbd != nil {
-		errs = append(errs, m.urbd.close())
-	}
-	m.limits, m.drbd, m.urbd = nil, nil, nil
+	m.limits, m.threes, m.drbd, m.urbd = nil, nil, nil, nil
 	if _, err := os.Stat("/sys/module/brd"); err == nil {
 		errs = append(errs, try(m.ctx, "rmmod", "brd"))
 	}
@@ -158,6 +156,9 @@ func (m *play) teardown() error {
 
 // pairs are the two that are compared.
 func (m *play) pairs() (all []subject) {
+	for _, t := range m.threes {
+		all = append(all, t)
+	}
 	if m.drbd != nil {
 		all = append(all, m.drbd)
 	}
@@ -170,8 +171,10 @@ func (m *play) pairs() (all []subject) {
 // block measures round by round, workload by workload, subject by subject.
 func (m *play) block(b block) error {
 	for _, s := range m.pairs() {
-		if err := s.(pair).protocol(m.ctx, b.protocol); err != nil {
-			return err
+		if p, ok := s.(pair); ok {
+			if err := p.protocol(m.ctx, b.protocol); err != nil {
+				return err
+			}
 		}
 	}
 	for round := range m.o.rounds {

@@ -19,6 +19,12 @@ const disksOf = 5
 
 // outside builds the programs, has a guest measure and writes what came of it.
 func outside(ctx context.Context, o options) error {
+	var shares []string
+	if o.nine {
+		if shares = []string{os.Getenv(modules9Env)}; shares[0] == "" {
+			return fmt.Errorf("-drbd9 needs the modules of DRBD 9: name their folder in %s", modules9Env)
+		}
+	}
 	out, err := filepath.Abs(o.out)
 	if err != nil {
 		return err
@@ -38,7 +44,7 @@ func outside(ctx context.Context, o options) error {
 	host.begin()
 	r, err := vm.Run(ctx, vm.Config{
 		Args: []string{"sh", "-c", "mkdir /tmp/bench && cp /result/* /tmp/bench/ 2>/dev/null; exec " + guestCommand(o)},
-		CPUs: o.cpus, MemMB: o.mem, Accel: o.accel, Timeout: o.timeout, Result: work, Disks: virtioDisks(o),
+		CPUs: o.cpus, MemMB: o.mem, Accel: o.accel, Timeout: o.timeout, Result: work, Disks: virtioDisks(o), Shares: shares,
 		Stdout: os.Stdout, Stderr: os.Stderr, Say: func(f string, a ...any) { fmt.Fprintf(os.Stderr, f+"\n", a...) },
 	})
 	if err != nil {
@@ -58,8 +64,8 @@ func outside(ctx context.Context, o options) error {
 
 // guestCommand is what the guest runs: this program, from memory.
 func guestCommand(o options) string {
-	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -size %d -v=%v -profile=%v -cpu-mask %s",
-		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.sizeMB, o.verbose, o.profile, vm.Quote(o.mask))
+	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -size %d -v=%v -profile=%v -drbd9=%v -cpu-mask %s",
+		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.mask))
 }
 
 func virtioDisks(o options) []vm.Disk {
@@ -75,6 +81,9 @@ func virtioDisks(o options) []vm.Disk {
 
 // command is what to type for the same run.
 func command(o options) string {
+	if o.nine {
+		return fmt.Sprintf("go run ./scripts/bench -drbd9 -run '%s' -rounds %d -time %v -size %d -accel %s", o.run, o.rounds, o.time, o.sizeMB, o.accel)
+	}
 	return fmt.Sprintf("make bench RUN='%s' ROUNDS=%d TIME=%v ACCEL=%s", o.run, o.rounds, o.time, o.accel)
 }
 

@@ -23,6 +23,7 @@ type results struct {
 	Rounds  int
 	Time    time.Duration
 	SizeMB  int
+	Nine    bool `json:",omitempty"`
 	Cells   []*cell
 }
 
@@ -136,7 +137,11 @@ func (r *results) head(w io.Writer) {
 	for _, line := range r.Machine {
 		fmt.Fprintln(w, line)
 	}
-	fmt.Fprintf(w, "two nodes over 127.0.0.1: drbd = two resources of the kernel's module, urbd = two resources of one daemon\n")
+	nodes, module := "two", "the kernel's"
+	if r.Nine {
+		nodes, module = "three", "DRBD 9's"
+	}
+	fmt.Fprintf(w, "%s nodes over 127.0.0.1: drbd = %[1]s resources of %s module, urbd = %[1]s resources of one daemon\n", nodes, module)
 	fmt.Fprintf(w, "disks of %d MiB, filled before; medians of %d rounds of %v, ± half the range; latency in µs\n", r.SizeMB, r.Rounds, r.Time)
 	fmt.Fprintf(w, "cpu: seconds per GiB of the whole guest, fio included; ctxt: context switches per operation\n\n")
 }

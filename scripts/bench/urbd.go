@@ -137,7 +137,11 @@ func (p *urbdPair) close() error {
 		_ = p.events.Process.Kill()
 		_ = p.events.Wait() // it was killed
 	}
-	return errors.Join(err, p.daemon.Process.Signal(syscall.SIGTERM), p.daemon.Wait())
+	return errors.Join(err, p.stopDaemon())
+}
+
+func (p *urbdPair) stopDaemon() error {
+	return errors.Join(p.daemon.Process.Signal(syscall.SIGTERM), p.daemon.Wait())
 }
 
 func (p *urbdPair) protocol(ctx context.Context, protocol string) error {

@@ -59,9 +59,13 @@ type block struct {
 // where the network and the peer count.
 func blocks(o options) (all []block) {
 	want := regexp.MustCompile(o.run)
-	for _, b := range []block{{medium: "ram", protocol: "C"}, {medium: "ram", protocol: "A"}, {medium: "virtio", protocol: "C"}} {
+	kinds := []block{{medium: "ram", protocol: "C"}, {medium: "ram", protocol: "A"}, {medium: "virtio", protocol: "C"}}
+	if o.nine {
+		kinds = []block{{medium: withDisk, protocol: "C"}, {medium: withoutDisk, protocol: "C"}}
+	}
+	for _, b := range kinds {
 		for _, w := range workloads {
-			if (b.protocol == "C" || w.always) && want.MatchString(b.medium+"/"+b.protocol+"/"+w.name) {
+			if (b.protocol == "C" || w.always) && (!o.nine || w.measure == nil) && want.MatchString(b.medium+"/"+b.protocol+"/"+w.name) {
 				b.workloads = append(b.workloads, w)
 			}
 		}
