@@ -21,7 +21,7 @@ func inside(o options, all []*rows.Row) {
 	failed := false
 	func() {
 		defer t.end()
-		pairs, err := stage(t, strings.Split(o.pairs, ","), disks(all))
+		pairs, err := stage(t, strings.Split(o.pairs, ","), all)
 		if err != nil {
 			t.Fatalf("%v", err)
 		}
@@ -33,7 +33,7 @@ func inside(o options, all []*rows.Row) {
 }
 
 // stage builds the pairs.
-func stage(t lab.TB, names []string, disks int) (pairs []*pair.Cluster, err error) {
+func stage(t *host, names []string, all []*rows.Row) (pairs []*pair.Cluster, err error) {
 	spaces, root := pair.Hosts(names...)
 	load := func() error { return modprobe("drbd", "minor_count=64", "usermode_helper=disabled") }
 	if strings.Contains(names[0], "9") {
@@ -48,12 +48,16 @@ func stage(t lab.TB, names []string, disks int) (pairs []*pair.Cluster, err erro
 	if len(spaces) == 0 {
 		spaces = []string{"nobody"}
 	}
-	l := lab.New(t, lab.Options{Nodes: spaces, Root: root, Disks: disks, DiskMB: diskMB, Flakey: true, Modules: []string{"ublk_drv"}})
+	l := lab.New(t, lab.Options{Nodes: spaces, Root: root, Disks: disks(all), DiskMB: diskMB, Flakey: true, Modules: []string{"ublk_drv"}})
 	l.StartRoot(strings.TrimSuffix(strings.TrimPrefix(kernelLog, "root-"), ".log"), "dmesg", "--follow")
 	for i, name := range names {
 		pairs = append(pairs, pair.NewCluster(l, name, i+1))
+		t.Cleanup(pairs[i].KeepTools())
 	}
-	return pairs, nil
+	if slices.ContainsFunc(all, needsTLS) {
+		err = pair.Certify(t, l, os.Getenv(tlshdEnv), pairs)
+	}
+	return pairs, err
 }
 
 // disks is how many lower disks a node needs.

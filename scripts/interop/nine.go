@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/scripts/interop/rows"
@@ -13,6 +14,11 @@ import (
 // modules9Env names a folder with the modules of DRBD 9 for the guest's kernel: drbd.ko and
 // drbd_transport_tcp.ko.
 const modules9Env = "URBD_DRBD9"
+
+// tlshdEnv names the program tlshd of ktls-utils, without which a kernel node has no TLS.
+const tlshdEnv = "URBD_TLSHD"
+
+func needsTLS(r *rows.Row) bool { return r.Takes("tls") }
 
 // mark9 stands before the names of rows that run beside DRBD 9.
 const mark9 = "9:"
@@ -44,6 +50,10 @@ func (o *options) reference() string { return strings.Split(o.pairs, ",")[0] }
 // series runs the rows that are for the clusters of o. Those of DRBD 9 need its modules.
 func series(ctx context.Context, o options, all []*rows.Row) bool {
 	all = rowsFor(o.reference(), all)
+	if os.Getenv(tlshdEnv) == "" && slices.ContainsFunc(all, needsTLS) {
+		fmt.Printf("rows with TLS were left out: %s does not name the program tlshd\n", tlshdEnv)
+		all = slices.DeleteFunc(all, needsTLS)
+	}
 	if len(all) == 0 {
 		return true
 	}

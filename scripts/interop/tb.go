@@ -31,6 +31,15 @@ func (h *host) Fatalf(format string, args ...any) {
 
 func (h *host) Cleanup(do func()) { h.cleanups = append(h.cleanups, do) }
 
+// TempDir is a new folder, which goes with the guest.
+func (h *host) TempDir() string {
+	dir, err := os.MkdirTemp("", "interop-")
+	if err != nil {
+		h.Fatalf("%v", err)
+	}
+	return dir
+}
+
 // end cleans up, last things first.
 func (h *host) end() {
 	if x := recover(); x != nil {

@@ -12,16 +12,21 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
-	"testing"
 	"time"
 )
 
 // Revoked is the serial number that every Authority has revoked.
 var Revoked = big.NewInt(13)
 
+// TB is what an Authority needs of a test.
+type TB interface {
+	TempDir() string
+	Fatalf(format string, args ...any)
+}
+
 // Authority signs certificates.
 type Authority struct {
-	t    testing.TB
+	t    TB
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
@@ -39,7 +44,7 @@ func template(name string) (*x509.Certificate, *ecdsa.PrivateKey) {
 }
 
 // New makes an authority.
-func New(t testing.TB) *Authority {
+func New(t TB) *Authority {
 	c, key := template("authority")
 	c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	return &Authority{t, must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))), key}
@@ -58,7 +63,7 @@ func (a *Authority) Node(name string, trusts *Authority, changes ...func(*x509.C
 	dir := a.t.TempDir()
 	write := func(name string, text []byte) string {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
-			a.t.Fatal(err)
+			a.t.Fatalf("%v", err)
 		}
 		return filepath.Join(dir, name)
 	}

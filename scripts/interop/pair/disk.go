@@ -75,13 +75,16 @@ func (n *Node) openRaw(flags int) (*os.File, int64, error) {
 	return f, size, err
 }
 
-// CreateMD has the real drbdmeta make meta data.
-func (n *Node) CreateMD() error {
+// CreateMD has the real drbdmeta make meta data; with options ours, since Debian's lacks some.
+func (n *Node) CreateMD(options ...string) error {
 	line := []string{drbdmeta, "--force", strconv.Itoa(n.Minor), n.format, n.Lower().Path, "internal", "create-md"}
 	if n.format == "v09" {
 		line = append(line, strconv.Itoa(len(n.faces)))
 	}
-	_, err := n.Try(line...)
+	if len(options) > 0 {
+		line[0] = program("urbdmeta")
+	}
+	_, err := n.Try(append(line, options...)...)
 	return err
 }
 

@@ -98,17 +98,31 @@ func (k kernel9) state(n *Node) (State, error) {
 
 var family9 = sync.OnceValues(func() (*netlink.GenlFamily, error) { return netlink.GenlFamilyGet("drbd") })
 
+// ask9 sends the module a message, and returns its answers.
+func ask9(m *genl.Message, flags int) ([][]byte, error) {
+	family, err := family9()
+	if err != nil {
+		return nil, err
+	}
+	req := nl.NewNetlinkRequest(int(family.ID), flags)
+	const headers = 12
+	b := m.Append(nil)
+	nests, err := genl.Attrs(b[headers:])
+	if err != nil {
+		return nil, err
+	}
+	b = b[:headers:headers]
+	for _, a := range nests { // the kernel insists on the flag
+		b = append(b, nl.NewRtAttr(int(a.Attr.Type|unix.NLA_F_NESTED), a.Value).Serialize()...)
+	}
+	req.AddRawData(b)
+	return req.Execute(unix.NETLINK_GENERIC, 0)
+}
+
 // connection is the state of a connection that does not replicate, in 8.4's words. No file has it,
 // and a process for each look would take most of the guest's time.
 func (kernel9) connection(n *Node) (string, error) {
-	family, err := family9()
-	if err != nil {
-		return "", err
-	}
-	ask := genl.NewMessage(genl.CmdGetConnections, genl.NoMinor, 0)
-	req := nl.NewNetlinkRequest(int(family.ID), unix.NLM_F_DUMP)
-	req.AddRawData(ask.Append(nil))
-	answers, err := req.Execute(unix.NETLINK_GENERIC, 0)
+	answers, err := ask9(genl.NewMessage(genl.CmdGetConnections, genl.NoMinor, 0), unix.NLM_F_DUMP)
 	if err != nil {
 		return "", fmt.Errorf("%s: connections: %w", n.Label, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/series"
 	"github.com/urbd/urbd/scripts/guesttest/lab"
 )
 
@@ -28,6 +29,7 @@ const (
 type Node struct {
 	*member
 	peer *Node
+	made []string // options that the connection was made with, nil once they were changed
 }
 
 // member is what a node is whichever peer it faces.
@@ -58,7 +60,8 @@ type member struct {
 	port   int             // TCP port of A and B
 	Family string          // "ipv4" if ""
 	hung   bool
-	via    string // address of a proxy that stands for the peer
+	idle   chan *series.Tool // urbdsetup between two commands; nil: none is kept
+	via    string            // address of a proxy that stands for the peer
 }
 
 // meet makes o a peer, and returns n as it faces o. n itself faces its first peer.
@@ -140,7 +143,7 @@ func (n *Node) Admin(verb string, args ...string) (Result, error) {
 	}
 	var all Result
 	for _, line := range lines {
-		o, err := n.Exec(30*time.Second, "", line...)
+		o, err := n.execute(line)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", n.Label, err)
 		}

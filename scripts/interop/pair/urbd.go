@@ -2,6 +2,7 @@ package pair
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,9 +31,16 @@ func (u urbd) command(n *Node, verb string, args []string) [][]string {
 		disk := n.Lower().Path
 		return one(append([]string{minor, disk, disk, "internal"}, flags(n.diskOptions())...)...)
 	case "connect":
+		if slices.Equal(n.made, n.netOptions()) {
+			return one(resource, peer)
+		}
+		n.made = nil
 		return append([][]string{append([]string{setup, "net-options", resource, peer, "--set-defaults"}, flags(n.netOptions())...)},
 			one(resource, peer)...)
-	case "disconnect", "net-options":
+	case "net-options":
+		n.made = nil
+		return one(resource, peer)
+	case "disconnect":
 		return one(resource, peer)
 	case "invalidate-remote", "verify", "pause-sync", "resume-sync":
 		return one(resource, peer, strconv.Itoa(n.Volume))
@@ -59,6 +67,7 @@ func (urbd) create(n *Node) [][]string {
 	lines := [][]string{append([]string{setup, "new-resource", resource, strconv.Itoa(n.ID), "--auto-promote=no"}, flags(n.Res)...), minor}
 	for _, f := range n.faces {
 		peer, options := strconv.Itoa(f.peer.ID), flags(n.Sync)
+		f.made = n.netOptions()
 		if f.peer.Client {
 			options = append(options, "--bitmap=no")
 		}
@@ -118,6 +127,7 @@ func (urbd) diskOptions(n *Node, args []string) (lines [][]string) {
 		lines = append(lines, append([]string{setup, "disk-options", strconv.Itoa(n.Minor)}, disk...))
 	}
 	if len(net) > 0 {
+		n.made = nil
 		lines = append(lines, append([]string{setup, "net-options", resource, peer}, net...))
 	}
 	if len(sync) > 0 {

@@ -50,6 +50,17 @@ var pairSteps = map[string]func(*run, []string) (string, error){
 	"cut":     onPairs(func(_ *run, p *pair.Pair) error { p.Cut(); return nil }),
 	"mend":    onPairs(func(_ *run, p *pair.Pair) error { p.Mend(); return nil }),
 	"churned": (*run).churned,
+	// unmarked waits until no node has a bit toward the other. Three kernels keep some for good.
+	"unmarked": onPairs(func(_ *run, p *pair.Pair) error {
+		if p.Name == pair.Names3[0] {
+			return nil
+		}
+		return p.Await(settleLimit/4, "empty bitmaps", func(_, _ pair.State) bool {
+			a, errA := p.A.Marked()
+			b, errB := p.B.Marked()
+			return errA == nil && errB == nil && a+b == 0
+		})
+	}),
 	// slow MBIT: what the line between the nodes carries per second, until it is mended.
 	"slow": func(r *run, args []string) (string, error) {
 		mbit, err := strconv.Atoi(args[0])
@@ -203,8 +214,12 @@ func init() {
 		// tools: drbdmeta and urbdmeta find the same in the node's meta data and restore
 		// it to the same bytes. The node is down.
 		"tools": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.CompareTools() },
-		// create-md: new meta data.
-		"create-md": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.CreateMD() },
+		// create-md [OPTION...]: new meta data.
+		"create-md": func(_ *run, n *pair.Node, args []string) (string, error) { return "", n.CreateMD(args...) },
+		// tls: the connection, which is new, is to be encrypted.
+		"tls": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.Encrypt() },
+		// encrypts: the kernel does so for the node's streams.
+		"encrypts": func(_ *run, n *pair.Node, _ []string) (string, error) { return "", n.Encrypts() },
 		"sleep": func(_ *run, _ *pair.Node, _ []string) (string, error) {
 			return "", fmt.Errorf("await something instead")
 		},
