@@ -313,6 +313,9 @@ func (c *Core) backToDoor(r *Request) {
 	if c.owed(r) && c.reqs.left() > 0 {
 		r.keepNoMore()
 		r = c.successor(r)
+		if c.cluster.is {
+			c.nextEpoch() // no answer may ever end it
+		}
 	}
 	c.release(r)
 	r.forgetNet()

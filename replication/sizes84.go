@@ -39,7 +39,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	was := d.userSize
 	d.userSize = user
 	next := d.newSize(user, false)
-	if next < d.size && (d.disk >= state.Outdated || c.cluster.is && d.peerServes()) && (!p.established() || p.disk == state.Diskless) {
+	servesMore := func(q *PeerDevice) bool { return q.disk == state.UpToDate && q.theirs().Size > next }
+	if next < d.size && (d.disk >= state.Outdated || c.cluster.is && d.anyMember(servesMore)) && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
 		n.giveUp(fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size))
 		return nil

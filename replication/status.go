@@ -152,7 +152,9 @@ func (d *Device) shown() uint64 {
 func (n *Connection) status() ConnStatus {
 	s := ConnStatus{Index: n.idx, Peer: n.peer, State: n.state, Role: n.role, Protocol: n.net.Protocol}
 	if n.usable() {
-		s.Version, s.Features = n.version, n.features
+		if s.Version, s.Features = n.version, n.features; n.nine() && !n.link.joined {
+			s.State = state.Connecting // the cluster may yet say no
+		}
 	}
 	n.pds(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())

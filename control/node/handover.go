@@ -75,7 +75,7 @@ func (r *resource) noteAbsent() {
 	for _, c := range r.conns {
 		c.absent = sinceBoot()
 		for _, st := range s.Conns {
-			if uint32(st.Peer) == c.peer && st.State >= state.Connected {
+			if uint32(st.Peer) == c.peer && (st.State >= state.Connected || st.Version != 0) {
 				c.absent = 0
 			}
 		}

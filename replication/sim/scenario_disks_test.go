@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -100,5 +101,27 @@ func TestScenario_io_errors(t *testing.T) {
 				s.expect(anew && got == 3*extent || !anew && got >= 2 && got <= extent, "node %d got %d blocks", bad, got)
 			}, func(s *stage) { s.Conf.Sectors = unit.Sector(3 * extent * unit.SectorsPerBit) })
 		}
+	}
+}
+
+// The first promotion comes at any moment while new disks of different sizes still meet.
+func TestFirstPromotionWhileConnecting(t *testing.T) {
+	for seed := uint64(1); seed <= max(*clusterSeeds, 40) && !t.Failed(); seed++ {
+		conf := DefaultPair()
+		conf.Sectors = allSectors
+		c := NewCluster(seed, 2+min(int(seed%4), 1), conf)
+		run(t, c.World, func() {
+			for _, n := range c.Nodes {
+				n.vols[0].unmade = unit.Sector(64 * c.rng.Intn(3))
+				c.Up(n)
+			}
+			first := c.anyNode()
+			c.Wait(60*Second, "connections", func() bool {
+				return !slices.ContainsFunc(first.Core.Status().Conns, func(x replication.ConnStatus) bool { return x.State != state.Connected })
+			})
+			c.Run(c.rng.Between(0, 1e6))
+			c.Do(first, byForce)
+			c.await("equal disks", c.InSync)
+		})
 	}
 }
