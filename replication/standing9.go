@@ -30,7 +30,8 @@ func (p *PeerDevice) mine() standing.Standing {
 		standing.Feeds.If(pl.leads && p.wantsData() && !p.withholding()) | standing.Dirty.If(p.weight() > 0) | standing.Turns.If(pl.turn == turnAsks) |
 		standing.Lone.If(d.c.peersConfigured() == 1 && len(d.unconfigured()) == 0) | standing.Patient.If(p.patient()) |
 		standing.Returns.If(pl.leads && d.c.handed) |
-		standing.Declines.If(w.failed || w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && p != d.directLeader())
+		standing.Declines.If(w.failed || pl.writers != d.leaders() ||
+			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && p != d.directLeader())
 	return s
 }
 

@@ -27,7 +27,10 @@ type saga struct {
 	migrating bool   // two Primaries are meant
 }
 
-const sagaChapters = 4
+const (
+	sagaChapters = 4
+	maxDeclined  = 1000 // more is a bitmap that is sent over and over
+)
 
 // LiveCluster lives the story of a cluster. Of the options Seed and Log count.
 func LiveCluster(o Options) (l Life) {
@@ -57,6 +60,9 @@ func LiveCluster(o Options) (l Life) {
 			s.look()
 		}
 		s.repair()
+	}
+	if n := s.Cover["repl WFBitMapS -> Established"]; n > maxDeclined {
+		s.failf("%d offers of a resync were declined", n)
 	}
 	return l
 }
