@@ -136,10 +136,10 @@ func TestEcosystem_SatelliteUnit(t *testing.T) {
 	n := l.Nodes()[0]
 	n.Run("bash", ecosystemFile("in-place.sh"))
 	m := startManager(t, n, os.Getenv("URBD_BIN"))
-	m.run("bash", "-euc", `cd /run/units; echo "$2" >satellite.service; mkdir satellite.service.d
-		cp "$1"/{needs-urbd,linstor-satellite}.conf satellite.service.d
+	n.Shell("install -D -m 644 -t /run/units/satellite.service.d " + repo + "/scripts/packages/{needs-urbd,linstor-satellite}.conf")
+	m.run("bash", "-euc", `echo "$1" >/run/units/satellite.service
 		systemctl daemon-reload
-		systemctl start satellite.service || { journalctl --no-pager; exit 1; }`, "bash", filepath.Join(repo, "scripts/packages"), `[Service]
+		systemctl start satellite.service || { journalctl --no-pager; exit 1; }`, "bash", `[Service]
 Type=oneshot
 PrivateTmp=yes
 ExecStart=sh -ec 'drbdadm create-md --force r0; drbdadm adjust r0; cat /sys/block/drbd1000/size >/run/size; cat /var/lib/drbd/drbd-minor-1000.lkbd'`)
