@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -31,7 +32,8 @@ func events2(t *tool, c *call) int {
 	if e.now && !e.poll {
 		return exitOK
 	}
-	defer e.client.Watch()()
+	e.unwatch = e.client.Watch()
+	defer func() { e.unwatch() }()
 	if e.poll {
 		go e.commands()
 	}
@@ -49,6 +51,9 @@ type events struct {
 	tool      *tool
 	out       *bufio.Writer
 	now, poll bool
+	rcvbuf    int
+	unwatch   func()
+	mu        sync.Mutex // for replacing the client, which other goroutines interrupt
 
 	again, quit atomic.Bool // asked for on standard input or by a signal
 }
@@ -82,6 +87,7 @@ func (e *events) subscribeUnlessNow(c *call) error {
 		}
 		size = n
 	}
+	e.rcvbuf = size
 	return e.subscribe(size)
 }
 
@@ -103,7 +109,11 @@ func (e *events) refresh() error {
 	if e.now {
 		return e.dump()
 	}
+	daemon := e.daemon
 	old, err := e.reload()
+	if e.poll && (errors.Is(err, netlink.ErrGone) || err == nil && e.daemon != daemon) {
+		err = e.awaitHeir(old)
+	}
 	if err != nil {
 		return err
 	}
@@ -139,7 +149,7 @@ func (e *events) step() error {
 	}
 	d, err := e.next(0)
 	switch {
-	case errors.Is(err, errLost):
+	case errors.Is(err, errLost), e.poll && errors.Is(err, netlink.ErrGone):
 		return e.refresh()
 	case errors.Is(err, netlink.ErrInterrupted):
 		if e.quit.Load() {
@@ -168,8 +178,14 @@ func (e *events) listen() {
 	go func() {
 		<-sig
 		e.quit.Store(true)
-		e.client.Interrupt()
+		e.interrupt()
 	}()
+}
+
+func (e *events) interrupt() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.client.Interrupt()
 }
 
 // commands reads standard input: n asks for the state again, end of file or
@@ -183,10 +199,10 @@ func (e *events) commands() {
 			e.again.Store(true)
 		default:
 			e.quit.Store(true)
-			e.client.Interrupt()
+			e.interrupt()
 			return
 		}
-		e.client.Interrupt()
+		e.interrupt()
 	}
 }
 

@@ -27,6 +27,7 @@ type stream struct {
 	filter string // resource name, empty for all
 	model  model
 	seq    uint32 // of the last event that the model includes
+	daemon int    // the process that numbered it
 	batch  []note // of one resource, not yet complete
 	events bool   // the multicast group was joined
 }
@@ -57,7 +58,7 @@ func (s *stream) reload() (model, error) {
 		case err != nil:
 			return err
 		case n.cmd == genl.CmdInitialStateDone:
-			s.seq = n.last
+			s.seq, s.daemon = n.last, s.client.Daemon()
 			return nil
 		}
 		return s.model.apply(n)
@@ -85,6 +86,8 @@ func (s *stream) next(timeout time.Duration) (delta, error) {
 			return delta{}, errLost
 		case err != nil:
 			return delta{}, err
+		case s.client.Daemon() != s.daemon:
+			return delta{}, errLost
 		case int32(e.Seq-s.seq) <= 0:
 			continue
 		case e.Seq != s.seq+1:

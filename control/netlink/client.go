@@ -67,6 +67,9 @@ func (c *Client) probe() error {
 	return c.sock.send(c.server, frame{typ: unix.NLMSG_NOOP}.bytes())
 }
 
+// Daemon is the process id of the daemon that was heard last, 0 if it cannot be seen from here.
+func (c *Client) Daemon() int { return int(c.daemon) }
+
 // Close frees the socket and ends a Receive in another goroutine.
 func (c *Client) Close() error { return c.sock.close() }
 

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/urbd/urbd/scripts/guesttest/lab"
 	"github.com/urbd/urbd/scripts/native"
@@ -31,13 +32,15 @@ func TestReactor_Itself(t *testing.T) {
 	if _, err := exec.LookPath("drbd-reactor"); err != nil {
 		t.Skip("no drbd-reactor in PATH, and Debian has none: TestReactor_Questions stands in")
 	}
-	c := cluster(t, forPromoter)
+	o := forPromoter
+	o.PingInt = 10
+	c := cluster(t, o)
 	a, b := c.Nodes[0], c.Nodes[1]
 	var reactors []*lab.Proc
 	for _, n := range []*native.Node{a, b} {
 		n.WriteFile("/run/reactor.toml", reactorConf)
 		// The nodes have no systemd. It is asked to reload, and whether the service runs.
-		n.Shell(`printf '#!/bin/sh\n[ $1 = daemon-reload -o -e /run/the-service ]' >/usr/sbin/systemctl; chmod +x /usr/sbin/systemctl`)
+		n.Shell(`printf '#!/bin/sh\n[ -e /run/the-service ] && echo ActiveState=active || echo ActiveState=inactive' >/usr/sbin/systemctl; chmod +x /usr/sbin/systemctl`)
 		reactors = append(reactors, n.Start("reactor", "drbd-reactor", "--config", "/run/reactor.toml"))
 		says(t, a, "the-service", true, "ls", "/run")
 	}
@@ -48,6 +51,14 @@ func TestReactor_Itself(t *testing.T) {
 	metric(b, `drbd_version{kmod="9.`)
 	metric(a, `drbd_resource_role="Primary"} 1`)
 
+	a.Daemon().Signal(syscall.SIGTERM)
+	a.Daemon().Done(patience)
+	lab.Stays(t, 3*time.Second, "the peer waits for the next daemon", func() error {
+		_, err := b.Try("test", "!", "-e", "/run/the-service")
+		return err
+	})
+	a.Boot()
+	c.InSync()
 	b.Upgrade()
 	c.InSync()
 	a.Upgrade()

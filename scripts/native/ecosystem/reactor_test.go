@@ -2,10 +2,12 @@ package ecosystem
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/scripts/guesttest/lab"
 	"github.com/urbd/urbd/scripts/native"
 )
 
@@ -50,4 +52,28 @@ func TestReactor_Questions(t *testing.T) {
 	c.InSync()
 	b.Run("drbdsetup", "secondary", "r0")
 	a.Await("its turn again", func(s *native.Status) bool { return s.MayPromote == "yes" })
+}
+
+// The stream that drbd-reactor reads outlives a Primary's daemon, and gives no reason to stop a
+// service, whenever it is polled.
+func TestReactor_NextDaemon(t *testing.T) {
+	c := cluster(t, forPromoter)
+	a := c.Nodes[0]
+	a.Run("drbdsetup", "primary", "r0")
+	events := a.Start("events", "bash", "-c", "exec drbdsetup events2 --full --poll < <(while echo n; do sleep 0.02; done)")
+	for i, replace := range []func(){func() {}, func() { a.Upgrade() }, a.Restart, func() { a.Kill(); a.Boot() }} {
+		replace()
+		c.InSync()
+		a.Await("its role", func(s *native.Status) bool { return s.Role == "Primary" })
+		do(t, a, native.Minor(0, 0), native.Write, 0, make([]byte, 4096<<i))
+		lab.Eventually(t, patience, "news of this daemon", func() error {
+			if log := events.Log(); !strings.Contains(log, fmt.Sprintf(" written:%d ", 4<<i)) {
+				return fmt.Errorf("%s", log)
+			}
+			return nil
+		})
+	}
+	if line := regexp.MustCompile(`destroy|resource .*role:Secondary|.*(quorum:no| disk:Diskless)`).FindString(events.Log()); line != "" {
+		t.Error("it said ", line)
+	}
 }
