@@ -18,6 +18,11 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	p.peerSize, p.peerHad = s.DSize, s.CSize
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
+	block, shown := s.Limits.LogicalBlockSize, max(d.shownLimits().LogicalBlock, unit.SectorSize)
+	if c.role == state.Primary && d.disk >= state.Negotiating && block > shown {
+		n.giveUp(fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, shown))
+		return nil
+	}
 	p.peerLim = limitsOf(s)
 	p.sized()
 	if d.disk < state.Negotiating {
@@ -43,10 +48,6 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	if next < d.size && (d.disk >= state.Outdated || c.cluster.is && d.anyMember(servesMore)) && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
 		n.giveUp(fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size))
-		return nil
-	}
-	if block := p.peerLim.LogicalBlock; c.role == state.Primary && block > max(d.limits.LogicalBlock, unit.SectorSize) {
-		n.giveUp(fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, max(d.limits.LogicalBlock, unit.SectorSize)))
 		return nil
 	}
 	local := d.maxSize
