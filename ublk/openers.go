@@ -169,14 +169,15 @@ func (o *Openers) happened() (some bool) {
 // namespace and at loop devices.
 func openDevices() map[uint64]Use {
 	uses, open, seen := map[uint64]Use{}, map[uint64]bool{}, map[string]bool{}
-	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		dir := "/proc/" + e.Name()
-		if pid, err := strconv.Atoi(e.Name()); err != nil || pid == os.Getpid() {
+	pids, _ := userProcesses()
+	self := os.Getpid()
+	for _, pid := range pids {
+		dir := "/proc/" + strconv.Itoa(pid)
+		if pid == self {
 			continue
 		}
 		devs := descriptors(dir)
-		if len(devs) > 0 && parent(dir) != os.Getpid() {
+		if len(devs) > 0 && parent(dir) != self {
 			for _, d := range devs {
 				uses[d.dev] = Use{Open: true, Descriptor: true, Writable: d.writable || uses[d.dev].Writable}
 			}

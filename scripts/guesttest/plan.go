@@ -95,7 +95,7 @@ func plan(programs []program, match, skip string) ([]group, error) {
 			return nil, err
 		}
 		for _, test := range tests {
-			if re.MatchString(test) && (skip == "" || !not.MatchString(test)) {
+			if re.MatchString(test) && needsGuest(p, test) && (skip == "" || !not.MatchString(test)) {
 				add(byName, groupOf(p, test), p, test)
 			}
 		}
@@ -110,6 +110,18 @@ func plan(programs []program, match, skip string) ([]group, error) {
 	groups = share(groups)
 	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(b.weight(), a.weight()) })
 	return groups, nil
+}
+
+// needsGuest is false for tests that ask nothing of a guest's kernel, and run on the host with
+// their package: of plain TCP, of other programs as NBD clients, and of many handshakes.
+func needsGuest(p program, test string) bool {
+	switch {
+	case strings.HasSuffix(p.pkg, "/transport/tcp"):
+		return strings.HasPrefix(test, "TestKernel")
+	case strings.HasSuffix(p.pkg, "/ublk/nbd"):
+		return test != "TestTools" && test != "TestManyConnects"
+	}
+	return true
 }
 
 // testsPerGuest is how many tests are worth a guest: to boot it takes half as long as one.
@@ -209,11 +221,21 @@ func (g group) print() {
 	}
 }
 
+// fewSwitches spares a guest with one CPU a third of its work. Go's monitor thread wakes every
+// 20 µs in each program that is busy, and an emulated switch to it takes many times that. Guests
+// with more CPUs are there for races, and stay as they are.
+const fewSwitches = `if [ "$(nproc)" = 1 ]; then
+	echo NO_WAKEUP_PREEMPTION >/sys/kernel/debug/sched/features
+	echo 12000000 >/sys/kernel/debug/sched/base_slice_ns
+	echo 2000000 >/proc/self/timerslack_ns
+fi
+`
+
 // commands is the shell script that runs jobs in a guest, each announced by its
 // number, and stops at the first failure. No udevd is there that would load modules.
 func commands(jobs []job) string {
 	var b strings.Builder
-	b.WriteString("modprobe -a loop ublk_drv drbd\n")
+	b.WriteString(fewSwitches + "modprobe -a loop ublk_drv drbd\n")
 	for i, j := range jobs {
 		fmt.Fprintf(&b, "echo %s%d\ncd %s && %s -test.v=test2json -test.failfast -test.paniconexit0 -test.run %s || exit\n",
 			jobMark, i, vm.Quote(j.dir), vm.Quote(j.path), vm.Quote("^("+strings.Join(j.tests, "|")+")$"))

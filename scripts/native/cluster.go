@@ -48,12 +48,7 @@ type Cluster struct {
 // gone when the test ends. One can exist at a time.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
-	if why := os.Getenv(whyEnv); why != "" {
-		t.Skip(why)
-	}
-	if os.Getenv(buildEnv) == "" {
-		t.Fatal("native: no cell: the package needs a TestMain that calls native.Main")
-	}
+	needCell(t)
 	noteSources(t)
 	if len(o.Nodes) == 0 {
 		o.Nodes = []string{"alpha", "beta"}
@@ -73,6 +68,16 @@ func New(t testing.TB, o Options) *Cluster {
 		c.up()
 	}
 	return c
+}
+
+func needCell(t testing.TB) {
+	t.Helper()
+	if why := os.Getenv(whyEnv); why != "" {
+		t.Skip(why)
+	}
+	if os.Getenv(buildEnv) == "" {
+		t.Fatal("native: no cell: the package needs a TestMain that calls native.Main")
+	}
 }
 
 // up connects the nodes, and declares their empty disks equal.

@@ -3,7 +3,7 @@
 //	go run ./scripts/runtests vet lint unit
 //
 // Without names all stages run, one after the other, whatever fails; only the simulator,
-// for which nothing takes too long, has what CPU time interop leaves. Tests are counted
+// for which nothing takes too long, has what CPU time the last two leave. Tests are counted
 // from the events of "go test -json", a test with subtests by its subtests; a vet or lint
 // run, and a package that does not build, count as one. The last line is "N passed,
 // N failed", and the exit status is 1 if anything failed.
@@ -11,7 +11,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,7 +27,7 @@ import (
 type stage struct {
 	name   string
 	run    func(*tally) error
-	beside bool // of the next stage, which waits for much of its time
+	beside bool // of the stages after it, which leave CPU time
 }
 
 // stages in the order of "make test".
@@ -39,6 +38,7 @@ var stages = []stage{
 	{name: "race", run: race},
 	{name: "guest", run: guest},
 	{name: "sim", run: simulate, beside: true},
+	{name: "guest-newer", run: guestNewer},
 	{name: "interop", run: interop},
 }
 
@@ -149,10 +149,17 @@ func guest(t *tally) error {
 	} else {
 		t.warn("NO UPGRADE FROM THE RELEASED VERSION: this checkout does not have the commit " + released)
 	}
-	err := t.goTest("guest", command("go", args...))
+	return t.goTest("guest", command("go", args...))
+}
+
+// guestNewer is one guest, which leaves a core to the simulator.
+func guestNewer(t *tally) error {
+	if os.Getenv("URBD_SKIP_GUEST") == "1" {
+		return nil // the stage guest says so
+	}
 	c := command("go", "run", "./scripts/guesttest", "-json", "-out", "out/guest-newer", "-run", newerTests)
 	c.Env = append(c.Env, "URBD_GUEST_KERNEL="+newerKernel)
-	return errors.Join(err, t.goTest("guest with a newer kernel", c))
+	return t.goTest("guest with a newer kernel", c)
 }
 
 // command runs with this process's environment, without cgo. Tests that draw do it from

@@ -40,9 +40,9 @@ func (l *Lab) newNode(i int, name string) *Node {
 	l.t.Cleanup(n.stop)
 	n.holder = n.spawn("namespaces", here, []string{
 		"unshare", "--net", "--mount", "--uts", "--propagation", "private",
-		"sh", "-c", "hostname " + name + " && echo up && exec sleep infinity"}, nil)
+		"sh", "-c", "hostname " + name + " && echo up $$ && exec sleep infinity"}, nil)
 	Eventually(l.t, 30*time.Second, "namespaces of "+name, func() error {
-		if strings.Contains(n.holder.Log(), "up") {
+		if strings.Contains(n.holder.Log(), fmt.Sprintln("up", n.holder.Pid())) { // the log may have that of an earlier run
 			return nil
 		}
 		return fmt.Errorf("the holder has not said so:\n%s", n.holder.Log())

@@ -8,10 +8,13 @@ import (
 	"time"
 )
 
+// briskResync does not give way to the load, which tests would only wait for.
+const briskResync = "c-min-rate 40M;"
+
 // The Secondary's daemon dies under load, later both die at once: the next ones take
 // up where they were.
 func TestKill_SecondaryThenBoth(t *testing.T) {
-	c := newPair(t, resource{})
+	c := newPair(t, resource{disk: briskResync})
 	c.a.adm("primary", "r0")
 	load := c.a.load(3*time.Second, c.a.dev(0))
 	c.underLoad()
@@ -34,7 +37,7 @@ func TestKill_SecondaryThenBoth(t *testing.T) {
 // The Primary's daemon dies under a mounted file system that is being written: the
 // device stays, the next daemon serves it, and no request is lost.
 func TestKill_PrimaryUnderFileSystem(t *testing.T) {
-	c := newPair(t, resource{modules: []string{"ext4"}})
+	c := newPair(t, resource{modules: []string{"ext4"}, disk: briskResync})
 	c.a.adm("primary", "r0")
 	before := incarnation(t, c.a.dev(0))
 	c.a.Shell("mkfs.ext4 -q " + c.a.dev(0) + "; mkdir -p /mnt; mount " + c.a.dev(0) + " /mnt; truncate -s 24M /mnt/file")
