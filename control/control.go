@@ -72,7 +72,7 @@ func (c *Control) publish(batch []Event) {
 }
 
 // Do answers a change or a query.
-func (c *Control) Do(ctx context.Context, _ netlink.Peer, m *genl.Message) (*genl.Message, error) {
+func (c *Control) Do(ctx context.Context, from netlink.Peer, m *genl.Message) (*genl.Message, error) {
 	h, ok := handlers[m.Command]
 	if !ok {
 		return nil, &netlink.Error{Errno: unix.EOPNOTSUPP, Text: fmt.Sprintf("%v has no handler", m.Command)}
@@ -83,7 +83,7 @@ func (c *Control) Do(ctx context.Context, _ netlink.Peer, m *genl.Message) (*gen
 	}
 	reply := genl.NewMessage(m.Command, m.Minor, 0)
 	reply.PutContext(id)
-	q := &request{Control: c, ctx: ctx, m: m, id: id, minor: m.Minor, reply: reply}
+	q := &request{Control: c, ctx: ctx, pid: from.PID, m: m, id: id, minor: m.Minor, reply: reply}
 	r, err := q.run(h)
 	if err != nil {
 		return nil, err
@@ -102,6 +102,7 @@ func (c *Control) Do(ctx context.Context, _ netlink.Peer, m *genl.Message) (*gen
 type request struct {
 	*Control
 	ctx   context.Context
+	pid   int32 // of who asks
 	m     *genl.Message
 	id    genl.CfgContext
 	minor uint32

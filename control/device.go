@@ -125,7 +125,9 @@ func (q *request) detach() Result {
 	if r := q.get(genl.DetachOptions, &p); !r.Succeeded() {
 		return r
 	}
-	return q.backend.Detach(q.ctx, q.dev.Minor, p)
+	ctx, cancel := whileAlive(q.ctx, q.pid) // the disk may hang: it then goes later, and keeps no other command waiting
+	defer cancel()
+	return q.backend.Detach(ctx, q.dev.Minor, p)
 }
 
 func (q *request) resize() Result {

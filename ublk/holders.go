@@ -156,8 +156,11 @@ func (d devSet) mounts(path string) []string {
 	if err != nil {
 		return nil
 	}
-	var where []string
-	for line := range strings.Lines(string(b)) {
+	return d.mountsIn(string(b))
+}
+
+func (d devSet) mountsIn(text string) (where []string) {
+	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		sep := slices.Index(f, "-")
 		if sep < 5 || len(f) < sep+3 {

@@ -133,7 +133,7 @@ func (l Limits) Params(sectors uint64, maxIO uint32) (uapi.Params, error) {
 	if bits.OnesCount32(logical) != 1 || logical > page {
 		return uapi.Params{}, fmt.Errorf("ublk: logical blocks of %d bytes: %w", logical, ErrUnsupported)
 	}
-	if sectors == 0 || sectors%uint64(logical>>9) != 0 {
+	if sectors%uint64(logical>>9) != 0 {
 		return uapi.Params{}, fmt.Errorf("ublk: a disk of %d sectors is not made of blocks of %d bytes", sectors, logical)
 	}
 	physical := max(l.PhysicalBlock, logical)

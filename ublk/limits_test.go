@@ -124,7 +124,7 @@ func TestParams(t *testing.T) {
 		sectors uint64
 	}{
 		{Limits{LogicalBlock: 8192}, 16}, {Limits{LogicalBlock: 520}, 16},
-		{Limits{LogicalBlock: 4096}, 7}, {Limits{}, 0},
+		{Limits{LogicalBlock: 4096}, 7},
 	} {
 		if p, err := tt.l.Params(tt.sectors, 4096); err == nil {
 			t.Errorf("%+v of %d sectors: %+v", tt.l, tt.sectors, p)

@@ -91,6 +91,9 @@ func main() {
 	case (command == "seal-disk" || command == "unseal-disk") && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeSeal(args[1], command == "seal-disk", os.Stdin, os.Stdout))
+	case command == "freeze-disk" && len(args) == 2:
+		leaveUnit()
+		exit(ublk.ServeFreeze(args[1], os.Stdin, os.Stdout))
 	case command == "tune-disk" && len(args) == 3:
 		exit(tuneDisk(args[1], args[2]))
 	case command == node.KeepSockets && len(args) == 1:

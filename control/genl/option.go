@@ -96,11 +96,11 @@ func (o *OptionSet) Parse(op *Option, text string) (FieldValue, error) {
 
 func (o *OptionSet) parseString(op *Option, v reflect.Value, text string) (FieldValue, error) {
 	if v.Kind() == reflect.Int32 { // serial of a key
-		n, err := strconv.ParseInt(text, 10, 32)
+		n, err := op.parseKey(text)
 		if err != nil {
-			return FieldValue{}, fmt.Errorf("'%s' is not the serial number of a key", text)
+			return FieldValue{}, err
 		}
-		v.SetInt(n)
+		v.SetInt(int64(n))
 		return FieldValue{op.Field, v.Interface()}, nil
 	}
 	limit := o.fieldOf(op).max
@@ -175,6 +175,9 @@ func (op *Option) Text(s Set) string {
 	v := fieldByNumber(s, op.Field)
 	if v.Kind() == reflect.String {
 		return v.String()
+	}
+	if op.Kind == String {
+		return describeKey(v.Int())
 	}
 	return op.format(number(v))
 }

@@ -32,6 +32,9 @@ func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, 
 		r.mu.Lock()
 		r.volumes = append(r.volumes, &volume{number: number, minor: minor, conf: c})
 		r.mu.Unlock()
+		if c.IntentionalDiskless && r.serving() {
+			_ = r.keepDevices(ctx) // it is logged, and tried again
+		}
 		return r.accepted()
 	})
 }
@@ -138,6 +141,8 @@ func openFailed(err error) control.Result {
 	switch {
 	case errors.As(err, &bad):
 		return control.Fail(genl.RetCode(bad.Code()), "%v", err)
+	case errors.Is(err, unix.ENOMEM):
+		return control.Fail(genl.ErrNoMemBitmap, "%v", err)
 	case errors.Is(err, unix.EBUSY):
 		return control.Fail(pick(genl.ErrBdclaimDisk, genl.ErrBdclaimMDDisk), "%v", err)
 	case errors.Is(err, unix.ENOTBLK):

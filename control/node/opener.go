@@ -126,6 +126,9 @@ func (r *resource) tryOpen(write bool, who string) control.Result {
 	if why := r.shut(); why != "" {
 		return control.Fail(genl.ErrInvalidRequest, "%s: urbdadm primary", why)
 	}
+	if res := r.sized(); !res.Succeeded() {
+		return res
+	}
 	if !r.devicesFit() {
 		return control.Fail(genl.ErrInvalidRequest, misfit)
 	}

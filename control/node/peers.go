@@ -24,7 +24,7 @@ func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	net := &p.net
 	var tls *ktls.Options
 	if net.TLS {
-		tls = &ktls.Options{Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout)}
+		tls = &ktls.Options{Keys: tlsKeys(net), Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout)}
 	}
 	return tcp.Params{
 		Paths:      p.paths,

@@ -42,6 +42,7 @@ type resource struct {
 
 	woken         chan struct{} // of tend
 	awaitsClose   atomic.Bool   // the watcher is to wake it when no device is open
+	freezers      []freezer     // of who has the turn
 	deviceTrouble string        // as it was logged last, by who has the turn
 
 	writing sync.Mutex // of the journal
@@ -372,8 +373,13 @@ func (n *Node) ResourceOpts(ctx context.Context, name string, o control.Resource
 
 // SuspendIO is control.Backend. It is journalled first: who waits for the answer, and has
 // none when the daemon ends, must not find I/O going on.
-func (n *Node) SuspendIO(ctx context.Context, minor uint32, _ genl.SuspendIOParms) control.Result {
+func (n *Node) SuspendIO(ctx context.Context, minor uint32, p genl.SuspendIOParms) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
+		if p.BdevFreeze {
+			if err := r.freeze(ctx); err != nil {
+				return control.Fail(genl.ErrInvalidRequest, "%v. I/O is not suspended; --bdev-freeze=no does without writing", err)
+			}
+		}
 		r.setSuspend(true)
 		return r.do(ctx, &replication.Command{Kind: replication.CmdSuspendIO, Vol: int(v.number)})
 	})
@@ -385,6 +391,7 @@ func (n *Node) ResumeIO(ctx context.Context, minor uint32) control.Result {
 		res := r.do(ctx, &replication.Command{Kind: replication.CmdResumeIO, Vol: int(v.number)})
 		if res.Succeeded() {
 			r.setSuspend(false)
+			r.thaw()
 		}
 		return res
 	})

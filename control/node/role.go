@@ -128,6 +128,9 @@ func (r *resource) demoteAgain(ctx context.Context, why error, made []*volume, w
 // of those that it made.
 func (r *resource) showDisks(ctx context.Context) (shown []*volume, err error) {
 	for _, v := range r.volumeList() {
+		if err := r.dropBlank(ctx, v); err != nil {
+			return shown, err
+		}
 		if v.dev != nil {
 			continue
 		}
@@ -177,6 +180,7 @@ func (r *resource) demoteForced(ctx context.Context) control.Result {
 	if !res.Succeeded() {
 		return res
 	}
+	r.thaw()
 	if unwritten != nil {
 		r.log.Warn().Err(unwritten).Msg("secondary --force: given up")
 		res.Info = append(res.Info, "given up: "+unwritten.Error())

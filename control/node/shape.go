@@ -41,6 +41,9 @@ func (r *resource) dropMisfit(ctx context.Context, v *volume) error {
 	if err := r.updateSize(ctx, v); err != nil {
 		return err
 	}
+	if v.dev.blank() {
+		return r.dropBlank(ctx, v)
+	}
 	st, err := r.deviceStatus(v)
 	if err != nil || v.dev.shape.serves(r.shapeFor(v, st)) || r.n.uses([]*resource{r})[v.minor].Open {
 		return nil
@@ -58,7 +61,7 @@ func (r *resource) devicesFit() bool {
 	defer r.mu.Unlock()
 	for _, v := range r.volumes {
 		for _, st := range s.Devices {
-			if st.Vol != int(v.number) || st.Size == 0 || v.dev == nil || v.dev.shape == (shape{}) {
+			if st.Vol != int(v.number) || st.Size == 0 || v.dev == nil || v.dev.shape.Size == 0 {
 				continue
 			}
 			if has := v.dev.shape; has.Size > st.Size || has.LogicalBlock < st.Limits.LogicalBlock {

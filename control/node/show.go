@@ -36,7 +36,7 @@ func (r *resource) prepare(ctx context.Context, v *volume) error {
 		return err
 	}
 	r.pin(v, r.isPrimary() && !ctl.CanResize())
-	st, err := r.deviceStatus(v)
+	st, err := r.showable(v)
 	if err != nil {
 		r.pin(v, false)
 		return err

@@ -72,10 +72,13 @@ func isClosed(c <-chan struct{}) bool {
 // keepDevices gives each volume that has a size a device that fits it, and logs what is new of
 // why it can't. The caller has the turn.
 func (r *resource) keepDevices(ctx context.Context) error {
+	if !r.isPrimary() {
+		r.thaw()
+	}
 	var errs []error
 	for _, v := range r.volumeList() {
 		errs = appendError(errs, r.dropMisfit(ctx, v))
-		if _, err := r.deviceStatus(v); v.dev == nil && err == nil {
+		if _, err := r.showable(v); v.dev == nil && err == nil {
 			errs = appendError(errs, r.show(ctx, v))
 			r.accepted()
 		}

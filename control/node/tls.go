@@ -15,7 +15,7 @@ func checkTLS(o *control.NetConf) control.Result {
 	}
 	err := ktls.Available()
 	if err == nil {
-		_, err = ktls.Load(ktls.ConfigFiles...)
+		_, err = ktls.Load(tlsKeys(o), ktls.ConfigFiles...)
 	}
 	if err != nil {
 		return control.Fail(genl.ErrInvalidRequest, "'tls yes': %v", err)
@@ -23,12 +23,16 @@ func checkTLS(o *control.NetConf) control.Result {
 	return control.OK()
 }
 
+func tlsKeys(o *control.NetConf) ktls.Keys {
+	return ktls.Keys{Ring: o.TLSKeyring, Certificate: o.TLSCertificate, Private: o.TLSPrivkey}
+}
+
 // switchTLS takes over the option tls, unless there are streams that were made by the old one.
 func (r *resource) switchTLS(c *connection, o *control.NetConf) control.Result {
-	if o.TLS == c.net.TLS {
+	if o.TLS == c.net.TLS && tlsKeys(o) == tlsKeys(&c.net) {
 		return control.OK()
 	}
-	if res := checkTLS(o); !res.Succeeded() {
+	if res := checkTLS(o); !res.Succeeded() || o.TLS == c.net.TLS {
 		return res
 	}
 	alone := r.standsAlone(uint8(c.peer))

@@ -24,7 +24,7 @@ type role struct {
 }
 
 // Load reads the first of some configuration files of tlshd that is there, and what it names.
-func Load(files ...string) (*Credentials, error) {
+func Load(keys Keys, files ...string) (*Credentials, error) {
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -36,7 +36,7 @@ func Load(files ...string) (*Credentials, error) {
 		var cr Credentials
 		for i, r := range []*role{&cr.client, &cr.server} {
 			title := []string{"[authenticate.client]", "[authenticate.server]"}[i]
-			if err := r.load(section(string(text), title)); err != nil {
+			if err := r.load(keys, section(string(text), title)); err != nil {
 				return nil, fmt.Errorf("%s, %s: %w", file, title, err)
 			}
 		}
@@ -59,13 +59,9 @@ func section(text, title string) map[string]string {
 	return values
 }
 
-func (r *role) load(conf map[string]string) (err error) {
-	certificate, key := conf["x509.certificate"], conf["x509.private_key"]
-	if certificate == "" || key == "" {
-		return errors.New("set x509.certificate and x509.private_key")
-	}
-	if r.own, err = tls.LoadX509KeyPair(certificate, key); err != nil {
-		return fmt.Errorf("load %s with %s: %w", certificate, key, err)
+func (r *role) load(keys Keys, conf map[string]string) (err error) {
+	if r.own, err = keys.own(conf); err != nil {
+		return err
 	}
 	roots, err := readPEM(conf["x509.truststore"], "CERTIFICATE", x509.ParseCertificate)
 	if err != nil {

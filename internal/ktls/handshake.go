@@ -12,6 +12,7 @@ import (
 
 // Options are what a connection is encrypted by.
 type Options struct {
+	Keys    Keys          // for Load
 	Files   []string      // for Load
 	Peer    string        // the name in its certificate
 	Timeout time.Duration // of a handshake

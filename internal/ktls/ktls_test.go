@@ -33,7 +33,7 @@ func meet(t *testing.T, ours, theirs string, server bool) (net.Conn, *session, e
 	t.Cleanup(func() { a.Close() })
 	conf := &tls.Config{InsecureSkipVerify: true, ClientAuth: tls.RequireAnyClientCert}
 	if theirs != "" {
-		conf.Certificates = []tls.Certificate{must(Load(theirs)).client.own}
+		conf.Certificates = []tls.Certificate{must(Load(Keys{}, theirs)).client.own}
 	}
 	peer := tls.Server(b, conf)
 	if server {
@@ -43,7 +43,7 @@ func meet(t *testing.T, ours, theirs string, server bool) (net.Conn, *session, e
 		defer b.Close()
 		peer.Write([]byte("hello"))
 	}()
-	k, err := must(Load(ours)).handshake(a, "beta", server)
+	k, err := must(Load(Keys{}, ours)).handshake(a, "beta", server)
 	return a, k, err
 }
 
@@ -98,12 +98,12 @@ func TestLoad(t *testing.T) {
 	for _, name := range []string{"tlshd.conf", "truststore", "crl", "certificate", "private_key"} {
 		for _, spoil := range []func(string) error{os.Remove, func(f string) error { return os.Truncate(f, 0) }} {
 			conf := ca.Node("alpha", ca)
-			must(Load(conf+".not", conf))
+			must(Load(Keys{}, conf+".not", conf))
 			file := filepath.Join(filepath.Dir(conf), name)
 			if err := spoil(file); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := Load(conf); err == nil || !strings.Contains(err.Error(), file) {
+			if _, err := Load(Keys{}, conf); err == nil || !strings.Contains(err.Error(), file) {
 				t.Errorf("without %s: %v", name, err)
 			}
 		}

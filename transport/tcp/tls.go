@@ -13,7 +13,7 @@ import (
 // Certificates are read each time: they may have been renewed.
 func (a *attempt) secure(ctx context.Context) error {
 	o := a.p.TLS
-	credentials, err := ktls.Load(o.Files...)
+	credentials, err := ktls.Load(o.Keys, o.Files...)
 	if err != nil {
 		return fmt.Errorf("TLS: %w", err)
 	}

@@ -6,6 +6,9 @@ import (
 	"net"
 	"os"
 	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Gate decides whether a client may use the export; its error is what the client is told. It
@@ -25,7 +28,9 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 	}
 	var err error
 	if s.gate != nil {
+		ctx, stop := whileConnected(ctx, c)
 		err = s.gate(ctx, *who)
+		stop()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,6 +44,30 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 		err = os.ErrDeadlineExceeded
 	}
 	return nil, err
+}
+
+// hangUpInterval is how often it is looked whether a client at the gate has gone. To wait for
+// that would take the connection's deadline, which is the server's.
+const hangUpInterval = 50 * time.Millisecond
+
+// whileConnected is a context that ends when the client has hung up.
+func whileConnected(ctx context.Context, c *net.UnixConn) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	look := func(fd uintptr) {
+		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 0); n > 0 {
+			cancel()
+		}
+	}
+	go func() {
+		for raw, err := c.SyscallConn(); err == nil; err = raw.Control(look) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(hangUpInterval):
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 func (s *Server) note(who *Client) bool {

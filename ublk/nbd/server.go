@@ -218,6 +218,9 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	defer cancel()
 	h.c, h.admit = c, func(readOnly bool) (err error) {
 		who, err = s.admit(ctx, c, readOnly)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		h.e.Size = s.e.Size // the gate may have waited for one
 		return err
 	}
 	s.mu.Lock()

@@ -181,12 +181,12 @@ var netOptions = in(SectionNet, GroupNet,
 		says("Reads may go to this peer."),
 	done(boolean("tls", "no", nc(38, "tls", 1))).
 		says("The connection is encrypted, with the certificates that /etc/tlshd.conf names."),
-	text("tls-keyring", "", nc(41, "tls_keyring", 32)).
-		says("Keyring that has the keys of tls."),
-	text("tls-privkey", "", nc(39, "tls_privkey", 32)).
-		says("Private key of tls."),
-	text("tls-certificate", "", nc(40, "tls_certificate", 32)).
-		says("Certificate of tls."),
+	done(text("tls-keyring", "", nc(41, "tls_keyring", 32))).
+		says("Keyring of the kernel that has tls-privkey and tls-certificate."),
+	done(text("tls-privkey", "", nc(39, "tls_privkey", 32))).
+		says("Key in the kernel that has the private key of tls, in DER form."),
+	done(text("tls-certificate", "", nc(40, "tls_certificate", 32))).
+		says("Key in the kernel that has the certificate of tls, in DER form."),
 	number("rdma-ctrl-rcvbuf-size", 0, 10485760, "0", UnitOne, "bytes", nc(43, "rdma_ctrl_rcvbuf_size", 32)).
 		says("Receive buffer for control packets over RDMA."),
 	number("rdma-ctrl-sndbuf-size", 0, 10485760, "0", UnitOne, "bytes", nc(44, "rdma_ctrl_sndbuf_size", 32)).

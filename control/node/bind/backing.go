@@ -3,8 +3,12 @@ package bind
 import (
 	"errors"
 	"fmt"
+	"os"
 	"unsafe"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/memory"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/disk"
@@ -164,11 +168,25 @@ func (b *Backing) words(bits unit.Bit, slots int, lock bool) ([]uint64, error) {
 	if n == 0 {
 		return nil, nil
 	}
+	if err := affordable(8 * int64(n)); err != nil {
+		return nil, err
+	}
 	mem, err := b.mem(8*n, uring.MemOptions{LockOnFault: lock, DontFork: true})
 	if err != nil {
 		return nil, fmt.Errorf("memory for the bitmap: %w", err)
 	}
 	return unsafe.Slice((*uint64)(unsafe.Pointer(&mem[0])), n), nil
+}
+
+// affordable refuses a bitmap that would call the OOM killer.
+func affordable(bytes int64) error {
+	if bytes < 1<<20 { // less than all else of a volume
+		return nil
+	}
+	if left := memory.Available(os.DirFS("/")); bytes > left {
+		return fmt.Errorf("the bitmap needs %d MiB, and %d are available: %w. Free some, or make meta data with fewer --max-peers", bytes>>20, left>>20, unix.ENOMEM)
+	}
+	return nil
 }
 
 // Disk makes the engine's disk of it.

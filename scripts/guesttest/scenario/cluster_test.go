@@ -25,6 +25,7 @@ type resource struct {
 	sizeMB   int    // of each lower disk, 64 if 0
 	kind     lab.DiskKind
 	flakey   bool     // lower disks can be told to fail
+	client   bool     // alice has no disk
 	kept     bool     // they have their meta data already
 	modules  []string // kernel modules
 	others   int      // more resources r1... with a volume each, counted after those of r0
@@ -72,7 +73,7 @@ func newCluster(t *testing.T, r resource) *cluster {
 	c.each(func(h *host) {
 		h.program = cmp.Or(r.program, "urbd")
 		h.start()
-		if !r.kept {
+		if !r.kept && (!r.client || h == c.b) {
 			h.adm("create-md", "--force", "all")
 		}
 	})
@@ -166,7 +167,11 @@ func (r *resource) config() string {
 	for i, name := range []string{"alice", "bob"} {
 		fmt.Fprintf(&b, "on %s { node-id %d; address ${%s.addr}:7789;\n", name, i, name)
 		for v := range r.volumes {
-			fmt.Fprintf(&b, "volume %d { device minor %d; disk ${%s.disk%d}; meta-disk internal; }\n", v, minor(i, v), name, v)
+			disk := fmt.Sprintf("disk ${%s.disk%d}; meta-disk internal;", name, v)
+			if r.client && i == 0 {
+				disk = "disk none;"
+			}
+			fmt.Fprintf(&b, "volume %d { device minor %d; %s }\n", v, minor(i, v), disk)
 		}
 		b.WriteString("}\n")
 	}

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -36,7 +37,19 @@ func TestWrite_TLS(t *testing.T) {
 	}
 	c.a.logged(0, "valid for carol, not bob")
 	c.a.Run("dd", "if=/dev/urandom", "of="+c.a.dev(0), "bs=1M", "seek=8", "count=1", "oflag=direct")
-	certify(c.b, c.b.Name)
+	// The right certificate comes by a keyring, and the wrong one stays in the file.
+	c.b.Shell(`ring=$(keyctl newring ring @u); for key in certificate private_key; do
+		grep -v ^- ` + filepath.Dir(ca.Node(c.b.Name, ca)) + `/$key | base64 -d | keyctl padd user $key $ring; done`)
+	if out := c.b.admFails("net-options", "--tls-privkey=certificate", "--tls-certificate=certificate", "r0"); !strings.Contains(out.Stderr, "DER form") {
+		t.Errorf("a certificate for a key: %s", out.Stderr)
+	}
+	keyed := c.r
+	keyed.net += " tls-keyring ring; tls-certificate certificate; tls-privkey private_key;"
+	c.configure(c.b, keyed)
+	c.b.adm("adjust", "r0")
+	if left := c.b.adm("-d", "adjust", "r0"); left != "" {
+		t.Errorf("adjust does not know its keys again: %s", left)
+	}
 	c.inSync()
 
 	since := len(c.a.daemon.Log())

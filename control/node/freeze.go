@@ -1,0 +1,91 @@
+package node
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/ublk"
+)
+
+// suspend-io freezes file systems first, so that a snapshot of the lower disks needs no replay of
+// a journal. Where the daemon ends meanwhile its helpers thaw, and what they write for that waits
+// for resume-io like all else.
+
+// freeze does so on all volumes or none. Where nothing can be written there is nothing to be
+// gained. The caller has the turn, as for thaw.
+func (r *resource) freeze(ctx context.Context) error {
+	if s := r.status(); !r.isPrimary() || s.SuspUser || s.SuspNoData || s.SuspFencing || s.SuspQuorum {
+		return nil
+	}
+	uses := r.n.uses([]*resource{r})
+	for _, v := range r.volumeList() {
+		if !uses[v.minor].Open || r.n.socketPath(v.minor) != "" {
+			continue
+		}
+		if err := r.freezeDisk(ctx, int(v.minor)); err != nil {
+			r.thaw()
+			return r.stalled(v, err, writeStall)
+		}
+	}
+	return nil
+}
+
+func (r *resource) freezeDisk(ctx context.Context, id int) error {
+	ctx, cancel := whileServed(ctx, r.current(), writeLimit)
+	defer cancel()
+	ctx, cancel = whileWritten(ctx, writeStall, func() (uint64, error) { return ublk.Written(id) })
+	defer cancel()
+	helper := exec.Command(r.n.cfg.Self, "freeze-disk", ublk.BlockPath(id))
+	helper.Stderr = os.Stderr
+	in, err := helper.StdinPipe()
+	if err != nil {
+		return err
+	}
+	out, err := helper.StdoutPipe()
+	if err == nil {
+		err = helper.Start()
+	}
+	if err != nil {
+		return err
+	}
+	said, ended := make(chan error, 1), make(chan struct{})
+	r.freezers = append(r.freezers, freezer{in.Close, ended})
+	go func() {
+		line, err := bufio.NewReader(out).ReadString('\n')
+		if why := strings.TrimSpace(line); why != "" {
+			err = errors.New(why)
+		}
+		said <- err
+		_ = helper.Wait() // it has logged why
+		close(ended)
+	}()
+	select {
+	case err := <-said:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// freezer is a helper that keeps the file systems of a disk frozen.
+type freezer struct {
+	dismiss func() error
+	ended   <-chan struct{}
+}
+
+// thaw waits for the helpers unless their writes hang.
+func (r *resource) thaw() {
+	for _, f := range r.freezers {
+		_ = f.dismiss() // it may be gone
+		select {
+		case <-f.ended:
+		case <-time.After(forcedStall):
+		}
+	}
+	r.freezers = nil
+}

@@ -1,0 +1,93 @@
+package ublk
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Of linux/fs.h.
+const (
+	fiFreeze = 0xc0045877
+	fiThaw   = 0xc0045878
+)
+
+// ServeFreeze is the main of a helper that freezes the file systems on the disk at path, and thaws
+// them when in ends. It reports by one line, which is empty or an error. Only the helper can be
+// relied on to thaw, so it is never killed, and keeps them from being unmounted.
+func ServeFreeze(path string, in io.Reader, out io.Writer) error {
+	signal.Ignore(unix.SIGPIPE, unix.SIGINT, unix.SIGHUP, unix.SIGTERM)
+	frozen, err := freeze(path)
+	why := ""
+	if err != nil {
+		why = err.Error()
+	}
+	_, _ = fmt.Fprintln(out, why) // who does not listen any more has ended in
+	_, err = io.Copy(io.Discard, in)
+	for _, f := range frozen {
+		if failed := unix.IoctlSetInt(int(f.Fd()), fiThaw, 0); failed != nil {
+			err = errors.Join(err, fmt.Errorf("thaw %s: %w. Try fsfreeze -u", f.Name(), failed))
+		}
+	}
+	return err
+}
+
+// freeze returns what it has frozen, also after an error.
+func freeze(path string) (frozen []*os.File, err error) {
+	devs, err := numbers(path)
+	if err != nil {
+		return nil, err
+	}
+	holders, err := processes(devs)
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range holders {
+		f := devs.openMount(h)
+		if f == nil {
+			continue
+		}
+		switch err = unix.IoctlSetInt(int(f.Fd()), fiFreeze, 0); err {
+		case nil:
+			frozen = append(frozen, f)
+			continue
+		case unix.EBUSY: // it is frozen already, by another of its mounts or by somebody else
+			err = nil
+		case unix.EOPNOTSUPP:
+			err = unix.Syncfs(int(f.Fd()))
+		}
+		if err = errors.Join(err, f.Close()); err != nil {
+			return frozen, fmt.Errorf("freeze %s, %s: %w", path, h.How, err)
+		}
+	}
+	return frozen, writeOut(path)
+}
+
+// openMount returns nil if h is no mount, or one that has gone or lies below another.
+func (d devSet) openMount(h Holder) *os.File {
+	where, mounted := strings.CutPrefix(h.How, "mounted on ")
+	if !mounted {
+		return nil
+	}
+	proc := fmt.Sprintf("/proc/%d", h.PID)
+	f, err := os.OpenFile(proc+"/root"+where, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil
+	}
+	var st unix.Statx_t
+	if unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) == nil {
+		text, _ := os.ReadFile(proc + "/mountinfo")
+		for line := range strings.Lines(string(text)) {
+			if strings.HasPrefix(line, fmt.Sprint(st.Mnt_id, " ")) && len(d.mountsIn(line)) > 0 {
+				return f
+			}
+		}
+	}
+	_ = f.Close() // it was only looked at
+	return nil
+}
