@@ -155,13 +155,10 @@ func (c *Core) maySettle(r *Request) bool {
 // complete answers ublk. It returns false if the request was started again, or
 // has to wait for the superblock.
 func (c *Core) complete(r *Request) bool {
-	if c.failIO && r.frozen {
-		r.errno = errIO
-		c.answer(r)
-		return true
-	}
-	if c.failsWithoutQuorum() && r.op != OpRead {
-		r.errno = errIO // the others may go on without it
+	if c.failIO && r.frozen || c.failsWithoutQuorum() && r.op != OpRead { // the others may go on without it
+		if r.errno = errIO; c.owed(r) {
+			c.nextEpoch()
+		}
 		c.answer(r)
 		return true
 	}

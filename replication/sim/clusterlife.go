@@ -23,8 +23,7 @@ type saga struct {
 	rose    map[*Node]uint64 // when it was promoted, by the oracle's clock
 	ousted  map[*Node]uint64 // when another node first had a write answered since
 
-	preset    uint64 // the generation of new disks, 0: none
-	migrating bool   // two Primaries are meant
+	preset uint64 // the generation of new disks, 0: none
 }
 
 const (

@@ -17,7 +17,7 @@ func (v *Volume) calm() bool {
 		return false
 	}
 	n, o := v.n, v.other()
-	return !n.w.localFlush && n.w.truths == nil && n.net.Protocol == replication.ProtocolC && o.n.Core != nil &&
+	return !n.w.localFlush && !n.w.migrating && n.w.truths == nil && n.net.Protocol == replication.ProtocolC && o.n.Core != nil &&
 		v.Repl() == state.Established && o.Repl() == state.Established && v.Disk() == state.UpToDate && o.Disk() == state.UpToDate
 }
 

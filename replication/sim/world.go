@@ -31,6 +31,7 @@ type World struct {
 	requests   int    // of applications
 	changes    uint64 // of states
 	localFlush bool
+	migrating  bool // two nodes of a cluster are meant to be Primary: a flush is of its own node's writes
 	quiet      bool // nobody reads the trace
 	policies   bool // after-split-brain policies decide too
 	Cover      Coverage
