@@ -375,7 +375,9 @@ func (c *Core) writeBitmaps(then func()) {
 	}
 	for _, d := range c.vols {
 		if d.attached() {
-			left++
+			if left++; d.place.writers != 0 {
+				d.meta.syncData(nil) // the other Primary's flushes are not of our writes
+			}
 			d.meta.writeBitmap(done)
 		}
 	}

@@ -16,6 +16,7 @@ type Cluster struct {
 	Apart map[[2]uint8]bool // nodes without a connection between them, the lower id first
 
 	clients  nodes.Set      // that are meant to have no disk
+	upper    *Node          // if set, it uses the upper half of a volume, and others the lower
 	resuming map[*Node]bool // its applications wait for a new engine to be Primary
 }
 
@@ -189,6 +190,11 @@ func (c *Cluster) request(v *Volume) *operation {
 		op = replication.OpWriteZeroes
 	}
 	at := unit.Sector(c.rng.Intn(int(c.Conf.Sectors) - n))
+	if half := c.Conf.Sectors / 2; c.upper != nil {
+		if at %= half - unit.Sector(n); v.n == c.upper {
+			at += half
+		}
+	}
 	return v.Submit(op, at, n, flushes && op == replication.OpWrite && c.rng.Chance(0.1), nil)
 }
 

@@ -85,14 +85,16 @@ func (s *saga) migrate(to *Node) {
 	if s.Run(11 * Second); !s.spare(to) { // no loss is yet to be noticed
 		return
 	}
-	s.migrating = true
+	if s.migrating = true; s.client(to) || s.client(all[0]) {
+		s.upper = to // a node without a disk hears of no conflict
+	}
 	s.applications()
 	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {
 		s.Cover["two Primaries"]++
 		s.bothWork(all[0], to)
 		s.Do(all[0], replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
 	}
-	s.migrating = false
+	s.migrating, s.upper = false, nil
 }
 
 func (s *saga) bothWork(from, to *Node) {
