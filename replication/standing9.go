@@ -31,7 +31,7 @@ func (p *PeerDevice) mine() standing.Standing {
 		standing.Lone.If(d.c.peersConfigured() == 1 && len(d.unconfigured()) == 0) | standing.Patient.If(p.patient()) |
 		standing.Returns.If(pl.leads && d.c.handed) |
 		standing.Declines.If(w.failed || pl.writers != d.leaders() ||
-			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && p != d.directLeader())
+			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && (p != d.directLeader() || !from.repl.Syncing()))
 	return s
 }
 
