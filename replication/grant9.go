@@ -269,7 +269,9 @@ func (c *Core) make9(m *twopc.Message) {
 		}
 		c.of9(n, m.Change.Volume, func(p *PeerDevice) {
 			p.mayBegin9(w.kind == wantFullSyncSource)
-			p.grant(w)
+			if rv := p.grant(w); !rv.OK() && (w.kind == wantFullSyncSource || w.kind == wantFullSyncTarget) && !c.cluster.is {
+				n.fail(state.NetworkFailure, "a resync that was agreed on can't begin here: connecting anew")
+			}
 		})
 	}
 }

@@ -167,6 +167,7 @@ func (n *Connection) joined() {
 			n.fail(state.ProtocolError, err.Error())
 		}
 	})
+	n.peerDiscard = false // of this meeting alone: it would turn a later resync round
 	n.tellRole()
 	if c.cluster.is && n.usable() {
 		n.discardOnce, n.refused = false, false

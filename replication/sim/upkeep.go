@@ -32,7 +32,7 @@ func (n *Node) provision(gen uint64) {
 		v.disk.wipe()
 		if v.CreateMD(md.V09); gen != 0 {
 			v.editMD(func(s *md.Superblock) {
-				s.CurrentUUID, s.Flags = gen+2*uint64(v.num), s.Flags|md.Consistent|md.WasUpToDate
+				s.CurrentUUID, s.Flags = gen+uint64(v.num)<<48, s.Flags|md.Consistent|md.WasUpToDate
 			})
 		}
 	}
