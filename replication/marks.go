@@ -79,11 +79,16 @@ func (p *PeerDevice) markThirdsAhead() {
 func (p *PeerDevice) thirdsKnow(r *peerReq) bool {
 	d := p.dev
 	if p.markThirds(r.sector, r.sectors()) > 0 && !(r.inAL && d.place.writers != 0) {
-		d.place.marks++
-		d.meta.writeBitmap(nil)
-		d.meta.sync(func(bool) { d.place.marks-- })
+		d.saveMarks()
 	}
 	return d.place.marks == 0
+}
+
+// saveMarks has the bitmap written before any further block of a resync.
+func (d *Device) saveMarks() {
+	d.place.marks++
+	d.meta.writeBitmap(nil)
+	d.meta.sync(func(bool) { d.place.marks, d.c.kick = d.place.marks-1, true })
 }
 
 // lacked notes that a peer did not get a write, the one that brought us to position at.

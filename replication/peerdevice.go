@@ -136,6 +136,7 @@ type resync struct {
 	through   bool       // target in a cluster: nothing is left to ask for
 	withheld  withheld   // source
 	logged    bool       // target: it has bits that are not on disk, so its writes go through the activity log
+	unsaved   bool       // target: it has such bits, which are written before the next block
 	started   int64
 	pausedAt  int64
 	paused    int64

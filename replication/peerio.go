@@ -88,7 +88,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
 		return false
 	}
-	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.cluster.is || d.absent != 0) && !r.p.thirdsKnow(r) {
+	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.cluster.is || d.absent != 0 || d.place.marks > 0) && !r.p.thirdsKnow(r) {
 		return false
 	}
 	if d.local++; r.mergeable() {

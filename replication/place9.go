@@ -42,7 +42,7 @@ type place struct {
 	closed bool // requests wait until the peers have said whether they follow
 	turn   turn
 	asked  int64 // when the peers were last asked, Event.Now
-	marks  int   // bits for third nodes are on their way to the disk: a resync writes nothing
+	marks  int   // bits are on their way to the disk: a resync writes nothing
 }
 
 // turn is how far the beginning of a generation is.

@@ -313,7 +313,10 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))
 	if w := p.words(); p.repl.Syncing() && w.hears && w.heard.Writers == p.conn.node() {
 		p.rs.logged = true // no answer is older: see withholds
-	} else if c.cluster.is {
+		return nil
+	}
+	p.rs.unsaved = p.rs.unsaved || p.conn.nine() && p.conn.role == state.Primary
+	if c.cluster.is {
 		p.spoil(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
 	}
 	return nil

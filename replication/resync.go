@@ -201,6 +201,10 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	s.sectIn += uint64(r.sectors())
 	s.sectOut -= uint64(r.sectors())
 	p.recvSect += uint64(r.sectors())
+	if s.unsaved { // the source clears its own at our ack, and our disk's cache may lose the block
+		s.unsaved = false
+		d.saveMarks()
+	}
 	if c.cluster.is {
 		p.words().needs = p.words().heard.Stamp.At
 	}

@@ -166,6 +166,7 @@ func (s *saga) repair() {
 		}
 		s.demoteRivals()
 		s.attachAll()
+		s.giveUpVolumes()
 		s.connectAll(s.loses)
 		s.resumeAll()
 	}
@@ -200,10 +201,7 @@ func (s *saga) passed(v *Volume) bool {
 
 // loses tells whether n has to discard its data when it connects to o.
 func (s *saga) loses(n, o *Node) bool {
-	whole := func(x *Node) bool {
-		return !slices.ContainsFunc(x.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
-	}
-	winner := slices.IndexFunc(s.Nodes, whole)
+	winner := slices.IndexFunc(s.Nodes, s.whole)
 	if winner < 0 {
 		return false
 	}
@@ -211,4 +209,23 @@ func (s *saga) loses(n, o *Node) bool {
 		return slices.ContainsFunc(a.vols, func(v *Volume) bool { return s.descent.forked(v.gen(), b.vols[v.num].gen()) })
 	}
 	return forked(n, s.Nodes[winner]) && forked(n, o) && !forked(o, s.Nodes[winner])
+}
+
+// whole tells whether a node has all that was answered, in each volume.
+func (s *saga) whole(n *Node) bool {
+	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
+}
+
+// giveUpVolumes ends split brain volume by volume, where no node can win in all.
+func (s *saga) giveUpVolumes() {
+	if s.Conf.Volumes == 1 || slices.ContainsFunc(s.Nodes, s.whole) {
+		return
+	}
+	for _, n := range s.Nodes {
+		for _, v := range n.vols {
+			if s.descent.forked(v.gen(), s.descent.truth[v.num]) {
+				s.Try(n, replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)})
+			}
+		}
+	}
 }
