@@ -43,7 +43,7 @@ func (s *sendQueue) fillChunk() {
 func (c *cutter) choose(stream wire.Stream) (best *lane) {
 	least := math.MaxInt
 	for _, n := range c.spread.lanes {
-		if n.leaving {
+		if n.leaving || best != nil && !n.Settled() { // a chunk that waits there holds up all
 			continue
 		}
 		if stream == wire.Control || len(c.spread.lanes) == 1 {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urbd/urbd/internal/route"
@@ -25,13 +26,17 @@ func (s Sockets) close() error { return errors.Join(unix.Close(s[0]), unix.Close
 type Lane struct {
 	Sockets Sockets
 
-	path   route.Path
-	wanted context.Context
-	gone   chan struct{}
+	path    route.Path
+	wanted  context.Context
+	gone    chan struct{}
+	settled atomic.Bool
 }
 
 // Wanted is false once the path was removed.
 func (l *Lane) Wanted() bool { return l.wanted.Err() == nil }
+
+// Settled tells whether the peer, too, will have taken the lane into use by now.
+func (l *Lane) Settled() bool { return l.settled.Load() }
 
 // Options are what a connection with lanes needs more.
 type Options struct {
@@ -43,7 +48,8 @@ type Options struct {
 type Config struct {
 	Path           route.Path // of the handshake
 	Sockets        Sockets
-	Sent, Received uint32 // chunks of the data stream so far
+	Sent, Received uint32        // chunks of the data stream so far
+	Settle         time.Duration // until a lane is Settled
 
 	// Join connects one more path. It fails only with the end of ctx.
 	Join func(context.Context, route.Path) (Sockets, error)
@@ -122,9 +128,11 @@ func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets) *Lane {
 		_ = s.close() // the peer sees that
 		return nil
 	}
-	b.lanes[i] = &Lane{s, path, wanted, make(chan struct{})}
+	l := &Lane{Sockets: s, path: path, wanted: wanted, gone: make(chan struct{})}
+	time.AfterFunc(b.Settle, func() { l.settled.Store(true) })
+	b.lanes[i] = l
 	b.ring()
-	return b.lanes[i]
+	return l
 }
 
 func (b *Bundle) ring() {

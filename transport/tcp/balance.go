@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -39,6 +40,15 @@ func (a *attempt) follow(chunked bool) error {
 	a.close()
 	a.chunked, a.dialed = chunked, false
 	return nil
+}
+
+// prefers tells whether a path is to take the place of the one that is begun. DRBD connects all at
+// once, and would lead us from one to the other; both ends see the same order.
+func (a *attempt) prefers(path route.Path) bool {
+	lower := func(p route.Path) netip.AddrPort {
+		return slices.MinFunc([]netip.AddrPort{p.Local, p.Remote}, netip.AddrPort.Compare)
+	}
+	return lower(path).Compare(lower(a.path)) <= 0
 }
 
 // chunks is the data stream during the handshake.
@@ -96,7 +106,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 	res.Lanes, err = lanes.New(lanes.Config{
 		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Sent: a.chunks.sent, Received: a.chunks.received,
 		Join:    func(ctx context.Context, path route.Path) (lanes.Sockets, error) { return c.join(ctx, p, path) },
-		Changed: p.Balance.Changed,
+		Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
 	})
 	if err == nil {
 		res.Lanes.Want(p.Paths)

@@ -301,6 +301,13 @@ func (a *attempt) yields() bool {
 func (a *attempt) sort(ctx context.Context, s socket) (crossed bool) {
 	code, err := a.receiveFirst(ctx, s.conn)
 	a.check()
+	if err == nil && a.chunked && a.begun() && !s.path.Alike(a.path) {
+		if !a.prefers(s.path) {
+			_ = s.conn.Close() // that path joins later
+			return false
+		}
+		a.moveTo(s.path)
+	}
 	switch {
 	case err == nil && code == wire.PInitialData:
 		a.dialed = false
