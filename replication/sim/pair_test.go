@@ -227,6 +227,7 @@ var fullRegressions = []struct {
 	{Options{Seed: 500268, Level: 124}, "the survivor of a Primary was the source of writes that a power cut then took from it"},
 	{Options{Seed: 9900001240, Level: 124}, "a commit came after its time-out, and the source waited for good"},
 	{Options{Seed: 9900001709, Level: 124}, "a power cut took a block from a target whose bit it had heard of after it wrote its bitmap"},
+	{Options{Seed: 9900003062, Level: 124}, "a resync that ended split brain broke off, and its target was to be the source"},
 	{Options{Seed: 9900001267, Level: 124}, "discard-my-data of long ago made a source of a volume that was made anew"},
 	{Options{Seed: 9810003065}, "a node whose engine resumed as Primary took itself for a Secondary when the source of new space was chosen: both disks were Outdated"},
 	{Options{Seed: 9810000078}, "a resize was never answered, since its volume was removed"},

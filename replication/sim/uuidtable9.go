@@ -145,7 +145,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 	switch {
 	case hg == hgUnrelated:
 		return hg, rule, false
-	case a.disk != b.disk && (failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent) || hg == hgEqual && one):
+	case a.disk != b.disk && (failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent) || one): // between ours, whatever the generations
 		hg = hgSource
 		if a.disk < b.disk {
 			hg = -hgSource

@@ -274,6 +274,10 @@ func (n *Node) end(now int64, m Message) {
 	if t == nil || t.ID != m.ID || t.Initiator == n.Self {
 		return
 	}
+	if !t.answered && t.parents&(t.parents-1) != 0 { // one that lost the initiator ends it, and others wait for us
+		t.result.Kind = Retry
+		n.report()
+	}
 	m.Change = t.Change // it is told once, when it is prepared
 	next := m
 	next.Reach &^= nodes.Of(n.Self) | t.asked

@@ -49,18 +49,23 @@ func (l *Link) byDisks(v Verdict, mine, theirs state.Disk) (s Strategy, decided 
 	one := (mine == state.Inconsistent) != (theirs == state.Inconsistent)
 	usable := min(mine, theirs) >= state.Inconsistent && theirs != state.DUnknown
 	open := v.Strategy == SourceIfFailed || v.Strategy == TargetIfFailed
+	source := SourceUseBitmap
 	switch {
 	case !usable || mine == theirs:
 		return v.Strategy, false
+	case l.Ours && one && v.Strategy != Unrelated: // as at level 101, whatever the generations
+		if v.Strategy == SplitBrain || results[v.Strategy].IsFull() {
+			source = SourceSetBitmap
+		}
 	case l.Version < 119 && one && (v.Rule == "both-off" || v.Strategy == NoSync):
 	case l.Version >= 119 && (open || v.Strategy == NoSync && one):
 	default:
 		return v.Strategy, false
 	}
 	if mine > theirs {
-		return SourceUseBitmap, true
+		return source, true
 	}
-	return TargetUseBitmap, true
+	return source.Mirror(), true
 }
 
 // discards reverses a resync from the node that is to discard its data, if the other has any.
