@@ -189,6 +189,8 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	c.of9(n, m.Change.Volume, func(p *PeerDevice) {
 		if !p.mayGrant(w).OK() {
 			v.Kind = twopc.No
+		} else if w.kind == wantFullSyncSource && !n.ours() {
+			p.lastConn = uint8(state.Established) // what it says from here on is of this resync
 		}
 	})
 	return v
@@ -268,7 +270,10 @@ func (c *Core) make9(m *twopc.Message) {
 			n.takeRole(state.Role(wire.StateWord(m.Change.Value).Role()))
 		}
 		c.of9(n, m.Change.Volume, func(p *PeerDevice) {
-			p.mayBegin9(w.kind == wantFullSyncSource)
+			said := p.lastConn
+			if p.mayBegin9(w.kind == wantFullSyncSource); !n.ours() {
+				p.lastConn = said // a kernel may tell that it has begun ahead of its commit
+			}
 			if rv := p.grant(w); !rv.OK() && (w.kind == wantFullSyncSource || w.kind == wantFullSyncTarget) && !c.cluster.is {
 				n.fail(state.NetworkFailure, "a resync that was agreed on can't begin here: connecting anew")
 			}
