@@ -10,6 +10,10 @@ import (
 // SS_UNKNOWN_ERROR when the connection went before there was one. The wishes of a
 // connection are sent one after the other.
 func (c *Core) agree(n *Connection, p *PeerDevice, w wish, then func(state.RV)) {
+	if w.kind == wantPrimary && !w.raises && c.resuming && n.ourPair() && n.role == state.Secondary {
+		then(state.SSSuccess) // it agreed when we connected, and may be at the handler of a resync now
+		return
+	}
 	if n.nine() && w.kind == wantPrimary {
 		c.agreeOnRole9(n, p, w, then)
 		return

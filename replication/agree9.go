@@ -106,22 +106,6 @@ func (c *Core) lost9(conn ConnIndex) {
 	c.kick = true
 }
 
-// timer9 has transactions given up that take too long; it returns when it wants to look again.
-func (c *Core) timer9() int64 {
-	t := &c.nine.two
-	if at := t.Next(); at != 0 && c.now >= at {
-		initiator := c.connOf(uint8(t.Tally().Initiator))
-		if c.transactions().Tick(c.now) {
-			if initiator != nil && initiator.usable() && !c.cluster.is { // it may yet make the change, alone
-				initiator.fail(state.Timeout, "the peer did not tell how its change has ended: connecting anew")
-			}
-			c.out.Trace = append(c.out.Trace, Transition{Kind: StTimedOut, Vol: -1, Conn: -1, Why: "twopc-timeout"})
-		}
-		c.kick = true
-	}
-	return t.Next()
-}
-
 // weakBeside are the nodes that lack what we write as Primary, once we are connected to one more; none
 // if we have no data to write to.
 func (c *Core) weakBeside(node int) nodes.Set {

@@ -118,7 +118,7 @@ func (d *Device) seekSource() {
 func (p *PeerDevice) keepSource() {
 	w := p.words()
 	switch {
-	case p.repl == state.WFBitMapT && !w.replied && !p.takes():
+	case p.repl == state.WFBitMapT && !w.replied && (!p.takes() || state.Repl(p.lastConn) == state.Ahead):
 		p.moveTo(state.Established, "no resync from this peer")
 	case !p.repl.Syncing():
 	case !p.serves():

@@ -367,6 +367,11 @@ func (c *Core) giveUpResuming(cmd *Command) {
 
 // writeBitmaps has all bitmaps written; then is called when they are.
 func (c *Core) writeBitmaps(then func()) {
+	for _, d := range c.vols {
+		if d.attached() && d.place.writers != 0 {
+			d.meta.syncData(nil) // the other Primary's flushes are not of our writes
+		}
+	}
 	left := 1
 	done := func(bool) {
 		if left--; left == 0 {
@@ -375,9 +380,7 @@ func (c *Core) writeBitmaps(then func()) {
 	}
 	for _, d := range c.vols {
 		if d.attached() {
-			if left++; d.place.writers != 0 {
-				d.meta.syncData(nil) // the other Primary's flushes are not of our writes
-			}
+			left++
 			d.meta.writeBitmap(done)
 		}
 	}

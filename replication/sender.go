@@ -27,7 +27,8 @@ func (p *PeerDevice) sendReadRequest(r *Request) {
 
 // sendOutOfSync tells the peer what it does not get. Mirrors w_send_out_of_sync.
 func (p *PeerDevice) sendOutOfSync(r *Request) {
-	if p.setOutOfSync(r.sector, r.sectors()) == 0 {
+	shared := !p.dev.c.cluster.is || p.repl == state.WFBitMapS // in a cluster a bit may be of a resync with a third
+	if p.setOutOfSync(r.sector, r.sectors()) == 0 && shared {
 		return // the bitmap that is exchanged, or was, has it
 	}
 	if !p.dev.c.cluster.is { // there the epoch goes on for others, and this peer may get more of it
