@@ -63,7 +63,8 @@ func resyncAdvice(r *control.Resource, c *control.Connection) string {
 		case info.SuspDependency != 0:
 			return fmt.Sprintf("the resync with %s waits for that of another resource (resync-after)", c.Net.Name)
 		case info.ReplState == genl.Established && info.DiskState == genl.UpToDate && pd.Stats.OutOfSync != 0:
-			return fmt.Sprintf("%d KiB differ on %s. To synchronise them: urbdadm disconnect %[3]s, then connect", pd.Stats.OutOfSync/2, c.Net.Name, r.Name)
+			return fmt.Sprintf("%d KiB differ on %s. To synchronise them: urbdadm disconnect %[3]s, then connect; "+
+				"beside DRBD 9 or in a cluster: invalidate --reset-bitmap=no where the data are wrong", pd.Stats.OutOfSync/2, c.Net.Name, r.Name)
 		}
 	}
 	return ""

@@ -14,3 +14,17 @@ func BenchmarkLife(b *testing.B) {
 		})
 	}
 }
+
+func TestClusterRegressions(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		2495:    "writes that failed for want of quorum left their epoch open",
+		5671:    "a Primary was invalidated while it alone had the new generation",
+		7501551: "a transaction that one neighbour ended was never answered to the others",
+		7602628: "a target waited for the offer of a Primary that had gone Ahead",
+		7603477: "a write was not told since its bit was set, by a resync with a third node",
+	} {
+		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
+		}
+	}
+}

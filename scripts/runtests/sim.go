@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "fcd75c6876d91990"
-	lives9Digest  = "76ecaf0016339cf2"
-	clusterDigest = "ddb08cf9ebb8815f"
+	livesDigest   = "8f4f2be6b74dccb6"
+	lives9Digest  = "7c51c146b6bcd07a"
+	clusterDigest = "bd8e5dd6b57bc06a"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
