@@ -124,6 +124,7 @@ func (c *Core) onConnDown(ev *Event) {
 			d.meta.sync(nil)
 		}
 	}
+	c.considerCluster() // quorum may have been set at level 101
 	n.disconnected()
 	n.lifeAfter()
 }

@@ -90,6 +90,7 @@ func (d *Device) choose() bool {
 	if pl.turn == turnTells || pl.leads && pl.stamp.Same(best.Stamp) && d.ids.MayExpose(best.Gen) {
 		return false
 	}
+	d.forgetAcks() // they may be of a peer that is gone, and had more
 	d.ids.Expose(best.Gen)
 	d.name(best.Stamp)
 	return true

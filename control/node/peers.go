@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/urbd/urbd/control/node/bind"
@@ -18,6 +19,15 @@ func (r *resource) peers() engine.Peers {
 	return &peers{&bind.TCP{Options: transport.Options{Lock: true}}, r}
 }
 
+// features are those that we offer a peer.
+func (r *resource) features(p *plan) uint32 {
+	const all = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
+	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") == "124" || r.status().Cluster {
+		return all
+	}
+	return all | wire.FFPair
+}
+
 // dialParams says how to reach a peer, in the transport's words.
 func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	tenth := func(n uint32) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
@@ -31,7 +41,7 @@ func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
 		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, TLS: tls,
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
-		MinVersion: 100, MaxVersion: 124, Features: wire.Features84 | wire.FF2PCV2 | wire.FFStanding,
+		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) { r.notConnected(peer, err.Error()) },
 		Log:     r.log.With().Uint8("peer_node_id", peer).Logger(),

@@ -21,6 +21,7 @@ func TestClusterRegressions(t *testing.T) {
 		5671:    "a Primary was invalidated while it alone had the new generation",
 		7501551: "a transaction that one neighbour ended was never answered to the others",
 		7602628: "a target waited for the offer of a Primary that had gone Ahead",
+		7705232: "a write was answered by the ack of a lost peer, after the Primary had taken another's data",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A pair gets a third node while its Primary works.
+// A pair, which speaks level 101, gets a third node while its Primary works.
 func TestThirdNode(t *testing.T) {
 	all := []string{"alpha", "beta", "gamma"}
 	c := New(t, Options{Nodes: all, DiskMB: 16, Down: true})
@@ -15,6 +15,9 @@ func TestThirdNode(t *testing.T) {
 	b.Run("urbdadm", "up", Resource)
 	a.Run("urbdadm", "primary", "--force", Resource)
 	a.Await("equal disks", (*Status).Synced)
+	if log := a.Daemon().Log(); !strings.Contains(log, "version=101") || strings.Contains(log, "version=124") {
+		t.Fatalf("the pair does not speak level 101:\n%s", log)
+	}
 	var load Load
 	load.Start(a, Minor(0, 0), 1)
 	load.Await(t)
@@ -26,7 +29,4 @@ func TestThirdNode(t *testing.T) {
 	load.End(t)
 	c.InSync()
 	c.Compare(&load, a, Minor(0, 0))
-	if log := a.Daemon().Log(); strings.Count(log, "version=124") != 2 {
-		t.Errorf("not one handshake at level 124 with each peer:\n%s", log)
-	}
 }

@@ -80,6 +80,9 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			p.MinVersion, p.MaxVersion, f.ProtocolMin, high)
 	}
 	l := wire.Level{Version: min(p.MaxVersion, high), Features: p.Features & f.Flags}
+	if l.Has(wire.FFPair) {
+		l.Version = min(l.Version, level84)
+	}
 	if l.Version <= level84 {
 		l.Features &= wire.Features84
 	}

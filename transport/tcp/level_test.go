@@ -13,13 +13,14 @@ func TestLevelOfPair(t *testing.T) {
 		"8.4":                  {86, 101, wire.Features84, 101, wire.Features84},
 		"9.0":                  {86, 117, wire.Features84, 101, wire.Features84},
 		"9.3":                  {118, 124, 0x3ff, 124, wire.Features84 | wire.FF2PCV2},
+		"ours, of a pair":      {100, 124, ours | wire.FFPair, 101, wire.Features84},
 		"ours, released":       {100, 101, wire.Features84, 101, wire.Features84},
 		"ours, other node-ids": {100, 124, ours, 101, wire.Features84},
 		"ours":                 {100, 124, ours, 124, ours},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := quick(t)
-			a.MinVersion, a.MaxVersion, a.Features = 100, 124, ours
+			a.MinVersion, a.MaxVersion, a.Features = 100, 124, ours|wire.FFPair
 			b.MinVersion, b.MaxVersion, b.Features = peer.min, peer.max, peer.features
 			a.NodeID, a.PeerNodeID, b.NodeID, b.PeerNodeID = 0, 1, 1, 0
 			if name == "ours, other node-ids" {
