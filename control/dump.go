@@ -14,6 +14,12 @@ type dumper struct {
 	send   func(*genl.Message) error
 }
 
+// publishing is a Backend whose events are differences of snapshots. A listener has to begin with one
+// of those: a state that came and went between two would stay with it for good.
+type publishing interface {
+	Published(name string, between func()) []Resource
+}
+
 // Dump sends the tree, or one resource of it.
 func (c *Control) Dump(_ context.Context, from netlink.Peer, m *genl.Message, send func(*genl.Message) error) error {
 	id, err := m.Context()
@@ -25,9 +31,18 @@ func (c *Control) Dump(_ context.Context, from netlink.Peer, m *genl.Message, se
 	}
 	d := &dumper{m.Command, !from.Privileged(), send}
 	last := uint32(0)
-	if c.server != nil {
-		last = c.server.LastSeq() // before the snapshot: what it includes is never seen as news
+	count := func() {
+		if c.server != nil {
+			last = c.server.LastSeq()
+		}
 	}
+	if p, ok := c.backend.(publishing); ok && m.Command == genl.CmdGetInitialState {
+		if tree := p.Published(id.ResourceName, count); len(tree) > 0 {
+			Sort(tree)
+			return d.initialState(tree, last)
+		}
+	}
+	count() // before the snapshot: what it includes is never seen as news
 	var tree []Resource
 	if id.ResourceName == "" {
 		tree = c.backend.Snapshot()

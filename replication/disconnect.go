@@ -124,7 +124,9 @@ func (c *Core) onConnDown(ev *Event) {
 			d.meta.sync(nil)
 		}
 	}
-	c.considerCluster() // quorum may have been set at level 101
+	if c.cfg.Options.Quorum.Nodes != 0 {
+		c.becomeCluster() // it may have been set at level 101
+	}
 	n.disconnected()
 	n.lifeAfter()
 }

@@ -214,3 +214,30 @@ func (n *Node) Subscribe(notify func([]control.Event)) {
 	n.publisher.notify = notify
 	n.publisher.mu.Unlock()
 }
+
+// Published tells what is new of a resource, of all if name is "", and returns what later events
+// are changes of. between is called when all events up to there are out, and no later one.
+func (n *Node) Published(name string, between func()) (tree []control.Resource) {
+	p, done := &n.publisher, make(chan struct{})
+	job := func() {
+		defer close(done)
+		for known := range p.last {
+			if name == "" || name == known {
+				p.changed(known)
+			}
+		}
+		p.look()
+		between()
+		for known, r := range p.last {
+			if name == "" || name == known {
+				tree = append(tree, r)
+			}
+		}
+	}
+	select {
+	case p.jobs <- job:
+		<-done
+	case <-p.quit:
+	}
+	return tree
+}

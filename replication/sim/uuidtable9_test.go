@@ -22,7 +22,7 @@ func TestUUIDTable9_Mirrored(t *testing.T) {
 		if rng.Chance(0.2) {
 			s.others = []uint64{pool[2+rng.Intn(len(pool)-2)]}
 		}
-		for _, f := range []uint64{wire.UUIDFlagCrashedPrimary, wire.UUIDFlagReconnect, wire.UUIDFlagDiscardMyData} {
+		for _, f := range []uint64{wire.UUIDFlagCrashedPrimary, wire.UUIDFlagReconnect, wire.UUIDFlagDiscardMyData, wire.UUIDFlagPrimaryLostQuorum} {
 			if rng.Chance(0.3) {
 				s.flags |= f
 			}
