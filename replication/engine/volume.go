@@ -79,6 +79,9 @@ func (v *volume) Request(r *Request) {
 	ev.FUA, ev.MayUnmap = r.FUA, r.MayUnmap
 	ev.Sector, ev.Bytes = r.Sector, r.Bytes
 	e.step()
+	if n := e.cfg.Notebook; n != nil {
+		n.taken()
+	}
 }
 
 // Unsupported is QueueEvents: a request that the device never announced.
