@@ -22,6 +22,8 @@ func TestClusterRegressions(t *testing.T) {
 		7501551: "a transaction that one neighbour ended was never answered to the others",
 		7602628: "a target waited for the offer of a Primary that had gone Ahead",
 		7705232: "a write was answered by the ack of a lost peer, after the Primary had taken another's data",
+		7706118: "a request that waited its turn was ended by one neighbour, and never answered to another",
+		7707745: "split brain in one volume, beside a node without a disk",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {

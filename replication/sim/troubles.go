@@ -224,8 +224,20 @@ func (s *saga) giveUpVolumes() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
 			if s.descent.forked(v.gen(), s.descent.truth[v.num]) {
-				s.Try(n, replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)})
+				s.giveUp(n, v)
 			}
 		}
 	}
+}
+
+// giveUp invalidates a volume. Beside peers that have no data for it that is refused, as by DRBD.
+func (s *saga) giveUp(n *Node, v *Volume) {
+	invalidate := replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)}
+	if s.Try(n, invalidate); n.Core == nil || v.Disk() <= state.Inconsistent {
+		return
+	}
+	for _, x := range n.Core.Status().Conns {
+		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: x.Peer, Force: true})
+	}
+	s.Try(n, invalidate)
 }

@@ -113,7 +113,7 @@ func (n *Node) Receive(now int64, from int, m Message) {
 	case Prepare:
 		n.prepare(now, from, m)
 	case Commit, Abort:
-		n.end(now, m)
+		n.end(now, from, m)
 	default:
 		if t := n.now; t != nil && t.ID == m.ID {
 			n.answer(from, m)
@@ -268,7 +268,12 @@ func (n *Node) finish(m, mine Message) {
 }
 
 // end takes the end of a transaction from a neighbour.
-func (n *Node) end(now int64, m Message) {
+func (n *Node) end(now int64, from int, m Message) {
+	for _, h := range n.held {
+		if h.m.ID == m.ID && h.from != from { // one that lost the initiator ends it, and others wait for us
+			n.send(h.from, Message{Kind: Retry, ID: m.ID, Change: h.m.Change})
+		}
+	}
 	n.held = slices.DeleteFunc(n.held, func(h held) bool { return h.m.ID == m.ID })
 	t := n.now
 	if t == nil || t.ID != m.ID || t.Initiator == n.Self {
