@@ -34,7 +34,7 @@ func (p *PeerDevice) got9(r *peerReq) {
 	if pl.writers |= n.node(); pl.leads || pl.writers != n.node() {
 		at = pl.stamp.At + 1 // of two Primaries both count
 	}
-	pl.stamp.At, r.dagtag = at, n.got.dagtag
+	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
 	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.spoil(r.sector, r.end())
@@ -71,7 +71,10 @@ func (n *Connection) wrote9(r *peerReq, ok bool) {
 		return
 	}
 	q := n.got.list[n.got.first:]
-	i, found := slices.BinarySearchFunc(q, r.dagtag, func(w gotWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	i, found := r.listed-n.got.first, true
+	if uint(i) >= uint(len(q)) || q[i].dagtag != r.dagtag {
+		i, found = slices.BinarySearchFunc(q, r.dagtag, func(w gotWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	}
 	switch {
 	case !found:
 	case !ok:

@@ -55,6 +55,7 @@ type peerReq struct {
 	held   bool // it waits for the applications: see pace
 	stale  bool // what it was for has ended: the answer is dropped
 	wantAL bool
+	listed int // its place in Connection.got, unless that has moved
 	inAL   bool
 	flags  uint32 // dp_flags
 	sector unit.Sector

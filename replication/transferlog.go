@@ -110,6 +110,7 @@ func (t *transferLog) unstable(n *Connection) bool {
 type ownWrites struct {
 	list  []ownWrite
 	first int
+	next  int // the one that is likely to be over next
 }
 
 type ownWrite struct {
@@ -128,10 +129,14 @@ func (c *Core) owe9(r *Request) {
 // over9 notes who has a write that all have answered.
 func (c *Core) over9(r *Request) {
 	q := c.own.list[c.own.first:]
-	i, ok := slices.BinarySearchFunc(q, r.dagtag, func(w ownWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	i, ok := c.own.next-c.own.first, true
+	if uint(i) >= uint(len(q)) || q[i].dagtag != r.dagtag {
+		i, ok = slices.BinarySearchFunc(q, r.dagtag, func(w ownWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	}
 	if !ok {
 		return
 	}
+	c.own.next = c.own.first + i + 1
 	w := &q[i]
 	if w.done = true; r.local&localOK != 0 {
 		w.has |= nodes.Of(int(c.cfg.NodeID))
