@@ -29,13 +29,13 @@ func (p *PeerDevice) got9(r *peerReq) {
 		d.c.request("a write to other data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	}
 	if pl.pending++; pl.pending == 1 {
-		pl.sure = pl.stamp.At
+		pl.sure, pl.sureIn = pl.stamp.At, pl.stamp.Line
 	}
 	if pl.writers |= n.node(); pl.leads || pl.writers != n.node() {
 		at = pl.stamp.At + 1 // of two Primaries both count
 	}
 	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, dev: d, from: r.sector, n: r.sectors()})
+	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, line: pl.stamp.Line, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.spoil(r.sector, r.end())
 	}
@@ -116,7 +116,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 	d.markAbsent(w.from, w.n)
 	d.place.pending--
 	d.c.kick = d.c.kick || d.place.leads // see roomForWrite
-	if d.place.sure = w.at; d.place.watches {
+	if d.place.sure, d.place.sureIn = w.at, w.line; d.place.watches {
 		d.c.unsettle()
 	}
 	w.endAL()

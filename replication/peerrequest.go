@@ -204,6 +204,7 @@ type gotWrites struct {
 
 type gotWrite struct {
 	at     uint64 // of our stamp, with it
+	line   uint64 // of our stamp when it came
 	dagtag uint64
 	dev    *Device
 	from   unit.Sector

@@ -20,8 +20,10 @@ func (p *PeerDevice) mine() standing.Standing {
 	if pl.leads {
 		s.Writers |= d.c.self()
 	}
-	if pl.pending > 0 {
-		s.Sure = pl.sure
+	if pl.pending > 0 && pl.sureIn == pl.stamp.Line {
+		s.Sure = min(pl.sure, s.Sure)
+	} else if pl.pending > 0 {
+		s.Sure = 0
 	}
 	from := d.source()
 	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |

@@ -24,6 +24,8 @@ func TestClusterRegressions(t *testing.T) {
 		7705232: "a write was answered by the ack of a lost peer, after the Primary had taken another's data",
 		7706118: "a request that waited its turn was ended by one neighbour, and never answered to another",
 		7707745: "split brain in one volume, beside a node without a disk",
+		7800258: "a target told how far it had got in the count of its old data, and a third node dropped bits",
+		7801362: "a transaction made another connection than the one that it had prepared",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {

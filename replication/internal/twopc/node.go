@@ -310,6 +310,9 @@ func (n *Node) Lost(now int64, node int) {
 	if t == nil {
 		return
 	}
+	if t.Initiator == n.Self && t.Change.Link == Connects && t.Change.Target == node {
+		t.result.worse(Retry) // its yes does not hold for the next connection
+	}
 	if t.parents &^= nodes.Of(node); t.parents == 0 && t.Initiator != n.Self {
 		n.drop(Retry) // nobody is left who would tell us how it ends
 	} else if t.waits.Has(node) {
