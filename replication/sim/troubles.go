@@ -193,6 +193,9 @@ func (s *saga) demoteRivals() {
 
 // passed tells whether some disk has a generation that the applications of a volume know nothing of.
 func (s *saga) passed(v *Volume) bool {
+	if _, known := s.descent.parent[v.found]; known && !v.attached && s.descent.forked(v.found, v.shown()) {
+		return true // its own, which is refused for that
+	}
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		gen := o.vols[v.num].gen()
 		return gen != 0 && !s.descent.stems(v.shown(), gen) || gen == 0 && o == v.n && !s.client(o) && s.descent.hasChild(v.shown())
