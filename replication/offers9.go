@@ -71,6 +71,7 @@ func (p *PeerDevice) moveTo(to state.Repl, why string) {
 func (p *PeerDevice) sendOffer() {
 	w := p.words()
 	w.course, p.ov.found = courseNone, 0
+	p.voidPending()
 	since := p.gen().Bitmap
 	if uuid.Same(w.said.Current, p.dev.ids.Current()) || p.conn.ours() && w.said.Covers(cmp.Or(since, p.dev.ids.Current())) || uuid.Same(w.said.Current, since) {
 		p.startBitmap()

@@ -105,7 +105,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 	for _, p := range d.pds() {
 		switch {
 		case p == nil:
-		case !has.Has(int(p.conn.peer)):
+		case !(has &^ w.void).Has(int(p.conn.peer)):
 			p.lacksThirds(w)
 		case p.conn != writer && p.repl == state.VerifyS:
 			p.rewritten(w)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -203,8 +204,9 @@ type gotWrites struct {
 }
 
 type gotWrite struct {
-	at     uint64 // of our stamp, with it
-	line   uint64 // of our stamp when it came
+	at     uint64    // of our stamp, with it
+	line   uint64    // of our stamp when it came
+	void   nodes.Set // who count as lacking it, whatever the Primary says
 	dagtag uint64
 	dev    *Device
 	from   unit.Sector
