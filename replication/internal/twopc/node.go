@@ -175,6 +175,10 @@ func (n *Node) secondPath(from int) {
 		return
 	}
 	t.waits &^= nodes.Of(from) // it has it: we need not wait for its answer
+	if !t.asked.Has(from) && t.waits&^nodes.Of(n.Self) != 0 {
+		// Three may wait for each other in a circle. The whole answer counts on the way that came first.
+		n.send(from, t.vote())
+	}
 	n.decide()
 }
 
