@@ -78,8 +78,10 @@ func (p *PeerDevice) missed(r *Request) {
 	p.missedFolded(r)
 	if d := p.dev; d.c.cluster.is && r.isWrite() {
 		p.lacked(d.place.stamp.At)
-		if r.done { // it was answered, and the peer may have lost it
-			d.awaitsTurn()
+		// It was answered, and the peer may have lost it. If no generation may begin, as after
+		// secondary --force, our disk goes first within this one, like a crashed Primary's.
+		if r.done && !d.awaitsTurn() && d.newUUID && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
+			d.crashed = true
 		}
 	}
 	switch {
