@@ -57,6 +57,9 @@ func (p *PeerDevice) offer() {
 	if p.repl != state.Established || w.offered || p.recv.active || p.send.active || peers > state.Established && peers != state.WFBitMapT || !p.owesOffer() {
 		return
 	}
+	if !p.conn.ours() && p.stabilityIsNews() {
+		p.sendUUIDs(0) // a kernel stays Inconsistent after a resync whose source it took for unstable
+	}
 	p.moveTo(state.WFBitMapS, "the peer lacks data")
 	p.sendOffer()
 }
