@@ -30,6 +30,7 @@ func TestClusterRegressions(t *testing.T) {
 		7811051: "a new disk counted as having a write that the one before it had acknowledged",
 		7823188: "three nodes that had a request by two ways waited for each other",
 		7834749: "protocol A: a Primary that was demoted by force gave way to a peer that lacked its last writes",
+		7843929: "a pause that got longer changed the order of events",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
