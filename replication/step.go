@@ -166,6 +166,7 @@ func (c *Core) timers() {
 			c.wake(n.in.timer())
 			c.wake(n.pingTimers())
 			c.wake(n.ackTimer())
+			c.wake(n.lateAckTimer())
 			c.wake(n.conflictTimer())
 		}
 	}
