@@ -15,7 +15,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "8f4f2be6b74dccb6"
-	lives9Digest  = "f0d63fb4e7e4adba"
+	lives9Digest  = "ac0df48a1e672794"
 	clusterDigest = "355ca7d243376c4b"
 )
 
