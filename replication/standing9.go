@@ -20,10 +20,8 @@ func (p *PeerDevice) mine() standing.Standing {
 	if pl.leads {
 		s.Writers |= d.c.self()
 	}
-	if pl.pending > 0 && pl.sureIn == pl.stamp.Line {
-		s.Sure = min(pl.sure, s.Sure)
-	} else if pl.pending > 0 {
-		s.Sure = 0
+	if pl.pending > 0 {
+		s.Sure = pl.sure
 	}
 	from := d.source()
 	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |
@@ -154,7 +152,7 @@ func (p *PeerDevice) tellKernel() {
 		return
 	}
 	stable := d.stable()
-	if d.attached() && (p.descentIsNews() || p.stabilityIsNews()) {
+	if d.attached() && (p.descentIsNews() || stable != (w.told.Flags&wire.UUIDFlagStable != 0)) {
 		p.sendUUIDs(0)
 	}
 	if (p.word(uint8(p.repl))^w.word)&^(wire.StatePDsk|wire.StatePeer) != 0 {
@@ -169,11 +167,6 @@ func (p *PeerDevice) tellKernel() {
 
 // stable is DRBD's word for a node whose data no other changes.
 func (d *Device) stable() bool { return d.c.role == state.Primary || d.place.writers == 0 }
-
-// stabilityIsNews tells whether the peer was told otherwise.
-func (p *PeerDevice) stabilityIsNews() bool {
-	return p.dev.stable() != (p.words().told.Flags&wire.UUIDFlagStable != 0)
-}
 
 // weak are the nodes that do not get what we write.
 func (d *Device) weak() nodes.Set {

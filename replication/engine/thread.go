@@ -8,9 +8,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/urbd/urbd/ublk/uring"
+	"golang.org/x/sys/unix"
 )
 
 var epoch = time.Now()
@@ -100,9 +99,6 @@ func (e *Engine) run() (err error) {
 		if v := recover(); v != nil {
 			e.broken = true
 			err = panicked(e.cfg.Name, v)
-			if n := e.cfg.Notebook; n != nil {
-				n.dies()
-			}
 		}
 	}()
 	for !e.finished() {

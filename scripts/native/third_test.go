@@ -5,15 +5,8 @@ import (
 	"testing"
 )
 
-// A pair gets a third node while its Primary works.
-func TestThirdNode(t *testing.T) { thirdNode(t, "124", "101") }
-
-func TestThirdNodeFrom101(t *testing.T) {
-	t.Setenv("URBD_PAIR_LEVEL", "101")
-	thirdNode(t, "101", "124")
-}
-
-func thirdNode(t *testing.T, level, not string) {
+// A pair, which speaks level 101, gets a third node while its Primary works.
+func TestThirdNode(t *testing.T) {
 	all := []string{"alpha", "beta", "gamma"}
 	c := New(t, Options{Nodes: all, DiskMB: 16, Down: true})
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -22,8 +15,8 @@ func thirdNode(t *testing.T, level, not string) {
 	b.Run("urbdadm", "up", Resource)
 	a.Run("urbdadm", "primary", "--force", Resource)
 	a.Await("equal disks", (*Status).Synced)
-	if log := a.Daemon().Log(); !strings.Contains(log, "version="+level) || strings.Contains(log, "version="+not) {
-		t.Fatalf("the pair does not speak level %s:\n%s", level, log)
+	if log := a.Daemon().Log(); !strings.Contains(log, "version=101") || strings.Contains(log, "version=124") {
+		t.Fatalf("the pair does not speak level 101:\n%s", log)
 	}
 	var load Load
 	load.Start(a, Minor(0, 0), 1)
