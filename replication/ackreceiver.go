@@ -90,7 +90,7 @@ func (c *Core) onBarrierAck(n *Connection, _ *PeerDevice, ev *Event) error {
 // not reported yet are stable there. number and size have to be those of that
 // epoch as it was sent. Mirrors tl_release.
 func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
-	var count uint32
+	var count, others uint32
 	first := int32(-1)
 	for i := c.tl.from(n.oldest); i >= 0; i = c.tl.at(i).next {
 		r := c.tl.at(i)
@@ -106,13 +106,15 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 		if r.epoch != number {
 			break
 		}
-		count++
+		if count++; r.folded != nil {
+			others += r.folded.writes
+		}
 	}
 	if first < 0 {
 		return fmt.Errorf("barrier ack for epoch %d, but nothing waits for one", number)
 	}
-	if count != size {
-		return fmt.Errorf("barrier ack for %d writes of epoch %d, %d were sent", size, number, count)
+	if count+others != size {
+		return fmt.Errorf("barrier ack for %d writes of epoch %d, %d were sent", size, number, count+others)
 	}
 	if !c.cluster.is {
 		c.ackPeer9(n, first, count)

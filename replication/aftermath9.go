@@ -15,6 +15,9 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 	if m.wasConn.State == state.Connected && m.conn.State < state.Connected {
 		p.lostMember(m)
 	}
+	if m.was.Disk != m.is.Disk && (m.is.Disk == state.DUnknown || m.is.Disk <= state.Failed) {
+		p.void9()
+	}
 	if p.owesSizes && p.disk < state.Inconsistent {
 		d.peerResized(p)
 	}

@@ -70,6 +70,9 @@ type currentEpoch struct {
 	writes uint32
 	until  int64 // it ends then, if that is not 0
 	urgent bool  // somebody waits for the barriers of those before it
+
+	began    int64
+	unfolded uint32 // writes that the last fold left
 }
 
 // change is a state change: what was and what is.

@@ -34,10 +34,11 @@ type Device struct {
 	wanted  *resizing   // a resize that somebody waits for
 	sizing  sizing9
 	meta    metaQueue
-	alBlock uint64  // where in the ring the transaction in flight goes
-	evict   []int32 // bitmap pages that have to be written before it
-	genPeer int     // node whose record has the bitmap UUID, -1: that of the only peer
-	local   uint32  // data I/O in flight on the backing device
+	alBlock uint64   // where in the ring the transaction in flight goes
+	evict   []int32  // bitmap pages that have to be written before it
+	genPeer int      // node whose record has the bitmap UUID, -1: that of the only peer
+	folder  *Request // that stands for other writes of the open epoch, or is going to
+	local   uint32   // data I/O in flight on the backing device
 
 	size       unit.Sector      // of the replicated device as it is now, 0 unknown
 	userSize   unit.Sector      // agreed size option

@@ -30,6 +30,7 @@ func (c *cluster9) free() bool { return !c.two.Busy() && len(c.two.Out) == 0 }
 
 // link9 is what a connection has for it.
 type link9 struct {
+	ack     lateAck
 	joined  bool   // the connect transaction is through
 	met     bool   // and was before, since this core began (RECONNECT)
 	refused string // why the peer's data and ours don't go together
@@ -92,4 +93,10 @@ func (c *Core) neighbour() *Connection {
 		}
 	}
 	return nil
+}
+
+// lateAck is a P_PEER_ACK that waits.
+type lateAck struct {
+	nodes, dagtag uint64
+	due           int64 // 0: there is none
 }

@@ -26,7 +26,7 @@ func (c *Core) countInEpoch(r *Request) {
 	c.tag9(r)
 	c.owe9(r)
 	if c.epoch.writes++; c.epoch.writes == 1 && !c.epochPerAnswer() {
-		c.epoch.until = c.now + epochLife
+		c.epoch.began, c.epoch.until, c.epoch.unfolded = c.now, c.now+epochLife, 0
 	}
 	limit := uint32(requestsKept / 2)
 	for _, n := range c.connections() {

@@ -66,7 +66,7 @@ func (c *Core) flushEpoch() {
 	}
 }
 
-// epochLife is how long an epoch is open at most where only a flush ends it, in ns. Its writes
+// epochLife is how long an epoch that is not folded is open where only a flush ends it, in ns. Its writes
 // keep their places in the transfer log; a kernel's next writes wait while its disk flushes.
 const epochLife = 1e8
 

@@ -116,6 +116,21 @@ func (p *PeerDevice) lacksThirds(w *gotWrite) {
 	}
 }
 
+// voidPending has a peer that is offered a resync lack the writes of third nodes that are not over. The
+// word that it has them may be on its way, and be of the disk that it had before.
+func (p *PeerDevice) voidPending() {
+	for _, n := range p.dev.c.connections() {
+		if n == nil || n == p.conn || !p.conn.ours() {
+			continue
+		}
+		for i := n.got.first; i < len(n.got.list); i++ {
+			if w := &n.got.list[i]; w.dev == p.dev {
+				w.void |= p.conn.node()
+			}
+		}
+	}
+}
+
 // spoil has what we asked a source for of a range asked for again: the answer may be older than a
 // write that we have just heard of.
 func (p *PeerDevice) spoil(from, end unit.Sector) {

@@ -57,6 +57,9 @@ func (p *PeerDevice) offer() {
 	if p.repl != state.Established || w.offered || p.recv.active || p.send.active || peers > state.Established && peers != state.WFBitMapT || !p.owesOffer() {
 		return
 	}
+	if !p.conn.ours() && p.stabilityIsNews() {
+		p.sendUUIDs(0) // a kernel stays Inconsistent after a resync whose source it took for unstable
+	}
 	p.moveTo(state.WFBitMapS, "the peer lacks data")
 	p.sendOffer()
 }
@@ -71,6 +74,7 @@ func (p *PeerDevice) moveTo(to state.Repl, why string) {
 func (p *PeerDevice) sendOffer() {
 	w := p.words()
 	w.course, p.ov.found = courseNone, 0
+	p.voidPending()
 	since := p.gen().Bitmap
 	if uuid.Same(w.said.Current, p.dev.ids.Current()) || p.conn.ours() && w.said.Covers(cmp.Or(since, p.dev.ids.Current())) || uuid.Same(w.said.Current, since) {
 		p.startBitmap()

@@ -29,13 +29,13 @@ func (p *PeerDevice) got9(r *peerReq) {
 		d.c.request("a write to other data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	}
 	if pl.pending++; pl.pending == 1 {
-		pl.sure = pl.stamp.At
+		pl.sure, pl.sureIn = pl.stamp.At, pl.stamp.Line
 	}
 	if pl.writers |= n.node(); pl.leads || pl.writers != n.node() {
 		at = pl.stamp.At + 1 // of two Primaries both count
 	}
-	pl.stamp.At, r.dagtag = at, n.got.dagtag
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, dev: d, from: r.sector, n: r.sectors()})
+	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
+	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, line: pl.stamp.Line, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.spoil(r.sector, r.end())
 	}
@@ -71,7 +71,10 @@ func (n *Connection) wrote9(r *peerReq, ok bool) {
 		return
 	}
 	q := n.got.list[n.got.first:]
-	i, found := slices.BinarySearchFunc(q, r.dagtag, func(w gotWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	i, found := r.listed-n.got.first, true
+	if uint(i) >= uint(len(q)) || q[i].dagtag != r.dagtag {
+		i, found = slices.BinarySearchFunc(q, r.dagtag, func(w gotWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	}
 	switch {
 	case !found:
 	case !ok:
@@ -102,7 +105,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 	for _, p := range d.pds() {
 		switch {
 		case p == nil:
-		case !has.Has(int(p.conn.peer)):
+		case !(has &^ w.void).Has(int(p.conn.peer)):
 			p.lacksThirds(w)
 		case p.conn != writer && p.repl == state.VerifyS:
 			p.rewritten(w)
@@ -113,7 +116,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 	d.markAbsent(w.from, w.n)
 	d.place.pending--
 	d.c.kick = d.c.kick || d.place.leads // see roomForWrite
-	if d.place.sure = w.at; d.place.watches {
+	if d.place.sure, d.place.sureIn = w.at, w.line; d.place.watches {
 		d.c.unsettle()
 	}
 	w.endAL()

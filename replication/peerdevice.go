@@ -121,6 +121,7 @@ type resync struct {
 	active    bool // requests may be made (target), or are served (source)
 	entering  bool // target: what we are is not on disk yet, nothing may be written
 	ending    bool // as target: all is there, and being made stable
+	recording bool // as source: it has ended, which the superblock is yet to say
 	finishing bool // the last ping is under way
 	pos       unit.Bit
 	again     bool       // bits behind pos have to be looked at once more

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -55,6 +56,7 @@ type peerReq struct {
 	held   bool // it waits for the applications: see pace
 	stale  bool // what it was for has ended: the answer is dropped
 	wantAL bool
+	listed int // its place in Connection.got, unless that has moved
 	inAL   bool
 	flags  uint32 // dp_flags
 	sector unit.Sector
@@ -202,7 +204,9 @@ type gotWrites struct {
 }
 
 type gotWrite struct {
-	at     uint64 // of our stamp, with it
+	at     uint64    // of our stamp, with it
+	line   uint64    // of our stamp when it came
+	void   nodes.Set // who count as lacking it, whatever the Primary says
 	dagtag uint64
 	dev    *Device
 	from   unit.Sector

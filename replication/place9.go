@@ -37,6 +37,7 @@ type place struct {
 	resting bool      // their last ones are being flushed
 	pending int       // writes of which we don't know who else has them
 	sure    uint64    // how far the writes before those got
+	sureIn  uint64    // the line of stamps in which sure counts
 	watches bool      // something waits for writes to get further
 
 	closed bool // requests wait until the peers have said whether they follow

@@ -75,10 +75,13 @@ func (p *PeerDevice) expectedAck(r *Request) rq {
 
 // missed marks a write dirty that the peer, or our own disk, does not have.
 func (p *PeerDevice) missed(r *Request) {
+	p.missedFolded(r)
 	if d := p.dev; d.c.cluster.is && r.isWrite() {
 		p.lacked(d.place.stamp.At)
-		if r.done { // it was answered, and the peer may have lost it
-			d.awaitsTurn()
+		// It was answered, and the peer may have lost it. If no generation may begin, as after
+		// secondary --force, our disk goes first within this one, like a crashed Primary's.
+		if r.done && !d.awaitsTurn() && d.newUUID && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
+			d.crashed = true
 		}
 	}
 	switch {
@@ -284,6 +287,7 @@ func (c *Core) endInterval(r *Request) {
 // release gives back what a request holds.
 func (c *Core) release(r *Request) {
 	c.endInterval(r)
+	c.endFolded(r)
 	c.endAL(r)
 	if r.inTL {
 		c.tl.remove(r)

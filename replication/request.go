@@ -43,6 +43,7 @@ type Request struct {
 	behind uint32 // session of the peer that has refused it and whose write is not here yet
 	buf    BufID  // payload of a read that a peer answered
 	errno  int32
+	folded *folded // nil: it stands for itself alone
 
 	prev, next int32 // transfer log
 	link       int32 // door, alWait: one at a time
@@ -64,6 +65,8 @@ type requestPool struct {
 	free []uint32   // of them
 	slab []Request  // those that come next
 	most int        // how many there may be
+
+	spare []*folded
 }
 
 // requestsKept is how many requests that were completed may wait for their

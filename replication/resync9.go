@@ -10,13 +10,14 @@ const region9 = 128 << 20 / unit.SectorSize
 
 // putOff9 refuses a resync request for now if writes of applications are on their way to the
 // region: the target takes none of them before it has the answer, which would come behind them.
+// Kernels that have level 122 lock no region, and stall if a refusal comes after the answer to a later request.
 func (c *Core) putOff9(r *peerReq) bool {
 	p, n := r.p, r.p.conn
 	if c.cluster.is && n.ours() && !r.orphan && n.usable() {
 		p.tell(!p.dev.place.leads) // of which data the answer is
 		return false
 	}
-	if !n.nine() || n.ours() || r.orphan || n.has(wire.FFResyncDagtag) {
+	if !n.nine() || n.ours() || r.orphan || n.version >= 122 || n.has(wire.FFResyncDagtag) {
 		return false
 	}
 	from, busy := r.sector/region9*region9, false

@@ -110,10 +110,25 @@ func (s *resync) finish(p *PeerDevice) {
 	})
 	if !failed {
 		p.finishSource9()
+		p.recordEnd()
 	}
 	if lacks && !failed {
 		d.syncHeld(func(bool) {}) // as after any write that a peer has and we don't: ioError
 	}
+}
+
+// recordEnd has a Primary show a resync as running until its end is on disk. If it crashed before, and
+// the peer took over, the blocks of its activity log would pass for changes: split brain.
+func (p *PeerDevice) recordEnd() {
+	if p.dev.c.role != state.Primary || !p.conn.nine() {
+		return
+	}
+	p.rs.recording = true
+	p.dev.meta.turn(func(bool) {
+		p.rs.recording = false
+		c := p.dev.c
+		c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx), Why: "its end is on disk"})
+	})
 }
 
 // finishTarget makes what was synchronised stable, then our disk UpToDate, then

@@ -205,12 +205,12 @@ func (c *Core) ackPeer9(n *Connection, first int32, count uint32) {
 			has |= 1 << c.cfg.NodeID
 		}
 		if has != k.Nodes && k.Dagtag != 0 {
-			n.send(wire.Control).Packet = k
+			n.peerAck(k.Nodes, k.Dagtag)
 		}
 		k.Nodes, k.Dagtag = has, r.dagtag
 		count--
 	}
-	n.send(wire.Control).Packet = k
+	n.peerAck(k.Nodes, k.Dagtag)
 }
 
 // awaitsEnd9 tells whether a resync may not end yet: as source before the target says so, as

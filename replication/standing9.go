@@ -20,8 +20,10 @@ func (p *PeerDevice) mine() standing.Standing {
 	if pl.leads {
 		s.Writers |= d.c.self()
 	}
-	if pl.pending > 0 {
-		s.Sure = pl.sure
+	if pl.pending > 0 && pl.sureIn == pl.stamp.Line {
+		s.Sure = min(pl.sure, s.Sure)
+	} else if pl.pending > 0 {
+		s.Sure = 0
 	}
 	from := d.source()
 	s.Flags = standing.Primary.If(d.c.role == state.Primary) | standing.Leads.If(pl.leads) |
@@ -152,7 +154,7 @@ func (p *PeerDevice) tellKernel() {
 		return
 	}
 	stable := d.stable()
-	if d.attached() && (p.descentIsNews() || stable != (w.told.Flags&wire.UUIDFlagStable != 0)) {
+	if d.attached() && (p.descentIsNews() || p.stabilityIsNews()) {
 		p.sendUUIDs(0)
 	}
 	if (p.word(uint8(p.repl))^w.word)&^(wire.StatePDsk|wire.StatePeer) != 0 {
@@ -167,6 +169,11 @@ func (p *PeerDevice) tellKernel() {
 
 // stable is DRBD's word for a node whose data no other changes.
 func (d *Device) stable() bool { return d.c.role == state.Primary || d.place.writers == 0 }
+
+// stabilityIsNews tells whether the peer was told otherwise.
+func (p *PeerDevice) stabilityIsNews() bool {
+	return p.dev.stable() != (p.words().told.Flags&wire.UUIDFlagStable != 0)
+}
 
 // weak are the nodes that do not get what we write.
 func (d *Device) weak() nodes.Set {

@@ -179,7 +179,10 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	if p.repl.Verifying() {
 		p.verifyStatus(&s)
 	}
-	if p.repl.Syncing() {
+	if p.rs.recording && p.repl == state.Established && p.disk == state.UpToDate {
+		s.Repl, s.Disk = state.SyncSource, state.Inconsistent
+	}
+	if s.Repl.Syncing() {
 		r := &p.rs
 		s.RSTotal, s.RSLeft, s.RSFailed, s.Started, s.Paused, s.Want = r.total, p.weight(), r.failed, r.started, r.paused, r.pace.Want
 		s.RSSame = r.same

@@ -59,6 +59,7 @@ func (c *Core) Step(ev *Event) {
 // activity-log transactions) is put together here. The result is valid until
 // the next Ready.
 func (c *Core) Ready() *Effects {
+	c.foldEpoch()
 	for again := true; again; again = c.kick || c.resumed || c.cluster.unsettled {
 		c.timers()
 		c.settle9()
@@ -165,6 +166,7 @@ func (c *Core) timers() {
 			c.wake(n.in.timer())
 			c.wake(n.pingTimers())
 			c.wake(n.ackTimer())
+			c.wake(n.lateAckTimer())
 			c.wake(n.conflictTimer())
 		}
 	}

@@ -110,28 +110,45 @@ func (t *transferLog) unstable(n *Connection) bool {
 type ownWrites struct {
 	list  []ownWrite
 	first int
+	next  int // the one that is likely to be over next
 }
 
 type ownWrite struct {
 	dagtag uint64
 	has    nodes.Set
+	void   nodes.Set // whose disks have gone since: others may have come in their place
+	vol    uint16
 	done   bool
 }
 
 // owe9 notes a write that peers are to be told of.
 func (c *Core) owe9(r *Request) {
 	if c.cluster.is {
-		c.own.list = append(c.own.list, ownWrite{dagtag: r.dagtag})
+		c.own.list = append(c.own.list, ownWrite{dagtag: r.dagtag, vol: r.dev.vol})
+	}
+}
+
+// void9 has a peer's disk, which is out of reach, count for none of them.
+func (p *PeerDevice) void9() {
+	q := &p.dev.c.own
+	for i := q.first; i < len(q.list); i++ {
+		if w := &q.list[i]; w.vol == p.dev.vol {
+			w.void |= p.conn.node()
+		}
 	}
 }
 
 // over9 notes who has a write that all have answered.
 func (c *Core) over9(r *Request) {
 	q := c.own.list[c.own.first:]
-	i, ok := slices.BinarySearchFunc(q, r.dagtag, func(w ownWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	i, ok := c.own.next-c.own.first, true
+	if uint(i) >= uint(len(q)) || q[i].dagtag != r.dagtag {
+		i, ok = slices.BinarySearchFunc(q, r.dagtag, func(w ownWrite, tag uint64) int { return int(int64(w.dagtag - tag)) })
+	}
 	if !ok {
 		return
 	}
+	c.own.next = c.own.first + i + 1
 	w := &q[i]
 	if w.done = true; r.local&localOK != 0 {
 		w.has |= nodes.Of(int(c.cfg.NodeID))
@@ -149,7 +166,7 @@ func (c *Core) sendPeerAcks9() {
 	q, last := &c.own, ownWrite{}
 	for ; q.first < len(q.list) && q.list[q.first].done; q.first++ {
 		w := q.list[q.first]
-		if last.done && w.has != last.has {
+		if last.done && (w.has != last.has || w.has&w.void != last.has&last.void) {
 			c.tellWhoHas(&last)
 		}
 		last = w
@@ -166,7 +183,7 @@ func (c *Core) sendPeerAcks9() {
 func (c *Core) tellWhoHas(w *ownWrite) {
 	for _, n := range c.connections() {
 		if n != nil && n.usable() && n.nine() && w.has.Has(int(n.peer)) && w.dagtag > n.before {
-			n.send(wire.Control).Packet = wire.Packet{Code: wire.PPeerAck, Nodes: uint64(w.has), Dagtag: w.dagtag}
+			n.send(wire.Control).Packet = wire.Packet{Code: wire.PPeerAck, Nodes: uint64(w.has &^ w.void), Dagtag: w.dagtag}
 		}
 	}
 }

@@ -290,11 +290,11 @@ func (p *PeerDevice) differs(from, n unit.Sector) {
 // mustClaimVerified tells whether a handshake of two Secondaries found equal generations, and
 // blocks that both have marked, as a verify does: nobody would synchronise them. One node claims
 // them, and is the source. A Primary begins a generation when the connection goes. DRBD 8.4 lets
-// them be.
+// them be, and DRBD 9 drops them.
 func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk) bool {
 	d := p.dev
 	said, _ := d.ids.Heard(int(p.conn.peer))
-	return !p.established() && p.conn.resolve && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && said.DirtyBits > 0 &&
+	return !p.established() && p.conn.resolve && (!p.conn.nine() || p.conn.ours()) && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && said.DirtyBits > 0 &&
 		min(d.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 && said.Bitmap == 0
 }
 

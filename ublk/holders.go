@@ -98,10 +98,11 @@ func parseDev(s string) (uint64, bool) {
 	return unix.Mkdev(uint32(a), uint32(b)), ok && err1 == nil && err2 == nil
 }
 
-// isNode reports whether path, followed, is a block device of the set.
+// isNode reports whether path, followed, is a block device of the set. It asks no file server.
 func (d devSet) isNode(path string) bool {
-	var st unix.Stat_t
-	return unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK && slices.Contains(d, st.Rdev)
+	var st unix.Statx_t
+	return filepath.IsAbs(path) && unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st) == nil &&
+		st.Mode&unix.S_IFMT == unix.S_IFBLK && slices.Contains(d, unix.Mkdev(st.Rdev_major, st.Rdev_minor))
 }
 
 // processes looks at the descriptors of every process but this one, and once

@@ -37,7 +37,7 @@ func harden(log zerolog.Logger) {
 	// An engine's thread that returns from the kernel has to find a free P, if it did
 	// not keep its own.
 	n := runtime.GOMAXPROCS(0)
-	runtime.GOMAXPROCS(n + 5)
-	uring.KeepProcessors(n + 1)
+	runtime.GOMAXPROCS(n + 8)
+	uring.KeepProcessors(n + 4)
 	debug.SetGCPercent(100)
 }

@@ -42,7 +42,7 @@ Example:
 Environment:
   URBD_LOCAL_FLUSH=1  a flush is answered when it is done on the Primary, as
                       DRBD's is, and not when the peers have done it, too
-  URBD_PAIR_LEVEL=124 a plain pair of urbd speaks DRBD 9's protocol, too
+  URBD_PAIR_LEVEL=101 on both nodes: a plain pair speaks DRBD 8.4's protocol
   URBD_MAX_PARALLEL_RESYNCS=N
                       no more than N volumes synchronise at once
 

@@ -36,6 +36,7 @@ type Client struct {
 	sock   *socket
 	server uint32 // port id
 	seq    uint32
+	asked  string  // inode of the socket that got the last request
 	daemon int32   // pid, once a frame of it was seen
 	queued []Event // events that came while an answer was awaited
 	lost   bool    // and some more that did not fit the buffer
@@ -127,6 +128,7 @@ func each(f frame, fn func(*genl.Message) error) error {
 
 func (c *Client) request(m *genl.Message, flags uint16) error {
 	c.seq++
+	c.asked = portInode(c.server)
 	err := c.sock.send(c.server, frame{typ: genl.FamilyID, flags: flags, seq: c.seq, payload: m.Append(nil)}.bytes())
 	if errors.Is(err, unix.ECONNREFUSED) {
 		return ErrGone
@@ -140,7 +142,7 @@ func (c *Client) unicast() (frame, error) {
 		in, err := c.next(probeEvery)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			if err := c.probe(); err != nil {
+			if err := c.probe(); err != nil || c.replaced() {
 				return frame{}, ErrGone
 			}
 			if silent += probeEvery; silent%impostorAfter == 0 {
@@ -158,6 +160,12 @@ func (c *Client) unicast() (frame, error) {
 			return in.frame, nil
 		}
 	}
+}
+
+// replaced tells whether another daemon has bound the port since the last request.
+func (c *Client) replaced() bool {
+	now := portInode(c.server)
+	return c.asked != "" && now != "" && now != c.asked
 }
 
 // inbound is a frame of the daemon.

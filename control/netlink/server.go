@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -57,23 +59,33 @@ func listen(port uint32, h Handler) (*Server, error) {
 	return &Server{sock: sock, handler: h, seq: 1}, nil
 }
 
+// lastWords is how long requests may go on when the server ends.
+const lastWords = time.Second
+
 // Serve answers requests until ctx ends or Close is called, then waits for those
-// that are being worked on; their context has ended with ctx.
+// that are being worked on. Their context ends a moment after ctx, and they get their
+// answers: where the port goes to another daemon, their senders would wait for ever.
 func (s *Server) Serve(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
+	requests, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		_ = s.sock.file.SetReadDeadline(time.Unix(1, 0)) // it may be closed
+		time.AfterFunc(lastWords, cancel)
+	})
 	defer stop()
+	defer s.Close()
 	defer s.running.Wait()
 	for {
 		d, err := s.sock.receive()
 		switch {
-		case s.closed.Load():
+		case s.closed.Load(), errors.Is(err, os.ErrDeadlineExceeded):
 			return ctx.Err()
 		case errors.Is(err, unix.ENOBUFS):
 			continue // requests were lost; their senders time out and say so
 		case err != nil:
 			return fmt.Errorf("admin socket: %w", err)
 		}
-		s.datagram(ctx, d)
+		s.datagram(requests, d)
 	}
 }
 
@@ -163,6 +175,9 @@ func (s *Server) answer(ctx context.Context, f frame, from Peer, m *genl.Message
 func (s *Server) answerDump(ctx context.Context, f frame, from Peer, m *genl.Message) {
 	part := frame{typ: genl.FamilyID, flags: unix.NLM_F_MULTI, seq: f.seq, port: f.port}
 	err := s.handler.Dump(ctx, from, m, func(r *genl.Message) error {
+		if ctx.Err() != nil { // a slow reader keeps no daemon from ending
+			return errorf(unix.ESHUTDOWN, "the daemon is ending: ask again")
+		}
 		part.payload = r.Append(nil)
 		return s.reply(f.port, part)
 	})

@@ -22,7 +22,7 @@ func (r *resource) peers() engine.Peers {
 // features are those that we offer a peer.
 func (r *resource) features(p *plan) uint32 {
 	const all = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
-	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") == "124" || r.status().Cluster {
+	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") != "101" || r.status().Cluster {
 		return all
 	}
 	return all | wire.FFPair

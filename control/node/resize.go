@@ -170,7 +170,7 @@ func (r *resource) inUse(err error) control.Result {
 // hide takes the block device of a volume away if nobody has it open, and all that was
 // written to it is written out. An error leaves it there, or without a device.
 func (r *resource) hide(ctx context.Context, v *volume) error {
-	release, err := r.claimDisks(ctx, []*volume{v}, suspendedStall)
+	release, err := r.claimDisks(ctx, []*volume{v}, r.writePatience())
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 // start carries out effects. Whatever it leads to at once waits in e.later.
 func (e *Engine) start(fx *replication.Effects) {
 	e.starting = true
+	e.lockstep.starts(fx)
 	for i := range fx.Meta {
 		e.startMeta(&fx.Meta[i])
 	}

@@ -76,17 +76,19 @@ type reactor struct {
 	zeros []byte
 	now   int64
 
-	vols    []*volume
-	orphans []*lostDisk // they left their volume with I/O in flight
-	conns   [replication.MaxPeers]*conn
-	peers   []*conn // those of conns that are there
-	idlers  []idler // links and queues
-	ios     ios
-	starved starved // DiskIOs that wait for a buffer
-	sums    sums
-	scratch [wire.MaxDigest]byte               // of inspect
-	replies map[uint64]func(replication.Reply) // by command
-	lastCmd uint64
+	vols       []*volume
+	orphans    []*lostDisk // they left their volume with I/O in flight
+	conns      [replication.MaxPeers]*conn
+	peers      []*conn // those of conns that are there
+	dispatched int     // completions of the last turn
+	lockstep   lockstep
+	idlers     []idler // links and queues
+	ios        ios
+	starved    starved // DiskIOs that wait for a buffer
+	sums       sums
+	scratch    [wire.MaxDigest]byte               // of inspect
+	replies    map[uint64]func(replication.Reply) // by command
+	lastCmd    uint64
 
 	ev       replication.Event   // the one that is stepped
 	later    []replication.Event // came while effects were being started

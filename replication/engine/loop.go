@@ -17,7 +17,7 @@ func (e *Engine) turn() {
 	e.settle()
 	e.wait()
 	e.before, e.now = e.now, e.cfg.Now()
-	e.ring.Dispatch()
+	e.dispatched = e.ring.Dispatch()
 }
 
 // tick tells the core that a time it waits for has come.
@@ -28,8 +28,11 @@ func (e *Engine) tick() {
 	}
 }
 
-// busyGap is how far apart the turns of a busy engine are at most.
-const busyGap = int64(5 * time.Millisecond)
+// busyGap is how far apart the turns of a busy engine are at most, unless they have busyBatch completions.
+const (
+	busyGap   = int64(5 * time.Millisecond)
+	busyBatch = 4
+)
 
 // wait hands everything to the kernel and sleeps until something completes, a
 // command comes, or the core's next timer is due.
@@ -40,7 +43,7 @@ func (e *Engine) wait() {
 		e.waker.Awake()
 		timeout = 0
 	}
-	w := uring.Wait{Timeout: timeout, Busy: e.now-e.before < busyGap}
+	w := uring.Wait{Sure: e.lockstep.awaits, Timeout: timeout, Busy: e.now-e.before < busyGap || e.dispatched >= busyBatch}
 	for _, x := range e.idlers {
 		w.Sure += x.Idle()
 	}

@@ -19,7 +19,7 @@ import (
 // it may be what killed them.
 //
 // Engines that were killed from outside are not counted: that says nothing of what
-// they had in their hands.
+// they had in their hands. One that dies while it takes a request counts for that alone.
 //
 // It is used by the engine's thread alone. Nothing is synced: the page cache
 // survives the process, and a crash of the machine ends the device too.
@@ -31,6 +31,7 @@ type Notebook struct {
 	vols    []uint16 // by place
 	depth   int
 	shown   []shownNote
+	taking  *note // of live: between begin and taken
 }
 
 // shownNote is what applications saw of a volume, in the file.
@@ -144,7 +145,25 @@ func (n *Notebook) begin(place int, vol uint16, r *Request) bool {
 		x.deaths = n.recall(x)
 	}
 	n.live[place+int(r.Tag)] = x
-	return x.deaths < fatal
+	if x.deaths >= fatal {
+		return false
+	}
+	n.taking = &n.live[place+int(r.Tag)]
+	return true
+}
+
+// taken notes that the engine has survived taking the request that began last.
+func (n *Notebook) taken() { n.taking = nil }
+
+// dies acquits all other requests if the engine dies of taking one.
+func (n *Notebook) dies() {
+	if n.taking == nil {
+		return
+	}
+	guilty := *n.taking
+	*n.taking = note{}
+	n.leaves()
+	*n.taking = guilty
 }
 
 // recall tells how many engines died with x.

@@ -149,3 +149,24 @@ func TestNotebookKilled(t *testing.T) {
 		}
 	}
 }
+
+// TestNotebookBystander: a request that is under way while another kills the engine is not failed.
+func TestNotebookBystander(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "requests")
+	waits := &Request{Tag: 1, Op: replication.OpWrite, Sector: 80, Bytes: 4096}
+	kills := &Request{Tag: 2, Op: replication.OpWrite, Sector: 160, Bytes: 4096}
+	for life := range 3 {
+		n := openNotebook(t, path)
+		if !n.begin(n.place(7), 7, waits) {
+			t.Errorf("life %d: the bystander is refused", life)
+		}
+		n.taken()
+		if may := n.begin(n.place(7), 7, kills); may != (life < 2) {
+			t.Errorf("life %d: may be tried: %v", life, may)
+		}
+		n.dies()
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -8,8 +8,9 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 var epoch = time.Now()
@@ -99,6 +100,9 @@ func (e *Engine) run() (err error) {
 		if v := recover(); v != nil {
 			e.broken = true
 			err = panicked(e.cfg.Name, v)
+			if n := e.cfg.Notebook; n != nil {
+				n.dies()
+			}
 		}
 	}()
 	for !e.finished() {

@@ -63,6 +63,7 @@ func (e *Engine) anyVolume(vol uint16) *volume {
 func (v *volume) Request(r *Request) {
 	e := v.e
 	v.owned++
+	v.e.lockstep.begin()
 	v.last, v.given = e.now, false
 	e.stats.Requests++
 	if n := e.cfg.Notebook; n != nil && !n.begin(v.place, v.vol, r) {
@@ -79,17 +80,22 @@ func (v *volume) Request(r *Request) {
 	ev.FUA, ev.MayUnmap = r.FUA, r.MayUnmap
 	ev.Sector, ev.Bytes = r.Sector, r.Bytes
 	e.step()
+	if n := e.cfg.Notebook; n != nil {
+		n.taken()
+	}
 }
 
 // Unsupported is QueueEvents: a request that the device never announced.
 func (v *volume) Unsupported(tag uint16, errno int32) {
 	v.owned++
+	v.e.lockstep.begin()
 	v.answer(tag, errno)
 }
 
 // answer ends a tag's request.
 func (v *volume) answer(tag uint16, errno int32) {
 	v.owned--
+	v.e.lockstep.end()
 	if n := v.e.cfg.Notebook; n != nil {
 		n.end(v.place, tag)
 	}

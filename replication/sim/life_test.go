@@ -22,6 +22,15 @@ func TestClusterRegressions(t *testing.T) {
 		7501551: "a transaction that one neighbour ended was never answered to the others",
 		7602628: "a target waited for the offer of a Primary that had gone Ahead",
 		7705232: "a write was answered by the ack of a lost peer, after the Primary had taken another's data",
+		7706118: "a request that waited its turn was ended by one neighbour, and never answered to another",
+		7707745: "split brain in one volume, beside a node without a disk",
+		7800258: "a target told how far it had got in the count of its old data, and a third node dropped bits",
+		7801362: "a transaction made another connection than the one that it had prepared",
+		7802534: "split brain between a Primary's peers and its detached disk",
+		7811051: "a new disk counted as having a write that the one before it had acknowledged",
+		7823188: "three nodes that had a request by two ways waited for each other",
+		7834749: "protocol A: a Primary that was demoted by force gave way to a peer that lacked its last writes",
+		7843929: "a pause that got longer changed the order of events",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {

@@ -40,6 +40,7 @@ type Node struct {
 
 	skew    int64                // what its clock is ahead
 	paused  int64                // nothing happens in it before this time
+	late    []replication.Event  // wait for that
 	deaf    bool                 // it does not read its data streams
 	lastCmd *replication.Command // the last one without a buffer in it
 
@@ -103,17 +104,29 @@ func (n *Node) tracef(format string, args ...any) {
 // step gives an event to the core, now or when the process runs again.
 func (n *Node) step(ev *replication.Event) {
 	if n.w.now < n.paused {
-		late, life := *ev, n.life
-		n.w.atTime(n.paused, func() {
-			if n.life == life {
-				n.step(&late)
-			}
-		})
+		n.late = append(n.late, *ev)
+		n.stepLater()
 		return
 	}
 	ev.Now = n.w.now + n.skew
 	n.Core.Step(ev)
 	n.stale = true
+}
+
+// stepLater has the oldest event that waits happen at the end of the pause, which may yet get longer.
+func (n *Node) stepLater() {
+	life := n.life
+	n.w.atTime(n.paused, func() {
+		switch {
+		case n.life != life:
+		case n.w.now < n.paused:
+			n.stepLater()
+		default:
+			ev := n.late[0]
+			n.late = n.late[1:]
+			n.step(&ev)
+		}
+	})
 }
 
 // Pause has the process stand still for d ns.
@@ -531,7 +544,7 @@ func (n *Node) die(power, devices bool) {
 			}
 		}
 	}
-	n.Core, n.paused, n.deaf, n.lastCmd = nil, 0, false, nil
+	n.Core, n.paused, n.deaf, n.lastCmd, n.late = nil, 0, false, nil, nil
 	n.life++
 	for _, p := range n.peers {
 		p.started = false

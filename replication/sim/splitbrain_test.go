@@ -211,3 +211,18 @@ func (p *Pair) wantData(n *Node, want []uint64) {
 		}
 	}
 }
+
+// A Primary that has shown a resync as ended may crash at once: the fail-over is no split brain.
+func TestCrashAtTheEndOfAResync(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB)
+		s.write(nA, 0, 8)
+		s.cues["Inconsistent -> UpToDate"] = func() { s.vol(nA).disk.stick(3 * Second) }
+		s.link(nA, nB).Heal()
+		s.await("the end", func() bool { return s.peer(nA, nB).Disk == state.UpToDate })
+		s.kill(nA)
+		s.Run(15 * Second)
+		s.use(nB, 0, 1)
+	})
+}

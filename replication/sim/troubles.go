@@ -193,6 +193,9 @@ func (s *saga) demoteRivals() {
 
 // passed tells whether some disk has a generation that the applications of a volume know nothing of.
 func (s *saga) passed(v *Volume) bool {
+	if _, known := s.descent.parent[v.found]; known && !v.attached && s.descent.forked(v.found, v.shown()) {
+		return true // its own, which is refused for that
+	}
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		gen := o.vols[v.num].gen()
 		return gen != 0 && !s.descent.stems(v.shown(), gen) || gen == 0 && o == v.n && !s.client(o) && s.descent.hasChild(v.shown())
@@ -224,8 +227,20 @@ func (s *saga) giveUpVolumes() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
 			if s.descent.forked(v.gen(), s.descent.truth[v.num]) {
-				s.Try(n, replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)})
+				s.giveUp(n, v)
 			}
 		}
 	}
+}
+
+// giveUp invalidates a volume. Beside peers that have no data for it that is refused, as by DRBD.
+func (s *saga) giveUp(n *Node, v *Volume) {
+	invalidate := replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)}
+	if s.Try(n, invalidate); n.Core == nil || v.Disk() <= state.Inconsistent {
+		return
+	}
+	for _, x := range n.Core.Status().Conns {
+		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: x.Peer, Force: true})
+	}
+	s.Try(n, invalidate)
 }

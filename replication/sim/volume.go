@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // Volume is a volume on a node: its disk, and the block device that shows it.
@@ -20,6 +21,7 @@ type Volume struct {
 	attached bool
 	had      bool        // attached when the core died
 	unmade   unit.Sector // of the disk's end: it is yet to grow by that
+	found    uint64      // the generation that the last attach found on the disk
 	inflight int
 	ios      []replication.DiskIO // in flight on the data
 	tags     [depth]tag
@@ -67,7 +69,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	}
 	limits := v.Limits
 	limits.VolatileCache = v.disk.Volatile
-	v.attached = true
+	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit
 	p := v.n.Command(replication.Command{Kind: replication.CmdAttach, Vol: int(v.num), Attach: &replication.Attach{
 		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf,
 		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors()-v.unmade)}})

@@ -116,6 +116,7 @@ func (s *server) measure(t *testing.T, w workload) sample {
 	before := s.cpu()
 	text := s.fio(t, append([]string{"--norandommap=1", "--randrepeat=0", "--time_based", fmt.Sprintf("--runtime=%dms", bench.time.Milliseconds())}, w.args...)...)
 	used := s.cpu() - before
+	s.fio(t, "--rw=write", "--bs=4k", "--number_ios=2", "--fsync=1") // the next subject finds the disk's cache clean
 	var r fioResult
 	if err := json.Unmarshal(afterWarnings(text), &r); err != nil || len(r.Jobs) != 1 || r.Jobs[0].Error != 0 {
 		t.Fatalf("%s on %s: %v\n%s", w.name, s.name, err, text)

@@ -38,6 +38,8 @@ func stage(t *host, names []string, all []*rows.Row) (pairs []*pair.Cluster, err
 	load := func() error { return modprobe("drbd", "minor_count=64", "usermode_helper=disabled") }
 	if strings.Contains(names[0], "9") {
 		load = func() error { return pair.Load9(os.Getenv(modules9Env)) }
+	} else if err := os.Setenv("URBD_PAIR_LEVEL", "101"); err != nil { // two of urbd are compared with two of 8.4
+		return nil, err
 	}
 	if err := load(); err != nil {
 		return nil, err

@@ -26,12 +26,6 @@ const (
 // programs are what a node needs.
 var programs = []string{"./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta"}
 
-// Main9 is Main for tests whose pairs speak DRBD 9's dialect, too.
-func Main9(m *testing.M) {
-	os.Setenv("URBD_PAIR_LEVEL", "124")
-	Main(m)
-}
-
 // Main runs the tests of a package in a cell, and ends the process.
 func Main(m *testing.M) {
 	fault.Main()

@@ -5,8 +5,15 @@ import (
 	"testing"
 )
 
-// A pair, which speaks level 101, gets a third node while its Primary works.
-func TestThirdNode(t *testing.T) {
+// A pair gets a third node while its Primary works.
+func TestThirdNode(t *testing.T) { thirdNode(t, "124", "101") }
+
+func TestThirdNodeFrom101(t *testing.T) {
+	t.Setenv("URBD_PAIR_LEVEL", "101")
+	thirdNode(t, "101", "124")
+}
+
+func thirdNode(t *testing.T, level, not string) {
 	all := []string{"alpha", "beta", "gamma"}
 	c := New(t, Options{Nodes: all, DiskMB: 16, Down: true})
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -15,8 +22,8 @@ func TestThirdNode(t *testing.T) {
 	b.Run("urbdadm", "up", Resource)
 	a.Run("urbdadm", "primary", "--force", Resource)
 	a.Await("equal disks", (*Status).Synced)
-	if log := a.Daemon().Log(); !strings.Contains(log, "version=101") || strings.Contains(log, "version=124") {
-		t.Fatalf("the pair does not speak level 101:\n%s", log)
+	if log := a.Daemon().Log(); !strings.Contains(log, "version="+level) || strings.Contains(log, "version="+not) {
+		t.Fatalf("the pair does not speak level %s:\n%s", level, log)
 	}
 	var load Load
 	load.Start(a, Minor(0, 0), 1)

@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "8f4f2be6b74dccb6"
-	lives9Digest  = "7c51c146b6bcd07a"
-	clusterDigest = "bd8e5dd6b57bc06a"
+	lives9Digest  = "ac0df48a1e672794"
+	clusterDigest = "355ca7d243376c4b"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

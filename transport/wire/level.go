@@ -24,7 +24,7 @@ const (
 	// FFStanding is urbd's own, far from DRBD's: P_STANDING. A kernel ignores it.
 	FFStanding = 1 << 30
 
-	// FFPair is urbd's own, too: the resource is a plain pair. If both say so they speak level 101.
+	// FFPair is urbd's own, too: the resource is a plain pair that is held back. If both say so they speak level 101.
 	FFPair = 1 << 29
 
 	// Features84 is what the 8.4.11 kernel offers.

@@ -29,10 +29,10 @@ func (f *fixture) write(b []byte) (fixed bool) {
 		s.Write(int(f.file.Fd()), b, 0, 0)
 	}
 	s.SetToken(f.h.token(1, 0))
-	if err := f.ring.SubmitAndWait(1, -1); err != nil {
-		f.t.Fatal(err)
+	if c := await(f.t, f.ring, f.h, 1); int(c[0].res) != len(b) { // one wait may end by a signal
+		f.t.Fatalf("a write of %d bytes ended with %d", len(b), c[0].res)
 	}
-	f.ring.Dispatch()
+	f.h.got = nil
 	got := make([]byte, len(b))
 	if _, err := f.file.ReadAt(got, 0); err != nil || !bytes.Equal(got, b) {
 		f.t.Fatalf("the file has other bytes than were written, fixed %v: %v", fixed, err)

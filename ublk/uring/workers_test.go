@@ -46,8 +46,8 @@ func TestDismissIdleWorkers(t *testing.T) {
 			t.Fatalf("fsync: %v", unix.Errno(-c[0].res))
 		}
 		h.got = nil
-		if n := workers(t); n != 1 {
-			t.Fatalf("%d workers after a flush", n)
+		if workers(t) == 0 { // how many is the kernel's choice
+			t.Fatal("no worker after a flush")
 		}
 		for end := time.Now().Add(time.Minute); workers(t) > 0; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(end) {

@@ -123,7 +123,7 @@ var netOptions = in(SectionNet, GroupNet,
 	done(number("timeout", 1, 600, "60", UnitOne, tenths, nc(8, "timeout", 32))).
 		says("Times ko-count, how long a peer may leave a write unanswered before it is disconnected."),
 	done(number("max-epoch-size", 1, 20000, "2048", UnitOne, "", nc(15, "max_epoch_size", 32))).
-		says("Writes between two barriers at most."),
+		says("Writes between two barriers at most. Above 256, a pair of urbd under protocol C does not count those that both disks have done."),
 	done(number("connect-int", 1, 120, "10", UnitOne, "seconds", nc(7, "connect_int", 32))).
 		says("Time for an attempt to connect, and the pause before the next one."),
 	done(number("ping-int", 1, 120, "10", UnitOne, "seconds", nc(9, "ping_int", 32))).

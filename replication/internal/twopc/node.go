@@ -113,7 +113,7 @@ func (n *Node) Receive(now int64, from int, m Message) {
 	case Prepare:
 		n.prepare(now, from, m)
 	case Commit, Abort:
-		n.end(now, m)
+		n.end(now, from, m)
 	default:
 		if t := n.now; t != nil && t.ID == m.ID {
 			n.answer(from, m)
@@ -175,6 +175,10 @@ func (n *Node) secondPath(from int) {
 		return
 	}
 	t.waits &^= nodes.Of(from) // it has it: we need not wait for its answer
+	if !t.asked.Has(from) && t.waits&^nodes.Of(n.Self) != 0 {
+		// Three may wait for each other in a circle. The whole answer counts on the way that came first.
+		n.send(from, t.vote())
+	}
 	n.decide()
 }
 
@@ -268,7 +272,12 @@ func (n *Node) finish(m, mine Message) {
 }
 
 // end takes the end of a transaction from a neighbour.
-func (n *Node) end(now int64, m Message) {
+func (n *Node) end(now int64, from int, m Message) {
+	for _, h := range n.held {
+		if h.m.ID == m.ID && h.from != from { // one that lost the initiator ends it, and others wait for us
+			n.send(h.from, Message{Kind: Retry, ID: m.ID, Change: h.m.Change})
+		}
+	}
 	n.held = slices.DeleteFunc(n.held, func(h held) bool { return h.m.ID == m.ID })
 	t := n.now
 	if t == nil || t.ID != m.ID || t.Initiator == n.Self {
@@ -304,6 +313,9 @@ func (n *Node) Lost(now int64, node int) {
 	t := n.now
 	if t == nil {
 		return
+	}
+	if t.Initiator == n.Self && t.Change.Link == Connects && t.Change.Target == node {
+		t.result.worse(Retry) // its yes does not hold for the next connection
 	}
 	if t.parents &^= nodes.Of(node); t.parents == 0 && t.Initiator != n.Self {
 		n.drop(Retry) // nobody is left who would tell us how it ends

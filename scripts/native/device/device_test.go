@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/scripts/native"
 )
 
-func TestMain(m *testing.M) { native.Main9(m) }
+func TestMain(m *testing.M) { native.Main(m) }
 
 const (
 	r0       = native.Resource

@@ -58,7 +58,7 @@ func serve(fd int, d *disk) {
 		n, err := unix.Read(fd, b)
 		switch {
 		case errors.Is(err, unix.EINTR), errors.Is(err, unix.ENOENT), errors.Is(err, unix.EAGAIN):
-		case errors.Is(err, unix.ENODEV):
+		case errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ECONNABORTED):
 			return
 		case err != nil:
 			panic(fmt.Sprintf("fault: read from /dev/fuse: %v", err))
