@@ -248,10 +248,15 @@ func (u *fakeUblk) Claim(ctx context.Context, id int, patience time.Duration) (f
 	}, nil
 }
 
-// stall is how long the fake waits for a write, whatever it is told.
+// stall is how long the fake waits for a write while I/O is suspended: no answer can come.
+// Any other write goes to a real disk, and takes as long as that likes.
 const stall = 100 * time.Millisecond
 
-func (u *fakeUblk) WriteOut(_ context.Context, id int, _ time.Duration) error {
+func (u *fakeUblk) WriteOut(_ context.Context, id int, told time.Duration) error {
+	wait := patience
+	if told == suspendedStall {
+		wait = stall
+	}
 	d := u.device(id)
 	if d == nil || d.dirty == nil {
 		return nil
@@ -267,7 +272,7 @@ func (u *fakeUblk) WriteOut(_ context.Context, id int, _ time.Duration) error {
 			return &ublk.UnwrittenError{Path: ublk.BlockPath(id), Why: unix.Errno(errno).Error()}
 		}
 		return nil
-	case <-time.After(stall):
+	case <-time.After(wait):
 		return errStalled
 	}
 }
