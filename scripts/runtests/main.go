@@ -94,13 +94,17 @@ func vet(t *tally) error { return t.check("vet", command("go", "vet", "./...")) 
 
 // unit runs all tests. The files are vetted already.
 func unit(t *tally) error {
-	c := command("go", "test", "-json", "-vet=off", "-p", atOnce, "-timeout", "5m", "./...")
+	c := command("go", "test", "-json", "-vet=off", "-p", atOnce, "-timeout", hung, "./...")
 	c.Env = append(c.Env, requireTools)
 	return t.goTest("unit", c)
 }
 
 // atOnce is how many packages are tested at once: some wait for much of their time.
 const atOnce = "4"
+
+// hung is the time after which a package's tests count as hanging. It shares two cores with three
+// others, on a machine that may be busy.
+const hung = "15m"
 
 // requireTools makes tests that compare with drbd-utils fail without them:
 // "make test" has installed them.
@@ -118,7 +122,7 @@ func race(t *tally) error {
 		return err
 	}
 	packages := slices.DeleteFunc(strings.Fields(list), oneGoroutine.MatchString)
-	c := command("go", append([]string{"test", "-json", "-vet=off", "-p", atOnce, "-race", "-timeout", "8m"}, packages...)...)
+	c := command("go", append([]string{"test", "-json", "-vet=off", "-p", atOnce, "-race", "-timeout", hung}, packages...)...)
 	c.Env = append(c.Env, "CGO_ENABLED=1", requireTools)
 	return t.goTest("race", c)
 }
