@@ -7,7 +7,6 @@ import (
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
 )
 
@@ -194,7 +193,7 @@ func (d *Device) refuseAttach(a *Attach) string {
 	if inUse && exposed != 0 && !d.ids.MayExpose(a.Super.CurrentUUID) && d.upToDatePeer() == nil {
 		return fmt.Sprintf("Can only attach to data with current UUID=%016X", exposed)
 	}
-	if d.c.role == state.Primary && a.Limits.LogicalBlock > max(d.shownLimits().LogicalBlock, unit.SectorSize) {
+	if shown := d.blockInUse(); shown != 0 && a.Limits.LogicalBlock > shown {
 		return fmt.Sprintf("the backing device has logical blocks of %d bytes, the volume in use has smaller ones", a.Limits.LogicalBlock)
 	}
 	return ""

@@ -39,7 +39,7 @@ const (
 	CmdVerify                 // Peer, Vol, Start, Stop
 	CmdResyncAfter            // Vol, Force: resyncs of the volume wait for another one
 	CmdResize                 // Vol, Size, Force (assume peer has space), NoResync (assume clean), Capacity, Asked
-	CmdPin                    // Vol, Force: it has a block device that can't change its size; else it has none any more
+	CmdPin                    // Vol, Force: it has a block device that can't change its size; else it has none any more. Block
 	CmdResumePrimary          // Exposed: the engine before us was Primary; before CmdConnect, and CmdPrimary follows
 	CmdHandOver               // the engine will be stopped, another goes on with the block devices: drain
 	CmdForgetPeer             // Peer, which is not configured
@@ -70,10 +70,11 @@ type Command struct {
 	KeepBitmap  bool // invalidate, from level 120 on: only what has a bit is synchronised
 	FromPeer    bool // invalidate: Peer is asked to be the source
 	NoResync    bool
-	Client      bool // new volume, detach: it is meant to have no disk
-	Asked       bool // the answer to Effects.Resize
-	Auto        bool // primary: an opener wants it, no administrator
-	Undo        bool // secondary: the promotion before came to nothing, nobody had a device to open
+	Client      bool   // new volume, detach: it is meant to have no disk
+	Asked       bool   // the answer to Effects.Resize
+	Auto        bool   // primary: an opener wants it, no administrator
+	Undo        bool   // secondary: the promotion before came to nothing, nobody had a device to open
+	Block       uint32 // logical block of the block device that is there, in bytes
 	Size        unit.Sector
 	Start, Stop unit.Sector   // of an online verify; VerifyFrom: where the last one stopped, at the end of the volume
 	Exposed     map[int]Shown // by volume: what applications saw

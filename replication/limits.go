@@ -34,6 +34,18 @@ func (d *Device) shownLimits() QueueLimits {
 	return l
 }
 
+// blockInUse is the logical block of a Primary's device: no disk with a larger one can serve it.
+// 0: nobody depends on one.
+func (d *Device) blockInUse() uint32 {
+	if d.c.role == state.Primary && (d.size != 0 || d.disk >= state.Negotiating) {
+		return max(d.block, d.shownLimits().LogicalBlock, unit.SectorSize)
+	}
+	if d.c.resuming {
+		return d.block
+	}
+	return 0
+}
+
 // largestZeroes is the largest write of zeroes, in bytes: what can be sent as data
 // to a peer that joins later and does not take P_ZEROES (mustFit). A disk may write
 // each of them, all tags' at once, and what takes longer than timeout times ko-count

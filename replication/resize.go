@@ -12,7 +12,7 @@ import (
 // pin fixes the size of a volume, or lets it go: its block device is in use and
 // cannot change its size. To peers it is as if our disk were not larger.
 func (d *Device) pin(cmd *Command) {
-	d.pinned = 0
+	d.pinned, d.block = 0, cmd.Block
 	if cmd.Force {
 		d.pinned = d.size
 	}

@@ -18,8 +18,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	p.peerSize, p.peerHad = s.DSize, s.CSize
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
-	block, shown := s.Limits.LogicalBlockSize, max(d.shownLimits().LogicalBlock, unit.SectorSize)
-	if c.role == state.Primary && d.disk >= state.Negotiating && block > shown {
+	block, shown := s.Limits.LogicalBlockSize, d.blockInUse()
+	if shown != 0 && block > shown && (d.disk >= state.Negotiating || s.DSize != 0) {
 		n.giveUp(fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, shown))
 		return nil
 	}

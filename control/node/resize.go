@@ -248,9 +248,15 @@ func (r *resource) followSize(number uint32) {
 }
 
 // pin fixes the size of a volume while it has a block device that can't change
-// it, or lets it go.
+// it, or lets it go. The core learns the device's logical block with it.
 func (r *resource) pin(v *volume, on bool) {
-	r.do(r.life, &replication.Command{Kind: replication.CmdPin, Vol: int(v.number), Force: on})
+	cmd := &replication.Command{Kind: replication.CmdPin, Vol: int(v.number), Force: on}
+	r.mu.Lock()
+	if v.dev != nil && !v.dev.blank() {
+		cmd.Block = v.dev.shape.LogicalBlock
+	}
+	r.mu.Unlock()
+	r.do(r.life, cmd)
 }
 
 // pinAll is pin for a change of the role: a Secondary's device is made anew where it has to be.

@@ -29,15 +29,43 @@ func TestBeforeFirstContact(t *testing.T) {
 	writer.Done(patience)
 }
 
+// setBlock changes the logical block of a node's disk, which is not in use.
+func setBlock(t *testing.T, n *native.Node, block int) {
+	t.Helper()
+	loop, err := os.Open(n.Disk(0).Raw)
+	must(t, err)
+	must(t, unix.IoctlSetInt(int(loop.Fd()), unix.LOOP_SET_BLOCK_SIZE, block), loop.Close())
+}
+
+// A server whose blocks are larger than those of the device in use is refused, and told why. One whose
+// blocks the device has is taken back, also by a daemon that has never met it.
+func TestServerWithLargerBlocks(t *testing.T) {
+	c, client := withClient(t, 2, native.Options{Disk: fastResync})
+	late := c.Nodes[1]
+	late.Run("urbdadm", "down", r0)
+	setBlock(t, late, 4096)
+	client.Run("urbdadm", "primary", r0)
+	late.Run("urbdadm", "up", r0)
+	said(t, client, "logical block size of 4096", "urbdsetup", "status", "--json", r0)
+
+	client.Run("urbdadm", "secondary", r0)
+	client.Run("urbdadm", "adjust", r0)
+	c.InSync()
+	shows(t, c, 2, "block_size_minimum: 4096")
+	late.Run("urbdadm", "down", r0)
+	client.Run("urbdadm", "primary", r0)
+	client.Upgrade()
+	late.Run("urbdadm", "up", r0)
+	c.InSync()
+}
+
 // It shows the largest logical block of its servers, and both can leave and come back in use.
 func TestScenario_diskless_logical_block_size(t *testing.T) {
 	c, client := withClient(t, 2, native.Options{Disk: fastResync})
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "down", r0) })
 	client.Run("urbdadm", "up", r0)
 	for i, block := range []int{2048, 4096} {
-		loop, err := os.Open(c.Nodes[i].Disk(0).Raw)
-		must(t, err)
-		must(t, unix.IoctlSetInt(int(loop.Fd()), unix.LOOP_SET_BLOCK_SIZE, block), loop.Close())
+		setBlock(t, c.Nodes[i], block)
 		c.Nodes[i].Run("urbdadm", "up", r0)
 		shows(t, c, 2, fmt.Sprint("block_size_minimum: ", block))
 	}
