@@ -31,6 +31,9 @@ func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("no write of sector %d waits for it", k.Sector)
 	}
 	r.net[n.idx] = r.net[n.idx]&^netQueued | netSent // TCP has it, the peer answered
+	if k.Size&wire.AckStable != 0 && n.ours() {
+		r.net[n.idx] |= ackedStable
+	}
 	c.mod(r, p, ackEvents[k.Code])
 	c.kick = c.kick || len(c.waiters) > 0 && c.cluster.is // see meetsLocal
 	return nil
@@ -126,7 +129,8 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 // ackEpoch marks the epoch done for the peer, from its first request on, and flushes that
 // waited for no younger one.
 func (c *Core) ackEpoch(n *Connection, number uint32, first int32) {
-	n.oldest.some, n.out.hasty = false, n.out.hasty && int32(number-n.out.hastyAt) < 0
+	n.oldest.some = false
+	n.out.stable(number)
 	for i := first; i >= 0; {
 		r := c.tl.at(i)
 		i = r.next

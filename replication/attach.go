@@ -206,6 +206,7 @@ func (d *Device) take(a *Attach) {
 	d.spare = a.Spare
 	d.userSize = a.Conf.DiskSize
 	d.failing, d.errors = false, 0
+	d.cache.dirtied() // who had it before may not have flushed
 	d.evict = d.evict[:0]
 	d.meta.attach(a.Pages)
 	d.meta.stable, d.meta.stableGen = a.Super.Flags, a.Super.CurrentUUID

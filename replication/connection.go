@@ -84,6 +84,22 @@ type sendEpoch struct {
 
 	hasty   bool   // a flush was answered that the peer has not done yet
 	hastyAt uint32 // the last epoch before it
+
+	cached   bool   // the peer is done with a write that may be in its disk's cache
+	cachedAt uint32 // the last epoch that has one
+}
+
+// mayCache notes a write that the peer has yet to report stable, and nothing else.
+func (e *sendEpoch) mayCache(epoch uint32) {
+	if !e.cached || int32(epoch-e.cachedAt) > 0 {
+		e.cached, e.cachedAt = true, epoch
+	}
+}
+
+// stable notes the ack of an epoch's barrier.
+func (e *sendEpoch) stable(epoch uint32) {
+	e.hasty = e.hasty && int32(epoch-e.hastyAt) < 0
+	e.cached = e.cached && int32(epoch-e.cachedAt) < 0
 }
 
 // recvEpochs are the unfinished epochs of a connection, oldest first; the last

@@ -82,6 +82,8 @@ type Device struct {
 	alWait   queue        // requests that wait for their extents
 	pace     pace         // of a resync from here, beside the requests
 	discards discardRuns
+	cache    diskCache
+	habit    flushHabit
 
 	lastRead ConnIndex // the peer that was last read from
 	readAway bool      // round-robin: the last read went to a peer
@@ -203,10 +205,11 @@ func (d *Device) inDevice(sector unit.Sector, bytes, limit uint32) error {
 	return nil
 }
 
+// caches tells whether the backing device has a volatile cache that is to be flushed.
+func (d *Device) caches() bool { return d.limits.VolatileCache && d.conf.DiskFlushes }
+
 // mustFlush tells whether what is written may sit in a volatile cache.
-func (d *Device) mustFlush() bool {
-	return d.limits.VolatileCache && d.conf.DiskFlushes && d.disk >= state.Inconsistent
-}
+func (d *Device) mustFlush() bool { return d.caches() && d.disk >= state.Inconsistent }
 
 // shownDisk is our disk as the handshake counts it.
 func (d *Device) shownDisk() state.Disk {

@@ -72,7 +72,7 @@ func (d *Device) finishFailing() {
 // lastFlush flushes a disk that is let go, once: peers are going to hear that
 // what they wrote to it is stable. It returns false if that is done.
 func (d *Device) lastFlush() bool {
-	if d.flushed || !d.limits.VolatileCache || !d.conf.DiskFlushes {
+	if d.flushed || !d.caches() {
 		return false
 	}
 	d.flushed = true

@@ -25,6 +25,9 @@ func (c *Core) onRequest(ev *Event) {
 	r.dev, r.tag, r.op, r.fua, r.may = d, ev.Tag, ev.Op, ev.FUA, ev.MayUnmap
 	r.sector, r.bytes, r.start = ev.Sector, ev.Bytes, c.now
 	d.pend(r)
+	if d.habit.foretells(r) && d.mayWriteThrough() {
+		r.fua = true
+	}
 	d.upper++
 	if r.op != OpRead && !d.door.empty() || !d.admit(r) {
 		d.door.push(c, r)

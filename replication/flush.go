@@ -13,13 +13,14 @@ func (c *Core) submitFlush(r *Request) {
 		c.submitFlushRemote(r)
 		return
 	}
-	if (d.besidePrimary() || c.flushWaits()) && c.flushRemote(r) {
-		c.startEpoch()
-	} else {
+	if !d.besidePrimary() && !c.flushWaits() {
 		c.flushEpoch()
+	} else if c.flushRemote(r) {
+		c.startEpoch()
 	}
-	if d.mustFlush() {
+	if d.mustFlush() && !d.cache.empty() {
 		r.local |= localPending
+		d.cache.flushes()
 		d.localIO(r, OpFlush, false)
 		return
 	}
@@ -35,6 +36,22 @@ func (c *Core) flushWaits() bool {
 		}
 	}
 	return !c.cfg.LocalFlush
+}
+
+// mayWriteThrough tells whether a write with FUA leaves nothing to do for a flush that would wait for
+// all disks otherwise.
+func (d *Device) mayWriteThrough() bool {
+	for _, n := range d.c.connections() {
+		if n != nil && n.usable() && !n.acksStable() {
+			return false
+		}
+	}
+	return d.mustFlush() && d.c.flushWaits()
+}
+
+// acksStable tells whether a write that was answered had the peer's ack, which says if it is stable.
+func (n *Connection) acksStable() bool {
+	return n.ours() && n.net.Protocol == ProtocolC && !n.net.TwoPrimaries
 }
 
 // besidePrimary tells whether a peer is Primary, too.
@@ -65,7 +82,7 @@ func (c *Core) submitFlushRemote(r *Request) {
 func (c *Core) flushRemote(r *Request) bool {
 	waits := false
 	for i, n := range c.connections() {
-		if n == nil || !n.usable() || !c.tl.unstable(n) {
+		if n == nil || !n.usable() || n.acksStable() && !n.out.cached || !c.tl.unstable(n) {
 			continue
 		}
 		r.net[i] = netPending | expBarrAck

@@ -39,7 +39,7 @@ func (c *Core) foldEpoch() {
 func (p *PeerDevice) mayFold(r *Request) bool {
 	d := p.dev
 	return r.done && r.op == OpWrite && r.epoch == d.c.epoch.number && r.inAL && r.local&localOK != 0 &&
-		r.net[p.conn.idx] == netSent|netOK|expWriteAck|expBarrAck && p.conn.ourPair() && p.conn.net.MaxEpochSize > foldEvery &&
+		r.net[p.conn.idx]&^ackedStable == netSent|netOK|expWriteAck|expBarrAck && p.conn.ourPair() && p.conn.net.MaxEpochSize > foldEvery &&
 		p.repl == state.Established && p.disk == state.UpToDate && d.disk == state.UpToDate &&
 		d.mustFlush() && d.al.Used() <= d.al.Slots()/2
 }

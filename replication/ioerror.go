@@ -9,6 +9,7 @@ import (
 // requestDiskDone ends the local part of a request. Mirrors drbd_request_endio.
 func (c *Core) requestDiskDone(r *Request, errno int32) {
 	d := r.dev
+	d.cache.done(r, errno == 0)
 	d.localDone()
 	c.kick = c.kick || len(c.waiters) > 0
 	switch {

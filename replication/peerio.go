@@ -131,6 +131,7 @@ func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 	} else {
 		d.written += uint64(r.sectors())
 		d.cached = true
+		d.cache.dirtied()
 	}
 	errno := ev.Errno
 	if r.op == OpRead {
@@ -236,7 +237,7 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 			p.setInSync(r.sector, r.sectors())
 			p.rs.progress(p)
 		}
-		p.sendAck(code, r.sector, r.bytes, r.id)
+		p.sendAck(code, r.sector, r.bytes|r.stable(), r.id)
 	}
 	n := p.conn
 	n.wrote9(r, ok)
@@ -246,6 +247,14 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 	c.putPeerReq(r)
 	n.in.finish()
 	c.kick = true
+}
+
+// stable is wire.AckStable for a write that is done, and that no flush would make any safer.
+func (r *peerReq) stable() uint32 {
+	if r.p.conn.ours() && (!r.p.dev.caches() || r.op == OpWrite && r.flags&wire.DPFUA != 0) {
+		return wire.AckStable
+	}
+	return 0
 }
 
 // replyData sends what was read for the peer. Mirrors w_e_end_data_req and

@@ -25,6 +25,8 @@ const (
 	expWriteAck
 	expBarrAck
 
+	ackedStable // the peer's ack said that no flush is needed for it
+
 	localMask = localPending | localCompleted | localOK | localAborted
 	netMask   = netPending | netQueued | netSent | netOK | netDone | netSIS
 	expMask   = expRecvAck | expWriteAck | expBarrAck

@@ -102,6 +102,9 @@ func (p *PeerDevice) count(r *Request, was, is rq) {
 	case was&netPending != 0 && is&netPending == 0:
 		p.pending--
 		p.conn.gotAck()
+		if is.inFlight() && is&ackedStable == 0 {
+			p.conn.out.mayCache(r.epoch)
+		}
 	}
 	switch {
 	case !was.inFlight() && is.inFlight():

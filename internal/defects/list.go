@@ -10,6 +10,7 @@ var All = []Defect{
 	{"early-barrier-ack", "an epoch is reported stable while writes of it are under way", ""},
 	{"epoch-reused", "the next epoch gets the number of the last one", ""},
 	{"skip-app-flush", "a flush of applications does not reach the disk", ""},
+	{"flush-overtaken", "a flush counts on another one that has not ended", ""},
 	{"cold-write", "a write starts before its extent is in the activity log on disk", ""},
 	{"evict-unwritten", "an extent leaves the activity log before its bits are on disk", ""},
 	{"early-al-end", "an activity-log slot may be reused as soon as the write is answered, before the peer has it stable", ""},
@@ -62,5 +63,6 @@ var All = []Defect{
 	{"cluster-stamps-ignored", "disks of one generation count as equal", ""},
 	{"cluster-older-chosen", "a Primary without a disk takes data of any generation", ""},
 	{"cluster-third-overwritten", "a resync overwrites what a third node has just written", ""},
+	{"cluster-cached-called-stable", "the ack of a write that is in the disk's cache says that it is stable", ""},
 	{"cluster-absent-unmarked", "writes are not marked for a peer that was removed", ""},
 }

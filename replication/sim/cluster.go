@@ -185,9 +185,15 @@ func (c *Cluster) request(v *Volume) *operation {
 	case k < 5:
 		op = replication.OpRead
 	case k < 7 && flushes:
-		return v.Submit(replication.OpFlush, 0, 0, false, nil)
+		op = replication.OpFlush
 	case k == 7:
 		op = replication.OpWriteZeroes
+	}
+	if flushes {
+		op = v.logged(op, &c.rng)
+	}
+	if op == replication.OpFlush {
+		return v.Submit(op, 0, 0, false, nil)
 	}
 	at := unit.Sector(c.rng.Intn(int(c.Conf.Sectors) - n))
 	if half := c.Conf.Sectors / 2; c.upper != nil {

@@ -10,6 +10,20 @@ import (
 // the Primary.
 func localFlush(seed uint64) bool { return seed%4 == 3 }
 
+// journal tells whether the applications of a life flush after nearly each write.
+func journal(seed uint64) bool { return seed%10 == 6 }
+
+// logged is the request that such applications make in the place of op.
+func (v *Volume) logged(op replication.Op, rng *Rand) replication.Op {
+	if !v.n.w.journal || rng.Chance(0.1) {
+		return op
+	}
+	if v.logs = !v.logs; v.logs {
+		return replication.OpWrite
+	}
+	return replication.OpFlush
+}
+
 // calm tells whether a volume of a pair is replicated with protocol C, and both disks are good: what
 // is flushed then is to be stable on both.
 func (v *Volume) calm() bool {

@@ -125,11 +125,14 @@ func (p *Pair) randomRequest(v *Volume, rng *Rand) bool {
 	case 0, 1, 2:
 		op = replication.OpRead
 	case 3:
-		op, n, s = replication.OpFlush, 0, 0
+		op = replication.OpFlush
 	case 4:
 		op = replication.OpDiscard
 	case 5:
 		op = replication.OpWriteZeroes
+	}
+	if op = v.logged(op, rng); op == replication.OpFlush {
+		n, s = 0, 0
 	}
 	return v.Submit(op, s, n, op == replication.OpWrite && rng.Chance(0.1), nil) != nil
 }

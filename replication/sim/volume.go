@@ -22,6 +22,7 @@ type Volume struct {
 	had      bool        // attached when the core died
 	unmade   unit.Sector // of the disk's end: it is yet to grow by that
 	found    uint64      // the generation that the last attach found on the disk
+	logs     bool        // the last request of a journal was its write
 	inflight int
 	ios      []replication.DiskIO // in flight on the data
 	tags     [depth]tag

@@ -31,6 +31,7 @@ type World struct {
 	requests   int    // of applications
 	changes    uint64 // of states
 	localFlush bool
+	journal    bool
 	migrating  bool // two nodes of a cluster are meant to be Primary: a flush is of its own node's writes
 	quiet      bool // nobody reads the trace
 	policies   bool // after-split-brain policies decide too
@@ -39,7 +40,7 @@ type World struct {
 
 // New makes an empty world.
 func New(seed uint64) *World {
-	return &World{rng: Rand{seed}, now: 1e9, oracle: newOracle(), lines: make([]string, 400), Cover: Coverage{}, localFlush: localFlush(seed)}
+	return &World{rng: Rand{seed}, now: 1e9, oracle: newOracle(), lines: make([]string, 400), Cover: Coverage{}, localFlush: localFlush(seed), journal: journal(seed)}
 }
 
 // Rand is a generator of pseudo-random numbers (splitmix64).

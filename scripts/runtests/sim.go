@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "8f4f2be6b74dccb6"
-	lives9Digest  = "ac0df48a1e672794"
-	clusterDigest = "355ca7d243376c4b"
+	livesDigest   = "309c68c4fc755f3a"
+	lives9Digest  = "46fbb8bb1a3c1ecf"
+	clusterDigest = "61c36089088919fd"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

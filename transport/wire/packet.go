@@ -107,3 +107,7 @@ const (
 	// DPUnordered is urbd's own, sent only with FFStanding: the write need not wait for earlier epochs.
 	DPUnordered = 1 << 30
 )
+
+// AckStable is urbd's own, sent only with FFStanding: in the Size of the ack of an application's
+// write, which is whole sectors, it says that the write is on stable storage.
+const AckStable = 1
