@@ -30,10 +30,12 @@ func init() { runtime.LockOSThread() }
 
 const usage = `Usage: urbd [options]
        urbd upgrade [options] [PROGRAM]
+       urbd nbd-device SOCKET /dev/nbdN
 
 The daemon of urbd: replicated block devices, DRBD's in user space. It is
 configured by urbdadm and urbdsetup. A running one hands over to another
-version with "urbd upgrade" (urbd upgrade --help).
+version with "urbd upgrade" (urbd upgrade --help). "urbd nbd-device" makes a
+block device of a volume that is a socket (urbd nbd-device --help).
 
 Example:
   urbd --log-format console &
@@ -106,6 +108,8 @@ func main() {
 		exit(becomeOlder(args[1], args[2], args[3:]))
 	case command == "upgrade":
 		exit(upgrade(args[1:], os.Stdout, os.Stderr))
+	case command == "nbd-device":
+		exit(nbdDevice(args[1:], os.Stdout, os.Stderr))
 	case command == takeOver:
 		args = args[1:]
 	}

@@ -46,6 +46,7 @@ var rules = []rule{
 	{dir: "internal/lanes", allow: []string{"internal/route", unix}},
 	{dir: "internal/keyring", allow: []string{unix}},
 	{dir: "internal/ktls", allow: []string{"internal/keyring", unix}},
+	{dir: "internal/nbddevice", allow: []string{"github.com/vishvananda/netlink/...", unix}},
 	{dir: "internal/terminal", allow: []string{unix}},
 	{dir: "internal/tree", allow: []string{"control", "control/genl", "control/netlink"}},
 	{dir: "control/node", allow: []string{"control/...", "internal/...", "replication/...", "transport/...", "ublk/...", "github.com/vishvananda/netlink/...", unix, zerolog}},

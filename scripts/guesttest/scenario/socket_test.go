@@ -11,7 +11,7 @@ import (
 )
 
 // A volume is a socket beside ublk, and the kernel's own client makes a block device of it.
-// A file system there lives through a restart and an upgrade of the daemon, under load.
+// A file system there lives through a crash, a restart and an upgrade of the daemon, under load.
 func TestSocket_KernelClient(t *testing.T) {
 	c := newCluster(t, resource{sizeMB: 96, modules: []string{"nbd", "ext4"}})
 	a := c.a
@@ -21,8 +21,8 @@ func TestSocket_KernelClient(t *testing.T) {
 	c.up()
 	a.adm("primary", "r0")
 	a.gone(a.dev(0))
-	// Over netlink the driver answers only in the machine's own network namespace.
-	a.Shell("nbd-client -nonetlink -unix /run/urbd/nbd/by-res/r0/0 /dev/nbd0 && mkfs.ext4 -q /dev/nbd0 && mkdir -p /mnt && mount /dev/nbd0 /mnt; truncate -s 32M /mnt/file")
+	a.survivesCrash()
+	a.Shell("nbd-client -nonetlink -unix /run/urbd/nbd/by-res/r0/0 /dev/nbd0 && mount /dev/nbd0 /mnt")
 	load := a.load(4*time.Second, "/mnt/file")
 	a.daemon.Signal(syscall.SIGTERM)
 	a.daemon.Done(30 * time.Second)
@@ -34,6 +34,25 @@ func TestSocket_KernelClient(t *testing.T) {
 	load.Done(2 * time.Minute)
 	a.Shell("umount /mnt && e2fsck -fn /dev/nbd0 && nbd-client -d /dev/nbd0")
 	c.sameData()
+}
+
+// survivesCrash makes a file system, which urbd nbd-device keeps alive while the daemon dies with requests in its hands.
+func (h *host) survivesCrash() {
+	outside := []string{"nsenter", "--net=/proc/1/ns/net"} // over netlink the driver answers only there
+	keeper := h.StartDaemon(30*time.Second, "nbd-device", append(outside, program("urbd"), "nbd-device", "/run/urbd/nbd/by-res/r0/0", "/dev/nbd1")...)
+	h.Shell("mkfs.ext4 -q /dev/nbd1 && mkdir -p /mnt && mount /dev/nbd1 /mnt && truncate -s 32M /mnt/file")
+	h.daemon.Signal(syscall.SIGSTOP)
+	load := h.load(2*time.Second, "/mnt/file")
+	h.Shell("until read r w </sys/block/nbd1/inflight && [ $((r + w)) -gt 0 ]; do sleep 0.1; done")
+	h.daemon.Kill()
+	h.start()
+	load.Done(2 * time.Minute)
+	h.Shell("umount /mnt && e2fsck -fn /dev/nbd1")
+	h.Run(append(outside, "nbd-client", "-d", "/dev/nbd1")...)
+	keeper.Done(30 * time.Second)
+	if said := keeper.Log(); strings.Count(said, "connected again") != 1 {
+		h.t.Errorf("it said: %s", said)
+	}
 }
 
 // A client stays connected while systemd replaces the daemon, by a restart and by an upgrade.

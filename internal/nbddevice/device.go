@@ -1,0 +1,146 @@
+package nbddevice
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Patience is how long requests wait for a server that is gone, before they fail.
+const Patience = time.Minute
+
+const (
+	dialPause = 100 * time.Millisecond
+
+	// The kernel takes no connection before it has noticed the end of the last, and doesn't say
+	// whether it did. One that it has is ignored, so each is offered again for a while.
+	offers     = 10
+	offerPause = 500 * time.Millisecond
+
+	// requeueAfter is the kernel's timer of a request. Only at its end is one repeated that was sent
+	// over a connection that has broken since.
+	requeueAfter = 5 * time.Second
+)
+
+// Device is a block device that is connected to a socket.
+type Device struct {
+	socket   string
+	driver   driver
+	patience time.Duration
+	export   export
+	conn     *os.File // the kernel has it, too
+}
+
+// Connect makes device, /dev/nbdN, of the volume at a socket.
+func Connect(socket, device string) (*Device, error) {
+	number, ok := strings.CutPrefix(device, "/dev/nbd")
+	index, err := strconv.ParseUint(number, 10, 31)
+	if !ok || err != nil {
+		return nil, fmt.Errorf("%q is no device of the NBD driver: name one like /dev/nbd0", device)
+	}
+	k, err := openKernel(uint32(index))
+	if err != nil {
+		return nil, err
+	}
+	d := &Device{socket: socket, driver: k, patience: Patience}
+	if err := d.connect(); err != nil {
+		return nil, fmt.Errorf("connect %s: %w", device, err)
+	}
+	timer := fmt.Sprintf("/sys/block/nbd%d/queue/io_timeout", index)
+	_ = os.WriteFile(timer, strconv.AppendInt(nil, requeueAfter.Milliseconds(), 10), 0) // or it is half a minute
+	return d, nil
+}
+
+func (d *Device) connect() (err error) {
+	if d.conn, d.export, err = d.dial(time.Now().Add(d.patience)); err != nil {
+		return err
+	}
+	if err := d.driver.connect(int(d.conn.Fd()), d.export, d.patience); err != nil {
+		return errors.Join(err, d.conn.Close())
+	}
+	return nil
+}
+
+// dial makes a connection to the volume that the device has, or is going to have.
+func (d *Device) dial(deadline time.Time) (*os.File, export, error) {
+	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: d.socket, Net: "unix"})
+	if err != nil {
+		return nil, export{}, fmt.Errorf("%w: is the resource up, and the volume a socket (urbdadm status)?", err)
+	}
+	defer c.Close()
+	_ = c.SetDeadline(deadline) // it fails as what follows does
+	e, err := shakeHands(c, d.export.name)
+	switch {
+	case err != nil:
+		return nil, e, fmt.Errorf("%s: %w", d.socket, err)
+	case d.export != export{} && (e.size < d.export.size || e.block > d.export.block):
+		return nil, e, fmt.Errorf("%s has %d bytes in blocks of %d now, the device %d in blocks of %d", d.socket, e.size, e.block, d.export.size, d.export.block)
+	}
+	f, err := c.File()
+	return f, e, err
+}
+
+// Keep gives the device a new connection whenever it has lost its own, and tells say. It returns
+// when the device is disconnected, with an error if the server stayed away.
+func (d *Device) Keep(say func(string)) error {
+	defer func() { _ = d.conn.Close() }() // the kernel has its own
+	for again := 0; ; again = offers {
+		if err := d.awaitEnd(again); err != nil {
+			return err
+		}
+		if !d.driver.wanted() {
+			return nil
+		}
+		say("the connection is lost: requests wait")
+		if ok, err := d.reconnect(); !ok {
+			return err
+		}
+		say("connected again")
+	}
+}
+
+// awaitEnd returns when the connection has ended. Meanwhile it offers it so many times more.
+func (d *Device) awaitEnd(again int) error {
+	fd := int(d.conn.Fd())
+	for {
+		wait := -1
+		if again > 0 {
+			wait = int(offerPause.Milliseconds())
+		}
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, wait)
+		switch {
+		case errors.Is(err, unix.EINTR):
+		case err != nil:
+			return fmt.Errorf("watch the connection: %w", err)
+		case n > 0:
+			return nil
+		default:
+			again--
+			_ = d.driver.offer(fd) // a device that is gone ends the connection
+		}
+	}
+}
+
+// reconnect tries until the device has a connection, or nobody wants one any more, or it is too late:
+// a file system that has seen errors is not to go on with what another node may have made of it.
+func (d *Device) reconnect() (ok bool, err error) {
+	for deadline := time.Now().Add(d.patience); d.driver.wanted(); time.Sleep(dialPause) {
+		conn, _, err := d.dial(deadline)
+		if err == nil {
+			_ = d.conn.Close() // it has ended
+			d.conn = conn
+			err = d.driver.offer(int(conn.Fd()))
+			return err == nil, err
+		}
+		if time.Now().After(deadline) {
+			return false, fmt.Errorf("no connection for %v, so I/O fails; unmount, and run nbd-client -d. The last try: %w", d.patience, err)
+		}
+	}
+	return false, nil
+}
