@@ -14,6 +14,8 @@ const (
 	// large is a payload after which the next one is expected to be large too:
 	// only its header is fetched then, and nothing of it copied.
 	large = 64 << 10
+	// peekBytes hold such a header, with a digest, behind a barrier and a dagtag.
+	peekBytes = 192
 )
 
 // verdict is what came of a look at the received bytes.
@@ -59,7 +61,7 @@ func (q *parser) room() (b []byte, all bool) {
 	q.w = copy(q.buf, q.buf[q.r:q.w])
 	q.r = 0
 	if q.peek && !q.bulk {
-		return q.buf[q.w:min(q.w+wire.MaxPacket, len(q.buf))], false
+		return q.buf[q.w:min(q.w+peekBytes, len(q.buf))], false
 	}
 	return q.buf[q.w:], false
 }
