@@ -294,7 +294,11 @@ func (p *PeerDevice) differs(from, n unit.Sector) {
 func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk) bool {
 	d := p.dev
 	said, _ := d.ids.Heard(int(p.conn.peer))
-	return !p.established() && p.conn.resolve && (!p.conn.nine() || p.conn.ours()) && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && said.DirtyBits > 0 &&
+	marked := said.DirtyBits > 0
+	if p.conn.nine() {
+		marked = p.words().said != nil && p.bothMarked()
+	}
+	return !p.established() && p.conn.resolve && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && marked &&
 		min(d.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 && said.Bitmap == 0
 }
 
