@@ -13,6 +13,9 @@ const chunksInFlight = 16
 // target waits. Mirrors what entering C_WF_BITMAP_S does.
 func (p *PeerDevice) startBitmap() {
 	if p.repl == state.WFBitMapS {
+		if p.talk != nil {
+			p.talk.unsent = false
+		}
 		p.markUnanswered()
 		p.sendBitmap(nil)
 	}

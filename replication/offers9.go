@@ -50,6 +50,7 @@ func (p *PeerDevice) offer() {
 	if w.crossed && !p.send.active {
 		w.crossed = false
 		if p.repl == state.WFBitMapS {
+			w.offered = w.offered || w.unsent && p.conn.ours() // it saw nothing cross, and waits for an answer
 			p.moveTo(state.Established, "both offer a resync")
 		}
 	}
@@ -86,6 +87,7 @@ func (p *PeerDevice) sendOffer() {
 		return
 	}
 	moves := p.moves
+	w.unsent = true
 	p.fullSync(func(ok bool) {
 		if ok && p.moves == moves {
 			p.startBitmap()

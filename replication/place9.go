@@ -85,6 +85,7 @@ type dealings struct {
 	offered bool   // the peer's bitmap is here, and not answered
 	replied bool   // ours is on its way
 	crossed bool   // both offered at once
+	unsent  bool   // our offer waits for its bits to be written: the peer has no bitmap of it
 	failed  bool   // a resync from the peer left blocks out
 	needs   uint64 // what the source sent has writes up to here
 	missed  uint64 // it lacked one here

@@ -31,6 +31,7 @@ func TestClusterRegressions(t *testing.T) {
 		7823188: "three nodes that had a request by two ways waited for each other",
 		7834749: "protocol A: a Primary that was demoted by force gave way to a peer that lacked its last writes",
 		7843929: "a pause that got longer changed the order of events",
+		7916747: "a node took back an offer that it had not sent yet, and left the peer's unanswered",
 		7603477: "a write was not told since its bit was set, by a resync with a third node",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
