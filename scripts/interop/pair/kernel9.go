@@ -51,6 +51,16 @@ func (k kernel9) command(n *Node, verb string, args []string) [][]string {
 	return lines
 }
 
+// awaitFreed waits until the minor can be had again: the module lets go of it some time after down has
+// returned. If it never does, the next new-minor says so.
+func (kernel9) awaitFreed(n *Node) {
+	for end := time.Now().Add(lab.Scale(30 * time.Second)); time.Now().Before(end); time.Sleep(pollEvery) {
+		if _, err := os.Stat(fmt.Sprintf("/sys/devices/virtual/block/drbd%d", n.Minor)); err != nil {
+			return
+		}
+	}
+}
+
 // own makes command lines for a daemon of ours, whose resource is in a namespace, such for the
 // kernel, which has those of all nodes.
 func (kernel9) own(n *Node, lines [][]string) [][]string {

@@ -154,6 +154,9 @@ func (n *Node) Admin(verb string, args ...string) (Result, error) {
 			return all, nil
 		}
 	}
+	if k, ok := n.sys.(kernel9); ok && verb == "down" {
+		k.awaitFreed(n)
+	}
 	return all, nil
 }
 
