@@ -224,9 +224,3 @@ func (p *PeerDevice) equal9() {
 	}
 	p.forgetBits()
 }
-
-// bothMarked tells whether the peer has bits, too, as after a verify. Between two of ours those stay.
-func (p *PeerDevice) bothMarked() bool {
-	heard, _ := p.dev.ids.Heard(int(p.conn.peer))
-	return p.conn.ours() && (heard.DirtyBits > 0 || p.words().said.Flags&uuid9.BitsUntold != 0)
-}

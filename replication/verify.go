@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -300,6 +301,12 @@ func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk)
 	}
 	return !p.established() && p.conn.resolve && !d.c.inUse() && peerRole == state.Secondary && p.weight() > 0 && marked &&
 		min(d.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 && said.Bitmap == 0
+}
+
+// bothMarked tells whether the peer has bits, too, as after a verify. Between two of ours those stay.
+func (p *PeerDevice) bothMarked() bool {
+	heard, _ := p.dev.ids.Heard(int(p.conn.peer))
+	return p.conn.ours() && (heard.DirtyBits > 0 || p.words().said.Flags&uuid9.BitsUntold != 0)
 }
 
 // verifyProgress ends a verify that has all its results, after a round trip of a
