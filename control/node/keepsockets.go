@@ -93,7 +93,7 @@ func (s *sockets) inherit() {
 			server.Stop()
 			continue
 		}
-		server.Notify(s.told(id))
+		s.watch(id, server)
 		d := &socketDevice{info: x.Info, server: server}
 		s.link(id, d)
 		s.devs[id] = d

@@ -75,7 +75,7 @@ func (r *resource) socketHints(ctx context.Context, vols []*volume) (hints []str
 			continue
 		}
 		path := s.Path(int(v.minor))
-		hints = append(hints, fmt.Sprintf("%sVolume %d is at nbd+unix:///?socket=%s for QEMU and libnbd; for a block device: nbd-client -unix %s /dev/nbd0", why, v.number, path, path))
+		hints = append(hints, fmt.Sprintf("%sVolume %d is at nbd+unix:///?socket=%s for QEMU and libnbd; for a block device: urbd nbd-device %s /dev/nbd0", why, v.number, path, path))
 	}
 	return hints
 }
@@ -183,11 +183,19 @@ func (s *sockets) SetParams(_ context.Context, id int, p uapi.Params) error {
 		MaxIO: d.info.MaxIOBufBytes, MaxDiscard: uint64(p.Discard.MaxSectors) << 9, MaxZeroes: uint64(p.Discard.MaxWriteZeroesSectors) << 9,
 		ReadOnly: p.Basic.Attrs&uapi.AttrReadOnly != 0, Names: s.names(id),
 	}, s.gate(id))
-	server.Notify(s.told(id))
+	s.watch(id, server)
 	s.mu.Lock()
 	d.server = server
 	s.mu.Unlock()
 	return nil
+}
+
+// watch has it known what becomes of a server's clients.
+func (s *sockets) watch(id int, server *nbd.Server) {
+	server.Notify(s.told(id))
+	server.NotifyLoss(func(who nbd.Client, why error) {
+		s.log.Warn().Err(why).Int("minor", id).Str("client", who.Name).Int("pid", who.PID).Msg("a client of the socket is lost")
+	})
 }
 
 // Open has the engine that calls open serve the clients.

@@ -25,8 +25,8 @@ type client struct {
 	fd    int
 	agreed
 	who  *Client
-	gone func()   // called when it is closed
-	left *Waiting // as it came here
+	gone func(error) // called with err when it is closed
+	left *Waiting    // as it came here
 
 	mem      *uring.Mem
 	buf      []byte
@@ -53,7 +53,7 @@ type payload struct {
 }
 
 // newClient makes a client of one that waits, whose descriptor it takes over.
-func newClient(w *Waiting, depth int, gone func()) (*client, error) {
+func newClient(w *Waiting, depth int, gone func(error)) (*client, error) {
 	c := &client{fd: w.fd, agreed: agreed{w.Structured, w.Allocation}, who: w.Who, gone: gone, left: w}
 	var err error
 	if c.mem, err = uring.NewMem(recvBytes+repliesSize(depth), uring.MemOptions{Populate: true, DontFork: true}); err != nil {
@@ -68,7 +68,7 @@ func newClient(w *Waiting, depth int, gone func()) (*client, error) {
 func (c *client) close() {
 	_ = unix.Close(c.fd) // a socket has nothing to say to it
 	_ = c.mem.Close()
-	c.gone()
+	c.gone(c.err)
 }
 
 // receive asks the socket for more.
@@ -91,6 +91,9 @@ func (c *client) received(res int32, flags uint32) {
 	case c.ended:
 		return
 	case res == -int32(unix.EINTR) || res == -int32(unix.EAGAIN) || res == -int32(unix.ECANCELED): // the last by rest
+	case res == 0 && c.held > 0:
+		c.end(errors.New("nbd: the client hung up with requests under way"))
+		return
 	case res == 0:
 		c.end(nil)
 		return

@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -381,4 +383,34 @@ func TestNextQueue(t *testing.T) {
 	r.Resume()
 	<-done
 	r.stop()
+}
+
+// Who goes as the protocol says, or with nothing under way, is no loss.
+func TestLossIsTold(t *testing.T) {
+	r := newRig(t, 1<<20, false)
+	defer r.stop()
+	lost := make(chan error, 1)
+	r.NotifyLoss(func(_ Client, why error) { lost <- why })
+	for _, row := range []struct {
+		do   func(c *dialed)
+		want string
+	}{
+		{func(*dialed) {}, "<nil>"},
+		{func(c *dialed) { c.request(0, cmdDisconnect, 0, 0, 0) }, "<nil>"},
+		{func(c *dialed) { c.send(bytes.Repeat([]byte("x"), 100)) }, "no request"},
+		{func(c *dialed) { c.request(0, cmdWrite, 0, 0, 4096, make([]byte, 512)) }, "hung up"},
+	} {
+		c := dial(t, r).ready(false)
+		row.do(c)
+		check(t, c.Close())
+		release, _ := r.Claim(t.Context())
+		release()
+		var why error
+		if len(lost) > 0 {
+			why = <-lost
+		}
+		if !strings.Contains(fmt.Sprint(why), row.want) {
+			t.Errorf("%v, want %q", why, row.want)
+		}
+	}
 }

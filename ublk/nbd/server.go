@@ -43,11 +43,12 @@ type Server struct {
 	e        Export
 	listener *net.UnixListener
 	queue    *Queue
-	clients  []*Client     // those that agreed on using it, until their last request is done
-	changed  chan struct{} // closed when clients changes
-	notify   func()        // called then, with mu held; nil: nobody wants to know
-	open     bool          // the queue takes clients
-	waiting  []*Waiting    // that wait for that
+	clients  []*Client           // those that agreed on using it, until their last request is done
+	changed  chan struct{}       // closed when clients changes
+	notify   func()              // called then, with mu held; nil: nobody wants to know
+	lost     func(Client, error) // see NotifyLoss
+	open     bool                // the queue takes clients
+	waiting  []*Waiting          // that wait for that
 	claimed  bool
 	written  bool                            // a client came for writing since there were none
 	hands    sync.WaitGroup                  // goroutines of accept and handshakes
@@ -65,6 +66,13 @@ func (s *Server) Notify(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.notify = f
+}
+
+// NotifyLoss has f called for a client whose connection ended otherwise than it should.
+func (s *Server) NotifyLoss(f func(who Client, why error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lost = f
 }
 
 // Path is where clients connect.
@@ -117,7 +125,7 @@ func (s *Server) Resume() {
 func (s *Server) join(waiting []*Waiting) {
 	var all []*client
 	for _, w := range waiting {
-		c, err := newClient(w, s.cfg.Depth, func() { s.leave(w.Who) })
+		c, err := newClient(w, s.cfg.Depth, func(err error) { s.lose(w.Who, err) })
 		if err != nil { // there is no memory
 			_ = unix.Close(w.fd)
 			s.forget(w.Who)
@@ -285,6 +293,17 @@ func (s *Server) leave(who *Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forget(who)
+}
+
+// lose is leave for a client of the queue; why is nil if it went as it should.
+func (s *Server) lose(who *Client, why error) {
+	s.mu.Lock()
+	lost := s.lost
+	s.mu.Unlock()
+	if why != nil && lost != nil {
+		lost(*who, why)
+	}
+	s.leave(who)
 }
 
 func (s *Server) forget(who *Client) {
