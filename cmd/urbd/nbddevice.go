@@ -38,6 +38,9 @@ func nbdDevice(args []string, out, errs io.Writer) error {
 		return err
 	}
 	say := func(what string) { fmt.Fprintf(out, "%s: %s\n", device, what) }
+	if err := d.Tune(); err != nil {
+		fmt.Fprintf(errs, "%s: %v: a signal to a program that writes may cost it the connection; run this where /sys can be written\n", device, err)
+	}
 	say("connected")
 	_ = notify("READY=1") // the device works all the same
 	return d.Keep(say)

@@ -31,6 +31,7 @@ const (
 // Device is a block device that is connected to a socket.
 type Device struct {
 	socket   string
+	index    uint64 // the N of /dev/nbdN
 	driver   driver
 	patience time.Duration
 	export   export
@@ -48,13 +49,22 @@ func Connect(socket, device string) (*Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Device{socket: socket, driver: k, patience: Patience}
+	d := &Device{socket: socket, index: index, driver: k, patience: Patience}
 	if err := d.connect(); err != nil {
 		return nil, fmt.Errorf("connect %s: %w", device, err)
 	}
-	timer := fmt.Sprintf("/sys/block/nbd%d/queue/io_timeout", index)
-	_ = os.WriteFile(timer, strconv.AppendInt(nil, requeueAfter.Milliseconds(), 10), 0) // or it is half a minute
 	return d, nil
+}
+
+// Tune sets what the driver's defaults are wrong for. The device works without.
+//
+// It gets no I/O scheduler: with one, a write that a signal interrupts may go on under another tag
+// than its header named, and a driver without Linux's "nbd: fix partial sending" hangs up on the reply.
+func (d *Device) Tune() error {
+	set := func(name, value string) error {
+		return os.WriteFile(fmt.Sprintf("/sys/block/nbd%d/queue/%s", d.index, name), []byte(value), 0)
+	}
+	return errors.Join(set("scheduler", "none"), set("io_timeout", strconv.FormatInt(requeueAfter.Milliseconds(), 10)))
 }
 
 func (d *Device) connect() (err error) {

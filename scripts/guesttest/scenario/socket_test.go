@@ -21,8 +21,13 @@ func TestSocket_KernelClient(t *testing.T) {
 	c.up()
 	a.adm("primary", "r0")
 	a.gone(a.dev(0))
+	defer func() {
+		if t.Failed() {
+			t.Log(a.Shell("dmesg | grep 'block nbd' || true"))
+		}
+	}()
 	a.survivesCrash()
-	a.Shell("nbd-client -nonetlink -unix /run/urbd/nbd/by-res/r0/0 /dev/nbd0 && mount /dev/nbd0 /mnt")
+	a.Shell("nbd-client -nonetlink -unix /run/urbd/nbd/by-res/r0/0 /dev/nbd0 && echo none >/sys/block/nbd0/queue/scheduler && mount /dev/nbd0 /mnt")
 	load := a.load(4*time.Second, "/mnt/file")
 	a.daemon.Signal(syscall.SIGTERM)
 	a.daemon.Done(30 * time.Second)
@@ -40,6 +45,9 @@ func TestSocket_KernelClient(t *testing.T) {
 func (h *host) survivesCrash() {
 	outside := []string{"nsenter", "--net=/proc/1/ns/net"} // over netlink the driver answers only there
 	keeper := h.StartDaemon(30*time.Second, "nbd-device", append(outside, program("urbd"), "nbd-device", "/run/urbd/nbd/by-res/r0/0", "/dev/nbd1")...)
+	if has := h.Shell("cat /sys/block/nbd1/queue/scheduler"); !strings.Contains(has, "[none]") {
+		h.t.Errorf("with the scheduler of %q a signal to a writer can end the connection", has)
+	}
 	h.Shell("mkfs.ext4 -q /dev/nbd1 && mkdir -p /mnt && mount /dev/nbd1 /mnt && truncate -s 32M /mnt/file")
 	h.daemon.Signal(syscall.SIGSTOP)
 	load := h.load(2*time.Second, "/mnt/file")
