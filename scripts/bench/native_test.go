@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -90,19 +91,25 @@ func takeTurns(t *testing.T, r *results, all []*server) {
 	}
 }
 
-// server is a subject: processes that serve a disk by NBD.
+// server is a subject: processes that serve a disk by NBD. Without a socket it is the bare
+// disks: fio works on two files side by side, which says what the medium gives to a pair.
 type server struct {
 	name     string
 	socket   string
 	pids     []int
+	files    []string // of the bare disks
 	replicas []string // files; two have to hold the same data
 }
 
 // fio runs it with args on the server's disk, through one connection.
 func (s *server) fio(t *testing.T, args ...string) []byte {
 	t.Helper()
-	text, err := runFio(context.Background(), append([]string{"--name=bench", "--ioengine=nbd", "--uri=nbd+unix:///?socket=" + s.socket,
-		fmt.Sprintf("--size=%dm", bench.sizeMB), "--output-format=json"}, args...))
+	jobs := []string{"--ioengine=nbd", "--name=bench", "--uri=nbd+unix:///?socket=" + s.socket}
+	if s.socket == "" {
+		jobs = []string{"--ioengine=io_uring", "--direct=1", "--iodepth_batch_submit=0", "--iodepth_batch_complete_max=128", "--group_reporting",
+			"--name=bench", "--filename=" + s.files[0], "--name=bench", "--filename=" + s.files[1]}
+	}
+	text, err := runFio(context.Background(), slices.Concat([]string{fmt.Sprintf("--size=%dm", bench.sizeMB), "--output-format=json"}, args, jobs))
 	if err != nil {
 		t.Fatalf("%s: %v", s.name, err)
 	}
@@ -122,7 +129,10 @@ func (s *server) measure(t *testing.T, w workload) sample {
 		t.Fatalf("%s on %s: %v\n%s", w.name, s.name, err, text)
 	}
 	x, job := r.sample(w), &r.Jobs[0]
-	if job.Read.N+job.Write.N == 0 || used <= 0 {
+	if s.socket == "" {
+		x.Value /= float64(len(s.files))
+	}
+	if job.Read.N+job.Write.N == 0 || used <= 0 && len(s.pids) > 0 {
 		t.Fatalf("%s on %s: nothing was done, in %v of CPU time\n%s", w.name, s.name, used, text)
 	}
 	x.Each = float64(used.Nanoseconds()) / 1e3 / (job.Read.N + job.Write.N)

@@ -12,10 +12,11 @@ import (
 )
 
 // startServers starts all subjects on files in dir: a pair and a node without a peer, of
-// urbd and of QEMU.
+// urbd and of QEMU, and two bare files.
 func startServers(t *testing.T, dir string) []*server {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Down: true})
 	all := append(urbdServers(t, c, dir), qemuServers(t, c, dir)...)
+	all = append(all, &server{name: "disks", files: []string{makeDisk(t, dir, "one"), makeDisk(t, dir, "other")}})
 	for _, s := range all {
 		s.fill(t)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // versus are the ratios of the native table: the pair beside QEMU's replication, and
-// beside a node without a peer, which is what replication costs.
-var versus = [][2]string{{"urbd", "quorum"}, {"urbd", "urbd-alone"}}
+// beside a node without a peer, which is what replication costs, and beside the bare disks.
+var versus = [][2]string{{"urbd", "quorum"}, {"urbd", "urbd-alone"}, {"urbd", "disks"}}
 
 func each(s *sample) float64 { return s.Each }
 
