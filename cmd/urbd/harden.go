@@ -39,5 +39,6 @@ func harden(log zerolog.Logger) {
 	n := runtime.GOMAXPROCS(0)
 	runtime.GOMAXPROCS(n + 8)
 	uring.KeepProcessors(n + 4)
+	uring.PollFirst(pollers(log, n))
 	debug.SetGCPercent(100)
 }

@@ -47,6 +47,8 @@ Environment:
   URBD_PAIR_LEVEL=101 on both nodes: a plain pair speaks DRBD 8.4's protocol
   URBD_MAX_PARALLEL_RESYNCS=N
                       no more than N volumes synchronise at once
+  URBD_POLL_US=N      a busy resource polls for up to N microseconds before it
+                      sleeps, on a CPU that nobody else needs (250; 0: never)
 
 Options:
 `
@@ -63,6 +65,20 @@ func maxResyncs(log zerolog.Logger) int {
 		return 0
 	}
 	return int(n)
+}
+
+// pollers says how many threads may poll on so many CPUs, and for how long.
+func pollers(log zerolog.Logger, cpus int) (int, time.Duration) {
+	const name, usual, most = "URBD_POLL_US", 250, 1000
+	us, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(usual)))
+	if err != nil || us < 0 || us > most {
+		log.Warn().Str("value", os.Getenv(name)).Msgf("%s is ignored: set it to a number of microseconds from 0 to %d", name, most)
+		us = usual
+	}
+	if us == 0 || runtime.NumCPU() == 1 {
+		return 0, 0
+	}
+	return cpus / 2, time.Duration(us) * time.Microsecond
 }
 
 // version is what "urbd --version" prints; the build sets it.

@@ -126,6 +126,7 @@ const (
 	setupCQSize       = 1 << 3
 	setupRDisabled    = 1 << 6
 	setupSubmitAll    = 1 << 7
+	setupTaskrunFlag  = 1 << 9
 	setupSQE128       = 1 << 10
 	setupSingleIssuer = 1 << 12
 	setupDeferTaskrun = 1 << 13
@@ -143,6 +144,10 @@ const (
 // sqCQOverflow in the flags of the SQ ring says that the kernel keeps completions
 // for which the CQ ring had no room (IORING_SQ_CQ_OVERFLOW).
 const sqCQOverflow = 1 << 1
+
+// sqTaskrun there says that completions wait for the thread to enter the kernel
+// (IORING_SQ_TASKRUN).
+const sqTaskrun = 1 << 2
 
 // IORING_ENTER_*.
 const (

@@ -27,10 +27,13 @@ func (r *Ring) SubmitAndWaitBeyond(w Wait) error {
 	if (w.Busy || min > 1) && (w.Timeout < 0 || w.Timeout > patience) {
 		w.Timeout = patience
 	}
-	if r.keep(w.Busy) && w.Timeout != 0 {
-		return r.submitAndWait(syscall.RawSyscall6, min, w.Timeout)
+	switch {
+	case !r.keep(w.Busy) || w.Timeout == 0:
+		return r.SubmitAndWait(min, w.Timeout)
+	case mayPoll.Load() > 0:
+		return r.pollOrSleep(min, w.Timeout)
 	}
-	return r.SubmitAndWait(min, w.Timeout)
+	return r.submitAndWait(syscall.RawSyscall6, min, w.Timeout)
 }
 
 // keepers counts the threads that keep their processor while they wait; mayKeep is

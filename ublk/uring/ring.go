@@ -53,7 +53,8 @@ type Ring struct {
 	handlers [256]Handler // by Kind; 0 stays nil
 	lastKind Kind
 
-	keeps bool // see KeepProcessors
+	keeps bool  // see KeepProcessors
+	habit habit // see PollFirst
 
 	regions []*region // see Fix
 	fixing  bool      // the table of their buffers is there
@@ -97,7 +98,7 @@ func New(o Options) (*Ring, error) {
 // setup makes the ring's file, without NO_SQARRAY where the kernel (before 6.6)
 // does not know it.
 func (r *Ring) setup(o Options) (*params, error) {
-	flags := uint32(setupCQSize | setupSubmitAll | setupSingleIssuer | setupDeferTaskrun | setupNoSQArray)
+	flags := uint32(setupCQSize | setupSubmitAll | setupSingleIssuer | setupDeferTaskrun | setupTaskrunFlag | setupNoSQArray)
 	if o.SQE128 {
 		flags |= setupSQE128
 	}

@@ -1,0 +1,113 @@
+package uring
+
+import (
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// pollers counts the threads that poll; mayPoll is how many may, and pollLimit for how long.
+var (
+	pollers, mayPoll atomic.Int32
+	pollLimit        atomic.Int64
+)
+
+// PollFirst lets up to n of the threads that keep their processor look for completions for up
+// to limit before they sleep: waking a CPU can take longer than a disk or a network does. A
+// thread does so while nearly all its waits are that short, and while nobody else needs its CPU.
+func PollFirst(n int, limit time.Duration) {
+	pollLimit.Store(int64(limit))
+	mayPoll.Store(int32(n))
+}
+
+// A short wait adds 1 to a thread's credit, a long one takes missCost: it polls where four of
+// five are short.
+const (
+	enoughCredit = 8
+	mostCredit   = 16
+	missCost     = 4
+)
+
+// Who yields to a thread that goes on computing is not woken by a completion, but waits for the
+// end of a time slice. Where a yield took crowded, polling pauses: twice as long as the last time
+// if that pause has just ended.
+const (
+	crowded       = time.Millisecond
+	shortestPause = 20 * time.Millisecond
+	longestPause  = 5 * time.Second
+)
+
+// habit is what a thread has learned of its waits. Its times are those of clock.
+type habit struct {
+	credit int
+	pause  time.Duration
+	resume time.Duration // the end of the pause
+}
+
+func (h *habit) polls(now time.Duration) bool { return h.credit >= enoughCredit && now >= h.resume }
+
+func (h *habit) waited(short bool) {
+	if short {
+		h.credit = min(h.credit+1, mostCredit)
+	} else {
+		h.credit = max(h.credit-missCost, 0)
+	}
+}
+
+// displaced notes that another thread has had the CPU from then until now.
+func (h *habit) displaced(then, now time.Duration) {
+	if then-h.resume < shortestPause {
+		h.pause *= 2
+	} else {
+		h.pause = 0
+	}
+	h.pause = min(max(h.pause, shortestPause), longestPause)
+	h.resume = now + h.pause
+}
+
+var born = time.Now()
+
+func clock() time.Duration { return time.Since(born) }
+
+// pollOrSleep is submitAndWait for a thread that keeps its processor; timeout is positive.
+func (r *Ring) pollOrSleep(n uint32, timeout time.Duration) (err error) {
+	limit, begin, done := time.Duration(pollLimit.Load()), clock(), false
+	if r.habit.polls(begin) {
+		if pollers.Add(1) <= mayPoll.Load() {
+			done, err = r.poll(n, begin+min(limit, timeout))
+		}
+		pollers.Add(-1)
+	}
+	took := clock() - begin
+	if !done {
+		err = r.submitAndWait(syscall.RawSyscall6, n, max(timeout-took, 0))
+		took = clock() - begin
+	}
+	r.habit.waited(took <= limit)
+	return err
+}
+
+// poll submits, and looks for n completions until end; done: there is no need to sleep.
+func (r *Ring) poll(n uint32, end time.Duration) (done bool, err error) {
+	for enter := true; ; enter = atomic.LoadUint32(r.sqFlags)&(sqTaskrun|sqCQOverflow) != 0 {
+		if enter {
+			if err := r.submitAndWait(syscall.RawSyscall6, 0, 0); err != nil {
+				return true, err
+			}
+		}
+		if atomic.LoadUint32(r.cqTail)-r.head >= n {
+			return true, nil
+		}
+		before := clock()
+		if before >= end {
+			return false, nil
+		}
+		_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // it can't fail
+		if now := clock(); now-before >= crowded {
+			r.habit.displaced(before, now)
+			return false, nil
+		}
+	}
+}
