@@ -64,7 +64,7 @@ var began = time.Now()
 // together returns a little less than wait, so that what many idle connections do at their
 // times is done for some of them at once: they wake the machine more seldom.
 func together(now time.Time, wait time.Duration) time.Duration {
-	const parts = 64 // of wait: a processor is busy with those of one for a moment only
+	const parts = 32 // of wait: a processor is busy with those of one for a moment only
 	return wait - now.Add(wait).Sub(began)%max(wait/parts, 1)
 }
 

@@ -76,19 +76,19 @@ type reactor struct {
 	zeros []byte
 	now   int64
 
-	vols       []*volume
-	orphans    []*lostDisk // they left their volume with I/O in flight
-	conns      [replication.MaxPeers]*conn
-	peers      []*conn // those of conns that are there
-	dispatched int     // completions of the last turn
-	lockstep   lockstep
-	idlers     []idler // links and queues
-	ios        ios
-	starved    starved // DiskIOs that wait for a buffer
-	sums       sums
-	scratch    [wire.MaxDigest]byte               // of inspect
-	replies    map[uint64]func(replication.Reply) // by command
-	lastCmd    uint64
+	vols     []*volume
+	orphans  []*lostDisk // they left their volume with I/O in flight
+	conns    [replication.MaxPeers]*conn
+	peers    []*conn // those of conns that are there
+	pace     pace
+	lockstep lockstep
+	idlers   []idler // links and queues
+	ios      ios
+	starved  starved // DiskIOs that wait for a buffer
+	sums     sums
+	scratch  [wire.MaxDigest]byte               // of inspect
+	replies  map[uint64]func(replication.Reply) // by command
+	lastCmd  uint64
 
 	ev       replication.Event   // the one that is stepped
 	later    []replication.Event // came while effects were being started
@@ -97,8 +97,7 @@ type reactor struct {
 	broken   bool // it panicked
 	dialing  int  // dialers that will post
 	stats    Stats
-	shown    int   // volumes that applications see
-	before   int64 // now of the turn before
+	shown    int // volumes that applications see
 }
 
 // ErrStopped says that the engine has ended.

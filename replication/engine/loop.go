@@ -16,8 +16,9 @@ func (e *Engine) turn() {
 	e.tick()
 	e.settle()
 	e.wait()
-	e.before, e.now = e.now, e.cfg.Now()
-	e.dispatched = e.ring.Dispatch()
+	before := e.now
+	e.now = e.cfg.Now()
+	e.pace.turned(e.now-before, e.ring.Dispatch())
 }
 
 // tick tells the core that a time it waits for has come.
@@ -28,12 +29,6 @@ func (e *Engine) tick() {
 	}
 }
 
-// busyGap is how far apart the turns of a busy engine are at most, unless they have busyBatch completions.
-const (
-	busyGap   = int64(5 * time.Millisecond)
-	busyBatch = 4
-)
-
 // wait hands everything to the kernel and sleeps until something completes, a
 // command comes, or the core's next timer is due.
 func (e *Engine) wait() {
@@ -43,7 +38,7 @@ func (e *Engine) wait() {
 		e.waker.Awake()
 		timeout = 0
 	}
-	w := uring.Wait{Sure: e.lockstep.awaits, Timeout: timeout, Busy: e.now-e.before < busyGap || e.dispatched >= busyBatch}
+	w := uring.Wait{Sure: e.lockstep.awaits, Timeout: timeout, Busy: e.pace.busy()}
 	for _, x := range e.idlers {
 		w.Sure += x.Idle()
 	}
