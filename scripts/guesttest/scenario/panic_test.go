@@ -2,7 +2,6 @@ package scenario
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,8 +12,8 @@ import (
 // poisonSector is where the poisoned build of the daemon dies of a write of 512 bytes.
 const poisonSector = 4097
 
-// How much longer than the longest before a write to another resource may take while an
-// engine dies and comes back.
+// How much longer a write to another resource may take while an engine dies and comes back:
+// than the longest before, and than the busy machine explains.
 const stepMax = 100 * time.Millisecond
 
 // A request that kills the engine of its resource is failed with EIO when it comes
@@ -22,8 +21,12 @@ const stepMax = 100 * time.Millisecond
 // resource sees pauses and no error, another resource not even that, and the daemon
 // stays the same.
 func TestPanic_OneResourceOnly(t *testing.T) {
-	c := newPair(t, resource{volumes: 2, others: 1, modules: []string{"ext4"}, program: "urbd-poisoned"})
-	c.a.adm("primary", "all")
+	c := newPair(t, resource{volumes: 2, others: 2, modules: []string{"ext4"}, program: "urbd-poisoned"})
+	c.a.adm("primary", "r0", "r1")
+	c.b.adm("disconnect", "r2") // nothing dies in its daemon: its pauses are those of the machine, whose CPU all share
+	c.b.adm("primary", "r2")
+	c.b.Shell(fmt.Sprintf("mkfs.ext4 -q %s; mkdir -p %[2]s; mount %[1]s %[2]s", c.b.dev(3), mountPoint(2)))
+	elsewhere := c.b.probe(mountPoint(2) + "/probe")
 	dead, fs, other := c.a.dev(0), c.a.dev(1), c.a.dev(2)
 	for i, dev := range []string{fs, other} {
 		c.a.Shell(fmt.Sprintf("mkfs.ext4 -q %s; mkdir -p %[2]s; mount %[1]s %[2]s; truncate -s 16M %[2]s/file", dev, mountPoint(i)))
@@ -55,10 +58,16 @@ func TestPanic_OneResourceOnly(t *testing.T) {
 	judge(t, "two engines' deaths in a row", pauses(same.end(c.a), deaths), 2*pauseP99, 2*pauseMax)
 	all := apart.end(c.a)
 	before, during := longest(all, begin, deaths[0]), ownPauses(all, deaths)
-	t.Logf("writes to the other resource took at most %v before, %v during the deaths", before, during)
-	if slices.Min(during) > before+lab.Scale(stepMax) { // a step would be there each time, unlike a busy machine's
-		t.Errorf("the other resource had pauses of %v, before it was %v", during, before)
+	machine := ownPauses(elsewhere.end(c.b), deaths)
+	t.Logf("writes to the other resource took at most %v before, %v during the deaths, in another daemon %v", before, during, machine)
+	const nodes = 2                                                                               // that a write to the other resource passes; one to r2 passes one
+	step := min(during[0]-max(before, nodes*machine[0]), during[1]-max(before, nodes*machine[1])) // it would be there each time
+	if step > lab.Scale(stepMax) {
+		t.Errorf("writes to the other resource took %v longer while engines died", step)
 	}
+	c.b.Shell("umount " + mountPoint(2))
+	c.b.adm("secondary", "r2")
+	c.b.adm("connect", "r2")
 	for i := range 2 {
 		c.a.Shell("umount " + mountPoint(i))
 	}
