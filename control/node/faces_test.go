@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -44,6 +43,9 @@ func TestFaces(t *testing.T) {
 	}
 	n.qemu("write -P 1 0 1M")
 
+	// Events tell what differs between two looks: a close and an open between them are none.
+	n.await("close", func(d genl.DeviceInfo, _ genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool { return !d.IsOpen })
+	n.Published("r", func() {})
 	opened := make(chan bool, 1000)
 	n.Subscribe(func(batch []control.Event) {
 		for _, ev := range batch {
@@ -52,9 +54,7 @@ func TestFaces(t *testing.T) {
 			}
 		}
 	})
-	user := exec.Command("qemu-io", "-f", "raw", "nbd+unix:///?socket="+link)
-	in, err := user.StdinPipe()
-	noError(t, err, user.Start())
+	user, in := n.holdOpen(link)
 	is := func(want bool) {
 		t.Helper()
 		for {
@@ -75,7 +75,7 @@ func TestFaces(t *testing.T) {
 	if res := n.Secondary(ctx, "r", false); res.Code != genl.SSDeviceInUse {
 		t.Errorf("secondary while a client is there: %v", res)
 	}
-	_, err = io.WriteString(in, "read -P 1 0 1M\n")
+	_, err := io.WriteString(in, "read -P 1 0 1M\n")
 	noError(t, err, in.Close(), user.Wait())
 
 	n.down()
@@ -114,10 +114,7 @@ func TestFaceChangesMeanwhile(t *testing.T) {
 	n.up(tcptest.Addr(t), tcptest.Addr(t))
 	ctx := context.Background()
 	must(t, "primary", n.Primary(ctx, "r", true))
-	user := exec.Command("qemu-io", "-f", "raw", "nbd+unix:///?socket="+n.path("nbd", "100.sock"))
-	in, err := user.StdinPipe()
-	noError(t, err, user.Start())
-	n.used()
+	user, in := n.holdOpen(n.path("nbd", "100.sock"))
 	n.stop()
 
 	n.listed = ""
@@ -133,7 +130,7 @@ func TestFaceChangesMeanwhile(t *testing.T) {
 	if n.exists("nbd", "100.sock") || n.exists("nbd", "by-res", "r") {
 		t.Error("there is a socket beside the block device")
 	}
-	_, err = io.WriteString(in, "write 0 4k\n")
+	_, err := io.WriteString(in, "write 0 4k\n")
 	if noError(t, err, in.Close()); user.Wait() == nil {
 		t.Error("a client of before writes beside the block device")
 	}

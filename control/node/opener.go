@@ -96,9 +96,13 @@ func (r *resource) open(ctx context.Context, write bool, who string, patience ti
 		if res.Succeeded() {
 			return nil
 		}
-		if !mayPass(res.Code, write) || time.Now().After(end) || !r.pause(ctx, openPause) {
-			return r.turnAway(who, write, res)
+		if mayPass(res.Code, write) && !time.Now().After(end) && r.pause(ctx, openPause) {
+			continue
 		}
+		if r.life.Err() != nil { // no refusal: the next daemon is asked
+			return errGone
+		}
+		return r.turnAway(who, write, res)
 	}
 }
 

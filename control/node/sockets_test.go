@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -73,10 +74,7 @@ func TestSockets(t *testing.T) {
 	a.await("UpToDate", upToDate)
 	b.await("UpToDate", upToDate)
 
-	user := exec.Command("qemu-io", "-f", "raw", "nbd+unix:///?socket="+a.path("nbd", "100.sock"))
-	in, err := user.StdinPipe()
-	noError(t, err, user.Start())
-	a.used()
+	user, in := a.holdOpen(a.path("nbd", "100.sock"))
 	if !a.Snapshot()[0].Devices[0].Info.IsOpen {
 		t.Error("a volume with a client is not open")
 	}
@@ -115,7 +113,22 @@ func (n *testNode) killEngine(ctx context.Context) {
 	noError(n.t, n.Settle(ctx))
 }
 
-// used waits until the volume has a client.
+// holdOpen starts a qemu-io that takes commands from in. It returns when that has the volume
+// open: the server counts a client, and events tell of it, while it still shakes hands.
+func (n *testNode) holdOpen(socket string) (user *exec.Cmd, in io.WriteCloser) {
+	n.t.Helper()
+	user = exec.CommandContext(n.t.Context(), "qemu-io", "-f", "raw", "nbd+unix:///?socket="+socket)
+	in, err := user.StdinPipe()
+	noError(n.t, err)
+	out, err := user.StdoutPipe()
+	noError(n.t, err, user.Start())
+	if said, err := bufio.NewReader(out).ReadString('>'); err != nil {
+		n.t.Fatalf("qemu-io gives no prompt: %q, %v", said, err)
+	}
+	return user, in
+}
+
+// used waits until the volume has a client, who may still shake hands.
 func (n *testNode) used() {
 	n.t.Helper()
 	for end := time.Now().Add(patience); len(n.socketDriver().devs[100].server.Clients()) == 0; time.Sleep(5 * time.Millisecond) {
