@@ -5,7 +5,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -52,34 +51,6 @@ Environment:
 
 Options:
 `
-
-// localFlush is no flag: a successor of an older version would refuse one that it doesn't know.
-const localFlush = "URBD_LOCAL_FLUSH"
-
-// maxResyncs is none for the same reason. A mistake in it keeps no volume from being served.
-func maxResyncs(log zerolog.Logger) int {
-	const name = "URBD_MAX_PARALLEL_RESYNCS"
-	n, err := strconv.ParseUint(cmp.Or(os.Getenv(name), "0"), 10, 31)
-	if err != nil {
-		log.Warn().Err(err).Msg(name + " is ignored: set it to a number, 0 for no limit")
-		return 0
-	}
-	return int(n)
-}
-
-// pollers says how many threads may poll on so many CPUs, and for how long.
-func pollers(log zerolog.Logger, cpus int) (int, time.Duration) {
-	const name, usual, most = "URBD_POLL_US", 250, 1000
-	us, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(usual)))
-	if err != nil || us < 0 || us > most {
-		log.Warn().Str("value", os.Getenv(name)).Msgf("%s is ignored: set it to a number of microseconds from 0 to %d", name, most)
-		us = usual
-	}
-	if us == 0 || runtime.NumCPU() == 1 {
-		return 0, 0
-	}
-	return cpus / 2, time.Duration(us) * time.Microsecond
-}
 
 // version is what "urbd --version" prints; the build sets it.
 var version = "devel"

@@ -11,6 +11,8 @@
 //	(control, dialers, handlers)       |
 //	                            core.Ready() --> effects --> Queue.Complete, Disk.Write, Link.Send, ...
 //
+// While waits are short the ring polls before it blocks (uring.PollFirst).
+//
 // The engine knows the block device, the disks and the connections through
 // small interfaces; package bind makes them of what ublk/queue, replication/disk
 // and transport have, enginetest makes fakes.

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"cmp"
+	"math"
+	"os"
+	"runtime"
+	"strconv"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// What is set here is no flag: a successor of an older version would refuse one that it
+// doesn't know.
+
+const localFlush = "URBD_LOCAL_FLUSH"
+
+func maxResyncs(log zerolog.Logger) int {
+	return envNumber(log, "URBD_MAX_PARALLEL_RESYNCS", 0, math.MaxInt32, "a number, 0 for no limit")
+}
+
+// pollers says how many threads may poll on so many CPUs, and for how long.
+func pollers(log zerolog.Logger, cpus int) (int, time.Duration) {
+	us := envNumber(log, "URBD_POLL_US", 250, 1000, "a number of microseconds from 0 to 1000")
+	if us == 0 || runtime.NumCPU() == 1 {
+		return 0, 0
+	}
+	return cpus / 2, time.Duration(us) * time.Microsecond
+}
+
+// envNumber is a variable's value, from 0 to most. A mistake in it keeps no volume from being
+// served: the log says what is wanted, and usual holds.
+func envNumber(log zerolog.Logger, name string, usual, most int, wanted string) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), strconv.Itoa(usual)))
+	if err != nil || n < 0 || n > most {
+		log.Warn().Str("value", os.Getenv(name)).Msgf("%s is ignored: set it to %s", name, wanted)
+		return usual
+	}
+	return n
+}
