@@ -65,6 +65,7 @@ func TestPrimaryRestarts(t *testing.T) {
 	}
 	b.await("loss of the peer", alonely)
 	a.restart()
+	noError(t, a.Settle(context.Background()))
 	d := a.live(100)
 	if d.info.SrvFlags != tag {
 		t.Error("another device")
