@@ -12,6 +12,8 @@
 // Nothing is allocated per packet that package wire decodes without allocating,
 // and an idle connection submits nothing and wakes nobody: both receives wait.
 //
+// Acks of large writes go out together while more of those are there: gather.go.
+//
 // With Options.Lanes each stream is spread over several sockets: spread.go.
 //
 // Making the connection (listening, crossed connects, features, authentication)

@@ -59,6 +59,7 @@ const (
 	opHasten // cancels it
 	opHeader // of a chunk; the index is that of headerToken
 	opBell   // of the lanes
+	opGather // a Nop: look whether acks go on waiting
 )
 
 // lives numbers all Links of the process, for their tokens.
@@ -75,6 +76,8 @@ type reader struct {
 	ended   bool // the peer will send nothing more
 
 	received uint32 // RECVs, see lateAcks
+	bytes    uint64 // that they brought
+	ticket   uint64 // count of SQEs that the kernel took once it took the last RECV
 	order    *order // nil without lanes
 }
 
@@ -97,6 +100,7 @@ type Link struct {
 	read   [2]reader
 	paused bool // Pause, or no buffer
 	quiet  quiet
+	gather gather
 	spread *spread // nil without lanes
 
 	sendFlags int
@@ -224,7 +228,9 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 			l.whisper(q, false)
 			return
 		}
-		l.transmit(q)
+		if !l.gathers(q, p.Code) {
+			l.transmit(q)
+		}
 		return
 	}
 	quiet := s == wire.Control && l.quiet.busy
@@ -310,6 +316,8 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 		l.headerReceived(&l.spread.places[i/2], int(i%2), res)
 	case opBell:
 		l.rung()
+	case opGather:
+		l.gathered()
 	}
 	if l.phase == closing && l.inflight == 0 && !l.quiet.busy {
 		l.finish()

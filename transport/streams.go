@@ -30,7 +30,7 @@ func (l *Link) receive(r *reader) {
 		s.PollFirst()
 	}
 	l.inflight++
-	r.flying = true
+	r.flying, r.ticket = true, l.ring.Stats().SQEs+uint64(l.ring.Pending())
 }
 
 // received takes the completion of a RECV.
@@ -51,6 +51,7 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 	case l.phase != up:
 		l.receive(r)
 	default:
+		r.bytes += uint64(res)
 		r.filled(int(res))
 		l.parse(r)
 	}
