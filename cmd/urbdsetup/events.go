@@ -53,9 +53,11 @@ type events struct {
 	now, poll bool
 	rcvbuf    int
 	unwatch   func()
-	mu        sync.Mutex // for replacing the client, which other goroutines interrupt
+	quit      atomic.Bool // asked for on standard input or by a signal
 
-	again, quit atomic.Bool // asked for on standard input or by a signal
+	mu    sync.Mutex // for what follows, and for replacing the client, which other goroutines interrupt
+	again bool       // the state is asked for on standard input
+	idle  bool       // the stream waits for an event
 }
 
 func newEvents(t *tool, c *call) (*events, error) {
@@ -128,7 +130,7 @@ func (e *events) refresh() error {
 	return e.out.Flush()
 }
 
-// reload is that of the stream, begun anew when somebody asks for it meanwhile.
+// reload is that of the stream, begun anew after an interrupt that was meant for the wait before.
 func (e *events) reload() (old model, err error) {
 	old = e.model
 	for {
@@ -144,10 +146,11 @@ func (e *events) reload() (old model, err error) {
 
 // step waits for one thing to happen and prints it.
 func (e *events) step() error {
-	if e.again.Swap(false) {
+	if !e.beginWait() {
 		return e.refresh()
 	}
 	d, err := e.next(0)
+	e.endWait()
 	switch {
 	case errors.Is(err, errLost), e.poll && errors.Is(err, netlink.ErrGone):
 		return e.refresh()
@@ -188,21 +191,44 @@ func (e *events) interrupt() {
 	e.client.Interrupt()
 }
 
+// beginWait tells whether there is nothing to do but to wait for an event.
+func (e *events) beginWait() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.idle, e.again = !e.again, false
+	return e.idle
+}
+
+func (e *events) endWait() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.idle = false
+}
+
+// askAgain has the state read once more. It does not interrupt a reading: the daemon would go on
+// with each, and one that is slower than the polls would never be heard.
+func (e *events) askAgain() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.idle && !e.again {
+		e.client.Interrupt()
+	}
+	e.again = true
+}
+
 // commands reads standard input: n asks for the state again, end of file or
 // anything else ends the stream.
 func (e *events) commands() {
 	for in := bufio.NewReader(e.tool.in); ; {
 		switch b, err := in.ReadByte(); {
 		case err == nil && b == '\n':
-			continue
 		case err == nil && b == 'n':
-			e.again.Store(true)
+			e.askAgain()
 		default:
 			e.quit.Store(true)
 			e.interrupt()
 			return
 		}
-		e.interrupt()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -250,6 +251,57 @@ func TestEventsPoll(t *testing.T) {
 		"destroy device name:some-resource volume:0",
 		"destroy resource name:some-resource")
 	if _, err := io.WriteString(l.in, "q"); err != nil {
+		t.Fatal(err)
+	}
+	l.end(0)
+}
+
+// stalling is a daemon whose state takes until goOn is closed, while it stalls.
+type stalling struct {
+	*controltest.Fake
+	stalls      atomic.Bool
+	asked, goOn chan struct{}
+}
+
+func (s *stalling) Snapshot() []control.Resource {
+	if s.stalls.Load() {
+		s.asked <- struct{}{}
+		<-s.goOn
+	}
+	return s.Fake.Snapshot()
+}
+
+// Polls that come faster than the daemon answers neither begin the question anew, nor pile up there.
+func TestEventsPollOfASlowDaemon(t *testing.T) {
+	const polls = 2000
+	f := &stalling{Fake: &controltest.Fake{}, asked: make(chan struct{}, polls), goOn: make(chan struct{})}
+	controltest.Isolate(t)
+	daemon, ended := control.New(f, func(err error) { t.Error(err) }), make(chan error)
+	if err := daemon.Listen(); err != nil {
+		t.Fatal(err)
+	}
+	go func() { ended <- daemon.Serve(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	f.Set(func(tree *[]control.Resource) { *tree = []control.Resource{sample()} })
+	l := listen(t, "--poll", "--statistics")
+	f.Set(func(tree *[]control.Resource) { (*tree)[0].Devices[0].Stats.Read = 2000 })
+	f.stalls.Store(true)
+	for i := range polls {
+		if _, err := io.WriteString(l.in, "n"); err != nil {
+			t.Error(err)
+		}
+		if i == 0 {
+			<-f.asked
+		}
+	}
+	if n := len(f.asked); n > 1 { // an event that came with the first poll may cost one
+		t.Errorf("the daemon was asked %d times more before it answered", n)
+	}
+	close(f.goOn)
+	if line := l.next(); !strings.Contains(line, " read:1000 ") {
+		t.Error(line)
+	}
+	if err := l.in.Close(); err != nil {
 		t.Fatal(err)
 	}
 	l.end(0)
