@@ -62,7 +62,7 @@ func urbdServers(t *testing.T, c *native.Cluster, dir string) []*server {
 		n.Run("urbdadm", "up", native.Resource)
 	}
 	a, b, alone := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	a.Await("connection", (*native.Status).Connected)
+	a.Await("connection", (*native.Status).Met)
 	a.Run("urbdadm", "new-current-uuid", "--clear-bitmap", native.Resource+"/0")
 	a.Await("equal disks", (*native.Status).Synced)
 	a.Run("urbdadm", "primary", native.Resource)

@@ -90,7 +90,7 @@ func (c *Cluster) up() {
 		first.Run("urbdadm", "secondary", Resource)
 		return
 	}
-	first.Await("connections", (*Status).Connected)
+	first.Await("connections", (*Status).Met)
 	for v := range c.o.Volumes {
 		first.Run("urbdadm", "new-current-uuid", "--clear-bitmap", fmt.Sprintf("%s/%d", Resource, v))
 	}

@@ -139,7 +139,7 @@ func TestMetaDataOf84(t *testing.T) {
 		}
 	})
 	a := c.Nodes[0]
-	a.Await("connections", (*Status).Connected)
+	a.Await("connections", (*Status).Met)
 	a.Run("urbdadm", "new-current-uuid", "--clear-bitmap", Resource+"/0")
 	c.InSync()
 	a.Run("urbdadm", "primary", Resource)

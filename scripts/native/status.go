@@ -67,6 +67,18 @@ func (s *Status) Connected() bool {
 	return len(s.Peers) > 0
 }
 
+// Met tells whether all peers are connected and have told of each volume, which comes later.
+func (s *Status) Met() bool {
+	for _, p := range s.Peers {
+		for volume := range s.Disks {
+			if r := p.Volumes[volume].Replication; r == "" || r == "Off" {
+				return false
+			}
+		}
+	}
+	return s.Connected()
+}
+
 // Alone tells whether no peer is connected.
 func (s *Status) Alone() bool {
 	for _, p := range s.Peers {

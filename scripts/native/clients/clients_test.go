@@ -33,22 +33,22 @@ func TestReplaced(t *testing.T) {
 		t.Errorf("status does not name the socket:\n%s", text)
 	}
 	uri := a.URI(native.Minor(0, 0))
-	load := a.Start("fio", "fio", "--name=load", "--ioengine=nbd", "--uri="+uri, "--rw=randwrite", "--bsrange=4k-64k", "--iodepth=16",
-		"--size=40M", "--rate=,8m", "--verify=crc32c", "--verify_fatal=1", "--verify_state_save=0")
 	idle := a.Start("qemu-io", "qemu-io", "-f", "raw", "-c", "write -P 7 41M 1M", "-c", "sleep 4000", "-c", "read -P 7 41M 1M", uri)
-	for range 3 {
-		a.Restart()
-	}
 	a.WriteFile("/etc/deserter", deserter)
 	a.Run("chmod", "755", "/etc/deserter")
-	a.Fails("urbd", "upgrade", "/etc/deserter")
-	for range 3 {
-		t.Log(strings.TrimSpace(a.Run("urbd", "upgrade")))
+	fails := func() { a.Fails("urbd", "upgrade", "/etc/deserter") }
+	upgrade := func() { t.Log(strings.TrimSpace(a.Run("urbd", "upgrade"))) }
+	// A load takes 5 s. A step that it did not outlast is taken again, under the next one.
+	for steps := []func(){a.Restart, a.Restart, a.Restart, fails, upgrade, upgrade, upgrade}; len(steps) > 0; {
+		load := a.Start("fio", "fio", "--name=load", "--ioengine=nbd", "--uri="+uri, "--rw=randwrite", "--bsrange=4k-64k", "--iodepth=16",
+			"--size=40M", "--rate=,8m", "--verify=crc32c", "--verify_fatal=1", "--verify_state_save=0")
+		for len(steps) > 0 && load.Running() {
+			if steps[0](); load.Running() {
+				steps = steps[1:]
+			}
+		}
+		load.Done(patience)
 	}
-	if !load.Running() {
-		t.Error("the load ended before it met all of this")
-	}
-	load.Done(patience)
 	if idle.Done(patience); strings.Contains(idle.Log(), "failed") {
 		t.Error(idle.Log())
 	}
