@@ -115,6 +115,10 @@ test-unit: ## unit, golden and property tests, import rules
 race: ## the same under the race detector
 	@go run ./scripts/runtests race
 
+.PHONY: shake
+shake: ## tests while goroutines are held up at random (PKG=./control/node RUN=regexp)
+	@go run ./scripts/shake -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/native/...)
+
 .PHONY: lint
 lint: ## go vet and staticcheck
 	@go run ./scripts/runtests vet lint
