@@ -56,7 +56,10 @@ func (c *Cluster) strangers() {
 	b.Run("ip", "addr", "add", "10.77.0.77/32", "dev", "eth0")
 	knockAs := func(from, with string) {
 		b.Run("ip", "route", "replace", a.Addr+"/32", "dev", "eth0", "src", from)
-		b.Try("bash", "-c", with+" >/dev/tcp/"+a.Addr+"/7789") // the other end may close it meanwhile
+		lab.Eventually(c.t, patience, "the port, which opens after the state is Connecting", func() error {
+			_, err := b.Try("bash", "-c", "exec >/dev/tcp/"+a.Addr+"/7789 || exit; ("+with+"); true") // the other end may close it meanwhile
+			return err
+		})
 	}
 	knockAs("10.77.0.77", "true")
 	a.logged(0, "Closing unexpected connection")
