@@ -19,7 +19,7 @@ the device stays, without that protection.
 Example:
   modprobe nbd
   systemd-run -p Type=notify urbd nbd-device /run/urbd/nbd/1.sock /dev/nbd0
-  mount /dev/nbd0 /mnt
+  mount -o _netdev /dev/nbd0 /mnt
 `
 
 func nbdDevice(args []string, out, errs io.Writer) error {

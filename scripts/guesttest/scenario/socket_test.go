@@ -63,11 +63,13 @@ func (h *host) survivesCrash() {
 	}
 }
 
-// A client stays connected while systemd replaces the daemon, by a restart and by an upgrade.
+// A client stays connected while systemd replaces the daemon, by a restart and by an upgrade; a
+// device of urbd nbd-device, started as docs/nbd has it, after a crash too.
 func TestUnits_SocketClient(t *testing.T) {
-	l := lab.New(t, lab.Options{Disks: 1, Modules: []string{"ublk_drv"}, Config: (&resource{protocol: "C", volumes: 1, pingInt: 1}).config()})
+	l := lab.New(t, lab.Options{Disks: 1, Modules: []string{"ublk_drv", "nbd"}, Config: (&resource{protocol: "C", volumes: 1, pingInt: 1}).config()})
 	n := l.Nodes()[0]
 	n.WriteFile("/etc/urbd-nbd.conf", "*\n")
+	n.Shell("touch /run/outside && mount --bind /proc/1/ns/net /run/outside") // over netlink the driver answers only there
 	m := startManager(t, n, os.Getenv("URBD_BIN"))
 	m.run(program("urbdadm"), "create-md", "--force", "r0")
 	m.ctl("start", "urbd@r0.service")
@@ -78,6 +80,12 @@ func TestUnits_SocketClient(t *testing.T) {
 		systemctl restart urbd.service; systemctl reload urbd.service
 		echo "read -P 7 0 1M" >&3; exec 3>&-; wait $!
 		cat /run/heard; grep "read 1048576" /run/heard`)
+	m.run("systemd-run", "-p", "Type=notify", "-p", "NetworkNamespacePath=/run/outside", "--unit=urbd-nbd", program("urbd"), "nbd-device", "/run/urbd/nbd/10.sock", "/dev/nbd2")
+	m.run("bash", "-euc", `systemctl kill --kill-whom=main -s KILL urbd.service
+		qemu-io -f raw -t none -c "read -P 7 0 1M" /dev/nbd2
+		nsenter --net=/run/outside nbd-client -d /dev/nbd2
+		while systemctl -q is-active urbd-nbd; do sleep 0.1; done
+		! systemctl is-failed urbd-nbd`)
 	m.ctl("stop", "urbd@r0.service", "urbd.service")
 	if left := m.run("bash", "-c", "pgrep -x urbd || true"); left != "" {
 		t.Errorf("nobody needs the process that keeps sockets: %s", left)
