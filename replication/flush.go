@@ -68,7 +68,6 @@ func (c *Core) submitFlushRemote(r *Request) {
 		r.local |= localCompleted
 		c.startEpoch()
 	case r.dev.upToDatePeer() != nil: // everything is stable there
-		c.startEpoch()
 		r.local |= localCompleted
 		r.good = true
 		c.settle(r)

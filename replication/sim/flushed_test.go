@@ -37,6 +37,23 @@ func TestFlushWithoutCaches(t *testing.T) {
 	}
 }
 
+// Nor does it end an epoch then, of a Primary with a disk or without.
+func TestFlushWithoutCachesSendsNothing(t *testing.T) {
+	for _, diskless := range []setup{clients(), clients(nB)} {
+		play(t, 3, func(s *stage) {
+			s.primary(nB)
+			var flushed, barrier int64
+			s.cues["n1 -> n0 P_BARRIER"] = func() { barrier = s.now }
+			s.vol(nB).Submit(replication.OpWrite, 0, 8, false, func(*operation) {
+				s.vol(nB).Submit(replication.OpFlush, 0, 0, false, func(*operation) { flushed = s.now })
+			})
+			s.Run(Second)
+			s.expect(flushed > 0 && barrier > flushed+Second/20, "flushed at %d ns, and a barrier at %d", flushed, barrier)
+			s.stableEverywhere(0)
+		}, noCaches, diskless)
+	}
+}
+
 // One peer with a cache is waited for, whatever the others have.
 func TestFlushOfOneCache(t *testing.T) {
 	for _, diskless := range []setup{clients(), clients(nB)} {

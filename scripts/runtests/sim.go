@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "309c68c4fc755f3a"
-	lives9Digest  = "46fbb8bb1a3c1ecf"
-	clusterDigest = "61c36089088919fd"
+	livesDigest   = "79ebc05de9fdff5c"
+	lives9Digest  = "d4404ba4577cabd3"
+	clusterDigest = "80fe9b2f132f48c8"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
