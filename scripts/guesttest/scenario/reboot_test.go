@@ -98,15 +98,15 @@ systemctl start urbd.service
 ` + adm + ` wait-connect r0
 ` + adm + ` new-current-uuid --clear-bitmap r0/0
 ` + adm + ` new-current-uuid --clear-bitmap r0/1
-` + adm + ` primary r0
-mkfs.ext4 -q /dev/ublkb10
+` + adm + ` primary r0`)
+	m.alice.Shell(`mkfs.ext4 -q /dev/ublkb10
 pvcreate -q /dev/ublkb11
 vgcreate -q data /dev/ublkb11
 lvcreate -q -L 24M -n files data
 mkfs.ext4 -q /dev/data/files
 vgchange -q -an data
-` + adm + ` down r0
-systemctl start urbd@r0.service srv.mount
+` + adm + ` down r0`)
+	m.alice.Shell(`systemctl start urbd@r0.service srv.mount
 mkdir -p /mnt
 vgchange -q -ay data
 mount /dev/data/files /mnt
