@@ -179,8 +179,12 @@ func (c *Client) receive() {
 			r.done <- syscall.Errno(reply.Error)
 			continue
 		}
-		_, err := io.ReadFull(c.conn, r.read)
-		r.done <- err
+		if _, err := io.ReadFull(c.conn, r.read); err != nil {
+			c.end(err)
+			r.done <- c.ended // no longer changes
+			return
+		}
+		r.done <- nil
 	}
 }
 

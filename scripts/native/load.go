@@ -27,6 +27,7 @@ type Load struct {
 	Failed atomic.Int64 // requests that got an I/O error
 	Tried  atomic.Int64 // blocks that were to be written, 4 KiB each
 
+	last    atomic.Pointer[string] // of those that failed
 	clients []*Client
 	mu      sync.Mutex
 	bad     error // what a read found
@@ -99,9 +100,12 @@ func (l *Load) End(t lab.TB) {
 		t.Fatalf("%v", err)
 	}
 	if n := l.Failed.Load(); n > 0 {
-		t.Fatalf("%d requests got I/O errors", n)
+		t.Fatalf("%d requests got I/O errors, the last at %s", n, l.LastFailure())
 	}
 }
+
+// LastFailure says when a request failed last, and which. One has.
+func (l *Load) LastFailure() string { return *l.last.Load() }
 
 // Halt ends the load when what is under way is answered, and returns what was wrong with
 // what it read. That a request gets no answer is an error, too.
@@ -137,7 +141,7 @@ func (l *Load) request(c *Client, r *rand.Rand, data []byte) (goesOn bool) {
 		covered := l.flushing()
 		err := c.Do(Flush, 0, 0, nil)
 		l.flushed(covered, err == nil)
-		return l.count(err)
+		return l.count(c, Flush, err)
 	}
 	n := 1 + r.IntN(mostAtOne)
 	if r.IntN(2) == 0 {
@@ -175,7 +179,7 @@ func (l *Load) request(c *Client, r *rand.Rand, data []byte) (goesOn bool) {
 	if err == nil {
 		l.written(at, n, flags == FUA)
 	}
-	return l.count(err)
+	return l.count(c, command, err)
 }
 
 // read reads blocks and checks them.
@@ -187,7 +191,7 @@ func (l *Load) read(c *Client, at int, data []byte) bool {
 			return false
 		}
 	}
-	return l.count(err)
+	return l.count(c, Read, err)
 }
 
 func (l *Load) wrong(err error) {
@@ -197,13 +201,15 @@ func (l *Load) wrong(err error) {
 }
 
 // count tells whether the connection still stands.
-func (l *Load) count(err error) bool {
+func (l *Load) count(c *Client, command uint16, err error) bool {
 	var errno syscall.Errno
 	switch {
 	case err == nil:
 		l.Done.Add(1)
 	case errors.As(err, &errno):
 		l.Failed.Add(1)
+		last := fmt.Sprintf("%s: command %d to %v: %v", time.Now().Format("15:04:05.000"), command, c.conn.RemoteAddr(), err)
+		l.last.Store(&last)
 	default:
 		return false
 	}

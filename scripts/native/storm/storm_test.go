@@ -162,7 +162,7 @@ func (s *storm) stopLoad() {
 		s.t.Fatal(bad)
 	}
 	if failed > 0 && !s.bad {
-		s.t.Fatalf("%d requests got I/O errors, and no disk had failed", failed)
+		s.t.Fatalf("%d requests got I/O errors, and no disk had failed; the last at %s", failed, s.l.LastFailure())
 	}
 }
 
