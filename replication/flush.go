@@ -9,7 +9,7 @@ import "github.com/urbd/urbd/replication/state"
 // is under protocol C.
 func (c *Core) submitFlush(r *Request) {
 	d := r.dev
-	if d.disk < state.UpToDate {
+	if r.theirs = d.disk < state.UpToDate; r.theirs {
 		c.submitFlushRemote(r)
 		return
 	}

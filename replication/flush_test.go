@@ -7,10 +7,8 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// A flush of a Primary that is being synchronised is done when its source has flushed:
-// after a power cut that is whose data count.
-func TestFlushOfSyncTarget(t *testing.T) {
-	r := newRig(t)
+// primaryTarget makes a Primary that lacks its first blocks.
+func (r *rig) primaryTarget() {
 	r.start(ResOpts{})
 	r.attach()
 	r.d().bm.Set(0, 0, 8)
@@ -19,8 +17,15 @@ func TestFlushOfSyncTarget(t *testing.T) {
 	r.data(wire.Packet{Code: wire.PSyncUUID, UUID: 0x2222222222222220})
 	r.promote()
 	if r.p().repl != state.SyncTarget {
-		t.Fatal(r.p().repl)
+		r.t.Fatal(r.p().repl)
 	}
+}
+
+// A flush of a Primary that is being synchronised is done when its source has flushed:
+// after a power cut that is whose data count.
+func TestFlushOfSyncTarget(t *testing.T) {
+	r := newRig(t)
+	r.primaryTarget()
 	r.request(OpWrite, 0, 4096, 4096)
 	r.ackWrite()
 	r.request(OpFlush, 1, 0, 0)
@@ -34,6 +39,43 @@ func TestFlushOfSyncTarget(t *testing.T) {
 	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: b.Barrier, SetSize: 1})
 	if r.errnoOf(1) != 0 {
 		t.Error("the flush failed")
+	}
+}
+
+// The source is lost before it has flushed. If the resync has ended meanwhile our disk counts, and
+// does the flush, once; otherwise nobody can.
+func TestFlushOutlivesResync(t *testing.T) {
+	for _, row := range []struct {
+		ended         bool
+		disk, flushed int32 // errno of our disk's flush, and of the application's
+	}{{true, 0, 0}, {true, errIO, errIO}, {false, 0, errIO}} {
+		r := newRig(t)
+		r.volatile, r.disk.OnIOError = true, EPPassOn
+		r.primaryTarget()
+		r.request(OpWrite, 0, 4096, 4096)
+		r.ackWrite()
+		r.request(OpFlush, 1, 0, 0)
+		if r.ticks(); row.ended {
+			ask := r.last(wire.PRSDataRequest)
+			r.data(wire.Packet{Code: wire.PRSDataReply, Sector: ask.Sector, BlockID: wire.IDSyncer, DataLen: ask.Size})
+		}
+		if r.completed(1) || (r.d().disk == state.UpToDate) != row.ended {
+			t.Fatalf("%+v: flush done %v, disk %v", row, r.completed(1), r.d().disk)
+		}
+		r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush && row.ended }
+		r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
+		if row.ended && (r.completed(1) || len(r.ios) == 0) {
+			t.Fatalf("%+v: flush done %v, and %d of our disk are under way", row, r.completed(1), len(r.ios))
+		}
+		held := r.ios
+		r.ios, r.holdDisk = nil, nil
+		for _, io := range held {
+			r.endDisk(io, row.disk)
+		}
+		r.release()
+		if got := r.errnoOf(1); got != row.flushed {
+			t.Errorf("%+v: errno %d", row, got)
+		}
 	}
 }
 

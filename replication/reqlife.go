@@ -224,6 +224,8 @@ func (c *Core) mayStartAnew(r *Request) bool {
 		c.backToDoor(r)
 	case r.op == OpFlush && d.disk < state.UpToDate && d.upToDatePeer() != nil:
 		c.backToDoor(r) // our disk failed to do it; the peer's counts now
+	case r.theirs && d.disk == state.UpToDate:
+		c.backToDoor(r) // they are gone; a resync has ended, and ours counts now
 	default:
 		return false
 	}

@@ -27,6 +27,7 @@ type Request struct {
 	ahead  bool // our disk has it already, a peer has refused it: it is to be tried again
 	alone  bool // we went on without the peers that it was sent to
 	failed bool // a read that the local disk could not serve
+	theirs bool // a flush that was left to the peers
 	frozen bool // it was kept while I/O was suspended
 	lacked bool // a peer did not get it that has been removed since
 	tries  uint8

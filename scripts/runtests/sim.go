@@ -14,7 +14,7 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "79ebc05de9fdff5c"
+	livesDigest   = "15ccc1f6a158b4e1"
 	lives9Digest  = "d4404ba4577cabd3"
 	clusterDigest = "80fe9b2f132f48c8"
 )
