@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
 )
 
@@ -23,7 +24,8 @@ Has the running daemon hand over to PROGRAM, or to the program that is called he
 Both versions are up for a moment; then I/O of the block devices comes to rest,
 waits for some tenths of a second, and goes on with the new one. Nothing that uses
 the devices notices anything else, and the peers need no resync for it. A program
-that does not start, or fails before it serves, is taken out again.
+that does not start, or fails before it serves, is taken out again. While a Primary
+elsewhere is synchronised from this node alone, it waits 10 s, and then refuses.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 
@@ -125,6 +127,7 @@ type door struct {
 	d      *daemon
 	listen *net.UnixListener
 	stop   func() // ends the term
+	look   func() []control.Resource
 
 	one  sync.Mutex // upgrade at a time
 	mu   sync.Mutex
@@ -133,8 +136,8 @@ type door struct {
 }
 
 // openDoor listens, in the place of a daemon before us.
-func openDoor(d *daemon, stop func()) (*door, error) {
-	x := &door{d: d, stop: stop}
+func openDoor(d *daemon, stop func(), look func() []control.Resource) (*door, error) {
+	x := &door{d: d, stop: stop, look: look}
 	path := doorPath(d.o.runDir)
 	_ = os.Remove(path) // if it cannot, the next line says so
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -208,6 +211,9 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	st, err := statProgram(o.Program)
 	if err != nil || st.Dev != o.Dev || st.Ino != o.Ino {
 		return answer{Err: "the daemon, which is in another mount namespace than you, does not see this file: put the program where both see it, or systemctl restart urbd"}
+	}
+	if err := awaitNoLifeline(x.look); err != nil {
+		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	x.d.log.Info().Str("program", o.Program).Msg("starting a successor")
 	s, err := startSuccessor(x.d, o.Program)

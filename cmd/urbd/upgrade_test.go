@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/control"
 )
 
 // TestMain plays successors of several kinds.
@@ -118,7 +120,7 @@ func TestSuccession(t *testing.T) {
 // The door knows whom it lets in, and answers who comes too late.
 func TestDoor(t *testing.T) {
 	d := testDaemon(t)
-	x, err := openDoor(d, func() {})
+	x, err := openDoor(d, func() {}, func() []control.Resource { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

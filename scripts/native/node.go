@@ -59,7 +59,20 @@ func (n *Node) Restart() {
 // Upgrade has another process of the same program take over, and returns what was said.
 func (n *Node) Upgrade() string {
 	n.t.Helper()
-	text := n.Run("urbd", "upgrade")
+	text, err := n.TryUpgrade()
+	if err != nil {
+		n.t.Fatalf("%v", err)
+	}
+	return text
+}
+
+// TryUpgrade is Upgrade for one that may be refused.
+func (n *Node) TryUpgrade() (string, error) {
+	n.t.Helper()
+	text, err := n.Try("urbd", "upgrade")
+	if err != nil {
+		return text, err
+	}
 	_, heir, _ := strings.Cut(text, "handed over to")
 	found := regexp.MustCompile(`\(pid (\d+)\)`).FindStringSubmatch(heir)
 	if found == nil {
@@ -67,7 +80,7 @@ func (n *Node) Upgrade() string {
 	}
 	pid, _ := strconv.Atoi(found[1]) // digits
 	n.succeed(pid)
-	return text
+	return text, nil
 }
 
 func (n *Node) succeed(pid int) {

@@ -1,6 +1,7 @@
 package storm
 
 import (
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/scripts/native"
@@ -23,7 +24,12 @@ func (s *storm) upgrade() {
 		s.pause(1000, 1500) // as in kill
 	}
 	s.step("%s: upgrade", n.Name)
-	n.Upgrade()
+	if _, err := n.TryUpgrade(); err != nil {
+		if !strings.Contains(err.Error(), "this node has the only good data") {
+			s.t.Fatal(err)
+		}
+		s.step("%s: refused, its peer depends on it", n.Name)
+	}
 }
 
 // crashUpgrading has a daemon die while another one takes over.

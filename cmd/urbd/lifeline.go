@@ -1,0 +1,63 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
+)
+
+// An upgrade breaks the connections for a moment. A Primary elsewhere that is being synchronised
+// from this node alone has no data then, and its applications get errors. That is so after its own
+// upgrade beside a second Primary: just when the next node's turn comes.
+
+const (
+	lifelinePatience = 10 * time.Second
+	lifelinePause    = 100 * time.Millisecond
+)
+
+// awaitNoLifeline waits a while for the end of such resyncs, and says why it was in vain.
+func awaitNoLifeline(look func() []control.Resource) error {
+	for end := time.Now().Add(lifelinePatience); ; time.Sleep(lifelinePause) {
+		if err := lifeline(look()); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+// lifeline names a Primary that depends on this node, nil if there is none.
+func lifeline(tree []control.Resource) error {
+	for i := range tree {
+		r := &tree[i]
+		if replication.OnNoData(r.Opts.OnNoData) == replication.OnDSuspendIO {
+			continue
+		}
+		for k := range r.Connections {
+			c := &r.Connections[k]
+			for _, p := range c.PeerDevices {
+				if c.Info.Role == genl.RolePrimary && feeds(p.Info.ReplState) && !servedByPeer(r, p.Volume) {
+					return fmt.Errorf("%s is Primary of %s, and its I/O would fail: this node has the only good data while it is synchronised. Try again after urbdadm wait-sync %[2]s",
+						c.Net.Name, r.Name)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func feeds(r genl.Repl) bool {
+	return r == genl.WFBitMapS || r == genl.SyncSource || r == genl.PausedSyncS
+}
+
+func servedByPeer(r *control.Resource, volume uint32) bool {
+	for i := range r.Connections {
+		for _, p := range r.Connections[i].PeerDevices {
+			if p.Volume == volume && p.Info.DiskState == genl.UpToDate {
+				return true
+			}
+		}
+	}
+	return false
+}
