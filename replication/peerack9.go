@@ -31,7 +31,7 @@ func (p *PeerDevice) got9(r *peerReq) {
 	if pl.pending++; pl.pending == 1 {
 		pl.sure, pl.sureIn = pl.stamp.At, pl.stamp.Line
 	}
-	if pl.writers |= n.node(); pl.leads || pl.writers != n.node() {
+	if pl.writers |= n.node(); pl.leads || pl.writers != n.node() || p.countsTwo() {
 		at = pl.stamp.At + 1 // of two Primaries both count
 	}
 	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
@@ -42,6 +42,12 @@ func (p *PeerDevice) got9(r *peerReq) {
 	if pl.watches {
 		d.c.unsettle()
 	}
+}
+
+// countsTwo tells whether the peer has last said that another one writes, too. That one may have
+// ended, but how far the peer had got then lacks its writes.
+func (p *PeerDevice) countsTwo() bool {
+	return p.conn.ours() && p.words().heard.Writers&^p.conn.node() != 0
 }
 
 // count9 follows how far the peer's writes have got, whether or not we can do this one.
