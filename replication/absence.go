@@ -45,7 +45,9 @@ func (c *Core) onAbsence(n *Connection, _ *PeerDevice, _ *Event) error {
 	if !n.nine() || !n.ours() {
 		return errors.New("it was not agreed on")
 	}
-	c.patientUntil = c.now + absencePatience
+	if !c.failsWithoutQuorum() { // else its return would change nothing
+		c.patientUntil = c.now + absencePatience
+	}
 	return nil
 }
 

@@ -211,9 +211,6 @@ func (c *Core) waitsForData() bool {
 	return c.cfg.Options.OnNoData == OnDSuspendIO || c.patientUntil != 0
 }
 
-// waitsForQuorum tells whether requests wait while too few nodes are there.
-func (c *Core) waitsForQuorum() bool { return c.cfg.Options.Quorum.Suspend || c.patientUntil != 0 }
-
 // random returns the next 64 bits of a generator that Config.Seed started
 // (splitmix64). They become UUIDs, which have to be unique, not secret.
 func (c *Core) random() uint64 {

@@ -106,3 +106,19 @@ func TestAbsenceEndsNoSuspension(t *testing.T) {
 		s.ends(op, 0)
 	}, func(s *stage) { s.Conf.Res.OnNoData = replication.OnDSuspendIO })
 }
+
+// A Primary that has no quorum anyway gets none by the word of a peer.
+func TestAbsenceGivesNoQuorum(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nB)
+		s.cut(nB, nA, nC)
+		s.Run(Second)
+		s.cantWrite(nB)
+		s.do(nD, command{Kind: replication.CmdHandOver})
+		begin := s.now
+		s.cantWrite(nB)
+		s.expect(s.now-begin < Second, "the write failed after %d ms", (s.now-begin)/1e6)
+		s.kill(nD)
+		s.secondary(nB)
+	}, majority, clients(nD))
+}
