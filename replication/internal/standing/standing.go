@@ -99,12 +99,6 @@ func Alike(a, b *Standing) bool {
 	return peers(a, b) && (a.Stamp.Same(b.Stamp) || a.clean() && b.clean())
 }
 
-// apart tells whether two Primaries write, and one of both nodes is a third: each counts the writes in
-// the order in which they came, so stamps can't tell when both have those of both.
-func apart(a, b *Standing) bool {
-	return bits.OnesCount64(uint64(a.Writers)) > 1 && !(a.Is(Leads) && b.Is(Leads))
-}
-
 // Forgets tells whether the bits of self toward peer say nothing any more. marked is how far the
 // writes had got when the last of them was set.
 func Forgets(self, peer *Standing, marked uint64) bool {
@@ -113,9 +107,6 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 	}
 	if self.Writers == 0 && peer.Writers == 0 {
 		return self.Stamp.At == peer.Stamp.At
-	}
-	if apart(self, peer) {
-		return false
 	}
 	return self.Writers == peer.Writers && self.Is(Follows) && peer.Is(Follows) && peer.Sure >= marked
 }
@@ -146,8 +137,8 @@ func Serves(source, target *Standing) bool {
 	switch {
 	case source.Disk != state.UpToDate:
 		return false
-	case apart(source, target):
-		return false
+	case bits.OnesCount64(uint64(source.Writers)) > 1 && !(source.Is(Leads) && target.Is(Leads)):
+		return false // stamps can't tell when both have the writes of both
 	case source.Is(Leads):
 		return target.Writers&^source.Writers == 0
 	case source.Writers != target.Writers:
