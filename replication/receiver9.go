@@ -34,15 +34,13 @@ var handlers9 = [0x60]packetHandler{
 
 // handler9 returns what takes a packet that is DRBD 9's, nil if it is none.
 func (n *Connection) handler9(code wire.Code) packetHandler {
-	switch {
-	case int(code) < len(handlers9) && n.nine():
-		return handlers9[code]
-	case code == wire.PStanding:
+	if code == wire.PStanding {
 		return (*Core).onStanding
-	case code == wire.PAbsence:
-		return (*Core).onAbsence
 	}
-	return nil
+	if !n.nine() || int(code) >= len(handlers9) {
+		return nil
+	}
+	return handlers9[code]
 }
 
 // onPacket9 takes a packet that both dialects do not have in common. It returns false if it

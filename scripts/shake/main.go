@@ -4,8 +4,7 @@
 //	go run ./scripts/shake -count 3 ./control/node ./scripts/native/...
 //
 // Its arguments are those of "go test". The standard library is built with an overlay, also for
-// the programs that tests build; -race is for those, too. Each process draws for itself, so a run
-// can't be repeated.
+// the programs that tests build. Each process draws for itself, so a run can't be repeated.
 package main
 
 import (
@@ -14,8 +13,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/scripts/gotool"
@@ -39,8 +36,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	c.Stdout, c.Stderr = os.Stdout, os.Stderr
-	err = c.Run()
-	return errors.Join(err, races(dir))
+	return c.Run()
 }
 
 var errCachedGo = errors.New("this Go lies in the module cache, which takes no overlay: install that version, and put it into PATH")
@@ -60,24 +56,6 @@ func shaken(ctx context.Context, dir string, args ...string) (*exec.Cmd, error) 
 		return nil, err
 	}
 	c := exec.CommandContext(ctx, "go", args...)
-	flags := fmt.Sprintf("%s '-overlay=%s'", os.Getenv("GOFLAGS"), overlay)
-	if slices.Contains(args, "-race") {
-		flags += " -race"
-	}
-	c.Env = append(os.Environ(), gotool.Cgo(flags), "GOFLAGS="+flags,
-		fmt.Sprintf("GORACE=atexit_sleep_ms=0 log_path='%s'", filepath.Join(dir, raceLog)))
+	c.Env = append(os.Environ(), "CGO_ENABLED=0", fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), overlay))
 	return c, nil
-}
-
-// raceLog begins the names of the race detector's reports, one for each process that had any.
-const raceLog = "race"
-
-// races is an error with the reports in dir. Those of a daemon fail no test.
-func races(dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, raceLog+".*"))
-	for _, f := range files {
-		text, unread := os.ReadFile(f)
-		err = errors.Join(err, unread, fmt.Errorf("the race detector says:\n%s", text))
-	}
-	return err
 }

@@ -245,11 +245,8 @@ var (
 	features    = Row{"P_CONNECTION_FEATURES", Data, ScopeConnection, layoutFeatures, 0, 0, 0, false}
 )
 
-// These are not DRBD's, and not in its catalogue.
-var (
-	standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
-	absence  = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
-)
+// standing is not DRBD's, and not in its catalogue.
+var standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
 
 // rowOf returns nil for a number that nobody assigned.
 func rowOf(c Code) *Row {
@@ -262,8 +259,6 @@ func rowOf(c Code) *Row {
 	switch c {
 	case PStanding:
 		return &standing
-	case PAbsence:
-		return &absence
 	case PInitialMeta:
 		return &initialMeta
 	case PInitialData:
