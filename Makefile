@@ -116,8 +116,8 @@ race: ## the same under the race detector
 	@go run ./scripts/runtests race
 
 .PHONY: shake
-shake: ## tests while goroutines are held up at random (PKG=./control/node RUN=regexp)
-	@go run ./scripts/shake -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/native/...)
+shake: ## tests while goroutines are held up at random (PKG=./control/node RUN=regexp RACE=1)
+	@go run ./scripts/shake $(if $(RACE),-race) -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/native/...)
 
 .PHONY: lint
 lint: ## go vet and staticcheck

@@ -278,7 +278,7 @@ func (c *Core) followQuorum() {
 			c.runHandler("quorum-lost", d, nil)
 		}
 	}
-	freeze := c.noQuorum && c.role == state.Primary && opts.Suspend && !c.failIO
+	freeze := c.noQuorum && c.role == state.Primary && (opts.Suspend || c.patientUntil != 0) && !c.failIO
 	if frozen := c.susp&SuspQuorum != 0; freeze != frozen {
 		why := "quorum is back"
 		if freeze {

@@ -35,6 +35,8 @@ type Core struct {
 
 	cluster membership
 
+	patientUntil int64 // a peer's engine is being replaced: requests wait rather than fail; 0: none is
+
 	changing bool
 	old, new resource.State // of the change that is made
 	changes  []change       // made, and not followed up yet
@@ -202,6 +204,11 @@ func (c *Core) inUse() bool { return c.role == state.Primary || c.resuming }
 // --force it fails instead.
 func (c *Core) suspended() bool {
 	return c.susp != 0 && !c.failIO
+}
+
+// waitsForData tells whether requests that no disk can serve wait for one.
+func (c *Core) waitsForData() bool {
+	return c.cfg.Options.OnNoData == OnDSuspendIO || c.patientUntil != 0
 }
 
 // random returns the next 64 bits of a generator that Config.Seed started

@@ -19,12 +19,15 @@ func (c *Core) handOver(cmd *Command) {
 	}
 	c.demoting = true
 	c.startEpoch()
+	heard := c.announceAbsence()
 	c.when(func() bool { return c.suspended() || c.atRest() }, func() {
 		if !c.atRest() {
-			c.reply(cmd.ID, state.SSInTransientState, "I/O is suspended: what waits for it comes again to the next engine")
+			c.when(heard, func() {
+				c.reply(cmd.ID, state.SSInTransientState, "I/O is suspended: what waits for it comes again to the next engine")
+			})
 			return
 		}
-		c.writeBitmaps(func() { c.handedOver(cmd) })
+		c.writeBitmaps(func() { c.handedOver(cmd, heard) })
 	})
 }
 
@@ -32,15 +35,15 @@ func (c *Core) handOver(cmd *Command) {
 // have everything that was completed on stable storage, or are known not to.
 func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() }
 
-// handedOver has PRIMARY_IND cleared and answers when that is stable.
-func (c *Core) handedOver(cmd *Command) {
+// handedOver has PRIMARY_IND cleared and answers when that is stable, and the peers have heard.
+func (c *Core) handedOver(cmd *Command, heard func() bool) {
 	c.handed = true
 	c.unsettle()
 	c.claimMissed()
 	for _, d := range c.vols {
 		d.updateFlags()
 	}
-	c.when(c.metaIdle, func() { c.reply(cmd.ID, state.SSSuccess, "") })
+	c.when(func() bool { return c.metaIdle() && heard() }, func() { c.reply(cmd.ID, state.SSSuccess, "") })
 }
 
 // metaIdle tells whether the meta data on the disks are those of now.

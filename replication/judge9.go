@@ -31,7 +31,7 @@ func (d *Device) followWriters() {
 			return // it was back meanwhile
 		}
 		if (pl.leads || bits.OnesCount64(uint64(pl.writers)) > 1) && d.c.far(gone) {
-			d.restamp(standing.Counted) // the count does not tell whose writes they were
+			d.lostOneOfTwo(gone)
 		}
 		pl.writers &^= gone
 		d.updateFlags()

@@ -24,6 +24,7 @@ func (d *Device) lead() {
 		if pl.leads {
 			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
 		}
+		pl.choosesBy = 0
 		d.closeDoor(false)
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
 			d.ids.Expose(p.theirs().Gen)
@@ -48,6 +49,9 @@ func (d *Device) lead() {
 	}
 	for p := range d.members() {
 		p.judgePeer()
+	}
+	if d.survive() {
+		return
 	}
 	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() {
 		d.closeDoor(false)
@@ -129,13 +133,19 @@ func (p *PeerDevice) answerDue() int64 {
 
 // answerTimer gives up peers whose answer is overdue.
 func (d *Device) answerTimer() {
-	if !d.place.closed && d.place.turn == turnNone {
+	turns := d.place.turn > turnWanted // before that nobody was asked
+	if !d.place.closed && !turns {
 		return
+	}
+	if by := d.place.choosesBy; by > d.c.now {
+		d.c.wake(by)
+	} else if by != 0 {
+		d.c.unsettle()
 	}
 	for p := range d.members() {
 		if due := p.answerDue(); due > d.c.now {
 			d.c.wake(due)
-		} else if p.silent() || d.place.turn != turnNone && p.lags() {
+		} else if p.silent() || turns && p.lags() {
 			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
 		}
 	}

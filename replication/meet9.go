@@ -44,6 +44,7 @@ func (p *PeerDevice) hearStanding() {
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
+	p.dev.doubtWriters(was.Writers &^ is.Writers)
 	if p.established() { // else it may be a rival, with which there will be no connection
 		p.followLeader(&was, &is, goesOn)
 	}
@@ -121,6 +122,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	if !onDisk {
 		leader = nil
 	}
+	d.place.asked = d.c.now // our followers are yet to have it
 	if d.ids.Expose(next); d.disk == state.UpToDate {
 		d.advance(next, leader)
 	}

@@ -44,6 +44,8 @@ type place struct {
 	turn   turn
 	asked  int64 // when the peers were last asked, Event.Now
 	marks  int   // bits are on their way to the disk: a resync writes nothing
+
+	choosesBy int64 // a second Primary is lost: how long requests wait for the servers to lose it, too
 }
 
 // turn is how far the beginning of a generation is.

@@ -31,7 +31,7 @@ func (c *Core) noData(r *Request) {
 		c.backToDoor(r)
 		return
 	}
-	if c.cfg.Options.OnNoData == OnDSuspendIO && !c.failIO && c.inUse() && !r.dev.unreadable() {
+	if c.waitsForData() && !c.failIO && c.inUse() && !r.dev.unreadable() {
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 		c.backToDoor(r)
 		return

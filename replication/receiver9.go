@@ -34,13 +34,15 @@ var handlers9 = [0x60]packetHandler{
 
 // handler9 returns what takes a packet that is DRBD 9's, nil if it is none.
 func (n *Connection) handler9(code wire.Code) packetHandler {
-	if code == wire.PStanding {
+	switch {
+	case int(code) < len(handlers9) && n.nine():
+		return handlers9[code]
+	case code == wire.PStanding:
 		return (*Core).onStanding
+	case code == wire.PAbsence:
+		return (*Core).onAbsence
 	}
-	if !n.nine() || int(code) >= len(handlers9) {
-		return nil
-	}
-	return handlers9[code]
+	return nil
 }
 
 // onPacket9 takes a packet that both dialects do not have in common. It returns false if it

@@ -218,7 +218,7 @@ func (c *Core) mayStartAnew(r *Request) bool {
 	switch {
 	case c.failIO:
 		return false
-	case c.cfg.Options.OnNoData == OnDSuspendIO && !d.hasData():
+	case c.waitsForData() && !d.hasData():
 		c.noData(r)
 	case r.frozen && d.hasData():
 		c.backToDoor(r)

@@ -243,7 +243,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			if !forced {
 				next = d.afterLostDisk()
 			}
-			d.newCurrent(next, nil)
+			d.newCurrent(next, d.tellDiskless)
 		}
 		d.ids.MarkRole(true)
 		d.meta.dirty = true
@@ -273,6 +273,14 @@ func (d *Device) promotionBegins(forced bool) bool {
 		}
 	}
 	return !some && wants(false, state.DUnknown, d.ids.Toward(-1))
+}
+
+// tellDiskless announces our generation to a peer without a disk: once it is Primary, it accepts no
+// other than the last that it heard of.
+func (d *Device) tellDiskless() {
+	if p := d.connectedPeer(); p != nil && p.disk <= state.Failed && p.disk != state.Attaching {
+		p.sendUUIDs(0)
+	}
 }
 
 // tellPromoted announces the new role, and before it the new generation of a

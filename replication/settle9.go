@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"math/bits"
+
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -94,6 +96,9 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	mine, theirs := p.mine(), p.theirs()
+	if bits.OnesCount64(uint64(mine.Writers)) > 1 && p.dev.c.far(mine.Writers) {
+		return // the bits of a lost Primary: each node has counted the writes of two in an order of its own
+	}
 	equal := standing.Forgets(&mine, &theirs, min(p.marked, mine.Stamp.At))
 	if !p.conn.ours() {
 		equal = min(mine.Disk, p.disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen) && w.course == courseNone && !p.doubts &&

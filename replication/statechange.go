@@ -52,7 +52,7 @@ func (c *Core) followUp() {
 
 // state writes down what the states are, and what the rules want to know.
 func (c *Core) state(s *resource.State) {
-	*s = resource.State{Role: c.role, Susp: c.susp, Volumes: s.Volumes[:0], WaitForData: c.cfg.Options.OnNoData == OnDSuspendIO, Resuming: c.resuming, Cluster: c.cluster.is}
+	*s = resource.State{Role: c.role, Susp: c.susp, Volumes: s.Volumes[:0], WaitForData: c.waitsForData(), Resuming: c.resuming, Cluster: c.cluster.is}
 	for i, n := range c.connections() {
 		if n != nil {
 			s.Conns[i] = resource.Connection{State: n.state, Role: n.role, Fencing: n.frozen, Known: true,

@@ -161,6 +161,7 @@ func (c *Core) timers() {
 	c.nextAt = 0
 	c.waiterTimers()
 	c.wake(c.timer9())
+	c.wake(c.absenceTimer())
 	for _, n := range c.connections() {
 		if n != nil {
 			c.wake(n.in.timer())

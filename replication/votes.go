@@ -10,7 +10,9 @@ import (
 // This file is what the nodes of a volume count for, when it is about quorum.
 
 // failsWithoutQuorum tells whether requests fail since too few nodes are there.
-func (c *Core) failsWithoutQuorum() bool { return c.noQuorum && !c.cfg.Options.Quorum.Suspend }
+func (c *Core) failsWithoutQuorum() bool {
+	return c.noQuorum && !c.cfg.Options.Quorum.Suspend && c.susp&SuspQuorum == 0
+}
 
 func (d *Device) votes() []quorum.Vote {
 	mine := quorum.Present

@@ -141,6 +141,9 @@ func many() int {
 	return 0
 }
 
+// endless is how long no life takes, however busy the machine is: a core spins.
+const endless = 10 * time.Minute
+
 // work lives seeds until there are no more.
 func (r *run) work() {
 	for {
@@ -152,7 +155,9 @@ func (r *run) work() {
 		seed := r.next
 		r.next++
 		r.Unlock()
+		spins := time.AfterFunc(endless, func() { panic(fmt.Sprintf("seed %d FAILED: it does not end\nagain: %s", seed, again(options(seed)))) })
 		l := live(options(seed))
+		spins.Stop()
 		r.Lock()
 		for k, v := range l.Cover {
 			r.total[k] += v

@@ -23,9 +23,10 @@ const upgradeUsage = `Usage: urbd upgrade [options] [PROGRAM]
 Has the running daemon hand over to PROGRAM, or to the program that is called here.
 Both versions are up for a moment; then I/O of the block devices comes to rest,
 waits for some tenths of a second, and goes on with the new one. Nothing that uses
-the devices notices anything else, and the peers need no resync for it. A program
-that does not start, or fails before it serves, is taken out again. While a Primary
-elsewhere is synchronised from this node alone, it waits 10 s, and then refuses.
+the devices notices anything else. Only what a Primary elsewhere writes meanwhile
+is resynchronised. A program that does not start, or fails before it serves, is
+taken out again. While a Primary elsewhere is synchronised from this node alone,
+it waits 10 s, and then refuses.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 

@@ -20,6 +20,9 @@ func TestUnseenWriters(t *testing.T) {
 		o := n.Snapshot()[0].Opts
 		o.AutoPromoteTimeout = 300 // the machine may be busy
 		must(t, "resource-options", n.ResourceOpts(t.Context(), "r", o))
+		c := n.Snapshot()[0].Connections[0].Net
+		c.PingTimeo = 300 // writers on two nodes that are apart make split brain
+		must(t, "net-options", n.NetOpts(t.Context(), n.peer(), c))
 	}
 	var want []byte
 	for i := range 40 {
@@ -28,7 +31,7 @@ func TestUnseenWriters(t *testing.T) {
 		want = append(want, block...)
 	}
 	if !bytes.HasPrefix(a.data(), want) || !bytes.HasPrefix(b.data(), want) {
-		t.Error("a disk lacks what was written")
+		t.Errorf("a disk lacks what was written:\n%+v\n%+v", a.Snapshot(), b.Snapshot())
 	}
 }
 

@@ -140,7 +140,7 @@ func TestResizeLive(t *testing.T) {
 	t.Parallel()
 	a, b := couple(t)
 	must(t, "secondary", a.Secondary(context.Background(), "r", false))
-	a.ublk.resizable = true
+	a.ublk.change(func() { a.ublk.resizable = true })
 	was := a.size()
 	must(t, "primary", a.Primary(context.Background(), "r", false))
 	a.live(100)

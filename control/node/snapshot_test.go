@@ -1,6 +1,7 @@
 package node
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/urbd/urbd/control"
@@ -47,5 +48,16 @@ func TestRecordOfEncrypted(t *testing.T) {
 	r.load(record{Conns: []connRecord{k}})
 	if got := r.conns[0]; len(k.Paths) > 0 || !got.net.TLS || len(got.paths) != 2 {
 		t.Errorf("%+v became %+v", k, got)
+	}
+}
+
+// A record is written out after the lock is let go of: commands change the connection meanwhile.
+func TestRecordIsACopy(t *testing.T) {
+	c := connection{pds: map[uint32]control.PeerDeviceConf{0: {}}, paths: make([]control.Path, 1)}
+	k := c.record()
+	delete(c.pds, 0)
+	c.paths[0].MyAddr.AddrPort = netip.MustParseAddrPort("192.0.2.1:7788")
+	if len(k.PDs) != 1 || k.Paths[0] != (control.Path{}) {
+		t.Errorf("the record has changed with the connection: %+v", k)
 	}
 }

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/ktls"
@@ -49,12 +52,12 @@ func (r *resource) switchTLS(c *connection, o *control.NetConf) control.Result {
 	return r.accepted()
 }
 
-// record is what the journal keeps of a connection. The paths of an encrypted one are kept
-// from daemons without TLS, which would connect in clear after a downgrade.
+// record is a copy of what the journal keeps of a connection. The paths of an encrypted one are
+// kept from daemons without TLS, which would connect in clear after a downgrade.
 func (c *connection) record() connRecord {
-	k := connRecord{Peer: c.peer, Net: c.net, Paths: c.paths, PDs: c.pds, Connect: c.connect, Absent: c.absent}
+	k := connRecord{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.pds), Connect: c.connect, Absent: c.absent}
 	if c.net.TLS {
-		k.Paths, k.TLSPaths = nil, c.paths
+		k.Paths, k.TLSPaths = nil, k.Paths
 	}
 	return k
 }

@@ -12,11 +12,13 @@ import (
 
 // writer is a core that sends what is written to its peer, and answers when that has it;
 // as a peer it acknowledges at once. Reads and flushes it answers by itself.
-func writer() *puppet {
+func writer(up chan<- struct{}) *puppet {
 	return &puppet{step: func(ev *replication.Event, fx *replication.Effects) {
 		switch {
 		case answered(ev, fx) && ev.Cmd.Kind == replication.CmdConnect:
 			fx.Conn = append(fx.Conn, replication.ConnOp{Op: replication.ConnStart})
+		case ev.Kind == replication.EvConnUp:
+			up <- struct{}{}
 		case ev.Kind == replication.EvRequest && ev.Op == replication.OpWrite:
 			fx.Send = append(fx.Send, replication.Outbound{Stream: wire.Data, Packet: wire.Packet{Code: wire.PData, BlockID: 1<<32 | uint64(ev.Tag), DataLen: ev.Bytes},
 				Buf: replication.BufRef{Kind: replication.BufTag, Index: uint32(ev.Tag)}})
@@ -36,14 +38,16 @@ func writer() *puppet {
 func TestLatencies(t *testing.T) {
 	var clock atomic.Int64 // a millisecond later at each turn
 	now := func() int64 { return clock.Add(1e6) }
-	net := enginetest.NewNet()
-	a := start(t, engine.Config{Core: writer(), Peers: net.Node(0), Now: now})
-	b := start(t, engine.Config{Core: writer(), Peers: net.Node(1)})
+	net, up := enginetest.NewNet(), make(chan struct{}, 2)
+	a := start(t, engine.Config{Core: writer(up), Peers: net.Node(0), Now: now})
+	b := start(t, engine.Config{Core: writer(up), Peers: net.Node(1)})
 	command(t, a, &replication.Command{Kind: replication.CmdNewPeer, Peer: 1})
 	command(t, b, &replication.Command{Kind: replication.CmdNewPeer, Peer: 0})
 	for _, e := range []*engine.Engine{a, b} {
 		command(t, e, &replication.Command{Kind: replication.CmdConnect})
 	}
+	<-up // what is sent before goes nowhere
+	<-up
 	q := device(t, a, 4, &enginetest.Disk{Data: make([]byte, 1<<20)})
 	for range 3 {
 		check(t, q.Write(0, make([]byte, 4096), false))

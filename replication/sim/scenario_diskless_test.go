@@ -181,6 +181,19 @@ func TestScenario_stress_al(t *testing.T) {
 	}, clients(nC), func(s *stage) { s.Conf.Sectors, s.Conf.Disk.ALExtents = depth*unit.BitsPerExtent*unit.SectorsPerBit, 7 })
 }
 
+// The client of a pair hears of the generation that its server begins as Primary, and knows that one again.
+func TestClientKnowsItsServerAgain(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.primary(nB)
+		s.write(nB, 1, 1)
+		s.cut(nA, nB)
+		s.linkOf(s.Nodes[nA], s.Nodes[nB]).Heal()
+		s.Run(30 * Second)
+		s.write(nB, 2, 1)
+	}, clients(nB))
+}
+
 // An engine that is replaced below a client costs its applications nothing.
 func TestClientsEngineIsReplaced(t *testing.T) {
 	play(t, 3, func(s *stage) {

@@ -216,7 +216,22 @@ func (s *Story) kill(n *Node) {
 		s.after(s.dice.Between(1e6, 3e9), func() { s.restart(n) })
 		return
 	}
+	if !power && s.Conf.Level > 101 && s.dice.Chance(0.5) {
+		s.endAsPlanned(n)
+		return
+	}
 	s.killWith(n, power)
+}
+
+// endAsPlanned has a node tell its peer that it will be back, and kills it soon after.
+func (s *Story) endAsPlanned(n *Node) {
+	life := n.life
+	n.Command(replication.Command{Kind: replication.CmdHandOver})
+	s.after(s.dice.Between(1e5, 1e8), func() {
+		if n.life == life && n.Core != nil {
+			s.killWith(n, false)
+		}
+	})
 }
 
 func (s *Story) killWith(n *Node, power bool) {

@@ -70,13 +70,26 @@ func (s *saga) kill(n *Node, power bool) {
 }
 
 func (s *saga) killEngine(n *Node) {
-	if n.Core != nil && n.open() && n.paused <= s.now {
-		if s.dice.Chance(0.4) { // as planned
-			r := n.Command(replication.Command{Kind: replication.CmdHandOver})
-			s.within(Second, func() bool { return r.Done })
+	switch {
+	case n.Core == nil || n.paused > s.now:
+	case n.open():
+		if s.dice.Chance(0.4) {
+			s.handOver(n)
 		}
 		s.replaceEngine(n)
+	case !slices.Contains(s.inUse(), n):
+		s.handOver(n)
+		s.kill(n, false)
+		if s.dice.Chance(0.7) { // else its peers wait in vain
+			s.Restart(n)
+		}
 	}
+}
+
+// handOver has an engine prepare for its end, and gives it the time that a daemon does.
+func (s *saga) handOver(n *Node) {
+	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
+	s.within(Second, func() bool { return r.Done })
 }
 
 // promote has a node try to become Primary. Without the guard of quorum the operator makes sure that

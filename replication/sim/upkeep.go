@@ -76,7 +76,7 @@ func (s *saga) grow(n *Node) {
 }
 
 // migrate moves the applications as a virtual machine moves: for a while two nodes are Primary. A third
-// one may die meanwhile.
+// one may die meanwhile, or the one that they leave.
 func (s *saga) migrate(to *Node) {
 	all := s.inUse()
 	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.spare(to) || !all[0].open() {
@@ -92,7 +92,9 @@ func (s *saga) migrate(to *Node) {
 	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {
 		s.Cover["two Primaries"]++
 		s.bothWork(all[0], to)
-		s.Do(all[0], replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+		if all[0].Core != nil {
+			s.Do(all[0], replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+		}
 	}
 	s.migrating, s.upper = false, nil
 }
@@ -101,9 +103,12 @@ func (s *saga) bothWork(from, to *Node) {
 	third, at := s.anyNode(), s.dice.Intn(8)
 	for i := range 4 {
 		s.applications()
-		if s.Run(s.dice.Between(0, 1e6)); i == at && third != from && third != to {
+		if s.Run(s.dice.Between(0, 1e6)); i == at && third != to {
 			s.kill(third, true)
 		}
+	}
+	for end := s.now + 12*Second; from.Core == nil && s.now < end; s.Run(s.dice.Between(0, 500e6)) { // until all have noticed
+		s.applications()
 	}
 	s.within(30*Second, s.Quiet)
 }

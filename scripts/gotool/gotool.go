@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 )
 
@@ -14,7 +15,7 @@ import (
 // printed. An error has what it complained about.
 func Run(ctx context.Context, args ...string) (string, error) {
 	c := exec.CommandContext(ctx, "go", args...)
-	c.Env = append(os.Environ(), "CGO_ENABLED=0")
+	c.Env = append(os.Environ(), Cgo(os.Getenv("GOFLAGS")))
 	var out, errs bytes.Buffer
 	c.Stdout, c.Stderr = &out, &errs
 	if err := c.Run(); err != nil {
@@ -27,4 +28,12 @@ func Run(ctx context.Context, args ...string) (string, error) {
 func Build(ctx context.Context, dir string, packages ...string) error {
 	_, err := Run(ctx, append([]string{"build", "-trimpath", "-o", dir + "/"}, packages...)...)
 	return err
+}
+
+// Cgo is the go command's setting for these GOFLAGS: off, but for the race detector, which is C.
+func Cgo(flags string) string {
+	if slices.Contains(strings.Fields(flags), "-race") {
+		return "CGO_ENABLED=1"
+	}
+	return "CGO_ENABLED=0"
 }

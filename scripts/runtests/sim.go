@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "15ccc1f6a158b4e1"
-	lives9Digest  = "d4404ba4577cabd3"
-	clusterDigest = "80fe9b2f132f48c8"
+	livesDigest   = "d526c8aea2a036f9"
+	lives9Digest  = "a0dc82f544b23281"
+	clusterDigest = "80083e3e8932db92"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -4,7 +4,8 @@
 //	go run ./scripts/shake -count 3 ./control/node ./scripts/native/...
 //
 // Its arguments are those of "go test". The standard library is built with an overlay, also for
-// the programs that tests build. Each process draws for itself, so a run can't be repeated.
+// the programs that tests build; -race is for those, too. Each process draws for itself, so a run
+// can't be repeated.
 package main
 
 import (
@@ -13,6 +14,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/scripts/gotool"
@@ -36,7 +39,8 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	c.Stdout, c.Stderr = os.Stdout, os.Stderr
-	return c.Run()
+	err = c.Run()
+	return errors.Join(err, races(dir))
 }
 
 var errCachedGo = errors.New("this Go lies in the module cache, which takes no overlay: install that version, and put it into PATH")
@@ -56,6 +60,24 @@ func shaken(ctx context.Context, dir string, args ...string) (*exec.Cmd, error) 
 		return nil, err
 	}
 	c := exec.CommandContext(ctx, "go", args...)
-	c.Env = append(os.Environ(), "CGO_ENABLED=0", fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), overlay))
+	flags := fmt.Sprintf("%s '-overlay=%s'", os.Getenv("GOFLAGS"), overlay)
+	if slices.Contains(args, "-race") {
+		flags += " -race"
+	}
+	c.Env = append(os.Environ(), gotool.Cgo(flags), "GOFLAGS="+flags,
+		fmt.Sprintf("GORACE=atexit_sleep_ms=0 log_path='%s'", filepath.Join(dir, raceLog)))
 	return c, nil
+}
+
+// raceLog begins the names of the race detector's reports, one for each process that had any.
+const raceLog = "race"
+
+// races is an error with the reports in dir. Those of a daemon fail no test.
+func races(dir string) error {
+	files, err := filepath.Glob(filepath.Join(dir, raceLog+".*"))
+	for _, f := range files {
+		text, unread := os.ReadFile(f)
+		err = errors.Join(err, unread, fmt.Errorf("the race detector says:\n%s", text))
+	}
+	return err
 }

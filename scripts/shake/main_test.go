@@ -34,3 +34,17 @@ func TestAnotherGo(t *testing.T) {
 		t.Errorf("a library without the function: %v", err)
 	}
 }
+
+// A race counts in a program that ends well, too.
+func TestRaces(t *testing.T) {
+	dir := t.TempDir()
+	if err := races(dir); err != nil {
+		t.Errorf("without a report: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, raceLog+".42"), []byte("WARNING: DATA RACE"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := races(dir); err == nil || !strings.Contains(err.Error(), "DATA RACE") {
+		t.Errorf("with a report: %v", err)
+	}
+}

@@ -8,25 +8,27 @@ import (
 	"path/filepath"
 )
 
-// wrapper takes the place of a function of the standard library, which gets another name.
+// wrapper takes the place of functions of the standard library, which get other names.
 type wrapper struct {
-	file         string // that has the function, below GOROOT/src
-	was, becomes string // the beginning of its declaration
-	source       string // of a new file beside it
+	file    string      // that has the functions, below GOROOT/src
+	renamed [][2]string // the beginnings of their declarations, and what these become
+	source  string      // of a new file beside it, if any
 }
 
 var wrappers = []wrapper{
-	{"sync/mutex.go", "func (m *Mutex) Lock() ", "func (m *Mutex) plainLock() ", slowLock},
-	{"os/file.go", "func OpenFile(", "func plainOpenFile(", slowCreate},
+	{"sync/mutex.go", [][2]string{{"*Mutex) Lock() ", "*Mutex) plainLock() "}, {"*Mutex) Unlock() ", "*Mutex) plainUnlock() "}}, slowLock},
+	{"sync/pool.go", [][2]string{{"allPoolsMu.Unlock()", "allPoolsMu.plainUnlock()"}}, ""}, // where nothing may sleep
+	{"os/file.go", [][2]string{{"func OpenFile(", "func plainOpenFile("}}, slowCreate},
 }
 
-// slowLock holds up for 10 to 160 ms at a tenth of the places that lock. To draw places and not
-// calls gives a rare path the same chance as a busy one, which is spared more the more it is taken.
+// slowLock holds up for 10 to 160 ms at one in 16 of the places that lock or unlock. To draw places
+// and not calls gives a rare path the same chance as a busy one, which is spared more the more it is
+// taken. Its counters are hidden from the race detector, for which they would order all goroutines.
 const slowLock = `package sync
 
 import (
+	"internal/runtime/atomic"
 	"internal/runtime/sys"
-	"sync/atomic"
 	_ "unsafe"
 )
 
@@ -38,13 +40,23 @@ var (
 	shakeHits [1 << 12]atomic.Uint32
 )
 
-//go:noinline
-func (m *Mutex) Lock() {
-	place := uint64(sys.GetCallerPC()) * shakeSeed >> 40
-	if place%10 == 1 && runtime_randn(2+shakeHits[place>>12].Add(1)/10) == 0 {
+func shake(pc uintptr) {
+	place := uint64(pc) * shakeSeed >> 40
+	if place%16 == 1 && runtime_randn(2+shakeHits[place>>12].Add(1)/10) == 0 {
 		shakeSleep(10e6 << runtime_randn(5))
 	}
+}
+
+//go:noinline
+func (m *Mutex) Lock() {
+	shake(sys.GetCallerPC())
 	m.plainLock()
+}
+
+//go:noinline
+func (m *Mutex) Unlock() {
+	m.plainUnlock()
+	shake(sys.GetCallerPC())
 }
 `
 
@@ -70,13 +82,17 @@ func writeOverlay(goroot, dir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if bytes.Count(text, []byte(w.was)) != 1 {
-			return "", fmt.Errorf("%s does not have %q once: adapt scripts/shake to this version of Go", path, w.was)
+		for _, r := range w.renamed {
+			if bytes.Count(text, []byte(r[0])) != 1 {
+				return "", fmt.Errorf("%s does not have %q once: adapt scripts/shake to this version of Go", path, r[0])
+			}
+			text = bytes.Replace(text, []byte(r[0]), []byte(r[1]), 1)
 		}
-		for name, content := range map[string][]byte{
-			path: bytes.Replace(text, []byte(w.was), []byte(w.becomes), 1),
-			filepath.Join(filepath.Dir(path), "shake.go"): []byte(w.source),
-		} {
+		files := map[string][]byte{path: text}
+		if w.source != "" {
+			files[filepath.Join(filepath.Dir(path), "shake.go")] = []byte(w.source)
+		}
+		for name, content := range files {
 			replace[name] = filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
 			if err := os.WriteFile(replace[name], content, 0o644); err != nil {
 				return "", err

@@ -89,6 +89,8 @@ const (
 
 	// PStanding is urbd's own, with FFStanding: where a node of a cluster stands, in Packet.Bytes.
 	PStanding Code = 0x7501
+	// PAbsence is too: the sender's engine ends as planned, and another one is about to connect.
+	PAbsence Code = 0x7502
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

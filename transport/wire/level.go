@@ -21,7 +21,7 @@ const (
 	FFBMBlockShift             = 0x100 // bitmap granularity in P_SIZES
 	FFReconcileReconnect       = 0x200 // P_PEER_DAGTAG during the connect handshake
 
-	// FFStanding is urbd's own, far from DRBD's: P_STANDING. A kernel ignores it.
+	// FFStanding is urbd's own, far from DRBD's: P_STANDING, P_ABSENCE. A kernel ignores it.
 	FFStanding = 1 << 30
 
 	// FFPair is urbd's own, too: the resource is a plain pair that is held back. If both say so they speak level 101.

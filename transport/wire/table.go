@@ -245,8 +245,11 @@ var (
 	features    = Row{"P_CONNECTION_FEATURES", Data, ScopeConnection, layoutFeatures, 0, 0, 0, false}
 )
 
-// standing is not DRBD's, and not in its catalogue.
-var standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
+// These are not DRBD's, and not in its catalogue.
+var (
+	standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
+	absence  = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
+)
 
 // rowOf returns nil for a number that nobody assigned.
 func rowOf(c Code) *Row {
@@ -259,6 +262,8 @@ func rowOf(c Code) *Row {
 	switch c {
 	case PStanding:
 		return &standing
+	case PAbsence:
+		return &absence
 	case PInitialMeta:
 		return &initialMeta
 	case PInitialData:
