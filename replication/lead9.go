@@ -32,11 +32,7 @@ func (d *Device) lead() {
 		return
 	}
 	d.judgeOwnDisk()
-	for p := range d.members() {
-		if !pl.leads && d.disk != state.UpToDate && p.leads() && pl.closed {
-			d.ids.Expose(p.theirs().Shown) // the first of two Primaries goes on meanwhile
-		}
-	}
+	d.keepUp()
 	if d.disk == state.UpToDate && !pl.leads {
 		d.ids.Expose(d.ids.Current())
 		ahead := d.crashed && pl.stamp.Rank == standing.Foremost
@@ -53,7 +49,7 @@ func (d *Device) lead() {
 	if d.survive() {
 		return
 	}
-	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() {
+	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() && (pl.leads || !d.anyMember((*PeerDevice).aboutToServe)) {
 		d.closeDoor(false)
 	}
 }
@@ -78,7 +74,7 @@ func (d *Device) choose() bool {
 	var best *standing.Standing
 	for p := range d.members() {
 		theirs := p.theirs()
-		if !theirs.Whole() || !d.shows(theirs.Gen) || p.repl.IsSource() || d.c.far(theirs.Writers) {
+		if !theirs.Whole() || !d.shows(theirs.Gen) || p.repl.IsSource() || d.c.far(theirs.Writers) || d.secondLine(theirs.Gen) {
 			continue
 		}
 		same := best != nil && uuid.Same(best.Gen, theirs.Gen)
@@ -189,7 +185,7 @@ func (d *Device) moveTurn() {
 // the lower node-id goes first, and the other when all have that one's.
 func (p *PeerDevice) holdsUp() bool {
 	d, theirs := p.dev, p.theirs()
-	return p.silent() || p.words().pinged || theirs.Is(standing.Turns) && p.conn.peer < d.c.cfg.NodeID || d.place.writers != 0 && p.lags()
+	return p.silent() || p.words().pinged || theirs.Is(standing.Turns) && p.conn.peer < d.c.cfg.NodeID || d.oneOfTwo() && p.lags()
 }
 
 // anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that

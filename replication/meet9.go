@@ -62,7 +62,7 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 		d.place.follows = false // it has to be shown anew
 	}
 	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
-	if (d.place.follows || beside) && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
+	if beside && p.goesOnFromOurs(is.Shown) || d.place.follows && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
 		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
 	}
 }
@@ -123,6 +123,9 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 		leader = nil
 	}
 	d.place.asked = d.c.now // our followers are yet to have it
+	if d.place.turn == turnTells && d.disk != state.UpToDate {
+		d.seen = next // ours was on the servers' disks before it began: there is no way back
+	}
 	if d.ids.Expose(next); d.disk == state.UpToDate {
 		d.advance(next, leader)
 	}
@@ -271,19 +274,6 @@ func (p *PeerDevice) rule(role state.Role) {
 		return
 	}
 	d.c.helpers(out.Helpers, d, p.conn)
-}
-
-// outruns tells whether the peer's disk has gone on from what applications see here.
-func (p *PeerDevice) outruns() bool {
-	d, said := p.dev, p.words().said
-	return d.c.inUse() && said != nil && !d.shows(said.Current) && said.Stems(d.ids.Exposed)
-}
-
-// catchUp has applications that wait for this engine see what a second Primary has written meanwhile.
-func (p *PeerDevice) catchUp() {
-	if c := p.dev.c; c.cluster.is && c.resuming && p.conn.net.TwoPrimaries && p.theirs().Writers&^c.self() != 0 && p.outruns() {
-		p.dev.ids.Expose(p.words().said.Current)
-	}
 }
 
 // endNegotiation makes an attached disk what its meta data say when all peers have answered. Whether

@@ -61,6 +61,7 @@ func (d *Device) settle() {
 	for p := range d.members() {
 		p.offer()
 	}
+	d.beginAgain()
 	d.moveTurn()
 }
 

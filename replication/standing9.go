@@ -84,6 +84,12 @@ func (d *Device) directLeader() *PeerDevice {
 	return nil
 }
 
+// outruns tells whether the peer's disk has gone on from what applications see here.
+func (p *PeerDevice) outruns() bool {
+	d, said := p.dev, p.words().said
+	return d.c.inUse() && said != nil && !d.shows(said.Current) && said.Stems(d.ids.Exposed)
+}
+
 // descent is our generation and those that it stems from.
 func (d *Device) descent() *uuid9.Said { return d.generations().Say(0) }
 
