@@ -155,6 +155,11 @@ ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands
 	@go test -count=1 -v -tags ecosystem ./scripts/native/ecosystem
 	@GOFLAGS=-tags=ecosystem go run ./scripts/guesttest -timeout 30m -run '^TestUnits_OfDRBD$$|^TestEcosystem_'
 
+.PHONY: utils-tests
+utils-tests: build ## drbd-utils' own command tests (SOURCE=its tree)
+	@scripts/deps clitest jq
+	@scripts/utils-tests '$(SOURCE)'
+
 # --- faults and chance: docs/testing.md
 
 .PHONY: fuzz
