@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -232,10 +233,11 @@ func (s slotBits) SetBits(from, end unit.Bit) {
 }
 
 // mayDiffer tells whether a third node's write to a block that is verified may have reached only one of
-// the two disks when they were read.
+// the two disks when they were read. In different generations, one of them has lost that node.
 func (p *PeerDevice) mayDiffer(r *peerReq) bool {
 	pl, w := &p.dev.place, p.words()
-	return pl.writers&^p.conn.node() != 0 && (r.rewritten || p.contested(r.sector, r.end()) || w.hears && w.heard.Stamp.At > pl.stamp.At)
+	apart := w.hears && (w.heard.Stamp.At > pl.stamp.At || !uuid.Same(w.heard.Gen, p.dev.ids.Current()))
+	return pl.writers&^p.conn.node() != 0 && (r.rewritten || p.contested(r.sector, r.end()) || apart)
 }
 
 // rewritten notes such a write, now that it is not kept in mind any more.

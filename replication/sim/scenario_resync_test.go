@@ -562,6 +562,22 @@ func TestVerifyWhileAThirdWrites(t *testing.T) {
 	}
 }
 
+// Nor are those that a Secondary has missed, which is yet to notice that the Primary went on without it.
+func TestVerifyWithOneThatIsLeftBehind(t *testing.T) {
+	for _, behind := range []int{nB, nC} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.do(nB, command{Kind: replication.CmdVerify, Peer: nC, Stop: replication.VerifyFrom})
+			s.link(nA, behind).Cut()
+			s.do(nA, command{Kind: replication.CmdDisconnect, Peer: uint8(behind), Force: true})
+			s.write(nA, 20, 100)
+			s.await("the end of the verify", func() bool { return !s.peer(nB, nC).Repl.Verifying() })
+			s.never("out-of-sync")
+		}, slowly)
+	}
+}
+
 // A node verifies with all its peers at once.
 func TestVerifyWithTwoPeers(t *testing.T) {
 	play(t, 3, func(s *stage) {
