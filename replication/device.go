@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -34,6 +35,7 @@ type Device struct {
 	moving  bool        // the meta data are on their way to another place
 	wanted  *resizing   // a resize that somebody waits for
 	sizing  sizing9
+	dropped twopc.Resize // the last resize by transaction, if it came to nothing here
 	meta    metaQueue
 	alBlock uint64   // where in the ring the transaction in flight goes
 	evict   []int32  // bitmap pages that have to be written before it

@@ -40,6 +40,7 @@ func (c *Core) ruled(m *twopc.Message) {
 	}
 	c.cluster.reached |= m.Reachable
 	for _, d := range c.vols {
+		d.followClient()
 		d.completeResize()
 		d.noteQuorumless(m.Reachable)
 	}

@@ -192,7 +192,8 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	if d == nil {
 		return
 	}
-	if o.Kind == twopc.Commit {
+	if d.dropped = o.Change.Resize; o.Kind == twopc.Commit {
+		d.dropped.Is = false
 		d.commitSize(o)
 	}
 	switch w := d.sizing.own; {
@@ -233,5 +234,20 @@ func (d *Device) commitSize(o *twopc.Out) {
 	if clean := asked.Flags&wire.DDSFNoResync != 0; d.changeSize(size, clean) == sizeGrew && !clean {
 		d.syncNewSpace(o.Primaries, o.Parents, o.Asked)
 		d.claimForAbsent()
+	}
+}
+
+// followClient makes up for a commit that only a Primary without a disk has got, before the initiator
+// was lost: it can't use a server that is smaller than its device.
+func (d *Device) followClient() {
+	if !d.dropped.Is || !d.attached() || d.moving || d.inMotion() {
+		return
+	}
+	for p := range d.members() {
+		if s := &p.words().heard; p.conn.ours() && p.leads() && s.Disk == state.Diskless && s.Size > d.size && s.Size <= d.offer() {
+			d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(s.Size), Change: twopc.Change{Resize: d.dropped}}})
+			d.dropped.Is = false
+			return
+		}
 	}
 }
