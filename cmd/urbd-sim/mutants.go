@@ -82,8 +82,8 @@ func firstLine(s string) string {
 	return line
 }
 
-// search looks for a defect in lives, then in what power cuts leave behind: for
-// a tenth of the seeds, each of which takes as long as ten.
+// search looks for a defect in short lives, then in full ones and in what power cuts leave behind: for
+// a tenth of the seeds, each of which takes as long as several.
 func search(defect string) (where string, fail *sim.Failure) {
 	if strings.HasPrefix(defect, "cluster-") {
 		seed, fail := find(defect, *seeds, clusters)
@@ -91,6 +91,9 @@ func search(defect string) (where string, fail *sim.Failure) {
 	}
 	if seed, fail := find(defect, *seeds, simulate); fail != nil {
 		return fmt.Sprint(seed), fail
+	}
+	if seed, fail := find(defect, *seeds/10, fullLives); fail != nil {
+		return fmt.Sprintf("full %d", seed), fail
 	}
 	if seed, fail := find(defect, *seeds/10, powerCuts); fail != nil {
 		return fmt.Sprintf("image %d", seed), fail
@@ -109,6 +112,7 @@ var (
 		_, fail := sim.Simulate(seed, *chapters, nil)
 		return fail
 	}}
+	fullLives = life{"full", func(seed uint64) *sim.Failure { return sim.Live(sim.Options{Seed: seed}).Fail }}
 	clusters  = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}
 	powerCuts = life{"images", func(seed uint64) *sim.Failure {
 		_, fail := sim.CrashImages(seed, 300, nil)
