@@ -205,6 +205,15 @@ func (p *PeerDevice) lags() bool {
 	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.ids.MayExpose(theirs.Gen))
 }
 
+// aheadOfFollowers tells whether ours may be the only good disk of a generation that is being begun.
+func (d *Device) aheadOfFollowers() bool {
+	return d.place.turn == turnTells || d.anyMember(func(p *PeerDevice) bool {
+		s := &p.words().heard
+		kin, _ := p.kin()
+		return s.Is(standing.Follows) && kin == uuid9.Newer
+	})
+}
+
 func (d *Device) endTurn() {
 	d.place.turn, d.seen = turnNone, 0
 	d.superHold--

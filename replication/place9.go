@@ -39,6 +39,7 @@ type place struct {
 	sure    uint64    // how far the writes before those got
 	sureIn  uint64    // the line of stamps in which sure counts
 	watches bool      // something waits for writes to get further
+	yields  bool      // it has voted for a resize that makes it Inconsistent: a new generation gets no answer yet
 
 	closed bool // requests wait until the peers have said whether they follow
 	turn   turn

@@ -16,6 +16,9 @@ func (p *PeerDevice) mine() standing.Standing {
 	d, w, pl := p.dev, p.words(), &p.dev.place
 	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
 		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial}
+	if pl.yields && p.turnsWithoutDisk() {
+		s.Echo = w.sent.Echo
+	}
 	own := pl.leads && d.disk == state.UpToDate
 	if pl.leads {
 		s.Writers |= d.c.self()
@@ -72,6 +75,12 @@ func (p *PeerDevice) leads() bool {
 	}
 	s := p.theirs()
 	return s.Is(standing.Leads)
+}
+
+// turnsWithoutDisk tells whether the peer is about to begin a generation that only others will have.
+func (p *PeerDevice) turnsWithoutDisk() bool {
+	s := &p.words().heard
+	return s.Is(standing.Turns) && s.Disk != state.UpToDate
 }
 
 // directLeader is a Primary with good data on its own disk, nil if there is none.
