@@ -131,6 +131,9 @@ func (l *Link) deliver(r *reader) {
 	if p := &r.pkt; p.Code == wire.PProtocol || p.Code == wire.PProtocolUpdate {
 		err = r.integrity(p.Code, p.Protocol.IntegrityAlg)
 	}
+	if r.peek {
+		l.gather.came = l.ring.Stats().Enters
+	}
 	l.events.Packet(l, r.stream, &r.pkt, r.take())
 	if err != nil {
 		l.fail(DownProtocol, err)
