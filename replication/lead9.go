@@ -226,7 +226,7 @@ func (d *Device) endTurn() {
 func (d *Device) beginGeneration() {
 	c, self := d.c, int(d.c.cfg.NodeID)
 	next := uuid9.Child(d.ids.Exposed, self, c.random())
-	if d.newUUID = uuid9.IsChild(d.unseen, d.ids.Exposed, self); d.newUUID {
+	if d.newUUID = d.unseenIsNext(); d.newUUID {
 		next = d.unseen
 	}
 	d.place.turn, d.place.asked, d.seen, d.unseen = turnTells, c.now, d.ids.Exposed, 0

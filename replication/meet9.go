@@ -44,6 +44,9 @@ func (p *PeerDevice) hearStanding() {
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
+	if !is.Is(standing.Feeds) && is.TwoWrite() {
+		w.flush = flushAsked{} // it writes on without us
+	}
 	p.dev.doubtWriters(was.Writers &^ is.Writers)
 	if p.established() { // else it may be a rival, with which there will be no connection
 		p.followLeader(&was, &is, goesOn)

@@ -107,6 +107,9 @@ type flushAsked struct {
 	source *PeerDevice
 	moves  uint32 // of the source, which tell one resync from the next
 	acked  bool   // by the source
+
+	written uint64 // of the resync, when we asked
+	again   bool   // an earlier one of this resync was answered
 }
 
 func (f flushAsked) isFor(p *PeerDevice) bool { return f.source == p && f.moves == p.moves }

@@ -31,7 +31,7 @@ func Decode(b []byte) (s Standing, err error) {
 	return s, nil
 }
 
-var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns"}
+var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes"}
 
 // String is for traces.
 func (s Standing) String() string {

@@ -55,6 +55,7 @@ const (
 	Lone           // the sender knows no node but the receiver
 	Patient        // it does without the receiver's writes while much of a resync from that is left
 	Returns        // a Primary whose engine ends as planned: its applications wait for the next one
+	Flushes        // it can ask each of its Primaries when the receiver has told of all that those wrote
 )
 
 // If is f where on holds.
@@ -84,6 +85,9 @@ func (s *Standing) Is(f Flags) bool { return s.Flags&f == f }
 
 // Whole tells whether the disk holds the data of one moment.
 func (s *Standing) Whole() bool { return s.Disk >= state.Outdated && s.Disk != state.DUnknown }
+
+// TwoWrite tells whether more than one Primary writes: each node then counts in an order of its own.
+func (s *Standing) TwoWrite() bool { return bits.OnesCount64(uint64(s.Writers)) > 1 }
 
 // clean tells whether the node knows of no block in which the other may differ.
 func (s *Standing) clean() bool { return !s.Is(Dirty) && s.Sure == s.Stamp.At }
@@ -137,7 +141,9 @@ func Serves(source, target *Standing) bool {
 	switch {
 	case source.Disk != state.UpToDate:
 		return false
-	case bits.OnesCount64(uint64(source.Writers)) > 1 && !(source.Is(Leads) && target.Is(Leads)):
+	case source.TwoWrite() && target.Is(Leads):
+		return source.Is(Leads) && target.Writers&^source.Writers == 0
+	case source.TwoWrite() && (!target.Is(Flushes) || source.Writers != target.Writers):
 		return false // stamps can't tell when both have the writes of both
 	case source.Is(Leads):
 		return target.Writers&^source.Writers == 0
