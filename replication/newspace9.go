@@ -106,7 +106,7 @@ func (d *Device) getsNewSpace() bool {
 // gives way must not be ahead of the one that stays good: if their Primary died then, it would outdate
 // that one, and none were left. From our vote on it is the generation that waits: see place.yields.
 func (d *Device) resizeWaits() bool {
-	return d.getsNewSpace() && (d.aheadOfFollowers() || d.anyMember((*PeerDevice).turnsWithoutDisk))
+	return d.getsNewSpace() && (d.aheadOfFollowers() || d.anyMember((*PeerDevice).turns))
 }
 
 // completeResize tells our size to peers that have a smaller one when the cluster makes its next

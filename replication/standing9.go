@@ -15,8 +15,11 @@ import (
 func (p *PeerDevice) mine() standing.Standing {
 	d, w, pl := p.dev, p.words(), &p.dev.place
 	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
-		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial}
-	if pl.yields && p.turnsWithoutDisk() {
+		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: pl.next}
+	if d.c.role != state.Primary {
+		s.Next = d.owed()
+	}
+	if pl.yields && p.turns() {
 		s.Echo = w.sent.Echo
 	}
 	own := pl.leads && d.disk == state.UpToDate
@@ -79,11 +82,8 @@ func (p *PeerDevice) leads() bool {
 
 func (p *PeerDevice) leadsAsKernel() bool { return !p.conn.ours() && p.leads() }
 
-// turnsWithoutDisk tells whether the peer is about to begin a generation that only others will have.
-func (p *PeerDevice) turnsWithoutDisk() bool {
-	s := &p.words().heard
-	return s.Is(standing.Turns) && s.Disk != state.UpToDate
-}
+// turns tells whether the peer is about to begin a generation.
+func (p *PeerDevice) turns() bool { return p.words().heard.Is(standing.Turns) }
 
 // directLeader is a Primary with good data on its own disk, nil if there is none.
 func (d *Device) directLeader() *PeerDevice {

@@ -37,6 +37,7 @@ func TestClusterRegressions(t *testing.T) {
 		7965242: "a Primary gave up servers that it had not asked yet",
 		7994268: "a verify reported what its peer lacked, which had lost the Primary and not noticed yet",
 		8019873: "a resize made the only server Inconsistent that had a client's new generation",
+		8021835: "a resync began from a source whose generation was not on its disk yet, and that lost power",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

@@ -78,6 +78,7 @@ type Standing struct {
 	Writers nodes.Set // Primaries that write to the sender, itself too
 	Serial  uint32    // grows when what the receiver said so far no longer counts
 	Echo    uint32    // the receiver's last Serial
+	Next    uint64    // the generation that one of two Primaries is about to begin; of a Secondary: that a lost one was
 }
 
 // Is tells whether all flags of f are set.
@@ -116,9 +117,9 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 }
 
 // Gives tells whether source has data that target lacks, and may give them now. kin is what the
-// target's generation is to the source's.
+// target's generation is to the source's. One that is not firm could be the worse disk after a power cut.
 func Gives(source, target *Standing, kin uuid9.Kin) bool {
-	return lacks(source, target, kin) && Serves(source, target) && source.Size == target.Size && !target.Is(Declines)
+	return lacks(source, target, kin) && Serves(source, target) && source.Is(Firm) && source.Size == target.Size && !target.Is(Declines)
 }
 
 func lacks(source, target *Standing, kin uuid9.Kin) bool {

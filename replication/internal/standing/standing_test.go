@@ -29,7 +29,7 @@ func TestRules(t *testing.T) {
 			t.Fatalf("data of its own are overwritten:\n%v\n%v", a, b)
 		}
 		if Gives(&a, &b, uuid9.Same) {
-			if gives++; Gives(&b, &a, uuid9.Same) || Alike(&a, &b) || b.Writers&^a.Writers != 0 {
+			if gives++; Gives(&b, &a, uuid9.Same) || Alike(&a, &b) || !a.Is(Firm) || b.Writers&^a.Writers != 0 {
 				t.Fatalf("a resync that is needless, or can't end:\n%v\n%v", a, b)
 			}
 		}
