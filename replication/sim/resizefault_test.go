@@ -131,3 +131,15 @@ func TestServerGivesWayInANewGeneration(t *testing.T) {
 		}
 	}
 }
+
+// The volume grows while a node's disk is detached: the size that it was attached with binds nobody.
+func TestResizeWhileDetached(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.do(nC, detaching)
+		s.resize(nA, 2*allSectors, true)
+		s.cut(nC, nA)
+		s.heal(nC, nA)
+		s.write(nC, 2*allBlocks-2, 2)
+	}, roomy)
+}

@@ -260,3 +260,15 @@ func TestServerLostInANewGeneration(t *testing.T) {
 		}
 	}
 }
+
+// A client is told to leave a server when the other one has died unnoticed: it keeps the last one.
+func TestClientKeepsItsLastServer(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.Nodes[nB].Kill(true)
+		r := s.Try(s.Nodes[nC], command{Kind: replication.CmdDisconnect, Peer: nA})
+		s.expect(r.Done && !r.OK(), "it leaves its last server")
+		s.write(nC, 1, 1)
+	}, clients(nC))
+}
