@@ -22,8 +22,9 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	switch ours := c.cluster.is && p.conn.ours(); {
 	case ours && source:
 	case ours && d.aheadOfFollowers():
+		d.place.doomed++
 		c.when(func() bool { return !d.aheadOfFollowers() }, func() {
-			if p.mayFullSync(false).OK() {
+			if d.place.doomed--; p.mayFullSync(false).OK() {
 				p.startInvalidated(false, byBitmap)
 			}
 		})

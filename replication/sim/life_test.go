@@ -39,6 +39,7 @@ func TestClusterRegressions(t *testing.T) {
 		8019873: "a resize made the only server Inconsistent that had a client's new generation",
 		8021835: "a resync began from a source whose generation was not on its disk yet, and that lost power",
 		8032081: "a Primary left its last server, and was refused for the size of the disk that it had detached",
+		8041739: "a resize took new space from a disk whose invalidation only waited",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
