@@ -10,7 +10,7 @@ import (
 func (p *PeerDevice) afterInCluster(m *pdMove) {
 	d, c := p.dev, p.dev.c
 	if c.role == state.Primary && m.leftOut() {
-		d.newUUID = true
+		d.newUUID, d.place.next = true, 0
 	}
 	if m.wasConn.State == state.Connected && m.conn.State < state.Connected {
 		p.lostMember(m)

@@ -65,6 +65,8 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w wish) {
 			n.leave("disconnect")
 		case rv == state.SSPrimaryNOP && !w.outdatesPeer && !w.outdatesSelf:
 			c.askDisconnect(n, cmd, wish{kind: wantDisconnect, outdatesSelf: true})
+		case n.indispensable():
+			c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
 		default:
 			c.reply(cmd.ID, state.SSCWFailedByPeer, "")
 		}

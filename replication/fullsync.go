@@ -21,9 +21,10 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	d, c := p.dev, p.dev.c
 	switch ours := c.cluster.is && p.conn.ours(); {
 	case ours && source:
-	case ours && d.place.turn == turnTells: // ours may be the only disk of the new generation
-		c.when(func() bool { return d.place.turn != turnTells }, func() {
-			if p.mayFullSync(false).OK() {
+	case ours && d.aheadOfFollowers():
+		d.place.doomed++
+		c.when(func() bool { return !d.aheadOfFollowers() }, func() {
+			if d.place.doomed--; p.mayFullSync(false).OK() {
 				p.startInvalidated(false, byBitmap)
 			}
 		})

@@ -91,6 +91,7 @@ func (d *Device) verdict() (state.Disk, string) {
 		switch leader := p.theirs(); {
 		case followed && uuid.Same(leader.Shown, d.ids.Current()) && !d.awaitsKernel() && p.conn.ours():
 		case followed && d.leaders() != p.conn.node():
+		case followed && d.aheadByPromise(leader.Shown): // it is about to hear so
 		case !uuid.Same(leader.Shown, d.ids.Current()):
 			if d.descent().Stems(leader.Shown) {
 				return d.disk, "" // it will hear that it is behind

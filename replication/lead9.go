@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"cmp"
+
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -161,9 +163,11 @@ func (d *Device) moveTurn() {
 	case (pl.turn == turnWanted || pl.turn == turnAsks) && !d.anyLacks():
 		d.newUUID = false
 		d.endTurn()
-	case pl.turn == turnWanted:
+	case pl.turn == turnWanted || pl.turn == turnAsks && d.oneOfTwo() && !d.mayBeNext(pl.next):
 		// If those that seem to be there are gone, too, others may go on: ours would be split brain.
-		pl.turn = turnAsks
+		if pl.turn, pl.next = turnAsks, 0; d.oneOfTwo() {
+			pl.next = d.nextGeneration()
+		}
 		d.askMembers()
 		d.pingKernels()
 	case pl.turn == turnAsks && !pl.closed && !d.anyMember((*PeerDevice).holdsUp):
@@ -184,8 +188,8 @@ func (d *Device) moveTurn() {
 // holdsUp tells whether a generation can't begin yet for the peer's sake. Of two Primaries the one with
 // the lower node-id goes first, and the other when all have that one's.
 func (p *PeerDevice) holdsUp() bool {
-	d, theirs := p.dev, p.theirs()
-	return p.silent() || p.words().pinged || theirs.Is(standing.Turns) && p.conn.peer < d.c.cfg.NodeID || d.oneOfTwo() && p.lags()
+	d := p.dev
+	return p.silent() || p.words().pinged || p.turns() && p.conn.peer < d.c.cfg.NodeID || d.oneOfTwo() && p.lags()
 }
 
 // anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that
@@ -205,8 +209,17 @@ func (p *PeerDevice) lags() bool {
 	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.ids.MayExpose(theirs.Gen))
 }
 
+// aheadOfFollowers tells whether ours may be the only good disk of a generation that is being begun.
+func (d *Device) aheadOfFollowers() bool {
+	return d.place.turn == turnTells || d.anyMember(func(p *PeerDevice) bool {
+		s := &p.words().heard
+		kin, _ := p.kin()
+		return s.Is(standing.Follows) && (kin == uuid9.Newer || !s.Is(standing.Firm))
+	})
+}
+
 func (d *Device) endTurn() {
-	d.place.turn, d.seen = turnNone, 0
+	d.place.turn, d.place.next, d.seen = turnNone, 0, 0
 	d.superHold--
 	d.c.releaseHeld()
 	d.c.unsettle()
@@ -215,11 +228,11 @@ func (d *Device) endTurn() {
 // beginGeneration begins one, for all that follow. One that may have reached a peer which was lost
 // meanwhile is begun once more, and then another: so all descend from each other.
 func (d *Device) beginGeneration() {
-	c, self := d.c, int(d.c.cfg.NodeID)
-	next := uuid9.Child(d.ids.Exposed, self, c.random())
-	if d.newUUID = uuid9.IsChild(d.unseen, d.ids.Exposed, self); d.newUUID {
-		next = d.unseen
+	c, next := d.c, d.place.next
+	if !d.mayBeNext(next) {
+		next = d.nextGeneration()
 	}
+	d.newUUID, d.place.next = d.leftOver() != 0, 0
 	d.place.turn, d.place.asked, d.seen, d.unseen = turnTells, c.now, d.ids.Exposed, 0
 	if d.ids.Expose(next); d.disk == state.UpToDate {
 		d.advance(next, nil)
@@ -235,6 +248,27 @@ func (d *Device) beginGeneration() {
 		}
 	}
 	c.unsettle()
+}
+
+// leftOver is a generation after ours that may be on some disks, and has no writes; 0 if there is none.
+func (d *Device) leftOver() uint64 {
+	if d.unseenIsNext() {
+		return d.unseen
+	}
+	return d.bequeathed()
+}
+
+// nextGeneration draws the one to begin.
+func (d *Device) nextGeneration() uint64 {
+	return cmp.Or(d.leftOver(), uuid9.Child(d.ids.Exposed, int(d.c.cfg.NodeID), d.c.random()))
+}
+
+// mayBeNext tells whether it could still be this one.
+func (d *Device) mayBeNext(gen uint64) bool {
+	if left := d.leftOver(); left != 0 {
+		return gen == left
+	}
+	return gen != 0 && uuid9.IsChild(gen, d.ids.Exposed, int(d.c.cfg.NodeID))
 }
 
 // advance takes our disk to the next generation; leader, if not nil, is who began it.

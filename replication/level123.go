@@ -54,6 +54,11 @@ func (c *Core) onFlushForward(n *Connection, _ *PeerDevice, ev *Event) error {
 		return fmt.Errorf("node-id %d", k.NodeID)
 	}
 	if asker := c.connOf(uint8(k.NodeID)); asker != nil && asker.knowsFlush() {
+		asker.pds(func(p *PeerDevice) {
+			if asker.ours() && p.repl.IsSource() && p.words().sent.TwoWrite() {
+				p.tell(true) // it counts on from here
+			}
+		})
 		asker.ackFlush(k.FlushSeq, n.peer)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"iter"
 	"math/bits"
 
 	"github.com/urbd/urbd/replication/bitmap"
@@ -120,13 +121,25 @@ func (p *PeerDevice) lacksThirds(w *gotWrite) {
 // voidPending has a peer that is offered a resync lack the writes of third nodes that are not over. The
 // word that it has them may be on its way, and be of the disk that it had before.
 func (p *PeerDevice) voidPending() {
-	for _, n := range p.dev.c.connections() {
-		if n == nil || n == p.conn || !p.conn.ours() {
-			continue
-		}
-		for i := n.got.first; i < len(n.got.list); i++ {
-			if w := &n.got.list[i]; w.dev == p.dev {
-				w.void |= p.conn.node()
+	if !p.conn.ours() {
+		return
+	}
+	for w := range p.dev.pendingWrites(p.conn) {
+		w.void |= p.conn.node()
+	}
+}
+
+// pendingWrites are those of peers other than but, of which we don't know who else has them.
+func (d *Device) pendingWrites(but *Connection) iter.Seq[*gotWrite] {
+	return func(yield func(*gotWrite) bool) {
+		for _, n := range d.c.connections() {
+			if n == nil || n == but {
+				continue
+			}
+			for i := n.got.first; i < len(n.got.list); i++ {
+				if w := &n.got.list[i]; w.dev == d && !yield(w) {
+					return
+				}
 			}
 		}
 	}

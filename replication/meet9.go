@@ -37,16 +37,29 @@ func (p *PeerDevice) hearStanding() {
 	}
 	was, is := w.heard, *w.next
 	w.heard, w.hears, w.next, p.conn.returns = is, true, nil, is.Is(standing.Returns)
-	if !is.Is(standing.Leads) {
-		return
+	if is.Is(standing.Leads) {
+		p.hearLeader(&was, &is)
 	}
+	if p.established() {
+		p.hearPromise(&is)
+	}
+	if gen := p.passesOn(&is); gen != 0 {
+		p.followGeneration(gen, false)
+	}
+}
+
+func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
+	w := p.words()
 	goesOn := was.Is(standing.Leads) && was.Stamp.Same(is.Stamp)
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
+	if !is.Is(standing.Feeds) && is.TwoWrite() {
+		w.flush = flushAsked{} // it writes on without us
+	}
 	p.dev.doubtWriters(was.Writers &^ is.Writers)
 	if p.established() { // else it may be a rival, with which there will be no connection
-		p.followLeader(&was, &is, goesOn)
+		p.followLeader(was, is, goesOn)
 	}
 }
 
@@ -58,7 +71,8 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 	if two && d.place.follows && is.Writers == p.conn.node() && d.place.stamp.Line == is.Stamp.Line {
 		d.place.stamp = is.Stamp
 	}
-	if !goesOn && !two || !is.Is(standing.Feeds) {
+	joins := !was.Is(standing.Leads) && d.leaders()&^p.conn.node() != 0 && d.place.stamp.Line == is.Stamp.Line // and knows of no other yet
+	if !goesOn && !two && !joins || !is.Is(standing.Feeds) {
 		d.place.follows = false // it has to be shown anew
 	}
 	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
@@ -106,14 +120,6 @@ func (d *Device) skipFirstSync(gen uint64) {
 		}
 	}
 	d.c.request("skipped initial sync", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
-}
-
-// shownOrOwn is the generation that a Primary shows, or a Secondary has.
-func (d *Device) shownOrOwn() uint64 {
-	if d.place.leads {
-		return d.ids.Exposed
-	}
-	return d.ids.Current()
 }
 
 // followGeneration goes on to one that the peer has begun, on its own disk or not.

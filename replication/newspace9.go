@@ -90,12 +90,23 @@ func (d *Device) grew9() {
 		d.restamp(d.place.stamp.Rank)
 		return
 	}
-	for p := range d.members() {
-		if p.conn.ours() && p.disk == state.UpToDate && (p.leads() || p.conn.peer < d.c.cfg.NodeID) {
-			d.c.request("resync of new space", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
-			return
-		}
+	if d.getsNewSpace() {
+		d.c.request("resync of new space", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	}
+}
+
+// getsNewSpace tells whether our disk follows a Primary, and is not the one that stays good.
+func (d *Device) getsNewSpace() bool {
+	return d.place.follows && d.anyMember(func(p *PeerDevice) bool {
+		return p.conn.ours() && p.disk == state.UpToDate && (p.leads() || p.conn.peer < d.c.cfg.NodeID)
+	})
+}
+
+// resizeWaits tells whether a resize has to be tried again, since a generation is being begun. A disk that
+// gives way must not be ahead of the one that stays good: if their Primary died then, it would outdate
+// that one, and none were left. From our vote on it is the generation that waits: see place.yields.
+func (d *Device) resizeWaits() bool {
+	return d.getsNewSpace() && (d.aheadOfFollowers() || d.anyMember((*PeerDevice).turns))
 }
 
 // completeResize tells our size to peers that have a smaller one when the cluster makes its next

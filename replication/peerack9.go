@@ -115,7 +115,7 @@ func (w *gotWrite) over(writer *Connection, has nodes.Set) {
 			p.lacksThirds(w)
 		case p.conn != writer && p.repl == state.VerifyS:
 			p.rewritten(w)
-		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.level():
+		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.level() && !w.early:
 			p.setInSync(w.from, w.n) // or a block that is written all the time would never be
 		}
 	}

@@ -54,6 +54,8 @@ type PeerDevice struct {
 	doubts  bool   // such bits were set in a generation that it has, too
 	excused bool   // it is away, and knows that its data are old
 
+	promise promise
+
 	quorumless bool // it is away, and has lost quorum
 
 	seq      uint32 // packet_seq

@@ -212,6 +212,7 @@ type gotWrite struct {
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // that holds its extents, nil: none
+	early  bool        // a later write of another Primary to its blocks may not have been sent to us
 }
 
 // discardRuns are the discards of a resync.

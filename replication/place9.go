@@ -39,12 +39,15 @@ type place struct {
 	sure    uint64    // how far the writes before those got
 	sureIn  uint64    // the line of stamps in which sure counts
 	watches bool      // something waits for writes to get further
+	yields  bool      // it has voted for a resize that makes it Inconsistent: a new generation gets no answer yet
 
 	closed bool // requests wait until the peers have said whether they follow
 	turn   turn
-	asked  int64 // when the peers were last asked, Event.Now
-	marks  int   // bits are on their way to the disk: a resync writes nothing
+	next   uint64 // the generation that we have promised, while we ask
+	asked  int64  // when the peers were last asked, Event.Now
+	marks  int    // bits are on their way to the disk: a resync writes nothing
 
+	doomed    int   // invalidations that wait for a generation to be everywhere
 	choosesBy int64 // a second Primary is lost: how long requests wait for the servers to lose it, too
 }
 
@@ -57,6 +60,13 @@ const (
 	turnAsks        // the peers are asked whether they are there
 	turnTells       // it has begun, and is not stable everywhere yet
 )
+
+// promise is the generation that a Primary last said it is about to begin: see promise9.go.
+type promise struct {
+	next, after uint64
+	fed         bool // we got its writes then
+	kept        bool // we have its word that it has begun
+}
 
 // course is which way data go between two nodes.
 type course uint8
@@ -106,6 +116,9 @@ type flushAsked struct {
 	source *PeerDevice
 	moves  uint32 // of the source, which tell one resync from the next
 	acked  bool   // by the source
+
+	written uint64 // of the resync, when we asked
+	again   bool   // an earlier one of this resync was answered
 }
 
 func (f flushAsked) isFor(p *PeerDevice) bool { return f.source == p && f.moves == p.moves }
@@ -192,6 +205,14 @@ func (d *Device) peerServes() bool {
 // shows tells whether a generation has all that applications were told is written.
 func (d *Device) shows(gen uint64) bool {
 	return d.ids.Exposed == 0 || d.ids.MayExpose(gen) || uuid9.IsChild(gen, d.ids.Exposed, int(d.c.cfg.NodeID))
+}
+
+// shownOrOwn is the generation that a Primary shows, or a Secondary has.
+func (d *Device) shownOrOwn() uint64 {
+	if d.place.leads {
+		return d.ids.Exposed
+	}
+	return d.ids.Current()
 }
 
 // anyMember tells whether something holds of one of the peers.

@@ -12,6 +12,19 @@ import (
 // so its data are old. With each change the cluster tells who is Primary; who loses a peer asks
 // for a change of nothing.
 
+// mayCommit tells whether a change of ours that everybody has agreed to is to be made.
+func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) bool {
+	if n := c.connOf(uint8(ch.Target)); ch.Link == twopc.Disconnects && n != nil && n.indispensable() {
+		return false // the other server has gone since the command
+	}
+	return c.mayRule(ch, v)
+}
+
+// indispensable tells whether the peer alone has data that applications use here.
+func (n *Connection) indispensable() bool {
+	return n.c.states().MayDisconnect(int(n.idx)) == state.SSNoUpToDateDisk
+}
+
 // mayRule tells whether a change that everybody has agreed to leaves no more Primaries than may be.
 func (c *Core) mayRule(ch *twopc.Change, v twopc.Vote) bool {
 	mask, value := wire.StateWord(ch.Mask), wire.StateWord(ch.Value)

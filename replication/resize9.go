@@ -83,7 +83,7 @@ func (d *Device) inMotion() bool {
 			return true
 		}
 	}
-	return d.disk == state.Attaching || d.disk == state.Negotiating
+	return d.disk == state.Attaching || d.disk == state.Negotiating || d.place.doomed > 0
 }
 
 // decideResize commits the size that all have room for, if that is a new one.
@@ -92,6 +92,9 @@ func (d *Device) decideResize() {
 	votes, size := t.Tally(), d.size
 	switch w.rv, w.text = d.mayPropose(); {
 	case !w.rv.OK():
+	case d.resizeWaits():
+		t.Decide(twopc.Retry)
+		return
 	case votes.Kind != twopc.Yes:
 		w.rv, w.text = state.SSCWFailedByPeer, "a node is in a resync or a verify, or is Primary and would shrink: see the status of each"
 	default:
@@ -181,7 +184,10 @@ func (c *Core) voteOnResize(d *Device) {
 		t.Decide(twopc.No)
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
+	case d.resizeWaits():
+		t.Decide(twopc.Retry)
 	default:
+		d.place.yields = d.getsNewSpace()
 		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(d.offer()))
 	}
 }
@@ -191,6 +197,10 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	d := c.device(o.Change.Volume)
 	if d == nil {
 		return
+	}
+	if d.place.yields {
+		d.place.yields = false
+		c.unsettle()
 	}
 	if d.dropped = o.Change.Resize; o.Kind == twopc.Commit {
 		d.dropped.Is = false

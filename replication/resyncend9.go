@@ -28,8 +28,16 @@ func (p *PeerDevice) caughtUp() bool {
 	source := p.theirs()
 	for q := range d.members() {
 		leader := q.theirs()
-		if q.leads() && (!leader.Is(standing.Feeds) || !uuid.Same(leader.Shown, source.Gen) ||
-			q != p && !p.leads() && w.hears && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At))) {
+		switch {
+		case !q.leads():
+		case !leader.Is(standing.Feeds) || !uuid.Same(leader.Shown, source.Gen):
+			return false
+		case q == p:
+		case p.besideTwo():
+			if leader.Stamp.Line != source.Stamp.Line || p.awaitsFlush(q) {
+				return false
+			}
+		case !p.leads() && w.hears && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At)):
 			return false
 		}
 	}
@@ -82,7 +90,9 @@ func (p *PeerDevice) inherit() {
 	}
 	for q := range d.members() {
 		if q.leads() && !pl.leads {
-			pl.stamp, pl.follows = q.theirs().Stamp, true
+			if pl.follows = true; !p.besideTwo() { // one without a disk does not count the other's writes
+				pl.stamp = q.theirs().Stamp
+			}
 		}
 		w := q.words()
 		w.stale, w.stable = q != p && w.course == courseTake, w.stable || q == p
@@ -95,13 +105,22 @@ func (p *PeerDevice) inherit() {
 	}
 }
 
-// askFlush has a source that is Secondary say when it has told of all writes that we did not get. The
-// Primary sends us the later ones: it hears first that our disk is Inconsistent.
+// askFlush has the source say when it has told of all writes of a third node that we did not get. That
+// one sends us the later ones: it hears first that our disk is Inconsistent. Beside two Primaries we ask
+// once more when nothing is left.
 func (p *PeerDevice) askFlush() {
 	for q := range p.dev.members() {
-		if w, m := q.words(), &p.dev.c.cluster; p.rs.active && q.leads() && !p.leads() && p.awaitsFlush(q) && !w.flush.isFor(p) {
-			m.flushes++
-			w.flush = flushAsked{seq: m.flushes, source: p, moves: p.moves}
+		f, m, leader := &q.words().flush, &p.dev.c.cluster, q.theirs()
+		if !p.rs.active || q == p || !q.leads() || !p.awaitsFlush(q) || p.besideTwo() && !leader.Is(standing.Feeds) {
+			continue
+		}
+		if again := f.isFor(p); !again || f.acked && p.weight() <= p.rs.failed && len(p.rs.reqs) == 0 {
+			if m.flushes++; !again && p.besideTwo() {
+				for w := range p.dev.pendingWrites(nil) {
+					w.early = true
+				}
+			}
+			*f = flushAsked{seq: m.flushes, source: p, moves: p.moves, written: p.rs.written, again: again}
 			q.sendState()
 			q.conn.send(wire.Data).Packet = wire.Packet{Code: wire.PFlushRequests, FlushSeq: m.flushes}
 		}

@@ -31,7 +31,12 @@ func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 
 // tookBack tells whether we began a generation after the present one, and lost the servers before one had it for sure.
 func (d *Device) tookBack() bool {
-	return d.disk != state.UpToDate && uuid9.IsChild(d.unseen, d.ids.Exposed, int(d.c.cfg.NodeID))
+	return d.disk != state.UpToDate && d.unseenIsNext()
+}
+
+// unseenIsNext tells whether the generation that nobody saw anything of follows the present one.
+func (d *Device) unseenIsNext() bool {
+	return uuid9.IsChild(d.unseen, d.ids.Exposed, int(d.c.cfg.NodeID))
 }
 
 // catchUp has applications that wait for data see what the other Primary has written to the peer. A

@@ -78,6 +78,8 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 		if lim.MaxBIO > 0 {
 			s.MaxBioSize = min(s.MaxBioSize, lim.MaxBIO)
 		}
+	} else if d.c.cluster.is {
+		s.USize = 0 // it is an option of a disk, and the volume may have grown since ours went
 	}
 	if ask {
 		s.CSize = 0

@@ -15,7 +15,13 @@ import (
 func (p *PeerDevice) mine() standing.Standing {
 	d, w, pl := p.dev, p.words(), &p.dev.place
 	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
-		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial}
+		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: pl.next}
+	if d.c.role != state.Primary {
+		s.Next = d.owed()
+	}
+	if pl.yields && p.turns() {
+		s.Echo = w.sent.Echo
+	}
 	own := pl.leads && d.disk == state.UpToDate
 	if pl.leads {
 		s.Writers |= d.c.self()
@@ -31,9 +37,9 @@ func (p *PeerDevice) mine() standing.Standing {
 		standing.Vouched.If(pl.vouched && d.disk > state.Outdated) | standing.Firm.If(d.firm()) |
 		standing.Feeds.If(pl.leads && p.wantsData() && !p.withholding()) | standing.Dirty.If(p.weight() > 0) | standing.Turns.If(pl.turn == turnAsks) |
 		standing.Lone.If(d.c.peersConfigured() == 1 && len(d.unconfigured()) == 0) | standing.Patient.If(p.patient()) |
-		standing.Returns.If(pl.leads && d.c.handed) |
+		standing.Returns.If(pl.leads && d.c.handed) | standing.Flushes.If(s.TwoWrite() && p.conn.ours() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(w.failed || pl.writers != d.leaders() ||
-			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && (p != d.directLeader() || !from.repl.Syncing()))
+			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && (p != d.directLeader() || !from.repl.Syncing() || from.leads()))
 	return s
 }
 
@@ -73,6 +79,11 @@ func (p *PeerDevice) leads() bool {
 	s := p.theirs()
 	return s.Is(standing.Leads)
 }
+
+func (p *PeerDevice) leadsAsKernel() bool { return !p.conn.ours() && p.leads() }
+
+// turns tells whether the peer is about to begin a generation.
+func (p *PeerDevice) turns() bool { return p.words().heard.Is(standing.Turns) }
 
 // directLeader is a Primary with good data on its own disk, nil if there is none.
 func (d *Device) directLeader() *PeerDevice {
@@ -231,20 +242,33 @@ func (d *Device) leaders() (set nodes.Set) {
 // we did not, and has all that we got.
 func (p *PeerDevice) level() bool {
 	w := p.words()
-	if p.leads() {
-		return true
-	}
 	for q := range p.dev.members() {
-		if q.leads() && (w.hears && w.heard.Sure < max(q.words().fedFrom, min(w.missed, q.theirs().Stamp.At)) || p.awaitsFlush(q)) {
+		switch f := &q.words().flush; {
+		case q == p || !q.leads():
+		case p.besideTwo():
+			if !f.isFor(p) || !f.acked && !f.again {
+				return false
+			}
+		case p.leads():
+		case w.hears && w.heard.Sure < max(q.words().fedFrom, min(w.missed, q.theirs().Stamp.At)) || p.awaitsFlush(q):
 			return false
 		}
 	}
 	return true
 }
 
-// awaitsFlush is the same for a source that is a kernel, and the writes of a leader. Below level 123
-// it can't be asked.
+// besideTwo tells whether two Primaries write to a source that is urbd, and we are neither of them.
+func (p *PeerDevice) besideTwo() bool {
+	return p.conn.ours() && p.words().heard.TwoWrite() && !p.dev.place.leads
+}
+
+// awaitsFlush tells whether a leader is yet to say that what it wrote is over, where stamps don't show it.
+// A source that is a kernel can't be asked below level 123. Beside two Primaries the answer also says that
+// we have the writes which the source's data had, so it counts only for what came before the question.
 func (p *PeerDevice) awaitsFlush(leader *PeerDevice) bool {
 	f := leader.words().flush
-	return !p.conn.ours() && min(p.conn.version, leader.conn.version) >= 123 && !(f.isFor(p) && f.acked)
+	if p.besideTwo() {
+		return !(f.isFor(p) && f.acked && f.written == p.rs.written)
+	}
+	return !p.conn.ours() && !p.leads() && min(p.conn.version, leader.conn.version) >= 123 && !(f.isFor(p) && f.acked)
 }

@@ -16,7 +16,7 @@ func New(cfg Config) *Core {
 	c.reqs.grow(requestsKept)
 	c.preqs.init()
 	c.tl.init(&c.reqs)
-	c.nine.two.May = c.mayRule
+	c.nine.two.May = c.mayCommit
 	return c
 }
 

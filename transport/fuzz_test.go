@@ -98,6 +98,9 @@ func feed(t *testing.T, q *parser, h *heap, rnd *rand.Rand, in []byte) {
 				return
 			}
 			n := copy(b[:1+rnd.IntN(len(b))], in)
+			if q.into && n == len(b) {
+				n += copy(q.beyond()[:rnd.IntN(peekBytes+1)], in[n:])
+			}
 			in = in[n:]
 			q.filled(n)
 		}

@@ -4,11 +4,12 @@ import "github.com/urbd/urbd/transport/wire"
 
 // gather lets the acks of large writes go out together. Each of those is received on its own, so
 // each ack would be a TCP segment and a wake-up of the peer. They wait while the data socket has
-// more at once, and never while the thread sleeps: a Nop follows the RECV, and where the RECV has
-// not completed before it they are sent.
+// more at once or a write is about to be handed to the disk, and never while the thread sleeps: a
+// Nop follows the RECV, and where no write has come before it they are sent.
 type gather struct {
 	nop   bool   // is in the ring
 	since uint64 // bytes that the data stream had brought when the oldest ack came
+	came  uint64 // entries into the kernel before the last large write
 }
 
 // gatherBytes is how much is received at most while an ack waits.
@@ -26,10 +27,11 @@ func (l *Link) gathers(q *sendQueue, code wire.Code) bool {
 	return true
 }
 
-// backlog tells that the next RECV of large writes is expected to complete as it is submitted.
+// backlog tells that a large write has only just come, or its RECV is expected to complete as it is submitted.
 func (l *Link) backlog() bool {
 	r := &l.read[0]
-	return r.peek && r.flying && !r.drained && l.ring.Stats().SQEs < r.ticket
+	st := l.ring.Stats()
+	return r.peek && (l.gather.came == st.Enters || r.flying && !r.drained && st.SQEs < r.ticket)
 }
 
 func (l *Link) lookAgain() {

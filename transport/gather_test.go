@@ -99,6 +99,22 @@ func TestGather_NotWhileAsleep(t *testing.T) {
 	}
 }
 
+// The last write has come, and the socket is empty: an ack waits one turn for that one's.
+func TestGather_ForTheLastWrite(t *testing.T) {
+	a := newAcker(t)
+	a.offer(2, large, 0)
+	a.untilAsleep()
+	a.offer(1, large, 0)
+	for len(a.got) < 3 {
+		a.turn()
+	}
+	first, _ := a.turn()
+	a.acked--
+	if second, _ := a.turn(); first != 0 || second != 2 {
+		t.Errorf("%d acks, and then %d; want both together", first, second)
+	}
+}
+
 // waiting returns a Link with an ack that waits.
 func waiting(t *testing.T) *acker {
 	t.Helper()

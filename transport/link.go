@@ -72,13 +72,16 @@ type reader struct {
 	index   uint32
 	flying  bool // a RECV is in the ring
 	drained bool // the last one left nothing in the socket
-	kicked  bool // a Nop is
+	behind  bool // the last one into a payload left something: the next payload is likely to be there
+	kicked  bool // a Nop is in the ring
 	ended   bool // the peer will send nothing more
 
 	received uint32 // RECVs, see lateAcks
 	bytes    uint64 // that they brought
 	ticket   uint64 // count of SQEs that the kernel took once it took the last RECV
 	order    *order // nil without lanes
+
+	both uring.Message // a payload, and the header after it
 }
 
 // Link is one connection: a data and a control stream. All methods are for the
@@ -164,7 +167,7 @@ func (l *Link) setup(s wire.Stream, fd int, level wire.Level, recv int) {
 	i := index(s)
 	l.send[i].init(s, fd, level, &l.o, l.mem)
 	r := &l.read[i]
-	r.fd, r.index = fd, uint32(i)
+	r.fd, r.index, r.both = fd, uint32(i), uring.NewMessage(l.mem, 2)
 	r.stream, r.level, r.buf = s, level, l.mem.Carve(recv, 4096)
 }
 

@@ -62,6 +62,6 @@ func (o Options) withDefaults() Options {
 
 // newMem maps what a Link needs.
 func (o *Options) newMem() (*uring.Mem, error) {
-	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*4096 + spreadBytes
+	size := 2*o.HeaderBytes + o.RecvBytes + controlRecvBytes + 2*uring.MessageSize(maxIovecs) + 2*uring.MessageSize(2) + 2*4096 + spreadBytes
 	return uring.NewMem(size, uring.MemOptions{DontFork: true, LockOnFault: o.Lock})
 }

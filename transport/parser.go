@@ -12,10 +12,13 @@ const (
 	// into its buffer; what is smaller comes through the receive buffer.
 	direct = 16 << 10
 	// large is a payload after which the next one is expected to be large too:
-	// only its header is fetched then, and nothing of it copied.
+	// only its header is fetched then, and nothing of it copied. The tail of a
+	// request that was split does not end that, unless it is no more than direct.
 	large = 64 << 10
 	// peekBytes hold such a header, with a digest, behind a barrier and a dagtag.
 	peekBytes = 192
+	// bareBetween is how many packets without a payload are expected between large ones.
+	bareBetween = 4
 )
 
 // verdict is what came of a look at the received bytes.
@@ -42,6 +45,7 @@ type parser struct {
 	r, w int
 	into bool // room was in payload
 	peek bool // the last payload was large
+	bare int  // packets without one since then
 
 	pkt     wire.Packet
 	sum     [wire.MaxDigest]byte
@@ -53,8 +57,8 @@ type parser struct {
 
 // room returns where to receive next, never empty. all: fill it completely.
 func (q *parser) room() (b []byte, all bool) {
-	if rest := q.payload[q.got:]; q.bulk && q.r == q.w && len(rest) > direct {
-		q.into = true
+	if rest := q.payload[q.got:]; q.bulk && q.r == q.w && (len(rest) > direct || q.peek) {
+		q.into, q.r, q.w = true, 0, 0
 		return rest, true
 	}
 	q.into = false
@@ -66,11 +70,14 @@ func (q *parser) room() (b []byte, all bool) {
 	return q.buf[q.w:], false
 }
 
-// filled says that the first n bytes of room are there.
+// beyond is room for the header that follows, when room is the rest of a payload.
+func (q *parser) beyond() []byte { return q.buf[:peekBytes] }
+
+// filled says that the first n bytes of room, and then of beyond, are there.
 func (q *parser) filled(n int) {
 	if q.into {
-		q.got += n
-		return
+		own := min(n, len(q.payload)-q.got)
+		q.got, n = q.got+own, n-own
 	}
 	q.w += n
 }
@@ -146,8 +153,14 @@ func (q *parser) verify() error {
 
 // take hands out the payload's buffer of a ready packet, 0 if it has none.
 func (q *parser) take() (id uint32) {
-	if q.stream == wire.Data {
-		q.peek = len(q.payload) >= large
+	switch n := len(q.payload); {
+	case q.stream != wire.Data:
+	case n >= large || q.peek && n > direct:
+		q.peek, q.bare = true, 0
+	case n > 0 || q.bare == bareBetween:
+		q.peek = false
+	default:
+		q.bare++
 	}
 	id = q.id
 	q.bulk, q.id, q.payload, q.got = false, 0, nil, 0

@@ -25,8 +25,16 @@ func (l *Link) receive(r *reader) {
 			return
 		}
 	}
-	s := l.ring.SQE().Recv(r.fd, b, flags).SetToken(l.token(opRecv, r.index))
-	if r.drained {
+	s := l.ring.SQE()
+	if l.phase == up && r.into && r.behind && !r.drained && r.order == nil {
+		r.both.Reset()
+		r.both.Add(b, 0)
+		r.both.Add(r.beyond(), 0)
+		s.RecvMsg(r.fd, r.both.Hdr, unix.MSG_NOSIGNAL) // no waiting for all: there may be no next header
+	} else {
+		s.Recv(r.fd, b, flags)
+	}
+	if s.SetToken(l.token(opRecv, r.index)); r.drained {
 		s.PollFirst()
 	}
 	l.inflight++
@@ -52,7 +60,9 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 		l.receive(r)
 	default:
 		r.bytes += uint64(res)
-		r.filled(int(res))
+		if r.filled(int(res)); r.into {
+			r.behind = !r.drained
+		}
 		l.parse(r)
 	}
 }
@@ -120,6 +130,9 @@ func (l *Link) deliver(r *reader) {
 	var err error
 	if p := &r.pkt; p.Code == wire.PProtocol || p.Code == wire.PProtocolUpdate {
 		err = r.integrity(p.Code, p.Protocol.IntegrityAlg)
+	}
+	if r.peek {
+		l.gather.came = l.ring.Stats().Enters
 	}
 	l.events.Packet(l, r.stream, &r.pkt, r.take())
 	if err != nil {

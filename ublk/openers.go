@@ -1,6 +1,7 @@
 package ublk
 
 import (
+	"encoding/binary"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,8 @@ type Openers struct {
 	stirs  uint64             // how often that was so
 
 	stirred chan struct{}
+	touched map[int]bool // watches that had events since Touched was asked
+	anyone  bool         // or something happened that may be about any disk
 }
 
 // Use is how a disk is used.
@@ -51,7 +54,7 @@ func NewOpeners() *Openers {
 	if err != nil {
 		fd = -1
 	}
-	return &Openers{events: fd, stirred: make(chan struct{}, 1), disks: map[string]watched{}, count: "/sys/module/ublk_drv/refcnt"}
+	return &Openers{events: fd, stirred: make(chan struct{}, 1), touched: map[int]bool{}, disks: map[string]watched{}, count: "/sys/module/ublk_drv/refcnt"}
 }
 
 // Close ends the watch.
@@ -119,7 +122,10 @@ func (o *Openers) Changes() uint64 {
 // stir notes whether a disk may have been opened or closed since the last time.
 func (o *Openers) stir() {
 	refs, err := os.ReadFile(o.count) // a driver that is built in has none
-	happened := o.happened() || string(refs) != o.refs
+	happened := o.happened()
+	if !happened && string(refs) != o.refs {
+		happened, o.anyone = true, true
+	}
 	if happened {
 		o.ring()
 	}
@@ -162,6 +168,11 @@ func (o *Openers) happened() (some bool) {
 			return some
 		}
 		some = true
+		for b := buf[:max(n, 0)]; len(b) >= unix.SizeofInotifyEvent; {
+			watch, name := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[12:])
+			o.touched[int(watch)], o.anyone = true, o.anyone || watch < 0 // events were lost
+			b = b[unix.SizeofInotifyEvent+name:]
+		}
 	}
 }
 

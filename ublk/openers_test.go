@@ -76,6 +76,40 @@ func TestOpeners(t *testing.T) {
 	expect("unmounted", false)
 }
 
+// Who follows some disks need not look when another one is opened.
+func TestOpenersTouched(t *testing.T) {
+	dev, other := newLoop(t), newLoop(t)
+	o := NewOpeners()
+	defer o.Close()
+	o.count = filepath.Join(t.TempDir(), "refcnt")
+	references := func(n string) {
+		t.Helper()
+		if err := os.WriteFile(o.count, []byte(n), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(when, path string, want bool) {
+		t.Helper()
+		if o.Changes(); o.Touched([]string{path}) != want {
+			t.Errorf("%s: %s is touched: %v", when, path, !want)
+		}
+	}
+	references("1")
+	o.InUse([]string{dev})
+	expect("never asked about", other, true)
+	o.InUse([]string{dev, other})
+	stop := holdOpen(t, dev)
+	references("2")
+	expect("another one is opened", other, false)
+	if !o.InUse([]string{dev})[dev] {
+		t.Error("the open is not seen by who asks")
+	}
+	stop()
+	expect("closed", dev, true)
+	references("3")
+	expect("opened by a node elsewhere", other, true)
+}
+
 // holdOpen has a process that is nobody's child here keep a disk open.
 func holdOpen(t *testing.T, dev string) (stop func()) {
 	t.Helper()

@@ -3,6 +3,7 @@ package ublk
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,20 @@ import (
 // Stirred has an element when a disk that was asked about has been opened or closed since the
 // last one was taken. Without Follow that is noticed only when somebody asks.
 func (o *Openers) Stirred() <-chan struct{} { return o.stirred }
+
+// Touched tells whether what has stirred since the last call may be about one of the disks at paths.
+// A disk that was never asked about may be.
+func (o *Openers) Touched(paths []string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	some := o.anyone || slices.ContainsFunc(paths, func(path string) bool {
+		d, known := o.disks[path]
+		return !known || o.touched[d.watch]
+	})
+	o.anyone = false
+	clear(o.touched)
+	return some
+}
 
 // followRest is how long events pile up: who opens a disk in a loop does not keep a CPU busy.
 const followRest = 5 * time.Millisecond
@@ -36,6 +51,7 @@ func (o *Openers) Follow(ctx context.Context) error {
 		}
 		o.mu.Lock()
 		if o.stir(); fds[0].Revents != 0 {
+			o.anyone = true
 			o.ring()
 		}
 		o.mu.Unlock()

@@ -52,10 +52,12 @@ func (w *watcher) run(ctx context.Context, n *Node) {
 	var last map[uint32]ublk.Use
 	var tick <-chan time.Time
 	for {
+		stirred := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-openers().Stirred():
+			stirred = true
 		case <-w.expected:
 		case <-tick:
 		}
@@ -64,6 +66,9 @@ func (w *watcher) run(ctx context.Context, n *Node) {
 		all := n.list()
 		n.mu.Unlock()
 		all = slices.DeleteFunc(all, func(r *resource) bool { return r.roleNow() == commandedPrimary })
+		if stirred && !openers().Touched(blockPaths(all)) {
+			continue
+		}
 		now := n.uses(all)
 		tick = nil
 		for _, r := range all {
@@ -75,6 +80,18 @@ func (w *watcher) run(ctx context.Context, n *Node) {
 		last = now
 		time.Sleep(min(3*time.Since(begin), longestRest)) // a look reads all of /proc
 	}
+}
+
+// blockPaths are the block devices of resources.
+func blockPaths(all []*resource) (paths []string) {
+	for _, r := range all {
+		for _, id := range r.deviceIDs() {
+			if r.n.socketPath(uint32(id)) == "" {
+				paths = append(paths, ublk.BlockPath(id))
+			}
+		}
+	}
+	return paths
 }
 
 // followUses does for new openers of block devices what DRBD does in their open.

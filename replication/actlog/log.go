@@ -114,11 +114,15 @@ func (l *Log) Begin(first, last unit.Extent) (State, Ticket) {
 	if first > last || int(last-first) >= min(MaxUpdates, len(l.slots)) {
 		panic(fmt.Sprintf("actlog: extents %d..%d in one request", first, last))
 	}
-	if !l.roomFor(first, last) {
+	var ticket Ticket
+	switch i := l.find(first); {
+	case i != none && first == last:
+		ticket = l.hold(i)
+	case !l.roomFor(first, last):
 		return Full, 0
+	default: // those that are there first, lest one is evicted for another
+		ticket = max(l.take(first, last, false), l.take(first, last, true))
 	}
-	// Those that are there first, lest one is evicted for another.
-	ticket := max(l.take(first, last, false), l.take(first, last, true))
 	if ticket > l.durable {
 		return Cold, ticket
 	}

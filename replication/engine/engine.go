@@ -93,6 +93,7 @@ type reactor struct {
 	ev       replication.Event   // the one that is stepped
 	later    []replication.Event // came while effects were being started
 	starting bool
+	settled  uint64 // stats.Steps at the last Ready
 	stopping bool
 	broken   bool // it panicked
 	dialing  int  // dialers that will post

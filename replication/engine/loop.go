@@ -101,9 +101,14 @@ func (e *Engine) step() {
 // settle starts effects until there are no more.
 func (e *Engine) settle() {
 	for {
-		fx := e.core.Ready()
-		e.noteShown()
-		e.start(fx)
+		if e.stats.Steps == e.settled { // a header has come, or a part of a payload
+			e.lockstep.awaits = 0
+		} else {
+			e.settled = e.stats.Steps
+			fx := e.core.Ready()
+			e.noteShown()
+			e.start(fx)
+		}
 		if len(e.later) == 0 && !e.gates() {
 			return
 		}

@@ -36,6 +36,10 @@ func TestClusterRegressions(t *testing.T) {
 		7948569: "a write that came just after one of two Primaries had ended set the stamp back",
 		7965242: "a Primary gave up servers that it had not asked yet",
 		7994268: "a verify reported what its peer lacked, which had lost the Primary and not noticed yet",
+		8019873: "a resize made the only server Inconsistent that had a client's new generation",
+		8021835: "a resync began from a source whose generation was not on its disk yet, and that lost power",
+		8032081: "a Primary left its last server, and was refused for the size of the disk that it had detached",
+		8041739: "a resize took new space from a disk whose invalidation only waited",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

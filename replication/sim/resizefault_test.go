@@ -82,3 +82,64 @@ func TestResizeCommitReachesOnlyAClient(t *testing.T) {
 		s.Conf.Disk.DiskSize = 2 * allSectors
 	}, roomy, clients(nC))
 }
+
+// A client begins a generation, which the server that stays good gets late, while the others are to
+// give up their data. If the client dies when one has, the disks become UpToDate without force; if not,
+// both the command and its write succeed.
+func TestServerGivesWayInANewGeneration(t *testing.T) {
+	for name, c := range map[string]struct {
+		node    int
+		cmd     command
+		clients setup
+	}{
+		"it resizes":          {nB, resizeTo(2 * allSectors), clients(nC, nD)},
+		"the other resizes":   {nA, resizeTo(2 * allSectors), clients(nC, nD)},
+		"a third one resizes": {nD, resizeTo(2 * allSectors), clients(nC)},
+		"it is invalidated":   {nB, command{Kind: replication.CmdInvalidate}, clients(nC, nD)},
+	} {
+		for after := int64(-200e6); after <= 150e6; after += 25e6 {
+			begin := func(s *stage) (write *operation) {
+				s.primary(nC)
+				s.Run(Second)
+				s.link(nA, nC).Min, s.link(nA, nC).Max = 50e6, 50e6
+				s.link(nA, nB).Min, s.link(nA, nB).Max = 80e6, 80e6
+				s.after(200e6+after, func() { s.Nodes[c.node].Command(c.cmd) })
+				s.Run(200e6)
+				return s.submit(nC, replication.OpWrite, 0)
+			}
+			t.Run(fmt.Sprintf("%s after %d ms", name, after/1e6), func(t *testing.T) {
+				play(t, 4, func(s *stage) {
+					s.ends(begin(s), 0)
+					s.Run(20 * Second)
+					if c.cmd.Size != 0 {
+						s.Conf.Disk.DiskSize = c.cmd.Size
+						s.hasSize(c.cmd.Size)
+					}
+				}, roomy, c.clients)
+				play(t, 4, func(s *stage) {
+					s.cues["n1 disk v0 c-1: UpToDate -> Inconsistent"] = func() {
+						s.link(nA, nC).Cut()
+						s.after(0, func() { s.Nodes[nC].Kill(true) })
+					}
+					begin(s)
+					s.Run(60 * Second)
+					s.are(state.UpToDate, nA, nB)
+					s.mend()
+					s.resize(nA, 2*allSectors, false)
+				}, roomy, c.clients)
+			})
+		}
+	}
+}
+
+// The volume grows while a node's disk is detached: the size that it was attached with binds nobody.
+func TestResizeWhileDetached(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.do(nC, detaching)
+		s.resize(nA, 2*allSectors, true)
+		s.cut(nC, nA)
+		s.heal(nC, nA)
+		s.write(nC, 2*allBlocks-2, 2)
+	}, roomy)
+}

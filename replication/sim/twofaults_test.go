@@ -1,9 +1,12 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 func waitingForData(s *stage) { s.Conf.Res.OnNoData = replication.OnDSuspendIO }
@@ -129,19 +132,9 @@ func TestTwoClientsLoseBothServers(t *testing.T) {
 	}
 }
 
-// A server dies, and one of two Primaries when all have heard of the generations begun for that
-// (docs/cluster.md has the limit). The other one goes on.
+// A server dies, and one of two Primaries just after it. The other one goes on.
 func TestPrimaryDiesAfterAServer(t *testing.T) {
-	for name, c := range map[string]struct {
-		clients  setup
-		from, to int
-	}{
-		"the first of two clients":  {clients(nC, nD), nC, nD},
-		"the second of two clients": {clients(nC, nD), nD, nC},
-		"a server beside a client":  {clients(nD), nC, nD},
-		"a client beside a server":  {clients(nD), nD, nC},
-		"one of four servers":       {clients(), nC, nD},
-	} {
+	for name, c := range survivors {
 		t.Run(name, func(t *testing.T) {
 			play(t, 4, func(s *stage) {
 				s.primary(c.from)
@@ -150,7 +143,7 @@ func TestPrimaryDiesAfterAServer(t *testing.T) {
 				s.rewrites(c.to, 200, 15*Second)
 				s.Run(s.rng.Between(3e6, 6e6))
 				s.kill(nB)
-				s.Run(s.rng.Between(6e6, 12e6))
+				s.Run(s.rng.Between(0, []int64{4e6, 12e6}[s.rng.Intn(2)]))
 				s.Nodes[c.from].Kill(s.rng.Chance(0.5))
 				s.Run(30 * Second)
 				s.write(c.to, 0, 2)
@@ -179,4 +172,103 @@ func TestTwoPrimariesGetQuorumBack(t *testing.T) {
 			}, diskless, twoPrimaries, func(s *stage) { s.Conf.Res.Quorum.Nodes = replication.QuorumAll })
 		})
 	}
+}
+
+// survivors are which of two Primaries dies, and which have a disk.
+var survivors = map[string]struct {
+	clients  setup
+	from, to int
+}{
+	"the first of two clients":  {clients(nC, nD), nC, nD},
+	"the second of two clients": {clients(nC, nD), nD, nC},
+	"a server beside a client":  {clients(nD), nC, nD},
+	"a client beside a server":  {clients(nD), nD, nC},
+	"one of four servers":       {clients(), nC, nD},
+}
+
+// One of two Primaries dies at any moment of a new generation, of which the other one or its server hears
+// late or never. The other one goes on, at once or when the first is back.
+func TestPrimaryDiesInANewGeneration(t *testing.T) {
+	for name, c := range survivors {
+		for _, slow := range []struct{ server, other, between int64 }{{20e6, 0, 0}, {0, 20e6, 0}, {20e6, 20e6, 0}, {0, 20e6, 30e6}, {20e6, 0, 30e6}} {
+			for _, after := range []int64{10e6, 45e6, 70e6} {
+				t.Run(fmt.Sprintf("%s, %v, after %d ms", name, slow, after/1e6), func(t *testing.T) {
+					play(t, 4, func(s *stage) {
+						s.primary(c.from)
+						s.primary(c.to)
+						s.write(c.to, 0, 1)
+						s.write(c.from, 1, 1)
+						s.kill(nB)
+						if s.Run(Second); s.rng.Chance(0.5) {
+							s.write(c.to, 0, 1) // it needs no generation of its own any more
+						}
+						delay := func(l *link, by int64) { l.Min, l.Max = l.Min+by, l.Max+by }
+						delay(s.link(c.from, nA), slow.server)
+						delay(s.link(c.from, c.to), slow.other)
+						delay(s.link(nA, c.to), slow.between)
+						s.submit(c.from, replication.OpWrite, 2)
+						s.Run(after)
+						unaware := s.link(c.from, []int{nA, c.to}[s.rng.Intn(2)])
+						unaware.Cut()
+						unaware.Reset()
+						if s.Nodes[c.from].Kill(s.rng.Chance(0.3)); s.rng.Chance(0.7) {
+							s.rewrites(c.to, 200, 15*Second)
+						}
+						if s.Run(30 * Second); s.rng.Chance(0.5) {
+							unaware.Heal()
+							s.start(c.from)
+							s.Run(30 * Second)
+						}
+						s.write(c.to, 0, 2)
+					}, c.clients, twoPrimaries)
+				})
+			}
+		}
+	}
+}
+
+// One of two Primaries loses a server at any moment of a new generation, and writes on. That server hears
+// of the generation from the other nodes, and goes on to none in which a write was answered without it.
+func TestServerLostInANewGeneration(t *testing.T) {
+	for name, diskless := range sharers {
+		for after := int64(-10e6); after < 90e6; after += 20e6 {
+			t.Run(fmt.Sprintf("%s, after %d ms", name, after/1e6), func(t *testing.T) {
+				play(t, 5, func(s *stage) {
+					s.primary(nC)
+					s.primary(nD)
+					s.write(nD, 0, 1)
+					s.write(nC, 1, 1)
+					s.kill(nE)
+					s.Run(Second)
+					s.link(nC, nB).Min, s.link(nC, nB).Max = 20e6, 20e6
+					s.after(10e6+after, func() {
+						if s.link(nC, nB).Cut(); s.rng.Chance(0.5) {
+							s.link(nC, nB).Reset()
+						}
+					})
+					s.Run(10e6)
+					write := s.submit(nC, replication.OpWrite, 2)
+					s.ends(write, 0)
+					writer, _ := s.vol(nC).status()
+					s.Run(100e6)
+					server, _ := s.vol(nB).status()
+					has := s.vol(nB).disk.now.data[write.sector] == write.valueOf(write.sector)
+					s.expect(has || server.Disk <= state.Inconsistent || !uuid.Same(server.CurrentUUID, writer.ExposedUUID),
+						"it is in the generation of a write that it lacks")
+				}, diskless, twoPrimaries)
+			})
+		}
+	}
+}
+
+// A client is told to leave a server when the other one has died unnoticed: it keeps the last one.
+func TestClientKeepsItsLastServer(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.Nodes[nB].Kill(true)
+		r := s.Try(s.Nodes[nC], command{Kind: replication.CmdDisconnect, Peer: nA})
+		s.expect(r.Done && !r.OK(), "it leaves its last server")
+		s.write(nC, 1, 1)
+	}, clients(nC))
 }

@@ -76,7 +76,7 @@ func (s *saga) grow(n *Node) {
 }
 
 // migrate moves the applications as a virtual machine moves: for a while two nodes are Primary. A third
-// one may die meanwhile, or the one that they leave.
+// one may die meanwhile and return, or the one that they leave dies.
 func (s *saga) migrate(to *Node) {
 	all := s.inUse()
 	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.spare(to) || !all[0].open() {
@@ -109,6 +109,14 @@ func (s *saga) bothWork(from, to *Node) {
 	}
 	for end := s.now + 12*Second; from.Core == nil && s.now < end; s.Run(s.dice.Between(0, 500e6)) { // until all have noticed
 		s.applications()
+	}
+	if from.Core != nil && third.Core == nil && s.dice.Chance(0.7) {
+		s.Cover["a third node returns to two Primaries"]++
+		s.Restart(third)
+		for range s.dice.Intn(40) {
+			s.applications()
+			s.Run(s.dice.Between(0, 200e6))
+		}
 	}
 	s.within(30*Second, s.Quiet)
 }

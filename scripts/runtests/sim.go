@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "d526c8aea2a036f9"
 	lives9Digest  = "a0dc82f544b23281"
-	clusterDigest = "80083e3e8932db92"
+	clusterDigest = "f7bca301b2554b2a"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -31,12 +31,15 @@ func Decode(b []byte) (s Standing, err error) {
 	return s, nil
 }
 
-var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns"}
+var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes"}
 
 // String is for traces.
 func (s Standing) String() string {
 	text := fmt.Sprintf("%v gen %04X shown %04X stamp %d/%04x/%d sure %d writers %x serial %d echo %d", s.Disk, s.Gen>>48, s.Shown>>48,
 		s.Stamp.Rank, s.Stamp.Line>>48, s.Stamp.At, s.Sure, s.Writers, s.Serial, s.Echo)
+	if s.Next != 0 {
+		text += fmt.Sprintf(" next %04X", s.Next>>48)
+	}
 	for i, name := range flagNames {
 		if s.Is(1 << i) {
 			text += " " + name

@@ -55,6 +55,7 @@ const (
 	Lone           // the sender knows no node but the receiver
 	Patient        // it does without the receiver's writes while much of a resync from that is left
 	Returns        // a Primary whose engine ends as planned: its applications wait for the next one
+	Flushes        // it can ask each of its Primaries when the receiver has told of all that those wrote
 )
 
 // If is f where on holds.
@@ -77,6 +78,7 @@ type Standing struct {
 	Writers nodes.Set // Primaries that write to the sender, itself too
 	Serial  uint32    // grows when what the receiver said so far no longer counts
 	Echo    uint32    // the receiver's last Serial
+	Next    uint64    // the generation that one of two Primaries is about to begin; of a Secondary: that a lost one was
 }
 
 // Is tells whether all flags of f are set.
@@ -84,6 +86,9 @@ func (s *Standing) Is(f Flags) bool { return s.Flags&f == f }
 
 // Whole tells whether the disk holds the data of one moment.
 func (s *Standing) Whole() bool { return s.Disk >= state.Outdated && s.Disk != state.DUnknown }
+
+// TwoWrite tells whether more than one Primary writes: each node then counts in an order of its own.
+func (s *Standing) TwoWrite() bool { return bits.OnesCount64(uint64(s.Writers)) > 1 }
 
 // clean tells whether the node knows of no block in which the other may differ.
 func (s *Standing) clean() bool { return !s.Is(Dirty) && s.Sure == s.Stamp.At }
@@ -112,9 +117,9 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 }
 
 // Gives tells whether source has data that target lacks, and may give them now. kin is what the
-// target's generation is to the source's.
+// target's generation is to the source's. One that is not firm could be the worse disk after a power cut.
 func Gives(source, target *Standing, kin uuid9.Kin) bool {
-	return lacks(source, target, kin) && Serves(source, target) && source.Size == target.Size && !target.Is(Declines)
+	return lacks(source, target, kin) && Serves(source, target) && source.Is(Firm) && source.Size == target.Size && !target.Is(Declines)
 }
 
 func lacks(source, target *Standing, kin uuid9.Kin) bool {
@@ -137,7 +142,9 @@ func Serves(source, target *Standing) bool {
 	switch {
 	case source.Disk != state.UpToDate:
 		return false
-	case bits.OnesCount64(uint64(source.Writers)) > 1 && !(source.Is(Leads) && target.Is(Leads)):
+	case source.TwoWrite() && target.Is(Leads):
+		return source.Is(Leads) && target.Writers&^source.Writers == 0
+	case source.TwoWrite() && (!target.Is(Flushes) || source.Writers != target.Writers):
 		return false // stamps can't tell when both have the writes of both
 	case source.Is(Leads):
 		return target.Writers&^source.Writers == 0

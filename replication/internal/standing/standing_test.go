@@ -12,8 +12,8 @@ import (
 // draw is a standing of one generation, from so few values that two are often alike.
 func draw(r *rand.Rand) Standing {
 	disks := []state.Disk{state.Diskless, state.Inconsistent, state.Outdated, state.Consistent, state.UpToDate}
-	s := Standing{Disk: disks[r.IntN(len(disks))], Flags: Flags(r.IntN(2 * int(Turns))), Gen: 8, Shown: r.Uint64(), Size: 64,
-		Stamp: Stamp{Rank(r.IntN(4)), r.Uint64N(2), 1 + r.Uint64N(2)}, Writers: nodes.Set(r.IntN(3)), Serial: r.Uint32N(2), Echo: r.Uint32N(2)}
+	s := Standing{Disk: disks[r.IntN(len(disks))], Flags: Flags(r.IntN(2 * int(Flushes))), Gen: 8, Shown: r.Uint64(), Size: 64,
+		Stamp: Stamp{Rank(r.IntN(4)), r.Uint64N(2), 1 + r.Uint64N(2)}, Writers: nodes.Set(r.IntN(4)), Serial: r.Uint32N(2), Echo: r.Uint32N(2)}
 	s.Sure = s.Stamp.At - r.Uint64N(2)
 	return s
 }
@@ -29,9 +29,12 @@ func TestRules(t *testing.T) {
 			t.Fatalf("data of its own are overwritten:\n%v\n%v", a, b)
 		}
 		if Gives(&a, &b, uuid9.Same) {
-			if gives++; Gives(&b, &a, uuid9.Same) || Alike(&a, &b) || b.Writers&^a.Writers != 0 {
+			if gives++; Gives(&b, &a, uuid9.Same) || Alike(&a, &b) || !a.Is(Firm) || b.Writers&^a.Writers != 0 {
 				t.Fatalf("a resync that is needless, or can't end:\n%v\n%v", a, b)
 			}
+		}
+		if a.TwoWrite() && !b.Is(Leads) && Serves(&a, &b) && (!b.Is(Flushes) || a.Writers != b.Writers) {
+			t.Fatalf("nothing tells the target when it has the writes of both:\n%v\n%v", a, b)
 		}
 		if Forgets(&a, &b, a.Stamp.At) {
 			if forgets++; !b.Whole() || b.Stamp.Line != a.Stamp.Line || b.Stamp.At < a.Stamp.At {
