@@ -27,6 +27,7 @@ type fakeUblk struct {
 
 	broken string // a command that fails each time
 
+	writers   bool   // who has a device open may write
 	resizable bool   // UPDATE_SIZE
 	slow      bool   // it notices the end of a server when START_USER_RECOVERY comes
 	opened    func() // called when a char device was opened
@@ -289,7 +290,7 @@ func (u *fakeUblk) Uses(ids []int) map[int]ublk.Use {
 	defer u.mu.Unlock()
 	used := map[int]ublk.Use{}
 	for _, id := range ids {
-		used[id] = ublk.Use{Open: u.busy[id] != nil, Descriptor: u.busy[id] != nil}
+		used[id] = ublk.Use{Open: u.busy[id] != nil, Descriptor: u.busy[id] != nil, Writable: u.busy[id] != nil && u.writers}
 	}
 	return used
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/nbd"
 )
 
@@ -32,6 +33,27 @@ func (n *Node) admitClient(ctx context.Context, minor uint32, who nbd.Client) er
 		<-ctx.Done() // the socket is about to go to the next daemon, with this client
 	}
 	return err
+}
+
+// admitOpener lets in who was seen to have a block device open. A refusal is logged, and his
+// requests fail.
+//
+// He does not wait for us. One whose write the read-only flag refuses is gone at once, and a
+// promotion that waits for a peer, or begins late, would come for nobody when that is lost.
+func (r *resource) admitOpener(id int, write bool) {
+	who := fmt.Sprintf("an opener of %s", ublk.BlockPath(id))
+	if write && !r.isPrimary() {
+		if rv := r.status().MayWrite; !rv.OK() {
+			_ = r.turnAway(who, write, control.Code(genl.RetCode(rv)))
+			return
+		}
+		use := r.n.uses([]*resource{r})[uint32(id)]
+		if !use.Open {
+			return
+		}
+		write = use.Writable
+	}
+	_ = r.open(r.life, write, who, 0)
 }
 
 // knocked answers a request that came to a Secondary, of an opener that nobody told us of.

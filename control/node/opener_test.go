@@ -35,6 +35,35 @@ func TestUnseenWriters(t *testing.T) {
 	}
 }
 
+// An opener promotes only if he is there when that is possible: one who came and went beside a
+// Primary does not, when that dies.
+func TestDepartedOpener(t *testing.T) {
+	t.Parallel()
+	a, b := couple(t)
+	b.await("a Primary", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
+		return c.Role == genl.RolePrimary
+	})
+	r, _ := b.findMinor(101)
+	open := func() { b.ublk.busy[101], b.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true }
+
+	b.ublk.change(open)
+	if r.admitOpener(101, true); r.opens.Load() != 0 {
+		t.Error("a promotion waited for the Primary to go")
+	}
+	b.ublk.change(func() { clear(b.ublk.busy) })
+	must(t, "secondary", a.Secondary(t.Context(), "r", false))
+	b.await("a Secondary", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
+		return c.Role == genl.RoleSecondary
+	})
+	if r.admitOpener(101, true); r.isPrimary() {
+		t.Error("promoted for nobody")
+	}
+	b.ublk.change(open)
+	if r.admitOpener(101, true); !r.isPrimary() {
+		t.Error("not promoted for a writer")
+	}
+}
+
 // A command that has the turn may wait for a write that has yet to promote.
 func TestPromotionNeedsNoTurn(t *testing.T) {
 	n := alone(t)

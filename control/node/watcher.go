@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -106,8 +105,7 @@ func (r *resource) followUses(last, now map[uint32]ublk.Use) {
 		r.n.publisher.changed(r.name())
 		r.wake()
 		if is.Open && !was.Open || is.Writable && !was.Writable {
-			who := fmt.Sprintf("an opener of %s", ublk.BlockPath(id))
-			r.spawn(func() { _ = r.open(r.life, is.Writable, who, 0) }) // it is logged, and his requests fail
+			r.spawn(func() { r.admitOpener(id, is.Writable) })
 		}
 	}
 	if !open && r.awaitsClose.Swap(false) { // he came and went between two looks
