@@ -69,6 +69,7 @@ type Device struct {
 	client     bool             // it is meant to have no disk
 	absent     uint32           // slots that count for nodes without a connection
 	place      place            // in a cluster
+	doomed     int              // invalidations that wait for a generation to be everywhere, also if the cluster ends meanwhile
 	leaving    bool             // a detach was agreed on
 	removing   bool             // the peers are told that the volume goes: nobody uses it any more
 	removed    bool             // who asked for that was told so: it waits for the last word of the peers

@@ -22,9 +22,9 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	switch ours := c.cluster.is && p.conn.ours(); {
 	case ours && source:
 	case ours && d.aheadOfFollowers():
-		d.place.doomed++
+		d.doomed++
 		c.when(func() bool { return !d.aheadOfFollowers() }, func() {
-			if d.place.doomed--; p.mayFullSync(false).OK() {
+			if d.doomed--; p.mayFullSync(false).OK() {
 				p.startInvalidated(false, byBitmap)
 			}
 		})

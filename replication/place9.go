@@ -47,7 +47,6 @@ type place struct {
 	asked  int64  // when the peers were last asked, Event.Now
 	marks  int    // bits are on their way to the disk: a resync writes nothing
 
-	doomed    int   // invalidations that wait for a generation to be everywhere
 	choosesBy int64 // a second Primary is lost: how long requests wait for the servers to lose it, too
 }
 

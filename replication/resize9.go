@@ -83,7 +83,7 @@ func (d *Device) inMotion() bool {
 			return true
 		}
 	}
-	return d.disk == state.Attaching || d.disk == state.Negotiating || d.place.doomed > 0
+	return d.disk == state.Attaching || d.disk == state.Negotiating || d.doomed > 0
 }
 
 // decideResize commits the size that all have room for, if that is a new one.
