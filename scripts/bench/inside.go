@@ -22,7 +22,7 @@ type play struct {
 	results *results
 	drbd    *kernelPair
 	urbd    *urbdPair
-	threes  []*three
+	meshes  []*mesh
 	limits  []subject
 }
 
@@ -54,7 +54,7 @@ func (m *play) wants(subject string) bool {
 // setup makes disks and subjects of a medium. The first disk is that of the limits.
 func (m *play) setup(medium string) error {
 	if m.o.nine {
-		return m.setupThree(medium)
+		return m.setupMeshes(medium)
 	}
 	start := time.Now()
 	disks, err := m.disks(medium)
@@ -147,7 +147,7 @@ func (m *play) teardown() error {
 	for _, s := range append(m.limits, m.pairs()...) {
 		errs = append(errs, s.close())
 	}
-	m.limits, m.threes, m.drbd, m.urbd = nil, nil, nil, nil
+	m.limits, m.meshes, m.drbd, m.urbd = nil, nil, nil, nil
 	if _, err := os.Stat("/sys/module/brd"); err == nil {
 		errs = append(errs, try(m.ctx, "rmmod", "brd"))
 	}
@@ -156,7 +156,7 @@ func (m *play) teardown() error {
 
 // pairs are the two that are compared.
 func (m *play) pairs() (all []subject) {
-	for _, t := range m.threes {
+	for _, t := range m.meshes {
 		all = append(all, t)
 	}
 	if m.drbd != nil {

@@ -139,7 +139,7 @@ func (r *results) head(w io.Writer) {
 	}
 	nodes, module := "two", "the kernel's"
 	if r.Nine {
-		nodes, module = "three", "DRBD 9's"
+		nodes, module = "two or three", "DRBD 9's"
 	}
 	fmt.Fprintf(w, "%s nodes over 127.0.0.1: drbd = %[1]s resources of %s module, urbd = %[1]s resources of one daemon\n", nodes, module)
 	fmt.Fprintf(w, "disks of %d MiB, filled before; medians of %d rounds of %v, ± half the range; latency in µs\n", r.SizeMB, r.Rounds, r.Time)

@@ -15,49 +15,55 @@ import (
 // modules9Env names a folder with the modules of DRBD 9 for the guest's kernel.
 const modules9Env = "URBD_DRBD9"
 
-// What stands for the medium with -drbd9. Both are three nodes on ram disks.
+// What stands for the medium with -drbd9. All are on ram disks.
 const (
+	twoNodes    = "two"
 	withDisk    = "three"  // the Primary has one
-	withoutDisk = "client" // it has none
+	withoutDisk = "client" // three, and it has none
 )
 
-// three is a full mesh of three resources, of DRBD 9's module or of one daemon. The tools of both
+// mesh is a full mesh of resources, of DRBD 9's module or of one daemon. The tools of both
 // take the same words.
-type three struct {
+type mesh struct {
 	what  string // drbd or urbd
 	tools string // their path, up to "setup" and "meta"
 	dev   string // path of the devices, up to the minor
 	minor int    // of the first node, the Primary
+	nodes int
 	end   func() error
 }
 
-// setupThree makes disks and subjects for -drbd9.
-func (m *play) setupThree(medium string) error {
+// setupMeshes makes disks and subjects for -drbd9.
+func (m *play) setupMeshes(medium string) error {
 	disks, err := m.disks("ram")
 	if err != nil {
 		return err
+	}
+	nodes := 3
+	if medium == twoNodes {
+		nodes = 2
 	}
 	if m.wants("drbd") {
 		if _, err = os.Stat("/sys/module/drbd"); err != nil {
 			err = interop.Load9(os.Getenv(modules9Env))
 		}
-		m.threes = append(m.threes, &three{"drbd", "drbd", "/dev/drbd", 1, func() error { return nil }})
+		m.meshes = append(m.meshes, &mesh{"drbd", "drbd", "/dev/drbd", 1, nodes, func() error { return nil }})
 	}
 	if m.wants("urbd") {
 		p := &urbdPair{dir: m.o.play}
 		err = errors.Join(err, p.startDaemon(m.ctx))
-		m.threes = append(m.threes, &three{"urbd", filepath.Join(p.dir, "urbd"), "/dev/ublkb", 21, p.stopDaemon})
+		m.meshes = append(m.meshes, &mesh{"urbd", filepath.Join(p.dir, "urbd"), "/dev/ublkb", 21, nodes, p.stopDaemon})
 	}
-	for i, t := range m.threes {
+	for i, t := range m.meshes {
 		if err == nil {
-			err = t.up(m.ctx, disks[3*i:], medium == withoutDisk)
+			err = t.up(m.ctx, disks[nodes*i:], medium == withoutDisk)
 		}
 	}
 	return err
 }
 
 // lines are the commands that bring node i up.
-func (t *three) lines(i int, disk string, client bool) (all []string) {
+func (t *mesh) lines(i int, disk string, client bool) (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	port := func(from, to int) int { return 7000 + 10*(t.minor+from) + to }
 	add("setup new-resource n%d %[1]d --auto-promote=no", i)
@@ -65,10 +71,11 @@ func (t *three) lines(i int, disk string, client bool) (all []string) {
 		add("setup new-minor n0 %d 0 --diskless", t.minor)
 	} else {
 		add("setup new-minor n%d %d 0", i, t.minor+i)
-		add("meta --force %d v09 %s internal create-md 2", t.minor+i, disk)
+		add("meta --force %d v09 %s internal create-md %d", t.minor+i, disk, t.nodes-1)
 		add("setup attach %d %s %[2]s internal", t.minor+i, disk)
 	}
-	for _, p := range []int{(i + 1) % 3, (i + 2) % 3} {
+	for k := 1; k < t.nodes; k++ {
+		p := (i + k) % t.nodes
 		add("setup new-peer n%d %d --_name=n%[2]d --protocol=C --connect-int=1", i, p)
 		add("setup new-path n%d %d 127.0.0.1:%d 127.0.0.1:%d", i, p, port(i, p), port(p, i))
 		if client && p == 0 {
@@ -79,7 +86,7 @@ func (t *three) lines(i int, disk string, client bool) (all []string) {
 	return all
 }
 
-func (t *three) run(ctx context.Context, lines ...string) error {
+func (t *mesh) run(ctx context.Context, lines ...string) error {
 	for _, line := range lines {
 		if err := try(ctx, strings.Fields(t.tools+line)...); err != nil {
 			return err
@@ -89,13 +96,13 @@ func (t *three) run(ctx context.Context, lines ...string) error {
 }
 
 // up leaves the first node Primary, and all disks UpToDate and filled.
-func (t *three) up(ctx context.Context, disks []string, client bool) error {
-	for i := range 3 {
+func (t *mesh) up(ctx context.Context, disks []string, client bool) error {
+	for i := range t.nodes {
 		if err := t.run(ctx, t.lines(i, disks[i], client)...); err != nil {
 			return err
 		}
 	}
-	if err := await(ctx, "connections of "+t.what, func() bool { return t.count(ctx, "all", "replication:Established") == 6 }); err != nil {
+	if err := await(ctx, "connections of "+t.what, func() bool { return t.count(ctx, "all", "replication:Established") == t.nodes*(t.nodes-1) }); err != nil {
 		return err
 	}
 	if err := t.run(ctx, fmt.Sprintf("setup new-current-uuid %d --clear-bitmap", t.minor+1)); err != nil {
@@ -111,23 +118,26 @@ func (t *three) up(ctx context.Context, disks []string, client bool) error {
 }
 
 // count is how often the status has a word.
-func (t *three) count(ctx context.Context, of, word string) int {
+func (t *mesh) count(ctx context.Context, of, word string) int {
 	text, _ := exec.CommandContext(ctx, t.tools+"setup", "status", "--verbose", of).Output()
 	return strings.Count(string(text), word)
 }
 
-func (t *three) synced(ctx context.Context) bool {
-	return t.count(ctx, "n0", "peer-disk:UpToDate") == 2
+func (t *mesh) synced(ctx context.Context) bool {
+	return t.count(ctx, "n0", "peer-disk:UpToDate") == t.nodes-1
 }
 
-func (t *three) name() string   { return t.what }
-func (t *three) device() string { return fmt.Sprint(t.dev, t.minor) }
+func (t *mesh) name() string   { return t.what }
+func (t *mesh) device() string { return fmt.Sprint(t.dev, t.minor) }
 
-func (t *three) close() (err error) {
+func (t *mesh) close() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
 	defer cancel()
 	if !t.synced(ctx) {
-		err = fmt.Errorf("%s has lost a peer: its figures are not those of three nodes", t.what)
+		err = fmt.Errorf("%s has lost a peer: its figures are not those of %d nodes", t.what, t.nodes)
 	}
-	return errors.Join(err, t.run(ctx, "setup down n0", "setup down n1", "setup down n2"), t.end())
+	for i := range t.nodes {
+		err = errors.Join(err, t.run(ctx, fmt.Sprint("setup down n", i)))
+	}
+	return errors.Join(err, t.end())
 }
