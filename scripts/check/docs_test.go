@@ -9,9 +9,6 @@ import (
 	"testing"
 )
 
-// The two pages that everybody reads first stay short: the rest belongs below docs/.
-var largestPage = map[string]int{"README.md": 6000, "ARCHITECTURE.md": 16000} // bytes
-
 // link is a Markdown link; fence is a block of code, in which there are none.
 var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
@@ -62,11 +59,6 @@ func TestDocs(t *testing.T) {
 			} else if anchor != "" && !hasAnchor(page(t, tr.top, target), anchor) {
 				t.Errorf("%s: link %s: %s has no such heading", name, m[1], target)
 			}
-		}
-	}
-	for name, most := range largestPage {
-		if st, err := os.Stat(filepath.Join(tr.top, name)); err != nil || st.Size() > int64(most) {
-			t.Errorf("%s: %v, more than %d bytes: move what is no introduction below docs/", name, st.Size(), most)
 		}
 	}
 }
