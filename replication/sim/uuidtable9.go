@@ -19,9 +19,10 @@ type side9 struct {
 	flags   uint64
 	primary bool
 	disk    state.Disk
-	decides bool // RESOLVE_CONFLICTS
-	async   bool // protocol A or B
-	spent   bool // neither has a bit set, at a level at which that ends a resync
+	decides bool   // RESOLVE_CONFLICTS
+	level   uint32 // of the protocol that both speak
+	async   bool   // protocol A or B
+	spent   bool   // neither has a bit set, at a level at which that ends a resync
 }
 
 const unsaid = ^uint64(0) &^ 1
@@ -69,6 +70,17 @@ func missedEnd(a, b *side9) bool {
 	return !a.spent && a.bm != 0 && a.bm != unsaid && a.bm != a.cur && b.bm == 0
 }
 
+// reconnected tells whether both nodes have been running since they were connected last.
+func reconnected(a, b *side9) bool {
+	return a.cur == b.cur && a.has(wire.UUIDFlagReconnect) && b.has(wire.UUIDFlagReconnect)
+}
+
+// crashedAhead tells whether a crashed as Primary and may have answered writes that b never got.
+// DRBD has this rule from level 121 on.
+func crashedAhead(a, b *side9) bool {
+	return a.level >= 121 && a.async && a.cur == b.cur && a.crashed() && !b.crashed()
+}
+
 func lostDisk9(a, b *side9) bool {
 	u := a.bm
 	return u != 0 && u == b.bm && a.cur == lostdisk.Own(u)&^1 && b.cur == lostdisk.Peers(u)&^1
@@ -91,13 +103,12 @@ var uuidTable9 = []struct {
 	}, hgSplitAuto},
 	{"sync-source-missed-finish", func(a, b *side9) bool { return a.cur == b.cur && missedEnd(a, b) }, hgSource},
 	{"sync-target-peer-missed-finish", func(a, b *side9) bool { return a.cur == b.cur && missedEnd(b, a) }, -hgSource},
-	{"reconnected", func(a, b *side9) bool {
-		return a.cur == b.cur && a.has(wire.UUIDFlagReconnect) && b.has(wire.UUIDFlagReconnect)
-	}, hgEqual},
-	{"crashed-primary", func(a, b *side9) bool { return a.cur == b.cur && a.async && a.crashed() && !b.crashed() }, hgSource},
-	{"crashed-primary", func(a, b *side9) bool { return a.cur == b.cur && a.async && b.crashed() && !a.crashed() }, -hgSource},
+	{"reconnected", func(a, b *side9) bool { return a.level >= 120 && reconnected(a, b) }, hgEqual},
+	{"crashed-primary", func(a, b *side9) bool { return crashedAhead(a, b) }, hgSource},
+	{"crashed-primary", func(a, b *side9) bool { return crashedAhead(b, a) }, -hgSource},
 	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && a.waited() && (!b.waited() || a.decides) }, hgFailed},
 	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && b.waited() }, -hgFailed},
+	{"reconnected", reconnected, hgEqual}, // below level 120 it comes after lost-quorum
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && b.crashed() && a.has(wire.UUIDFlagReconnect) }, hgFailed},
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && a.crashed() && b.has(wire.UUIDFlagReconnect) }, -hgFailed},
 	{"one reconnected", func(a, b *side9) bool {
@@ -145,7 +156,8 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 	switch {
 	case hg == hgUnrelated:
 		return hg, rule, false
-	case a.disk != b.disk && (failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent) || one): // between ours, whatever the generations
+	case one, // between ours, whatever the generations
+		a.level >= 119 && a.disk != b.disk && failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent):
 		hg = hgSource
 		if a.disk < b.disk {
 			hg = -hgSource
@@ -168,6 +180,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 		}
 	}
 	switch {
+	case a.level < 121: // discard-my-data solves a split brain, and turns no resync round
 	case mine && !theirs && hg > 0 && b.disk > state.Inconsistent, theirs && !mine && hg < 0 && a.disk > state.Inconsistent:
 		hg = -hg
 	}
@@ -186,8 +199,9 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	a, b := newSide9(k.said9, k.saidState, p.node.ID), newSide9(k.heard9, k.heardState, n.ID)
 	a.decides, b.decides = p.resolve, !p.resolve
 	a.async = n.w.linkOf(n, p.node).Async
-	b.async = a.async
-	a.spent = n.w.linkOf(n, p.node).Version >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUntold) == 0
+	a.level = n.w.linkOf(n, p.node).Version
+	b.async, b.level = a.async, a.level
+	a.spent = a.level >= 124 && k.said9.DirtyBits == 0 && k.heard9.DirtyBits == 0 && (a.flags|b.flags)&uint64(uuid9.BitsUntold) == 0
 	b.spent = a.spent
 	if raw, _ := compareUUIDs9(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.has(wire.UUIDFlagDiscardMyData) || b.has(wire.UUIDFlagDiscardMyData) {
 		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {

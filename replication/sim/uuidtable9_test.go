@@ -33,7 +33,8 @@ func TestUUIDTable9_Mirrored(t *testing.T) {
 	for range 300_000 {
 		a, b := one(), one()
 		a.decides, a.async = true, rng.Chance(0.5)
-		b.async = a.async
+		a.level = uint32(rng.Between(118, 124))
+		b.async, b.level = a.async, a.level
 		if a.cur != b.cur && a.remembers(b.cur) && b.remembers(a.cur) {
 			continue // nobody is his ancestor's ancestor
 		}
@@ -52,3 +53,49 @@ func TestUUIDTable9_Mirrored(t *testing.T) {
 }
 
 func (s *side9) remembers(id uint64) bool { return s.bm == id || s.had(id) || s.countsForOthers(id) }
+
+// The rules that DRBD ties to a protocol level, each just below that level and at it.
+func TestUUIDTable9_LevelGates(t *testing.T) {
+	const (
+		crashed   = wire.UUIDFlagCrashedPrimary
+		reconnect = wire.UUIDFlagReconnect
+	)
+	good := func(flags uint64) side9 { return side9{cur: 0x1110, disk: state.UpToDate, flags: flags, async: true} }
+	outdated := good(crashed)
+	outdated.disk = state.Outdated
+	newer := side9{cur: 0x2220, bm: 0x1110, disk: state.UpToDate, flags: wire.UUIDFlagDiscardMyData}
+	for _, c := range []struct {
+		name      string
+		level     uint32
+		a, b      side9
+		below, at int
+	}{
+		{"the better disk is the source", 119, outdated, good(0), hgFailed, -hgSource},
+		{"reconnected comes before lost-quorum", 120, good(reconnect | wire.UUIDFlagPrimaryLostQuorum), good(reconnect), hgFailed, hgEqual},
+		{"a crashed Primary is the source under protocol A or B", 121, good(crashed), good(reconnect), -hgFailed, hgSource},
+		{"discard-my-data turns a resync round", 121, newer, good(0), hgSource, -hgSource},
+	} {
+		for level, want := range map[uint32]int{c.level - 1: c.below, c.level: c.at} {
+			c.a.level, c.b.level = level, level
+			if got, rule, _ := direction9(&c.a, &c.b); got != want {
+				t.Errorf("%s, level %d: got %d by rule %s, want %d", c.name, level, got, rule, want)
+			}
+		}
+	}
+}
+
+// The fixed lives of make test are at levels 101 and 124. Seed 89 meets the rule on disk states
+// that is different below level 119.
+func TestLivesAtEachLevel(t *testing.T) {
+	lives := []Options{{Seed: 89, Level: 118}}
+	for level := uint32(118); level <= 123; level++ {
+		for i := range uint64(3) {
+			lives = append(lives, Options{Seed: 3*uint64(level-118) + i + 1, Level: level})
+		}
+	}
+	for _, o := range lives {
+		if l := Live(o); l.Fail != nil {
+			t.Errorf("level %d, seed %d: %s", o.Level, o.Seed, l.Fail.What)
+		}
+	}
+}
