@@ -174,11 +174,11 @@ func (c *Core) resumeIO(cmd *Command) {
 }
 
 func (d *Device) diskOpts(cmd *Command) {
-	was := d.conf
+	inUse := d.conf.logOptions()
 	d.conf = *cmd.Disk
-	if d.al != nil && was.ALExtents != d.conf.ALExtents {
-		d.conf.ALExtents = was.ALExtents
-		d.resizeLog(cmd.Disk.ALExtents)
+	if d.al != nil {
+		d.conf.setLogOptions(inUse)
+		d.changeLog(cmd.Disk.logOptions())
 	}
 	d.c.request("disk-options", func(s *resource.State) {})
 	d.c.reply(cmd.ID, state.SSSuccess, "")

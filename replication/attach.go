@@ -230,13 +230,18 @@ func (d *Device) takeGenerations() {
 }
 
 // applyFullSync marks everything dirty where the bitmap says nothing: a full
-// sync was interrupted, or the activity log was off during a crash.
+// sync was interrupted, or the activity log was off when a Primary crashed or
+// lost its disk.
 func (d *Device) applyFullSync() {
+	unlogged := (d.crashed || d.replayed) && d.super.Flags&md.ALDisabled != 0
+	if unlogged && d.markAbsent(0, d.size) > 0 {
+		d.meta.writeBitmap(nil)
+	}
 	for _, p := range d.pds() {
 		if p == nil || p.slot < 0 {
 			continue
 		}
-		if d.super.Peers[p.conn.peer].Flags&md.PeerFullSync != 0 || d.crashed && d.super.Flags&md.ALDisabled != 0 {
+		if d.super.Peers[p.conn.peer].Flags&md.PeerFullSync != 0 || unlogged {
 			p.fullSync(func(bool) {})
 		}
 	}

@@ -43,6 +43,10 @@ type Device struct {
 	folder  *Request // that stands for other writes of the open epoch, or is going to
 	local   uint32   // data I/O in flight on the backing device
 
+	changingLog bool       // al-extents or al-updates is about to change
+	nextLog     logOptions // the values that disk-options gave them last
+	loggedAgain bool       // a Primary has used the activity log since clearPrimaryInd began
+
 	size       unit.Sector      // of the replicated device as it is now, 0 unknown
 	userSize   unit.Sector      // agreed size option
 	ids        generation.Table // data generations: ours, the peers', the exposed one
@@ -97,6 +101,12 @@ type Device struct {
 	read, written uint64 // sectors
 	alWrites      uint64
 	bmWrites      uint64
+}
+
+// logOptions are the disk options that can change only while nobody writes.
+type logOptions struct {
+	extents uint32 // al-extents
+	updates bool   // al-updates
 }
 
 // metaQueue serialises the meta-data I/O of a volume, as DRBD's one meta-data

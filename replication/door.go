@@ -79,7 +79,7 @@ func (d *Device) admit(r *Request) bool {
 			c.endAnswered()
 			return false
 		}
-		if !d.roomForWrite(r) {
+		if d.awaitsLogFlags() || !d.roomForWrite(r) {
 			return false
 		}
 		r.iv = d.active.Add(r.sector, r.end(), interval.Write, r.idx)

@@ -217,11 +217,11 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 	if p.disk < state.Inconsistent {
 		p.setOutOfSync(r.sector, r.sectors())
 		r.flags &^= wire.DPMaySetInSync
-		r.wantAL = d.needsAL()
+		r.wantAL = d.hasLog()
 	}
 	if c.cluster.is {
 		p.got9(r)
-		r.wantAL = d.needsAL()
+		r.wantAL = d.hasLog()
 	} else {
 		d.markAbsent(r.sector, r.sectors())
 	}

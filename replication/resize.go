@@ -213,6 +213,9 @@ func (d *Device) moveMeta(k *Capacity, size func() unit.Sector, dds uint16, then
 			end(false, sizeUnchanged)
 			return
 		}
+		if d.metaApart() {
+			d.meta.syncData(nil) // the old activity log stands for what is in the data device's cache
+		}
 		d.meta.turn(func(ok bool) {
 			if !ok || d.bm == nil || d.disk <= state.Failed {
 				end(false, sizeUnchanged)

@@ -28,6 +28,7 @@ func (d *Device) updateFlags() {
 			p.updateFlags()
 		}
 	}
+	d.loggedAgain = d.loggedAgain || primary
 	f |= flagIf(primary, md.PrimaryInd)
 	if !primary && d.super.Flags&md.PrimaryInd != 0 && !d.bitmapSafe {
 		f |= md.PrimaryInd
@@ -43,19 +44,21 @@ func (d *Device) updateFlags() {
 }
 
 // clearPrimaryInd has PRIMARY_IND, and with it the activity log, forgotten once
-// the bitmap is on disk.
+// the bitmap is on disk. If a Primary has come and gone while the bitmap was
+// written, it may have set bits in pages that were done already, and the bitmap
+// is written once more.
 func (d *Device) clearPrimaryInd() {
 	if d.clearing {
 		return
 	}
-	d.clearing = true
+	d.clearing, d.loggedAgain = true, false
 	if d.metaApart() {
 		d.meta.syncData(nil)
 	}
 	d.meta.writeBitmap(func(ok bool) {
 		d.clearing = false
 		if ok {
-			d.bitmapSafe = true
+			d.bitmapSafe = !d.loggedAgain
 			d.updateFlags()
 			d.bitmapSafe = false
 		}

@@ -52,6 +52,11 @@ func (s *Story) leftOf(v *Volume) left {
 	x := &attached{}
 	(&crash{Story: s}).coverOf(v, f, bm, x)
 	l.cover = x.cover
+	if f.Super.Flags&md.ALDisabled != 0 && f.Super.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0 {
+		for i := range bm.Bits() { // a crash under al-updates no leads to a full resync
+			l.cover.set(int(i))
+		}
+	}
 	return l
 }
 

@@ -244,6 +244,7 @@ var fullRegressions = []struct {
 	{Options{Seed: 9880003005}, "a disk grew while it was being detached, and came back as split brain"},
 	{Options{Seed: 9880003562}, "a resize crossed the peer's demotion, and both nodes waited to get the new space"},
 	{Options{Seed: 9940000893, Level: 124}, "two former sources grew as they connected, and neither synchronised the new space"},
+	{Options{Seed: 77200042, Level: 124}, "a diskless Primary wrote while its peer changed al-extents: the new log forgot extents whose bits were in memory only"},
 }
 
 // allBut returns the numbers up to n without some.
