@@ -44,6 +44,8 @@ func (c *Core) onCommand(cmd *Command) {
 	case CmdEndReading:
 		c.reading = false
 		c.reply(cmd.ID, state.SSSuccess, "")
+	case CmdOpeners:
+		c.onOpeners(cmd)
 	case CmdHandOver:
 		c.handOver(cmd)
 	case CmdSuspendIO:

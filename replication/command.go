@@ -47,6 +47,7 @@ const (
 	CmdEndReading             // they have gone
 	CmdAdmit                  // Vol, Refused: the answer to Effects.Knock
 	CmdResyncLimit            // Vol, Force: resyncs of the volume wait until the node runs fewer
+	CmdOpeners                // Peer, Openers: the answer to a Knock with Promotion
 )
 
 // Shown is what applications saw of a volume.
@@ -86,6 +87,9 @@ type Command struct {
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
 	Refused  *Knock // nil: it was granted
+
+	Openers Openers // of CmdOpeners
+	Failed  int     // of CmdAdmit, set by the core before it replies: how many requests it has failed
 }
 
 func (cmd *Command) dds() (dds uint16) {
@@ -135,7 +139,26 @@ type Resize struct {
 
 // Knock tells the shell that a request waits at a Secondary. The answer is one CmdAdmit, after
 // CmdPrimary or CmdBeginReading if the request is to be served.
+//
+// A Knock with Promotion is about no request: Peer wants to become Primary, and the shell is to
+// find out whether anybody has a volume open here. The answer is one CmdOpeners.
 type Knock struct {
 	Vol   int
 	Write bool
+
+	Promotion bool
+	Peer      uint8 // node-id
 }
+
+// Openers is what the shell has found out about the users of a resource's volumes.
+type Openers uint8
+
+const (
+	// OpenersSome says that a volume is open, or that the shell could not find out.
+	OpenersSome Openers = iota
+	// OpenersAdmitted says that nobody has a volume open except those for whom the shell has
+	// given CmdBeginReading, and will give CmdEndReading.
+	OpenersAdmitted
+	// OpenersNone says that nobody has a volume open. It stands for CmdEndReading.
+	OpenersNone
+)

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -27,7 +28,8 @@ type Connection struct {
 	session  uint32 // counts the times it came up
 	mourned  uint32 // the last session whose end the disconnected handler was told of
 
-	link link9
+	link    link9
+	consent consent
 
 	out sendEpoch  // the epochs that we send
 	in  recvEpochs // the epochs that we receive
@@ -196,4 +198,15 @@ func (n *Connection) ackEnd() int64 {
 		return 0
 	}
 	return n.ackSince + int64(n.net.Timeout)*1e8*int64(n.net.KoCount)
+}
+
+// consent is the state of our answer to a peer that wants to become Primary, while the shell finds
+// out whether anybody has a volume open (Config.AskOpeners).
+type consent struct {
+	waiting  []func() // The decisions that wait for the shell.
+	vote     twopc.ID // The last transaction in which our vote had to wait.
+	rounds   int      // How often the shell has been asked for them.
+	outdated bool     // An opener or another request came after the shell was asked.
+	deciding bool     // The shell has answered, and the decisions are being made.
+	open     bool     // While deciding: somebody has a volume open.
 }

@@ -16,14 +16,34 @@ func (c *Core) onStateChgReply(n *Connection, _ *PeerDevice, ev *Event) error {
 // onStateChgReq is the peer's wish to change the state of a volume. Mirrors
 // receive_req_state.
 func (c *Core) onStateChgReq(n *Connection, p *PeerDevice, ev *Event) error {
+	w := wish84(ev.Packet.Mask, ev.Packet.Value)
+	if w.kind != wantPrimary || !n.mustAskOpeners() || n.resolve && n.wish != nil {
+		p.answerWish84(w)
+		return nil
+	}
+	session := n.session
+	n.askOpeners(func() {
+		switch {
+		case n.session != session || !n.usable(): // the wish has gone with its connection
+		case c.device(p.dev.vol) == p.dev:
+			p.answerWish84(w)
+		default: // the volume was deleted meanwhile
+			p.sendOn(wire.Control, wire.PStateChgReply).Packet.RetCode = int32(state.SSConcurrentStChg)
+		}
+	})
+	return nil
+}
+
+// answerWish84 grants or refuses what the peer wishes for a volume, and tells the peer.
+func (p *PeerDevice) answerWish84(w wish) {
+	n := p.conn
 	rv := state.SSConcurrentStChg
 	if !n.resolve || n.wish == nil {
-		rv = p.grant(wish84(ev.Packet.Mask, ev.Packet.Value))
+		rv = p.grant(w)
 	}
 	if n.usable() {
 		p.sendOn(wire.Control, wire.PStateChgReply).Packet.RetCode = int32(rv)
 	}
-	return nil
 }
 
 // onConnStChgReq is the peer's wish to change the state of the connection: it

@@ -66,7 +66,7 @@ func (p *PeerDevice) dispensable() bool {
 	return p.conn.nine() && p.conn.state != state.StandAlone && !p.conn.leftWriter // a fail-over
 }
 
-// readerInWay tells whether a peer's promotion would change data under somebody who reads them.
+// readerInWay tells whether a peer's promotion would change data under somebody who has them open.
 func (c *Core) readerInWay(n *Connection) bool {
-	return c.reading && !c.inUse() && !n.net.TwoPrimaries
+	return (c.reading || n.consent.open) && !c.inUse() && !n.net.TwoPrimaries
 }

@@ -66,3 +66,80 @@ func TestOpenerDoesNotGoOnAlone84(t *testing.T) {
 		t.Error("an administrator is refused, too")
 	}
 }
+
+// promotionRequest84 is the packet by which a peer below level 110 asks to become Primary.
+func promotionRequest84() wire.Packet {
+	return wire.Packet{Code: wire.PStateChgReq, Mask: wire.StateRole, Value: wire.StateWord(0).WithRole(uint8(state.Primary))}
+}
+
+// A Secondary consents to a peer's promotion only after the shell has looked for openers.
+func TestConsentWaitsForOpeners84(t *testing.T) {
+	for _, x := range []struct {
+		name    string
+		reader  bool // is let in while the shell looks
+		answers []Openers
+		want    state.RV
+	}{
+		{"nobody", false, []Openers{OpenersNone}, state.SSSuccess},
+		{"an opener that the core does not know", false, []Openers{OpenersSome}, state.SSPrimaryReader},
+		{"a probe that comes and goes", true, []Openers{OpenersNone, OpenersNone}, state.SSSuccess},
+		{"a reader who came after the look", true, []Openers{OpenersNone, OpenersSome}, state.SSPrimaryReader},
+		{"a client of a socket", true, []Openers{OpenersAdmitted, OpenersAdmitted}, state.SSPrimaryReader},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			r := askingPair(t)
+			r.c.cfg.AskOpeners = true
+			r.data(promotionRequest84())
+			if x.reader && !r.replies[r.command(Command{Kind: CmdBeginReading})].OK() {
+				t.Fatal("the reader was refused")
+			}
+			for i, answer := range x.answers {
+				if r.last(wire.PStateChgReply) != nil || len(r.knocks) != i+1 || r.knocks[i] != (Knock{Promotion: true, Peer: rigPeer}) {
+					t.Fatalf("before answer %d: reply %v, knocks %v", i, r.last(wire.PStateChgReply), r.knocks)
+				}
+				r.command(Command{Kind: CmdOpeners, Peer: rigPeer, Openers: answer})
+			}
+			reply := r.last(wire.PStateChgReply)
+			if reply == nil || state.RV(reply.RetCode) != x.want || (r.n().role == state.Primary) != x.want.OK() {
+				t.Errorf("reply %v, want %v; the peer is %v", reply, x.want, r.n().role)
+			}
+		})
+	}
+}
+
+// An answer of the shell that outlives the peer's connection makes nobody Primary.
+func TestConsentEndsWithConnection(t *testing.T) {
+	r := askingPair(t)
+	r.c.cfg.AskOpeners = true
+	r.data(promotionRequest84())
+	r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
+	r.command(Command{Kind: CmdOpeners, Peer: rigPeer, Openers: OpenersNone})
+	if r.last(wire.PStateChgReply) != nil || r.n().role == state.Primary {
+		t.Errorf("reply %v, the peer is %v", r.last(wire.PStateChgReply), r.n().role)
+	}
+}
+
+// Under allow-two-primaries openers are not in a peer's way, as with DRBD.
+func TestConsentWithTwoPrimaries(t *testing.T) {
+	r := newRig(t)
+	r.net.TwoPrimaries = true
+	r.pair()
+	r.c.cfg.AskOpeners = true
+	r.data(promotionRequest84())
+	if len(r.knocks) != 0 || r.n().role != state.Primary {
+		t.Errorf("knocks %v, the peer is %v", r.knocks, r.n().role)
+	}
+}
+
+// The shell learns how many writes were failed, to log and count them.
+func TestRefusedWritesAreCounted(t *testing.T) {
+	r := askingPair(t)
+	r.request(OpWrite, 1, 0, 4096)
+	r.request(OpWrite, 2, 8, 4096)
+	r.request(OpRead, 3, 16, 4096)
+	answer := &Command{Kind: CmdAdmit, Refused: &r.knocks[0]}
+	r.step(Event{Kind: EvCommand, Cmd: answer})
+	if answer.Failed != 2 {
+		t.Errorf("%d writes were counted, completions %v", answer.Failed, r.done)
+	}
+}

@@ -196,6 +196,8 @@ type Config struct {
 	AskSize bool
 	// AskAccess has Effects.Knock asked before a request fails for want of the role.
 	AskAccess bool
+	// AskOpeners has Effects.Knock asked before the core consents to a peer's promotion.
+	AskOpeners bool
 
 	// LocalFlush has a flush return when it is done here, as DRBD's does: where a Primary is
 	// gone for good and its peer lost power, the peer may lack what was flushed.
