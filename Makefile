@@ -45,11 +45,12 @@ DAEMONS := urbd urbd-exporter
 TOOLS := urbdadm urbdsetup urbdmeta
 PROGRAMS := $(DAEMONS) $(TOOLS)
 UNITS := urbd-exporter.service urbd.service urbd@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service
+RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 
 # What is installed, by name, so that it can be removed.
 INSTALLED = $(addprefix $(SBINDIR)/,$(PROGRAMS)) $(addprefix $(LIBDIR)/systemd/system/,$(UNITS)) \
-	$(LIBDIR)/udev/rules.d/65-urbd.rules $(LIBDIR)/modules-load.d/urbd.conf \
+	$(addprefix $(LIBDIR)/udev/rules.d/,$(RULES)) $(LIBDIR)/modules-load.d/urbd.conf \
 	$(addprefix $(SHAREDIR)/man/man8/,$(PROGRAMS:=.8)) $(SHAREDIR)/man/man5/urbd.conf.5 \
 	$(addprefix $(SHAREDIR)/bash-completion/completions/,$(TOOLS)) \
 	$(addprefix $(SHAREDIR)/doc/urbd/,LICENSE NOTICES urbd.conf grafana.json)
@@ -64,7 +65,9 @@ install: build ## programs, units, man pages below PREFIX (DRBD_NAMES=1)
 	for u in $(UNITS); do \
 		sed 's|/usr/sbin/|$(SBINDIR)/|g' scripts/$$u >"$(DESTDIR)$(LIBDIR)/systemd/system/$$u"; \
 	done
-	sed 's|/usr/sbin/|$(SBINDIR)/|g' scripts/65-urbd.rules >"$(DESTDIR)$(LIBDIR)/udev/rules.d/65-urbd.rules"
+	for r in $(RULES); do \
+		sed 's|/usr/sbin/|$(SBINDIR)/|g' scripts/$$r >"$(DESTDIR)$(LIBDIR)/udev/rules.d/$$r"; \
+	done
 	install -m 644 scripts/urbd.modules-load.conf "$(DESTDIR)$(LIBDIR)/modules-load.d/urbd.conf"
 	for p in $(TOOLS); do \
 		$(HOST) run ./cmd/$$p help --man >"$(DESTDIR)$(SHAREDIR)/man/man8/$$p.8"; \

@@ -34,6 +34,7 @@ type blockDevice struct {
 	shape      shape   // changed under the resource's mu
 	outlook    outlook // the same
 	ready      bool    // to systemd: it has been a Primary's
+	probed     bool    // udev may look at its contents, as it does only on a Primary
 	dropped    bool    // who has it open is not waited for
 }
 
@@ -160,11 +161,17 @@ func (r *resource) born(ctl driver, v *volume) error {
 	return nil
 }
 
-// publishName leaves what the udev rule names the device after. Mount units wait for the first
-// promotion: at boot they would come before the peer, and fail.
+// publishName leaves what the udev rules need to know of the device: its names, and whether udev
+// may probe it. Mount units wait for the first promotion: at boot they would come before the peer,
+// and fail.
 func (r *resource) publishName(v *volume) error {
 	text := fmt.Sprintf("DRBD_MINOR=%d\nDRBD_RESOURCE=%s\nDRBD_VOLUME=%d\n", v.minor, r.name(), v.number)
-	if v.dev.ready = r.isPrimary(); !v.dev.ready {
+	v.dev.probed = r.isPrimary()
+	if v.dev.probed {
+		v.dev.ready = true
+		text += "URBD_PRIMARY=1\n"
+	}
+	if !v.dev.ready {
 		text += "SYSTEMD_READY=0\n"
 	}
 	next := r.n.path("dev", utoa(v.minor)+halfWritten) // udev may be reading
@@ -172,6 +179,18 @@ func (r *resource) publishName(v *volume) error {
 		return err
 	}
 	return os.Rename(next, r.nameFile(v))
+}
+
+// publishRole keeps what the udev rules know of the role up to date, for the next event that
+// anybody triggers. The caller has the turn.
+func (r *resource) publishRole() error {
+	var errs []error
+	for _, v := range r.volumeList() {
+		if v.dev != nil && v.dev.live && v.dev.ready && v.dev.probed != r.isPrimary() { // announceDisks sees to the first promotion
+			errs = appendError(errs, r.publishName(v))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // announceDisks tells udev of a Primary's disks, which it may not have been able to read before;

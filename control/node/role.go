@@ -165,8 +165,8 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 		return r.refusedDemotion(err)
 	}
 	res := r.dismiss(ctx, &replication.Command{Kind: replication.CmdSecondary})
-	if err := errors.Join(release(), r.sealDisks(ctx)); err != nil {
-		r.log.Warn().Err(err).Msg("read-only flag of a block device")
+	if err := errors.Join(r.publishRole(), release(), r.sealDisks(ctx)); err != nil {
+		r.log.Warn().Err(err).Msg("a block device is not as it should be after the demotion")
 	}
 	return res
 }

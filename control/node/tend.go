@@ -87,6 +87,7 @@ func (r *resource) keepDevices(ctx context.Context) error {
 	if r.isPrimary() {
 		r.announceDisks(ctx, false)
 	}
+	err = errors.Join(err, r.publishRole())
 	if err == nil {
 		r.deviceTrouble = ""
 	} else if err.Error() != r.deviceTrouble && ctx.Err() == nil {
