@@ -56,33 +56,51 @@ func (r *resource) admitOpener(id int, write bool) {
 	_ = r.open(r.life, write, who, 0)
 }
 
-// knocked answers a request that came to a Secondary, of an opener that nobody told us of.
+// knocked answers the core's question about a request that came to a Secondary, of an opener that
+// nobody told us of, or about a peer that wants to become Primary.
 func (r *resource) knocked(e *engine.Engine, k replication.Knock) {
 	r.spawn(func() {
+		if k.Promotion {
+			_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: r.countOpeners(k.Peer)})
+			return
+		}
 		answer := &replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol}
-		if v := r.volumeNumber(k.Vol); v == nil || !r.admitRequest(v, k.Write) {
+		refusal := errGone
+		if v := r.volumeNumber(k.Vol); v != nil {
+			refusal = r.admitRequest(v, k.Write)
+		}
+		if refusal != nil {
 			answer.Refused = &k
 		}
-		if r.life.Err() == nil {
-			_, _ = e.Command(r.life, answer) // else the request comes again to the next engine
+		if r.life.Err() != nil {
+			return // the request comes again to the next engine
+		}
+		if _, err := e.Command(r.life, answer); err == nil && k.Write && answer.Failed > 0 {
+			r.countRefusedWrites(uint32(k.Vol), answer.Failed, refusal)
 		}
 	})
 }
 
-func (r *resource) admitRequest(v *volume, write bool) bool {
+var errSealed = errors.New("the device is read-only")
+
+// admitRequest makes the resource fit to serve a request, or says why the request fails.
+func (r *resource) admitRequest(v *volume, write bool) error {
 	use, sealed := r.n.uses([]*resource{r})[v.minor], r.isSealed(v)
 	who := fmt.Sprintf("a request for volume %d", v.number)
-	if r.open(r.life, write || use.Writable, who, r.requestPatience()) != nil {
+	if err := r.open(r.life, write || use.Writable, who, r.requestPatience()); err != nil {
 		if write || use.Writable {
 			r.mu.Lock()
 			r.turnedAway.writer = time.Now()
 			r.mu.Unlock()
 		}
-		return false
+		return err
 	}
 	// What was in the way has gone just now. mount(8) found the disk read-only, or is about to,
 	// and would settle for that: its probe waits, the kernel's read fails.
-	return write || !sealed || use.Descriptor && r.awaitUnsealed(v)
+	if write || !sealed || use.Descriptor && r.awaitUnsealed(v) {
+		return nil
+	}
+	return errSealed
 }
 
 // openPatience is auto-promote-timeout.
@@ -194,11 +212,27 @@ func (r *resource) setReading(is bool) control.Result {
 	return res
 }
 
-// turnedAway is the last refusal of an opener.
+// turnedAway is what a Secondary remembers of its refusals. The resource's mu guards it.
 type turnedAway struct {
+	opener lastRefusal
+	peer   lastRefusal               // of a peer's promotion
+	writer time.Time                 // when a request last waited in vain for a promotion
+	writes map[uint32]*refusedWrites // by volume
+}
+
+// lastRefusal is the reason that was logged last.
+type lastRefusal struct {
 	why    string
 	logged time.Time
-	writer time.Time // when a request last waited in vain for a promotion
+}
+
+// isNews tells whether a reason is to be logged, and notes it if so.
+func (l *lastRefusal) isNews(why string) bool {
+	news := why != l.why || time.Since(l.logged) > time.Minute
+	if news {
+		l.why, l.logged = why, time.Now()
+	}
+	return news
 }
 
 // turnAway puts a refusal into words, and logs it unless it just did: a block device's user
@@ -209,13 +243,8 @@ func (r *resource) turnAway(who string, write bool, res control.Result) error {
 		what = "promoted"
 	}
 	why := fmt.Sprintf("the resource is Secondary here and can't be %s: %s", what, obstacle(res))
-	now := time.Now()
 	r.mu.Lock()
-	last := &r.turnedAway
-	news := why != last.why || now.Sub(last.logged) > time.Minute
-	if news {
-		last.why, last.logged = why, now
-	}
+	news := r.turnedAway.opener.isNews(why)
 	r.mu.Unlock()
 	if news {
 		r.log.Info().Str("of", who).Str("why", why).Msg("open refused")

@@ -1,0 +1,64 @@
+package node
+
+import "time"
+
+// This file logs and counts the writes that a Secondary refuses. The page cache may have accepted
+// them long before, and then their writer is not told unless he calls fsync. ublk does not say
+// whether a write comes from the page cache, so all of them count.
+
+// refusedWrites is the count of one volume. The resource's mu guards it.
+type refusedWrites struct {
+	total  uint64
+	logged uint64 // The total that the last warning named.
+	quiet  bool   // A warning was logged less than refusedWritesPause ago.
+}
+
+// refusedWritesPause is the time between two warnings about one volume. Writes that are refused
+// in between are in the next warning.
+const refusedWritesPause = time.Second
+
+// countRefusedWrites notes that n writes to a volume have failed for a reason.
+func (r *resource) countRefusedWrites(vol uint32, n int, why error) {
+	r.mu.Lock()
+	if r.turnedAway.writes == nil {
+		r.turnedAway.writes = map[uint32]*refusedWrites{}
+	}
+	w := r.turnedAway.writes[vol]
+	if w == nil {
+		w = &refusedWrites{}
+		r.turnedAway.writes[vol] = w
+	}
+	w.total += uint64(n)
+	quiet := w.quiet
+	w.quiet = true
+	r.mu.Unlock()
+	if quiet {
+		return
+	}
+	for r.warnOfRefusedWrites(vol, w, why) {
+		r.pause(r.life, refusedWritesPause)
+	}
+}
+
+// warnOfRefusedWrites logs the writes that were refused since the last warning. It returns false if
+// there were none.
+func (r *resource) warnOfRefusedWrites(vol uint32, w *refusedWrites, why error) bool {
+	r.mu.Lock()
+	total, fresh := w.total, w.total-w.logged
+	w.logged, w.quiet = total, fresh > 0
+	r.mu.Unlock()
+	if fresh > 0 {
+		r.log.Warn().Uint32("volume", vol).Uint64("writes", fresh).Uint64("total", total).AnErr("why", why).
+			Msg("writes were refused: if they came through the page cache, their data are lost, and only fsync tells the writer")
+	}
+	return fresh > 0
+}
+
+// refusedWriteCount returns how many writes to a volume were refused since the daemon brought the
+// resource up. The caller holds mu.
+func (r *resource) refusedWriteCount(vol uint32) uint64 {
+	if w := r.turnedAway.writes[vol]; w != nil {
+		return w.total
+	}
+	return 0
+}
