@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -25,6 +26,7 @@ type Control struct {
 	names sync.Mutex               // held while names, minors and addresses are handed out
 
 	server *netlink.Server // nil before Serve
+	ended  atomic.Bool     // Serve has returned
 }
 
 // New returns a Control for a Backend that nobody else subscribes to. lost is told
@@ -54,12 +56,16 @@ func (c *Control) listening(s *netlink.Server, err error) error {
 func (c *Control) Port() (*os.File, error) { return c.server.Port() }
 
 // Serve answers requests until ctx ends. Listen comes first.
-func (c *Control) Serve(ctx context.Context) error { return c.server.Serve(ctx) }
+// Events end with it: what happens while the daemon stops is not for cluster managers to act on.
+func (c *Control) Serve(ctx context.Context) error {
+	defer c.ended.Store(true)
+	return c.server.Serve(ctx)
+}
 
 // publish multicasts a batch; what belongs to different resources are batches of
 // their own.
 func (c *Control) publish(batch []Event) {
-	for len(batch) > 0 {
+	for len(batch) > 0 && !c.ended.Load() {
 		n := 1
 		for n < len(batch) && batch[n].ID.ResourceName == batch[0].ID.ResourceName {
 			n++

@@ -7,8 +7,8 @@ import "github.com/urbd/urbd/control/genl"
 // inside out. Statistics alone are a change only of peer devices that are syncing
 // or verifying, where they drive done:. The events point into both trees.
 //
-// A Backend that cannot say itself what changed may publish this after each step;
-// states that came and went between two snapshots are not seen.
+// States that came and went between two snapshots are not seen, so a Backend takes one
+// after each change.
 func Diff(from, to []Resource) []Event {
 	var out []Event
 	for i := range to {

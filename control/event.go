@@ -30,6 +30,9 @@ type Event struct {
 	Established bool        // ObjectPath
 	Helper      genl.HelperInfo
 	NewName     string // genl.NotifyRename
+
+	// Transient and Lost are those of genl.NotificationHeader, the same throughout a batch.
+	Transient, Lost bool
 }
 
 var objectCommand = [...]genl.Command{
@@ -57,7 +60,7 @@ func (e *Event) message(continues bool) *genl.Message {
 	if continues {
 		t |= genl.NotifyContinues
 	}
-	m.Put(&genl.NotificationHeader{Type: t})
+	m.Put(&genl.NotificationHeader{Type: t, Transient: e.Transient, Lost: e.Lost})
 	switch {
 	case e.Type == genl.NotifyRename:
 		m.Put(&genl.RenameResourceInfo{NewName: e.NewName})

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -62,6 +63,17 @@ type Core struct {
 
 	outs [2]Effects
 	out  *Effects
+
+	report report
+}
+
+// report is what Config.Report needs.
+type report struct {
+	history history.History
+	view    history.View // reused for each look at the states
+	step    uint64       // counts the events that have changed a state
+	traced  int          // length of Effects.Trace when the last event ended
+	ready   bool         // Ready runs: what changes now follows from the events before it
 }
 
 // currentEpoch is the epoch that new writes belong to: one sequence per

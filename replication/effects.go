@@ -23,6 +23,12 @@ type Effects struct {
 	Resize   []Resize
 	Knock    []Knock
 	Trace    []Transition
+
+	// States are those that the resource has passed through since the last Ready, oldest first,
+	// if Config.Report is set. The last one is the present state. No command could have found
+	// the resource in one of the others: the rules had not yet drawn all consequences of them.
+	// All have the statistics of the present. Unlike the other slices, this one is the shell's to keep.
+	States []*Status
 }
 
 func (e *Effects) reset() {
@@ -37,6 +43,7 @@ func (e *Effects) reset() {
 	e.Resize = e.Resize[:0]
 	e.Knock = e.Knock[:0]
 	e.Trace = e.Trace[:0]
+	e.States = nil
 }
 
 // BufKind says what a BufRef means.

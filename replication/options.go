@@ -198,6 +198,8 @@ type Config struct {
 	AskAccess bool
 	// AskOpeners has Effects.Knock asked before the core consents to a peer's promotion.
 	AskOpeners bool
+	// Report has Effects.States list every state that the resource passes through.
+	Report bool
 
 	// LocalFlush has a flush return when it is done here, as DRBD's does: where a Primary is
 	// gone for good and its peer lost power, the peer may lack what was flushed.

@@ -47,6 +47,7 @@ type PeerDevice struct {
 	answered       bool           // P_UUIDS came since we connected or announced a disk
 	met            bool           // both disks were equal when the last connection ended, and ours is in use since (RECONNECT)
 	leaving        bool           // its disk: we agreed to a detach
+	detaching      bool           // its disk is Failed because of that detach: a pair's state word has no Detaching
 	unsure         bool           // it acknowledged writes, was lost while I/O was suspended, and may have lost them
 	syncUUID       uint64         // P_SYNC_UUID came before our bits were set
 

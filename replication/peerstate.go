@@ -191,6 +191,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		return
 	}
 	p.unsure = false
+	p.detaching = p.detaching || p.leaving && real == state.Failed
 	p.leaving = false
 	spared := p.spared(w, real)
 	if spared {

@@ -97,6 +97,9 @@ func (s *resync) finish(p *PeerDevice) {
 	}
 	p.report("source")
 	failed, lacks := s.failed > 0 || s.said == state.Inconsistent, p.weight() > s.failed
+	if !failed && p.recordsEnd() {
+		p.rs.recording = true // before the change, or listeners would see the resync end twice
+	}
 	c.request("resync finished", func(s *resource.State) {
 		p.of(s).Move(state.Established)
 		if failed {
@@ -117,13 +120,15 @@ func (s *resync) finish(p *PeerDevice) {
 	}
 }
 
+// recordsEnd reports whether recordEnd has something to do.
+func (p *PeerDevice) recordsEnd() bool { return p.dev.c.role == state.Primary && p.conn.nine() }
+
 // recordEnd has a Primary show a resync as running until its end is on disk. If it crashed before, and
 // the peer took over, the blocks of its activity log would pass for changes: split brain.
 func (p *PeerDevice) recordEnd() {
-	if p.dev.c.role != state.Primary || !p.conn.nine() {
+	if p.rs.recording = p.recordsEnd(); !p.rs.recording {
 		return
 	}
-	p.rs.recording = true
 	p.dev.meta.turn(func(bool) {
 		p.rs.recording = false
 		c := p.dev.c

@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -24,6 +25,7 @@ func (c *Core) request(why string, edit func(*resource.State)) {
 	c.install(&c.new)
 	c.changing = false
 	c.trace(why)
+	c.noteStates()
 	ch := change{}
 	c.old.CopyTo(&ch.old)
 	c.new.CopyTo(&ch.is)
@@ -45,6 +47,7 @@ func (c *Core) followUp() {
 		ch := c.changes[0]
 		c.changes = c.changes[1:]
 		c.after(&ch)
+		c.noteStates()
 	}
 	c.changes = nil
 	c.settling = false
@@ -111,6 +114,7 @@ func (c *Core) install(s *resource.State) {
 				p.moves++
 			}
 			p.disk, p.pause = to.Disk, to.Pause
+			p.detaching = p.detaching && p.disk == state.Failed
 		}
 	}
 }
@@ -138,6 +142,78 @@ func (c *Core) trace(why string) {
 			add(StResyncPause, int(d.vol), i, uint8(o.Pause), uint8(p.Pause))
 		}
 	}
+}
+
+// noteStates records the states as administrators see them, if Config.Report asks for that. It
+// looks at all of them, so it also finds those that request does not change, such as quorum.
+func (c *Core) noteStates() {
+	if !c.cfg.Report {
+		return
+	}
+	r := &c.report
+	r.view = append(r.view[:0], c.object())
+	for _, d := range c.vols {
+		r.view = append(r.view, d.object())
+	}
+	for _, n := range c.connections() {
+		if n != nil {
+			r.view = append(r.view, n.object())
+			n.pds(func(p *PeerDevice) { r.view = append(r.view, p.object()) })
+		}
+	}
+	if r.ready {
+		r.history.Settle(r.view)
+	} else {
+		r.history.Note(r.view, r.step)
+	}
+}
+
+// object returns the states of the resource as administrators see them.
+func (c *Core) object() history.Object {
+	susp := c.susp
+	if c.noQuorum && c.cfg.Options.Quorum.Suspend && !c.failIO {
+		susp |= SuspQuorum // DRBD says so of a Secondary, too
+	}
+	o := history.Object{Vol: history.None, Peer: history.None}
+	o.Is[history.Role], o.Is[history.Susp], o.Is[history.FailIO] = uint8(c.role), uint8(susp), bit(c.failIO)
+	return o
+}
+
+// object returns the states of the volume as administrators see them. Where quorum is configured,
+// a new volume has none until its votes have been counted.
+func (d *Device) object() history.Object {
+	c := d.c
+	needsQuorum := c.cfg.Options.Quorum.Nodes != 0 && (c.cluster.is || c.nconn == 0)
+	o := history.Object{Vol: int32(d.vol), Peer: history.None}
+	o.Is[history.Disk], o.Is[history.NoQuorum] = uint8(d.disk), bit((c.noQuorum || needsQuorum) && !d.quorate)
+	return o
+}
+
+// object returns the states of the connection as administrators see them.
+func (n *Connection) object() history.Object {
+	conn := n.state
+	if n.usable() && n.nine() && !n.link.joined {
+		conn = state.Connecting // the cluster may yet say no
+	}
+	o := history.Object{Vol: history.None, Peer: int8(n.peer)}
+	o.Is[history.Conn], o.Is[history.Role] = uint8(conn), uint8(n.role)
+	return o
+}
+
+// object returns the states of the peer device as administrators see them.
+func (p *PeerDevice) object() history.Object {
+	c, repl, disk := p.dev.c, p.repl, p.disk
+	switch {
+	case p.rs.recording && repl == state.Established && disk == state.UpToDate:
+		repl, disk = state.SyncSource, state.Inconsistent
+	case p.detaching && disk == state.Failed:
+		disk = state.Detaching
+	}
+	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.cluster.is || p.theirs().Writers == 0))
+	o := history.Object{Vol: int32(p.dev.vol), Peer: int8(p.conn.peer)}
+	o.Is[history.Repl], o.Is[history.Disk], o.Is[history.Pause] = uint8(repl), uint8(disk), uint8(p.pause)
+	o.Is[history.Client], o.Is[history.Stable] = bit(p.client()), bit(stable)
+	return o
 }
 
 // of is the part of a resource's state that is this volume's.

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -105,10 +106,8 @@ type VerifyStatus struct {
 
 // Status returns a snapshot.
 func (c *Core) Status() *Status {
-	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Role: c.role,
-		SuspUser: c.susp&SuspUser != 0, SuspNoData: c.susp&SuspNoData != 0, SuspFencing: c.susp&SuspFencing != 0,
-		SuspQuorum: c.susp&SuspQuorum != 0 || c.noQuorum && c.cfg.Options.Quorum.Suspend && !c.failIO, // DRBD says so of a Secondary, too
-		FailIO:     c.failIO, Cluster: c.cluster.is, MayRead: c.mayRead(), MayWrite: c.mayWrite()}
+	s := &Status{Name: c.cfg.Name, NodeID: c.cfg.NodeID, Cluster: c.cluster.is, MayRead: c.mayRead(), MayWrite: c.mayWrite()}
+	s.show(c.object())
 	for _, d := range c.vols {
 		s.Devices = append(s.Devices, d.status())
 	}
@@ -120,11 +119,86 @@ func (c *Core) Status() *Status {
 	return s
 }
 
+// reportStates ends a Ready: it lists the states that were passed through in Effects.States.
+func (c *Core) reportStates() {
+	c.noteStates()
+	c.report.ready, c.report.traced = false, 0
+	for _, view := range c.report.history.Take() {
+		s := c.Status()
+		s.rewind(view)
+		c.out.States = append(c.out.States, s)
+	}
+}
+
+// rewind replaces the states of s by those of an earlier view. Objects that have come since keep
+// their states.
+func (s *Status) rewind(view history.View) {
+	for _, o := range view {
+		if o.Peer == history.None {
+			s.rewindLocal(o)
+			continue
+		}
+		for i := range s.Conns {
+			if n := &s.Conns[i]; n.Peer == uint8(o.Peer) {
+				n.rewind(o)
+			}
+		}
+	}
+}
+
+func (s *Status) rewindLocal(o history.Object) {
+	if o.Vol == history.None {
+		s.show(o)
+	}
+	for i := range s.Devices {
+		if d := &s.Devices[i]; d.Vol == int(o.Vol) {
+			d.show(o)
+		}
+	}
+}
+
+func (s *ConnStatus) rewind(o history.Object) {
+	if o.Vol == history.None {
+		s.show(o)
+	}
+	for i := range s.Devices {
+		if p := &s.Devices[i]; p.Vol == int(o.Vol) {
+			if p.show(o); !p.Repl.Syncing() {
+				p.RSTotal, p.RSLeft, p.Rate, p.Done = 0, 0, 0, 0 // the resync had not begun
+			}
+		}
+	}
+}
+
+func (s *Status) show(o history.Object) {
+	susp := Susp(o.Is[history.Susp])
+	s.Role, s.FailIO = state.Role(o.Is[history.Role]), o.Is[history.FailIO] != 0
+	s.SuspUser, s.SuspNoData, s.SuspFencing, s.SuspQuorum = susp&SuspUser != 0, susp&SuspNoData != 0, susp&SuspFencing != 0, susp&SuspQuorum != 0
+}
+
+func (s *DeviceStatus) show(o history.Object) {
+	s.Disk, s.NoQuorum = state.Disk(o.Is[history.Disk]), o.Is[history.NoQuorum] != 0
+}
+
+func (s *ConnStatus) show(o history.Object) {
+	s.State, s.Role = state.Conn(o.Is[history.Conn]), state.Role(o.Is[history.Role])
+}
+
+func (s *PeerDeviceStatus) show(o history.Object) {
+	pause := resource.Pause(o.Is[history.Pause])
+	s.Repl, s.Disk = state.Repl(o.Is[history.Repl]), state.Disk(o.Is[history.Disk])
+	s.Client, s.Stable = o.Is[history.Client] != 0, o.Is[history.Stable] != 0
+	s.AftrISP, s.PeerISP = pause&resource.PauseAfter != 0, pause&resource.PausePeer != 0
+	s.UserISP, s.LimitISP = pause&resource.PauseUser != 0, pause&resource.PauseLimit != 0
+}
+
 func (d *Device) status() DeviceStatus {
-	return DeviceStatus{Vol: int(d.vol), Disk: d.disk, Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
+	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
 		ALWrites: d.alWrites, BMWrites: d.bmWrites, LowerPend: uint64(d.local), UpperPend: uint64(d.upper),
-		CurrentUUID: d.ids.Current(), NoQuorum: d.c.noQuorum && !d.quorate, ExposedUUID: d.shown(), Flags: uint32(d.super.Flags),
+		CurrentUUID: d.ids.Current(), ExposedUUID: d.shown(), Flags: uint32(d.super.Flags),
 		History: d.ids.History(), Limits: d.shownLimits()}
+	s.show(d.object())
+	return s
 }
 
 // Shown returns what applications see of volume i, counted from 0 in the order of
@@ -150,11 +224,10 @@ func (d *Device) shown() uint64 {
 }
 
 func (n *Connection) status() ConnStatus {
-	s := ConnStatus{Index: n.idx, Peer: n.peer, State: n.state, Role: n.role, Protocol: n.net.Protocol}
+	s := ConnStatus{Index: n.idx, Peer: n.peer, Protocol: n.net.Protocol}
+	s.show(n.object())
 	if n.usable() {
-		if s.Version, s.Features = n.version, n.features; n.nine() && !n.link.joined {
-			s.State = state.Connecting // the cluster may yet say no
-		}
+		s.Version, s.Features = n.version, n.features
 	}
 	n.pds(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())
@@ -165,22 +238,14 @@ func (n *Connection) status() ConnStatus {
 }
 
 func (p *PeerDevice) status() PeerDeviceStatus {
-	s := PeerDeviceStatus{Vol: int(p.dev.vol), Repl: p.repl, Disk: p.disk, BitmapUUID: p.gen().Bitmap,
-		AftrISP: p.pause&resource.PauseAfter != 0, PeerISP: p.pause&resource.PausePeer != 0, UserISP: p.pause&resource.PauseUser != 0,
-		LimitISP: p.pause&resource.PauseLimit != 0,
-		Sent:     p.sentSect, Received: p.recvSect,
+	s := PeerDeviceStatus{Vol: int(p.dev.vol), BitmapUUID: p.gen().Bitmap, Sent: p.sentSect, Received: p.recvSect,
 		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
-	if s.Client = p.client(); p.established() {
-		s.Stable = p.conn.role == state.Primary || p.dev.c.role != state.Primary && (!p.dev.c.cluster.is || p.theirs().Writers == 0)
-	}
+	s.show(p.object())
 	if p.dev.bm != nil {
 		s.Flags = uint32(p.dev.super.Peers[p.conn.peer].Flags)
 	}
 	if p.repl.Verifying() {
 		p.verifyStatus(&s)
-	}
-	if p.rs.recording && p.repl == state.Established && p.disk == state.UpToDate {
-		s.Repl, s.Disk = state.SyncSource, state.Inconsistent
 	}
 	if s.Repl.Syncing() {
 		r := &p.rs

@@ -52,6 +52,10 @@ func (c *Core) Step(ev *Event) {
 	default:
 		panic(fmt.Sprintf("replication: event kind %d", ev.Kind))
 	}
+	if r := &c.report; len(c.out.Trace) != r.traced {
+		c.noteStates()
+		r.step, r.traced = r.step+1, len(c.out.Trace)
+	}
 }
 
 // Ready returns what is to be done after the events so far. It is called once
@@ -59,6 +63,7 @@ func (c *Core) Step(ev *Event) {
 // activity-log transactions) is put together here. The result is valid until
 // the next Ready.
 func (c *Core) Ready() *Effects {
+	c.report.ready = true
 	c.foldEpoch()
 	for again := true; again; again = c.kick || c.resumed || c.cluster.unsettled {
 		c.timers()
@@ -74,6 +79,7 @@ func (c *Core) Ready() *Effects {
 	}
 	c.closeEpochs()
 	c.sendPeerAcks9()
+	c.reportStates()
 	done := c.out
 	if c.out == &c.outs[0] {
 		c.out = &c.outs[1]

@@ -22,12 +22,14 @@ type eventPrinter struct {
 	full       bool // print every group of an object that changed at all
 	diff       bool // key:old->new
 	verbose    int  // of peer device statistics
+
+	held map[string]tree.Promotion // by resource: what was printed last, while its states are transient
 }
 
 func newEventPrinter(w io.Writer, c *call) (*eventPrinter, error) {
 	p := &eventPrinter{
 		w: w, timestamps: c.has("timestamps"), full: c.has("full"), diff: c.has("diff"),
-		statistics: c.has("statistics") || c.has("full"),
+		statistics: c.has("statistics") || c.has("full"), held: map[string]tree.Promotion{},
 	}
 	for _, f := range []string{"statistics", "full"} {
 		if c.has(f) {
@@ -77,7 +79,13 @@ func (g *groups) print(action, object string) {
 // delta prints how a resource became what it is: old is nil for a new one, which
 // gets the action isNew, next is nil for one that is gone.
 func (p *eventPrinter) delta(isNew string, old, next *control.Resource) {
+	p.change(isNew, old, next, false)
+}
+
+// change is delta for a state that may be transient.
+func (p *eventPrinter) change(isNew string, old, next *control.Resource, transient bool) {
 	if next == nil {
+		delete(p.held, old.Name)
 		p.destroyed(old, &control.Resource{Name: old.Name})
 		p.line("destroy resource name:%s", old.Name)
 		return
@@ -86,7 +94,7 @@ func (p *eventPrinter) delta(isNew string, old, next *control.Resource) {
 	if was == nil {
 		was = &control.Resource{}
 	}
-	p.resource(isNew, old, next)
+	p.resource(isNew, old, next, transient)
 	for i := range next.Connections {
 		p.connection(isNew, next, was.Connection(next.Connections[i].PeerNodeID), &next.Connections[i])
 	}
@@ -167,17 +175,33 @@ func action(known bool, isNew string) string {
 	return isNew
 }
 
-func (p *eventPrinter) resource(isNew string, old, r *control.Resource) {
+// promotions returns what was printed of may_promote and promotion_score, and what is to be printed
+// now. Neither rises in a transient state: a disk may look good in the moment before the daemon
+// finds it Outdated, and a cluster manager would start its services.
+func (p *eventPrinter) promotions(old, r *control.Resource, transient bool) (was, is tree.Promotion) {
+	was, held := p.held[r.Name]
+	if !held && old != nil {
+		was = tree.PromotionOf(old)
+	}
+	is = tree.PromotionOf(r)
+	delete(p.held, r.Name)
+	if transient {
+		is = tree.Promotion{May: is.May && was.May, Score: min(is.Score, was.Score)}
+		p.held[r.Name] = is
+	}
+	return was, is
+}
+
+func (p *eventPrinter) resource(isNew string, old, r *control.Resource, transient bool) {
 	g := &groups{eventPrinter: p}
 	i, was := &r.Info, &genl.ResourceInfo{}
-	var oldPromotion tree.Promotion
+	oldPromotion, newPromotion := p.promotions(old, r, transient)
 	known := old != nil
 	var role, susp, fail, may string
 	if known {
-		was, oldPromotion = &old.Info, tree.PromotionOf(old)
+		was = &old.Info
 		role, susp, fail, may = p.paint.role(was.Role), suspendedText(was), yesNo(was.FailIO), yesNo(oldPromotion.May)
 	}
-	newPromotion := tree.PromotionOf(r)
 	roleChanged := !known || was.Role != i.Role
 	suspChanged := !known || susp != suspendedText(i)
 	failChanged := !known || was.FailIO != i.FailIO

@@ -151,6 +151,11 @@ func (e *events) step() error {
 	}
 	d, err := e.next(0)
 	e.endWait()
+	if errors.Is(err, errOverrun) {
+		e.warnOfLoss(fmt.Sprintf("%v (--rcvbuf enlarges it)", err))
+	} else if d.lost {
+		e.warnOfLoss("events were lost: states changed faster than the daemon could send them")
+	}
 	switch {
 	case errors.Is(err, errLost), e.poll && errors.Is(err, netlink.ErrGone):
 		return e.refresh()
@@ -166,9 +171,15 @@ func (e *events) step() error {
 	case d.renamed != "":
 		e.line("rename resource name:%s new_name:%s", d.renamed, d.next.Name)
 	case d.old != nil || d.next != nil:
-		e.delta("create", d.old, d.next)
+		e.change("create", d.old, d.next, d.transient)
 	}
 	return e.out.Flush()
+}
+
+// warnOfLoss tells the reader that changes are missing. It uses standard error, because programs
+// that read standard output know only DRBD's lines.
+func (e *events) warnOfLoss(why string) {
+	fmt.Fprintf(e.tool.err, "%s: %s. The next lines lead to the present state, but skip states in between\n", e.tool.name, why)
 }
 
 // errQuit ends the stream because somebody wants it to.

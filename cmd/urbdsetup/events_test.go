@@ -318,7 +318,37 @@ func TestEventsSurviveAFlood(t *testing.T) {
 		f.Set(func(tree *[]control.Resource) { (*tree)[0].Info.Role = role })
 	}
 	f.Set(func(tree *[]control.Resource) { (*tree)[0].Info.Susp = true })
-	for !strings.Contains(l.next(), "suspended:user") {
+	told := false
+	for line := ""; !strings.Contains(line, "suspended:user"); {
+		line = l.next()
+		told = told || strings.Contains(line, "events were lost: they were not read in time")
+	}
+	if !told {
+		t.Error("the listener was not told that it missed events")
+	}
+}
+
+// TestEventsOfTransientStates: every state is printed, but may_promote is not offered in one that
+// the daemon has already left. A loss in the daemon is reported, too.
+func TestEventsOfTransientStates(t *testing.T) {
+	r := sample()
+	r.Connections, r.Devices[0].Info.DiskState = nil, genl.Attaching
+	f := serve(t, r)
+	l := listen(t)
+	tell := func(disk genl.Disk, transient, lost bool) {
+		d := r.Devices[0]
+		d.Info.DiskState = disk
+		e := control.DeviceEvent(genl.NotifyChange, &r, &d)
+		e.Transient, e.Lost = transient, lost
+		f.Notify(e)
+	}
+	tell(genl.UpToDate, true, false)
+	tell(genl.Outdated, false, false)
+	tell(genl.UpToDate, false, true)
+	for _, want := range []string{"disk:UpToDate", "disk:Outdated", "events were lost", "may_promote:yes", "disk:UpToDate"} {
+		if got := l.next(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want a line with %q", got, want)
+		}
 	}
 }
 

@@ -36,6 +36,8 @@ type note struct {
 	id    genl.CfgContext
 	minor uint32
 	msg   *genl.Message
+
+	transient, lost bool // of genl.NotificationHeader
 }
 
 func parseNote(m *genl.Message) (note, error) {
@@ -46,7 +48,7 @@ func parseNote(m *genl.Message) (note, error) {
 	}
 	return note{
 		cmd: m.Command, typ: h.Type &^ genl.NotifyContinues, more: h.Type&genl.NotifyContinues != 0,
-		last: h.LastSeq, id: id, minor: m.Minor, msg: m,
+		last: h.LastSeq, id: id, minor: m.Minor, msg: m, transient: h.Transient, lost: h.Lost,
 	}, err
 }
 

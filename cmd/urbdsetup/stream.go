@@ -69,12 +69,17 @@ func (s *stream) reload() (model, error) {
 // errLost says that the model cannot be trusted any more: reload it.
 var errLost = errors.New("events were lost")
 
+// errOverrun is errLost where we have read too slowly.
+var errOverrun = fmt.Errorf("%w: they were not read in time, and the receive buffer was full", errLost)
+
 // delta is what a batch did to one resource. old is nil if it was unknown, next
 // is nil if it is gone.
 type delta struct {
 	old, next *control.Resource
 	helper    *note  // a helper was called or has returned; nothing else changed
 	renamed   string // old name
+	transient bool   // more follows at once, and nobody should act on this state
+	lost      bool   // the daemon has dropped changes between old and next
 }
 
 // next waits for a batch. An event that is part of the dump already is skipped.
@@ -83,7 +88,7 @@ func (s *stream) next(timeout time.Duration) (delta, error) {
 		e, err := s.client.Receive(timeout)
 		switch {
 		case errors.Is(err, netlink.ErrOverrun):
-			return delta{}, errLost
+			return delta{}, errOverrun
 		case err != nil:
 			return delta{}, err
 		case s.client.Daemon() != s.daemon:
@@ -91,7 +96,7 @@ func (s *stream) next(timeout time.Duration) (delta, error) {
 		case int32(e.Seq-s.seq) <= 0:
 			continue
 		case e.Seq != s.seq+1:
-			return delta{}, errLost
+			return delta{}, errOverrun
 		}
 		s.seq = e.Seq
 		n, err := parseNote(e.Message)
@@ -115,7 +120,7 @@ func (s *stream) applyBatch() (delta, error) {
 		return delta{helper: &first}, nil
 	}
 	name := first.id.ResourceName
-	c := delta{old: cloneResource(s.model.find(name))}
+	c := delta{old: cloneResource(s.model.find(name)), transient: first.transient, lost: first.lost}
 	for _, n := range batch {
 		if err := s.model.apply(n); err != nil {
 			return c, err

@@ -99,7 +99,10 @@ func (w *waiter) run() int {
 		case open == 0:
 			return exitOK
 		}
-		_, err := w.next(next)
+		d, err := w.next(next)
+		for err == nil && d.transient {
+			d, err = w.next(next)
+		}
 		switch {
 		case errors.Is(err, errLost):
 			_, err = w.reload()

@@ -137,6 +137,12 @@ type NotificationHeader struct {
 	// LastSeq is urbd's own: in INITIAL_STATE_DONE, the sequence number of the
 	// last multicast that the dump already includes.
 	LastSeq uint32 `nla:"2,nh_last_seq"`
+	// Transient is urbd's own: the next batch of this resource follows at once, and no
+	// command could have found the resource in the state that this batch leads to.
+	Transient bool `nla:"64,nh_transient"`
+	// Lost is urbd's own: the daemon has dropped changes of this resource before this batch.
+	// The batch still leads to a state that the resource was in.
+	Lost bool `nla:"65,nh_lost"`
 }
 
 // Notification says what happened to an object, enum drbd_notification_type.

@@ -93,6 +93,7 @@ func (r *resource) redial() {
 
 // dial connects to a peer.
 func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error) {
+	r.publish() // events of the last connection name its path, which is about to be forgotten
 	for ctx.Err() == nil {
 		if s, stale, err := r.dialOnce(ctx, peer); !stale {
 			return s, err

@@ -108,6 +108,8 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	if err := e.AttachDisk(ctx, uint16(v.number), b.Disk()); err != nil {
 		return control.Fail(genl.ErrDiskConfigured, "%v", errors.Join(err, b.Close()))
 	}
+	r.setAttaching(v, c.BackingDev)
+	defer r.setAttaching(v, "")
 	res := r.do(ctx, &replication.Command{Kind: replication.CmdAttach, Vol: int(v.number), Attach: b.Attach})
 	if !res.Succeeded() {
 		r.letGo(ctx, e, v, b)
@@ -121,6 +123,12 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 		r.log.Warn().Err(err).Msg("urbdmeta can't see that the minor is in use")
 	}
 	return res
+}
+
+func (r *resource) setAttaching(v *volume, path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v.attaching = path
 }
 
 // busy tells whether an attach failed since somebody has the device open.

@@ -9,8 +9,9 @@ import (
 	"github.com/urbd/urbd/control"
 )
 
-// publisher tells who listens what changed, by comparing what it saw of a resource last
-// with what it sees now. It looks at those alone of which something may have changed.
+// publisher sends the events of all resources. Changes of state are sent as engines report them
+// (events.go). Its own goroutine looks for what no engine reports: the progress of resyncs, and
+// whether a block device is open. It looks only at resources of which something may have changed.
 type publisher struct {
 	n    *Node
 	wake chan struct{}
@@ -19,7 +20,7 @@ type publisher struct {
 	quit chan struct{}
 	once sync.Once
 
-	mu     sync.Mutex
+	mu     sync.Mutex // orders events, and guards resource.published; taken before all other mutexes
 	notify func([]control.Event)
 
 	noting sync.Mutex
@@ -27,10 +28,10 @@ type publisher struct {
 	minors map[uint32]bool // the same, by a volume
 
 	// What follows is run's.
-	last    map[string]control.Resource
-	syncing map[string]bool // those whose progress is told
-	ordered map[string]bool // those that resync-after concerns, or the limit on resyncs holds
-	opened  uint64          // the node's openings when it was looked at them
+	last    map[string]control.Resource // as of the last look
+	syncing map[string]bool             // those whose progress is told
+	ordered map[string]bool             // those that resync-after concerns, or the limit on resyncs holds
+	opened  uint64                      // the node's openings when it was looked at them
 }
 
 func (p *publisher) init(n *Node) {
@@ -69,7 +70,7 @@ func (p *publisher) stop() {
 	<-p.done
 }
 
-// longestRest bounds how much later an event is told than it could be.
+// longestRest bounds how much later a look comes than it could.
 const longestRest = 200 * time.Millisecond
 
 // progressInterval is how often the progress of a resync is told.
@@ -113,29 +114,30 @@ func (p *publisher) rest(took time.Duration) {
 	}
 }
 
-// look tells what is new.
+// look publishes the statistics and the open state of the resources that were noted.
 func (p *publisher) look() {
 	names := p.noted()
+	if len(names) == 0 {
+		return
+	}
 	var there []*resource
-	var before []control.Resource
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if r := p.n.find(name); r != nil {
 			there = append(there, r)
 		}
-		if old, ok := p.last[name]; ok {
-			before = append(before, old)
+		p.forget(name)
+	}
+	open := p.n.inUse(there)
+	now := make([]*control.Resource, len(there))
+	var wg sync.WaitGroup
+	for i, r := range there { // all at once: each waits for its engine's turn
+		wg.Go(func() { now[i] = r.refresh(open) })
+	}
+	wg.Wait()
+	for _, r := range now {
+		if r != nil {
+			p.remember(r)
 		}
-	}
-	if len(there)+len(before) == 0 {
-		return
-	}
-	now := p.n.look(there)
-	p.send(control.Diff(before, now))
-	for _, r := range before {
-		p.forget(r.Name)
-	}
-	for i := range now {
-		p.remember(&now[i])
 	}
 	if len(p.ordered) > 0 || len(p.syncing) > 0 && p.n.order.limit() > 0 {
 		p.n.order.see(slices.Collect(maps.Values(p.last)))
@@ -187,11 +189,20 @@ func (p *publisher) remember(r *control.Resource) {
 	}
 }
 
-// send publishes a batch of events, which stay together.
+// send publishes a batch of events about one resource, after the changes of state that led to it.
 func (p *publisher) send(events []control.Event) {
+	r := p.n.find(events[0].ID.ResourceName)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.notify != nil && len(events) > 0 {
+	if r != nil {
+		r.publishLocked()
+	}
+	p.emit(events)
+}
+
+// emit hands a batch of events, which stay together, to the subscriber; p.mu is held.
+func (p *publisher) emit(events []control.Event) {
+	if p.notify != nil {
 		p.notify(events)
 	}
 }
@@ -227,10 +238,14 @@ func (n *Node) Published(name string, between func()) (tree []control.Resource) 
 			}
 		}
 		p.look()
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		between()
-		for known, r := range p.last {
-			if name == "" || name == known {
-				tree = append(tree, r)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		for known, r := range n.resources {
+			if told := r.published.tree; told != nil && (name == "" || name == known) {
+				tree = append(tree, clone(told))
 			}
 		}
 	}
@@ -240,4 +255,14 @@ func (n *Node) Published(name string, between func()) (tree []control.Resource) 
 	case <-p.quit:
 	}
 	return tree
+}
+
+// clone copies a published resource, which events still point into, so that it can be sorted.
+func clone(r *control.Resource) control.Resource {
+	c := *r
+	c.Devices, c.Connections = slices.Clone(r.Devices), slices.Clone(r.Connections)
+	for i := range c.Connections {
+		c.Connections[i].PeerDevices = slices.Clone(c.Connections[i].PeerDevices)
+	}
+	return c
 }

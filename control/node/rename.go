@@ -23,9 +23,10 @@ func (r *resource) logName(e *zerolog.Event, _ zerolog.Level, _ string) { e.Str(
 // RenameResource is control.Backend. Peers and meta data know no names, and I/O goes on.
 func (n *Node) RenameResource(ctx context.Context, name, to string) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
-		if err := n.publisher.rename(name, to, func() error { return r.rename(to) }); err != nil {
+		if err := r.rename(to); err != nil {
 			return control.Fail(genl.ErrInvalidRequest, "rename %s to %s: %v; it keeps its name", name, to, err)
 		}
+		r.publish()
 		r.log.Info().Str("from", name).Msg("renamed")
 		for _, v := range r.volumeList() {
 			if err := r.renameDevice(ctx, v); err != nil {
@@ -90,29 +91,4 @@ func (s *sockets) rename(id int) error {
 	d.unlink()
 	s.link(id, d)
 	return nil
-}
-
-// rename has a resource renamed between two looks, and tells of it: a look would see one
-// resource go and another come.
-func (p *publisher) rename(from, to string, do func() error) error {
-	done := make(chan error, 1)
-	job := func() {
-		p.look() // one that had the new name may be gone only just
-		err := do()
-		if last, told := p.last[from]; told && err == nil {
-			e := control.ResourceEvent(genl.NotifyRename, &last)
-			e.NewName = to
-			p.send([]control.Event{e})
-			p.forget(from)
-			last.Name = to
-			p.remember(&last)
-		}
-		done <- err
-	}
-	select {
-	case p.jobs <- job:
-		return <-done
-	case <-p.quit:
-		return errClosing
-	}
 }

@@ -47,6 +47,8 @@ type resource struct {
 
 	writing sync.Mutex // of the journal
 
+	published published
+
 	mu       sync.Mutex
 	opts     control.ResourceOpts
 	engine   *engine.Engine
@@ -82,6 +84,8 @@ type volume struct {
 	reaping sync.Mutex        // held while the backing device is closed
 	hung    []<-chan struct{} // disks that were given up, closed when they are
 	exposed uint64            // generation that applications saw last, as journalled
+
+	attaching string // path of the backing device while the core is attaching it, for events
 }
 
 // connection is a connection to a peer.
@@ -162,23 +166,27 @@ func (r *resource) startEngine() error {
 	_, _ = rand.Read(seed[:]) // never fails
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, LocalFlush: r.n.cfg.LocalFlush,
+		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, Report: true, LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.noteFile(), notedVolumes, int(r.n.cfg.Depth), !r.survivor)
 	if err != nil {
 		return err
 	}
-	shown := notebook.Shown()
+	shown, first := notebook.Shown(), core.Status()
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
-		Tracer: r.traced, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes, Knock: r.knocked,
+		Tracer: r.traced, Reported: r.reported, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes, Knock: r.knocked,
 	})
 	if err != nil {
 		return errors.Join(err, notebook.Close())
 	}
+	r.n.publisher.mu.Lock()
+	r.publishLocked() // what an engine that died has left
 	r.mu.Lock()
 	r.engine, r.notebook, r.shown, r.survivor = e, notebook, shown, false
 	r.mu.Unlock()
+	r.published.status = first
+	r.n.publisher.mu.Unlock()
 	r.reading.Store(false)
 	if r.opts.CPUMask != "" {
 		r.placeEngine(context.Background(), r.opts.CPUMask)
@@ -240,6 +248,7 @@ func (r *resource) buryEngine() error {
 // do gives a command to the core and waits for its answer.
 func (r *resource) do(ctx context.Context, cmd *replication.Command) control.Result {
 	rep, err := r.current().Command(ctx, cmd)
+	r.publish()
 	r.n.publisher.kick()
 	if err != nil {
 		return control.Fail(genl.ErrIntr, "%v", err)
@@ -256,14 +265,17 @@ func (r *resource) do(ctx context.Context, cmd *replication.Command) control.Res
 
 // status asks the engine for a snapshot; an engine that is being revived gets
 // the one before.
-func (r *resource) status() *replication.Status {
+func (r *resource) status() *replication.Status { return r.ask((*engine.Engine).Status) }
+
+// ask is status by a method of the engine.
+func (r *resource) ask(method func(*engine.Engine, context.Context) (*replication.Status, error)) *replication.Status {
 	r.mu.Lock()
 	e, last := r.engine, r.last
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
 	defer cancel()
 	if e != nil {
-		s, err := e.Status(ctx)
+		s, err := method(e, ctx)
 		if err == nil {
 			r.mu.Lock()
 			r.last = s
@@ -323,6 +335,7 @@ func (r *resource) accepted() control.Result {
 	if err := r.journal(); err != nil {
 		r.log.Error().Err(err).Msg("journal: a restarted daemon would not know of this change")
 	}
+	r.publish()
 	r.n.publisher.kick()
 	return control.OK()
 }
@@ -341,6 +354,7 @@ func (n *Node) DelResource(ctx context.Context, name string) control.Result {
 		if err := r.stop(); err != nil {
 			r.log.Warn().Err(err).Msg("engine ended with an error")
 		}
+		r.publishEnd()
 		n.mu.Lock()
 		delete(n.resources, name)
 		n.mu.Unlock()

@@ -25,12 +25,6 @@ func (n *Node) look(all []*resource) []control.Resource {
 		wg.Go(func() { tree[i] = r.snapshot(used) })
 	}
 	wg.Wait()
-	for i := range tree {
-		for j := range tree[i].Devices {
-			d := &tree[i].Devices[j]
-			d.Stats.Socket = n.socketPath(d.Minor)
-		}
-	}
 	control.Sort(tree)
 	return tree
 }
@@ -38,13 +32,29 @@ func (n *Node) look(all []*resource) []control.Resource {
 func (r *resource) snapshot(used map[uint32]bool) control.Resource {
 	s := r.status()
 	r.expose(s)
+	return r.snapshotOf(s, used, r.socketPaths())
+}
+
+// socketPaths returns, by minor, where the volumes are that are served as NBD sockets.
+func (r *resource) socketPaths() map[uint32]string {
+	paths := map[uint32]string{}
+	for _, v := range r.volumeList() {
+		paths[v.minor] = r.n.socketPath(v.minor)
+	}
+	return paths
+}
+
+// snapshotOf combines a state of the core with the present configuration.
+func (r *resource) snapshotOf(s *replication.Status, used map[uint32]bool, sockets map[uint32]string) control.Resource {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := control.Resource{Name: r.name(), Opts: r.opts}
 	out.Info = genl.ResourceInfo{Role: genl.Role(s.Role), Susp: s.SuspUser, SuspNoD: s.SuspNoData, SuspFen: s.SuspFencing, SuspQuorum: s.SuspQuorum, FailIO: r.failsIO(s)}
 	out.Stats = genl.ResourceStatistics{WriteOrdering: r.writeOrdering()}
 	for _, v := range r.volumes {
-		out.Devices = append(out.Devices, v.snapshot(s, used[v.minor]))
+		d := v.snapshot(s, used[v.minor])
+		d.Stats.Socket = sockets[v.minor]
+		out.Devices = append(out.Devices, d)
 	}
 	for _, c := range r.conns {
 		out.Connections = append(out.Connections, r.connSnapshot(c, s))
@@ -95,6 +105,9 @@ func (v *volume) snapshot(s *replication.Status, used bool) control.Device {
 	if d.Info.DiskState == genl.Diskless && v.backing.Backing != nil && v.disk != nil {
 		d.Disk = nil // let go of, about to be closed
 		d.Info.BackingDevPath = "none"
+	}
+	if v.attaching != "" && d.Info.DiskState != genl.Diskless {
+		d.Info.BackingDevPath = v.attaching
 	}
 	return d
 }

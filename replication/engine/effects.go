@@ -11,6 +11,7 @@ import (
 func (e *Engine) start(fx *replication.Effects) {
 	e.starting = true
 	e.lockstep.starts(fx)
+	e.report(fx.States)
 	for i := range fx.Meta {
 		e.startMeta(&fx.Meta[i])
 	}
@@ -39,7 +40,7 @@ func (e *Engine) start(fx *replication.Effects) {
 	for _, k := range fx.Knock {
 		go e.cfg.Knock(e, k)
 	}
-	e.tracer.put(fx.Trace)
+	e.tracer.put(fx.Trace, len(fx.States) > 0)
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))
 	e.stats.DiskIOs += uint64(len(fx.Disk))

@@ -23,6 +23,9 @@ type Config struct {
 	// Tracer is handed every change of state, in order, in a goroutine of the
 	// engine. lost: how many were dropped before these, since it was too slow.
 	Tracer func(t []replication.Transition, lost uint64)
+	// Reported is called after Tracer, in the same goroutine, when NextReport may have
+	// something new. It may be nil.
+	Reported func()
 	// Died is called once when the engine ended by a panic, after its thread is
 	// gone and everything it had is closed; err tells where. Not called after
 	// Stop.
@@ -55,9 +58,10 @@ type Config struct {
 
 // Engine is the reactor of one resource.
 type Engine struct {
-	cfg    Config
-	box    mailbox
-	tracer tracer
+	cfg     Config
+	box     mailbox
+	tracer  tracer
+	reports reports
 
 	left    chan struct{} // closed when the thread is gone
 	serving sync.RWMutex  // locked while what the engine had is closed
@@ -122,7 +126,8 @@ func Start(cfg Config) (*Engine, error) {
 	e.core = cfg.Core
 	e.replies = map[uint64]func(replication.Reply){}
 	e.box.init(cfg.Mailbox)
-	e.tracer.init(cfg.Tracer)
+	e.tracer.init(cfg.Tracer, cfg.Reported)
+	e.reports.queue = make(chan Report, maxReports)
 	if err := e.launch(); err != nil {
 		e.tracer.close()
 		return nil, fmt.Errorf("start engine of %s: %w", cfg.Name, err)

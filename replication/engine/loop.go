@@ -15,6 +15,7 @@ func (e *Engine) turn() {
 	e.box.drain()
 	e.tick()
 	e.settle()
+	e.refresh()
 	e.wait()
 	before := e.now
 	e.now = e.cfg.Now()

@@ -19,19 +19,20 @@ type tracer struct {
 	done chan struct{}
 }
 
-func (t *tracer) init(f func([]replication.Transition, uint64)) {
+func (t *tracer) init(f func([]replication.Transition, uint64), reported func()) {
 	t.bell, t.done = make(chan struct{}, 1), make(chan struct{})
-	if f == nil {
+	if f == nil && reported == nil {
 		close(t.done)
 		t.bell = nil
 		return
 	}
-	go t.run(f)
+	go t.run(f, reported)
 }
 
-// put never waits: what doesn't fit is lost and counted.
-func (t *tracer) put(trace []replication.Transition) {
-	if len(trace) == 0 || t.bell == nil {
+// put never waits: what doesn't fit is lost and counted. reported says that the engine
+// has queued a Report.
+func (t *tracer) put(trace []replication.Transition, reported bool) {
+	if len(trace) == 0 && !reported || t.bell == nil {
 		return
 	}
 	t.mu.Lock()
@@ -46,7 +47,7 @@ func (t *tracer) put(trace []replication.Transition) {
 	}
 }
 
-func (t *tracer) run(f func([]replication.Transition, uint64)) {
+func (t *tracer) run(f func([]replication.Transition, uint64), reported func()) {
 	defer close(t.done)
 	var batch []replication.Transition
 	for range t.bell {
@@ -55,8 +56,11 @@ func (t *tracer) run(f func([]replication.Transition, uint64)) {
 		lost := t.lost
 		t.lost = 0
 		t.mu.Unlock()
-		if len(batch) > 0 || lost > 0 {
+		if f != nil && (len(batch) > 0 || lost > 0) {
 			f(batch, lost)
+		}
+		if reported != nil {
+			reported()
 		}
 	}
 }

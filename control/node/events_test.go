@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
+)
+
+// A resource that comes and goes faster than the publisher looks is seen each time, with every
+// state of its disk, and these events are out when the command returns.
+func TestEventsOfShortLives(t *testing.T) {
+	n := newTestNode(t, 0)
+	var got []string // the publisher's mu guards it
+	n.Subscribe(func(batch []control.Event) {
+		for _, e := range batch {
+			word := e.Type.String()
+			if e.Object == control.ObjectDevice && e.Type == genl.NotifyChange {
+				word = e.Device.Info.DiskState.String()
+			} else if e.Object != control.ObjectResource || e.Type == genl.NotifyChange {
+				continue
+			}
+			got = append(got, word)
+		}
+	})
+	ctx := context.Background()
+	disk := control.NewDiskConf()
+	disk.BackingDev, disk.MetaDev, disk.MetaDevIdx = n.file, n.file, genl.MetaInternal
+	opts := control.NewResourceOpts()
+	opts.NodeID = 0
+	for range 5 {
+		must(t, "new-resource", n.NewResource(ctx, "r", opts))
+		must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+		must(t, "attach", n.Attach(ctx, 100, disk))
+		must(t, "detach", n.Detach(ctx, 100, genl.DetachParms{}))
+		must(t, "del-minor", n.DelMinor(ctx, 100))
+		must(t, "del-resource", n.DelResource(ctx, "r"))
+		n.publisher.mu.Lock()
+		life := slices.Compact(got)
+		got = nil
+		n.publisher.mu.Unlock()
+		if want := []string{"create", "Attaching", "Inconsistent", "Detaching", "Diskless", "destroy"}; !slices.Equal(life, want) {
+			t.Fatalf("events %v, want %v", life, want)
+		}
+	}
+}
+
+// The engine goes on while nothing is published. Afterwards listeners hear that changes were
+// dropped, and what the state is now.
+func TestEventsNeverHoldUpTheEngine(t *testing.T) {
+	n := newTestNode(t, 0)
+	ctx := context.Background()
+	opts := control.NewResourceOpts()
+	opts.NodeID = 0
+	must(t, "new-resource", n.NewResource(ctx, "r", opts))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+	n.Published("r", func() {})
+	var lost, suspended bool // the publisher's mu guards them
+	n.Subscribe(func(batch []control.Event) {
+		for _, e := range batch {
+			if lost = lost || e.Lost; e.Object == control.ObjectResource {
+				suspended = e.Resource.Info.Susp
+			}
+		}
+	})
+	e := n.find("r").current()
+	n.publisher.mu.Lock()
+	for i := range 1001 {
+		kind := []replication.CmdKind{replication.CmdSuspendIO, replication.CmdResumeIO}[i%2]
+		if reply, err := e.Command(ctx, &replication.Command{Kind: kind}); err != nil || !reply.Code.OK() {
+			t.Errorf("command %d: %v %v", i, reply, err)
+			break
+		}
+	}
+	n.publisher.mu.Unlock()
+	n.Published("r", func() {
+		if !lost || !suspended {
+			t.Errorf("told of a loss: %v, told that I/O is suspended: %v", lost, suspended)
+		}
+	})
+}
