@@ -22,12 +22,13 @@ import (
 // sample is a Primary that synchronises its peer.
 func sample() control.Resource {
 	netConf := control.NewNetConf()
-	netConf.Name = "beta"
+	netConf.Name, netConf.TLS = "beta", true
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},
 		Devices: []control.Device{{Volume: 0, Minor: 10, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},
 			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30}}},
 		Connections: []control.Connection{{PeerNodeID: 1, Net: netConf, Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
+			Stats: genl.ConnectionStatistics{CertificateExpires: 1800000000, TLSWarning: "soon"},
 			PeerDevices: []control.PeerDevice{{Volume: 0, Minor: 10, Info: genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent},
 				Stats: genl.PeerDeviceStatistics{OutOfSync: 8, Sent: 6, Received: 4}}}}},
 	}
@@ -74,6 +75,8 @@ func TestMetrics(t *testing.T) {
 		`urbd_request_duration_seconds_bucket{minor="10",name="r0",operation="write",volume="0",le="0.002097152"} 2`,
 		`urbd_request_duration_seconds_sum{minor="10",name="r0",operation="write",volume="0"} 0.004`,
 		`urbd_request_duration_seconds_count{minor="10",name="r0",operation="flush",volume="0"} 0`,
+		`urbd_tls_certificate_expiry_timestamp_seconds{conn_name="beta",name="r0",peer_node_id="1"} 1.8e+09`,
+		`urbd_tls_warning{conn_name="beta",name="r0",peer_node_id="1"} 1`,
 		`urbd_peer_ack_duration_seconds_count{conn_name="beta",name="r0",peer_node_id="1",volume="0"} 2`,
 	} {
 		if !strings.Contains(text, line+"\n") {

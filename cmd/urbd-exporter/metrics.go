@@ -80,6 +80,9 @@ var (
 	up           = gauge("urbd_up", "Whether the daemon answers", nil)
 	requestTimes = gauge("urbd_request_duration_seconds", "How long requests of applications took: read, write (also discards) and flush", ofDevice, "operation")
 	ackTimes     = gauge("urbd_peer_ack_duration_seconds", "How long the peer took to acknowledge a write, under protocol B and C", ofPeerDevice)
+
+	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
+	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
 )
 
 // histograms are the metrics that are some.
@@ -162,6 +165,12 @@ func (s sender) connection(r *control.Resource, c *control.Connection) {
 	s.flag(congested, c.Stats.Congested, about...)
 	s.put(apInFlight, float64(c.Stats.APInFlight)*sector, about...)
 	s.put(rsInFlight, float64(c.Stats.RSInFlight)*sector, about...)
+	if c.Net.TLS {
+		s.flag(tlsWarning, c.Stats.TLSWarning != "", about...)
+	}
+	if at := c.Stats.CertificateExpires; at != 0 {
+		s.put(certificateEnd, float64(at), about...)
+	}
 	for i := range c.PeerDevices {
 		pd := &c.PeerDevices[i]
 		volume := append(about[:len(about):len(about)], text(pd.Volume))

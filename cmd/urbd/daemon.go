@@ -97,7 +97,7 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	defer lock.Close()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	door, err := openDoor(d, stop, n.Snapshot)
+	door, err := openDoor(d, stop, n)
 	if err != nil {
 		d.log.Warn().Err(err).Msg("urbd upgrade will not work")
 	}

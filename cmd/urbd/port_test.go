@@ -168,7 +168,7 @@ func TestPortStays(t *testing.T) {
 	stranger := start(t, nobody, "greedy")
 	stranger.says(t, "wants it")
 	for range 3 {
-		a, err := ask(dir, os.Args[0])
+		a, err := ask(dir, os.Args[0], false)
 		if err != nil || a.Err != "" {
 			t.Fatalf("%+v, %v", a, err)
 		}

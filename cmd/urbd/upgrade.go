@@ -26,7 +26,8 @@ waits for some tenths of a second, and goes on with the new one. Nothing that us
 the devices notices anything else. Only what a Primary elsewhere writes meanwhile
 is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
-it waits 10 s, and then refuses.
+it waits 10 s, and then refuses. It also refuses if a connection that is up now
+could not be made again, for example because a certificate has expired.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 
@@ -43,6 +44,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
+	Force    bool   `json:",omitempty"` // also if connections will be lost
 }
 
 type answer struct {
@@ -57,6 +59,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "where the state of the running daemon is kept")
+	force := f.Bool("force", false, "upgrade although connections that are up now could not be made again")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -75,7 +78,12 @@ func upgrade(args []string, out, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	a, err := ask(o.runDir, program)
+	if !*force {
+		if err := wouldLose(checkForOlderDaemon()); err != nil {
+			return fmt.Errorf("%s: not upgraded: %w", program, err)
+		}
+	}
+	a, err := ask(o.runDir, program, *force)
 	switch {
 	case err != nil:
 		return err
@@ -90,7 +98,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 }
 
 // ask sends the order to the daemon and waits for its answer.
-func ask(runDir, program string) (a answer, err error) {
+func ask(runDir, program string, force bool) (a answer, err error) {
 	st, err := statProgram(program)
 	if err != nil {
 		return a, err
@@ -100,7 +108,7 @@ func ask(runDir, program string) (a answer, err error) {
 		return a, fmt.Errorf("no urbd that can hand over runs here (%w): if none runs, systemctl start urbd; if an older one does, systemctl restart urbd", err)
 	}
 	defer conn.Close()
-	if err := json.NewEncoder(conn).Encode(order{program, st.Dev, st.Ino}); err != nil {
+	if err := json.NewEncoder(conn).Encode(order{program, st.Dev, st.Ino, force}); err != nil {
 		return a, fmt.Errorf("ask the daemon: %w", err)
 	}
 	if err := json.NewDecoder(conn).Decode(&a); err != nil {
@@ -123,12 +131,18 @@ func statProgram(path string) (*unix.Stat_t, error) {
 
 func doorPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock") }
 
+// served is what an upgrade has to know of the resources: a node.Node.
+type served interface {
+	Snapshot() []control.Resource
+	Reconnectable() error
+}
+
 // door is where the daemon hears of upgrades: a socket for root.
 type door struct {
 	d      *daemon
 	listen *net.UnixListener
 	stop   func() // ends the term
-	look   func() []control.Resource
+	node   served
 
 	one  sync.Mutex // upgrade at a time
 	mu   sync.Mutex
@@ -137,8 +151,8 @@ type door struct {
 }
 
 // openDoor listens, in the place of a daemon before us.
-func openDoor(d *daemon, stop func(), look func() []control.Resource) (*door, error) {
-	x := &door{d: d, stop: stop, look: look}
+func openDoor(d *daemon, stop func(), n served) (*door, error) {
+	x := &door{d: d, stop: stop, node: n}
 	path := doorPath(d.o.runDir)
 	_ = os.Remove(path) // if it cannot, the next line says so
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -213,12 +227,16 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err != nil || st.Dev != o.Dev || st.Ino != o.Ino {
 		return answer{Err: "the daemon, which is in another mount namespace than you, does not see this file: put the program where both see it, or systemctl restart urbd"}
 	}
-	if err := awaitNoLifeline(x.look); err != nil {
+	if err := awaitNoLifeline(x.node.Snapshot); err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	x.d.log.Info().Str("program", o.Program).Msg("starting a successor")
 	s, err := startSuccessor(x.d, o.Program)
 	if err != nil {
+		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
+	}
+	if err := x.keepsConnections(o, &s.hello); err != nil {
+		_ = s.end() // it fails as it was killed
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	verdict := make(chan answer, 1)
@@ -228,6 +246,17 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	}
 	x.stop()
 	return <-verdict
+}
+
+// keepsConnections refuses a successor that is ready if connections would stay down after it has
+// taken over. This is checked last, so that the verdict is fresh.
+func (x *door) keepsConnections(o *order, h *hello) error {
+	why := errors.Join(beyondSuccessor(h, x.node.Snapshot()), x.node.Reconnectable())
+	if why != nil && o.Force {
+		x.d.log.Warn().Err(why).Msg("upgrade --force: these connections may stay down")
+		return nil
+	}
+	return wouldLose(why)
 }
 
 func (x *door) bequeath(s *successor) bool {

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-
-	"github.com/urbd/urbd/control"
 )
 
 // TestMain plays successors of several kinds.
@@ -120,12 +118,12 @@ func TestSuccession(t *testing.T) {
 // The door knows whom it lets in, and answers who comes too late.
 func TestDoor(t *testing.T) {
 	d := testDaemon(t)
-	x, err := openDoor(d, func() {}, func() []control.Resource { return nil })
+	x, err := openDoor(d, func() {}, &resources{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("URBD_TEST_SUCCESSOR", "cannot")
-	if a, err := ask(d.o.runDir, os.Args[0]); err != nil || !strings.Contains(a.Err, "it has no legs") || !strings.Contains(a.Err, "serves on") {
+	if a, err := ask(d.o.runDir, os.Args[0], false); err != nil || !strings.Contains(a.Err, "it has no legs") || !strings.Contains(a.Err, "serves on") {
 		t.Errorf("%+v, %v", a, err)
 	}
 	if a := x.obey(&order{Program: os.Args[0], Ino: 1}, nil); !strings.Contains(a.Err, "does not see this file") {
@@ -137,10 +135,10 @@ func TestDoor(t *testing.T) {
 	if x.close() != nil {
 		t.Error("an heir from nowhere")
 	}
-	if _, err := ask(d.o.runDir, os.Args[0]); err == nil || !strings.Contains(err.Error(), "systemctl") {
+	if _, err := ask(d.o.runDir, os.Args[0], false); err == nil || !strings.Contains(err.Error(), "systemctl") {
 		t.Errorf("nobody is there: %v", err)
 	}
-	if _, err := ask(d.o.runDir, "/etc"); err == nil || !strings.Contains(err.Error(), "not a program") {
+	if _, err := ask(d.o.runDir, "/etc", false); err == nil || !strings.Contains(err.Error(), "not a program") {
 		t.Errorf("a directory: %v", err)
 	}
 }

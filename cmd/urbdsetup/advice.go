@@ -23,8 +23,12 @@ func advice(r *control.Resource) (all []string) {
 		add("I/O waits until the peer is outdated or fenced. If the handler fence-peer can't: urbdadm resume-io %s, once the peer is surely off", r.Name)
 	}
 	for i := range r.Connections {
-		if text := connectionAdvice(r, &r.Connections[i]); text != "" {
+		c := &r.Connections[i]
+		if text := connectionAdvice(r, c); text != "" {
 			add("%s", text)
+		}
+		if c.Stats.TLSWarning != "" {
+			add("TLS to %s: %s", c.Net.Name, c.Stats.TLSWarning)
 		}
 	}
 	for i := range r.Devices {

@@ -154,6 +154,10 @@ func (p *statusPrinter) connection(r *control.Resource, c *control.Connection, s
 		w.words(6, strings.Fields("why: "+c.Stats.Why)...)
 		w.newline()
 	}
+	if c.Stats.TLSWarning != "" && p.tty {
+		w.words(6, strings.Fields("warning: "+c.Stats.TLSWarning)...)
+		w.newline()
+	}
 	if p.verbose == 0 && !p.statistics && !connected {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -103,6 +104,12 @@ func jsonConnection(w io.Writer, r *control.Resource, c *control.Connection) {
 	fmt.Fprintf(w, "      \"connection-state\": \"%v\", \n", c.Info.State)
 	if c.Stats.Why != "" {
 		fields(w, 6, true, "why", c.Stats.Why)
+	}
+	if at := c.Stats.CertificateExpires; at != 0 {
+		fields(w, 6, true, "certificate-expires", time.Unix(int64(at), 0).UTC().Format(time.RFC3339))
+	}
+	if c.Stats.TLSWarning != "" {
+		fields(w, 6, true, "tls-warning", c.Stats.TLSWarning)
 	}
 	fields(w, 6, true,
 		"congested", c.Stats.Congested, "peer-role", c.Info.Role, "tls", c.Net.TLS,

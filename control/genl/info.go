@@ -76,6 +76,11 @@ type ConnectionStatistics struct {
 
 	// Why is the last reason why the connection is not up, and what to do. It is urbd's own.
 	Why string `nla:"64,conn_why,max=512"`
+	// CertificateExpires is when the first certificate ends that the next TLS handshake needs, in
+	// seconds since 1970; 0 without TLS, or if it is not known. It is urbd's own.
+	CertificateExpires uint64 `nla:"65,conn_certificate_expires"`
+	// TLSWarning is what an administrator has to see to, such as that date if it is near. It is urbd's own.
+	TLSWarning string `nla:"66,conn_tls_warning,max=512"`
 }
 
 // PeerDeviceStatistics is struct peer_device_statistics. Amounts are in sectors.

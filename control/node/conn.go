@@ -37,6 +37,7 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 		}
 		r.mu.Lock()
 		r.conns = slices.DeleteFunc(r.conns, func(o *connection) bool { return o == c })
+		r.tls[c.peer%maxNodes] = tlsState{}
 		r.redial()
 		r.mu.Unlock()
 		n.keepPorts()

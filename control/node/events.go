@@ -168,6 +168,7 @@ func (r *resource) refresh(open map[uint32]bool) *control.Resource {
 	r.publish() // makes room in the engine's queue
 	s := r.ask((*engine.Engine).Refresh)
 	r.expose(s)
+	r.reviewCertificates()
 	sockets := r.socketPaths()
 
 	p := &r.n.publisher

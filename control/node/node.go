@@ -62,10 +62,11 @@ type Node struct {
 	ublk      driver // made when the first disk is needed
 	closed    bool
 
-	publisher publisher
-	watcher   watcher
-	order     syncOrder
-	paths     *nl.NetlinkSocket // tells of links and addresses; nil: not watched
+	publisher    publisher
+	watcher      watcher
+	order        syncOrder
+	certificates certificates
+	paths        *nl.NetlinkSocket // tells of links and addresses; nil: not watched
 }
 
 var _ control.Backend = (*Node)(nil)

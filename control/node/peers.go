@@ -34,7 +34,8 @@ func (r *resource) dialParams(peer uint8, p *plan) tcp.Params {
 	net := &p.net
 	var tls *ktls.Options
 	if net.TLS {
-		tls = &ktls.Options{Keys: tlsKeys(net), Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout)}
+		tls = &ktls.Options{Keys: tlsKeys(net), Files: ktls.ConfigFiles, Peer: net.Name, Timeout: tenth(net.Timeout),
+			Met: func(m *ktls.Meeting) { r.met(peer, m) }}
 	}
 	return tcp.Params{
 		Paths:      p.paths,

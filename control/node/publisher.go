@@ -28,16 +28,17 @@ type publisher struct {
 	minors map[uint32]bool // the same, by a volume
 
 	// What follows is run's.
-	last    map[string]control.Resource // as of the last look
-	syncing map[string]bool             // those whose progress is told
-	ordered map[string]bool             // those that resync-after concerns, or the limit on resyncs holds
-	opened  uint64                      // the node's openings when it was looked at them
+	last      map[string]control.Resource // as of the last look
+	syncing   map[string]bool             // those whose progress is told
+	ordered   map[string]bool             // those that resync-after concerns, or the limit on resyncs holds
+	encrypted map[string]bool             // those whose certificates are reviewed from time to time
+	opened    uint64                      // the node's openings when it was looked at them
 }
 
 func (p *publisher) init(n *Node) {
 	*p = publisher{n: n, wake: make(chan struct{}, 1), done: make(chan struct{}), quit: make(chan struct{}),
 		jobs: make(chan func()), names: map[string]bool{}, minors: map[uint32]bool{},
-		last: map[string]control.Resource{}, syncing: map[string]bool{}, ordered: map[string]bool{}}
+		last: map[string]control.Resource{}, syncing: map[string]bool{}, ordered: map[string]bool{}, encrypted: map[string]bool{}}
 	go p.run()
 }
 
@@ -81,6 +82,7 @@ func (p *publisher) run() {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	ticks := false
+	var review <-chan time.Time // nil while no connection is encrypted
 	for {
 		select {
 		case <-p.quit:
@@ -93,12 +95,20 @@ func (p *publisher) run() {
 			for name := range p.syncing {
 				p.changed(name)
 			}
+		case <-review:
+			review = nil
+			for name := range p.encrypted {
+				p.changed(name)
+			}
 		}
 		begin := time.Now()
 		p.look()
 		if len(p.syncing) > 0 && !ticks {
 			ticks = true
 			tick.Reset(progressInterval)
+		}
+		if len(p.encrypted) > 0 && review == nil {
+			review = time.After(reviewInterval)
 		}
 		p.rest(time.Since(begin))
 	}
@@ -177,6 +187,7 @@ func (p *publisher) forget(name string) {
 	delete(p.last, name)
 	delete(p.syncing, name)
 	delete(p.ordered, name)
+	delete(p.encrypted, name)
 }
 
 func (p *publisher) remember(r *control.Resource) {
@@ -186,6 +197,9 @@ func (p *publisher) remember(r *control.Resource) {
 	}
 	if ordered(r) {
 		p.ordered[r.Name] = true
+	}
+	if slices.ContainsFunc(r.Connections, func(c control.Connection) bool { return c.Net.TLS }) {
+		p.encrypted[r.Name] = true
 	}
 }
 

@@ -67,6 +67,7 @@ type resource struct {
 	down     [maxNodes]string    // by node-id: why it is not connected, "" if it is
 	refusals refusals
 	dialings [maxNodes]*dialing // by node-id; nil: none since the last connect
+	tls      [maxNodes]tlsState // by node-id
 
 	turnedAway turnedAway
 	resealed   chan struct{} // closed when the outlook of a disk changes

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/urbd/urbd/control"
@@ -32,6 +33,7 @@ func (n *Node) look(all []*resource) []control.Resource {
 func (r *resource) snapshot(used map[uint32]bool) control.Resource {
 	s := r.status()
 	r.expose(s)
+	r.reviewCertificates()
 	return r.snapshotOf(s, used, r.socketPaths())
 }
 
@@ -132,8 +134,11 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 		out.Info = genl.ConnectionInfo{State: genl.Conn(st.State), Role: genl.Role(st.Role)}
 		out.Stats = genl.ConnectionStatistics{Congested: st.Congested, APInFlight: st.APInFlight, RSInFlight: st.RSInFlight}
 		if out.Info.State != genl.Connected {
-			out.Stats.Why = explain(r.down[c.peer%maxNodes])
+			out.Stats.Why = fit(explain(r.down[c.peer%maxNodes]))
 		}
+	}
+	if tls := &r.tls[c.peer%maxNodes]; c.net.TLS {
+		out.Stats.CertificateExpires, out.Stats.TLSWarning = uint64(max(tls.expires.Unix(), 0)), fit(tls.warning)
 	}
 	for _, p := range c.paths {
 		out.Paths = append(out.Paths, control.PathState{Path: p, Established: r.dialings[c.peer].over(p) && out.Info.State == genl.Connected})
@@ -142,6 +147,13 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 		out.PeerDevices = append(out.PeerDevices, peerDeviceSnapshot(v, c, st))
 	}
 	return out
+}
+
+// fit makes a text valid UTF-8, and short enough for its netlink attribute: a reader refuses the
+// whole message otherwise.
+func fit(text string) string {
+	const most = 511
+	return strings.ToValidUTF8(text[:min(len(text), most)], "?")
 }
 
 func peerDeviceSnapshot(v *volume, c *connection, st *replication.ConnStatus) control.PeerDevice {

@@ -18,9 +18,11 @@ var ConfigFiles = []string{"/etc/tlshd.conf", "/etc/tlshd/config"}
 type Credentials struct{ client, server role }
 
 type role struct {
-	own     tls.Certificate
-	roots   *x509.CertPool // nil: those of the system
-	revoked []*x509.RevocationList
+	own         tls.Certificate
+	chain       []*x509.Certificate // of own
+	roots       *x509.CertPool      // nil: those of the system
+	authorities []*x509.Certificate // in roots
+	revoked     []*x509.RevocationList
 }
 
 // Load reads the first of some configuration files of tlshd that is there, and what it names.
@@ -63,13 +65,19 @@ func (r *role) load(keys Keys, conf map[string]string) (err error) {
 	if r.own, err = keys.own(conf); err != nil {
 		return err
 	}
-	roots, err := readPEM(conf["x509.truststore"], "CERTIFICATE", x509.ParseCertificate)
-	if err != nil {
+	for _, der := range r.own.Certificate {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return fmt.Errorf("the chain of this node's certificate: %w", err)
+		}
+		r.chain = append(r.chain, c)
+	}
+	if r.authorities, err = readPEM(conf["x509.truststore"], "CERTIFICATE", x509.ParseCertificate); err != nil {
 		return err
 	}
-	if roots != nil {
+	if r.authorities != nil {
 		r.roots = x509.NewCertPool()
-		for _, c := range roots {
+		for _, c := range r.authorities {
 			r.roots.AddCert(c)
 		}
 	}

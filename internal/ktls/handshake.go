@@ -2,6 +2,7 @@ package ktls
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,28 +17,32 @@ type Options struct {
 	Files   []string      // for Load
 	Peer    string        // the name in its certificate
 	Timeout time.Duration // of a handshake
+
+	// Met is told what the handshakes of a connection have shown; nil: nobody is.
+	Met func(*Meeting)
 }
 
 // Secure does the handshake on c, within its deadline, with a peer that has to have that
 // name, and leaves the rest to the kernel. Who has accepted c is the server. After an error
-// c is of no use.
-func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) error {
+// c is of no use. It returns the certificates that the peer has shown.
+func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509.Certificate, error) {
 	k, err := cr.handshake(c, peer, server)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	raw, err := c.SyscallConn()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	closed := raw.Control(func(fd uintptr) { err = k.install(int(fd)) })
-	return errors.Join(closed, err)
+	return k.shown, errors.Join(closed, err)
 }
 
 // session is what a handshake has agreed on.
 type session struct {
 	suite         uint16
-	send, receive []byte // traffic secrets
+	send, receive []byte              // traffic secrets
+	shown         []*x509.Certificate // by the peer
 }
 
 func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session, error) {
@@ -56,7 +61,7 @@ func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session
 		// One check for both roles takes the place of the library's, which asks no client for its name.
 		InsecureSkipVerify: true,
 		ClientAuth:         tls.RequireAnyClientCert,
-		VerifyConnection:   func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer) },
+		VerifyConnection:   func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer, time.Now()) },
 	})
 	if err := conn.Handshake(); err != nil {
 		return nil, err
@@ -64,7 +69,8 @@ func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session
 	if log[ours] == nil || log[theirs] == nil {
 		panic("ktls: a handshake without traffic secrets")
 	}
-	return &session{conn.ConnectionState().CipherSuite, log[ours], log[theirs]}, nil
+	is := conn.ConnectionState()
+	return &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates}, nil
 }
 
 // secrets is a key log, by label: crypto/tls gives its secrets away in no other manner.

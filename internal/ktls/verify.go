@@ -6,12 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // verify checks the certificates that a peer has shown, its own first.
-func (r *role) verify(shown []*x509.Certificate, peer string) error {
+func (r *role) verify(shown []*x509.Certificate, peer string, at time.Time) error {
+	if err := r.trusts(shown, at); err != nil {
+		return err
+	}
+	return checkName(shown[0], peer)
+}
+
+// trusts is verify without the name.
+func (r *role) trusts(shown []*x509.Certificate, at time.Time) error {
 	// Which node is the server is chance, so a certificate's purpose says nothing.
-	o := x509.VerifyOptions{Roots: r.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	o := x509.VerifyOptions{CurrentTime: at, Roots: r.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	for _, c := range shown[1:] {
 		o.Intermediates.AddCert(c)
 	}
@@ -24,7 +33,7 @@ func (r *role) verify(shown []*x509.Certificate, peer string) error {
 			return fmt.Errorf("the certificate of %q is revoked", c.Subject)
 		}
 	}
-	return checkName(shown[0], peer)
+	return nil
 }
 
 // isRevoked believes the lists as it believes the trust store: they are the administrator's.

@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"sync"
@@ -20,9 +21,15 @@ func (a *attempt) secure(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var both sync.WaitGroup
-	for c, accepted := range map[*net.TCPConn]bool{a.data: !a.dialed, a.control: a.resolve} {
+	streams, accepted := []*net.TCPConn{a.data, a.control}, []bool{!a.dialed, a.resolve}
+	shown := make([][]*x509.Certificate, len(streams))
+	for i, c := range streams {
 		both.Go(func() { // side by side: the peer may take them in any order
-			if err := within(ctx, c, max(o.Timeout, a.p.firstTimeout()), func() error { return credentials.Secure(c, o.Peer, accepted) }); err != nil {
+			err := within(ctx, c, max(o.Timeout, a.p.firstTimeout()), func() (err error) {
+				shown[i], err = credentials.Secure(c, o.Peer, accepted[i])
+				return err
+			})
+			if err != nil {
 				cancel(err)
 			}
 		})
@@ -30,6 +37,10 @@ func (a *attempt) secure(ctx context.Context) error {
 	both.Wait()
 	if err := context.Cause(ctx); err != nil {
 		return fmt.Errorf("TLS handshake with %s: %w", o.Peer, err)
+	}
+	if o.Met != nil {
+		byRole := map[bool][]*x509.Certificate{accepted[0]: shown[0], accepted[1]: shown[1]}
+		o.Met(credentials.Met(byRole[false], byRole[true]))
 	}
 	return nil
 }

@@ -39,13 +39,16 @@ func must[T any](v T, err error) T {
 }
 
 func template(name string) (*x509.Certificate, *ecdsa.PrivateKey) {
-	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)},
+	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(365 * 24 * time.Hour)},
 		must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 }
 
-// New makes an authority.
-func New(t TB) *Authority {
+// New makes an authority, with some changes of its certificate.
+func New(t TB, changes ...func(*x509.Certificate)) *Authority {
 	c, key := template("authority")
+	for _, change := range changes {
+		change(c)
+	}
 	c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	return &Authority{t, must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))), key}
 }
