@@ -3,6 +3,8 @@ package control
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/digests"
@@ -19,6 +21,9 @@ func (q *request) newPeer() Result {
 	}
 	if !slices.Contains([]string{"", "tcp", "lb-tcp"}, c.TransportName) {
 		return Fail(genl.ErrCreateTransport, "transport %q is not known, there is tcp and lb-tcp", c.TransportName)
+	}
+	if r := checkConnectionName(c.Name); !r.Succeeded() {
+		return r
 	}
 	if r := checkNetConf(&c); !r.Succeeded() {
 		return r
@@ -39,6 +44,14 @@ var (
 	KeyedDigests = []string{"md5", "sha1", "sha224", "sha256", "sha384", "sha512", "sha3-224", "sha3-256", "sha3-384", "sha3-512"}
 	Digests      = append([]string{"crc32c", "crc32", "crct10dif"}, KeyedDigests...)
 )
+
+// checkConnectionName refuses a name that would spoil the lines of events2, JSON or metrics.
+func checkConnectionName(name string) Result {
+	if !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return Fail(genl.ErrInvalidRequest, "the connection name %q is not UTF-8, or has control characters: choose another name, or save the configuration as UTF-8", name)
+	}
+	return OK()
+}
 
 // checkNetConf finds values that are fine each and wrong together.
 func checkNetConf(c *NetConf) Result {
@@ -165,6 +178,9 @@ func (q *request) netOpts() Result {
 		return r
 	}
 	if r := checkNetConf(&c); !r.Succeeded() {
+		return r
+	}
+	if r := checkConnectionName(c.Name); !r.Succeeded() && c.Name != q.conn.Net.Name { // an older version may have accepted it
 		return r
 	}
 	if r := q.checkNetChange(&c); !r.Succeeded() {

@@ -93,6 +93,21 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
+// TestNameThatIsNotUTF8 costs no metric.
+func TestNameThatIsNotUTF8(t *testing.T) {
+	f := &controltest.Fake{}
+	controltest.Serve(t, f)
+	r := sample()
+	r.Connections[0].Net.Name = "m\xfcnchen"
+	f.Set(func(tree *[]control.Resource) { *tree = []control.Resource{r} })
+	text := printed(t)
+	for _, name := range []string{"drbd_connection_congested", "urbd_peer_ack_duration_seconds_count"} {
+		if !strings.Contains(text, name+"{conn_name=\"m\uFFFDnchen\"") {
+			t.Errorf("%s is missing:\n%s", name, text)
+		}
+	}
+}
+
 // TestNoDaemon says so in a metric: Prometheus knows what an exporter is that is gone.
 func TestNoDaemon(t *testing.T) {
 	controltest.Isolate(t)

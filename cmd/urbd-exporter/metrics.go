@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/urbd/urbd/control"
@@ -92,7 +94,17 @@ var histograms = []*metric{requestTimes, ackTimes}
 type sender chan<- prometheus.Metric
 
 func (s sender) put(m *metric, value float64, labels ...string) {
-	s <- prometheus.MustNewConstMetric(m.desc, m.kind, value, labels...)
+	s <- prometheus.MustNewConstMetric(m.desc, m.kind, value, valid(labels)...)
+}
+
+// valid makes labels UTF-8, as Prometheus demands. A daemon of an older version accepts any bytes
+// in the name of a connection.
+func valid(labels []string) []string {
+	out := make([]string, len(labels))
+	for i, l := range labels {
+		out[i] = strings.ToValidUTF8(l, "\uFFFD")
+	}
+	return out
 }
 
 func (s sender) flag(m *metric, value bool, labels ...string) {
@@ -111,7 +123,7 @@ func (s sender) times(m *metric, words []uint64, labels ...string) {
 		buckets[bound] = count
 	}
 	last := len(words) - 1
-	s <- prometheus.MustNewConstHistogram(m.desc, count+words[last-1], float64(words[last])/1e9, buckets, labels...)
+	s <- prometheus.MustNewConstHistogram(m.desc, count+words[last-1], float64(words[last])/1e9, buckets, valid(labels)...)
 }
 
 // state puts a series for each state, of which one is 1.

@@ -45,11 +45,24 @@ func jsonValue(v any) string {
 	case float64:
 		return fmt.Sprintf("%.2f", v)
 	case fmt.Stringer:
-		return quote(v.String())
+		return jsonString(v.String())
 	case string:
-		return quote(v)
+		return jsonString(v)
 	}
 	return fmt.Sprint(v)
+}
+
+// jsonString is quote for JSON, which allows neither control characters nor bytes that are not UTF-8.
+func jsonString(s string) string {
+	var b strings.Builder
+	for _, r := range quote(s) { // yields U+FFFD for such a byte
+		if r < ' ' {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
 }
 
 // quote escapes what JSON and the configuration language agree on.

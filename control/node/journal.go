@@ -28,6 +28,8 @@ type record struct {
 	Suspend bool `json:",omitempty"` // suspend-io is in force
 	Volumes []volumeRecord
 	Conns   []connRecord
+
+	Raw map[string][]byte `json:",omitempty"` // texts that are not UTF-8: rawtext.go
 }
 
 type volumeRecord struct {
@@ -107,6 +109,7 @@ func (r *resource) journal() error {
 func (r *resource) writeRecord() error { return r.store(r.record()) }
 
 func (r *resource) store(k record) error {
+	k.keepRaw()
 	b, err := json.MarshalIndent(k, "", "\t")
 	if err != nil {
 		return err
@@ -186,6 +189,7 @@ func readRecord(file string) (k record, err error) {
 	if err := json.Unmarshal(b, &k); err != nil {
 		return k, err
 	}
+	k.restoreRaw()
 	if k.Becomes != "" && k.Becomes+".json" == filepath.Base(file) {
 		k.Name = k.Becomes
 	}
