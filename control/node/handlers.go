@@ -17,12 +17,9 @@ import (
 // does: by way of urbdadm, which knows the configuration.
 type handlers resource
 
-// notRun is the exit status that a handler which could not be run is announced with, as a
-// shell has it.
-const notRun = 127
-
-// Run is engine.Handlers. It returns the exit status: 0 also where no handler is
-// configured, or it could not be run. Mirrors drbd_khelper.
+// Run is engine.Handlers. It returns the exit status, which is 0 also where no handler is
+// configured. Mirrors drbd_khelper, except that a handler which could not be run, or was
+// killed, has not agreed: no resync begins and no peer counts as fenced.
 func (h *handlers) Run(k replication.Handler) int {
 	r := (*resource)(h)
 	if r.n.cfg.Adm == "" {
@@ -32,19 +29,16 @@ func (h *handlers) Run(k replication.Handler) int {
 	v, c := r.volumeNumber(k.Vol), r.connectionAt(s, k.Conn)
 	r.announce(genl.NotifyCall, k.Name, v, c, 0)
 	end, err := r.n.umh.Run(&umh.Call{Args: []string{r.n.cfg.Adm, k.Name, r.name()}, Env: r.handlerEnv(&k, s, v, c)})
-	shown, lvl := end.Exit, zerolog.InfoLevel
-	if err != nil {
-		shown = notRun
-	}
-	if shown == notRun {
+	lvl := zerolog.InfoLevel
+	if end.Exit >= umh.NotRun {
 		lvl = zerolog.WarnLevel
 	}
-	ev := r.log.WithLevel(lvl).Err(err).Str("handler", k.Name).Int("exit", shown)
+	ev := r.log.WithLevel(lvl).Err(err).Str("handler", k.Name).Int("exit", end.Exit)
 	if end.Output != "" {
 		ev = ev.Str("output", end.Output)
 	}
 	ev.Msg("handler ended")
-	r.announce(genl.NotifyResponse, k.Name, v, c, shown<<8)
+	r.announce(genl.NotifyResponse, k.Name, v, c, end.Exit<<8)
 	return end.Exit
 }
 

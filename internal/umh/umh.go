@@ -5,8 +5,10 @@
 //	Runner.Run  --the call-->   sheds what it inherited, runs the program
 //	            <--its end--
 //
-// The two talk over a socket, a line of JSON each. The helper is a process that systemd
-// starts for each connection to Runner.Socket; where nobody listens there, a child.
+// The two talk over a socket, one JSON value each. The helper is a process that systemd
+// starts for each connection to Runner.Socket, or a child of the daemon where systemd
+// starts none. Daemon and helper may be of different versions, since a package is
+// replaced while its daemon runs.
 package umh
 
 import (
@@ -27,68 +29,15 @@ type Call struct {
 	Env  []string
 }
 
-// End is how a program ended.
+// NotRun is the exit status of a program that was not run, as a shell has it, and of one
+// whose end is not known.
+const NotRun = 127
+
+// End is how a program ended. Exit is 0 only if the program ran and exited with 0.
 type End struct {
-	Exit   int    // 0 for one that a signal ended, as the usermode helper's caller reads it
+	Exit   int    // 128 and the signal's number if a signal ended the program
 	Output string // standard output and error
 	Err    string `json:",omitempty"` // why it could not be run
-}
-
-// Runner starts helpers.
-type Runner struct {
-	Socket string   // where systemd starts one for each connection
-	Self   []string // the command of a child that ends up in Serve(os.Stdin)
-}
-
-// Run runs a program to its end. An error means that it was not run, or that nobody
-// knows how it ended.
-func (r *Runner) Run(c *Call) (End, error) {
-	conn, err := net.Dial("unix", r.Socket)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-		return r.child(c)
-	}
-	if err != nil {
-		return End{}, fmt.Errorf("ask systemd for a helper process: %w", err)
-	}
-	defer conn.Close()
-	return talk(conn, c)
-}
-
-// child has a process of our own be the helper.
-func (r *Runner) child(c *Call) (End, error) {
-	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return End{}, fmt.Errorf("socketpair: %w", err)
-	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "helper"), os.NewFile(uintptr(fds[1]), "daemon")
-	defer ours.Close()
-	cmd := exec.Command(r.Self[0], r.Self[1:]...)
-	cmd.Stdin, cmd.Stderr, cmd.Dir = theirs, os.Stderr, "/"
-	err = cmd.Start()
-	_ = theirs.Close() // the child has it
-	if err != nil {
-		return End{}, fmt.Errorf("start a helper process: %w", err)
-	}
-	conn, err := net.FileConn(ours)
-	if err != nil {
-		return End{}, errors.Join(err, ours.Close(), cmd.Wait())
-	}
-	defer conn.Close()
-	end, err := talk(conn, c)
-	return end, errors.Join(err, cmd.Wait())
-}
-
-func talk(conn net.Conn, c *Call) (end End, err error) {
-	if err := json.NewEncoder(conn).Encode(c); err != nil {
-		return end, fmt.Errorf("tell a helper process what to run: %w", err)
-	}
-	if err := json.NewDecoder(conn).Decode(&end); err != nil {
-		return end, fmt.Errorf("the helper process ended without an answer: %w", err)
-	}
-	if end.Err != "" {
-		return end, errors.New(end.Err)
-	}
-	return end, nil
 }
 
 // Serve is the helper process's main: one call from the socket in, and its end. A daemon
@@ -118,9 +67,12 @@ func (c *Call) run() (end End) {
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):
-		end.Exit = max(exit.ExitCode(), 0)
+		end.Exit = exit.ExitCode()
+		if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+			end.Exit = 128 + int(status.Signal())
+		}
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		end.Err = err.Error()
+		end.Exit, end.Err = NotRun, err.Error()
 	}
 	return end
 }

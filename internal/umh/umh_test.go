@@ -36,14 +36,14 @@ func TestRun(t *testing.T) {
 		want   End
 	}{
 		{"echo $A; pwd; umask; echo err >&2; exit 7", End{Exit: 7, Output: "1\n/\n0022\nerr"}},
-		{"kill -9 $$", End{}},
+		{"kill -9 $$", End{Exit: 137}},
 		{"exit 0", End{}},
 	} {
 		if got, err := runner(t).Run(sh(x.script)); err != nil || got != x.want {
 			t.Errorf("%q: %+v, %v, want %+v", x.script, got, err, x.want)
 		}
 	}
-	if got, err := runner(t).Run(&Call{Args: []string{"/no/such"}}); err == nil || got.Exit != 0 {
+	if got, err := runner(t).Run(&Call{Args: []string{"/no/such"}}); err == nil || got.Exit != NotRun {
 		t.Errorf("a program that is not there: %+v, %v", got, err)
 	}
 }

@@ -80,6 +80,26 @@ func (m *manager) handlersAreFree() {
 	}
 }
 
+// manyHandlers checks that systemd turns no handler away when all resources call theirs at once.
+func (m *manager) manyHandlers() {
+	m.t.Helper()
+	got := strings.Fields(m.ctl("show", "-p", "MaxConnections,TriggerLimitBurst", "urbd-handlers.socket"))
+	if want := []string{"MaxConnections=65536", "TriggerLimitBurst=0"}; !slices.Equal(got, want) {
+		m.t.Errorf("systemd has %q for the socket of handlers, want %q", got, want)
+	}
+}
+
+// slowToStop is a service that holds up a shutdown, as Pacemaker does, until the test lets it go.
+const slowToStop = `[Unit]
+After=urbd.service urbd@r0.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/mkfifo /run/let-go
+ExecStop=/bin/cat /run/let-go
+TimeoutStopSec=infinity
+`
+
 // The programs under a real systemd: a daemon that is killed below a mounted file
 // system is replaced by one that takes its device over. Whatever was mounted when a
 // daemon started, on its devices or others, is free as soon as it is unmounted.
@@ -96,6 +116,7 @@ func TestUnits_DaemonIsReplaced(t *testing.T) {
 		mkfs.ext4 -q /dev/mapper/lv; mkdir -p /mnt; mount /dev/mapper/lv /mnt; echo before >/mnt/file; sync`)
 	m.run("bash", "-euc", "umount /srv; e2fsck -p "+other) // refuses a file system in use
 	m.handlersAreFree()
+	m.manyHandlers()
 	before := m.daemon("MainPID")
 	replaced := func(how string) {
 		t.Helper()
@@ -123,8 +144,12 @@ func TestUnits_DaemonIsReplaced(t *testing.T) {
 	// The machine goes down with a file system that was mounted by hand.
 	m.run("bash", "-euc", "mount /dev/ublkb10 /mnt; head -c 16M /dev/urandom >/mnt/big; sha256sum </mnt/big >/run/sum")
 	m.ctl("start", "urbd-device@ublkb10.service") // udev does
+	m.run("bash", "-euc", `echo "$0" >/run/units/slow.service`, slowToStop)
+	m.ctl("start", "slow.service")
 	begin := time.Now()
 	m.ctl("poweroff")
+	m.handlersAreFree() // a peer that fails now has to be fenced
+	m.node.Shell("echo >/run/let-go")
 	m.outer.Wait(60 * time.Second)
 	t.Logf("systemctl poweroff: %v", time.Since(begin))
 	l.Nodes()[0].Shell("mount -t ext4 -o ro " + l.Nodes()[0].Disk(0).Path + " /mnt; sha256sum </mnt/big | diff - /run/sum; umount /mnt")

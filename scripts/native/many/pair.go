@@ -33,11 +33,12 @@ const diskMB = 2
 
 func name(i int) string { return fmt.Sprintf("r%04d", i) }
 
-// newPair starts the daemons. The resources have meta data and are not up.
-func newPair(t testing.TB, count int) *pair {
+// newPair starts the daemons. The resources have meta data and are not up. common are
+// sections that all of them have.
+func newPair(t testing.TB, count int, common ...string) *pair {
 	t.Helper()
 	p := &pair{t: t, count: count}
-	p.Lab = lab.New(t, lab.Options{Nodes: []string{"alpha", "beta"}, Disks: count, DiskMB: diskMB, Config: config(count)})
+	p.Lab = lab.New(t, lab.Options{Nodes: []string{"alpha", "beta"}, Disks: count, DiskMB: diskMB, Config: config(count, common)})
 	for _, n := range p.Nodes() {
 		p.nodes = append(p.nodes, &node{Node: n, t: t})
 	}
@@ -49,10 +50,11 @@ func newPair(t testing.TB, count int) *pair {
 	return p
 }
 
-// config has each resource on a port of its own, with the defaults.
-func config(count int) string {
+// config has each resource on a port of its own.
+func config(count int, common []string) string {
 	var b strings.Builder
 	b.WriteString("global { usage-count no; }\n")
+	fmt.Fprintf(&b, "common { %s }\n", strings.Join(common, " "))
 	for i := range count {
 		fmt.Fprintf(&b, "resource %s {\n", name(i))
 		for id, host := range []string{"alpha", "beta"} {
