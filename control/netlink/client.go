@@ -3,6 +3,7 @@ package netlink
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ type Client struct {
 	server uint32 // port id
 	seq    uint32
 	asked  string  // inode of the socket that got the last request
-	daemon int32   // pid, once a frame of it was seen
+	daemon int32   // the pid that its last frame was stamped with
 	queued []Event // events that came while an answer was awaited
 	lost   bool    // and some more that did not fit the buffer
 
@@ -48,10 +49,11 @@ type Client struct {
 func Dial() (*Client, error) { return dial(genl.Port) }
 
 func dial(port uint32) (*Client, error) {
-	sock, err := openSocket(0)
+	sock, err := openRandomPort()
 	if err != nil {
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
+	_ = sock.join(proofGroup) // who lacks CAP_NET_ADMIN may still look
 	c := &Client{sock: sock, server: port}
 	if err := c.probe(); err != nil {
 		_ = sock.close()
@@ -63,12 +65,24 @@ func dial(port uint32) (*Client, error) {
 	return c, nil
 }
 
+// openRandomPort binds a port id that nobody can foresee; privilege.go says why. The ids
+// below 1<<31 are left to pids and to the daemon.
+func openRandomPort() (*socket, error) {
+	for {
+		sock, err := openSocket(rand.Uint32() | 1<<31)
+		if !errors.Is(err, unix.EADDRINUSE) {
+			return sock, err
+		}
+	}
+}
+
 // probe fails with ECONNREFUSED if nobody has the port.
 func (c *Client) probe() error {
 	return c.sock.send(c.server, frame{typ: unix.NLMSG_NOOP}.bytes())
 }
 
-// Daemon is the process id of the daemon that was heard last, 0 if it cannot be seen from here.
+// Daemon is the process id of the daemon that was heard last. It tells one daemon from the
+// next. It may be a number of the daemon's pid namespace, or 0 if that cannot be seen from here.
 func (c *Client) Daemon() int { return int(c.daemon) }
 
 // Close frees the socket and ends a Receive in another goroutine.
@@ -209,7 +223,7 @@ func (c *Client) next(timeout time.Duration) (inbound, error) {
 		case d.uid == nobody:
 			continue // it was too large for any of ours
 		case d.uid != 0:
-			return inbound{}, impostor(c.server, int(d.pid), d.uid)
+			return inbound{}, impostor(c.server, localPID(int(d.pid), c.server), d.uid)
 		}
 		frames, err := parseFrames(d.data)
 		if err != nil {

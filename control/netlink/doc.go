@@ -12,7 +12,7 @@
 // attributes are coded by vishvananda/netlink/nl, whose sockets only reach the kernel.
 //
 // Anybody may bind a port id and send to any other, so neither side trusts an
-// address. The kernel stamps each frame with the sender's uid and pid; a Client
+// address. The kernel stamps each frame with the sender's uid; a Client
 // believes uid 0 alone, a Server lets nobody change things but uid 0 with
-// CAP_NET_ADMIN.
+// CAP_NET_ADMIN. privilege.go says how the Server finds that out.
 package netlink

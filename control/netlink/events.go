@@ -57,7 +57,7 @@ func (c *Client) Watch() (stop func()) {
 		c.gone.Store(true)
 		c.Interrupt()
 	}
-	if pidfd, err := unix.PidfdOpen(int(c.daemon), unix.PIDFD_NONBLOCK); err == nil && c.daemon > 0 {
+	if pidfd, err := unix.PidfdOpen(localPID(c.Daemon(), c.server), unix.PIDFD_NONBLOCK); err == nil { // there is no process 0
 		return watchPidfd(os.NewFile(uintptr(pidfd), "pidfd"), gone)
 	}
 	return c.watchPort(gone)

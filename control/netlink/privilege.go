@@ -1,6 +1,7 @@
 package netlink
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -8,10 +9,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The kernel stamps a frame with the sender's port id, uid and pid, and not with its
+// capabilities. The pid is of little use: most kernels give the number that the sender has
+// in its own pid namespace (scm_set_cred in netlink_sendmsg), which may be anybody's in
+// ours. So rights are found by way of the port id, which names the sender's socket:
+//
+//  1. A Client joins proofGroup. The kernel allows that only with CAP_NET_ADMIN over the
+//     network namespace, and shows the groups of each socket to everybody. That works
+//     wherever the sender runs, also where the daemon cannot see its process.
+//  2. Older tools do not join. The daemon looks for the process that has the socket open and
+//     has the stamped pid, and reads the rights of that process.
+//
+// A request may wait in the daemon's socket while its sender ends and another program binds
+// the same port id. A Client therefore draws its port id at random, so that nobody can leave
+// a request under the port id of an administrator's next command.
+
+// proofGroup is a multicast group to which nothing is sent. Tools of other versions rely on
+// its number.
+const proofGroup = 31
+
 // Peer is who sent a request, by the kernel's word.
 type Peer struct {
 	UID uint32
-	PID int32 // 0 if unknown in our pid namespace
+	// PID is 0 if it is unknown. In a Peer that a Server made, it may be a number of the
+	// sender's pid namespace; in any other it has to be one of ours.
+	PID int32
+
+	port uint32 // of the sender's netlink socket, 0 if the request came another way
 }
 
 // Privileged reports whether the peer may change things and read secrets: root with
@@ -19,30 +43,47 @@ type Peer struct {
 // on the host's network does not have it.
 func (p Peer) Privileged() bool { return p.UID == 0 && p.mayAdminister() == nil }
 
-// mayAdminister says why a process of uid 0 may not, or nil.
+// errUnseen is the refusal of a sender whose process was not found.
+var errUnseen = errors.New("the sender has not shown that it has this capability, and its process has ended or lives in a pid namespace that the daemon cannot see")
+
+// mayAdminister says why a peer of uid 0 may not, or nil.
 func (p Peer) mayAdminister() error {
-	if p.PID == 0 {
-		return fmt.Errorf("the sender lives in a pid namespace that the daemon cannot see, which hides its rights: run it beside the daemon")
+	var sender *process
+	if p.port == 0 {
+		sender = openProcess(int(p.PID))
+	} else if sock, ok := findSocket(p.port); ok {
+		if sock.groups&(1<<(proofGroup-1)) != 0 {
+			return nil
+		}
+		sender = findSender(int(p.PID), sock.inode)
 	}
-	// The kernel's word is about a process; that it has ended is no reason to trust it.
+	if sender == nil {
+		return errUnseen
+	}
+	defer sender.close()
+	return sender.hasNetAdmin()
+}
+
+// hasNetAdmin says why the process lacks CAP_NET_ADMIN in our user namespace, or nil.
+func (p *process) hasNetAdmin() error {
+	// The capabilities come first. A process gets all of them by entering a user namespace
+	// of its own, and cannot come back from there.
+	caps, err := p.status("CapEff")
+	if err != nil {
+		return fmt.Errorf("the rights of process %d cannot be seen: %w", p.pid, err)
+	}
+	if effective, err := strconv.ParseUint(caps, 16, 64); err != nil || effective&(1<<unix.CAP_NET_ADMIN) == 0 {
+		return fmt.Errorf("process %d is root without it", p.pid)
+	}
 	ours, err := os.Readlink("/proc/self/ns/user")
 	if err != nil {
 		return err
 	}
-	theirs, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/user", p.PID))
-	switch {
+	switch theirs, err := p.dir.Readlink("ns/user"); {
 	case err != nil:
-		return fmt.Errorf("the rights of process %d cannot be seen: %w", p.PID, err)
+		return fmt.Errorf("the rights of process %d cannot be seen: %w", p.pid, err)
 	case theirs != ours:
-		return fmt.Errorf("process %d is root of another user namespace", p.PID)
+		return fmt.Errorf("process %d is root of another user namespace", p.pid)
 	}
-	caps, err := statusField(int(p.PID), "CapEff")
-	if err != nil {
-		return err
-	}
-	effective, err := strconv.ParseUint(caps, 16, 64)
-	if err == nil && effective&(1<<unix.CAP_NET_ADMIN) == 0 {
-		err = fmt.Errorf("process %d is root without it", p.PID)
-	}
-	return err
+	return nil
 }

@@ -107,7 +107,7 @@ func (s *Server) datagram(ctx context.Context, d datagram) {
 	}
 	for _, f := range frames {
 		f.port = d.port
-		s.frame(ctx, f, Peer{d.uid, d.pid})
+		s.frame(ctx, f, Peer{UID: d.uid, PID: d.pid, port: d.port})
 	}
 }
 
