@@ -37,10 +37,11 @@ type client struct {
 	waits    bool // for a tag
 	needs    int  // tags, for what is next
 
-	held  int // tags
-	out   replies
-	ended bool
-	err   error // why, where it is not the client's wish
+	held    int // tags
+	out     replies
+	leaving bool // NBD_CMD_DISC is next in buf: the client ends when all before it is answered
+	ended   bool
+	err     error // why, where it is not the client's wish
 }
 
 // payload is a write's data, as they come.
@@ -128,6 +129,10 @@ func (c *client) parse() {
 		h, ok := parseHeader(c.buf[c.from:])
 		if !ok {
 			c.end(errors.New("nbd: what a client sent is no request"))
+			return
+		}
+		if h.cmd == cmdDisconnect { // it stays in buf, so that the next queue finds it after a handover
+			c.leaving = true
 			return
 		}
 		if !c.room(c.q.tagsFor(&h)) {
@@ -227,6 +232,9 @@ func (c *client) end(err error) {
 
 // settle closes a client that has ended, once nothing is in flight.
 func (c *client) settle() {
+	if c.leaving && c.held == 0 && c.out.raw == nil {
+		c.end(nil)
+	}
 	if !c.ended || c.flying || c.out.flying {
 		return
 	}

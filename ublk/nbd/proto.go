@@ -89,9 +89,11 @@ const (
 
 // Flags of a request.
 const (
-	flagFUA      = 1 << 0
-	flagNoHole   = 1 << 1
-	flagFastZero = 1 << 4
+	flagFUA          = 1 << 0
+	flagNoHole       = 1 << 1
+	flagDontFragment = 1 << 2
+	flagOneExtent    = 1 << 3
+	flagFastZero     = 1 << 4
 )
 
 // Chunks of a structured reply.

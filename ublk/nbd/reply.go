@@ -194,6 +194,9 @@ func (c *client) sent(res int32) {
 		r.raw = nil
 	case c.q.frozen && (res >= 0 || res == -int32(unix.ECANCELED)):
 		r.raw = c.replyBytes(r.batch)[max(res, 0):]
+	case c.leaving: // it need not wait for its replies
+		c.end(nil)
+		return
 	default:
 		err := fmt.Errorf("nbd: send: %d of %d bytes", res, r.bytes)
 		if res < 0 {
@@ -222,5 +225,5 @@ func (c *client) drop() {
 // they are submitted, and nothing follows from that.
 func (c *client) sendsAtOnce() bool {
 	r := &c.out
-	return r.flying && !c.ended && r.bytes <= atOnce && r.last-r.first == r.batch && c.q.ring.Stats().SQEs < r.ticket
+	return r.flying && !c.ended && !c.leaving && r.bytes <= atOnce && r.last-r.first == r.batch && c.q.ring.Stats().SQEs < r.ticket
 }

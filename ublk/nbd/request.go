@@ -21,15 +21,11 @@ func (q *Queue) largest() uint32 {
 
 // request begins a request whose header was received.
 func (c *client) request(h *header) {
-	if h.cmd == cmdDisconnect {
-		c.end(nil)
-		return
-	}
 	q := c.q
 	i := q.take(c)
 	t := &q.tags[i]
 	t.n, t.cookie, t.fua, t.left = h.n, h.cookie, h.flags&flagFUA != 0, 1
-	t.errno = q.check(h, c.who.ReadOnly)
+	t.errno = c.check(h)
 	if h.cmd == cmdWrite {
 		c.begin(i, h)
 		return
@@ -104,12 +100,28 @@ func (c *client) begin(i uint16, h *header) {
 	c.piece()
 }
 
+// allowedFlags are the flags that the client may set on a command.
+func (c *client) allowedFlags(cmd command) uint16 {
+	switch {
+	case cmd == cmdZeroes:
+		return flagFUA | flagNoHole | flagFastZero
+	case cmd == cmdRead && c.structured:
+		return flagFUA | flagDontFragment // a reply is always one chunk
+	case cmd == cmdBlockStatus:
+		return flagFUA | flagOneExtent // a reply is always one extent
+	}
+	return flagFUA
+}
+
 // check returns the errno of a request that can't be done.
-func (q *Queue) check(h *header, readOnly bool) int32 {
+func (c *client) check(h *header) int32 {
+	q := c.q
 	writes := h.cmd == cmdWrite || h.cmd == cmdTrim || h.cmd == cmdZeroes
 	block := uint64(q.e.Block)
 	switch {
-	case writes && (q.e.ReadOnly || readOnly):
+	case h.flags&^c.allowedFlags(h.cmd) != 0:
+		return int32(unix.EINVAL)
+	case writes && (q.e.ReadOnly || c.who.ReadOnly):
 		return int32(unix.EPERM)
 	case h.cmd == cmdFlush:
 		return 0
@@ -125,6 +137,10 @@ func (q *Queue) check(h *header, readOnly bool) int32 {
 	case (h.cmd == cmdRead || h.cmd == cmdWrite) && h.n > q.largest():
 		return int32(unix.EOVERFLOW)
 	case h.cmd == cmdTrim && q.e.MaxDiscard == 0:
+		return int32(unix.ENOTSUP)
+	case h.flags&flagFastZero != 0:
+		// The client wants to be refused unless zeroing is faster than writing. Any replica's
+		// disk may have to write the zeroes, and a peer does not say whether its disk does.
 		return int32(unix.ENOTSUP)
 	}
 	return 0
