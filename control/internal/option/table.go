@@ -100,7 +100,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 	number("max-io-depth", 4, 4294967295, "8000", UnitOne, "", res(10, "nr_requests", 32)).
 		says("Requests under way on a volume."),
 	done(symbolic("quorum", 1, 32, "off", res(11, "quorum", 32), "off", "majority", "all")).
-		says("How many nodes have to see each other for one to write, where there are three or more."),
+		says("How many nodes have to see each other for one to write. Of two nodes, a majority is both."),
 	done(enum("on-no-quorum", "suspend-io", res(12, "on_no_quorum", 32), "io-error", "suspend-io")).
 		says("What happens to I/O without quorum."),
 	done(symbolic("quorum-minimum-redundancy", 1, 32, "off", res(13, "quorum_min_redundancy", 32), "off", "majority", "all")).

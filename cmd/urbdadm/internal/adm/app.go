@@ -159,7 +159,6 @@ func (a *app) load(cmd *command) int {
 	}
 	a.conf.Warnings = append(a.conf.Warnings, a.conf.ResolveAfter(a.node, a.isLocal)...)
 	a.conf.Warnings = append(a.conf.Warnings, a.unusedSecrets()...)
-	a.conf.Warnings = append(a.conf.Warnings, a.unusedQuorum()...)
 	a.warn(cmd)
 	return 0
 }
@@ -177,21 +176,6 @@ func (a *app) unusedSecrets() (all []config.Warning) {
 			seen[k.Net[i].Pos] = true
 			all = append(all, config.Warning{Pos: k.Net[i].Pos, Text: "shared-secret has no effect without cram-hmac-alg: whoever has the peer's address is taken for the peer"})
 		}
-	}
-	return all
-}
-
-// unusedQuorum warns of resources that ask for quorum, which only three nodes and more have.
-func (a *app) unusedQuorum() (all []config.Warning) {
-	quorum := config.Find(config.SectionOptions, "quorum")
-	seen := map[config.Pos]bool{}
-	for _, t := range a.all() {
-		i := slices.IndexFunc(t.res.Options, func(s config.Setting) bool { return s.Option == quorum && s.Value != quorum.Default })
-		if i < 0 || len(t.res.Hosts) > 2 || seen[t.res.Options[i].Pos] {
-			continue
-		}
-		seen[t.res.Options[i].Pos] = true
-		all = append(all, config.Warning{Pos: t.res.Options[i].Pos, Text: "quorum has no effect with fewer than three nodes"})
 	}
 	return all
 }

@@ -148,24 +148,18 @@ func TestUnusedSecret(t *testing.T) {
 	}
 }
 
-// TestUnusedQuorum: two nodes have none, and who configures it for them is told.
-func TestUnusedQuorum(t *testing.T) {
+// Quorum counts for two nodes, too: a Primary that loses its only peer loses quorum. Nobody
+// is told otherwise.
+func TestQuorumOfTwo(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "alpha")
-	third := "on gamma { node-id 2; address 10.0.0.3:1; }"
-	for _, c := range []struct {
-		quorum, more string
-		warned       bool
-	}{{"majority", "", true}, {"off", "", false}, {"majority", third, false}} {
-		conf := filepath.Join(t.TempDir(), "conf")
-		text := `global { disable-ip-verification; } resource r0 { options { quorum ` + c.quorum + `; } device minor 5; disk /dev/x; meta-disk internal;
-			connection-mesh { hosts alpha beta` + map[bool]string{true: " gamma"}[c.more != ""] + `; }
-			on alpha { node-id 0; address 10.0.0.1:1; } on beta { node-id 1; address 10.0.0.2:1; } ` + c.more + ` }`
-		if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		argv0, _ := fakeTools(t, "")
-		if _, stderr, _ := run(argv0, "-c", conf, "sh-nop"); strings.Contains(stderr, "quorum has no effect with fewer than three nodes") != c.warned {
-			t.Errorf("quorum %s %s\n%s", c.quorum, c.more, stderr)
-		}
+	conf := filepath.Join(t.TempDir(), "conf")
+	text := `global { disable-ip-verification; } resource r0 { options { quorum majority; } device minor 5; disk /dev/x; meta-disk internal;
+		on alpha { node-id 0; address 10.0.0.1:1; } on beta { node-id 1; address 10.0.0.2:1; } }`
+	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	argv0, _ := fakeTools(t, "")
+	if _, stderr, code := run(argv0, "-c", conf, "sh-nop"); code != 0 || strings.Contains(stderr, "quorum") {
+		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 }
