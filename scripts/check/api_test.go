@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What the last release exported is still there. testdata/api.txt is that list; it is
-// written anew at a release, by URBD_API=write.
+// What the releases exported is still there. testdata/api.txt is the list of the last one,
+// which has all lines of those before it. It is written anew at a release, by URBD_API=write.
 func TestAPI(t *testing.T) {
 	top, err := root()
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 	"os/exec"
 )
 
-// Released is the commit that the last release came from.
-const Released = "de80b0e"
+// Releases are the commits that releases came from, the oldest first. This tree has to take
+// over from each of them, and hand back to it.
+var Releases = []string{"de80b0e", "32a18c2"}
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.
 func HasCommit(commit string) bool {
@@ -17,6 +18,15 @@ func HasCommit(commit string) bool {
 
 // BuildDaemon builds the daemon of a commit.
 func BuildDaemon(ctx context.Context, program, commit string) error {
+	return buildCommit(ctx, commit, program, "./cmd/urbd")
+}
+
+// BuildPrograms builds the daemon and the tools of a commit into the directory dir.
+func BuildPrograms(ctx context.Context, dir, commit string) error {
+	return buildCommit(ctx, commit, dir+"/", "./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta")
+}
+
+func buildCommit(ctx context.Context, commit, out string, packages ...string) error {
 	dir, err := os.MkdirTemp("", "urbd-other-")
 	if err != nil {
 		return err
@@ -27,6 +37,6 @@ func BuildDaemon(ctx context.Context, program, commit string) error {
 	if err != nil {
 		return fmt.Errorf("the tree of %s: %w\n%s", commit, err, text)
 	}
-	_, err = Run(ctx, "build", "-C", dir, "-trimpath", "-ldflags", "-X main.version="+commit, "-o", program, "./cmd/urbd")
+	_, err = Run(ctx, append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-X main.version=" + commit, "-o", out}, packages...)...)
 	return err
 }

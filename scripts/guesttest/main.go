@@ -19,6 +19,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -61,7 +62,7 @@ func main() {
 	flag.StringVar(&o.out, "out", "out/guest", "directory for test programs and what guests leave behind")
 	flag.IntVar(&o.cuts, "cuts", 1, "power cuts in each test of the group Power")
 	flag.StringVar(&o.other, "other", "", "`commit` whose daemon upgrades go to and come from, instead of this one with another version")
-	flag.StringVar(&o.released, "released", "", "`commit` of a release whose daemon some upgrades go to and come from, too")
+	flag.StringVar(&o.released, "released", "", "`commits` of releases, with commas between them, whose daemons some upgrades go to and come from, too")
 	flag.BoolVar(&o.verbose, "v", false, "print what tests say while they run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -88,8 +89,10 @@ func guestTests(ctx context.Context, o options) (failed int, err error) {
 	if err == nil && o.other != "" {
 		err = gotool.BuildDaemon(ctx, filepath.Join(bin, "urbd-next"), o.other)
 	}
-	if err == nil && o.released != "" {
-		err = gotool.BuildDaemon(ctx, filepath.Join(bin, "urbd-released"), o.released)
+	for commit := range strings.SplitSeq(o.released, ",") {
+		if err == nil && commit != "" {
+			err = gotool.BuildDaemon(ctx, filepath.Join(bin, "urbd-released-"+commit), commit)
+		}
 	}
 	if err != nil {
 		return 0, err

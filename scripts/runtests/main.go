@@ -138,21 +138,21 @@ const (
 	newerTests  = "^TestUpgrade_"
 )
 
-// released is the commit that the last release came from. A daemon of it is upgraded, and
-// taken back to, below a mounted file system.
-const released = gotool.Released
-
 func guest(t *tally) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		t.warn("GUEST TESTS SKIPPED, nothing ran on real ublk (URBD_SKIP_GUEST=1)")
 		return nil
 	}
 	args := []string{"run", "./scripts/guesttest", "-json", "-skip", longTests}
-	if gotool.HasCommit(released) {
-		args = append(args, "-released", released)
-	} else {
-		t.warn("NO UPGRADE FROM THE RELEASED VERSION: this checkout does not have the commit " + released)
+	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
+	for _, commit := range gotool.Releases {
+		if gotool.HasCommit(commit) {
+			released = append(released, commit)
+		} else {
+			t.warn("NO UPGRADE FROM A RELEASED VERSION: this checkout does not have the commit " + commit)
+		}
 	}
+	args = append(args, "-released", strings.Join(released, ","))
 	return t.goTest("guest", command("go", args...))
 }
 

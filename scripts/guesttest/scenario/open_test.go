@@ -89,14 +89,11 @@ func TestOpen_Reader(t *testing.T) {
 // The released daemon has devices on Primaries only, and knows no auto-promote. Both nodes go
 // back to it and come again, below a file system that promoted one of them.
 func TestUpgrade_Opened(t *testing.T) {
-	other := program("urbd-released")
-	if !exists(other) {
-		other = program("urbd-next")
-	}
+	versions := thereAndBack(t)
 	c := newPair(t, resource{modules: []string{"ext4"}})
 	c.atRest()
 	c.a.Shell("mkfs.ext4 -q " + c.a.dev(0) + "; mkdir -p /mnt; mount " + c.a.dev(0) + " /mnt")
-	for _, to := range []string{other, program("urbd")} {
+	for _, to := range versions {
 		for _, h := range c.both() {
 			h.upgradeTo(to)
 			c.inSync()
@@ -106,7 +103,10 @@ func TestUpgrade_Opened(t *testing.T) {
 	c.a.Run("umount", "/mnt")
 	c.a.adm("secondary", "r0")
 	c.atRest()
-	c.b.Shell("mkdir -p /mnt; mount " + c.b.dev(0) + " /mnt; [ $(wc -l </mnt/file) = 4 ]; umount /mnt")
+	lines := c.b.Shell("mkdir -p /mnt; mount " + c.b.dev(0) + " /mnt; cat /mnt/file; umount /mnt")
+	if got, want := strings.Count(lines, "line"), 2*len(versions); got != want {
+		t.Errorf("the peer has %d lines, want %d", got, want)
+	}
 	c.atRest()
 	c.sameData()
 }

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,7 +14,7 @@ const upgradeP99 = time.Second
 
 // The daemons of a pair are replaced by another version and back while fio writes to
 // a mounted file system: no error, no resync of what the Primary's own upgrade did,
-// short pauses, equal replicas. The first one is the released version, where there is one.
+// short pauses, equal replicas. Every other version is a release, until all were there.
 func TestUpgrade_UnderFileSystem(t *testing.T) {
 	c := newPair(t, resource{sizeMB: 96, modules: []string{"ext4"}, disk: "c-min-rate 40M;"})
 	c.a.adm("primary", "r0")
@@ -25,15 +24,16 @@ func TestUpgrade_UnderFileSystem(t *testing.T) {
 	p := c.a.probe("/mnt/probe")
 	var load *lab.Proc
 	var begun []time.Duration
-	n := times(t, "URBD_UPGRADES", 3)
+	released := releases(t)
+	n := times(t, "URBD_UPGRADES", max(3, 2*len(released)))
 	for i := range n {
 		load = c.a.keepLoaded(load, "/mnt/file", i)
 		c.underLoad()
 		begun = append(begun, monotonic())
 		received := c.b.status().volume(0).Received
 		text := ""
-		if released := program("urbd-released"); i == 0 && exists(released) {
-			text = c.a.upgradeTo(released)
+		if i%2 == 0 && i/2 < len(released) {
+			text = c.a.upgradeTo(released[i/2])
 		} else {
 			text = c.a.upgrade()
 		}
@@ -83,9 +83,28 @@ func (h *host) upgradeTo(path string) string {
 	return strings.TrimSpace(text)
 }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+// releases returns the daemons of earlier releases, if the run has built any.
+func releases(t *testing.T) []string {
+	t.Helper()
+	all, err := filepath.Glob(program("urbd-released-*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// thereAndBack returns daemons that lead to each release and back. Without a release they
+// lead to another build of this tree.
+func thereAndBack(t *testing.T) (versions []string) {
+	t.Helper()
+	others := releases(t)
+	if len(others) == 0 {
+		others = []string{program("urbd-next")}
+	}
+	for _, other := range others {
+		versions = append(versions, other, program("urbd"))
+	}
+	return versions
 }
 
 // noCrash fails the test if a daemon of h left its disk as a crash does, or the next one

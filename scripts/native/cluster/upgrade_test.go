@@ -12,17 +12,24 @@ import (
 	"github.com/urbd/urbd/scripts/native"
 )
 
-// A pair of the last release is upgraded node by node, and so goes over to DRBD 9's dialect.
+// release builds the programs of a release, and returns their folder.
+func release(t *testing.T, commit string) string {
+	t.Helper()
+	if !gotool.HasCommit(commit) {
+		t.Skip("this checkout does not have the commit of the release " + commit)
+	}
+	dir := t.TempDir()
+	if err := gotool.BuildPrograms(t.Context(), dir, commit); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// A pair of the first release is upgraded node by node, and so goes over to DRBD 9's dialect.
 // Resyncs go both ways between the versions. The released daemon is never Primary: for that it
 // needs ublk, and has it in the guests' TestUpgrade_.
 func TestScenario_upgrade(t *testing.T) {
-	if !gotool.HasCommit(gotool.Released) {
-		t.Skip("this checkout does not have the commit of the last release, " + gotool.Released)
-	}
-	released := filepath.Join(t.TempDir(), "urbd")
-	if err := gotool.BuildDaemon(t.Context(), released, gotool.Released); err != nil {
-		t.Fatal(err)
-	}
+	released := filepath.Join(release(t, gotool.Releases[0]), "urbd")
 	c, a, b := two(t, native.Options{Program: released})
 	upgrade := func(n *native.Node) {
 		n.Program = ""
@@ -58,5 +65,70 @@ func TestScenario_upgrade(t *testing.T) {
 		if log := a.Daemon().Log(); !strings.Contains(log, level) {
 			t.Errorf("no %s:\n%s", level, log)
 		}
+	}
+}
+
+// Each later release has clusters and sockets, and so can be Primary here.
+func TestReleases(t *testing.T) {
+	for _, commit := range gotool.Releases[1:] {
+		t.Run(commit, func(t *testing.T) {
+			dir := release(t, commit)
+			t.Run("cluster", func(t *testing.T) { upgradeAndBack(t, filepath.Join(dir, "urbd")) })
+			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
+		})
+	}
+}
+
+// upgradeAndBack takes a cluster with quorum from a release to this version and back, node by
+// node and under load. Each daemon goes on with the run directory of the one before it.
+func upgradeAndBack(t *testing.T, released string) {
+	c := three(t, native.Options{Program: released, More: "options { quorum majority; }"})
+	a, minor := c.Nodes[0], native.Minor(0, 0)
+	a.Run("urbdadm", "primary", r0)
+	var load native.Load
+	for i, program := range []string{"", released} {
+		for j, n := range c.Nodes {
+			load.Start(a, minor, uint64(len(c.Nodes)*i+j))
+			load.Await(t)
+			n.Program = program
+			n.Restart()
+			load.Await(t)
+			load.End(t)
+			c.InSync()
+		}
+		c.Compare(&load, a, minor)
+	}
+}
+
+// storedData has each version read the meta data that the other one left, with the bits of a
+// peer that was away. All commands come from the tools of the version that the daemon is not.
+func storedData(t *testing.T, dir string) {
+	released := filepath.Join(dir, "urbd")
+	c, a, b := two(t, native.Options{Program: released})
+	minor := native.Minor(0, 0)
+	var load native.Load
+	for i, next := range []struct{ daemon, adm string }{{"", filepath.Join(dir, "urbdadm")}, {released, "urbdadm"}} {
+		a.Run("urbdadm", "primary", r0)
+		b.Run("urbdadm", "down", r0)
+		a.Await("the leave of its peer", (*native.Status).Alone)
+		load.Start(a, minor, uint64(i))
+		load.Await(t)
+		load.End(t)
+		missed := a.Figures(0).OutOfSync
+		a.Run("urbdadm", "down", r0)
+		c.Each(func(n *native.Node) {
+			n.Program = next.daemon
+			n.Restart()
+			n.Run(next.adm, "up", r0)
+		})
+		c.InSync()
+		if got := b.Figures(0).Received; got == 0 || got > missed {
+			t.Errorf("round %d: %d KiB were missed, and %d copied", i, missed, got)
+		}
+		a.Run(next.adm, "primary", r0)
+		if status := a.Run(next.adm, "status", r0); !strings.Contains(status, "role:Primary") || !strings.Contains(status, "peer-disk:UpToDate") {
+			t.Errorf("round %d: %s says\n%s", i, next.adm, status)
+		}
+		c.Compare(&load, a, minor)
 	}
 }
