@@ -110,6 +110,10 @@ demo: ## two nodes, file systems, a cut cable, a fail-over
 test: deps ## everything that a change has to pass
 	@go run ./scripts/runtests
 
+.PHONY: quick
+quick: ## two minutes of it: vet, tests without real daemons, a few lives
+	@go run ./scripts/runtests quick
+
 .PHONY: test-unit
 test-unit: ## unit, golden and property tests, import rules
 	@go run ./scripts/runtests unit

@@ -47,6 +47,7 @@ type options struct {
 	other    string
 	released string
 	verbose  bool
+	wait     bool
 }
 
 func main() {
@@ -64,6 +65,7 @@ func main() {
 	flag.StringVar(&o.other, "other", "", "`commit` whose daemon upgrades go to and come from, instead of this one with another version")
 	flag.StringVar(&o.released, "released", "", "`commits` of releases, with commas between them, whose daemons some upgrades go to and come from, too")
 	flag.BoolVar(&o.verbose, "v", false, "print what tests say while they run")
+	flag.BoolVar(&o.wait, "wait", false, "build at once, but run one more guest at a time only for each line of standard input; its end allows all")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	failed, err := guestTests(ctx, o)

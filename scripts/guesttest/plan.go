@@ -56,7 +56,7 @@ func build(ctx context.Context, bin string) ([]program, error) {
 			continue
 		}
 		p := program{pkg: pkg, dir: dir, path: filepath.Join(bin, strings.ReplaceAll(pkg, "/", "_")+".test")}
-		if _, err := gotool.Run(ctx, "test", "-c", "-o", p.path, pkg); err != nil {
+		if _, err := gotool.Run(ctx, "test", "-c", "-vet=off", "-o", p.path, pkg); err != nil {
 			return nil, err
 		}
 		all = append(all, p)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -18,19 +19,23 @@ import (
 func runGroups(ctx context.Context, o options, groups []group) (failed int) {
 	out := newReporter(o.json, o.verbose)
 	out.holds = !o.verbose && o.cuts == 1 // who wants every word, or many cuts, wants each failure
-	todo := make(chan group)
+	todo := make(chan group, len(groups))
+	for _, g := range groups {
+		todo <- g
+	}
+	close(todo)
 	var workers sync.WaitGroup
+	freeCores := bufio.NewScanner(os.Stdin)
 	for range min(o.parallel, len(groups)) {
+		if o.wait {
+			freeCores.Scan()
+		}
 		workers.Go(func() {
 			for g := range todo {
 				runGroup(ctx, o, g, out)
 			}
 		})
 	}
-	for _, g := range groups {
-		todo <- g
-	}
-	close(todo)
 	workers.Wait()
 	repeat(ctx, o, groups, out)
 	return out.end()

@@ -10,12 +10,12 @@ import (
 )
 
 // interop runs the selection of the differential harness, a row as a test.
-func interop(t *tally) error {
+func interop(t *tally, flags ...string) error {
 	if os.Getenv("URBD_SKIP_GUEST") == "1" {
 		t.warn("INTEROP SKIPPED, nothing was compared with kernel DRBD (URBD_SKIP_GUEST=1)")
 		return nil
 	}
-	return t.count("interop", command("go", "run", "./scripts/interop", "-quick"), t.readRows)
+	return t.count("interop", command("go", append([]string{"run", "./scripts/interop", "-quick"}, flags...)...), t.readRows)
 }
 
 // readRows counts rows, one line each: "pass NAME..." or "FAIL NAME...". After "UNSTEADY

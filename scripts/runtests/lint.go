@@ -18,7 +18,7 @@ func lint(t *tally) error {
 	if err != nil {
 		return err
 	}
-	return t.check("staticcheck", command(bin, "./..."))
+	return t.check("staticcheck", lowPriority(bin, "./..."))
 }
 
 // linter returns the path of the pinned staticcheck.

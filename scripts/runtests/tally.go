@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 )
 
 // event is what cmd/test2json writes, one per line.
@@ -26,7 +27,15 @@ type tally struct {
 	passed, failed, skipped int
 	failures                []string
 	warnings                []string
-	unsteady                []string // with what they said when they failed
+	unsteady                []string      // with what they said when they failed
+	cpu                     time.Duration // of its commands, and of the processes that those waited for
+}
+
+// spent notes the CPU time of a command that has ended.
+func (t *tally) spent(c *exec.Cmd) {
+	if s := c.ProcessState; s != nil {
+		t.cpu += s.UserTime() + s.SystemTime()
+	}
 }
 
 func (t *tally) fail(name, text string) {
@@ -50,6 +59,7 @@ func (t *tally) add(o *tally) {
 	t.passed, t.failed, t.skipped = t.passed+o.passed, t.failed+o.failed, t.skipped+o.skipped
 	t.failures, t.warnings = append(t.failures, o.failures...), append(t.warnings, o.warnings...)
 	t.unsteady = append(t.unsteady, o.unsteady...)
+	t.cpu += o.cpu
 }
 
 func (t *tally) report() {
@@ -85,7 +95,8 @@ func (t *tally) count(stage string, c *exec.Cmd, read func(stage string, r io.Re
 	}
 	before := t.failed
 	read(stage, out)
-	if err := c.Wait(); err != nil && t.failed == before {
+	err = c.Wait()
+	if t.spent(c); err != nil && t.failed == before {
 		return fmt.Errorf("%s: %w, though nothing failed that was counted", stage, err)
 	}
 	return nil
