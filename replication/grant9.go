@@ -186,6 +186,15 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		return v
 	}
 	w := wish9(&m.Change)
+	if w.kind == wantPrimary && n.mustAskOpeners() {
+		prepare := *m
+		n.askOpenersForVote(m.ID, func() { // our vote waits until the shell has looked for openers
+			c.transactions().Decide(c.tryChange(&prepare).Kind)
+			c.carryOut9()
+		})
+		v.Kind = twopc.Later
+		return v
+	}
 	c.of9(n, m.Change.Volume, func(p *PeerDevice) {
 		if !p.mayGrant(w).OK() {
 			v.Kind = twopc.No

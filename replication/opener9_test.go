@@ -1,0 +1,34 @@
+package replication
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication/state"
+)
+
+// A vote on a peer's promotion waits until the shell has looked for openers. A reader, such as
+// blkid, is served meanwhile, since the shell may be waiting for him to finish.
+func TestConsentWaitsForOpeners9(t *testing.T) {
+	for _, answer := range []Openers{OpenersNone, OpenersSome} {
+		w := newNines(t)
+		w.b.c.cfg.AskOpeners = true
+		w.a.command(Command{Kind: CmdPrimary, ID: 1})
+		w.run()
+		w.b.command(Command{Kind: CmdBeginReading})
+		w.run()
+		if !w.b.c.reading {
+			t.Error("a reader was refused while the vote waited")
+		}
+		for _, said := range []Openers{OpenersNone, answer} { // the first look is older than the reader
+			if w.a.c.Primary() {
+				t.Fatal("the peer is Primary before the shell has answered")
+			}
+			w.b.command(Command{Kind: CmdOpeners, Peer: 0, Openers: said})
+			w.run()
+		}
+		want := answer == OpenersNone
+		if w.a.c.Primary() != want || (w.b.c.conns[0].role == state.Primary) != want || !w.b.c.nine.free() {
+			t.Errorf("answer %d: the peer is %v, and is taken for %v", answer, w.a.c.role, w.b.c.conns[0].role)
+		}
+	}
+}
