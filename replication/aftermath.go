@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -252,40 +251,6 @@ func (d *Device) onlyPeer() *PeerDevice {
 		}
 	}
 	return nil
-}
-
-// followQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
-func (c *Core) followQuorum() {
-	opts := c.cfg.Options.Quorum
-	if !c.cluster.is {
-		opts.Nodes = 0
-	}
-	if opts.Nodes == 0 && !c.noQuorum {
-		return
-	}
-	c.noQuorum = false
-	for _, d := range c.vols {
-		had := d.quorate
-		d.quorate = quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(), had)
-		if !d.quorate {
-			c.noQuorum = true
-			d.noteQuorumless(0)
-		}
-		if had != d.quorate {
-			c.out.Trace = append(c.out.Trace, Transition{Kind: StQuorum, Vol: int(d.vol), Conn: -1, From: bit(had), To: bit(d.quorate), Why: "quorum"})
-		}
-		if had && !d.quorate && c.role == state.Primary {
-			c.runHandler("quorum-lost", d, nil)
-		}
-	}
-	freeze := c.noQuorum && c.role == state.Primary && (opts.Suspend || c.patientUntil != 0) && !c.failIO
-	if frozen := c.susp&SuspQuorum != 0; freeze != frozen {
-		why := "quorum is back"
-		if freeze {
-			why = "quorum is lost"
-		}
-		c.request(why, func(s *resource.State) { s.Susp ^= SuspQuorum })
-	}
 }
 
 func bit(on bool) uint8 {

@@ -13,6 +13,7 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 		d.newUUID, d.place.next = true, 0
 	}
 	if m.wasConn.State == state.Connected && m.conn.State < state.Connected {
+		p.keepPledge()
 		p.lostMember(m)
 	}
 	if m.was.Disk != m.is.Disk && (m.is.Disk == state.DUnknown || m.is.Disk <= state.Failed) {
@@ -43,8 +44,7 @@ func (m *pdMove) leftOut() bool {
 	return m.was.Disk != m.is.Disk && (m.was.Disk == state.UpToDate || m.is.Disk == state.Consistent) || fed(&m.was) && !fed(&m.is)
 }
 
-// lostMember notes a connection that has ended. Only a node that left as agreed is sure to know that
-// its data are old; any other may bring those back to life that did.
+// lostMember notes a connection that has ended.
 func (p *PeerDevice) lostMember(m *pdMove) {
 	c, n := p.dev.c, p.conn
 	if m.was.Repl < state.Established {
@@ -55,13 +55,7 @@ func (p *PeerDevice) lostMember(m *pdMove) {
 		c.cluster.bereft = true
 	}
 	n.awaitReturn()
-	p.excused = n.agreedDown && m.was.Disk >= state.Inconsistent &&
-		(m.was.Disk <= state.Outdated || c.role == state.Primary && m.wasConn.Role != state.Primary)
-	for _, q := range p.dev.pds() {
-		if q != nil && !p.excused && !p.client() && q.conn.net.Fencing == FPDontCare {
-			q.excused = false
-		}
-	}
+	p.excused = p.leftOutdated(m)
 }
 
 // awaitReturn keeps our disks Consistent, and so cluster managers from a fail-over, while a Primary
@@ -81,6 +75,9 @@ func (n *Connection) awaitReturn() {
 func (d *Device) afterInCluster(was, is state.Disk) {
 	if was == state.UpToDate && is != was && d.c.role == state.Primary {
 		d.newUUID = true
+	}
+	if was == state.UpToDate && is <= state.Failed {
+		d.witnessLeavingDisk()
 	}
 	if is == state.UpToDate && was != is {
 		d.strayed = false

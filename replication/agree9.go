@@ -31,10 +31,14 @@ func (a *agreement) ask9() {
 			ch.Volume = a.p.dev.vol
 		}
 		vote := twopc.Yes
-		if a.w.kind == wantSecondary {
+		pledges := a.w.outdatesSelf && c.cluster.is
+		if a.w.kind == wantSecondary || pledges {
 			vote = twopc.Later
 		}
 		c.begin9(a, nil, ch, vote)
+		if pledges {
+			n.pledgeOutdated(c.nine.two.Tally().ID)
+		}
 	})
 }
 

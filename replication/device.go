@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -127,6 +128,8 @@ type metaQueue struct {
 	inUse          [bitmapPagesInFlight]int32
 	gen, stableGen uint64 // current UUID of the superblock that is being written, and of the one on disk
 	staged         int    // pages that are encoded and wait for a flush
+
+	excused, stableExcused nodes.Set // The nodes that the same two superblocks excuse from the vote.
 }
 
 // metaJob is one thing to bring to the disk. Jobs of a volume are done one

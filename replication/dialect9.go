@@ -41,6 +41,8 @@ type link9 struct {
 	lost   uint8     // one that it has lost, and
 	lostAt uint64    // how far it got in its writes, 0: none
 
+	pledge      pledge // The last yes that we gave the peer.
+	peerPledged bool   // The peer has agreed to leave with Outdated disks.
 }
 
 // words9 is what the two nodes said of a volume.

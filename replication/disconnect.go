@@ -35,8 +35,12 @@ func (c *Core) disconnect(cmd *Command) {
 		return
 	}
 	w := wish{kind: wantDisconnect, outdatesPeer: rv == state.SSPrimaryNOP}
-	if c.cfg.Options.Quorum.Nodes != 0 && c.cluster.is && c.role != n.role { // else it might go on, and would count
+	switch { // Only a node that is outdated by the disconnect drops out of the count of voters.
+	case !c.countsVotes():
+	case c.role != n.role:
 		w.outdatesSelf, w.outdatesPeer = n.role == state.Primary, c.role == state.Primary
+	case c.role == state.Secondary && n.ours():
+		w.outdatesSelf, w.outdatesPeer = n.disksAreOld()
 	}
 	if n.nine() && n.net.Fencing != FPDontCare && n.role == state.Primary && c.role != state.Primary {
 		w.outdatesSelf = true // a no does not say why
@@ -50,6 +54,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w wish) {
 		case rv.OK() || !n.usable():
 			n.leaving = append(n.leaving, cmd.ID)
 			n.agreedDown = n.agreedDown || rv.OK()
+			n.link.peerPledged = n.link.peerPledged || rv.OK() && w.outdatesPeer
 			if (w.outdatesPeer || w.outdatesSelf) && rv.OK() {
 				c.request("disconnect", func(s *resource.State) {
 					n.pds(func(p *PeerDevice) {

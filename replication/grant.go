@@ -73,10 +73,10 @@ func (c *Core) peerDisconnects(n *Connection, w wish) state.RV {
 	if rv := c.states().PeerMayDisconnect(int(n.idx), w.outdatesSelf, w.outdatesPeer); !rv.OK() {
 		return rv
 	}
-	n.agreedDown = true
+	n.agreedDown, n.link.peerPledged = true, w.outdatesSelf
 	c.request("peer disconnects", func(s *resource.State) {
 		n.pds(func(p *PeerDevice) {
-			if w.outdatesSelf && p.disk >= state.Inconsistent {
+			if w.outdatesSelf && (p.disk > state.Inconsistent || p.disk == state.Inconsistent && !c.cluster.is) {
 				p.of(s).Disk = state.Outdated
 			}
 			if w.outdatesPeer && p.dev.disk > state.Outdated {

@@ -103,6 +103,9 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 			o.ping() // the initiator may be waiting for it
 		}
 	}
+	if m.Kind == twopc.Abort && m.Initiator == int(n.peer) {
+		n.releasePledge(m.ID)
+	}
 	t := c.transactions()
 	t.Try = c.tryChange
 	t.Receive(c.now, int(n.peer), m)
@@ -202,6 +205,10 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 			p.lastConn = uint8(state.Established) // what it says from here on is of this resync
 		}
 	})
+	if v.Kind == twopc.Yes && w.outdatesPeer && c.cluster.is {
+		v.Kind = twopc.Later
+		n.pledgeOutdated(m.ID)
+	}
 	return v
 }
 
@@ -331,6 +338,8 @@ func (c *Core) ended9(o *twopc.Out) {
 	c.nine.mine, c.nine.meets = nil, nil
 	if o.Kind == twopc.Commit {
 		c.nine.tries = 0
+	} else if a != nil {
+		a.n.releasePledge(o.ID)
 	}
 	switch {
 	case meets != nil && !meets.usable(), a != nil && a.n.wish != a:

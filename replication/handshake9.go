@@ -50,7 +50,7 @@ func (c *Core) weigh(n *Connection) {
 	}
 	all, why := true, ""
 	n.pds(func(p *PeerDevice) { all = all && p.words().offer != 0 })
-	if !all {
+	if !all || n.anyPeerDevice((*PeerDevice).excuseIsStored) {
 		return
 	}
 	n.pds(func(p *PeerDevice) {
@@ -65,6 +65,8 @@ func (c *Core) weigh(n *Connection) {
 	vote := twopc.Yes
 	if n.link.refused = why; why != "" {
 		vote = twopc.No
+	} else if id := c.nine.two.Tally().ID; id.Initiator == int(n.peer) {
+		n.link.pledge = pledge{id: id, connects: true}
 	}
 	c.transactions().Decide(vote)
 	c.carryOut9()

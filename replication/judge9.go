@@ -116,8 +116,12 @@ func (d *Device) verdict() (state.Disk, string) {
 	return d.verdictAtRest()
 }
 
-// superseded tells whether a peer has a newer generation, and not just got it before us.
+// superseded tells whether a peer has a newer generation, and not just got it before us, or is the
+// witness of a newer one.
 func (d *Device) superseded() bool {
+	if d.witnessedNewer(d.ids.Current()) {
+		return true
+	}
 	for p := range d.members() {
 		theirs := p.theirs()
 		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
@@ -251,10 +255,13 @@ func (p *PeerDevice) view() state.Disk {
 	return state.Outdated
 }
 
-// behindOthers tells whether we, or another peer, have a newer generation than this one.
+// behindOthers tells whether we, or another peer, have or know a newer generation than this one.
 func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	if theirs.Is(standing.Follows) {
 		return false
+	}
+	if p.dev.witnessedNewer(theirs.Gen) {
+		return true
 	}
 	for q := range p.dev.members() {
 		if w := q.words(); w.said != nil && w.claim >= state.Inconsistent && w.said.Stems(theirs.Gen) && q.words().ruled == uuid9.Same {

@@ -143,7 +143,7 @@ func (d *Device) answerTimer() {
 	for p := range d.members() {
 		if due := p.answerDue(); due > d.c.now {
 			d.c.wake(due)
-		} else if p.silent() || turns && p.lags() {
+		} else if p.silent() || turns && p.lags() || d.place.turn == turnShows && p.isNoWitnessYet() {
 			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
 		}
 	}
@@ -176,13 +176,36 @@ func (d *Device) moveTurn() {
 			return
 		}
 		d.beginGeneration()
-	case pl.turn == turnTells && !d.anyMember((*PeerDevice).lags) && (d.firm() || d.disk < state.Inconsistent):
-		if d.disk != state.UpToDate && !d.peerServes() { // nobody is known to have it, and nothing was written in it
-			d.unseen, d.newUUID = d.ids.Exposed, true
-			d.ids.Expose(d.seen)
-		}
+	case pl.turn == turnTells && d.generationIsStable():
+		d.showGeneration()
+	case pl.turn == turnShows && !d.anyMember((*PeerDevice).isNoWitnessYet):
+		d.newUUID = d.newUUID || !d.goesOn() // The witnesses that are left are no quorum.
 		d.endTurn()
 	}
+}
+
+// generationIsStable reports whether the generation that applications see is stable on our disk and on
+// all disks that follow us.
+func (d *Device) generationIsStable() bool {
+	return !d.anyMember((*PeerDevice).lags) && (d.firm() || d.disk < state.Inconsistent)
+}
+
+// showGeneration goes on with a new generation that is stable. If our quorum needs witnesses, writes
+// wait for one more round trip, in which all peers hear that the generation is settled.
+func (d *Device) showGeneration() {
+	switch {
+	case d.disk != state.UpToDate && !d.peerServes(): // nobody is known to have it, and nothing was written in it
+		d.unseen, d.newUUID = d.ids.Exposed, true
+		d.ids.Expose(d.seen)
+	case !d.goesOn():
+		d.newUUID = true // No quorum knows of this generation, so no write may be answered in it.
+	case d.needsWitnesses():
+		d.witnessSettled(d.ids.Exposed, d.c.cfg.NodeID)
+		d.place.turn, d.seen = turnShows, 0
+		d.askMembers()
+		return
+	}
+	d.endTurn()
 }
 
 // holdsUp tells whether a generation can't begin yet for the peer's sake. Of two Primaries the one with
@@ -193,12 +216,16 @@ func (p *PeerDevice) holdsUp() bool {
 }
 
 // anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that
-// is away: its applications may wait for the data as they are now.
+// is away: its applications may wait for the data as they are now. Data that an administrator has
+// preferred to newer ones need a generation of their own too, or the witnesses would outdate them.
 func (d *Device) anyLacks() bool {
 	for _, p := range d.pds() {
-		if p != nil && (!p.established() || !p.client() && p.disk != state.UpToDate) {
+		if p != nil && (!p.established() || !p.client() && p.disk != state.UpToDate || p.words().heard.Superseded != 0) {
 			return true
 		}
+	}
+	if d.place.witness.isSuperseded(d.ids.Exposed) {
+		return true
 	}
 	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.ids.Current())
 }

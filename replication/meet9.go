@@ -170,6 +170,7 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 	if !n.usable() {
 		return nil
 	}
+	p.witnessPeer()
 	if meets {
 		p.met9(word)
 	} else if claim == state.Negotiating && before != claim {
@@ -279,6 +280,7 @@ func (p *PeerDevice) rule(role state.Role) {
 	default:
 		return
 	}
+	d.place.witness.forget(w.loser)
 	d.c.helpers(out.Helpers, d, p.conn)
 }
 
@@ -289,7 +291,7 @@ func (d *Device) endNegotiation() {
 		return
 	}
 	for p := range d.members() {
-		if !p.answered && p.words().claim >= state.Negotiating {
+		if !p.answered && p.words().claim >= state.Negotiating || p.excuseIsStored() {
 			return
 		}
 	}

@@ -82,6 +82,12 @@ func (d *Device) attached9() {
 			d.place.vouched = d.place.vouched && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
 		}
 	}
+	d.meta.stableExcused = excusedIn(&d.super)
+	for _, p := range d.pds() {
+		if p != nil {
+			p.updateFlags() // A disk that negotiates has no other flags brought up to date.
+		}
+	}
 	if !d.place.vouched || d.c.role == state.Primary {
 		d.negotiated = min(d.negotiated, state.Consistent)
 	}

@@ -76,7 +76,7 @@ func (q *metaQueue) writeSuper() {
 	d.fillSuper()
 	p := q.page(pageSuper)
 	d.super.Encode(p)
-	q.flags, q.gen = d.super.Flags, d.super.CurrentUUID
+	q.flags, q.gen, q.excused = d.super.Flags, d.super.CurrentUUID, excusedIn(&d.super)
 	q.write(d.layout.Superblock, p, true, pageSuper)
 }
 
@@ -251,7 +251,7 @@ func (q *metaQueue) step() {
 		return
 	case metaSuper:
 		if !q.bad {
-			q.stable, q.stableGen = q.flags, q.gen
+			q.stable, q.stableGen, q.stableExcused = q.flags, q.gen, q.excused
 			d.c.unsettle()
 			d.c.kick = true // what a Primary without a disk writes may have waited
 		}

@@ -48,6 +48,8 @@ type place struct {
 	marks  int    // bits are on their way to the disk: a resync writes nothing
 
 	choosesBy int64 // a second Primary is lost: how long requests wait for the servers to lose it, too
+
+	witness witness
 }
 
 // turn is how far the beginning of a generation is.
@@ -58,6 +60,7 @@ const (
 	turnWanted      // a write waits for it
 	turnAsks        // the peers are asked whether they are there
 	turnTells       // it has begun, and is not stable everywhere yet
+	turnShows       // it is stable, and the peers that do not follow are yet to become its witnesses
 )
 
 // promise is the generation that a Primary last said it is about to begin: see promise9.go.

@@ -52,6 +52,7 @@ func (c *Core) ruled(m *twopc.Message) {
 		c.cluster.ruling = 0 // they have no data to write to
 	}
 	c.cluster.reached |= m.Reachable
+	c.endExcusesInReach(m.Reachable)
 	for _, d := range c.vols {
 		d.followClient()
 		d.completeResize()

@@ -50,6 +50,7 @@ func (d *Device) settle() {
 		p.catchUp()
 	}
 	d.lead()
+	d.witnessOwnData()
 	d.judgeDisk()
 	for p := range d.members() {
 		p.followDiskless()

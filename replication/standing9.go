@@ -15,7 +15,7 @@ import (
 func (p *PeerDevice) mine() standing.Standing {
 	d, w, pl := p.dev, p.words(), &p.dev.place
 	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
-		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: pl.next}
+		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: pl.next, Superseded: p.supersededGeneration()}
 	if d.c.role != state.Primary {
 		s.Next = d.owed()
 	}
@@ -40,6 +40,7 @@ func (p *PeerDevice) mine() standing.Standing {
 		standing.Returns.If(pl.leads && d.c.handed) | standing.Flushes.If(s.TwoWrite() && p.conn.ours() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(w.failed || pl.writers != d.leaders() ||
 			w.claim == state.UpToDate && p.disk == state.Outdated || from != nil && from != p && (p != d.directLeader() || !from.repl.Syncing() || from.leads()))
+	s.Flags |= standing.Settled.If(pl.witness.isNewest(d.shownOrOwn())) | standing.Relays.If(pl.witness.relaying)
 	return s
 }
 

@@ -16,7 +16,7 @@ func (d *Device) updateFlags() {
 	}
 	f := d.super.Flags &^ (md.Consistent | md.PrimaryInd | md.WasUpToDate | md.CrashedPrimary | md.ALClean | md.ALDisabled)
 	f |= flagIf(d.crashed, md.CrashedPrimary) | flagIf(d.disk > state.Inconsistent, md.Consistent) |
-		flagIf(d.disk > state.Outdated, md.WasUpToDate) | flagIf(!d.conf.ALUpdates || d.moving, md.ALDisabled)
+		flagIf(d.disk > state.Outdated && !d.c.pledgedOutdated(), md.WasUpToDate) | flagIf(!d.conf.ALUpdates || d.moving, md.ALDisabled)
 	primary := d.c.role == state.Primary && !d.c.handed
 	if d.c.cluster.is { // there PRIMARY_IND is of Secondaries, too
 		f |= flagIf(primary, md.CrashedPrimary)
@@ -77,7 +77,7 @@ func (p *PeerDevice) updateFlags() {
 	f := rec.Flags &^ (md.PeerConnected | md.PeerOutdated | md.PeerFencing)
 	outdated := p.disk >= state.Inconsistent && p.disk <= state.Outdated
 	if p.dev.c.cluster.is {
-		outdated = p.excused
+		outdated = p.excused && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
 	}
 	f |= flagIf(p.established(), md.PeerConnected) | flagIf(outdated, md.PeerOutdated)
 	if p.dev.super.Version == md.V09 {

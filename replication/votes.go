@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
+	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -14,7 +15,49 @@ func (c *Core) failsWithoutQuorum() bool {
 	return c.noQuorum && !c.cfg.Options.Quorum.Suspend && c.susp&SuspQuorum == 0
 }
 
-func (d *Device) votes() []quorum.Vote {
+// countsVotes reports whether the resource needs quorum.
+func (c *Core) countsVotes() bool { return c.cluster.is && c.cfg.Options.Quorum.Nodes != 0 }
+
+// followQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
+func (c *Core) followQuorum() {
+	opts := c.cfg.Options.Quorum
+	if !c.countsVotes() && !c.noQuorum {
+		return
+	}
+	c.noQuorum = false
+	for _, d := range c.vols {
+		had := d.quorate
+		d.reviewExcuses()
+		d.place.witness.overtaken = d.overtaken()
+		d.quorate = !c.countsVotes() || !d.place.witness.overtaken && d.quorateAmong(^nodes.Set(0))
+		if !d.quorate {
+			c.noQuorum = true
+			d.noteQuorumless(0)
+		}
+		if had != d.quorate {
+			c.out.Trace = append(c.out.Trace, Transition{Kind: StQuorum, Vol: int(d.vol), Conn: -1, From: bit(had), To: bit(d.quorate), Why: "quorum"})
+		}
+		if had && !d.quorate && c.role == state.Primary {
+			c.runHandler("quorum-lost", d, nil)
+		}
+	}
+	freeze := c.noQuorum && c.role == state.Primary && (opts.Suspend || c.patientUntil != 0) && !c.failIO
+	if frozen := c.susp&SuspQuorum != 0; freeze != frozen {
+		why := "quorum is back"
+		if freeze {
+			why = "quorum is lost"
+		}
+		c.request(why, func(s *resource.State) { s.Susp ^= SuspQuorum })
+	}
+}
+
+// quorateAmong reports whether the volume would have quorum if only the given nodes stayed connected.
+func (d *Device) quorateAmong(staying nodes.Set) bool {
+	opts := d.c.cfg.Options.Quorum
+	return quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(staying), d.quorate)
+}
+
+func (d *Device) votes(staying nodes.Set) []quorum.Vote {
 	mine := quorum.Present
 	switch {
 	case d.disk == state.UpToDate:
@@ -29,8 +72,9 @@ func (d *Device) votes() []quorum.Vote {
 		if p == nil {
 			continue
 		}
-		all = append(all, p.vote())
-		if d.disk == state.Diskless && p.established() && p.disk == state.UpToDate && p.words().quorate && d.c.cfg.Options.Quorum.Redundancy == 0 {
+		there := p.established() && staying&p.conn.node() != 0
+		all = append(all, p.vote(there))
+		if d.disk == state.Diskless && there && p.disk == state.UpToDate && p.words().quorate && d.c.cfg.Options.Quorum.Redundancy == 0 {
 			all = append(all, quorum.Quorate)
 		}
 	}
@@ -44,8 +88,8 @@ func (d *Device) votes() []quorum.Vote {
 	return all
 }
 
-func (p *PeerDevice) vote() quorum.Vote {
-	switch there := p.established(); {
+func (p *PeerDevice) vote(there bool) quorum.Vote {
+	switch {
 	case p.client() && p.conf.NoTiebreaker, p.conn.net.NoRemoteRead:
 		return quorum.None
 	case p.client() && there:
@@ -64,12 +108,16 @@ func (p *PeerDevice) vote() quorum.Vote {
 	return quorum.Unknown
 }
 
-// noteQuorumless notes who had no part in a change that was made while we have quorum: those have none.
-// reached is 0 if that is not known.
+// noteQuorumless notes which nodes have no quorum: those that a change did not reach, if the nodes that
+// it did reach have quorum. A disconnect may cut the cluster in two. The vote of the node that leaves
+// then belongs to the other half, although its connection is still there. reached is 0 if it is unknown.
 func (d *Device) noteQuorumless(reached nodes.Set) {
+	known := d.quorate && reached != 0
+	quorumIsHere := known && d.quorateAmong(reached)
 	for _, p := range d.pds() {
 		if p != nil {
-			p.quorumless = d.quorate && reached != 0 && !reached.Has(int(p.conn.peer)) && !p.conn.usable()
+			apart := reached&p.conn.node() == 0 && !p.conn.usable()
+			p.quorumless = known && apart && (quorumIsHere || p.quorumless)
 		}
 	}
 }

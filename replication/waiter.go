@@ -12,6 +12,12 @@ func (c *Core) whenOrAt(until int64, ready func() bool, then func()) {
 	c.waiters = append(c.waiters, waiter{ready, then, until})
 }
 
+// soon is like when, but never calls then before it returns.
+func (c *Core) soon(ready func() bool, then func()) {
+	c.waiters = append(c.waiters, waiter{ready, then, 0})
+	c.kick = true
+}
+
 // waiterTimers has those looked at whose time has come.
 func (c *Core) waiterTimers() {
 	for _, w := range c.waiters {

@@ -31,7 +31,8 @@ func Decode(b []byte) (s Standing, err error) {
 	return s, nil
 }
 
-var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes"}
+var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes",
+	"settled", "relays"}
 
 // String is for traces.
 func (s Standing) String() string {
@@ -39,6 +40,9 @@ func (s Standing) String() string {
 		s.Stamp.Rank, s.Stamp.Line>>48, s.Stamp.At, s.Sure, s.Writers, s.Serial, s.Echo)
 	if s.Next != 0 {
 		text += fmt.Sprintf(" next %04X", s.Next>>48)
+	}
+	if s.Superseded != 0 {
+		text += fmt.Sprintf(" superseded %04X", s.Superseded>>48)
 	}
 	for i, name := range flagNames {
 		if s.Is(1 << i) {

@@ -56,6 +56,8 @@ const (
 	Patient        // it does without the receiver's writes while much of a resync from that is left
 	Returns        // a Primary whose engine ends as planned: its applications wait for the next one
 	Flushes        // it can ask each of its Primaries when the receiver has told of all that those wrote
+	Settled        // The generation that the sender shows or holds is stable on all disks that followed its Primary.
+	Relays         // Some peers of the sender are yet to hear that its generation is settled.
 )
 
 // If is f where on holds.
@@ -79,6 +81,10 @@ type Standing struct {
 	Serial  uint32    // grows when what the receiver said so far no longer counts
 	Echo    uint32    // the receiver's last Serial
 	Next    uint64    // the generation that one of two Primaries is about to begin; of a Secondary: that a lost one was
+
+	// Superseded is the receiver's generation if the sender knows that the cluster has gone on from it,
+	// and 0 otherwise. Older versions send zeroes here and ignore what they receive.
+	Superseded uint64
 }
 
 // Is tells whether all flags of f are set.

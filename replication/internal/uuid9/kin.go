@@ -29,6 +29,14 @@ func (s *Said) Stems(v uint64) bool {
 	return !same(s.Current, v) && (find(s, v, -1) >= 0 || contains(&s.History, v))
 }
 
+// Then returns the descent of the generation next, which was begun right after that of s.
+func (s *Said) Then(next uint64) *Said {
+	child := &Said{Current: next, Bitmaps: s.Bitmaps}
+	child.History[0] = s.Current
+	copy(child.History[1:], s.History[:])
+	return child
+}
+
 // KinTo tells what the generation of s is to that of o.
 func (s *Said) KinTo(o *Said) Kin {
 	older, newer := noData(s.Current) || o.Stems(s.Current), noData(o.Current) || s.Stems(o.Current)

@@ -1,0 +1,200 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// A node that has left in order with an Outdated disk is excused: it drops out of the count of voters,
+// so that the last node can go on alone. That is safe only while no excused disk can be UpToDate,
+// because the excused nodes may have quorum among themselves. Three rules keep it so.
+//
+//  1. A node has "not UpToDate" on stable storage before it agrees to a disconnect that outdates it.
+//  2. All excuses end as soon as an excused node could meet an UpToDate disk without our noticing.
+//  3. A node's excuse is gone from our meta data before we agree to connect with that node again.
+
+// pledge is a yes that we have given in a transaction with a peer. We can't know whether the peer has
+// made the change unless the peer itself says so, so the pledge lasts until the peer aborts the
+// transaction or the connection ends.
+type pledge struct {
+	id       twopc.ID
+	outdates bool // The connection is to end, and our disks are to be Outdated.
+	connects bool // The connection is to be made.
+}
+
+// pledgeOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the
+// peer (rule 1). The vote also waits for the peer to echo our standing. The peer then knows of any
+// disk that has gone before it could store the pledge, and does not excuse that disk.
+func (n *Connection) pledgeOutdated(id twopc.ID) {
+	c := n.c
+	n.link.pledge = pledge{id: id, outdates: true}
+	for _, d := range c.vols {
+		d.updateFlags()
+	}
+	ended := func() bool { return c.nine.two.Tally().ID != id }
+	lost := func() bool { return n.link.pledge.id != id }
+	stored := func() bool { return !slices.ContainsFunc(c.vols, func(d *Device) bool { return !d.firm() }) }
+	echoed := func() bool { return !n.anyPeerDevice(func(p *PeerDevice) bool { return p.established() && p.silent() }) }
+	vote := func() {
+		c.kick = true
+		switch {
+		case ended():
+		case lost():
+			c.transactions().Decide(twopc.Retry)
+		default:
+			c.transactions().Decide(twopc.Yes)
+		}
+	}
+	c.soon(func() bool { return ended() || lost() || stored() }, func() {
+		n.pds(func(p *PeerDevice) { p.words().serial++ })
+		c.unsettle()
+		c.when(func() bool { return ended() || lost() || echoed() }, vote)
+	})
+}
+
+// releasePledge ends a pledge when its transaction is known to have come to nothing.
+func (n *Connection) releasePledge(id twopc.ID) {
+	if n.link.pledge.id != id {
+		return
+	}
+	n.link.pledge = pledge{}
+	for _, d := range n.c.vols {
+		d.updateFlags()
+	}
+	n.c.unsettle()
+}
+
+// pledgedOutdated reports whether a peer may excuse us at any moment.
+func (c *Core) pledgedOutdated() bool {
+	return slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && n.link.pledge.outdates })
+}
+
+// keepPledge runs when the connection to the peer has ended, and assumes that the peer made the change.
+func (p *PeerDevice) keepPledge() {
+	d, given := p.dev, p.conn.link.pledge
+	if given.connects {
+		p.excused, p.quorumless = false, false // The peer may have counted our vote and our disk.
+	}
+	if given.outdates && d.disk > state.Outdated && d.c.role != state.Primary {
+		d.c.request("agreed to leave Outdated", func(s *resource.State) { d.of(s).Move(state.Outdated) })
+	}
+}
+
+// disksAreOld reports for both ends of a connection whether all their disks lack data.
+func (n *Connection) disksAreOld() (ours, peers bool) {
+	good := func(disk state.Disk) bool { return disk < state.Inconsistent || disk > state.Outdated }
+	ours = !n.anyPeerDevice(func(p *PeerDevice) bool { return good(p.dev.disk) })
+	peers = !n.anyPeerDevice(func(p *PeerDevice) bool { return good(p.disk) })
+	return ours, peers
+}
+
+func (n *Connection) anyPeerDevice(holds func(*PeerDevice) bool) (found bool) {
+	n.pds(func(p *PeerDevice) { found = found || holds(p) })
+	return found
+}
+
+// leftOutdated reports whether a peer whose connection has just ended is excused. A kernel stores no
+// pledge, and without quorum none is asked for: there we go by the states, as DRBD does.
+func (p *PeerDevice) leftOutdated(m *pdMove) bool {
+	c, n := p.dev.c, p.conn
+	switch {
+	case !n.agreedDown || m.was.Disk < state.Inconsistent:
+		return false
+	case n.ours() && c.countsVotes():
+		return n.link.peerPledged
+	}
+	return m.was.Disk <= state.Outdated || c.role == state.Primary && m.wasConn.Role != state.Primary
+}
+
+// reviewExcuses ends all excuses while a node is away that may have an UpToDate disk (rule 2). If those
+// nodes are only known to lack quorum, the excused ones count like them from now on. Under a fencing
+// policy the handler answers for each node that is lost, so the excuses stay.
+func (d *Device) reviewExcuses() {
+	away, quorumless := false, true
+	for _, p := range d.pds() {
+		if p != nil && !p.established() && !p.excused && p.mayHaveData() {
+			away, quorumless = true, quorumless && p.quorumless
+		}
+	}
+	for _, node := range d.unconfigured() {
+		if d.super.Peers[node].Flags&md.PeerOutdated == 0 {
+			away, quorumless = true, false
+		}
+	}
+	if !away {
+		return
+	}
+	ended := nodes.Set(0)
+	for _, p := range d.pds() {
+		if p != nil && p.excused && p.conn.net.Fencing == FPDontCare {
+			p.quorumless = quorumless
+			ended |= p.conn.node()
+		}
+	}
+	d.endExcuses(ended | nodes.Of(d.unconfigured()...))
+}
+
+// mayHaveData reports whether the peer has a disk that has ever met ours.
+func (p *PeerDevice) mayHaveData() bool {
+	return !p.client() && (p.conn.link.met || p.dev.super.Peers[p.conn.peer].Flags&md.PeerDeviceSeen != 0)
+}
+
+// endExcusesInReach ends the excuses of nodes that the cluster reaches by way of others (rule 2). Only
+// while we are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
+func (c *Core) endExcusesInReach(reached nodes.Set) {
+	if !c.countsVotes() || c.cluster.ruling == c.self() {
+		return
+	}
+	for _, n := range c.connections() {
+		if n != nil && n.usable() {
+			reached &^= n.node() // It is connecting to us, which is rule 3.
+		}
+	}
+	ended := false
+	for _, d := range c.vols {
+		ended = d.endExcuses(reached) || ended
+	}
+	if ended {
+		c.followQuorum()
+	}
+}
+
+// endExcuses makes the given nodes count again, and reports whether one of them was excused.
+func (d *Device) endExcuses(set nodes.Set) (ended bool) {
+	for _, p := range d.pds() {
+		if p != nil && p.excused && set&p.conn.node() != 0 {
+			p.excused, ended = false, true
+		}
+	}
+	for _, node := range d.unconfigured() {
+		if record := &d.super.Peers[node]; set.Has(node) && record.Flags&md.PeerOutdated != 0 {
+			record.Flags &^= md.PeerOutdated
+			d.meta.dirty, ended = true, true
+		}
+	}
+	if ended {
+		d.updateFlags()
+	}
+	return ended
+}
+
+// excusedIn returns the nodes that a superblock excuses.
+func excusedIn(s *md.Superblock) (set nodes.Set) {
+	for node := range s.Peers {
+		if s.Peers[node].Flags&md.PeerOutdated != 0 {
+			set |= nodes.Of(node)
+		}
+	}
+	return set
+}
+
+// excuseIsStored reports whether we would still excuse the peer after a crash (rule 3).
+func (p *PeerDevice) excuseIsStored() bool {
+	d := p.dev
+	return d.c.countsVotes() && d.attached() && d.meta.stableExcused&p.conn.node() != 0
+}

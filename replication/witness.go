@@ -1,0 +1,187 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// A Primary's quorum may rest on nodes that do not get its writes: tie-breakers, nodes whose disk is
+// detached, and targets of a resync. Such a node could give its next vote to a disk that lacks those
+// writes. So every node is a witness: it remembers the newest generation that was in use, and tells
+// each peer whose data are older. A Primary answers no write in a new generation before all of its
+// peers are witnesses of that generation. Any later quorum then contains a node that knows of it.
+//
+// A witness only reports generations that it has seen to be ancestors of the newest one. What it does
+// not recognise it leaves alone, so a witness that was away for long never outdates a good disk.
+//
+// The knowledge is in memory. A tie-breaker may lose it without harm, because a disk that has lost
+// its tie-breaker does not get quorum back from it. A node with a disk that loses it is the limit that
+// docs/cluster.md describes.
+
+// witness is what a volume remembers of the generations that were in use.
+type witness struct {
+	// newest is the newest settled generation with its ancestors, nil if none is known. A generation
+	// is settled when it is stable on all disks that follow the Primary which began it.
+	newest *uuid9.Said
+
+	// relaying is true while we wait for our peers to hear of newest on behalf of a Primary without a
+	// disk. Such a Primary may have its quorum from us, without reaching the nodes that give us ours.
+	relaying bool
+
+	// overtaken is the last result of Device.overtaken that went into the volume's quorum.
+	overtaken bool
+}
+
+// isNewest reports whether gen is the newest settled generation that the witness knows.
+func (w *witness) isNewest(gen uint64) bool {
+	return w.newest != nil && uuid.Same(w.newest.Current, gen)
+}
+
+// isSuperseded reports whether gen is an ancestor of that generation.
+func (w *witness) isSuperseded(gen uint64) bool {
+	return w.newest != nil && !uuid.Same(gen, 0) && w.newest.Stems(gen)
+}
+
+// continuesIn reports whether descent is the witness's newest generation, or goes on from it.
+func (w *witness) continuesIn(descent *uuid9.Said) bool {
+	return w.newest == nil || w.isNewest(descent.Current) || descent.Stems(w.newest.Current)
+}
+
+// forget drops a generation that an administrator or a policy has given up.
+func (w *witness) forget(gen uint64) {
+	if w.isNewest(gen) {
+		w.newest = nil
+	}
+}
+
+// givesWay reports whether the peer's generation is to be overwritten with ours, whatever their descent.
+func (p *PeerDevice) givesWay() bool {
+	w := p.words()
+	return w.ruled == uuid9.Newer && uuid.Same(w.loser, w.heard.Gen)
+}
+
+// witnessSettled notes the settled generation that the Primary with the given node-id uses.
+func (d *Device) witnessSettled(gen uint64, primary uint8) {
+	w := &d.place.witness
+	if w.isNewest(gen) || w.isSuperseded(gen) {
+		return
+	}
+	descent := d.descentOf(gen)
+	if descent == nil {
+		descent = &uuid9.Said{Current: gen}
+		if w.newest != nil && uuid9.IsChild(gen, w.newest.Current, int(primary)) {
+			descent = w.newest.Then(gen)
+		}
+	}
+	w.newest = descent
+	d.c.unsettle()
+}
+
+// descentOf returns the ancestors of gen as our disk or a peer's disk names them, or nil if no disk
+// within reach is in that generation.
+func (d *Device) descentOf(gen uint64) *uuid9.Said {
+	if d.attached() && uuid.Same(d.ids.Current(), gen) {
+		return d.descent()
+	}
+	for p := range d.members() {
+		if w := p.words(); w.said != nil && w.claim >= state.Inconsistent && uuid.Same(w.said.Current, gen) {
+			return w.said
+		}
+	}
+	return nil
+}
+
+// witnessPeer notes the settled generation that a peer's standing names. It runs before we echo that
+// standing, so the echo tells the peer that we are a witness.
+func (p *PeerDevice) witnessPeer() {
+	d, w, heard := p.dev, &p.dev.place.witness, &p.words().heard
+	if !p.established() || !heard.Is(standing.Settled) || p.givesWay() {
+		return
+	}
+	if said := p.words().said; !heard.Is(standing.Leads) {
+		if said != nil && uuid.Same(said.Current, heard.Gen) && w.continuesIn(said) {
+			w.newest = said
+		}
+		return
+	}
+	isNews := !w.isNewest(heard.Shown)
+	d.witnessSettled(heard.Shown, p.conn.peer)
+	if isNews && heard.Disk < state.Inconsistent && d.disk == state.UpToDate && d.c.countsVotes() {
+		w.relaying = true
+		d.askMembers()
+	}
+}
+
+// witnessOwnData notes the generation that our applications use as soon as it is settled, and ends a
+// relay that all peers have answered.
+func (d *Device) witnessOwnData() {
+	pl := &d.place
+	if pl.witness.relaying && !d.anyMember((*PeerDevice).silent) {
+		pl.witness.relaying = false
+	}
+	if pl.witness.overtaken != d.overtaken() {
+		d.c.followQuorum()
+	}
+	if pl.leads && !pl.closed && !pl.witness.isNewest(d.ids.Exposed) && d.goesOn() && d.generationIsStable() {
+		d.witnessSettled(d.ids.Exposed, d.c.cfg.NodeID)
+	}
+}
+
+// witnessLeavingDisk keeps the generation of a good disk in mind that is let go while nobody writes.
+func (d *Device) witnessLeavingDisk() {
+	if d.bm == nil || d.c.inUse() || d.place.writers != 0 {
+		return // the Primary says what is settled
+	}
+	if descent := d.descent(); d.place.witness.continuesIn(descent) {
+		d.place.witness.newest = descent
+	}
+}
+
+// supersededGeneration returns the generation that the peer uses or holds if we know a newer one, else 0.
+func (p *PeerDevice) supersededGeneration() uint64 {
+	heard := &p.words().heard
+	gen := heard.Gen
+	if heard.Is(standing.Leads) {
+		gen = heard.Shown
+	}
+	if p.dev.place.witness.isSuperseded(gen) {
+		return gen
+	}
+	return 0
+}
+
+// witnessedNewer reports whether we or a peer know that the cluster has gone on from gen. Where all
+// disks are there to be compared, the disks decide: an administrator may have discarded the newer data.
+func (d *Device) witnessedNewer(gen uint64) bool {
+	says := func(p *PeerDevice) bool {
+		superseded := p.words().heard.Superseded
+		return superseded != 0 && uuid.Same(superseded, gen) && !p.givesWay()
+	}
+	if !d.place.witness.isSuperseded(gen) && !d.anyMember(says) {
+		return false
+	}
+	return !d.seesAll() || !d.attached() && !d.client
+}
+
+// overtaken reports whether we are a Primary whose data a witness knows to be old. Such a Primary has
+// no quorum. Beside a second Primary the news may only have come before that Primary's own word.
+func (d *Device) overtaken() bool {
+	pl := &d.place
+	return pl.leads && d.witnessedNewer(d.ids.Exposed) && !d.oneOfTwo() && pl.choosesBy == 0
+}
+
+// needsWitnesses reports whether our quorum may rest on a node that does not have our generation on disk.
+func (d *Device) needsWitnesses() bool {
+	if !d.c.countsVotes() {
+		return false
+	}
+	return d.disk < state.Inconsistent || d.anyMember(func(p *PeerDevice) bool { return p.disk != state.UpToDate })
+}
+
+// isNoWitnessYet reports whether the peer, or one of the peers that it relays to, is yet to hear of our
+// generation.
+func (p *PeerDevice) isNoWitnessYet() bool {
+	return p.silent() || p.words().heard.Is(standing.Relays)
+}
