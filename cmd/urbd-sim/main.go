@@ -125,6 +125,7 @@ func many() int {
 	if *cover {
 		printCover(r.total)
 	}
+	printKnownFaults(r.total)
 	unmet := 0
 	if *claim {
 		for _, what := range sim.UnmetAt(uint32(*level), r.total) {
@@ -248,5 +249,14 @@ func printCover(c sim.Coverage) {
 			fmt.Printf("%s\n", kind)
 		}
 		fmt.Printf("%12d  %s\n", c[name], name)
+	}
+}
+
+// printKnownFaults prints how often the lives met each of the faults that the protocol does not prevent yet.
+func printKnownFaults(c sim.Coverage) {
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		if strings.HasPrefix(name, "known fault: ") {
+			fmt.Printf("%s (%d times)\n", name, c[name])
+		}
 	}
 }

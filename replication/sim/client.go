@@ -86,6 +86,9 @@ func (n *Node) complete(c *replication.Completion) {
 	if o.op == replication.OpFlush && o.Errno == 0 {
 		v.flushedHere(o)
 	}
+	if n.w.answering != nil {
+		n.w.answering(v, o, t.mem)
+	}
 	v.ended(o, t.mem)
 	for i := range min(o.n512, len(t.mem)) {
 		t.mem[i] = poison

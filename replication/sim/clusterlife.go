@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/state"
 )
 
 // saga is a random life of a cluster of 2 to 7 nodes.
@@ -17,11 +14,12 @@ type saga struct {
 	dice    *Rand
 	descent descent
 
-	// guarded: quorum and redundancy of a majority, so operators promote whom and when they like.
-	// Elsewhere they look first, as a cluster manager with fencing does.
+	// guarded is true under quorum majority and protocol C with one Primary. Operators then promote whom
+	// and when they like. Elsewhere they look first, as a cluster manager with fencing does.
 	guarded bool
-	rose    map[*Node]uint64 // when it was promoted, by the oracle's clock
-	ousted  map[*Node]uint64 // when another node first had a write answered since
+	rose    map[*Node]uint64   // When the node was promoted, by the oracle's clock.
+	ousted  map[*Volume]uint64 // When the first write began that a later Primary has answered.
+	voted   map[uint16]voters  // By volume: who voted for the generation of the last answered write.
 
 	preset uint64 // the generation of new disks, 0: none
 }
@@ -35,16 +33,30 @@ const (
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o.Seed)
 	s.Log, s.quiet = o.Log, o.Log == nil
+	l.Fail = s.attempt(s.live)
+	l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
+	return l
+}
+
+// attempt runs a story and returns what went wrong in it. A known fault ends the story and is counted.
+func (s *saga) attempt(story func()) (fail *Failure) {
 	defer func() {
-		l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
 		switch r := recover().(type) {
 		case nil:
+		case knownFault:
+			s.tracef("%v", r)
+			s.Cover[r.String()]++
 		case *Failure:
-			l.Fail, r.Trace = r, s.Trace()
+			fail, r.Trace = r, s.Trace()
 		default:
-			l.Fail = &Failure{What: fmt.Sprintf("panic: %v\n%s", r, debug.Stack()), Trace: s.Trace()}
+			fail = &Failure{What: fmt.Sprintf("panic: %v\n%s", r, debug.Stack()), Trace: s.Trace()}
 		}
 	}()
+	story()
+	return nil
+}
+
+func (s *saga) live() {
 	s.tracef("%d nodes, clients %b, guarded %v, protocol %d, %+v, day 0 %v, fencing %d, two %v", len(s.Nodes), s.clients, s.guarded, s.Conf.Net.Protocol, s.Conf.Res,
 		s.preset != 0, s.Conf.Net.Fencing, s.Conf.Net.TwoPrimaries)
 	if s.preset != 0 {
@@ -63,13 +75,23 @@ func LiveCluster(o Options) (l Life) {
 	if n := s.Cover["repl WFBitMapS -> Established"]; n > maxDeclined {
 		s.failf("%d offers of a resync were declined", n)
 	}
-	return l
+}
+
+// inhabit makes the saga's cluster, whose cores run with nothing configured, and begins to watch it.
+func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
+	s.Cluster = NewCluster(seed, n, conf)
+	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
+	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
+	s.moved, s.answering = s.transition, s.answer
+	for _, node := range s.Nodes {
+		node.Fence = func() int32 { return s.outdate(node) }
+	}
 }
 
 func newSaga(seed uint64) *saga {
 	dice := &Rand{seed ^ 0xc105}
 	n := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}[dice.Intn(17)]
-	s := &saga{dice: dice, guarded: dice.Chance(0.35), rose: map[*Node]uint64{}, ousted: map[*Node]uint64{}}
+	s := &saga{dice: dice, guarded: dice.Chance(0.55)}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -86,7 +108,10 @@ func newSaga(seed uint64) *saga {
 	conf.Res.Quorum.Suspend = dice.Chance(0.5)
 	switch {
 	case s.guarded:
-		conf.Res.Quorum.Nodes, conf.Res.Quorum.Redundancy = replication.QuorumMajority, replication.QuorumMajority
+		conf.Res.Quorum.Nodes = replication.QuorumMajority
+		if dice.Chance(0.4) {
+			conf.Res.Quorum.Redundancy = replication.QuorumMajority
+		}
 	case dice.Chance(0.3):
 		conf.Res.Quorum.Nodes = replication.QuorumMajority
 	case dice.Chance(0.3):
@@ -99,15 +124,10 @@ func newSaga(seed uint64) *saga {
 		conf.Net.CsumsAlg = "sha1"
 	}
 	s.equip(&conf, n)
-	s.Cluster = NewCluster(seed, n, conf)
-	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
-	for _, node := range s.Nodes {
-		node.Fence = func() int32 { return s.outdate(node) }
-	}
-	for id := n - 1; id >= 2 && dice.Chance(0.4) && (!s.guarded || id > 2); id-- {
+	s.inhabit(seed, n, conf)
+	for id := n - 1; id >= 2 && dice.Chance(0.45); id-- {
 		s.clients |= 1 << id
 	}
-	s.moved = s.transition
 	return s
 }
 
@@ -172,67 +192,8 @@ func (s *saga) applications() {
 	for _, n := range s.inUse() {
 		for range s.dice.Intn(4) {
 			if v := n.vols[s.dice.Intn(len(n.vols))]; n.open() {
-				s.watch(v, s.request(v))
+				s.request(v)
 			}
 		}
 	}
-}
-
-// watch judges the answer to a request beyond what the oracle does.
-func (s *saga) watch(v *Volume, op *operation) {
-	if op == nil {
-		return
-	}
-	n := v.n
-	op.unsure = s.ousted[n] != 0 // it may not have noticed yet
-	op.then = func(op *operation) {
-		if op.Errno != 0 || !op.isWrite() {
-			return
-		}
-		if at := s.ousted[n]; at != 0 && op.begin > at && s.Conf.Volumes == 1 {
-			s.failf("node %d had a write answered after another partition had one\n%s", n.ID, s.Dump())
-		}
-		for _, o := range s.inUse() {
-			if o != n && !s.migrating && s.ousted[o] == 0 && op.begin > s.rose[o] && !(o.rising() && !s.resuming[o] && !o.Core.Primary()) {
-				s.ousted[o] = s.oracle.clock
-			}
-		}
-		s.descent.answered(v, op)
-	}
-}
-
-// transition follows what the cores do.
-func (s *saga) transition(n *Node, t *replication.Transition) {
-	switch {
-	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !s.resuming[n]:
-		s.rose[n], s.ousted[n] = s.oracle.clock, 0
-		s.onlyPrimary(n)
-		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
-			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
-		}
-	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
-		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
-	case t.Kind == replication.StCurrentUUID:
-		s.descent.begun(n.volume(uint16(t.Vol)))
-	}
-	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
-		s.oracle.powerCut() // what was answered may be nowhere else
-	}
-}
-
-// onlyPrimary checks that a node which has been promoted has no peer that another Primary writes to.
-func (s *saga) onlyPrimary(n *Node) {
-	joined := func(a, b *Node) bool {
-		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
-	}
-	for _, o := range s.inUse() {
-		if o != n && !s.migrating && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
-			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
-		}
-	}
-}
-
-// replicates tells whether a node knows the role of another, as it does while they are connected.
-func (n *Node) replicates(o *Node) bool {
-	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role != state.RoleUnknown })
 }

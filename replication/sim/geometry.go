@@ -47,7 +47,7 @@ func (n *Node) AddVolumeAt(num uint16, data unit.Sector, v md.Version, peers uin
 	}
 	n.vols = append(n.vols, vol)
 	for i := range vol.tags {
-		vol.tags[i].mem = make([]uint64, maxBulk/512)
+		vol.tags[i].mem = make([]uint64, min(maxBulk/512, data))
 	}
 	vol.CreateMD(v)
 	return vol

@@ -373,6 +373,9 @@ func (e *endpoint) packet(which wire.Stream, m *message) {
 	}
 	n.tracef("<- n%d %s", e.peer.node.ID, (*described)(&p))
 	e.peer.hear(&p)
+	if n.w.received != nil {
+		n.w.received(n, &p)
+	}
 	n.step(&ev)
 }
 
@@ -478,6 +481,18 @@ func (l *link) dead() bool { return l.cut || l.lost != nil }
 func (l *link) HalfOpen(n *Node) {
 	for _, p := range n.peers {
 		if p.end != nil && p.end.up {
+			p.end.vanish(false)
+			p.down(replication.DownNetwork, "connection reset")
+		}
+	}
+}
+
+// loseAt cuts the link so that one node notices at once, and the other only when it gets no answer.
+func (l *link) loseAt(n *Node) {
+	l.Cut()
+	a, b := l.ends()
+	for _, p := range []*peer{a, b} {
+		if p != nil && p.own == n && p.end != nil && p.end.up {
 			p.end.vanish(false)
 			p.down(replication.DownNetwork, "connection reset")
 		}

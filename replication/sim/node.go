@@ -98,7 +98,9 @@ func (n *Node) Start(opts replication.ResOpts) {
 }
 
 func (n *Node) tracef(format string, args ...any) {
-	n.w.tracef("n%d "+format, append([]any{n.ID}, args...)...)
+	if !n.w.quiet {
+		n.w.tracef("n%d "+format, append([]any{n.ID}, args...)...)
+	}
 }
 
 // step gives an event to the core, now or when the process runs again.

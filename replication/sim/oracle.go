@@ -313,13 +313,20 @@ func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (un
 // checkRead: a read returns what the sector held at some time between its
 // beginning and its end.
 func (o *Oracle) checkRead(w *World, op *operation, s unit.Sector, got uint64) {
+	if !o.mayRead(op, s, got) {
+		w.failf("read of volume %d sector %d returned %x, which is not what was written last: %s", op.vol, s, got, printVersions(o.register(op.vol).list(s)))
+	}
+}
+
+// mayRead reports whether a read may return a value for a sector.
+func (o *Oracle) mayRead(op *operation, s unit.Sector, got uint64) bool {
 	l := o.register(op.vol).list(s)
 	for i := range l {
 		if l[i].value == got && !replaced(l, i, func(v *version) bool { return v.acked && v.end < op.begin }) {
-			return
+			return true
 		}
 	}
-	w.failf("read of volume %d sector %d returned %x, which is not what was written last: %s", op.vol, s, got, printVersions(l))
+	return false
 }
 
 // check compares a disk that should have everything with what it may hold.

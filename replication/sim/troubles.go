@@ -29,8 +29,11 @@ var troubles = []struct {
 	{"promotion", (*saga).promote},
 	{"switch-over", (*saga).switchOver},
 	{"disconnect", func(s *saga, n *Node) {
-		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.other(n).ID, Force: s.guarded || s.dice.Chance(0.3)})
+		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.other(n).ID, Force: s.dice.Chance(0.3)})
 	}},
+	{"disconnect from all", (*saga).disconnectAll},
+	{"down", (*saga).down},
+	{"link lost at one end", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).loseAt(n) }},
 	{"connect", func(s *saga, _ *Node) { s.connectAll(nil) }},
 	{"detach", (*saga).detach},
 	{"disk fails", (*saga).failDisk},
@@ -47,6 +50,48 @@ var troubles = []struct {
 
 func (s *saga) other(n *Node) *Node {
 	return s.Nodes[(int(n.ID)+1+s.dice.Intn(len(s.Nodes)-1))%len(s.Nodes)]
+}
+
+// Try runs a command to its end and returns at that moment. Cluster.Try returns at the next event, by
+// when the other nodes may have noticed what the next command is to race with.
+func (s *saga) Try(n *Node, cmd replication.Command) *Pending {
+	r := n.Command(cmd)
+	r.then = append(r.then, func(*Pending) { s.wake() })
+	s.Until(60*Second, func() bool { return r.Done })
+	return r
+}
+
+// wake has Until look at its condition before any time passes.
+func (s *saga) wake() { s.after(0, func() {}) }
+
+// disconnectAll is urbdadm disconnect: the node leaves its peers in order, one after the other.
+func (s *saga) disconnectAll(n *Node) {
+	for _, o := range s.peersOf(n) {
+		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
+	}
+}
+
+// down is urbdadm down. It stops at the first step that is refused, as the daemon does.
+func (s *saga) down(n *Node) {
+	steps := []replication.Command{{Kind: replication.CmdSecondary}}
+	for _, o := range s.peersOf(n) {
+		steps = append(steps, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
+	}
+	for _, v := range n.vols {
+		steps = append(steps, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num)})
+	}
+	life := n.life
+	for _, step := range steps {
+		if s.resuming[n] || n.life != life {
+			return
+		}
+		if r := s.Try(n, step); !r.OK() && r.Code != state.SSAlreadyStandAlone {
+			return
+		}
+	}
+	if n.life == life && !slices.Contains(s.inUse(), n) {
+		s.kill(n, false)
+	}
 }
 
 func (s *saga) slowLink(n *Node) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // World is a cluster with its clock. Everything that happens is an event in
@@ -25,6 +26,8 @@ type World struct {
 	Log   func(line string) // every trace line, if set
 
 	moved      func(*Node, *replication.Transition) // is told of each change of state, if set
+	answering  func(*Volume, *operation, []uint64)  // sees each answer and its data before the oracle, if set
+	received   func(*Node, *wire.Packet)            // is told of each packet that a node has taken, if set
 	probe      func()                               // looks at every moment, if set
 	Events     uint64                               // handled so far
 	digest     digest

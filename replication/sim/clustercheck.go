@@ -1,0 +1,92 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file checks a cluster beyond what the oracle does: a volume has one writer at a time, and a new
+// Primary has every answered write.
+
+// answer judges a request that succeeded, before the oracle sees it.
+func (s *saga) answer(v *Volume, op *operation, data []uint64) {
+	if op.Errno != 0 || op.op == replication.OpFlush {
+		return
+	}
+	ousted := s.ousted[v] != 0
+	if s.guarded && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
+		panic(faultForgottenVote)
+	}
+	if !op.isWrite() {
+		op.unsure = ousted && op.begin > s.ousted[v]
+		s.countStaleRead(op, data)
+		return
+	}
+	if ousted && op.begin > s.ousted[v] {
+		s.failf("node %d had a write answered after another partition had one\n%s", v.n.ID, s.Dump())
+	}
+	for _, o := range s.inUse() {
+		isPrimary := !o.rising() || s.resuming[o] || o.Core.Primary()
+		if theirs := o.vols[v.num]; o != v.n && isPrimary && !s.migrating && s.ousted[theirs] == 0 && op.begin > s.rose[o] && s.rose[o] <= s.rose[v.n] {
+			s.ousted[theirs] = op.begin
+		}
+	}
+	before := s.descent.truth[v.num]
+	s.descent.answered(v, op)
+	if s.descent.truth[v.num] != before {
+		s.noteVoters(v)
+	}
+}
+
+// countStaleRead counts a read of old data on a Primary that others have replaced.
+func (s *saga) countStaleRead(op *operation, data []uint64) {
+	for i := 0; op.unsure && i < op.n512; i++ {
+		if !s.oracle.mayRead(op, op.sector+unit.Sector(i), data[i]) {
+			s.Cover[faultStaleRead.String()]++
+			return
+		}
+	}
+}
+
+// transition follows what the cores do.
+func (s *saga) transition(n *Node, t *replication.Transition) {
+	switch {
+	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !s.resuming[n]:
+		s.rose[n] = s.oracle.clock
+		for _, v := range n.vols {
+			delete(s.ousted, v)
+		}
+		s.onlyPrimary(n)
+		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
+			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
+		}
+	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
+		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
+	case t.Kind == replication.StCurrentUUID:
+		s.descent.begun(n.volume(uint16(t.Vol)))
+	}
+	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
+		s.oracle.powerCut() // what was answered may be nowhere else
+	}
+}
+
+// onlyPrimary checks that a node which has been promoted has no peer that another Primary writes to.
+func (s *saga) onlyPrimary(n *Node) {
+	joined := func(a, b *Node) bool {
+		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
+	}
+	for _, o := range s.inUse() {
+		if o != n && !s.migrating && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
+			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
+		}
+	}
+}
+
+// replicates tells whether a node knows the role of another, as it does while they are connected.
+func (n *Node) replicates(o *Node) bool {
+	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role != state.RoleUnknown })
+}

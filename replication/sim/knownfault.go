@@ -1,0 +1,57 @@
+package sim
+
+import "slices"
+
+// knownFault is a way to lose or misread data that the protocol does not prevent yet; docs/cluster.md
+// lists them. Lives and the sweep take the steps that lead to these faults, recognise each by its cause,
+// and count it in their Coverage. Any other loss is a failure.
+type knownFault string
+
+const (
+	// faultForgottenVote: a node with a disk gave its vote to a Primary without getting that Primary's
+	// writes, was restarted, and has now given its vote to a Primary with older data. A life ends here.
+	faultForgottenVote knownFault = "a restarted node without the data voted for old data"
+
+	// faultStaleRead: a Primary answered a read before it noticed that it had been replaced.
+	faultStaleRead knownFault = "a replaced Primary answered a read with old data"
+
+	// faultSetBack: a disk was set back to an image of a generation in which writes were answered
+	// afterwards, and counts as UpToDate. A life ends here.
+	faultSetBack knownFault = "a disk that was set back to an older image counts as UpToDate"
+)
+
+// knownPrefix begins the names of known faults in a Coverage.
+const knownPrefix = "known fault: "
+
+func (f knownFault) String() string { return knownPrefix + string(f) }
+
+// voters are the nodes with a disk that a Primary's quorum may rest on, each with its count of restarts.
+type voters map[*Node]int
+
+// votersOf returns them. A Primary without a disk may have its quorum from its peers' peers.
+func (s *saga) votersOf(v *Volume) voters {
+	all := voters{}
+	borrows := !v.attached
+	for _, o := range s.Nodes {
+		through := func(server *Node) bool { return server.Core != nil && v.n.replicates(server) && server.replicates(o) }
+		if !s.client(o) && (o == v.n || v.n.replicates(o) || borrows && slices.ContainsFunc(s.Nodes, through)) {
+			all[o] = o.life
+		}
+	}
+	return all
+}
+
+// noteVoters notes the voters behind the first answered write of a generation.
+func (s *saga) noteVoters(v *Volume) { s.voted[v.num] = s.votersOf(v) }
+
+// voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
+// restarted since, and has no attached disk that could remind it of that write's generation.
+func (s *saga) voterForgot(v *Volume) bool {
+	for o := range s.votersOf(v) {
+		life, voted := s.voted[v.num][o]
+		if voted && life != o.life && (o.Core == nil || !s.descent.good(o.vols[v.num])) {
+			return true
+		}
+	}
+	return false
+}

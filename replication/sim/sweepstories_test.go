@@ -1,0 +1,131 @@
+package sim
+
+import (
+	"github.com/urbd/urbd/replication/state"
+)
+
+// sweepStory is something short that users do to a cluster. Any of its steps may be refused once a fault
+// has happened.
+type sweepStory struct {
+	name    string
+	primary bool         // It makes sense only if a node is Primary at the beginning.
+	before  func(*scene) // It runs without faults, and may be nil.
+	play    func(*scene)
+}
+
+func (st *sweepStory) fits(l *layout) bool { return !st.primary || !l.idle }
+
+// thenWrite plays some steps and has the user write afterwards.
+func thenWrite(steps func(*scene)) func(*scene) {
+	return func(s *scene) {
+		steps(s)
+		s.write(s.user)
+	}
+}
+
+var sweepStories = []sweepStory{
+	{name: "write", play: thenWrite(func(s *scene) { s.write(s.user) })},
+	{name: "switch over", primary: true, play: func(s *scene) {
+		s.Try(s.user, demotion)
+		s.write(s.peer)
+	}},
+	{name: "lose a peer", play: thenWrite(func(s *scene) { s.linkOf(s.user, s.peer).loseAt(s.user) })},
+	{name: "disconnect", play: func(s *scene) {
+		s.disconnectAll(s.user)
+		s.write(s.user)
+	}},
+	{name: "last peer leaves", before: func(s *scene) { s.down(s.peer) }, play: thenWrite(func(s *scene) { s.disconnectAll(s.third) })},
+	{name: "leave the last peer", primary: true, before: func(s *scene) { s.down(s.peer) }, play: thenWrite(func(s *scene) { s.disconnectAll(s.user) })},
+	{name: "down", play: thenWrite(func(s *scene) { s.down(s.peer) })},
+	{name: "down beside a cut", before: (*scene).cutOffPeer, play: thenWrite(func(s *scene) { s.down(s.third) })},
+	{name: "peer returns", before: (*scene).leaveAlone, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
+	{name: "detach", play: thenWrite(func(s *scene) { s.Try(s.peer, detaching) })},
+	{name: "attach", before: (*scene).detachAndWrite, play: thenWrite(func(s *scene) { s.attach(s.peer) })},
+	{name: "attach the stale disk", primary: true, before: (*scene).detachAndWrite, play: thenWrite((*scene).swapDisks)},
+	{name: "resize", play: thenWrite((*scene).resize)},
+	{name: "replace a node", before: (*scene).wipePeer, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
+	{name: "upgrade", play: thenWrite(func(s *scene) { s.upgrade(s.user) })},
+	{name: "upgrade a peer", primary: true, play: thenWrite(func(s *scene) { s.upgrade(s.peer) })},
+}
+
+// cutOffPeer cuts the link between the user and its peer, and both notice.
+func (s *scene) cutOffPeer() {
+	l := s.linkOf(s.user, s.peer)
+	l.Cut()
+	l.Reset()
+}
+
+// leaveAlone has all other nodes leave in order, as far as the user can do without them.
+func (s *scene) leaveAlone() {
+	s.down(s.peer)
+	s.disconnectAll(s.third)
+}
+
+// rejoin brings a node up, and waits until its disk is good.
+func (s *scene) rejoin(n *Node) {
+	if n.Core == nil {
+		s.Restart(n)
+	}
+	s.connectAll(nil)
+	s.within(Second, func() bool { return n.Core == nil || s.Joined(n) && n.vols[0].Disk() == state.UpToDate })
+}
+
+func (s *scene) attach(n *Node) {
+	if n.Core != nil {
+		n.vols[0].Attach(s.Conf.Disk)
+	}
+	s.within(20e6, func() bool { return n.vols[0].Disk() == state.UpToDate })
+}
+
+func (s *scene) detachAndWrite() {
+	wasPrimary := s.user.Core.Primary()
+	s.Do(s.peer, detaching)
+	if s.write(s.user); !wasPrimary {
+		s.Do(s.user, demotion)
+	}
+}
+
+// swapDisks detaches the good disks and attaches the stale one.
+func (s *scene) swapDisks() {
+	s.Try(s.user, demotion)
+	for _, n := range s.Nodes {
+		if n != s.peer && !s.client(n) {
+			s.Try(n, detaching)
+		}
+	}
+	s.attach(s.peer)
+}
+
+// resize grows the volume to all that the disks have.
+func (s *scene) resize() {
+	s.Conf.Disk.DiskSize = s.peer.vols[0].disk.sectors()
+	s.Try(s.peer, resizeTo(s.Conf.Disk.DiskSize))
+	s.within(20e6, s.InSync)
+}
+
+// giveSize tells each node the new size once more. A node that was lost during resize --size needs that.
+func (s *scene) giveSize() {
+	for _, n := range s.Nodes {
+		if d, _ := n.vols[0].status(); !s.client(n) && d.Size < s.Conf.Disk.DiskSize {
+			s.await("the transaction of the resize has ended", func() bool { return s.Try(n, resizeTo(s.Conf.Disk.DiskSize)).Code != state.SSInTransientState })
+		}
+	}
+}
+
+// wipePeer puts a new machine with an empty disk in the place of the peer.
+func (s *scene) wipePeer() {
+	s.kill(s.peer, false)
+	s.peer.provision(0)
+}
+
+// upgrade replaces a daemon as planned.
+func (s *scene) upgrade(n *Node) {
+	if n.Core == nil {
+		return
+	}
+	life := n.life
+	if s.handOver(n); n.life == life {
+		s.crash(n)
+	}
+	s.within(Second, func() bool { return n.Core == nil || s.Joined(n) })
+}

@@ -1,0 +1,122 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// These tests are ways in which a node that did not get a write could vote for a disk that lacks it.
+
+// writeWithFUA returns at the moment at which the write is answered.
+func (s *stage) writeWithFUA(n int) *operation {
+	op := s.vol(n).Submit(replication.OpWrite, 0, 8, true, func(*operation) { s.after(0, func() {}) })
+	s.Wait(120*Second, "an answer", func() bool { return op.Done })
+	return op
+}
+
+// The Primary loses the other disk, answers a write by the vote of the tie-breaker, and dies at once.
+func TestTieBreakerKnowsOfAnsweredWrites(t *testing.T) {
+	eachQuorum(t, func(t *testing.T, quorum setup) {
+		for _, lose := range []func(*stage){
+			func(s *stage) { s.link(nA, nB).Cut() },
+			func(s *stage) { s.link(nA, nB).CutTo(s.Nodes[nB]) },
+			func(s *stage) { s.link(nA, nB).loseAt(s.Nodes[nA]) },
+		} {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.write(nA, 0, 1)
+				lose(s)
+				s.expect(s.writeWithFUA(nA).Errno == 0, "the write failed")
+				s.Nodes[nA].Kill(true)
+				s.Run(30 * Second)
+				s.are(state.Outdated, nB)
+				s.refuses(nB, promotion)
+				s.refuses(nC, promotion)
+			}, quorum, clients(nC))
+		}
+	})
+}
+
+// The only current disk is detached, and a stale one attached in its place.
+func TestStaleDiskIsNotAccepted(t *testing.T) {
+	for _, quorum := range []setup{majority, func(*stage) {}} {
+		play(t, 3, func(s *stage) {
+			s.primary(nC)
+			s.write(nC, 0, 1)
+			s.do(nA, detaching)
+			s.write(nC, 0, 1)
+			s.secondary(nC)
+			s.do(nB, detaching)
+			s.vol(nA).Attach(s.Conf.Disk)
+			s.are(state.Outdated, nA)
+			s.refuses(nC, promotion)
+			s.refuses(nA, promotion)
+		}, quorum, clients(nC))
+	}
+}
+
+// A detached node gives the Primary its quorum, and later the disk that was away.
+func TestDetachedNodeKnowsOfAnsweredWrites(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.do(nC, detaching)
+		s.Nodes[nB].Kill(true)
+		s.write(nA, 1, 1)
+		s.Nodes[nA].Kill(true)
+		s.start(nB)
+		s.vol(nC).Attach(s.Conf.Disk)
+		s.Run(30 * Second)
+		s.are(state.Outdated, nB, nC)
+		s.refuses(nB, promotion)
+	}, majority)
+}
+
+// A client has its quorum from a server that has not noticed yet that it is cut off with the client.
+func TestClientWaitsForThePeersOfItsServer(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.write(nD, 0, 1)
+		for _, n := range []int{nB, nC} {
+			s.link(nA, n).Cut()
+			s.link(nD, n).loseAt(s.Nodes[nD])
+		}
+		s.expect(s.writeWithFUA(nD).Errno != 0, "a write was answered in the smaller partition")
+		s.do(nD, deposing)
+		s.Run(30 * Second)
+		s.primary(nB)
+		s.ends(s.submit(nB, replication.OpRead, 0), 0)
+		s.secondary(nB)
+	}, majority, clients(nD))
+}
+
+// A client is away for more generations than the meta data remember. It does not outdate the disks.
+func TestWitnessThatWasAwayForLong(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.cut(nD, nA, nB, nC)
+		s.kill(nC)
+		for range 40 {
+			s.use(nA, 0, 1)
+		}
+		s.heal(nD, nA, nB)
+		s.are(state.UpToDate, nA, nB)
+		s.use(nD, 1, 1)
+	}, majority, clients(nD))
+}
+
+// primary --force overrules the witnesses.
+func TestForceOverrulesAWitness(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB)
+		s.forNothing(func() { s.write(nA, 0, 1) })
+		s.kill(nA)
+		s.are(state.Outdated, nB)
+		s.do(nB, byForce)
+		s.write(nB, 1, 1)
+		s.Nodes[nA].provision(0)
+	}, majority, clients(nC))
+}
