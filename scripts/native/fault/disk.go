@@ -117,6 +117,9 @@ func (d *disk) zero(at, n int64) syscall.Errno {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if data, err := d.store.Seek(at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) || err == nil && data >= at+n {
+		return 0 // The range is a hole already, so a loss of power has nothing to take back.
+	}
 	if err := d.remember(at, n); err != nil {
 		return toErrno(err)
 	}

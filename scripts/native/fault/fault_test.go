@@ -2,6 +2,8 @@ package fault
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -124,5 +126,49 @@ func TestLine(t *testing.T) {
 	}
 	if took := slow.free[0].Sub(begin); took < 10*time.Millisecond {
 		t.Errorf("10 packets of 1500 bytes take %v at 12 Mbit/s, want 10ms", took)
+	}
+}
+
+// A link is one way between two ports. The way back and other ports are not touched.
+func TestSetLink(t *testing.T) {
+	port := func() (*Port, *os.File) {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { r.Close() })
+		return &Port{tap: w, from: direction{rand: rand.New(rand.NewPCG(1, 1))}}, r
+	}
+	a, atA := port()
+	b, atB := port()
+	c, atC := port()
+	a.SetLink(b, Line{Loss: 100})
+	a.carry(b, []byte("lost"))
+	a.carry(c, []byte("aside"))
+	b.carry(a, []byte("back"))
+	a.SetLink(b, Line{})
+	a.carry(b, []byte("mended"))
+	if err := errors.Join(a.Close(), b.Close(), c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for want, at := range map[string]*os.File{"back": atA, "mended": atB, "aside": atC} {
+		if got, err := io.ReadAll(at); string(got) != want || err != nil {
+			t.Errorf("%q has arrived, want %q: %v", got, want, err)
+		}
+	}
+}
+
+// Zeroes over data that were flushed are in the cache like any write, also beside a hole.
+func TestZero(t *testing.T) {
+	d := newTestDisk(t)
+	if errno := d.write(bytes.Repeat([]byte{1}, cacheBlock), 2*cacheBlock); errno != 0 || d.flush() != 0 {
+		t.Fatal(errno)
+	}
+	data := make([]byte, cacheBlock)
+	if errno := d.zero(0, 3*cacheBlock); errno != 0 || d.read(data, 2*cacheBlock) != 0 || data[0] != 0 {
+		t.Errorf("after zeroes the block holds %d: %v", data[0], errno)
+	}
+	if old := d.cached[2*cacheBlock]; old == nil || old[0] != 1 {
+		t.Error("a loss of power could not bring the data back")
 	}
 }

@@ -1,9 +1,12 @@
 package fault
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -53,8 +56,8 @@ func mountFile(path string) (fd int, err error) {
 
 // serve answers requests until the file system is unmounted.
 func serve(fd int, d *disk) {
+	b := make([]byte, fuseMaxWrite+8192)
 	for {
-		b := make([]byte, fuseMaxWrite+8192)
 		n, err := unix.Read(fd, b)
 		switch {
 		case errors.Is(err, unix.EINTR), errors.Is(err, unix.ENOENT), errors.Is(err, unix.EAGAIN):
@@ -63,10 +66,13 @@ func serve(fd int, d *disk) {
 		case err != nil:
 			panic(fmt.Sprintf("fault: read from /dev/fuse: %v", err))
 		default:
-			go answer(fd, d, b[:n])
+			go answer(fd, d, bytes.Clone(b[:n]))
 		}
 	}
 }
+
+// readBuffers spare a resync the allocation of all that it reads.
+var readBuffers = sync.Pool{New: func() any { return new([fuseMaxWrite]byte) }}
 
 // answer does one request.
 func answer(fd int, d *disk, b []byte) {
@@ -74,7 +80,9 @@ func answer(fd int, d *disk, b []byte) {
 	if op == fuseForget || op == fuseInterrupt {
 		return
 	}
-	body, errno := do(d, op, b[fuseInHeader:])
+	buffer := readBuffers.Get().(*[fuseMaxWrite]byte)
+	defer readBuffers.Put(buffer)
+	body, errno := do(d, op, b[fuseInHeader:], buffer[:])
 	head := make([]byte, fuseOutHeader, fuseOutHeader+len(body))
 	binary.NativeEndian.PutUint32(head, uint32(fuseOutHeader+len(body)))
 	binary.NativeEndian.PutUint32(head[4:], uint32(-int32(errno)))
@@ -83,8 +91,8 @@ func answer(fd int, d *disk, b []byte) {
 	_, _ = unix.Writev(fd, [][]byte{head, body})
 }
 
-// do returns the answer's body, which is empty after an error.
-func do(d *disk, op uint32, in []byte) (body []byte, errno syscall.Errno) {
+// do returns the answer's body, which is empty after an error. A read uses buffer for it.
+func do(d *disk, op uint32, in, buffer []byte) (body []byte, errno syscall.Errno) {
 	u32 := func(at int) uint32 { return binary.NativeEndian.Uint32(in[at:]) }
 	u64 := func(at int) int64 { return int64(binary.NativeEndian.Uint64(in[at:])) }
 	switch op {
@@ -98,7 +106,8 @@ func do(d *disk, op uint32, in []byte) (body []byte, errno syscall.Errno) {
 		return body, 0
 	case fuseRead:
 		at := u64(8)
-		body = make([]byte, max(0, min(int64(u32(16)), d.size()-at)))
+		size := int(max(0, min(int64(u32(16)), d.size()-at)))
+		body = slices.Grow(buffer[:0], size)[:size]
 		errno = d.read(body, at)
 	case fuseWrite:
 		data := in[fuseWriteIn:][:u32(16)]

@@ -24,7 +24,8 @@ type Port struct {
 
 	mu       sync.Mutex
 	from, to direction
-	lost     *loss // nil: none
+	lost     *loss                // nil: none
+	links    map[*Port]*direction // the ways to single other ports, see SetLink
 }
 
 // Line describes what happens to packets in one direction; the zero value is a good line.
@@ -78,6 +79,17 @@ func (p *Port) Set(from, to Line) {
 	p.from.Line, p.to.Line = from, to
 }
 
+// SetLink says how the way from this node to one other node is. Packets take it in addition
+// to the lines of both ports. The way back and the ways to other nodes do not change.
+func (p *Port) SetLink(to *Port, line Line) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.links == nil {
+		p.links = map[*Port]*direction{}
+	}
+	p.links[to] = &direction{Line: line, rand: p.from.rand}
+}
+
 // Close takes the device away.
 func (p *Port) Close() error { return p.tap.Close() }
 
@@ -107,6 +119,10 @@ func (p *Port) forward() {
 func (p *Port) carry(to *Port, b []byte) {
 	p.mu.Lock()
 	copies, delay := p.from.pass(b)
+	if link := p.links[to]; link != nil {
+		more, d := link.pass(b)
+		copies, delay = copies*more, delay+d
+	}
 	p.mu.Unlock()
 	for range copies {
 		to.mu.Lock()
