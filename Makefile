@@ -198,8 +198,8 @@ many: ## what many resources on a node cost (STEPS=10,100,1000)
 	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^TestMany$$' ./scripts/native/many
 
 .PHONY: storm
-storm: ## real pairs while everything breaks (SECONDS=600 SEED=x)
-	@URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/native/storm
+storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters)
+	@URBD_STORM_ONLY='$(ONLY)' URBD_STORM_KEEP='$(KEEP)' URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/native/storm
 
 # --- long runs in guests
 

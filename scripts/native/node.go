@@ -30,6 +30,7 @@ type Node struct {
 	events  *exec.Cmd
 	heard   objects
 	silence string // why no more events come
+	watcher func(*Status)
 }
 
 // Boot starts the daemon, and returns when it is ready.
@@ -165,6 +166,26 @@ func (n *Node) tell(c *exec.Cmd, change func()) {
 	change()
 	close(n.news)
 	n.news = make(chan struct{})
+	n.tellWatcher()
+}
+
+// Watch has see called with the status of r0, now and after each event, in the order of the
+// events. The status is empty when the daemon has ended. see must not call methods of n.
+func (n *Node) Watch(see func(*Status)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.watcher = see
+	n.tellWatcher()
+}
+
+func (n *Node) tellWatcher() {
+	switch {
+	case n.watcher == nil:
+	case n.silence != "":
+		n.watcher(objects{}.status(Resource))
+	default:
+		n.watcher(n.heard.status(Resource))
+	}
 }
 
 // Status is what the events so far say of r0.

@@ -1,9 +1,23 @@
-// Package storm breaks pairs of the real daemon under a load that checks itself.
+// Package storm breaks pairs and clusters of the real daemon under a load that checks itself.
 //
 //	make storm SECONDS=600 SEED=7
+//	make storm ONLY=clusters
 //
-// A round: the load runs; network, nodes or disks break, as the seed has it; all is mended;
-// both disks are compared with each other and with what the load was told. Chance comes
-// from the seed, the clock is real: the same seed breaks the same things, not at the same
+// In each round the load runs, and network, nodes or disks break as the seed has it. Then all is
+// mended, and the disks are compared with each other and with what the load was told. Chance comes
+// from the seed, but the clock is real: the same seed breaks the same things, not at the same
 // request.
+//
+// In a pair the storm says which node is Primary (storm, break, planned and mend_test.go). In a
+// cluster of three to five nodes a promoter on each node decides for itself:
+//
+//	cluster_test.go   the rounds, the comparison of the disks, and the verdict
+//	linstor_test.go   layouts, configuration and meta data, as LINSTOR makes them
+//	member_test.go    a node, and what its events have said
+//	strike_test.go    faults, and the commands of operators
+//	image_test.go     copies of lower disks
+//	promoter_test.go  the promoter, and the service that it starts
+//	ledger_test.go    every write, and the judge of every read
+//	known_test.go     the known faults of the protocol, which are counted and fail nothing
+//	heal_test.go      the wait for a whole cluster, and the help of an operator
 package storm

@@ -19,18 +19,39 @@ func TestMain(m *testing.M) { native.Main(m) }
 // perPair is how long a pair lives: the next one has other options.
 const perPair = time.Minute
 
-// TestStorm is a short storm that is always the same, or what make storm asks for. Each
-// pair has a seed of its own, the one after that of the pair before.
+// TestStorm is a short storm of pairs that is always the same, or what make storm asks for: then
+// pairs and clusters get half of the time each, unless URBD_STORM_ONLY names one of the two.
+// With "known" it plays the steps of the faults that clusters are known to have.
 func TestStorm(t *testing.T) {
-	seconds, seed := 20, uint64(1)
-	if text := os.Getenv("URBD_STORM"); text != "" {
-		var err error
-		if seconds, err = strconv.Atoi(text); err != nil {
-			t.Fatalf("URBD_STORM=%s: %v", text, err)
-		}
-		seed = lab.Seed()
+	text := os.Getenv("URBD_STORM")
+	if text == "" {
+		stormPairs(t, 1, 20*time.Second)
+		return
 	}
-	end := time.Now().Add(time.Duration(seconds) * time.Second)
+	seconds, err := strconv.Atoi(text)
+	if err != nil {
+		t.Fatalf("URBD_STORM=%s: %v", text, err)
+	}
+	seed, d := lab.Seed(), time.Duration(seconds)*time.Second
+	switch only := os.Getenv("URBD_STORM_ONLY"); only {
+	case "pairs":
+		stormPairs(t, seed, d)
+	case "clusters":
+		stormClusters(t, seed, d)
+	case "known":
+		showKnownFaults(t)
+	case "":
+		t.Run("pairs", func(t *testing.T) { stormPairs(t, seed, d/2) })
+		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d/2) })
+	default:
+		t.Fatalf("ONLY=%s: say pairs, clusters or known", only)
+	}
+}
+
+// stormPairs breaks one pair after the other. Each has a seed of its own, the one after that of
+// the pair before.
+func stormPairs(t *testing.T, seed uint64, d time.Duration) {
+	end := time.Now().Add(d)
 	for ok := true; ok && time.Now().Before(end); seed++ {
 		ok = t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed, min(perPair, time.Until(end))) })
 	}
@@ -107,7 +128,7 @@ func (s *storm) report() {
 	if err := os.WriteFile(filepath.Join(s.logs, "steps"), []byte(all+"\n"), 0o644); err != nil {
 		s.t.Error(err)
 	}
-	s.t.Logf("again: make storm SEED=%d\n%s\nlogs and all steps: %s\nlast steps (seconds since the start):\n%s", s.seed, s.steps[0], s.logs,
+	s.t.Logf("again: make storm ONLY=pairs SEED=%d\n%s\nlogs and all steps: %s\nlast steps (seconds since the start):\n%s", s.seed, s.steps[0], s.logs,
 		strings.Join(s.steps[max(0, len(s.steps)-lastSteps):], "\n"))
 }
 

@@ -1,0 +1,80 @@
+package storm
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// showKnownFaults plays the steps of each known fault on real daemons. The storm has to see the
+// fault and to recognise it. A story that no longer shows its fault fails: then the fault has been
+// mended, and its excuse in known_test.go has to go.
+func showKnownFaults(t *testing.T) {
+	for i, story := range []struct {
+		name, fault string
+		setup       setup
+		steps       func(*cluster)
+	}{
+		{"stale-majority", knownStaleMajority, setup{disks: 3}, (*cluster).failOverToStaleMajority},
+		{"stale-read", knownStaleRead, setup{disks: 3, redundancy: true}, (*cluster).wakeDeposedPrimary},
+		{"set-back", knownSetBack, setup{disks: 2, diskless: 1}, (*cluster).setBackSecondDisk},
+	} {
+		t.Run(story.name, func(t *testing.T) {
+			c := newCluster(t, uint64(i), story.setup, tally{})
+			for c.round < 5 && c.counted(story.fault) == 0 && c.play(func() { story.steps(c) }) {
+			}
+			if c.counted(story.fault) == 0 {
+				t.Errorf("%d rounds did not show this: %s", c.round, story.fault)
+			}
+		})
+	}
+}
+
+// serviceOn moves the service to a node.
+func (c *cluster) serviceOn(m *member) {
+	c.preferred.Store(m)
+	until(time.Minute, func() bool {
+		for _, other := range c.except(m) {
+			other.stopService()
+		}
+		return m.application.Load() != nil
+	})
+	c.awaitWrites(time.Minute)
+}
+
+func (c *cluster) failOverToStaleMajority() {
+	first, second, third := c.members[0], c.members[1], c.members[2]
+	c.serviceOn(first)
+	third.owe("attach")
+	third.adm("detach")
+	c.powerOff(1, second)
+	until(time.Minute, func() bool { return second.diskSeenBy(first, first.status()) == "" })
+	for range 10 {
+		c.awaitWrites(time.Minute)
+	}
+	c.powerOff(2, first)
+	c.powerOff(3, third)
+	second.powerOn()
+	third.powerOn()
+	c.awaitWrites(time.Minute)
+	first.powerOn()
+}
+
+func (c *cluster) wakeDeposedPrimary() {
+	first := c.members[0]
+	c.serviceOn(first)
+	reader := first.application.Load()
+	defer c.spoil([]*member{first}, c.except(first), dead, true)()
+	first.pause(func() {
+		for range 10 {
+			c.awaitWrites(time.Minute)
+		}
+	})
+	reader.read(c.ledger.lastAnswered(1)[0].block, make([]byte, blockSize))
+}
+
+func (c *cluster) setBackSecondDisk() {
+	c.serviceOn(c.members[0])
+	s := &strike{cluster: c, r: rand.New(rand.NewPCG(uint64(c.round), 0)), victim: c.members[1]}
+	s.setBack(true)
+}
