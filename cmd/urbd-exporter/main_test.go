@@ -26,7 +26,7 @@ func sample() control.Resource {
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},
 		Devices: []control.Device{{Volume: 0, Minor: 10, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},
-			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30}}},
+			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30, RefusedWrites: 2}}},
 		Connections: []control.Connection{{PeerNodeID: 1, Net: netConf, Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
 			Stats: genl.ConnectionStatistics{CertificateExpires: 1800000000, TLSWarning: "soon"},
 			PeerDevices: []control.PeerDevice{{Volume: 0, Minor: 10, Info: genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent},
@@ -76,6 +76,7 @@ func TestMetrics(t *testing.T) {
 		`urbd_request_duration_seconds_sum{minor="10",name="r0",operation="write",volume="0"} 0.004`,
 		`urbd_request_duration_seconds_count{minor="10",name="r0",operation="flush",volume="0"} 0`,
 		`urbd_tls_certificate_expiry_timestamp_seconds{conn_name="beta",name="r0",peer_node_id="1"} 1.8e+09`,
+		`urbd_device_refused_writes_total{minor="10",name="r0",volume="0"} 2`,
 		`urbd_tls_warning{conn_name="beta",name="r0",peer_node_id="1"} 1`,
 		`urbd_peer_ack_duration_seconds_count{conn_name="beta",name="r0",peer_node_id="1",volume="0"} 2`,
 	} {

@@ -83,6 +83,7 @@ var (
 	requestTimes = gauge("urbd_request_duration_seconds", "How long requests of applications took: read, write (also discards) and flush", ofDevice, "operation")
 	ackTimes     = gauge("urbd_peer_ack_duration_seconds", "How long the peer took to acknowledge a write, under protocol B and C", ofPeerDevice)
 
+	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
 )
@@ -165,6 +166,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.put(size, float64(stats.Size)*sector, about...)
 	s.put(read, float64(stats.Read)*sector, about...)
 	s.put(written, float64(stats.Write)*sector, about...)
+	s.put(refusedWrites, float64(stats.RefusedWrites), about...)
 	s.put(alWrites, float64(stats.ALWrites), about...)
 	s.put(bmWrites, float64(stats.BMWrites), about...)
 	s.put(upperPending, float64(stats.UpperPending), about...)

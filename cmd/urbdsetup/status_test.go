@@ -42,3 +42,12 @@ func TestJSONOfAnyBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusOfRefusedWrites(t *testing.T) {
+	r := sample()
+	r.Devices[0].Stats.RefusedWrites = 2
+	serve(t, r)
+	if text := ok(t, "status", "--json"); !strings.Contains(text, `"refused-writes": 2,`) {
+		t.Error(text)
+	}
+}

@@ -102,6 +102,9 @@ func jsonDevice(w io.Writer, d *control.Device) {
 	if s.Socket != "" {
 		fields(w, 6, true, "socket", s.Socket)
 	}
+	if s.RefusedWrites > 0 {
+		fields(w, 6, true, "refused-writes", s.RefusedWrites)
+	}
 	fields(w, 6, false,
 		"volume", d.Volume, "minor", d.Minor, "disk-state", d.Info.DiskState,
 		"client", d.Info.IntentionalDiskless, "open", d.Info.IsOpen, "quorum", d.Info.HasQuorum,

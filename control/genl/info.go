@@ -66,6 +66,8 @@ type DeviceStatistics struct {
 
 	// Socket is the path of a volume that is served by NBD. It is urbd's own.
 	Socket string `nla:"64,dev_socket,max=128"`
+	// RefusedWrites counts the writes that a Secondary has refused. It is urbd's own.
+	RefusedWrites uint64 `nla:"65,dev_refused_writes"`
 }
 
 // ConnectionStatistics is struct connection_statistics.

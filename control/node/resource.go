@@ -167,7 +167,7 @@ func (r *resource) startEngine() error {
 	_, _ = rand.Read(seed[:]) // never fails
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, Report: true, LocalFlush: r.n.cfg.LocalFlush,
+		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, AskOpeners: true, Report: true, LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.noteFile(), notedVolumes, int(r.n.cfg.Depth), !r.survivor)
 	if err != nil {

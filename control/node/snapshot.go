@@ -55,7 +55,7 @@ func (r *resource) snapshotOf(s *replication.Status, used map[uint32]bool, socke
 	out.Stats = genl.ResourceStatistics{WriteOrdering: r.writeOrdering()}
 	for _, v := range r.volumes {
 		d := v.snapshot(s, used[v.minor])
-		d.Stats.Socket = sockets[v.minor]
+		d.Stats.Socket, d.Stats.RefusedWrites = sockets[v.minor], r.refusedWriteCount(v.number)
 		out.Devices = append(out.Devices, d)
 	}
 	for _, c := range r.conns {
