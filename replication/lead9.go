@@ -215,12 +215,27 @@ func (p *PeerDevice) holdsUp() bool {
 	return p.silent() || p.words().pinged || p.turns() && p.conn.peer < d.c.cfg.NodeID || d.oneOfTwo() && p.lags()
 }
 
+// refused notes that a follower could not do a write or flush. Its disk is no longer UpToDate, but the
+// refusal travels on the control stream and may overtake the state that says so. The request therefore
+// waits for a new generation, and the peer counts as lacking data until it has said where it stands.
+func (p *PeerDevice) refused(r *Request) {
+	if d := p.dev; d.c.cluster.is && r.op != OpRead && p.disk == state.UpToDate && p.conn.ours() {
+		d.newUUID = true
+		p.words().serial++
+		d.c.unsettle()
+	}
+}
+
 // anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that
 // is away: its applications may wait for the data as they are now. Data that an administrator has
 // preferred to newer ones need a generation of their own too, or the witnesses would outdate them.
 func (d *Device) anyLacks() bool {
 	for _, p := range d.pds() {
-		if p != nil && (!p.established() || !p.client() && p.disk != state.UpToDate || p.words().heard.Superseded != 0) {
+		switch {
+		case p == nil:
+		case !p.established(), p.words().heard.Superseded != 0:
+			return true
+		case !p.client() && (p.disk != state.UpToDate || p.silent()):
 			return true
 		}
 	}

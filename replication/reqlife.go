@@ -47,6 +47,7 @@ func (c *Core) modSpecial(r *Request, p *PeerDevice, ev reqEvent, was rq) {
 	case postponeWrite:
 		r.local |= postponed
 	case negAcked:
+		p.refused(r)
 		p.missed(r)
 	case connectionLostWhilePending:
 		if was&netDone != 0 {

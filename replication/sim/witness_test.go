@@ -120,3 +120,21 @@ func TestForceOverrulesAWitness(t *testing.T) {
 		s.Nodes[nA].provision(0)
 	}, majority, clients(nC))
 }
+
+// A disk is detached while a write is on its way to it, and its refusal overtakes its state.
+func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		gen := s.vol(nA).gen()
+		s.cues["n1 disk v0 c-1: UpToDate -> Detaching"] = func() {
+			s.Nodes[nA].deaf = true
+			s.after(100e6, s.Nodes[nA].listen)
+		}
+		s.Nodes[nB].Command(detaching)
+		s.Wait(Second, "the disk is gone", func() bool { return s.vol(nB).Disk() == state.Diskless })
+		s.expect(s.writeWithFUA(nA).Errno == 0, "the write failed")
+		s.expect(s.Cover["sent P_NEG_ACK"] == 1, "the write was not refused")
+		s.expect(s.vol(nA).gen() != gen, "the write was answered in the generation of the detached disk")
+	})
+}
