@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"runtime/debug"
+	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // saga is a random life of a cluster of 2 to 7 nodes.
@@ -17,6 +19,7 @@ type saga struct {
 	// guarded is true under quorum majority and protocol C with one Primary. Operators then promote whom
 	// and when they like. Elsewhere they look first, as a cluster manager with fencing does.
 	guarded bool
+	eager   bool               // A guarded life may have a promoter on each node, which tries whenever it sees no Primary.
 	rose    map[*Node]uint64   // When the node was promoted, by the oracle's clock.
 	ousted  map[*Volume]uint64 // When the first write began that a later Primary has answered.
 	voted   map[uint16]voters  // By volume: who voted for the generation of the last answered write.
@@ -109,6 +112,7 @@ func newSaga(seed uint64) *saga {
 	switch {
 	case s.guarded:
 		conf.Res.Quorum.Nodes = replication.QuorumMajority
+		s.eager = dice.Chance(0.6)
 		if dice.Chance(0.4) {
 			conf.Res.Quorum.Redundancy = replication.QuorumMajority
 		}
@@ -169,11 +173,22 @@ func (s *saga) look() {
 	pause := []int64{1e5, 1e6, 20e6, 300e6, 1e9, 3e9, 15e9}[s.dice.Intn(7)]
 	for range 4 {
 		s.Run(pause / 4)
+		s.runPromoters()
 		if s.dice.Chance(0.4) {
 			s.applications()
 		}
 	}
 	s.resumeAll()
+}
+
+// runPromoters has some of the nodes that are connected to no Primary try to be promoted.
+func (s *saga) runPromoters() {
+	isPrimary := func(c replication.ConnStatus) bool { return c.Role == state.Primary }
+	for _, n := range s.Nodes {
+		if s.eager && n.Core != nil && s.dice.Chance(0.3) && !slices.ContainsFunc(n.Core.Status().Conns, isPrimary) {
+			s.promote(n)
+		}
+	}
 }
 
 func (s *saga) anyNode() *Node { return s.Nodes[s.dice.Intn(len(s.Nodes))] }

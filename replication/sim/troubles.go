@@ -42,6 +42,10 @@ var troubles = []struct {
 	{"verify", func(s *saga, n *Node) {
 		n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.other(n).ID, Stop: 256})
 	}},
+	{"outdate", func(s *saga, n *Node) { n.Command(replication.Command{Kind: replication.CmdOutdate}) }},
+	{"resync paused", (*saga).pauseResync},
+	{"I/O suspended", (*saga).suspendIO},
+	{"disk set back", (*saga).setBack},
 	{"disk replaced", (*saga).replaceDisk},
 	{"volume grown", (*saga).grow},
 	{"migration", (*saga).migrate},
@@ -116,7 +120,9 @@ func (s *saga) kill(n *Node, power bool) {
 
 func (s *saga) killEngine(n *Node) {
 	switch {
-	case n.Core == nil || n.paused > s.now:
+	case n.Core == nil:
+	case s.resuming[n]:
+		s.replaceEngine(n)
 	case n.open():
 		if s.dice.Chance(0.4) {
 			s.handOver(n)
@@ -173,8 +179,8 @@ func (s *saga) switchOver(n *Node) {
 }
 
 func (s *saga) detach(n *Node) {
-	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil && !s.resuming[n] {
-		v.Detach(false)
+	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil {
+		v.Detach(s.guarded && s.dice.Chance(0.3))
 	}
 }
 
@@ -184,8 +190,46 @@ func (s *saga) spare(n *Node) bool {
 		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || o.paused > s.now })
 }
 
+// hasTwin tells whether another node has all the data of a node, and gets what is written to it.
+func (s *saga) hasTwin(n *Node) bool {
+	twin := func(o *Node) bool {
+		return o != n && o.Core != nil && s.reachesAll(o) && s.whole(o) && !slices.ContainsFunc(o.vols, (*Volume).bad)
+	}
+	return n.Core != nil && !s.resuming[n] && slices.ContainsFunc(s.Nodes, twin)
+}
+
+// reachesAll tells whether a node is connected to all nodes that run.
+func (s *saga) reachesAll(n *Node) bool {
+	return n.paused <= s.now && !slices.ContainsFunc(s.Nodes, func(o *Node) bool {
+		return o != n && o.Core != nil && (s.linkOf(n, o).dead() || !n.replicates(o) || !o.replicates(n))
+	})
+}
+
+// forAWhile gives a command, and another one that undoes it some seconds later.
+func (s *saga) forAWhile(n *Node, do, undo replication.Command) {
+	life := n.life
+	n.Command(do)
+	s.after(s.dice.Between(1e6, 5e9), func() {
+		if n.life == life {
+			n.Command(undo)
+		}
+	})
+}
+
+func (s *saga) pauseResync(n *Node) {
+	peer := s.other(n).ID
+	s.forAWhile(n, replication.Command{Kind: replication.CmdPauseSync, Peer: peer}, replication.Command{Kind: replication.CmdResumeSync, Peer: peer})
+}
+
+// suspendIO is for lives without fencing: resume-io also ends the wait for a fence-peer handler.
+func (s *saga) suspendIO(n *Node) {
+	if s.Conf.Net.Fencing == replication.FPDontCare {
+		s.forAWhile(n, replication.Command{Kind: replication.CmdSuspendIO}, replication.Command{Kind: replication.CmdResumeIO})
+	}
+}
+
 func (s *saga) failDisk(n *Node) {
-	if d := n.vols[0].disk; s.spare(n) {
+	if d := n.vols[0].disk; s.spare(n) || s.guarded && s.hasTwin(n) {
 		d.full = true
 		s.applications()
 		s.Until(30*Second, s.Quiet)
@@ -199,10 +243,12 @@ func (s *saga) invalidate(n *Node) {
 	}
 }
 
-// remakePeer has a node do without a connection for a while. One without a disk would forget the peer's vote.
+// remakePeer has a node do without a connection for a while. Only attached meta data remember the vote of a
+// peer that is not configured, so an operator who relies on quorum does not do this on other nodes.
 func (s *saga) remakePeer(n *Node) {
 	o := s.other(n)
-	if n.Core == nil || n.paused > s.now || s.guarded || !s.delPeer(n, o) {
+	forgets := slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Inconsistent })
+	if n.Core == nil || n.paused > s.now || s.guarded && forgets || !s.delPeer(n, o) {
 		return
 	}
 	s.applications()
