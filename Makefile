@@ -187,6 +187,12 @@ else
 	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster,-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
 endif
 
+FAULTS ?= 2
+.PHONY: sweep
+sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m FAULTS=1 SEED=x)
+	@go test -count=1 -v -timeout 0 -run '^TestSweep$$' ./replication/sim -sweep.cases 0 -sweep.faults $(FAULTS) -sweep.seed $(or $(SEED),1) \
+		-sweep.time $(if $(filter file,$(origin TIME)),30m,$(TIME)) -sweep.state '$(CURDIR)/out/sweep-$(FAULTS).json'
+
 .PHONY: sim-mutants
 sim-mutants: ## planted defects to be found (MUTANT_SEEDS=2000)
 	@go run ./scripts/mutants -mutants -seeds $(MUTANT_SEEDS)

@@ -35,7 +35,16 @@ func simulate(t *tally) error {
 		c := command("nice", strings.Fields("-n 19 go run ./cmd/urbd-sim -k -from 1 "+s.flags)...)
 		errs = append(errs, t.count(s.stage, c, func(stage string, r io.Reader) { t.readLives(stage, s.digest, r) }))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, sweep(t))...)
+}
+
+// sweepCases is the share of the sweep's single faults that takes about three minutes of one core. It is
+// a number and not a time, so that a busy machine checks no less. "make sweep FAULTS=1" plays them all.
+const sweepCases = "20000"
+
+func sweep(t *tally) error {
+	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,
+		"-run", "^TestSweep$", "./replication/sim", "-sweep.cases", sweepCases))
 }
 
 // readLives counts what urbd-sim says: "seed N FAILED: ...", "never hit: ...", and in
