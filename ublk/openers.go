@@ -16,6 +16,9 @@ import (
 // Openers tells which disks are in use, for a status that is asked for all the time:
 // the descriptors of all processes are looked at only after somebody has opened or
 // closed a disk. Safe for concurrent use.
+//
+// It does not see users inside the kernel or mappings without a descriptor. The daemon does not use
+// it: it asks the kernel.
 type Openers struct {
 	mu     sync.Mutex
 	events int                // inotify of the disks' nodes; -1: there is none, look each time

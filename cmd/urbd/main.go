@@ -19,6 +19,7 @@ import (
 
 	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/internal/hold"
+	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/internal/umh"
 	"github.com/urbd/urbd/ublk"
 )
@@ -72,6 +73,12 @@ func main() {
 	case command == "claim-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeClaim(args[1], os.Stdin, os.Stdout))
+	case command == "lock-disk" && len(args) == 2:
+		leaveUnit()
+		exit(ublk.ServeLock(args[1], os.Stdin, os.Stdout))
+	case command == "ask-disks" && len(args) == 1:
+		leaveUnit()
+		exit(openers.Serve(os.Stdin, os.Stdout))
 	case command == "write-disk" && len(args) == 2:
 		leaveUnit()
 		exit(ublk.ServeWriteOut(args[1], os.Stdin, os.Stdout))

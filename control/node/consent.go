@@ -12,13 +12,19 @@ import (
 // This file tells the core whether anybody has a volume open, before the core consents to a peer's
 // promotion.
 
-// consentLimit is how long the peer waits for the answer at most. It is below the smallest
-// twopc-timeout.
-const consentLimit = 4500 * time.Millisecond
+// consentLimit is how long a peer waits for the answer at most: half of twopc-timeout.
+func (r *resource) consentLimit() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Duration(max(r.opts.TwoPCTimeout, leastTwoPCTimeout)) * 100 * time.Millisecond / 2
+}
+
+// leastTwoPCTimeout is in tenths of a second.
+const leastTwoPCTimeout = 50
 
 // countOpeners asks the kernel about all block devices of the resource at once.
 func (r *resource) countOpeners(peer uint8) replication.Openers {
-	ctx, cancel := context.WithTimeout(r.life, consentLimit)
+	ctx, cancel := context.WithTimeout(r.life, r.consentLimit())
 	defer cancel()
 	var open atomic.Bool
 	var asking sync.WaitGroup
@@ -66,7 +72,7 @@ func (r *resource) unused(ctx context.Context, id int) error {
 	if err != nil {
 		return err
 	}
-	return ctl.Idle(ctx, id, suspendedStall)
+	return ctl.Unused(ctx, id)
 }
 
 // logRefusedPeer says why a peer may not become Primary. A peer tries many times in a row, so the

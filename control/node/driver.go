@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/queue"
@@ -49,9 +50,12 @@ type driver interface {
 	Claim(ctx context.Context, id int, patience time.Duration) (release func() error, err error)
 	// WriteOut is the part of Claim that writes, whoever uses the disk.
 	WriteOut(ctx context.Context, id int, patience time.Duration) error
-	// Idle is WriteOut, and returns a ublk.BusyError if the disk has a user that Uses can't see.
+	// Unused returns nil only if the kernel says that nobody has a block device open. It waits a
+	// moment for users to leave.
+	Unused(ctx context.Context, id int) error
+	// Idle is Unused and then WriteOut.
 	Idle(ctx context.Context, id int, patience time.Duration) error
-	// Uses says how devices are used.
+	// Uses says how devices are used, as far as that is known without waiting for the kernel.
 	Uses(ids []int) map[int]ublk.Use
 	// Seal makes a disk read-only or writable, and drops what its page cache has read.
 	Seal(ctx context.Context, id int, sealed bool) error
@@ -66,6 +70,7 @@ type kernel struct {
 	*ublk.Controller
 	features ublk.Features
 	self     string // program of the helpers
+	users    *openers.Tracker
 	log      zerolog.Logger
 }
 
@@ -83,6 +88,7 @@ func (n *Node) openKernel(ctx context.Context) (driver, error) {
 		_ = c.Close() // the error that counts is the first
 		return nil, err
 	}
+	k.users = openers.New(func() *exec.Cmd { return k.ownHelper("ask-disks") })
 	n.cfg.Log.Info().Stringer("features", k.features).Msg("ublk driver")
 	return k, nil
 }
@@ -94,8 +100,10 @@ func (k *kernel) Open(ctx context.Context, info *uapi.DevInfo) (engine.OpenQueue
 	if err != nil {
 		return nil, nil, err
 	}
-	fetch := bind.Queue(queue.Config{CharFD: fd, Depth: info.QueueDepth, MaxIOBytes: int(info.MaxIOBufBytes)})
+	cfg := queue.Config{CharFD: fd, Depth: info.QueueDepth, MaxIOBytes: int(info.MaxIOBufBytes)}
+	trap := k.users.NewTrap(int(info.DevID))
 	open := func(r *uring.Ring, ev engine.QueueEvents) (q engine.Queue, err error) {
+		fetch := bind.QueueBehind(cfg, func(sink queue.Sink) queue.Sink { return trap.Before(sink, ev.(openers.Engine)) })
 		err = ublk.Untrusted(func() error { q, err = fetch(r, ev); return err })
 		return q, err
 	}
@@ -124,6 +132,7 @@ func (k *kernel) Born(id int) (major, minor uint32, err error) {
 	if d, err := ublk.IOTimeout(id); err != nil || d != ioTimeout {
 		go k.tune(id)
 	}
+	k.users.Live(id)
 	return ublk.KernelNumbers(id)
 }
 
@@ -137,16 +146,8 @@ func (k *kernel) tune(id int) {
 	}
 }
 
-func (k *kernel) Claim(ctx context.Context, id int, patience time.Duration) (func() error, error) {
-	return k.help(ctx, "claim-disk", id, patience)
-}
-
 func (k *kernel) WriteOut(ctx context.Context, id int, patience time.Duration) error {
 	return k.errand(ctx, "write-disk", id, patience)
-}
-
-func (k *kernel) Idle(ctx context.Context, id int, patience time.Duration) error {
-	return k.errand(ctx, "idle-disk", id, patience)
 }
 
 func (k *kernel) Seal(ctx context.Context, id int, sealed bool) error {
@@ -174,13 +175,23 @@ func (k *kernel) help(ctx context.Context, command string, id int, patience time
 	ctx, cancel := whileWritten(ctx, patience, func() (uint64, error) { return ublk.Written(id) })
 	defer cancel()
 	path := ublk.BlockPath(id)
-	cmd := exec.Command(k.self, command, path)
-	cmd.Stderr = os.Stderr
-	c, err := ublk.ClaimDisk(ctx, path, cmd)
+	inquiryEnded, done := k.users.Helping(id)
+	if command == lockDisk { // it would take the marker of an inquiry for a user's page
+		select {
+		case <-inquiryEnded:
+		case <-ctx.Done():
+		}
+	}
+	c, err := ublk.ClaimDisk(ctx, path, k.ownHelper(command, path))
 	if err != nil {
+		done()
 		return nil, err
 	}
-	return c.Release, nil
+	k.users.Changes() // the helper's open is known as ours only while the process is there
+	return func() error {
+		defer done()
+		return c.Release()
+	}, nil
 }
 
 // errStalled is why a disk can't be claimed whose page cache is not written.

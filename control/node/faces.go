@@ -87,6 +87,8 @@ func (f *faces) WriteOut(ctx context.Context, id int, patience time.Duration) er
 
 func (f *faces) Close() error { return errors.Join(f.sockets.Close(), f.driver.Close()) }
 
+func (f *faces) Unused(ctx context.Context, id int) error { return f.of(id).Unused(ctx, id) }
+
 func (f *faces) Idle(ctx context.Context, id int, patience time.Duration) error {
 	return f.of(id).Idle(ctx, id, patience)
 }
@@ -103,14 +105,6 @@ func (f *faces) Uses(ids []int) map[int]ublk.Use {
 	used := f.sockets.Uses(ids)
 	maps.Copy(used, f.driver.Uses(slices.DeleteFunc(slices.Clone(ids), f.sockets.has)))
 	return used
-}
-
-// Openings are those of block devices; sockets tell of theirs.
-func (f *faces) Openings() uint64 {
-	if d, ok := f.driver.(interface{ Openings() uint64 }); ok {
-		return d.Openings()
-	}
-	return 0
 }
 
 // socketsOf returns the part of a driver that has sockets.

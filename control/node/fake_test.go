@@ -295,6 +295,15 @@ func (u *fakeUblk) Uses(ids []int) map[int]ublk.Use {
 	return used
 }
 
+func (u *fakeUblk) Unused(_ context.Context, id int) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if h := u.busy[id]; h != nil {
+		return &ublk.BusyError{Path: ublk.BlockPath(id), Holders: h}
+	}
+	return nil
+}
+
 func (u *fakeUblk) Idle(ctx context.Context, id int, patience time.Duration) error {
 	return u.WriteOut(ctx, id, patience)
 }

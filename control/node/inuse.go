@@ -1,13 +1,25 @@
 package node
 
 import (
-	"sync"
+	"time"
 
+	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/ublk"
 )
 
+// statusInquiryPatience is how long a status waits for the kernel to say whether a device is open.
+const statusInquiryPatience = 500 * time.Millisecond
+
 // inUse are the minors of some resources whose block device or socket somebody uses.
 func (n *Node) inUse(all []*resource) map[uint32]bool {
+	if users := n.tracker(); users != nil {
+		var ids []int
+		for _, r := range all {
+			devices, _ := r.openableDevices()
+			ids = append(ids, devices...)
+		}
+		users.Settle(ids, statusInquiryPatience)
+	}
 	used := map[uint32]bool{}
 	for minor, use := range n.uses(all) {
 		used[minor] = use.Open
@@ -15,7 +27,7 @@ func (n *Node) inUse(all []*resource) map[uint32]bool {
 	return used
 }
 
-// uses says how, by minor.
+// uses says how devices are used, by minor. It does not wait for the kernel.
 func (n *Node) uses(all []*resource) map[uint32]ublk.Use {
 	n.mu.Lock()
 	ctl := n.ublk
@@ -48,29 +60,15 @@ func (r *resource) deviceIDs() (ids []int) {
 // openings counts how often a block device may have been opened or closed, as far as that
 // is known: nobody tells us.
 func (n *Node) openings() uint64 {
-	n.mu.Lock()
-	ctl, ok := n.ublk.(interface{ Openings() uint64 })
-	n.mu.Unlock()
-	if !ok {
-		return 0
+	if users := n.tracker(); users != nil {
+		return users.Changes()
 	}
-	return ctl.Openings()
+	return 0
 }
 
-// Openings counts how often a device may have been opened or closed.
-func (k *kernel) Openings() uint64 { return openers().Changes() }
-
-// openers is this machine's.
-var openers = sync.OnceValue(ublk.NewOpeners)
-
-func (k *kernel) Uses(ids []int) map[int]ublk.Use {
-	paths := make([]string, len(ids))
-	for i, id := range ids {
-		paths[i] = ublk.BlockPath(id)
-	}
-	found, used := openers().Uses(paths), map[int]ublk.Use{}
-	for i, id := range ids {
-		used[id] = found[paths[i]]
-	}
-	return used
+// tracker returns nil on a node without block devices.
+func (n *Node) tracker() *openers.Tracker {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return trackerOf(n.ublk)
 }

@@ -41,7 +41,9 @@ func (r *resource) resume(e *engine.Engine, early bool) {
 		}
 		r.awaitPeers(ctx)
 		fetching.Wait()
-	} else if r.hasUsers(ctx) { // their reads would fail for want of a peer
+	} else if devices, _ := r.openableDevices(); len(devices) > 0 && r.n.tracker() != nil || r.hasUsers(ctx) {
+		// Reads would fail for want of a peer. Whether a block device has readers can't be asked
+		// before it is served.
 		r.awaitPeers(ctx)
 	}
 	said := ""

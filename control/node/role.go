@@ -156,7 +156,7 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 	var used []*volume
 	uses := r.n.uses([]*resource{r})
 	for _, v := range r.volumeList() {
-		if r.isPrimary() || r.reading.Load() || uses[v.minor].Open {
+		if r.isPrimary() || r.reading.Load() || uses[v.minor].Open || v.dev != nil && r.unused(ctx, v.dev.id) != nil {
 			used = append(used, v)
 		}
 	}

@@ -331,7 +331,7 @@ func (n *Node) openDriver(ctx context.Context) (driver, error) {
 	switch {
 	case err == nil:
 		if d, err = n.withSockets(d); err == nil {
-			n.watcher.start(n)
+			n.watcher.start(n, trackerOf(d))
 		}
 		return d, err
 	case !errors.Is(err, ublk.ErrNoDriver):

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -17,7 +18,7 @@ type watcher struct {
 }
 
 // closeInterval is how often it is looked for a close of which there is no event, while a
-// resource waits for one: in another mount namespace, or below device mapper.
+// resource waits for one: in a container, or inside the kernel.
 const closeInterval = time.Second
 
 // expect says that a resource waits for its last close.
@@ -29,12 +30,12 @@ func (w *watcher) expect() {
 }
 
 // start is called once, with n.mu held.
-func (w *watcher) start(n *Node) {
+func (w *watcher) start(n *Node, users *openers.Tracker) {
 	ctx, end := context.WithCancel(context.Background())
 	w.end = end
-	w.tasks.Go(func() { w.run(ctx, n) })
+	w.tasks.Go(func() { w.run(ctx, n, users) })
 	w.tasks.Go(func() {
-		if err := openers().Follow(ctx); err != nil {
+		if err := users.Follow(ctx); err != nil {
 			n.cfg.Log.Warn().Err(err).Msg("opens of block devices are noticed by their first request, closes a second late")
 		}
 	})
@@ -47,16 +48,14 @@ func (w *watcher) stop() {
 	}
 }
 
-func (w *watcher) run(ctx context.Context, n *Node) {
+func (w *watcher) run(ctx context.Context, n *Node, users *openers.Tracker) {
 	var last map[uint32]ublk.Use
 	var tick <-chan time.Time
 	for {
-		stirred := false
 		select {
 		case <-ctx.Done():
 			return
-		case <-openers().Stirred():
-			stirred = true
+		case <-users.Stirred():
 		case <-w.expected:
 		case <-tick:
 		}
@@ -65,9 +64,6 @@ func (w *watcher) run(ctx context.Context, n *Node) {
 		all := n.list()
 		n.mu.Unlock()
 		all = slices.DeleteFunc(all, func(r *resource) bool { return r.roleNow() == commandedPrimary })
-		if stirred && !openers().Touched(blockPaths(all)) {
-			continue
-		}
 		now := n.uses(all)
 		tick = nil
 		for _, r := range all {
@@ -77,20 +73,8 @@ func (w *watcher) run(ctx context.Context, n *Node) {
 			}
 		}
 		last = now
-		time.Sleep(min(3*time.Since(begin), longestRest)) // a look reads all of /proc
+		time.Sleep(min(3*time.Since(begin), longestRest)) // a look costs some system calls for each device
 	}
-}
-
-// blockPaths are the block devices of resources.
-func blockPaths(all []*resource) (paths []string) {
-	for _, r := range all {
-		for _, id := range r.deviceIDs() {
-			if r.n.socketPath(uint32(id)) == "" {
-				paths = append(paths, ublk.BlockPath(id))
-			}
-		}
-	}
-	return paths
 }
 
 // followUses does for new openers of block devices what DRBD does in their open.

@@ -47,6 +47,7 @@ var rules = []rule{
 	{dir: "internal/keyring", allow: []string{unix}},
 	{dir: "internal/ktls", allow: []string{"internal/keyring", unix}},
 	{dir: "internal/nbddevice", allow: []string{"github.com/vishvananda/netlink/...", unix}},
+	{dir: "internal/openers", allow: []string{"replication", "replication/state", "ublk/...", unix}},
 	{dir: "internal/terminal", allow: []string{unix}},
 	{dir: "internal/tree", allow: []string{"control", "control/genl", "control/netlink"}},
 	{dir: "control/node", allow: []string{"control/...", "internal/...", "replication/...", "transport/...", "ublk/...", "github.com/vishvananda/netlink/...", unix, zerolog}},

@@ -17,10 +17,16 @@ import (
 // cfg.CharFD. The engine owns the descriptor from here on and closes it when
 // the queue is drained or the engine is dead.
 func Queue(cfg queue.Config) engine.OpenQueue {
+	return QueueBehind(cfg, func(sink queue.Sink) queue.Sink { return sink })
+}
+
+// QueueBehind is Queue with another sink in front of the engine's. front is given the engine's sink,
+// on the engine's thread, and returns the sink that gets the requests first.
+func QueueBehind(cfg queue.Config, front func(queue.Sink) queue.Sink) engine.OpenQueue {
 	return func(r *uring.Ring, ev engine.QueueEvents) (engine.Queue, error) {
 		b := &ublkQueue{ring: r, ev: ev, fd: cfg.CharFD}
 		var err error
-		if b.q, err = queue.New(r, b, cfg); err != nil {
+		if b.q, err = queue.New(r, front(b), cfg); err != nil {
 			return nil, errors.Join(err, unix.Close(cfg.CharFD))
 		}
 		b.q.FetchAll()

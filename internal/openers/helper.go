@@ -1,0 +1,221 @@
+package openers
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// This file is the helper process. The server of a disk must not open the disk itself: if it died
+// while one of its threads waited in close, that thread would keep the next server from taking over.
+
+// op is what the daemon asks of the helper.
+type op string
+
+const (
+	opOpen   op = "open"   // Open the disk at Path and look at its page cache.
+	opMark   op = "mark"   // Start to read the marker.
+	opReopen op = "reopen" // Close the disk, open it again and look at its page cache.
+	opBlank  op = "blank"  // Find out whether a disk without a page is open.
+	opEnd    op = "end"    // Close the disk and end the session.
+)
+
+// step is one line from the daemon. A session is the steps of one inquiry.
+type step struct {
+	Session uint64
+	Op      op
+	Path    string `json:",omitempty"`
+}
+
+// result is the helper's answer to a step.
+type result struct {
+	Session uint64
+	Err     string `json:",omitempty"`
+	Marker  int64  `json:",omitempty"` // The marker's offset in bytes; -1 if the disk is smaller than a page.
+	Cached  bool   `json:",omitempty"` // The page cache has pages.
+	Others  bool   `json:",omitempty"` // The page cache has pages other than the marker.
+	Last    bool   `json:",omitempty"` // Our close is the last one. It may not have returned yet.
+	Ended   bool   `json:",omitempty"` // The helper has closed the disk for good.
+}
+
+// Serve is the main of the helper process. It serves any number of inquiries at once, each on a
+// thread of its own, so a disk that hangs holds up no other. It returns when in ends.
+func Serve(in io.Reader, out io.Writer) error {
+	var writing sync.Mutex
+	encoder := json.NewEncoder(out)
+	sessions := map[uint64]chan step{}
+	for decoder := json.NewDecoder(in); ; {
+		var s step
+		if err := decoder.Decode(&s); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("read the daemon's request: %w", err)
+		}
+		if sessions[s.Session] == nil {
+			steps := make(chan step, 1) // the daemon sends a step when the one before is answered
+			sessions[s.Session] = steps
+			go serveSession(steps, func(r result) {
+				writing.Lock()
+				defer writing.Unlock()
+				r.Session = s.Session
+				_ = encoder.Encode(r) // if the daemon has gone, in ends too
+			})
+		}
+		if s.Op == opEnd {
+			close(sessions[s.Session])
+			delete(sessions, s.Session)
+		} else {
+			sessions[s.Session] <- s
+		}
+	}
+}
+
+// openDisk is a disk as the helper has it.
+type openDisk struct {
+	path   string
+	fd     int // -1 while it is closed
+	size   int64
+	marker int64
+}
+
+func serveSession(steps <-chan step, answer func(result)) {
+	runtime.LockOSThread() // reopen watches the kernel stack of this thread
+	defer runtime.UnlockOSThread()
+	d := &openDisk{fd: -1}
+	for s := range steps {
+		var r result
+		var err error
+		switch s.Op {
+		case opOpen:
+			d.path = s.Path
+			r, err = d.open()
+		case opMark:
+			err = unix.Fadvise(d.fd, d.marker, pageSize, unix.FADV_WILLNEED)
+		case opReopen:
+			if d.closeIsLast(func() { answer(result{Last: true}) }) {
+				continue
+			}
+			r, err = d.open()
+		case opBlank:
+			r.Last, err = d.blankIsClosed()
+		default:
+			err = errors.New("unknown request")
+		}
+		if err != nil {
+			r.Err = fmt.Sprintf("%s %s: %v", s.Op, d.path, err)
+		}
+		answer(r)
+	}
+	d.close()
+	answer(result{Ended: true})
+}
+
+var pageSize = int64(os.Getpagesize())
+
+// open opens the disk for reading only, so that udev takes no notice of the close.
+func (d *openDisk) open() (r result, err error) {
+	if d.fd, err = unix.Open(d.path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
+		return r, err
+	}
+	if d.size == 0 { // the marker stays where it is if the disk grows
+		if d.size, err = unix.Seek(d.fd, 0, io.SeekEnd); err != nil {
+			return r, err
+		}
+		// Programs that probe a disk read its beginning and its end, and must not wait for the marker.
+		d.marker = d.size / pageSize * 5 / 7 * pageSize
+	}
+	if d.size < pageSize {
+		return result{Marker: -1}, nil
+	}
+	r.Marker = d.marker
+	r.Cached, err = cached(d.fd, d.marker, d.marker+pageSize)
+	if err == nil {
+		r.Others, err = cached(d.fd, 0, d.marker)
+	}
+	if err == nil && !r.Others {
+		r.Others, err = cached(d.fd, d.marker+pageSize, d.size)
+	}
+	r.Cached = r.Cached || r.Others
+	return r, err
+}
+
+func (d *openDisk) close() {
+	if d.fd >= 0 {
+		_ = unix.Close(d.fd) // it was only read
+		d.fd = -1
+	}
+}
+
+// cached tells whether the page cache has a page between two offsets. The kernel counts all pages
+// of a range, so the ranges begin small: a large cache is not walked to its end.
+func cached(fd int, from, to int64) (bool, error) {
+	for n := int64(16 << 20); from < to; from, n = from+n, 2*n {
+		var stat unix.Cachestat_t
+		if err := unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(from), Len: uint64(min(n, to-from))}, &stat, 0); err != nil {
+			return false, fmt.Errorf("cachestat: %w", err)
+		}
+		if stat.Cache > 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// emptiesCache is in the kernel stack of a thread that empties a page cache. Within close, only the
+// last close of a block device does that.
+var emptiesCache = []byte("truncate_inode_pages")
+
+// closeIsLast closes the disk. If the close is seen to be the last one, it calls last while the
+// close may still be waiting, and returns true.
+func (d *openDisk) closeIsLast(last func()) bool {
+	stack, err := unix.Open("/proc/thread-self/stack", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil { // the daemon has a slower way
+		d.close()
+		return false
+	}
+	var decided atomic.Bool // by the watcher, or by the return of close
+	go func() {
+		defer unix.Close(stack)
+		text := make([]byte, 4096)
+		for pause := 100 * time.Microsecond; !decided.Load(); pause = min(2*pause, 50*time.Millisecond) {
+			time.Sleep(pause)
+			n, _ := unix.Pread(stack, text, 0)
+			if bytes.Contains(text[:max(n, 0)], emptiesCache) && decided.CompareAndSwap(false, true) {
+				last()
+			}
+		}
+	}()
+	d.close()
+	return !decided.CompareAndSwap(false, true)
+}
+
+// blankIsClosed is the inquiry for a disk of no bytes, which has no page to mark. Its marker is the
+// block size of its page cache, which the kernel resets when the first opener comes
+// (set_init_blocksize). To change that size empties the cache, so this would harm a disk with data.
+func (d *openDisk) blankIsClosed() (bool, error) {
+	const marked = 512
+	switch err := unix.IoctlSetPointerInt(d.fd, unix.BLKBSZSET, marked); err {
+	case nil:
+	case unix.EBUSY: // somebody has claimed it
+		return false, nil
+	case unix.EINVAL: // its logical blocks are larger: there is no way to ask, and no data to lose
+		return true, nil
+	default:
+		return false, err
+	}
+	d.close()
+	if _, err := d.open(); err != nil {
+		return false, err
+	}
+	size, err := unix.IoctlGetUint32(d.fd, unix.BLKBSZGET)
+	return err == nil && size != marked, err
+}

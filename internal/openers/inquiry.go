@@ -1,0 +1,120 @@
+package openers
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// This file is the course of one inquiry, as the package's comment describes it.
+
+const (
+	// stepPatience is how long the helper may take for a step, its own start included. It is
+	// generous, because a busy machine must not make a closed disk count as open.
+	stepPatience = 30 * time.Second
+	// closePatience is how long a marker is held for a close that has neither returned nor been
+	// seen to be the last one.
+	closePatience = 5 * time.Second
+	// markerPatience is how long a node that serves no reads at once holds the marker for another
+	// opener to leave. udev opens every new disk for a moment, and a marker that fails leaves an
+	// I/O error in the kernel's log.
+	markerPatience = probePatience
+	// pollPause is the time between two tries. The kernel has no event for a last close.
+	pollPause = 10 * time.Millisecond
+)
+
+// inquiry asks the kernel about one disk.
+type inquiry struct {
+	path string
+	trap *Trap
+	// found is called with each answer, and the time before which the answer was not known to
+	// hold. A disk that was found open may be found closed later in the same inquiry.
+	found func(open bool, since time.Time)
+
+	answered chan struct{} // Closed at the first answer, or when there will be none.
+	hurried  chan struct{} // Closed when the marker is not to be held any longer.
+	hurry    func()        // Closes hurried.
+	ended    chan struct{} // Closed when the helper has closed the disk.
+}
+
+func newInquiry(path string, trap *Trap) *inquiry {
+	q := &inquiry{path: path, trap: trap, answered: make(chan struct{}), hurried: make(chan struct{}), ended: make(chan struct{})}
+	q.hurry = sync.OnceFunc(func() { close(q.hurried) })
+	return q
+}
+
+// run calls found at least once, or returns an error.
+func (q *inquiry) run(s *session) error {
+	since := time.Now()
+	r, err := s.do(opOpen, q.path)
+	switch {
+	case err != nil:
+		return err
+	case r.Marker < 0:
+		if r, err = s.do(opBlank, ""); err == nil {
+			q.found(!r.Last, since)
+		}
+		return err
+	case r.Cached:
+		// The pages may be those of a user who left after we came. Then they go with our close.
+		if r, err = s.do(opReopen, ""); err != nil {
+			return err
+		}
+		if r.Last || r.Cached {
+			q.found(r.Cached, since)
+			return nil
+		}
+	}
+	m, err := q.trap.expect(r.Marker)
+	if err != nil {
+		return fmt.Errorf("no engine serves it: %w", err)
+	}
+	defer m.release()
+	if _, err := s.do(opMark, ""); err != nil {
+		return err
+	}
+	select {
+	case <-m.caught:
+		return q.closeBehindMarker(s, m)
+	case <-q.hurried:
+	case <-time.After(closePatience): // somebody else was quicker to read the page
+	}
+	return errors.New("the kernel did not start to read a page of it")
+}
+
+// closeBehindMarker has the helper close the disk while the marker is held, until that close is the
+// last one or the marker has to be answered.
+func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
+	for end := time.Now().Add(markerPatience); ; {
+		since := time.Now()
+		s.send(opReopen, "")
+		r, err := s.await(closePatience)
+		if errors.Is(err, errNoAnswer) {
+			// The helper can't read its stack, or it waits in open behind somebody else's last
+			// close. Once the marker is answered, the page cache tells whether there was a last close.
+			m.release()
+			if r, err = s.await(stepPatience); err == nil {
+				q.found(r.Cached, since)
+			}
+			return err
+		}
+		if err != nil {
+			return err
+		}
+		if r.Last {
+			m.answerWithZeroes()
+			q.found(false, since)
+			return nil
+		}
+		q.found(true, since)
+		if m.serveOnPrimary() || r.Others || time.Now().After(end) {
+			return nil
+		}
+		select {
+		case <-q.hurried:
+			return nil
+		case <-time.After(2 * pollPause):
+		}
+	}
+}

@@ -1,0 +1,320 @@
+package openers
+
+import (
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk"
+)
+
+// Tracker knows who uses the disks of a daemon. Disks are named by their ublk id. It is safe for
+// concurrent use, and no engine ever waits for it.
+type Tracker struct {
+	helper     helper
+	path       func(id int) string
+	references string // The path of the driver's reference count.
+	stirred    chan struct{}
+
+	mu          sync.Mutex
+	events      int // fanotify; -1 if there is none.
+	disks       map[int]*disk
+	byHandle    map[string]*disk
+	changes     uint64
+	unexplained int    // The driver's references that known users did not explain at the last look.
+	doubts      uint64 // How often something has happened that may concern any disk.
+	ours        int    // How many of our own helpers may have a disk open.
+}
+
+// disk is what a Tracker knows of one disk. The Tracker's mu guards it.
+type disk struct {
+	path       string
+	inode, dev uint64
+	handle     string // Of the node; "" if its opens are not heard.
+	next       *Trap  // Of a queue that does not serve the disk yet.
+	trap       *Trap  // Of the queue that serves the disk; nil if no inquiry can be made.
+
+	openers              map[int]*opener // By pid.
+	holders              []ublk.Holder   // Openers and stacked devices, at the last look.
+	mounts               []string
+	descriptor, writable bool
+
+	inquiry *inquiry  // The one that runs.
+	open    bool      // The last inquiry found the disk open, or failed.
+	failure error     // Why it failed.
+	since   time.Time // The answer held at some moment after this time.
+	unsure  bool      // The disk was opened or closed since the last inquiry began.
+	doubts  uint64    // The Tracker's doubts when the last inquiry began.
+	helpers int       // How many helpers other than an inquiry's may have the disk open.
+}
+
+// New makes a Tracker. helper returns a command that ends up in Serve.
+func New(helper func() *exec.Cmd) *Tracker {
+	t := &Tracker{path: ublk.BlockPath, references: "/sys/module/ublk_drv/refcnt", stirred: make(chan struct{}, 1),
+		events: newEvents(), disks: map[int]*disk{}, byHandle: map[string]*disk{}}
+	t.helper.command = helper
+	return t
+}
+
+// Close ends the helper process.
+func (t *Tracker) Close() error {
+	t.helper.close()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	fd := t.events
+	if t.events = -1; fd < 0 {
+		return nil
+	}
+	return unix.Close(fd)
+}
+
+// disk returns the record of a disk, and makes it if need be. The caller holds mu.
+func (t *Tracker) disk(id int) *disk {
+	if t.disks[id] == nil {
+		t.disks[id] = &disk{path: t.path(id)}
+	}
+	return t.disks[id]
+}
+
+// NewTrap returns the Trap for a queue that is about to serve a disk. Live puts it to use.
+func (t *Tracker) NewTrap(id int) *Trap {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.disk(id)
+	d.next, d.trap = &Trap{}, nil
+	return d.next
+}
+
+// Live says that the queue which has the last Trap gets the disk's requests from now on.
+func (t *Tracker) Live(id int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.disk(id)
+	d.trap, d.unsure = d.next, true
+	t.watch(d)
+	t.stir()
+}
+
+// Stopping says that a disk is about to be stopped, which waits for a marker that is held.
+func (t *Tracker) Stopping(id int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.disks[id]; d != nil && d.inquiry != nil {
+		d.inquiry.hurry()
+	}
+}
+
+// Forget says that a disk has been stopped.
+func (t *Tracker) Forget(id int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.disks[id]; d != nil {
+		d.trap = nil
+		delete(t.byHandle, d.handle)
+		delete(t.disks, id)
+	}
+}
+
+// Stirred has an element when Uses may have something new to say.
+func (t *Tracker) Stirred() <-chan struct{} { return t.stirred }
+
+func (t *Tracker) stir() {
+	t.changes++
+	select {
+	case t.stirred <- struct{}{}:
+	default: // it rings already
+	}
+}
+
+// Changes counts how often a disk may have been opened or closed.
+func (t *Tracker) Changes() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.takeEvents()
+	t.countReferences()
+	return t.changes
+}
+
+// Uses says how disks are used, as far as that is known. It does not wait: where it has reason to
+// doubt, it starts an inquiry, and Stirred rings if that brings news. Its answer is for the status
+// and for reacting to openers. Who needs to be sure that a disk is closed calls Unused.
+func (t *Tracker) Uses(ids []int) map[int]ublk.Use {
+	if len(ids) == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	uses := map[int]ublk.Use{}
+	for id, d := range t.look(ids) {
+		if !d.hasKnownUser() && t.isDoubtful(d) {
+			t.inquire(d)
+		}
+		uses[id] = ublk.Use{Open: d.hasKnownUser() || d.open, Descriptor: d.descriptor, Writable: d.writable}
+	}
+	return uses
+}
+
+// Settle waits, no longer than patience, until Uses has the kernel's answer to its doubts.
+func (t *Tracker) Settle(ids []int, patience time.Duration) {
+	late := time.NewTimer(patience)
+	defer late.Stop()
+	for range 2 { // the driver's references are not counted while an earlier inquiry runs
+		t.Uses(ids)
+		var running []*inquiry
+		t.mu.Lock()
+		for _, id := range ids {
+			if d := t.disks[id]; d != nil && d.inquiry != nil && !isClosed(d.inquiry.answered) {
+				running = append(running, d.inquiry)
+			}
+		}
+		t.mu.Unlock()
+		if len(running) == 0 {
+			return
+		}
+		for _, q := range running {
+			select {
+			case <-q.answered:
+			case <-late.C:
+				return
+			}
+		}
+	}
+}
+
+// look brings the known users of some disks up to date, and returns those of the disks that are
+// there. The caller holds mu.
+func (t *Tracker) look(ids []int) map[int]*disk {
+	t.takeEvents()
+	there := map[int]*disk{}
+	for _, id := range ids {
+		d := t.disk(id)
+		if !t.watch(d) {
+			if d.next == nil {
+				delete(t.disks, id)
+			}
+			continue
+		}
+		there[id] = d
+		d.lookAtUsers()
+	}
+	points := mountPoints()
+	for _, d := range t.disks {
+		d.mounts = points[numbers(d.dev)]
+		d.unsure = d.unsure || d.hasKnownUser() // when he has gone, somebody else may be left
+	}
+	t.countReferences()
+	return there
+}
+
+// countReferences notices users of whom nobody tells us. Each open of any ublk disk takes a
+// reference to the driver's module, so the count is a hint only that some disk needs an inquiry.
+// The caller holds mu.
+func (t *Tracker) countReferences() {
+	if t.ours > 0 {
+		return
+	}
+	text, err := os.ReadFile(t.references)
+	if err != nil {
+		t.references = "" // the driver is built into the kernel
+		return
+	}
+	unexplained, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	for _, d := range t.disks {
+		unexplained-- // its server
+		if d.hasKnownUser() {
+			unexplained--
+		}
+	}
+	if unexplained != t.unexplained {
+		t.unexplained = unexplained
+		t.doubtAll()
+	}
+}
+
+func (t *Tracker) doubtAll() {
+	t.doubts++
+	t.stir()
+}
+
+const (
+	// openFor is how long the answer "open" is believed. Nobody tells us of such a user's close.
+	openFor = 2 * time.Second
+	// closedFor is how long the answer "closed" is believed where no reference count or no event
+	// would tell of a change.
+	closedFor = 10 * time.Second
+	// restPerDisk spaces the inquiries for doubts about all disks, so that they cost a node with
+	// many disks no larger share of a CPU than a node with few.
+	restPerDisk = 10 * time.Millisecond
+)
+
+// isDoubtful tells whether the last answer about a disk is too old. The caller holds mu.
+func (t *Tracker) isDoubtful(d *disk) bool {
+	age := time.Since(d.since)
+	switch {
+	case d.unsure:
+		return true
+	case age < time.Duration(len(t.disks)-1)*restPerDisk:
+		return false
+	case d.doubts != t.doubts:
+		return true
+	case d.open:
+		return age > openFor
+	}
+	return (t.references == "" || d.handle == "") && age > closedFor
+}
+
+// inquire starts an inquiry unless one runs, or none can be made now. The caller holds mu.
+func (t *Tracker) inquire(d *disk) {
+	if d.inquiry != nil || d.trap == nil || d.helpers > 0 {
+		return
+	}
+	q := newInquiry(d.path, d.trap)
+	d.inquiry, d.unsure, d.doubts = q, false, t.doubts
+	t.ours++
+	q.found = func(open bool, since time.Time) { t.note(d, q, open, since, nil) }
+	go func() {
+		s, err := t.helper.begin()
+		if err == nil {
+			err = q.run(s)
+		}
+		if err != nil {
+			t.note(d, q, true, time.Now(), err)
+		}
+		// A close that hangs must not keep the references from being counted for the other disks.
+		uncount := sync.OnceFunc(func() {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.ours--
+		})
+		defer time.AfterFunc(closePatience, uncount).Stop()
+		if s != nil {
+			s.end()
+		}
+		uncount()
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		d.inquiry = nil
+		close(q.ended)
+		if d.unsure && !d.hasKnownUser() {
+			t.stir()
+		}
+	}()
+}
+
+// note takes an answer of an inquiry.
+func (t *Tracker) note(d *disk, q *inquiry, open bool, since time.Time, failure error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if open != d.open {
+		t.stir()
+	}
+	d.open, d.since, d.failure = open, since, failure
+	if !isClosed(q.answered) {
+		close(q.answered)
+	}
+}

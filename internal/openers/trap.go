@@ -1,0 +1,119 @@
+package openers
+
+import (
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/ublk/queue"
+	"github.com/urbd/urbd/ublk/uapi"
+)
+
+// Engine is the engine that serves a disk.
+type Engine interface {
+	// OnThread calls f on the thread that serves the disk's queue, with the resource's status.
+	// It returns an error if the engine has ended.
+	OnThread(f func(*replication.Status)) error
+}
+
+// Trap stands between a disk's queue and its engine, and catches the marker of an inquiry. The core
+// never sees the marker, and the engine goes on while the Trap holds it. To a write the Trap adds
+// one call and one comparison.
+type Trap struct {
+	queue.Sink // the engine's
+	engine     Engine
+	wanted     atomic.Pointer[marker]
+}
+
+// Before puts the Trap in front of an engine's sink, and returns the sink that the queue is to use.
+func (t *Trap) Before(sink queue.Sink, e Engine) queue.Sink {
+	t.Sink, t.engine = sink, e
+	return t
+}
+
+// marker is the read that a Trap waits for or holds.
+type marker struct {
+	trap   *Trap
+	sector uint64
+	caught chan struct{}
+
+	// Only the engine's thread uses these. request is nil unless the read is held.
+	queue   *queue.Queue
+	request *queue.Request
+}
+
+// readAhead are the flags of a read ahead (blk_mq_bio_to_request). No program is told if such a read
+// fails, so the Trap does no harm if it catches somebody else's read of the marker's page.
+const readAhead = uapi.IOFailfastDev | uapi.IOFailfastTransport | uapi.IOFailfastDriver
+
+// Request is queue.Sink.
+func (t *Trap) Request(q *queue.Queue, r *queue.Request) {
+	if r.Op == uapi.OpRead && r.Flags&readAhead == readAhead {
+		m := t.wanted.Load()
+		if m != nil && r.Sector == m.sector && int64(len(r.Data)) == pageSize && t.wanted.CompareAndSwap(m, nil) {
+			m.queue, m.request = q, r
+			close(m.caught)
+			return
+		}
+	}
+	t.Sink.Request(q, r)
+}
+
+// expect has the Trap catch the next read ahead of the page at an offset. It fails if no engine
+// would answer that read.
+func (t *Trap) expect(offset int64) (*marker, error) {
+	m := &marker{trap: t, sector: uint64(offset >> 9), caught: make(chan struct{})}
+	return m, t.engine.OnThread(func(*replication.Status) { t.wanted.Store(m) })
+}
+
+// settle calls answer on the engine's thread if the marker is held. answer tells whether it has
+// let go of the marker. settle returns false if the marker is still held.
+func (m *marker) settle(answer func(*replication.Status) bool) (over bool) {
+	err := m.trap.engine.OnThread(func(s *replication.Status) {
+		m.trap.wanted.CompareAndSwap(m, nil)
+		if m.request == nil || answer(s) {
+			m.request, over = nil, true
+		}
+	})
+	return err != nil || over // the next engine gets the requests of a dead one as ordinary reads
+}
+
+// answerWithZeroes is for a marker whose page the last close is waiting to drop.
+func (m *marker) answerWithZeroes() {
+	m.settle(func(*replication.Status) bool {
+		clear(m.request.Data)
+		m.queue.Complete(m.request.Tag, 0)
+		return true
+	})
+}
+
+// serveOnPrimary has the marker read like any other page if this node is a Primary whose I/O goes
+// on. It returns false if the marker is still held.
+func (m *marker) serveOnPrimary() bool {
+	return m.settle(func(s *replication.Status) bool {
+		if s.Role != state.Primary || suspended(s) {
+			return false
+		}
+		m.trap.Sink.Request(m.queue, m.request)
+		return true
+	})
+}
+
+// release lets go of the marker in any case. The marker must not wait for I/O to be resumed, because
+// the last close of the disk would wait with it.
+func (m *marker) release() {
+	m.settle(func(s *replication.Status) bool {
+		if s.MayRead.OK() && !suspended(s) {
+			m.trap.Sink.Request(m.queue, m.request)
+		} else {
+			m.queue.Complete(m.request.Tag, -int32(unix.EIO))
+		}
+		return true
+	})
+}
+
+func suspended(s *replication.Status) bool {
+	return s.SuspUser || s.SuspNoData || s.SuspFencing || s.SuspQuorum
+}

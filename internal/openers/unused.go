@@ -1,0 +1,134 @@
+package openers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk"
+)
+
+// This file gives the answer on which a demotion, a down and the consent to a peer's promotion rest.
+
+const (
+	// userPatience is how long a user is given to close the disk.
+	userPatience = 500 * time.Millisecond
+	// probePatience is how long udev and blkid are given, and an engine to take the disk over.
+	probePatience = 10 * time.Second
+)
+
+// Unnamed is the holder of a disk that the kernel says is open, when no user of it is known.
+var Unnamed = ublk.Holder{Comm: "?", How: "a user without a descriptor, such as an NVMe or iSCSI target or a mapping, or one in a container"}
+
+// ErrNotServed is why the kernel can't be asked about a disk that no engine serves.
+var ErrNotServed = errors.New("no engine serves it")
+
+// Unused returns nil only if the kernel has shown that nobody had a disk open at some moment during
+// the call, or if there is no such disk. It waits a moment for users to leave. Otherwise it returns
+// a *ublk.BusyError, or the reason why the kernel could not be asked.
+func (t *Tracker) Unused(ctx context.Context, id int) error {
+	begin := time.Now()
+	lenient := begin // when the obstacle last was one that usually goes away by itself
+	for {
+		wait, patience, err := t.check(id, begin)
+		if err == nil {
+			return nil
+		}
+		if patience > userPatience && time.Since(begin) < patience {
+			lenient = time.Now()
+		}
+		if time.Since(lenient) > userPatience {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-wait:
+		case <-time.After(2 * pollPause):
+		}
+	}
+}
+
+// check is one look of Unused. It returns nil if the disk was found closed after begin. patience says
+// how long the obstacle is worth waiting for. If wait is not nil, it is closed when
+// the kernel has answered.
+func (t *Tracker) check(id int, begin time.Time) (wait <-chan struct{}, patience time.Duration, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.look([]int{id})[id]
+	if d == nil {
+		path := t.path(id)
+		if _, err := os.Stat("/sys/block/" + path[len("/dev/"):]); errors.Is(err, os.ErrNotExist) {
+			return nil, 0, nil
+		}
+		return nil, probePatience, inDoubt(path, unix.ENOENT)
+	}
+	if users := d.knownUsers(); len(users) > 0 {
+		patience = probePatience
+		if slices.ContainsFunc(users, func(u ublk.Holder) bool { return !isProbe(u) }) {
+			patience = userPatience
+		}
+		return nil, patience, &ublk.BusyError{Path: d.path, Holders: users}
+	}
+	current := !d.since.Before(begin)
+	if current && !d.open {
+		return nil, 0, nil
+	}
+	idle := d.inquiry == nil
+	if t.inquire(d); idle && d.inquiry != nil && !current {
+		wait = d.inquiry.answered
+	}
+	switch {
+	case d.trap == nil:
+		return nil, probePatience, inDoubt(d.path, ErrNotServed)
+	case !current:
+		return wait, stepPatience, inDoubt(d.path, errNoAnswer)
+	case d.failure != nil:
+		return nil, probePatience, inDoubt(d.path, d.failure)
+	}
+	return nil, userPatience, &ublk.BusyError{Path: d.path, Holders: []ublk.Holder{Unnamed}}
+}
+
+func inDoubt(path string, why error) error {
+	return fmt.Errorf("%s counts as open, because the kernel could not be asked: %w", path, why)
+}
+
+// Helping says that another helper of the daemon is about to open a disk. No inquiry begins until
+// done is called: it would take the helper for a user. ended is closed when the inquiry that runs
+// now has closed the disk.
+func (t *Tracker) Helping(id int) (ended <-chan struct{}, done func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.disk(id)
+	d.helpers++
+	t.ours++
+	none := make(chan struct{})
+	close(none)
+	if ended = none; d.inquiry != nil {
+		ended = d.inquiry.ended
+	}
+	return ended, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		d.helpers--
+		t.ours--
+		if d.unsure && !d.hasKnownUser() {
+			t.stir()
+		}
+	}
+}
+
+// KnownUsers returns the users of a disk that are known without an inquiry.
+func (t *Tracker) KnownUsers(id int) []ublk.Holder {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.look([]int{id})[id]; d != nil {
+		return d.knownUsers()
+	}
+	return nil
+}
