@@ -54,6 +54,7 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	if err != nil {
 		return broken, err
 	}
+	c.addUdev()
 	work, err := workDir()
 	if err != nil {
 		return broken, err

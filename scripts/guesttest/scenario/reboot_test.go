@@ -30,7 +30,7 @@ func install(bin string) error {
 		errs = append(errs, err)
 	}
 	scripts := filepath.Join(os.Getenv("URBD_CHECKOUT"), "scripts")
-	for _, u := range []string{"urbd.service", "urbd@.service", "urbd-device@.service", "urbd-handlers.socket", "urbd-handlers@.service", "65-urbd.rules"} {
+	for _, u := range []string{"urbd.service", "urbd@.service", "urbd-device@.service", "urbd-handlers.socket", "urbd-handlers@.service", "59-urbd.rules", "65-urbd.rules"} {
 		text, err := os.ReadFile(filepath.Join(scripts, u))
 		errs = append(errs, err)
 		dir := units
