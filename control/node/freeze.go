@@ -24,7 +24,7 @@ func (r *resource) freeze(ctx context.Context) error {
 	}
 	uses := r.n.uses([]*resource{r})
 	for _, v := range r.volumeList() {
-		if !uses[v.minor].Open || r.n.socketPath(v.minor) != "" {
+		if v.dev == nil || r.n.socketPath(v.minor) != "" || !uses[v.minor].Open && r.unused(ctx, v.dev.id) == nil {
 			continue
 		}
 		if err := r.freezeDisk(ctx, int(v.minor)); err != nil {

@@ -21,8 +21,8 @@
 // falsify the answer. The helper learns where its close waits from its own kernel stack.
 //
 // If somebody else has the disk open, the marker has to be answered truthfully. It is read like any
-// other page if the node can serve reads, and fails if not. Either way the page stays in the cache
-// and answers the next inquiries without a read.
+// other page if the node can serve reads, and is then dropped from the cache. Otherwise it fails;
+// its page stays in the cache without data, and answers the next inquiries without another error.
 //
 // A Tracker runs the inquiries. It also keeps what can be known cheaply: the mounts of the daemon's
 // namespace, devices that are stacked on a disk, and the processes that fanotify has reported as

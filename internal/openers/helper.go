@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,6 +26,7 @@ const (
 	opOpen   op = "open"   // Open the disk at Path and look at its page cache.
 	opMark   op = "mark"   // Start to read the marker.
 	opReopen op = "reopen" // Close the disk, open it again and look at its page cache.
+	opUnmark op = "unmark" // Drop the marker's page once it has been read.
 	opBlank  op = "blank"  // Find out whether a disk without a page is open.
 	opEnd    op = "end"    // Close the disk and end the session.
 )
@@ -97,7 +99,9 @@ func serveSession(steps <-chan step, answer func(result)) {
 		switch s.Op {
 		case opOpen:
 			d.path = s.Path
-			r, err = d.open()
+			if r, err = d.open(); err == nil && r.Cached && !r.Others {
+				d.dropMarker() // an earlier inquiry may have given up waiting for it
+			}
 		case opMark:
 			err = unix.Fadvise(d.fd, d.marker, pageSize, unix.FADV_WILLNEED)
 		case opReopen:
@@ -105,6 +109,10 @@ func serveSession(steps <-chan step, answer func(result)) {
 				continue
 			}
 			r, err = d.open()
+		case opUnmark:
+			for pause := time.Millisecond; !d.dropMarker() && pause < time.Second; pause *= 2 {
+				time.Sleep(pause)
+			}
 		case opBlank:
 			r.Last, err = d.blankIsClosed()
 		default:
@@ -137,15 +145,28 @@ func (d *openDisk) open() (r result, err error) {
 		return result{Marker: -1}, nil
 	}
 	r.Marker = d.marker
-	r.Cached, err = cached(d.fd, d.marker, d.marker+pageSize)
-	if err == nil {
-		r.Others, err = cached(d.fd, 0, d.marker)
-	}
+	r.Others, err = cached(d.fd, 0, d.marker)
 	if err == nil && !r.Others {
 		r.Others, err = cached(d.fd, d.marker+pageSize, d.size)
 	}
-	r.Cached = r.Cached || r.Others
+	if r.Cached = r.Others; err == nil && !r.Others {
+		r.Cached, err = cached(d.fd, d.marker, d.marker+pageSize)
+	}
 	return r, err
+}
+
+// dropMarker drops the marker's page if it has data, and tells whether it had. A user such as the
+// NVMe target writes past the page cache, so a later reader would get old data from that page. A
+// page whose read has failed holds no data, and stays.
+func (d *openDisk) dropMarker() bool {
+	page, err := unix.Mmap(d.fd, d.marker, int(pageSize), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return false
+	}
+	var hasData [1]byte
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), uintptr(pageSize), uintptr(unsafe.Pointer(&hasData)))
+	_ = unix.Munmap(page) // it was never touched
+	return errno == 0 && hasData[0]&1 != 0 && unix.Fadvise(d.fd, d.marker, pageSize, unix.FADV_DONTNEED) == nil
 }
 
 func (d *openDisk) close() {

@@ -28,6 +28,8 @@ const (
 type inquiry struct {
 	path string
 	trap *Trap
+	// wasOpen says that the inquiry before found the disk open, so the user is no passing probe.
+	wasOpen bool
 	// found is called with each answer, and the time before which the answer was not known to
 	// hold. A disk that was found open may be found closed later in the same inquiry.
 	found func(open bool, since time.Time)
@@ -76,7 +78,13 @@ func (q *inquiry) run(s *session) error {
 	}
 	select {
 	case <-m.caught:
-		return q.closeBehindMarker(s, m)
+		if err := q.closeBehindMarker(s, m); err != nil {
+			return err
+		}
+		if m.release(); m.served {
+			_, _ = s.do(opUnmark, "") // the answer stands, and the next inquiry tries again
+		}
+		return nil
 	case <-q.hurried:
 	case <-time.After(closePatience): // somebody else was quicker to read the page
 	}
@@ -108,7 +116,7 @@ func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
 			return nil
 		}
 		q.found(true, since)
-		if m.serveOnPrimary() || r.Others || time.Now().After(end) {
+		if m.serve(q.wasOpen) || r.Others || time.Now().After(end) {
 			return nil
 		}
 		select {

@@ -46,6 +46,7 @@ type disk struct {
 
 	inquiry *inquiry  // The one that runs.
 	open    bool      // The last inquiry found the disk open, or failed.
+	opened  time.Time // When the first of the inquiries in a row found the disk open.
 	failure error     // Why it failed.
 	since   time.Time // The answer held at some moment after this time.
 	unsure  bool      // The disk was opened or closed since the last inquiry began.
@@ -125,6 +126,10 @@ func (t *Tracker) Stirred() <-chan struct{} { return t.stirred }
 
 func (t *Tracker) stir() {
 	t.changes++
+	t.ring()
+}
+
+func (t *Tracker) ring() {
 	select {
 	case t.stirred <- struct{}{}:
 	default: // it rings already
@@ -242,11 +247,11 @@ func (t *Tracker) doubtAll() {
 }
 
 const (
-	// openFor is how long the answer "open" is believed. Nobody tells us of such a user's close.
-	openFor = 2 * time.Second
-	// closedFor is how long the answer "closed" is believed where no reference count or no event
-	// would tell of a change.
-	closedFor = 10 * time.Second
+	// believed is how long an answer is believed at most where a change may have gone unnoticed.
+	believed = 10 * time.Second
+	// openBelieved is the same for the answer "open" if the driver has no reference count: nothing
+	// at all tells of such a user's close.
+	openBelieved = 2 * time.Second
 	// restPerDisk spaces the inquiries for doubts about all disks, so that they cost a node with
 	// many disks no larger share of a CPU than a node with few.
 	restPerDisk = 10 * time.Millisecond
@@ -258,14 +263,23 @@ func (t *Tracker) isDoubtful(d *disk) bool {
 	switch {
 	case d.unsure:
 		return true
+	case d.open && age > t.openFor(d):
+		return true
 	case age < time.Duration(len(t.disks)-1)*restPerDisk:
 		return false
 	case d.doubts != t.doubts:
 		return true
-	case d.open:
-		return age > openFor
 	}
-	return (t.references == "" || d.handle == "") && age > closedFor
+	return (t.references == "" || d.handle == "") && age > believed
+}
+
+// openFor is how long the answer "open" is believed. A close is reported before it has written the
+// page cache out, so a disk that was found open only just now is asked about again soon.
+func (t *Tracker) openFor(d *disk) time.Duration {
+	if t.references == "" {
+		return min(d.since.Sub(d.opened)+pollPause, openBelieved)
+	}
+	return min(d.since.Sub(d.opened)+pollPause, believed)
 }
 
 // inquire starts an inquiry unless one runs, or none can be made now. The caller holds mu.
@@ -274,6 +288,7 @@ func (t *Tracker) inquire(d *disk) {
 		return
 	}
 	q := newInquiry(d.path, d.trap)
+	q.wasOpen = d.open
 	d.inquiry, d.unsure, d.doubts = q, false, t.doubts
 	t.ours++
 	q.found = func(open bool, since time.Time) { t.note(d, q, open, since, nil) }
@@ -302,6 +317,8 @@ func (t *Tracker) inquire(d *disk) {
 		close(q.ended)
 		if d.unsure && !d.hasKnownUser() {
 			t.stir()
+		} else if wait := t.openFor(d); d.open && wait < time.Second {
+			time.AfterFunc(wait, t.ring)
 		}
 	}()
 }
@@ -311,6 +328,7 @@ func (t *Tracker) note(d *disk, q *inquiry, open bool, since time.Time, failure 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if open != d.open {
+		d.opened = since
 		t.stir()
 	}
 	d.open, d.since, d.failure = open, since, failure

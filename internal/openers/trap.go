@@ -38,6 +38,7 @@ type marker struct {
 	trap   *Trap
 	sector uint64
 	caught chan struct{}
+	served bool // The read went to the engine. It is set while serve waits.
 
 	// Only the engine's thread uses these. request is nil unless the read is held.
 	queue   *queue.Queue
@@ -89,13 +90,15 @@ func (m *marker) answerWithZeroes() {
 	})
 }
 
-// serveOnPrimary has the marker read like any other page if this node is a Primary whose I/O goes
-// on. It returns false if the marker is still held.
-func (m *marker) serveOnPrimary() bool {
+// serve has the marker read like any other page if the node can do that at once. A Secondary may
+// yet refuse the read, so it is asked only with onSecondary. serve returns false if the marker is
+// still held.
+func (m *marker) serve(onSecondary bool) bool {
 	return m.settle(func(s *replication.Status) bool {
-		if s.Role != state.Primary || suspended(s) {
+		if !s.MayRead.OK() || suspended(s) || s.Role != state.Primary && !onSecondary {
 			return false
 		}
+		m.served = true
 		m.trap.Sink.Request(m.queue, m.request)
 		return true
 	})
@@ -104,14 +107,12 @@ func (m *marker) serveOnPrimary() bool {
 // release lets go of the marker in any case. The marker must not wait for I/O to be resumed, because
 // the last close of the disk would wait with it.
 func (m *marker) release() {
-	m.settle(func(s *replication.Status) bool {
-		if s.MayRead.OK() && !suspended(s) {
-			m.trap.Sink.Request(m.queue, m.request)
-		} else {
+	if !m.serve(true) {
+		m.settle(func(*replication.Status) bool {
 			m.queue.Complete(m.request.Tag, -int32(unix.EIO))
-		}
-		return true
-	})
+			return true
+		})
+	}
 }
 
 func suspended(s *replication.Status) bool {
