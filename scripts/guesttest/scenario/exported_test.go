@@ -208,7 +208,7 @@ func fileStore(t *testing.T, dev string) (remove func()) {
 func configfs(t *testing.T, subsystem string) string {
 	t.Helper()
 	const root = "/sys/kernel/config"
-	if dir := filepath.Join(root, subsystem); !exists(dir) {
+	if _, err := os.Stat(filepath.Join(root, subsystem)); err != nil {
 		if err := unix.Mount("configfs", root, "configfs", 0, ""); err != nil {
 			t.Fatal(err)
 		}
