@@ -47,6 +47,12 @@ var claims9 = []string{
 	"repl WFBitMapT -> SyncTarget", "repl Ahead -> SyncSource", "repl Behind -> SyncTarget",
 }
 
+// boldClaims is what the bold lives of a pair claim at every level, besides each venture.
+var boldClaims = []string{
+	"taken down in order", "handed over under open devices", "an engine died while it resumed", "a disk replaced",
+	"a peer removed and added", "a disk error and a broken network", "fence-peer failed",
+}
+
 // notClaimed are events of requests that are not told of: what is sent again.
 var notClaimed = []string{"RESEND"}
 
@@ -55,10 +61,14 @@ func Unmet(c Coverage) []string { return UnmetAt(101, c) }
 
 // UnmetAt is Unmet for lives at a protocol level.
 func UnmetAt(level uint32, c Coverage) (unmet []string) {
-	if level >= 118 {
-		return c.lacks(claims9)
+	all := slices.Clone(boldClaims)
+	for i := range ventures {
+		all = append(all, "venture "+ventures[i].name)
 	}
-	all := slices.Clone(claims)
+	if level >= 118 {
+		return c.lacks(append(all, claims9...))
+	}
+	all = append(all, claims...)
 	for _, f := range Faults() {
 		all = append(all, "fault "+f)
 	}

@@ -17,6 +17,7 @@ type Options struct {
 	Looks    int          // of a full life: it ends after this one; 0: all
 	Mute     []int        // looks of a full life at which nothing happens
 	Level    uint32       // of the protocol that the nodes speak; 0: 101
+	Cautious bool         // of a pair's full life: it is not a bold one, whatever its seed (see venture.go)
 	Log      func(string) // every trace line, if set
 }
 
@@ -52,6 +53,9 @@ type Story struct {
 	solo   [2]bool // the node may be promoted without asking the other: it has everything
 	errors bool    // disks may fail
 	late   bool    // disks may open late, see late.go
+
+	bold          bool // see venture.go
+	fencingBroken bool // fence-peer handlers fail
 }
 
 // Simulate lives the story of a seed with a number of chapters of trouble, after
@@ -165,7 +169,7 @@ func newStory(o Options) *Story {
 		conf.twoPrimaries(&Rand{seed ^ 0x2b7})
 		late = conf.lateDisks(&Rand{seed ^ 0x17f41}) // a number that leaves the lives in pair_test.go as they are
 	}
-	s := &Story{Pair: NewPair(seed, conf), Options: o, seen: conf.Seen, late: late}
+	s := &Story{Pair: NewPair(seed, conf), Options: o, seen: conf.Seen, late: late, bold: o.full() && !o.Cautious && isBold(seed)}
 	if conf.Net.TwoPrimaries || late {
 		s.truths, s.policies = newTruths(s.Pair), conf.Net.TwoPrimaries
 	}

@@ -81,10 +81,15 @@ func (p *Pair) Other(n *Node) *Node {
 
 // Configure gives a started core its volumes and its peer.
 func (p *Pair) Configure(n *Node) {
-	o := p.Other(n)
 	for _, v := range n.vols {
 		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num)})
 	}
+	p.addPeer(n)
+}
+
+// addPeer tells a core of the other node.
+func (p *Pair) addPeer(n *Node) {
+	o := p.Other(n)
 	conf := p.Conf.Net
 	n.Command(replication.Command{Kind: replication.CmdNewPeer, Peer: o.ID, Net: &conf})
 	idx, ok := n.Core.ConnOf(o.ID)

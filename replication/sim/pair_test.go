@@ -259,6 +259,7 @@ func allBut(n int, but ...int) (list []int) {
 
 func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
+		r.o.Cautious = true // these lives were found before there were bold ones
 		if l := Live(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
 		}

@@ -22,15 +22,8 @@ func (s *Story) remake() {
 // remakeVolume does it, and attaches the disk a while later.
 func (s *Story) remakeVolume(n *Node, v *Volume, wait int64) {
 	life, vol := n.life, int(v.num)
-	then := func(r *Pending, f func()) {
-		r.then = append(r.then, func(r *Pending) {
-			if r.OK() && n.life == life {
-				f()
-			}
-		})
-	}
-	then(v.Detach(false), func() {
-		then(n.Command(replication.Command{Kind: replication.CmdDelVolume, Vol: vol}), func() {
+	n.onSuccess(v.Detach(false), func() {
+		n.onSuccess(n.Command(replication.Command{Kind: replication.CmdDelVolume, Vol: vol}), func() {
 			s.Cover["a volume made anew"]++
 			s.truths.removed(v)
 			dev := s.Conf.PeerDev

@@ -337,8 +337,11 @@ func (s *Story) failOver() {
 // fence is what a fence-peer handler does to a peer: resource-only marks its
 // data outdated on another path, stonith cuts its power.
 func (s *Story) fence(peer *Node) int32 {
-	const inconsistent, outdated, down, primary, stonith = 3, 4, 5, 6, 7
+	const failed, inconsistent, outdated, down, primary, stonith = 1, 3, 4, 5, 6, 7
 	switch {
+	case s.fencingBroken:
+		s.Cover["fence-peer failed"]++
+		return failed
 	case s.Conf.Net.Fencing == replication.FPStonith:
 		if peer.Core != nil {
 			s.killWith(peer, true)
@@ -362,9 +365,13 @@ func (s *Story) fence(peer *Node) int32 {
 // resize lets a volume grow to what the disks have. Who does that has changed the
 // configuration of both nodes before.
 func (s *Story) resize(n *Node, v *Volume) {
-	if n.Core == nil || s.diskConf(v).DiskSize == 0 || !s.InSync() {
-		return
+	if n.Core != nil && s.diskConf(v).DiskSize != 0 && s.InSync() {
+		s.grow(n, v)
 	}
+}
+
+// grow gives the command for that.
+func (s *Story) grow(n *Node, v *Volume) {
 	s.sizes[v.num] = s.Conf.Sectors
 	r := n.Command(replication.Command{Kind: replication.CmdResize, Vol: int(v.num), Size: s.Conf.Sectors})
 	r.then = append(r.then, func(r *Pending) {
@@ -405,13 +412,18 @@ func (s *Story) mendDisks() {
 
 // breakDisk makes I/O of a disk fail for a while, if the data are elsewhere.
 func (s *Story) breakDisk(v *Volume) {
-	d := v.disk
 	if s.full() && !s.mayLoseDisk(v) {
 		return
 	}
 	if !s.InSync() || s.Link.dead() || s.Conf.Net.Protocol != replication.ProtocolC && v.n.Core.Primary() {
 		return
 	}
+	s.startErrors(v)
+}
+
+// startErrors makes one kind of I/O of a disk fail for up to a second.
+func (s *Story) startErrors(v *Volume) {
+	d := v.disk
 	switch s.dice.Intn(4) {
 	case 0:
 		d.ReadErrors = 0.3

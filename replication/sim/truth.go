@@ -202,7 +202,9 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 				x.through[n.ID] = false // its own disk is the only one
 				v.doubtReads()
 			}
-			t.found(v)
+			if !v.Repl().IsSource() { // else the same change begins a resync
+				t.found(v)
+			}
 		}
 	}
 }

@@ -35,6 +35,7 @@ func (s *Story) turmoil(chapter int) {
 		case s.dice.Chance(0.15):
 			s.somethingElse()
 		}
+		s.venture()
 		s.Run([]int64{1e5, 1e6, 20e6, 300e6, 2e9, 15e9}[s.dice.Intn(6)])
 	}
 	s.dice = s.diceOf(1<<41 + chapter)

@@ -1,0 +1,276 @@
+package sim
+
+import (
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is what the bold half of a pair's full lives adds. Their operators force commands and
+// give them without looking at the state, and their disks fail while something else is broken.
+// Whatever is still guarded here would lose data by the operator's own decision, or because no
+// copy of the data is left; docs/testing.md lists those cases.
+
+// ventures are the steps that only bold lives take.
+var ventures = []struct {
+	name string
+	do   func(s *Story, n *Node, v *Volume)
+}{
+	{"disconnect --force", (*Story).forceDisconnect},
+	{"detach --force", (*Story).forceDetach},
+	{"secondary --force", (*Story).forceSecondary},
+	{"down and up", (*Story).downAndUp},
+	{"upgrade", (*Story).upgrade},
+	{"engine dies again", (*Story).killTwice},
+	{"al-updates", (*Story).switchLog},
+	{"verify at any time", (*Story).verifyBlindly},
+	{"resize at any time", (*Story).resizeBlindly},
+	{"invalidate", (*Story).invalidateEqual},
+	{"promotion", (*Story).promoteBlindly},
+	{"new-current-uuid", (*Story).newCurrentUUID},
+	{"disk error at any time", (*Story).breakAnyDisk},
+	{"disk replaced", (*Story).replaceDisk},
+	{"volume made anew", (*Story).remakeBlindly},
+	{"peer made anew", (*Story).remakePeer},
+	{"fence-peer fails", (*Story).breakFencing},
+}
+
+// isBold tells whether the full life of a seed is a bold one.
+func isBold(seed uint64) bool { return (&Rand{seed ^ 0xb01d}).Chance(0.5) }
+
+// venture takes one of the ventures now and then. It has dice of its own.
+func (s *Story) venture() {
+	dice := s.diceOf(1<<43 + s.look)
+	if !s.bold || !dice.Chance(0.15) {
+		return
+	}
+	f, n := &ventures[dice.Intn(len(ventures))], s.Nodes[dice.Intn(2)]
+	if n.Core == nil {
+		return
+	}
+	s.dice = dice
+	s.tracef("venture: %s, n%d", f.name, n.ID)
+	s.Cover["venture "+f.name]++
+	f.do(s, n, n.vols[dice.Intn(len(n.vols))])
+}
+
+// onSuccess calls f when a command has succeeded, unless its node has died since.
+func (n *Node) onSuccess(r *Pending, f func()) {
+	life := n.life
+	r.then = append(r.then, func(r *Pending) {
+		if r.OK() && n.life == life {
+			f()
+		}
+	})
+}
+
+// mayBeAhead tells whether a node may have answered writes that have not reached its peer.
+func (s *Story) mayBeAhead(n *Node) bool {
+	return s.Conf.Net.Protocol != replication.ProtocolC && (n.Core.Primary() || n.exposed != nil)
+}
+
+func (s *Story) forceDisconnect(n *Node, _ *Volume) {
+	if n.exposed == nil || s.truths != nil {
+		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.Other(n).ID, Force: true})
+	}
+}
+
+func (s *Story) forceDetach(n *Node, v *Volume) {
+	if !s.mayBeAhead(n) {
+		v.Detach(true)
+	}
+}
+
+func (s *Story) forceSecondary(n *Node, _ *Volume) {
+	if n.exposed == nil {
+		n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})
+	}
+}
+
+// downAndUp takes a resource down step by step, as urbdsetup down does, and brings it up later.
+func (s *Story) downAndUp(n *Node, _ *Volume) {
+	if n.exposed != nil || n.rising() {
+		return
+	}
+	var detach func(vols []*Volume)
+	detach = func(vols []*Volume) {
+		if len(vols) > 0 {
+			n.onSuccess(vols[0].Detach(false), func() { detach(vols[1:]) })
+			return
+		}
+		life := n.life
+		s.after(0, func() {
+			if n.life == life {
+				s.Cover["taken down in order"]++
+				s.killWith(n, false)
+				s.later(5e9, func() { s.restart(n) })
+			}
+		})
+	}
+	n.onSuccess(n.Command(replication.Command{Kind: replication.CmdSecondary}), func() {
+		n.onSuccess(s.Disconnect(n), func() { detach(n.vols) })
+	})
+}
+
+// upgrade replaces the engine of a Primary as planned, under open devices.
+func (s *Story) upgrade(n *Node, _ *Volume) {
+	if !n.open() || n.exposed != nil {
+		return
+	}
+	life := n.life
+	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
+	r.then = append(r.then, func(*Pending) {
+		s.after(0, func() {
+			if n.life != life || !n.Core.Primary() {
+				return
+			}
+			s.Cover["handed over under open devices"]++
+			s.know()
+			n.KillEngine()
+			s.later(500e6, func() { s.restart(n) })
+		})
+	})
+}
+
+// killTwice kills the engine of a Primary, and the next engine before that has taken over.
+func (s *Story) killTwice(n *Node, _ *Volume) {
+	if !n.open() || n.exposed != nil {
+		return
+	}
+	s.know()
+	n.KillEngine()
+	s.restart(n)
+	life := n.life
+	s.later(1200e6, func() {
+		shown := n.exposed
+		if n.life != life || shown == nil || n.Core.Primary() {
+			return
+		}
+		s.Cover["an engine died while it resumed"]++
+		n.KillEngine()
+		n.exposed = shown // the journal still says what the first engine showed
+		s.later(3e9, func() { s.restart(n) })
+	})
+}
+
+// switchLog switches al-updates on or off, in the configuration and on one node.
+func (s *Story) switchLog(n *Node, v *Volume) {
+	s.Conf.Disk.ALUpdates = !s.Conf.Disk.ALUpdates
+	conf := s.diskConf(v)
+	n.Command(replication.Command{Kind: replication.CmdDiskOpts, Vol: int(v.num), Disk: &conf})
+}
+
+func (s *Story) verifyBlindly(n *Node, v *Volume) {
+	n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.Other(n).ID, Vol: int(v.num), Stop: replication.VerifyFrom})
+}
+
+func (s *Story) resizeBlindly(n *Node, v *Volume) {
+	if s.diskConf(v).DiskSize != 0 {
+		s.grow(n, v)
+	}
+}
+
+// invalidateEqual gives up one of two equal disks, whatever the roles are.
+func (s *Story) invalidateEqual(n *Node, v *Volume) {
+	if !s.InSync() || s.Link.dead() || s.rivals(n) || s.mayBeAhead(n) || s.mayBeAhead(s.Other(n)) {
+		return
+	}
+	kind := []replication.CmdKind{replication.CmdInvalidate, replication.CmdInvalidatePeer}[s.dice.Intn(2)]
+	n.Command(replication.Command{Kind: kind, Vol: int(v.num), Peer: s.Other(n).ID, KeepBitmap: s.dice.Chance(0.3)})
+	n.lastCmd = nil // given again later, it might hit the only good disk
+}
+
+// promoteBlindly promotes a node in any state. Where the nodes share one oracle, the operator
+// makes sure that the node sees both disks: it can't know what an absent disk has.
+func (s *Story) promoteBlindly(n *Node, _ *Volume) {
+	if n.exposed != nil || !s.sane(n, replication.CmdPrimary) && s.truths == nil {
+		return
+	}
+	for _, v := range n.vols {
+		_, p := v.status()
+		if s.truths == nil && (p.Repl < state.Established || min(v.Disk(), p.Disk) < state.Inconsistent) {
+			return
+		}
+	}
+	n.Command(replication.Command{Kind: replication.CmdPrimary})
+	n.lastCmd = nil
+}
+
+// newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk.
+// After a split brain that could bury the generation that both nodes stem from.
+func (s *Story) newCurrentUUID(n *Node, v *Volume) {
+	if n.Core.Primary() && v.Disk() == state.UpToDate && !s.rivals(n) {
+		n.Command(replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num)})
+		n.lastCmd = nil
+	}
+}
+
+// breakAnyDisk lets a disk fail in any state, also if it is the only good one, and may
+// break the network at the same time.
+func (s *Story) breakAnyDisk(n *Node, v *Volume) {
+	if s.mayBeAhead(n) {
+		return
+	}
+	if s.Conf.Disk.OnIOError == replication.EPPassOn {
+		s.failReads(v) // a failed write or flush would make the only good disk Inconsistent
+	} else {
+		s.startErrors(v)
+	}
+	if s.dice.Chance(0.5) {
+		s.Cover["a disk error and a broken network"]++
+		s.later(20e6, s.Link.Cut)
+		s.later(30e9, s.Link.Heal)
+	}
+	for range 5 {
+		s.applications()
+		s.Run(s.dice.Between(0, 10e6))
+	}
+}
+
+func (s *Story) failReads(v *Volume) {
+	v.disk.ReadErrors = 0.3
+	s.later(1e9, func() { v.disk.ReadErrors = 0 })
+}
+
+// replaceDisk gives a Secondary an empty disk with new meta data, beside a Primary that has everything.
+func (s *Story) replaceDisk(n *Node, v *Volume) {
+	replace := func() {
+		if s.know(); v.attached || !s.sane(n, replication.CmdInvalidate) {
+			return
+		}
+		s.Cover["a disk replaced"]++
+		v.disk.wipe()
+		v.CreateMD(s.Conf.MD)
+		v.Attach(s.diskConf(v))
+	}
+	n.onSuccess(v.Detach(false), replace)
+}
+
+// remakePeer removes the peer from a node's configuration and adds it again, as adjust does where
+// the transport has changed.
+func (s *Story) remakePeer(n *Node, _ *Volume) {
+	if n.exposed != nil {
+		return
+	}
+	peer := s.Other(n).ID
+	n.onSuccess(s.Disconnect(n), func() {
+		n.onSuccess(n.Command(replication.Command{Kind: replication.CmdDelPeer, Peer: peer}), func() {
+			s.Cover["a peer removed and added"]++
+			n.peers = nil
+			s.addPeer(n)
+			s.Connect(n)
+		})
+		n.lastCmd = nil // who gives it again does not add the peer again
+	})
+}
+
+func (s *Story) remakeBlindly(n *Node, v *Volume) {
+	if !n.Core.Primary() && n.exposed == nil && !n.rising() {
+		s.remakeVolume(n, v, s.dice.Between(0, 2e6))
+	}
+}
+
+// breakFencing has the fence-peer handlers of both nodes fail for a while.
+func (s *Story) breakFencing(*Node, *Volume) {
+	s.fencingBroken = true
+	s.later(30e9, func() { s.fencingBroken = false })
+}
