@@ -148,6 +148,9 @@ func (p *PeerDevice) finishLeft(was, is state.Repl) {
 	if was != state.SyncTarget && was != state.PausedSyncT || is > state.Established || p.dev.disk != state.Inconsistent {
 		return
 	}
+	if is == state.Off && p.awaitsEnd9() {
+		return // the source's word of what it wrote before it began may be lost with the connection
+	}
 	if (s.active || s.entering) && s.failed == 0 && len(s.reqs) == 0 && p.weight() == 0 {
 		p.finishTargetAt(p.moves)
 	}

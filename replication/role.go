@@ -344,6 +344,10 @@ func (c *Core) demote(cmd *Command) {
 		c.reply(cmd.ID, state.SSInTransientState, "")
 		return
 	}
+	if cmd.Force && !c.frozenAreKnown() {
+		c.when(c.frozenAreKnown, func() { c.demote(cmd) })
+		return
+	}
 	if cmd.Force {
 		c.failFrozen()
 	} else if c.busy() {

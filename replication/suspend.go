@@ -47,12 +47,14 @@ func (c *Core) failFrozen() {
 	c.failIO, c.kick = true, true
 	c.tl.walk(func(r *Request) bool {
 		if r.kept() && r.isWrite() && r.local&(localPending|localOK) != 0 {
-			r.dev.crashed = true
+			r.dev.countAsCrashed()
 		}
 		return true
 	})
 	for _, d := range c.vols {
-		d.newUUID = d.newUUID && c.cluster.is
+		if d.newUUID && !c.cluster.is {
+			d.dropDueGeneration()
+		}
 	}
 	c.request("secondary --force", func(s *resource.State) { s.Susp &^= SuspNoData | SuspFencing | SuspQuorum })
 	c.tl.walk(func(r *Request) bool {
@@ -62,4 +64,43 @@ func (c *Core) failFrozen() {
 		r.eachKept(func(p *PeerDevice) { c.mod(r, p, connectionLostWhilePending) })
 		return true
 	})
+}
+
+// countAsCrashed has the next handshake synchronise what is marked, although the generations are
+// equal. In a pair it must not say RECONNECT then, by which DRBD 9's rules find nothing to do.
+func (d *Device) countAsCrashed() {
+	d.crashed = true
+	for _, p := range d.pds() {
+		if p != nil && !d.c.cluster.is {
+			p.met = false
+		}
+	}
+}
+
+// dropDueGeneration is for a Primary of a pair that gives up its role before it has begun the
+// generation that the loss of its peer made due. Bits stand for answered writes that the peer has
+// not reported stable. Under protocol C the peer has them, unless it has lost power. Under A and B
+// it may never have got them, and the generation has to begin after all.
+func (d *Device) dropDueGeneration() {
+	d.newUUID = false
+	for _, p := range d.pds() {
+		switch {
+		case p == nil || p.weight() == 0:
+		case p.conn.net.Protocol == ProtocolC:
+			d.countAsCrashed()
+		default:
+			d.newUUID = true
+		}
+	}
+}
+
+// frozenAreKnown tells whether the transfer log says which requests are kept. For a pair it does
+// not while a connection has broken and the shell has yet to report it down.
+func (c *Core) frozenAreKnown() bool {
+	for _, n := range c.connections() {
+		if n != nil && n.running && (n.state.Lost() || n.state == state.Disconnecting) {
+			return c.cluster.is || !c.suspended()
+		}
+	}
+	return true
 }

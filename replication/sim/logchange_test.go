@@ -19,19 +19,7 @@ const (
 
 // loggedPair returns a pair in sync whose node A is Primary.
 func loggedPair(t *testing.T, alUpdates bool) *Story {
-	conf := DefaultPair()
-	conf.speak(124)
-	conf.Disk.ALExtents, conf.Disk.ALUpdates = 7, alUpdates
-	s := &Story{Pair: NewPair(1, conf)}
-	run(t, s.World, func() {
-		s.Up(s.A)
-		s.Up(s.B)
-		s.Wait(10*Second, "connected", func() bool { return s.allRepl(state.Established) })
-		s.Do(s.A, replication.CmdPrimary, true)
-		s.Wait(60*Second, "initial sync", s.InSync)
-		s.Run(Second)
-	})
-	return s
+	return syncedPair(t, 124, func(c *PairConfig) { c.Disk.ALExtents, c.Disk.ALUpdates = 7, alUpdates })
 }
 
 // writeAt has the Primary write one block, and waits for the answer.
