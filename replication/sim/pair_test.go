@@ -257,6 +257,24 @@ func allBut(n int, but ...int) (list []int) {
 	return list
 }
 
+// Bold lives that found something.
+var boldRegressions = []struct {
+	o    Options
+	what string
+}{
+	{Options{Seed: 31000126, Level: 124}, "the simulator's: both disks were attached at once, and the source took the oracle of the target"},
+	{Options{Seed: 31000197, Level: 124}, "a target became UpToDate as it lost its source, which had written alone before the resync began"},
+	{Options{Seed: 31000225, Level: 124}, "a Primary was demoted by force with writes that its peer lacked, and both passed for equal"},
+}
+
+func TestBoldRegressions(t *testing.T) {
+	for _, r := range boldRegressions {
+		if l := Live(r.o); l.Fail != nil {
+			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
+		}
+	}
+}
+
 func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
 		r.o.Cautious = true // these lives were found before there were bold ones

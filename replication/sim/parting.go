@@ -25,11 +25,24 @@ func (t *truths) refused(n *Node, tr *replication.Transition) {
 		if !split && (!v.other().complete() || x.began[n.ID] && v.Disk() < state.Inconsistent) {
 			return // it went on alone, and has no disk to tell that nobody was told of a write; as DRBD
 		}
+		if !split && v.lostDiskInAResync84() {
+			return
+		}
 		if split && (x.unfinished(v) || x.unfinished(v.other())) {
 			return
 		}
 	}
 	t.w.failf("node %d refuses the other's data, though only one node was Primary: %s\n%s", n.ID, tr.Why, t.w.Dump())
+}
+
+// lostDiskInAResync84 tells whether a node has lost its source and then its disk, as the target of a
+// resync in DRBD 8.4's dialect. It still shows the generation of that resync, which is the source's
+// bitmap UUID, and so refuses the source until it is demoted. DRBD 8.4 does the same.
+func (v *Volume) lostDiskInAResync84() bool {
+	d, _ := v.status()
+	_, source := v.other().status()
+	return v.n.w.linkOf(v.n, v.other().n).Version < 118 && d.Disk < state.Inconsistent &&
+		uuid.Same(d.ExposedUUID, v.n.w.truths.vols[v.num].syncUUID[v.n.ID]) && uuid.Same(d.ExposedUUID, source.BitmapUUID)
 }
 
 // unfinished tells whether a node died with a resync unfinished, of which it is the source: what

@@ -25,6 +25,8 @@ type schism struct {
 	ruled   [2]bool // the node was Primary since they parted
 	lives   [2]int  // which life of each it was then
 	began   [2]bool // the node has begun a generation since they parted
+
+	syncUUID [2]uint64 // the node's current UUID when it last became a resync target
 }
 
 func newTruths(p *Pair) *truths {
@@ -211,6 +213,10 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 
 func (t *truths) moved(v *Volume, from, to state.Repl) {
 	x, i := t.vols[v.num], v.n.ID
+	if from == state.WFSyncUUID && to.IsTarget() {
+		d, _ := v.status()
+		x.syncUUID[i] = d.CurrentUUID
+	}
 	if !x.apart() {
 		return
 	}
