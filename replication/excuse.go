@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -29,7 +30,8 @@ type pledge struct {
 
 // pledgeOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the
 // peer (rule 1). The vote also waits for the peer to echo our standing. The peer then knows of any
-// disk that has gone before it could store the pledge, and does not excuse that disk.
+// disk that has gone before it could store the pledge, and does not excuse that disk. A disk that hangs
+// makes us vote no, well before the transaction would time out.
 func (n *Connection) pledgeOutdated(id twopc.ID) {
 	c := n.c
 	n.link.pledge = pledge{id: id, outdates: true}
@@ -46,14 +48,17 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 		case ended():
 		case lost():
 			c.transactions().Decide(twopc.Retry)
-		default:
+		case stored() && echoed():
 			c.transactions().Decide(twopc.Yes)
+		default:
+			c.transactions().Decide(twopc.No)
 		}
 	}
-	c.soon(func() bool { return ended() || lost() || stored() }, func() {
+	deadline := c.now + cmp.Or(c.transactions().Timeout, twopc.Patience)/2
+	c.soon(deadline, func() bool { return ended() || lost() || stored() }, func() {
 		n.pds(func(p *PeerDevice) { p.words().serial++ })
 		c.unsettle()
-		c.when(func() bool { return ended() || lost() || echoed() }, vote)
+		c.whenOrAt(deadline, func() bool { return ended() || lost() || stored() && echoed() }, vote)
 	})
 }
 

@@ -12,9 +12,9 @@ func (c *Core) whenOrAt(until int64, ready func() bool, then func()) {
 	c.waiters = append(c.waiters, waiter{ready, then, until})
 }
 
-// soon is like when, but never calls then before it returns.
-func (c *Core) soon(ready func() bool, then func()) {
-	c.waiters = append(c.waiters, waiter{ready, then, 0})
+// soon is like whenOrAt, but never calls then before it returns.
+func (c *Core) soon(until int64, ready func() bool, then func()) {
+	c.waiters = append(c.waiters, waiter{ready, then, until})
 	c.kick = true
 }
 

@@ -151,3 +151,21 @@ func TestExcuseEndsWithAYesToAConnection(t *testing.T) {
 		s.onlyOneWrites(nC, nA)
 	}, majority)
 }
+
+// A node whose disk hangs can't store that it is Outdated. The disconnect is refused, and changes nothing.
+func TestLeavingWithADiskThatHangs(t *testing.T) {
+	for _, ends := range [][2]int{{nA, nB}, {nB, nA}} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.Run(Second)
+			s.vol(nB).disk.stick(50 * Second)
+			s.refuses(ends[0], command{Kind: replication.CmdDisconnect, Peer: uint8(ends[1])})
+			s.never("timed-out")
+			s.Run(50 * Second)
+			s.kill(nA)
+			s.kill(nB)
+			s.start(nB)
+			s.are(state.UpToDate, nB)
+		}, majority)
+	}
+}
