@@ -234,7 +234,6 @@ func (s *scene) judge() {
 		s.tracef("judging with all nodes and disks")
 		s.restartAll()
 		s.attachAll()
-		s.Run(Second)
 		s.promoteAll()
 	}
 	s.giveSize()
@@ -244,7 +243,8 @@ func (s *scene) judge() {
 }
 
 func (s *scene) promoteAll() {
-	for range 2 { // The first round makes the nodes notice what they have lost.
+	for _, pause := range []int64{0, Second} { // The first round makes the nodes notice what they have lost.
+		s.Run(pause) // Connections that can be made are made in this time.
 		for _, n := range s.Nodes {
 			s.tryPromotion(n)
 			s.submit(n, replication.OpRead, 0, sweepBlocks, false)

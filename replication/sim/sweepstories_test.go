@@ -42,6 +42,7 @@ var sweepStories = []sweepStory{
 	{name: "detach", play: thenWrite(func(s *scene) { s.Try(s.peer, detaching) })},
 	{name: "attach", before: (*scene).detachAndWrite, play: thenWrite(func(s *scene) { s.attach(s.peer) })},
 	{name: "attach the stale disk", primary: true, before: (*scene).detachAndWrite, play: thenWrite((*scene).swapDisks)},
+	{name: "fail over after a vote without a disk", primary: true, before: (*scene).leaveOneCopy, play: (*scene).failOverFromOneCopy},
 	{name: "resize", play: thenWrite((*scene).resize)},
 	{name: "replace a node", before: (*scene).wipePeer, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
 	{name: "upgrade", play: thenWrite(func(s *scene) { s.upgrade(s.user) })},
@@ -94,6 +95,22 @@ func (s *scene) swapDisks() {
 		}
 	}
 	s.attach(s.peer)
+}
+
+// leaveOneCopy detaches the disk of the peer, and cuts the third node off.
+func (s *scene) leaveOneCopy() {
+	s.Do(s.peer, detaching)
+	s.isolate(s.third)
+	s.eachLink(s.third, (*link).Reset)
+}
+
+// failOverFromOneCopy has the user write and lose power. The nodes that lack the write then meet.
+func (s *scene) failOverFromOneCopy() {
+	s.write(s.user)
+	s.kill(s.user, true)
+	s.linkOf(s.peer, s.third).Heal()
+	s.attach(s.peer)
+	s.write(s.third)
 }
 
 // resize grows the volume to all that the disks have.

@@ -138,3 +138,24 @@ func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
 		s.expect(s.vol(nA).gen() != gen, "the write was answered in the generation of the detached disk")
 	})
 }
+
+// A witness with a disk forgets when it is restarted. The sweep recognises that by its cause, and meets it
+// only then.
+func TestForgottenVoteIsRecognised(t *testing.T) {
+	const plot = "3/fail over after a vote without a disk"
+	p := allPlots(t, func(name string) bool { return name == plot })[0]
+	met := 0
+	for i := range p.size(1) {
+		c := p.caseAt(i, 1)
+		if name := c.faults[c.strikes[0].fault].name; name == "crash 1" || name == "isolate 1" {
+			r := c.play(nil)
+			n := r.cover[faultForgottenVote.String()]
+			if met += n; r.fail != nil || n > 0 && name != "crash 1" {
+				t.Fatalf("%v: %v, known fault met %d times", c, r.fail, n)
+			}
+		}
+	}
+	if met == 0 {
+		t.Error("no restart of the witness led to old data: if that is mended, delete faultForgottenVote")
+	}
+}
