@@ -31,7 +31,7 @@ func ListenOn(port *os.File, h Handler) (*Server, error) {
 		_ = file.Close()
 		return nil, err
 	}
-	return &Server{sock: &socket{file: file, raw: raw}, handler: h, seq: 1}, nil
+	return newServer(&socket{file: file, raw: raw}, h)
 }
 
 func duplicate(f *os.File) (*os.File, error) {

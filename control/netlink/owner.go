@@ -91,36 +91,6 @@ func inUserNamespace() bool {
 	return err == nil && (len(f) != 3 || f[0] != "0" || f[1] != "0")
 }
 
-// boundSocket is what the kernel shows of a socket.
-type boundSocket struct {
-	inode  string
-	groups uint32 // the multicast groups that it has joined; bit 0 is group 1
-}
-
-// findSocket returns the USERSOCK socket that has a port id in our network namespace. The
-// kernel gives its list page by page and counts the lines from the start each time, so a
-// socket that is closed meanwhile hides another one. That is why a miss is tried again.
-func findSocket(port uint32) (boundSocket, bool) {
-	protocol, id := strconv.Itoa(unix.NETLINK_USERSOCK), strconv.FormatUint(uint64(port), 10)
-	for range 8 {
-		list, _ := os.ReadFile("/proc/thread-self/net/netlink")
-		for line := range strings.Lines(string(list)) {
-			// sk Eth Pid Groups Rmem Wmem Dump Locks Drops Inode
-			if c := strings.Fields(line); len(c) >= 10 && c[1] == protocol && c[2] == id {
-				groups, err := strconv.ParseUint(c[3], 16, 32)
-				return boundSocket{inode: c[9], groups: uint32(groups)}, err == nil
-			}
-		}
-	}
-	return boundSocket{}, false
-}
-
-// portInode returns "" if nobody has the port.
-func portInode(port uint32) string {
-	sock, _ := findSocket(port)
-	return sock.inode
-}
-
 func effectiveUID(pid int) (uint32, error) {
 	p := openProcess(pid)
 	if p == nil {

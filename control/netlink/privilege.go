@@ -35,7 +35,8 @@ type Peer struct {
 	// sender's pid namespace; in any other it has to be one of ours.
 	PID int32
 
-	port uint32 // of the sender's netlink socket, 0 if the request came another way
+	port    uint32      // of the sender's netlink socket
+	sockets *socketList // in which that is found; nil if the request came another way
 }
 
 // Privileged reports whether the peer may change things and read secrets: root with
@@ -49,9 +50,9 @@ var errUnseen = errors.New("the sender has not shown that it has this capability
 // mayAdminister says why a peer of uid 0 may not, or nil.
 func (p Peer) mayAdminister() error {
 	var sender *process
-	if p.port == 0 {
+	if p.sockets == nil {
 		sender = openProcess(int(p.PID))
-	} else if sock, ok := findSocket(p.port); ok {
+	} else if sock, ok := p.sockets.find(p.port); ok {
 		if sock.groups&(1<<(proofGroup-1)) != 0 {
 			return nil
 		}

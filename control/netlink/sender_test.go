@@ -145,7 +145,12 @@ func TestPIDOfAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, cmd, "holds")
-	from := Peer{PID: int32(os.Getpid()), port: port}
+	sockets, err := openSocketList()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sockets.close()
+	from := Peer{PID: int32(os.Getpid()), port: port, sockets: sockets}
 	if from.Privileged() {
 		t.Error("the owner of the port has the rights of this process")
 	}

@@ -28,6 +28,7 @@ type Handler interface {
 // Server is the daemon's end. One goroutine reads, each request has one more.
 type Server struct {
 	sock    *socket
+	sockets *socketList // of the network namespace of sock
 	handler Handler
 
 	closed  atomic.Bool
@@ -56,7 +57,17 @@ func listen(port uint32, h Handler) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
-	return &Server{sock: sock, handler: h, seq: 1}, nil
+	return newServer(sock, h)
+}
+
+// newServer takes over a bound socket of this thread's network namespace.
+func newServer(sock *socket, h Handler) (*Server, error) {
+	sockets, err := openSocketList()
+	if err != nil {
+		_ = sock.close()
+		return nil, fmt.Errorf("admin socket: the rights of senders cannot be seen without /proc: %w", err)
+	}
+	return &Server{sock: sock, sockets: sockets, handler: h, seq: 1}, nil
 }
 
 // lastWords is how long requests may go on when the server ends.
@@ -92,6 +103,7 @@ func (s *Server) Serve(ctx context.Context) error {
 // Close ends Serve.
 func (s *Server) Close() error {
 	s.closed.Store(true)
+	s.sockets.close()
 	return s.sock.close()
 }
 
@@ -107,7 +119,7 @@ func (s *Server) datagram(ctx context.Context, d datagram) {
 	}
 	for _, f := range frames {
 		f.port = d.port
-		s.frame(ctx, f, Peer{UID: d.uid, PID: d.pid, port: d.port})
+		s.frame(ctx, f, Peer{UID: d.uid, PID: d.pid, port: d.port, sockets: s.sockets})
 	}
 }
 

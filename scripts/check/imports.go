@@ -49,6 +49,7 @@ var rules = []rule{
 	{dir: "internal/nbddevice", allow: []string{"github.com/vishvananda/netlink/...", unix}},
 	{dir: "internal/openers", allow: []string{"replication", "replication/state", "ublk/...", unix}},
 	{dir: "internal/terminal", allow: []string{unix}},
+	{dir: "internal/umh", allow: []string{unix}},
 	{dir: "internal/tree", allow: []string{"control", "control/genl", "control/netlink"}},
 	{dir: "control/node", allow: []string{"control/...", "internal/...", "replication/...", "transport/...", "ublk/...", "github.com/vishvananda/netlink/...", unix, zerolog}},
 	{dir: "control", allow: []string{"control/...", "internal/digests", "replication/state", unix, zerolog}},
