@@ -41,7 +41,9 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 	ended := func() bool { return c.nine.two.Tally().ID != id }
 	lost := func() bool { return n.link.pledge.id != id }
 	stored := func() bool { return !slices.ContainsFunc(c.vols, func(d *Device) bool { return !d.firm() }) }
-	echoed := func() bool { return !n.anyPeerDevice(func(p *PeerDevice) bool { return p.established() && p.silent() }) }
+	echoed := func() bool {
+		return !n.anyPeerDevice(func(p *PeerDevice) bool { return p.established() && p.silent() })
+	}
 	vote := func() {
 		c.kick = true
 		switch {

@@ -68,6 +68,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
+		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
 		s.oracle.powerCut() // what was answered may be nowhere else

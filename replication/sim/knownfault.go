@@ -41,8 +41,26 @@ func (s *saga) votersOf(v *Volume) voters {
 	return all
 }
 
-// noteVoters notes the voters behind the first answered write of a generation.
-func (s *saga) noteVoters(v *Volume) { s.voted[v.num] = s.votersOf(v) }
+// noteRestarts notes how often each node had been restarted when a generation first reached a disk.
+func (s *saga) noteRestarts(gen uint64) {
+	if s.restarts[gen] == nil {
+		s.restarts[gen] = voters{}
+		for _, n := range s.Nodes {
+			s.restarts[gen][n] = n.life
+		}
+	}
+}
+
+// noteVoters notes the voters behind the first answered write of a generation. A voter may have been
+// restarted between its vote and the answer, so restarts count from the beginning of the generation.
+func (s *saga) noteVoters(v *Volume) {
+	s.voted[v.num] = s.votersOf(v)
+	for n, life := range s.restarts[v.shown()] {
+		if _, voted := s.voted[v.num][n]; voted {
+			s.voted[v.num][n] = life
+		}
+	}
+}
 
 // voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
 // restarted since, and has no attached disk that could remind it of that write's generation.
