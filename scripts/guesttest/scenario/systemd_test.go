@@ -28,15 +28,22 @@ var system = []string{"basic.target", "sysinit.target", "shutdown.target", "netw
 	"umount.target", "final.target", "poweroff.target", "systemd-poweroff.service",
 	"systemd-journald.socket", "systemd-journald-dev-log.socket", "systemd-journald.service"}
 
+// writeUnit makes a plain file. Node.WriteFile would make a mount, which a shutdown takes away.
+func writeUnit(t *testing.T, n *lab.Node, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(n.Root(filepath.Join(units, name)), []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // startManager returns when systemd is ready. bin has the programs that the units start.
 func startManager(t *testing.T, n *lab.Node, bin string) *manager {
 	t.Helper()
-	const units = "/run/units"
 	n.Shell(fmt.Sprintf("mkdir %s; cd /lib/systemd/system; ln -st %[1]s $PWD/{%s}", units, strings.Join(system, ",")))
 	for _, u := range []string{"urbd.service", "urbd@.service", "urbd-device@.service", "urbd-handlers.socket", "urbd-handlers@.service"} {
 		text := readFile(t, filepath.Join(repo, "scripts", u))
 		// Without udev there is no device to be bound to.
-		n.WriteFile(filepath.Join(units, u), strings.NewReplacer("/usr/sbin/", bin+"/", "BindsTo=dev-%i.device", "").Replace(text))
+		writeUnit(t, n, u, strings.NewReplacer("/usr/sbin/", bin+"/", "BindsTo=dev-%i.device", "").Replace(text))
 	}
 	n.WriteFile("/etc/hostname", n.Name+"\n") // systemd gives its host this name
 	outer := n.StartDaemon(60*time.Second, "systemd", "unshare", "--pid", "--fork", "--mount", "--propagation", "private", "--mount-proc",
@@ -144,7 +151,7 @@ func TestUnits_DaemonIsReplaced(t *testing.T) {
 	// The machine goes down with a file system that was mounted by hand.
 	m.run("bash", "-euc", "mount /dev/ublkb10 /mnt; head -c 16M /dev/urandom >/mnt/big; sha256sum </mnt/big >/run/sum")
 	m.ctl("start", "urbd-device@ublkb10.service") // udev does
-	m.run("bash", "-euc", `echo "$0" >/run/units/slow.service`, slowToStop)
+	writeUnit(t, m.node, "slow.service", slowToStop)
 	m.ctl("start", "slow.service")
 	begin := time.Now()
 	m.ctl("poweroff")
