@@ -127,18 +127,24 @@ func TestJudge_StaleMajority(t *testing.T) {
 		what              string
 		setup             setup
 		writer, successor view // what a and then b see
+		thirdBoots        bool
 		want              string
 	}{
-		{"a detached disk voted", setup{disks: 3}, view{current, "", "Diskless"}, view{"", current, current}, knownStaleMajority},
-		{"a resync target voted", setup{disks: 3}, view{current, "", "Inconsistent"}, view{"", current, "Inconsistent"}, knownStaleMajority},
-		{"with a minimum redundancy", setup{disks: 3, redundancy: true}, view{current, "", "Diskless"}, view{"", current, current}, unexplained},
-		{"the writer had quorum alone", setup{disks: 3}, view{current, "", ""}, view{"", current, current}, unexplained},
-		{"a majority had the write", setup{disks: 3}, view{current, "", current}, view{"", current, current}, unexplained},
-		{"the writer was within reach", setup{disks: 3}, view{current, "", "Diskless"}, view{"Diskless", current, current}, unexplained},
-		{"a tie-breaker voted", setup{disks: 2, diskless: 1}, view{current, "", "Diskless"}, view{"", current, "Diskless"}, unexplained},
+		{"a detached disk voted", setup{disks: 3}, view{current, "", "Diskless"}, view{"", current, current}, true, knownStaleMajority},
+		{"a resync target voted", setup{disks: 3}, view{current, "", "Inconsistent"}, view{"", current, "Inconsistent"}, true, knownStaleMajority},
+		{"the voter has not booted", setup{disks: 3}, view{current, "", "Diskless"}, view{"", current, current}, false, unexplained},
+		{"with a minimum redundancy", setup{disks: 3, redundancy: true}, view{current, "", "Diskless"}, view{"", current, current}, true, unexplained},
+		{"the writer had quorum alone", setup{disks: 3}, view{current, "", ""}, view{"", current, current}, true, unexplained},
+		{"a majority had the write", setup{disks: 3}, view{current, "", current}, view{"", current, "Outdated"}, true, unexplained},
+		{"the writer was within reach", setup{disks: 3}, view{current, "", "Diskless"}, view{"Diskless", current, current}, true, unexplained},
+		{"a tie-breaker voted", setup{disks: 2, diskless: 1}, view{current, "", "Diskless"}, view{"", current, "Diskless"}, true, unexplained},
 	} {
 		c := paperCluster(test.setup)
 		c.wrote(c.startOn(0, test.writer...), true, c.members[0], c.members[2])
+		if test.thirdBoots {
+			c.members[2].noteBoot()
+			tick()
+		}
 		expectCauses(t, test.what, c.causes(c.startOn(1, test.successor...), zeroes), test.want)
 	}
 }

@@ -78,7 +78,8 @@ func (c *cluster) lostWithImage(m miss) bool {
 
 // lostToStaleMajority recognises what quorum without a minimum redundancy allows among three or
 // more disks. A connected node votes even if its disk is detached or not UpToDate, so two
-// majorities may have only such a node in common. All of this has to hold:
+// majorities may have only such a node in common, and it forgets the newer generation when it
+// boots. All of this has to hold:
 //
 //   - A later service was started on a node that reached no witness of the write.
 //   - The quorum of the write or its flush, or that of this promotion, needed such a vote.
@@ -134,14 +135,18 @@ func (c *cluster) needsStaleVote(node *member, s *native.Status) bool {
 }
 
 // reachesWitness tells whether a node, at its promotion, was connected to a node that had to know
-// of a write. The witnesses are the writer, and the disks that held the write and were UpToDate in
-// then, the writer's status. A witness that has booted since, and has no disk now, knows nothing.
+// of a write. The witnesses are all nodes that the writer reached in then, its status at the write.
+// A witness remembers in memory until it boots. If its disk was UpToDate and held the write, it
+// also knows whenever that disk is attached.
 func (c *cluster) reachesWitness(node *member, promotion moment, w *write, then *native.Status) bool {
 	for _, m := range c.members {
-		witness := m == w.by.node || slices.Contains(w.copies, m) && m.diskSeenBy(w.by.node, then) == "UpToDate"
-		disk := m.diskSeenBy(node, promotion.Status)
-		forgot := disk == "Diskless" && m.bootedBetween(w.ended, promotion.at)
-		if witness && disk != "" && !forgot {
+		diskThen, diskNow := m.diskSeenBy(w.by.node, then), m.diskSeenBy(node, promotion.Status)
+		if diskThen == "" || diskNow == "" {
+			continue
+		}
+		inMemory := !m.bootedBetween(w.asked, promotion.at)
+		onDisk := diskThen == "UpToDate" && slices.Contains(w.copies, m) && diskNow != "Diskless"
+		if inMemory || onDisk {
 			return true
 		}
 	}

@@ -35,7 +35,7 @@ type member struct {
 
 	mu       sync.Mutex
 	history  []moment        // what its events said, oldest first
-	boots    []time.Time     // when it came up without any memory of the resource
+	boots    []time.Time     // when it lost what it had in memory: a new daemon, or up
 	pauses   []period        // of its daemon
 	owed     map[string]bool // commands of urbdadm that take back what the storm did
 	setBacks []setBack
@@ -185,12 +185,16 @@ func (m *member) stopService() {
 
 // up brings the resource up on a node that has no memory of it.
 func (m *member) up() {
-	m.mu.Lock()
-	m.boots = append(m.boots, time.Now())
-	m.mu.Unlock()
+	m.noteBoot()
 	if !m.adm("up") {
 		m.owe("adjust")
 	}
+}
+
+func (m *member) noteBoot() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.boots = append(m.boots, time.Now())
 }
 
 // bootedBetween tells whether the node has lost its memory of the resource in a period.
@@ -207,6 +211,7 @@ func (m *member) kill() {
 
 func (m *member) boot() {
 	m.cluster.note("%s: the daemon starts", m.name)
+	m.noteBoot()
 	m.Boot()
 }
 
