@@ -166,12 +166,18 @@ func (c *cluster) strikeAtRandom() {
 		return
 	case 1, 2:
 		first.destroyCopy()
+	case 3, 4, 5, 6, 7, 8, 9:
+		c.count(strikesDealt)
+		oneOf(r, sequences...)(first)
+		if r.IntN(3) > 0 {
+			return
+		}
 	}
 	// Half of the rounds have only three kinds of strikes. A sequence that needs the same kind
 	// several times is far more likely there.
-	kinds := strikes
+	kinds := slices.Concat(strikes, sequences)
 	if r.IntN(2) == 0 {
-		kinds = []func(*strike){oneOf(r, strikes...), oneOf(r, strikes...), oneOf(r, strikes...)}
+		kinds = []func(*strike){oneOf(r, kinds...), oneOf(r, kinds...), oneOf(r, kinds...)}
 	}
 	var all sync.WaitGroup
 	if r.IntN(3) == 0 { // The first strikes meet no Primary, and then all promoters start at once.

@@ -15,6 +15,7 @@
 //	linstor_test.go   layouts, configuration and meta data, as LINSTOR makes them
 //	member_test.go    a node, and what its events have said
 //	strike_test.go    faults, and the commands of operators
+//	sequence_test.go  strikes of several steps
 //	image_test.go     copies of lower disks
 //	promoter_test.go  the promoter, and the service that it starts
 //	ledger_test.go    every write, and the judge of every read

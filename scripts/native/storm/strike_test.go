@@ -210,6 +210,11 @@ func (s *strike) disconnect() {
 	}
 	m.try(slices.Concat([]string{"urbdadm", "disconnect"}, oneOf(s.r, nil, nil, []string{"--force"}), []string{what})...)
 	s.last()
+	m.reconnect(what, peers)
+}
+
+// reconnect takes a disconnect back. what names the connections to peers for urbdadm.
+func (m *member) reconnect(what string, peers []*member) {
 	if !m.try("urbdadm", "connect", what) {
 		for _, peer := range peers {
 			m.owe("connect " + peer.name)
