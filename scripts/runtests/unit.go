@@ -31,7 +31,7 @@ var oneGoroutine = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/
 // slow are packages whose tests take long. They begin first, in this order, so that none of
 // them is left to run alone at the end.
 var slow = []string{"replication/sim", "scripts/native/cluster", "scripts/native", "scripts/native/storm", "control/node",
-	"scripts/packages", "scripts/native/device", "scripts/native/clients", "cmd/urbdadm/internal/adm", "scripts/shake",
+	"scripts/packages", "scripts/native/device", "scripts/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/shake",
 	"scripts/bench", "scripts/native/many", "transport/tcp", "cmd/urbd", "ublk/nbd", "control/netlink"}
 
 // notQuick are the packages that "make quick" leaves out: they build programs, or live lives.

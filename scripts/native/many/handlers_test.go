@@ -51,7 +51,8 @@ func TestFencingOfAll(t *testing.T) {
 	if err != nil {
 		count = 20
 	}
-	p := newPair(t, count, "net { fencing resource-and-stonith; }", `handlers { fence-peer "printenv DRBD_RESOURCE >>/run/fenced; exit 7"; }`)
+	// With the default ping-timeout a busy machine would lose peers, and fence them, too early.
+	p := newPair(t, count, "net { fencing resource-and-stonith; ping-timeout 300; }", `handlers { fence-peer "printenv DRBD_RESOURCE >>/run/fenced; exit 7"; }`)
 	a, b := p.nodes[0], p.nodes[1]
 	p.connectAll()
 	var want []string
