@@ -14,6 +14,8 @@
 //
 // Acks of large writes go out together while more of those are there: gather.go.
 //
+// With Options.Renewal the streams move to new sockets from time to time: renewal.go.
+//
 // With Options.Lanes each stream is spread over several sockets: spread.go.
 //
 // Making the connection (listening, crossed connects, features, authentication)

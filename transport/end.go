@@ -79,5 +79,8 @@ func (l *Link) closeSockets() error {
 	if l.spread != nil {
 		return l.spread.bundle.Close()
 	}
+	if l.o.Renewal != nil {
+		return l.o.Renewal.Close()
+	}
 	return errors.Join(unix.Close(l.read[0].fd), unix.Close(l.read[1].fd))
 }

@@ -81,6 +81,9 @@ type reader struct {
 	ticket   uint64 // count of SQEs that the kernel took once it took the last RECV
 	order    *order // nil without lanes
 
+	before       uint64 // of bytes, those that earlier sockets brought: see Renewal
+	awaitsSocket bool   // the peer has moved to a socket that we were not offered yet
+
 	both uring.Message // a payload, and the header after it
 }
 
@@ -157,6 +160,9 @@ func (l *Link) Start(data, control int, level wire.Level) error {
 	l.phase = up
 	if l.o.Lanes != nil {
 		l.startSpread()
+	}
+	if l.o.Renewal != nil {
+		l.o.Renewal.link = l
 	}
 	l.receive(&l.read[0])
 	l.receive(&l.read[1])

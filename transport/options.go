@@ -35,6 +35,9 @@ type Options struct {
 	// Lanes are the sockets that the streams are spread over, those of Start
 	// among them. The Link closes them. Default: those two alone, and no chunks.
 	Lanes *lanes.Bundle
+	// Renewal replaces the sockets from time to time, and owns them. It does not go
+	// with Lanes. Default: those of Start stay.
+	Renewal *Renewal
 }
 
 // controlRecvBytes is the receive buffer of the control stream.

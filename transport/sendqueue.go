@@ -17,6 +17,7 @@ type queued struct {
 	payload   []byte // bulk data, in the caller's memory
 	cookie    uint64
 	eager     bool // somebody waits for the cookie
+	last      bool // of its socket: P_NEW_SOCKET
 }
 
 func (q *queued) bytes() uint64 { return uint64(q.size) + uint64(len(q.payload)) }
@@ -48,6 +49,7 @@ type sendQueue struct {
 	flying     bool   // the SENDMSG was handed to the ring
 	broken     bool   // the socket takes nothing more
 	ticket     uint64 // count of SQEs that the kernel took once it took this one
+	carried    uint64 // bytes of the packets that fd has taken
 
 	cut *cutter // nil without lanes
 }
@@ -93,7 +95,7 @@ func (s *sendQueue) push(p *wire.Packet, payload []byte, cookie uint64, eager bo
 	if len(b) > wire.MaxPacket {
 		panic(fmt.Sprintf("transport: %v of %d bytes", p.Code, len(b)))
 	}
-	*s.at(s.n) = queued{uint32(s.tail), uint32(len(b)), payload, cookie, eager}
+	*s.at(s.n) = queued{uint32(s.tail), uint32(len(b)), payload, cookie, eager, p.Code == wire.PNewSocket}
 	s.tail += len(b)
 	s.n++
 	if p.Code == wire.PProtocol || p.Code == wire.PProtocolUpdate {
@@ -178,7 +180,7 @@ func (s *sendQueue) fill() {
 // extend puts the next packet into the message, if it may still grow.
 func (s *sendQueue) extend() bool {
 	q := s.at(s.batch)
-	if s.msg.Room() < 2 || s.batch > 0 && s.bytes+q.bytes() > s.batchBytes {
+	if s.msg.Room() < 2 || s.batch > 0 && (s.bytes+q.bytes() > s.batchBytes || s.at(s.batch-1).last) {
 		return false
 	}
 	skip := uint64(0)

@@ -107,6 +107,9 @@ func (l *Link) leave(n *lane) {
 
 // sockets returns all that the Link has.
 func (l *Link) sockets() (fds []int) {
+	if l.o.Renewal != nil {
+		return l.o.Renewal.sockets()
+	}
 	if l.spread == nil {
 		return []int{l.read[0].fd, l.read[1].fd}
 	}

@@ -60,6 +60,7 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 		l.receive(r)
 	default:
 		r.bytes += uint64(res)
+		l.carried(r.bytes - r.before)
 		if r.filled(int(res)); r.into {
 			r.behind = !r.drained
 		}
@@ -113,7 +114,7 @@ func (l *Link) parse(r *reader) {
 }
 
 // held tells that a stream is not to be read now.
-func (l *Link) held(r *reader) bool { return l.paused && r.stream == wire.Data }
+func (l *Link) held(r *reader) bool { return l.paused && r.stream == wire.Data || r.awaitsSocket }
 
 // kick has parse called from the ring's Dispatch.
 func (l *Link) kick(r *reader) {
@@ -127,6 +128,10 @@ func (l *Link) kick(r *reader) {
 
 // deliver tells the packet that is ready.
 func (l *Link) deliver(r *reader) {
+	if r.pkt.Code == wire.PNewSocket {
+		l.peerMoved(r)
+		return
+	}
 	var err error
 	if p := &r.pkt; p.Code == wire.PProtocol || p.Code == wire.PProtocolUpdate {
 		err = r.integrity(p.Code, p.Protocol.IntegrityAlg)
@@ -185,11 +190,16 @@ func (l *Link) taken(q *sendQueue, n uint64) {
 	n += q.skip
 	for q.n > 0 && n >= q.at(0).bytes() {
 		n -= q.at(0).bytes()
-		cookie := q.at(0).cookie
+		q.carried += q.at(0).bytes()
+		cookie, last := q.at(0).cookie, q.at(0).last
 		q.pop()
+		if last {
+			l.sendNext(q)
+		}
 		if cookie != 0 {
 			l.events.Sent(l, cookie)
 		}
 	}
 	q.skip = n
+	l.carried(q.carried)
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -83,6 +84,7 @@ type tlsState struct {
 	met     *ktls.Meeting // of the latest handshake; nil: there was none
 	expires time.Time     // of the first certificate to end; zero: unknown
 	warning string        // what an administrator has to see to, "" if nothing
+	keys    string        // the part of it that the keyKeeper adds
 }
 
 // encrypted is a copy of what reviews need of a connection with 'tls yes'.
@@ -126,6 +128,9 @@ func (r *resource) reviewCertificates() {
 		}
 		r.mu.Lock()
 		s := &r.tls[c.peer%maxNodes]
+		if s.keys != "" {
+			warning = strings.TrimPrefix(fmt.Sprintf("%s. %s:%s: %s", warning, r.name(), c.net.Name, s.keys), ". ")
+		}
 		s.expires, s.warning = expiry.At, warning
 		r.mu.Unlock()
 		if warning != "" && r.n.certificates.due(warning, now) {

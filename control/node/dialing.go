@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/internal/lanes"
 	"github.com/urbd/urbd/internal/route"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/transport"
 	"github.com/urbd/urbd/transport/tcp"
 	"golang.org/x/sys/unix"
 )
@@ -36,6 +37,7 @@ type dialing struct {
 	cancel context.CancelFunc
 	took   route.Path    // zero until it succeeded
 	lanes  *lanes.Bundle // nil unless it balances the load
+	keys   *keyKeeper    // nil unless it is encrypted
 }
 
 func (d *dialing) succeeded() bool { return d != nil && d.took != route.Path{} }
@@ -94,6 +96,7 @@ func (r *resource) redial() {
 // dial connects to a peer.
 func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error) {
 	r.publish() // events of the last connection name its path, which is about to be forgotten
+	r.awaitKeyKeeper(peer)
 	for ctx.Err() == nil {
 		if s, stale, err := r.dialOnce(ctx, peer); !stale {
 			return s, err
@@ -121,6 +124,11 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, Changed: func() { r.n.publisher.changed(r.name()) }}
 	}
 	dialer := bind.TCP{Connector: &r.n.connector, Params: func(uint8) (tcp.Params, error) { return params, nil }}
+	var keys *keyKeeper
+	dialer.Encrypted = func(res *tcp.Result) *transport.Renewal {
+		keys = r.newKeyKeeper(peer, took, res)
+		return keys.renewal
+	}
 	s, err = dialer.Dial(ctx, peer)
 
 	r.mu.Lock()
@@ -128,6 +136,10 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	if ctx.Err() == nil {
 		if d.took = took; s != nil {
 			d.lanes, _ = s.Owner.(*lanes.Bundle)
+		}
+		if keys != nil && !r.gone {
+			d.keys = keys
+			r.tasks.Go(keys.run)
 		}
 		return s, false, err
 	}

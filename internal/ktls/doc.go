@@ -6,5 +6,6 @@
 //	Credentials.Secure: crypto/tls ──► traffic secrets ──► setsockopt(SOL_TLS)
 //
 // From then on the socket is read and written like any other, but for two things: sendmsg
-// refuses MSG_WAITALL, and a record that is no data (an alert, new keys) is EIO.
+// refuses MSG_WAITALL, and a record that is no data (an alert, new keys) is EIO. So a
+// connection gets new keys by moving to new sockets: transport.Renewal.
 package ktls

@@ -39,6 +39,10 @@ func (e *Engine) Status(ctx context.Context) (*replication.Status, error) {
 	})
 }
 
+// Post has f run on the engine's thread, unless the engine ends first. It does not wait. f must
+// not block.
+func (e *Engine) Post(f func()) { e.box.post(f) }
+
 // Stats returns the counters.
 func (e *Engine) Stats(ctx context.Context) (Stats, error) {
 	return call(ctx, e, func(reply chan<- Stats) { reply <- e.counters() })

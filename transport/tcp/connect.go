@@ -44,7 +44,7 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 			return res, nil
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case errors.As(err, &refused):
+		case errors.As(err, &refused) && !p.Renewal:
 			p.Log.Error().Str("why", refused.Why).Msg("Discarding network configuration.")
 			return nil, refused
 		}
@@ -117,6 +117,7 @@ type attempt struct {
 	dialed        bool         // data was not accepted
 	crossings     int          // so far
 	hurry         bool         // Retry ended the last turn
+	renewable     bool         // both have offered wire.FFRenewable
 
 	chunked bool // the sockets are a lane
 	joins   bool // of a connection that is up

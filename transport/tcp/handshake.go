@@ -39,14 +39,14 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 	}
-	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve}, nil
+	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve, Renewable: a.renewable}, nil
 }
 
 // features exchanges P_CONNECTION_FEATURES. Mirrors drbd_do_features.
 func (a *attempt) features(ctx context.Context) (wire.Level, error) {
 	p := a.p
 	err := a.send(ctx, wire.Level{}, &wire.Packet{Code: wire.PConnectionFeatures, Features: &wire.Features{
-		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: p.Features,
+		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: p.Features | p.renewalFlags(),
 		Sender: uint32(p.NodeID), Receiver: uint32(p.PeerNodeID)}})
 	if err != nil {
 		return wire.Level{}, err
@@ -66,7 +66,23 @@ func (a *attempt) features(ctx context.Context) (wire.Level, error) {
 		}
 		return wire.Level{}, err
 	}
+	ours, theirs := p.renewalFlags(), got.Features.Flags
+	if (ours^theirs)&wire.FFRenewal != 0 {
+		return wire.Level{}, errors.New("one node renews the keys of a connection that the other one has lost")
+	}
+	a.renewable = ours&theirs&wire.FFRenewable != 0
 	return p.agree(got.Features)
+}
+
+// renewalFlags are the feature flags that concern only the transport.
+func (p *Params) renewalFlags() (flags uint32) {
+	if p.TLS != nil {
+		flags |= wire.FFRenewable
+	}
+	if p.Renewal {
+		flags |= wire.FFRenewal
+	}
+	return flags
 }
 
 // agree finds the level that both sides offer.

@@ -30,6 +30,10 @@ type Params struct {
 	TLS     *ktls.Options  // nil: in clear
 	Balance *lanes.Options // load-balance-paths; nil: one path at a time
 
+	// Renewal says that the sockets are for a connection that is up (transport.Renewal). They are
+	// made only with a peer that says the same, and no failure is final.
+	Renewal bool
+
 	NodeID, PeerNodeID uint8 // told and checked from level 110 on
 	Connections        int   // configured in the resource: more than one needs level 110
 
@@ -54,6 +58,7 @@ type Result struct {
 	Version       uint32 // agreed protocol version
 	Features      uint32 // agreed features
 	Resolve       bool   // RESOLVE_CONFLICTS: we accepted the control stream
+	Renewable     bool   // the connection is encrypted, and the peer takes part in a transport.Renewal
 
 	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil
 }

@@ -91,6 +91,8 @@ const (
 	PStanding Code = 0x7501
 	// PAbsence is too: the sender's engine ends as planned, and another one is about to connect.
 	PAbsence Code = 0x7502
+	// PNewSocket is urbd's own, with FFRenewable: the stream goes on in a new socket. Only transports see it.
+	PNewSocket Code = 0x7503
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

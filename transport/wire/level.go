@@ -27,6 +27,11 @@ const (
 	// FFPair is urbd's own, too: the resource is a plain pair that is held back. If both say so they speak level 101.
 	FFPair = 1 << 29
 
+	// FFRenewable is urbd's own, at any level: the sender can move an encrypted connection to new
+	// sockets, with P_NEW_SOCKET. FFRenewal says that the sockets of this handshake are such new ones.
+	FFRenewable = 1 << 28
+	FFRenewal   = 1 << 27
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

@@ -247,8 +247,9 @@ var (
 
 // These are not DRBD's, and not in its catalogue.
 var (
-	standing = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
-	absence  = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
+	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
+	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
+	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
 )
 
 // rowOf returns nil for a number that nobody assigned.
@@ -264,6 +265,8 @@ func rowOf(c Code) *Row {
 		return &standing
 	case PAbsence:
 		return &absence
+	case PNewSocket:
+		return &newSocket
 	case PInitialMeta:
 		return &initialMeta
 	case PInitialData:

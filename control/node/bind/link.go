@@ -21,6 +21,9 @@ type TCP struct {
 	Params func(node uint8) (tcp.Params, error)
 	// Options size the links.
 	Options transport.Options
+	// Encrypted is given the sockets of an encrypted connection before Dial returns them,
+	// and returns their new owner. nil: they are never renewed.
+	Encrypted func(*tcp.Result) *transport.Renewal
 }
 
 // Dial is engine.Peers.
@@ -43,6 +46,9 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	if r.Lanes != nil {
 		s.Owner = r.Lanes
 	}
+	if p.TLS != nil && t.Encrypted != nil { // never with lanes
+		s.Owner = t.Encrypted(r)
+	}
 	return s, nil
 }
 
@@ -55,6 +61,7 @@ func (t *TCP) Link(r *uring.Ring, _ uint8, s *engine.Streams, b engine.Buffers, 
 // unless it fails.
 func Link(r *uring.Ring, s *engine.Streams, b engine.Buffers, ev engine.LinkEvents, o transport.Options) (engine.Link, error) {
 	o.Lanes, _ = s.Owner.(*lanes.Bundle)
+	o.Renewal, _ = s.Owner.(*transport.Renewal)
 	l := transport.New(r, b, &linkEvents{ev}, o)
 	if err := l.Start(s.Data, s.Control, wire.Level{Version: s.Version, Features: s.Features}); err != nil {
 		return nil, err

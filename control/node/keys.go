@@ -1,0 +1,131 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urbd/urbd/internal/route"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/transport"
+	"github.com/urbd/urbd/transport/tcp"
+)
+
+// This file gives encrypted connections new keys in time: see transport.Renewal.
+
+// keyBytes is how much one key protects before it is replaced. RFC 8446 allows some 360 GiB; the
+// rest is for the time that a renewal may take. URBD_TLS_KEY_MIB, on both nodes, sets less.
+func keyBytes() uint64 {
+	const usual = 128 << 10 // MiB
+	if mib, err := strconv.ParseUint(os.Getenv("URBD_TLS_KEY_MIB"), 10, 64); err == nil && mib > 0 {
+		return min(mib, usual) << 20
+	}
+	return usual << 20
+}
+
+// renewalPatience is how long a renewal may fail before an administrator is warned.
+const renewalPatience = time.Minute
+
+// keyKeeper renews the keys of one connection, for as long as that is up.
+type keyKeeper struct {
+	r       *resource
+	engine  *engine.Engine
+	peer    uint8
+	path    route.Path
+	renewal *transport.Renewal
+	able    bool          // the peer takes part in renewals
+	done    chan struct{} // closed when run has returned
+}
+
+// newKeyKeeper takes over the sockets of a new connection. Beside a peer that cannot renew them
+// there is only a warning to give, and that comes later.
+func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *keyKeeper {
+	limit := keyBytes()
+	if !s.Renewable {
+		limit *= 2
+	}
+	return &keyKeeper{r: r, engine: r.current(), peer: peer, path: path, able: s.Renewable,
+		renewal: transport.NewRenewal(s.Data, s.Control, limit), done: make(chan struct{})}
+}
+
+// awaitKeyKeeper returns when nobody dials for the last connection to a peer, which has ended. That
+// dialer would take the sockets that are meant for the next connection.
+func (r *resource) awaitKeyKeeper(peer uint8) {
+	r.mu.Lock()
+	var keys *keyKeeper
+	if d := r.dialings[peer]; d != nil {
+		keys = d.keys
+	}
+	r.mu.Unlock()
+	if keys != nil {
+		<-keys.done
+	}
+}
+
+func (k *keyKeeper) run() {
+	defer close(k.done)
+	defer k.warn("")
+	ctx, cancel := context.WithCancel(k.r.life)
+	defer cancel()
+	go func() {
+		<-k.renewal.Ended() // at the latest with the engine
+		cancel()
+	}()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.renewal.Due():
+		}
+		if k.able {
+			k.renew(ctx)
+			continue
+		}
+		// To reconnect by ourselves could cost quorum, have the peer fenced, or leave a Primary without data.
+		k.warn("The peer cannot renew keys within a connection, and this one nears the amount of data that one key should protect. " +
+			"Disconnect and connect at a time when the resource can do without it for a moment")
+	}
+}
+
+// renew connects new sockets and gives them to the link. It tries until it succeeds or ctx ends;
+// the connection goes on with its old keys meanwhile.
+func (k *keyKeeper) renew(ctx context.Context) {
+	for ctx.Err() == nil {
+		k.r.mu.Lock()
+		p := k.r.planFor(k.peer) // options may have changed
+		k.r.mu.Unlock()
+		p.paths = slices.DeleteFunc(p.paths, func(o route.Path) bool { return o.Local != k.path.Local || o.Remote != k.path.Remote })
+		if len(p.paths) == 0 || !p.net.TLS { // the connection is ending
+			<-ctx.Done()
+			return
+		}
+		params := k.r.dialParams(k.peer, p)
+		why := "the peer did not connect"
+		params.Renewal, params.Trouble = true, func(err error) { why = err.Error() }
+		try, cancel := context.WithTimeout(ctx, renewalPatience)
+		sockets, err := k.r.n.connector.Dial(try, params)
+		if err == nil {
+			cancel()
+			k.engine.Post(k.renewal.Offer(sockets.Data, sockets.Control))
+			k.warn("")
+			k.r.log.Info().Uint8("peer_node_id", k.peer).Msg("TLS: the connection goes on with new keys")
+			return
+		}
+		<-try.Done()
+		cancel()
+		if ctx.Err() == nil {
+			k.warn(fmt.Sprintf("New keys are due and could not be agreed on; the connection goes on with the old ones: %s", why))
+		}
+	}
+}
+
+// warn sets what status and the log say of the connection's keys, "" for nothing.
+func (k *keyKeeper) warn(text string) {
+	k.r.mu.Lock()
+	k.r.tls[k.peer].keys = text
+	k.r.mu.Unlock()
+	k.r.n.publisher.changed(k.r.name())
+}
