@@ -31,6 +31,7 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 	}
 	if m.is.Repl >= state.Established {
 		p.excused, p.quorumless = false, false
+		d.place.excusedBy &^= p.conn.node()
 	} else if m.was.Repl < state.Established && m.was.Disk != m.is.Disk {
 		p.excused = m.is.Disk >= state.Inconsistent && m.is.Disk <= state.Outdated // by the fence-peer handler
 	}
@@ -80,7 +81,7 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 		d.witnessLeavingDisk()
 	}
 	if is == state.UpToDate && was != is {
-		d.strayed = false
+		d.strayed, d.place.excusedBy = false, 0
 	}
 	if d.disk == state.UpToDate && d.peerServes() {
 		d.crashed = false

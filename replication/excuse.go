@@ -13,11 +13,12 @@ import (
 
 // A node that has left in order with an Outdated disk is excused: it drops out of the count of voters,
 // so that the last node can go on alone. That is safe only while no excused disk can be UpToDate,
-// because the excused nodes may have quorum among themselves. Three rules keep it so.
+// because the excused nodes may have quorum among themselves. Four rules keep it so.
 //
 //  1. A node has "not UpToDate" on stable storage before it agrees to a disconnect that outdates it.
 //  2. All excuses end as soon as an excused node could meet an UpToDate disk without our noticing.
 //  3. A node's excuse is gone from our meta data before we agree to connect with that node again.
+//  4. An excused disk becomes UpToDate only beside an UpToDate disk, or when the excusing node is back.
 
 // pledge is a yes that we have given in a transaction with a peer. We can't know whether the peer has
 // made the change unless the peer itself says so, so the pledge lasts until the peer aborts the
@@ -87,9 +88,21 @@ func (p *PeerDevice) keepPledge() {
 	if given.connects {
 		p.excused, p.quorumless = false, false // The peer may have counted our vote and our disk.
 	}
+	if given.outdates && d.c.countsVotes() {
+		d.place.excusedBy |= p.conn.node()
+	}
 	if given.outdates && d.disk > state.Outdated && d.c.role != state.Primary {
 		d.c.request("agreed to leave Outdated", func(s *resource.State) { d.of(s).Move(state.Outdated) })
 	}
+}
+
+// staysExcused reports whether our Outdated disk must stay so, whatever a Primary without a disk wants
+// of it (rule 4). That Primary may have been replaced by the node that has excused us.
+func (d *Device) staysExcused() bool {
+	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
+		return false
+	}
+	return !d.anyMember(func(p *PeerDevice) bool { return p.words().claim == state.UpToDate })
 }
 
 // disksAreOld reports for both ends of a connection whether all their disks lack data.

@@ -84,6 +84,9 @@ func (d *Device) verdict() (state.Disk, string) {
 	if d.superseded() {
 		return state.Outdated, "a peer has newer data"
 	}
+	if d.staysExcused() {
+		return state.Outdated, "a node goes on without our vote"
+	}
 	for p := range d.members() {
 		if !p.leads() {
 			continue
@@ -171,7 +174,9 @@ func (d *Device) verdictAtRest() (state.Disk, string) {
 		if theirs.Writers != 0 {
 			return d.disk, "" // it is going to tell what has become of its Primary
 		}
-		good = good || p.conn.role == state.Primary && uuid.Same(theirs.Shown, mine.Gen) // its applications wait for these data
+		// The applications of a Primary wait for these data. Only its own word counts: the role that we
+		// have agreed to is also that of a node whose promotion is going to fail.
+		good = good || theirs.Is(standing.Primary) && uuid.Same(theirs.Shown, mine.Gen)
 		if !theirs.Whole() || !uuid.Same(mine.Gen, theirs.Gen) {
 			continue
 		}
@@ -257,7 +262,7 @@ func (p *PeerDevice) view() state.Disk {
 
 // behindOthers tells whether we, or another peer, have or know a newer generation than this one.
 func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
-	if theirs.Is(standing.Follows) {
+	if theirs.Is(standing.Follows) || p.prevails() {
 		return false
 	}
 	if p.dev.witnessedNewer(theirs.Gen) {

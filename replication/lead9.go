@@ -279,6 +279,7 @@ func (d *Device) beginGeneration() {
 	if d.ids.Expose(next); d.disk == state.UpToDate {
 		d.advance(next, nil)
 	}
+	d.forgetAcksLeftBehind()
 	c.startEpoch()
 	for p := range d.members() {
 		switch {
@@ -290,6 +291,17 @@ func (d *Device) beginGeneration() {
 		}
 	}
 	c.unsettle()
+}
+
+// forgetAcksLeftBehind makes the acks of disks worthless that do not go on to the new generation. Such a
+// disk is going to be overwritten, so a write that no other disk has done must not succeed.
+func (d *Device) forgetAcksLeftBehind() {
+	d.c.tl.walk(func(r *Request) bool {
+		if r.dev == d && !r.done && r.good && r.isWrite() {
+			r.good = d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate && r.net[p.conn.idx]&netOK != 0 })
+		}
+		return true
+	})
 }
 
 // leftOver is a generation after ours that may be on some disks, and has no writes; 0 if there is none.

@@ -49,7 +49,8 @@ type place struct {
 
 	choosesBy int64 // a second Primary is lost: how long requests wait for the servers to lose it, too
 
-	witness witness
+	witness   witness
+	excusedBy nodes.Set // The peers that we have left with an Outdated disk, and have not met since.
 }
 
 // turn is how far the beginning of a generation is.

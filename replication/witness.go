@@ -62,6 +62,12 @@ func (p *PeerDevice) givesWay() bool {
 	return w.ruled == uuid9.Newer && uuid.Same(w.loser, w.heard.Gen)
 }
 
+// prevails reports whether our generation is to be overwritten with the peer's, whatever their descent.
+func (p *PeerDevice) prevails() bool {
+	w := p.words()
+	return w.ruled == uuid9.Older && uuid.Same(w.loser, p.dev.ids.Current())
+}
+
 // witnessSettled notes the settled generation that the Primary with the given node-id uses.
 func (d *Device) witnessSettled(gen uint64, primary uint8) {
 	w := &d.place.witness

@@ -169,3 +169,33 @@ func TestLeavingWithADiskThatHangs(t *testing.T) {
 		}, majority)
 	}
 }
+
+// An excused node agrees to the promotion of another one, which then fails. That raises no disk.
+func TestFailedPromotionRaisesNoDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.leave(nA, nC)
+		s.link(nB, nC).Min, s.link(nB, nC).Max = 50e6, 50e6
+		s.Nodes[nA].Command(command{Kind: replication.CmdDisconnect, Peer: nB})
+		s.until("n0 <- n1 P_TWOPC_YES", func() {})
+		s.refuses(nC, promotion)
+		s.are(state.Outdated, nB)
+	}, majority, clients(nC))
+}
+
+// A client was cut off as Primary, and waits for its servers. They come back as nodes that its successor
+// has excused, before that successor has written anything.
+func TestOldClientRaisesNoExcusedDisk(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.write(nD, 0, 1)
+		s.cut(nD, nA, nB, nC)
+		s.primary(nA)
+		s.leave(nA, nB, nC)
+		s.heal(nD, nB, nC)
+		op := s.hangs(nD)
+		s.write(nA, 1, 1)
+		s.do(nD, deposing)
+		s.ends(op, errIO)
+	}, suspending, clients(nD))
+}

@@ -159,3 +159,22 @@ func TestForgottenVoteIsRecognised(t *testing.T) {
 		t.Error("no restart of the witness led to old data: if that is mended, delete faultForgottenVote")
 	}
 }
+
+// The only peer with a good disk acknowledges a write and is lost. The Primary begins a generation
+// without it, and loses its own disk before that has done the write.
+func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.vol(nA).disk.stick(3 * Second)
+		op := s.submit(nA, replication.OpWrite, 0)
+		s.Run(1e6)
+		s.vol(nA).disk.stick(0)
+		s.write(nA, 1, 1) // Its flush makes the first write stable on the peer.
+		s.cut(nA, nB)
+		s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+		s.Nodes[nA].Command(command{Kind: replication.CmdDetach, Force: true})
+		s.ends(op, errIO)
+		s.are(state.Diskless, nA)
+	}, clients(nC))
+}
