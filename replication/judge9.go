@@ -174,9 +174,7 @@ func (d *Device) verdictAtRest() (state.Disk, string) {
 		if theirs.Writers != 0 {
 			return d.disk, "" // it is going to tell what has become of its Primary
 		}
-		// The applications of a Primary wait for these data. Only its own word counts: the role that we
-		// have agreed to is also that of a node whose promotion is going to fail.
-		good = good || theirs.Is(standing.Primary) && uuid.Same(theirs.Shown, mine.Gen)
+		good = good || p.saysItIsInUse() && uuid.Same(theirs.Shown, mine.Gen) // its applications wait for these data
 		if !theirs.Whole() || !uuid.Same(mine.Gen, theirs.Gen) {
 			continue
 		}
@@ -196,6 +194,12 @@ func (d *Device) verdictAtRest() (state.Disk, string) {
 		return state.Consistent, "a peer got more of the last writes"
 	}
 	return state.UpToDate, "nobody has newer data"
+}
+
+// saysItIsInUse reports whether the peer is Primary, or is to be one again after a restart, by its own
+// word. The role that we have agreed to is also that of a node whose promotion is going to fail.
+func (p *PeerDevice) saysItIsInUse() bool {
+	return p.conn.role == state.Primary && (!p.conn.ours() || state.Role(p.words().last.Role()) == state.Primary)
 }
 
 // seesAll tells whether all disks of the volume are there to be compared with ours.

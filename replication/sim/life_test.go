@@ -40,6 +40,11 @@ func TestClusterRegressions(t *testing.T) {
 		8021835: "a resync began from a source whose generation was not on its disk yet, and that lost power",
 		8032081: "a Primary left its last server, and was refused for the size of the disk that it had detached",
 		8041739: "a resize took new space from a disk whose invalidation only waited",
+
+		31000353: "two nodes that discarded newer data kept each other from the resync",
+		31001752: "a promotion that failed raised an excused disk",
+		31002374: "a write was answered by the ack of a disk that the new generation had left behind",
+		32002446: "an Outdated server was not raised for a client whose engine had been replaced",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
