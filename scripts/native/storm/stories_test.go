@@ -21,7 +21,8 @@ func showKnownFaults(t *testing.T) {
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			c := newCluster(t, uint64(i), story.setup, tally{})
-			for c.round < 5 && c.counted(story.fault) == 0 && c.play(func() { story.steps(c) }) {
+			// A woken daemon may notice its lost peers before it sees the read, so a story is repeated.
+			for c.round < 20 && c.counted(story.fault) == 0 && c.play(func() { story.steps(c) }) {
 			}
 			if c.counted(story.fault) == 0 {
 				t.Errorf("%d rounds did not show this: %s", c.round, story.fault)
