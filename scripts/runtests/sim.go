@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "d526c8aea2a036f9"
-	lives9Digest  = "a0dc82f544b23281"
-	clusterDigest = "f7bca301b2554b2a"
+	livesDigest   = "ec809e94aa00dedd"
+	lives9Digest  = "aeab7a3532a30641"
+	clusterDigest = "ca2e332934566933"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
