@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"crypto/x509"
 	"errors"
 	"os"
 	"path/filepath"
@@ -66,4 +67,52 @@ func TestWrite_TLS(t *testing.T) {
 		return nil
 	})
 	c.sameData()
+}
+
+// An encrypted connection gets new keys under load without a change of state. Then a certificate
+// expires: that is announced, and an upgrade that would end the replication is refused.
+func TestWrite_TLSKeysAndExpiry(t *testing.T) {
+	t.Setenv("URBD_TLS_KEY_MIB", "1")
+	c := newCluster(t, resource{sizeMB: 16, net: "tls yes; sndbuf-size 64k;", modules: []string{"tls", "gcm", "aesni-intel"}})
+	ca := ktlstest.New(t)
+	certify := func(h *host, left time.Duration) {
+		text, err := os.ReadFile(ca.Node(h.Name, ca, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(left) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.WriteFile("/etc/tlshd.conf", string(text))
+	}
+	const day = 24 * time.Hour
+	certify(c.a, 100*day)
+	certify(c.b, 10*day)
+	c.up()
+	c.a.logged(0, "which bob needs, expires at")
+	c.a.adm("primary", "r0")
+
+	since := len(c.a.daemon.Log())
+	lab.Eventually(t, time.Minute, "three renewals", func() error {
+		c.a.Fio(lab.Fio{Target: c.a.dev(0), Size: "3m", Extra: []string{"--bsrange=4k-128k"}})
+		if log := c.a.daemon.Log()[since:]; strings.Count(log, "goes on with new keys") < 3 {
+			return errors.New(log)
+		}
+		return nil
+	})
+	if log := c.a.daemon.Log()[since:]; strings.Contains(log, "connection state") {
+		t.Errorf("a renewal has cost the connection:\n%s", log)
+	}
+	c.sameData()
+
+	certify(c.b, -time.Minute)
+	if out := c.b.Fails(program("urbd"), "upgrade"); !strings.Contains(out.Stderr, `r0:alice: this node's certificate: "CN=bob" expired`) {
+		t.Errorf("upgrade: %s", out.Stderr)
+	}
+	if text := c.b.Run(program("urbdsetup"), "status", "--json"); !strings.Contains(text, `"Connected"`) || !strings.Contains(text, "expired at") {
+		t.Errorf("after an upgrade that was refused:\n%s", text)
+	}
+	c.b.Run(program("urbd"), "upgrade", "--force")
+	c.b.heir = true
+	c.a.await("loss of the peer", lost)
+	c.b.upgradeTo(program("urbd")) // a peer that is away is no reason
+	certify(c.b, 100*day)
+	c.inSync()
 }
