@@ -27,10 +27,10 @@ func newRun() *run { return &run{begin: time.Now()} }
 // beside them from the start, at the lowest priority, and leave no core idle.
 //
 //	build, vet | unit-waiting, race | guest ..............
-//	           | interop            | guest-newer | guest
+//	           |                    | interop | guest-newer | guest
 //	           | sim, unit-pure, lint ....................
 //
-// Guests that measure pauses do not begin before race has ended: tests on this machine
+// Guests have time limits, so they do not begin before race has ended: tests on this machine
 // start many processes at once.
 func (r *run) everything() {
 	r.stage("build")
@@ -54,8 +54,8 @@ func (r *run) everything() {
 		_, _ = io.WriteString(freed, strings.Repeat("\n", vm.AtOnce()-1))
 	})
 	lanes.Go(func() {
-		r.count("interop", func(t *tally) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
 		<-hostDone
+		r.count("interop", func(t *tally) error { return interop(t, "-guests", fmt.Sprint(max(1, vm.AtOnce()-1))) })
 		r.stage("guest-newer")
 	})
 	lanes.Wait()

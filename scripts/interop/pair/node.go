@@ -276,6 +276,16 @@ func LoadPrograms(from string) error {
 			return err
 		}
 	}
+	return agreeToAllHandlers()
+}
+
+// agreeToAllHandlers puts a program that always succeeds in the place of urbdadm, through which the
+// daemon runs handlers. These nodes have no configuration file, and their kernel peers have
+// usermode_helper=disabled. A daemon that can't run its handlers begins no resync.
+func agreeToAllHandlers() error {
+	if err := os.Symlink("/bin/true", program("urbdadm")); !os.IsExist(err) {
+		return err
+	}
 	return nil
 }
 
