@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
@@ -103,6 +104,16 @@ func findCommand(name string) *command {
 
 var commands []command
 
+// addCommand enters a command that is defined in a file of its own, from that file's init.
+// Commands stay in the order of their classes, and within a class in that of their names.
+func addCommand(c command) {
+	at := slices.IndexFunc(commands, func(o command) bool { return o.class == c.class && o.name > c.name })
+	if at < 0 {
+		at = len(commands)
+	}
+	commands = slices.Insert(commands, at, c)
+}
+
 func init() { // breaks the cycle from commands to help to commands
 	resource, net := []config.Group{config.GroupResource}, []config.Group{config.GroupNet}
 	disk, device := []config.Group{config.GroupDisk}, []config.Group{config.GroupDevice}
@@ -111,6 +122,7 @@ func init() { // breaks the cycle from commands to help to commands
 	quiet := flags("force", "quiet")
 	adjusts := flags("skip-disk", "skip-net", "tentative", "discard-my-data")
 	startup := []config.Group{config.GroupStartup}
+	earlier := commands // from files whose init has run before this one
 	commands = []command{
 		{name: "adjust", scope: scopePeerDevice, queue: queueAdjust, help: "bring what runs in line with the configuration",
 			example: "adjust r0", extra: adjusts},
@@ -196,4 +208,7 @@ func init() { // breaks the cycle from commands to help to commands
 		}
 	}
 	commands = append(commands, command{name: "help", class: classShell, scope: scopeNone, run: (*app).showHelp, help: "explain a command", example: "help primary"})
+	for _, c := range earlier {
+		addCommand(c)
+	}
 }
