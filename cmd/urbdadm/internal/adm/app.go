@@ -121,6 +121,9 @@ func (a *app) dispatch() int {
 	if err := a.checkOptions(cmd); err != nil {
 		return a.usageError(err, cmd.name)
 	}
+	if cmd.noConfig {
+		return cmd.run(a, nil)
+	}
 	if code := a.load(cmd); code != 0 {
 		return code
 	}

@@ -46,7 +46,9 @@ func (a *app) passOn() []string {
 		return nil
 	}
 	for _, p := range a.opts.passOn {
-		out = append(out, p.text)
+		if p.name != "yes" {
+			out = append(out, p.text)
+		}
 	}
 	return out
 }

@@ -37,7 +37,7 @@ var generalOptions = []generalOption{
 	{"config-to-exclude", 'E', needArg, "read the configuration without this file", func(o *options, v string) { o.exclude = append(o.exclude, v) }},
 	{"drbdsetup", 's', needArg, "run this program instead of urbdsetup", func(o *options, v string) { o.setup = v }},
 	{"drbdmeta", 'm', needArg, "run this program instead of urbdmeta", func(o *options, v string) { o.meta = v }},
-	{"drbd-proxy-ctl", 'p', needArg, "accepted", func(*options, string) {}},
+	{"drbd-proxy-ctl", 'p', needArg, "has no effect: urbd does not drive DRBD Proxy", func(*options, string) {}},
 	{"sh-varname", 'n', needArg, "print each resource as the value of this shell variable, too", func(o *options, v string) { o.shVarname = v }},
 	{"version", 'V', noArg, "print versions, for programs", func(o *options, _ string) { o.version = true }},
 	{"setup-option", 'W', needArg, "hand this word on to the lower program", func(o *options, v string) { o.passOn = append(o.passOn, passed{text: v}) }},

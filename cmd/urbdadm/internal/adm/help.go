@@ -92,6 +92,9 @@ func (a *app) helpCommand(c *command) int {
 	if c.scope == scopeNone {
 		targets = ""
 	}
+	if c.usage != "" {
+		targets = " " + c.usage
+	}
 	fmt.Fprintf(a.stdout, "\nUSAGE: %s %s [OPTION...]%s\n", a.name, c.name, targets)
 	fmt.Fprintf(a.stdout, "\n%s: %s.\n", c.name, c.help)
 	fmt.Fprintf(a.stdout, "\nEXAMPLE:\n  %s %s\n", a.name, c.example)

@@ -54,6 +54,9 @@ func (c *command) manual() manual.Command {
 	if c.scope != scopeNone {
 		out.Arguments = "{all|RESOURCE...}"
 	}
+	if c.usage != "" {
+		out.Arguments = c.usage
+	}
 	for _, g := range c.groups {
 		out.Help += " It takes options of the " + config.Options(g)[0].Section.String() + " section, see urbd.conf(5)."
 	}

@@ -31,8 +31,10 @@ func (a *app) timeout(p patience) time.Duration {
 		return 0
 	}
 	seconds := defaultPatience[p]
-	if g := a.conf.Tree.Global; g != nil && g.CmdTimeout[p] >= 0 {
-		seconds = g.CmdTimeout[p]
+	if a.conf != nil { // Some commands run without a configuration.
+		if g := a.conf.Tree.Global; g != nil && g.CmdTimeout[p] >= 0 {
+			seconds = g.CmdTimeout[p]
+		}
 	}
 	return time.Duration(seconds) * time.Second
 }
