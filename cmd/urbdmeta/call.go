@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,6 +62,8 @@ func init() { // the help command reads the table
 		{name: "create-md", run: (*call).createMD, changes: true, takesID: true, args: "MAX_PEERS", help: "make fresh meta data, or convert"},
 		{name: "check-resize", run: (*call).checkResize, changes: true, help: "find the meta data after the device has grown, and move them"},
 		{name: "forget-peer", run: (*call).forgetPeer, changes: true, needsID: true, help: "free the bitmap slot of a peer"},
+		{name: "add-slots", run: (*call).addSlots, changes: true, args: "MAX_PEERS", help: "add bitmap slots, so that there is one for each of that many peers"},
+		{name: "clear-unknown-flags", run: (*call).clearUnknownFlags, changes: true, help: "give up the features of a later version"},
 	}
 }
 
@@ -155,9 +158,13 @@ func (c *call) command(name string) (*command, error) {
 	return cmd, nil
 }
 
-// minorOf reads a minor number, /dev/drbdN, or "-" for none.
+// volumeName matches RESOURCE/VOLUME, which orchestrators write in place of a minor.
+var volumeName = regexp.MustCompile(`^.+/[0-9]+$`)
+
+// minorOf reads a minor number or /dev/drbdN. It returns -1 for "-" and for RESOURCE/VOLUME,
+// as drbdmeta 9.22 does. The exclusive open then keeps us from a disk that is attached.
 func minorOf(s string) (int, error) {
-	if s == "-" {
+	if s == "-" || volumeName.MatchString(s) {
 		return -1, nil
 	}
 	digits := s
@@ -191,11 +198,14 @@ func placementOf(s string) (md.Placement, error) {
 // may go on without, if the user says so.
 func (c *call) open(cmd *command) error {
 	if cmd.changes && c.inUse() {
-		return fail(exitUsage, "Device '%d' is configured!", c.minor)
+		return fail(exitUsage, "Device '%d' is configured!\n%s", c.minor, c.adviseDown())
 	}
 	dev, err := openDevice(c.device, cmd.changes && !c.opt.dryRun, true)
 	if isBusy(err) && !cmd.changes && c.confirmed("Exclusive open failed. Do it anyways?") {
 		dev, err = openDevice(c.device, false, false)
+	}
+	if isBusy(err) {
+		return fail(exitUsage, "%v\n%s is in use: it is mounted, or held by urbd, LVM or another program. 'lsblk %[2]s' and 'urbdadm status' may show which.", err, c.device)
 	}
 	if err != nil {
 		return fail(exitUsage, "%v", err)
@@ -217,8 +227,20 @@ func (c *call) inUse() bool {
 	if c.minor < 0 {
 		return false
 	}
-	_, err := os.Lstat(filepath.Join(c.runDir, "minors", strconv.Itoa(c.minor)))
+	_, err := os.Lstat(c.minorFile())
 	return err == nil
+}
+
+func (c *call) minorFile() string { return filepath.Join(c.runDir, "minors", strconv.Itoa(c.minor)) }
+
+// adviseDown says how to free a minor that is in use. The daemon's file for the minor holds
+// the name of the resource, unless an earlier release wrote the file.
+func (c *call) adviseDown() string {
+	name, err := os.ReadFile(c.minorFile())
+	if resource := strings.TrimSpace(string(name)); err == nil && resource != "" {
+		return fmt.Sprintf("%s is up: take it down first, with 'urbdadm down %[1]s'.", resource)
+	}
+	return fmt.Sprintf("Its resource is up: take it down first, or detach this disk with 'urbdadm detach minor-%d'.", c.minor)
 }
 
 func (c *call) place() mdfile.Place {

@@ -32,6 +32,12 @@ func (c *call) createMD() error {
 			return cancelled()
 		}
 		old = nil
+	case hasUnknownFlags(err):
+		fmt.Fprintln(c.stderr, err)
+		if !c.confirmed("Do you really want to overwrite the existing meta-data?") {
+			return cancelled()
+		}
+		old = nil
 	case errors.As(err, &bad), errors.As(err, &other):
 		old = nil
 	case err != nil:

@@ -79,7 +79,7 @@ func (c *call) checkResize() error {
 	switch {
 	case err == nil:
 		c.note(f)
-	case errors.As(err, &bad) && bad.Problem != md.Shrunk:
+	case errors.As(err, &bad) && bad.Problem != md.Shrunk && bad.Problem != md.UnknownFeature:
 		return fail(exitFailed, "no suitable meta data found :(")
 	}
 	return err

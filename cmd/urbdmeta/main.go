@@ -97,6 +97,9 @@ func (e *env) refused(bad *md.Error) int {
 	case md.TooSmall:
 		fmt.Fprintln(e.stderr, bad)
 		return exitBadInput
+	case md.UnknownFeature: // Without the line below, after which scripts make new meta data.
+		fmt.Fprintln(e.stderr, bad)
+		return exitFailed
 	case md.NoSignature:
 	default:
 		fmt.Fprintln(e.stderr, bad.Detail)

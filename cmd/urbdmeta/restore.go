@@ -29,7 +29,10 @@ func (c *call) parseDump() (*mdfile.Image, error) {
 	if err == nil && img.Super.Version != c.version {
 		return nil, fail(exitBadInput, "dump is '%v' you requested '%v'.", img.Super.Version, c.version)
 	}
-	return img, err
+	if err != nil {
+		return nil, err
+	}
+	return img, img.Super.CheckFlags()
 }
 
 func (c *call) verifyDump() error {
@@ -52,7 +55,7 @@ func (c *call) restoreMD() error {
 		}
 		fmt.Fprintln(c.stderr, "override activity log striping from commandline")
 	}
-	if _, err := mdfile.Open(c.place()); err == nil {
+	if _, err := mdfile.OpenIgnoringUnknown(c.place()); err == nil {
 		if !c.confirmed("Valid meta-data in place, overwrite?") {
 			return cancelled()
 		}

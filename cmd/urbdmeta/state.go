@@ -46,7 +46,7 @@ func (c *call) repairMD() error {
 }
 
 func (c *call) wipeMD() error {
-	f, err := mdfile.Open(c.place())
+	f, err := mdfile.OpenIgnoringUnknown(c.place())
 	var bad *md.Error
 	if errors.As(err, &bad) {
 		fmt.Fprintln(c.stderr, "There appears to be no drbd meta data to wipe out?")

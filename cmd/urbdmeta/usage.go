@@ -10,7 +10,7 @@ import (
 const usageHead = `
 USAGE: urbdmeta [OPTIONS] DEVICE FORMAT MD-DEVICE INDEX COMMAND [ARGS]
 
-  DEVICE     minor number, /dev/drbdN, or - for none
+  DEVICE     minor number, /dev/drbdN, RESOURCE/VOLUME, or - for none
   FORMAT     v08 or v09
   INDEX      internal, flex-external, or 0..255 on a device that volumes share
 
@@ -54,7 +54,7 @@ func (e *env) manual() *manual.Program {
 		Parts: []manual.Part{
 			{Title: "Description", Text: []string{
 				"urbdmeta works on the meta data of a device that no running volume uses. urbdadm(8) runs it with the arguments that follow from the configuration. It takes the place of DRBD's drbdmeta: command line, output and exit codes are the same.",
-				"DEVICE is a minor number, /dev/drbdN, or - for none. FORMAT is v08 or v09. INDEX is internal, flex-external, or 0 to 255 on a device that volumes share.",
+				"DEVICE is a minor number, /dev/drbdN, RESOURCE/VOLUME, or - for none. FORMAT is v08 or v09. INDEX is internal, flex-external, or 0 to 255 on a device that volumes share.",
 			}},
 			{Title: "Examples", Text: []string{"  urbdmeta 0 v09 /dev/vg/r0 internal create-md 1\n  urbdmeta 0 v09 /dev/vg/r0 internal dump-md"}},
 		},

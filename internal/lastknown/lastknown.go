@@ -78,7 +78,7 @@ func (e *UUIDError) Error() string {
 // is cut off: that is an *md.Error, Shrunk.
 func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, error) {
 	var bad *md.Error
-	if !errors.As(why, &bad) || p.Placement != md.Internal && p.Placement != md.FlexInternal {
+	if !errors.As(why, &bad) || bad.Problem == md.UnknownFeature || p.Placement != md.Internal && p.Placement != md.FlexInternal {
 		return nil, why
 	}
 	if n.Size > p.Capacity && n.Device == device {
@@ -91,7 +91,7 @@ func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, erro
 	was := p
 	was.Capacity = n.Size
 	f, err := mdfile.Open(was)
-	if errors.As(err, &bad) {
+	if errors.As(err, &bad) && bad.Problem != md.UnknownFeature {
 		return nil, why
 	}
 	if err == nil && n.UUID != 0 && n.UUID != f.Super.DeviceUUID {
@@ -103,12 +103,21 @@ func (n Note) Find(p mdfile.Place, device string, why error) (*mdfile.File, erro
 // Move takes f, which Find returned, to the end of its device of capacity bytes.
 // It refuses if a file system has taken that place since.
 func Move(f *mdfile.File, capacity uint64) (*mdfile.File, error) {
-	found, _, err := signature.Read(f.Device, f.Capacity)
-	if err != nil {
+	if err := CheckEndIsFree(f); err != nil {
 		return nil, err
 	}
-	if found.Bytes > f.Layout.MaxData.Bytes() {
-		return nil, fmt.Errorf("the meta data stay where the device ended when it had %d bytes: a %s of %d bytes reaches to where they belong", f.Capacity, found.Name, found.Bytes)
-	}
 	return f.Move(capacity)
+}
+
+// CheckEndIsFree refuses if a file system reaches beyond the data area of f, whose device
+// has grown: the new end of the device may then hold its data.
+func CheckEndIsFree(f *mdfile.File) error {
+	found, _, err := signature.Read(f.Device, f.Capacity)
+	if err != nil {
+		return err
+	}
+	if found.Bytes > f.Layout.MaxData.Bytes() {
+		return fmt.Errorf("the meta data stay where the device ended when it had %d bytes: a %s of %d bytes reaches to where they belong", f.Capacity, found.Name, found.Bytes)
+	}
+	return nil
 }

@@ -14,6 +14,7 @@ const (
 	WrongNode                         // the meta data of another node of the cluster
 	Unclean                           // the activity log has to be applied first
 	Shrunk                            // the device is smaller than the agreed size
+	UnknownFeature                    // a flag of a later version is set
 )
 
 // Error says why meta data are refused.
@@ -34,6 +35,7 @@ var texts = map[Problem]string{
 	WrongNode:      "There are good meta data of another node.",
 	Unclean:        "Unclean meta-data found.",
 	Shrunk:         "Implicit device shrinking not allowed.",
+	UnknownFeature: "The meta data have a feature flag that this version does not know.",
 }
 
 // DRBD's return codes (enum drbd_ret_code) for an attach that is refused.
@@ -49,7 +51,11 @@ func (e *Error) Error() string {
 	if e.Detail == "" {
 		return texts[e.Problem]
 	}
-	return texts[e.Problem] + " (" + e.Detail + ")"
+	text := texts[e.Problem] + " (" + e.Detail + ")"
+	if e.Problem == UnknownFeature {
+		text += "\nA later version of DRBD or urbd wrote them. Use that version, or give the feature up with 'urbdadm clear-unknown-flags RESOURCE'."
+	}
+	return text
 }
 
 // Code returns the enum drbd_ret_code with which an attach is refused.

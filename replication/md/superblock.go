@@ -141,8 +141,8 @@ const (
 
 // Decode reads a superblock of BlockSize bytes of version 8 or 9.
 //
-// Errors are of type *Error: NoSignature, UnknownVersion, or Invalid. That the
-// block fits its device is for Check to say. Panics if block has another size.
+// Errors are of type *Error: NoSignature, UnknownVersion, Invalid or UnknownFeature.
+// That the block fits its device is for Check to say. Panics if block has another size.
 // Mirrors drbd_md_decode.
 func Decode(block []byte) (Superblock, error) {
 	block = block[:BlockSize:BlockSize]
@@ -159,7 +159,10 @@ func Decode(block []byte) (Superblock, error) {
 	default:
 		return sb, refuse(NoSignature, "magic %#x", magic)
 	}
-	return sb, sb.valid()
+	if err := sb.valid(); err != nil {
+		return sb, err
+	}
+	return sb, checkBlockFlags(block)
 }
 
 // valid checks the fields that do not depend on the device.
@@ -198,7 +201,7 @@ func (sb *Superblock) validSlots() error {
 }
 
 // Encode writes the superblock to dst, which has to hold BlockSize bytes;
-// reserved fields and padding become zero. Version 8 gets the clean magic only
+// reserved fields, padding and unknown flags become zero. Version 8 gets the clean magic only
 // with ALClean set. Mirrors drbd_md_encode_9 and drbd_md_encode_84.
 func (sb *Superblock) Encode(dst []byte) {
 	dst = dst[:BlockSize]
@@ -208,4 +211,5 @@ func (sb *Superblock) Encode(dst []byte) {
 	} else {
 		sb.encode09(dst)
 	}
+	ClearUnknown(dst)
 }

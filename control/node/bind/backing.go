@@ -76,6 +76,7 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	if _, err = b.MD.Super.Check(p.Placement, at.Capacity, p.Node); err != nil {
 		return b, err
 	}
+	b.MD.Super.DropUnmaintained()
 	if !p.ReadOnly {
 		if b.Applied, err = b.MD.ApplyAL(); err != nil {
 			return b, fmt.Errorf("apply the activity log of %s: %w", b.Meta.Path(), err)

@@ -35,7 +35,14 @@ type File struct {
 //
 // Errors of md.Decode and md.CheckPlace are returned as they are; anything else
 // is an I/O error.
-func Open(p Place) (*File, error) {
+func Open(p Place) (*File, error) { return openWith(p, func([]byte) {}) }
+
+// OpenIgnoringUnknown is Open for meta data that may have unknown flags. Store then writes
+// them without those flags.
+func OpenIgnoringUnknown(p Place) (*File, error) { return openWith(p, md.ClearUnknown) }
+
+// openWith lets edit change the superblock in memory before it is decoded.
+func openWith(p Place, edit func(block []byte)) (*File, error) {
 	at, err := md.Locate(p.Placement, p.Capacity)
 	if err != nil {
 		return nil, err
@@ -44,6 +51,7 @@ func Open(p Place) (*File, error) {
 	if _, err := p.Device.ReadAt(block, int64(at)); err != nil {
 		return nil, fmt.Errorf("reading the superblock at byte %d: %w", at, err)
 	}
+	edit(block)
 	f := &File{Place: p}
 	if f.Super, err = md.Decode(block); err != nil {
 		return nil, err

@@ -35,6 +35,9 @@ type Restored struct {
 // meta_restore_md.
 func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
 	sb := img.Super
+	if err := sb.CheckFlags(); err != nil {
+		return nil, Restored{}, err
+	}
 	sb.ALExtents = freshALExtents
 	sb.Flags |= md.ALClean
 	if ring != nil {

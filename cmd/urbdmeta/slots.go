@@ -1,0 +1,53 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/internal/lastknown"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+)
+
+// addSlots gives the meta data as many bitmap slots as the argument says. It does not use
+// load, which would first move the meta data of a device that has grown.
+func (c *call) addSlots() error {
+	f, err := c.sure()
+	if err != nil {
+		return err
+	}
+	if f.Super.Version == md.V08 {
+		return fail(exitFailed, "%s has meta data of version 8, which know one peer only.\nConvert them first: 'urbdadm create-md RESOURCE' offers that.", c.device)
+	}
+	if err := c.checkVersion(f); err != nil {
+		return err
+	}
+	if len(c.args) == 0 {
+		return fail(exitUsage, "USAGE: urbdmeta MINOR v09 ... add-slots MAX_PEERS\n\n  MAX_PEERS argument missing")
+	}
+	slots, err := c.maxPeers()
+	if err != nil {
+		return err
+	}
+	had := f.Super.MaxPeers
+	if slots <= had {
+		fmt.Fprintf(c.stdout, "Nothing was changed: the number of bitmap slots on %s is %d already.\n", c.device, had)
+		return nil
+	}
+	if f.Capacity != c.dev.size {
+		if err := lastknown.CheckEndIsFree(f); err != nil {
+			return err
+		}
+	}
+	f, err = f.AddSlots(slots, c.dev.size)
+	if room, ok := errors.AsType[*mdfile.NoRoomError](err); ok {
+		return fail(exitFailed, "%s has no room for %d bitmap slots. Nothing was changed.\n"+
+			"Make it at least %d KiB larger, and repeat this command before the resource is brought up or resized.", c.device, slots, room.Missing>>10)
+	}
+	if err != nil {
+		return err
+	}
+	c.note(f)
+	fmt.Fprintf(c.stdout, "The meta data on %s now have %d bitmap slots instead of %d.\n", c.device, slots, had)
+	return nil
+}

@@ -1,0 +1,122 @@
+package md
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Later versions of DRBD keep feature flags in the superblock. A feature can change what the
+// bitmap or the UUIDs mean, so meta data with a flag that is not listed here are refused.
+
+const (
+	// knownFlags are all that DRBD 8.4 and 9.3.3 write. The flags of version 8 also occur in
+	// version 9, where "drbdmeta invalidate" sets one and the kernel keeps it.
+	knownFlags = Consistent | PrimaryInd | WasUpToDate | CrashedPrimary | ALClean | ALDisabled |
+		PrimaryLostQuorum | HaveQuorum | peerFlags84
+
+	knownPeerFlags = PeerConnected | PeerOutdated | PeerFencing | PeerFullSync | PeerDeviceSeen |
+		NodeExists | HaveBitmap
+)
+
+// flagField is a field of the superblock in which a later version may set flags.
+type flagField struct {
+	name         string // as in DRBD's struct meta_data_on_disk_9
+	offset, size int    // bytes
+	known        uint64
+}
+
+var (
+	flagFields08 = []flagField{{"flags", offFlags, 4, uint64(knownFlags)}}
+	flagFields09 = listFlagFields09()
+)
+
+func listFlagFields09() []flagField {
+	fields := []flagField{
+		{"features", 0x18, 8, 0}, // reserved until DRBD 9.3.3
+		{"reserved_u64[0]", 0x20, 8, 0},
+		{"reserved_u64[1]", 0x28, 8, 0},
+		{"flags", offFlags, 4, uint64(knownFlags)},
+		{"reserved_u32[0]", 0x68, 4, 0},
+		{"reserved_u32[1]", 0x6c, 4, 0},
+	}
+	for n := range MaxNodes {
+		fields = append(fields, flagField{peerFlagsName(n), off9Peers + n*peerBytes + offPeerFlags, 4, uint64(knownPeerFlags)})
+	}
+	return fields
+}
+
+func peerFlagsName(node int) string { return fmt.Sprintf("peers[%d].flags", node) }
+
+func flagFieldsOf(block []byte) []flagField {
+	if be.Uint32(block[offMagic:]) == magic09 {
+		return flagFields09
+	}
+	return flagFields08
+}
+
+func (f flagField) get(block []byte) uint64 {
+	if f.size == 4 {
+		return uint64(be.Uint32(block[f.offset:]))
+	}
+	return be.Uint64(block[f.offset:])
+}
+
+func (f flagField) put(block []byte, value uint64) {
+	if f.size == 4 {
+		be.PutUint32(block[f.offset:], uint32(value))
+		return
+	}
+	be.PutUint64(block[f.offset:], value)
+}
+
+// unknownFlags collects the fields that have unknown flags, in words.
+type unknownFlags []string
+
+func (u *unknownFlags) check(field string, value, known uint64) {
+	if value&^known != 0 {
+		*u = append(*u, fmt.Sprintf("field %s is %#x, of which %#x is unknown", field, value, value&^known))
+	}
+}
+
+func (u unknownFlags) err() error {
+	if len(u) == 0 {
+		return nil
+	}
+	return refuse(UnknownFeature, "%s", strings.Join(u, "; "))
+}
+
+// checkBlockFlags refuses a superblock of version 8 or 9 that has unknown flags.
+func checkBlockFlags(block []byte) error {
+	var found unknownFlags
+	for _, f := range flagFieldsOf(block) {
+		found.check(f.name, f.get(block), f.known)
+	}
+	return found.err()
+}
+
+// CheckFlags returns an *Error, UnknownFeature, if sb has an unknown flag. It is for a
+// superblock that did not come from Decode.
+func (sb *Superblock) CheckFlags() error {
+	var found unknownFlags
+	found.check("flags", uint64(sb.Flags), uint64(knownFlags))
+	for n := range sb.Peers {
+		found.check(peerFlagsName(n), uint64(sb.Peers[n].Flags), uint64(knownPeerFlags))
+	}
+	return found.err()
+}
+
+// ClearUnknown removes from a superblock of BlockSize bytes all flags for which Decode
+// refuses it with UnknownFeature.
+func ClearUnknown(block []byte) {
+	for _, f := range flagFieldsOf(block) {
+		f.put(block, f.get(block)&f.known)
+	}
+}
+
+// DropUnmaintained clears what kernel DRBD notes about its last quorum, and the flags of
+// version 8 that mean nothing in version 9. The daemon does not keep these up to date. If it
+// wrote them back, a kernel that gets the disk later would trust them.
+func (sb *Superblock) DropUnmaintained() {
+	sb.Flags &^= HaveQuorum | PrimaryLostQuorum | peerFlags84
+	sb.Members = 0
+}
