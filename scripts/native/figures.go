@@ -13,6 +13,7 @@ type Figures struct {
 	Received    int64  `json:"received"`
 	OutOfSync   int64  `json:"out-of-sync"`
 	Size        int64  `json:"-"`
+	Requests    int64  `json:"-"` // of applications, which the daemon has in its hands
 }
 
 // Figures asks the daemon: events tell them when they like.
@@ -20,7 +21,8 @@ func (n *Node) Figures(volume int) Figures {
 	n.t.Helper()
 	var all []struct {
 		Devices []struct {
-			Size int64 `json:"size"`
+			Size     int64 `json:"size"`
+			Requests int64 `json:"upper-pending"`
 		} `json:"devices"`
 		Connections []struct {
 			Volumes []Figures `json:"peer_devices"`
@@ -35,6 +37,6 @@ func (n *Node) Figures(volume int) Figures {
 		n.t.Fatalf("%s: status --json: %v\n%s", n.Name, err, text)
 	}
 	f := all[0].Connections[0].Volumes[volume]
-	f.Size = all[0].Devices[volume].Size
+	f.Size, f.Requests = all[0].Devices[volume].Size, all[0].Devices[volume].Requests
 	return f
 }

@@ -106,6 +106,7 @@ func TestLinkSuspendedAndKoCount(t *testing.T) {
 	load.Start(a, Minor(0, 0), 1)
 	load.Await(t)
 	a.Run("urbdadm", "suspend-io", Resource)
+	load.AwaitHeld(a)
 	b.Cut()
 	a.Await("loss of the peer", (*Status).Alone)
 	before := load.Done.Load()

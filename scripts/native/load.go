@@ -93,6 +93,18 @@ func (l *Load) Await(t lab.TB) {
 	})
 }
 
+// AwaitHeld waits until a request of each worker waits in the node, whose I/O is suspended. Only then
+// have the workers counted all answers that were on their way when it was suspended.
+func (l *Load) AwaitHeld(n *Node) {
+	n.t.Helper()
+	lab.Eventually(n.t, patience, "all workers wait", func() error {
+		if held := n.Figures(0).Requests; held != workers {
+			return fmt.Errorf("%d of %d do", held, workers)
+		}
+		return nil
+	})
+}
+
 // End is Halt for a load that must have had no error at all.
 func (l *Load) End(t lab.TB) {
 	t.Helper()

@@ -125,6 +125,7 @@ func (n *Node) URI(minor int) string {
 func (n *Node) follow() {
 	n.t.Helper()
 	c := exec.Command("urbdsetup", "events2", "--statistics")
+	c.Env = append(c.Environ(), "URBD_EVENTS_PATIENCE=0") // It ends with its daemon.
 	out, err := c.StdoutPipe()
 	if err == nil {
 		err = n.enter(c)

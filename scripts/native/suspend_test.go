@@ -15,6 +15,7 @@ func TestSuspendedAcrossRestart(t *testing.T) {
 	load.Await(t)
 	a.Run("urbdadm", "suspend-io", Resource)
 	suspended := func(s *Status) bool { return s.Suspended == "user" && s.Role == "Primary" }
+	load.AwaitHeld(a)
 	before := load.Done.Load()
 	a.Restart()
 	a.Await("suspended I/O", suspended)
