@@ -73,7 +73,6 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		if cmd.Attach != nil && d.bm != nil {
 			d.meta.pages = cmd.Attach.Pages
 		}
-		d.client = d.client || cmd.Client
 		d.detachDisk(cmd)
 	case CmdInvalidate:
 		d.invalidate(cmd)

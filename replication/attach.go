@@ -277,6 +277,9 @@ func (d *Device) diskByFlags() (mine, peers state.Disk) {
 // detachDisk gives up the backing device. Mirrors drbd_adm_detach.
 func (d *Device) detachDisk(cmd *Command) {
 	c := d.c
+	if d.disk <= state.Failed && d.disk != state.Attaching {
+		d.client = d.client || cmd.Client
+	}
 	switch {
 	case d.disk == state.Diskless:
 		c.reply(cmd.ID, state.SSNothingToDo, "")
@@ -319,6 +322,9 @@ func (d *Device) needed(cmd *Command) bool {
 // startDetach lets the disk go when the peer has on stable storage what applications
 // were told is written: if the peer is lost before that, ours is the only copy.
 func (d *Device) startDetach(cmd *Command) {
+	if d.disk <= state.Failed {
+		d.client = d.client || cmd.Client
+	}
 	if d.disk <= state.Attaching { // it went while the peer was asked
 		d.c.reply(cmd.ID, state.SSSuccess, "")
 		return
@@ -344,13 +350,14 @@ func (d *Device) letGo(cmd *Command, thaw func()) {
 	d.meta.sync(func(bool) {
 		defer thaw()
 		d.leaving = false
-		if d.disk <= state.Attaching {
-			d.c.reply(cmd.ID, state.SSSuccess, "")
-			return
-		}
 		if d.disk > state.Failed && d.needed(cmd) { // the peer lost its disk meanwhile
 			d.sendStates()
 			d.c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
+			return
+		}
+		d.client = d.client || cmd.Client
+		if d.disk <= state.Attaching {
+			d.c.reply(cmd.ID, state.SSSuccess, "")
 			return
 		}
 		d.detach = append(d.detach, cmd.ID)
