@@ -177,7 +177,9 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 		if state.Role(tr.To) == state.Primary || n.left == t.w.now { // or it was one when they parted
 			for _, x := range t.vols {
 				x.ruled[n.ID] = true
-				if n.life != x.lives[n.ID] { // it does not know what it had answered before
+				// A restarted node does not know what it had answered before. One without a disk puts
+				// the other's data to use, while its own disk may have data of its own.
+				if n.life != x.lives[n.ID] || x.through[n.ID] && x.began[n.ID] {
 					x.ruled[1-n.ID] = true
 				}
 			}
