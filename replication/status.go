@@ -93,6 +93,10 @@ type PeerDeviceStatus struct {
 	Want       uint64  // KiB/s, what the controller aims at
 	Done       float64 // percent
 	Remaining  int64   // ns to the end at Rate, -1 unknown
+
+	// The core leaves these two to its shell.
+	StandsStill int64 // For how many ns the resync or verify has not been seen to move.
+	Degraded    bool  // This node crashed as Primary while the peer was away, and has not met it since.
 }
 
 // VerifyStatus is an online verify in a Status, in sectors.

@@ -21,6 +21,7 @@ func (e *Engine) Command(ctx context.Context, cmd *replication.Command) (replica
 			reply <- r
 		}
 		e.patience(cmd)
+		e.noteDegraded(cmd)
 		ev := e.event(replication.EvCommand)
 		ev.Cmd = cmd
 		e.step()
@@ -33,9 +34,7 @@ func (e *Engine) Command(ctx context.Context, cmd *replication.Command) (replica
 // Status returns a snapshot of the core.
 func (e *Engine) Status(ctx context.Context) (*replication.Status, error) {
 	return call(ctx, e, func(reply chan<- *replication.Status) {
-		s := e.core.Status()
-		e.showHangs(s)
-		reply <- s
+		reply <- e.status()
 	})
 }
 

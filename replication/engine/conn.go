@@ -28,6 +28,7 @@ type conn struct {
 	asleep  bool   // hungry, and not resumed since
 
 	sent *sent // nil: none yet
+	said said
 }
 
 // learn notes which connection leads to a node.

@@ -65,7 +65,7 @@ func (e *Engine) memory(r replication.BufRef, n uint32) []byte {
 
 func (e *Engine) startMeta(m *replication.MetaIO) {
 	v := e.attached(m.Vol)
-	id := e.ios.get(io{id: m.ID, vol: v, meta: true})
+	id := e.ios.get(io{id: m.ID, vol: v, meta: true, begun: e.now})
 	v.disk.WriteMeta(id, m.Off, m.Mem, m.Durable)
 }
 
@@ -98,7 +98,7 @@ func (e *Engine) startAlloc(d *replication.DiskIO) bool {
 // submit hands d to its disk; buf is the buffer that was taken for it.
 func (e *Engine) submit(d *replication.DiskIO, mem []byte, buf uint32) {
 	v := e.attached(d.Vol)
-	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, bytes: d.Bytes})
+	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, bytes: d.Bytes, begun: e.now})
 	off, n := uint64(d.Sector)<<9, uint64(d.Bytes)
 	switch d.Op {
 	case replication.OpRead:

@@ -16,6 +16,7 @@ type io struct {
 	zero  bool   // the core wants to know whether it is all zeroes
 	sum   string // the core wants its digest
 	bytes uint32
+	begun int64     // when the disk was given it
 	seen  int64     // when it was first found in flight, 0: not yet
 	lost  *lostDisk // it was given up with this disk
 	hung  uint32    // and refers to this payload buffer

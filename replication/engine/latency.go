@@ -102,10 +102,13 @@ func (c *conn) sends(p *wire.Packet) {
 	}
 }
 
-// hears counts an acknowledgement of a write.
+// hears counts an acknowledgement of a write, and keeps what the peer says of itself.
 func (c *conn) hears(p *wire.Packet) {
 	switch p.Code {
 	case wire.PRecvAck, wire.PWriteAck, wire.PRSWriteAck, wire.PWriteAckInSync:
+	case wire.PProtocol, wire.PState, wire.PUUIDs, wire.PUUIDs110:
+		c.noteSaid(p)
+		return
 	default:
 		return
 	}

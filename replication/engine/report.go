@@ -64,6 +64,7 @@ func (e *Engine) refresh() {
 		return
 	}
 	s := e.core.Status()
+	e.showPeerDevices(s)
 	e.report([]*replication.Status{s})
 	for _, reply := range e.reports.asked {
 		reply <- s

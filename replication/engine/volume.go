@@ -23,6 +23,8 @@ type volume struct {
 	idle     func() // waits for the disk to have nothing in flight
 	hang     hang
 	times    times
+	progress map[uint8]progress // of resyncs, by node-id
+	degraded uint64             // a bit for each node-id: see noteDegraded
 }
 
 // volume finds a volume by number. There are few.

@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// An Examination is the state of a resource at one moment, with the facts that explain it.
+type Examination struct {
+	Status  *replication.Status
+	Volumes []ExaminedVolume
+	Said    map[uint8]Said // by node-id
+}
+
+// An ExaminedVolume has the facts that the core knows, and those that only the engine knows.
+type ExaminedVolume struct {
+	replication.VolumeFacts
+	RequestWaits time.Duration // The age of the oldest request of an application that has no answer.
+	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
+}
+
+// Said is what a peer said of itself last. The core forgets it when it refuses the connection,
+// which is when an administrator wants to know.
+type Said struct {
+	Protocol wire.Protocol // Zero if the peer has not sent its settings.
+	Role     state.Role
+	Changed  map[uint16]unit.Sector // By volume: how much the peer has marked as out of sync with us.
+}
+
+// explainer is a Core that can explain its state, as replication.Core can.
+type explainer interface {
+	Facts(now int64) []replication.VolumeFacts
+}
+
+// Examine is Status with the facts that explain it.
+func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
+	return call(ctx, e, func(reply chan<- *Examination) {
+		x := &Examination{Status: e.status(), Said: map[uint8]Said{}}
+		var facts []replication.VolumeFacts
+		if core, ok := e.core.(explainer); ok {
+			facts = core.Facts(e.now)
+		}
+		for _, f := range facts {
+			for _, v := range e.vols {
+				if int(v.vol) == f.Vol {
+					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits()})
+				}
+			}
+		}
+		for _, c := range e.peers {
+			said := Said{Protocol: c.said.protocol, Role: c.said.role, Changed: map[uint16]unit.Sector{}}
+			for _, v := range e.vols {
+				said.Changed[v.vol] = c.said.changed[v.vol]
+			}
+			x.Said[c.node] = said
+		}
+		reply <- x
+	})
+}
+
+// status is the core's status, with what the engine adds to it.
+func (e *Engine) status() *replication.Status {
+	s := e.core.Status()
+	e.showHangs(s)
+	e.showPeerDevices(s)
+	return s
+}
+
+func (v *volume) requestWaits() time.Duration {
+	oldest := v.e.now
+	for _, b := range v.times.begun {
+		if b.at != 0 {
+			oldest = min(oldest, b.at)
+		}
+	}
+	return time.Duration(v.e.now - oldest)
+}
+
+func (v *volume) diskWaits() time.Duration {
+	oldest := v.e.now
+	for i := range v.e.ios.all {
+		if x := &v.e.ios.all[i]; x.busy && x.vol == v && x.lost == nil {
+			oldest = min(oldest, x.begun)
+		}
+	}
+	return time.Duration(v.e.now - oldest)
+}
+
+// said is what a connection keeps for Said.
+type said struct {
+	protocol wire.Protocol
+	role     state.Role
+	changed  map[uint16]unit.Sector
+}
+
+// noteSaid keeps what a packet of a handshake says about the peer.
+func (c *conn) noteSaid(p *wire.Packet) {
+	var bits uint64
+	switch {
+	case p.Code == wire.PState:
+		c.said.role = state.Role(p.State.Role())
+		for _, v := range c.e.vols {
+			v.degraded &^= 1 << c.node
+		}
+		return
+	case p.Code == wire.PProtocol && p.Protocol != nil:
+		c.said.protocol = *p.Protocol
+		return
+	case p.Code == wire.PUUIDs && p.UUIDs != nil:
+		bits = p.UUIDs.DirtyBits
+	case p.Code == wire.PUUIDs110 && p.UUIDs110 != nil:
+		bits = p.UUIDs110.DirtyBits
+	}
+	if c.said.changed == nil {
+		c.said.changed = map[uint16]unit.Sector{}
+	}
+	c.said.changed[p.Volume] = unit.Sector(bits) * unit.SectorsPerBit
+}
+
+// noteDegraded keeps which peers were away already when this node crashed as Primary. The meta
+// data say so only until the attach rewrites them. Mirrors USE_DEGR_WFC_T.
+func (e *Engine) noteDegraded(cmd *replication.Command) {
+	for _, v := range e.vols {
+		if cmd.Kind != replication.CmdAttach || int(v.vol) != cmd.Vol {
+			continue
+		}
+		v.degraded = 0
+		super := &cmd.Attach.Super
+		crashedPrimary := super.Flags&md.PrimaryInd != 0 && e.core.Status().Role != state.Primary
+		for node := range super.Peers {
+			if crashedPrimary && super.Peers[node].Flags&md.PeerConnected == 0 {
+				v.degraded |= 1 << node
+			}
+		}
+	}
+}
+
+// progress is how far a resync or a verify was when somebody last saw it move.
+type progress struct {
+	repl    state.Repl
+	started int64
+	left    uint64
+	at      int64
+}
+
+// showPeerDevices fills in PeerDeviceStatus.StandsStill and Degraded. Progress is sampled here,
+// not counted on the path of the data: the node asks for a status regularly while a resync runs.
+func (e *Engine) showPeerDevices(s *replication.Status) {
+	for _, v := range e.vols {
+		for i := range s.Conns {
+			for j := range s.Conns[i].Devices {
+				if p := &s.Conns[i].Devices[j]; p.Vol == int(v.vol) {
+					v.showPeer(s.Conns[i].Peer, p)
+				}
+			}
+		}
+	}
+}
+
+func (v *volume) showPeer(node uint8, p *replication.PeerDeviceStatus) {
+	p.Degraded = v.degraded>>node&1 != 0
+	if !p.Repl.Syncing() || p.Repl == state.PausedSyncS || p.Repl == state.PausedSyncT {
+		delete(v.progress, node)
+		return
+	}
+	last, seen := v.progress[node]
+	if !seen || last.repl != p.Repl || last.started != p.Started || last.left != p.RSLeft {
+		if v.progress == nil {
+			v.progress = map[uint8]progress{}
+		}
+		last = progress{p.Repl, p.Started, p.RSLeft, v.e.now}
+		v.progress[node] = last
+	}
+	p.StandsStill = v.e.now - last.at
+}
