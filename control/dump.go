@@ -12,6 +12,8 @@ type dumper struct {
 	cmd    genl.Command
 	public bool // the reader may not see secrets
 	send   func(*genl.Message) error
+
+	withFacts bool
 }
 
 // publishing is a Backend whose events are differences of snapshots. A listener has to begin with one
@@ -29,7 +31,10 @@ func (c *Control) Dump(_ context.Context, from netlink.Peer, m *genl.Message, se
 	if m.Command == genl.CmdGetLatencies {
 		return c.latencies(send)
 	}
-	d := &dumper{m.Command, !from.Privileged(), send}
+	d := &dumper{cmd: m.Command, public: !from.Privileged(), send: send}
+	if m.Command == genl.CmdGetFacts {
+		return c.facts(d, id.ResourceName)
+	}
 	last := uint32(0)
 	count := func() {
 		if c.server != nil {
@@ -83,7 +88,7 @@ func (d *dumper) resource(r *Resource) error {
 		m.Put(&r.Opts)
 		m.Put(&r.Info)
 		m.Put(&r.Stats)
-		return d.send(m)
+		return d.sendWith(m, &r.Facts)
 	case genl.CmdGetDevices:
 		return d.devices(r)
 	}
@@ -113,7 +118,7 @@ func (d *dumper) devices(r *Resource) error {
 		m.Put(&v.Conf)
 		m.Put(&v.Info)
 		m.Put(&v.Stats)
-		if err := d.send(m); err != nil {
+		if err := d.sendWith(m, &v.Facts); err != nil {
 			return err
 		}
 	}
@@ -140,7 +145,7 @@ func (d *dumper) connection(r *Resource, c *Connection) error {
 	m.PutPaths(paths)
 	m.Put(&c.Info)
 	m.Put(&c.Stats)
-	return d.send(m)
+	return d.sendWith(m, &c.Facts)
 }
 
 func (d *dumper) peerDevices(r *Resource, c *Connection) error {
@@ -152,7 +157,7 @@ func (d *dumper) peerDevices(r *Resource, c *Connection) error {
 		m.Put(&p.Info)
 		m.Put(&p.Stats)
 		m.Put(&p.Conf)
-		if err := d.send(m); err != nil {
+		if err := d.sendWith(m, &p.Facts); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ type Resource struct {
 	Stats       genl.ResourceStatistics
 	Devices     []Device
 	Connections []Connection
+	Facts       genl.ResourceFacts // All Facts are complete only in an answer to genl.CmdGetFacts.
 }
 
 // A Device is a volume on this node.
@@ -24,6 +25,7 @@ type Device struct {
 	Disk          *DiskConf // nil while no disk is attached
 	Info          genl.DeviceInfo
 	Stats         genl.DeviceStatistics
+	Facts         genl.DeviceFacts
 }
 
 // A Connection to one peer. Its name is Net.Name.
@@ -34,6 +36,7 @@ type Connection struct {
 	Stats       genl.ConnectionStatistics
 	Paths       []PathState
 	PeerDevices []PeerDevice
+	Facts       genl.ConnectionFacts
 }
 
 // A PathState is a path and whether the connection runs over it.
@@ -49,6 +52,7 @@ type PeerDevice struct {
 	Info          genl.PeerDeviceInfo
 	Stats         genl.PeerDeviceStatistics
 	TimeoutType   uint32 // genl.TimeoutDefault ...: which wfc-timeout applies
+	Facts         genl.PeerDeviceFacts
 }
 
 // Sort brings a snapshot into the order of dumps: resources by name, volumes and

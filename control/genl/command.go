@@ -54,6 +54,7 @@ const (
 	CmdGetPaths          Command = 50
 
 	CmdGetLatencies Command = 128 // urbd's own
+	CmdGetFacts     Command = 129 // urbd's own: the five dumps of objects in one, with the facts that explain them
 )
 
 // Need says what the context of a request must name.
@@ -133,6 +134,7 @@ var commands = [...]commandInfo{
 	CmdRenameResource:    {"RENAME_RESOURCE", KindChange, NeedResource},
 	CmdGetPaths:          {"GET_PATHS", KindDump, NeedNothing},
 	CmdGetLatencies:      {"GET_LATENCIES", KindDump, NeedNothing},
+	CmdGetFacts:          {"GET_FACTS", KindDump, NeedNothing},
 }
 
 func (c Command) info() commandInfo {

@@ -44,6 +44,10 @@ const (
 	// urbd's own.
 	NestDeviceLatency     Nest = 64
 	NestPeerDeviceLatency Nest = 65
+	NestResourceFacts     Nest = 66
+	NestDeviceFacts       Nest = 67
+	NestConnectionFacts   Nest = 68
+	NestPeerDeviceFacts   Nest = 69
 )
 
 var nestNames = [...]string{
@@ -82,6 +86,10 @@ var nestNames = [...]string{
 	NestSuspendIOParms:       "suspend_io_parms",
 	NestDeviceLatency:        "device_latency",
 	NestPeerDeviceLatency:    "peer_device_latency",
+	NestResourceFacts:        "resource_facts",
+	NestDeviceFacts:          "device_facts",
+	NestConnectionFacts:      "connection_facts",
+	NestPeerDeviceFacts:      "peer_device_facts",
 }
 
 func (n Nest) known() bool { return int(n) < len(nestNames) && nestNames[n] != "" }

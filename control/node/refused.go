@@ -74,8 +74,9 @@ func (r *resource) tryLater(peer uint8) {
 		defer r.release()
 		r.mu.Lock()
 		x.again[peer] = false
+		stillRefused := x.count[peer] > 0 // If it was let in since, it stands alone for another reason.
 		r.mu.Unlock()
-		if c := r.connectionTo(uint32(peer)); c != nil && c.connect && r.standsAlone(peer) {
+		if c := r.connectionTo(uint32(peer)); stillRefused && c != nil && c.connect && r.standsAlone(peer) {
 			r.log.Info().Uint8("peer_node_id", peer).Msg("the peer was refused: it is tried again")
 			r.connect(r.life, c, genl.ConnectParms{})
 		}

@@ -64,7 +64,7 @@ type resource struct {
 	last     *replication.Status // of an engine that does not answer
 	back     chan struct{}       // closed when what was recovered has its block devices; nil: it was not recovered
 	waits    string              // why it has not
-	down     [maxNodes]string    // by node-id: why it is not connected, "" if it is
+	down     [maxNodes]trouble   // by node-id
 	refusals refusals
 	dialings [maxNodes]*dialing // by node-id; nil: none since the last connect
 	tls      [maxNodes]tlsState // by node-id

@@ -18,12 +18,14 @@ func (n *Node) Snapshot() []control.Resource {
 }
 
 // look asks some resources for their states. It returns them sorted.
-func (n *Node) look(all []*resource) []control.Resource {
+func (n *Node) look(all []*resource) []control.Resource { return n.lookWith(all, (*resource).snapshot) }
+
+func (n *Node) lookWith(all []*resource, snapshot func(*resource, map[uint32]bool) control.Resource) []control.Resource {
 	used := n.inUse(all)
 	tree := make([]control.Resource, len(all))
 	var wg sync.WaitGroup
 	for i, r := range all { // all at once: each waits for its engine's turn
-		wg.Go(func() { tree[i] = r.snapshot(used) })
+		wg.Go(func() { tree[i] = snapshot(r, used) })
 	}
 	wg.Wait()
 	control.Sort(tree)
@@ -93,7 +95,7 @@ func (r *resource) writeOrdering() uint32 {
 
 func (v *volume) snapshot(s *replication.Status, used bool) control.Device {
 	d := control.Device{Volume: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk}
-	d.Info = genl.DeviceInfo{HasQuorum: true, BackingDevPath: "none", IntentionalDiskless: v.conf.IntentionalDiskless && v.disk == nil}
+	d.Info = genl.DeviceInfo{HasQuorum: true, BackingDevPath: "none"}
 	if v.disk != nil {
 		d.Info.BackingDevPath = v.disk.BackingDev
 	}
@@ -104,6 +106,7 @@ func (v *volume) snapshot(s *replication.Status, used bool) control.Device {
 			d.Stats = deviceStatistics(st)
 		}
 	}
+	d.Info.IntentionalDiskless = v.conf.IntentionalDiskless && (v.disk == nil || d.Info.DiskState == genl.Diskless)
 	if d.Info.DiskState == genl.Diskless && v.backing.Backing != nil && v.disk != nil {
 		d.Disk = nil // let go of, about to be closed
 		d.Info.BackingDevPath = "none"
@@ -133,15 +136,16 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 	if st != nil {
 		out.Info = genl.ConnectionInfo{State: genl.Conn(st.State), Role: genl.Role(st.Role)}
 		out.Stats = genl.ConnectionStatistics{Congested: st.Congested, APInFlight: st.APInFlight, RSInFlight: st.RSInFlight}
-		if out.Info.State != genl.Connected {
-			out.Stats.Why = fit(explain(r.down[c.peer%maxNodes]))
-		}
+		r.logStalls(st)
 	}
 	if tls := &r.tls[c.peer%maxNodes]; c.net.TLS {
 		out.Stats.CertificateExpires, out.Stats.TLSWarning = uint64(max(tls.expires.Unix(), 0)), fit(tls.warning)
 	}
 	for _, p := range c.paths {
 		out.Paths = append(out.Paths, control.PathState{Path: p, Established: r.dialings[c.peer].over(p) && out.Info.State == genl.Connected})
+	}
+	if st != nil && out.Info.State != genl.Connected {
+		r.showTrouble(&out)
 	}
 	for _, v := range r.volumes {
 		out.PeerDevices = append(out.PeerDevices, peerDeviceSnapshot(v, c, st))
@@ -178,16 +182,20 @@ func peerDeviceSnapshot(v *volume, c *connection, st *replication.ConnStatus) co
 		if p.Stable {
 			out.Stats.UUIDFlags = genl.UUIDFlagStable
 		}
+		out.TimeoutType, out.Facts.StandsStillMs = timeoutType(p), milliseconds(p.StandsStill)
 	}
-	out.TimeoutType = timeoutType(out.Stats.Flags)
 	return out
 }
 
 // timeoutType says which of the wfc-timeouts applies: outdated-wfc-timeout if
-// the peer was known to be outdated when our meta data were last written.
-func timeoutType(flags uint32) uint32 {
-	if flags&genl.MDFPeerOutdated != 0 {
+// the peer was known to be outdated when our meta data were last written, and degr-wfc-timeout
+// if this node crashed as Primary while the peer was away.
+func timeoutType(p *replication.PeerDeviceStatus) uint32 {
+	switch {
+	case p.Flags&genl.MDFPeerOutdated != 0:
 		return genl.TimeoutPeerOutdated
+	case p.Degraded:
+		return genl.TimeoutDegraded
 	}
 	return genl.TimeoutDefault
 }

@@ -2,7 +2,11 @@ package node
 
 import (
 	"strings"
+	"time"
 
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -10,55 +14,73 @@ import (
 // maxNodes is how many node-ids there are.
 const maxNodes = 32
 
+// trouble is what is remembered of a connection for the administrator. It is forgotten when the
+// connection is up again.
+type trouble struct {
+	why        string // Why the connection is not up.
+	apartSince uint64 // When it ended, in seconds since 1970; 0 if this daemon has not seen that.
+	splitSince uint64 // When a split brain was found. A later reason does not replace that one.
+
+	stalled map[int]bool // By volume: the log says that the resync stands still.
+}
+
 // noteConnection keeps why a connection went down until it is up again.
 func (r *resource) noteConnection(t replication.Transition) {
 	peer, ok := r.nodeOf(t.Conn)
 	if !ok {
 		return
 	}
-	switch from, to := state.Conn(t.From), state.Conn(t.To); {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	kept, now := &r.down[peer%maxNodes], uint64(time.Now().Unix())
+	from, to := state.Conn(t.From), state.Conn(t.To)
+	if from == state.Connected {
+		kept.apartSince = now
+	}
+	switch {
 	case to == state.Connected:
-		r.notConnected(peer, "")
+		*kept = trouble{}
 	case from == state.Disconnecting: // the reason was told before
 	case t.Why != "" && (to.Lost() || to == state.Disconnecting || to == state.StandAlone):
-		r.notConnected(peer, t.Why)
+		kept.why = t.Why
+		if kept.splitSince == 0 && strings.Contains(t.Why, health.SplitBrainReason) {
+			kept.splitSince = now
+		}
 	}
 }
 
-// notConnected keeps why a peer is not connected; "": it is.
+// notConnected keeps why a peer is not connected.
 func (r *resource) notConnected(peer uint8, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.down[peer%maxNodes] = why
+	r.down[peer%maxNodes].why = why
 }
 
-// nextSteps is what an administrator can do about a reason, by words that it has.
-// The first that fits counts.
-var nextSteps = []struct{ has, do string }{
-	{"Split-Brain", "Choose whose changes since then are lost. There: disconnect, secondary, connect --discard-my-data. Then connect on the other node"},
-	{"Unrelated data", "The two disks never were one volume: check which disks the configuration names on both nodes"},
-	{"Can only connect to data with current UUID", "What is in use here is newer than the peer's data. Find the disk with them, or demote and connect"},
-	{"Multiple primaries", "Demote one of the two nodes, then connect on both"},
-	{"incompatible ", "Make the net section the same on both nodes (adjust), then connect"},
-	{"Different ", "Make the net section the same on both nodes (adjust), then connect"},
-	{"TLS handshake", "Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts"},
-	{"uthentication", "Make shared-secret and cram-hmac-alg the same on both nodes (adjust), then connect"},
-	{"too small", "Give the peer a disk as large as the volume, then connect"},
-	{"is smaller", "Give the peer a disk as large as the volume, then connect"},
-	{"connection refused", "Nobody listens there: the peer's resource is down or StandAlone, and its status says why; or the port differs"},
-	{"no route to host", "Check the network and the addresses in the configuration"},
-	{"network is unreachable", "Check the network and the addresses in the configuration"},
-	{"i/o timeout", "The host does not answer: it is off, or a firewall is between"},
-	{"address already in use", "Another program has the port: ss -ltnp names it"},
-	{"cannot assign requested address", "This host does not have the address that the configuration gives it"},
+// showTrouble says why a connection is not up, and what to do. r.mu is held.
+func (r *resource) showTrouble(c *control.Connection) {
+	kept := &r.down[c.PeerNodeID%maxNodes]
+	c.Facts = genl.ConnectionFacts{Reason: fit(kept.why), ApartSince: kept.apartSince, SplitBrainSince: kept.splitSince}
+	c.Stats.Why = c.Facts.Reason
+	if next := health.NextStepFor(kept.why, r.name(), c); next != "" {
+		c.Stats.Why = fit(strings.TrimRight(kept.why, "!. ") + ". " + next)
+	}
 }
 
-// explain adds the next step to a reason.
-func explain(why string) string {
-	for _, s := range nextSteps {
-		if strings.Contains(why, s.has) {
-			return strings.TrimRight(why, "!. ") + ". " + s.do
+// logStalls logs once when a resync or a verify has come to a standstill. r.mu is held.
+func (r *resource) logStalls(c *replication.ConnStatus) {
+	kept := &r.down[c.Peer%maxNodes]
+	for i := range c.Devices {
+		p := &c.Devices[i]
+		switch still := time.Duration(p.StandsStill); {
+		case still < health.ResyncPatience:
+			delete(kept.stalled, p.Vol)
+		case !kept.stalled[p.Vol]:
+			if kept.stalled == nil {
+				kept.stalled = map[int]bool{}
+			}
+			kept.stalled[p.Vol] = true
+			r.log.Warn().Int("volume", p.Vol).Uint8("peer_node_id", c.Peer).Stringer("state", p.Repl).Stringer("for", still.Round(time.Second)).
+				Msg("the resync or verify makes no progress: 'urbdadm health' says what it waits for")
 		}
 	}
-	return why
 }

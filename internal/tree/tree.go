@@ -49,11 +49,47 @@ func Load(client *netlink.Client, name string) (*Tree, error) {
 			break
 		}
 	}
-	control.Sort(tr.Resources)
-	for i := range tr.Resources {
-		slices.SortStableFunc(tr.Resources[i].Connections, func(a, b control.Connection) int { return cmp.Compare(a.Net.Name, b.Net.Name) })
-	}
+	tr.sort()
 	return tr, nil
+}
+
+// LoadFacts is Load with the Facts of all objects, from a single look at each resource. A daemon
+// of an older release has none to give: then Facts.Examined of the resources is false.
+func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
+	tr := &Tree{raw: map[rawKey]*genl.Message{}}
+	adders := map[genl.Command]func(*genl.Message, genl.CfgContext) error{
+		genl.CmdGetResources: tr.addResource, genl.CmdGetDevices: tr.addDevice, genl.CmdGetConnections: tr.addConnection,
+		genl.CmdGetPaths: tr.addPath, genl.CmdGetPeerDevices: tr.addPeerDevice,
+	}
+	err := tr.dump(client, genl.CmdGetFacts, name, func(m *genl.Message, id genl.CfgContext) error {
+		if add := adders[m.Command]; add != nil {
+			return add(m, id)
+		}
+		return nil // A later release may tell of more kinds of objects.
+	})
+	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
+		return Load(client, name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	tr.sort()
+	return tr, nil
+}
+
+func (t *Tree) sort() {
+	control.Sort(t.Resources)
+	for i := range t.Resources {
+		slices.SortStableFunc(t.Resources[i].Connections, func(a, b control.Connection) int { return cmp.Compare(a.Net.Name, b.Net.Name) })
+	}
+}
+
+// resource finds the resource of a name. In LoadFacts it is always the last one.
+func (t *Tree) resource(name string) *control.Resource {
+	if last := len(t.Resources) - 1; last >= 0 && t.Resources[last].Name == name {
+		return &t.Resources[last]
+	}
+	return control.FindResource(t.Resources, name)
 }
 
 func (t *Tree) dump(client *netlink.Client, cmd genl.Command, name string, add func(*genl.Message, genl.CfgContext) error) error {
@@ -64,7 +100,7 @@ func (t *Tree) dump(client *netlink.Client, cmd genl.Command, name string, add f
 		if err != nil || !m.Code().OK() {
 			return err
 		}
-		t.raw[rawKey{cmd, id}] = m
+		t.raw[rawKey{m.Command, id}] = m
 		return add(m, id)
 	})
 }
@@ -73,11 +109,11 @@ func (t *Tree) addResource(m *genl.Message, id genl.CfgContext) error {
 	r := control.Resource{Name: id.ResourceName}
 	t.Resources = append(t.Resources, r)
 	p := &t.Resources[len(t.Resources)-1]
-	return Get(m, &p.Opts, &p.Info, &p.Stats)
+	return Get(m, &p.Opts, &p.Info, &p.Stats, &p.Facts)
 }
 
 func (t *Tree) addDevice(m *genl.Message, id genl.CfgContext) error {
-	r := control.FindResource(t.Resources, id.ResourceName)
+	r := t.resource(id.ResourceName)
 	if r == nil {
 		return nil
 	}
@@ -88,25 +124,25 @@ func (t *Tree) addDevice(m *genl.Message, id genl.CfgContext) error {
 			return err
 		}
 	}
-	err := Get(m, &d.Conf, &d.Info, &d.Stats)
+	err := Get(m, &d.Conf, &d.Info, &d.Stats, &d.Facts)
 	r.Devices = append(r.Devices, d)
 	return err
 }
 
 func (t *Tree) addConnection(m *genl.Message, id genl.CfgContext) error {
-	r := control.FindResource(t.Resources, id.ResourceName)
+	r := t.resource(id.ResourceName)
 	if r == nil {
 		return nil
 	}
 	c := control.Connection{PeerNodeID: id.PeerNodeID}
-	err := Get(m, &c.Net, &c.Info, &c.Stats)
+	err := Get(m, &c.Net, &c.Info, &c.Stats, &c.Facts)
 	c.Net.Name = id.ConnName
 	r.Connections = append(r.Connections, c)
 	return err
 }
 
 func (t *Tree) connection(id genl.CfgContext) *control.Connection {
-	r := control.FindResource(t.Resources, id.ResourceName)
+	r := t.resource(id.ResourceName)
 	if r == nil {
 		return nil
 	}
@@ -131,7 +167,7 @@ func (t *Tree) addPeerDevice(m *genl.Message, id genl.CfgContext) error {
 		return nil
 	}
 	p := control.PeerDevice{Volume: id.Volume, Minor: m.Minor}
-	err := Get(m, &p.Conf, &p.Info, &p.Stats)
+	err := Get(m, &p.Conf, &p.Info, &p.Stats, &p.Facts)
 	c.PeerDevices = append(c.PeerDevices, p)
 	return err
 }

@@ -44,6 +44,8 @@ var rules = []rule{
 	{dir: "control/netlink", allow: []string{"control/genl", nl, unix}},
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
 	{dir: "internal/lanes", allow: []string{"internal/route", unix}},
+	{dir: "internal/health", allow: []string{"control", "control/genl"}},
+	{dir: "internal/machine", allow: []string{"ublk/uring", unix}},
 	{dir: "internal/keyring", allow: []string{unix}},
 	{dir: "internal/ktls", allow: []string{"internal/keyring", unix}},
 	{dir: "internal/nbddevice", allow: []string{"github.com/vishvananda/netlink/...", unix}},

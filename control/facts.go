@@ -1,0 +1,40 @@
+package control
+
+import "github.com/urbd/urbd/control/genl"
+
+// examiner is a Backend that can explain its states.
+type examiner interface {
+	// Examine is Snapshot with the Facts filled in: of one resource, or of all if name is empty.
+	Examine(name string) []Resource
+}
+
+// facts answers CmdGetFacts with the messages of all five dumps of objects, each with its facts.
+// They come from one snapshot, so they agree with each other and each engine is asked once.
+func (c *Control) facts(d *dumper, name string) error {
+	var tree []Resource
+	if backend, ok := c.backend.(examiner); ok {
+		tree = backend.Examine(name)
+	} else if name == "" {
+		tree = c.backend.Snapshot()
+	} else if r := c.finder.Find(name); r != nil {
+		tree = []Resource{*r}
+	}
+	Sort(tree)
+	d.withFacts = true
+	for i := range tree {
+		for _, d.cmd = range []genl.Command{genl.CmdGetResources, genl.CmdGetDevices, genl.CmdGetConnections, genl.CmdGetPaths, genl.CmdGetPeerDevices} {
+			if err := d.resource(&tree[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// sendWith sends the message of an object, with the object's facts if they were asked for.
+func (d *dumper) sendWith(m *genl.Message, facts genl.Set) error {
+	if d.withFacts {
+		m.Put(facts)
+	}
+	return d.send(m)
+}

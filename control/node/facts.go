@@ -1,0 +1,135 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// Examine is Snapshot with the facts that explain the states: of one resource, or of all if name is empty.
+func (n *Node) Examine(name string) []control.Resource {
+	var all []*resource
+	if name == "" {
+		n.mu.Lock()
+		all = n.list()
+		n.mu.Unlock()
+	} else if r := n.find(name); r != nil {
+		all = append(all, r)
+	}
+	return n.lookWith(all, (*resource).examine)
+}
+
+func (r *resource) examine(used map[uint32]bool) control.Resource {
+	var x *engine.Examination
+	s := r.ask(func(e *engine.Engine, ctx context.Context) (_ *replication.Status, err error) {
+		if x, err = e.Examine(ctx); err != nil {
+			return nil, err
+		}
+		return x.Status, nil
+	})
+	r.expose(s)
+	r.reviewCertificates()
+	out := r.snapshotOf(s, used, r.socketPaths())
+	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil}
+	if back, why := r.returning(); back != nil {
+		select {
+		case <-back:
+		default:
+			out.Facts.Recovering = fit(why)
+		}
+	}
+	if x == nil {
+		return out
+	}
+	for i := range x.Volumes {
+		addVolumeFacts(&out, &x.Volumes[i])
+	}
+	for i := range out.Devices {
+		out.Devices[i].Facts.Clients = fit(r.n.socketClients(out.Devices[i].Minor))
+	}
+	for i := range out.Connections {
+		c := &out.Connections[i]
+		said := x.Said[uint8(c.PeerNodeID)]
+		c.Facts.LastRole = genl.Role(said.Role)
+		c.Facts.Reason = fit(c.Facts.Reason + bothValues(c.Facts.Reason, &c.Net, &said.Protocol))
+		for j := range c.PeerDevices {
+			c.PeerDevices[j].Facts.PeerChanged = uint64(said.Changed[uint16(c.PeerDevices[j].Volume)])
+		}
+	}
+	return out
+}
+
+// socketClients names the programs that are connected to the NBD socket of a minor.
+func (n *Node) socketClients(minor uint32) string {
+	n.mu.Lock()
+	s := socketsOf(n.ublk)
+	n.mu.Unlock()
+	if s == nil {
+		return ""
+	}
+	s.mu.Lock()
+	d := s.devs[int(minor)]
+	s.mu.Unlock()
+	if d == nil || d.server == nil {
+		return ""
+	}
+	var names []string
+	for _, c := range d.server.Clients() {
+		names = append(names, fmt.Sprintf("%s (pid %d)", c.Name, c.PID))
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
+}
+
+func milliseconds[T ~int64](ns T) uint64 { return uint64(max(time.Duration(ns).Milliseconds(), 0)) }
+
+func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
+	d := r.Device(uint32(v.Vol))
+	if d == nil {
+		return // The volume is being added or removed.
+	}
+	d.Facts = genl.DeviceFacts{RequestWaitsMs: milliseconds(v.RequestWaits), DiskWaitsMs: milliseconds(v.DiskWaits),
+		Room: uint64(v.Room), Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
+		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
+		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown}
+	for _, p := range v.Peers {
+		if c := r.Connection(uint32(p.Node)); c != nil {
+			f := &c.PeerDevice(d.Volume).Facts
+			f.SilentMs, f.InStateMs, f.Room = milliseconds(p.Silent), milliseconds(p.InState), uint64(p.Room)
+			f.NoSlot, f.Decisive, f.Yielding = p.NoSlot, p.Decisive, p.Yielding
+		}
+	}
+}
+
+// bothValues names our value and the peer's, if a connection was refused because a setting differs.
+func bothValues(reason string, ours *control.NetConf, theirs *wire.Protocol) string {
+	if theirs.Protocol == 0 {
+		return ""
+	}
+	letter := func(protocol uint32) string { return string(rune('A' + protocol - genl.ProtocolA)) }
+	for _, setting := range []struct {
+		name        string
+		here, there any
+	}{
+		{"protocol", letter(ours.WireProtocol), letter(theirs.Protocol)},
+		{"after-sb-0pri", uuid.Policy(ours.AfterSB0P), uuid.Policy(theirs.AfterSB0P)},
+		{"after-sb-1pri", uuid.Policy(ours.AfterSB1P), uuid.Policy(theirs.AfterSB1P)},
+		{"after-sb-2pri", uuid.Policy(ours.AfterSB2P), uuid.Policy(theirs.AfterSB2P)},
+		{"allow-two-primaries", ours.TwoPrimaries, theirs.TwoPrimaries != 0},
+		{"data-integrity-alg", fmt.Sprintf("%q", ours.IntegrityAlg), fmt.Sprintf("%q", theirs.IntegrityAlg)},
+	} {
+		if strings.Contains(reason, "incompatible "+setting.name+" settings") {
+			return fmt.Sprintf(": %v here, %v on %s", setting.here, setting.there, ours.Name)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,163 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// A Harm is what a step would cost: I/O stops, or the only good copy is taken away.
+type Harm struct {
+	Resource string `json:"resource"`
+	Reason   string `json:"reason"`
+	Until    string `json:"until"` // For how long that stays so.
+	// Seconds is the estimate in Until, or 0 if there is none.
+	Seconds int64 `json:"seconds,omitempty"`
+}
+
+func (h Harm) String() string { return h.Reason + " " + h.Until }
+
+// MayStop lists why this node should not be stopped now. It does not count on the resource being
+// taken down in order, because a reboot may not do that.
+func MayStop(r *control.Resource) []Harm { return leaving(r, false) }
+
+// HarmOfDown lists what "down" would cost.
+func HarmOfDown(r *control.Resource) []Harm { return leaving(r, true) }
+
+func leaving(r *control.Resource, inOrder bool) (all []Harm) {
+	if r.Facts.Unresponsive {
+		return []Harm{{Resource: r.Name, Reason: "The state of " + r.Name + " is not known: its thread does not answer.", Until: "See: urbdadm health " + r.Name}}
+	}
+	for i := range r.Devices {
+		v := volumeOf(r, &r.Devices[i])
+		all = append(append(all, v.takesOnlyCopy("")...), v.takesQuorum(r, inOrder)...)
+	}
+	return all
+}
+
+// HarmOfLosingDisk lists what "detach" or "invalidate" of a volume would cost.
+func HarmOfLosingDisk(r *control.Resource, number uint32, detach bool) []Harm {
+	d := r.Device(number)
+	if d == nil {
+		return nil
+	}
+	v, also := volumeOf(r, d), ""
+	if r.Info.Role == genl.RolePrimary {
+		also = " I/O on this node would stop."
+	}
+	if v.copies() == 1 && v.good() && (also != "" || !detach) {
+		return []Harm{{Resource: r.Name, Reason: "This node has the only copy of " + v.target() + "." + also, Until: "No other node is configured with a disk."}}
+	}
+	all := v.takesOnlyCopy(also)
+	if detach && len(all) == 0 && v.Info.DiskState >= genl.Inconsistent {
+		all = v.takesQuorum(r, false)
+	}
+	return all
+}
+
+// takesOnlyCopy is the harm of taking this node's disk away from the other nodes.
+func (v *volume) takesOnlyCopy(also string) []Harm {
+	primaries := v.names(peer.primary)
+	mayBeCurrent := v.good() || v.Info.DiskState == genl.Consistent
+	if !mayBeCurrent || len(v.goodPeers()) > 0 || v.copies() == 1 && len(primaries) == 0 {
+		return nil
+	}
+	h := Harm{Resource: v.resource, Reason: "This node has the only good copy of " + v.target() + " that is in reach." + also}
+	if len(primaries) > 0 {
+		h.Reason += " I/O on " + list(primaries, "and") + " would stop."
+	}
+	var soonest time.Duration
+	for _, p := range v.peers {
+		if left := p.remaining(); isSource(p.Info.ReplState) && left != 0 && (soonest == 0 || left < soonest) {
+			soonest, h.Seconds = left, int64(left/time.Second)
+			h.Until = fmt.Sprintf("That lasts for about %s more, until the resync to %s has ended.", span(left), p.name())
+		}
+	}
+	switch targets, away := v.names(func(p peer) bool { return isSource(p.Info.ReplState) }), v.awayDisks(); {
+	case soonest != 0:
+	case len(targets) > 0:
+		h.Until = fmt.Sprintf("That lasts until the resync to %s has ended, which makes no progress at the moment.", list(targets, "or"))
+	case len(away) > 0:
+		h.Until = fmt.Sprintf("That lasts until %s is connected and UpToDate.", list(away, "or"))
+	default:
+		h.Until = "That lasts until a peer has a disk that is UpToDate."
+	}
+	return []Harm{h}
+}
+
+// takesQuorum is the harm of taking this node's vote away from the other nodes.
+func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
+	if r.Opts.Quorum == genl.QuorumOff || !v.Info.HasQuorum || !slices.ContainsFunc(v.peers, peer.connected) {
+		return nil
+	}
+	primaries, away := v.names(peer.primary), v.names(func(p peer) bool { return !p.connected() })
+	// A node leaves with an Outdated disk, and so drops out of the count, only beside a Primary.
+	survivesDown := v.Facts.OthersSurviveDown && len(primaries) > 0
+	switch {
+	case !r.Facts.Examined && len(away) == 0 && len(v.peers) > 1: // An older daemon does not count the votes for us.
+		return nil
+	case v.Facts.OthersSurviveLoss, inOrder && survivesDown:
+		return nil
+	case len(primaries) == 0 && len(away) == 0: // No I/O stops, and waiting would change nothing.
+		return nil
+	}
+	h := Harm{Resource: r.Name, Reason: "The other nodes would lose quorum for " + v.target() + ", and none of them could become Primary."}
+	if len(primaries) > 0 {
+		h.Reason = fmt.Sprintf("%s would lose quorum for %s, and I/O there would stop.", list(primaries, "and"), v.target())
+	}
+	h.Until = "That lasts until more nodes are UpToDate, or the options ask for fewer."
+	if len(away) > 0 {
+		h.Until = fmt.Sprintf("That lasts until %s connected again.", are(away))
+	}
+	if survivesDown {
+		h.Until = fmt.Sprintf("The others keep quorum if this node leaves in order first: urbdadm down %s", r.Name)
+	}
+	return []Harm{h}
+}
+
+// HarmOfDisconnect lists what it would cost to end the connections to the peers with these node-ids.
+func HarmOfDisconnect(r *control.Resource, ids []uint32, force bool) (all []Harm) {
+	goes := func(p peer) bool { return p.connected() && slices.Contains(ids, p.conn.PeerNodeID) }
+	stays := func(p peer) bool { return p.connected() && !goes(p) }
+	primary := r.Info.Role == genl.RolePrimary
+	for i := range r.Devices {
+		v := volumeOf(r, &r.Devices[i])
+		if !slices.ContainsFunc(v.peers, goes) {
+			continue
+		}
+		harm := func(format string, args ...any) {
+			all = append(all, Harm{Resource: r.Name, Reason: fmt.Sprintf(format, args...), Until: "That would last until the connection is back."})
+		}
+		goodStays := slices.ContainsFunc(v.peers, func(p peer) bool { return stays(p) && p.good() })
+		cutOff := v.names(func(p peer) bool { return goes(p) && p.primary() && !p.good() })
+		// A peer with a disk that agrees to leave a Primary becomes Outdated, and its vote is not missed
+		// unless another node is away without such an agreement.
+		excused := !force && len(v.awayDisks()) == 0 && !slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.client() })
+		decisive := v.names(func(p peer) bool { return goes(p) && p.Facts.Decisive })
+		alone := v.Facts.Votes != 0 && v.Info.HasQuorum && r.Opts.Quorum != 1 && !slices.ContainsFunc(v.peers, stays)
+		switch {
+		case primary && !v.good() && !goodStays && len(v.goodPeers()) > 0:
+			harm("This node is Primary and reads %s from %s. I/O here would stop.", v.target(), list(v.goodPeers(), "and"))
+		case v.good() && len(v.goodPeers()) == 0 && len(cutOff) > 0:
+			harm("This node has the only good copy of %s that is in reach. I/O on %s would stop.", v.target(), list(cutOff, "and"))
+		case primary && !excused && (len(decisive) > 0 || alone):
+			harm("This node is Primary and would lose quorum for %s. I/O here would stop.", v.target())
+		case slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.primary() }):
+			all = append(all, v.takesQuorum(r, !force)...)
+		}
+	}
+	return all
+}
+
+// HarmOfResize lists what it would cost to give a volume a size, in sectors. 0 means all the room.
+func HarmOfResize(r *control.Resource, number uint32, size uint64) []Harm {
+	d := r.Device(number)
+	if d == nil || size == 0 || size >= d.Stats.Size {
+		return nil
+	}
+	return []Harm{{Resource: r.Name, Until: "Shrink the file system on it first.",
+		Reason: fmt.Sprintf("%s/%d would shrink from %s to %s, and the data beyond that would be lost.", r.Name, number, Amount(d.Stats.Size), Amount(size))}}
+}

@@ -1,0 +1,198 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+const mib = 1 << 11 // in sectors
+
+// scene is a resource r0 as alpha sees it, with short ways to its parts.
+type scene struct {
+	*control.Resource
+	disk            *control.Device
+	beta, gamma     *control.Connection
+	onBeta, onGamma *control.PeerDevice
+}
+
+// newScene is a healthy resource of two or three nodes, in which alpha is Secondary.
+func newScene(nodes int) scene {
+	conf := control.NewDiskConf()
+	r := &control.Resource{Name: "r0", Opts: control.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true},
+		Devices: []control.Device{{Disk: &conf, Stats: genl.DeviceStatistics{Size: 512 * mib},
+			Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, BackingDevPath: "/dev/sda"}}}}
+	for i, name := range []string{"beta", "gamma"}[:nodes-1] {
+		c := control.Connection{PeerNodeID: uint32(i + 1), Net: control.NewNetConf(), Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
+			PeerDevices: []control.PeerDevice{{Conf: control.NewPeerDeviceConf(), Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}}}
+		c.Net.Name = name
+		r.Connections = append(r.Connections, c)
+	}
+	s := scene{Resource: r, disk: &r.Devices[0], beta: &r.Connections[0], gamma: &r.Connections[nodes-2]}
+	s.onBeta, s.onGamma = &s.beta.PeerDevices[0], &s.gamma.PeerDevices[0]
+	if nodes == 3 {
+		r.Opts.Quorum = genl.QuorumMajority
+		s.disk.Facts = genl.DeviceFacts{Votes: 3, VotesPresent: 3, OthersSurviveLoss: true, OthersSurviveDown: true}
+	}
+	return s
+}
+
+func lose(c *control.Connection, state genl.Conn, reason string) {
+	c.Info, c.Facts.Reason = genl.ConnectionInfo{State: state}, reason
+	c.PeerDevices[0].Info = genl.PeerDeviceInfo{ReplState: genl.Off, DiskState: genl.DUnknown}
+}
+
+func (s scene) loseGamma() {
+	lose(s.gamma, genl.Connecting, "i/o timeout")
+	s.disk.Facts, s.onBeta.Facts.Decisive = genl.DeviceFacts{Votes: 3, VotesPresent: 2}, true
+}
+
+// resync has 360 MiB go to beta at 2 MiB/s.
+func (s scene) resync() {
+	s.onBeta.Info = genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent}
+	s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 360 * mib, RSTotal: 512 * mib, RSDt1Ms: 1000, RSDb1Sectors: 2 * mib}
+}
+
+func (s scene) judge() Report {
+	return Judge(s.Resource, Context{Node: "alpha", PeerDisk: func(string, string, uint32) string { return "/dev/sdb" }})
+}
+
+func TestJudge(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		nodes  int
+		change func(scene)
+		level  Level
+		kinds  string
+		says   []string
+	}{
+		{"all is well", 2, func(scene) {}, OK, "", []string{"Good copies in reach: 2 of 2"}},
+		{"a client", 3, func(s scene) { s.disk.Info.DiskState, s.disk.Info.IntentionalDiskless = genl.Diskless, true }, OK, "", []string{"2 of 2"}},
+		{"a peer is a client", 3, func(s scene) { s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false }, OK, "", []string{"2 of 2"}},
+		{"a client is away", 3, func(s scene) { s.loseGamma(); s.onGamma.Conf.Bitmap = false }, Warning, "not-connected", []string{"no copy is missing"}},
+		{"nobody listens", 2, func(s scene) { lose(s.beta, genl.Connecting, "connection refused") }, Warning, "not-connected",
+			[]string{"Run on beta: urbdadm health r0", "only good copy", "split brain"}},
+		{"the port is taken", 2, func(s scene) { lose(s.beta, genl.Connecting, "address already in use") }, Warning, "not-connected", []string{"ss -ltnp"}},
+		{"disconnected", 2, func(s scene) { lose(s.beta, genl.StandAlone, "disconnect") }, Warning, "not-connected", []string{"urbdadm connect r0:beta"}},
+		{"a split brain stays the reason", 2, func(s scene) {
+			lose(s.beta, genl.Connecting, "connection refused")
+			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
+			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
+		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run here: 'urbdadm split-brain r0 --keep beta'"}},
+		{"no slot", 2, func(s scene) { lose(s.beta, genl.StandAlone, ""); s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1 }, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
+		{"a limited resync", 2, func(s scene) { s.resync(); s.onBeta.Conf.CMaxRate = 2048 }, Warning, "resync", []string{"about 3 minutes", "limited by c-max-rate, which is 2 MiB/s"}},
+		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.Yielding = true }, Warning, "resync", []string{"c-min-rate"}},
+		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: beta's disk /dev/sdb does not answer"}},
+		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits resync-stalled",
+			[]string{"this node's disk /dev/sda does not answer", "Do not detach"}},
+		{"a paused resync", 2, func(s scene) { s.resync(); s.onBeta.Info.ReplState, s.onBeta.Info.SuspUser = genl.PausedSyncS, 1 }, Warning, "resync-paused", []string{"urbdadm resume-sync r0:beta/0"}},
+		{"being mended", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, Warning, "resync", []string{"beta has the only good copy"}},
+		{"a verify is no fault", 2, func(s scene) { s.onBeta.Info.ReplState = genl.VerifyS }, OK, "", []string{"The verify of r0/0 with beta"}},
+		{"a verify is no resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.VerifyS }, Warning, "old-data", nil},
+		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
+		{"the Primary is not overwritten", 2, func(s scene) { s.onBeta.Stats.OutOfSync, s.beta.Info.Role = 8, genl.RolePrimary }, Warning, "blocks-differ", []string{"urbdadm invalidate r0:beta/0"}},
+		{"a short wait", 2, func(s scene) { s.disk.Facts.RequestWaitsMs = 2900 }, OK, "", nil},
+		{"a write waits for the peer", 2, func(s scene) { s.disk.Facts.RequestWaitsMs, s.onBeta.Facts.SilentMs = 12000, 12000 }, Critical, "io-waits", []string{"waited 12 s for beta's disk /dev/sdb", "42 s"}},
+		{"a write waits", 2, func(s scene) { s.disk.Facts.RequestWaitsMs = 3000 }, Warning, "io-waits", nil},
+		{"suspended", 2, func(s scene) { s.Info.Susp, s.disk.Facts.RequestWaitsMs = true, 5000 }, Critical, "suspended", []string{"urbdadm resume-io r0"}},
+		{"votes to spare", 3, func(scene) {}, OK, "", []string{"3 of 3 votes"}},
+		{"no vote to spare", 3, scene.loseGamma, Warning, "not-connected", []string{"2 of 3 votes and none to spare: losing beta stops I/O"}},
+		{"no quorum", 3, func(s scene) {
+			s.loseGamma()
+			lose(s.beta, genl.Connecting, "")
+			s.disk.Info.HasQuorum, s.disk.Facts.VotesPresent = false, 1
+		}, Critical, "no-quorum not-connected not-connected", []string{"1 of 3 votes", "Bring beta or gamma back"}},
+		{"no disk", 2, func(s scene) { s.disk.Info.DiskState = genl.Diskless }, Warning, "no-disk", []string{"urbdadm attach r0/0"}},
+		{"the peer has no disk", 2, func(s scene) { s.onBeta.Info.DiskState = genl.Diskless }, Warning, "peer-no-disk", []string{"only good copy", "run on beta: urbdadm attach r0/0"}},
+		{"two new disks", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Inconsistent, genl.Inconsistent }, Critical, "no-good-data", []string{"If the disks are new, run 'urbdadm primary --force r0'"}},
+		{"old data", 2, func(s scene) { s.disk.Info.DiskState = genl.Outdated; lose(s.beta, genl.Connecting, "") }, Critical, "no-good-data not-connected", []string{"Bring beta back"}},
+		{"a disk has not grown", 2, func(s scene) { s.disk.Facts.Room, s.onBeta.Facts.Room = 600*mib, 512*mib }, OK, "", []string{"room for 600 MiB", "beta's disk /dev/sdb last offered 512 MiB: grow it"}},
+		{"the thread hangs", 2, func(s scene) { s.Facts.Unresponsive = true }, Critical, "unresponsive", nil},
+	} {
+		s := newScene(c.nodes)
+		c.change(s)
+		report := s.judge()
+		var kinds []string
+		for _, f := range report.Findings {
+			kinds = append(kinds, string(f.Kind))
+		}
+		text := fmt.Sprintf("%+v", report)
+		missing := slices.IndexFunc(c.says, func(words string) bool { return !strings.Contains(text, words) })
+		if report.Level != c.level || strings.Join(kinds, " ") != c.kinds || missing >= 0 {
+			t.Errorf("%s: want %v, %q and %q, got\n%s", c.name, c.level, c.kinds, c.says, text)
+		}
+	}
+}
+
+// Over all combinations of states, a pair is healthy exactly when both disks are UpToDate and
+// replicate. Every finding has all four of its sentences.
+func TestHealthyOnlyWithAllCopies(t *testing.T) {
+	for conn := genl.StandAlone; conn <= genl.Connected; conn++ {
+		for repl := genl.Off; repl <= genl.Behind; repl++ {
+			for disks := range 100 {
+				s := newScene(2)
+				ours, theirs := genl.Disk(disks/10), genl.Disk(disks%10)
+				s.beta.Info.State, s.disk.Info.DiskState, s.onBeta.Info = conn, ours, genl.PeerDeviceInfo{ReplState: repl, DiskState: theirs}
+				report := s.judge()
+				well := conn == genl.Connected && ours == genl.UpToDate && theirs == genl.UpToDate && (repl == genl.Established || repl.Verifying())
+				incomplete := slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Reason == "" || f.Doing == "" || f.Risk == "" || f.Next == "" })
+				if well != (report.Level == OK) || incomplete {
+					t.Fatalf("%v %v %v/%v: %+v", conn, repl, ours, theirs, report)
+				}
+			}
+		}
+	}
+}
+
+func TestHarms(t *testing.T) {
+	detach := func(r *control.Resource) []Harm { return HarmOfLosingDisk(r, 0, true) }
+	disconnectBeta := func(r *control.Resource) []Harm { return HarmOfDisconnect(r, []uint32{1}, false) }
+	resizeTo := func(size uint64) func(*control.Resource) []Harm {
+		return func(r *control.Resource) []Harm { return HarmOfResize(r, 0, size) }
+	}
+	betaWrites := func(s scene) { s.beta.Info.Role = genl.RolePrimary }
+	pairWithQuorum := func(s scene) {
+		betaWrites(s)
+		s.Opts.Quorum, s.disk.Facts = genl.QuorumMajority, genl.DeviceFacts{Votes: 2, VotesPresent: 2, OthersSurviveDown: true}
+	}
+	for _, c := range []struct {
+		name   string
+		nodes  int
+		change func(scene)
+		step   func(*control.Resource) []Harm
+		want   string // "" is no harm.
+	}{
+		{"a healthy pair", 2, betaWrites, MayStop, ""},
+		{"three healthy nodes", 3, betaWrites, MayStop, ""},
+		{"the source of a resync", 2, scene.resync, MayStop, "only good copy of r0/0 that is in reach. That lasts for about 3 minutes more"},
+		{"one of two sources", 3, scene.resync, MayStop, ""},
+		{"the target of a resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, MayStop, ""},
+		{"the peer is away", 2, func(s scene) { lose(s.beta, genl.Connecting, "") }, HarmOfDown, "until beta is connected"},
+		{"the disk of a client", 2, func(s scene) { betaWrites(s); s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.Diskless, false }, MayStop, "I/O on beta would stop"},
+		{"the deciding vote", 3, func(s scene) { betaWrites(s); s.loseGamma() }, HarmOfDown, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until gamma is connected"},
+		{"the deciding vote, without a Primary", 3, scene.loseGamma, MayStop, "none of them could become Primary"},
+		{"a pair with quorum", 2, pairWithQuorum, MayStop, "leaves in order first: urbdadm down r0"},
+		{"a pair with quorum, in order", 2, pairWithQuorum, HarmOfDown, ""},
+		{"a state that is not known", 2, func(s scene) { s.Facts.Unresponsive = true }, MayStop, "not known"},
+		{"detach beside a good peer", 2, betaWrites, detach, ""},
+		{"detach of the only copy", 2, func(s scene) { s.resync(); s.Info.Role = genl.RolePrimary }, detach, "I/O on this node would stop"},
+		{"disconnect of a healthy pair", 2, betaWrites, disconnectBeta, ""},
+		{"disconnect from our data", 2, func(s scene) { s.Info.Role, s.disk.Info.DiskState = genl.RolePrimary, genl.Diskless }, disconnectBeta, "I/O here would stop"},
+		{"disconnect of a Primary that reads here", 2, func(s scene) { betaWrites(s); s.resync() }, disconnectBeta, "I/O on beta would stop"},
+		{"disconnect of the deciding vote", 3, func(s scene) { s.Info.Role = genl.RolePrimary; s.loseGamma() }, disconnectBeta, "would lose quorum"},
+		{"shrinking", 2, func(scene) {}, resizeTo(100 * mib), "from 512 MiB to 100 MiB"},
+		{"growing", 2, func(scene) {}, resizeTo(600 * mib), ""},
+		{"growing to the disks", 2, func(scene) {}, resizeTo(0), ""},
+	} {
+		s := newScene(c.nodes)
+		c.change(s)
+		harms := c.step(s.Resource)
+		if (len(harms) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(harms), c.want) {
+			t.Errorf("%s: got %v, want %q", c.name, harms, c.want)
+		}
+	}
+}
