@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,11 +14,25 @@ import (
 
 // change sends the request of a command and prints what the daemon thinks of it.
 func change(t *tool, c *call) int {
+	t.warnOfIdleOptions(c)
 	reply, err := t.request(c)
 	if err != nil {
 		return t.fail(err)
 	}
-	return t.verdict(c.object(), reply)
+	return t.verdict(c, reply)
+}
+
+// warnOfIdleOptions names the options of a call that have no effect, unless urbdadm has done so.
+func (t *tool) warnOfIdleOptions(c *call) {
+	if _, checked := os.LookupEnv("URBD_OPTIONS_CHECKED"); checked || c.options == nil || t.underDRBDName() {
+		return
+	}
+	for _, o := range c.options.Options {
+		given := slices.ContainsFunc(c.fields, func(f genl.FieldValue) bool { return f.Number == o.Field })
+		if given && strings.HasPrefix(o.Help, "(no effect yet)") {
+			fmt.Fprintf(t.err, "option '--%s' is not implemented yet and has no effect\n", o.Name)
+		}
+	}
 }
 
 // verify begins one, and says on a terminal how to see its progress: it goes on by itself.
@@ -70,30 +85,54 @@ func (t *tool) request(c *call) (*genl.Message, error) {
 }
 
 // verdict prints a failure to standard error and returns the exit code.
-func (t *tool) verdict(object string, reply *genl.Message) int {
+func (t *tool) verdict(c *call, reply *genl.Message) int {
 	var info genl.CfgReply
 	if _, err := reply.Get(&info); err != nil {
 		return t.fail(err)
 	}
-	code := reply.Code()
-	switch {
-	case code.OK() && len(info.InfoText) > 0:
-		fmt.Fprintln(t.err, "warnings from kernel:")
-	case code.OK():
-		return exitOK
+	var lines []string
+	switch code := reply.Code(); {
+	case !code.OK():
+		lines = t.refusal(c, code, info.InfoText)
+	case len(info.InfoText) == 0:
+	case t.underDRBDName():
+		lines = append([]string{"warnings from kernel:"}, info.InfoText...)
 	default:
-		fmt.Fprintln(t.err, withoutAdvice(failure(object, code), code, info.InfoText))
-		if info.InfoText = news(code, info.InfoText); len(info.InfoText) > 0 {
-			fmt.Fprintln(t.err, "additional info from kernel:")
-		}
+		lines = append([]string{"warnings from the daemon:"}, info.InfoText...)
 	}
-	for _, line := range info.InfoText {
+	for _, line := range lines {
 		fmt.Fprintln(t.err, strings.TrimSuffix(line, "\n"))
 	}
-	if code == genl.ErrResNotKnown {
-		fmt.Fprintf(t.err, "%s is not up: '%s up %s' brings it up.\n", object, strings.Replace(t.name, "setup", "adm", 1), object)
+	return reply.Code().ExitCode()
+}
+
+// refusal is DRBD's line about a code, then the cause as the daemon gave it, then the next step.
+func (t *tool) refusal(c *call, code genl.RetCode, info []string) []string {
+	object, cause := c.object(), news(code, info)
+	text := failure(object, code)
+	firstLine, _, _ := strings.Cut(text, "\n")
+	// These two go on to name DRBD's command. It would also be wrong to advise new meta data where there are some.
+	if code == genl.ErrMDInvalid && foundMetaData(info) || !t.underDRBDName() && (code == genl.ErrMDInvalid || code == genl.ErrMDUnclean) {
+		text = firstLine
 	}
-	return code.ExitCode()
+	lines := []string{text}
+	if t.underDRBDName() {
+		lines[0] += "\n" // DRBD ends the line even where the text has done so.
+		if len(cause) > 0 {
+			lines = append(lines, "additional info from kernel:")
+		}
+	}
+	lines = append(lines, cause...)
+	if code == genl.ErrResNotKnown {
+		return append(lines, fmt.Sprintf("%s is not up: '%s up %s' brings it up.", object, strings.Replace(t.name, "setup", "adm", 1), object))
+	}
+	if t.underDRBDName() {
+		return lines
+	}
+	if next := t.nextStep(c, code, info); next != "" {
+		lines = append(lines, next)
+	}
+	return lines
 }
 
 // news is what lines say beyond the text of the code.
@@ -113,15 +152,11 @@ func news(code genl.RetCode, lines []string) (out []string) {
 	return out
 }
 
-// withoutAdvice leaves out of text that new meta data are to be made, where the
-// daemon found some: its own words then differ from those of the code.
-func withoutAdvice(text string, code genl.RetCode, info []string) string {
-	found, _, _ := strings.Cut(code.Text(), "\n")
-	if code != genl.ErrMDInvalid || len(info) == 0 || strings.HasPrefix(info[0], found) {
-		return text
-	}
-	text, _, _ = strings.Cut(text, "\n")
-	return text
+// foundMetaData reports whether the daemon, which refused with ErrMDInvalid, has found meta data:
+// its own words then differ from those of the code.
+func foundMetaData(info []string) bool {
+	none, _, _ := strings.Cut(genl.ErrMDInvalid.Text(), "\n")
+	return len(info) > 0 && !strings.HasPrefix(info[0], none)
 }
 
 // failure is drbdsetup's line about a code.
@@ -170,7 +205,7 @@ func down(t *tool, c *call) int {
 			return t.fail(err)
 		}
 		if reply.Code() != genl.ErrResNotKnown {
-			worst = max(worst, t.verdict(name, reply))
+			worst = max(worst, t.verdict(c, reply))
 		}
 	}
 	return worst

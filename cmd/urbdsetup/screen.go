@@ -3,10 +3,12 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
 )
 
 // screen lays out the state of resources for a terminal of that size. What needs somebody
@@ -14,17 +16,22 @@ import (
 type screen struct {
 	paint         painter
 	width, height int
+	node          string // the name of this one
 }
 
 // lines returns what to show, no more than fit, below a title.
 func (s *screen) lines(title string, all []control.Resource) []string {
 	var troubled, working, well [][]string
+	mending := 0
 	for i := range all {
 		r := &all[i]
-		wrong := advice(r)
-		switch text := s.resource(r, wrong); {
-		case len(wrong) > 0:
+		report := health.Judge(r, health.Context{Node: s.node})
+		switch text := s.resource(r, report.Findings); {
+		case report.NeedsAdministrator():
 			troubled = append(troubled, text)
+		case report.Level != health.OK:
+			mending++
+			working = append(working, text)
 		case busy(r):
 			working = append(working, text)
 		default:
@@ -34,7 +41,11 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 	title += fmt.Sprintf("   resources: %d", len(all))
 	if n := len(troubled); n > 0 {
 		title += ", " + s.paint.colour(red, fmt.Sprintf("to look at: %d", n))
-	} else {
+	}
+	if mending > 0 {
+		title += fmt.Sprintf(", being mended: %d", mending)
+	}
+	if len(troubled)+mending == 0 {
 		title += ", nothing to do"
 	}
 	out := []string{title, ""}
@@ -43,6 +54,9 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 		room := s.height - len(out)
 		if i < len(blocks)-1 {
 			room-- // for the line that counts the rest
+		}
+		if len(b) > room && i == 0 && room > 1 { // Half of the first resource says more than none of it.
+			return append(append(out, b[:s.height-len(out)-1]...), "... and more: make the terminal larger, or run 'urbdadm health'")
 		}
 		if len(b) > room {
 			return append(out, fmt.Sprintf("... and %d more: make the terminal larger, or name a resource", len(blocks)-i))
@@ -65,7 +79,7 @@ func busy(r *control.Resource) bool {
 }
 
 // resource is a line for the resource, one for each volume and peer, and what is wrong.
-func (s *screen) resource(r *control.Resource, wrong []string) []string {
+func (s *screen) resource(r *control.Resource, wrong []health.Finding) []string {
 	var text bytes.Buffer
 	w := &wrapper{out: &text, width: s.width}
 	w.words(0, s.paint.colour("1", r.Name), " "+s.paint.role(r.Info.Role))
@@ -80,10 +94,18 @@ func (s *screen) resource(r *control.Resource, wrong []string) []string {
 	for i := range r.Connections {
 		s.connection(w, r, &r.Connections[i])
 	}
-	for _, text := range wrong {
-		w.words(4, s.paint.colour(red, "!"))
-		w.words(6, strings.Fields(text)...)
-		w.newline()
+	risk := "" // Findings often share theirs.
+	for _, f := range wrong {
+		mark, said := s.paint.colour(red, "!"), []string{f.Reason, f.Risk, f.Next}
+		if f.Mending {
+			mark, said = "-", []string{f.Reason, f.Doing, f.Risk}
+		}
+		said = slices.DeleteFunc(said, func(text string) bool { return text == risk })
+		risk = f.Risk
+		for _, line := range health.Wrap(strings.Join(said, " "), s.width-7) {
+			fmt.Fprintf(&text, "    %s %s\n", mark, line)
+			mark = " "
+		}
 	}
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 }

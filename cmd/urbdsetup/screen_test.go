@@ -22,71 +22,74 @@ func syncing(name string) control.Resource {
 func inSyncAll(name string) control.Resource {
 	r := sample()
 	r.Name = name
-	r.Connections[0].PeerDevices[0] = control.PeerDevice{Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}
+	r.Connections[0].PeerDevices[0] = control.PeerDevice{Conf: control.NewPeerDeviceConf(), Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}
 	return r
 }
 
 func TestScreen(t *testing.T) {
 	lost := inSyncAll("lost")
 	lost.Connections[0].Info.State = genl.Connecting
-	lost.Connections[0].Stats.Why = "connection refused. Nobody listens there"
+	lost.Connections[0].Facts.Reason = "connection refused"
 	all := []control.Resource{inSyncAll("fine"), syncing("half"), lost}
 	s := &screen{width: 100, height: 20}
-	want := `now   resources: 3, to look at: 1
+	want := `now   resources: 3, to look at: 1, being mended: 1
 
 lost  Secondary   0:UpToDate
   some-peer  Connecting
-    ! some-peer is not connected: connection refused. Nobody listens there
+    ! some-peer is not connected: connection refused. This node has the only good copy in reach. If
+      its disk fails, data may be lost. Without quorum or fencing, writing on both sides leads to a
+      split brain. Nobody listens there: the resource is down or StandAlone on some-peer, or the
+      port differs. Run on some-peer: urbdadm health lost
 half  Secondary   0:UpToDate
   some-peer  Primary   0:Inconsistent
     0: SyncSource [######..............]  33.3%  20.0 MiB/s  1m42s left
+    - The resync of half/0 from this node to some-peer has 2 GiB to go. It runs at 20 MiB/s, and
+      ends in about 103 s. It stays below this node's c-max-rate: the disks, the network, or
+      applications or options on some-peer set the pace. This node has the only good copy in reach.
+      If its disk fails, data may be lost.
 fine  Secondary   0:UpToDate
   some-peer  Primary   0:UpToDate`
 	if got := strings.Join(s.lines("now", all), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	for height := 3; height < 12; height++ {
+	for height := 3; height < 19; height++ {
 		s.height = height
 		got := s.lines("now", all)
 		if len(got) > height {
 			t.Errorf("%d lines on a screen of %d", len(got), height)
 		}
-		if whole := height >= 10; whole == strings.Contains(got[len(got)-1], "more") {
+		if whole := height >= 17; whole == strings.Contains(got[len(got)-1], "more") {
 			t.Errorf("a screen of %d ends with %q", height, got[len(got)-1])
 		}
 	}
 }
 
-// What is wrong is told with the next step, and what mends itself is not wrong.
-func TestAdvice(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*control.Resource)
-		want   string
-	}{
-		"well":             {func(*control.Resource) {}, ""},
-		"suspended":        {func(r *control.Resource) { r.Info.Susp = true }, "urbdadm resume-io r0"},
-		"no data":          {func(r *control.Resource) { r.Info.SuspNoD = true }, "no node in reach has UpToDate data"},
-		"no disk":          {func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Diskless }, "urbdadm attach r0/0"},
-		"a client":         {func(r *control.Resource) { r.Devices[0].Info = genl.DeviceInfo{IntentionalDiskless: true} }, ""},
-		"not connected":    {func(r *control.Resource) { r.Connections[0].Info.State = genl.StandAlone }, "urbdadm connect r0:some-peer"},
-		"after a verify":   {func(r *control.Resource) { r.Connections[0].PeerDevices[0].Stats.OutOfSync = 8 }, "4 KiB differ on some-peer"},
-		"paused":           {func(r *control.Resource) { r.Connections[0].PeerDevices[0].Info.SuspUser = 1 }, "urbdadm resume-sync r0:some-peer/0"},
-		"old data":         {func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Outdated }, "mended when a peer with good data is connected"},
-		"being mended":     {func(r *control.Resource) { becomes(r, genl.SyncTarget, genl.UpToDate) }, ""},
-		"two new disks":    {func(r *control.Resource) { becomes(r, genl.Established, genl.Inconsistent) }, "urbdadm primary --force r0"},
-		"a verify is none": {func(r *control.Resource) { becomes(r, genl.VerifyS, genl.UpToDate) }, "mended"},
-	} {
-		r := inSyncAll("r0")
-		c.change(&r)
-		got := strings.Join(advice(&r), "\n")
-		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+// No line is longer than the terminal is wide, which would break a word in two.
+func TestScreenBreaksLinesBetweenWords(t *testing.T) {
+	r := inSyncAll("r0")
+	r.Connections[0].PeerDevices[0].Info.DiskState = genl.Diskless
+	for width := 50; width < 100; width++ {
+		lines := (&screen{width: width, height: 40}).lines("now", []control.Resource{r})
+		if !strings.Contains(lines[0], "to look at: 1") {
+			t.Fatalf("a peer without its disk gives the title %q", lines[0])
+		}
+		for _, line := range lines {
+			if len(line) >= width {
+				t.Fatalf("%q on a terminal of %d columns", line, width)
+			}
 		}
 	}
 }
 
-// becomes has an Inconsistent disk beside that of a peer.
-func becomes(r *control.Resource, repl genl.Repl, peer genl.Disk) {
-	r.Devices[0].Info.DiskState = genl.Inconsistent
-	r.Connections[0].PeerDevices[0].Info = genl.PeerDeviceInfo{ReplState: repl, DiskState: peer}
+// Writes during a resync can leave more to do than there was at its start.
+func TestDoneOfAResyncThatHasGrown(t *testing.T) {
+	r := syncing("r0")
+	r.Connections[0].PeerDevices[0].Stats.OutOfSync = 4 << 21
+	serve(t, r)
+	if text := ok(t, "status"); !strings.Contains(text, "done:0.00") {
+		t.Error(text)
+	}
+	if text := ok(t, "status", "--json"); !strings.Contains(text, `"percent-resync-done": 0.00`) || !strings.Contains(text, `"db/dt [MiB/s]": 0.00`) {
+		t.Error(text)
+	}
 }

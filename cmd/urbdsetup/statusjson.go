@@ -195,5 +195,5 @@ func jsonSyncDetails(w io.Writer, s *genl.PeerDeviceStatistics) {
 		"db0/dt0 [MiB/s]", mibPerSecond(s.RSDb0Sectors, s.RSDt0Ms),
 		"db1/dt1 [MiB/s]", mibPerSecond(s.RSDb1Sectors, s.RSDt1Ms))
 	fmt.Fprintf(w, "          \"estimated-seconds-to-finish\": %.0f,\n", seconds)
-	fields(w, 10, true, "db/dt [MiB/s]", mibPerSecond(s.RSTotal-togo(s), s.RSDtStartMs-s.RSPausedMs))
+	fields(w, 10, true, "db/dt [MiB/s]", mibPerSecond(behind(s), s.RSDtStartMs-s.RSPausedMs))
 }

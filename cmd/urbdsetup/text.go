@@ -112,8 +112,12 @@ func togo(s *genl.PeerDeviceStatistics) uint64 {
 	if s.OVLeft != 0 {
 		return s.OVLeft
 	}
-	return s.OutOfSync - s.ResyncFailed
+	return s.OutOfSync - min(s.OutOfSync, s.ResyncFailed)
 }
+
+// behind is how many sectors a resync or verify has done. Writes during a resync can leave more
+// to do than there was at its start; then it counts as having done nothing.
+func behind(s *genl.PeerDeviceStatistics) uint64 { return s.RSTotal - min(s.RSTotal, togo(s)) }
 
 // donePercent says how far a resync or verify has come, if that is known. Without
 // details it is how much of the device is in sync.
@@ -121,7 +125,7 @@ func donePercent(d *control.Device, pd *control.PeerDevice) (float64, bool) {
 	s := &pd.Stats
 	switch {
 	case detailed(s):
-		return 100 * float64(s.RSTotal-togo(s)) / float64(s.RSTotal), true
+		return 100 * float64(behind(s)) / float64(s.RSTotal), true
 	case resyncWithoutDetails(pd):
 		return inSync(d, s), true
 	}
@@ -200,6 +204,6 @@ func syncDetails(s *genl.PeerDeviceStatistics) []string {
 		out = append(out, fmt.Sprintf("want:%.2f", float64(s.RSCSyncRate)/1024))
 	}
 	return append(out,
-		fmt.Sprintf("dbdt:%.2f", mibPerSecond(s.RSTotal-togo(s), s.RSDtStartMs-s.RSPausedMs)),
+		fmt.Sprintf("dbdt:%.2f", mibPerSecond(behind(s), s.RSDtStartMs-s.RSPausedMs)),
 		fmt.Sprintf("dbdt0:%.2f", mibPerSecond(s.RSDb0Sectors, s.RSDt0Ms)))
 }

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/terminal"
+	"github.com/urbd/urbd/internal/tree"
 )
 
 // watchInterval is how often the screen is drawn.
@@ -63,8 +62,8 @@ func watch(t *tool, c *call) int {
 // draw reads the state and shows it in place of what was there.
 func (t *tool) draw(paint painter, name string) {
 	width, height := terminal.Size(t.out)
-	s := &screen{paint: paint, width: width, height: height - 1}
 	host, _ := os.Hostname()
+	s := &screen{paint: paint, width: width, height: height - 1, node: host}
 	title := fmt.Sprintf("urbd on %s   %s", host, time.Now().Format(time.TimeOnly))
 	all, err := t.seen(name)
 	lines := []string{title, "", "The state is not known: " + fmt.Sprint(err)}
@@ -82,23 +81,13 @@ func (t *tool) seen(name string) (all []control.Resource, err error) {
 			return nil, err
 		}
 	}
-	s := stream{client: t.client, filter: name}
-	if _, err := s.reload(); err != nil {
+	loaded, err := tree.LoadFacts(t.client, name)
+	if err != nil {
 		_ = t.client.Close()
 		t.client = nil
 		return nil, err
 	}
-	for _, r := range s.model.resources {
-		slices.SortFunc(r.Connections, func(a, b control.Connection) int { return cmp.Compare(a.Net.Name, b.Net.Name) })
-		all = append(all, *r)
-	}
-	slices.SortFunc(all, func(a, b control.Resource) int { return cmp.Compare(a.Name, b.Name) })
-	for i := range all {
-		slices.SortFunc(all[i].Devices, func(a, b control.Device) int { return cmp.Compare(a.Volume, b.Volume) })
-		for j := range all[i].Connections {
-			slices.SortFunc(all[i].Connections[j].PeerDevices, func(a, b control.PeerDevice) int { return cmp.Compare(a.Volume, b.Volume) })
-		}
-	}
+	all = loaded.Resources
 	if name != "" && len(all) == 0 {
 		return nil, errors.New(name + ": no such resource is up")
 	}

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// runOwn calls the tool by its own name, and returns the exit code and standard error.
+func runOwn(args ...string) (int, string) {
+	var out, err bytes.Buffer
+	code := (&tool{name: "urbdsetup", in: strings.NewReader(""), out: &out, err: &err}).main(args)
+	return code, err.String()
+}
+
+// Every refusal keeps DRBD's line and exit code, and goes on with a next step that has real names.
+func TestEveryRefusalHasANextStep(t *testing.T) {
+	f := serve(t, sample())
+	for code := genl.RetCode(-100); code < 256; code++ {
+		if code.Text() == "" || code.OK() || code == genl.SSInTransientState { // That one is tried again for ten seconds.
+			continue
+		}
+		f.Answer("Outdate", control.Fail(code, "the cause"))
+		drbdExit, _, drbd := run("", "outdate", "1000")
+		exit, own := runOwn("outdate", "1000")
+		line, _, _ := strings.Cut(drbd, "\n")
+		_, next, _ := strings.Cut(own, "\nthe cause\n")
+		if exit != drbdExit || !strings.HasPrefix(own, line+"\n") || next == "" {
+			t.Errorf("%d: exit code %d and %q; as drbdsetup %d and %q", code, exit, own, drbdExit, drbd)
+		}
+		for _, word := range []string{"RESOURCE", "VOLUME", "from kernel", "drbdadm"} {
+			if strings.Contains(own, word) {
+				t.Errorf("%d: %q is in %q", code, word, own)
+			}
+		}
+	}
+}
+
+func TestNextStep(t *testing.T) {
+	f := serve(t, sample())
+	f.Answer("Outdate", control.Code(genl.ErrMDInvalid))
+	if _, text := runOwn("outdate", "1000"); !strings.Contains(text, "urbdadm create-md some-resource/0, then: urbdadm up some-resource\n") {
+		t.Errorf("a disk without meta data: %q", text)
+	}
+	f.Answer("Outdate", control.Fail(genl.ErrMDInvalid, "the meta data are of another node"))
+	if _, text := runOwn("outdate", "1000"); strings.Contains(text, "create-md") {
+		t.Errorf("meta data that are there are to be overwritten: %q", text)
+	}
+	f.Answer("Primary", control.Fail(genl.SSTwoPrimaries, "Run on beta: urbdadm secondary some-resource"))
+	if _, text := runOwn("primary", "some-resource"); strings.Count(text, "\n") != 2 {
+		t.Errorf("the daemon has named the next step, and another one follows: %q", text)
+	}
+	if code, text := runOwn("new-minor", "some-resource", "7", "7", "--max-bio-size=64k"); code != 0 || !strings.Contains(text, "'--max-bio-size' is not implemented") {
+		t.Errorf("an option without effect: %d, %q", code, text)
+	}
+}
