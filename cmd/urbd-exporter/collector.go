@@ -39,7 +39,7 @@ func (s sender) daemon() error {
 		return err
 	}
 	defer client.Close()
-	t, err := tree.Load(client, "")
+	t, err := tree.LoadFacts(client, "")
 	if err != nil {
 		return err
 	}

@@ -78,3 +78,20 @@ func TestDashboard(t *testing.T) {
 		t.Errorf("title %q, uid %q, schema %d, %d names", d.Title, d.UID, d.SchemaVersion, names)
 	}
 }
+
+// The alert rules ask for nothing that the exporter does not have.
+func TestAlertRules(t *testing.T) {
+	text, err := os.ReadFile("../../scripts/prometheus-alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := metricName.FindAllString(string(text), -1)
+	if len(names) == 0 {
+		t.Error("the rules name no metric")
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(all, func(m *metric) bool { return m.name == name }) {
+			t.Errorf("the exporter has no %s", name)
+		}
+	}
+}

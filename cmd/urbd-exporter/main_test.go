@@ -77,6 +77,8 @@ func TestMetrics(t *testing.T) {
 		`urbd_request_duration_seconds_count{minor="10",name="r0",operation="flush",volume="0"} 0`,
 		`urbd_tls_certificate_expiry_timestamp_seconds{conn_name="beta",name="r0",peer_node_id="1"} 1.8e+09`,
 		`urbd_device_refused_writes_total{minor="10",name="r0",volume="0"} 2`,
+		`urbd_resource_health{name="r0"} 1`,
+		`urbd_resource_finding{kind="certificate",name="r0"} 1`,
 		`urbd_tls_warning{conn_name="beta",name="r0",peer_node_id="1"} 1`,
 		`urbd_peer_ack_duration_seconds_count{conn_name="beta",name="r0",peer_node_id="1",volume="0"} 2`,
 	} {

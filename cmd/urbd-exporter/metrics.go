@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/tree"
 )
 
@@ -83,6 +84,12 @@ var (
 	requestTimes = gauge("urbd_request_duration_seconds", "How long requests of applications took: read, write (also discards) and flush", ofDevice, "operation")
 	ackTimes     = gauge("urbd_peer_ack_duration_seconds", "How long the peer took to acknowledge a write, under protocol B and C", ofPeerDevice)
 
+	healthLevel  = gauge("urbd_resource_health", "The level of 'urbdadm health': 0 is OK, 1 a warning, 2 critical", ofResource)
+	finding      = gauge("urbd_resource_finding", "The level of each kind of finding that 'urbdadm health' has at the moment", ofResource, "kind")
+	copies       = gauge("urbd_resource_copies", "How many disks the volume with the fewest good copies should have", ofResource)
+	goodCopies   = gauge("urbd_resource_good_copies", "How many UpToDate disks this node reaches, of the volume that has the fewest", ofResource)
+	requestWaits = gauge("urbd_device_oldest_request_seconds", "For how long the oldest request of an application has waited", ofDevice)
+
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
@@ -146,11 +153,25 @@ func (s sender) resource(r *control.Resource) {
 	s.flag(mayPromote, promotion.May, r.Name)
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
+	s.health(health.Judge(r, health.Context{}))
 	for i := range r.Devices {
 		s.device(r, &r.Devices[i])
 	}
 	for i := range r.Connections {
 		s.connection(r, &r.Connections[i])
+	}
+}
+
+func (s sender) health(report health.Report) {
+	s.put(healthLevel, float64(report.Level), report.Name)
+	s.put(copies, float64(report.Copies), report.Name)
+	s.put(goodCopies, float64(report.GoodCopies), report.Name)
+	seen := map[health.Kind]bool{}
+	for _, f := range report.Findings { // The worst of each kind comes first.
+		if !seen[f.Kind] {
+			seen[f.Kind] = true
+			s.put(finding, float64(f.Level), report.Name, string(f.Kind))
+		}
 	}
 }
 
@@ -167,6 +188,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.put(read, float64(stats.Read)*sector, about...)
 	s.put(written, float64(stats.Write)*sector, about...)
 	s.put(refusedWrites, float64(stats.RefusedWrites), about...)
+	s.put(requestWaits, float64(d.Facts.RequestWaitsMs)/1000, about...)
 	s.put(alWrites, float64(stats.ALWrites), about...)
 	s.put(bmWrites, float64(stats.BMWrites), about...)
 	s.put(upperPending, float64(stats.UpperPending), about...)

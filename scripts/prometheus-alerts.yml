@@ -1,0 +1,65 @@
+# Alert rules for the metrics of urbd-exporter. Name this file under rule_files in prometheus.yml.
+# They draw on the judgement of "urbdadm health", which says what to do about each.
+groups:
+  - name: urbd
+    rules:
+      - alert: UrbdDaemonDown
+        expr: urbd_up == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The daemon urbd on {{ $labels.instance }} does not answer."
+          description: "Nothing is replicated, and I/O of its volumes waits. Run there: systemctl status urbd"
+
+      - alert: UrbdSplitBrain
+        expr: urbd_resource_finding{kind="split-brain"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} is in a split brain."
+          description: "Two nodes have gone on without each other. Run there: urbdadm split-brain {{ $labels.name }}"
+
+      - alert: UrbdResourceCritical
+        expr: urbd_resource_finding{kind!="split-brain"} == 2
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} does not serve applications: {{ $labels.kind }}."
+          description: "Run there: urbdadm health {{ $labels.name }}"
+
+      - alert: UrbdOneCopyLeft
+        expr: urbd_resource_good_copies == 1 and urbd_resource_copies > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} reaches only one good copy of {{ $labels.name }}."
+          description: "If that disk fails, data may be lost. Run there: urbdadm health {{ $labels.name }}"
+
+      - alert: UrbdResourceNeedsAttention
+        expr: urbd_resource_finding{kind!="resync"} == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} needs attention: {{ $labels.kind }}."
+          description: "Run there: urbdadm health {{ $labels.name }}"
+
+      - alert: UrbdLongResync
+        expr: urbd_resource_finding{kind="resync"} > 0
+        for: 12h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} has been resynchronising for 12 hours."
+          description: "See what limits the speed. Run there: urbdadm health {{ $labels.name }}"
+
+      - alert: UrbdRefusedWrites
+        expr: increase(urbd_device_refused_writes_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A program on {{ $labels.instance }} writes to {{ $labels.name }}, which is Secondary there."
+          description: "Those writes are refused. See who has the volume open. Run there: urbdadm health {{ $labels.name }}"
