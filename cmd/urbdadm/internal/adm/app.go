@@ -298,6 +298,9 @@ func (a *app) runCommand(cmd *command) int {
 		fmt.Fprintln(a.stderr, complaint)
 		return exitConfig
 	}
+	if !a.confirmHarm(cmd, targets) {
+		return exitUsage
+	}
 	switch {
 	case cmd.run != nil:
 		return max(code, cmd.run(a, targets))

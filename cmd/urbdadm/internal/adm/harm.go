@@ -1,0 +1,86 @@
+package adm
+
+import (
+	"bufio"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/terminal"
+)
+
+// harmfulCommands says, for each command that may stop I/O or take away the only good copy, what it
+// would cost for one target.
+var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []health.Harm{
+	"down":       func(_ *app, _ target, r *control.Resource) []health.Harm { return health.HarmOfDown(r) },
+	"detach":     eachVolume(func(_ *app, r *control.Resource, v uint32) []health.Harm { return health.HarmOfLosingDisk(r, v, true) }),
+	"invalidate": eachVolume(func(_ *app, r *control.Resource, v uint32) []health.Harm { return health.HarmOfLosingDisk(r, v, false) }),
+	"resize": eachVolume(func(a *app, r *control.Resource, v uint32) []health.Harm {
+		return health.HarmOfResize(r, v, a.sizeOption())
+	}),
+	"disconnect": func(a *app, t target, r *control.Resource) []health.Harm {
+		var ids []uint32
+		for _, k := range t.links() {
+			ids = append(ids, uint32(k.peer.NodeID))
+		}
+		return health.HarmOfDisconnect(r, ids, a.has("force"))
+	},
+}
+
+func eachVolume(harms func(*app, *control.Resource, uint32) []health.Harm) func(*app, target, *control.Resource) []health.Harm {
+	return func(a *app, t target, r *control.Resource) (all []health.Harm) {
+		for _, v := range t.volumes() {
+			all = append(all, harms(a, r, uint32(v.VNR))...)
+		}
+		return all
+	}
+}
+
+// sizeOption is --size in sectors. It is 0 if the option is missing, or wrong, which urbdsetup then says.
+func (a *app) sizeOption() uint64 {
+	field, err := genl.ResizeOptions.Parse(genl.ResizeOptions.Find("size"), a.option("size"))
+	if err != nil {
+		return 0
+	}
+	sectors, _ := field.Value.(uint64)
+	return sectors
+}
+
+// confirmHarm warns on a terminal if cmd would do harm, and reports whether cmd is to run. It asks
+// only a person who has typed urbdadm at a shell: a script that is asked would hang.
+func (a *app) confirmHarm(cmd *command, targets []target) bool {
+	harmsOf := harmfulCommands[cmd.name]
+	if harmsOf == nil || a.opts.dryRun || !terminal.Is(a.stderr) {
+		return true
+	}
+	var names []string
+	for _, t := range targets {
+		names = append(names, t.res.Name)
+	}
+	running, err := examine(slices.Compact(names))
+	if err != nil {
+		return true // The command itself says what is wrong with the daemon.
+	}
+	harmful := false
+	for _, t := range targets {
+		if r := control.FindResource(running, t.res.Name); r != nil {
+			for _, h := range harmsOf(a, t, r) {
+				labelled(a.stderr, "warning", h.String())
+				harmful = true
+			}
+		}
+	}
+	if !harmful || a.has("yes") || strings.HasPrefix(a.name, "drbd") || !terminal.Typed(a.stdin) {
+		return true
+	}
+	fmt.Fprintf(a.stderr, "Run '%s' all the same? [yes/No] ", cmd.name)
+	reply, _ := bufio.NewReader(a.stdin).ReadString('\n') // The end of the input is a no.
+	if reply = strings.ToLower(strings.TrimSpace(reply)); reply == "yes" || reply == "y" {
+		return true
+	}
+	fmt.Fprintln(a.stderr, "Nothing was changed. --yes skips this question.")
+	return false
+}

@@ -1,0 +1,110 @@
+package adm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/health"
+)
+
+func init() {
+	addCommand(command{name: "may-stop", noConfig: true, usage: "[RESOURCE...]", run: (*app).mayStop, example: "may-stop --wait",
+		extra: []cmdOption{
+			{name: "wait", arg: mayArg, help: "Wait until this node may be stopped."},
+			{name: "json", arg: mayArg, help: "Print the answer as JSON."}},
+		help: "say whether this node can be stopped without harm; exit code 0 is yes, 1 no, 2 not known"})
+}
+
+// The exit codes of may-stop.
+const (
+	exitMayStop   = 0
+	exitMustStay  = 1
+	exitNotKnown  = 2
+	mayStopPeriod = time.Second // How often --wait asks.
+	mayStopRemind = time.Minute // How often --wait says again what it waits for.
+)
+
+// stopAnswer is all that "may-stop" says. It is also its JSON.
+type stopAnswer struct {
+	MayStop bool          `json:"may-stop"`
+	Harms   []health.Harm `json:"harms"`
+	Notes   []string      `json:"notes"`
+}
+
+func (a *app) mayStop([]target) int {
+	var said time.Time
+	for {
+		answer, err := a.judgeStop(a.namedResources())
+		switch {
+		case err != nil && (said.IsZero() || !errors.Is(err, netlink.ErrNoDaemon) && !errors.Is(err, netlink.ErrGone)):
+			fmt.Fprintf(a.stderr, "It is not known whether this node may be stopped: %v\n", err)
+			return exitNotKnown
+		case err != nil: // The daemon is being replaced while we wait.
+		case answer.MayStop || !a.has("wait"):
+			a.printStop(answer)
+			if !answer.MayStop {
+				return exitMustStay
+			}
+			return exitMayStop
+		case time.Since(said) >= mayStopRemind:
+			said = time.Now()
+			for _, h := range answer.Harms {
+				labelled(a.stderr, "waiting", h.String())
+			}
+		}
+		time.Sleep(mayStopPeriod)
+	}
+}
+
+func (a *app) judgeStop(names []string) (stopAnswer, error) {
+	answer := stopAnswer{Harms: []health.Harm{}, Notes: []string{}}
+	running, err := examine(names)
+	if err != nil {
+		return answer, fmt.Errorf("ask the daemon: %w", err)
+	}
+	for _, name := range names {
+		if control.FindResource(running, name) != nil {
+			continue
+		}
+		// A misspelt name must not pass for a resource that is down.
+		if err := a.loadIfConfigured(); err != nil || a.conf == nil || a.conf.Find(name) == nil {
+			return answer, fmt.Errorf("%s is neither up nor in the configuration. 'urbdadm sh-resources' lists the names", name)
+		}
+		answer.Notes = append(answer.Notes, name+" is not up on this node.")
+	}
+	for i := range running {
+		r := &running[i]
+		answer.Harms = append(answer.Harms, health.MayStop(r)...)
+		if r.Info.Role == genl.RolePrimary && slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
+			answer.Notes = append(answer.Notes, r.Name+" is in use on this node. Its applications stop with the node, unless you move them first.")
+		}
+		if len(r.Connections) == 0 {
+			answer.Notes = append(answer.Notes, r.Name+" has no peers. Its data are out of reach while this node is stopped.")
+		}
+	}
+	answer.MayStop = len(answer.Harms) == 0
+	return answer, nil
+}
+
+func (a *app) printStop(answer stopAnswer) {
+	switch {
+	case a.has("json"):
+		a.printJSON(answer)
+		return
+	case answer.MayStop:
+		fmt.Fprintln(a.stdout, "Yes, this node may be stopped: no other node needs its data or its vote.")
+	default:
+		fmt.Fprintln(a.stdout, "No, this node should not be stopped now.")
+	}
+	for _, h := range answer.Harms {
+		labelled(a.stdout, "reason", h.String())
+	}
+	for _, text := range answer.Notes {
+		labelled(a.stdout, "note", text)
+	}
+}
