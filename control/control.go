@@ -55,6 +55,10 @@ func (c *Control) listening(s *netlink.Server, err error) error {
 // can have the port.
 func (c *Control) Port() (*os.File, error) { return c.server.Port() }
 
+// Lend lets tools of other network namespaces in by a socket in the run directory, until Serve
+// ends. Listen comes first.
+func (c *Control) Lend(runDir string) error { return c.server.Lend(runDir) }
+
 // Serve answers requests until ctx ends. Listen comes first.
 // Events end with it: what happens while the daemon stops is not for cluster managers to act on.
 func (c *Control) Serve(ctx context.Context) error {

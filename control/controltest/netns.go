@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/netlink"
 )
 
 // Isolate moves the calling goroutine into a network namespace of its own for the
@@ -18,6 +19,10 @@ func Isolate(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("a network namespace needs root")
+	}
+	// Otherwise a tool would go on to the daemon of this machine. t.Setenv would forbid parallel tests.
+	if err := os.Setenv(netlink.RunDirVariable, "none"); err != nil {
+		t.Fatal(err)
 	}
 	runtime.LockOSThread() // not unlocked: the thread dies with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {

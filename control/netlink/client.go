@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,7 @@ import (
 
 // Errors that a caller tells apart.
 var (
-	// ErrNoDaemon: nobody has bound the port of this network namespace.
+	// ErrNoDaemon: nobody has bound the port of this network namespace, or serves the run directory.
 	ErrNoDaemon = errors.New("no urbd is running in this network namespace")
 	// ErrGone: the daemon went away while we waited for it.
 	ErrGone = errors.New("urbd went away")
@@ -42,21 +43,36 @@ type Client struct {
 	queued []Event // events that came while an answer was awaited
 	lost   bool    // and some more that did not fit the buffer
 
+	// These two are set if the daemon is in another network namespace, and has lent us the socket.
+	lentBy  *net.UnixConn
+	sockets *socketList
+
 	interrupted, gone atomic.Bool
 }
 
-// Dial opens a client. It finds out whether a daemon is there.
-func Dial() (*Client, error) { return dial(genl.Port) }
+// Dial opens a client of the daemon of this network namespace. If there is none, it opens one of
+// the daemon that serves the run directory (RunDirVariable).
+func Dial() (*Client, error) {
+	c, err := dial(genl.Port)
+	if err == ErrNoDaemon {
+		return dialRunDir()
+	}
+	return c, err
+}
 
 func dial(port uint32) (*Client, error) {
-	sock, err := openRandomPort()
+	sock, _, err := openRandomPort()
 	if err != nil {
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
-	_ = sock.join(proofGroup) // who lacks CAP_NET_ADMIN may still look
-	c := &Client{sock: sock, server: port}
+	return (&Client{sock: sock, server: port}).greet()
+}
+
+// greet shows our rights, and finds out whether a daemon is there. If none is, it closes c.
+func (c *Client) greet() (*Client, error) {
+	_ = c.sock.join(proofGroup) // who lacks CAP_NET_ADMIN may still look
 	if err := c.probe(); err != nil {
-		_ = sock.close()
+		_ = c.Close()
 		if errors.Is(err, unix.ECONNREFUSED) {
 			err = ErrNoDaemon
 		}
@@ -67,11 +83,12 @@ func dial(port uint32) (*Client, error) {
 
 // openRandomPort binds a port id that nobody can foresee; privilege.go says why. The ids
 // below 1<<31 are left to pids and to the daemon.
-func openRandomPort() (*socket, error) {
+func openRandomPort() (*socket, uint32, error) {
 	for {
-		sock, err := openSocket(rand.Uint32() | 1<<31)
+		port := rand.Uint32() | 1<<31
+		sock, err := openSocket(port)
 		if !errors.Is(err, unix.EADDRINUSE) {
-			return sock, err
+			return sock, port, err
 		}
 	}
 }
@@ -86,7 +103,13 @@ func (c *Client) probe() error {
 func (c *Client) Daemon() int { return int(c.daemon) }
 
 // Close frees the socket and ends a Receive in another goroutine.
-func (c *Client) Close() error { return c.sock.close() }
+func (c *Client) Close() error {
+	if c.lentBy != nil {
+		_ = c.lentBy.Close()
+		c.sockets.close()
+	}
+	return c.sock.close()
+}
 
 // SetReceiveBuffer sizes the socket's buffer in bytes.
 func (c *Client) SetReceiveBuffer(n int) error { return c.sock.setReceiveBuffer(n) }
@@ -142,7 +165,7 @@ func each(f frame, fn func(*genl.Message) error) error {
 
 func (c *Client) request(m *genl.Message, flags uint16) error {
 	c.seq++
-	c.asked = portInode(c.server)
+	c.asked = c.serverInode()
 	err := c.sock.send(c.server, frame{typ: genl.FamilyID, flags: flags, seq: c.seq, payload: m.Append(nil)}.bytes())
 	if errors.Is(err, unix.ECONNREFUSED) {
 		return ErrGone
@@ -178,8 +201,19 @@ func (c *Client) unicast() (frame, error) {
 
 // replaced tells whether another daemon has bound the port since the last request.
 func (c *Client) replaced() bool {
-	now := portInode(c.server)
-	return c.asked != "" && now != "" && now != c.asked
+	return differ(c.asked, c.serverInode())
+}
+
+// differ compares two inodes, of which "" is unknown.
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+// serverInode returns the inode of the socket that has the daemon's port, or "".
+func (c *Client) serverInode() string {
+	if c.sockets == nil {
+		return portInode(c.server)
+	}
+	sock, _ := c.sockets.find(c.server)
+	return sock.inode
 }
 
 // inbound is a frame of the daemon.

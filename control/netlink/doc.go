@@ -15,4 +15,6 @@
 // address. The kernel stamps each frame with the sender's uid; a Client
 // believes uid 0 alone, a Server lets nobody change things but uid 0 with
 // CAP_NET_ADMIN. privilege.go says how the Server finds that out.
+//
+// Tools in other network namespaces borrow a socket from the daemon (lend.go).
 package netlink

@@ -14,6 +14,7 @@ import (
 type Event struct {
 	Seq     uint32
 	Message *genl.Message
+	Daemon  int // The sender, as Client.Daemon names it.
 }
 
 // Join subscribes to events. It needs CAP_NET_ADMIN.
@@ -41,23 +42,35 @@ func (c *Client) Receive(timeout time.Duration) (Event, error) {
 	return e, nil
 }
 
+// Queued is how many events came while answers were awaited. Receive returns those first.
+func (c *Client) Queued() int { return len(c.queued) }
+
 func (c *Client) queue(in inbound) {
 	if in.typ != genl.FamilyID {
 		return
 	}
 	if m, err := genl.Parse(in.payload); err == nil {
-		c.queued = append(c.queued, Event{in.seq, m})
+		c.queued = append(c.queued, Event{in.seq, m, c.Daemon()})
 	}
 }
 
 // Watch lets Receive return ErrGone when the daemon that answered last has ended.
-// It returns a function that ends the watch.
+// It returns a function that ends the watch. After that, Receive returns the last events of that
+// daemon, and then those of the next one.
 func (c *Client) Watch() (stop func()) {
+	end := c.watch()
+	return func() {
+		end()
+		c.gone.Store(false)
+	}
+}
+
+func (c *Client) watch() (stop func()) {
 	gone := func() {
 		c.gone.Store(true)
 		c.Interrupt()
 	}
-	if pidfd, err := unix.PidfdOpen(localPID(c.Daemon(), c.server), unix.PIDFD_NONBLOCK); err == nil { // there is no process 0
+	if pidfd, err := unix.PidfdOpen(localPIDOf(c.Daemon(), c.serverInode()), unix.PIDFD_NONBLOCK); err == nil { // there is no process 0
 		return watchPidfd(os.NewFile(uintptr(pidfd), "pidfd"), gone)
 	}
 	return c.watchPort(gone)
@@ -84,7 +97,7 @@ func watchPidfd(f *os.File, gone func()) (stop func()) {
 
 // watchPort serves where the daemon's pid cannot be seen: it asks now and then.
 func (c *Client) watchPort(gone func()) (stop func()) {
-	done := make(chan struct{})
+	done, watched := make(chan struct{}), c.serverInode()
 	go func() {
 		t := time.NewTicker(probeEvery)
 		defer t.Stop()
@@ -94,7 +107,7 @@ func (c *Client) watchPort(gone func()) (stop func()) {
 				return
 			case <-t.C:
 			}
-			if errors.Is(c.probe(), unix.ECONNREFUSED) {
+			if errors.Is(c.probe(), unix.ECONNREFUSED) || differ(watched, c.serverInode()) {
 				gone()
 				return
 			}

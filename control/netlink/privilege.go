@@ -37,6 +37,7 @@ type Peer struct {
 
 	port    uint32      // of the sender's netlink socket
 	sockets *socketList // in which that is found; nil if the request came another way
+	lender  *lender     // knows the network namespace of a sender whose socket is lent
 }
 
 // Privileged reports whether the peer may change things and read secrets: root with

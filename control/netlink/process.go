@@ -99,11 +99,13 @@ func findSender(pid int, inode string) *process {
 // localPID returns our number for the process that sends from a port and whose frames are
 // stamped with pid, or 0 if that process cannot be seen from our pid namespace. A caller who
 // may not look at the process of that number gets the stamp back.
-func localPID(pid int, port uint32) int {
+func localPID(pid int, port uint32) int { return localPIDOf(pid, portInode(port)) }
+
+// localPIDOf is localPID for the socket of an inode.
+func localPIDOf(pid int, inode string) int {
 	if self, err := os.Readlink("/proc/self"); err == nil && self != strconv.Itoa(os.Getpid()) {
 		return 0 // this is the /proc of an outer namespace, and its numbers are not ours
 	}
-	inode := portInode(port)
 	if p := findSender(pid, inode); p != nil {
 		p.close()
 		return p.pid

@@ -25,6 +25,9 @@ type Handler interface {
 	Dump(ctx context.Context, from Peer, m *genl.Message, send func(*genl.Message) error) error
 }
 
+// FirstSeq is the number of the first event of every Server.
+const FirstSeq = 2
+
 // Server is the daemon's end. One goroutine reads, each request has one more.
 type Server struct {
 	sock    *socket
@@ -34,6 +37,7 @@ type Server struct {
 	closed  atomic.Bool
 	running sync.WaitGroup
 	places  places
+	lender  lender
 
 	mu  sync.Mutex // orders multicasts
 	seq uint32     // of the last multicast
@@ -67,7 +71,7 @@ func newServer(sock *socket, h Handler) (*Server, error) {
 		_ = sock.close()
 		return nil, fmt.Errorf("admin socket: the rights of senders cannot be seen without /proc: %w", err)
 	}
-	return &Server{sock: sock, sockets: sockets, handler: h, seq: 1}, nil
+	return &Server{sock: sock, sockets: sockets, handler: h, seq: FirstSeq - 1}, nil
 }
 
 // lastWords is how long requests may go on when the server ends.
@@ -103,6 +107,7 @@ func (s *Server) Serve(ctx context.Context) error {
 // Close ends Serve.
 func (s *Server) Close() error {
 	s.closed.Store(true)
+	s.lender.close()
 	s.sockets.close()
 	return s.sock.close()
 }
@@ -119,7 +124,7 @@ func (s *Server) datagram(ctx context.Context, d datagram) {
 	}
 	for _, f := range frames {
 		f.port = d.port
-		s.frame(ctx, f, Peer{UID: d.uid, PID: d.pid, port: d.port, sockets: s.sockets})
+		s.frame(ctx, f, Peer{UID: d.uid, PID: d.pid, port: d.port, sockets: s.sockets, lender: &s.lender})
 	}
 }
 
@@ -173,7 +178,7 @@ func (s *Server) answer(ctx context.Context, f frame, from Peer, m *genl.Message
 		s.answerDump(ctx, f, from, m)
 		return
 	}
-	r, err := s.handler.Do(ctx, from, m)
+	r, err := s.handler.Do(context.WithValue(ctx, sender{}, from), from, m)
 	if err != nil {
 		s.reply(f.port, errorFrame(f, toError(err)))
 		return

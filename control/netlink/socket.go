@@ -52,6 +52,12 @@ func openSocket(port uint32) (*socket, error) {
 	return &socket{file: file, raw: raw}, nil
 }
 
+// adopt makes a socket of a file that was opened elsewhere.
+func adopt(file *os.File) (*socket, error) {
+	raw, err := file.SyscallConn()
+	return &socket{file: file, raw: raw}, err
+}
+
 func (s *socket) close() error { return s.file.Close() }
 
 // control runs fn with the descriptor.
