@@ -10,6 +10,24 @@ type Path struct {
 	// Shared: a path to another peer is Alike, so the address that a connection comes
 	// from does not tell whose it is.
 	Shared bool
+
+	// Namespace is where the sockets of the path are made; nil is the process's own.
+	Namespace Namespace
+}
+
+// Namespace is a network namespace. Equal values name the same one.
+type Namespace interface {
+	// Enter moves the calling goroutine into the namespace, until that goroutine calls leave.
+	// Further calls of leave do nothing.
+	Enter() (leave func(), err error)
+}
+
+// Enter is Namespace.Enter for the namespace of the path.
+func (p Path) Enter() (leave func(), err error) {
+	if p.Namespace == nil {
+		return func() {}, nil
+	}
+	return p.Namespace.Enter()
 }
 
 // Alike tells whether what comes in over two paths looks the same: a peer connects from

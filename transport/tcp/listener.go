@@ -3,6 +3,7 @@ package tcp
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"net"
 	"net/netip"
@@ -28,6 +29,7 @@ type listeners struct {
 type listener struct {
 	all     *listeners
 	addr    netip.AddrPort
+	netns   route.Namespace
 	ln      *net.TCPListener
 	waiters []*waiter     // in the order they came
 	resting chan struct{} // closed when somebody waits again; nil: it listens
@@ -37,21 +39,33 @@ type listener struct {
 	unsorted int // connections that dispatchByName has
 }
 
-// listener returns one that listens at an address; the lock is held.
-func (ls *listeners) listener(at netip.AddrPort, p *Params) (*listener, error) {
+// listener returns one that listens at the local address of a path; the lock is held.
+func (ls *listeners) listener(path route.Path, p *Params) (*listener, error) {
+	at := path.Local
+	if l := ls.open[at]; l != nil && l.netns != path.Namespace {
+		if l.resting == nil {
+			return nil, fmt.Errorf("listen at %v: another connection waits at that address in another network namespace", at)
+		}
+		l.close()
+	}
 	if l := ls.open[at]; l != nil {
 		if l.resting != nil {
 			return l, l.wake(p)
 		}
 		return l, nil
 	}
+	leave, err := path.Enter()
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	lc := net.ListenConfig{Control: p.beforeConnect, KeepAlive: -1}
 	lc.SetMultipathTCP(false)
 	ln, err := lc.Listen(context.Background(), network(at), at.String())
 	if err != nil {
 		return nil, err // it says who wanted to listen where
 	}
-	l := &listener{all: ls, addr: at, ln: ln.(*net.TCPListener), log: p.Log}
+	l := &listener{all: ls, addr: at, netns: path.Namespace, ln: ln.(*net.TCPListener), log: p.Log}
 	if ls.open == nil {
 		ls.open = make(map[netip.AddrPort]*listener)
 	}

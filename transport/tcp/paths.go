@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/internal/route"
@@ -70,11 +71,19 @@ func (a *attempt) reach(ctx context.Context, paths []route.Path) (socket, error)
 
 // dial is one connect from the configured address.
 func (p *Params) dial(ctx context.Context, path route.Path) (*net.TCPConn, error) {
+	leave, err := path.Enter()
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	d := net.Dialer{
 		Timeout:   p.ConnectInt,
 		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(path.Local.Addr(), 0)),
 		KeepAlive: -1,
-		Control:   p.beforeConnect,
+		Control: func(network, address string, c syscall.RawConn) error {
+			leave() // The socket is made, and the wait for the peer needs no thread of its own.
+			return p.beforeConnect(network, address, c)
+		},
 	}
 	d.SetMultipathTCP(false)
 	c, err := d.DialContext(ctx, network(path.Remote), path.Remote.String())

@@ -44,7 +44,7 @@ func (w *waiter) listen() (usable []route.Path, err error) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	for _, path := range w.p.Paths {
-		l, failed := w.all.listener(path.Local, &w.p)
+		l, failed := w.all.listener(path, &w.p)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
