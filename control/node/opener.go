@@ -71,6 +71,9 @@ func (r *resource) knocked(e *engine.Engine, k replication.Knock) {
 		}
 		if refusal != nil {
 			answer.Refused = &k
+			if !k.Write {
+				r.noteRefusedRead(k.Vol)
+			}
 		}
 		if r.life.Err() != nil {
 			return // the request comes again to the next engine
@@ -179,8 +182,12 @@ func (r *resource) tryOpen(write bool, who string) control.Result {
 	if !write {
 		return r.setReading(true)
 	}
+	if res := r.refuseBlindFormat(); !res.Succeeded() {
+		return res
+	}
 	res := r.raise(openedPrimary, false)
 	if res.Succeeded() {
+		r.forgetRefusedReads()
 		r.log.Info().Str("by", who).Msg("auto-promoted")
 	}
 	return res
@@ -218,6 +225,7 @@ type turnedAway struct {
 	peer   lastRefusal               // of a peer's promotion
 	writer time.Time                 // when a request last waited in vain for a promotion
 	writes map[uint32]*refusedWrites // by volume
+	blind  blindFormat
 }
 
 // lastRefusal is the reason that was logged last.
