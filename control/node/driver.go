@@ -133,6 +133,7 @@ func (k *kernel) Born(id int) (major, minor uint32, err error) {
 		go k.tune(id)
 	}
 	k.users.Live(id)
+	k.link(id)
 	return ublk.KernelNumbers(id)
 }
 

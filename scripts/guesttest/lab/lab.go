@@ -68,6 +68,7 @@ func New(t TB, o Options) *Lab {
 	t.Cleanup(l.checkLeaks)
 	if InGuest() {
 		l.loadModules()
+		t.Cleanup(removeDRBDNames)
 	} else if o.Logs == "" { // the kernel loads what it is asked for
 		t.Cleanup(func() { os.RemoveAll(l.logs) })
 	}
@@ -84,6 +85,17 @@ func New(t TB, o Options) *Lab {
 		n.WriteFile("/etc/urbd.conf", l.Expand(o.Config))
 	}
 	return l
+}
+
+// removeDRBDNames removes the links that killed daemons have left in /dev, which all labs of a guest
+// share. A kernel's DRBD could not make its device of that name.
+func removeDRBDNames() {
+	names, _ := filepath.Glob("/dev/drbd[0-9]*")
+	for _, name := range names {
+		if to, err := os.Readlink(name); err == nil && strings.HasPrefix(to, "ublkb") {
+			os.Remove(name)
+		}
+	}
 }
 
 func (l *Lab) loadModules() {
