@@ -278,8 +278,10 @@ func (r *resource) drop(vols ...*volume) {
 	}
 }
 
+// newTag returns the identity of a new block device. Its upper half is the node's mark, and the
+// rest is random.
 func newTag() uint64 {
-	var b [8]byte
+	var b [4]byte
 	_, _ = rand.Read(b[:]) // never fails
-	return binary.NativeEndian.Uint64(b[:]) | 1
+	return uint64(nodeMark())<<32 | uint64(binary.NativeEndian.Uint32(b[:])) | 1
 }

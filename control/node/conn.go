@@ -55,6 +55,9 @@ func (n *Node) ForgetPeer(ctx context.Context, p control.Peer) control.Result {
 // NewPath is control.Backend.
 func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
+		if err := n.noteNamespace(ctx, path.MyAddr.AddrPort); err != nil {
+			return control.Fail(genl.ErrInvalidRequest, "the network namespace of the path: %v", err)
+		}
 		r.mu.Lock()
 		c.paths = append(c.paths, path)
 		r.redial()

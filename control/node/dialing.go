@@ -71,7 +71,8 @@ func (r *resource) planFor(peer uint8) *plan {
 			list, p.net = &p.paths, c.net
 		}
 		for _, path := range c.paths {
-			*list = append(*list, route.Path{Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort})
+			*list = append(*list, route.Path{Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort,
+				Namespace: r.n.namespaces.of(path.MyAddr.AddrPort)})
 		}
 	}
 	for i, path := range p.paths {

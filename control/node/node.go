@@ -25,7 +25,7 @@ type Config struct {
 	VarLib  string        // where sizes of backing devices are noted: /var/lib/urbd; "": nowhere
 	Self    string        // path of the daemon's program, for its helper processes
 	Sockets string        // file that says which volumes are NBD sockets though there is ublk, and who may use them
-	Adm     string        // path of urbdadm, which runs handlers; "" where there are none
+	Adm     string        // path of urbdadm, which runs handlers; "": none are run
 	Depth   uint16        // tags of a block device, 0: 128
 	MaxIO   uint32        // largest request in bytes, 0: 128 KiB
 	Major   uint32        // block major of our registry, 0: dynamic
@@ -66,6 +66,8 @@ type Node struct {
 	watcher      watcher
 	order        syncOrder
 	certificates certificates
+	namespaces   namespaces
+	readiness    readiness
 	paths        *nl.NetlinkSocket // tells of links and addresses; nil: not watched
 }
 
@@ -98,6 +100,7 @@ func New(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.watcher.expected = make(chan struct{}, 1)
+	n.namespaces.file = n.path("namespaces.json")
 	n.order.init(n)
 	n.publisher.init(n)
 	n.watchPaths()

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// readiness knows whether a daemon is back where the one before it was. An orchestrator replaces the
+// next node's daemon only then.
+type readiness struct {
+	mu      sync.Mutex
+	loaded  bool
+	awaited []peerOf // The connections that were up under the last daemon, and are not back yet.
+	written []peerOf // What the file says.
+}
+
+// peerOf names a connection.
+type peerOf struct {
+	Resource string
+	NodeID   uint32
+}
+
+// Ready returns nil once the block devices of the last daemon are taken over, and the connections
+// that were up are back and have brought this node up to date. A connection that is lost after that
+// does not count. Recover comes first.
+//
+// Ready also notes for the next daemon which connections are up now.
+func (n *Node) Ready() error {
+	s := &n.readiness
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	file := n.path("connected.json")
+	if !s.loaded {
+		if text, err := os.ReadFile(file); err == nil {
+			_ = json.Unmarshal(text, &s.awaited) // Without the list no connection is waited for.
+		}
+		s.loaded, s.written = true, slices.Clone(s.awaited)
+	}
+	var waits []error
+	var awaited, up []peerOf
+	all := n.listNow()
+	slices.SortFunc(all, func(a, b *resource) int { return strings.Compare(a.name(), b.name()) })
+	for _, r := range all {
+		waits = appendError(waits, r.devicesBack())
+		status := r.status()
+		for _, id := range r.wantedPeers() {
+			peer := peerOf{r.name(), id}
+			connected, lacks := peerBack(status, id)
+			waited := lacks != "" && slices.Contains(s.awaited, peer)
+			if waited {
+				awaited = append(awaited, peer)
+				waits = append(waits, fmt.Errorf("resource %s: the peer with node-id %d was connected, and %s", r.name(), id, lacks))
+			}
+			if waited || connected {
+				up = append(up, peer)
+			}
+		}
+	}
+	s.awaited = awaited
+	if !slices.Equal(up, s.written) {
+		if err := writeJSON(file, up); err != nil {
+			n.cfg.Log.Warn().Err(err).Msg("the next daemon may call itself ready too early")
+		} else {
+			s.written = up
+		}
+	}
+	return errors.Join(waits...)
+}
+
+// devicesBack says what the block devices of a recovered resource still wait for.
+func (r *resource) devicesBack() error {
+	back, why := r.returning()
+	if back == nil {
+		return nil
+	}
+	select {
+	case <-back:
+		return nil
+	default:
+		return fmt.Errorf("resource %s: I/O of its block devices waits: %s", r.name(), why)
+	}
+}
+
+// wantedPeers returns the node ids of the peers that no administrator has disconnected.
+func (r *resource) wantedPeers() (ids []uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.conns {
+		if c.connect {
+			ids = append(ids, c.peer)
+		}
+	}
+	return ids
+}
+
+// peerBack tells whether a peer is connected, and what this node still lacks of it.
+func peerBack(s *replication.Status, id uint32) (connected bool, lacks string) {
+	for _, c := range s.Conns {
+		if uint32(c.Peer) != id || c.State < state.Connected {
+			continue
+		}
+		for _, p := range c.Devices {
+			if p.Repl < state.Established || p.Repl.IsTarget() {
+				return true, fmt.Sprintf("volume %d is still %v", p.Vol, p.Repl)
+			}
+		}
+		return true, ""
+	}
+	return false, "is not back yet"
+}
