@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
@@ -53,7 +54,10 @@ type events struct {
 	now, poll bool
 	rcvbuf    int
 	unwatch   func()
-	quit      atomic.Bool // asked for on standard input or by a signal
+	patience  time.Duration // How long the next daemon is waited for; 0: not at all.
+	ended     time.Time     // When the daemon has ended; zero while one is followed.
+	heirSeen  bool          // The next daemon has answered, but has sent no event yet.
+	quit      atomic.Bool   // asked for on standard input or by a signal
 
 	mu    sync.Mutex // for what follows, and for replacing the client, which other goroutines interrupt
 	again bool       // the state is asked for on standard input
@@ -70,6 +74,9 @@ func newEvents(t *tool, c *call) (*events, error) {
 	e.stream = stream{client: t.client, filter: c.id.ResourceName}
 	if e.filter == "all" {
 		e.filter = ""
+	}
+	if err == nil {
+		e.patience, err = heirPatience()
 	}
 	return e, err
 }
@@ -113,12 +120,17 @@ func (e *events) refresh() error {
 	}
 	daemon := e.daemon
 	old, err := e.reload()
-	if e.poll && (errors.Is(err, netlink.ErrGone) || err == nil && e.daemon != daemon) {
+	if errors.Is(err, netlink.ErrGone) || err == nil && e.daemon != daemon {
 		err = e.awaitHeir(old)
 	}
 	if err != nil {
 		return err
 	}
+	return e.printSince(old)
+}
+
+// printSince prints how the model differs from an older one.
+func (e *events) printSince(old model) error {
 	for _, r := range e.model.resources {
 		e.delta("create", old.find(r.Name), r)
 	}
@@ -149,7 +161,7 @@ func (e *events) step() error {
 	if !e.beginWait() {
 		return e.refresh()
 	}
-	d, err := e.next(0)
+	d, err := e.next(e.waitLimit())
 	e.endWait()
 	if errors.Is(err, errOverrun) {
 		e.warnOfLoss(fmt.Sprintf("%v (--rcvbuf enlarges it)", err))
@@ -157,6 +169,17 @@ func (e *events) step() error {
 		e.warnOfLoss("events were lost: states changed faster than the daemon could send them")
 	}
 	switch {
+	case errors.Is(err, errNextDaemon) && e.poll:
+		return e.reloadFromHeir()
+	case errors.Is(err, errNextDaemon):
+		return e.followHeir()
+	case errors.Is(err, netlink.ErrGone) && !e.poll && e.patience > 0:
+		e.daemonEnded()
+		return nil
+	case timedOut(err):
+		return e.lookForHeir()
+	case errors.Is(err, errLost) && !e.ended.IsZero():
+		return e.reloadFromHeir()
 	case errors.Is(err, errLost), e.poll && errors.Is(err, netlink.ErrGone):
 		return e.refresh()
 	case errors.Is(err, netlink.ErrInterrupted):

@@ -1,25 +1,127 @@
 package main
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"os"
+	"strconv"
 	"time"
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 )
 
-// This file has events2 --poll go on with the next daemon. Its reader, drbd-reactor, stops
-// services when the stream ends at a bad moment, or shows a Primary that has not yet met its peers.
+// This file has events2 go on with the next daemon. drbd-reactor stops services when the stream ends
+// at a bad moment, or shows a Primary that has not yet met its peers. Other readers never start it
+// again.
 
 const (
-	heirPatience = time.Minute           // for a daemon
-	backPatience = 5 * time.Second       // for its roles and quorum
+	backPatience = 5 * time.Second       // for the next daemon's roles and quorum
 	heirPause    = 50 * time.Millisecond // nothing tells that a port was bound
 )
 
+// heirPatience returns how long events2 waits for the next daemon.
+func heirPatience() (time.Duration, error) {
+	const name = "URBD_EVENTS_PATIENCE"
+	seconds, err := strconv.ParseUint(cmp.Or(os.Getenv(name), "60"), 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("%s is '%s': set it to a number of seconds", name, os.Getenv(name))
+	}
+	return time.Duration(seconds) * time.Second, nil
+}
+
+// daemonEnded begins the wait for the next daemon. The stream keeps its socket, so it hears all that
+// the last daemon has said, and all that the next one says.
+func (e *events) daemonEnded() {
+	e.stopWatching()
+	e.ended, e.heirSeen = time.Now(), false
+}
+
+func (e *events) stopWatching() {
+	e.unwatch()
+	e.unwatch = func() {}
+}
+
+// waitLimit is how long one event is waited for; 0 is for ever.
+func (e *events) waitLimit() time.Duration {
+	if e.ended.IsZero() {
+		return 0
+	}
+	return 4 * heirPause
+}
+
+// lookForHeir is called while no events come after a daemon's end. The next daemon sends none if it
+// has no resources, and we hear none if it is in another network namespace than the last.
+func (e *events) lookForHeir() error {
+	switch {
+	case e.heirSeen:
+		return e.reloadFromHeir()
+	case time.Since(e.ended) > e.patience:
+		return netlink.ErrGone
+	}
+	e.heirSeen = daemonAnswers()
+	return nil
+}
+
+func daemonAnswers() bool {
+	client, err := netlink.Dial()
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	defer time.AfterFunc(time.Second, client.Interrupt).Stop()
+	return client.Dump(genl.NewMessage(genl.CmdGetResources, genl.NoMinor, 0), func(*genl.Message) error { return nil }) == nil
+}
+
+// followHeir goes on with the events of the next daemon. It prints nothing while that daemon rebuilds
+// what the last one had, because a Primary would seem to be demoted and its disks detached. Then it
+// prints what is different, and from there on every change.
+func (e *events) followHeir() error {
+	if e.patience == 0 {
+		return netlink.ErrGone
+	}
+	old := e.model
+	e.stopWatching()
+	e.beginAnew()
+	end := time.Now().Add(backPatience)
+	for rebuilt := false; !rebuilt && time.Now().Before(end); {
+		d, err := e.next(max(time.Until(end), time.Millisecond))
+		switch {
+		case e.quit.Load():
+			return errQuit
+		case errors.Is(err, errNextDaemon):
+			e.beginAnew()
+		case timedOut(err), errors.Is(err, netlink.ErrInterrupted):
+		case err != nil:
+			e.model = old
+			return e.reloadFromHeir()
+		case d.helper != nil:
+			e.helper(d.helper)
+		default:
+			rebuilt = !d.transient && e.model.backAt(old) && e.model.connectsAs(old)
+		}
+	}
+	e.ended, e.unwatch = time.Time{}, e.client.Watch()
+	return e.printSince(old)
+}
+
+// reloadFromHeir reads the state of the next daemon, and prints what is different.
+func (e *events) reloadFromHeir() error {
+	old := e.model
+	if err := e.awaitHeir(old); err != nil {
+		return err
+	}
+	return e.printSince(old)
+}
+
 // awaitHeir loads the state of the next daemon, once that is back where old was or has had its time.
 func (e *events) awaitHeir(old model) error {
-	end := time.Now().Add(heirPatience)
+	if e.patience == 0 {
+		return netlink.ErrGone
+	}
+	e.ended = time.Time{}
+	end := time.Now().Add(e.patience)
 	for {
 		err := e.redial()
 		if err == nil {
@@ -42,8 +144,7 @@ func (e *events) redial() error {
 	if err != nil {
 		return err
 	}
-	e.unwatch()
-	e.unwatch = func() {}
+	e.stopWatching()
 	e.mu.Lock()
 	_ = e.client.Close()
 	e.client, e.tool.client = client, client
@@ -74,6 +175,27 @@ func (m *model) backAt(old model) bool {
 		for i := range was.Devices {
 			had, d := &was.Devices[i].Info, r.Device(was.Devices[i].Volume)
 			if d == nil || had.HasQuorum && !d.Info.HasQuorum || had.DiskState != genl.Diskless && d.Info.DiskState == genl.Diskless {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// connectsAs tells whether all disks of old are attached, and all of its connections are there and
+// look for their peers unless they were StandAlone. backAt(old) has to hold.
+func (m *model) connectsAs(old model) bool {
+	for _, was := range old.resources {
+		r := m.find(was.Name)
+		for i := range r.Devices {
+			if r.Devices[i].Info.DiskState == genl.Attaching {
+				return false
+			}
+		}
+		for i := range was.Connections {
+			had := &was.Connections[i]
+			c := r.Connection(had.PeerNodeID)
+			if c == nil || len(c.PeerDevices) < len(had.PeerDevices) || had.Info.State != genl.StandAlone && c.Info.State == genl.StandAlone {
 				return false
 			}
 		}

@@ -30,6 +30,9 @@ type stream struct {
 	daemon int    // the process that numbered it
 	batch  []note // of one resource, not yet complete
 	events bool   // the multicast group was joined
+
+	early  int            // How many of the next events came before the end of the dump.
+	unread *netlink.Event // The first event of the next daemon, after errNextDaemon.
 }
 
 // subscribe joins the group, so that nothing is missed between a dump and the
@@ -49,7 +52,7 @@ func (s *stream) subscribe(rcvbuf int) error {
 // reload reads the state anew and returns the model that it replaces.
 func (s *stream) reload() (model, error) {
 	old := s.model
-	s.model, s.batch = model{}, nil
+	s.model, s.batch, s.unread = model{}, nil, nil
 	req := genl.NewMessage(genl.CmdGetInitialState, genl.NoMinor, 0)
 	req.PutContext(genl.Named(s.filter))
 	err := s.client.Dump(req, func(m *genl.Message) error {
@@ -63,6 +66,7 @@ func (s *stream) reload() (model, error) {
 		}
 		return s.model.apply(n)
 	})
+	s.early = s.client.Queued()
 	return old, err
 }
 
@@ -71,6 +75,9 @@ var errLost = errors.New("events were lost")
 
 // errOverrun is errLost where we have read too slowly.
 var errOverrun = fmt.Errorf("%w: they were not read in time, and the receive buffer was full", errLost)
+
+// errNextDaemon is errLost where another daemon sends the events now.
+var errNextDaemon = fmt.Errorf("%w: another daemon has taken over", errLost)
 
 // delta is what a batch did to one resource. old is nil if it was unknown, next
 // is nil if it is gone.
@@ -85,16 +92,24 @@ type delta struct {
 // next waits for a batch. An event that is part of the dump already is skipped.
 func (s *stream) next(timeout time.Duration) (delta, error) {
 	for {
-		e, err := s.client.Receive(timeout)
+		e, err := s.receive(timeout)
+		// A daemon numbers its events from the start, and in a container it may have the pid of the
+		// one before it. An old number that comes after the dump is therefore the next daemon's.
+		stale := e.Daemon != s.daemon || int32(e.Seq-s.seq) <= 0
+		early := s.early > 0
+		if early && err == nil {
+			s.early--
+		}
 		switch {
 		case errors.Is(err, netlink.ErrOverrun):
 			return delta{}, errOverrun
 		case err != nil:
 			return delta{}, err
-		case s.client.Daemon() != s.daemon:
-			return delta{}, errLost
-		case int32(e.Seq-s.seq) <= 0:
+		case stale && early:
 			continue
+		case stale:
+			s.unread = &e
+			return delta{}, errNextDaemon
 		case e.Seq != s.seq+1:
 			return delta{}, errOverrun
 		}
@@ -110,6 +125,20 @@ func (s *stream) next(timeout time.Duration) (delta, error) {
 			return s.applyBatch()
 		}
 	}
+}
+
+func (s *stream) receive(timeout time.Duration) (netlink.Event, error) {
+	if e := s.unread; e != nil {
+		s.unread = nil
+		return *e, nil
+	}
+	return s.client.Receive(timeout)
+}
+
+// beginAnew prepares the stream for the events of the next daemon, after errNextDaemon. Those
+// create all that the daemon has taken over.
+func (s *stream) beginAnew() {
+	s.model, s.batch, s.seq, s.daemon = model{}, nil, netlink.FirstSeq-1, s.unread.Daemon
 }
 
 func (s *stream) applyBatch() (delta, error) {

@@ -65,7 +65,7 @@ func (s *syncState) set(key, value string) {
 
 // follow begins to collect the events of n's daemon.
 func (n *node) follow() {
-	n.events = n.Start("events", n.dir+"/urbdsetup", "events2", "--statistics", resource)
+	n.events = n.Start("events", "env", "URBD_EVENTS_PATIENCE=0", n.dir+"/urbdsetup", "events2", "--statistics", resource)
 	n.heard(10*time.Second, "the first events", func(all []syncState) error {
 		if len(all) == 0 {
 			return fmt.Errorf("none came")

@@ -95,6 +95,7 @@ func (n *node) makeMeta() {
 func (n *node) follow() {
 	n.t.Helper()
 	c := exec.Command("urbdsetup", "events2")
+	c.Env = append(c.Environ(), "URBD_EVENTS_PATIENCE=0") // It ends with its daemon.
 	out, err := c.StdoutPipe()
 	if failed := n.Inside(func() {
 		if err == nil {
