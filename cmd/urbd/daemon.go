@@ -74,7 +74,7 @@ func run(o options, from *predecessor) error {
 // serve is one term of service: it takes over what is there, and ends when ctx does
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
-	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: "/var/lib/urbd", Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: beside(d.self, "urbdadm"), Log: d.log, Crashed: d.crashed,
+	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: "/var/lib/urbd", Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Crashed: d.crashed,
 		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log)})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {
@@ -90,6 +90,9 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	}
 	ctl := control.New(n, func(err error) { d.log.Warn().Err(err).Msg("an event was lost") })
 	begin := time.Now()
+	if err := d.checkRunDir(ctx); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
 	lock, taken, err := d.enter(ctl)
 	if err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -101,14 +104,20 @@ func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, erro
 	if err != nil {
 		d.log.Warn().Err(err).Msg("urbd upgrade will not work")
 	}
+	probes, err := openProbes(d.o.runDir, n)
+	if err != nil {
+		d.log.Warn().Err(err).Msg("urbd probe will not work")
+	}
 	if err := n.Recover(ctx); err != nil {
 		d.log.Error().Err(err).Msg("not everything of the last daemon could be brought back")
 	}
+	probes.recovered.Store(true)
 	d.log.Info().Str("version", version).Int("pid", os.Getpid()).Dur("ms", time.Since(begin)).Msg("ready")
 	d.announce(ctx, n, from)
 	if err = d.answer(ctx, ctl, taken); ctx.Err() != nil {
 		err = nil // a signal is how it ends, or an heir
 	}
+	probes.close()
 	return d.leave(n, door.close(), err)
 }
 

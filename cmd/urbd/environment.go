@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"time"
@@ -15,6 +16,21 @@ import (
 // doesn't know.
 
 const localFlush = "URBD_LOCAL_FLUSH"
+
+// usermodeHelper returns the program that runs handlers, or "" if none are to be run. Mirrors the
+// parameter usermode_helper of DRBD's module.
+func usermodeHelper(self string, log zerolog.Logger) string {
+	const name = "URBD_USERMODE_HELPER"
+	switch value := os.Getenv(name); {
+	case value == "disabled":
+		return ""
+	case filepath.IsAbs(value):
+		return value
+	case value != "":
+		log.Warn().Str("value", value).Msgf("%s is ignored: set it to disabled, or to the absolute path of a program", name)
+	}
+	return beside(self, "urbdadm")
+}
 
 func maxResyncs(log zerolog.Logger) int {
 	return envNumber(log, "URBD_MAX_PARALLEL_RESYNCS", 0, math.MaxInt32, "a number, 0 for no limit")

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -30,12 +31,20 @@ func init() { runtime.LockOSThread() }
 
 const usage = `Usage: urbd [options]
        urbd upgrade [options] [PROGRAM]
+       urbd supervise [options]
+       urbd probe [options] live|ready
+       urbd copy-tools DIR
        urbd nbd-device SOCKET /dev/nbdN
 
 The daemon of urbd: replicated block devices, DRBD's in user space. It is
 configured by urbdadm and urbdsetup. A running one hands over to another
 version with "urbd upgrade" (urbd upgrade --help). "urbd nbd-device" makes a
 block device of a volume that is a socket (urbd nbd-device --help).
+
+"urbd supervise" is the first process of a container: it runs the daemon, starts
+it again after a crash, and stays through upgrades. Process 1 does that by
+itself. "urbd probe" asks whether the daemon answers, and whether it is ready.
+"urbd copy-tools" copies the tools into DIR, also under DRBD's names.
 
 Example:
   urbd --log-format console &
@@ -49,6 +58,11 @@ Environment:
                       no more than N volumes synchronise at once
   URBD_POLL_US=N      a busy resource polls for up to N microseconds before it
                       sleeps, on a CPU that nobody else needs (250; 0: never)
+  URBD_USERMODE_HELPER=disabled|PATH
+                      no handlers are run, or PATH runs them instead of urbdadm
+  URBD_ABANDON_DEVICES=1
+                      start with an empty run directory, although block devices
+                      of an earlier daemon still wait for theirs
 
 Options:
 `
@@ -104,7 +118,11 @@ func main() {
 		exit(upgrade(args[1:], os.Stdout, os.Stderr))
 	case command == "nbd-device":
 		exit(nbdDevice(args[1:], os.Stdout, os.Stderr))
-	case command == takeOver:
+	case command == "copy-tools" && len(args) == 2 && !strings.HasPrefix(args[1], "-"):
+		exit(copyTools(args[1]))
+	case command == "probe":
+		exit(probe(args[1:], os.Stdout, os.Stderr))
+	case command == takeOver, command == "supervise":
 		args = args[1:]
 	}
 	o, err := parse(args, os.Stderr)
@@ -120,6 +138,9 @@ func main() {
 	}
 	if command == takeOver {
 		exit(runSuccessor(o))
+	}
+	if command == "supervise" || os.Getpid() == 1 {
+		os.Exit(supervise(o))
 	}
 	exit(run(o, nil))
 }

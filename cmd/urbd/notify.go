@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"net"
 	"os"
 	"time"
@@ -36,7 +37,7 @@ func notifyDone() error {
 		return err
 	}
 	defer r.Close()
-	_, _, err = conn.WriteMsgUnix([]byte("BARRIER=1"), unix.UnixRights(int(w.Fd())), nil)
+	err = sendWithFile(conn, "BARRIER=1", w)
 	_ = w.Close() // systemd has it
 	if err != nil {
 		return err
@@ -48,4 +49,21 @@ func notifyDone() error {
 		return err
 	}
 	return nil
+}
+
+// sendWithFile does what WriteMsgUnix refuses to do on a connected datagram socket.
+func sendWithFile(conn *net.UnixConn, text string, f *os.File) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if err := conn.SetWriteDeadline(time.Now().Add(barrierPatience)); err != nil {
+		return err
+	}
+	var sent error
+	err = raw.Write(func(fd uintptr) bool {
+		sent = unix.Sendmsg(int(fd), []byte(text), unix.UnixRights(int(f.Fd())), nil, 0)
+		return sent != unix.EAGAIN
+	})
+	return errors.Join(err, sent)
 }

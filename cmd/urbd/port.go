@@ -45,14 +45,19 @@ func (d *daemon) answer(ctx context.Context, ctl *control.Control, taken *netlin
 // over all its terms, and a successor inherits it: whoever binds a free port has it,
 // root or not.
 func (d *daemon) listen(ctl *control.Control) error {
+	var err error
 	if d.port != nil {
-		return ctl.ListenOn(d.port)
-	}
-	err := ctl.Listen()
-	if err == nil {
+		err = ctl.ListenOn(d.port)
+	} else if err = ctl.Listen(); err == nil {
 		d.port, err = ctl.Port()
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := ctl.Lend(d.o.runDir); err != nil {
+		d.log.Warn().Err(err).Msg("tools in other network namespaces cannot reach this daemon")
+	}
+	return nil
 }
 
 // releasePort is for a successor that binds the port itself.
@@ -89,13 +94,16 @@ func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netli
 	}
 }
 
+// lockName is the file that is locked. It stays, and so shows that a daemon has been here.
+const lockName = "lock"
+
 // lockRunDir makes sure that nobody else serves what is recorded in the run directory.
 // It ends with close, and with the process. POSIX's kind of lock: no child inherits it.
 func lockRunDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}

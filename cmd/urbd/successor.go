@@ -47,6 +47,8 @@ type hello struct {
 	Formats []int
 	Port    bool   `json:",omitempty"` // it takes the admin socket from us; else it binds the port
 	Err     string `json:",omitempty"`
+
+	Namespaces bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
 }
 
 type done struct {
@@ -211,7 +213,7 @@ func runSuccessor(o options) error {
 // await says that we are ready and waits for our turn. It returns the admin socket, if
 // the other one knows how to hand it over.
 func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true}); err != nil {
+	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true}); err != nil {
 		return nil, err
 	}
 	var word struct{}

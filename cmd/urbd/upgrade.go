@@ -10,12 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/netlink"
 )
 
 const upgradeUsage = `Usage: urbd upgrade [options] [PROGRAM]
@@ -103,12 +101,12 @@ func ask(runDir, program string, force bool) (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	conn, err := net.Dial("unix", doorPath(runDir))
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: doorPath(runDir), Net: "unix"})
 	if err != nil {
 		return a, fmt.Errorf("no urbd that can hand over runs here (%w): if none runs, systemctl start urbd; if an older one does, systemctl restart urbd", err)
 	}
 	defer conn.Close()
-	if err := json.NewEncoder(conn).Encode(order{program, st.Dev, st.Ino, force}); err != nil {
+	if err := sendOrder(conn, order{program, st.Dev, st.Ino, force}); err != nil {
 		return a, fmt.Errorf("ask the daemon: %w", err)
 	}
 	if err := json.NewDecoder(conn).Decode(&a); err != nil {
@@ -135,6 +133,7 @@ func doorPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock
 type served interface {
 	Snapshot() []control.Resource
 	Reconnectable() error
+	InOtherNamespaces() bool
 }
 
 // door is where the daemon hears of upgrades: a socket for root.
@@ -178,34 +177,13 @@ func (x *door) run() {
 	}
 }
 
-// visitorOf asks the kernel who is at the other end.
-func visitorOf(c *net.UnixConn) (netlink.Peer, error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return netlink.Peer{}, err
-	}
-	var cred *unix.Ucred
-	var asked error
-	err = raw.Control(func(fd uintptr) { cred, asked = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err := errors.Join(err, asked); err != nil {
-		return netlink.Peer{}, err
-	}
-	return netlink.Peer{UID: cred.Uid, PID: cred.Pid}, nil
-}
-
 // visitor is one order and its answer.
 func (x *door) visitor(c *net.UnixConn) {
 	defer c.Close()
-	if who, err := visitorOf(c); err != nil || !who.Privileged() {
-		_ = json.NewEncoder(c).Encode(answer{Err: fmt.Sprintf("an upgrade needs root with CAP_NET_ADMIN, uid %d (process %d) is not", who.UID, who.PID)})
+	o, err := receiveOrder(c)
+	if err != nil {
+		_ = json.NewEncoder(c).Encode(answer{Err: err.Error()}) // who asked may have gone
 		return
-	}
-	var o order
-	if err := c.SetReadDeadline(time.Now().Add(5 * time.Second)); err != nil {
-		return
-	}
-	if json.NewDecoder(c).Decode(&o) != nil {
-		return // not one of ours
 	}
 	told := make(chan struct{})
 	defer close(told)
@@ -251,12 +229,21 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 // keepsConnections refuses a successor that is ready if connections would stay down after it has
 // taken over. This is checked last, so that the verdict is fresh.
 func (x *door) keepsConnections(o *order, h *hello) error {
-	why := errors.Join(beyondSuccessor(h, x.node.Snapshot()), x.node.Reconnectable())
+	why := errors.Join(beyondSuccessor(h, x.node.Snapshot()), x.node.Reconnectable(), x.staysInNamespaces(h))
 	if why != nil && o.Force {
 		x.d.log.Warn().Err(why).Msg("upgrade --force: these connections may stay down")
 		return nil
 	}
 	return wouldLose(why)
+}
+
+// staysInNamespaces refuses a successor that would make all connections in its own network
+// namespace.
+func (x *door) staysInNamespaces(h *hello) error {
+	if h.Namespaces || !x.node.InOtherNamespaces() {
+		return nil
+	}
+	return fmt.Errorf("urbd %s makes no connections in other network namespaces than its own", h.Version)
 }
 
 func (x *door) bequeath(s *successor) bool {

@@ -116,11 +116,15 @@ func TestScenario_net_namespaces(t *testing.T) {
 	}
 }
 
-// A namespace lasts as long as its daemon: what can be taken from it are its devices.
+// A path whose namespace has ended does not disturb the connection, and can be removed. What can be
+// taken from the daemon's own namespace are its devices.
 func TestScenario_net_namespaces_config_change(t *testing.T) {
 	c, a, b := two(t, native.Options{})
 	before := a.Run("urbdsetup", "show")
-	refuses(t, a, "urbd", "unshare", "--net", "urbdsetup", "new-path", r0, "1", v6(a), v6(b))
+	a.Run("unshare", "--net", "urbdsetup", "new-path", r0, "1", v6(a), v6(b))
+	a.Restart()
+	c.InSync()
+	a.Run("urbdsetup", "del-path", r0, "1", v6(a), v6(b))
 	if after := a.Run("urbdsetup", "show"); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+)
+
+const probeUsage = `Usage: urbd probe [options] live|ready
+
+Asks the running daemon, for the probes of an orchestrator. It exits with 0 for
+yes, and otherwise says why and exits with 1.
+
+  live   The daemon answers. Peers, quorum and disks play no part.
+  ready  It has taken over the block devices of the daemon before it, and the
+         connections that were up are back and have brought this node up to date.
+         A connection that is lost after that plays no part. To stop waiting for
+         a peer: urbdadm disconnect RESOURCE:PEER
+
+Example:
+  urbd probe ready
+
+Options:
+`
+
+func probePath(runDir string) string { return filepath.Join(runDir, "probe.sock") }
+
+// probe is the command.
+func probe(args []string, out, errs io.Writer) error {
+	f := flag.NewFlagSet("urbd probe", flag.ContinueOnError)
+	f.SetOutput(errs)
+	runDir := f.String("run-dir", "/run/urbd", "where the state of the running daemon is kept")
+	timeout := f.Duration("timeout", 20*time.Second, "how long to wait for the answer")
+	f.Usage = func() {
+		fmt.Fprint(errs, probeUsage)
+		f.PrintDefaults()
+	}
+	if err := f.Parse(args); err != nil {
+		return err
+	}
+	question := f.Arg(0)
+	if f.NArg() != 1 || question != "live" && question != "ready" {
+		f.Usage()
+		return errors.New("ask for live or for ready, after the options")
+	}
+	a, err := askProbe(*runDir, question, *timeout)
+	switch {
+	case err != nil:
+		return fmt.Errorf("no daemon answers: %w", err)
+	case a.Waits != "":
+		return fmt.Errorf("not ready: %s", a.Waits)
+	}
+	_, err = fmt.Fprintln(out, question)
+	return err
+}
+
+func askProbe(runDir, question string, timeout time.Duration) (a answer, err error) {
+	c, err := net.Dial("unix", probePath(runDir))
+	if err != nil {
+		return a, err
+	}
+	defer c.Close()
+	if err := errors.Join(c.SetDeadline(time.Now().Add(timeout)), json.NewEncoder(c).Encode(question)); err != nil {
+		return a, err
+	}
+	err = json.NewDecoder(c).Decode(&a)
+	return a, err
+}
+
+// probes is where the daemon answers "urbd probe". It has a socket of its own, because the admin port
+// is served only after the recovery, which may wait for a slow disk.
+type probes struct {
+	node      interface{ Ready() error }
+	listener  net.Listener
+	recovered atomic.Bool // The node has all resources of the last daemon.
+}
+
+// openProbes listens in the place of a daemon before us. Its result is usable also with an error.
+func openProbes(runDir string, node interface{ Ready() error }) (*probes, error) {
+	p := &probes{node: node}
+	_ = os.Remove(probePath(runDir)) // If that fails, the next line says so.
+	l, err := net.Listen("unix", probePath(runDir))
+	if err != nil {
+		return p, err
+	}
+	p.listener = l
+	go func() {
+		for {
+			c, err := l.Accept()
+			switch {
+			case errors.Is(err, net.ErrClosed):
+				return
+			case err != nil: // The daemon is out of descriptors, for example.
+				time.Sleep(100 * time.Millisecond)
+			default:
+				go p.answer(c)
+			}
+		}
+	}()
+	return p, os.Chmod(probePath(runDir), 0o600)
+}
+
+func (p *probes) answer(c net.Conn) {
+	defer c.Close()
+	var question string
+	if c.SetReadDeadline(time.Now().Add(orderPatience)) != nil || json.NewDecoder(c).Decode(&question) != nil {
+		return
+	}
+	var a answer
+	switch {
+	case question == "live":
+	case !p.recovered.Load():
+		a.Waits = "the daemon is starting or stopping"
+	default:
+		if err := p.node.Ready(); err != nil {
+			a.Waits = err.Error()
+		}
+	}
+	_ = json.NewEncoder(c).Encode(a) // Who asked may have gone.
+}
+
+// notePatience is how long a daemon that ends waits for its engines to tell their connections.
+const notePatience = 2 * time.Second
+
+// close ends the answers, and has the node note for the next daemon which connections are up.
+func (p *probes) close() {
+	p.recovered.Store(false)
+	if p.listener != nil {
+		_ = p.listener.Close()
+	}
+	noted := make(chan struct{})
+	go func() {
+		_ = p.node.Ready() // Only its note matters now.
+		close(noted)
+	}()
+	select {
+	case <-noted:
+	case <-time.After(notePatience):
+	}
+}

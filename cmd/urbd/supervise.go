@@ -1,0 +1,233 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+)
+
+// A container ends with its first process, but an upgrade ends the daemon's process. So the first
+// process is a supervisor, which does what systemd does for urbd.service. The daemon tells it by
+// systemd's protocol when it is ready and which process has taken over, so every version can.
+
+// restartPause is the least time between two starts of the daemon.
+const restartPause = time.Second
+
+// lastDaemonPatience is how long the killed daemon of the container before may take to be gone.
+const lastDaemonPatience = 10 * time.Second
+
+// supervisor is the state of "urbd supervise".
+type supervisor struct {
+	o       options
+	log     zerolog.Logger
+	notices string // The path of the socket at which daemons notify us.
+
+	program  string    // What the daemon runs; it changes with an upgrade.
+	daemon   int       // Its process.
+	started  time.Time // When we last started one.
+	served   bool      // A daemon has been ready, so block devices may be waiting.
+	stopping bool
+}
+
+// supervise runs daemons until one ends as planned, and returns the exit code.
+func supervise(o options) int {
+	s := &supervisor{o: o}
+	code, err := s.run()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "urbd:", err)
+		return 1
+	}
+	return code
+}
+
+func (s *supervisor) run() (code int, err error) {
+	signals, children := make(chan os.Signal, 4), make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+	signal.Notify(children, syscall.SIGCHLD)
+	socket, err := s.prepare()
+	if err != nil {
+		return 0, err
+	}
+	defer os.Remove(s.notices)
+	defer socket.Close()
+	notices := make(chan string)
+	go readNotices(socket, notices)
+	for end := time.Now().Add(lastDaemonPatience); s.locked().Type != unix.F_UNLCK && time.Now().Before(end) && len(signals) == 0; {
+		time.Sleep(50 * time.Millisecond)
+	}
+	if err := s.start(); err != nil {
+		return 0, err
+	}
+	var again <-chan time.Time
+	for {
+		select {
+		case <-signals:
+			if s.daemon == 0 {
+				return code, nil
+			}
+			s.stopping = true
+			_ = unix.Kill(s.daemon, unix.SIGTERM) // If it has ended, SIGCHLD comes.
+		case text := <-notices:
+			s.hear(text)
+		case <-again:
+			if pid := s.survivor(); pid != 0 {
+				s.follow(pid)
+			} else if err := s.start(); err != nil {
+				return 0, err
+			}
+		case <-children:
+			status, ended := s.reap()
+			if !ended {
+				continue
+			}
+			if code = exitCode(status); code == 0 || s.stopping || !s.served {
+				return code, nil
+			}
+			// An orchestrator would wait up to minutes before the next container, and I/O with it.
+			s.log.Error().Int("exit", code).Msg("the daemon has died: starting another")
+			s.daemon, again = 0, time.After(restartPause-time.Since(s.started))
+		}
+	}
+}
+
+// prepare makes this process the parent of all orphans, and opens the socket for notices.
+func (s *supervisor) prepare() (socket *net.UnixConn, err error) {
+	if s.log, err = newLog(s.o); err != nil {
+		return nil, err
+	}
+	if s.program, err = os.Executable(); err != nil {
+		return nil, fmt.Errorf("urbd needs /proc: %w", err)
+	}
+	if s.o.runDir, err = filepath.Abs(s.o.runDir); err != nil {
+		return nil, err
+	}
+	unix.Umask(unix.Umask(0o022) | 0o022) // Only root may send notices.
+	if err := os.MkdirAll(s.o.runDir, 0o755); err != nil {
+		return nil, err
+	}
+	if err := checkOutlivesContainer(s.o.runDir); err != nil {
+		return nil, err
+	}
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
+		return nil, fmt.Errorf("PR_SET_CHILD_SUBREAPER: %w", err)
+	}
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0) // The daemon warns if that can't be had.
+	s.notices = filepath.Join(s.o.runDir, "supervisor.sock")
+	if other, err := net.Dial("unixgram", s.notices); err == nil {
+		return nil, errors.Join(fmt.Errorf("%s is served by another urbd: stop it first", s.o.runDir), other.Close())
+	}
+	_ = os.Remove(s.notices) // If that fails, the next line says so.
+	return net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.notices, Net: "unixgram"})
+}
+
+// readNotices passes on one notice before it reads the next. To read a barrier closes the descriptor
+// that comes with it, so a daemon that hands over ends only after we have heard of its successor.
+func readNotices(socket *net.UnixConn, to chan<- string) {
+	for b := make([]byte, 4096); ; {
+		n, err := socket.Read(b)
+		if err != nil {
+			return
+		}
+		to <- string(b[:n])
+	}
+}
+
+func (s *supervisor) start() error {
+	env := []string{"NOTIFY_SOCKET=" + s.notices}
+	for _, v := range os.Environ() {
+		if !strings.HasPrefix(v, "NOTIFY_SOCKET=") {
+			env = append(env, v)
+		}
+	}
+	pid, err := syscall.ForkExec(s.program, append([]string{s.program}, s.o.args()...), &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}})
+	if err != nil {
+		return fmt.Errorf("start %s: %w", s.program, err)
+	}
+	s.daemon, s.started = pid, time.Now()
+	return nil
+}
+
+func (s *supervisor) hear(notice string) {
+	for line := range strings.SplitSeq(notice, "\n") {
+		if text, ok := strings.CutPrefix(line, "MAINPID="); ok {
+			if pid, err := strconv.Atoi(text); err == nil && pid > 1 {
+				s.follow(pid)
+			}
+		}
+		if line == "READY=1" && !s.served {
+			s.served = true
+			_ = notify(line) // Somebody may supervise us.
+		}
+	}
+}
+
+// follow makes a successor the daemon.
+func (s *supervisor) follow(pid int) {
+	s.daemon = pid
+	if program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)); err == nil {
+		s.program = strings.TrimSuffix(program, " (deleted)")
+	}
+	if s.stopping {
+		_ = unix.Kill(pid, unix.SIGTERM)
+	}
+}
+
+// survivor returns a child of ours that serves the run directory, or 0. A successor goes on if the
+// daemon dies in the middle of an upgrade, and then nobody tells us.
+func (s *supervisor) survivor() int {
+	lock := s.locked()
+	if lock.Type == unix.F_UNLCK || lock.Pid <= 0 {
+		return 0
+	}
+	if unix.Waitid(unix.P_PID, int(lock.Pid), new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != nil {
+		return 0
+	}
+	return int(lock.Pid)
+}
+
+// locked tells who has the lock of the run directory.
+func (s *supervisor) locked() unix.Flock_t {
+	free, lock := unix.Flock_t{Type: unix.F_UNLCK}, unix.Flock_t{Type: unix.F_WRLCK}
+	f, err := os.Open(filepath.Join(s.o.runDir, lockName))
+	if err != nil {
+		return free
+	}
+	defer f.Close()
+	if unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock) != nil {
+		return free
+	}
+	return lock
+}
+
+// reap collects all children that have ended, and tells whether the daemon is among them.
+func (s *supervisor) reap() (daemon unix.WaitStatus, ended bool) {
+	for {
+		var status unix.WaitStatus
+		pid, err := unix.Wait4(-1, &status, unix.WNOHANG, nil)
+		switch {
+		case err == unix.EINTR:
+		case pid <= 0:
+			return daemon, ended
+		case pid == s.daemon:
+			daemon, ended = status, true
+		}
+	}
+}
+
+// exitCode is a process's end as a shell has it.
+func exitCode(status unix.WaitStatus) int {
+	if status.Signaled() {
+		return 128 + int(status.Signal())
+	}
+	return status.ExitStatus()
+}

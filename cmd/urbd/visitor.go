@@ -1,0 +1,68 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control/netlink"
+)
+
+// This file carries the order of "urbd upgrade" to the daemon, together with the sender's rights.
+
+// orderPatience is how long the daemon waits for the order of a process that has connected.
+const orderPatience = 30 * time.Second
+
+// sendOrder sends an order with the proof that this process has CAP_NET_ADMIN. Without that
+// capability it sends the order alone, and the daemon says why it refuses.
+func sendOrder(c *net.UnixConn, o order) error {
+	text, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	var rights []byte
+	if proof, err := netlink.Proof(); err == nil {
+		defer proof.Close()
+		rights = unix.UnixRights(int(proof.Fd()))
+	}
+	_, _, err = c.WriteMsgUnix(append(text, '\n'), rights, nil)
+	return err
+}
+
+// receiveOrder returns the order of a sender who may give it.
+func receiveOrder(c *net.UnixConn) (o order, err error) {
+	if err := c.SetReadDeadline(time.Now().Add(orderPatience)); err != nil {
+		return o, err
+	}
+	text, rights := make([]byte, 32<<10), make([]byte, unix.CmsgSpace(4))
+	n, rn, _, _, err := c.ReadMsgUnix(text, rights) // An order is written in one piece.
+	if err != nil {
+		return o, err
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return o, err
+	}
+	var who netlink.Peer
+	var refused error
+	if err := raw.Control(func(fd uintptr) { who, refused = netlink.UnixPeer(int(fd)) }); err != nil {
+		return o, err
+	}
+	if proof := handedFile(rights[:rn]); proof != nil { // Tools of older versions bring none.
+		defer proof.Close()
+		if who.UID == 0 {
+			refused = netlink.CheckProof(proof)
+		}
+	}
+	if refused != nil {
+		return o, fmt.Errorf("an upgrade needs root with CAP_NET_ADMIN: %w", refused)
+	}
+	if json.Unmarshal(text[:n], &o) != nil {
+		return o, errors.New("that is no order of urbd upgrade")
+	}
+	return o, nil
+}
