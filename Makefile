@@ -100,6 +100,10 @@ uninstall: ## remove what install put there; configuration and data stay
 packages: ## deb and rpm for amd64 and arm64, in out/packages
 	@VERSION='$(VERSION)' scripts/packages/build
 
+.PHONY: image
+image: ## an OCI image in out/image (ARCHES="amd64 arm64")
+	@VERSION='$(VERSION)' ARCHES='$(ARCHES)' scripts/image/build
+
 .PHONY: demo
 demo: ## two nodes, file systems, a cut cable, a fail-over
 	@go run ./scripts/demo
@@ -156,11 +160,16 @@ interop: deps ## beside kernel DRBD, case by case (RUN=regexp)
 	@go run ./scripts/interop -run '$(RUN)'
 
 .PHONY: ecosystem
-ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands
+ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands, Helm
 	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients \
 		prometheus prometheus-node-exporter monitoring-plugins-contrib curl
 	@go test -count=1 -v -tags ecosystem ./scripts/native/ecosystem
 	@GOFLAGS=-tags=ecosystem go run ./scripts/guesttest -timeout 30m -run '^TestUnits_OfDRBD$$|^TestEcosystem_'
+	@$(MAKE) chart-test
+
+.PHONY: chart-test
+chart-test: ## the Helm chart before helm and a kube-apiserver (KUBE_BIN=their folder)
+	@PATH="$$PATH$(if $(KUBE_BIN),:$(abspath $(KUBE_BIN)))" go test -count=1 -v -tags ecosystem ./scripts/native/kubernetes
 
 .PHONY: utils-tests
 utils-tests: build ## drbd-utils' own command tests (SOURCE=its tree)
@@ -217,6 +226,11 @@ kill-test: deps ## daemons killed below file systems under load (N=200)
 upgrade-test: deps ## daemons replaced (N=50 KERNEL=backports OTHER=commit)
 	@URBD_UPGRADES=$(or $(N),50) go run ./scripts/guesttest -cpus 2 -v -timeout 3h -other '$(OTHER)' -run TestUpgrade_
 
+.PHONY: container-test
+container-test: deps ## the image under runc, replaced below a file system (N=20)
+	@$(MAKE) image ARCHES=amd64
+	@URBD_IMAGE=out/image URBD_REPLACEMENTS=$(or $(N),20) go run ./scripts/guesttest -v -timeout 1h -run TestContainer_
+
 .PHONY: powercut-test
 powercut-test: deps ## a machine that loses power during writes (N=50)
 	@go run ./scripts/guesttest -cpus 2 -cuts $(or $(N),50) -timeout 5m -run TestPower_
@@ -233,7 +247,7 @@ shell: deps ## a shell in a guest that has ublk
 
 .PHONY: deps
 deps: ## install what all this needs (root)
-	@scripts/deps
+	@scripts/deps runc
 
 .PHONY: clean
 clean: ## remove what was built; downloads stay in ~/.cache/urbd

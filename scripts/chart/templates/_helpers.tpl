@@ -1,0 +1,19 @@
+{{- define "urbd.name" -}}
+{{ contains "urbd" .Release.Name | ternary .Release.Name (printf "%s-urbd" .Release.Name) | trunc 55 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "urbd.selector" -}}
+app.kubernetes.io/name: urbd
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "urbd.labels" -}}
+{{ include "urbd.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end }}
+
+{{- define "urbd.image" -}}
+image: {{ printf "%s:%s" .Values.image.repository (toString .Values.image.tag) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end }}

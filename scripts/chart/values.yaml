@@ -1,0 +1,43 @@
+# No image is published. Build one with "make image", push it to your registry, and name it here.
+image:
+  repository: urbd
+  tag: devel
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The folder of each node into which the tools are copied, also under DRBD's names. Other pods mount
+# it, together with /run/urbd. "" copies nothing.
+toolsDir: /var/lib/urbd/bin
+
+# "disabled" runs no handlers, as usermode_helper=disabled of DRBD's module. The image has no shell,
+# and the configuration is in another pod. Otherwise this is the path of a program in the container.
+usermodeHelper: disabled
+
+# trace, debug, info, warn or error.
+logLevel: info
+
+metrics:
+  enabled: true
+  # The port on each node's own address. It has no authentication.
+  port: 9943
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+# The daemon gets no limits: one that is throttled or killed for memory stops all I/O of its node.
+requests: {cpu: 100m, memory: 128Mi}
+
+# How long a new pod has to be ready before the next node's pod is replaced.
+minReadySeconds: 10
+
+priorityClassName: system-node-critical
+nodeSelector:
+  kubernetes.io/os: linux
+affinity: {}
+# The daemon has to outlast every pod that uses its volumes.
+tolerations:
+  - operator: Exists
+
+# More for the daemon's container, such as its variables and the certificates for TLS.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
