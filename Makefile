@@ -53,7 +53,7 @@ INSTALLED = $(addprefix $(SBINDIR)/,$(PROGRAMS)) $(addprefix $(LIBDIR)/systemd/s
 	$(addprefix $(LIBDIR)/udev/rules.d/,$(RULES)) $(LIBDIR)/modules-load.d/urbd.conf \
 	$(addprefix $(SHAREDIR)/man/man8/,$(PROGRAMS:=.8)) $(SHAREDIR)/man/man5/urbd.conf.5 \
 	$(addprefix $(SHAREDIR)/bash-completion/completions/,$(TOOLS)) \
-	$(addprefix $(SHAREDIR)/doc/urbd/,LICENSE NOTICES urbd.conf grafana.json)
+	$(addprefix $(SHAREDIR)/doc/urbd/,LICENSE NOTICES urbd.conf grafana.json prometheus-alerts.yml)
 
 # The pages and notices are made by programs of this machine, whatever it builds for.
 HOST := GOOS= GOARCH= go
@@ -82,7 +82,7 @@ install: build ## programs, units, man pages below PREFIX (DRBD_NAMES=1)
 	for p in $(TOOLS) $(DRBD); do \
 		echo "complete -o nospace -o default -C '$$p help --complete' $$p" >"$(DESTDIR)$(SHAREDIR)/bash-completion/completions/$$p"; \
 	done
-	install -m 644 LICENSE scripts/urbd.conf scripts/grafana.json "$(DESTDIR)$(SHAREDIR)/doc/urbd/"
+	install -m 644 LICENSE scripts/urbd.conf scripts/grafana.json scripts/prometheus-alerts.yml "$(DESTDIR)$(SHAREDIR)/doc/urbd/"
 	$(HOST) run ./scripts/notices >"$(DESTDIR)$(SHAREDIR)/doc/urbd/NOTICES"
 	for p in $(DRBD); do ln -sf "urbd$${p#drbd}" "$(DESTDIR)$(SBINDIR)/$$p"; done
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/machine"
 )
 
 // daemon is the process; it serves until a signal, or until a successor is there.
@@ -46,6 +47,9 @@ func newDaemon(o options) (*daemon, error) {
 		return nil, err
 	}
 	harden(log)
+	for _, f := range machine.Vital() {
+		log.Warn().Str("check", f.Check).Str("hint", f.Remedy).Msg(f.Problem)
+	}
 	self, err := os.Executable()
 	return &daemon{o: o, log: log, self: self, crashed: reportCrashes(o.runDir, log)}, err
 }

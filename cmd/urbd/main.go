@@ -60,6 +60,8 @@ Environment:
                       sleeps, on a CPU that nobody else needs (250; 0: never)
   URBD_USERMODE_HELPER=disabled|PATH
                       no handlers are run, or PATH runs them instead of urbdadm
+  URBD_ALLOW_UNSAFE_KERNEL=1
+                      add ublk devices on a kernel that is known to crash then
   URBD_ABANDON_DEVICES=1
                       start with an empty run directory, although block devices
                       of an earlier daemon still wait for theirs

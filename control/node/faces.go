@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/internal/machine"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/uapi"
@@ -38,6 +39,9 @@ func (f *faces) Add(ctx context.Context, o ublk.AddOptions) (uapi.DevInfo, error
 	}
 	if socket {
 		return f.sockets.Add(ctx, o)
+	}
+	if err := machine.MayAddUblkDevice(); err != nil {
+		return uapi.DevInfo{}, err
 	}
 	o.MaxIOBytes = min(o.MaxIOBytes, f.maxIO)
 	return f.driver.Add(ctx, o)
