@@ -1,0 +1,96 @@
+package adm
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/urbd/urbd/cmd/urbdadm/internal/bootstrap"
+)
+
+func init() {
+	addCommand(command{name: "init", scope: scopeNone, noConfig: true, run: (*app).initResource,
+		usage:   "RESOURCE HOST:{DISK|none} HOST:{DISK|none}...",
+		help:    "set up a new resource on all its nodes through ssh, after showing the plan and asking",
+		example: "init demo alpha:/dev/sdb beta:/dev/sdb gamma:none",
+		extra: []cmdOption{
+			{name: "keep-data", arg: needArg, help: "HOST: the data on this node's disk stay, and are copied over the other disks"},
+			{name: "overwrite", arg: needArg, help: "HOST: the data on this node's disk may be destroyed; with --keep-data for the same node, only those on its meta disk"},
+			{name: "meta-disk", arg: needArg, help: "HOST:DEVICE: put this node's meta data on a device of their own, and not on the end of its disk"},
+			{name: "address", arg: needArg, help: "HOST:ADDRESS: replicate over this IP address, and not over the one that ssh uses"},
+			{name: "port", arg: needArg, help: "the TCP port; without it, the first from 7789 on that is free on all nodes"},
+			{name: "minor", arg: needArg, help: "the N of /dev/drbdN; without it, the first from 1 on that is free on all nodes"},
+			{name: "print", arg: noArg, help: "print the configuration, and change nothing"},
+			{name: "yes", arg: noArg, help: "carry the plan out without asking"},
+		}})
+	addCommand(command{name: "init-node", class: classExpert, scope: scopeNone, noConfig: true, run: (*app).initNode,
+		help: "do one node's part of init, which runs this command through ssh", example: "init-node"})
+}
+
+func (a *app) initResource([]target) int {
+	spec, err := a.initSpec()
+	if err != nil {
+		return a.usageError(err, "init")
+	}
+	mode := bootstrap.Ask
+	switch {
+	case a.has("print"):
+		mode = bootstrap.Print
+	case a.opts.dryRun:
+		mode = bootstrap.PlanOnly
+	case a.has("yes"):
+		mode = bootstrap.Yes
+	}
+	if err := bootstrap.Run(spec, mode, bootstrap.Streams{In: a.stdin, Out: a.stdout, Err: a.stderr}); err != nil {
+		fmt.Fprintf(a.stderr, "%v.\n", err)
+		return exitUsage
+	}
+	return 0
+}
+
+func (a *app) initSpec() (*bootstrap.Spec, error) {
+	if a.opts.configFile != "" {
+		return nil, failure("init writes into the configuration of each node and takes no --config-file; --print prints the resource for a file of your own")
+	}
+	spec, err := bootstrap.ParseSpec(a.opts.targets)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range a.opts.passOn {
+		switch p.name {
+		case "keep-data":
+			err = spec.KeepData(p.value)
+		case "overwrite":
+			err = spec.Overwrite(p.value)
+		case "meta-disk":
+			err = spec.SetMetaDisk(p.value)
+		case "address":
+			err = spec.SetAddress(p.value)
+		case "port":
+			spec.Port, err = numberWithin(p.value, 1, 65535)
+		case "minor":
+			spec.Minor, err = numberWithin(p.value, 0, 1<<20-1)
+		case "":
+			return nil, failure("unrecognized option '%s'", p.text)
+		}
+		if err != nil {
+			return nil, failure("--%s: %v", p.name, err)
+		}
+	}
+	return spec, nil
+}
+
+func numberWithin(text string, least, most int) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < least || n > most {
+		return 0, failure("'%s' is no number from %d to %d", text, least, most)
+	}
+	return n, nil
+}
+
+func (a *app) initNode([]target) int {
+	if err := bootstrap.Serve(a.stdin, a.stdout); err != nil {
+		fmt.Fprintln(a.stderr, err)
+		return exitExecute
+	}
+	return 0
+}
