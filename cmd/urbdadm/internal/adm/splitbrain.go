@@ -1,0 +1,286 @@
+package adm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/urbd/urbd/cmd/urbdadm/internal/splitbrain"
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/tree"
+	"github.com/urbd/urbd/replication/md"
+)
+
+const (
+	savedBlocksDir = "/var/lib/urbd/split-brain"
+
+	// inHandlerEnv is set for the split-brain handler, whose program may run
+	// "urbdadm split-brain" to describe the situation. That must not run the handler again.
+	inHandlerEnv = "URBD_IN_SPLIT_BRAIN_HANDLER"
+)
+
+// This init runs after that of commands.go, which has entered the handlers: the files of a
+// package are initialised in the order of their names.
+func init() {
+	c := findCommand("split-brain")
+	c.run, c.usage, c.example = (*app).splitBrain, "RESOURCE [--keep NODE]", "split-brain r0 --keep beta"
+	c.help = "show a split brain, or repair it with --keep on the node that gives way. Run by the daemon, or as drbdadm, it runs the handler split-brain"
+	c.extra = []cmdOption{
+		{name: "keep", arg: needArg, help: "NODE: save the blocks that will be overwritten here, and take the data of that node"},
+		{name: "save-to", arg: needArg, help: "the folder for the saved blocks, in place of " + savedBlocksDir},
+	}
+	findCommand("before-resync-target").run = (*app).beforeResyncTarget
+	addCommand(command{name: "split-brain-image", scope: scopeNone, noConfig: true, run: (*app).splitBrainImage,
+		usage: "SAVED-BLOCKS IMAGE", example: "split-brain-image " + savedBlocksDir + "/r0-0-20260102-150405.000.blocks /var/tmp/r0.img",
+		help:  "build an image of the side that 'split-brain --keep' has discarded, from its saved blocks and the volume as it is now",
+		extra: []cmdOption{{name: "base", arg: needArg, help: "read the volume from this device or file, such as a snapshot, and not from this node's lower disk"}}})
+}
+
+// beforeResyncTarget runs the handler, unless a repair has yet to save what the resync overwrites.
+func (a *app) beforeResyncTarget(targets []target) int {
+	volume, err := strconv.Atoi(os.Getenv("DRBD_VOLUME"))
+	for _, t := range targets {
+		if err == nil && !a.opts.dryRun && splitbrain.Holds(runDir, t.res.Name, volume) {
+			fmt.Fprintln(a.stderr, "The resync is put off: 'urbdadm split-brain --keep' first saves the blocks that it will overwrite.")
+			return 1
+		}
+	}
+	return a.runDirect(findCommand("before-resync-target"), targets)
+}
+
+// calledAsHandler tells the daemon's call of split-brain, and that of DRBD's users, from ours.
+func (a *app) calledAsHandler() bool {
+	fromDaemon := os.Getenv("DRBD_MINOR") != "" || os.Getenv("DRBD_PEER_NODE_ID") != ""
+	return os.Getenv(inHandlerEnv) == "" && (fromDaemon || strings.HasPrefix(a.name, "drbd"))
+}
+
+func (a *app) splitBrain(targets []target) int {
+	given := func(name string) bool {
+		return slices.ContainsFunc(a.opts.passOn, func(p passed) bool { return p.name == name })
+	}
+	switch {
+	case given("keep") && len(a.opts.targets) == 1 && a.opts.targets[0] != "all":
+		return a.report(a.repairSplitBrain(targets[0]))
+	case given("keep"):
+		return a.usageError(failure("--keep repairs one resource at a time: name it"), "split-brain")
+	case given("save-to"):
+		return a.usageError(failure("--save-to needs --keep NODE"), "split-brain")
+	case a.calledAsHandler():
+		handler := *findCommand("split-brain")
+		handler.calls = func(a *app, t target) []*call {
+			calls := handlerCalls("split-brain")(a, t)
+			for _, c := range calls {
+				c.env = append(c.env, inHandlerEnv+"=1")
+			}
+			return calls
+		}
+		return a.runDirect(&handler, targets)
+	}
+	code := 0
+	for _, t := range targets {
+		r, err := (&repairNode{a: a, t: t}).Look()
+		if code = max(code, a.report(err)); err == nil {
+			splitbrain.Report(a.stdout, r, t.host.Name)
+		}
+	}
+	return code
+}
+
+// report prints an error, if there is one, and returns the exit code.
+func (a *app) report(err error) int {
+	if err == nil {
+		return 0
+	}
+	fmt.Fprintf(a.stderr, "%v.\n", strings.TrimSuffix(err.Error(), "."))
+	return exitUsage
+}
+
+func interruptible() (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+}
+
+func (a *app) repairSplitBrain(t target) error {
+	keep := a.option("keep")
+	dir, err := filepath.Abs(cmp.Or(a.option("save-to"), savedBlocksDir))
+	if err != nil {
+		return err
+	}
+	a.opts.passOn = nil // These options are not for the lower tools.
+	node := &repairNode{a: a, t: t}
+	running, err := node.Look()
+	if err != nil {
+		return err
+	}
+	t.keepNodeIDs(int(running.Opts.NodeID))
+	if t.host.Name == keep || t.host.Is(keep) {
+		return failure("%s is this node. Run the command on the node that gives way, and name there the node whose data stay", keep)
+	}
+	kept := t
+	if kept.selectPeer(keep) != nil {
+		return failure("'%s' is no peer of this node in %s. 'urbdadm split-brain %[2]s' names the nodes", keep, t.res.Name)
+	}
+	node.kept = kept.onlyK.peer.Name
+	repair := &splitbrain.Repair{Node: node, Resource: t.res.Name, Self: t.host.Name, Kept: node.kept, KeptID: kept.onlyK.peer.NodeID,
+		RunDir: runDir, SaveTo: dir, DryRun: a.opts.dryRun, Out: a.stdout}
+	for _, v := range t.disks() {
+		if theirs := kept.onlyK.peer.Volume(v.VNR); theirs == nil || theirs.Diskless() {
+			return failure("%s has no disk for volume %d: name a node of its side that has one", keep, v.VNR)
+		}
+		disk := splitbrain.Disk{Volume: v.VNR, Data: v.Disk, Meta: v.MetaDevice(), Placement: md.FlexExternal}
+		if v.MetaDisk == "internal" {
+			disk.Placement = md.Internal
+		} else if v.MetaIndex >= 0 {
+			disk.Placement = md.Placement(v.MetaIndex)
+		}
+		repair.Disks = append(repair.Disks, disk)
+	}
+	if len(repair.Disks) == 0 {
+		return failure("this node has no disk for %s, and so has nothing to give up. Make it Secondary, and run 'urbdadm connect %[1]s'", t.res.Name)
+	}
+	ctx, stop := interruptible()
+	defer stop()
+	return repair.Run(ctx)
+}
+
+// repairNode is splitbrain.Node.
+type repairNode struct {
+	a    *app
+	t    target
+	kept string
+}
+
+func (n *repairNode) Look() (*control.Resource, error) {
+	name := n.t.res.Name
+	client, err := netlink.Dial()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	all, err := tree.LoadFacts(client, name)
+	if err != nil {
+		return nil, err
+	}
+	if r := control.FindResource(all.Resources, name); r != nil {
+		return r, nil
+	}
+	return nil, failure("%s is not up: 'urbdadm up %[1]s' brings it up", name)
+}
+
+func (n *repairNode) run(calls ...*call) error {
+	if n.a.doAll(calls) != 0 {
+		return failure("%s of %s has failed", calls[len(calls)-1].name, n.t.res.Name)
+	}
+	return nil
+}
+
+func (n *repairNode) Demote() error {
+	return n.run(setup(n.t.res.Name, "secondary", n.t.res.Name))
+}
+
+func (n *repairNode) Disconnect(peer int) error {
+	if r, err := n.Look(); err == nil {
+		if c := r.Connection(uint32(peer)); c != nil && c.Info.State == genl.StandAlone {
+			return nil
+		}
+	}
+	return n.run(setup(n.t.res.Name, "disconnect", n.t.res.Name, itoa(peer)))
+}
+
+func (n *repairNode) Connect(peer int, discardMyData bool) error {
+	args := []string{n.t.res.Name, itoa(peer)}
+	if discardMyData {
+		args = append(args, "--discard-my-data")
+	}
+	return n.run(setup(n.t.res.Name, "connect", args...))
+}
+
+func (n *repairNode) Detach(volume int) error {
+	return n.run(setup(n.t.res.Name, "detach", itoa(n.t.host.Volume(volume).Minor)))
+}
+
+func (n *repairNode) Attach(volume int) error {
+	return n.run(n.a.attach(n.t, n.t.host.Volume(volume))...)
+}
+
+// plainWord matches what no shell and no ssh takes for anything but a word.
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+
+func (n *repairNode) ConnectKept(ctx context.Context) error {
+	for _, word := range []string{n.kept, n.t.res.Name, n.t.host.Name} {
+		if !plainWord.MatchString(word) {
+			return failure("the name %q is not passed to a shell", word)
+		}
+	}
+	remote := fmt.Sprintf(`sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm connect %s:%s'`, n.t.res.Name, n.t.host.Name)
+	out, err := exec.CommandContext(ctx, "ssh", "-nT", "-o", "BatchMode=yes", "-o", "ConnectTimeout=5", "--", n.kept, remote).CombinedOutput()
+	if first, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n"); err != nil && first != "" {
+		return failure("%s", strings.TrimSpace(first))
+	}
+	return err
+}
+
+func (a *app) splitBrainImage([]target) int {
+	if len(a.opts.targets) != 2 {
+		return a.usageError(failure("name the file of saved blocks and a new file for the image"), "split-brain-image")
+	}
+	return a.report(a.buildImage(a.opts.targets[0], a.opts.targets[1]))
+}
+
+func (a *app) buildImage(blocks, image string) error {
+	file, err := os.Open(blocks)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	saved, err := splitbrain.ReadSaved(file)
+	if err != nil {
+		return failure("%s is no file that 'urbdadm split-brain --keep' has saved: %v", blocks, err)
+	}
+	base := a.option("base")
+	if base == "" {
+		if base, err = a.lowerDiskOf(saved.Header); err != nil {
+			return err
+		}
+	}
+	if a.opts.dryRun {
+		fmt.Fprintf(a.stdout, "%s would be built from %s and %s.\n", image, base, blocks)
+		return nil
+	}
+	ctx, stop := interruptible()
+	defer stop()
+	complete, err := saved.BuildImage(ctx, base, image)
+	if err != nil {
+		return failure("no image was built: %v", err)
+	}
+	when := saved.Saved.Local().Format("2006-01-02 15:04:05 MST")
+	fmt.Fprintf(a.stdout, "%s is volume %d of %s as %s had it at %s, with one limit:\n", image, saved.Volume, saved.Resource, saved.Node, when)
+	fmt.Fprintf(a.stdout, "blocks that neither node changed during the split brain come from %s as it is now.\n", base)
+	fmt.Fprintln(a.stdout, "Whatever was written to those since then is in the image, too, and may damage files in it. Check what you copy out.")
+	if !complete {
+		fmt.Fprintf(a.stdout, "The blocks that only %s had changed are missing from %s, so the image has %[1]s's changes in them.\n", saved.Kept, blocks)
+	}
+	return nil
+}
+
+func (a *app) lowerDiskOf(h splitbrain.Header) (string, error) {
+	advice := "name a device or file that has the volume with --base"
+	if a.load(findCommand("split-brain-image")) != 0 {
+		return "", failure("without a configuration, %s", advice)
+	}
+	t, err := a.find(h.Resource + "/" + itoa(h.Volume))
+	if err != nil || t.only.Diskless() {
+		return "", failure("this node has no disk for volume %d of %s: %s", h.Volume, h.Resource, advice)
+	}
+	return t.only.Disk, nil
+}

@@ -1,0 +1,101 @@
+package splitbrain
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// A repair keeps a file in the run directory, and locks it while it runs. For each volume whose
+// resync must not begin yet it has a second file, into which the handler writes when it refuses.
+// If the repair is killed its lock goes, and nothing is held any more.
+
+// progress is the content of the first file. It lets an interrupted repair be repeated although
+// the daemon, which has connected meanwhile, reports no split brain any more.
+type progress struct {
+	Kept  string
+	UUIDs []uint64 // the current UUIDs of the volumes
+}
+
+type hold struct {
+	lock *os.File
+}
+
+func lockPath(runDir, resource string) string {
+	return filepath.Join(runDir, "split-brain-"+resource+".lock")
+}
+
+func heldPath(lock string, volume int) string { return fmt.Sprintf("%s.held-%d", lock, volume) }
+
+func wholeFile() *unix.Flock_t { return &unix.Flock_t{Type: unix.F_WRLCK} }
+
+func takeHold(runDir, resource string) (*hold, error) {
+	f, err := os.OpenFile(lockPath(runDir, resource), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("%w; a repair needs root", err)
+	}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, wholeFile()); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("another repair of %s is running on this node (%w): wait for it, or end it", resource, err)
+	}
+	return &hold{f}, nil
+}
+
+// earlier returns what an interrupted repair has noted; nothing if there was none.
+func (h *hold) earlier() (p progress) {
+	_ = json.NewDecoder(io.NewSectionReader(h.lock, 0, 1<<20)).Decode(&p)
+	return p
+}
+
+func (h *hold) note(p progress) error {
+	text, err := json.Marshal(p)
+	if err == nil {
+		_, err = h.lock.WriteAt(text, 0)
+	}
+	return errors.Join(err, h.lock.Truncate(int64(len(text))))
+}
+
+// holdBack has the handler refuse the resync of a volume.
+func (h *hold) holdBack(volume int) error {
+	return os.WriteFile(heldPath(h.lock.Name(), volume), nil, 0o600)
+}
+
+// refused reports whether the handler has done so.
+func (h *hold) refused(volume int) bool {
+	text, _ := os.ReadFile(heldPath(h.lock.Name(), volume))
+	return len(text) > 0
+}
+
+// release lets the resync of a volume begin.
+func (h *hold) release(volume int) error {
+	if err := os.Remove(heldPath(h.lock.Name(), volume)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Holds reports whether a running repair has yet to save blocks of a volume, and tells the
+// repair that the resync was about to begin. It is for the handler before-resync-target.
+func Holds(runDir, resource string, volume int) bool {
+	f, err := os.Open(lockPath(runDir, resource))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	lock := wholeFile()
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, lock); err != nil || lock.Type == unix.F_UNLCK {
+		return false
+	}
+	held, err := os.OpenFile(heldPath(f.Name(), volume), os.O_WRONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer held.Close()
+	_, _ = held.WriteString("refused\n") // If this fails, the repair ends with the connection's reason.
+	return true
+}

@@ -1,0 +1,101 @@
+package splitbrain
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// BuildImage makes the new file path: a copy of base, which has the volume as it is now, with
+// the saved blocks put back. complete is false if only the node's own changes were saved.
+func (s *Saved) BuildImage(ctx context.Context, base, path string) (complete bool, err error) {
+	volume, err := os.Open(base)
+	if err != nil {
+		return false, err
+	}
+	defer volume.Close()
+	if size, err := volume.Seek(0, io.SeekEnd); err != nil {
+		return false, err
+	} else if uint64(size) < s.Size {
+		return false, fmt.Errorf("%s has %d bytes, and the volume had %d: this is not its disk", base, size, s.Size)
+	}
+	if err := dropCache(volume); err != nil {
+		return false, err
+	}
+	image, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return false, fmt.Errorf("%s exists, and is not overwritten: name a new file", path)
+	}
+	if err != nil {
+		return false, err
+	}
+	complete, err = s.fill(ctx, image, volume)
+	if err = errors.Join(err, image.Sync(), image.Close()); err != nil {
+		return false, errors.Join(err, os.Remove(path))
+	}
+	return complete, nil
+}
+
+func (s *Saved) fill(ctx context.Context, image *os.File, volume io.ReaderAt) (complete bool, err error) {
+	if err := image.Truncate(int64(s.Size)); err != nil {
+		return false, err
+	}
+	out := careful{image}
+	buf, zero := make([]byte, maxRecord), make([]byte, maxRecord)
+	for at := uint64(0); at < s.Size; at += maxRecord {
+		chunk := buf[:min(maxRecord, s.Size-at)]
+		if _, err := volume.ReadAt(chunk, int64(at)); err != nil || ctx.Err() != nil {
+			return false, errors.Join(err, ctx.Err())
+		}
+		if bytes.Equal(chunk, zero[:len(chunk)]) {
+			continue // The image is sparse.
+		}
+		if _, err := out.WriteAt(chunk, int64(at)); err != nil {
+			return false, err
+		}
+	}
+	if err := s.copyPart(ownBlocks, out); err != nil {
+		return false, err
+	}
+	if err = s.copyPart(peerBlocks, out); errors.Is(err, errDamaged) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// careful writes to a file without filling its file system.
+type careful struct{ file *os.File }
+
+func (c careful) WriteAt(p []byte, offset int64) (int, error) {
+	dir := filepath.Dir(c.file.Name())
+	if free, err := freeBytes(dir); err != nil {
+		return 0, err
+	} else if free < uint64(len(p)) {
+		return 0, fmt.Errorf("%s has no room for the image: name a file on a larger file system", dir)
+	}
+	return c.file.WriteAt(p, offset)
+}
+
+// freeBytes is what may be written below dir. Some room is left for other programs.
+func freeBytes(dir string) (uint64, error) {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return 0, fmt.Errorf("%s: %w", dir, err)
+	}
+	free, reserve := fs.Bavail*uint64(fs.Bsize), min(256<<20, fs.Blocks*uint64(fs.Bsize)/20)
+	return free - min(free, reserve), nil
+}
+
+// dropCache has the next reads come from the device: the daemon writes past the page cache.
+func dropCache(f *os.File) error {
+	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+		return fmt.Errorf("dropping the cache of %s: %w", f.Name(), err)
+	}
+	return nil
+}

@@ -1,0 +1,311 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// Node is the resource on this node, as urbdadm sees and changes it.
+type Node interface {
+	Look() (*control.Resource, error)
+	Demote() error
+	Disconnect(peer int) error
+	Connect(peer int, discardMyData bool) error
+	Detach(volume int) error
+	Attach(volume int) error
+	// ConnectKept tries to run "connect" on the node that is kept.
+	ConnectKept(context.Context) error
+}
+
+// Repair ends a split brain on the node that gives way.
+type Repair struct {
+	Node     Node
+	Resource string
+	Self     string
+	Kept     string // the peer whose data stay
+	KeptID   int
+	Disks    []Disk
+	RunDir   string
+	SaveTo   string // the folder for the saved blocks
+	DryRun   bool   // Only check whether the repair can begin.
+	Out      io.Writer
+
+	hold    *hold
+	rescues []*rescue
+	held    []*rescue // Their second part has not been saved yet.
+}
+
+const (
+	pollEvery = 100 * time.Millisecond
+	peerLimit = 10 * time.Minute // for an operator to run "connect" on the other node
+
+	// In a cluster, a volume may look as if it needed no resync until the nodes have decided on one.
+	decisionTime = 2 * time.Second
+
+	// After these times without a connection, the other node is taken to be StandAlone. It is
+	// after a split brain; after a refused resync it should come back by itself.
+	firstPatience, laterPatience = 2 * time.Second, 30 * time.Second
+)
+
+// Run does the repair, and returns when the resync has ended. The error says how far it got.
+func (r *Repair) Run(ctx context.Context) (err error) {
+	before, err := r.prepare()
+	if r.hold != nil {
+		defer r.hold.lock.Close()
+	}
+	if err != nil {
+		return fmt.Errorf("%w.\nNothing was changed", err)
+	}
+	if r.DryRun {
+		fmt.Fprintf(r.Out, "%s would save its blocks in %s, and take the data of %s.\n", r.Self, r.SaveTo, r.Kept)
+		return nil
+	}
+	if err := r.Node.Demote(); err != nil {
+		return fmt.Errorf("%w.\nThis node stays Primary, and nothing was changed", err)
+	}
+	if err := r.saveAndConnect(ctx, before); err != nil {
+		// The next connection must not discard anything unless a repair watches it.
+		err = errors.Join(err, r.Node.Disconnect(r.KeptID))
+		return fmt.Errorf("%w.\nThe repair is not complete, and this node is disconnected. Nothing that it has written is lost. Repeat the command to go on", err)
+	}
+	if err := os.Remove(r.hold.lock.Name()); err != nil {
+		return err
+	}
+	r.tellOfFiles()
+	if err := r.awaitResync(ctx); err != nil {
+		return fmt.Errorf("%w.\nThe split brain is resolved, but the resync has not ended. 'urbdadm adjust %s' connects what is not connected, and 'urbdadm status %[2]s' shows how far it is", err, r.Resource)
+	}
+	fmt.Fprintf(r.Out, "%s now has the data of %s.\n", r.Self, r.Kept)
+	return r.connectOthers(before)
+}
+
+// prepare makes every check that needs no change.
+func (r *Repair) prepare() (*control.Resource, error) {
+	now, err := r.Node.Look()
+	if err != nil {
+		return nil, err
+	}
+	if r.hold, err = takeHold(r.RunDir, r.Resource); err != nil {
+		return nil, err
+	}
+	if err := r.check(now, r.hold.earlier()); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(r.SaveTo, 0o700); err != nil {
+		return nil, fmt.Errorf("%w; name another folder with --save-to", err)
+	}
+	var size uint64
+	for _, d := range now.Devices {
+		size += d.Stats.Size * unit.SectorSize
+	}
+	own, peers := changed(now.Connection(uint32(r.KeptID)))
+	return now, checkRoom(r.SaveTo, min(size, own+peers))
+}
+
+// saveAndConnect returns when all blocks are saved and the resync has begun.
+func (r *Repair) saveAndConnect(ctx context.Context, before *control.Resource) error {
+	if err := r.noteProgress(); err != nil {
+		return err
+	}
+	for _, c := range before.Connections {
+		if err := r.Node.Disconnect(int(c.PeerNodeID)); err != nil {
+			return err
+		}
+	}
+	if err := r.saveOwnBlocks(ctx, before); err != nil {
+		return err
+	}
+	for patience := firstPatience; ; patience = laterPatience {
+		if err := r.Node.Connect(r.KeptID, true); err != nil {
+			return err
+		}
+		begun, err := r.awaitOutcome(ctx, patience)
+		if err != nil || begun {
+			return err
+		}
+		if err := errors.Join(r.noteProgress(), r.savePeerBlocks(ctx)); err != nil {
+			return err
+		}
+	}
+}
+
+func (r *Repair) noteProgress() error {
+	now, err := r.Node.Look()
+	if err != nil {
+		return err
+	}
+	return r.hold.note(progress{r.Kept, currentUUIDs(now)})
+}
+
+func (r *Repair) saveOwnBlocks(ctx context.Context, before *control.Resource) error {
+	now := time.Now()
+	for _, disk := range r.Disks {
+		if before.Device(uint32(disk.Volume)).Info.DiskState == genl.Inconsistent {
+			fmt.Fprintf(r.Out, "Volume %d is not saved: a resync has overwritten part of it already.\n", disk.Volume)
+			if err := r.hold.release(disk.Volume); err != nil {
+				return err
+			}
+			continue
+		}
+		s := &rescue{disk: disk, header: Header{Resource: r.Resource, Volume: disk.Volume, Node: r.Self, Kept: r.Kept, Saved: now},
+			path: filepath.Join(r.SaveTo, fmt.Sprintf("%s-%d-%s.blocks", r.Resource, disk.Volume, now.Format("20060102-150405.000")))}
+		if err := errors.Join(r.hold.holdBack(disk.Volume), r.saveDetached(ctx, s, ownBlocks)); err != nil {
+			return err
+		}
+		fmt.Fprintf(r.Out, "Saved %s that %s had changed to %s.\n", sizeText(s.saved.Weight(0)*unit.BlockSize), r.Self, s.path)
+		r.rescues, r.held = append(r.rescues, s), append(r.held, s)
+	}
+	return nil
+}
+
+// savePeerBlocks completes the files of the volumes whose resync the handler has refused.
+func (r *Repair) savePeerBlocks(ctx context.Context) error {
+	for _, s := range slices.Clone(r.held) {
+		if !r.refused(s) {
+			continue
+		}
+		if err := r.saveDetached(ctx, s, peerBlocks); err != nil {
+			return err
+		}
+		fmt.Fprintf(r.Out, "Saved %s more, which only %s had changed.\n", sizeText(s.saved.Weight(0)*unit.BlockSize), r.Kept)
+		if err := r.hold.release(s.disk.Volume); err != nil {
+			return err
+		}
+		r.held = slices.DeleteFunc(r.held, func(o *rescue) bool { return o == s })
+	}
+	return nil
+}
+
+func (r *Repair) refused(s *rescue) bool { return r.hold.refused(s.disk.Volume) }
+
+func (r *Repair) saveDetached(ctx context.Context, s *rescue, which part) error {
+	if err := r.Node.Detach(s.disk.Volume); err != nil {
+		return err
+	}
+	return errors.Join(s.save(ctx, which, r.KeptID), r.Node.Attach(s.disk.Volume))
+}
+
+// awaitOutcome waits for what becomes of a connect: either the resync has begun, or the
+// handler has refused it and the connection has ended.
+func (r *Repair) awaitOutcome(ctx context.Context, patience time.Duration) (begun bool, err error) {
+	start, undecided, asked := time.Now(), time.Now(), false
+	err = r.poll(ctx, func(now *control.Resource, c *control.Connection) (bool, error) {
+		connected := c.Info.State == genl.Connected
+		if !connected {
+			undecided = time.Now()
+		}
+		switch {
+		case now.Info.Role == genl.RolePrimary:
+			return false, errors.New("this node has become Primary again: stop what uses the volume")
+		case !connected && slices.ContainsFunc(r.held, r.refused):
+			return true, r.Node.Disconnect(r.KeptID)
+		case c.Info.State == genl.StandAlone:
+			return false, fmt.Errorf("the connection to %s has ended: %s", r.Kept, c.Stats.Why)
+		case connected:
+			if slices.ContainsFunc(r.Disks, func(d Disk) bool { return !resyncBegun(now, c, d.Volume) }) {
+				undecided = time.Now()
+				return false, nil
+			}
+			begun = len(r.held) == 0 || time.Since(undecided) > decisionTime
+			return begun, nil
+		case time.Since(start) > peerLimit:
+			return false, fmt.Errorf("%s has not connected within %v", r.Kept, peerLimit)
+		case time.Since(start) > patience && !asked:
+			asked = true
+			if err := r.Node.ConnectKept(ctx); err != nil {
+				fmt.Fprintf(r.Out, "%s has to connect, too, and that could not be done through ssh (%v).\nRun on %[1]s: urbdadm connect %[3]s\nWaiting for %[1]s.\n", r.Kept, err, r.Resource)
+			}
+		}
+		return false, nil
+	})
+	return begun, err
+}
+
+// resyncBegun reports whether a volume's resync runs, has ended, or is not needed.
+func resyncBegun(now *control.Resource, c *control.Connection, volume int) bool {
+	for _, p := range c.PeerDevices {
+		if int(p.Volume) != volume {
+			continue
+		}
+		switch p.Info.ReplState {
+		case genl.SyncTarget, genl.PausedSyncT, genl.SyncSource, genl.PausedSyncS:
+			return true
+		}
+		return resyncEnded(now, &p)
+	}
+	return false
+}
+
+func resyncEnded(now *control.Resource, p *control.PeerDevice) bool {
+	d := now.Device(p.Volume)
+	return p.Info.ReplState == genl.Established && p.Stats.OutOfSync == 0 && d != nil && d.Info.DiskState != genl.Inconsistent
+}
+
+func (r *Repair) awaitResync(ctx context.Context) error {
+	fmt.Fprintf(r.Out, "Copying from %s. The resync goes on if this command is interrupted.\n", r.Kept)
+	return r.poll(ctx, func(now *control.Resource, c *control.Connection) (bool, error) {
+		if c.Info.State != genl.Connected {
+			return false, fmt.Errorf("the connection to %s was lost", r.Kept)
+		}
+		return !slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !resyncEnded(now, &p) }), nil
+	})
+}
+
+// poll looks at the resource and its connection to the kept node until done says so.
+func (r *Repair) poll(ctx context.Context, done func(*control.Resource, *control.Connection) (bool, error)) error {
+	for {
+		now, err := r.Node.Look()
+		if err != nil {
+			return err
+		}
+		c := now.Connection(uint32(r.KeptID))
+		if c == nil {
+			return fmt.Errorf("the connection to %s was removed", r.Kept)
+		}
+		if ok, err := done(now, c); ok || err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(pollEvery):
+		}
+	}
+}
+
+func (r *Repair) tellOfFiles() {
+	for _, s := range r.rescues {
+		if slices.Contains(r.held, s) {
+			fmt.Fprintf(r.Out, "For volume %d only the changes of %s are saved: it needed no resync, or the daemon runs no handlers.\n", s.disk.Volume, r.Self)
+			_ = r.hold.release(s.disk.Volume) // Without the lock the file holds nothing back.
+		}
+		fmt.Fprintf(r.Out, "To get files back from the discarded side: urbdadm split-brain-image %s IMAGE\n", s.path)
+	}
+	fmt.Fprintln(r.Out, "Do that soon: every later write to a block that was not saved shows in the image, too.")
+}
+
+// connectOthers has this node look for the other peers again. It does so after the resync, so
+// that a peer with the discarded data cannot become its source.
+func (r *Repair) connectOthers(before *control.Resource) error {
+	for i := range before.Connections {
+		c := &before.Connections[i]
+		if int(c.PeerNodeID) == r.KeptID {
+			continue
+		}
+		if err := r.Node.Connect(int(c.PeerNodeID), false); err != nil {
+			return err
+		}
+		fmt.Fprintf(r.Out, "Run on %s: urbdadm connect %s. If it has the discarded data, too, it then reports split brain and needs the same repair.\n", c.Net.Name, r.Resource)
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package splitbrain
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// Report says with which peers r has a split brain, and how to end it. self is this node's name.
+func Report(w io.Writer, r *control.Resource, self string) {
+	found := false
+	for i := range r.Connections {
+		if c := &r.Connections[i]; isSplit(c) {
+			found = true
+			reportSplit(w, r, c, self)
+		}
+	}
+	if found {
+		return
+	}
+	if !r.Facts.Examined {
+		fmt.Fprintln(w, "The daemon is of an earlier release, and does not tell of a split brain. Run 'urbd upgrade'.")
+		return
+	}
+	fmt.Fprintf(w, "%s: no split brain is known on %s.\n", r.Name, self)
+	for _, c := range r.Connections {
+		if c.Info.State != genl.Connected {
+			fmt.Fprintf(w, "%s is not connected, and a split brain shows only when the nodes meet. If both are up, run 'urbdadm connect %s' on both.\n", c.Net.Name, r.Name)
+		}
+	}
+}
+
+func isSplit(c *control.Connection) bool {
+	return c.Facts.SplitBrainSince != 0 && c.Info.State != genl.Connected
+}
+
+func reportSplit(w io.Writer, r *control.Resource, c *control.Connection, self string) {
+	peer := c.Net.Name
+	own, theirs := changed(c)
+	fmt.Fprintf(w, "%s: split brain. %s and %s have both changed the data while they were apart.\n", r.Name, self, peer)
+	if c.Facts.ApartSince != 0 {
+		fmt.Fprintf(w, "Apart since %s.\n", dateText(c.Facts.ApartSince))
+	} else {
+		fmt.Fprintf(w, "Apart since before this node's daemon was started. The split brain was found at %s.\n", dateText(c.Facts.SplitBrainSince))
+	}
+	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, sizeText(own), r.Info.Role)
+	amount := sizeText(theirs)
+	if len(c.PeerDevices) > 1 && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Facts.PeerChanged == 0 }) {
+		amount = "at least " + amount // The connection may have ended before the peer told of all volumes.
+	}
+	fmt.Fprintf(w, "%s wrote %s and was %v when the nodes last met.\n", peer, amount, c.Facts.LastRole)
+	fmt.Fprintln(w, "The changes cannot be merged: one node has to give way. Its blocks are saved to a file first.")
+	for _, side := range [][2]string{{self, peer}, {peer, self}} {
+		fmt.Fprintf(w, "To give up %s's changes, run on %[1]s: urbdadm split-brain %s --keep %s\n", side[0], r.Name, side[1])
+	}
+}
+
+// changed returns the bytes that this node and the peer have changed, in all volumes.
+func changed(c *control.Connection) (own, peers uint64) {
+	for _, p := range c.PeerDevices {
+		own += p.Stats.OutOfSync * unit.SectorSize
+		peers += p.Facts.PeerChanged * unit.SectorSize
+	}
+	return own, peers
+}
+
+func dateText(seconds uint64) string {
+	return time.Unix(int64(seconds), 0).Format("2006-01-02 15:04:05 MST")
+}
+
+func sizeText(bytes uint64) string {
+	size, units := float64(bytes)/(1<<10), []string{"KiB", "MiB", "GiB", "TiB", "PiB"}
+	for ; size >= 1024 && len(units) > 1; units = units[1:] {
+		size /= 1024
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}

@@ -1,0 +1,124 @@
+package splitbrain
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"strings"
+	"time"
+)
+
+// A file of saved blocks begins with the line fileMagic and a line with the Header as JSON.
+// Records follow: a byte offset (64 bits), a length (32 bits), the CRC-32C of these two and the
+// data (32 bits), all big-endian, and the data. A record without data ends a part of the file,
+// and its offset says which one.
+const (
+	fileMagic  = "urbd saved blocks, version 1\n"
+	recordHead = 16
+	maxRecord  = 1 << 20
+)
+
+// part is one of the two parts of a file.
+type part uint64
+
+const (
+	ownBlocks  part = 1 // what the node that gave way had changed
+	peerBlocks part = 2 // what only the node that was kept had changed
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Header says whose blocks a file has.
+type Header struct {
+	Resource string    `json:"resource"`
+	Volume   int       `json:"volume"`
+	Node     string    `json:"node"` // that gave way
+	Kept     string    `json:"kept"`
+	Size     uint64    `json:"size"` // of the volume, bytes
+	Saved    time.Time `json:"saved"`
+}
+
+func writeHeader(w io.Writer, h Header) error {
+	if _, err := io.WriteString(w, fileMagic); err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(h)
+}
+
+func checksum(head, data []byte) uint32 {
+	return crc32.Update(crc32.Checksum(head[:12], castagnoli), castagnoli, data)
+}
+
+func writeRecord(w io.Writer, offset uint64, data []byte) error {
+	head := binary.BigEndian.AppendUint64(make([]byte, 0, recordHead), offset)
+	head = binary.BigEndian.AppendUint32(head, uint32(len(data)))
+	if _, err := w.Write(binary.BigEndian.AppendUint32(head, checksum(head, data))); err != nil {
+		return err
+	}
+	_, err := w.Write(data)
+	return err
+}
+
+// Saved reads a file of saved blocks.
+type Saved struct {
+	Header
+	in *bufio.Reader
+}
+
+// ReadSaved reads the header of a file.
+func ReadSaved(r io.Reader) (*Saved, error) {
+	s := &Saved{in: bufio.NewReader(r)}
+	if line, _ := s.in.ReadSlice('\n'); string(line) != fileMagic {
+		return nil, fmt.Errorf("it does not begin with %q", strings.TrimSpace(fileMagic))
+	}
+	line, err := s.in.ReadSlice('\n')
+	if err == nil {
+		err = json.Unmarshal(line, &s.Header)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("its header is damaged: %w", err)
+	}
+	return s, nil
+}
+
+var errDamaged = errors.New("the file of saved blocks is damaged or incomplete")
+
+// copyPart writes the records of the next part to their places in image.
+func (s *Saved) copyPart(which part, image io.WriterAt) error {
+	head, buf := make([]byte, recordHead), make([]byte, maxRecord)
+	read := func(p []byte) error {
+		_, err := io.ReadFull(s.in, p)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return errDamaged
+		}
+		return err
+	}
+	for {
+		if err := read(head); err != nil {
+			return err
+		}
+		offset, length := binary.BigEndian.Uint64(head), uint64(binary.BigEndian.Uint32(head[8:]))
+		if length > maxRecord {
+			return errDamaged
+		}
+		data := buf[:length]
+		if err := read(data); err != nil {
+			return err
+		}
+		switch {
+		case checksum(head, data) != binary.BigEndian.Uint32(head[12:]):
+			return errDamaged
+		case length == 0 && part(offset) == which:
+			return nil
+		case length == 0 || offset > s.Size || length > s.Size-offset:
+			return errDamaged
+		}
+		if _, err := image.WriteAt(data, int64(offset)); err != nil {
+			return err
+		}
+	}
+}
