@@ -87,14 +87,14 @@ func (a *app) splitBrain(targets []target) int {
 		}
 		return a.runDirect(&handler, targets)
 	}
-	code := 0
 	for _, t := range targets {
-		r, err := (&repairNode{a: a, t: t}).Look()
-		if code = max(code, a.report(err)); err == nil {
+		if r, err := (&repairNode{a: a, t: t}).Look(); err != nil {
+			fmt.Fprintf(a.stdout, "%s: this node cannot tell whether there is a split brain: %v.\n", t.res.Name, strings.TrimSuffix(err.Error(), "."))
+		} else {
 			splitbrain.Report(a.stdout, r, t.host.Name)
 		}
 	}
-	return code
+	return 0 // The text is the answer, whatever it says. Programs ask "urbdadm health".
 }
 
 // report prints an error, if there is one, and returns the exit code.
