@@ -37,8 +37,18 @@ func (r *Resources) implied(res *Resource, net List) {
 	case len(res.Hosts) == 2 && len(s.Connections) == 0 && s.Hosts[0].Kind != HostThis:
 		r.requireAddress(res)
 	case len(res.Hosts) > 2:
-		r.warn(s.Pos, "Resource "+res.Name+":\n\tUse explicit 'connection' sections (or a 'connection-mesh' section) with more than two 'on' sections.")
+		r.warn(s.Pos, "Resource "+res.Name+":\n\tUse explicit 'connection' sections (or a 'connection-mesh' section) with more than two 'on' sections."+
+			"\n\tWithout one no host has a peer. Add this line to the resource: "+res.FullMesh())
 	}
+}
+
+// FullMesh returns the statement that connects each host of r with all others.
+func (r *Resource) FullMesh() string {
+	text := "connection-mesh { hosts"
+	for _, h := range r.Hosts {
+		text += " " + h.reference()
+	}
+	return text + "; }"
 }
 
 func (r *Resources) requireAddress(res *Resource) {

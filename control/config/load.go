@@ -43,6 +43,16 @@ func (Disk) Glob(pattern string) ([]string, error) {
 	}), err
 }
 
+// realName is the same for all names of a file on disk.
+func realName(files Files, name string) string {
+	if _, onDisk := files.(Disk); onDisk {
+		if real, err := filepath.EvalSymlinks(name); err == nil {
+			return real
+		}
+	}
+	return name
+}
+
 // stdin is how DRBD calls a configuration read from standard input.
 const stdin = "STDIN"
 
@@ -64,7 +74,7 @@ func Load(files Files, name string, extra, exclude []string) (tree *Tree, err er
 	}
 	p := newParser(files, name)
 	for _, x := range exclude {
-		p.seen[absolute(x)] = true
+		p.seen[realName(files, absolute(x))] = true
 	}
 	for _, f := range append([]string{name}, extra...) {
 		if f != stdin {
@@ -74,7 +84,7 @@ func Load(files Files, name string, extra, exclude []string) (tree *Tree, err er
 		if err != nil {
 			return nil, err
 		}
-		p.seen[f] = true
+		p.seen[realName(files, f)] = true
 		p.file(f, src)
 	}
 	return p.tree, nil

@@ -76,6 +76,7 @@ func (p *parser) hostAddress(h *HostSection, t token, owner string) {
 // proxy parses "on NAMES { inside; outside; options }".
 func (p *parser) proxy(t token, owner string) *ProxySection {
 	p.once(t.pos, "proxy section '"+owner+":proxy'")
+	p.warn(t.pos, "urbd does not drive DRBD Proxy: it connects to the inside address, where you have to run a proxy yourself")
 	p.want("on")
 	x := &ProxySection{Pos: t.pos, Names: p.names("host name")}
 	owner += ":proxy"
@@ -133,7 +134,7 @@ func checkAddress(a *Address, explicit bool, pos Pos) {
 	ip, err := netip.ParseAddr(a.Addr)
 	switch {
 	case err != nil:
-		fail(pos, "Parse error: 'IPv4 address | [IPv6 address]' expected,\n\tbut got '%s'", a.Addr)
+		fail(pos, "Parse error: 'IPv4 address | [IPv6 address]' expected,\n\tbut got '%s'%s", a.Addr, adviseOnAddress(a.Addr))
 	case ip.Is4() && a.Family == "ipv6":
 		fail(pos, "Parse error: 'IPv6 address in brackets' expected,\n\tbut got '%s'", a.Addr)
 	case ip.Is6() && !explicit:

@@ -68,12 +68,15 @@ func (p *parser) settings(to *Settings, s Section, owner string, groups []Group)
 			to.Unknown = append(to.Unknown, p.name("option").text)
 			p.toSemicolon()
 		case s == SectionStartup && t.is("become-primary-on"):
+			p.warn(t.pos, "'become-primary-on' has no effect: use auto-promote, or a cluster manager")
 			p.names("host name | both")
 			p.want(";")
 		case s == SectionStartup && t.is("stacked-timeouts"):
+			p.warn(t.pos, "'stacked-timeouts' has no effect: a stacked resource always uses the timeouts of its startup section")
 			to.List = append(to.List, Setting{t.pos, stackedTimeouts, ""})
 			p.want(";")
 		case s == SectionProxy && t.is("plugin"):
+			p.warn(t.pos, "'plugin' has no effect: urbd does not drive DRBD Proxy")
 			p.plugins(to)
 		default:
 			p.setting(to, s, owner, t, groups)
@@ -112,7 +115,7 @@ func (p *parser) setting(to *Settings, s Section, owner string, t token, groups 
 	}
 	o, negated := findOption(s, t)
 	if o == nil || len(groups) > 0 && !slices.Contains(groups, o.Group) {
-		expected(t, optionNames(s, groups)...)
+		unknownWord(t, "an option keyword", optionNames(s, groups))
 	}
 	v := Setting{Pos: t.pos, Option: o}
 	p.value(&v, negated)

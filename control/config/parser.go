@@ -16,7 +16,7 @@ type parser struct {
 	lx    *lexer
 	tree  *Tree
 	files Files
-	seen  map[string]bool // absolute names of what was read, or must not be
+	seen  map[string]bool // real names of what was read, or must not be
 	uses  map[string]Pos  // what may be written once, by description
 	depth int             // of includes
 
@@ -146,7 +146,7 @@ func (p *parser) dispatch(t token, statements []statement, end string) {
 			all = append(all, s.keyword)
 		}
 	}
-	expected(t, append(all, "skip", end)...)
+	unknownWord(t, "a keyword", append(all, "skip", end))
 }
 
 // file parses the whole of one file.
@@ -230,10 +230,11 @@ func (p *parser) include(token) {
 // includeFile parses a file unless it was parsed before. One that a pattern
 // found may have vanished since.
 func (p *parser) includeFile(t token, name string, must bool) {
-	if p.seen[name] {
+	key := realName(p.files, name)
+	if p.seen[key] {
 		return
 	}
-	p.seen[name] = true
+	p.seen[key] = true
 	if p.depth >= maxIncludeDepth {
 		fail(t.pos, "Includes are nested more than %d deep", maxIncludeDepth)
 	}
@@ -263,7 +264,10 @@ func (p *parser) global(t token) {
 		{"disable-ip-verification", flag(&g.DisableIPVerification)},
 		{"udev-always-use-vnr", flag(&g.UdevAlwaysUseVNR)},
 		{"minor-count", number(&g.MinorCount, 1, 255)},
-		{"dialog-refresh", number(&g.DialogRefresh, 0, 600)},
+		{"dialog-refresh", func(t token) {
+			p.warn(t.pos, "'dialog-refresh' has no effect: urbd shows no dialog at boot")
+			number(&g.DialogRefresh, 0, 600)(t)
+		}},
 		{"usage-count", p.usageCount},
 		{"cmd-timeout-short", number(&g.CmdTimeout[0], 0, 900)},
 		{"cmd-timeout-medium", number(&g.CmdTimeout[1], 0, 900)},
@@ -275,6 +279,9 @@ func (p *parser) usageCount(token) {
 	t := p.name("yes | no | ask")
 	if t.text != "yes" && t.text != "no" && t.text != "ask" {
 		expected(t, "yes", "no", "ask")
+	}
+	if t.text != "no" {
+		p.warn(t.pos, "'usage-count %s' has no effect: urbd reports to nobody", t.text)
 	}
 	p.tree.Global.UsageCount = t.text
 	p.want(";")

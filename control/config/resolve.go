@@ -12,7 +12,7 @@ import (
 // shows them, as drbdadm does.
 func (t *Tree) Resolve() (r *Resources, err error) {
 	defer catch(&err)
-	r = &Resources{Tree: t, Warnings: slices.Clone(t.Warnings)}
+	r = &Resources{Tree: t, Warnings: slices.Clone(t.Warnings), warned: map[Warning]bool{}}
 	for _, section := range t.Resources {
 		r.List = append(r.List, r.resource(section))
 	}
@@ -44,6 +44,7 @@ func (r *Resources) resource(s *ResourceSection) *Resource {
 	}
 	checkHosts(res)
 	r.connections(res, list(SectionNet, GroupNet))
+	r.warnOfUnused(res)
 	return res
 }
 

@@ -10,6 +10,9 @@ type Resources struct {
 	Tree     *Tree
 	List     []*Resource
 	Warnings []Warning // of the tree and of its meaning
+
+	warned       map[Warning]bool
+	hostWarnings []hostWarning
 }
 
 // Resource is one resource with everything it inherits.

@@ -4,8 +4,8 @@ import "iter"
 
 // registry finds what two resources may not both use.
 type registry struct {
-	first map[string]Pos
-	warn  func(Pos, string)
+	first    map[string]Pos
+	warnings *[]hostWarning
 }
 
 func (u registry) claim(pos Pos, kind, name string) {
@@ -18,7 +18,7 @@ func (u registry) claim(pos Pos, kind, name string) {
 // checkUnique refuses minors, disks, meta-data slots and listening addresses
 // that two resources claim on the same host.
 func (r *Resources) checkUnique() {
-	u := registry{map[string]Pos{}, r.warn}
+	u := registry{map[string]Pos{}, &r.hostWarnings}
 	for _, res := range r.List {
 		for _, h := range res.Hosts {
 			if h.Section.Kind != HostThis {
@@ -49,7 +49,9 @@ func (u registry) volume(name string, h *Host, v *Volume) {
 	}
 	disk := "disk:" + name + ":" + v.Disk
 	if first, used := u.first["disk"+disk]; used && v.hostsDisk { // drbdadm takes it
-		u.warn(pos, "disk "+v.Disk+" of "+name+" is used already, at "+first.String()+": only one of the volumes can attach it at a time")
+		// Only that host hears of it: programs write one placeholder for the disks of all peers.
+		text := "disk " + v.Disk + " of " + name + " is used already, at " + first.String() + ": only one of the volumes can attach it at a time"
+		*u.warnings = append(*u.warnings, hostWarning{Warning{pos, text}, name})
 	} else {
 		u.claim(pos, "disk", disk)
 	}

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // rights are those of a socket, as of a device node.
@@ -33,9 +35,10 @@ func (s *sockets) rights(id int) (r rights, listed bool, err error) {
 	if err != nil && !os.IsNotExist(err) {
 		return r, false, fmt.Errorf("which volumes are NBD sockets: %w", err)
 	}
-	for i, line := range strings.Split(string(text), "\n") {
-		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
+	for i, words := range socketLines(text) {
+		if problem := lineProblem(words); problem != "" {
+			s.warnOfLine(fmt.Sprintf("%s:%d: %s", s.file, i+1, problem))
+		}
 		if len(words) == 0 || !slices.ContainsFunc(s.names(id), func(name string) bool {
 			resource, _, _ := strings.Cut(name, "/")
 			return words[0] == name || words[0] == resource || words[0] == "*"
@@ -49,6 +52,36 @@ func (s *sockets) rights(id int) (r rights, listed bool, err error) {
 		return r, true, err
 	}
 	return usualRights(), false, nil
+}
+
+// socketLines splits the file into lines of words, without comments. Editors of other systems begin
+// a file with a byte-order mark, and end lines with CR or CR LF.
+func socketLines(text []byte) (lines [][]string) {
+	plain := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text))
+	for line := range strings.SplitSeq(plain, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		lines = append(lines, strings.Fields(line))
+	}
+	return lines
+}
+
+var volumeWord = regexp.MustCompile(`^(\*|[A-Za-z0-9+._-]+(/[0-9]+)?)$`)
+
+// lineProblem says why a line can fit no volume, or "" if it can fit one.
+func lineProblem(words []string) string {
+	if len(words) == 0 || volumeWord.MatchString(words[0]) {
+		return ""
+	}
+	return fmt.Sprintf("the line has no effect: it begins with %q instead of RESOURCE, RESOURCE/VOLUME or *", words[0])
+}
+
+// warnedLines has the warnings that this process has logged. The file is read for each volume.
+var warnedLines sync.Map
+
+func (s *sockets) warnOfLine(text string) {
+	if _, before := warnedLines.LoadOrStore(text, true); !before {
+		s.log.Warn().Msg(text)
+	}
 }
 
 func parseRights(words []string) (r rights, err error) {
