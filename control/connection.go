@@ -19,13 +19,7 @@ func (q *request) newPeer() Result {
 	if r := q.get(genl.NetOptions, &c); !r.Succeeded() {
 		return r
 	}
-	if !slices.Contains([]string{"", "tcp", "lb-tcp"}, c.TransportName) {
-		return Fail(genl.ErrCreateTransport, "transport %q is not known, there is tcp and lb-tcp", c.TransportName)
-	}
-	if r := checkConnectionName(c.Name); !r.Succeeded() {
-		return r
-	}
-	if r := checkNetConf(&c); !r.Succeeded() {
+	if r := checkNewNetConf(&c); !r.Succeeded() {
 		return r
 	}
 	for i := range q.res.Connections {
@@ -34,6 +28,16 @@ func (q *request) newPeer() Result {
 		}
 	}
 	return q.backend.NewPeer(q.ctx, q.peer(), c)
+}
+
+func checkNewNetConf(c *NetConf) Result {
+	if !slices.Contains([]string{"", "tcp", "lb-tcp"}, c.TransportName) {
+		return Fail(genl.ErrCreateTransport, "transport %q is not known, there is tcp and lb-tcp", c.TransportName)
+	}
+	if r := checkConnectionName(c.Name); !r.Succeeded() {
+		return r
+	}
+	return checkNetConf(c)
 }
 
 func (q *request) peer() Peer { return Peer{q.res.Name, q.id.PeerNodeID} }
@@ -78,6 +82,9 @@ func checkNetConf(c *NetConf) Result {
 
 // fencingStonith is FP_STONITH.
 const fencingStonith = 2
+
+// rrAutoDiscard is ASB_AUTO_DISCARD.
+const rrAutoDiscard = 12
 
 func knownDigest(list []string, name string) bool {
 	return name == "" || slices.Contains(list, digests.Algorithm(name))
@@ -186,7 +193,10 @@ func (q *request) netOpts() Result {
 	if r := q.checkNetChange(&c); !r.Succeeded() {
 		return r
 	}
-	return q.backend.NetOpts(q.ctx, q.peer(), c)
+	r, old := q.backend.NetOpts(q.ctx, q.peer(), c), &q.conn.Net
+	r = remark(r, c.RRConflict == rrAutoDiscard && old.RRConflict != rrAutoDiscard, "'rr-conflict auto-discard' is not implemented yet: it acts as 'disconnect'.")
+	return remark(r, q.conn.Info.State == genl.Connected && (c.SndbufSize != old.SndbufSize || c.RcvbufSize != old.RcvbufSize),
+		"sndbuf-size and rcvbuf-size take effect when the connection is made the next time.")
 }
 
 // checkNetChange refuses what cannot change in the state that the connection is in.

@@ -163,7 +163,6 @@ func TestRefused(t *testing.T) {
 		{"minor of another resource", genl.ErrInvalidRequest, genl.CmdDetach, []part{minor(1), named("other")}},
 		{"attach twice", genl.ErrDiskConfigured, genl.CmdAttach, []part{minor(1), disk}},
 		{"resync-after self", genl.ErrResyncAfterCycle, genl.CmdChgDiskOpts, []part{minor(1), fields(genl.NestDiskConf, fv{Number: 9, Value: int32(1)})}},
-		{"resync-after nothing", genl.ErrResyncAfter, genl.CmdChgDiskOpts, []part{minor(1), fields(genl.NestDiskConf, fv{Number: 9, Value: int32(7)})}},
 		{"another disk by disk-options", genl.ErrInvalidRequest, genl.CmdChgDiskOpts, []part{minor(1), fields(genl.NestDiskConf, fv{Number: 1, Value: "/dev/sdb"})}},
 		{"peer exists", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(1)}},
 		{"peer is me", genl.ErrInvalidRequest, genl.CmdNewPeer, []part{peer(0)}},
@@ -328,5 +327,25 @@ func TestMalformedIsANetlinkError(t *testing.T) {
 	}
 	if _, err := x.c.Do(m); !errors.Is(err, unix.EINVAL) {
 		t.Errorf("%v", err)
+	}
+}
+
+// A resync may wait for a volume that comes up later.
+func TestResyncAfterAnAbsentMinor(t *testing.T) {
+	x := newTool(t)
+	x.up()
+	x.want(genl.NoError, genl.CmdChgDiskOpts, minor(1), fields(genl.NestDiskConf, genl.FieldValue{Number: 9, Value: int32(7)}))
+}
+
+func TestCheckOptions(t *testing.T) {
+	for want, texts := range map[genl.RetCode]map[string]string{
+		genl.NoError:            {"protocol": "A", "verify-alg": "sha1"},
+		genl.ErrNotProtoC:       {"protocol": "A", "allow-two-primaries": "yes"},
+		genl.ErrCreateTransport: {"transport": "rdma"},
+		genl.ErrInvalidRequest:  {"ping-int": "0"},
+	} {
+		if r := control.CheckOptions(genl.NetOptions, texts); r.Code != want {
+			t.Errorf("%v: got %v %q, want %v", texts, r.Code, r.Info, want)
+		}
 	}
 }

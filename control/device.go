@@ -83,8 +83,10 @@ func (q *request) attach() Result {
 	if r := q.checkDiskConf(&c); !r.Succeeded() {
 		return r
 	}
-	return q.backend.Attach(q.ctx, q.dev.Minor, c)
+	return remark(q.backend.Attach(q.ctx, q.dev.Minor, c), !c.Bitmap, keepsBitmap)
 }
+
+const keepsBitmap = "'bitmap no' has no effect on a disk yet: the disk keeps its bitmap."
 
 func (q *request) diskOpts() Result {
 	if q.dev.Disk == nil {
@@ -97,10 +99,11 @@ func (q *request) diskOpts() Result {
 	if r := q.checkDiskConf(&c); !r.Succeeded() {
 		return r
 	}
-	return q.backend.DiskOpts(q.ctx, q.dev.Minor, c)
+	return remark(q.backend.DiskOpts(q.ctx, q.dev.Minor, c), !c.Bitmap && q.dev.Disk.Bitmap, keepsBitmap)
 }
 
-// checkDiskConf clamps al-extents, as DRBD does, and follows resync-after.
+// checkDiskConf clamps al-extents, as DRBD does, and refuses a circle of resync-after. That option may
+// name a minor that is not up yet.
 func (q *request) checkDiskConf(c *DiskConf) Result {
 	op := genl.DiskOptions.Find("al-extents")
 	c.ALExtents = min(max(c.ALExtents, uint32(op.Min)), uint32(op.Max))
@@ -109,9 +112,6 @@ func (q *request) checkDiskConf(c *DiskConf) Result {
 			return Code(genl.ErrResyncAfterCycle)
 		}
 		_, next := q.finder.OwnerOf(uint32(at))
-		if next == nil && hops == 0 {
-			return Code(genl.ErrResyncAfter)
-		}
 		if next == nil || next.Disk == nil {
 			break
 		}

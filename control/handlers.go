@@ -9,6 +9,12 @@ type handler struct {
 	names bool
 }
 
+func init() {
+	for cmd, h := range handlers {
+		handlers[cmd] = handler{func(q *request) Result { return q.advised(h.do(q)) }, h.names}
+	}
+}
+
 var handlers = map[genl.Command]handler{
 	genl.CmdNewResource:    {(*request).newResource, true},
 	genl.CmdDelResource:    {(*request).delResource, true},

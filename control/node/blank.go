@@ -19,7 +19,7 @@ const blankDiscard = 4 << 20
 
 // showable is deviceStatus for who makes a device.
 func (r *resource) showable(v *volume) (*replication.DeviceStatus, error) {
-	if s := r.status(); v.conf.IntentionalDiskless && !r.isPrimary() {
+	if s := r.status(); r.isClient(v) && !r.isPrimary() {
 		for _, st := range s.Devices {
 			if st.Vol == int(v.number) && st.Size == 0 {
 				st.Limits.Discard, st.Limits.MaxDiscard = true, blankDiscard

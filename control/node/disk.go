@@ -82,6 +82,7 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 		}
 		res = r.after(res)
 		if res.Succeeded() && r.serving() {
+			res.Info = append(res.Info, r.remarkOnSize(v, c.DiskSize)...)
 			_ = r.keepDevices(ctx) // it is logged, and tried again; a promotion says why
 		}
 		return res
@@ -118,8 +119,9 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	r.mu.Lock()
 	v.backing, v.disk = backing{b}, c
 	r.mu.Unlock()
+	r.setClient(v, false)
 	r.noteSize(v, b)
-	if err := os.WriteFile(r.n.minorFile(v.minor), nil, 0o644); err != nil {
+	if err := os.WriteFile(r.n.minorFile(v.minor), []byte(r.name()), 0o644); err != nil {
 		r.log.Warn().Err(err).Msg("urbdmeta can't see that the minor is in use")
 	}
 	return res
@@ -186,19 +188,38 @@ func (n *Node) DiskOpts(ctx context.Context, minor uint32, c control.DiskConf) c
 // when its last I/O came back, much later. Who has the turn may be waiting for that disk.
 func (n *Node) Detach(ctx context.Context, minor uint32, p genl.DetachParms) control.Result {
 	if r, v := n.findMinor(minor); p.Force && r != nil && r.life.Err() == nil {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: true, Client: p.IntentionalDiskless})
-		if res.Succeeded() {
-			r.reap(ctx, v)
-		}
-		return r.after(res)
+		return r.detach(ctx, v, p)
 	}
-	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Client: p.IntentionalDiskless})
-		if res.Succeeded() {
-			r.reap(ctx, v)
-		}
-		return r.after(res)
-	})
+	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result { return r.detach(ctx, v, p) })
+}
+
+func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) control.Result {
+	// The volume is a client before its disk goes, so that no event calls it faulty.
+	becomesClient := p.IntentionalDiskless && r.setClient(v, true)
+	res := r.do(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: p.Force, Client: p.IntentionalDiskless})
+	switch {
+	case res.Succeeded():
+		r.reap(ctx, v)
+	case becomesClient && res.Code != genl.ErrIntr: // The core goes on with an interrupted detach.
+		r.setClient(v, false)
+	}
+	return r.after(res)
+}
+
+// setClient notes whether a volume is meant to have no disk.
+func (r *resource) setClient(v *volume, is bool) (changed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if changed = v.conf.IntentionalDiskless != is; changed {
+		v.conf.IntentionalDiskless = is
+	}
+	return changed
+}
+
+func (r *resource) isClient(v *volume) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return v.conf.IntentionalDiskless
 }
 
 // reap closes the backing device of a volume whose disk the core has let go of.
@@ -337,7 +358,7 @@ func (r *resource) closeDisks() {
 	}
 }
 
-// minorFile tells urbdmeta that a minor has its disk open.
+// minorFile tells urbdmeta that a minor has its disk open. It holds the name of the resource.
 func (n *Node) minorFile(minor uint32) string { return n.path("minors", utoa(minor)) }
 
 // volumeCommand is a command about one volume.

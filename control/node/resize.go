@@ -24,9 +24,22 @@ func (n *Node) Resize(ctx context.Context, minor uint32, p genl.ResizeParms) con
 		if res.Succeeded() {
 			r.keepSizeOption(v, p.Size)
 			r.accepted()
+			res.Info = append(res.Info, r.remarkOnSize(v, p.Size)...)
 		}
 		return res
 	})
+}
+
+// remarkOnSize returns a warning if a volume is smaller than the size that was asked for, in sectors. That
+// is no failure: as with DRBD, the volume then has all that its disks offer.
+func (r *resource) remarkOnSize(v *volume, asked uint64) []string {
+	if asked == 0 {
+		return nil
+	}
+	if st, err := r.deviceStatus(v); err == nil && uint64(st.Size) < asked&^7 {
+		return []string{fmt.Sprintf("The volume has %d KiB, not the %d KiB that were asked for: a lower disk is too small, or its node is not connected.", st.Size/2, asked/2)}
+	}
+	return nil
 }
 
 // keepSizeOption notes the size that a resize asked for: show has it, and the next daemon.

@@ -1,0 +1,129 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file adds the cause and the next step to refusals. DRBD's code and its words stay as they are,
+// because programs match them.
+
+// advised adds a line to r if r is a refusal that we can explain. The request has the states from
+// before the command.
+func (q *request) advised(r Result) Result {
+	if r.Succeeded() || q.res == nil {
+		return r
+	}
+	if line := q.advice(r.Code); line != "" {
+		r.Info = append(r.Info, line)
+	}
+	return r
+}
+
+func (q *request) advice(code genl.RetCode) string {
+	res, cmd := q.res.Name, q.m.Command
+	switch code {
+	case genl.SSTwoPrimaries:
+		if c := q.res.primaryPeer(); c != nil {
+			return fmt.Sprintf("%s is Primary: unmount the device there and run 'urbdadm secondary %s' there first.", c.peerName(), res)
+		}
+	case genl.SSNoUpToDateDisk:
+		if cmd == genl.CmdPrimary {
+			return q.adviseOnPromotion()
+		}
+		return fmt.Sprintf("That would leave no good copy of the data within reach. Wait until another node is connected and UpToDate: 'urbdadm status %s' shows them.", res)
+	case genl.SSCWFailedByPeer:
+		return q.adviseOnPeersRefusal()
+	case genl.SSNoQuorum:
+		return fmt.Sprintf("Too few nodes of %s are connected. Bring the others back: 'urbdadm status %[1]s' shows which are missing.", res)
+	case genl.SSNoVerifyAlg:
+		return fmt.Sprintf("Add 'verify-alg crc32c;' to the net section of %s, and run 'urbdadm adjust %[1]s' on all nodes.", res)
+	case genl.SSNeedConnection:
+		return fmt.Sprintf("The peer is not connected, or has no disk. 'urbdadm status %s' shows why.", res)
+	case genl.SSResyncRunning, genl.ErrResizeResync:
+		return fmt.Sprintf("A resync or verify is running. 'urbdadm wait-sync %s' waits for its end.", res)
+	case genl.SSConnectedOutdates:
+		return fmt.Sprintf("A connected node gets all writes, so its data are not old. Run 'urbdadm disconnect %s' first.", res)
+	case genl.ErrNoDisk, genl.SSNoLocalDisk, genl.SSIsDiskless:
+		return fmt.Sprintf("This node has no disk attached. Run 'urbdadm attach %s', or run the command on a node with a disk.", res)
+	case genl.ErrDiscardImpossible:
+		return fmt.Sprintf("A Primary can't give up its data. Unmount the device and run 'urbdadm secondary %s' first.", res)
+	case genl.ErrMinorConfigured:
+		return fmt.Sprintf("The volume has its disk. Run 'urbdadm detach %s/%d' first.", res, q.dev.Volume)
+	case genl.ErrDiskConfigured:
+		return fmt.Sprintf("The volume has its disk already. 'urbdadm adjust %s' applies changes of the configuration.", res)
+	case genl.ErrNetConfigured:
+		return q.adviseOnConnectionInUse()
+	}
+	return ""
+}
+
+func (q *request) adviseOnPromotion() string {
+	res := q.res.Name
+	const justCreated = 4 // The current UUID of meta data that have never been used.
+	switch {
+	case slices.ContainsFunc(q.res.Devices, func(d Device) bool { return d.Disk == nil }):
+		return fmt.Sprintf("This node has no disk, and reaches no node with good data. 'urbdadm status %s' shows why.", res)
+	case slices.ContainsFunc(q.res.Devices, func(d Device) bool { return d.Stats.CurrentUUID&^1 == justCreated }):
+		return fmt.Sprintf("This disk is new. If the other disks are new too, run 'urbdadm primary --force %s' on the one node whose data shall stay. "+
+			"If another node has the data, connect to it instead.", res)
+	}
+	return fmt.Sprintf("The data of this node may be old or incomplete. Connect a node that is UpToDate. "+
+		"If none is left, 'urbdadm primary --force %s' goes on with these data and gives up all newer ones.", res)
+}
+
+func (q *request) adviseOnPeersRefusal() string {
+	if q.m.Command == genl.CmdPrimary {
+		return "A peer refuses while the device is open there, or while it knows of another Primary. Its log says which."
+	}
+	leaving := []genl.Command{genl.CmdDown, genl.CmdDetach, genl.CmdDisconnect, genl.CmdDelPeer}
+	if c := q.res.primaryPeer(); c != nil && c.lacksData() && slices.Contains(leaving, q.m.Command) {
+		return fmt.Sprintf("%s is Primary without good data of its own, and needs the disk of this node. "+
+			"Wait until another disk is UpToDate, or run 'urbdadm secondary %s' there first.", c.peerName(), q.res.Name)
+	}
+	return ""
+}
+
+func (q *request) adviseOnConnectionInUse() string {
+	switch res := q.res.Name; q.m.Command {
+	case genl.CmdConnect:
+		return fmt.Sprintf("The connection to %s is made already, or is being tried. To connect with other flags, run 'urbdadm disconnect %s' first.", q.conn.peerName(), res)
+	case genl.CmdForgetPeer:
+		return fmt.Sprintf("That node is still a peer. Remove it from the configuration and run 'urbdadm adjust %s' first.", res)
+	case genl.CmdDelResource:
+		return fmt.Sprintf("The resource still has connections. 'urbdadm down %s' removes it with all its parts.", res)
+	}
+	return ""
+}
+
+// primaryPeer returns a connection whose peer is Primary, or nil.
+func (r *Resource) primaryPeer() *Connection {
+	for i := range r.Connections {
+		if r.Connections[i].Info.Role == genl.RolePrimary {
+			return &r.Connections[i]
+		}
+	}
+	return nil
+}
+
+func (c *Connection) peerName() string {
+	if c.Net.Name == "" {
+		return fmt.Sprintf("node %d", c.PeerNodeID)
+	}
+	return c.Net.Name
+}
+
+// lacksData reports whether the peer has a volume without an UpToDate disk.
+func (c *Connection) lacksData() bool {
+	return slices.ContainsFunc(c.PeerDevices, func(p PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
+}
+
+// remark adds a warning to the answer of a command that was carried out.
+func remark(r Result, applies bool, text string) Result {
+	if applies && r.Succeeded() {
+		r.Info = append(r.Info, text)
+	}
+	return r
+}
