@@ -61,6 +61,7 @@ func init() { // the help command reads the table
 		{name: "set-gi", run: (*call).setGI, changes: true, needsID: true, args: ":::VAL:VAL:...", help: "change generation UUIDs and flags"},
 		{name: "create-md", run: (*call).createMD, changes: true, takesID: true, args: "MAX_PEERS", help: "make fresh meta data, or convert"},
 		{name: "check-resize", run: (*call).checkResize, changes: true, help: "find the meta data after the device has grown, and move them"},
+		{name: "set-node-id", run: (*call).setNodeID, changes: true, args: "ID", help: "give the node that these meta data belong to another id"},
 		{name: "forget-peer", run: (*call).forgetPeer, changes: true, needsID: true, help: "free the bitmap slot of a peer"},
 		{name: "add-slots", run: (*call).addSlots, changes: true, args: "MAX_PEERS", help: "add bitmap slots, so that there is one for each of that many peers"},
 		{name: "clear-unknown-flags", run: (*call).clearUnknownFlags, changes: true, help: "give up the features of a later version"},

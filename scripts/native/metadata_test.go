@@ -50,7 +50,8 @@ func TestMetaDataRefused(t *testing.T) {
 		block := append([]byte(nil), good...)
 		bad.spoil(block)
 		onDisk(t, disk, func(f *os.File) error { _, err := f.WriteAt(block, offset); return err })
-		a.Fails("urbdadm", "up", Resource)
+		a.Fails("urbdadm", "up", Resource) // It leaves nothing behind.
+		a.Run("urbdadm", "adjust", "--skip-disk", "--skip-net", Resource)
 		o := a.Fails("urbdadm", "attach", Resource)
 		if text := o.Stderr + o.Stdout; o.Status != 10 || !strings.Contains(text, bad.want) {
 			t.Errorf("%s: status %d, want 10 and %q:\n%s", bad.name, o.Status, bad.want, text)

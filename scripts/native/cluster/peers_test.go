@@ -28,9 +28,7 @@ func TestReplaceNode(t *testing.T) {
 
 	c.Nodes = []*native.Node{a, b, fresh}
 	c.Configure(func(o *native.Options) { o.Connections = "connection-mesh { hosts alpha beta delta; }" })
-	refuses(t, a, "slot", "urbdadm", "adjust", r0) // forgotten too late here, in time on beta
-	a.Run("urbdsetup", "forget-peer", r0, "2")
-	b.Run("urbdsetup", "forget-peer", r0, "2")
+	b.Run("urbdsetup", "forget-peer", r0, "2") // On alpha, adjust has to do that.
 	everywhere(c, "adjust", r0)
 	meshed(c)
 	load.Await(t)

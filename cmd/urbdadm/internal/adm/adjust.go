@@ -2,7 +2,6 @@ package adm
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -18,10 +17,14 @@ type running struct {
 
 // runningResource asks the server about a resource; nil if it knows none.
 func (a *app) runningResource(name string) (*running, error) {
-	text, err := a.showOutput(name)
+	text, _, err := a.showOutput(name)
 	if err != nil {
 		return nil, err
 	}
+	return a.parseRunning(name, text)
+}
+
+func (a *app) parseRunning(name string, text []byte) (*running, error) {
 	tree, err := config.Parse(a.setup.shown+" show", text)
 	if err != nil {
 		return nil, fmt.Errorf("what the server says about %s is no configuration: %w", name, err)
@@ -45,47 +48,55 @@ func asRunning(r *config.ResourceSection) *running {
 }
 
 // showOutput runs "show", also in a dry run. A server that isn't there knows
-// nothing.
-func (a *app) showOutput(name string) ([]byte, error) {
+// nothing; answered is false then.
+func (a *app) showOutput(name string) (text []byte, answered bool, err error) {
 	if file := os.Getenv("FAKE_DRBDSETUP_SHOW"); file != "" {
-		return os.ReadFile(file)
+		text, err = os.ReadFile(file)
+		return text, true, err
 	}
 	var out bytes.Buffer
 	c := setup(name, "show", name)
 	c.orElse = []*call{{}} // the reason of a failure is no news
 	if code := a.child(c, &out); code != 0 {
-		return nil, nil
+		return nil, false, nil
 	}
-	return out.Bytes(), nil
+	return out.Bytes(), true, nil
 }
 
-// queueAdjust queues what turns the running resource into the configured one.
-func queueAdjust(a *app, t target, s *stages) error {
-	run, err := a.runningResource(t.res.Name)
-	if err != nil {
-		return err
-	}
-	if run == nil {
-		a.queueNew(t, s, true)
-		return nil
-	}
-	if t.keepNodeIDs(run.host.NodeID) {
-		fmt.Fprintln(a.stderr, adviseNodeIDs(t))
-	}
-	d := &differ{a: a, t: t, s: s, run: run}
-	if v := a.firstOpen(t.res.Name, d.gone()); v != nil { // del-minor would fail when its disk is gone already
-		return failure("%s: volume %d, minor %d, is to go, but somebody has it open. Nothing was changed.\n"+
-			"Close or unmount it, then adjust.", t.res.Name, v.VNR, v.Minor)
-	}
-	if !same(t.res.Options, run.Sections[config.SectionOptions], config.GroupResource) {
-		args := append([]string{t.res.Name, "--set-defaults"}, optionArgs(t.res.Options)...)
-		s.add(stageResource, setup(t.res.Name, "resource-options", args...))
-	}
-	fresh := d.volumes()
-	if !a.has("skip-net") {
-		d.connections(fresh)
+// connection returns the connection to the peer with a node id. It returns nil if there is none, or r is nil.
+func (r *running) connection(id int) *config.ConnectionSection {
+	if r != nil {
+		if i := slices.IndexFunc(r.Connections, func(c *config.ConnectionSection) bool { return c.PeerNodeID == id }); i >= 0 {
+			return r.Connections[i]
+		}
 	}
 	return nil
+}
+
+// hasDisk reports whether a volume has a disk attached. r may be nil.
+func (r *running) hasDisk(vnr int) bool {
+	return r != nil && slices.ContainsFunc(r.host.Volumes, func(v *config.VolumeSection) bool {
+		return v.VNR == vnr && v.Disk != "" && v.Disk != "none"
+	})
+}
+
+// peerDeviceOf returns the options of a volume on a running connection, which may be nil.
+func peerDeviceOf(c *config.ConnectionSection, vnr int) config.List {
+	if c != nil {
+		for _, v := range c.Volumes {
+			if v.VNR == vnr {
+				return listOf(v.Disk)
+			}
+		}
+	}
+	return nil
+}
+
+func listOf(s *config.Settings) config.List {
+	if s == nil {
+		return nil
+	}
+	return s.List
 }
 
 // differ compares one resource with what runs of it.
@@ -94,6 +105,19 @@ type differ struct {
 	t   target
 	s   *stages
 	run *running
+}
+
+// resource queues all changes.
+func (d *differ) resource() {
+	res := d.t.res
+	if !same(res.Options, d.run.Sections[config.SectionOptions], config.GroupResource) {
+		args := append([]string{res.Name, "--set-defaults"}, optionArgs(res.Options)...)
+		d.s.add(stageResource, setup(res.Name, "resource-options", args...))
+	}
+	fresh := d.volumes()
+	if !d.a.has("skip-net") {
+		d.connections(fresh)
+	}
 }
 
 // same reports whether the options wanted are those that have holds, defaults
@@ -140,35 +164,13 @@ func (d *differ) gone() (all []*config.VolumeSection) {
 	return all
 }
 
-// firstOpen asks the server which of some volumes are open and returns the first one, or nil. A dry
-// run does not ask.
-func (a *app) firstOpen(name string, volumes []*config.VolumeSection) *config.VolumeSection {
-	if len(volumes) == 0 || a.opts.dryRun {
-		return nil
-	}
-	var out bytes.Buffer
-	c := setup(name, "status", name, "--json")
-	c.patience = short
-	c.orElse = []*call{{}} // without an answer the next call says why
-	var state []struct {
-		Devices []struct {
-			Minor int
-			Open  bool
+// warnOfFixedOptions says so if the configuration changes options that a volume gets when it is made.
+func (d *differ) warnOfFixedOptions() {
+	for _, is := range d.run.host.Volumes {
+		if v := d.t.host.Volume(is.VNR); v != nil && v.Minor == is.Minor && !same(v.DeviceOptions, is.Options, config.GroupDevice) {
+			fmt.Fprintf(d.a.stderr, "%s: volume %d keeps its block-size, discard-granularity and max-bio-size until the next down and up.\n", d.t.res.Name, v.VNR)
 		}
 	}
-	if a.child(c, &out) != 0 || json.Unmarshal(out.Bytes(), &state) != nil {
-		return nil
-	}
-	for _, v := range volumes {
-		for _, r := range state {
-			for _, d := range r.Devices {
-				if d.Open && d.Minor == v.Minor {
-					return v
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // volumes queues the changes of volumes and returns the numbers of those that
@@ -191,7 +193,7 @@ func (d *differ) volumes() (fresh map[int]bool) {
 			is = &config.VolumeSection{}
 		}
 		if !d.a.has("skip-disk") {
-			d.disk(v, is)
+			d.disk(v, is, fresh[v.VNR])
 		}
 	}
 	return fresh
@@ -203,11 +205,11 @@ func (d *differ) remove(v *config.VolumeSection) {
 }
 
 // disk queues what makes the lower disk of a volume the configured one.
-func (d *differ) disk(v *config.Volume, is *config.VolumeSection) {
+func (d *differ) disk(v *config.Volume, is *config.VolumeSection, fresh bool) {
 	attached := is.Disk != "" && is.Disk != "none"
 	switch {
 	case v.Diskless():
-		if attached {
+		if attached || is.Disk == "" && !fresh { // A volume that has lost its disk becomes a client too.
 			d.s.add(stageDiskPrepDown, setup(d.t.res.Name, "detach", "--diskless", itoa(v.Minor)))
 		}
 	case !attached:

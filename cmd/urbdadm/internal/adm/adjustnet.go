@@ -118,8 +118,10 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 	return t, interrupts
 }
 
-// standAlone also is what nobody has said the state of.
-func standAlone(c *config.ConnectionSection) bool { return c.State == "" || c.State == "StandAlone" }
+// standAlone also holds for a connection that is not there, or whose state nobody has said.
+func standAlone(c *config.ConnectionSection) bool {
+	return c == nil || c.State == "" || c.State == "StandAlone"
+}
 
 // waitFor waits for the peer of k, as long as a living one may need. That it doesn't come
 // is no reason not to go on.

@@ -121,6 +121,7 @@ func (a *app) dispatch() int {
 	if err := a.checkOptions(cmd); err != nil {
 		return a.usageError(err, cmd.name)
 	}
+	a.warnOfUnusedOptions(cmd)
 	if cmd.noConfig {
 		return cmd.run(a, nil)
 	}
@@ -162,6 +163,7 @@ func (a *app) load(cmd *command) int {
 	}
 	a.conf.Warnings = append(a.conf.Warnings, a.conf.ResolveAfter(a.node, a.isLocal)...)
 	a.conf.Warnings = append(a.conf.Warnings, a.unusedSecrets()...)
+	a.conf.Warnings = append(a.conf.Warnings, a.conf.WarningsOn(a.node)...)
 	a.warn(cmd)
 	return 0
 }

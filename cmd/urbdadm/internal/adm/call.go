@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
@@ -33,7 +34,10 @@ type call struct {
 	res      string         // resource it is about
 	name     string         // command it belongs to, in messages
 	patience patience
-	env      []string // in addition to our own
+	env      []string          // in addition to our own
+	path     [2]config.Address // The local and the remote end, in a call about a path.
+
+	said *bytes.Buffer // What a call with orElse has printed as errors.
 
 	ignore   bool    // go on whatever the exit code
 	orElse   []*call // run these if the call fails

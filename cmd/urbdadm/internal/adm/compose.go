@@ -182,7 +182,9 @@ func pathCalls(name string) func(*app, target) []*call {
 }
 
 func pathCall(name string, t target, peer string, here, there config.Address) *call {
-	return setup(t.res.Name, name, t.res.Name, peer, here.String(), there.String())
+	c := setup(t.res.Name, name, t.res.Name, peer, here.String(), there.String())
+	c.path = [2]config.Address{here, there}
+	return c
 }
 
 func (a *app) peerDeviceOptions(t target) []*call {

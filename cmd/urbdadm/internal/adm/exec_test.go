@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/replication/md"
 )
 
 // fakeTools puts an urbdsetup and an urbdmeta beside urbdadm that log their
@@ -41,6 +44,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	runDir = dir
+	readSuperblock = func(*config.Volume, bool) (md.Superblock, error) { return md.Superblock{}, errors.ErrUnsupported } // The disks are made up.
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -73,7 +77,7 @@ func TestExitCodes(t *testing.T) {
 		{"worst code of two", `"urbdsetup primary r0") exit 11;; "urbdsetup primary r1") exit 10;;`, "primary r0 r1", 11, "urbdsetup primary r0\nurbdsetup primary r1\n"},
 		{"20 ends at once", `"urbdsetup primary r0") exit 20;;`, "primary r0 r1", 20, "urbdsetup primary r0\n"},
 		{"killed", "*) kill -9 $$;;", "primary r0", 20, ""},
-		{"staged failure is 1", `*new-minor*) exit 10;;`, "up r1", 1, "urbdsetup new-resource r1 1 --auto-promote=no\nurbdsetup new-minor r1 3 0\n"},
+		{"staged failure is 1", `*new-minor*) exit 10;;`, "up r1", 1, "urbdsetup show r1\nurbdsetup new-resource r1 1 --auto-promote=no\nurbdsetup new-minor r1 3 0\nurbdsetup show r1\n"},
 		{"no connect after a failed attach", `*attach*) exit 10;;`, "up r1", 1, ""},
 		{"apply-al may fail", `*apply-al*) exit 20;;`, "attach r1", 0, "urbdmeta 3 v09 /dev/b flex-external repair-md\nurbdmeta 3 v09 /dev/b flex-external apply-al\nurbdsetup attach 3 /dev/a /dev/b flexible --al-extents=300\n"},
 		{"dstate falls back", `urbdsetup*) exit 10;;`, "dstate r1", 0, "urbdsetup dstate 3\nurbdmeta 3 v09 /dev/b flex-external dstate\n"},
@@ -88,6 +92,7 @@ func TestExitCodes(t *testing.T) {
 		{"role of a peer", `*peer-role*) exit 10;;`, "role r0:beta", 10, "urbdsetup peer-role r0 1\nurbdsetup show r0\n"},
 		{"unknown resource", "", "down r9", 1, "urbdsetup show r9\n"},
 		{"handler not configured", "", "split-brain r0", 0, ""},
+		{"nothing is taken down that may have been up", `*show*) exit 20;; *new-peer*) exit 10;;`, "up r1", 1, ""},
 		{"others go on", "", "secondary nosuch r1", 1, "urbdsetup secondary r1\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -99,6 +104,9 @@ func TestExitCodes(t *testing.T) {
 			if calls := logged(t, log); tc.calls != "" && calls != tc.calls {
 				t.Errorf("ran\n%swant\n%s", calls, tc.calls)
 			}
+			if strings.Contains(tc.name, "may have been up") && strings.Count(logged(t, log), "show") != 1 {
+				t.Errorf("looked for a way back:\n%s", logged(t, log))
+			}
 			if strings.Contains(logged(t, log), "connect r1") && strings.Contains(tc.name, "no connect") {
 				t.Error("connected after a failed attach")
 			}
@@ -106,15 +114,14 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// TestStages makes the first resource fail early: the second one goes on within
-// the stage, and nothing of a later stage is run.
+// TestStages makes the first resource fail early: nothing more is done to it, and the second one comes up.
 func TestStages(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "alpha")
 	argv0, log := fakeTools(t, `*"new-resource r0"*) exit 10;;`)
 	ownRunDir(t)
 	_, stderr, code := run(argv0, "up", "all")
-	want := "urbdsetup new-resource r0 0 --auto-promote=no --quorum=majority\nurbdsetup new-resource r1 1 --auto-promote=no\n"
-	if got := logged(t, log); got != want || code != 1 || !strings.Contains(stderr, "r0: skipped due to earlier error") {
+	got := logged(t, log)
+	if strings.Contains(got, "new-minor r0") || !strings.Contains(got, "urbdsetup connect r1") || code != 1 || !strings.Contains(stderr, "r0: skipped due to earlier error") {
 		t.Errorf("exit code %d, ran\n%s%s", code, got, stderr)
 	}
 	for _, name := range []string{"r0", "minor-3"} {
@@ -252,11 +259,14 @@ func TestSwitchToTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	show := "*\"show r0\") cat <<'END'\n" + fmt.Sprintf(pairRunning, "10.0.0.1:1", "10.0.0.2:1") + "END\n;;"
-	const tried = "urbdsetup show r0\nurbdsetup disconnect r0 1\nurbdsetup net-options r0 1 --set-defaults --_name=bravo --tls=yes\n"
+	const tried = "urbdsetup show r0\nurbdsetup status r0 --json\nurbdsetup disconnect r0 1\nurbdsetup net-options r0 1 --set-defaults --_name=bravo --tls=yes\n"
 	for _, command := range []string{"adjust", "adjust-with-progress"} {
 		for refusal, want := range map[string]string{"": tried + "urbdsetup connect r0 1\n", "*net-options*) exit 10;;": tried} {
 			argv0, log := fakeTools(t, show+refusal)
 			run(argv0, "-c", conf, command, "r0")
+			if command == "adjust" && refusal != "" {
+				want += "urbdsetup show r0\n" // It looks for steps to take back.
+			}
 			if got := logged(t, log); got != want {
 				t.Errorf("%s ran\n%swant\n%s", command, got, want)
 			}

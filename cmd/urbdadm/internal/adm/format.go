@@ -1,8 +1,12 @@
 package adm
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"os"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/build"
@@ -27,31 +31,52 @@ func formatOf(v *config.Volume) string {
 	return "v09"
 }
 
-func superblockOf(v *config.Volume) (sb md.Superblock, err error) {
-	place, how := md.FlexExternal, os.O_RDONLY
+// superblockOf reads the superblock of a volume whose disk is not attached.
+func superblockOf(v *config.Volume) (md.Superblock, error) { return readSuperblock(v, false) }
+
+// readSuperblock reads the superblock of a volume. Unless attached is set, it does not touch a disk that
+// the daemon has: that disk may hang, and would keep us. Tests have their own.
+var readSuperblock = func(v *config.Volume, attached bool) (md.Superblock, error) {
+	place, how := md.FlexExternal, 0
 	switch {
 	case v.MetaDisk == "internal":
-		place = md.Internal
-		how |= os.O_EXCL // the daemon has it: a disk that hangs would keep us, and urbdmeta refuses it
+		if place = md.Internal; !attached {
+			how = os.O_EXCL
+		}
 	case v.MetaIndex >= 0:
 		place = md.Placement(v.MetaIndex)
 	}
-	f, err := os.OpenFile(v.MetaDevice(), how, 0)
+	block, err := readPastCache(v.MetaDevice(), how, func(size uint64) (uint64, error) { return md.Locate(place, size) }, md.BlockSize)
 	if err != nil {
-		return sb, err
+		return md.Superblock{}, err
+	}
+	return md.Decode(block)
+}
+
+// readPastCache reads n bytes of a device, at the offset that where makes of its size. The daemon's writes
+// do not go through the page cache, so that may be out of date.
+func readPastCache(path string, flags int, where func(size uint64) (uint64, error), n int) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT|flags, 0)
+	if errors.Is(err, unix.EINVAL) { // Some file systems have no direct I/O.
+		f, err = os.OpenFile(path, os.O_RDONLY|flags, 0)
+	}
+	if err != nil {
+		return nil, err
 	}
 	defer f.Close()
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
-		return sb, err
+		return nil, err
 	}
-	at, err := md.Locate(place, uint64(size))
+	at, err := where(uint64(size))
 	if err != nil {
-		return sb, err
+		return nil, err
 	}
-	block := make([]byte, md.BlockSize)
-	if _, err := f.ReadAt(block, int64(at)); err != nil {
-		return sb, err
+	aligned, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return nil, err
 	}
-	return md.Decode(block)
+	defer func() { _ = unix.Munmap(aligned) }()
+	_, err = f.ReadAt(aligned, int64(at))
+	return bytes.Clone(aligned), err
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"github.com/urbd/urbd/internal/spelling"
 )
 
 // failure is a message for the user that needs no further words.
@@ -37,7 +39,7 @@ var generalOptions = []generalOption{
 	{"config-to-exclude", 'E', needArg, "read the configuration without this file", func(o *options, v string) { o.exclude = append(o.exclude, v) }},
 	{"drbdsetup", 's', needArg, "run this program instead of urbdsetup", func(o *options, v string) { o.setup = v }},
 	{"drbdmeta", 'm', needArg, "run this program instead of urbdmeta", func(o *options, v string) { o.meta = v }},
-	{"drbd-proxy-ctl", 'p', needArg, "has no effect: urbd does not drive DRBD Proxy", func(*options, string) {}},
+	{"drbd-proxy-ctl", 'p', needArg, "has no effect: urbd does not drive DRBD Proxy", func(o *options, _ string) { o.proxyCtl = true }},
 	{"sh-varname", 'n', needArg, "print each resource as the value of this shell variable, too", func(o *options, v string) { o.shVarname = v }},
 	{"version", 'V', noArg, "print versions, for programs", func(o *options, _ string) { o.version = true }},
 	{"setup-option", 'W', needArg, "hand this word on to the lower program", func(o *options, v string) { o.passOn = append(o.passOn, passed{text: v}) }},
@@ -47,6 +49,7 @@ var generalOptions = []generalOption{
 // options are the general options of one invocation.
 type options struct {
 	stacked, dryRun, version, help bool
+	proxyCtl                       bool
 	verbose                        int
 	configFile                     string
 	test, exclude                  []string
@@ -216,6 +219,9 @@ func completeOption(name string) (string, error) {
 	}
 	switch len(match) {
 	case 0:
+		if meant := spelling.Nearest(name, all); meant != "" {
+			return "", failure("unrecognized option '--%s'\ndid you mean '--%s'?", name, meant)
+		}
 		return "", failure("unrecognized option '--%s'", name)
 	case 1:
 		return match[0], nil

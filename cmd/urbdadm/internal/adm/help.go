@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/build"
+	"github.com/urbd/urbd/internal/spelling"
 )
 
 // apiVersion is that of DRBD 9's netlink family.
@@ -34,37 +35,16 @@ func (a *app) showHelp([]target) int {
 // unknown answers to a word that is no command.
 func (a *app) unknown(word string) {
 	fmt.Fprintf(a.stderr, "%s: Unknown command '%s'\n", a.name, word)
-	best, least := "", 3 // letters that differ; more are another word
+	var names []string
 	for i := range commands {
-		if d := distance(word, commands[i].name); d < least && commands[i].class != classHandler {
-			best, least = commands[i].name, d
+		if commands[i].class != classHandler {
+			names = append(names, commands[i].name)
 		}
 	}
-	if best != "" {
+	if best := spelling.Nearest(word, names); best != "" {
 		fmt.Fprintf(a.stderr, "did you mean '%s'? ", best)
 	}
 	fmt.Fprintf(a.stderr, "'%s --help' lists the commands\n", a.name)
-}
-
-// distance is how many letters have to be put in, taken out or changed between a and b.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			changed := diagonal
-			if a[i] != b[j] {
-				changed++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(changed, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 func (a *app) helpAll() {

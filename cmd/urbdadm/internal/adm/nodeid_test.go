@@ -40,7 +40,7 @@ func TestKeepsNodeIDs(t *testing.T) {
 	before, after := pairConf(t, "10.0.0.1:7701", "10.0.0.2:7701"), pairConf(t, "10.5.0.20:7701", "10.5.0.10:7701")
 	show := "*\"show r0\") cat <<'END'\n" + fmt.Sprintf(pairRunning, "ipv4 10.0.0.1:7701", "ipv4 10.0.0.2:7701") + "END\n;;"
 	const asked = "urbdsetup show r0\n"
-	moved := asked + "urbdsetup disconnect r0 1\n" +
+	moved := asked + "urbdsetup status r0 --json\nurbdsetup disconnect r0 1\n" +
 		"urbdsetup del-path r0 1 ipv4:10.0.0.1:7701 ipv4:10.0.0.2:7701\n" +
 		"urbdsetup new-path r0 1 ipv4:10.5.0.20:7701 ipv4:10.5.0.10:7701\n" +
 		"urbdsetup connect r0 1\n"

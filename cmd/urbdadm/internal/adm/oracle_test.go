@@ -88,7 +88,7 @@ func TestCommands(t *testing.T) {
 		"sh-nop", "sh-nop r0", "sh-resources", "sh-resource minor-5", "sh-dev r0", "sh-ll-dev r0", "sh-ip r0",
 		"sh-minor r0", "sh-md-dev r0", "sh-md-idx r0", "sh-udev r0/0", "sh-udev minor-3", "sh-mod-parms",
 		"sh-lr-of s-U", "-S sh-lr-of s-U", "-S -d up s-U", "-S -d up all", "-S sh-resources",
-		"dump", "dump r0", "dump r1 r0", "dump r0:beta", "dump-xml",
+		"dump", "dump all", "dump-xml all", "dump r0", "dump r1 r0", "dump r0:beta", "dump-xml",
 		// mistakes
 		"-d up nosuch", "-d up r0/1", "-d up r0:foo", "-d cstate r0:foo", "-d new-current-uuid r0",
 		"-d frobnicate r0", "-d primary --bogus r0", "-d up r0 --force", "-d primary r0 r0",

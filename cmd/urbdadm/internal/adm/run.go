@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -73,11 +74,18 @@ func (a *app) do(c *call) int {
 		fmt.Fprintln(a.stdout, a.text(c))
 	}
 	code := a.exec(c)
+	answered := code < exitExecute
 	switch {
 	case code == 0 || c.ignore:
 		return 0
 	case len(c.orElse) > 0 && !slices.Contains(c.final, code):
-		return a.doAll(c.orElse)
+		if code = a.doAll(c.orElse); code != 0 && answered && c.said.Len() > 0 && !c.hideElse {
+			fmt.Fprintf(a.stderr, "The daemon was asked first, and said:\n%s", c.said.String())
+		}
+		return code
+	}
+	if len(c.orElse) > 0 {
+		fmt.Fprint(a.stderr, c.said.String())
 	}
 	a.explain(c, code)
 	return code
@@ -121,16 +129,23 @@ func (a *app) child(c *call, out io.Writer) int {
 	}
 	defer cancel()
 	argv, path := a.argv(c)
-	args, secret := argv[1:], []string(nil)
+	args, env := argv[1:], []string(nil)
 	if c.tool == toolSetup && a.opts.setup == "" { // another tool may not know how
-		args, secret = withoutSecret(args)
+		args, env = withoutSecret(args)
+	}
+	if c.tool == toolSetup {
+		env = append(env, "URBD_OPTIONS_CHECKED=1") // We have warned of options without effect already.
 	}
 	errs := a.stderr
-	if len(c.orElse) > 0 || c.ignore && c.tool == toolMeta {
-		errs = nil // a failure that leads to another way, or to the same one, is no news
+	switch {
+	case len(c.orElse) > 0: // The failure is news only if the other way fails too.
+		c.said = &bytes.Buffer{}
+		errs = c.said
+	case c.ignore && c.tool == toolMeta:
+		errs = nil // The next call fails for the same reason.
 	}
 	if t := a.server(c, path); t != nil {
-		code, err := a.serve(ctx, t, path, args, slices.Concat(c.env, secret), out, errs)
+		code, err := a.serve(ctx, t, path, args, slices.Concat(c.env, env), out, errs)
 		if err == nil {
 			return code
 		}
@@ -138,7 +153,7 @@ func (a *app) child(c *call, out io.Writer) int {
 	}
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, out, errs
-	cmd.Env = slices.Concat(os.Environ(), c.env, secret)
+	cmd.Env = slices.Concat(os.Environ(), c.env, env)
 	err := cmd.Run()
 	return a.exitCode(err, ctx.Err() != nil, masked(argv), limit)
 }
@@ -161,28 +176,6 @@ func (a *app) exitCode(err error, late bool, argv []string, limit time.Duration)
 	}
 	fmt.Fprintf(a.stderr, "Can not exec %s: %v\n", argv[0], err)
 	return exitExecute
-}
-
-// runDirect runs the calls of a command target by target. The highest exit code
-// counts; one of 20 or more ends the command at once.
-func (a *app) runDirect(cmd *command, targets []target) int {
-	worst := 0
-	for _, t := range targets {
-		a.shellVariable(t)
-		a.askNodeIDs(cmd, t)
-		for _, c := range cmd.calls(a, t) {
-			code := a.do(c)
-			a.explainDown(cmd, c, code)
-			worst = max(worst, code)
-			if code >= exitExecute {
-				return code
-			}
-			if code != 0 && cmd.name == "attach" {
-				break
-			}
-		}
-	}
-	return worst
 }
 
 // explainDown says so if c failed because its resource is not up. Of a resource that
@@ -213,20 +206,48 @@ func (a *app) shellVariable(t target) {
 	}
 }
 
-// runStaged queues a command for all targets and runs the stages. Failure in a
-// stage that later ones build on skips the rest of that resource; any failure
-// ends the command before the next stage.
-func (a *app) runStaged(cmd *command, targets []target) int {
+// runStaged plans a command for all targets and runs the stages. A resource whose plan is refused is left
+// as it is, and one whose step fails is made what it was. The other resources go on.
+//
+// adjust-with-progress is for the boot: it takes nothing back, and gives a resource up only after a failure
+// that its later stages build on.
+func (a *app) runStaged(cmd *command, targets []target) (code int) {
+	locked, unlock := a.lockResources(targets)
+	defer unlock()
 	s := &stages{}
 	for _, t := range targets {
 		if err := cmd.queue(a, t, s); err != nil {
 			fmt.Fprintln(a.stderr, err)
-			return exitConfig
+			refusal, refused := errors.AsType[refusedPlan](err)
+			if !refused {
+				return exitConfig
+			}
+			code = max(code, refusal.exit)
 		}
 	}
-	progress := newProgress(a, cmd.name == "adjust-with-progress")
+	atBoot := cmd.name == "adjust-with-progress"
+	failed := a.runStages(s, atBoot)
+	for _, p := range s.plans {
+		name := p.t.res.Name
+		switch {
+		case failed[name] == 0:
+			p.remindOfFormerPeers()
+			continue
+		case failed[name] < exitExecute && locked[name] && !atBoot && p.reversible:
+			a.undo(name, p.before)
+		}
+		delete(failed, name) // Several targets may be parts of one resource.
+		code = max(code, exitUsage)
+	}
+	return code
+}
+
+// runStages returns the exit code of each resource that had a failure.
+func (a *app) runStages(s *stages, atBoot bool) (failed map[string]int) {
+	progress := newProgress(a, atBoot)
 	defer progress.end()
-	skipped, failed := map[string]bool{}, false
+	failed = map[string]int{}
+	skipped := map[string]bool{}
 	for at := range numStages {
 		progress.stage(at, s.calls[at])
 		for _, c := range s.calls[at] {
@@ -238,21 +259,33 @@ func (a *app) runStaged(cmd *command, targets []target) int {
 			if code == 0 {
 				continue
 			}
-			failed = true
+			failed[c.res] = code
 			progress.fail(c, code)
 			if at.fatal() {
-				skipped[c.res] = true
 				fmt.Fprintf(a.stderr, "%s: skipped due to earlier error\n", c.res)
 			}
+			skipped[c.res] = at.fatal() || !atBoot && !independent(at)
 		}
-		if failed && !progress.on {
-			return exitUsage
+		for res, code := range failed {
+			if !atBoot && code >= exitExecute { // The daemon is not there, or hangs.
+				return giveUp(s, failed, code)
+			}
+			skipped[res] = skipped[res] || !atBoot
 		}
 	}
-	if failed {
-		return exitUsage
+	return failed
+}
+
+// independent reports whether the other steps of a resource in a stage are still tried after a failure:
+// one bad disk does not keep the other volumes from theirs.
+func independent(at stage) bool { return at == stageDisk || at == stageNetConnect }
+
+// giveUp marks all resources as failed.
+func giveUp(s *stages, failed map[string]int, code int) map[string]int {
+	for _, p := range s.plans {
+		failed[p.t.res.Name] = code
 	}
-	return 0
+	return failed
 }
 
 // progress prints the steps of adjust-with-progress.

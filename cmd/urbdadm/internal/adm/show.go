@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,7 +19,7 @@ func (a *app) dump(targets []target) int {
 	if a.opts.dryRun || a.opts.verbose > 0 { // as drbdadm does: Pacemaker's agent looks for options that way
 		tree = tree.Inherited()
 	}
-	if len(targets) > 0 {
+	if len(targets) > 0 && !a.meansAll() {
 		copied := *tree
 		copied.File, copied.Global, copied.Common, copied.Resources = "", nil, nil, nil
 		for _, t := range targets {
@@ -36,7 +37,7 @@ func (a *app) dump(targets []target) int {
 
 func (a *app) dumpXML(targets []target) int {
 	print := a.conf.DumpXML
-	if len(targets) > 0 {
+	if len(targets) > 0 && !a.meansAll() {
 		print = func(w io.Writer) error {
 			var some []*config.Resource
 			for _, t := range targets {
@@ -128,12 +129,13 @@ func (a *app) shListConfigFile(targets []target) int {
 // shListAdjustable prints the resources that adjust would do something about.
 func (a *app) shListAdjustable(targets []target) int {
 	for _, t := range targets {
-		s := &stages{}
-		if err := queueAdjust(a, t, s); err != nil {
+		p, err := a.planAdjust(t)
+		_, refused := errors.AsType[refusedPlan](err)
+		if err != nil && !refused {
 			fmt.Fprintln(a.stderr, err)
 			return exitConfig
 		}
-		if !s.empty() {
+		if refused || !p.empty() {
 			fmt.Fprintln(a.stdout, t.res.Name)
 		}
 	}

@@ -40,6 +40,7 @@ func (s stage) fatal() bool {
 // stages is what up and adjust have to do.
 type stages struct {
 	calls [numStages][]*call
+	plans []*plan // The plans that the calls come from.
 }
 
 func (s *stages) add(at stage, calls ...*call) { s.calls[at] = append(s.calls[at], calls...) }
@@ -58,12 +59,6 @@ func (s *stages) empty() bool {
 		}
 	}
 	return true
-}
-
-// queueUp queues all that brings a resource up from nothing.
-func queueUp(a *app, t target, s *stages) error {
-	a.queueNew(t, s, false)
-	return nil
 }
 
 // queueNew queues everything that t consists of. reset makes options that the

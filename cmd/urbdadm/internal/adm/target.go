@@ -133,6 +133,9 @@ func (a *app) hostOf(res *config.Resource) *config.Host {
 	return res.Host(a.node, a.isLocal)
 }
 
+// meansAll reports whether the user wrote "all" instead of naming resources.
+func (a *app) meansAll() bool { return len(a.opts.targets) > 0 && a.opts.targets[0] == "all" }
+
 // all returns every resource of this node that the mode of operation is about:
 // the stacked ones with --stacked, else the others.
 func (a *app) all() []target {

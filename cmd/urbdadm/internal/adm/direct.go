@@ -1,0 +1,166 @@
+package adm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control/config"
+)
+
+// This file runs a command whose calls follow from the configuration alone, such as disconnect.
+
+// runDirect runs the calls of a command target by target. The highest exit code
+// counts; one of 20 or more ends the command at once.
+func (a *app) runDirect(cmd *command, targets []target) int {
+	if cmd.name == "resize" && !a.confirmShrinking(targets) {
+		return exitUsage
+	}
+	if cmd.name == "down" && a.mayWorkSideBySide(targets) {
+		return a.runSideBySide(cmd, targets)
+	}
+	worst := 0
+	for _, t := range targets {
+		code := a.runTarget(cmd, t)
+		if code >= exitExecute {
+			return code
+		}
+		worst = max(worst, code)
+	}
+	return worst
+}
+
+// needDisk are the commands that mean nothing without a lower disk.
+var needDisk = []string{"apply-al", "attach", "create-md", "disk-options", "dump-md", "dump-superblock", "get-gi", "invalidate",
+	"repair-md", "resize", "set-gi", "show-gi", "wipe-md"}
+
+// reversible are the commands whose steps undo can take back.
+var reversible = []string{"del-minor", "del-path", "del-peer", "detach", "disconnect", "disk-options", "net-options",
+	"new-minor", "new-path", "new-peer", "peer-device-options"}
+
+// runTarget runs the calls for one target. If there are several, those are left out that an earlier,
+// interrupted run has done, and a refusal takes back those before it.
+func (a *app) runTarget(cmd *command, t target) (worst int) {
+	a.shellVariable(t)
+	if slices.Contains(needDisk, cmd.name) && len(t.disks()) == 0 && !a.meansAll() {
+		fmt.Fprintf(a.stderr, "The %s command requires a local disk, but the configuration gives none.\nRun it on a node that has a disk for %s.\n", cmd.name, t.name)
+		return exitConfig
+	}
+	a.askNodeIDs(cmd, t)
+	calls := cmd.calls(a, t)
+	a.warnOfUnusedWords(cmd, t, calls)
+	var before *running
+	several := !a.opts.dryRun && len((&stages{calls: [numStages][]*call{calls}}).steps(cmd.name)) > 1
+	undoes := slices.Contains(reversible, cmd.name) && !a.has("force")
+	if several && (undoes || alreadyDone[cmd.name] != nil) {
+		before, _ = a.runningResource(t.res.Name) // Without it the calls speak for themselves.
+		calls = a.stillToDo(cmd, before, calls)
+	}
+	for i, c := range calls {
+		code := a.do(c)
+		a.explainDown(cmd, c, code)
+		worst = max(worst, code)
+		switch {
+		case code == 0:
+		case code >= exitExecute, cmd.name == "attach":
+			return code
+		case undoes && before != nil:
+			if i > 0 {
+				a.undo(t.res.Name, before)
+			}
+			return code
+		}
+	}
+	return worst
+}
+
+// alreadyDone tells, for the commands that fail when they are repeated, whether a call would change nothing.
+var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
+	"attach":    func(_ *app, r *running, c *call) bool { v := r.minor(c); return v != nil && r.hasDisk(v.VNR) },
+	"del-minor": func(_ *app, r *running, c *call) bool { return r.minor(c) == nil },
+	"new-peer":  func(_ *app, r *running, c *call) bool { return r.connection(c.peer()) != nil },
+	"del-peer":  func(_ *app, r *running, c *call) bool { return r.connection(c.peer()) == nil },
+	"new-path":  func(_ *app, r *running, c *call) bool { return r.hasPath(c) },
+	"del-path":  func(_ *app, r *running, c *call) bool { return !r.hasPath(c) },
+	"connect": func(a *app, r *running, c *call) bool {
+		return len(a.opts.passOn) == 0 && !standAlone(r.connection(c.peer())) // A flag would be lost.
+	},
+	"pause-sync":  func(a *app, _ *running, c *call) bool { return a.pausedByUser(c) },
+	"resume-sync": func(a *app, _ *running, c *call) bool { return !a.pausedByUser(c) },
+}
+
+// stillToDo leaves out the calls that are done already. If all are, they stay, and the daemon says so
+// as DRBD does.
+func (a *app) stillToDo(cmd *command, r *running, calls []*call) []*call {
+	done := alreadyDone[cmd.name]
+	if r == nil || done == nil {
+		return calls
+	}
+	if left := slices.DeleteFunc(slices.Clone(calls), func(c *call) bool { return done(a, r, c) }); len(left) > 0 {
+		return left
+	}
+	return calls
+}
+
+// minor returns the running volume that a call of either tool is about, or nil.
+func (r *running) minor(c *call) *config.VolumeSection {
+	word := c.args[1]
+	if c.tool == toolMeta {
+		word = c.args[0]
+	}
+	if i := slices.IndexFunc(r.host.Volumes, func(v *config.VolumeSection) bool { return itoa(v.Minor) == word }); i >= 0 {
+		return r.host.Volumes[i]
+	}
+	return nil
+}
+
+// hasPath reports whether the path of a call is there: NAME RESOURCE ID LOCAL REMOTE.
+func (r *running) hasPath(c *call) bool {
+	k := r.connection(c.peer())
+	return k != nil && slices.ContainsFunc(k.Paths, func(p *config.PathSection) bool {
+		return plain(p.Local) == plain(c.path[0]) && plain(p.Remote) == plain(c.path[1])
+	})
+}
+
+// pausedByUser reports whether pause-sync is in force for a call: NAME RESOURCE ID VOLUME.
+func (a *app) pausedByUser(c *call) bool {
+	for _, k := range a.snapshotOf(c.res).Connections {
+		for _, v := range k.Volumes {
+			if k.ID == c.peer() && itoa(v.Volume) == c.args[3] {
+				return strings.Contains(v.Paused, "user")
+			}
+		}
+	}
+	return false
+}
+
+// warnOfUnusedWords says so if a command has nothing to do, or does not pass on what the user gave it
+// for the lower tool.
+func (a *app) warnOfUnusedWords(cmd *command, t target, calls []*call) {
+	if len(calls) == 0 {
+		if (cmd.scope == scopeConnection || cmd.scope == scopePeerDevice) && len(t.links()) == 0 && !a.meansAll() {
+			fmt.Fprintf(a.stderr, "%s has no peer in the configuration: %s has nothing to do.\n", t.res.Name, cmd.name)
+		}
+		return
+	}
+	for _, p := range a.opts.passOn {
+		has := func(c *call) bool { return slices.Contains(c.args, p.text) }
+		if p.name == "" && !slices.ContainsFunc(calls, func(c *call) bool { return has(c) || slices.ContainsFunc(c.orElse, has) }) {
+			fmt.Fprintf(a.stderr, "'%s' has no effect on %s.\n", p.text, cmd.name)
+		}
+	}
+}
+
+// warnOfUnusedOptions warns of options on the command line that urbd does not act on.
+func (a *app) warnOfUnusedOptions(cmd *command) {
+	for _, p := range a.opts.passOn {
+		for _, g := range cmd.groups {
+			if slices.ContainsFunc(config.Options(g), func(o *config.Option) bool { return o.Name == p.name && !o.Implemented }) {
+				fmt.Fprintf(a.stderr, "option '--%s' is not implemented yet and has no effect\n", p.name)
+			}
+		}
+	}
+	if a.opts.proxyCtl {
+		fmt.Fprintln(a.stderr, "option '--drbd-proxy-ctl' has no effect: urbd does not drive DRBD Proxy")
+	}
+}

@@ -1,0 +1,245 @@
+package adm
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/replication/forecast"
+	"github.com/urbd/urbd/replication/md"
+)
+
+// This file checks that a plan takes neither the last good copy of a volume nor the quorum of a Primary.
+
+// snapshot is what "status --json" says of a resource.
+type snapshot struct {
+	Role        string
+	Devices     []deviceSnapshot
+	Connections []peerSnapshot
+}
+
+type deviceSnapshot struct {
+	Volume, Minor        int
+	Disk                 string `json:"disk-state"`
+	Client, Open, Quorum bool
+}
+
+type peerSnapshot struct {
+	ID      int `json:"peer-node-id"`
+	Name    string
+	State   string               `json:"connection-state"`
+	Role    string               `json:"peer-role"`
+	Volumes []peerVolumeSnapshot `json:"peer_devices"`
+}
+
+type peerVolumeSnapshot struct {
+	Volume int
+	Disk   string `json:"peer-disk-state"`
+	Paused string `json:"resync-suspended"`
+}
+
+// snapshotOf asks the daemon for the states of a resource. Without an answer they are empty, and the
+// next call says why.
+func (a *app) snapshotOf(name string) *snapshot {
+	var out bytes.Buffer
+	c := setup(name, "status", name, "--json")
+	c.patience, c.orElse = short, []*call{{}}
+	var all []snapshot
+	if a.child(c, &out) != 0 || json.Unmarshal(out.Bytes(), &all) != nil || len(all) != 1 {
+		return &snapshot{}
+	}
+	return &all[0]
+}
+
+func (p *plan) snapshot() *snapshot {
+	if p.state == nil {
+		p.state = p.a.snapshotOf(p.t.res.Name)
+	}
+	return p.state
+}
+
+func (c *peerSnapshot) connected() bool { return c.State == "Connected" }
+
+func (c *peerSnapshot) volume(vnr int) peerVolumeSnapshot {
+	for _, v := range c.Volumes {
+		if v.Volume == vnr {
+			return v
+		}
+	}
+	return peerVolumeSnapshot{}
+}
+
+func (c *peerSnapshot) serves(vnr int) bool { return c.connected() && c.volume(vnr).Disk == "UpToDate" }
+
+// primaryPeer returns the peer that is Primary, or nil.
+func (s *snapshot) primaryPeer() *peerSnapshot {
+	if i := slices.IndexFunc(s.Connections, func(c peerSnapshot) bool { return c.Role == "Primary" }); i >= 0 {
+		return &s.Connections[i]
+	}
+	return nil
+}
+
+// removes reports whether the plan takes a peer away for good.
+func (p *plan) removes(id int) bool { return p.onPeer("del-peer", id) && !p.onPeer("new-peer", id) }
+
+// moments returns the sets of peers that the plan has away at the same time. Connections that are
+// interrupted take turns, and the peers that are removed go last.
+func (p *plan) moments() (all [][]int) {
+	var removed []int
+	for _, c := range p.snapshot().Connections {
+		switch {
+		case p.renumbers, p.removes(c.ID):
+			removed = append(removed, c.ID)
+		case p.onPeer("disconnect", c.ID), p.onPeer("del-peer", c.ID):
+			all = append(all, []int{c.ID})
+		}
+	}
+	return append(all, removed)
+}
+
+// checkCopies refuses to detach the last good copy within reach, and to cut a Primary off from it.
+func (p *plan) checkCopies() error {
+	if !p.has("detach", "disconnect", "del-peer") || p.renumbers {
+		return nil
+	}
+	s := p.snapshot()
+	for _, d := range s.Devices {
+		v := p.t.host.Volume(d.Volume)
+		good, detaches := d.Disk == "UpToDate", p.onMinor("detach", d.Minor)
+		served := func(away []int) bool {
+			return slices.ContainsFunc(s.Connections, func(c peerSnapshot) bool { return c.serves(d.Volume) && !slices.Contains(away, c.ID) })
+		}
+		atStake := good && detaches || !good && s.Role == "Primary" && served(nil)
+		atRest := s.Role != "Primary" && s.primaryPeer() == nil
+		if v == nil || !atStake || atRest && mayHaveData(v) {
+			continue
+		}
+		for _, away := range p.moments() {
+			if !served(away) {
+				return p.refusal(fmt.Sprintf("that would leave volume %d without a good copy of its data", d.Volume),
+					"Wait until another node is connected and UpToDate. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// mayHaveData reports whether the configured disk of v can be a good copy, as it is when the disk in
+// use gets another name or minor.
+func mayHaveData(v *config.Volume) bool {
+	if v.Diskless() {
+		return false
+	}
+	sb, err := readSuperblock(v, false)
+	return err != nil || sb.Flags&md.Consistent != 0
+}
+
+// checkQuorum refuses a plan after which, or during which, the Primary has no quorum.
+func (p *plan) checkQuorum() error {
+	needed, redundancy := quorumRules(p.t.res.Options)
+	if p.before == nil || needed == forecast.Off || !p.has("resource-options", "detach", "disconnect", "del-peer") {
+		return nil
+	}
+	s := p.snapshot()
+	primary := s.primaryPeer()
+	if s.Role != "Primary" && primary == nil {
+		return nil
+	}
+	neededNow, redundancyNow := quorumRules(listOf(p.before.Sections[config.SectionOptions]))
+	for _, d := range s.Devices {
+		if !d.Quorum || p.t.host.Volume(d.Volume) == nil || !forecast.KeepsQuorum(p.votes(d, nil, false), neededNow, redundancyNow) {
+			continue // There is nothing to lose, or the daemon knows more than its status tells.
+		}
+		for _, away := range p.moments() {
+			if !forecast.KeepsQuorum(p.votes(d, away, p.onMinor("detach", d.Minor)), needed, redundancy) {
+				return p.refusal("the Primary would lose quorum, and its I/O would stop",
+					"Bring the missing nodes back first; '%s status %s' shows them. Or demote the Primary.", p.a.name, p.t.res.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// votes returns what the nodes count for on the Primary while the plan has some peers away. If a peer
+// is Primary, it is taken to see the other nodes as this node does.
+func (p *plan) votes(d deviceSnapshot, away []int, detached bool) []forecast.Node {
+	s := p.snapshot()
+	primary := s.primaryPeer()
+	isPrimary := s.Role == "Primary"
+	leaves := !isPrimary && slices.Contains(away, primary.ID)
+	disk := d.Disk
+	if detached {
+		disk = "Diskless"
+	}
+	all := []forecast.Node{voteOf(d.Client, !leaves, leaves, disk)}
+	for _, c := range s.Connections {
+		if isPrimary && p.onPeer("forget-peer", c.ID) && slices.Contains(away, c.ID) {
+			continue
+		}
+		disk := c.volume(d.Volume).Disk
+		sentAway := isPrimary && c.connected() && slices.Contains(away, c.ID)
+		excused := sentAway || disk == "Outdated" || !isPrimary && p.farEndChanges(c.ID)
+		client := !keepsBitmap(peerDeviceOf(p.before.connection(c.ID), d.Volume)) && disk != "UpToDate"
+		all = append(all, voteOf(client, c.connected() && !sentAway, excused, disk))
+	}
+	return all
+}
+
+func voteOf(client, there, excused bool, disk string) forecast.Node {
+	switch {
+	case client && there:
+		return forecast.Client
+	case client:
+		return forecast.AbsentClient
+	case there && disk == "UpToDate":
+		return forecast.UpToDate
+	case there:
+		return forecast.Present
+	case excused:
+		return forecast.Excused
+	}
+	return forecast.Lost
+}
+
+// farEndChanges reports whether the plan changes something that the peer has to change too. If such a
+// peer is away, it has probably been adjusted before us, and has left the Primary in order.
+func (p *plan) farEndChanges(id int) bool {
+	c := p.before.connection(id)
+	for _, k := range p.t.local.links() {
+		if k.peer.NodeID != id || c == nil {
+			continue
+		}
+		stays := func(path *config.Path) bool {
+			return slices.ContainsFunc(c.Paths, func(now *config.PathSection) bool { return plain(now.Remote) == plain(path.Remote(k.side)) })
+		}
+		return !slices.ContainsFunc(k.Paths, stays) || !sameIn(k.Net, c.Net, "tls", "transport", "load-balance-paths", "protocol", "shared-secret")
+	}
+	return true
+}
+
+func quorumRules(options config.List) (needed, redundancy forecast.Rule) {
+	rule := func(name string) forecast.Rule {
+		value, _ := options.Get(config.Find(config.SectionOptions, name))
+		if n, err := strconv.Atoi(value); err == nil {
+			return forecast.Rule(n)
+		}
+		return map[string]forecast.Rule{"off": forecast.Off, "majority": forecast.Majority, "all": forecast.All}[value]
+	}
+	return rule("quorum"), rule("quorum-minimum-redundancy")
+}
+
+// remindOfFormerPeers tells the administrator that a node which the plan has removed keeps its vote.
+func (p *plan) remindOfFormerPeers() {
+	if needed, _ := quorumRules(p.t.res.Options); needed == forecast.Off || p.a.opts.dryRun || len(p.t.disks()) == 0 {
+		return
+	}
+	for _, c := range p.steps("del-peer") {
+		hadDisk := func(v *config.Volume) bool { return keepsBitmap(peerDeviceOf(p.before.connection(c.peer()), v.VNR)) }
+		if p.removes(c.peer()) && !p.onPeer("forget-peer", c.peer()) && slices.ContainsFunc(p.t.disks(), hadDisk) {
+			fmt.Fprintf(p.a.stderr, "%s: node %d still counts for quorum. When it is down for good, run '%s forget-peer %[1]s %[2]d'.\n", c.res, c.peer(), p.a.setup.shown)
+		}
+	}
+}

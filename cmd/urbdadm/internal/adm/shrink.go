@@ -1,0 +1,56 @@
+package adm
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/signature"
+)
+
+// confirmShrinking asks before a resize cuts off the end of a file system, as create-md does.
+func (a *app) confirmShrinking(targets []target) bool {
+	if a.opts.dryRun || a.has("yes") {
+		return true
+	}
+	answers := bufio.NewScanner(a.stdin)
+	for _, t := range targets {
+		for _, v := range t.disks() {
+			loss := lossByResize(v, a.option("size"))
+			if loss == "" {
+				continue
+			}
+			fmt.Fprintf(a.stderr, "%s: %s\nShrink the file system first. To destroy its end, type 'yes' or give --yes: ", t.res.Name, loss)
+			if !answers.Scan() || strings.TrimSpace(answers.Text()) != "yes" {
+				fmt.Fprintln(a.stderr, "\nNothing was changed.")
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// lossByResize describes what on the disk of v would not fit into a size, or returns "". If size is
+// empty, the configured one is meant.
+func lossByResize(v *config.Volume, size string) string {
+	if size == "" {
+		size, _ = v.DiskOptions.Get(config.Find(config.SectionDisk, "size"))
+	}
+	sectors, err := genl.ParseSize(size, 's')
+	if err != nil || sectors <= 0 {
+		return "" // The setup tool refuses a size that is none, and 0 is all that there is.
+	}
+	const looked = 128 << 10
+	start, err := readPastCache(v.Disk, 0, func(uint64) (uint64, error) { return 0, nil }, looked)
+	if err != nil {
+		return ""
+	}
+	found, _, err := signature.Read(bytes.NewReader(start), looked)
+	if err != nil || found.Bytes <= uint64(sectors)*512 {
+		return ""
+	}
+	return fmt.Sprintf("the %[2]s on volume %[1]d has %[3]d KiB, and does not fit into %[4]d KiB.", v.VNR, found.Name, found.Bytes>>10, sectors/2)
+}
