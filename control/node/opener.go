@@ -90,6 +90,7 @@ var errSealed = errors.New("the device is read-only")
 func (r *resource) admitRequest(v *volume, write bool) error {
 	use, sealed := r.n.uses([]*resource{r})[v.minor], r.isSealed(v)
 	who := fmt.Sprintf("a request for volume %d", v.number)
+	r.awaitPeerForMount(v, write)
 	if err := r.open(r.life, write || use.Writable, who, r.requestPatience()); err != nil {
 		if write || use.Writable {
 			r.mu.Lock()

@@ -95,3 +95,26 @@ func (r *resource) awaitUnsealed(v *volume) bool {
 		}
 	}
 }
+
+// awaitPeerForMount holds a read of mount(8) while a peer is Primary, for at most auto-promote-timeout.
+// The file system may have been unmounted there a moment ago, and that peer is about to be demoted.
+//
+// With DRBD the kernel's open for writing would wait like this. Here the kernel would find the device
+// read-only, and mount would fail. But mount first reads the device to find the type of the file system,
+// and that read can wait until the device is writable. Other readers do not wait: programs such as blkid
+// and LVM read every device of the machine.
+func (r *resource) awaitPeerForMount(v *volume, write bool) {
+	users := r.n.tracker()
+	peerIsPrimary := func() bool { return r.status().MayRead == state.SSTwoPrimaries }
+	if write || users == nil || r.shut() != "" || !users.OpenedBy(int(v.minor), "mount") {
+		return
+	}
+	for end := time.Now().Add(r.requestPatience()); peerIsPrimary(); {
+		if time.Now().After(end) || !r.pause(r.life, openPause) {
+			r.mu.Lock()
+			r.turnedAway.writer = time.Now() // The next reads of this mount fail at once.
+			r.mu.Unlock()
+			return
+		}
+	}
+}

@@ -130,3 +130,11 @@ func (d *disk) knownUsers() []ublk.Holder {
 }
 
 func isProbe(h ublk.Holder) bool { return slices.Contains(probes, h.Comm) }
+
+// OpenedBy reports whether a process with that name had a descriptor of the disk at the last call of Uses.
+func (t *Tracker) OpenedBy(id int, name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.disks[id]
+	return d != nil && slices.ContainsFunc(d.holders, func(h ublk.Holder) bool { return h.PID != 0 && h.Comm == name })
+}

@@ -1,0 +1,27 @@
+package scenario
+
+import (
+	"strings"
+	"testing"
+)
+
+// A file system is unmounted on one node, and mounted on the other without a pause, as docs/opening.md
+// shows it.
+func TestOpen_MountAtOnce(t *testing.T) {
+	const moves = 6
+	// An emulated CPU that is shared with other tests may take longer than the default of two seconds.
+	c := newPair(t, resource{modules: []string{"ext4"}, sizeMB: 16, extra: "options { auto-promote-timeout 300; }"})
+	c.atRest()
+	from, to := c.a, c.b
+	to.Run("mkdir", "-p", "/mnt")
+	from.Shell("mkfs.ext4 -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) + " /mnt")
+	for range moves {
+		from.Shell("echo line >>/mnt/file; exec umount /mnt") // The write fails if the mount is read-only.
+		to.Run("mount", to.dev(0), "/mnt")
+		from, to = to, from
+	}
+	if got := strings.Count(from.Shell("cat /mnt/file; umount /mnt"), "line"); got != moves {
+		t.Errorf("the file has %d lines after %d moves", got, moves)
+	}
+	c.atRest()
+}
