@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"sync"
@@ -55,9 +56,9 @@ func (c *Control) listening(s *netlink.Server, err error) error {
 // can have the port.
 func (c *Control) Port() (*os.File, error) { return c.server.Port() }
 
-// Lend lets tools of other network namespaces in by a socket in the run directory, until Serve
-// ends. Listen comes first.
-func (c *Control) Lend(runDir string) error { return c.server.Lend(runDir) }
+// Lend lets tools of other network namespaces in by a socket in the run directory, until the
+// result is closed. Listen comes first.
+func (c *Control) Lend(runDir string) (io.Closer, error) { return c.server.Lend(runDir) }
 
 // Serve answers requests until ctx ends. Listen comes first.
 // Events end with it: what happens while the daemon stops is not for cluster managers to act on.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -23,8 +24,9 @@ type daemon struct {
 	log  zerolog.Logger
 	self string // path of the program
 
-	crashed bool     // the one before did, by itself
-	port    *os.File // the admin socket; nil before the first term
+	crashed bool      // the one before did, by itself
+	port    *os.File  // the admin socket; nil before the first term
+	lender  io.Closer // lends netlink sockets to tools in other network namespaces
 }
 
 // newDaemon prepares the process, which may mean to run the program once more.

@@ -54,7 +54,11 @@ func (d *daemon) listen(ctl *control.Control) error {
 	if err != nil {
 		return err
 	}
-	if err := ctl.Lend(d.o.runDir); err != nil {
+	lender, err := ctl.Lend(d.o.runDir)
+	if d.lender != nil {
+		_ = d.lender.Close() // It is that of our last term.
+	}
+	if d.lender = lender; err != nil {
 		d.log.Warn().Err(err).Msg("tools in other network namespaces cannot reach this daemon")
 	}
 	return nil

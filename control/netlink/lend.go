@@ -45,25 +45,29 @@ const (
 // lender is the state of a Server that lends sockets.
 type lender struct {
 	mu        sync.Mutex
-	listener  *net.UnixListener
 	closed    bool
 	borrowers map[uint32]*net.UnixConn // The connections of root's tools, by the port id that was lent.
 }
 
-// Lend lets tools of other network namespaces reach the server by way of a run directory, until
-// Close. The caller has to be the only daemon of that directory.
-func (s *Server) Lend(runDir string) error {
-	path := filepath.Join(runDir, lenderName)
-	_ = os.Remove(path) // If that fails, the next line says so.
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+// Lend lets tools of other network namespaces reach the server by way of a run directory. The caller
+// has to be the only daemon of that directory.
+//
+// Sockets are lent until the result is closed, also after the server has ended, and the next Lend takes
+// the place of this one in a single step. So during an upgrade a tool's request waits in the port, as
+// any other does. A tool that found no daemon would report "down" and "secondary" as done.
+func (s *Server) Lend(runDir string) (io.Closer, error) {
+	path, next := filepath.Join(runDir, lenderName), filepath.Join(runDir, "admin.new")
+	_ = os.Remove(next) // If that fails, the next line says so.
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: next, Net: "unix"})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := os.Chmod(path, 0o666); err != nil { // Everybody may look, as over netlink.
-		return errors.Join(err, l.Close())
+	l.SetUnlinkOnClose(false)
+	if err := errors.Join(os.Chmod(next, 0o666), os.Rename(next, path)); err != nil { // Everybody may look, as over netlink.
+		return nil, errors.Join(err, l.Close())
 	}
 	s.lender.mu.Lock()
-	s.lender.listener, s.lender.borrowers = l, map[uint32]*net.UnixConn{}
+	s.lender.borrowers = map[uint32]*net.UnixConn{}
 	s.lender.mu.Unlock()
 	go func() {
 		for {
@@ -78,7 +82,7 @@ func (s *Server) Lend(runDir string) error {
 			}
 		}
 	}()
-	return nil
+	return l, nil
 }
 
 // serve lends one socket. It never waits for the tool.
@@ -133,9 +137,6 @@ func (l *lender) keep(port uint32, c *net.UnixConn) bool {
 func (l *lender) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.listener != nil && !l.closed {
-		_ = l.listener.Close()
-	}
 	l.closed = true
 	for _, c := range l.borrowers {
 		_ = c.Close()

@@ -117,6 +117,25 @@ func TestToolsInContainers(t *testing.T) {
 	}
 }
 
+// During an upgrade a tool in another network namespace waits for the next daemon. If it found none,
+// it would report "secondary" as done.
+func TestToolsDuringUpgrades(t *testing.T) {
+	a := native.New(t, native.Options{Nodes: []string{"alpha"}}).Nodes[0]
+	tools := a.Start("tools", "unshare", "--net", "sh", "-c", "until [ -e /run/enough ]; do urbdsetup role r0; done; true")
+	lab.Eventually(t, patience, "the first answer", func() error {
+		if tools.Log() == "" {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	for range 3 {
+		a.Upgrade()
+	}
+	a.Run("touch", "/run/enough")
+	tools.Done(patience)
+	says(t, tools, "Could not connect", 0) // On a busy machine a dump may be told to ask again.
+}
+
 // A daemon without any network connects in the namespace of the tool that has added the path, and so
 // do the daemons after it.
 func TestConnectionsInTheCallersNetwork(t *testing.T) {
@@ -250,7 +269,12 @@ func TestHandlersDisabled(t *testing.T) {
 	events := b.Start("events", "urbdsetup", "events2")
 	says(t, events, "exists -", 1)
 	b.Run("urbdadm", "invalidate", r0)
-	says(t, events, "replication:SyncTarget", 1)
+	lab.Eventually(t, patience, "the resync", func() error {
+		if log := events.Log(); !strings.Contains(log, "replication:SyncTarget") {
+			return fmt.Errorf("%s", log)
+		}
+		return nil
+	})
 	c.InSync()
 	says(t, events, "helper", 0)
 }
