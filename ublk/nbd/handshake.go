@@ -201,9 +201,13 @@ func (h *handshake) info(opt option, data []byte) (done bool, err error) {
 		case errors.Is(err, errClosed):
 			h.refuse(opt, repShutdown, err.Error())
 			return false, err
-		case err != nil:
-			h.refuse(opt, repPolicy, err.Error())
+		case errors.Is(err, os.ErrDeadlineExceeded): // The next server answers.
 			return false, err
+		case err != nil:
+			// The client ends the handshake with NBD_OPT_ABORT. If we closed first, it would report
+			// a broken pipe in place of the refusal.
+			h.refuse(opt, repPolicy, err.Error())
+			return false, nil
 		}
 	}
 	b := binary.BigEndian.AppendUint16(nil, infoExport)
