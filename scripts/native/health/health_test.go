@@ -2,11 +2,15 @@
 package health
 
 import (
+	"crypto/x509"
 	"fmt"
+	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/internal/ktls/ktlstest"
 	"github.com/urbd/urbd/scripts/guesttest/lab"
 	"github.com/urbd/urbd/scripts/native"
 	"github.com/urbd/urbd/scripts/native/fault"
@@ -107,6 +111,14 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	b.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	done := make(chan error, 1)
 	go func() { done <- client.Do(native.Write, 0, 0, make([]byte, 4096)) }()
+	lab.Eventually(t, patience, "the write in the daemon", func() error {
+		if text := a.Run("urbdsetup", "status", "--statistics", r0); !strings.Contains(text, "upper-pending:1") {
+			return fmt.Errorf("%s", text)
+		}
+		return nil
+	})
+	time.Sleep(5 * time.Second) // That is as long as health may take to notice.
+	a.Fails("urbdadm", "health")
 	says(t, a, "health", 2, "for beta's disk /dev/")
 	says(t, b, "health", 2, "for this node's disk /dev/", "urbdadm detach --force r0/0")
 	b.Disk(0).Fault().Set(fault.DiskFault{})
@@ -230,5 +242,67 @@ func TestQuestion(t *testing.T) {
 	}
 	if o, err := a.Exec(patience, "", "urbdadm", "down", r0); err != nil || o.Stdout+o.Stderr != "" {
 		t.Errorf("into a pipe: %v, %+v", err, o)
+	}
+}
+
+// The exit code of doctor depends on the machine of the test, unless something is critical.
+func TestDoctor(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 16, Down: true})
+	a, b := c.Nodes[0], c.Nodes[1]
+	finds := func(words ...string) {
+		t.Helper()
+		lab.Eventually(t, patience, "doctor", func() error {
+			text := a.Shell("urbdadm doctor || true")
+			for _, w := range words {
+				if !strings.Contains(text, w) {
+					return fmt.Errorf("%q is missing in:\n%s", w, text)
+				}
+			}
+			return nil
+		})
+	}
+	finds("ok: io_uring works", "nothing listens there yet")
+	b.Run("urbdadm", "up", r0)
+	finds("ok: beta of r0 listens at")
+	a.Run("urbdadm", "up", r0)
+	a.Await("a connection, although doctor has called at the peer's port", (*native.Status).Met)
+	finds("Connections that are up, and so have open ports: 1")
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "down", r0) })
+
+	var squatter net.Listener
+	lab.Eventually(t, patience, "the port", func() (err error) {
+		if failed := a.Inside(func() { squatter, err = net.Listen("tcp", c.Expand("${alpha.addr}:7789")) }); failed != nil {
+			t.Fatal(failed)
+		}
+		return err
+	})
+	says(t, a, "doctor", 2, "something else listens at its address", "ss -ltnp")
+	squatter.Close()
+
+	b.Cut()
+	finds("open TCP port 7789")
+	b.Mend()
+
+	c.Configure(func(o *native.Options) { o.Net = "tls yes;" })
+	authority := ktlstest.New(t)
+	for days, want := range map[int]string{-1: "expired at", 5: " ends on ", 50: "ok: This node's certificates are valid until"} {
+		conf, err := os.ReadFile(authority.Node("alpha", authority, func(cert *x509.Certificate) { cert.NotAfter = time.Now().AddDate(0, 0, days) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.WriteFile("/etc/tlshd.conf", string(conf))
+		finds(want)
+	}
+}
+
+// A client that is refused sees the refusal, and no broken pipe.
+func TestRefusedClient(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 16})
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Run("urbdadm", "primary", r0)
+	text := b.Fails("nbdinfo", "--size", b.URI(native.Minor(1, 0))).Stderr
+	t.Log(text)
+	if !strings.Contains(text, "policy") || strings.Contains(text, "Broken pipe") {
+		t.Errorf("nbdinfo says: %s", text)
 	}
 }

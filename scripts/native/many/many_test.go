@@ -96,6 +96,16 @@ func measure(t *testing.T, count int) {
 		slices.Sort(took)
 		say(strings.Join(args[:min(len(args), 2)], " "), float64(took[len(took)/2])/1e6, "ms")
 	}
+	var took []time.Duration
+	for range 5 {
+		begin := time.Now()
+		if o := a.Fails("urbdadm", "health"); strings.Count(o.Stdout, "state: This node is") != count { // No disk has data.
+			t.Errorf("health does not list %d resources: %s", count, o.Stderr)
+		}
+		took = append(took, time.Since(begin))
+	}
+	slices.Sort(took)
+	say("urbdadm health", float64(took[len(took)/2])/1e6, "ms")
 	before := a.cpu()
 	time.Sleep(idle)
 	say("idle", 100*float64(a.cpu()-before)/float64(idle), "% of a core")

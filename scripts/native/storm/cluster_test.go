@@ -148,8 +148,10 @@ func (c *cluster) play(breakThings func()) bool {
 	c.count(roundsPlayed)
 	c.note("round %d", c.round)
 	breakThings()
+	c.checkHealth(false)
 	var differing []int
 	if !c.t.Failed() && c.heal() {
+		c.checkHealth(true)
 		differing = c.compare()
 	}
 	dataIntact := c.verdict(differing)

@@ -153,8 +153,10 @@ func (s *storm) round() {
 		s.breakSomething()
 		s.pause(5, 500)
 	}
+	s.checkHealth(false)
 	s.mend()
 	s.compare()
+	s.checkHealth(true)
 }
 
 // pause lets the pair work for a while, in milliseconds.
