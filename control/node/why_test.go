@@ -57,6 +57,7 @@ func TestWhy(t *testing.T) {
 		n.awaitWhy("Split-Brain")
 	}
 	a.awaitWhy("--discard-my-data")
+	leftOverRetry(t, a.find("r"), 1)
 
 	for i, n := range []*testNode{a, b} { // refused for another reason: the old one does not count any more
 		conf := control.NewNetConf()
@@ -68,6 +69,38 @@ func TestWhy(t *testing.T) {
 		n.awaitWhy("Make shared-secret")
 		n.await("StandAlone", standAlone)
 		n.awaitWhy("Make shared-secret")
+	}
+}
+
+// leftOverRetry lets the retry after a refusal come due when the peer has been let in since. The retry
+// must leave the connection alone, or "Nobody listens there" would replace the reason.
+func leftOverRetry(t *testing.T, r *resource, peer uint8) {
+	t.Helper()
+	withTurn := func(do func()) {
+		if err := r.take(r.life); err != nil {
+			t.Fatal(err)
+		}
+		defer r.release()
+		do()
+	}
+	withTurn(func() {
+		r.mu.Lock()
+		r.refusals.pause = 0
+		r.mu.Unlock()
+		r.tryLater(peer)
+		r.mu.Lock()
+		r.refusals.pause, r.refusals.count[peer] = refusedPause, 0
+		r.mu.Unlock()
+	})
+	for due := true; due; time.Sleep(time.Millisecond) {
+		withTurn(func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			due = r.refusals.again[peer]
+		})
+	}
+	if !r.standsAlone(peer) {
+		t.Fatal("a retry that was left over has connected after a split brain")
 	}
 }
 

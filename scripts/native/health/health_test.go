@@ -112,7 +112,7 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- client.Do(native.Write, 0, 0, make([]byte, 4096)) }()
 	lab.Eventually(t, patience, "the write in the daemon", func() error {
-		if text := a.Run("urbdsetup", "status", "--statistics", r0); !strings.Contains(text, "upper-pending:1") {
+		if text := a.Run("urbdsetup", "status", "--verbose", "--statistics", r0); !strings.Contains(text, "upper-pending:1") {
 			return fmt.Errorf("%s", text)
 		}
 		return nil
