@@ -49,7 +49,11 @@ func (s *Story) repair() {
 	}
 	s.CheckSettled()
 	if s.Primary() == nil {
-		s.Do(s.Nodes[s.dice.Intn(2)], replication.CmdPrimary, false)
+		n := s.Nodes[s.dice.Intn(2)]
+		if o := s.Other(n); o.exposed != nil { // It is about to resume as Primary, and rightly refuses another one.
+			n = o
+		}
+		s.Do(n, replication.CmdPrimary, false)
 	}
 	s.solo = [2]bool{true, s.Conf.Net.Protocol == replication.ProtocolC}
 	s.know()

@@ -305,7 +305,9 @@ func (s *Story) swap() {
 	}
 	r := p.Command(replication.Command{Kind: replication.CmdSecondary})
 	r.then = append(r.then, func(r *Pending) {
-		if r.OK() && s.InSync() {
+		// A node whose applications wait for a new engine is promoted again (resume). Only lives with
+		// an oracle for each node can judge a second Primary beside it.
+		if r.OK() && s.InSync() && (p.exposed == nil || s.truths != nil) {
 			s.Other(p).Command(replication.Command{Kind: replication.CmdPrimary})
 		}
 	})

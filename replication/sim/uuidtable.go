@@ -169,7 +169,7 @@ func (n *Node) judge(t *replication.Transition) {
 		n.judge9(t, p, v, k)
 		return
 	}
-	if v.Disk() <= state.Failed || k == nil || k.late || k.uuids != [2]bool{true, true} || k.states != [2]bool{true, true} {
+	if v.Disk() <= state.Failed || k == nil || k.late && from == state.Off || k.uuids != [2]bool{true, true} || k.states != [2]bool{true, true} {
 		return // one of them has no disk, or has none any more
 	}
 	a, b := newSide(&k.said, k.saidState), newSide(&k.heard, k.heardState)

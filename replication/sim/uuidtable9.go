@@ -193,7 +193,7 @@ func (p *peer) nine() bool { return p.own.w.linkOf(p.own, p.node).Version >= 118
 // judge9 checks what a node made of the handshake of a new connection.
 func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	to := state.Repl(t.To)
-	if k.said9 == nil || k.heard9 == nil || k.late || v.Disk() <= state.Failed {
+	if k.said9 == nil || k.heard9 == nil || k.late && state.Repl(t.From) == state.Off || v.Disk() <= state.Failed {
 		return // one of them has no disk, or has none any more
 	}
 	a, b := newSide9(k.said9, k.saidState, p.node.ID), newSide9(k.heard9, k.heardState, n.ID)
