@@ -72,6 +72,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		d.attached9()
 	}
 	c.request("attach", d.leaveAttaching)
+	d.restartHandshake()
 	d.attachBesideKernels()
 	d.meta.sync(func(ok bool) {
 		if !ok { // nobody closes the disk before its I/O has ended
@@ -83,6 +84,26 @@ func (d *Device) adoptDisk(cmd *Command) {
 		c.reply(cmd.ID, state.SSSuccess, "")
 	})
 }
+
+// restartHandshake connects anew if a disk was attached in the middle of a pair's handshake. The peer
+// has been told that we have no disk, or another one, and the new disk did not become Negotiating
+// because the connection is not established yet. So nobody would compare it with the peer's disk.
+//
+// In DRBD 8.4's dialect onState does it, when the peer's state comes: a peer that lacks the volume
+// never sends one, and the other volumes keep their connection.
+func (d *Device) restartHandshake() {
+	for _, p := range d.pds() {
+		if p == nil || d.c.cluster.is || !p.conn.usable() || !p.introduced || p.established() || p.late {
+			continue
+		}
+		p.attachedSince = true
+		if p.conn.nine() && !p.conn.link.joined {
+			p.conn.fail(state.NetworkFailure, attachedInHandshake)
+		}
+	}
+}
+
+const attachedInHandshake = "a disk was attached during the handshake: connecting anew"
 
 // attachBesideKernels tells nodes of kernel DRBD 9 of the disk once more, behind a transaction: they
 // compare with no other. If that fails, attachTimer has a new connection compare.

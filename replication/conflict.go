@@ -2,6 +2,7 @@ package replication
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/state"
@@ -227,6 +228,28 @@ func (d *Device) ahead(from, end unit.Sector) (found bool) {
 		found = found || r.ahead && r.sector < end && from < r.end()
 	}
 	return found
+}
+
+// mustEndFirst reports whether a write that lost a conflict passes the door although a hand-over or
+// a demotion has closed it. Our disk has the write and the peer's has not. Only the activity log
+// covers that difference, and the log does not count any more when the command has ended.
+func (r *Request) mustEndFirst() bool {
+	c := r.dev.c
+	return r.ahead && c.demoting && !c.cluster.is && !c.suspended()
+}
+
+// markUnrepeated sets the bits of a write that lost a conflict and fails before it was tried again.
+func (r *Request) markUnrepeated() {
+	d := r.dev
+	if p := d.onlyPeer(); p != nil && !d.c.cluster.is && d.attached() {
+		p.setOutOfSync(r.sector, r.sectors())
+		d.countAsCrashed()
+	}
+}
+
+// repeatsWrite reports whether a pair's write that lost a conflict still waits to be tried again.
+func (c *Core) repeatsWrite() bool {
+	return !c.cluster.is && slices.ContainsFunc(c.vols, func(d *Device) bool { return d.ahead(0, d.size) })
 }
 
 // conflictTimer drops a peer that does not report an epoch stable in which there

@@ -63,10 +63,11 @@ func (d *Device) pend(r *Request) {
 // inc_ap_bio.
 func (d *Device) admit(r *Request) bool {
 	c := d.c
-	if !c.failIO && (c.resuming || c.suspended() || c.demoting || d.frozen > 0 || d.place.closed || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
+	failIO, demoting := c.failIO && !r.mustEndFirst(), c.demoting && !r.mustEndFirst()
+	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.place.closed || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
 		return false
 	}
-	if c.role != state.Primary || c.failIO || c.failsWithoutQuorum() || r.end() > d.size {
+	if c.role != state.Primary || failIO || c.failsWithoutQuorum() || r.end() > d.size {
 		if c.role != state.Primary && c.cfg.AskAccess && !c.failIO && r.end() <= d.size {
 			return d.admitOnSecondary(r)
 		}
@@ -108,7 +109,7 @@ func (d *Device) roomForWrite(r *Request) bool {
 func (d *Device) openDoor() {
 	blocked := false
 	d.door.filter(d.c, func(r *Request) bool {
-		if blocked && r.op != OpRead {
+		if blocked && r.op != OpRead && !r.mustEndFirst() {
 			return true
 		}
 		if d.admit(r) {

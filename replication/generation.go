@@ -203,6 +203,31 @@ func (p *PeerDevice) claimBitmap() {
 	}
 }
 
+// yieldsToCrashedPrimary drops a bitmap UUID that stands for no writes of ours, and connects anew, if
+// the peer is of our generation and has crashed as a Primary. Under protocol A or B it may have
+// answered writes that never reached us. The bitmap UUID would make us the source, and the resync
+// would undo those writes. Our bits stay, so the resync from the peer covers them too.
+//
+// This has to happen before we vote on the connection. In DRBD 8.4's dialect there is no such
+// moment: the peer has outdated its disk by the time we hear of its crash.
+func (p *PeerDevice) yieldsToCrashedPrimary() bool {
+	d, n := p.dev, p.conn
+	peerDisk, err := p.peerDiskOf(p.words().offer.Disk())
+	said, known := d.ids.Heard(int(n.peer))
+	if err != nil || !known || d.c.cluster.is || p.established() || n.net.Protocol == ProtocolC || min(d.disk, peerDisk) < state.Consistent {
+		return false
+	}
+	peerMayHaveMore := said.Flags&uuid.FlagCrashedPrimary != 0 && said.Bitmap == 0 && uuid.Same(said.Current, d.ids.Current())
+	wroteNothing := !d.c.inUse() && !d.crashed && (p.onlyNewSpace() || p.served)
+	if !peerMayHaveMore || !wroteNothing || p.gen().Bitmap == 0 {
+		return false
+	}
+	d.ids.DropBitmap(int(n.peer))
+	d.meta.sync(nil)
+	n.fail(state.NetworkFailure, "the peer has crashed as Primary and is to be the source: connecting anew")
+	return true
+}
+
 // claimMissed is for a Primary that is to be one no longer, or without an engine, while it
 // is Ahead, or the peer refused writes and its word that its disk failed is still on its way.
 // What the peer has missed is marked, but of one generation with what it has: only a Primary

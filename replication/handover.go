@@ -31,9 +31,9 @@ func (c *Core) handOver(cmd *Command) {
 	})
 }
 
-// atRest tells whether every request in our hands waits at a door, and the peers
-// have everything that was completed on stable storage, or are known not to.
-func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() }
+// atRest tells whether every request in our hands waits at a door and has not touched
+// our disk, and the peers have everything that was completed on stable storage, or are known not to.
+func (c *Core) atRest() bool { return c.quiet() && c.tl.n == 0 && c.logEmpty() && !c.repeatsWrite() }
 
 // handedOver has PRIMARY_IND cleared and answers when that is stable, and the peers have heard.
 func (c *Core) handedOver(cmd *Command, heard func() bool) {

@@ -51,7 +51,7 @@ func (p *PeerDevice) connected() {
 	p.dev.ids.Forget(int(p.conn.peer))
 	p.dev.before = nil // the peer hears of our generation
 	p.peerSize, p.peerMax = 0, 0
-	p.talk = nil
+	p.talk, p.introduced, p.attachedSince = nil, false, false
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 	p.leaving, p.resizing, p.grew, p.late = false, false, false, false
 }

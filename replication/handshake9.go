@@ -53,6 +53,9 @@ func (c *Core) weigh(n *Connection) {
 	if !all || n.anyPeerDevice((*PeerDevice).excuseIsStored) {
 		return
 	}
+	if n.anyPeerDevice((*PeerDevice).yieldsToCrashedPrimary) {
+		return
+	}
 	n.pds(func(p *PeerDevice) {
 		p.catchUp()
 		if r := p.clash(); why == "" {

@@ -30,6 +30,9 @@ type PeerDevice struct {
 	lastConn uint8
 	served   bool // it got a resync from us, and no application has written here since
 
+	introduced    bool // The peer has been told over this connection what our disk is.
+	attachedSince bool // A disk was attached after that, before the volume was established.
+
 	considerResync bool           // the peer was forced Primary while both were Inconsistent (CONSIDER_RESYNC)
 	resizing       bool           // we grew and asked the peer to do so
 	gives          bool           // and are the source of the new space
@@ -133,6 +136,7 @@ type resync struct {
 	total     uint64     // bits that were dirty at the start
 	failed    uint64     // bits that could not be synchronised
 	asked     bool       // source: the target has asked for a block
+	leftovers bool       // source: refusals that belong to an earlier resync may still come
 	lacks     span       // source: where our disk failed to do writes that the target has
 	said      state.Disk // source: the target has ended the resync, with this disk; Diskless: not yet
 	marked    bool       // source: bits were set since it began that an ack may be older than

@@ -38,6 +38,10 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if p.early(w) {
 		return nil
 	}
+	if p.attachedSince && !p.established() && !p.late {
+		n.fail(state.NetworkFailure, attachedInHandshake)
+		return nil
+	}
 	conn := state.Repl(w.Conn())
 	if p.endOfResync(w, real, conn) {
 		return nil

@@ -16,6 +16,23 @@ func (s *resync) start(p *PeerDevice) {
 	s.renew(p.weight(), p.dev.c.now)
 	s.active, s.entering = true, entering
 	s.csums = p.repl.IsTarget() && p.usesCSums()
+	if p.repl.IsSource() && s.inFlight > 0 && !p.dev.c.cluster.is && p.conn.usable() {
+		s.awaitLeftovers(p)
+	}
+}
+
+// awaitLeftovers is for a source that begins while answers of an earlier resync are unacknowledged. The
+// target refused those when it lost its disk, and the refusals travel on the control stream, so they
+// may arrive after its new bitmap. They are no failures of this resync, and all of them come before
+// the answer to a ping. A block that really fails meanwhile is reported by the target at the end.
+func (s *resync) awaitLeftovers(p *PeerDevice) {
+	began := s.started
+	s.leftovers = true
+	p.conn.afterPing(func() {
+		if s.started == began {
+			s.leftovers = false
+		}
+	})
 }
 
 // renew begins a resync or a verify of so many bits. What an earlier one asked for

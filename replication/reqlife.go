@@ -254,6 +254,9 @@ func (c *Core) answer(r *Request) {
 
 // finish answers a request that never started.
 func (c *Core) finish(r *Request) {
+	if r.ahead {
+		r.markUnrepeated()
+	}
 	c.answer(r)
 	c.release(r)
 	c.reqs.put(r)

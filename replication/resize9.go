@@ -118,6 +118,9 @@ func (d *Device) agreeable(cmd *Command, votes *twopc.Message) (unit.Sector, sta
 		}
 	}
 	absent, some := d.diskOutside(measured)
+	if p := d.onlyPeer(); !d.c.cluster.is && p != nil && !p.client() && !p.established() {
+		absent, some = int(p.conn.peer), true // A pair's meta data need not say that the peer has a disk.
+	}
 	stays := fmt.Sprintf("the volume stays at %d sectors", d.size)
 	switch {
 	case size < d.size && size != cmd.Size:

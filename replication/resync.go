@@ -261,7 +261,7 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 	}
 	if ok {
 		p.isEqual(sector, n)
-	} else {
+	} else if !p.rs.leftovers {
 		p.rs.failed += uint64(unit.BitsFor(sector+n) - unit.BitOf(sector))
 	}
 	p.doneServing(sector)

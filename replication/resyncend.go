@@ -42,6 +42,11 @@ func (s *resync) progress(p *PeerDevice) {
 // acks that are on their way are taken first.
 func (p *PeerDevice) targetEnded(disk state.Disk) {
 	s := &p.rs
+	if disk == state.UpToDate && s.asked && !p.dev.c.cluster.is {
+		// The target has every block, so what we counted as failed belonged to an earlier resync.
+		// If we took its disk for Inconsistent, we would send it no writes while it is UpToDate.
+		s.failed = 0
+	}
 	if disk == state.UpToDate && p.weight() <= s.failed {
 		s.finish(p)
 		return

@@ -233,6 +233,7 @@ func (d *Device) sendStates() {
 
 // introduce tells the peer all that it compares, conn being where we are with it.
 func (p *PeerDevice) introduce(conn state.Repl) {
+	p.introduced = true
 	p.sendSyncParam()
 	p.sendSizes(false, 0)
 	p.sendUUIDs(0)

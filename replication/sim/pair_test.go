@@ -265,6 +265,13 @@ var boldRegressions = []struct {
 	{Options{Seed: 31000126, Level: 124}, "the simulator's: both disks were attached at once, and the source took the oracle of the target"},
 	{Options{Seed: 31000197, Level: 124}, "a target became UpToDate as it lost its source, which had written alone before the resync began"},
 	{Options{Seed: 31000225, Level: 124}, "a Primary was demoted by force with writes that its peer lacked, and both passed for equal"},
+	{Options{Seed: 32000649, Level: 124}, "the simulator's: its operator promoted a node beside one that was about to resume as Primary"},
+	{Options{Seed: 32000892, Level: 124}, "the oracle's: it missed a split brain that a policy solved, in a volume that was made anew"},
+	{Options{Seed: 32001381, Level: 124}, "a hand-over left a write that had lost a conflict on one disk, unmarked"},
+	{Options{Seed: 32002062, Level: 124}, "a Secondary grew alone, and so became the source for a crashed Primary"},
+	{Options{Seed: 32002321, Level: 124}, "both disks were attached during the handshake, and never compared"},
+	{Options{Seed: 32003000, Level: 124}, "a source counted refusals of an earlier resync, and sent no writes to a target that was UpToDate"},
+	{Options{Seed: 34000108, Level: 124}, "the simulator's: the repair promoted a node beside one that was about to resume as Primary"},
 }
 
 func TestBoldRegressions(t *testing.T) {
