@@ -247,7 +247,7 @@ shell: deps ## a shell in a guest that has ublk
 
 .PHONY: deps
 deps: ## install what all this needs (root)
-	@scripts/deps runc
+	@scripts/deps
 
 .PHONY: clean
 clean: ## remove what was built; downloads stay in ~/.cache/urbd
