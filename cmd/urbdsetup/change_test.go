@@ -68,13 +68,16 @@ func TestFailures(t *testing.T) {
 	f.Answer("Detach", control.OK("be careful"))
 	f.Answer("Resize", control.Code(-99))
 	f.Answer("Invalidate", control.Code(199))
+	const noGoodData = "some-resource: State change failed: (-2) Need access to UpToDate data\nadditional info from kernel:\n" +
+		"The data of this node may be old or incomplete. Connect a node that is UpToDate. " +
+		"If none is left, 'urbdadm primary --force some-resource' goes on with these data and gives up all newer ones.\n"
 	for _, c := range []struct {
 		args string
 		code int
 		err  string
 	}{
-		{"primary some-resource", 17, "some-resource: State change failed: (-2) Need access to UpToDate data\n"},
-		{"--force primary some-resource", 17, "some-resource: State change failed: (-2) Need access to UpToDate data\n"},
+		{"primary some-resource", 17, noGoodData},
+		{"--force primary some-resource", 17, noGoodData},
 		{"secondary some-resource", 11, "some-resource: State change failed: (-12) Device is held open by someone\n" +
 			"additional info from kernel:\n/dev/drbd1000 opened by dd (pid 42) at 2026-01-31 12:00:00\n"},
 		{"outdate 1000", 5, "1000: State change failed: (-16) Disk state is lower than outdated\n"},

@@ -49,8 +49,8 @@ func TestNextStep(t *testing.T) {
 	if _, text := runOwn("outdate", "1000"); strings.Contains(text, "create-md") {
 		t.Errorf("meta data that are there are to be overwritten: %q", text)
 	}
-	f.Answer("Primary", control.Fail(genl.SSTwoPrimaries, "Run on beta: urbdadm secondary some-resource"))
-	if _, text := runOwn("primary", "some-resource"); strings.Count(text, "\n") != 2 {
+	f.Answer("Primary", control.Code(genl.SSTwoPrimaries))
+	if _, text := runOwn("primary", "some-resource"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "some-peer is Primary") {
 		t.Errorf("the daemon has named the next step, and another one follows: %q", text)
 	}
 	if code, text := runOwn("new-minor", "some-resource", "7", "7", "--max-bio-size=64k"); code != 0 || !strings.Contains(text, "'--max-bio-size' is not implemented") {
