@@ -96,8 +96,11 @@ func (r *resource) awaitUnsealed(v *volume) bool {
 	}
 }
 
-// awaitPeerForMount holds a read of mount(8) while a peer is Primary, for at most auto-promote-timeout.
-// The file system may have been unmounted there a moment ago, and that peer is about to be demoted.
+// closeDelay is how long a busy peer may take to notice the last close of its device. DRBD knows at once.
+const closeDelay = 5 * time.Second
+
+// awaitPeerForMount holds a read of mount(8) while a peer is Primary, for at most auto-promote-timeout and
+// closeDelay. The file system may have been unmounted there a moment ago.
 //
 // With DRBD the kernel's open for writing would wait like this. Here the kernel would find the device
 // read-only, and mount would fail. But mount first reads the device to find the type of the file system,
@@ -109,7 +112,11 @@ func (r *resource) awaitPeerForMount(v *volume, write bool) {
 	if write || users == nil || r.shut() != "" || !users.OpenedBy(int(v.minor), "mount") {
 		return
 	}
-	for end := time.Now().Add(r.requestPatience()); peerIsPrimary(); {
+	patience := r.requestPatience()
+	if patience > 0 {
+		patience += closeDelay
+	}
+	for end := time.Now().Add(patience); peerIsPrimary(); {
 		if time.Now().After(end) || !r.pause(r.life, openPause) {
 			r.mu.Lock()
 			r.turnedAway.writer = time.Now() // The next reads of this mount fail at once.

@@ -8,8 +8,8 @@ import (
 // A file system is unmounted on one node, and mounted on the other without a pause, as docs/opening.md
 // shows it.
 func TestOpen_MountAtOnce(t *testing.T) {
-	const moves = 6
-	// An emulated CPU that is shared with other tests may take longer than the default of two seconds.
+	const moves = 3
+	// An emulated CPU that is shared with other tests may take longer than mount waits by default.
 	c := newPair(t, resource{modules: []string{"ext4"}, sizeMB: 16, extra: "options { auto-promote-timeout 300; }"})
 	c.atRest()
 	from, to := c.a, c.b

@@ -11,7 +11,7 @@ import (
 // The steps of docs/routine.md, one after the other, while an application writes and sees no error.
 func TestRoutine(t *testing.T) {
 	mesh := func(hosts string) string { return "connection-mesh { hosts " + hosts + "; }" }
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Disk: fastResync,
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Spare: 1, Disk: fastResync,
 		Connections: mesh("alpha beta"), More: "options { quorum off; }"})
 	all := c.Nodes
 	a, b, third, fourth := all[0], all[1], all[2], all[3]
@@ -67,10 +67,23 @@ func TestRoutine(t *testing.T) {
 	change([]*native.Node{third, a, b}, `node-id 2`, `node-id 9`)
 	meshed(nil)
 
+	t.Log("beta gets another disk")
+	adm(b, "detach r0")
+	for _, n := range all {
+		edit(t, n, `${beta.disk0};`, `${beta.disk1};`)
+	}
+	b.Disks[0] = b.Disks[1]
+	adm(b, "create-md --force --max-peers=2 r0")
+	adm(b, "adjust r0")
+	meshed(nil)
+
 	t.Log("beta is rebooted")
+	adm(b, "may-stop --wait")
 	adm(b, "down r0")
 	load.Await(t)
 	adm(b, "up r0")
+	adm(b, "wait-connect r0")
+	adm(b, "wait-sync r0")
 	meshed(nil)
 
 	t.Log("gamma dies, and delta takes its place")
