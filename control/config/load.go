@@ -43,9 +43,12 @@ func (Disk) Glob(pattern string) ([]string, error) {
 	}), err
 }
 
+// onDisk marks Disk, and the types that embed it.
+func (Disk) onDisk() {}
+
 // realName is the same for all names of a file on disk.
 func realName(files Files, name string) string {
-	if _, onDisk := files.(Disk); onDisk {
+	if _, is := files.(interface{ onDisk() }); is {
 		if real, err := filepath.EvalSymlinks(name); err == nil {
 			return real
 		}

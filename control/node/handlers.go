@@ -28,6 +28,9 @@ func (h *handlers) Run(k replication.Handler) int {
 	s := r.status()
 	v, c := r.volumeNumber(k.Vol), r.connectionAt(s, k.Conn)
 	r.announce(genl.NotifyCall, k.Name, v, c, 0)
+	if r.skipsHandler(k.Name, v, c) {
+		return 0
+	}
 	end, err := r.n.umh.Run(&umh.Call{Args: []string{r.n.cfg.Adm, k.Name, r.name()}, Env: r.handlerEnv(&k, s, v, c)})
 	lvl := zerolog.InfoLevel
 	if end.Exit >= umh.NotRun {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/ktls"
+	"github.com/urbd/urbd/internal/nohandler"
 	"github.com/urbd/urbd/internal/terminal"
 )
 
@@ -29,6 +30,7 @@ type app struct {
 	stdout, stderr io.Writer
 	many           bool // targets
 	servers        servers
+	sources        nohandler.Note // What the configuration was read from.
 }
 
 // Main runs urbdadm and returns its exit code.
@@ -210,7 +212,7 @@ func (a *app) loadConfig() error {
 	if err != nil {
 		return err
 	}
-	tree, err := config.Load(config.Disk{}, file, a.opts.test, a.opts.exclude)
+	tree, err := config.Load(notingDisk{note: &a.sources}, file, a.opts.test, a.opts.exclude)
 	if err != nil {
 		return err
 	}

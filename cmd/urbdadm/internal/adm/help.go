@@ -94,7 +94,8 @@ func (a *app) helpCommand(c *command) int {
 func (a *app) columns(which class) {
 	var names []string
 	for i := range commands {
-		if commands[i].class == which && commands[i].name != "help" {
+		forPeopleToo := which == classMain && commands[i].name == "split-brain" // It is also a handler.
+		if (commands[i].class == which || forPeopleToo) && commands[i].name != "help" {
 			names = append(names, commands[i].name)
 		}
 	}

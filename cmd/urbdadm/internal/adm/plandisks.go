@@ -63,8 +63,11 @@ func (p *plan) checkDisks() error {
 	return nil
 }
 
-// mayHaveGrown reports whether the disk of v had another size when it was attached last.
+// mayHaveGrown reports whether the disk of v may have had another size when it was attached last.
 func mayHaveGrown(v *config.Volume) bool {
+	if _, err := os.Stat("/var/lib/urbd"); err != nil {
+		return true // We may run in a container that does not see the daemon's notes.
+	}
 	note, ok := lastknown.Read(v.Minor, "/var/lib/urbd", "/var/lib/drbd")
 	if !ok {
 		return false

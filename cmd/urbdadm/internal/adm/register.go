@@ -27,6 +27,7 @@ func (a *app) register(targets []target) {
 	if a.opts.dryRun || !filepath.IsAbs(file) || os.MkdirAll(runDir, 0o755) != nil {
 		return
 	}
+	a.noteAbsentHandler()
 	for _, t := range targets {
 		registerAs(linkOf(t.res.Name), file)
 		for _, v := range t.volumes() {

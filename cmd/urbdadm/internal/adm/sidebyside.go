@@ -9,12 +9,11 @@ import (
 	"github.com/urbd/urbd/control/config"
 )
 
-// Taking a resource down costs little CPU time. Most of it is waiting for the kernel, which lets go of
-// rings, disks and block devices only after grace periods. Those waits overlap if many resources go down
-// side by side.
+// Much of the time that a resource takes to go down is spent waiting: for its peers, and for the kernel
+// to let go of disks and block devices. Those waits overlap if several resources go down side by side.
 
 // mostWorkers is how many resources go down at a time. Each worker has a process of the setup tool.
-const mostWorkers = 24
+const mostWorkers = 8
 
 // mayWorkSideBySide reports whether there are many targets, and their order does not matter.
 func (a *app) mayWorkSideBySide(targets []target) bool {

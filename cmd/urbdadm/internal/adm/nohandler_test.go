@@ -1,0 +1,49 @@
+package adm
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/internal/nohandler"
+)
+
+// The daemon skips the handler only while the configuration is the one that was found without it.
+func TestNoteOfAbsentHandler(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	const handler = `common { handlers { disconnected "true"; } }`
+	write := func(path, text string) {
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cases := []struct {
+		common, changed string // changed is the file that gets the handler after up.
+		holds           bool
+		dir             string
+	}{{holds: true}, {common: handler}, {changed: "common.res"}, {changed: "new.res"}}
+	for i := range cases {
+		c := &cases[i]
+		c.dir = t.TempDir()
+		text := `global { disable-ip-verification; } include "*.res";`
+		for n := 1; n <= manyTargets; n++ {
+			text += fmt.Sprintf("resource r%d { device minor %[1]d; on alpha { address 10.0.0.1:%[1]d; } on beta { address 10.0.0.2:%[1]d; } }", n)
+		}
+		write(filepath.Join(c.dir, "conf"), text)
+		write(filepath.Join(c.dir, "common.res"), c.common)
+	}
+	time.Sleep(2100 * time.Millisecond) // No note is left about files that have just changed, by the coarsest clock.
+	argv0, _ := fakeTools(t, "")
+	for _, c := range cases {
+		ownRunDir(t)
+		run(argv0, "-c", filepath.Join(c.dir, "conf"), "up", "r1")
+		if c.changed != "" {
+			write(filepath.Join(c.dir, c.changed), handler)
+		}
+		if got := nohandler.Holds(runDir, "r1"); got != c.holds || nohandler.Holds(runDir, "r2") {
+			t.Errorf("%+v: the note holds for r1: %v; it must not for r2, which is not up", c, got)
+		}
+	}
+}

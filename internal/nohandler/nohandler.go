@@ -1,0 +1,92 @@
+// Package nohandler spares the daemon a run of urbdadm for each connection that ends.
+//
+// Only urbdadm reads the configuration, so the daemon runs it for every event, also if no handler is
+// configured. With a thousand resources that is a thousand processes which each parse a thousand
+// resources. So urbdadm leaves a note if the configuration has no handler "disconnected". The note lists
+// the files and folders that were read, and holds only as long as none of them has changed.
+package nohandler
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// Handler is the handler that a note is about.
+const Handler = "disconnected"
+
+// Note says that a configuration does not have the handler.
+type Note struct {
+	Config  string           // The main file.
+	Sources map[string]stamp // By path.
+	unsure  bool
+}
+
+// stamp changes with each change of a file, or of the entries of a folder.
+type stamp struct {
+	Device, Inode uint64
+	Changed       int64 // ctime, in nanoseconds.
+}
+
+func stampOf(path string) (stamp, error) {
+	var st syscall.Stat_t
+	err := syscall.Stat(path, &st)
+	return stamp{st.Dev, st.Ino, st.Ctim.Nano()}, err
+}
+
+// young reports whether a further change could still get the same stamp. File systems take their times
+// from a clock that ticks every 10 ms at worst, and some keep only whole seconds.
+func (s stamp) young() bool {
+	step := 20 * time.Millisecond
+	if s.Changed%int64(time.Second) == 0 {
+		step = 2 * time.Second
+	}
+	return time.Since(time.Unix(0, s.Changed)) < step
+}
+
+// Depend makes the note depend on a file or folder. Call it before that is read.
+func (n *Note) Depend(path string) {
+	s, err := stampOf(path)
+	if err != nil || s.young() {
+		n.unsure = true
+	}
+	if n.Sources == nil {
+		n.Sources = map[string]stamp{}
+	}
+	n.Sources[path] = s
+}
+
+func fileIn(runDir string) string { return filepath.Join(runDir, "no-handler.json") }
+
+// Leave stores the note in the run directory, unless a change of its sources could go unnoticed.
+func (n *Note) Leave(runDir string) error {
+	if n.unsure {
+		return nil
+	}
+	text, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(fileIn(runDir), text, 0o644) // A reader takes half a note for none.
+}
+
+// Holds reports whether the configuration of a resource is known not to have the handler. It goes by
+// urbdadm's link from the resource to its configuration.
+func Holds(runDir, resource string) bool {
+	var n Note
+	text, err := os.ReadFile(fileIn(runDir))
+	if err != nil || json.Unmarshal(text, &n) != nil {
+		return false
+	}
+	if config, err := os.Readlink(filepath.Join(runDir, "drbd-resource-"+resource+".conf")); err != nil || config != n.Config {
+		return false
+	}
+	for path, was := range n.Sources {
+		if is, err := stampOf(path); err != nil || is != was {
+			return false
+		}
+	}
+	return true
+}
