@@ -202,6 +202,10 @@ sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m 
 	@go test -count=1 -v -timeout 0 -run '^TestSweep$$' ./replication/sim -sweep.cases 0 -sweep.faults $(FAULTS) -sweep.seed $(or $(SEED),1) \
 		-sweep.time $(if $(filter file,$(origin TIME)),30m,$(TIME)) -sweep.state '$(CURDIR)/out/sweep-$(FAULTS).json'
 
+.PHONY: explore
+explore: ## every state of three nodes under the rules of docs/protocol.md
+	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$' ./replication/internal/record -explore
+
 .PHONY: sim-mutants
 sim-mutants: ## planted defects to be found (MUTANT_SEEDS=2000)
 	@go run ./scripts/mutants -mutants -seeds $(MUTANT_SEEDS)

@@ -1,0 +1,130 @@
+package record
+
+import (
+	"strings"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+)
+
+// This file has the cases of the explorer. In each, all nodes are connected at first, and one is Primary.
+
+// search is one case: a layout, a beginning, and bounds.
+type search struct {
+	name    string
+	disks   nodes.Set
+	primary int
+	begin   []string // These steps are played before the search: see world.play.
+	bounds  budget
+	needs   []rule // Without any one of these rules the case breaks a promise.
+	large   bool
+}
+
+var (
+	twoAndOne = nodes.Of(0, 1)
+	three     = nodes.Of(0, 1, 2)
+)
+
+// story splits a beginning into its steps.
+func story(steps string) []string { return strings.Split(steps, "; ") }
+
+const (
+	cutAB = "a loses b; b notices that a has gone; settle abc"
+	cutAC = "a loses c; c notices that a has gone; settle abc"
+	cutBC = "b loses c; c notices that b has gone; settle abc"
+
+	alone      = cutAB + "; " + cutAC
+	leased     = cutAB + "; a asks for a lease; settle ac"
+	failedOver = alone + "; b is to be promoted; settle bc; b becomes Primary on the disk of b; settle bc"
+	writtenByA = "a draws a generation; settle ac; a begins the next generation; the generation of a reaches the disk of a; settle ac; " +
+		"a starts a write; the write of a reaches the disk of a; a answers the write"
+)
+
+var searches = []search{
+	{name: "2+1: a writes without b, and b is to take over", disks: twoAndOne, begin: story(cutAB),
+		bounds: budget{promotions: 1, writes: 1, losses: 1}, needs: []rule{ruleCounts, ruleAgreeFirst, ruleWrite, ruleCurrent}},
+	{name: "2+1: a has a lease", disks: twoAndOne, begin: story(leased), bounds: budget{promotions: 1, losses: 1}, needs: []rule{ruleLease}},
+	{name: "2+1: the voter of a lease is restarted", disks: twoAndOne,
+		begin:  story(leased + "; c loses power; b notices that c has gone; b and c connect"),
+		bounds: budget{promotions: 1}, needs: []rule{ruleRestart}},
+	{name: "2+1: a returns after b has taken over", disks: twoAndOne, begin: story(failedOver + "; " + cutBC),
+		bounds: budget{writes: 1, joins: 1}, needs: []rule{ruleReplaced}},
+	{name: "2+1: a returns while b is elected", disks: twoAndOne,
+		begin: story("a starts a write; the write of a reaches the disk of a; " + alone +
+			"; b is to be promoted; b stores its vote; b reports to c; c stores its vote; c reports to b; b stores its vote"),
+		bounds: budget{joins: 1, losses: 1}, needs: []rule{rulePromise}},
+	{name: "2+1: b has not heard of a's write", disks: twoAndOne,
+		begin:  story(alone + "; a and c connect; settle ac; " + writtenByA + "; c loses a"),
+		bounds: budget{promotions: 1}, needs: []rule{ruleElection}},
+	{name: "2+1: the tie-breaker has lost its vote", disks: twoAndOne,
+		begin:  story(cutAB + "; " + cutBC + "; " + writtenByA + "; c loses its vote"),
+		bounds: budget{promotions: 1, joins: 1}, needs: []rule{ruleIdentity}},
+	{name: "2+1: the client is to be promoted on a's follower", disks: twoAndOne, begin: story(cutAC),
+		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleLoyalty}},
+	{name: "3: a drops voters that have gone on", disks: three,
+		begin:  story(cutAC + "; b loses a; b is to be promoted; settle bc; b becomes Primary on the disk of b"),
+		bounds: budget{writes: 1, leaves: 2}, needs: []rule{ruleOneAtATime}},
+	{name: "3: a drops both peers", disks: three,
+		begin:  story(alone + "; a wants to drop its peers"),
+		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleOneVoter}},
+
+	{large: true, name: "2+1: competing promotions", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 2, writes: 1}},
+	{large: true, name: "2+1: a returns at any time", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 1, writes: 1, joins: 1}},
+	{large: true, name: "2+1: a power loss at any time", disks: twoAndOne, begin: story(cutAB), bounds: budget{promotions: 1, writes: 1, crashes: 1}},
+	{large: true, name: "2+1: a lease and a power loss", disks: twoAndOne, begin: story(cutAB), bounds: budget{promotions: 1, reads: 1, crashes: 1, joins: 1}},
+	{large: true, name: "2+1: a vote is lost at any time", disks: twoAndOne, begin: story(cutAB + "; " + cutBC),
+		bounds: budget{promotions: 1, writes: 1, joins: 1, lostVotes: 1}},
+	{large: true, name: "2+1: the Primary's daemon is replaced", disks: twoAndOne, begin: story(cutAB + "; the daemon of a is replaced; c notices that a has gone"),
+		bounds: budget{promotions: 1, writes: 1, joins: 1}},
+	{large: true, name: "2+1: the client is Primary", disks: twoAndOne, primary: 2, begin: story("c loses a; a notices that c has gone; settle abc"),
+		bounds: budget{promotions: 1, writes: 1, losses: 1}},
+	{large: true, name: "3: two writes", disks: three, begin: story(cutAB), bounds: budget{promotions: 1, writes: 2, losses: 1}},
+	{large: true, name: "3: voters change", disks: three, begin: story(cutAB), bounds: budget{promotions: 1, writes: 1, leaves: 1, losses: 1}},
+	{large: true, name: "3: a Secondary looks after the voters", disks: three, begin: story(cutAB + "; c loses its vote; b notices that c has gone; b and c connect"),
+		bounds: budget{promotions: 1, writes: 1, tends: 1, joins: 1}},
+}
+
+// play makes one step that the explorer prints like this. "settle ab" has the nodes a and b report to each
+// other and store their votes until nothing changes.
+func (w *world) play(line string) {
+	if names, ok := strings.CutPrefix(line, "settle "); ok {
+		var set nodes.Set
+		for _, name := range names {
+			set |= nodes.Of(int(name - 'a'))
+		}
+		w.quiesce(set)
+		return
+	}
+	if line == "a wants to drop its peers" {
+		w.nodes[0].spare = nodes.Of(1, 2)
+		w.settle(0)
+		return
+	}
+	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
+	var found func(*world)
+	w.successors(func(s step, do func(*world)) {
+		if s.String() == line {
+			found = do
+		}
+	})
+	if found == nil {
+		panic("this cannot happen now: " + line)
+	}
+	found(w)
+}
+
+// quiesce delivers all reports among some nodes and stores their votes, until nothing changes any more.
+func (w *world) quiesce(among nodes.Set) {
+	for before := (world{}); before != *w; {
+		before = *w
+		among.Each(func(i int) {
+			if w.nodes[i].rules.Storing() {
+				w.store(i)
+			}
+			among.Each(func(j int) {
+				if i != j && w.connected(i, j) {
+					w.hear(i, j)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,93 @@
+package record
+
+import (
+	"flag"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"testing"
+	"unsafe"
+)
+
+// This file searches all states of a small world, breadth first. "make explore" runs the large cases.
+
+var large = flag.Bool("explore", false, "search the large cases too")
+
+// explore returns how many states there are, and the shortest story that breaks a promise, if there is one.
+func (s *search) explore(without rule) (states int, story string) {
+	first := newWorld(s.disks, s.primary, without)
+	for _, line := range s.begin {
+		first.play(line)
+	}
+	first.left = s.bounds
+	type origin struct {
+		from int32
+		by   step
+	}
+	var (
+		seed     = maphash.MakeSeed()
+		seen     = map[uint64]struct{}{}
+		origins  = []origin{{}}
+		frontier = []*world{first}
+		at       int32
+		last     step
+		scratch  = new(world)
+	)
+	defer func() {
+		if r := recover(); r != nil {
+			steps := []string{last.String()}
+			for ; at != 0; at = origins[at].from {
+				steps = append(steps, origins[at].by.String())
+			}
+			slices.Reverse(steps)
+			states, story = len(origins), fmt.Sprintf("%s:\n\t%s", r.(violation), strings.Join(steps, "\n\t"))
+		}
+	}()
+	for ; len(frontier) > 0; at++ {
+		w := frontier[0]
+		frontier[0], frontier = nil, frontier[1:]
+		w.successors(func(by step, do func(*world)) {
+			*scratch, last = *w, by
+			do(scratch)
+			// Padding may make two equal worlds differ, which only costs time.
+			sum := maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(scratch)), unsafe.Sizeof(*scratch)))
+			if _, known := seen[sum]; !known {
+				scratch.checkReads()
+				seen[sum] = struct{}{}
+				origins, frontier = append(origins, origin{at, by}), append(frontier, scratch)
+				scratch = new(world)
+			}
+		})
+	}
+	return len(origins), ""
+}
+
+func TestExplore(t *testing.T) {
+	for _, s := range searches {
+		if s.large && !*large {
+			continue
+		}
+		states, story := s.explore(0)
+		fmt.Printf("%s: %d states within %v\n", s.name, states, s.bounds)
+		if story != "" {
+			t.Errorf("%s: %s", s.name, story)
+		}
+	}
+}
+
+// Without any one safety rule, a promise is broken.
+func TestEachRuleIsNeeded(t *testing.T) {
+	for r := ruleCounts; r <= ruleReplaced; r++ {
+		at := slices.IndexFunc(searches, func(s search) bool { return slices.Contains(s.needs, r) })
+		if at < 0 {
+			t.Errorf("no case needs rule %d", r)
+			continue
+		}
+		if _, story := searches[at].explore(r); story == "" {
+			t.Errorf("%s: nothing goes wrong without rule %d", searches[at].name, r)
+		} else {
+			t.Logf("without rule %d %s", r, story)
+		}
+	}
+}

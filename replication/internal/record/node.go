@@ -1,0 +1,183 @@
+package record
+
+import "github.com/urbd/urbd/replication/internal/nodes"
+
+// This file has the state of a node, and the step that applies all rules to it.
+
+// Node is one node's part in the agreement about one volume.
+type Node struct {
+	self int
+	seed uint64 // New identities and lineages are derived from it.
+
+	vote    Vote
+	store   store
+	newest  Record // The highest record of our lineage that we have seen, accepted or not.
+	highest Term   // The highest term that we have seen.
+
+	peers peers
+	owner owner
+	lease lease
+
+	fits bool      // Facts.Fits of the last step.
+	mesh nodes.Set // Facts.Mesh of the last step.
+
+	without rule // Only the explorer sets this, to show that each safety rule is needed.
+}
+
+// peers is what the connected nodes have last reported.
+type peers struct {
+	heard      nodes.Set // They have reported on their present connection.
+	serve      nodes.Set // They are Primary, or about to be.
+	free       nodes.Set // They would promise us a term.
+	broken     nodes.Set // They cannot store their vote.
+	identities [maxNodes]Identity
+	claims     [maxNodes]Term
+	asks       [maxNodes]uint32
+	meshes     [maxNodes]uint32
+}
+
+// Wish is what a node wants to be.
+type Wish uint8
+
+// Wishes.
+const (
+	Follow Wish = iota // It is Secondary, and another node may be Primary.
+	Tend               // It is Secondary, and knows of no Primary: it may bring the voters up to date.
+	Rise               // It is being promoted.
+	Stay               // It is Primary, or was so until its daemon was replaced.
+)
+
+// Facts are what the rules need to know about the rest of the node.
+type Facts struct {
+	Now  int64 // Nanoseconds on a clock that never goes back.
+	Wish Wish
+	Fits bool      // The options allow records.
+	Mesh nodes.Set // All configured nodes, this one included.
+
+	// Shown is the generation that applications see. It is 0 unless that generation is current (rule 7),
+	// and stable on all disks that get the writes. Of a Secondary it is the generation of all disks, or 0.
+	Shown uint64
+	Fresh uint64 // A generation to begin after Shown, or 0.
+
+	Members     nodes.Set // The peers that replicate with us.
+	Disks       nodes.Set // The nodes that are meant to have a disk.
+	TieBreakers nodes.Set // The other nodes that may vote.
+	Spare       nodes.Set // The nodes that are not to be voters any more.
+}
+
+// rule is the number of a safety rule in docs/protocol.md.
+type rule uint8
+
+const (
+	ruleCounts     rule = 1
+	rulePromise    rule = 2
+	ruleElection   rule = 3
+	ruleOneAtATime rule = 4
+	ruleAgreeFirst rule = 5
+	ruleWrite      rule = 6
+	ruleCurrent    rule = 7
+	ruleLoyalty    rule = 8
+	ruleOneVoter   rule = 9
+	ruleIdentity   rule = 10
+	ruleLease      rule = 11
+	ruleRestart    rule = 12
+	ruleReplaced   rule = 13
+)
+
+func (n *Node) obeys(r rule) bool { return n.without != r }
+
+// Start returns a node that has just been started. stored is its vote, or the zero Vote if it has none.
+// seed must be different at every start.
+func Start(self int, stored Vote, seed uint64, now int64) Node {
+	n := Node{self: self, seed: seed, vote: stored, newest: stored.Record, highest: stored.Promised}
+	if stored.Identity == 0 {
+		n.takeNewIdentity()
+	}
+	n.store.stable = n.vote.summary()
+	n.awaitFormerLease(now)
+	return n
+}
+
+// takeNewIdentity is rule 10.
+func (n *Node) takeNewIdentity() {
+	n.seed = mix(n.seed + 1)
+	n.vote.Identity = Identity(n.seed) | 1
+}
+
+// Step applies the rules. It must be called after anything has changed that the rules read.
+func (n *Node) Step(f *Facts) {
+	n.fits, n.mesh = f.Fits, f.Mesh
+	n.endLease(f.Now)
+	n.followWish(f)
+	n.answerClaims()
+	n.followWish(f) // We may have promised a higher term than our own.
+	n.own(f)
+	n.grantLease(f.Now)
+	n.collectLease()
+}
+
+// NextTimer returns the time at which Step has something to do, or 0.
+func (n *Node) NextTimer() (at int64) {
+	for _, t := range [...]int64{n.lease.givenUntil, n.store.retryAt, n.owner.restsUntil} {
+		if t != 0 && (at == 0 || t < at) {
+			at = t
+		}
+	}
+	return at
+}
+
+// Newest returns the highest record that the node knows. The caller must not change it.
+func (n *Node) Newest() *Record { return &n.newest }
+
+// InForce reports whether the volume has a record.
+func (n *Node) InForce() bool { return n.newest.Exists() }
+
+// HasNews reports whether the node has anything to say that a peer must know even without quorum.
+func (n *Node) HasNews() bool { return n.InForce() || n.vote.Ended != 0 }
+
+// End gives up the record, and has all other nodes do so when they hear of it (rule 15).
+func (n *Node) End() {
+	if n.InForce() {
+		n.vote.Ended = n.newest.Lineage
+		n.dropLineage()
+	}
+}
+
+func (n *Node) dropLineage() {
+	n.vote.Record, n.newest = Record{}, Record{}
+	n.resign()
+}
+
+// identity returns the identity of a node that is connected, or of this one.
+func (n *Node) identity(node int) Identity {
+	if node == n.self {
+		return n.vote.Identity
+	}
+	return n.peers.identities[node]
+}
+
+// votesIn returns those of the given nodes that vote in a record under their present identity (rule 10).
+func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
+	for rest := set & r.Voters; rest != 0; rest &= rest - 1 {
+		node := lowest(rest)
+		votes = with(votes, node, r.Identities[node] == n.identity(node) || !n.obeys(ruleIdentity))
+	}
+	return votes
+}
+
+// carry reports whether the given nodes are a majority of a record's voters.
+func (n *Node) carry(r *Record, set nodes.Set) bool { return IsMajority(n.votesIn(r, set), r.Voters) }
+
+// working returns this node and the given peers, without those that cannot store their vote.
+func (n *Node) working(members nodes.Set) nodes.Set {
+	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken)
+}
+
+// HasMajority reports whether this node and the given peers are a majority of the newest record's voters.
+func (n *Node) HasMajority(members nodes.Set) bool { return n.carry(&n.newest, n.working(members)) }
+
+// Present returns the voters that count among this node and the given peers.
+func (n *Node) Present(members nodes.Set) nodes.Set { return n.votesIn(&n.newest, n.working(members)) }
+
+// PeerServes reports whether a connected node is Primary, or about to be.
+func (n *Node) PeerServes() bool { return n.peers.serve != 0 }

@@ -1,0 +1,108 @@
+// Package record decides who may be the Primary of a volume, and in which data generation it may answer
+// writes. The nodes agree on that in a record, by the rules of Paxos. docs/protocol.md explains the rules,
+// and the code cites them by their numbers.
+//
+// The package is pure. A Node is a comparable value, and is changed only by its methods. The caller
+// carries reports between the nodes, stores votes, and supplies the time.
+package record
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+)
+
+// maxNodes is how many node-ids there are.
+const maxNodes = 32
+
+// Nobody is the Primary of a record that was made without one.
+const Nobody = maxNodes
+
+// Identity names a node's vote. A node that loses its vote takes a new identity (rule 10). It is never 0.
+type Identity uint32
+
+// Term is a period in which one node, its owner, may propose records. It consists of a count, 24 bits of
+// the owner's identity, and the owner's node-id, so no two owners ever use the same term.
+type Term uint64
+
+const (
+	nodeBits  = 5
+	countFrom = nodeBits + 24
+)
+
+// after returns the term that a node takes when t is the highest one it knows.
+func (t Term) after(node int, id Identity) Term {
+	return (t>>countFrom+1)<<countFrom | Term(id)<<nodeBits&(1<<countFrom-1) | Term(node)
+}
+
+// Owner returns the node-id of the term's owner.
+func (t Term) Owner() int { return int(t % maxNodes) }
+
+func (t Term) String() string { return fmt.Sprintf("%d.%d", t>>countFrom, t.Owner()) }
+
+// Position orders records: by term, and then by their number within the term (rule 1).
+type Position struct {
+	Term   Term
+	Number uint32
+}
+
+func (p Position) before(o Position) bool {
+	return cmp.Or(cmp.Compare(p.Term, o.Term), cmp.Compare(p.Number, o.Number)) < 0
+}
+
+// Record is what the nodes of a volume agree on. The zero Record stands for none.
+type Record struct {
+	Lineage uint64 // It is drawn for the first record, and all later records keep it.
+	Position
+	Primary uint8  // The node that was promoted last, or Nobody.
+	Gen     uint64 // A disk of this generation has every answered write.
+	Next    uint64 // The generation that may be begun after Gen, or 0. No write is answered in it yet.
+
+	Voters     nodes.Set
+	Identities [maxNodes]Identity // They are 0 for nodes that are no voters.
+}
+
+// Exists reports whether r is a record.
+func (r *Record) Exists() bool { return r.Lineage != 0 }
+
+// Names reports whether gen is one of the record's two generations.
+func (r *Record) Names(gen uint64) bool { return gen != 0 && (gen == r.Gen || gen == r.Next) }
+
+func (r *Record) String() string {
+	if !r.Exists() {
+		return "no record"
+	}
+	return fmt.Sprintf("record %v/%d primary %d gen %04X next %04X voters %b", r.Term, r.Number, r.Primary, r.Gen>>48, r.Next>>48, r.Voters)
+}
+
+// Vote is what a node keeps on stable storage.
+type Vote struct {
+	Identity Identity
+	Promised Term   // The node accepts no record of a lower term.
+	Ended    uint64 // The last lineage that the node knows to have ended.
+	Record   Record // The last record that it has accepted.
+}
+
+func count(set nodes.Set) int { return bits.OnesCount64(uint64(set)) }
+
+func lowest(set nodes.Set) int { return bits.TrailingZeros64(uint64(set)) }
+
+// IsMajority reports whether set has more than half of the nodes of another set.
+func IsMajority(set, of nodes.Set) bool { return 2*count(set&of) > count(of) }
+
+// with returns set with or without the given node.
+func with(set nodes.Set, node int, in bool) nodes.Set {
+	if in {
+		return set | nodes.Of(node)
+	}
+	return set &^ nodes.Of(node)
+}
+
+// mix spreads the bits of x (the finaliser of splitmix64).
+func mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}

@@ -1,0 +1,97 @@
+package record
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+)
+
+// Report is the only message. A node sends it to a peer whenever some of it has changed. Each report
+// replaces the one before it, so a receiver may skip reports.
+type Report struct {
+	Identity Identity
+	Promised Term     // The sender's promise, which may not be stable yet.
+	Kept     Term     // The promise that is on its stable storage.
+	Has      Position // The record that is on its stable storage.
+	Ended    uint64
+	Newest   Record
+
+	Claims Term // The term that the sender owns or asks for, or 0.
+	Serves bool // The sender is Primary, or about to be.
+	Loyal  bool // The sender has promised the receiver's term, and promises no other node one (rule 8).
+	Free   bool // The sender would promise the receiver a new term.
+	Broken bool // The sender cannot store its vote.
+
+	Ask   uint32 // The number of the lease that the sender asks for, or 0.
+	Grant uint32 // The number of the receiver's lease that the sender has granted, or 0.
+
+	Mesh nodes.Set // The nodes in the sender's configuration, or 0 if its options allow no record.
+}
+
+func (r Report) String() string {
+	return fmt.Sprintf("promised %v kept %v has %v/%d claims %v serves %v loyal %v free %v ask %d grant %d ended %04X %v",
+		r.Promised, r.Kept, r.Has.Term, r.Has.Number, r.Claims, r.Serves, r.Loyal, r.Free, r.Ask, r.Grant, r.Ended>>48, &r.Newest)
+}
+
+// ReportTo returns what a peer is to know.
+func (n *Node) ReportTo(peer int) Report {
+	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, Kept: n.store.stable.promised, Has: n.store.stable.position,
+		Ended: n.vote.Ended, Newest: n.newest, Claims: n.owner.claim, Serves: n.owner.serves, Loyal: n.isLoyalTo(peer),
+		Free: n.mayPromise(peer), Broken: n.store.broken, Ask: n.lease.ask}
+	if r.Loyal {
+		r.Grant = n.lease.granted
+	}
+	if n.fits {
+		r.Mesh = n.mesh
+	}
+	return r
+}
+
+// Hear takes a peer's report.
+func (n *Node) Hear(peer int, r *Report) {
+	p, o := &n.peers, &n.owner
+	p.heard |= nodes.Of(peer)
+	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = r.Identity, r.Claims, r.Ask, uint32(r.Mesh)
+	p.serve, p.free, p.broken = with(p.serve, peer, r.Serves), with(p.free, peer, r.Free), with(p.broken, peer, r.Broken)
+	n.highest = max(n.highest, r.Promised, r.Newest.Term)
+	n.learn(r)
+
+	promised := o.claim != 0 && r.Promised == o.claim
+	o.promised = with(o.promised, peer, promised && r.Kept == o.claim)
+	o.accepted = with(o.accepted, peer, o.proposes && r.Has == n.newest.Position)
+	o.loyal = with(o.loyal, peer, promised && r.Loyal)
+	n.lease.grants = with(n.lease.grants, peer, promised && r.Grant != 0 && r.Grant == n.lease.ask)
+	if !r.Serves && n.vote.Promised.Owner() == peer {
+		n.lease.givenUntil = 0 // The peer has given the lease back (rule 11).
+	}
+}
+
+// learn takes over a higher record, and the end of a lineage (rules 1 and 15).
+func (n *Node) learn(r *Report) {
+	theirs := &r.Newest
+	switch {
+	case n.InForce() && r.Ended == n.newest.Lineage:
+		n.End()
+	case n.InForce() && theirs.Exists() && theirs.Lineage != n.newest.Lineage && theirs.Lineage != n.vote.Ended:
+		if r.Serves && !n.owner.serves { // Our vote is left over from an earlier resource of this name.
+			n.dropLineage()
+			n.takeNewIdentity()
+		}
+	}
+	isOurs := !n.InForce() || theirs.Lineage == n.newest.Lineage
+	if theirs.Exists() && theirs.Lineage != n.vote.Ended && isOurs && n.newest.before(theirs.Position) {
+		n.newest = *theirs
+	}
+}
+
+// Lose forgets what a peer has reported, because the connection to it has ended.
+func (n *Node) Lose(peer int) {
+	p, o, others := &n.peers, &n.owner, ^nodes.Of(peer)
+	for _, set := range [...]*nodes.Set{&p.heard, &p.serve, &p.free, &p.broken, &o.promised, &o.accepted, &o.loyal, &n.lease.grants} {
+		*set &= others
+	}
+	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = 0, 0, 0, 0
+}
+
+// Heard returns the peers that have reported on their present connection.
+func (n *Node) Heard() nodes.Set { return n.peers.heard }

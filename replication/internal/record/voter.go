@@ -1,0 +1,104 @@
+package record
+
+// This file is what every node does for an owner: it promises terms, accepts records, and stores both.
+
+// summary is the part of a Vote that tells it from the node's other votes.
+type summary struct {
+	identity Identity
+	promised Term
+	ended    uint64
+	position Position
+}
+
+func (v *Vote) summary() summary { return summary{v.Identity, v.Promised, v.Ended, v.Record.Position} }
+
+// store is the state of the node's stable storage. One write is under way at a time.
+type store struct {
+	stable  summary
+	writing summary
+	busy    bool
+	broken  bool  // The last write has failed.
+	retryAt int64 // When the next one may begin after a failure.
+}
+
+// retryAfter is how long a node waits before it tries again to store its vote, in nanoseconds.
+const retryAfter = 1e9
+
+// ToStore returns a vote that the caller must put on stable storage. The caller then calls Stored.
+func (n *Node) ToStore(now int64) (vote *Vote, due bool) {
+	s := &n.store
+	if now >= s.retryAt {
+		s.retryAt = 0
+	}
+	if s.busy || s.retryAt != 0 || n.vote.summary() == s.stable {
+		return nil, false
+	}
+	s.busy, s.writing = true, n.vote.summary()
+	return &n.vote, true
+}
+
+// Stored takes the result of the write that ToStore has asked for.
+func (n *Node) Stored(ok bool, now int64) {
+	s := &n.store
+	if ok {
+		s.stable = s.writing
+	} else {
+		s.retryAt = now + retryAfter
+	}
+	s.busy, s.writing, s.broken = false, summary{}, !ok
+}
+
+// Storing reports whether a write of the vote is under way.
+func (n *Node) Storing() bool { return n.store.busy }
+
+// Broken reports whether the last attempt to store the vote has failed.
+func (n *Node) Broken() bool { return n.store.broken }
+
+// answerClaims accepts the newest record and promises the highest term, as far as the rules allow.
+func (n *Node) answerClaims() {
+	isNews := n.vote.Record.before(n.newest.Position)
+	if isNews && n.mayAccept(n.newest.Term) {
+		n.promise(n.newest.Term)
+		n.vote.Record = n.newest
+	}
+	for rest := n.peers.heard; rest != 0; rest &= rest - 1 {
+		if peer := lowest(rest); n.mayPromise(peer) {
+			n.promise(n.peers.claims[peer])
+		}
+	}
+}
+
+// mayAccept is rule 2. A lease does not stand in the way: the record's owner has won its election already.
+func (n *Node) mayAccept(t Term) bool {
+	return (t >= n.vote.Promised || !n.obeys(rulePromise)) && !n.isBoundAgainst(t.Owner())
+}
+
+func (n *Node) promise(t Term) {
+	if t <= n.vote.Promised {
+		return
+	}
+	if t.Owner() != n.vote.Promised.Owner() {
+		n.lease.givenUntil = 0
+	}
+	n.vote.Promised, n.highest, n.lease.granted = t, max(n.highest, t), 0
+}
+
+// mayPromise reports whether the given node could have a new term from us (rules 8 and 11).
+func (n *Node) mayPromise(node int) bool {
+	leased := n.lease.givenUntil != 0 && n.vote.Promised.Owner() != node
+	return !n.isBoundAgainst(node) && !(leased && n.obeys(ruleLease))
+}
+
+// isBoundAgainst reports whether we follow a Primary other than the given node (rule 8).
+func (n *Node) isBoundAgainst(node int) bool {
+	if n.owner.serves {
+		return node != n.self
+	}
+	leader := n.vote.Promised.Owner()
+	return n.vote.Promised != 0 && leader != node && n.peers.serve.Has(leader) && n.obeys(ruleLoyalty)
+}
+
+// isLoyalTo reports whether the peer is a Primary whose term we have promised.
+func (n *Node) isLoyalTo(peer int) bool {
+	return n.peers.serve.Has(peer) && n.vote.Promised != 0 && n.peers.claims[peer] == n.vote.Promised
+}

@@ -1,0 +1,78 @@
+package record
+
+import "github.com/urbd/urbd/replication/internal/nodes"
+
+// This file chooses the voters: the nodes that are meant to have a disk, and one tie-breaker if the
+// number of those is even. Any choice is safe, as long as one voter changes at a time (rule 9).
+
+// firstVoters returns the voters of a first record.
+func firstVoters(f *Facts) nodes.Set {
+	if count(f.Disks)%2 == 0 && f.TieBreakers != 0 {
+		return f.Disks | nodes.Of(lowest(f.TieBreakers))
+	}
+	return f.Disks
+}
+
+// enrol makes connected nodes voters of a record, under their present identities.
+func (n *Node) enrol(r *Record, set nodes.Set) {
+	r.Voters |= set
+	for rest := set; rest != 0; rest &= rest - 1 {
+		r.Identities[lowest(rest)] = n.identity(lowest(rest))
+	}
+}
+
+// voterToChange returns the node that is to become a voter next, or to cease to be one.
+func (n *Node) voterToChange(f *Facts) (node int, due bool) {
+	voters, here := n.newest.Voters, n.working(f.Members)
+	present := n.votesIn(&n.newest, here)
+	ties, candidates := voters&^f.Disks, f.TieBreakers&here&^f.Spare&^voters
+	needsTie := count(voters&f.Disks)%2 == 0
+
+	var replaceable, wanted nodes.Set
+	switch {
+	case !needsTie || count(ties) > 1:
+		replaceable = ties
+	case ties == 0:
+		wanted = candidates
+	case candidates != 0:
+		replaceable = ties &^ present
+	}
+	if absent := replaceable &^ present; absent != 0 {
+		replaceable = absent
+	}
+	for _, set := range [...]nodes.Set{
+		f.Disks & here &^ f.Spare &^ voters, // A disk is new, or has come back.
+		voters & here &^ present,            // A voter has lost its vote. It is added again afterwards.
+		voters & f.Spare &^ present,
+		voters & f.Spare,
+		replaceable,
+		wanted,
+	} {
+		if set == 0 {
+			continue
+		}
+		node := lowest(set)
+		if after := voters ^ nodes.Of(node); IsMajority(present|nodes.Of(node)&^voters, after) {
+			return node, true
+		}
+	}
+	return 0, false
+}
+
+// changeVoters adds one voter to r or removes one, and reports whether it has done so.
+func (n *Node) changeVoters(r *Record, f *Facts) bool {
+	node, due := n.voterToChange(f)
+	switch {
+	case !n.obeys(ruleOneVoter) && r.Voters&f.Spare != 0:
+		r.Voters &^= f.Spare
+	case !due:
+		return false
+	case r.Voters.Has(node):
+		r.Voters, r.Identities[node] = r.Voters&^nodes.Of(node), 0
+	case node == n.self || n.owner.promised.Has(node): // Its identity is on stable storage.
+		n.enrol(r, nodes.Of(node))
+	default:
+		return false
+	}
+	return true
+}
