@@ -46,6 +46,8 @@ func (c *Core) onCommand(cmd *Command) {
 		c.reply(cmd.ID, state.SSSuccess, "")
 	case CmdOpeners:
 		c.onOpeners(cmd)
+	case CmdVoteStored:
+		c.voteStored(cmd)
 	case CmdHandOver:
 		c.handOver(cmd)
 	case CmdSuspendIO:

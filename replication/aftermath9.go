@@ -16,6 +16,9 @@ func (p *PeerDevice) afterInCluster(m *pdMove) {
 		p.keepPledge()
 		p.lostMember(m)
 	}
+	if m.was.Repl >= state.Established && m.is.Repl < state.Established {
+		p.words().reports = reports{} // The peer may have removed the volume, and its vote with it.
+	}
 	if m.was.Disk != m.is.Disk && (m.is.Disk == state.DUnknown || m.is.Disk <= state.Failed) {
 		p.void9()
 	}

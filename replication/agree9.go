@@ -46,7 +46,7 @@ func (a *agreement) ask9() {
 func (c *Core) begin9(a *agreement, meets *Connection, ch twopc.Change, vote twopc.Kind) {
 	c.nine.mine, c.nine.meets = a, meets
 	own := twopc.Vote{Kind: vote}
-	primary := c.inUse() // when it is made
+	primary := c.inUse() || c.electing > 0 // when it is made
 	if a != nil && (a.w.kind == wantPrimary || a.w.kind == wantSecondary) {
 		primary = a.w.kind == wantPrimary
 	}

@@ -14,7 +14,7 @@ type CmdKind uint8
 // Commands. The fields of Command that count stand behind each.
 const (
 	CmdNone           CmdKind = iota
-	CmdNewVolume              // Vol
+	CmdNewVolume              // Vol, Vote
 	CmdDelVolume              // Vol
 	CmdNewPeer                // Peer, Net: makes a connection, StandAlone; the Reply's Text is empty, ConnOf finds it
 	CmdDelPeer                // Peer
@@ -48,6 +48,7 @@ const (
 	CmdAdmit                  // Vol, Refused: the answer to Effects.Knock
 	CmdResyncLimit            // Vol, Force: resyncs of the volume wait until the node runs fewer
 	CmdOpeners                // Peer, Openers: the answer to a Knock with Promotion
+	CmdVoteStored             // Vol, Unstored: the answer to a StoreVote
 )
 
 // Shown is what applications saw of a volume.
@@ -87,6 +88,10 @@ type Command struct {
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
 	Refused  *Knock // nil: it was granted
+
+	Vote       []byte // of CmdNewVolume: the Data of the volume's last StoreVote, nil if there is none
+	Unrecorded bool   // of CmdResumePrimary: the engine before this one kept no votes
+	Unstored   bool   // of CmdVoteStored: the vote could not be stored
 
 	Openers Openers // of CmdOpeners
 	Failed  int     // of CmdAdmit, set by the core before it replies: how many requests it has failed

@@ -36,6 +36,9 @@ type Core struct {
 
 	cluster membership
 
+	electing int    // How many promotions wait for their terms.
+	reports  uint64 // The serial number of the last P_VOTE.
+
 	patientUntil int64 // a peer's engine is being replaced: requests wait rather than fail; 0: none is
 
 	changing bool

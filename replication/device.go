@@ -73,15 +73,16 @@ type Device struct {
 	quorate    bool             // enough of its nodes are there
 	client     bool             // it is meant to have no disk
 	absent     uint32           // slots that count for nodes without a connection
-	place      place            // in a cluster
-	doomed     int              // invalidations that wait for a generation to be everywhere, also if the cluster ends meanwhile
-	leaving    bool             // a detach was agreed on
-	removing   bool             // the peers are told that the volume goes: nobody uses it any more
-	removed    bool             // who asked for that was told so: it waits for the last word of the peers
-	failing    bool             // Failed or Detaching, waits for local I/O to end
-	flushed    bool             // and was flushed a last time
-	detach     []uint64         // commands that wait for Diskless
-	errors     uint32           // of the backing device, ever
+	ledger     ledger
+	place      place    // in a cluster
+	doomed     int      // invalidations that wait for a generation to be everywhere, also if the cluster ends meanwhile
+	leaving    bool     // a detach was agreed on
+	removing   bool     // the peers are told that the volume goes: nobody uses it any more
+	removed    bool     // who asked for that was told so: it waits for the last word of the peers
+	failing    bool     // Failed or Detaching, waits for local I/O to end
+	flushed    bool     // and was flushed a last time
+	detach     []uint64 // commands that wait for Diskless
+	errors     uint32   // of the backing device, ever
 
 	peers [MaxPeers]*PeerDevice // by ConnIndex
 

@@ -34,6 +34,7 @@ type link9 struct {
 	joined  bool   // the connect transaction is through
 	met     bool   // and was before, since this core began (RECONNECT)
 	refused string // why the peer's data and ours don't go together
+	failing bool   // We are about to end the connection, and do not vote on it.
 	tagged  bool   // the peer knows how far our writes have got
 	dagtag  uint64 // what it knows
 
@@ -42,6 +43,7 @@ type link9 struct {
 	lostAt uint64    // how far it got in its writes, 0: none
 
 	pledge      pledge // The last yes that we gave the peer.
+	leaves      int    // How many disconnects in order are under way, for which the Primary drops voters.
 	peerPledged bool   // The peer has agreed to leave with Outdated disks.
 }
 
@@ -53,6 +55,8 @@ type words9 struct {
 
 	written bool // a node writes to the peer, as last traced
 	gave    bool // a resync from us has ended, and bits of it may be left
+
+	reports reports
 
 	dealings
 }

@@ -45,7 +45,13 @@ func (c *Core) disconnect(cmd *Command) {
 	if n.nine() && n.net.Fencing != FPDontCare && n.role == state.Primary && c.role != state.Primary {
 		w.outdatesSelf = true // a no does not say why
 	}
-	c.askDisconnect(n, cmd, w)
+	n.prepareLeave(func() {
+		if !n.usable() || len(n.leaving) > 0 {
+			c.disconnect(cmd) // The connection has ended in the meantime.
+			return
+		}
+		c.askDisconnect(n, cmd, w)
+	})
 }
 
 func (c *Core) askDisconnect(n *Connection, cmd *Command, w wish) {

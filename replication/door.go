@@ -75,6 +75,9 @@ func (d *Device) admit(r *Request) bool {
 		c.finish(r)
 		return true
 	}
+	if d.recordHolds(r) {
+		return false
+	}
 	if r.isWrite() {
 		if c.reqs.left() < len(c.vols)*int(c.cfg.Depth) {
 			c.endAnswered()

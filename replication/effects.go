@@ -22,6 +22,7 @@ type Effects struct {
 	Handler  []Handler
 	Resize   []Resize
 	Knock    []Knock
+	Votes    []StoreVote
 	Trace    []Transition
 
 	// States are those that the resource has passed through since the last Ready, oldest first,
@@ -42,6 +43,7 @@ func (e *Effects) reset() {
 	e.Handler = e.Handler[:0]
 	e.Resize = e.Resize[:0]
 	e.Knock = e.Knock[:0]
+	e.Votes = e.Votes[:0]
 	e.Trace = e.Trace[:0]
 	e.States = nil
 }
@@ -151,6 +153,13 @@ type Handler struct {
 	ID    IOID
 }
 
+// StoreVote has the shell put the vote of a volume on stable storage, in the place of the one before it.
+// The answer is CmdVoteStored. A crash must leave one of the two whole. Data is the shell's to keep.
+type StoreVote struct {
+	Vol  int
+	Data []byte
+}
+
 // StateKind says what a Transition changed.
 type StateKind uint8
 
@@ -172,6 +181,7 @@ const (
 	StOutrun      // others have gone on without a suspended Primary, which is to be forced to be Secondary
 	StPeerStable  // From/To: 1 if no node writes to the peer
 	StTimedOut    // a transaction of the cluster was given up
+	StRecord      // From/To: a Promise; Why says what has happened to the record
 )
 
 // Transition is one change of state, for the log and for admin events.

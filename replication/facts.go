@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -73,7 +74,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 		return f
 	}
 	f.Room, f.InState = p.peerSize, now-p.since
-	f.Decisive = d.c.countsVotes() && d.quorate && !d.quorateAmong(^n.node())
+	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
 	f.Yielding = p.rs.active && d.pace.held > 0
 	if n.ackWaiters > 0 {
 		f.Silent = now - n.ackSince
@@ -84,7 +85,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 func (d *Device) countVotes() Votes {
 	var v Votes
 	var others []quorum.Vote
-	for i, vote := range d.votes(^nodes.Set(0)) {
+	for i, vote := range d.votes(^nodes.Set(0), 0) {
 		switch vote {
 		case quorum.None, quorum.Quorate:
 			continue
@@ -106,5 +107,11 @@ func (d *Device) countVotes() Votes {
 	}
 	v.OthersSurviveLoss = quorum.Have(conf, append(others, lost), d.quorate)
 	v.OthersSurviveDown = quorum.Have(conf, append(others, left), d.quorate)
+	if d.recorded() {
+		rules := &d.ledger.rules
+		carry := record.IsMajority(rules.Present(d.memberSet())&^d.c.self(), rules.Newest().Voters)
+		v.OthersSurviveLoss = v.OthersSurviveLoss && carry
+		v.OthersSurviveDown = v.OthersSurviveDown && (carry || rules.PeerServes()) // A Primary drops the vote of a node that leaves.
+	}
 	return v
 }

@@ -35,8 +35,11 @@ func (c *Core) forgetPeer(cmd *Command) {
 		}
 	}
 	c.when(func() bool { return waits == 0 }, func() {
+		for _, d := range c.vols {
+			d.endRecordOfForgottenVoters()
+		}
 		c.request("forget-peer", func(*resource.State) {}) // quorum may be back
-		c.reply(cmd.ID, code, text)
+		c.afterVotesAreStored(func() { c.reply(cmd.ID, code, text) })
 	})
 }
 

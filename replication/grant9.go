@@ -173,7 +173,7 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		return c.tryResize(m)
 	}
 	v := twopc.Vote{Kind: twopc.Yes}
-	if self := nodes.Of(int(c.cfg.NodeID)); c.inUse() {
+	if self := nodes.Of(int(c.cfg.NodeID)); c.inUse() || c.electing > 0 {
 		v.Primaries, v.Weak = self, c.weakBeside(m.Initiator)
 	}
 	n := c.connOf(uint8(m.Initiator))
@@ -208,6 +208,15 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	if v.Kind == twopc.Yes && w.outdatesPeer && c.cluster.is {
 		v.Kind = twopc.Later
 		n.pledgeOutdated(m.ID)
+	} else if v.Kind == twopc.Yes && w.kind == wantDisconnect && c.dropsVoters() {
+		v.Kind = twopc.Later
+		id := m.ID
+		n.prepareLeave(func() {
+			if c.nine.two.Tally().ID == id {
+				c.transactions().Decide(twopc.Yes)
+				c.kick = true
+			}
+		})
 	}
 	return v
 }

@@ -45,7 +45,7 @@ func (n *Connection) introduce9() {
 
 // weigh votes on a connection when the peer has told the state of all volumes.
 func (c *Core) weigh(n *Connection) {
-	if !c.nine.two.Awaits(int(n.peer)) {
+	if !c.nine.two.Awaits(int(n.peer)) || n.link.failing {
 		return // another transaction runs; this one waits for its end
 	}
 	all, why := true, ""
@@ -83,17 +83,34 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		rival := state.Role(p.words().offer.Role()) == state.Primary || p.theirs().Writers&^c.self() != 0
 		outrun = outrun || rival && !n.net.TwoPrimaries || p.outruns()
 	})
+	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
-	case c.role != state.Primary && n.told == state.Primary && outrun: // the peer judges by what we were
-	case c.role != state.Primary || !outrun:
+	case !c.inUse() && n.told == state.Primary && outrun: // the peer judges by what we were
+	case !c.inUse() || !outrun:
 		return false
-	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO):
+	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO || c.resuming):
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
 	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect:
 		return false
+	case c.cfg.NodeID > n.peer:
+		n.failAfterPeer(why)
+		return true
 	}
-	n.fail(state.NetworkFailure, cmp.Or(why, "others have gone on without this Primary")+": connecting anew")
+	n.fail(state.NetworkFailure, why)
 	return true
+}
+
+// failAfterPeer ends a connection when the peer has had the time to read what we have told it. A peer that
+// has begun the transaction judges after us, and may be the Primary that has to give way.
+func (n *Connection) failAfterPeer(why string) {
+	session := n.session
+	n.link.failing = true
+	over := func() bool { return !n.usable() || n.session != session }
+	n.c.whenOrAt(n.c.now+n.pingTimeout(), over, func() {
+		if !over() {
+			n.fail(state.NetworkFailure, why)
+		}
+	})
 }
 
 // weighLate votes where the peer had told all before its transaction began here.

@@ -27,6 +27,9 @@ func (c *Core) CheckIdle() error {
 		if d.local != 0 || d.upper != 0 || d.superHold != 0 {
 			bad("volume %d: %d local, %d upper, %d superblocks awaited", d.vol, d.local, d.upper, d.superHold)
 		}
+		if d.ledger.rules.Storing() || d.ledger.rules.Awaited() != 0 {
+			bad("volume %d: votes are being stored", d.vol)
+		}
 		if d.al != nil && !d.al.Idle() {
 			bad("volume %d: the activity log is in use", d.vol)
 		}
@@ -47,6 +50,9 @@ func (c *Core) DumpState() string {
 	for _, d := range c.vols {
 		fmt.Fprintf(&b, "  volume %d: meta phase %d jobs %d left %d al %v, door %d alWait %d hold %d failing %v busy %d\n", d.vol, d.meta.phase,
 			len(d.meta.jobs), d.meta.left, d.meta.al, d.door.n, d.alWait.n, d.superHold, d.failing, d.active.Len())
+		if d.takesPart() {
+			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.place.turn, d.ledger.verdict, d.ledger.rules.ReportTo(int(c.cfg.NodeID)))
+		}
 		for _, p := range d.pds() {
 			if p != nil {
 				fmt.Fprintf(&b, "    rs active %v finishing %v pos %d again %v reqs %d failed %d credit %d out %d\n", p.rs.active, p.rs.finishing, p.rs.pos,

@@ -136,7 +136,7 @@ func (d *Device) superseded() bool {
 
 // isNext tells whether one of our Primaries has begun a generation right after ours.
 func (d *Device) isNext(gen uint64) bool {
-	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && uuid9.IsChild(gen, d.ids.Current(), int(p.conn.peer)) })
+	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.ids.Current(), p.conn.peer) })
 }
 
 // hasDataOf tells whether our disk has what a Primary of our generation shows.

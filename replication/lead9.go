@@ -143,7 +143,7 @@ func (d *Device) answerTimer() {
 	for p := range d.members() {
 		if due := p.answerDue(); due > d.c.now {
 			d.c.wake(due)
-		} else if p.silent() || turns && p.lags() || d.place.turn == turnShows && p.isNoWitnessYet() {
+		} else if p.silent() || turns && p.lags() || d.place.turn == turnShows && p.isNoWitnessYet() || turns && d.ledger.rules.Awaited()&p.conn.node() != 0 {
 			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
 		}
 	}
@@ -168,8 +168,14 @@ func (d *Device) moveTurn() {
 		if pl.turn, pl.next = turnAsks, 0; d.oneOfTwo() {
 			pl.next = d.nextGeneration()
 		}
+		d.ledger.fresh = 0
 		d.askMembers()
 		d.pingKernels()
+	case pl.turn == turnAsks && d.awaitsSuccessor():
+		if !d.mayBeNext(d.ledger.fresh) {
+			d.ledger.fresh = d.nextGeneration()
+			d.c.unsettle()
+		}
 	case pl.turn == turnAsks && !pl.closed && !d.anyMember((*PeerDevice).holdsUp):
 		if !pl.leads || !d.goesOn() {
 			d.endTurn()
@@ -178,7 +184,7 @@ func (d *Device) moveTurn() {
 		d.beginGeneration()
 	case pl.turn == turnTells && d.generationIsStable():
 		d.showGeneration()
-	case pl.turn == turnShows && !d.anyMember((*PeerDevice).isNoWitnessYet):
+	case pl.turn == turnShows && !d.anyMember((*PeerDevice).isNoWitnessYet) && !d.awaitsConfirmation():
 		d.newUUID = d.newUUID || !d.goesOn() // The witnesses that are left are no quorum.
 		d.endTurn()
 	}
@@ -199,7 +205,7 @@ func (d *Device) showGeneration() {
 		d.ids.Expose(d.seen)
 	case !d.goesOn():
 		d.newUUID = true // No quorum knows of this generation, so no write may be answered in it.
-	case d.needsWitnesses():
+	case d.needsWitnesses() || d.recorded():
 		d.witnessSettled(d.ids.Exposed, d.c.cfg.NodeID)
 		d.place.turn, d.seen = turnShows, 0
 		d.askMembers()
@@ -242,6 +248,9 @@ func (d *Device) anyLacks() bool {
 	if d.place.witness.isSuperseded(d.ids.Exposed) {
 		return true
 	}
+	if d.recorded() {
+		return true // An image that a node took of its disk while it was away must not pass for current.
+	}
 	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.ids.Current())
 }
 
@@ -271,10 +280,12 @@ func (d *Device) endTurn() {
 // meanwhile is begun once more, and then another: so all descend from each other.
 func (d *Device) beginGeneration() {
 	c, next := d.c, d.place.next
-	if !d.mayBeNext(next) {
+	if d.recorded() {
+		next = d.successor()
+	} else if !d.mayBeNext(next) {
 		next = d.nextGeneration()
 	}
-	d.newUUID, d.place.next = d.leftOver() != 0, 0
+	d.newUUID, d.place.next = d.leftOver() != 0 || d.recorded() && next != d.ledger.fresh, 0
 	d.place.turn, d.place.asked, d.seen, d.unseen = turnTells, c.now, d.ids.Exposed, 0
 	if d.ids.Expose(next); d.disk == state.UpToDate {
 		d.advance(next, nil)

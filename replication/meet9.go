@@ -76,7 +76,7 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 		d.place.follows = false // it has to be shown anew
 	}
 	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
-	if beside && p.goesOnFromOurs(is.Shown) || d.place.follows && uuid9.IsChild(is.Shown, d.shownOrOwn(), int(p.conn.peer)) {
+	if beside && p.goesOnFromOurs(is.Shown) || d.place.follows && d.succeeds(is.Shown, d.shownOrOwn(), p.conn.peer) {
 		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
 	}
 }
@@ -281,6 +281,13 @@ func (p *PeerDevice) rule(role state.Role) {
 		return
 	}
 	d.place.witness.forget(w.loser)
+	winner := w.told.Current
+	if w.ruled == uuid9.Older {
+		winner = w.said.Current
+	}
+	if !d.isCurrent(winner) {
+		d.endRecord("an administrator or a policy has discarded the data that it names")
+	}
 	d.c.helpers(out.Helpers, d, p.conn)
 }
 

@@ -198,6 +198,8 @@ type Config struct {
 	AskAccess bool
 	// AskOpeners has Effects.Knock asked before the core consents to a peer's promotion.
 	AskOpeners bool
+	// KeepsVotes says that the shell carries out Effects.Votes. Without it no volume has a record.
+	KeepsVotes bool
 	// Report has Effects.States list every state that the resource passes through.
 	Report bool
 

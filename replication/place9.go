@@ -207,7 +207,12 @@ func (d *Device) peerServes() bool {
 
 // shows tells whether a generation has all that applications were told is written.
 func (d *Device) shows(gen uint64) bool {
-	return d.ids.Exposed == 0 || d.ids.MayExpose(gen) || uuid9.IsChild(gen, d.ids.Exposed, int(d.c.cfg.NodeID))
+	return d.ids.Exposed == 0 || d.ids.MayExpose(gen) || d.succeeds(gen, d.ids.Exposed, d.c.cfg.NodeID)
+}
+
+// succeeds reports whether the given Primary may have begun gen right after parent.
+func (d *Device) succeeds(gen, parent uint64, primary uint8) bool {
+	return uuid9.IsChild(gen, parent, int(primary)) || d.isRecordedSuccessor(gen, parent)
 }
 
 // shownOrOwn is the generation that a Primary shows, or a Secondary has.

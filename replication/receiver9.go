@@ -39,6 +39,8 @@ func (n *Connection) handler9(code wire.Code) packetHandler {
 		return handlers9[code]
 	case code == wire.PStanding:
 		return (*Core).onStanding
+	case code == wire.PVote:
+		return (*Core).onVote
 	case code == wire.PAbsence:
 		return (*Core).onAbsence
 	}

@@ -5,7 +5,6 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
-	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -46,7 +45,7 @@ func (c *Core) tryPromotion(m *promotion) {
 		return
 	}
 	if !rv.OK() {
-		c.reply(m.cmd.ID, rv, "")
+		c.reply(m.cmd.ID, rv, c.explainRefusal(rv))
 		return
 	}
 	m.left = 1
@@ -126,7 +125,12 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 	if m.left--; m.left > 0 {
 		return
 	}
-	c.when(c.orphansDone, func() { c.decidePromotion(m) })
+	decide := func() { c.when(c.orphansDone, func() { c.decidePromotion(m) }) }
+	if m.rv.OK() && c.mayPromote(m).OK() {
+		c.elect(decide)
+		return
+	}
+	decide()
 }
 
 func (c *Core) decidePromotion(m *promotion) {
@@ -138,6 +142,9 @@ func (c *Core) decidePromotion(m *promotion) {
 	rv := m.rv
 	if rv.OK() {
 		rv = c.mayPromote(m) // something may have changed while the peers were asked
+	}
+	if rv.OK() && c.role != state.Primary {
+		rv = c.judgeElection(m)
 	}
 	switch {
 	case c.role == state.Primary:
@@ -153,7 +160,7 @@ func (c *Core) decidePromotion(m *promotion) {
 			c.cluster.losses++ // and those further away hear it when we look around
 			c.unsettle()
 		}
-		c.reply(m.cmd.ID, rv, "")
+		c.reply(m.cmd.ID, rv, c.explainRefusal(rv))
 	}
 }
 
@@ -201,10 +208,14 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 // is stable. Only a disk that --force raised, not fencing, begins a generation
 // whatever it remembers of the peer: the link to that would be lost.
 func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
-	c.resuming, c.failIO = false, false
 	for _, d := range c.vols {
 		d.remember()
+		d.ledger.unrecorded = !d.recorded() && (!c.resuming || cmd.Force)
+		if cmd.Force && c.countsVotes() && !d.quorate {
+			d.excuseAbsentPeers()
+		}
 	}
+	c.resuming, c.failIO = false, false
 	c.request("primary", func(s *resource.State) {
 		s.Role = state.Primary
 		for _, d := range c.vols {
@@ -307,6 +318,9 @@ func (c *Core) resumePrimary(cmd *Command) {
 	}
 	c.resuming = true
 	for _, d := range c.vols {
+		if cmd.Unrecorded {
+			d.endRecord("the daemon before this one was Primary without it")
+		}
 		shown := cmd.Exposed[int(d.vol)]
 		d.strayed = shown.Strayed
 		if shown.UUID == 0 {
@@ -316,7 +330,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.cluster.is {
 			d.stampAttached()
-			ours = uuid.Same(shown.UUID, d.ids.Current()) || uuid9.IsChild(d.ids.Current(), shown.UUID, int(c.cfg.NodeID))
+			ours = uuid.Same(shown.UUID, d.ids.Current()) || d.succeeds(d.ids.Current(), shown.UUID, c.cfg.NodeID)
 			if d.disk == state.Inconsistent {
 				d.ids.Expose(shown.UUID)
 				continue
@@ -481,6 +495,7 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 	left := len(poor)
 	for _, d := range poor {
 		if c.cluster.is {
+			d.endRecord("primary --force")
 			d.promoted9(true)
 		} else {
 			d.newCurrent(c.random(), d.giveAll)

@@ -22,6 +22,7 @@ func (c *Core) settle9() {
 		}
 	}
 	for _, d := range c.vols {
+		d.tellRecord()
 		d.place.watches = d.place.writers != d.leaders()
 		for p := range d.members() {
 			progress := p.watchesProgress()
@@ -50,6 +51,7 @@ func (d *Device) settle() {
 		p.catchUp()
 	}
 	d.lead()
+	d.stepRecord()
 	d.witnessOwnData()
 	d.judgeDisk()
 	for p := range d.members() {
@@ -63,6 +65,7 @@ func (d *Device) settle() {
 		p.offer()
 	}
 	d.beginAgain()
+	d.takeUpSuccessor()
 	d.moveTurn()
 }
 

@@ -160,6 +160,7 @@ func (p *PeerDevice) sendStanding() {
 	if p.dev.attached() && p.descentIsNews() {
 		p.sendUUIDs(0)
 	}
+	p.sendReport(wire.Data)
 	w := p.words()
 	w.sent = p.mine()
 	p.sendOn(wire.Data, wire.PStanding).Packet.Bytes = w.sent.Encode()

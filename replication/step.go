@@ -43,8 +43,10 @@ func (c *Core) Step(ev *Event) {
 		c.lost9(ev.Conn)
 		c.unsettle()
 	case EvCommand:
-		c.epoch.urgent = true
-		c.closeEpochs() // before whatever it says to the peers
+		if ev.Cmd.Kind != CmdVoteStored {
+			c.epoch.urgent = true
+			c.closeEpochs() // before whatever it says to the peers
+		}
 		c.onCommand(ev.Cmd)
 		c.unsettle()
 	case EvHandlerDone:
@@ -180,6 +182,7 @@ func (c *Core) timers() {
 	for _, d := range c.vols {
 		c.wake(d.paceTimer())
 		d.answerTimer()
+		c.wake(d.recordTimer())
 		for _, p := range d.pds() {
 			if p != nil && p.rs.active {
 				c.wake(p.resyncTimer())

@@ -18,6 +18,7 @@ func (c *Core) newVolume(cmd *Command) {
 	d.client = cmd.Client
 	c.nextMark++
 	d.mark = c.nextMark & 63
+	d.startLedger(cmd.Vote)
 	i := 0
 	for i < len(c.vols) && c.vols[i].vol < d.vol {
 		i++
@@ -63,7 +64,7 @@ func (c *Core) delVolume(cmd *Command) {
 			inUse()
 			return
 		}
-		idle := func() bool { return !d.busy() && d.sizing.own == nil }
+		idle := func() bool { return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() }
 		d.leavePeers(func() {
 			c.when(idle, func() {
 				if w := d.wanted; w != nil { // a resize still waits for the peers' answers

@@ -29,7 +29,9 @@ func (c *Core) followQuorum() {
 		had := d.quorate
 		d.reviewExcuses()
 		d.place.witness.overtaken = d.overtaken()
-		d.quorate = !c.countsVotes() || !d.place.witness.overtaken && d.quorateAmong(^nodes.Set(0))
+		d.ledger.verdict = d.recordVerdict()
+		barred := d.place.witness.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
+		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
 		if !d.quorate {
 			c.noQuorum = true
 			d.noteQuorumless(0)
@@ -54,10 +56,12 @@ func (c *Core) followQuorum() {
 // quorateAmong reports whether the volume would have quorum if only the given nodes stayed connected.
 func (d *Device) quorateAmong(staying nodes.Set) bool {
 	opts := d.c.cfg.Options.Quorum
-	return quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(staying), d.quorate)
+	return quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(staying, 0), d.quorate || d.ledger.verdict.breaksTie)
 }
 
-func (d *Device) votes(staying nodes.Set) []quorum.Vote {
+// votes returns the votes of all nodes if only those of staying are connected. Those of excused have left
+// with Outdated disks.
+func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 	mine := quorum.Present
 	switch {
 	case d.disk == state.UpToDate:
@@ -73,8 +77,12 @@ func (d *Device) votes(staying nodes.Set) []quorum.Vote {
 			continue
 		}
 		there := p.established() && staying&p.conn.node() != 0
-		all = append(all, p.vote(there))
-		if d.disk == state.Diskless && there && p.disk == state.UpToDate && p.words().quorate && d.c.cfg.Options.Quorum.Redundancy == 0 {
+		vote := p.vote(there)
+		if excused&p.conn.node() != 0 && vote == quorum.Unknown {
+			vote = quorum.Outdated
+		}
+		all = append(all, vote)
+		if d.disk == state.Diskless && there && p.disk == state.UpToDate && p.words().quorate && !p.hasNoVote() && d.c.cfg.Options.Quorum.Redundancy == 0 {
 			all = append(all, quorum.Quorate)
 		}
 	}
@@ -90,7 +98,7 @@ func (d *Device) votes(staying nodes.Set) []quorum.Vote {
 
 func (p *PeerDevice) vote(there bool) quorum.Vote {
 	switch {
-	case p.client() && p.conf.NoTiebreaker, p.conn.net.NoRemoteRead:
+	case p.hasNoVote():
 		return quorum.None
 	case p.client() && there:
 		return quorum.Diskless
@@ -100,12 +108,39 @@ func (p *PeerDevice) vote(there bool) quorum.Vote {
 		return quorum.UpToDate
 	case there:
 		return quorum.Present
+	case p.isNewcomer():
+		return quorum.None
 	case p.excused:
 		return quorum.Outdated
 	case p.quorumless && p.dev.c.cfg.Options.Quorum.Redundancy == 0: // else fewer copies would do
 		return quorum.Quorumless
 	}
 	return quorum.Unknown
+}
+
+// hasNoVote reports whether the options keep the peer out of the count.
+func (p *PeerDevice) hasNoVote() bool {
+	return p.client() && p.conf.NoTiebreaker || p.conn.net.NoRemoteRead
+}
+
+// isNewcomer reports whether the peer has only been configured so far. It has no vote in the record, so it
+// cannot help others to a quorum, and does not count against ours.
+func (p *PeerDevice) isNewcomer() bool {
+	d := p.dev
+	return d.recorded() && !p.mayHaveData() && !d.ledger.rules.Newest().Voters.Has(int(p.conn.peer))
+}
+
+// excuseAbsentPeers takes all disks that are away for Outdated, as DRBD does for primary --force.
+func (d *Device) excuseAbsentPeers() {
+	for _, p := range d.pds() {
+		if p != nil && !p.established() && !p.client() {
+			p.excused = true
+		}
+	}
+	for _, node := range d.unconfigured() {
+		d.super.Peers[node].Flags |= md.PeerOutdated
+		d.meta.dirty = true
+	}
 }
 
 // noteQuorumless notes which nodes have no quorum: those that a change did not reach, if the nodes that

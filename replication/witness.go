@@ -44,6 +44,22 @@ func (w *witness) isSuperseded(gen uint64) bool {
 	return w.newest != nil && !uuid.Same(gen, 0) && w.newest.Stems(gen)
 }
 
+// isSibling reports whether gen was begun after an ancestor of the newest generation, and led nowhere: the
+// cluster has gone on from that ancestor in another generation.
+func (w *witness) isSibling(gen uint64) bool {
+	if w.newest == nil || uuid.Same(gen, 0) || w.isNewest(gen) {
+		return false
+	}
+	for _, ancestor := range w.newest.History {
+		for node := 0; ancestor != 0 && node <= MaxPeers; node++ {
+			if uuid9.IsChild(gen, ancestor, node) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // continuesIn reports whether descent is the witness's newest generation, or goes on from it.
 func (w *witness) continuesIn(descent *uuid9.Said) bool {
 	return w.newest == nil || w.isNewest(descent.Current) || descent.Stems(w.newest.Current)
@@ -77,7 +93,7 @@ func (d *Device) witnessSettled(gen uint64, primary uint8) {
 	descent := d.descentOf(gen)
 	if descent == nil {
 		descent = &uuid9.Said{Current: gen}
-		if w.newest != nil && uuid9.IsChild(gen, w.newest.Current, int(primary)) {
+		if w.newest != nil && d.succeeds(gen, w.newest.Current, primary) {
 			descent = w.newest.Then(gen)
 		}
 	}
@@ -152,7 +168,7 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 	if heard.Is(standing.Leads) {
 		gen = heard.Shown
 	}
-	if p.dev.place.witness.isSuperseded(gen) {
+	if w := &p.dev.place.witness; w.isSuperseded(gen) || heard.Is(standing.Leads) && !p.dev.recorded() && w.isSibling(gen) {
 		return gen
 	}
 	return 0
@@ -165,10 +181,10 @@ func (d *Device) witnessedNewer(gen uint64) bool {
 		superseded := p.words().heard.Superseded
 		return superseded != 0 && uuid.Same(superseded, gen) && !p.givesWay()
 	}
-	if !d.place.witness.isSuperseded(gen) && !d.anyMember(says) {
+	if !d.place.witness.isSuperseded(gen) && !d.anyMember(says) && d.isCurrent(gen) {
 		return false
 	}
-	return !d.seesAll() || !d.attached() && !d.client
+	return !d.disksDecide()
 }
 
 // overtaken reports whether we are a Primary whose data a witness knows to be old. Such a Primary has

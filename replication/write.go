@@ -29,7 +29,7 @@ func (c *Core) mayWrite9(r *Request) bool {
 	case c.failIO || c.failsWithoutQuorum():
 		r.errno = errIO
 		c.finish(r)
-	case d.place.closed || d.awaitsTurn():
+	case d.place.closed || d.awaitsTurn() || d.recordHolds(r):
 		c.backToDoor(r)
 	case !d.hasData():
 		c.noData(r)

@@ -113,6 +113,9 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 		w.words(indent, "quorum:"+yesNo(info.HasQuorum))
 	}
 	w.words(indent, "open:"+yesNo(info.IsOpen))
+	if d.Stats.Promise != "" && p.tty {
+		w.words(indent, "promise:"+d.Stats.Promise)
+	}
 	if d.Stats.Socket != "" && (p.verbose > 0 || p.tty) { // programs that read the text don't know it
 		w.words(indent, "socket:"+d.Stats.Socket)
 	}
@@ -124,6 +127,10 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 		w.words(6, "blocked:"+b)
 	}
 	w.newline()
+	if d.Stats.NoRecord != "" && p.tty {
+		w.words(6, strings.Fields("why: Only DRBD's promise holds, because "+d.Stats.NoRecord)...)
+		w.newline()
+	}
 	if info.DiskState == genl.Diskless && d.Stats.LowerBlocked && (p.verbose > 0 || p.tty) {
 		w.words(6, strings.Fields(fmt.Sprintf("why: The disk was given up, and may still write what it was asked for (requests: %d). "+
 			"Another disk can be attached now, this one when that has ended", d.Stats.LowerPending))...)

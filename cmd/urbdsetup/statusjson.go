@@ -102,6 +102,12 @@ func jsonDevice(w io.Writer, d *control.Device) {
 	if s.Socket != "" {
 		fields(w, 6, true, "socket", s.Socket)
 	}
+	if s.Promise != "" {
+		fields(w, 6, true, "promise", s.Promise)
+	}
+	if s.NoRecord != "" {
+		fields(w, 6, true, "promise-why", s.NoRecord)
+	}
 	if s.RefusedWrites > 0 {
 		fields(w, 6, true, "refused-writes", s.RefusedWrites)
 	}

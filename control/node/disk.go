@@ -25,7 +25,7 @@ type backing struct{ *bind.Backing }
 // NewMinor is control.Backend.
 func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, c control.DeviceConf) control.Result {
 	return n.change(ctx, name, func(r *resource) control.Result {
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: c.IntentionalDiskless})
+		res := r.do(ctx, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: c.IntentionalDiskless, Vote: r.loadVote(number)})
 		if !res.Succeeded() {
 			return res
 		}

@@ -26,6 +26,7 @@ type record struct {
 	Opened  bool `json:",omitempty"` // Primary by auto-promote
 	Forced  bool `json:",omitempty"` // Secondary by force
 	Suspend bool `json:",omitempty"` // suspend-io is in force
+	Votes   bool `json:",omitempty"` // the daemon keeps votes; an older one leaves this out
 	Volumes []volumeRecord
 	Conns   []connRecord
 
@@ -78,7 +79,8 @@ func bootID() string {
 func (r *resource) record() record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	k := record{BootID: bootID(), Name: r.name(), Opts: r.opts, Primary: r.role.primary(), Opened: r.role == openedPrimary, Forced: r.role == forcedSecondary, Suspend: r.suspend}
+	k := record{BootID: bootID(), Name: r.name(), Opts: r.opts, Primary: r.role.primary(), Opened: r.role == openedPrimary, Forced: r.role == forcedSecondary, Suspend: r.suspend,
+		Votes: r.n.keepsVotes()}
 	for _, v := range r.volumes {
 		x := volumeRecord{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed}
 		if v.dev != nil {

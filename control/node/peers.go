@@ -21,7 +21,10 @@ func (r *resource) peers() engine.Peers {
 
 // features are those that we offer a peer.
 func (r *resource) features(p *plan) uint32 {
-	const all = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
+	all := uint32(wire.Features84 | wire.FF2PCV2 | wire.FFStanding)
+	if r.n.keepsVotes() {
+		all |= wire.FFRecord
+	}
 	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") != "101" || r.status().Cluster {
 		return all
 	}

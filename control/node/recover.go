@@ -71,6 +71,7 @@ func (n *Node) sweepFiles(records []record) {
 
 func (r *resource) load(k record) {
 	r.opts, r.role, r.suspend = k.Opts, k.role(), k.Suspend
+	r.unrecorded = !k.Votes
 	for _, v := range k.Volumes {
 		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed}
 		if v.Tag != 0 {
@@ -129,11 +130,12 @@ func (r *resource) rebuild(ctx context.Context) (err error) {
 		}
 	}
 	if r.isPrimary() { // peers are met with this in mind
-		res := r.do(ctx, &replication.Command{Kind: replication.CmdResumePrimary, Exposed: r.exposures()})
+		res := r.do(ctx, &replication.Command{Kind: replication.CmdResumePrimary, Exposed: r.exposures(), Unrecorded: r.unrecorded})
 		if !res.Succeeded() {
 			return fmt.Errorf("resume: %v %v", res.Code, res.Info)
 		}
 	}
+	r.unrecorded = false
 	for _, c := range r.connections() {
 		if c.connect {
 			r.connect(ctx, c, genl.ConnectParms{})
@@ -152,7 +154,8 @@ func (r *resource) rebuild(ctx context.Context) (err error) {
 func (r *resource) reconfigure(ctx context.Context) error {
 	var cmds []*replication.Command
 	for _, v := range r.volumeList() {
-		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless})
+		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless,
+			Vote: r.loadVote(v.number)})
 	}
 	if r.suspend {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdSuspendIO})

@@ -56,6 +56,9 @@ func (r *resource) rename(to string) error {
 		return errors.Join(err, os.Remove(notes))
 	}
 	_ = os.Remove(oldNotes) // or the next daemon does
+	r.voting.Lock()
+	defer r.voting.Unlock()
+	r.renameVotes(k.Name, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.resources, k.Name)

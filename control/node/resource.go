@@ -71,6 +71,11 @@ type resource struct {
 
 	turnedAway turnedAway
 	resealed   chan struct{} // closed when the outlook of a disk changes
+
+	voting    sync.Mutex // It is held while a vote is loaded or stored, and guards voteFails.
+	voteFails bool
+
+	unrecorded bool // It was taken over from a daemon that kept no votes, and is yet to be rebuilt.
 }
 
 // volume is a volume of a resource on this node.
@@ -167,7 +172,8 @@ func (r *resource) startEngine() error {
 	_, _ = rand.Read(seed[:]) // never fails
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, AskOpeners: true, Report: true, LocalFlush: r.n.cfg.LocalFlush,
+		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
+		KeepsVotes: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.noteFile(), notedVolumes, int(r.n.cfg.Depth), !r.survivor)
 	if err != nil {
@@ -177,6 +183,7 @@ func (r *resource) startEngine() error {
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.traced, Reported: r.reported, Died: r.died, Refused: r.refusedRequest, Digest: bind.Digest, Resize: r.peerResizes, Knock: r.knocked,
+		StoreVote: r.storeVote,
 	})
 	if err != nil {
 		return errors.Join(err, notebook.Close())

@@ -120,7 +120,8 @@ func (v *volume) snapshot(s *replication.Status, used bool) control.Device {
 func deviceStatistics(st *replication.DeviceStatus) genl.DeviceStatistics {
 	out := genl.DeviceStatistics{Size: uint64(st.Size), Read: st.Read, Write: st.Written, ALWrites: st.ALWrites,
 		BMWrites: st.BMWrites, UpperPending: uint32(st.UpperPend), LowerPending: uint32(st.LowerPend), LowerBlocked: st.LowerHangs,
-		ALSuspended: st.ALSuspended, ExposedDataUUID: st.ExposedUUID, CurrentUUID: st.CurrentUUID, DiskFlags: st.Flags}
+		ALSuspended: st.ALSuspended, ExposedDataUUID: st.ExposedUUID, CurrentUUID: st.CurrentUUID, DiskFlags: st.Flags,
+		Promise: st.Promise.String(), NoRecord: st.NoRecord}
 	out.HistoryUUIDs[0], out.HistoryUUIDs[1] = st.History[0], st.History[1]
 	return out
 }

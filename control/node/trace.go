@@ -40,6 +40,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StDisk: "disk state", replication.StPeerDisk: "peer disk state", replication.StRepl: "replication state",
 	replication.StSuspended: "suspended", replication.StResyncPause: "resync paused", replication.StSyncDone: "resync",
 	replication.StCurrentUUID: "current UUID", replication.StSize: "size",
+	replication.StRecord:   "record",
 	replication.StTimedOut: "a cluster-wide change was given up",
 	replication.StQuorum:   "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -97,7 +98,9 @@ func (r *resource) volumeList() []*volume {
 // giveWay forces a suspended Primary to be Secondary that others have gone on without.
 func (r *resource) giveWay() {
 	res := r.n.change(r.life, r.name(), func(r *resource) control.Result {
-		if s := r.status(); !s.SuspQuorum && !s.SuspNoData && !s.FailIO {
+		s := r.status()
+		resumes := r.isPrimary() && s.Role != state.Primary // Requests wait for a daemon that was replaced.
+		if !s.SuspQuorum && !s.SuspNoData && !s.FailIO && !resumes {
 			return control.Result{Code: genl.NoError} // it has quorum or data again
 		}
 		return r.demote(r.life, true)

@@ -40,6 +40,9 @@ func (e *Engine) start(fx *replication.Effects) {
 	for _, k := range fx.Knock {
 		go e.cfg.Knock(e, k)
 	}
+	for _, x := range fx.Votes {
+		go e.cfg.StoreVote(e, x)
+	}
 	e.tracer.put(fx.Trace, len(fx.States) > 0)
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))

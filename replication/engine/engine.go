@@ -43,6 +43,10 @@ type Config struct {
 	// that engine is the answer. nil if the core was made without AskAccess.
 	Knock func(*Engine, replication.Knock)
 
+	// StoreVote is called, in a goroutine, to put a volume's vote on stable storage. It answers with
+	// CmdVoteStored. It is needed if the core has KeepsVotes.
+	StoreVote func(*Engine, replication.StoreVote)
+
 	// Refused is told, in a goroutine, of a request that was failed since engines
 	// before died with it. It may be nil.
 	Refused func(vol uint16, r Request)

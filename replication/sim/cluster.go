@@ -30,7 +30,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
 			l.eager = seed%3 == 0
-			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding
+			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord
 		}
 		for k := range conf.Volumes {
 			v := node.AddVolumeAt(uint16(k), conf.Sectors, conf.MD, conf.Slots, conf.Meta)
@@ -57,7 +57,7 @@ func (c *Cluster) peersOf(n *Node) (peers []*Node) {
 // Up is what urbdadm up does.
 func (c *Cluster) Up(n *Node) {
 	for _, v := range n.vols {
-		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: c.client(n)})
+		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: c.client(n), Vote: v.vote.data})
 	}
 	n.Command(replication.Command{Kind: replication.CmdResOpts, Res: &c.Conf.Res})
 	peers := c.peersOf(n)

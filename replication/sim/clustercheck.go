@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,7 +19,10 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 		return
 	}
 	ousted := s.ousted[v] != 0
-	if s.guarded && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
+	if s.promised && ousted && op.begin > s.ousted[v] {
+		s.failf("node %d had a %v answered that began after another node was promoted\n%s", v.n.ID, op.op, s.Dump())
+	}
+	if s.guarded && !s.promised && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
 		panic(faultForgottenVote)
 	}
 	if !op.isWrite() {
@@ -61,17 +65,41 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 			delete(s.ousted, v)
 		}
 		s.onlyPrimary(n)
+		s.oustOthers(n)
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
 			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
 		}
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
+	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
+		s.recordEnded(n, t.Why)
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
 		s.oracle.powerCut() // what was answered may be nowhere else
+	}
+}
+
+// oustOthers notes that the promotion of a node has replaced all other Primaries, if there is a record.
+func (s *saga) oustOthers(n *Node) {
+	for _, o := range s.inUse() {
+		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] {
+			continue
+		}
+		for _, v := range o.vols {
+			s.ousted[v] = cmp.Or(s.ousted[v], s.oracle.clock)
+		}
+	}
+}
+
+// recordEnded judges the end of a record. In a guarded life only lost votes and discarded disks excuse it.
+func (s *saga) recordEnded(n *Node, why string) {
+	s.promised = false
+	s.Cover[why]++
+	if !strings.Contains(why, "lost their vote") {
+		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	}
 }
 

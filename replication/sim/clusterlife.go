@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // saga is a random life of a cluster of 2 to 7 nodes.
@@ -25,6 +26,10 @@ type saga struct {
 	voted    map[uint16]voters  // By volume: who voted for the generation of the last answered write.
 	restarts map[uint64]voters  // By generation: the restarts of all nodes before it began.
 
+	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
+	promised bool
+	voteLost bool
+
 	preset uint64 // the generation of new disks, 0: none
 }
 
@@ -40,6 +45,18 @@ func LiveCluster(o Options) (l Life) {
 	l.Fail = s.attempt(s.live)
 	l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
 	return l
+}
+
+// awaitRecord waits until a guarded cluster has made its first record.
+func (s *saga) awaitRecord() {
+	if !s.guarded || s.links[0].Features&wire.FFRecord == 0 {
+		return
+	}
+	lacksRecord := func(n *Node) bool {
+		return slices.ContainsFunc(n.Core.Status().Devices, func(d replication.DeviceStatus) bool { return d.Promise != replication.PromiseRecord })
+	}
+	s.await("a record", func() bool { return !slices.ContainsFunc(s.Nodes, lacksRecord) && s.idle() })
+	s.promised = true
 }
 
 // attempt runs a story and returns what went wrong in it. A known fault ends the story and is counted.
@@ -69,6 +86,7 @@ func (s *saga) live() {
 		s.begin(s.dice.Chance(0.5))
 	}
 	s.descent.begin(s.Nodes[0])
+	s.awaitRecord()
 	for range sagaChapters {
 		[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
 		for range 10 + s.dice.Intn(30) {
@@ -131,6 +149,9 @@ func newSaga(seed uint64) *saga {
 	}
 	s.equip(&conf, n)
 	s.inhabit(seed, n, conf)
+	if dice.Chance(0.15) {
+		s.withoutRecords()
+	}
 	for id := n - 1; id >= 2 && dice.Chance(0.45); id-- {
 		s.clients |= 1 << id
 	}

@@ -6,6 +6,7 @@ import (
 	mathbits "math/bits"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -552,6 +553,9 @@ func (p *described) String() string {
 	case wire.PStanding:
 		st, _ := standing.Decode(p.Bytes)
 		return s + " " + st.String()
+	case wire.PVote:
+		report, _, _ := record.DecodeReport(p.Bytes)
+		return s + " " + report.String()
 	case wire.PCurrentUUID:
 		return s + fmt.Sprintf(" %016X", p.UUID)
 	case wire.PTwoPCPrepare, wire.PTwoPCCommit, wire.PTwoPCAbort:

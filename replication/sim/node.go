@@ -91,7 +91,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 		panic("sim: node started twice")
 	}
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush})
+		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true})
 	n.replies = map[uint64]*Pending{}
 	n.tickAt, n.stale = 0, false
 	n.tracef("started")
@@ -223,6 +223,9 @@ func (n *Node) start(fx *replication.Effects) {
 	for _, r := range fx.Reply {
 		n.reply(r)
 	}
+	for _, x := range fx.Votes {
+		n.storeVote(x)
+	}
 	for _, h := range fx.Handler {
 		n.handler(h)
 	}
@@ -259,7 +262,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StRole: "role", replication.StPeerRole: "peer-role", replication.StConn: "conn", replication.StDisk: "disk",
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
-	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out",
+	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
 }
 
 // Command gives a command to the core.
@@ -557,6 +560,7 @@ func (n *Node) die(power, devices bool) {
 	}
 	n.peers = nil
 	for _, v := range n.vols {
+		v.vote.interrupt(&n.w.rng)
 		v.die(power)
 		if !devices {
 			v.abandon()

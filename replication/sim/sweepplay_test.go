@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -23,6 +24,8 @@ type layout struct {
 	user      int  // The node whose applications write in the story.
 	idle      bool // Nobody is Primary at the beginning.
 	redundant bool // quorum-minimum-redundancy is majority, and requests wait for quorum where else they fail.
+
+	unrecorded bool // The nodes keep no record, as beside an older urbd.
 }
 
 func layouts() (all []*layout) {
@@ -81,6 +84,7 @@ type scene struct {
 	user        *Node // Its applications write.
 	peer, third *Node // peer has a disk; third is another disk if there is one, else a node without.
 	block       int   // The next write goes here.
+	reports     map[heardReport]bool
 }
 
 // result is what came of a case.
@@ -98,8 +102,11 @@ func newScene(l *layout) *scene {
 	if l.redundant {
 		conf.Res.Quorum.Redundancy, conf.Res.Quorum.Suspend, conf.Res.OnNoData = replication.QuorumMajority, true, replication.OnDSuspendIO
 	}
-	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true}}
+	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true}, reports: map[heardReport]bool{}}
 	s.inhabit(3, l.nodes, conf)
+	if l.unrecorded {
+		s.withoutRecords()
+	}
 	for id := l.disks; id < l.nodes; id++ {
 		s.clients |= nodes.Of(id)
 	}
@@ -115,6 +122,7 @@ func (c sweepCase) play(log func(string)) (r result) {
 	r.fail = s.attempt(func() {
 		s.begin(true)
 		s.descent.begin(s.Nodes[0])
+		s.awaitRecord()
 		if s.user != s.Nodes[0] {
 			s.Do(s.Nodes[0], demotion)
 		}
@@ -152,8 +160,8 @@ func (s *scene) playWithFaults(c sweepCase) (points int) {
 			}
 		}
 	}
-	s.received = func(_ *Node, p *wire.Packet) {
-		if p.Code != wire.PPing && p.Code != wire.PPingAck && p.Code != wire.PStanding {
+	s.received = func(to *Node, p *wire.Packet) {
+		if p.Code != wire.PPing && p.Code != wire.PPingAck && p.Code != wire.PStanding && (p.Code != wire.PVote || s.isNews(to, p)) {
 			point()
 		}
 	}
@@ -166,6 +174,20 @@ func (s *scene) playWithFaults(c sweepCase) (points int) {
 	s.Run(5e6)
 	s.received, s.answering = nil, s.answer
 	return points
+}
+
+// isNews reports whether a P_VOTE says anything that its sender has not told the node before.
+func (s *scene) isNews(to *Node, p *wire.Packet) bool {
+	report, _, _ := record.DecodeReport(p.Bytes)
+	key := heardReport{to, report}
+	isNews := !s.reports[key]
+	s.reports[key] = true
+	return isNews
+}
+
+type heardReport struct {
+	by     *Node
+	report record.Report
 }
 
 // crash kills a daemon and starts the next one. A Primary's block device stays, and its requests wait.

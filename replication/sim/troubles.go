@@ -45,6 +45,8 @@ var troubles = []struct {
 	{"outdate", func(s *saga, n *Node) { n.Command(replication.Command{Kind: replication.CmdOutdate}) }},
 	{"resync paused", (*saga).pauseResync},
 	{"I/O suspended", (*saga).suspendIO},
+	{"vote lost", (*saga).loseVote},
+	{"votes not stored", (*saga).breakVotes},
 	{"disk set back", (*saga).setBack},
 	{"disk replaced", (*saga).replaceDisk},
 	{"volume grown", (*saga).grow},
@@ -274,6 +276,9 @@ func (s *saga) repair() {
 		s.connectAll(s.loses)
 		s.resumeAll()
 	}
+	if s.promised && s.descent.everForked() {
+		s.failf("the data generations have forked, although the nodes keep a record")
+	}
 	if slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.split || n.unrelated }) && !s.descent.everForked() {
 		s.failf("split brain was reported, and there is none")
 	}
@@ -288,7 +293,7 @@ func (s *saga) repair() {
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) {
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}

@@ -92,6 +92,9 @@ func (s *saga) setBack(n *Node) {
 	for _, v := range n.vols {
 		differs := func(o *Node) bool { return !s.client(o) && !slices.Equal(v.disk.now.data, o.vols[v.num].disk.now.data) }
 		if slices.ContainsFunc(s.Nodes, differs) {
+			if s.promised {
+				s.failf("node %d was set back to an older image, and nobody has noticed\n%s", n.ID, s.Dump())
+			}
 			panic(faultSetBack)
 		}
 	}

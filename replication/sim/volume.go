@@ -16,6 +16,7 @@ type Volume struct {
 	num      uint16
 	disk     *Disk
 	meta     *Disk // has the meta data: disk itself where they are internal
+	vote     voteFile
 	shape    md.Shape
 	place    mdfile.Place
 	attached bool

@@ -139,8 +139,8 @@ func TestRefusedWriteWaitsForAGeneration(t *testing.T) {
 	})
 }
 
-// A witness with a disk forgets when it is restarted. The sweep recognises that by its cause, and meets it
-// only then.
+// A witness with a disk forgets when it is restarted, which only a record makes harmless. Without one, the
+// sweep recognises the loss by its cause, and meets it only then.
 func TestForgottenVoteIsRecognised(t *testing.T) {
 	const plot = "3/fail over after a vote without a disk"
 	p := allPlots(t, func(name string) bool { return name == plot })[0]
@@ -148,6 +148,11 @@ func TestForgottenVoteIsRecognised(t *testing.T) {
 	for i := range p.size(1) {
 		c := p.caseAt(i, 1)
 		if name := c.faults[c.strikes[0].fault].name; name == "crash 1" || name == "isolate 1" {
+			c.layout.unrecorded = false
+			if r := c.play(nil); r.fail != nil || r.cover[faultForgottenVote.String()] > 0 {
+				t.Fatalf("%v: with a record: %v, %v", c, r.fail, r.cover)
+			}
+			c.layout.unrecorded = true
 			r := c.play(nil)
 			n := r.cover[faultForgottenVote.String()]
 			if met += n; r.fail != nil || n > 0 && name != "crash 1" {

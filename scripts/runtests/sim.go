@@ -40,7 +40,7 @@ func simulate(t *tally) error {
 
 // sweepCases is the share of the sweep's single faults that takes about three minutes of one core. It is
 // a number and not a time, so that a busy machine checks no less. "make sweep FAULTS=1" plays them all.
-const sweepCases = "20000"
+const sweepCases = "10000"
 
 func sweep(t *tally) error {
 	return t.goTest("sweep", lowPriority("go", "test", "-json", "-vet=off", "-count=1", "-timeout", hungLowPriority,

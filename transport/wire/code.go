@@ -93,6 +93,8 @@ const (
 	PAbsence Code = 0x7502
 	// PNewSocket is urbd's own, with FFRenewable: the stream goes on in a new socket. Only transports see it.
 	PNewSocket Code = 0x7503
+	// PVote is urbd's own, with FFRecord: a node's part in the record of a volume, in Packet.Bytes.
+	PVote Code = 0x7504
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

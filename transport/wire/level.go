@@ -32,6 +32,9 @@ const (
 	FFRenewable = 1 << 28
 	FFRenewal   = 1 << 27
 
+	// FFRecord is urbd's own: the sender stores votes, and knows P_VOTE.
+	FFRecord = 1 << 26
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

@@ -77,6 +77,7 @@ const (
 	layoutFlushNode                 // p_flush_forward, p_flush_requests_ack
 	layoutEnable                    // p_enable_replication
 	layoutStanding                  // bytes that the core reads
+	layoutVote                      // the same
 )
 
 // layouts holds the name of each structure and its fixed size in bytes, digest
@@ -125,6 +126,7 @@ var layouts = [...]struct {
 	layoutFlushNode:   {"p_flush_requests_ack", 12},
 	layoutEnable:      {"p_enable_replication", 4},
 	layoutStanding:    {"standing", 96},
+	layoutVote:        {"vote", 272},
 }
 
 // String returns the name of the structure.
@@ -248,6 +250,7 @@ var (
 // These are not DRBD's, and not in its catalogue.
 var (
 	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
+	vote      = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, FFRecord, false}
 	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
 	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
 )
@@ -263,6 +266,8 @@ func rowOf(c Code) *Row {
 	switch c {
 	case PStanding:
 		return &standing
+	case PVote:
+		return &vote
 	case PAbsence:
 		return &absence
 	case PNewSocket:

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"github.com/urbd/urbd/internal/votes"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
+)
+
+// This file loads and stores the votes of a resource's volumes for the core.
+
+// keepsVotes reports whether the node has a place for votes.
+func (n *Node) keepsVotes() bool { return n.cfg.VarLib != "" }
+
+func (r *resource) voteFile(volume uint32) string {
+	return votes.File(r.n.cfg.VarLib, r.name(), r.opts.NodeID, volume)
+}
+
+// loadVote returns the stored vote of a volume. A vote that cannot be read counts as lost.
+func (r *resource) loadVote(volume uint32) []byte {
+	if !r.n.keepsVotes() {
+		return nil
+	}
+	r.voting.Lock()
+	defer r.voting.Unlock()
+	vote, err := votes.Load(r.voteFile(volume))
+	if err != nil {
+		r.log.Error().Err(err).Uint32("volume", volume).
+			Msg("the stored vote cannot be used. This node votes again as soon as most of the other voters have admitted it; connect it to them")
+	}
+	return vote
+}
+
+// storeVote is engine.Config.StoreVote. A vote of an engine that has been replaced is dropped, because the
+// next engine has loaded the one before it.
+func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
+	r.voting.Lock()
+	if r.current() != e || r.life.Err() != nil {
+		r.voting.Unlock()
+		return
+	}
+	err := votes.Store(r.voteFile(uint32(x.Vol)), x.Data)
+	isNews := r.voteFails != (err != nil)
+	r.voteFails = err != nil
+	r.voting.Unlock()
+	if isNews && err != nil {
+		r.log.Error().Err(err).Int("volume", x.Vol).
+			Msg("the vote could not be stored, so this node does not count for quorum. Make the directory writable; urbd tries again every second")
+	}
+	// An error means that the engine has ended, and nobody waits for the answer.
+	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
+}
+
+// renameVotes has the votes follow the resource to a new name. The caller holds r.voting. Votes that stay
+// behind count as lost, which is safe.
+func (r *resource) renameVotes(from, to string) {
+	if !r.n.keepsVotes() {
+		return
+	}
+	if err := votes.Rename(r.n.cfg.VarLib, from, to); err != nil {
+		r.log.Warn().Err(err).Msg("the votes of the resource have not followed it to its new name")
+	}
+}

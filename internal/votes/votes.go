@@ -1,0 +1,157 @@
+// Package votes keeps a node's votes on stable storage, one file for each volume:
+//
+//	/var/lib/urbd/votes/RESOURCE/NODE-ID.VOLUME
+//
+// A file is one sector of 512 bytes, which is overwritten in place. A disk writes a sector whole or not at
+// all, and a full file system does not keep it from doing so. All numbers are big-endian.
+//
+//	bytes 0 to 7      "urbdvote"
+//	bytes 8 and 9     the version of this format, 1
+//	bytes 10 and 11   the length of the vote
+//	from byte 12      the vote, and then zeroes
+//	bytes 508 to 511  the CRC-32C of all bytes before them
+package votes
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	magic   = "urbdvote"
+	version = 1
+	size    = 512
+	dataAt  = 12
+	sumAt   = size - 4
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Dir returns the directory with the votes of a resource.
+func Dir(varLib, resource string) string { return filepath.Join(varLib, "votes", resource) }
+
+// File returns the name of the file with a volume's vote.
+func File(varLib, resource string, nodeID, volume uint32) string {
+	return filepath.Join(Dir(varLib, resource), fmt.Sprintf("%d.%d", nodeID, volume))
+}
+
+// Load returns the vote in a file, or nil if there is no such file. The vote is on stable storage when
+// Load returns, even if the daemon that wrote it died before its flush.
+func Load(file string) ([]byte, error) {
+	f, err := os.Open(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, size+1))
+	if err == nil {
+		err = errors.Join(f.Sync(), syncParents(file))
+	}
+	if err != nil {
+		return nil, err
+	}
+	vote, err := decode(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", file, err)
+	}
+	return vote, nil
+}
+
+func decode(b []byte) ([]byte, error) {
+	switch {
+	case len(b) >= dataAt && string(b[:len(magic)]) == magic && binary.BigEndian.Uint16(b[8:]) > version:
+		return nil, fmt.Errorf("has format version %d, and this urbd knows only version %d", binary.BigEndian.Uint16(b[8:]), version)
+	case len(b) != size:
+		return nil, fmt.Errorf("is torn: it does not have %d bytes", size)
+	case string(b[:len(magic)]) != magic || binary.BigEndian.Uint32(b[sumAt:]) != crc32.Checksum(b[:sumAt], castagnoli):
+		return nil, errors.New("is damaged: its checksum is wrong")
+	}
+	end := dataAt + int(binary.BigEndian.Uint16(b[10:]))
+	if end > sumAt {
+		return nil, errors.New("is damaged: its vote is longer than the file")
+	}
+	return b[dataAt:end], nil
+}
+
+// Store puts a vote on stable storage, in the place of the one that the file has.
+func Store(file string, vote []byte) error {
+	if dataAt+len(vote) > sumAt {
+		panic("votes: a vote does not fit into a sector")
+	}
+	b := make([]byte, size)
+	copy(b, magic)
+	binary.BigEndian.PutUint16(b[8:], version)
+	binary.BigEndian.PutUint16(b[10:], uint16(len(vote)))
+	copy(b[dataAt:], vote)
+	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli))
+
+	if info, err := os.Stat(file); err != nil || info.Size() != size {
+		return create(file, b)
+	}
+	return write(file, 0, b)
+}
+
+// create makes the file appear whole or not at all. If it fails, the next Store creates the file again.
+func create(file string, b []byte) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	if err := write(file+".new", os.O_CREATE|os.O_TRUNC, b); err != nil {
+		return err
+	}
+	if err := os.Rename(file+".new", file); err != nil {
+		return err
+	}
+	if err := syncParents(file); err != nil {
+		return errors.Join(err, os.Remove(file))
+	}
+	return nil
+}
+
+func write(file string, flags int, b []byte) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|unix.O_DSYNC|flags, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(b, 0)
+	return errors.Join(err, f.Close())
+}
+
+// syncParents flushes the directories that Store may have made: the resource's, votes, and the two above.
+func syncParents(file string) error {
+	for range 4 {
+		file = filepath.Dir(file)
+		dir, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		// A read-only file system has nothing to flush, and some of them refuse to.
+		if err := errors.Join(dir.Sync(), dir.Close()); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EROFS) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Rename gives the votes of a resource to its new name. Votes of an earlier resource of that name are dropped.
+func Rename(varLib, from, to string) error {
+	if err := os.RemoveAll(Dir(varLib, to)); err != nil {
+		return err
+	}
+	if err := os.Rename(Dir(varLib, from), Dir(varLib, to)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return syncParents(filepath.Join(Dir(varLib, to), "any"))
+}

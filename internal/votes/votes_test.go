@@ -1,0 +1,80 @@
+package votes
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+)
+
+func stored(t *testing.T, varLib string, votes ...string) string {
+	t.Helper()
+	file := File(varLib, "r0", 2, 0)
+	for _, vote := range votes {
+		if err := Store(file, []byte(vote)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return file
+}
+
+func expect(t *testing.T, file, want string) {
+	t.Helper()
+	if got, err := Load(file); string(got) != want || err != nil {
+		t.Errorf("%s has the vote %q and the error %v, want %q", file, got, err, want)
+	}
+}
+
+func TestLastVoteIsLoaded(t *testing.T) {
+	expect(t, stored(t, t.TempDir()), "")
+	expect(t, stored(t, t.TempDir(), "a long first vote", "the second"), "the second")
+}
+
+// No change of a byte and no cut lets a file pass for a vote, and the next vote replaces such a file.
+func TestDamageIsNamed(t *testing.T) {
+	file := stored(t, t.TempDir(), "a vote")
+	good, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range good {
+		flipped := bytes.Clone(good)
+		flipped[i] ^= 0x10
+		want := "is damaged"
+		if i == 8 || i == 9 {
+			want = "has format version"
+		}
+		if vote, err := decode(flipped); vote != nil || err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with byte %d changed the vote is %q and the error %v, want %q", i, vote, err, want)
+		}
+		if vote, err := decode(good[:i]); vote != nil || err == nil || !strings.Contains(err.Error(), "is torn") {
+			t.Errorf("cut at byte %d the vote is %q and the error %v", i, vote, err)
+		}
+	}
+	if err := os.WriteFile(file, append(good, good...), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if vote, err := Load(file); vote != nil || err == nil || !strings.Contains(err.Error(), file) {
+		t.Errorf("a file of two sectors has the vote %q and the error %v", vote, err)
+	}
+	if err := Store(file, []byte("anew")); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, file, "anew")
+}
+
+func TestRenameDropsTheVotesOfAnEarlierResource(t *testing.T) {
+	varLib := t.TempDir()
+	file := stored(t, varLib, "ours")
+	for volume := range uint32(2) {
+		if err := Store(File(varLib, "r1", 2, volume), []byte("earlier")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := Rename(varLib, "r0", "r1"); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, file, "")
+	expect(t, File(varLib, "r1", 2, 0), "ours")
+	expect(t, File(varLib, "r1", 2, 1), "")
+}

@@ -1,0 +1,366 @@
+package replication
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/quorum"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is what the record allows a volume: promotions, quorum, reads, writes and new generations.
+// The record only ever adds conditions to those of DRBD. docs/protocol.md has the rules.
+
+// Promise says which guarantees a volume has.
+type Promise uint8
+
+// Promises.
+const (
+	PromiseNone   Promise = iota // No quorum is configured.
+	PromiseDRBD                  // Quorum is counted as DRBD counts it.
+	PromiseRecord                // The nodes keep a record.
+)
+
+// String returns the word that status shows.
+func (p Promise) String() string { return [...]string{"none", "drbd", "urbd"}[p] }
+
+func (d *Device) promise() Promise {
+	switch {
+	case d.recorded():
+		return PromiseRecord
+	case d.c.countsVotes():
+		return PromiseDRBD
+	}
+	return PromiseNone
+}
+
+// whyNoRecord says why a volume with quorum has only DRBD's promise, or returns "".
+func (d *Device) whyNoRecord() string {
+	if d.promise() != PromiseDRBD {
+		return ""
+	}
+	return cmp.Or(d.recordObstacle(), "a first record needs all nodes connected to each other, each with a place for its vote")
+}
+
+// recordVerdict is what the record has to say about a volume's quorum.
+type recordVerdict struct {
+	minority  bool // The connected nodes are no majority of the voters.
+	replaced  bool // We are Primary, and another node was promoted since.
+	breaksTie bool // Current data are in reach, so a tie-breaker may give back a quorum that was lost.
+}
+
+func (d *Device) recordVerdict() recordVerdict {
+	if !d.recorded() {
+		return recordVerdict{}
+	}
+	rules := &d.ledger.rules
+	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.c.inUse() && rules.Replaced() && !d.ledger.unrecorded,
+		breaksTie: d.reachesCurrentData()}
+}
+
+// isCurrent reports whether the record allows a Primary to use data of the given generation (rule 7).
+func (d *Device) isCurrent(gen uint64) bool {
+	rules := &d.ledger.rules
+	if !d.recorded() || rules.IsCurrent(plainGen(gen), false) {
+		return true
+	}
+	descent := d.descentOf(gen)
+	return rules.IsCurrent(plainGen(gen), descent != nil && descent.Stems(rules.Newest().Gen))
+}
+
+// reachesCurrentData reports whether our disk or a peer's has every answered write.
+func (d *Device) reachesCurrentData() bool {
+	return d.disk >= state.Consistent && d.isCurrent(d.ids.Current()) || d.anyMember((*PeerDevice).hasCurrentData)
+}
+
+func (p *PeerDevice) hasCurrentData() bool {
+	theirs := p.theirs()
+	return theirs.Disk >= state.Consistent && p.dev.isCurrent(theirs.Gen)
+}
+
+// isRecordedSuccessor reports whether the record names gen as the generation after parent (rule 5). It may
+// have been drawn by an earlier Primary than the one that begins it.
+func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
+	r := d.ledger.rules.Newest()
+	return d.recorded() && r.Next != 0 && r.Next == plainGen(gen) && r.Gen == plainGen(parent)
+}
+
+// successor returns the generation that the record allows us to begin now, or 0.
+func (d *Device) successor() uint64 {
+	if gen := d.ledger.rules.Successor(plainGen(d.ids.Exposed)); gen != 0 {
+		return gen | 1
+	}
+	return 0
+}
+
+// awaitsSuccessor reports whether a turn has to wait until its generation is in a record that counts.
+func (d *Device) awaitsSuccessor() bool {
+	return d.recorded() && d.place.leads && d.goesOn() && d.successor() == 0
+}
+
+// awaitsConfirmation reports whether a turn has to wait until a record names its generation (rule 6).
+func (d *Device) awaitsConfirmation() bool {
+	return d.recorded() && d.place.leads && d.goesOn() && !d.ledger.rules.Confirms(plainGen(d.ids.Exposed))
+}
+
+// takeUpSuccessor begins a generation that an earlier turn has left in the record, without waiting for a
+// write. Some disk may be in that generation, and would seem newer than ours.
+func (d *Device) takeUpSuccessor() {
+	if d.recorded() && d.place.turn == turnNone && d.place.leads && !d.place.closed && d.successor() != 0 {
+		d.newUUID = true
+		d.awaitsTurn()
+	}
+}
+
+// recordHolds reports whether a request of a Primary has to wait for the record, or for a lease. A request
+// that is going to fail for want of quorum or data does not wait.
+func (d *Device) recordHolds(r *Request) bool {
+	c, l := d.c, &d.ledger
+	if !l.rules.InForce() {
+		return false
+	}
+	if r.op == OpRead {
+		if l.rules.RenewLease(c.now) {
+			c.unsettle()
+			d.pingMembers()
+		}
+		return !l.rules.MayRead(r.start) && !c.noQuorum && d.hasData()
+	}
+	if c.cluster.unsettled {
+		l.mayWrite = l.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+	}
+	return !l.mayWrite && !c.noQuorum && d.hasData()
+}
+
+// pingMembers has peers that are dead found out soon.
+func (d *Device) pingMembers() {
+	for p := range d.members() {
+		p.conn.sendPing()
+	}
+}
+
+// reasonToEndRecord says why the record has to end now, or returns "" (rule 15).
+func (d *Device) reasonToEndRecord() string {
+	c, l := d.c, &d.ledger
+	if !d.recorded() {
+		return ""
+	}
+	members := d.memberSet()
+	if why := d.recordObstacle(); why != "" && (members != 0 || c.inUse() || c.electing > 0) {
+		return why
+	}
+	if l.unrecorded = l.unrecorded && c.inUse() && l.rules.Replaced(); l.unrecorded {
+		return "this node was promoted without it"
+	}
+	switch hasMajority := l.rules.HasMajority(members); {
+	case !hasMajority && d.fencingGivesQuorum():
+		return "the fence-peer handler answers for the voters that are away"
+	case !d.disksDecide() || c.cluster.ruling&^c.self() != 0 || l.rules.PeerServes():
+	case !hasMajority:
+		return "all disks are connected, but too many voters have lost their vote"
+	case !d.someDiskIsCurrent():
+		return "all disks are connected, and none of them has the data that it names"
+	}
+	return ""
+}
+
+// endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
+func (d *Device) endRecord(why string) {
+	if d.recorded() {
+		d.ledger.rules.End()
+		d.traceRecord("the record has ended: " + why)
+		d.c.followQuorum()
+		d.c.unsettle()
+	}
+}
+
+// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has
+// declared half of its voters gone.
+func (d *Device) endRecordOfForgottenVoters() {
+	facts := d.recordFacts()
+	if d.recorded() && !record.IsMajority(facts.Disks|facts.TieBreakers, d.ledger.rules.Newest().Voters) {
+		d.endRecord("forget-peer has removed too many of its voters")
+	}
+}
+
+// afterVotesAreStored calls then when no volume has a vote left to store.
+func (c *Core) afterVotesAreStored(then func()) {
+	storing := func(d *Device) bool { return d.ledger.rules.Storing() }
+	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.unsettled && !slices.ContainsFunc(c.vols, storing) }, then)
+}
+
+// disksDecide reports whether all disks are there to be compared. No other node can be Primary then.
+func (d *Device) disksDecide() bool { return d.seesAll() && (d.attached() || d.client) }
+
+func (d *Device) someDiskIsCurrent() bool {
+	holds := func(p *PeerDevice) bool {
+		theirs := p.theirs()
+		return theirs.Whole() && d.isCurrent(theirs.Gen)
+	}
+	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.ids.Current())
+	return ours || d.anyMember(holds)
+}
+
+// fencingGivesQuorum reports whether DRBD's count has quorum because a peer has been fenced.
+func (d *Device) fencingGivesQuorum() bool {
+	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.net.Fencing != FPDontCare }
+	return slices.ContainsFunc(d.pds(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
+}
+
+// spareVoters returns the voters that a Primary drops, so that it can go on wherever DRBD's count lets it.
+// It drops none as long as the disks that stay are a majority, because a fail-over may need all of them.
+func (d *Device) spareVoters(f *record.Facts) nodes.Set {
+	r := d.ledger.rules.Newest()
+	forgotten := r.Voters &^ (f.Disks | f.TieBreakers)
+	if f.Wish != record.Stay {
+		return forgotten
+	}
+	var leaving, leftOut nodes.Set
+	for _, p := range d.pds() {
+		switch {
+		case p == nil:
+		case p.conn.link.leaves > 0 || p.conn.agreedDown && p.established():
+			leaving |= p.conn.node()
+		case !p.established() && (p.excused || p.quorumless && d.c.patientUntil == 0):
+			leftOut |= p.conn.node()
+		}
+	}
+	staying := (f.Members | d.c.self()) & f.Disks &^ leaving
+	switch {
+	case record.IsMajority(staying, r.Voters) && r.Voters&leaving != 0, !d.quorateWithout(leaving, staying):
+		return forgotten
+	case leaving != 0 && !record.IsMajority((f.Members|d.c.self())&^leaving, r.Voters):
+		return forgotten | r.Voters&^(f.Members|d.c.self()) | leaving
+	case record.IsMajority(staying, r.Voters):
+		return forgotten | leaving
+	}
+	return forgotten | leftOut
+}
+
+// quorateWithout reports whether DRBD's count gives quorum to the nodes that stay, if the others that
+// are connected leave with Outdated disks.
+func (d *Device) quorateWithout(leaving, staying nodes.Set) bool {
+	opts := d.c.cfg.Options.Quorum
+	return quorum.Have(quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}, d.votes(staying, leaving), false)
+}
+
+// voteStorePatience is how long a command waits for the voters to store their votes, in nanoseconds.
+const voteStorePatience = 10e9
+
+// dropsVoters reports whether we are a Primary that keeps a record.
+func (c *Core) dropsVoters() bool {
+	return c.role == state.Primary && slices.ContainsFunc(c.vols, (*Device).recorded)
+}
+
+// prepareLeave calls then when a Primary can do without the vote of a peer that leaves in order.
+func (n *Connection) prepareLeave(then func()) {
+	c := n.c
+	if !c.dropsVoters() {
+		then()
+		return
+	}
+	session := n.session
+	n.link.leaves++
+	c.unsettle()
+	busy := func(d *Device) bool {
+		facts := d.recordFacts()
+		return d.recorded() && d.quorate && !d.ledger.rules.Settled(&facts)
+	}
+	gone := func() bool { return !n.usable() || n.session != session }
+	ready := func() bool { return gone() || c.role != state.Primary || !slices.ContainsFunc(c.vols, busy) }
+	c.soon(c.now+voteStorePatience, ready, func() {
+		then()
+		c.soon(0, func() bool { return gone() || n.wish == nil && c.nine.free() }, func() {
+			if !gone() {
+				n.link.leaves--
+			}
+			c.unsettle()
+		})
+	})
+}
+
+// elect has a node that the cluster has agreed to promote take a term in each volume (rule 3).
+func (c *Core) elect(then func()) {
+	if !slices.ContainsFunc(c.vols, (*Device).recorded) {
+		then()
+		return
+	}
+	c.electing++
+	c.unsettle()
+	waits := func(d *Device) bool { return d.recorded() && !d.ledger.rules.Leads(d.memberSet()) }
+	c.soon(c.now+voteStorePatience, func() bool { return c.noQuorum || !slices.ContainsFunc(c.vols, waits) }, func() {
+		c.when(c.orphansDone, func() {
+			then()
+			c.electing--
+			c.unsettle()
+		})
+	})
+}
+
+// judgeElection returns whether the record allows a promotion. A forced one ends each record in its way.
+func (c *Core) judgeElection(m *promotion) state.RV {
+	for _, d := range c.vols {
+		elected := d.quorate && d.ledger.rules.Leads(d.memberSet())
+		switch {
+		case !d.recorded():
+		case elected && d.reachesCurrentData() && !(m.cmd.Force && m.raised[d]):
+		case m.cmd.Force:
+			d.endRecord("primary --force")
+		case elected:
+			return state.SSNoUpToDateDisk
+		default:
+			return state.SSNoQuorum
+		}
+	}
+	return state.SSSuccess
+}
+
+// explainRefusal says what the record has against a promotion, or returns "".
+func (c *Core) explainRefusal(rv state.RV) string {
+	for _, d := range c.vols {
+		if !d.recorded() || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
+			continue
+		}
+		rules := &d.ledger.rules
+		r := rules.Newest()
+		switch v := d.recordVerdict(); {
+		case v.replaced:
+			return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", r.Primary)
+		case !v.breaksTie:
+			return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
+				"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.disksOutOfReach())
+		case v.minority:
+			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, and has those of %v. Connect the others. "+
+				"'primary --force' would lose whatever they have written without this node.", d.vol, listOf(r.Voters), listOf(rules.Present(d.memberSet())))
+		case d.quorate && rv == state.SSNoQuorum:
+			return fmt.Sprintf("The voters of volume %d have not stored their votes in time, or follow another Primary. Try again.", d.vol)
+		}
+	}
+	return ""
+}
+
+// disksOutOfReach returns the nodes that are meant to have a disk, and show us none.
+func (d *Device) disksOutOfReach() []int {
+	var set nodes.Set
+	if !d.client && !d.attached() {
+		set = d.c.self()
+	}
+	for _, p := range d.pds() {
+		if p != nil && !p.client() && (!p.established() || p.disk < state.Inconsistent) {
+			set |= p.conn.node()
+		}
+	}
+	return listOf(set | nodes.Of(d.unconfigured()...))
+}
+
+func listOf(set nodes.Set) (ids []int) {
+	for node := range MaxPeers + 1 {
+		if set.Has(node) {
+			ids = append(ids, node)
+		}
+	}
+	return ids
+}

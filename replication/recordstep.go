@@ -1,0 +1,278 @@
+package replication
+
+import (
+	"errors"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file runs the rules of package record for a volume. It gives them the facts, and carries their
+// reports to the peers and their votes to the shell. recordgate.go has what the rules allow and forbid.
+
+// ledger is what a volume has for its record.
+type ledger struct {
+	rules record.Node
+
+	fresh      uint64 // The generation that the present turn has drawn, or 0.
+	unrecorded bool   // We were promoted while we knew of no record.
+	verdict    recordVerdict
+	mayWrite   bool // The result of rules.MayWrite when the cluster was last settled.
+	givesWay   bool // We have been replaced, and have asked the shell to demote us.
+	traced     Promise
+}
+
+// reports is what two nodes have reported of a volume on their present connection.
+type reports struct {
+	sent     record.Report
+	sends    bool   // We have sent one on the data stream.
+	received uint64 // The serial number of the last one that we have taken.
+}
+
+// plainGen is a current UUID without the bit that tells the role.
+func plainGen(id uint64) uint64 { return id &^ uuid.PrimaryBit }
+
+// startLedger gives a new volume the vote that the shell has found for it.
+func (d *Device) startLedger(stored []byte) {
+	c := d.c
+	var vote record.Vote
+	if stored != nil {
+		var err error
+		if vote, err = record.DecodeVote(stored); err != nil {
+			d.traceRecord("the stored vote is ignored, because " + err.Error())
+		}
+	}
+	d.ledger.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
+}
+
+func (d *Device) traceRecord(why string) {
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StRecord, Vol: int(d.vol), Conn: -1, From: uint8(d.ledger.traced), To: uint8(d.promise()), Why: why})
+	d.ledger.traced = d.promise()
+}
+
+// recorded reports whether the volume has a record, and so goes by its rules.
+func (d *Device) recorded() bool { return d.ledger.rules.InForce() && d.c.cluster.is }
+
+// keepsRecords reports whether the peer knows P_VOTE.
+func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wire.FFRecord) }
+
+// recordObstacle says why the volume can have no record, or returns "" if it can have one.
+func (d *Device) recordObstacle() string {
+	c := d.c
+	switch {
+	case c.cfg.Options.Quorum.Nodes != QuorumMajority:
+		return "quorum is not set to majority"
+	case !c.cfg.KeepsVotes:
+		return "this node has no place to store its vote"
+	case c.cfg.LocalFlush:
+		return "flushes do not wait for the peers"
+	}
+	for _, p := range d.pds() {
+		switch {
+		case p == nil:
+		case p.conn.net.Protocol != ProtocolC:
+			return "a connection does not use protocol C"
+		case p.conn.net.TwoPrimaries:
+			return "a connection allows two Primaries"
+		case p.established() && p.conn.usable() && !p.conn.keepsRecords():
+			return "a peer runs kernel DRBD or an older urbd"
+		}
+	}
+	return ""
+}
+
+// takesPart reports whether the volume has anything to do with records.
+func (d *Device) takesPart() bool {
+	return d.c.cfg.KeepsVotes && (d.c.cfg.Options.Quorum.Nodes == QuorumMajority || d.ledger.rules.HasNews())
+}
+
+// memberSet returns the peers that the volume replicates with.
+func (d *Device) memberSet() (set nodes.Set) {
+	for p := range d.members() {
+		set |= p.conn.node()
+	}
+	return set
+}
+
+// recordFacts collects what the rules need to know.
+func (d *Device) recordFacts() record.Facts {
+	c, pl := d.c, &d.place
+	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: c.self(), Members: d.memberSet()}
+	if d.client {
+		f.TieBreakers = c.self()
+	} else {
+		f.Disks = c.self()
+	}
+	for _, p := range d.pds() {
+		switch {
+		case p == nil:
+			continue
+		case p.hasNoVote():
+		case p.client():
+			f.TieBreakers |= p.conn.node()
+		default:
+			f.Disks |= p.conn.node()
+		}
+		f.Mesh |= p.conn.node()
+	}
+	if d.recorded() {
+		unknown := d.ledger.rules.Newest().Voters &^ f.Mesh
+		if d.attached() { // Only the meta data say whether a node that is not configured has been forgotten.
+			unknown &= nodes.Of(d.unconfigured()...)
+		}
+		f.Disks |= unknown
+		f.Spare = d.spareVoters(&f)
+	}
+	if pl.leads && !pl.closed && d.hasData() && d.generationIsStable() && d.isCurrent(d.ids.Exposed) && pl.turn != turnTells {
+		f.Shown = plainGen(d.ids.Exposed)
+	}
+	if f.Wish == record.Tend && !d.recorded() && d.allDisksAreEqual() {
+		f.Shown = plainGen(d.ids.Current())
+	}
+	if pl.turn == turnAsks && d.mayBeNext(d.ledger.fresh) {
+		f.Fresh = plainGen(d.ledger.fresh)
+	}
+	return f
+}
+
+// allDisksAreEqual reports whether all disks are connected, UpToDate, and stable in our generation.
+func (d *Device) allDisksAreEqual() bool {
+	differs := func(p *PeerDevice) bool {
+		theirs := p.theirs()
+		return !p.client() && (p.disk != state.UpToDate || !theirs.Is(standing.Firm) || !uuid.Same(theirs.Gen, d.ids.Current()))
+	}
+	return d.disk == state.UpToDate && d.firm() && d.seesAll() && !d.anyMember(differs)
+}
+
+func (d *Device) recordWish() record.Wish {
+	switch c := d.c; {
+	case c.inUse():
+		return record.Stay
+	case c.electing > 0:
+		return record.Rise
+	case c.cluster.ruling == 0 && !c.cluster.bereft && c.awaited == 0:
+		return record.Tend
+	}
+	return record.Follow
+}
+
+// stepRecord applies the rules, and has the rest of the core follow them.
+func (d *Device) stepRecord() {
+	c, l := d.c, &d.ledger
+	if !d.takesPart() {
+		return
+	}
+	d.forgetLostReports()
+	if why := d.reasonToEndRecord(); why != "" {
+		d.endRecord(why)
+	}
+	for {
+		before, facts := l.rules, d.recordFacts()
+		if l.rules.Step(&facts); l.rules == before {
+			break
+		}
+		c.unsettle()
+	}
+	if vote, due := l.rules.ToStore(c.now); due {
+		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
+	}
+	l.mayWrite = l.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+	if l.verdict != d.recordVerdict() {
+		c.followQuorum()
+		c.unsettle()
+	}
+	givesWay := l.verdict.replaced && c.cfg.Options.ForceSecondary && d.memberSet() != 0
+	if givesWay && !l.givesWay {
+		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: -1, Why: "on-suspended-primary-outdated"})
+	}
+	l.givesWay = givesWay
+	if l.traced == PromiseRecord && !d.recorded() {
+		d.traceRecord("a peer has ended the record")
+	} else if l.traced != PromiseRecord && d.recorded() {
+		d.traceRecord("the nodes keep a record")
+	}
+}
+
+// forgetLostReports tells the rules of connections that have ended.
+func (d *Device) forgetLostReports() {
+	lost := d.ledger.rules.Heard()
+	for _, p := range d.pds() {
+		if p != nil && p.conn.usable() && p.words().reports.received != 0 {
+			lost &^= p.conn.node()
+		}
+	}
+	for node := range MaxPeers + 1 {
+		if lost.Has(node) {
+			d.ledger.rules.Lose(node)
+		}
+	}
+}
+
+// recordTimer has the rules run when their time has come, and returns their next time.
+func (d *Device) recordTimer() int64 {
+	at := d.ledger.rules.NextTimer()
+	if at != 0 && at <= d.c.now {
+		d.c.unsettle()
+		return 0
+	}
+	return at
+}
+
+// voteStored takes the shell's answer to a StoreVote.
+func (c *Core) voteStored(cmd *Command) {
+	if d := c.device(uint16(cmd.Vol)); d != nil && d.ledger.rules.Storing() {
+		d.ledger.rules.Stored(!cmd.Unstored, c.now)
+	}
+	c.kick = true
+	c.reply(cmd.ID, state.SSSuccess, "")
+}
+
+// sendReport sends our report. One goes on the data stream before each P_STATE, so that a peer knows of
+// the record before it acts on the state. Other changes go on the control stream, where they do not wait
+// behind writes.
+func (p *PeerDevice) sendReport(stream wire.Stream) {
+	d, r := p.dev, &p.words().reports
+	if !d.takesPart() || !p.conn.keepsRecords() || stream == wire.Control && !r.sends {
+		return
+	}
+	report := d.ledger.rules.ReportTo(int(p.conn.peer))
+	if stream == wire.Control && report == r.sent {
+		return
+	}
+	d.c.reports++
+	r.sent, r.sends = report, true
+	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
+}
+
+// tellRecord sends each connected peer what has changed.
+func (d *Device) tellRecord() {
+	for _, p := range d.pds() {
+		switch {
+		case p == nil || !p.conn.usable() || !d.takesPart():
+		case p.words().reports.sends:
+			p.sendReport(wire.Control)
+		case p.established():
+			p.sendReport(wire.Data)
+		}
+	}
+}
+
+// onVote takes a P_VOTE. Reports travel on both streams, so one may have been overtaken.
+func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
+	if p == nil || !n.keepsRecords() {
+		return errors.New("it was not agreed on, or is of no volume")
+	}
+	report, serial, err := record.DecodeReport(ev.Packet.Bytes)
+	if r := &p.words().reports; err == nil && serial > r.received {
+		d := p.dev
+		d.forgetLostReports()
+		r.received = serial
+		d.ledger.rules.Hear(int(n.peer), &report)
+		c.becomeCluster()
+	}
+	return err
+}

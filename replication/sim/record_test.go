@@ -1,0 +1,225 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// These tests are of what the record promises, and of how a record begins and ends: see docs/protocol.md.
+
+// promises waits until the given nodes report a promise.
+func (s *stage) promises(want replication.Promise, ids ...int) {
+	s.await("the promise "+want.String(), func() bool {
+		for _, n := range ids {
+			if d, _ := s.vol(n).status(); d.Promise != want {
+				return false
+			}
+		}
+		return s.idle()
+	})
+}
+
+// A node votes while its disk is detached, and is restarted. It still knows of the write, and says who has it.
+func TestRecord_VoteOutlastsARestart(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nC, detaching)
+		s.Nodes[nB].Kill(true)
+		s.write(nA, 0, 1)
+		s.Nodes[nA].Kill(true)
+		s.Nodes[nC].Kill(true)
+		s.start(nB)
+		s.start(nC)
+		s.are(state.Outdated, nB, nC)
+		r := s.Try(s.Nodes[nB], promotion)
+		s.expect(!r.OK() && strings.Contains(r.Text, "node-ids [0] are not in reach") && strings.Contains(r.Text, "--force"), "the refusal is %d %q", r.Code, r.Text)
+	}, majority)
+}
+
+// A paused Primary wakes up after a fail-over, and has not noticed anything yet.
+func TestRecord_NoStaleRead(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Nodes[nA].Pause(8 * Second)
+		s.isolate(s.Nodes[nA])
+		s.link(nA, nB).loseAt(s.Nodes[nB])
+		s.link(nA, nC).loseAt(s.Nodes[nC])
+		s.primary(nB)
+		s.write(nB, 0, 1)
+		s.expect(s.now < s.Nodes[nA].paused, "the fail-over took longer than the pause")
+		s.ends(s.submit(nA, replication.OpRead, 0), errIO)
+		s.secondary(nA)
+	}, majority)
+}
+
+// A Primary that nobody uses sends no reports, and one that only writes stores no votes.
+func TestRecord_CostsNothingInSteadyState(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(5 * Second)
+		clear(s.Cover)
+		for block := range 20 {
+			s.ends(s.submit(nA, replication.OpWrite, block), 0)
+		}
+		s.Run(120 * Second)
+		s.never("sent P_VOTE")
+	}, majority)
+}
+
+// With one disk gone for good, the other one goes on beside the tie-breaker after a reboot or an upgrade.
+func TestRecord_TieBreakerGivesQuorumBack(t *testing.T) {
+	for _, wrote := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.use(nA, 0, 1)
+			if s.kill(nB); wrote {
+				s.use(nA, 1, 1)
+			}
+			s.kill(nA)
+			s.start(nA)
+			s.quorate(nA, nC)
+			s.primary(nA)
+			s.replaceEngine(s.Nodes[nA])
+			s.await("the next engine is Primary", func() bool { s.resumeAll(); return !s.resuming[s.Nodes[nA]] })
+			s.write(nA, 2, 1)
+		}, majority, clients(nC))
+	}
+}
+
+// A Primary puts a new generation on its own disk alone, and dies. Its successor goes through that generation.
+func TestRecord_NoSplitBrainWithoutAWrite(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.submit(nA, replication.OpWrite, 0)
+		s.until("n0 uuid", func() { s.isolate(s.Nodes[nA]) })
+		s.Run(Second / 10)
+		s.kill(nA)
+		s.Run(30 * Second)
+		s.use(nB, 1, 1)
+	}, majority)
+}
+
+// Two nodes leave in order, so the Primary votes alone. When they are back they can fail over again, also
+// if there has been no Primary in between.
+func TestRecord_VotersComeBackWithoutAPrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.leave(nC, nA, nB)
+		s.leave(nB, nA)
+		s.write(nA, 0, 1)
+		s.secondary(nA)
+		s.mend()
+		s.kill(nA)
+		s.Run(5 * Second)
+		s.use(nB, 1, 1)
+	}, majority)
+}
+
+// A node that has lost its vote gives no quorum to a disk that lacks a write.
+func TestRecord_LostVote(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB)
+		s.kill(nB)
+		s.write(nA, 0, 1)
+		s.kill(nA)
+		s.kill(nC)
+		s.vol(nC).vote.data = []byte("torn")
+		s.start(nB)
+		s.cues["the stored vote is ignored"] = func() {}
+		s.start(nC)
+		s.quorate()
+		s.refuses(nB, promotion)
+	}, majority, clients(nC))
+}
+
+// The record ends for two Primaries, and beside an older node. A new one is made when the reason has gone.
+func TestRecord_EndsAndBeginsAgain(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		for _, two := range []bool{true, false} {
+			conf := s.Conf.Net
+			conf.TwoPrimaries = two
+			for _, n := range s.Nodes {
+				for _, o := range s.peersOf(n) {
+					s.Do(n, command{Kind: replication.CmdNetOpts, Peer: o.ID, Net: &conf})
+				}
+			}
+			if two {
+				s.promises(replication.PromiseDRBD, nA, nB, nC)
+				s.use(nB, 1, 1)
+			}
+		}
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+
+		s.kill(nC)
+		s.eachLink(s.Nodes[nC], func(l *link) { l.Features &^= wire.FFRecord })
+		s.start(nC)
+		s.promises(replication.PromiseDRBD, nA, nB)
+		s.write(nA, 0, 1)
+		s.kill(nC)
+		s.eachLink(s.Nodes[nC], func(l *link) { l.Features |= wire.FFRecord })
+		s.start(nC)
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+	}, majority)
+}
+
+// Two nodes are gone for good, and the administrator forces the third.
+func TestRecord_ForcedPromotionGoesOn(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.kill(nA)
+		s.kill(nC)
+		s.Run(Second)
+		r := s.Try(s.Nodes[nB], promotion)
+		s.expect(r.Code == state.SSNoQuorum && strings.Contains(r.Text, "node-ids [0 1 2], and has those of [1]"), "the refusal is %d %q", r.Code, r.Text)
+		s.do(nB, byForce)
+		s.write(nB, 1, 1)
+		s.mend()
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+	}, majority)
+}
+
+// A node that has only been configured does not count against the Primary, while another one is dead.
+func TestRecord_NewcomerHasNoVote(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.kill(nC)
+		s.write(nA, 0, 1)
+		s.do(nA, command{Kind: replication.CmdNewPeer, Peer: nD, Net: &s.Conf.Net})
+		s.write(nA, 1, 1)
+		s.do(nA, command{Kind: replication.CmdDelPeer, Peer: nD})
+		s.do(nA, command{Kind: replication.CmdForgetPeer, Peer: nD})
+	}, majority, func(s *stage) { s.Conf.Slots = 3 })
+}
+
+// An old Primary meets only its successor. It is told to give way, whichever of the two has the lower
+// node-id, and also if its daemon has been replaced.
+func TestOldPrimaryIsToldToGiveWay(t *testing.T) {
+	for _, ids := range [][2]int{{nA, nB}, {nB, nA}} {
+		for _, restarted := range []bool{false, true} {
+			old, next := ids[0], ids[1]
+			play(t, 3, func(s *stage) {
+				s.primary(old)
+				s.cut(old, next, nC)
+				s.Run(5 * Second)
+				s.primary(next)
+				s.write(next, 0, 1)
+				if restarted {
+					s.replaceEngine(s.Nodes[old])
+				}
+				s.link(old, next).Heal()
+				s.await("the call to give way", func() bool { return s.Cover["outrun 0 -> 0"] > 0 })
+				s.resuming[s.Nodes[old]] = false
+				s.do(old, deposing)
+				s.await("a resync", func() bool { return s.peer(next, old).Disk == state.UpToDate })
+			}, suspending, forceSecondary, func(s *stage) { s.Conf.Net.RRConflict = uint32(uuid.ASBRetryConnect) })
+		}
+	}
+}

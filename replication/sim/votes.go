@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file is where the nodes of a cluster keep their votes: a file beside the disks, for each volume.
+
+// voteFile is that file.
+type voteFile struct {
+	data    []byte
+	writing []byte // A crash may leave this in the place of data.
+	broken  bool   // Writes fail.
+	stuck   int64  // No write ends before this time.
+}
+
+// withoutRecords makes the nodes behave like an urbd that keeps no records.
+func (c *Cluster) withoutRecords() {
+	for _, l := range c.links {
+		l.Features &^= wire.FFRecord
+	}
+}
+
+func (n *Node) storeVote(x replication.StoreVote) {
+	f, life := &n.volume(uint16(x.Vol)).vote, n.life
+	if f.writing != nil {
+		n.w.failf("node %d: two votes of volume %d are written at once", n.ID, x.Vol)
+	}
+	f.writing = x.Data
+	n.w.after(max(f.stuck-n.w.now, 0)+n.w.rng.Between(50e3, 2e6), func() {
+		if n.life != life {
+			return
+		}
+		if !f.broken || n.w.rng.Chance(0.5) {
+			f.data = f.writing
+		}
+		f.writing = nil
+		n.tracef("vote of volume %d stored: %v", x.Vol, !f.broken)
+		n.step(&replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: f.broken}})
+	})
+}
+
+// interrupt ends a write that is under way when its node dies.
+func (f *voteFile) interrupt(rng *Rand) {
+	if f.writing != nil && rng.Chance(0.5) {
+		f.data = f.writing
+	}
+	f.writing = nil
+}
+
+// loseVote has a node lose its votes, as when /var/lib is restored or a container has none. The promise
+// allows that for a minority, so it happens once in a life.
+func (s *saga) loseVote(n *Node) {
+	if s.voteLost || s.resuming[n] {
+		return
+	}
+	s.voteLost = true
+	s.kill(n, false)
+	for _, v := range n.vols {
+		v.vote.data = nil
+	}
+}
+
+// breakVotes has the votes of a node fail to be stored for some seconds, or wait for them.
+func (s *saga) breakVotes(n *Node) {
+	f, lasts := &n.vols[0].vote, s.dice.Between(1e7, 5e9)
+	if s.dice.Chance(0.5) {
+		f.stuck = s.now + lasts
+		return
+	}
+	f.broken = true
+	s.after(lasts, func() { f.broken = false })
+}
