@@ -300,7 +300,7 @@ func (c *cluster) verdict(differing []int) (dataIntact bool) {
 	if differing = slices.DeleteFunc(differing, func(block int) bool { return setBackBlocks[block] }); len(differing) > 0 {
 		c.fail("all disks are UpToDate, and differ in %d blocks, first in block %d", len(differing), differing[0])
 	}
-	return byCause[knownSetBack] == nil && byCause[knownStaleMajority] == nil
+	return byCause[knownSetBack] == nil
 }
 
 // log adds a line to the journal.

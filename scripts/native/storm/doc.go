@@ -19,6 +19,6 @@
 //	image_test.go     copies of lower disks
 //	promoter_test.go  the promoter, and the service that it starts
 //	ledger_test.go    every write, and the judge of every read
-//	known_test.go     the known faults of the protocol, which are counted and fail nothing
+//	known_test.go     the one known fault, which is counted and fails nothing
 //	heal_test.go      the wait for a whole cluster, and the help of an operator
 package storm

@@ -100,7 +100,9 @@ func (s *strike) setBack(running bool) {
 		s.note("%s is set back to its image", m.name)
 		m.restore(old.image)
 		old.restored = time.Now()
-		m.setBacks = append(m.setBacks, old)
+		if running { // An image of a node that was down is always found out.
+			m.setBacks = append(m.setBacks, old)
+		}
 	})
 }
 

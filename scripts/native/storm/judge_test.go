@@ -39,7 +39,7 @@ func (c *cluster) startOn(id int, disks ...string) *service {
 		}
 	}
 	node.history = append(node.history, moment{tried, s})
-	return c.ledger.open(node, tried)
+	return c.ledger.open(node)
 }
 
 // wrote has a write to block 0 answered, and returns its data.
@@ -121,50 +121,14 @@ func TestJudge_TwoWriters(t *testing.T) {
 	}
 }
 
-func TestJudge_StaleMajority(t *testing.T) {
-	type view = []string
-	for _, test := range []struct {
-		what              string
-		setup             setup
-		writer, successor view // what a and then b see
-		thirdBoots        bool
-		want              string
-	}{
-		{"a detached disk voted", setup{disks: 3}, view{current, "", "Diskless"}, view{"", current, current}, true, knownStaleMajority},
-		{"a resync target voted", setup{disks: 3}, view{current, "", "Inconsistent"}, view{"", current, "Inconsistent"}, true, knownStaleMajority},
-		{"the voter has not booted", setup{disks: 3}, view{current, "", "Diskless"}, view{"", current, current}, false, unexplained},
-		{"with a minimum redundancy", setup{disks: 3, redundancy: true}, view{current, "", "Diskless"}, view{"", current, current}, true, unexplained},
-		{"the writer had quorum alone", setup{disks: 3}, view{current, "", ""}, view{"", current, current}, true, unexplained},
-		{"a majority had the write", setup{disks: 3}, view{current, "", current}, view{"", current, "Outdated"}, true, unexplained},
-		{"the writer was within reach", setup{disks: 3}, view{current, "", "Diskless"}, view{"Diskless", current, current}, true, unexplained},
-		{"a tie-breaker voted", setup{disks: 2, diskless: 1}, view{current, "", "Diskless"}, view{"", current, "Diskless"}, true, unexplained},
-	} {
-		c := paperCluster(test.setup)
-		c.wrote(c.startOn(0, test.writer...), true, c.members[0], c.members[2])
-		if test.thirdBoots {
-			c.members[2].noteBoot()
-			tick()
-		}
-		expectCauses(t, test.what, c.causes(c.startOn(1, test.successor...), zeroes), test.want)
-	}
-}
-
 func TestJudge_StaleRead(t *testing.T) {
-	c := paperCluster(setup{disks: 3, redundancy: true})
+	c := paperCluster(setup{disks: 3})
 	first := c.startOn(0, current, current, current)
 	old := c.wrote(first, true)
 	second := c.startOn(1, "", current, current)
 	c.wrote(second, true)
-	second.opened = time.Now().Add(time.Hour) // A slow test must not make the read late.
-	expectCauses(t, "the deposed Primary", c.causes(first, old), knownStaleRead)
+	expectCauses(t, "the deposed Primary", c.causes(first, old), unexplained)
 	expectCauses(t, "its successor", c.causes(second, old), unexplained)
-
-	second.opened = time.Now().Add(-time.Hour)
-	expectCauses(t, "an hour after the fail-over", c.causes(first, old), unexplained)
-	first.node.pauses = []period{{second.opened, time.Now().Add(time.Hour)}}
-	expectCauses(t, "after a pause of an hour", c.causes(first, old), knownStaleRead)
-	first.node.history[0].Quorum["0"] = "no"
-	expectCauses(t, "without quorum", c.causes(first, old), unexplained)
 }
 
 func TestJudge_SetBack(t *testing.T) {

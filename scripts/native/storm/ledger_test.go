@@ -16,7 +16,6 @@ const blockSize = 4096
 type service struct {
 	node        *member
 	number      int
-	tried       time.Time // when the promoter began to start it
 	opened      time.Time
 	firstAnswer time.Time // of a write that succeeded; zero if there is none
 	unflushed   []*write  // answered, and not yet handed to a flush
@@ -101,10 +100,10 @@ type ledger struct {
 func newLedger() *ledger { return &ledger{answered: map[int][]*write{}} }
 
 // open notes that a node has let a service open the volume.
-func (l *ledger) open(node *member, tried time.Time) *service {
+func (l *ledger) open(node *member) *service {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := &service{node: node, number: len(l.services) + 1, tried: tried, opened: time.Now()}
+	s := &service{node: node, number: len(l.services) + 1, opened: time.Now()}
 	l.services = append(l.services, s)
 	return s
 }

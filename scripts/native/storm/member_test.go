@@ -35,8 +35,6 @@ type member struct {
 
 	mu       sync.Mutex
 	history  []moment        // what its events said, oldest first
-	boots    []time.Time     // when it lost what it had in memory: a new daemon, or up
-	pauses   []period        // of its daemon
 	owed     map[string]bool // commands of urbdadm that take back what the storm did
 	setBacks []setBack
 }
@@ -46,8 +44,6 @@ type moment struct {
 	at time.Time
 	*native.Status
 }
-
-type period struct{ from, until time.Time }
 
 func (m *member) String() string { return m.name }
 
@@ -109,18 +105,6 @@ func (m *member) status() *native.Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.history[len(m.history)-1].Status
-}
-
-// during returns every status that the node had in a period, oldest first.
-func (m *member) during(from, until time.Time) (all []moment) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for i, h := range m.history {
-		if !h.at.After(until) && (i == len(m.history)-1 || m.history[i+1].at.After(from)) {
-			all = append(all, h)
-		}
-	}
-	return all
 }
 
 // diskSeenBy returns the state of m's disk in the status s of the node viewer. It is empty if
@@ -185,23 +169,9 @@ func (m *member) stopService() {
 
 // up brings the resource up on a node that has no memory of it.
 func (m *member) up() {
-	m.noteBoot()
 	if !m.adm("up") {
 		m.owe("adjust")
 	}
-}
-
-func (m *member) noteBoot() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.boots = append(m.boots, time.Now())
-}
-
-// bootedBetween tells whether the node has lost its memory of the resource in a period.
-func (m *member) bootedBetween(from, until time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.ContainsFunc(m.boots, func(t time.Time) bool { return t.After(from) && t.Before(until) })
 }
 
 func (m *member) kill() {
@@ -211,21 +181,16 @@ func (m *member) kill() {
 
 func (m *member) boot() {
 	m.cluster.note("%s: the daemon starts", m.name)
-	m.noteBoot()
 	m.Boot()
 }
 
 // pause stops the daemon while meanwhile runs.
 func (m *member) pause(meanwhile func()) {
 	m.cluster.note("%s: the daemon is paused", m.name)
-	from := time.Now()
 	m.Daemon().Signal(syscall.SIGSTOP)
 	meanwhile()
 	m.cluster.note("%s: the daemon goes on", m.name)
 	m.Daemon().Signal(syscall.SIGCONT)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.pauses = append(m.pauses, period{from, time.Now()})
 }
 
 // powerOff takes the power of some nodes at the same moment. No packet leaves them any more, not

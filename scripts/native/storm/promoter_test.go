@@ -52,7 +52,7 @@ func (m *member) wantsService() bool {
 
 // startService runs the service until it ends, and leaves the node Secondary if it can.
 func (m *member) startService(r *rand.Rand) {
-	c, tried := m.cluster, time.Now()
+	c := m.cluster
 	defer func() {
 		if m.status().Role == "Primary" && !c.ended.Load() {
 			m.try("urbdsetup", "secondary", native.Resource)
@@ -72,7 +72,7 @@ func (m *member) startService(r *rand.Rand) {
 		c.note("%s: open: %v", m.name, err)
 		return
 	}
-	a := &application{service: c.ledger.open(m, tried), volume: volume, grace: between(r, 0, 1500)}
+	a := &application{service: c.ledger.open(m), volume: volume, grace: between(r, 0, 1500)}
 	c.note("%v starts", a.service)
 	m.application.Store(a)
 	var all sync.WaitGroup

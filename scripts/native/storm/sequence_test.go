@@ -126,3 +126,7 @@ func (c *cluster) awaitNoPrimary() {
 func (m *member) awaitLossOfPeer() {
 	until(noticeWithin, func() bool { return !m.status().Connected() })
 }
+
+// noticeWithin is how long a running daemon may take to notice that its peers are gone: ping-int
+// and ping-timeout, and as much again for a busy machine.
+const noticeWithin = 5 * time.Second

@@ -107,7 +107,6 @@ func (s *strike) freeze() { s.withVictim(func(m *member) { m.pause(s.last) }) }
 func (s *strike) restart() {
 	s.withVictim(func(m *member) {
 		s.note("%s: the daemon is restarted", m.name)
-		m.noteBoot()
 		m.Restart()
 	})
 }
@@ -115,7 +114,6 @@ func (s *strike) restart() {
 func (s *strike) upgrade() {
 	s.withVictim(func(m *member) {
 		s.note("%s: urbd upgrade", m.name)
-		m.noteBoot()
 		if _, err := m.TryUpgrade(); err != nil {
 			s.note("%s", strings.Join(strings.Fields(err.Error()), " "))
 		}
