@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "ec809e94aa00dedd"
 	lives9Digest  = "aeab7a3532a30641"
-	clusterDigest = "ca2e332934566933"
+	clusterDigest = "f325d9d92f05bd2e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
