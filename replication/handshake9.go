@@ -39,7 +39,9 @@ func (n *Connection) meet9() {
 
 // introduce9 tells the peer all that it compares.
 func (n *Connection) introduce9() {
-	n.told = n.c.role
+	if n.told = n.c.role; n.c.resuming && n.c.cluster.is {
+		n.told = state.Primary // We count as one in the transaction.
+	}
 	n.pds(func(p *PeerDevice) { p.introduce(state.Repl(state.Connecting)) })
 }
 

@@ -87,7 +87,7 @@ func (p *PeerDevice) prevails() bool {
 // witnessSettled notes the settled generation that the Primary with the given node-id uses.
 func (d *Device) witnessSettled(gen uint64, primary uint8) {
 	w := &d.place.witness
-	if w.isNewest(gen) || w.isSuperseded(gen) {
+	if w.isNewest(gen) || w.isSuperseded(gen) || !d.recorded() && primary != d.c.cfg.NodeID && w.isSibling(gen) {
 		return
 	}
 	descent := d.descentOf(gen)

@@ -60,7 +60,7 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 func (s *saga) transition(n *Node, t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !s.resuming[n]:
-		s.rose[n] = s.oracle.clock
+		s.rose[n], s.roseAt[n] = s.oracle.clock, s.now
 		for _, v := range n.vols {
 			delete(s.ousted, v)
 		}
@@ -85,7 +85,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 // oustOthers notes that the promotion of a node has replaced all other Primaries, if there is a record.
 func (s *saga) oustOthers(n *Node) {
 	for _, o := range s.inUse() {
-		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] {
+		// Of two promotions that overlap, either may have had its record first.
+		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt {
 			continue
 		}
 		for _, v := range o.vols {

@@ -22,6 +22,7 @@ type saga struct {
 	guarded  bool
 	eager    bool               // A guarded life may have a promoter on each node, which tries whenever it sees no Primary.
 	rose     map[*Node]uint64   // When the node was promoted, by the oracle's clock.
+	roseAt   map[*Node]int64    // The same, by the world's clock.
 	ousted   map[*Volume]uint64 // When the first write began that a later Primary has answered.
 	voted    map[uint16]voters  // By volume: who voted for the generation of the last answered write.
 	restarts map[uint64]voters  // By generation: the restarts of all nodes before it began.
@@ -104,7 +105,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
-	s.restarts = map[uint64]voters{}
+	s.restarts, s.roseAt = map[uint64]voters{}, map[*Node]int64{}
 	s.moved, s.answering = s.transition, s.answer
 	for _, node := range s.Nodes {
 		node.Fence = func() int32 { return s.outdate(node) }

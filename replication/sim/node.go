@@ -38,6 +38,8 @@ type Node struct {
 	idle    int   // Readys at the same time in a row
 	idleAt  int64
 
+	promotedAt int64 // When it was given the oldest promotion that is unanswered, or else the last one.
+
 	skew    int64                // what its clock is ahead
 	paused  int64                // nothing happens in it before this time
 	late    []replication.Event  // wait for that
@@ -273,6 +275,9 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 	if n.Core == nil {
 		p.Done, p.Code, p.Text = true, state.SSUnknownError, "the node is dead"
 		return p
+	}
+	if cmd.Kind == replication.CmdPrimary && !n.rising() {
+		n.promotedAt = n.w.now
 	}
 	n.replies[cmd.ID] = p
 	if cmd.Kind == replication.CmdNewPeer {

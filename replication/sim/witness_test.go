@@ -183,3 +183,25 @@ func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
 		s.are(state.Diskless, nA)
 	}, clients(nC))
 }
+
+// A Primary begins a generation and is cut off. Another node writes with a detached node as its witness.
+// That witness must not give the first Primary quorum again.
+func TestWitnessKnowsASibling(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nC, detaching)
+		op := s.submit(nA, replication.OpWrite, 0)
+		s.link(nA, nB).Cut()
+		s.until("n0 uuid", func() { s.link(nA, nC).Cut() })
+		s.Run(60 * Second)
+		s.primary(nB)
+		s.write(nB, 1, 1)
+		s.cut(nB, nC)
+		s.heal(nA, nC)
+		s.Run(30 * Second)
+		s.expect(!op.Done, "the replaced Primary has answered a write")
+		s.do(nA, deposing)
+		s.splits(nA, nB)
+		s.discard(nA, nB)
+	}, suspending, func(s *stage) { s.prepare = func() { s.withoutRecords() } })
+}

@@ -97,6 +97,9 @@ func upgradeAndBack(t *testing.T, released string) {
 			c.InSync()
 		}
 		c.Compare(&load, a, minor)
+		if program == "" {
+			promiseIs(t, c, "urbd")
+		}
 	}
 }
 
