@@ -266,6 +266,9 @@ func (p *PeerDevice) mayGrant(w wish) state.RV {
 		}
 		return s.PeerMayPromote(conn)
 	case wantFullSyncSource, wantFullSyncTarget:
+		if p.dev.doomed > 0 {
+			return state.SSInTransientState // Our disk is about to be invalidated, so it cannot be a source.
+		}
 		return s.MayFullSync(vol, conn, w.kind == wantFullSyncTarget)
 	case wantVerify:
 		return s.MayVerify(vol, conn)

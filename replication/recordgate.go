@@ -119,7 +119,7 @@ func (d *Device) takeUpSuccessor() {
 // that is going to fail for want of quorum or data does not wait.
 func (d *Device) recordHolds(r *Request) bool {
 	c, l := d.c, &d.ledger
-	if !l.rules.InForce() {
+	if !d.recorded() {
 		return false
 	}
 	if r.op == OpRead {
@@ -145,12 +145,15 @@ func (d *Device) pingMembers() {
 // reasonToEndRecord says why the record has to end now, or returns "" (rule 15).
 func (d *Device) reasonToEndRecord() string {
 	c, l := d.c, &d.ledger
-	if !d.recorded() {
+	if !l.rules.InForce() {
 		return ""
 	}
 	members := d.memberSet()
 	if why := d.recordObstacle(); why != "" && (members != 0 || c.inUse() || c.electing > 0) {
-		return why
+		return why // A node that is alone may still be in the middle of being configured.
+	}
+	if !d.recorded() {
+		return ""
 	}
 	if l.unrecorded = l.unrecorded && c.inUse() && l.rules.Replaced(); l.unrecorded {
 		return "this node was promoted without it"
@@ -169,7 +172,7 @@ func (d *Device) reasonToEndRecord() string {
 
 // endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
 func (d *Device) endRecord(why string) {
-	if d.recorded() {
+	if d.ledger.rules.InForce() {
 		d.ledger.rules.End()
 		d.traceRecord("the record has ended: " + why)
 		d.c.followQuorum()

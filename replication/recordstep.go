@@ -55,7 +55,9 @@ func (d *Device) traceRecord(why string) {
 }
 
 // recorded reports whether the volume has a record, and so goes by its rules.
-func (d *Device) recorded() bool { return d.ledger.rules.InForce() && d.c.cluster.is }
+func (d *Device) recorded() bool {
+	return d.ledger.rules.InForce() && d.c.cluster.is && d.c.cfg.Options.Quorum.Nodes == QuorumMajority
+}
 
 // keepsRecords reports whether the peer knows P_VOTE.
 func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wire.FFRecord) }
@@ -181,7 +183,8 @@ func (d *Device) stepRecord() {
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
 	l.mayWrite = l.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
-	if l.verdict != d.recordVerdict() {
+	if verdict := d.recordVerdict(); verdict != l.verdict {
+		l.verdict = verdict
 		c.followQuorum()
 		c.unsettle()
 	}
@@ -190,7 +193,7 @@ func (d *Device) stepRecord() {
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: -1, Why: "on-suspended-primary-outdated"})
 	}
 	l.givesWay = givesWay
-	if l.traced == PromiseRecord && !d.recorded() {
+	if l.traced == PromiseRecord && !l.rules.InForce() {
 		d.traceRecord("a peer has ended the record")
 	} else if l.traced != PromiseRecord && d.recorded() {
 		d.traceRecord("the nodes keep a record")
@@ -214,6 +217,9 @@ func (d *Device) forgetLostReports() {
 
 // recordTimer has the rules run when their time has come, and returns their next time.
 func (d *Device) recordTimer() int64 {
+	if !d.takesPart() {
+		return 0
+	}
 	at := d.ledger.rules.NextTimer()
 	if at != 0 && at <= d.c.now {
 		d.c.unsettle()

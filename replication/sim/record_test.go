@@ -223,3 +223,54 @@ func TestOldPrimaryIsToldToGiveWay(t *testing.T) {
 		}
 	}
 }
+
+// Quorum is switched off and on again, node by node, while a Primary writes.
+func TestRecord_QuorumIsSwitchedOff(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		for _, quorum := range []int{0, replication.QuorumMajority} {
+			s.Conf.Res.Quorum.Nodes = quorum
+			for _, n := range []int{nB, nC, nA} {
+				s.do(n, command{Kind: replication.CmdResOpts, Res: &s.Conf.Res})
+				s.write(nA, n, 1)
+			}
+		}
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+	}, majority)
+}
+
+// A resource is made anew under the same name, with or without quorum. Its nodes find their old votes.
+func TestRecord_VotesOfAnEarlierResource(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		for _, quorum := range []int{0, replication.QuorumMajority} {
+			play(t, nodes, func(s *stage) {
+				s.use(nB, 0, 1)
+				s.Conf.Res.Quorum.Nodes, s.oracle = quorum, newOracle()
+				for _, n := range s.Nodes {
+					n.Kill(false)
+					n.provision(0)
+				}
+				for _, n := range s.Nodes {
+					n.Start(s.Conf.Res)
+				}
+				s.begin(true)
+				s.write(nA, 0, 1)
+				s.Run(5 * Second)
+				s.write(nA, 1, 1)
+			}, majority)
+		}
+	}
+}
+
+// A Primary is invalidated while it begins a generation, and has to wait for that. The other disk may not
+// be invalidated meanwhile.
+func TestOnlyOneOfTwoDisksIsInvalidated(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.vol(nA).disk.stick(Second)
+		s.submit(nA, replication.OpWrite, 0)
+		s.until("n0 uuid", func() {})
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.refuses(nB, command{Kind: replication.CmdInvalidate})
+	}, majority, clients(nC))
+}

@@ -69,6 +69,7 @@ var searches = []search{
 
 	{large: true, name: "2+1: competing promotions", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 2, writes: 1}},
 	{large: true, name: "2+1: a returns at any time", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 1, writes: 1, joins: 1}},
+	{large: true, name: "2+1: a promotion fails", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 1, withdrawals: 1, writes: 1, joins: 1}},
 	{large: true, name: "2+1: a power loss at any time", disks: twoAndOne, begin: story(cutAB), bounds: budget{promotions: 1, writes: 1, crashes: 1}},
 	{large: true, name: "2+1: a lease and a power loss", disks: twoAndOne, begin: story(cutAB), bounds: budget{promotions: 1, reads: 1, crashes: 1, joins: 1}},
 	{large: true, name: "2+1: a vote is lost at any time", disks: twoAndOne, begin: story(cutAB + "; " + cutBC),
@@ -99,7 +100,7 @@ func (w *world) play(line string) {
 		w.settle(0)
 		return
 	}
-	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
+	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
 	var found func(*world)
 	w.successors(func(s step, do func(*world)) {
 		if s.String() == line {

@@ -14,6 +14,17 @@ import (
 
 var large = flag.Bool("explore", false, "search the large cases too")
 
+// moreTerms bounds the terms that may be claimed in a search. Two nodes could outbid each other for ever.
+const moreTerms = 2
+
+// terms returns the count of the highest term that has been claimed.
+func (w *world) terms() (most Term) {
+	for i := range w.nodes {
+		most = max(most, w.nodes[i].rules.highest>>countFrom)
+	}
+	return most
+}
+
 // explore returns how many states there are, and the shortest story that breaks a promise, if there is one.
 func (s *search) explore(without rule) (states int, story string) {
 	first := newWorld(s.disks, s.primary, without)
@@ -49,7 +60,9 @@ func (s *search) explore(without rule) (states int, story string) {
 		frontier[0], frontier = nil, frontier[1:]
 		w.successors(func(by step, do func(*world)) {
 			*scratch, last = *w, by
-			do(scratch)
+			if do(scratch); scratch.terms() > first.terms()+moreTerms {
+				return
+			}
 			// Padding may make two equal worlds differ, which only costs time.
 			sum := maphash.Bytes(seed, unsafe.Slice((*byte)(unsafe.Pointer(scratch)), unsafe.Sizeof(*scratch)))
 			if _, known := seen[sum]; !known {
@@ -69,7 +82,7 @@ func TestExplore(t *testing.T) {
 			continue
 		}
 		states, story := s.explore(0)
-		fmt.Printf("%s: %d states within %v\n", s.name, states, s.bounds)
+		fmt.Printf("%s: %d states within terms:%d %v\n", s.name, states, moreTerms, s.bounds)
 		if story != "" {
 			t.Errorf("%s: %s", s.name, story)
 		}

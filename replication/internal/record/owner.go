@@ -8,8 +8,10 @@ import "github.com/urbd/urbd/replication/internal/nodes"
 type owner struct {
 	claim    Term
 	serves   bool // We are Primary or about to be, and voters that follow us promise nobody else a term.
-	replaced bool // We are Primary, and another node has been promoted since.
 	proposes bool // We have proposed a record in this term. The last one is Node.newest.
+
+	rises  bool  // Our records name us as Primary, and our promotion has not ended yet.
+	former uint8 // The Primary that the record named before.
 
 	promised nodes.Set // These peers have our term on stable storage.
 	accepted nodes.Set // These have our last record on stable storage.
@@ -41,8 +43,25 @@ func (n *Node) loseTerm(now int64) {
 // dropClaim gives up the term. A Primary still serves, and asks for a new one.
 func (n *Node) dropClaim() {
 	o := &n.owner
-	*o = owner{serves: o.serves, replaced: o.replaced, restsUntil: o.restsUntil}
+	n.withdraw()
+	*o = owner{serves: o.serves, restsUntil: o.restsUntil}
 	n.dropLease()
+}
+
+// nameSelf makes r a record that names this node as Primary.
+func (n *Node) nameSelf(r *Record, wish Wish) {
+	o := &n.owner
+	o.rises, o.former, o.serves = wish == Rise, r.Primary, true
+	r.Primary = uint8(n.self)
+}
+
+// withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule 18).
+// The record need not count: what it says is true, whoever hears of it.
+func (n *Node) withdraw() {
+	if o := &n.owner; o.rises && n.newest.Term == o.claim {
+		n.newest.Number++
+		n.newest.Primary, o.serves = o.former, false
+	}
 }
 
 // resign gives up the term, and lets the voters go.
@@ -57,12 +76,12 @@ func (n *Node) followWish(f *Facts) {
 	if f.Now >= o.restsUntil {
 		o.restsUntil = 0
 	}
-	o.replaced = f.Wish == Stay && n.Replaced()
+	o.rises = o.rises && f.Wish != Stay
 	if o.claim != 0 && n.highest > o.claim && n.obeys(rulePromise) {
 		n.loseTerm(f.Now)
 	}
 	switch {
-	case f.Wish == Stay && !o.replaced:
+	case f.Wish == Stay && !n.Replaced():
 		if o.serves = true; !n.InForce() && !n.mayFound(f) {
 			n.dropClaim()
 		}
@@ -152,7 +171,7 @@ func (n *Node) proposeFirst(f *Facts) {
 		return
 	}
 	if f.Wish != Tend {
-		r.Primary, o.serves = uint8(n.self), true
+		n.nameSelf(&r, f.Wish)
 	}
 	r.Position = Position{Term: o.claim}
 	n.propose(r)
@@ -181,7 +200,7 @@ func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
 	switch {
 	case f.Wish >= Rise && int(r.Primary) != n.self: // We have tended the voters, and are promoted now.
-		r.Primary, n.owner.serves = uint8(n.self), true
+		n.nameSelf(&r, f.Wish)
 	case f.Wish == Stay && f.Shown != 0 && f.Shown != r.Gen:
 		r.Gen, r.Next = f.Shown, 0
 	case f.Wish == Stay && f.Shown != 0 && f.Fresh != 0 && (r.Next == 0 || r.Next != f.Fresh && !n.obeys(ruleAgreeFirst)):

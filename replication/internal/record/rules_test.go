@@ -36,6 +36,8 @@ func TestProgress(t *testing.T) {
 		{"rule 13: a Primary resumes if nobody was promoted", cutAB + "; the daemon of a is replaced; c notices that a has gone; a and c connect; settle ac", elected(0)},
 		{"rule 16: a candidate leaves a working Primary alone", cutAB + "; b is to be promoted; settle abc",
 			func(w *world) bool { return w.nodes[1].rules.highest == w.nodes[0].rules.owner.claim }},
+		{"rule 18: a Primary goes on after a promotion that has failed",
+			alone + "; b is to be promoted; settle bc; the promotion of b fails; settle bc; a and c connect; settle abc", elected(0)},
 		{"rules 9 and 10: a lost vote is replaced", lostVote + "; settle abc", voters(three)},
 		{"rule 9: the last node votes alone", "a wants to drop its peers; settle abc", voters(nodes.Of(0))},
 		{"rule 17: a Secondary replaces a lost vote",

@@ -44,7 +44,7 @@ type machine struct {
 }
 
 // budget is how often each thing may still happen.
-type budget struct{ promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends uint8 }
+type budget struct{ promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8 }
 
 func (b budget) String() string {
 	return strings.NewReplacer("{", "", "}", "").Replace(regexp.MustCompile(` ?\w+:0\b`).ReplaceAllString(fmt.Sprintf("%+v", plainBudget(b)), ""))
@@ -267,6 +267,11 @@ func (w *world) nodeSteps(i int, try func(step, func(*world))) {
 	do(left.promotions > 0 && m.wish <= Tend, "%c is to be promoted", func(w *world) {
 		w.left.promotions--
 		w.nodes[i].wish = Rise
+		w.settle(i)
+	})
+	do(left.withdrawals > 0 && m.wish == Rise, "the promotion of %c fails", func(w *world) {
+		w.left.withdrawals--
+		w.nodes[i].wish = Follow
 		w.settle(i)
 	})
 	do(left.tends > 0 && m.wish == Follow, "%c looks after the voters", func(w *world) {
