@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "ec809e94aa00dedd"
-	lives9Digest  = "aeab7a3532a30641"
-	clusterDigest = "f325d9d92f05bd2e"
+	livesDigest   = "ac1596a791c597c6"
+	lives9Digest  = "cba583d7c58746b9"
+	clusterDigest = "55ceb5388182b2fc"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
