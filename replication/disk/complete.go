@@ -87,7 +87,8 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 // otherWay changes how o discards or zeroes: for the file that way is closed from now on.
 func (d *Device) otherWay(o *op) bool {
 	if o.code == opDiscard {
-		return !o.file.noTrimCmd.Swap(true)
+		o.file.noTrimCmd.Store(true) // Other discards that were under way may have found that out already.
+		return !o.byIoctl
 	}
 	if o.code != opPunch && o.code != opZeroRange {
 		return false

@@ -161,3 +161,16 @@ func TestGranules(t *testing.T) {
 		}
 	}
 }
+
+// dm-thin refuses io_uring's discard command. All discards that are under way then go by the ioctl, and none
+// of them makes us write zeroes in place of later ones.
+func TestDiscard_SeveralAreRefusedAtOnce(t *testing.T) {
+	f := &File{}
+	d, first, second := &Device{}, &op{file: f, code: opDiscard}, &op{file: f, code: opDiscard}
+	if !d.otherWay(first) || !d.otherWay(second) || !f.noTrimCmd.Load() {
+		t.Error("a refused discard is not tried by the ioctl")
+	}
+	if second.byIoctl = true; d.otherWay(second) {
+		t.Error("a discard that the ioctl has refused is tried again")
+	}
+}

@@ -40,6 +40,7 @@ type op struct {
 	fua   bool // the main part has to be durable
 
 	discard bool // of a Clear: it may give space back on any device
+	byIoctl bool // The discard that is under way went by BLKDISCARD, which is the last way to discard.
 
 	stage      stage // of a discard, a Clear or a FindHole
 	all, inner span  // all of it, and its whole granules

@@ -101,6 +101,7 @@ func (d *Device) send(l *lane) {
 	case o.code == opWriteZeros:
 		s.Write(fd, d.zeros[:l.n], at, o.flags())
 	case o.code == opDiscard && o.file.noTrimCmd.Load():
+		o.byIoctl = true
 		if l.inGoroutine(s, trimByIoctl(o.off, o.n)) != nil {
 			s.Nop()
 			o.fail(int32(unix.EINVAL)) // zeroes, this time
