@@ -56,7 +56,7 @@ func (n *Node) ForgetPeer(ctx context.Context, p control.Peer) control.Result {
 // NewPath implements control.Backend.
 func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
-		if err := n.noteNamespace(ctx, path.MyAddr.AddrPort); err != nil {
+		if err := n.noteNamespace(ctx, c.paths, path.MyAddr.AddrPort); err != nil {
 			return control.Fail(genl.ErrInvalidRequest, "the network namespace of the path: %v", err)
 		}
 		r.mu.Lock()

@@ -3,36 +3,133 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/control/node/internal/netns"
+	"github.com/urbd/urbd/replication"
 )
 
 // As in DRBD, the sockets of a path are made in the network namespace of the tool that has added the
 // path. A local address belongs to one resource, so the node keeps the namespaces by that address.
 
-// noteNamespace gives a local address the network namespace of the request that ctx belongs to.
-func (n *Node) noteNamespace(ctx context.Context, local netip.AddrPort) error {
-	ns, err := netlink.SenderNetwork(ctx)
+// noteNamespace gives a new path of a connection the network namespace of the request that ctx belongs to.
+func (n *Node) noteNamespace(ctx context.Context, others []control.Path, local netip.AddrPort) error {
+	id, err := senderNamespace(ctx)
 	if err != nil {
 		return err
 	}
+	for _, other := range others {
+		if theirs := n.namespaces.Of(other.MyAddr.AddrPort); theirs != id && (theirs == netns.ID{} || !theirs.IsAbandoned()) {
+			return fmt.Errorf("the connection has the path from %v in another one: add all its paths from one namespace, or remove that path first", other.MyAddr.AddrPort)
+		}
+	}
+	if err := n.namespaces.Set(local, id); err != nil {
+		return err
+	}
+	n.watchNamespaces()
+	return nil
+}
+
+// senderNamespace returns the network namespace of a request. That is the zero ID for the daemon's own.
+func senderNamespace(ctx context.Context) (netns.ID, error) {
+	ns, err := netlink.SenderNetwork(ctx)
 	if ns == nil {
-		return n.namespaces.Set(local, netns.ID{})
+		return netns.ID{}, err
 	}
 	defer ns.Close()
 	id, err := netns.Of(ns)
 	if err != nil {
-		return err
+		return netns.ID{}, err
 	}
 	leave, err := id.Enter() // A namespace that cannot be found again would never connect.
 	if err != nil {
-		return errors.Join(err, errors.New("run the daemon in the machine's pid namespace (hostPID)"))
+		return netns.ID{}, errors.Join(err, errors.New("run the daemon in the machine's pid namespace (hostPID)"))
 	}
 	leave()
-	return n.namespaces.Set(local, id)
+	return id, nil
+}
+
+// namespaceInterval is the time between two looks at the namespaces that have paths. The kernel tells no
+// process that a namespace is left with nothing but sockets.
+const namespaceInterval = time.Second
+
+// watchNamespaces starts the goroutine that removes the paths of abandoned namespaces, unless it runs or there
+// is nothing to watch. Our sockets would otherwise keep such a namespace, and its interfaces, for good.
+func (n *Node) watchNamespaces() {
+	if len(n.namespaces.IDs()) == 0 || !n.watchesNamespaces.CompareAndSwap(false, true) {
+		return
+	}
+	go func() {
+		suspects := map[netns.ID]bool{}
+		for all := n.namespaces.IDs(); len(all) > 0; all = n.namespaces.IDs() {
+			for _, id := range all {
+				// A process that replaces another during our search may be missed, so two looks must agree.
+				abandoned := id.IsAbandoned()
+				if abandoned && suspects[id] {
+					n.leaveNamespace(id)
+				}
+				suspects[id] = abandoned
+			}
+			select {
+			case <-n.publisher.quit:
+				return
+			case <-time.After(namespaceInterval):
+			}
+		}
+		n.watchesNamespaces.Store(false)
+		n.watchNamespaces() // A path may have been added since our last look.
+	}()
+}
+
+// leaveNamespace ends the connections that have paths in an abandoned namespace, and removes those paths. What
+// fails is tried again at the next look.
+func (n *Node) leaveNamespace(id netns.ID) {
+	inIt := func(p control.Path) bool { return n.namespaces.Of(p.MyAddr.AddrPort) == id }
+	left := true
+	for _, r := range n.resourceList() {
+		left = n.change(r.life, r.name(), func(r *resource) control.Result { return r.removePaths(inIt) }).Succeeded() && left
+	}
+	if left {
+		if err := n.namespaces.Forget(id); err != nil {
+			n.cfg.Log.Warn().Err(err).Msg("an abandoned network namespace could not be taken out of the run directory: trying again")
+		}
+	}
+}
+
+// removePaths removes the paths for which ended is true, and disconnects a connection that has no others. The
+// caller has the turn.
+func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
+	r.mu.Lock()
+	conns := slices.Clone(r.conns)
+	r.mu.Unlock()
+	for _, c := range conns {
+		rest := slices.DeleteFunc(slices.Clone(c.paths), ended)
+		if len(rest) == len(c.paths) {
+			continue
+		}
+		r.log.Warn().Uint32("peer_node_id", c.peer).Msg("the network namespace of a path has been deleted, so the path is removed: run urbdadm adjust in the new one")
+		if len(rest) == 0 {
+			res := r.command(r.life, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true})
+			if !res.Succeeded() && res.Code != genl.SSAlreadyStandalone {
+				return res
+			}
+		}
+		r.mu.Lock()
+		c.paths, c.wanted = rest, c.wanted && len(rest) > 0
+		r.redial()
+		r.mu.Unlock()
+		r.keepPorts()
+		if res := r.commitChange(); !res.Succeeded() {
+			return res
+		}
+	}
+	return control.OK()
 }
 
 // InOtherNamespaces reports whether a connection that is to be up has a path in another network

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -73,8 +74,10 @@ type Node struct {
 	syncOrder    *syncorder.Order
 	certificates certs.Cache
 	namespaces   netns.Table
-	readiness    readiness
-	linkWatcher  *linkwatch.Watcher // It is nil if links and addresses are not watched.
+
+	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
+	readiness         readiness
+	linkWatcher       *linkwatch.Watcher // It is nil if links and addresses are not watched.
 }
 
 var _ control.Backend = (*Node)(nil)

@@ -39,6 +39,7 @@ func (n *Node) Recover(ctx context.Context) error {
 	}
 	rebuilding.Wait()
 	n.publisher.kick()
+	n.watchNamespaces()
 	return errors.Join(append(errs, failed...)...)
 }
 

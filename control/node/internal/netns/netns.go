@@ -2,10 +2,12 @@
 //
 // An ID holds no reference. A namespace is found by a process that lives in it, or by the name that
 // "ip netns" has given it. So the daemon leaves no mounts behind, and a namespace ends as it would
-// without the daemon once its connections are gone.
+// without the daemon once its connections are gone. The daemon ends those when it finds the namespace
+// abandoned.
 package netns
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -64,7 +66,7 @@ func (id ID) Enter() (leave func(), err error) {
 		}
 		lastFound.Delete(id)
 	}
-	why := errors.New("it has ended, or no process of it is seen from the daemon's pid namespace")
+	why := errNotFound
 	for _, pattern := range places {
 		paths, _ := filepath.Glob(pattern) // The patterns are good.
 		for _, path := range paths {
@@ -81,7 +83,25 @@ func (id ID) Enter() (leave func(), err error) {
 	return nil, fmt.Errorf("the path was made in network namespace net:[%d], which cannot be entered: %w", id.Inode, why)
 }
 
-var errOther = errors.New("another namespace, or none")
+var (
+	errNotFound = errors.New("it has ended, or no process of it is seen from the daemon's pid namespace")
+	errOther    = errors.New("another namespace, or none")
+)
+
+// IsAbandoned reports whether the namespace has no process and no name any more. Only sockets and other
+// descriptors may keep it alive then. In doubt the answer is no.
+func (id ID) IsAbandoned() bool {
+	leave, err := id.Enter()
+	if err == nil {
+		leave()
+	}
+	if !errors.Is(err, errNotFound) {
+		return false
+	}
+	// A name outside of /run/netns is a mount too. If the mounts cannot be read, the search may have failed as well.
+	mounts, err := os.ReadFile("/proc/1/mountinfo")
+	return err == nil && !bytes.Contains(mounts, fmt.Appendf(nil, " net:[%d] ", id.Inode))
+}
 
 func (id ID) enterAt(path string) (leave func(), err error) {
 	var st unix.Stat_t

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/urbd/urbd/control/node/internal/journal"
@@ -28,6 +29,25 @@ func (t *Table) Lookup(local netip.AddrPort) route.Namespace {
 		return id
 	}
 	return nil
+}
+
+// Of returns the ID of a local address's namespace, which is the zero ID for the daemon's own.
+func (t *Table) Of(local netip.AddrPort) ID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all()[local]
+}
+
+// IDs returns each namespace of the table once.
+func (t *Table) IDs() (ids []ID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range t.all() {
+		if !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // all returns the table; mu is held. The file is read at the first use, because during an upgrade this
@@ -54,6 +74,20 @@ func (t *Table) Set(local netip.AddrPort, id ID) error {
 	if id == (ID{}) {
 		delete(next, local)
 	}
+	return t.store(next)
+}
+
+// Forget takes all addresses of a namespace out of the table.
+func (t *Table) Forget(id ID) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := maps.Clone(t.all())
+	maps.DeleteFunc(next, func(_ netip.AddrPort, in ID) bool { return in == id })
+	return t.store(next)
+}
+
+// store replaces the table; mu is held.
+func (t *Table) store(next map[netip.AddrPort]ID) error {
 	if err := journal.WriteJSON(t.File, next); err != nil {
 		return err
 	}

@@ -298,3 +298,27 @@ func TestCopyTools(t *testing.T) {
 		t.Errorf("role %q", role)
 	}
 }
+
+// A connection has all its paths in one network namespace. When that namespace has lost its last process,
+// the daemon lets go of it, and the connection can be made anew from another one.
+func TestAbandonedNetwork(t *testing.T) {
+	c := native.New(t, native.Options{Down: true})
+	a := c.Nodes[0]
+	a.Run("urbdsetup", "new-resource", r0, "0")
+	a.Run("urbdsetup", "new-peer", r0, "9", "--_name=pod")
+	pod := a.Start("pod", "unshare", "--net", "sh", "-c", "ip link set lo up && urbdsetup new-path "+r0+" 9 127.0.0.1:7001 127.0.0.1:7002 && "+
+		"urbdsetup connect "+r0+" 9 && echo ready && exec sleep infinity")
+	says(t, pod, "ready", 1)
+	second := []string{"urbdsetup", "new-path", r0, "9", "127.0.0.1:7003", "127.0.0.1:7004"}
+	if out, err := a.Try(second...); err == nil || !strings.Contains(out+err.Error(), "from one namespace") {
+		t.Fatalf("a path from another namespace: %v: %s", err, out)
+	}
+	pod.End()
+	lab.Eventually(t, patience, "the path is removed", func() error {
+		if out := a.Run("urbdsetup", "events2", "--now", r0); strings.Contains(out, ":7001") || !strings.Contains(out, "conn-name:pod connection:StandAlone") {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	a.Run(second...)
+}
