@@ -162,6 +162,13 @@ func (p *PeerDevice) report(as string) {
 	}
 }
 
+// endRunAt traces the present run of differences if the block that follows it has turned out equal.
+func (p *PeerDevice) endRunAt(equal unit.Sector) {
+	if equal == p.ov.end {
+		p.reportDifference(0, 0)
+	}
+}
+
 // reportDifference collects adjacent differences into runs, and traces each run once. A run is traced when a
 // difference arrives that does not continue it, or when n is 0. Mirrors ov_out_of_sync_print.
 func (p *PeerDevice) reportDifference(from, n unit.Sector) {

@@ -236,6 +236,8 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 	if !equal {
 		result = wire.IDOutOfSync
 		p.differs(r.sector, r.sectors())
+	} else {
+		p.endRunAt(r.sector)
 	}
 	p.sendVerified(r, result)
 	p.verified(r)
@@ -281,6 +283,8 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 		p.differs(r.sector, r.sectors())
 	case wire.IDSkipped:
 		p.ov.skipped += uint64(r.sectors())
+	default:
+		p.endRunAt(r.sector)
 	}
 	p.verified(r)
 	return nil
