@@ -233,7 +233,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	}
 	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
 	if !cmd.ClearBitmap {
-		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+		d.storeGenerationOfAdmin(func() { c.reply(cmd.ID, state.SSSuccess, "") })
 		return
 	}
 	for _, q := range d.peerDevices() {

@@ -48,6 +48,7 @@ type place struct {
 	awaitsFollowers bool          // Requests wait until the peers have said whether they follow us.
 	stage           cluster.Stage // How far we are with beginning a new generation.
 	next            uint64        // The generation that we have announced as our next one while we ask the peers, or 0.
+	own             ownGeneration // The generation that we have begun, while nothing else has happened.
 	askedAt         int64         // When we last asked the peers (Event.Now).
 	marksBeingSaved int           // Counts bitmap writes that must finish before a resync writes its next block.
 

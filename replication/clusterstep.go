@@ -75,6 +75,7 @@ func (d *Device) runVolumeRules() {
 	}
 	d.beginAgain()
 	d.takeUpSuccessor()
+	d.beginWhileWhole()
 	d.continueNewGeneration()
 	d.growIfAllHaveRoom()
 }
@@ -105,6 +106,9 @@ func (p *PeerDevice) hasBitmapUUIDTowardUs() bool {
 // afterInCluster handles a change in the state of a peer device or its connection.
 func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	d, c := p.dev, p.dev.c
+	if m.was.Repl != m.is.Repl || m.was.Disk != m.is.Disk || m.wasConn.Role != m.conn.Role || m.wasDisk != m.disk {
+		d.forgetOwnGeneration()
+	}
 	if c.role == state.Primary && m.leftOut() {
 		d.newUUID, d.place.next = true, 0
 	}
@@ -215,6 +219,9 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	c.noteReach(m.Reachable)
 	c.endExcusesInReach(m.Reachable)
 	for _, d := range c.vols {
+		if m.Initiator != int(c.cfg.NodeID) {
+			d.forgetOwnGeneration()
+		}
 		d.followClientSize()
 		d.completeResize()
 		d.noteQuorumless(m.Reachable)

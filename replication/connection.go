@@ -44,8 +44,9 @@ type Connection struct {
 	refused         bool // The peer's data conflicted with ours while we were resuming as Primary.
 	discardOnce     bool // connect --discard-my-data is in force until a handshake has succeeded.
 	agreedDown      bool // A disconnect has been agreed on, so late packets are ignored.
-	leftWriter      bool // The peer was Primary at that disconnect, and our disks were not outdated for it.
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
+
+	parting parting // How the last connection has ended.
 
 	lastRecv int64 // When the last packet came on the control stream (Event.Now).
 	lastData int64 // When the last packet came on the data stream.

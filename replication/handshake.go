@@ -55,7 +55,7 @@ func (p *PeerDevice) connected() {
 	p.peerSize, p.peerMax = 0, 0
 	p.talk, p.introduced, p.attachedSince = nil, false, false
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
-	p.leaving, p.resizing, p.grew, p.late = false, false, false, false
+	p.leaving, p.resizing, p.grew, p.claimsGrowth, p.late = false, false, false, false, false
 }
 
 // hear records the generations that the peer has announced.

@@ -181,7 +181,7 @@ func (n *Connection) refuse9() {
 // the transaction take effect now.
 func (n *Connection) joined() {
 	c := n.c
-	n.link.joined, n.link.met, n.leftWriter = true, true, false
+	n.link.joined, n.link.met, n.parting = true, true, partedByFault
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !n.usable() || p.established() {
 			return
@@ -191,7 +191,7 @@ func (n *Connection) joined() {
 			return
 		}
 		if said := p.exchange().said; n.comparesDirtyBits() && !(c.choosesResyncsByOffer() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
-			p.sent.DirtyBits == 0 && p.exchange().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 {
+			p.sent.DirtyBits == 0 && p.exchange().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
 			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
 			return
 		}
@@ -252,7 +252,7 @@ func (p *PeerDevice) link9() *uuid9.Link {
 func (p *PeerDevice) dropBitsIfEqual() {
 	d := p.dev
 	said := p.exchange().said
-	if p.repl != state.Established || said == nil || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
+	if p.repl != state.Established || said == nil || p.claimsGrowth || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
 		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.ids.Current(), said.Current) {
 		return
 	}

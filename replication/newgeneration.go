@@ -61,7 +61,10 @@ func (d *Device) continueNewGeneration() {
 	case cluster.Repeat:
 		d.newUUID = true
 		d.endNewGeneration()
-	case cluster.GiveUp, cluster.Finish:
+	case cluster.Finish:
+		d.noteOwnGeneration()
+		d.endNewGeneration()
+	case cluster.GiveUp:
 		d.endNewGeneration()
 	}
 }
@@ -104,28 +107,6 @@ func (p *PeerDevice) refused(r *Request) {
 		p.exchange().serial++
 		d.c.markRulesDue()
 	}
-}
-
-// anyLacks tells whether the volume has a disk that is not known to get all writes, or a client that
-// is away: its applications may wait for the data as they are now. Data that an administrator has
-// preferred to newer ones need a generation of their own too, or the witnesses would outdate them.
-func (d *Device) anyLacks() bool {
-	for _, p := range d.peerDevices() {
-		switch {
-		case p == nil:
-		case !p.established(), p.exchange().heard.Superseded != 0:
-			return true
-		case !p.client() && (p.disk != state.UpToDate || p.silent()):
-			return true
-		}
-	}
-	if d.place.witness.IsSuperseded(d.ids.Exposed) {
-		return true
-	}
-	if d.recorded() {
-		return true // An image that a node took of its disk while it was away must not pass for current.
-	}
-	return d.disk != state.UpToDate || d.absent != 0 || d.c.peersConfigured() < 2 || d.isFirstDay(d.ids.Current())
 }
 
 // lags reports whether a peer that follows us has yet to store our generation.

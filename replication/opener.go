@@ -172,7 +172,7 @@ func (c *Core) mayWrite() state.RV {
 	if _, rv := c.states().MayPromote(false, false); !rv.OK() {
 		return rv
 	}
-	return c.mayGoOn()
+	return c.mayGoOn(toWrite)
 }
 
 // mayRead checks that we have good data and that no other node is changing them. Mirrors ro_open_cond.
@@ -190,11 +190,42 @@ func (c *Core) mayRead() state.RV {
 			return state.SSNoUpToDateDisk
 		}
 	}
-	return c.mayGoOn()
+	return c.mayGoOn(toRead)
+}
+
+// access is what an opener wants to do with a volume.
+type access bool
+
+const (
+	toRead  access = false
+	toWrite access = true
+)
+
+// parting says how the last connection to a peer has ended.
+type parting uint8
+
+const (
+	partedByFault       parting = iota // The connection broke or was forced down, or it is still up.
+	partedFromPrimary                  // It ended in order beside a Primary, and our disks were not outdated for it.
+	partedFromSecondary                // It ended in order, and the peer was Secondary.
+)
+
+// partInOrder notes that the connection ends by agreement. It reports whether our disks have to be
+// outdated, because the peer goes on as Primary.
+func (n *Connection) partInOrder() (outdates bool) {
+	switch {
+	case n.role != state.Primary:
+		n.parting = partedFromSecondary
+	case n.isUrbdPair():
+		n.parting = partedFromPrimary
+	default:
+		return true
+	}
+	return false
 }
 
 // mayGoOn checks whether a mere open is reason enough to go on without the absent peers.
-func (c *Core) mayGoOn() state.RV {
+func (c *Core) mayGoOn(want access) state.RV {
 	switch {
 	case c.noQuorum:
 		return state.SSNoQuorum
@@ -203,7 +234,7 @@ func (c *Core) mayGoOn() state.RV {
 	}
 	for _, d := range c.vols {
 		for _, p := range d.peerDevices() {
-			if p != nil && !p.established() && !p.dispensable() {
+			if p != nil && !p.established() && !p.dispensable(want) {
 				return state.SSNeedConnection
 			}
 		}
@@ -214,7 +245,7 @@ func (c *Core) mayGoOn() state.RV {
 // dispensable reports whether an open may go on without this absent peer. DRBD 9 goes on without any peer.
 // But whoever wrote a configuration for 8.4 did not expect auto-promote, and a peer that we have not met
 // since up may be days ahead of us.
-func (p *PeerDevice) dispensable() bool {
+func (p *PeerDevice) dispensable(want access) bool {
 	switch {
 	case p.conn.usable(): // The handshake is about to tell us more.
 		return false
@@ -224,7 +255,24 @@ func (p *PeerDevice) dispensable() bool {
 		// The peer has no disk, or we have gone on without it before.
 		return true
 	}
-	return p.conn.expectsAutoPromote() && p.conn.state != state.StandAlone && !p.conn.leftWriter // This is a fail-over.
+	n := p.conn
+	if !n.levelIsKnown() {
+		// A reader parts no copies, and a client has none that could be old. Both rely on the nodes that
+		// they have met.
+		return (want == toRead || p.dev.bm == nil) && p.dev.c.hasMetCluster()
+	}
+	failOver := n.parting == partedByFault && n.state != state.StandAlone
+	return n.expectsAutoPromote() && (failOver || n.parting == partedFromSecondary)
+}
+
+// hasMetCluster reports whether this node has been connected to some node of DRBD 9's kind since up.
+func (c *Core) hasMetCluster() bool {
+	for _, n := range c.connections() {
+		if n != nil && n.link.met {
+			return true
+		}
+	}
+	return false
 }
 
 // readerInWay reports whether the peer's promotion would change data that somebody has open on this node.

@@ -32,3 +32,28 @@ func TestConsentWaitsForOpeners9(t *testing.T) {
 		}
 	}
 }
+
+// A node that has been disconnected is promoted by an open only if it parted in order from a Secondary.
+func TestOpenAfterDisconnect9(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		peerWrites, forced bool
+		want               state.RV
+	}{
+		{"in order from a Secondary", false, false, state.SSSuccess},
+		{"by force from a Secondary", false, true, state.SSNeedConnection},
+		{"by force from a Primary", true, true, state.SSNeedConnection},
+	} {
+		w := newNines(t)
+		if c.peerWrites {
+			w.b.command(Command{Kind: CmdPrimary})
+			w.run()
+		}
+		w.a.command(Command{Kind: CmdDisconnect, Peer: 1, Force: c.forced})
+		w.run()
+		w.cut()
+		if got := w.a.c.mayWrite(); got != c.want || w.a.c.conns[0].state != state.StandAlone {
+			t.Errorf("%s: an open gets %v on a node that is %v, want %v", c.name, got, w.a.c.conns[0].state, c.want)
+		}
+	}
+}

@@ -44,6 +44,7 @@ type PeerDevice struct {
 	sourceOfGrowth            bool           // We are the source of the new space of that resize.
 	sourceOfGrowthIfSecondary bool           // We are its source if the peer was Secondary when it heard of the resize.
 	grew                      bool           // We grew during the handshake.
+	claimsGrowth              bool           // We have asked for a resync of the space by which we grew during the handshake.
 	peerHad                   unit.Sector    // The size of the peer's volume when it told us its sizes.
 	owesSizes                 bool           // The peer has yet to answer our resize.
 	asked                     asked          // The peer's resize, while it waits for the shell to measure our disk.

@@ -74,6 +74,11 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 		}
 		switch out.Action {
 		case uuid.Stay:
+			if p.syncsGrowthInPlace() {
+				p.enterSync(w, role, real, next, out)
+				p.syncGrowth(role, real)
+				return nil
+			}
 			if p.mustClaim(role, real) {
 				p.claimBitmap()
 				n.fail(state.NetworkFailure, "the volume grew: connecting anew")

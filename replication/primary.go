@@ -99,7 +99,8 @@ func (d *Device) choose() bool {
 // said whether its disk has the same data.
 func (d *Device) announceData(s standing.Stamp) {
 	s.Rank = standing.Counted
-	d.place.stamp, d.place.leads, d.place.knownCurrent, d.newUUID = s, true, true, true
+	d.newUUID = d.newUUID || !d.goesOnInOwnGeneration(s)
+	d.place.stamp, d.place.leads, d.place.knownCurrent = s, true, true
 	d.askMembers()
 	d.closeDoor(true)
 }

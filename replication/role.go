@@ -204,7 +204,7 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 		rv = state.SSNoQuorum
 	}
 	if rv.OK() && m.cmd.Auto {
-		rv = c.mayGoOn()
+		rv = c.mayGoOn(toWrite)
 	}
 	m.raised = map[*Device]bool{}
 	for _, k := range raises {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -170,6 +171,37 @@ func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
 		said.Bitmap == 0 && p.claimsNewSpace(peerRole)
 }
 
+// syncsGrowthInPlace reports whether the volume has grown during this handshake, has no other bits, and can
+// have the new space synchronised over this connection. Otherwise a claim needs a new handshake.
+func (p *PeerDevice) syncsGrowthInPlace() bool {
+	d, n := p.dev, p.conn
+	return p.grew && !p.established() && n.isUrbdPair() && n.usesTransactions() && n.invalidatesByBitmap() &&
+		d.disk == state.UpToDate && p.gen().Bitmap == 0 && p.hasNoBitsInOldSpace()
+}
+
+// syncGrowth follows a handshake for which syncsGrowthInPlace held. If the new space is ours to claim, it asks
+// the peer for a resync of our bits. If that is refused, the claim takes effect in a new handshake.
+func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
+	n := p.conn
+	if !n.usable() || peerDisk < state.Consistent || !p.claimsNewSpace(peerRole) {
+		return
+	}
+	p.claimBitmap()
+	p.claimsGrowth = true
+	session := n.session
+	n.c.agree(n, p, twopc.Request{Want: twopc.WantFullSyncSource, ByBitmap: true}, func(rv state.RV) {
+		if !n.usable() || n.session != session {
+			return
+		}
+		p.claimsGrowth = false
+		if rv.OK() && p.mayFullSync(true).OK() {
+			p.startInvalidated(true, true)
+		} else if rv.OK() || p.repl == state.Established {
+			n.fail(state.NetworkFailure, "the volume grew: connecting anew")
+		}
+	})
+}
+
 // yieldClaim drops our claim to new space that both nodes have claimed, and reports whether it did. With a
 // bitmap UUID on each side the disks would pass for equal, and no node would synchronise the space. We give
 // way only if all our bits are new space. A peer that announces no dirty bits is in the same position, and
@@ -204,9 +236,14 @@ func (p *PeerDevice) claimsNewSpace(peerRole state.Role) bool {
 // bitmap UUID only claims that space. We then have no changes of our own that would be a split brain with a
 // peer that went on as Primary.
 func (p *PeerDevice) onlyNewSpace() bool {
-	d, g := p.dev, p.gen()
-	return d.grewFrom > 0 && d.grewFrom < d.size && d.ids.Claimed(&g) &&
-		p.slot >= 0 && d.bm.Count(p.slot, 0, unit.BitOf(d.grewFrom)) == 0
+	g := p.gen()
+	return p.dev.ids.Claimed(&g) && p.hasNoBitsInOldSpace()
+}
+
+// hasNoBitsInOldSpace reports whether the volume has grown, and has no bits toward the peer below its former size.
+func (p *PeerDevice) hasNoBitsInOldSpace() bool {
+	d := p.dev
+	return d.grewFrom > 0 && d.grewFrom < d.size && p.slot >= 0 && d.bm.Count(p.slot, 0, unit.BitOf(d.grewFrom)) == 0
 }
 
 // peerResized notes that p has answered our resize or has gone. When no peer is left to wait for, it answers

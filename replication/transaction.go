@@ -243,8 +243,7 @@ func (c *Core) ownTransactionEnded(o *twopc.Out) {
 		if a.p != nil {
 			a.p.mayBegin9(a.w.Want == twopc.WantFullSyncTarget)
 		}
-		left := a.w.Want == twopc.WantDisconnect && a.n.role == state.Primary && !a.n.isUrbdPair()
-		a.n.leftWriter = a.w.Want == twopc.WantDisconnect && a.n.role == state.Primary && !left
+		left := a.w.Want == twopc.WantDisconnect && a.n.partInOrder()
 		a.n.answered(state.SSSuccess)
 		c.leftPrimary(left)
 	case o.Why == twopc.Retry:

@@ -158,8 +158,7 @@ func (c *Core) applyCommittedChange(m *twopc.Message) {
 // peerLeftInOrder ends a connection that the peer leaves in order. The peer closes the streams, and we ignore whatever
 // arrives until then.
 func (n *Connection) peerLeftInOrder() {
-	primary := n.role == state.Primary && !n.isUrbdPair()
-	n.leftWriter = n.role == state.Primary && !primary
+	primary := n.partInOrder()
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	n.c.leftPrimary(primary)

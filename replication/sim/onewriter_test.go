@@ -98,6 +98,7 @@ func TestExcuseEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
 	eachQuorum(t, func(t *testing.T, quorum setup) {
 		play(t, 3, func(s *stage) { // while the third node is lost
 			s.primary(nA)
+			s.Run(Second) // The promotion's generation is complete, so the disks stay in one generation.
 			s.cut(nB, nA, nC)
 			s.leave(nA, nC)
 			s.heal(nB, nC)
@@ -110,6 +111,7 @@ func TestExcuseEndsWhereAThirdNodeCouldRaiseTheDisk(t *testing.T) {
 		}, quorum)
 		play(t, 3, func(s *stage) { // while nobody is Primary
 			s.primary(nA)
+			s.Run(Second)
 			s.leave(nA, nC)
 			s.secondary(nA)
 			s.are(state.UpToDate, nC)

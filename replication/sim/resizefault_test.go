@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // A node dies or is cut off at any moment of a resize that nA began, and the Primary uses the space
@@ -142,4 +143,36 @@ func TestResizeWhileDetached(t *testing.T) {
 		s.heal(nC, nA)
 		s.write(nC, 2*allBlocks-2, 2)
 	}, roomy)
+}
+
+// Two Secondaries that both got more room while they were apart grow on their first connection, and keep it.
+func TestPairGrowsOnItsFirstConnection(t *testing.T) {
+	for seed := uint64(1); seed <= 12; seed++ {
+		p := featurePair(seed, func(c *PairConfig) {
+			c.Level, c.Disk.DiskSize = 124, 4096
+			c.Features |= wire.FF2PCV2 | wire.FFStanding
+		})
+		run(t, p.World, func() {
+			p.bringUp()
+			p.await(p.A.Command(demotion))
+			p.await(p.A.Command(command{Kind: replication.CmdDisconnect, Peer: uint8(p.B.ID)}))
+			p.Run(Second)
+			if seed%2 == 0 { // One of them has grown part of the way already.
+				p.await(p.Nodes[seed/2%2].Command(command{Kind: replication.CmdResize, Size: 6144, Force: true, NoResync: true}))
+			}
+			p.sizes[0] = p.Conf.Sectors
+			p.A.vols[0].disk.now.data[p.Conf.Sectors-1]++
+			for _, n := range p.Nodes {
+				p.await(n.Command(resizeTo(p.Conf.Sectors)))
+			}
+			clear(p.Cover)
+			p.await(p.A.Command(command{Kind: replication.CmdConnect, Peer: uint8(p.B.ID)}))
+			p.Run(10 * Second)
+			p.endsEqual()
+			p.wantEqual()
+			if d, _ := p.A.vols[0].status(); d.Size != p.Conf.Sectors || p.Cover["conn Connecting -> Connected"] != 2 {
+				p.failf("seed %d: the volume has %d sectors after %v", seed, d.Size, p.Cover)
+			}
+		})
+	}
 }

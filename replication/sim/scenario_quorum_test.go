@@ -160,6 +160,7 @@ func TestScenario_quorum_isolate_primary(t *testing.T) {
 func TestScenario_quorum_lost_uuid(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
+		s.Run(Second) // The promotion's generation is complete, so the next one is that of the write.
 		s.cut(nA, nC)
 		s.cues["n0 uuid v0"] = s.link(nA, nB).Cut
 		op := s.hangs(nA)
