@@ -39,7 +39,7 @@
 //	peers               connection.go, dial.go, peerretry.go, namespaces.go, tls.go, tlskeys.go
 //	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
-//	                    events.go, publisher.go
+//	                    events.go, heldevents.go, publisher.go
 //	options, handlers   options.go, cpumask.go, handlers.go
 //
 // The packages below this one know nothing of the type resource:

@@ -70,6 +70,7 @@ func (r *resource) startEngine() error {
 	}
 	r.n.publisher.mu.Lock()
 	r.publishLocked() // An engine that has died may have left reports.
+	r.releaseEventsLocked()
 	r.mu.Lock()
 	r.engine, r.notebook, r.notedExposures, r.noCrashSuspected = e, notebook, shown, false
 	r.mu.Unlock()

@@ -22,6 +22,7 @@ type published struct {
 	tree   *control.Resource   // It is nil until listeners have heard of the resource.
 	status *replication.Status // The state of the core from which tree was made.
 	ended  bool                // Listeners have heard that the resource is gone.
+	held   heldEvents
 
 	// These are indexed by minor, and are as the publisher's last sample found them.
 	open    map[uint32]bool
@@ -43,11 +44,13 @@ func (r *resource) publishLocked() {
 	}
 	r.publishRename()
 	report, ok := r.nextReport()
-	if !ok {
+	if !ok && r.published.held.timer == nil {
 		r.publishReport(engine.Report{States: []*replication.Status{r.published.status}})
 	}
 	for ; ok; report, ok = r.nextReport() {
-		r.publishReport(report)
+		if !r.holdsBack(report) {
+			r.publishReport(report)
+		}
 	}
 }
 
@@ -151,6 +154,7 @@ func (r *resource) publishEnd() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r.publishLocked()
+	r.releaseEventsLocked()
 	if last := r.published.tree; last != nil {
 		p.emit(control.Diff([]control.Resource{*last}, nil))
 	}

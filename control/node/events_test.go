@@ -8,6 +8,8 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // A resource that comes and goes faster than the publisher samples is reported each time, with every state
@@ -81,4 +83,44 @@ func TestEventsNeverHoldUpTheEngine(t *testing.T) {
 			t.Errorf("told of a loss: %v, told that I/O is suspended: %v", lost, suspended)
 		}
 	})
+}
+
+// Listeners hear of a state in which a Secondary has grown only when its devices have been looked after.
+func TestEventsWaitForTheDeviceOfANewSize(t *testing.T) {
+	n := newTestNode(t, 0)
+	ctx := context.Background()
+	disk := control.NewDiskConf()
+	disk.BackingDev, disk.MetaDev, disk.MetaDevIdx = n.file, n.file, genl.MetaInternal
+	opts := control.NewResourceOpts()
+	opts.NodeID = 0
+	must(t, "new-resource", n.NewResource(ctx, "r", opts))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+	must(t, "attach", n.Attach(ctx, 100, disk))
+	r := n.find("r")
+	if err := r.takeTurn(ctx); err != nil { // So the devices cannot be looked after yet.
+		t.Fatal(err)
+	}
+	told := make(chan struct{}, 1)
+	n.Subscribe(func(batch []control.Event) {
+		if slices.ContainsFunc(batch, func(e control.Event) bool {
+			return e.Object == control.ObjectDevice && e.Device.Info.DiskState == genl.Outdated
+		}) {
+			told <- struct{}{}
+		}
+	})
+	n.publisher.mu.Lock()
+	grown := *r.published.status
+	grown.Devices = slices.Clone(grown.Devices)
+	grown.Devices[0].Size, grown.Devices[0].Disk = grown.Devices[0].Size+8, state.Outdated
+	held := r.holdsBack(engine.Report{States: []*replication.Status{&grown}})
+	if held {
+		r.published.held.timer.Stop() // Only the look at the devices may end the hold.
+	}
+	n.publisher.mu.Unlock()
+	r.publish()
+	if !held || len(told) > 0 {
+		t.Fatal("the state was published before the device had its size")
+	}
+	r.endTurn()
+	<-told
 }

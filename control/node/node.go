@@ -192,6 +192,7 @@ func (n *Node) change(ctx context.Context, name string, f func(*resource) contro
 	defer n.publisher.changed(name)
 	defer r.reconcileSoon()
 	defer r.endTurn()
+	defer r.holdNoEvents()()
 	return f(r)
 }
 

@@ -51,7 +51,11 @@ func (r *resource) reconcileOnce() (done bool) {
 		r.endTurn()
 		return true
 	}
+	awaited := r.holdsEvents()
 	err := r.reconcileDevices(r.life)
+	if awaited {
+		r.releaseEvents()
+	}
 	r.endTurn()
 	return r.followLastClose(r.life) && err == nil
 }
