@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/nbd"
 )
@@ -107,10 +108,17 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 	// If the device is still sealed, the obstacle has gone only a moment ago. mount(8) has found the
 	// device read-only, or is about to, and would settle for a read-only mount. So the read with which
 	// mount probes the device waits until the device is writable, and a read of the kernel fails.
-	if write || !sealed || use.Descriptor && r.awaitUnsealed(v) {
+	if write || !sealed || use.Descriptor && (r.isOnlyReadable(v) || r.awaitUnsealed(v)) {
 		return nil
 	}
 	return errSealed
+}
+
+// isOnlyReadable reports whether the device stays sealed for want of a peer, while programs may read it. That
+// does not hold for mount(8), whose user has not asked for a read-only mount.
+func (r *resource) isOnlyReadable(v *volume) bool {
+	users := r.n.tracker()
+	return r.status().MayWrite == state.SSNeedConnection && (users == nil || !users.OpenedBy(int(v.minor), "mount"))
 }
 
 // openPatience returns the option auto-promote-timeout.
