@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/internal/purpose"
 )
 
 // down takes a resource apart from the top: role, connections, disks, volumes, the rest. If a step
@@ -56,7 +57,7 @@ func (q *request) downSteps() []downStep {
 	for _, c := range res.dependentPeersFirst() {
 		p := Peer{res.Name, c.PeerNodeID}
 		steps = append(steps, downStep{"failed to disconnect",
-			func() Result { return b.Disconnect(ctx, p, false) },
+			func() Result { return b.Disconnect(purpose.Down(ctx), p, false) },
 			func() Result { return b.Connect(ctx, p, genl.ConnectParms{}) }})
 	}
 	for _, d := range res.Devices {

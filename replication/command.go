@@ -29,7 +29,7 @@ const (
 	// still use, stay unchanged.
 	CmdDetach
 	CmdConnect        // Peer, Net.DiscardMyData, Net.Tentative
-	CmdDisconnect     // Peer, Force
+	CmdDisconnect     // Peer, Force, Stays
 	CmdPrimary        // Force
 	CmdSecondary      // Force, which fails the suspended requests and all later ones.
 	CmdInvalidate     // Vol
@@ -74,6 +74,7 @@ type Command struct {
 	Vol         int
 	Peer        uint8 // The peer's node-id.
 	Force       bool
+	Stays       bool // The disconnect is a command of its own, and no step of taking the resource down.
 	ClearBitmap bool
 	KeepBitmap  bool // For invalidate, from protocol level 120 on: only the marked blocks are resynced.
 	FromPeer    bool // For invalidate: Peer is asked to be the source.

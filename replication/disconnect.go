@@ -37,7 +37,7 @@ func (c *Core) disconnect(cmd *Command) {
 		c.reply(cmd.ID, rv, "")
 		return
 	}
-	w := twopc.Request{Want: twopc.WantDisconnect, OutdatesPeer: rv == state.SSPrimaryNOP}
+	w := twopc.Request{Want: twopc.WantDisconnect, OutdatesPeer: rv == state.SSPrimaryNOP, Stays: cmd.Stays && c.hasRecord()}
 	switch { // Only a node that is outdated by the disconnect drops out of the count of voters.
 	case !c.countsVotes():
 	case c.role != n.role:
@@ -49,7 +49,7 @@ func (c *Core) disconnect(cmd *Command) {
 		// A refusal in a transaction does not give its reason, so we offer to be outdated from the start.
 		w.OutdatesSelf = true
 	}
-	n.prepareLeave(func() {
+	n.prepareLeave(w, func() {
 		if !n.usable() || len(n.leaving) > 0 {
 			c.disconnect(cmd) // The connection has ended in the meantime.
 			return

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -235,7 +236,8 @@ func (d *Device) fencingGivesQuorum() bool {
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.ledger.rules.Newest().Voters
 	forgotten := voters &^ (f.Disks | f.TieBreakers)
-	if f.Wish != record.Stay {
+	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.ids.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
+	if f.Wish != record.Stay && !partsByCommand {
 		return forgotten
 	}
 	e := cluster.Electorate{Voters: voters, Present: f.Members | d.c.self(), Disks: f.Disks}
@@ -260,15 +262,22 @@ func (d *Device) quorateWithout(leaving, staying nodes.Set) bool {
 // voteStorePatience is how long a command waits for the voters to store their votes, in nanoseconds.
 const voteStorePatience = 10e9
 
-// dropsVoters reports whether we are a Primary that keeps a record.
-func (c *Core) dropsVoters() bool {
-	return c.role == state.Primary && c.hasRecord()
+// dropsVoters reports whether we drop voters, if necessary, before this connection ends by the request w (rule 25).
+// A Primary does. So does the last disk when an administrator separates it from a node without a disk, because
+// DRBD then lets that disk go on alone. It does not if one of the two is going down: after a cluster has been
+// shut down, any majority must be able to start it again.
+func (n *Connection) dropsVoters(w twopc.Request) bool {
+	c := n.c
+	notLastDisk := func(p *PeerDevice) bool {
+		return !p.client() || p.dev.disk != state.UpToDate || p.dev.anyMember(func(q *PeerDevice) bool { return !q.client() })
+	}
+	return c.hasRecord() && (c.role == state.Primary || w.Stays && n.role != state.Primary && !n.anyPeerDevice(notLastDisk))
 }
 
-// prepareLeave calls then when a Primary can do without the vote of a peer that leaves in order.
-func (n *Connection) prepareLeave(then func()) {
-	c := n.c
-	if !c.dropsVoters() {
+// prepareLeave calls then when we can do without the vote of a peer that leaves in order.
+func (n *Connection) prepareLeave(w twopc.Request, then func()) {
+	c, role := n.c, n.c.role
+	if !n.dropsVoters(w) {
 		then()
 		return
 	}
@@ -280,7 +289,7 @@ func (n *Connection) prepareLeave(then func()) {
 		return d.recorded() && d.quorate && !d.ledger.rules.Settled(&facts)
 	}
 	gone := func() bool { return !n.usable() || n.session != session }
-	ready := func() bool { return gone() || c.role != state.Primary || !slices.ContainsFunc(c.vols, busy) }
+	ready := func() bool { return gone() || c.role != role || !slices.ContainsFunc(c.vols, busy) }
 	c.soon(c.now+voteStorePatience, ready, func() {
 		then()
 		c.soon(0, func() bool { return gone() || n.wish == nil && c.nine.free() }, func() {

@@ -51,10 +51,10 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	if v.Kind == twopc.Yes && w.OutdatesPeer && c.excusesAbsentNodes() {
 		v.Kind = twopc.Later
 		n.pledgeOutdated(m.ID)
-	} else if v.Kind == twopc.Yes && w.Want == twopc.WantDisconnect && c.dropsVoters() {
+	} else if v.Kind == twopc.Yes && w.Want == twopc.WantDisconnect && n.dropsVoters(w) {
 		v.Kind = twopc.Later
 		id := m.ID
-		n.prepareLeave(func() {
+		n.prepareLeave(w, func() {
 			if c.nine.twoPC.Tally().ID == id {
 				c.transactions().Decide(twopc.Yes)
 				c.mayProceed = true

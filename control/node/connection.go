@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/internal/purpose"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -118,7 +119,7 @@ func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectPar
 // Disconnect implements control.Backend.
 func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
-		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force})
+		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !purpose.IsDown(ctx)})
 		if res.Succeeded() || res.Code == genl.SSAlreadyStandalone {
 			r.mu.Lock()
 			c.wanted = false

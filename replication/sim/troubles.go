@@ -73,7 +73,7 @@ func (s *saga) wake() { s.after(0, func() {}) }
 // disconnectAll is urbdadm disconnect: the node leaves its peers in order, one after the other.
 func (s *saga) disconnectAll(n *Node) {
 	for _, o := range s.peersOf(n) {
-		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
+		s.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID, Stays: true})
 	}
 }
 

@@ -42,6 +42,7 @@ var rules = []rule{
 	{dir: "ublk", allow: []string{"ublk/...", unix, zerolog}},
 
 	{dir: "control/internal/option"},
+	{dir: "control/internal/purpose"},
 	{dir: "control/config", allow: []string{"control/internal/option", "internal/cli/build", "internal/cli/refusal", "internal/cli/spelling"}},
 	{dir: "control/genl", allow: []string{"control/internal/option", "internal/net/keyring", nl}},
 	{dir: "control/netlink", allow: []string{"control/genl", nl, unix}},

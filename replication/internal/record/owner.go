@@ -112,12 +112,13 @@ func (n *Node) mayFound(f *Facts) bool {
 // mayTend reports whether this Secondary is the one to make a first record, or to bring the voters up
 // to date (rule 17).
 func (n *Node) mayTend(f *Facts) bool {
+	spareOthers := f.Spare &^ nodes.Of(n.self) // A node that is to be dropped may not know so.
 	switch {
 	case n.owner.restsUntil != 0 || n.peers.serve != 0:
 		return false
 	case !n.InForce():
 		return f.Shown != 0 && lowest(f.Disks) == n.self && n.mayFound(f)
-	case lowest(n.Present(f.Members)) != n.self:
+	case lowest(n.Present(f.Members)&^spareOthers) != n.self:
 		return false
 	}
 	_, due := n.voterToChange(f)
@@ -261,8 +262,11 @@ func (n *Node) Awaited() nodes.Set {
 	}
 }
 
-// Settled reports whether the owner has nothing to propose, and its last record counts.
+// Settled reports whether the node has nothing to propose, and its last record counts.
 func (n *Node) Settled(f *Facts) bool {
 	_, due := n.voterToChange(f)
+	if f.Wish < Rise {
+		return f.Wish != Tend || !due && (n.owner.claim == 0 || n.owner.proposes && n.lastCounts())
+	}
 	return n.Elected() && n.owner.counted.number == n.newest.Number && !due
 }

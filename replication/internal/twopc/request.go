@@ -16,6 +16,7 @@ type Request struct {
 	Raises       bool // For WantPrimary: the disk becomes UpToDate with the promotion.
 	OutdatesSelf bool // For WantDisconnect: the disks of the asking node become Outdated.
 	OutdatesPeer bool // For WantDisconnect: the disks of the asked node become Outdated.
+	Stays        bool // For WantDisconnect under a record: the asking node is not going down.
 	ByBitmap     bool // For WantFullSyncSource and WantFullSyncTarget: only the marked blocks are resynced.
 }
 
@@ -96,6 +97,10 @@ func RequestOf84(mask, value wire.StateWord) Request {
 	return Request{}
 }
 
+// maskStays is the bit that stands for Request.Stays. Only nodes that keep a record get it, and those that do
+// not know it ignore it.
+const maskStays = wire.StateUserISP
+
 // Change encodes the requested change as the mask and value of a transaction. peer is the node that is asked.
 func (w Request) Change(peer int) Change {
 	ch := Change{Volume: wire.VolumeNone, Target: NoNode}
@@ -127,6 +132,9 @@ func (w Request) Change(peer int) Change {
 		if w.OutdatesPeer {
 			value = value.WithPDsk(uint8(state.Outdated))
 		}
+		if w.Stays {
+			mask |= maskStays
+		}
 	}
 	if mask&wire.StateConn != 0 {
 		ch.Target = peer
@@ -139,7 +147,7 @@ func (w Request) Change(peer int) Change {
 func (ch *Change) Request() Request {
 	mask, value := wire.StateWord(ch.Mask), wire.StateWord(ch.Value)
 	if ch.Link == Disconnects {
-		return Request{Want: WantDisconnect, OutdatesSelf: mask&wire.StateDisk != 0, OutdatesPeer: mask&wire.StatePDsk != 0}
+		return Request{Want: WantDisconnect, OutdatesSelf: mask&wire.StateDisk != 0, OutdatesPeer: mask&wire.StatePDsk != 0, Stays: mask&maskStays != 0}
 	}
 	if mask&wire.StateConn != 0 {
 		switch state.Repl(value.Conn()) {
