@@ -220,7 +220,12 @@ sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m 
 
 .PHONY: explore
 explore: ## every state of three nodes under the rules of docs/protocol.md
-	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$' ./replication/internal/record -explore
+	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$|^TestFaultsComeBack$$|^TestDetours$$' ./replication/internal/record -explore
+
+.PHONY: story
+story: ## the real cores play the explorer's stories (one: FILE=x SEED=x TRACE=1)
+	@go test -count=1 -v -run '^TestExplorersStories$$' ./replication/sim \
+		$(if $(FILE),-story $(abspath $(FILE))) $(if $(SEED),-cluster.seed $(SEED)) $(if $(TRACE),-story.trace)
 
 .PHONY: sim-mutants
 sim-mutants: ## planted defects to be found (MUTANT_SEEDS=2000)

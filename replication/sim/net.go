@@ -320,6 +320,9 @@ func (s *stream) arrive() {
 		e.node.w.Cover["data stream paused"]++
 		return
 	}
+	if keepsBack := e.l.w.intercept; keepsBack != nil && !s.wire[0].fin && keepsBack(s) {
+		return
+	}
 	m := s.wire[0]
 	s.wire = s.wire[1:]
 	if m.fin {

@@ -28,7 +28,7 @@ func (n *Node) storeVote(x replication.StoreVote) {
 		n.w.failf("node %d: two votes of volume %d are written at once", n.ID, x.Vol)
 	}
 	f.writing = x.Data
-	n.w.after(max(f.stuck-n.w.now, 0)+n.w.rng.Between(50e3, 2e6), func() {
+	stored := func() {
 		if n.life != life {
 			return
 		}
@@ -38,7 +38,12 @@ func (n *Node) storeVote(x replication.StoreVote) {
 		f.writing = nil
 		n.tracef("vote of volume %d stored: %v", x.Vol, !f.broken)
 		n.step(&replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: f.broken}})
-	})
+	}
+	if n.w.delayVote != nil {
+		n.w.delayVote(n, stored)
+		return
+	}
+	n.w.after(max(f.stuck-n.w.now, 0)+n.w.rng.Between(50e3, 2e6), stored)
 }
 
 // keepVote puts the vote that is being written on stable storage.

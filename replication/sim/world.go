@@ -30,6 +30,8 @@ type World struct {
 	voting     func(*Volume, []byte)                // sees each vote before it is on stable storage, if set
 	received   func(*Node, *wire.Packet)            // is told of each packet that a node has taken, if set
 	garble     func([]byte)                         // may change each packet without a payload before it is decoded, if set
+	intercept  func(*stream) bool                   // may keep back the packet that is about to arrive on a stream, if set
+	delayVote  func(*Node, func())                  // decides when the write of a vote ends, and calls the function then, if set
 	probe      func()                               // looks at every moment, if set
 	Events     uint64                               // handled so far
 	digest     digest

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
-	"strings"
 	"testing"
 	"unsafe"
 )
@@ -26,10 +25,10 @@ func (w *world) terms() (most Term) {
 }
 
 // explore returns how many states there are, and the shortest story that breaks a promise, if there is one.
-func (s *search) explore(without rule) (states int, story string) {
+func (s *search) explore(without rule) (states int, found *finding) {
 	first := newWorld(s.disks, s.primary, without)
 	for _, line := range s.begin {
-		first.play(line)
+		first.prepare(line)
 	}
 	first.left = s.bounds
 	type origin struct {
@@ -52,7 +51,7 @@ func (s *search) explore(without rule) (states int, story string) {
 				steps = append(steps, origins[at].by.String())
 			}
 			slices.Reverse(steps)
-			states, story = len(origins), fmt.Sprintf("%s:\n\t%s", r.(violation), strings.Join(steps, "\n\t"))
+			states, found = len(origins), &finding{s, without, r.(violation), steps}
 		}
 	}()
 	for ; len(frontier) > 0; at++ {
@@ -73,34 +72,43 @@ func (s *search) explore(without rule) (states int, story string) {
 			}
 		})
 	}
-	return len(origins), ""
+	return len(origins), nil
 }
 
 func TestExplore(t *testing.T) {
 	for _, s := range searches {
-		if s.large && !*large {
-			continue
+		if !s.large || *large {
+			s.expectNoFinding(t)
 		}
-		states, story := s.explore(0)
-		fmt.Printf("%s: %d states within terms:%d %v\n", s.name, states, moreTerms, s.bounds)
-		if story != "" {
-			t.Errorf("%s: %s", s.name, story)
-		}
+	}
+}
+
+func (s *search) expectNoFinding(t *testing.T) {
+	states, found := s.explore(0)
+	fmt.Printf("%s: %d states within terms:%d %v\n", s.name, states, moreTerms, s.bounds)
+	if found != nil {
+		t.Errorf("A promise is broken. Put these lines into a file, and play it with 'make story FILE=...':\n%v", found)
 	}
 }
 
 // Without any one safety rule, a promise is broken.
 func TestEachRuleIsNeeded(t *testing.T) {
-	for r := ruleCounts; r <= ruleReplaced; r++ {
+	last := ruleReplaced
+	for _, s := range searches {
+		last = slices.Max(append([]rule{last}, s.needs...))
+	}
+	for r := ruleCounts; r <= last; r++ {
 		at := slices.IndexFunc(searches, func(s search) bool { return slices.Contains(s.needs, r) })
-		if at < 0 {
+		if at < 0 && r <= ruleReplaced {
 			t.Errorf("no case needs rule %d", r)
+		}
+		if at < 0 {
 			continue
 		}
-		if _, story := searches[at].explore(r); story == "" {
+		if _, found := searches[at].explore(r); found == nil {
 			t.Errorf("%s: nothing goes wrong without rule %d", searches[at].name, r)
 		} else {
-			t.Logf("without rule %d %s", r, story)
+			found.compareWithFile(t, fmt.Sprintf("rule-%02d", r))
 		}
 	}
 }
