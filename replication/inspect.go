@@ -5,6 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file lets tests and the simulator look inside a core.
@@ -45,18 +50,52 @@ func (c *Core) CheckIdle() error {
 	return errors.Join(errs...)
 }
 
-// CheckInvariants returns an error if a volume's part in the record breaks an invariant, or if a state
-// has changed and was not reported. The simulator calls it after each Ready.
+// CheckInvariants returns an error if a volume breaks an invariant of the record or of the cluster's rules, or
+// if a state has changed and was not reported. The simulator calls it after each Ready.
 func (c *Core) CheckInvariants() error {
 	if told := c.report.history.Last(); told != nil && !c.report.due && !slices.Equal(told, c.view()) {
 		return fmt.Errorf("the states are %v, but those last reported are %v", c.view(), told)
 	}
 	for _, d := range c.vols {
-		if err := d.ledger.rules.Check(); err != nil {
+		err := d.ledger.rules.Check()
+		if err == nil && c.judgesDisksByRules() {
+			err = d.checkClusterRules()
+		}
+		if err != nil {
 			return fmt.Errorf("volume %d: %w", d.vol, err)
 		}
 	}
 	return nil
+}
+
+// checkClusterRules describes the volume to cluster.Check.
+func (d *Device) checkClusterRules() error {
+	c, pl := d.c, &d.place
+	var room [6]cluster.Member // It keeps the members of most clusters off the heap.
+	v := cluster.Volume{Primary: c.role == state.Primary, Disk: d.disk, Members: room[:0],
+		Leads: pl.leads, DiskIsShown: uuid.Same(d.ids.Current(), d.ids.Exposed), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
+		Stage: pl.stage, HoldsWrites: d.superHold > 0, GenerationDue: d.newUUID, HasProposed: pl.next != 0,
+		Follows: pl.follows, Writers: pl.writers,
+		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.witness.overtaken, Minority: d.ledger.verdict.minority,
+	}
+	unreached := c.cluster.knownPrimaries &^ c.self()
+	for _, p := range d.peerDevices() {
+		if p == nil || !p.conn.usable() {
+			continue
+		}
+		unreached &^= p.conn.node()
+		if w := p.exchange(); p.established() && w.hasStanding {
+			theirs := &w.heard
+			follows := theirs.Is(standing.Follows) && theirs.Writers&c.self() != 0
+			v.Members = append(v.Members, cluster.Member{Node: int(p.conn.peer), Repl: p.repl, Claimed: theirs.Disk, Judged: p.disk,
+				Leads: p.conn.role == state.Primary && theirs.Is(standing.Leads), Strays: theirs.Echo == w.serial && !follows,
+				IsShown: uuid.Same(theirs.Gen, d.ids.Exposed), Excused: p.excused})
+		} else if p.established() {
+			return nil // The rules give way to the decisions of a peer that sends no standing.
+		}
+	}
+	v.PrimaryOutOfReach = unreached != 0
+	return cluster.Check(&v)
 }
 
 // DumpState describes the internal state that Status does not show. It is for tests.

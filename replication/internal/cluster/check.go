@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has the invariants of rules 19 to 27 that one node can check by itself. They hold whenever the rules
+// have come to rest. The simulator checks them after each step.
+
+// Volume describes a volume on a node of a cluster.
+type Volume struct {
+	Primary bool
+	Disk    state.Disk
+
+	Leads       bool // The node is Primary, and has announced data.
+	DiskIsShown bool // The disk has the generation that applications see.
+	Announcing  bool // Requests wait until the peers have said whether they follow.
+	Survives    bool // Requests wait until the servers have lost a second Primary too.
+
+	Stage         Stage
+	HoldsWrites   bool // No write is answered that some disk lacks.
+	GenerationDue bool // The next write begins a generation.
+	HasProposed   bool // The node has told a second Primary which generation it will begin.
+
+	Follows           bool      // The disk has the data of a Primary, and gets its writes.
+	Writers           nodes.Set // The Primaries whose writes reach the node, or are not yet stable and marked.
+	PrimaryOutOfReach bool      // The cluster has a Primary that is not connected to the node.
+
+	Quorate   bool
+	Overtaken bool // A witness knows that the data which applications see are old.
+	Minority  bool // The node and its peers are no majority of the record's voters.
+
+	Members []Member
+}
+
+// Member describes a peer that the volume replicates with.
+type Member struct {
+	Node    int
+	Repl    state.Repl
+	Claimed state.Disk // The state that the peer gives its disk.
+	Judged  state.Disk // The state that we give it.
+
+	Leads   bool // The peer is a Primary with data.
+	Strays  bool // The peer has answered our latest standing, and does not follow us.
+	IsShown bool // Its disk has the generation that our applications see.
+	Excused bool // The peer has dropped out of DRBD's count.
+}
+
+// Check returns an error if the volume breaks an invariant.
+func Check(v *Volume) error {
+	if broken := v.brokenInvariant(); broken != "" {
+		return errors.New(broken)
+	}
+	for i := range v.Members {
+		if broken := v.brokenToward(&v.Members[i]); broken != "" {
+			return fmt.Errorf("toward node %d: %s", v.Members[i].Node, broken)
+		}
+	}
+	return nil
+}
+
+func (v *Volume) brokenInvariant() string {
+	good := v.Disk == state.UpToDate
+	var sources int
+	var hasLeader bool
+	for i := range v.Members {
+		if v.Members[i].Repl.IsTarget() {
+			sources++
+		}
+		hasLeader = hasLeader || v.Members[i].Leads
+	}
+	isGoodSecondary := good && !v.Primary
+	switch {
+	case !v.Primary && (v.Leads || v.Announcing):
+		return "a Secondary announces data (rule 19)"
+	case v.Primary && good && !v.Leads:
+		return "a Primary has a good disk, and has not announced its data (rule 19)"
+	case v.Leads && good && !v.DiskIsShown:
+		return "applications see another generation than that of the Primary's good disk (rule 19)"
+	case v.Primary && (v.Disk == state.Consistent || v.Disk == state.Outdated):
+		return "a Primary has not decided whether its own disk has its data (rule 19)"
+	case v.Stage != Idle && !v.HoldsWrites:
+		return "writes are answered while a generation is being begun (rule 20)"
+	case v.Stage == Wanted:
+		return "a generation is wanted, and the peers have not been asked (rule 20)"
+	case v.Follows && !good:
+		return "a disk follows a Primary, and is not UpToDate (rule 21)"
+	case v.Follows && !hasLeader:
+		return "a disk follows a Primary that is not there (rule 21)"
+	case isGoodSecondary && v.PrimaryOutOfReach && !hasLeader:
+		return "a disk is UpToDate while a Primary writes out of its reach (rule 21)"
+	case sources > 1:
+		return "the node has accepted two offers of a resync (rule 23)"
+	case v.Quorate && v.Minority:
+		return "the volume has quorum without a majority of the voters (rule 25)"
+	case v.Quorate && v.Overtaken:
+		return "a Primary has quorum although a witness knows newer data (rule 26)"
+	case v.HasProposed && v.Stage != Asking:
+		return "a generation is proposed, and the peers are not being asked about it (rule 27)"
+	case v.Survives && !v.Announcing:
+		return "requests go on while the loss of a second Primary is not settled (rule 27)"
+	}
+	return ""
+}
+
+func (v *Volume) brokenToward(m *Member) string {
+	answersWrites := v.Leads && !v.Announcing && v.Stage == Idle && !v.GenerationDue
+	isLeftOut := m.Judged == state.Consistent || m.Judged == state.Outdated
+	switch {
+	case answersWrites && isLeftOut && m.IsShown:
+		return "a disk of the Primary's generation is left out, and no new generation is due (rule 20)"
+	case m.Leads && !v.Writers.Has(m.Node):
+		return "a connected Primary does not count as a writer (rule 21)"
+	case m.Judged == state.UpToDate && m.Claimed != state.UpToDate:
+		return "a disk counts as UpToDate although its own node says otherwise (rule 22)"
+	case v.Leads && m.Judged == state.UpToDate && m.Strays:
+		return "a Primary takes a disk for UpToDate that does not follow it (rule 22)"
+	case m.Repl.IsTarget() && m.Repl.Syncing() && v.Disk != state.Inconsistent:
+		return "the target of a resync is not Inconsistent (rule 23)"
+	case m.Repl.IsSource() && m.Judged == state.UpToDate:
+		return "a disk counts as UpToDate while it is offered a resync or gets one (rule 23)"
+	case m.Excused:
+		return "a connected node is excused from the count (rule 24)"
+	}
+	return ""
+}
