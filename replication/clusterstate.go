@@ -60,6 +60,7 @@ type place struct {
 	sizesTold     bool // Sizes were told since we last looked whether all disks have room for more.
 	growthRefused int  // How often the cluster has refused to grow since then.
 
+	awaited   awaitedVotes
 	witness   witness
 	excusedBy nodes.Set // The peers that we have left with an Outdated disk, and have not met since.
 }

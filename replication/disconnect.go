@@ -142,7 +142,7 @@ func (c *Core) onConnDown(ev *Event) {
 		d.ids.Forget(int(n.peer))
 		if d.attached() {
 			d.meta.writeBitmap(nil)
-			d.meta.sync(nil)
+			n.storeStateAfterLoss(d)
 		}
 	}
 	if c.cfg.Options.Quorum.Nodes != 0 {
@@ -150,6 +150,23 @@ func (c *Core) onConnDown(ev *Event) {
 	}
 	n.disconnected()
 	n.reconnectOrStandAlone()
+}
+
+// storeStateAfterLoss writes the superblock when the connection has ended. A Secondary of a cluster whose disk
+// still owes the lost peer something connects again only when that is done. The peer may have dropped us because
+// our disk hangs. We would follow it again at once, and its requests would wait for the same disk once more.
+func (n *Connection) storeStateAfterLoss(d *Device) {
+	owes := d.place.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
+	if !owes || n.c.inUse() || !n.c.asksBeforeNewGeneration() {
+		d.meta.sync(nil)
+		return
+	}
+	n.held++
+	d.meta.sync(func(bool) {
+		n.held--
+		n.c.mayProceed = true
+		n.reconnect()
+	})
 }
 
 // flushReceived makes the last writes of a lost peer stable before we connect to it again. By DRBD 9's rules

@@ -2,6 +2,8 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
@@ -121,12 +123,31 @@ func (p *PeerDevice) silent() bool {
 	return p.conn.sendsStandings() && (!w.hasStanding || w.heard.Echo != w.serial)
 }
 
-// answerDue returns the time by which the peer must have answered.
-func (p *PeerDevice) answerDue() int64 {
+// answerDue returns the time by which the peer must have answered what it was asked at the given time.
+func (p *PeerDevice) answerDue(asked int64) int64 {
 	if net := &p.conn.net; net.Timeout != 0 && net.KoCount != 0 {
-		return p.dev.place.askedAt + int64(net.Timeout)*1e8*int64(net.KoCount)
+		return asked + int64(net.Timeout)*1e8*int64(net.KoCount)
 	}
-	return p.dev.place.askedAt + answerPatience
+	return asked + answerPatience
+}
+
+// awaitedVotes is what a Primary has last asked its peers to store.
+type awaitedVotes struct {
+	record record.Position
+	peers  nodes.Set
+	since  int64
+}
+
+// noteAwaitedVotes gives the peers their time anew for each record. A record may be proposed long after the peers
+// were asked for their standings, for example when a peer with a hanging disk has been dropped.
+func (d *Device) noteAwaitedVotes() *awaitedVotes {
+	a, rules := &d.place.awaited, &d.ledger.rules
+	newest, peers := rules.Newest().Position, rules.Awaited()
+	if newest != a.record || peers&^a.peers != 0 {
+		a.since = d.c.now
+	}
+	a.record, a.peers, a.since = newest, peers, max(a.since, d.place.askedAt)
+	return a
 }
 
 // answerTimer drops the peers whose answers are overdue.
@@ -140,11 +161,19 @@ func (d *Device) answerTimer() {
 	} else if by != 0 {
 		d.c.markRulesDue()
 	}
+	votes := d.noteAwaitedVotes()
 	for p := range d.members() {
-		if due := p.answerDue(); due > d.c.now {
+		owesStanding := p.silent() || begins && p.lags() || d.place.stage == cluster.Witnessing && p.isNoWitnessYet()
+		owesVote := begins && votes.peers&p.conn.node() != 0
+		switch due, voteDue := p.answerDue(d.place.askedAt), p.answerDue(votes.since); {
+		case due > d.c.now:
 			d.c.wake(due)
-		} else if p.silent() || begins && p.lags() || d.place.stage == cluster.Witnessing && p.isNoWitnessYet() || begins && d.ledger.rules.Awaited()&p.conn.node() != 0 {
+		case owesStanding:
 			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
+		case owesVote && voteDue > d.c.now:
+			d.c.wake(voteDue)
+		case owesVote:
+			p.conn.fail(state.Timeout, "the peer does not store its vote")
 		}
 	}
 }
