@@ -61,6 +61,10 @@ const (
 type Shown struct {
 	UUID    uint64 // The exposed data generation.
 	Strayed bool   // Writes were completed that the volume's own disk does not have.
+
+	// Unseen is a generation of a pair that may have reached the volume's disk as that disk failed, and in
+	// which applications saw nothing. It is 0 if there is none.
+	Unseen uint64
 }
 
 // VerifyFrom stands for a Command.Start or Stop that was not given.

@@ -331,7 +331,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 			d.endRecord("the daemon before this one was Primary without it")
 		}
 		shown := cmd.Exposed[int(d.vol)]
-		d.wroteWithoutDisk = shown.Strayed
+		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
 		if shown.UUID == 0 {
 			continue
 		}

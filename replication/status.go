@@ -228,7 +228,11 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		return 0, Shown{}, false
 	}
 	d := c.vols[i]
-	return d.vol, Shown{d.shown(), d.wroteWithoutDisk}, true
+	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk}
+	if c.beginsGenerationsAtOnce() {
+		is.Unseen = d.unseen
+	}
+	return d.vol, is, true
 }
 
 // shown returns the generation that applications have seen. They see nothing of a new generation until it is

@@ -32,7 +32,8 @@ type Notebook struct {
 	vols    []uint16 // The number of the volume at each place.
 	depth   int
 	shown   []shownNote
-	taking  *note // The entry of live that is between begin and taken.
+	unseen  []uint64 // Shown.Unseen of each entry of shown. These come last in the file, where older versions cut them off.
+	taking  *note    // The entry of live that is between begin and taken.
 }
 
 // shownNote records in the file what applications saw of a volume.
@@ -78,7 +79,8 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	}
 	slots := volumes * depth
 	notes := volumes * int(unsafe.Sizeof(shownNote{}))
-	size := notes + 2*slots*int(unsafe.Sizeof(note{}))
+	unseenAt := notes + 2*slots*int(unsafe.Sizeof(note{}))
+	size := unseenAt + volumes*8
 	if err := f.Truncate(int64(size)); err != nil {
 		return nil, errors.Join(fmt.Errorf("request notebook: %w", err), f.Close())
 	}
@@ -88,7 +90,8 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	}
 	all := unsafe.Slice((*note)(unsafe.Pointer(&mem[notes])), 2*slots)
 	n := &Notebook{mem: mem, live: all[:slots], carried: all[slots:], depth: depth,
-		shown: unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes)}
+		shown:  unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes),
+		unseen: unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes)}
 	for i := range n.carried {
 		if n.carried[i].op != 0 {
 			n.left++
@@ -215,6 +218,7 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	if is.Strayed {
 		x.strayed = 1
 	}
+	n.unseen[i] = is.Unseen
 	x.set = shownSet
 }
 
@@ -231,7 +235,7 @@ func (n *Notebook) Shown() map[int]replication.Shown {
 	m := map[int]replication.Shown{}
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
-			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0}
+			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i]}
 		}
 	}
 	return m

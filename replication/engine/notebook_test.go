@@ -32,10 +32,10 @@ func TestNotebookShown(t *testing.T) {
 	}{
 		{func(n *Notebook) {
 			n.noteShown(0, 3, replication.Shown{UUID: 10})
-			n.noteShown(1, 4, replication.Shown{UUID: 11})
+			n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9})
 		},
-			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11}}},
-		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11}}},
+			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
+		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
 		{func(n *Notebook) { n.noteShown(0, 3, replication.Shown{UUID: 12, Strayed: true}); n.clearShownFrom(1) },
 			map[int]replication.Shown{3: {UUID: 12, Strayed: true}}},
 		{func(n *Notebook) { n.noteShown(2, 5, replication.Shown{UUID: 13}); n.clearShownFrom(0) }, map[int]replication.Shown{}},

@@ -252,7 +252,8 @@ func (n *Node) transition(t *replication.Transition) {
 	n.w.Cover[fmt.Sprintf("%s %s -> %s", stateKinds[t.Kind], from, to)]++
 	n.w.changes++
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
-		n.volume(uint16(t.Vol)).metaFailed = t.Why == "meta data I/O error"
+		v := n.volume(uint16(t.Vol))
+		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
 	}
 	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster { // the table knows what a pair makes of its generations
 		n.judgeMeeting(t)
@@ -583,6 +584,8 @@ func (n *Node) die(power, devices bool) {
 	}
 	n.peers = nil
 	for _, v := range n.vols {
+		_, isNoted := n.exposed[int(v.num)]
+		v.forgotten = v.forgotten || !isNoted
 		v.interruptVote()
 		v.die(power)
 		if !devices {

@@ -75,9 +75,11 @@ func (s *Story) giveUpPrimary() {
 
 // freeDiskOfUnusedGeneration ends a Primary whose disk failed to store its meta data, and is now refused
 // beside the peer. The failed write may have put a generation on that disk in which nothing was answered.
-// Nobody can know that, so it counts as split brain, and the refusal asks for a Secondary.
+// If the node has forgotten that generation, it counts as split brain, and the refusal asks for a Secondary.
 func (s *Story) freeDiskOfUnusedGeneration() {
-	isRefused := func(v *Volume) bool { return v.metaFailed && !v.attached && v.Repl() == state.Established }
+	isRefused := func(v *Volume) bool {
+		return v.metaFailed && v.forgotten && !v.attached && v.Repl() == state.Established
+	}
 	for _, n := range s.Nodes {
 		if n.Core != nil && n.Core.Primary() && slices.ContainsFunc(n.vols, isRefused) {
 			s.Cover["Primary with a refused disk killed"]++

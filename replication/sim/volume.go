@@ -13,6 +13,7 @@ import (
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
 	metaFailed bool // The disk last ceased to be UpToDate because its meta data could not be written.
+	forgotten  bool // A daemon has ended since then, and has left no note of that for the next one.
 
 	n        *Node
 	num      uint16
