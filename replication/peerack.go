@@ -24,6 +24,9 @@ type ownWrites struct {
 	list  []ownWrite
 	first int
 	next  int // The index of the write that is likely to finish next.
+
+	heldUpTo  uint64 // The dagtag of our last write when holdsPeerAcks last looked.
+	heldUntil int64  // When peer-ack-delay has passed since that write.
 }
 
 type ownWrite struct {
@@ -73,6 +76,33 @@ func (c *Core) noteWhoHasWrite(r *Request) {
 			w.has |= nodes.Of(int(n.peer))
 		}
 	}
+}
+
+// holdsPeerAcks reports whether the P_PEER_ACK for the finished writes is put off. A cluster sends it at once
+// unless an administrator has raised peer-ack-delay. The packet then waits until nothing has been written for
+// that long, or until peer-ack-window is full. It never waits if a demotion, a resync or a second Primary
+// depends on it.
+func (c *Core) holdsPeerAcks() bool {
+	q, opts := &c.own, &c.cfg.Options
+	delay := int64(opts.PeerAckDelay) * 1e6
+	if delay <= peerAckDelay || q.first == len(q.list) || c.role != state.Primary || c.demoting {
+		return false
+	}
+	if q.heldUpTo != c.nine.dagtag {
+		q.heldUpTo, q.heldUntil = c.nine.dagtag, c.now+delay
+	}
+	if c.now >= q.heldUntil || c.nine.dagtag-q.list[q.first].dagtag >= uint64(opts.PeerAckWindow) || slices.ContainsFunc(c.vols, (*Device).needsPeerAcksNow) {
+		return false
+	}
+	c.wake(q.heldUntil)
+	return true
+}
+
+// needsPeerAcksNow reports whether some node waits to hear who has the volume's writes.
+func (d *Device) needsPeerAcksNow() bool {
+	return d.place.writers != 0 || d.disk == state.Inconsistent || d.anyMember(func(p *PeerDevice) bool {
+		return p.repl != state.Established || p.disk >= state.Inconsistent && p.disk != state.UpToDate
+	})
 }
 
 // sendPeerAcks sends P_PEER_ACK for the finished writes, in the order of the writes. Consecutive writes
@@ -309,7 +339,7 @@ func (n *Connection) lostWriter() {
 // just got a third node, so one packet can stand for many epochs. A single write then costs no more packets
 // than at protocol level 101.
 
-// peerAckDelay is how long a P_PEER_ACK is delayed, in ns.
+// peerAckDelay is how long a P_PEER_ACK is delayed, in ns. It is the default of peer-ack-delay.
 const peerAckDelay = 1e8
 
 // peerAck tells the other node of a pair which nodes have the writes up to dagtag. A kernel is told at once.

@@ -102,7 +102,9 @@ func (c *Core) Ready() *Effects {
 		d.nameGeneration()
 	}
 	c.closeEpochs()
-	c.sendPeerAcks()
+	if !c.holdsPeerAcks() {
+		c.sendPeerAcks()
+	}
 	c.reportStates()
 	done := c.out
 	if c.out == &c.outs[0] {

@@ -12,7 +12,8 @@ import (
 func resOpts(o *control.ResourceOpts) replication.ResOpts {
 	return replication.ResOpts{OnNoData: replication.OnNoData(o.OnNoData), Quorum: replication.QuorumOpts{
 		Nodes: quorumOf(o.Quorum), Redundancy: quorumOf(o.QuorumMinRedundancy), Suspend: o.OnNoQuorum != 0},
-		ForceSecondary: o.OnSuspPrimaryOutdated != 0, TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetryTimeout}
+		ForceSecondary: o.OnSuspPrimaryOutdated != 0, TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetryTimeout,
+		PeerAckDelay: o.PeerAckDelay, PeerAckWindow: o.PeerAckWindow}
 }
 
 // quorumOf translates a quorum option, which is a number of nodes, majority or all.

@@ -87,10 +87,10 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("When no UpToDate disk is in reach, I/O fails (io-error), or waits until one is back (suspend-io)."),
 	done(boolean("auto-promote", "yes", res(3, "auto_promote", 1))).
 		says("A program that opens a volume for writing makes the node Primary, and the last close makes it Secondary again."),
-	number("peer-ack-window", 2048, 204800, "4096", UnitSector, "bytes", res(5, "peer_ack_window", 32)).
-		says("In DRBD, the Primary tells its peers after this many written bytes which of them have the writes."),
-	number("peer-ack-delay", 1, 10000, "100", UnitOne, "milliseconds", res(8, "peer_ack_delay", 32)).
-		says("In DRBD, the Primary also tells that to its peers when nothing has been written for this long."),
+	done(number("peer-ack-window", 2048, 204800, "4096", UnitSector, "bytes", res(5, "peer_ack_window", 32))).
+		says("The Primary of a cluster tells its peers which of them have its writes, at the latest when it has written this much."),
+	done(number("peer-ack-delay", 1, 10000, "100", UnitOne, "milliseconds", res(8, "peer_ack_delay", 32))).
+		says("The Primary of a cluster tells that at the latest when nothing has been written for this long. Up to the default, it does so at once. A higher value saves packets, and makes the resync after the loss of a Primary longer."),
 	done(number("twopc-timeout", 50, 600, "300", UnitOne, tenths, res(6, "twopc_timeout", 32))).
 		says("A change that all nodes have to agree to, such as a promotion, fails if it takes longer than this."),
 	done(number("twopc-retry-timeout", 1, 50, "1", UnitOne, tenths, res(7, "twopc_retry_timeout", 32))).
