@@ -35,7 +35,7 @@ func (p *PeerDevice) owesOffer() bool {
 func (p *PeerDevice) wantsResync() bool {
 	d, w := p.dev, p.exchange()
 	kin, ok := p.kin()
-	if !ok || p.slot < 0 || p.disk != state.UpToDate || d.disk == state.UpToDate || d.disk < state.Inconsistent || d.place.writers != d.leaders() {
+	if !ok || p.slot < 0 || !p.hasUsableData() || d.disk == state.UpToDate || d.disk < state.Inconsistent || d.place.writers != d.leaders() {
 		return false
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
@@ -46,6 +46,11 @@ func (p *PeerDevice) wantsResync() bool {
 		return w.kernel.Gives(&theirs, &mine, kin)
 	}
 	return standing.Gives(&theirs, &mine, kin)
+}
+
+// hasUsableData reports whether we judge the peer's disk good enough to be our source.
+func (p *PeerDevice) hasUsableData() bool {
+	return p.disk == state.UpToDate || p.exchange().stopgap.wanted
 }
 
 // offerResync begins a resync with us as the source, if one is due.
@@ -65,6 +70,7 @@ func (p *PeerDevice) offerResync() {
 	if p.conn.decidesResyncsItself() && p.stabilityIsNews() {
 		p.sendUUIDs(0) // A kernel stays Inconsistent after a resync from a source that it believes to be unstable.
 	}
+	p.chooseKindOfOffer()
 	p.moveTo(state.WFBitMapS, "the peer lacks data")
 	p.sendOffer()
 }
@@ -132,9 +138,10 @@ func (p *PeerDevice) keepSource() {
 	case p.repl == state.WFBitMapT && !w.offer.Replied && (!p.wantsResync() || state.Repl(p.peerRepl) == state.Ahead):
 		p.moveTo(state.Established, "no resync from this peer")
 	case !p.repl.Syncing():
-	case !p.serves():
+	case !p.serves() && !p.servesAsStopgap():
 		p.moveTo(state.Established, "the source can't give all data any more")
 	default:
+		p.dev.place.partOf = p.peerStanding().Gen
 		p.endResyncIfCaughtUp()
 	}
 }
@@ -210,14 +217,20 @@ func (p *PeerDevice) serves() bool {
 	mine, theirs := p.ourStanding(), p.peerStanding()
 	kin, ok := p.kin()
 	return ok && (kin == uuid9.Older || kin == uuid9.Same || theirs.Is(standing.Follows)) && p.disk == state.UpToDate &&
-		standing.Serves(&theirs, &mine) && p.dev.place.writers == p.dev.leaders()
+		!theirs.Says(standing.SinglePass) && standing.Serves(&theirs, &mine) && p.dev.place.writers == p.dev.leaders()
 }
 
 // caughtUp reports whether our disk has all data that the source has, and gets all writes that the source
 // gets.
 func (p *PeerDevice) caughtUp() bool {
 	d, w := p.dev, p.exchange()
-	if p.repl != state.SyncTarget || p.weight() > p.rs.failed || len(p.rs.reqs) > 0 || p.awaitsEnd9() || !p.serves() || !p.sourceReportedMissedWrites() {
+	if p.repl != state.SyncTarget || p.weight() > p.rs.failed || len(p.rs.reqs) > 0 || p.awaitsEnd9() {
+		return false
+	}
+	if !p.serves() {
+		return p.servesAsStopgap() // No node writes to our disk, so there is nothing else to wait for.
+	}
+	if !p.sourceReportedMissedWrites() {
 		return false
 	}
 	source := p.peerStanding()
@@ -260,17 +273,21 @@ func (p *PeerDevice) endResyncIfCaughtUp() {
 	})
 }
 
+// finishTargetInCluster ends a resync as target. A disk that has all data of its source takes the source's
+// state. After a single pass it lacks the latest writes, so it stays Inconsistent in its old generation.
 func (p *PeerDevice) finishTargetInCluster() {
 	d, w := p.dev, p.exchange()
 	p.report("target")
 	w.resyncFailed = p.rs.failed > 0
-	if !w.resyncFailed {
+	w.stopgap.passed = w.heard.Says(standing.SinglePass)
+	isEqual, disk := !w.resyncFailed && !w.stopgap.passed, p.disk
+	if isEqual {
 		p.inherit()
 	}
 	d.c.request("resync finished", func(s *resource.State) {
 		p.of(s).Move(state.Established)
-		if !w.resyncFailed {
-			d.of(s).Move(state.UpToDate)
+		if isEqual {
+			d.of(s).Move(disk)
 		}
 	})
 	d.c.runHandler("after-resync-target", d, p)
@@ -282,7 +299,7 @@ func (p *PeerDevice) inherit() {
 	t := d.generations()
 	t.Inherit(p.exchange().said)
 	d.keepGenerations(t)
-	pl.knownCurrent = true
+	pl.knownCurrent, pl.partOf = p.disk == state.UpToDate, 0
 	if !pl.leads {
 		pl.stamp = p.peerStanding().Stamp
 		if !p.conn.sendsStandings() {

@@ -60,6 +60,9 @@ type place struct {
 	sizesTold     bool // Sizes were told since we last looked whether all disks have room for more.
 	growthRefused int  // How often the cluster has refused to grow since then.
 
+	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
+	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.
+
 	awaited   awaitedVotes
 	witness   witness
 	excusedBy nodes.Set // The peers that we have left with an Outdated disk, and have not met since.
@@ -87,6 +90,8 @@ type peerExchange struct {
 	resyncFailed bool   // A resync from the peer failed to copy some blocks.
 	needs        uint64 // The data that the source has sent contain writes up to this position.
 	missed       uint64 // The position of the last write of a third node that we got and the peer did not.
+	stopgap      stopgap
+	givesPass    bool // Our last offer to the peer was that of a single pass.
 
 	kernel kernelpeer.Mirror // What the peer has decided, if it is a kernel.
 	pinged bool              // The kernel peer has yet to answer a ping.

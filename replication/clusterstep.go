@@ -69,6 +69,10 @@ func (d *Device) runVolumeRules() {
 		p.forgetIfEqual()
 		p.reviewWithholding()
 	}
+	d.reviewRecheck()
+	for p := range d.members() {
+		p.reviewStopgap()
+	}
 	d.seekSource()
 	for p := range d.members() {
 		p.offerResync()
@@ -191,6 +195,9 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 	}
 	if was == state.UpToDate && is <= state.Failed {
 		d.witnessLeavingDisk()
+	}
+	if is == state.UpToDate || is <= state.Failed {
+		d.place.partOf = 0
 	}
 	if is == state.UpToDate && was != is {
 		d.wroteWithoutDisk, d.place.excusedBy = false, 0

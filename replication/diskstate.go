@@ -86,7 +86,8 @@ func (d *Device) verdict() cluster.Verdict {
 	pl.follows = false
 	facts := cluster.Secondary{Disk: d.disk,
 		LacksShownData:    c.resuming && !d.hasAnsweredWrites(d.ids.Current()),
-		Superseded:        d.superseded(),
+		Superseded:        d.superseded() || d.isQueuedForNewerData(),
+		Rechecks:          d.awaitsRecheck(),
 		StaysExcused:      d.staysExcused(),
 		PrimaryLost:       c.cluster.primaryLost || c.anyUnreachable(pl.writers),
 		PrimaryOutOfReach: c.anyUnreachable(c.cluster.knownPrimaries),

@@ -61,7 +61,7 @@ func (p *PeerDevice) markThirds(from, n unit.Sector) (newly uint64) {
 	for _, q := range p.dev.peerDevices() {
 		if q != nil && q != p {
 			newly += q.setOutOfSync(from, n)
-			q.rs.marked = true
+			q.markedDuringResync(from, n)
 		}
 	}
 	return newly + p.dev.markAbsent(from, n)
@@ -119,6 +119,8 @@ func (p *PeerDevice) markMissedThirdWrite(w *gotWrite) {
 	p.noteMissedWrite(w.at)
 	switch {
 	case !p.conn.usable():
+	case p.givesSinglePass():
+		p.markedDuringResync(w.from, w.n)
 	case p.repl.IsSource() || p.repl == state.Ahead:
 		p.rs.marked = true
 		k := &p.sendOn(wire.Data, wire.POutOfSync).Packet

@@ -162,6 +162,7 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 	is := state.Repl(p.peerRepl)
 	switch kin, _ := p.kin(); {
 	case !p.established() && p.owesOffer():
+		p.chooseKindOfOffer()
 		return state.WFBitMapS
 	case !p.established() && kin == uuid9.Older && p.dev.source() == nil && p.dev.disk >= state.Inconsistent && !p.dev.c.inUse():
 		return state.WFBitMapT

@@ -155,6 +155,7 @@ type resync struct {
 	lacks     span       // Source: the range in which our disk failed writes that the target has.
 	said      state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
 	marked    bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
+	unchanged []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
 	written   uint64     // Target: how many answers have been written.
 	through   bool       // Target in a cluster: nothing is left to ask for.
 	withheld  withheld   // Source: see beginWithholding.

@@ -273,7 +273,8 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	if c.resyncsInvolveThirdNodes() && kind == prRSRead {
 		refusal = wire.PRSCancel // The target will find another source.
 	}
-	if d.disk != state.UpToDate {
+	servesOldData := d.disk == state.Outdated && kind == prRSRead && p.givesStopgap()
+	if d.disk != state.UpToDate && !servesOldData {
 		p.sendAck(refusal, k.Sector, k.Size, k.BlockID)
 		return nil
 	}
@@ -284,6 +285,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		}
 		p.rs.inFlight++
 		p.rs.asked = true
+		p.watchForChanges(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
 		p.serving(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
 	} else {
 		p.usedAt = c.now

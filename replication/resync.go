@@ -290,7 +290,8 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 // to write stay marked, because what we read from them may be older than a write that the target has got
 // meanwhile.
 func (p *PeerDevice) isEqual(sector, n unit.Sector) {
-	if p.dev.c.resyncsInvolveThirdNodes() && (p.rs.marked || !p.repl.Syncing()) {
+	unchanged := p.rs.takeUnchanged(sector, sector+n)
+	if p.dev.c.resyncsInvolveThirdNodes() && (p.rs.marked && !unchanged || !p.repl.Syncing()) {
 		return // The target's bits show what it lacks. Ours are cleared when the disks are known to be equal.
 	}
 	p.setInSync(sector, n)

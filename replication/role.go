@@ -431,6 +431,7 @@ func (c *Core) becomeSecondary(cmd *Command) {
 	}
 	for _, d := range c.vols {
 		d.ids.MarkRole(false)
+		d.noteDemotion()
 	}
 	c.claimMissed()
 	c.request("secondary", func(s *resource.State) {

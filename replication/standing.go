@@ -40,6 +40,7 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 		standing.Patient.If(p.patient()) |
 		standing.Flushes.If(s.TwoWrite() && p.conn.sendsStandings() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(p.asOurSource(p == direct).Declined())
+	s.Queued, s.Resync = p.queuedGeneration(), p.resyncFlags()
 	return s
 }
 
@@ -193,4 +194,13 @@ func (d *Device) leaders() (set nodes.Set) {
 		}
 	}
 	return set
+}
+
+// resyncFlags returns the resync flags of our standing toward the peer.
+func (p *PeerDevice) resyncFlags() standing.ResyncFlags {
+	return standing.KnowsFlags |
+		standing.MakesDo.If(p.exchange().stopgap.wanted) |
+		standing.SinglePass.If(p.givesSinglePass()) |
+		standing.Waits.If(p.needsItsData()) |
+		standing.Rechecks.If(p.dev.place.rechecks)
 }

@@ -208,7 +208,7 @@ func (n *Connection) object() history.Object {
 
 // object returns the states of the peer device as administrators see them.
 func (p *PeerDevice) object() history.Object {
-	c, repl, disk := p.dev.c, p.repl, p.disk
+	c, repl, disk := p.dev.c, p.replOrWaitingResync(), p.disk
 	switch {
 	case p.rs.recording && repl == state.Established && disk == state.UpToDate:
 		repl, disk = state.SyncSource, state.Inconsistent

@@ -268,7 +268,9 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	if p.repl.Verifying() {
 		p.verifyStatus(&s)
 	}
-	if s.Repl.Syncing() {
+	if p.replOrWaitingResync() != p.repl {
+		s.RSTotal, s.RSLeft = p.weight(), p.weight() // The figures in p.rs are those of an earlier resync.
+	} else if s.Repl.Syncing() {
 		r := &p.rs
 		s.RSTotal, s.RSLeft, s.RSFailed, s.Started, s.Paused, s.Want = r.total, p.weight(), r.failed, r.started, r.paused, r.pace.Want
 		s.RSSame = r.same

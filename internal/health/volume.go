@@ -237,7 +237,7 @@ func (j *judge) ownDisk(v *volume) {
 	default:
 		f.Kind = OldData
 		f.Reason = fmt.Sprintf("The data of %s on this node are %v, and no resync runs.", v.target(), state)
-		f.Doing = "The daemon starts a resync when a good peer can be its source. A peer that follows a Primary out of our reach cannot."
+		f.Doing = "The daemon starts a resync when a good peer can be its source. A peer that follows a Primary out of our reach cannot make this disk UpToDate."
 		f.Next = "Connect the Primary. If the disk has had I/O errors, which dmesg shows, replace it."
 	}
 	if state := v.Info.DiskState; f.Kind == NoDisk && !f.Mending && len(v.goodPeers()) > 0 && state == genl.Diskless {

@@ -137,7 +137,13 @@ func TestScenario_quorum_far_away_and_down(t *testing.T) {
 			s.secondary(nA)
 			s.Run(Second)
 			s.kill(nA)
-			s.gets(order[0], 2, func() { s.start(nA); s.connectAll(nil) })
+			s.are(state.Outdated, nB, nC)
+			s.await("the two Outdated disks are equal", func() bool { return s.vol(nB).gen() == s.vol(nC).gen() && s.vol(order[0]).Disk() == state.Outdated })
+			had := s.written(order[0])
+			s.start(nA)
+			s.connectAll(nil)
+			s.are(state.UpToDate, nB, nC)
+			s.expect(s.written(order[0])-had <= 2, "it got more than the two blocks that it has missed")
 		}, majority)
 	}
 }

@@ -17,6 +17,7 @@ type Secondary struct {
 	LacksShownData bool // The node is about to resume as Primary, and its applications have seen newer data.
 	Superseded     bool // A peer has a newer generation, or is the witness of one.
 	StaysExcused   bool // A node that has excused this disk may have gone on without it.
+	Rechecks       bool // The node was demoted without quorum, and a peer is about to confirm its data by a resync.
 
 	HasPrimary bool    // A Primary with data is connected.
 	Primary    Primary // The first such Primary.
@@ -56,6 +57,8 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 		v = Verdict{Disk: state.Outdated, Why: "a peer has newer data"}
 	case s.StaysExcused:
 		v = Verdict{Disk: state.Outdated, Why: "a node goes on without our vote"}
+	case s.Rechecks:
+		v = inDoubt(s.Disk, "this node was Primary without quorum")
 	case s.HasPrimary:
 		v = s.Primary.judge(s.Disk)
 	case s.PrimaryLost:

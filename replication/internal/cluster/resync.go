@@ -32,6 +32,27 @@ func (s Source) Declined() bool {
 	return s.FailedBefore || s.Draining || s.Stale || prefersOther
 }
 
+// Stopgap describes a peer whose data are better than ours, although they cannot make our disk UpToDate.
+type Stopgap struct {
+	Outdated bool // The peer's disk is Outdated. Otherwise it follows a Primary that we don't reach.
+
+	KeepsPromise bool // Our disk is consistent, and the record counts on its generation.
+	HasBetter    bool // Another peer has a disk that is better than Outdated, or is newer than this peer's.
+	UndoesResync bool // Our disk has a part of newer data than the peer's, from a resync that was interrupted.
+	HasPassed    bool // We have had a single pass since we lost the Primary.
+}
+
+// Accepted reports whether we want a resync from the peer (rule 23).
+func (s Stopgap) Accepted() bool {
+	switch {
+	case s.KeepsPromise:
+		return false
+	case s.Outdated:
+		return !s.HasBetter && !s.UndoesResync
+	}
+	return !s.HasPassed
+}
+
 // Offer is the state of the offers between us and one peer. It lasts as long as the connection.
 type Offer struct {
 	Received bool // The peer's bitmap has arrived, and we have not finished answering it.

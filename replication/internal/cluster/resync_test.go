@@ -127,3 +127,24 @@ func TestTargetHasEnded(t *testing.T) {
 		}
 	}
 }
+
+func TestStopgapAccepted(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		peer Stopgap
+		want bool
+	}{
+		{"a follower of a Primary that is out of reach", Stopgap{}, true},
+		{"a follower, beside another one", Stopgap{HasBetter: true}, true},
+		{"a second pass", Stopgap{HasPassed: true}, false},
+		{"a pass over a disk that the record counts on", Stopgap{KeepsPromise: true}, false},
+		{"the best disk is Outdated", Stopgap{Outdated: true}, true},
+		{"an Outdated source for a disk that the record counts on", Stopgap{Outdated: true, KeepsPromise: true}, false},
+		{"an Outdated disk beside a better one", Stopgap{Outdated: true, HasBetter: true}, false},
+		{"an Outdated disk after a part of newer data", Stopgap{Outdated: true, UndoesResync: true}, false},
+	} {
+		if got := c.peer.Accepted(); got != c.want {
+			t.Errorf("%s: accepted is %v", c.name, got)
+		}
+	}
+}

@@ -36,6 +36,8 @@ func Decode(b []byte) (s Standing, err error) {
 var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes",
 	"settled", "relays"}
 
+var resyncFlagNames = [...]string{"knows-flags", "makes-do", "single-pass", "waits", "rechecks"}
+
 // String formats the standing for traces.
 func (s Standing) String() string {
 	text := fmt.Sprintf("%v gen %04X shown %04X stamp %d/%04x/%d sure %d writers %x serial %d echo %d", s.Disk, s.Gen>>48, s.Shown>>48,
@@ -45,6 +47,14 @@ func (s Standing) String() string {
 	}
 	if s.Superseded != 0 {
 		text += fmt.Sprintf(" superseded %04X", s.Superseded>>48)
+	}
+	if s.Queued != 0 {
+		text += fmt.Sprintf(" queued %04X", s.Queued>>48)
+	}
+	for i, name := range resyncFlagNames {
+		if s.Says(1 << i) {
+			text += " " + name
+		}
 	}
 	for i, name := range flagNames {
 		if s.Is(1 << i) {

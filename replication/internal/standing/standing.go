@@ -72,6 +72,30 @@ func (f Flags) If(on bool) Flags {
 	return 0
 }
 
+// ResyncFlags are the yes-or-no facts of a Standing that the first releases did not have. Those send none of
+// them, and ignore the ones that they receive.
+type ResyncFlags uint8
+
+// Each flag describes how the sender stands toward a resync with the receiver.
+const (
+	KnowsFlags ResyncFlags = 1 << iota // The sender acts on the other flags of this type.
+	// The sender has no source that can make its disk UpToDate. It takes a single pass from the receiver, or
+	// the receiver's Outdated data.
+	MakesDo
+	SinglePass // The resync that the sender offers or gives copies the marked blocks once, and is told of no later write.
+	Waits      // The sender's disk is Inconsistent, and needs data that the receiver has.
+	// The sender was demoted without quorum. It wants a resync even from a disk that seems equal to its own.
+	Rechecks
+)
+
+// If returns f if on is true, and no flags otherwise.
+func (f ResyncFlags) If(on bool) ResyncFlags {
+	if on {
+		return f
+	}
+	return 0
+}
+
 // Standing is what a node tells one peer about a volume. The node sends it whenever a part of it has changed.
 type Standing struct {
 	Disk    state.Disk
@@ -91,7 +115,15 @@ type Standing struct {
 	// Superseded is the receiver's generation if the sender knows that the cluster has gone on from it,
 	// and 0 otherwise. Older versions send zeroes here and ignore what they receive.
 	Superseded uint64
+
+	// Queued is the receiver's generation if the sender is being synchronised with a newer one, and is going
+	// to pass that on. Otherwise it is 0. Older versions treat this field and the next one like Superseded.
+	Queued uint64
+	Resync ResyncFlags
 }
+
+// Says reports whether all resync flags of f are set.
+func (s *Standing) Says(f ResyncFlags) bool { return s.Resync&f == f }
 
 // Is reports whether all flags of f are set.
 func (s *Standing) Is(f Flags) bool { return s.Flags&f == f }
@@ -132,20 +164,44 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 // generation is to the source's. The source must be Firm, or it could turn out to be the worse disk after a
 // power cut.
 func Gives(source, target *Standing, kin uuid9.Kin) bool {
-	return lacks(source, target, kin) && Serves(source, target) && source.Is(Firm) && source.Size == target.Size && !target.Is(Declines)
+	helps := Serves(source, target) || target.Says(MakesDo) && Improves(source, target, kin)
+	return Lacks(source, target, kin) && helps && source.Is(Firm) && !target.Is(Declines)
 }
 
-// lacks reports whether target needs data that source has.
-func lacks(source, target *Standing, kin uuid9.Kin) bool {
+// Improves reports whether source has better data than target, although a resync cannot make the target
+// UpToDate. That is so if a Primary writes to the source alone, or if the source is Outdated.
+func Improves(source, target *Standing, kin uuid9.Kin) bool {
+	isWorse := kin == uuid9.Older && target.Disk == state.Outdated || target.Disk == state.Inconsistent && (kin == uuid9.Older || kin == uuid9.Same)
+	if !isWorse || !source.Says(KnowsFlags) || target.Writers != 0 || target.Is(Primary) || source.Is(Primary) {
+		return false
+	}
+	return WrittenAlone(source, target) || source.Disk == state.Outdated && source.Writers == 0
+}
+
+// WrittenAlone reports whether source follows a Primary that does not write to target.
+func WrittenAlone(source, target *Standing) bool {
+	return source.Is(Follows) && source.Writers != 0 && target.Writers == 0
+}
+
+// Confirms reports whether target wants a resync from source only to have it confirmed that their disks are
+// equal. If both want that, neither gets it.
+func Confirms(source, target *Standing) bool {
+	return target.Says(Rechecks) && source.Says(KnowsFlags) && !source.Says(Rechecks) && Alike(source, target) && Serves(source, target)
+}
+
+// Lacks reports whether target needs data that source has.
+func Lacks(source, target *Standing, kin uuid9.Kin) bool {
 	switch {
-	case target.Disk < state.Inconsistent || target.Is(Follows):
+	case target.Disk < state.Inconsistent || target.Is(Follows) || source.Size != target.Size:
 		return false
 	case kin != uuid9.Same:
 		return kin == uuid9.Older
 	case target.Disk == state.Inconsistent:
 		return true
-	case target.Disk == state.UpToDate || Alike(source, target) || source.Writers != target.Writers:
+	case target.Disk == state.UpToDate || source.Writers != target.Writers:
 		return false
+	case Alike(source, target):
+		return Confirms(source, target)
 	}
 	return source.Writers != 0 || target.Stamp.Less(source.Stamp)
 }

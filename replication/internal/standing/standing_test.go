@@ -64,3 +64,20 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+// A node of an older release sends no resync flags. It must be neither asked for nor offered a resync that it
+// does not know.
+func TestStopgapNeedsBothNodes(t *testing.T) {
+	sources := []Standing{{Disk: state.Outdated, Flags: Firm}, {Disk: state.UpToDate, Flags: Firm | Follows, Writers: 4}}
+	for _, source := range sources {
+		for _, knows := range []ResyncFlags{0, KnowsFlags} {
+			for _, wants := range []ResyncFlags{0, KnowsFlags, KnowsFlags | MakesDo} {
+				source.Resync = knows
+				target := Standing{Disk: state.Outdated, Resync: wants}
+				if got := Gives(&source, &target, uuid9.Older); got != (knows != 0 && target.Says(MakesDo)) {
+					t.Errorf("from %v to %v: gives is %v", source, target, got)
+				}
+			}
+		}
+	}
+}

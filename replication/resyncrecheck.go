@@ -1,0 +1,35 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has the resync that follows the demotion of a Primary without quorum. DRBD makes such a node the
+// target of the next good disk that it meets, even if no block is marked, and so runs its resync handlers. We
+// do the same under DRBD's promise. Under a record we don't, because the disk would be Inconsistent for a
+// moment, and may be one that the record counts on.
+
+// noteDemotion notes whether the demotion that is being made calls for such a resync.
+func (d *Device) noteDemotion() {
+	d.place.rechecks = d.promise() == PromiseDRBD && !d.quorate && d.disk == state.UpToDate
+}
+
+// awaitsRecheck reports whether a peer is about to give us that resync.
+func (d *Device) awaitsRecheck() bool {
+	return d.place.rechecks && d.anyMember(func(p *PeerDevice) bool {
+		mine, theirs := p.ourStanding(), p.peerStanding()
+		return p.disk == state.UpToDate && standing.Confirms(&theirs, &mine)
+	})
+}
+
+// reviewRecheck gives up the wish for that resync when it has begun, or our disk has met a good one without it.
+func (d *Device) reviewRecheck() {
+	if !d.place.rechecks {
+		return
+	}
+	if d.c.inUse() || d.recorded() || d.disk < state.Outdated || d.peerServes() && !d.awaitsRecheck() {
+		d.place.rechecks = false
+		d.c.markRulesDue()
+	}
+}

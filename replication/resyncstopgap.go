@@ -1,0 +1,129 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file has the resyncs of a cluster that cannot make their target UpToDate. We call their source a
+// stopgap. There are two kinds:
+//
+//   - The source is Outdated, and no better disk is in reach. The target becomes an equal, Outdated copy.
+//   - The source follows a Primary that the target does not reach. DRBD calls such a source unstable. It gives a
+//     single pass over the blocks that were marked at the start. The target stays Inconsistent and keeps its
+//     generation, but the next resync from that source has only the later writes to copy.
+
+// stopgapPatience is how long a disk waits for a better source before it takes a stopgap, in ns. A node that
+// returns reaches its peers one after the other, and should not lose its consistent data to the first of them.
+const stopgapPatience = 5e9
+
+// stopgap is our state toward a peer as a possible stopgap.
+type stopgap struct {
+	due    int64 // When our patience ends, or 0 if the peer is no stopgap that we would accept.
+	wanted bool  // We want a resync from the peer, or want the present one to go on.
+	passed bool  // The peer has given us a single pass, and still follows a Primary that we don't reach.
+}
+
+// reviewStopgap decides whether we make do with the peer's data.
+func (p *PeerDevice) reviewStopgap() {
+	c, s := p.dev.c, &p.exchange().stopgap
+	if disk := p.dev.disk; disk != state.Inconsistent && disk != state.Outdated {
+		*s = stopgap{}
+		return
+	}
+	mine, theirs := p.ourStanding(), p.peerStanding()
+	s.passed = s.passed && standing.WrittenAlone(&theirs, &mine)
+	kin, ok := p.kin()
+	if !ok || !standing.Improves(&theirs, &mine, kin) || p.disk != theirs.Disk || c.inUse() || !p.asStopgap(&theirs).Accepted() {
+		s.due, s.wanted = 0, false
+		return
+	}
+	if s.due == 0 {
+		due := c.now + stopgapPatience
+		s.due = due
+		c.soon(due, func() bool { return !p.established() || p.exchange().stopgap.due != due }, c.markRulesDue)
+	}
+	s.wanted = c.now >= s.due
+}
+
+// asStopgap describes the peer, whose standing is theirs, as a source that cannot make our disk UpToDate.
+func (p *PeerDevice) asStopgap(theirs *standing.Standing) cluster.Stopgap {
+	d, said := p.dev, p.exchange().said
+	isBetter := func(q *PeerDevice) bool {
+		w := q.exchange()
+		return q != p && (w.claimedDisk > state.Outdated || w.claimedDisk == state.Outdated && w.said != nil && w.said.Stems(theirs.Gen))
+	}
+	partOf := d.place.partOf
+	return cluster.Stopgap{Outdated: theirs.Disk == state.Outdated,
+		KeepsPromise: d.disk > state.Inconsistent && d.recordCountsOnUs(),
+		HasBetter:    d.anyMember(isBetter),
+		UndoesResync: d.disk == state.Inconsistent && partOf != 0 && !uuid.Same(partOf, theirs.Gen) && !said.Stems(partOf),
+		HasPassed:    d.hasHadPass(),
+	}
+}
+
+// recordCountsOnUs reports whether the volume has a record by which our disk is current.
+func (d *Device) recordCountsOnUs() bool { return d.recorded() && d.isCurrent(d.ids.Current()) }
+
+// hasHadPass reports whether a connected peer has given us a single pass, and the Primary is still out of reach.
+func (d *Device) hasHadPass() bool {
+	return d.anyMember(func(p *PeerDevice) bool { return p.exchange().stopgap.passed })
+}
+
+// servesAsStopgap reports whether the resync from the peer may go on, although it cannot make our disk
+// UpToDate. It may not if the source has chosen another kind of resync than is due now.
+func (p *PeerDevice) servesAsStopgap() bool {
+	w := p.exchange()
+	if !w.stopgap.wanted {
+		return false
+	}
+	mine := p.ourStanding()
+	kin, _ := p.kin()
+	return standing.Improves(&w.heard, &mine, kin) && p.disk == w.heard.Disk && w.heard.Says(standing.SinglePass) == (p.disk == state.UpToDate)
+}
+
+// This part is the side of the source.
+
+// chooseKindOfOffer decides whether the resync that we are about to offer is a single pass. The kind stays
+// until the target ends that resync.
+func (p *PeerDevice) chooseKindOfOffer() {
+	mine, theirs := p.ourStanding(), p.peerStanding()
+	p.exchange().givesPass = theirs.Says(standing.MakesDo) && standing.WrittenAlone(&mine, &theirs)
+}
+
+// givesSinglePass reports whether we offer or give the peer a single pass.
+func (p *PeerDevice) givesSinglePass() bool { return p.repl.IsSource() && p.exchange().givesPass }
+
+// givesStopgap reports whether we are the source of a peer that has said that it makes do with our data.
+func (p *PeerDevice) givesStopgap() bool {
+	return p.repl.IsSource() && p.exchange().heard.Says(standing.MakesDo)
+}
+
+// watchForChanges notes a request of a single pass. The Primary writes all the time, so we have to know for each
+// request whether its ack may clear our bits.
+func (p *PeerDevice) watchForChanges(from, end unit.Sector) {
+	if p.givesSinglePass() {
+		p.rs.takeUnchanged(from, end) // An earlier request for the range was refused or split.
+		p.rs.unchanged = append(p.rs.unchanged, span{from, end})
+	}
+}
+
+// markedDuringResync notes that bits were set toward the peer, which the acks of earlier requests must not
+// clear.
+func (p *PeerDevice) markedDuringResync(from, n unit.Sector) {
+	p.rs.marked = true
+	p.rs.takeUnchanged(from, from+n)
+}
+
+// takeUnchanged stops watching the requests that overlap a range. It reports whether one of them was for
+// exactly that range.
+func (s *resync) takeUnchanged(from, end unit.Sector) bool {
+	found := slices.Contains(s.unchanged, span{from, end})
+	s.unchanged = slices.DeleteFunc(s.unchanged, func(r span) bool { return r.from < end && r.end > from })
+	return found
+}
