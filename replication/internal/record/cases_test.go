@@ -37,6 +37,15 @@ const (
 	failedOver = alone + "; b is to be promoted; settle bc; b becomes Primary on the disk of b; settle bc"
 	writtenByA = "a draws a generation; settle ac; a begins the next generation; the generation of a reaches the disk of a; settle ac; " +
 		"a starts a write; the write of a reaches the disk of a; a answers the write"
+
+	// In these the second Primary has begun its first generation, so both may write.
+	bothAB = "b is to be promoted beside a Primary; settle abc; b becomes Primary beside a; b draws a generation; settle abc; " +
+		"b begins the next generation; a follows the generation of b; the generation of b reaches the disk of a; the generation of b reaches the disk of b; settle abc"
+	bothAB3 = bothAB + "; the generation of b reaches the disk of c; settle abc"
+	bothAC  = "c is to be promoted beside a Primary; settle abc; c becomes Primary beside a; c draws a generation; settle abc; " +
+		"c begins the next generation; a follows the generation of c; the generation of c reaches the disk of a; the generation of c reaches the disk of b; settle abc"
+	bothCA = "a is to be promoted beside a Primary; settle abc; a becomes Primary beside c; a draws a generation; settle abc; " +
+		"a begins the next generation; c follows the generation of a; the generation of a reaches the disk of a; the generation of a reaches the disk of b; settle abc"
 )
 
 var searches = []search{
@@ -66,6 +75,36 @@ var searches = []search{
 	{name: "3: a drops both peers", disks: three,
 		begin:  story(alone + "; a wants to drop its peers"),
 		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleOneVoter}},
+
+	{name: "3: the second Primary has heard of a record that is lost", disks: three,
+		begin: story(bothAB3 + "; c loses b; b notices that c has gone; b draws a generation; b reports to a; a reports to b; " +
+			"a loses power; c notices that a has gone; a and c connect; c is to be promoted; a lease goes by; settle ac; " +
+			"c becomes Primary on the disk of c; c draws a generation; settle ac; c begins the next generation; the generation of c reaches the disk of c; settle ac"),
+		needs: []rule{ruleSecond}},
+	{name: "2+1: two Primaries part, and the second has a lease", disks: twoAndOne, begin: story(bothAB + "; b asks for a lease; settle abc; a loses b"),
+		bounds: budget{losses: 1}, needs: []rule{ruleParting, ruleSecondLease}},
+	{name: "2+1: the client loses the second Primary", disks: twoAndOne, primary: 2, begin: story(bothCA + "; c loses a; settle bc"),
+		bounds: budget{writes: 1}, needs: []rule{ruleSecondLoyalty}},
+	{name: "2+1: one of two Primaries loses a disk", disks: twoAndOne, begin: story(bothAC + "; a loses b; a draws a generation; settle ac; " +
+		"a begins the next generation; the generation of a reaches the disk of a; settle ac"),
+		bounds: budget{writes: 1}, needs: []rule{ruleConsent}},
+
+	{large: true, name: "2+1: b is promoted beside a", disks: twoAndOne, begin: story(cutBC + "; b is to be promoted beside a Primary"), bounds: budget{losses: 1, writes: 1}},
+	{large: true, name: "2+1: two Primaries write", disks: twoAndOne, begin: story(bothAB), bounds: budget{writes: 2}},
+	{large: true, name: "2+1: two Primaries part, and a packet is lost", disks: twoAndOne, begin: story(bothAB + "; a loses b"), bounds: budget{writes: 1, losses: 1}},
+	{large: true, name: "2+1: two Primaries and a power loss", disks: twoAndOne, begin: story(bothAB), bounds: budget{writes: 1, crashes: 1}},
+	{large: true, name: "2+1: two leases and a power loss", disks: twoAndOne,
+		begin: story(bothAB + "; a asks for a lease; b asks for a lease; settle abc; a loses b"), bounds: budget{crashes: 1, joins: 1}},
+	{large: true, name: "2+1: the voter of the second Primary's lease is restarted", disks: twoAndOne,
+		begin: story(bothAB + "; a loses b; b asks for a lease; settle bc; c loses power; a notices that c has gone"), bounds: budget{joins: 1}},
+	{large: true, name: "2+1: one of two Primaries is demoted", disks: twoAndOne, begin: story(bothAB), bounds: budget{writes: 1, demotions: 1}},
+	{large: true, name: "2+1: a second promotion fails", disks: twoAndOne, begin: story(cutBC), bounds: budget{seconds: 2, withdrawals: 1}},
+	{large: true, name: "2+1: the daemon of one of two Primaries is replaced", disks: twoAndOne,
+		begin: story(bothAB + "; the daemon of a is replaced; b notices that a has gone; c notices that a has gone; settle bc"), bounds: budget{joins: 2}},
+	{large: true, name: "3: a third node takes over from two Primaries", disks: three,
+		begin: story(bothAB3 + "; " + cutAC + "; b loses a"), bounds: budget{promotions: 1, writes: 1}},
+	{large: true, name: "3: the voters change beside a second Primary", disks: three, begin: story(bothAB3 + "; b asks for a lease; settle abc"),
+		bounds: budget{leaves: 2, losses: 1}},
 
 	{large: true, name: "2+1: competing promotions", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 2, writes: 1}},
 	{large: true, name: "2+1: a returns at any time", disks: twoAndOne, begin: story(alone), bounds: budget{promotions: 1, writes: 1, joins: 1}},
@@ -100,7 +139,7 @@ func (w *world) play(line string) {
 		w.settle(0)
 		return
 	}
-	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
+	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
 	var found func(*world)
 	w.successors(func(s step, do func(*world)) {
 		if s.String() == line {

@@ -21,10 +21,12 @@ func (n *Node) Check() error {
 		return errors.New("the node claims a term that it has not promised to itself (rule 3)")
 	case o.proposes && o.claim > n.store.stable.promised:
 		return errors.New("the node has proposed a record before its own promise was stored (rule 3)")
-	case o.counted.is && !o.proposes:
+	case o.counted.is && !o.proposes && n.pair.beside == 0:
 		return errors.New("a record counts for an owner that has proposed none (rule 1)")
 	case n.lease.validUntil != 0 && !o.counted.primary:
 		return errors.New("the node holds a lease, and is not elected (rule 11)")
+	case n.pair.beside != 0 && (o.claim != 0 || n.pair.beside != vote.Promised || n.partner() == 0):
+		return errors.New("the node works as a second Primary outside the term and the record that name it (rule 29)")
 	}
 	return n.newest.check()
 }

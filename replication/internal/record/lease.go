@@ -2,7 +2,7 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file keeps a Primary that has been replaced from answering reads (rules 11 and 12).
+// This file keeps a Primary that has been replaced from answering reads (rules 11, 12 and 32).
 
 const (
 	// Lease is how long a voter promises no other node a term after it has granted a lease, in nanoseconds.
@@ -12,9 +12,15 @@ const (
 	leaseUsed = Lease * 9 / 10
 )
 
+// grant is a lease that we have given.
+type grant struct {
+	until  int64  // Until then we are bound. 0: we are not.
+	number uint32 // The last request that we have granted.
+}
+
 type lease struct {
-	givenUntil int64  // Until then we are bound to the owner of the term that we have promised. 0: we are not.
-	granted    uint32 // The last of that owner's requests that we have granted.
+	toOwner  grant // The lease of the owner of the term that we have promised.
+	toSecond grant // The lease of the second Primary in that term.
 
 	ask        uint32 // The number of our own last request, or 0.
 	asks       uint32 // How many requests we have made.
@@ -26,24 +32,57 @@ type lease struct {
 // awaitFormerLease is rule 12: the node may have granted a lease just before it was restarted.
 func (n *Node) awaitFormerLease(now int64) {
 	if n.vote.Promised != 0 && n.vote.Promised.Owner() != n.self {
-		n.lease.givenUntil = now + Lease
+		n.lease.toOwner.until = now + Lease
 	}
+	if second := n.storedSecond(); second != Nobody && second != n.self {
+		n.lease.toSecond.until = now + Lease
+	}
+}
+
+// storedSecond returns the second Primary of the term that we have promised, as the record in our vote
+// names it, or Nobody.
+func (n *Node) storedSecond() int {
+	if r := &n.vote.Record; r.Pairing == Together && r.Term == n.vote.Promised {
+		return int(r.Second)
+	}
+	return Nobody
 }
 
 func (n *Node) endLease(now int64) {
-	if now >= n.lease.givenUntil {
-		n.lease.givenUntil = 0
+	for _, g := range [...]*grant{&n.lease.toOwner, &n.lease.toSecond} {
+		if now >= g.until {
+			g.until = 0
+		}
 	}
 }
 
-// grantLease answers the request of the Primary that we follow. The promise has to be stable first,
-// because it says after a restart who may hold the lease.
+// grantLease answers the requests of the Primaries that we follow. The promise has to be stable first, and
+// for a second Primary the record too, because they say after a restart who may hold a lease.
 func (n *Node) grantLease(now int64) {
-	leader := n.vote.Promised.Owner()
-	ask := n.peers.asks[leader]
-	if ask != 0 && ask != n.lease.granted && n.isLoyalTo(leader) && n.store.stable.promised == n.vote.Promised {
-		n.lease.granted, n.lease.givenUntil = ask, now+Lease
+	if n.store.stable.promised != n.vote.Promised {
+		return
 	}
+	n.grantTo(n.vote.Promised.Owner(), &n.lease.toOwner, now)
+	if second := n.storedSecond(); second != Nobody && n.store.stable.position == n.vote.Record.Position {
+		n.grantTo(second, &n.lease.toSecond, now)
+	}
+}
+
+func (n *Node) grantTo(peer int, g *grant, now int64) {
+	if ask := n.peers.asks[peer]; ask != 0 && ask != g.number && n.isLoyalTo(peer) {
+		*g = grant{until: now + Lease, number: ask}
+	}
+}
+
+// grantOf returns the lease that the peer may hold from us, or nil.
+func (n *Node) grantOf(peer int) *grant {
+	switch peer {
+	case n.vote.Promised.Owner():
+		return &n.lease.toOwner
+	case n.storedSecond():
+		return &n.lease.toSecond
+	}
+	return nil
 }
 
 func (n *Node) dropLease() {

@@ -17,6 +17,7 @@ type Node struct {
 	peers peers
 	owner owner
 	lease lease
+	pair  pair
 
 	fits bool      // Facts.Fits of the last step.
 	mesh nodes.Set // Facts.Mesh of the last step.
@@ -59,6 +60,9 @@ type Facts struct {
 	Shown uint64
 	Fresh uint64 // A generation to begin after Shown, or 0.
 
+	NoData  bool // The applications see no data at present.
+	MayJoin bool // The options allow this node to be promoted beside another Primary.
+
 	Members     nodes.Set // The peers that replicate with us.
 	Disks       nodes.Set // The nodes that are meant to have a disk.
 	TieBreakers nodes.Set // The other nodes that may vote.
@@ -82,6 +86,12 @@ const (
 	ruleLease      rule = 11
 	ruleRestart    rule = 12
 	ruleReplaced   rule = 13
+
+	ruleSecond        rule = 29
+	ruleParting       rule = 30
+	ruleSecondLoyalty rule = 31
+	ruleSecondLease   rule = 32
+	ruleConsent       rule = 33
 )
 
 func (n *Node) obeys(r rule) bool { return n.without != r }
@@ -95,6 +105,7 @@ func Start(self int, stored Vote, seed uint64, now int64) Node {
 	}
 	n.store.stable = n.vote.summary()
 	n.awaitFormerLease(now)
+	n.startPair(now)
 	return n
 }
 
@@ -107,6 +118,7 @@ func (n *Node) takeNewIdentity() {
 // Step applies the rules. It must be called after anything has changed that the rules read.
 func (n *Node) Step(f *Facts) {
 	n.fits, n.mesh = f.Fits, f.Mesh
+	n.pair.wish, n.pair.mayJoin = f.Wish, f.MayJoin
 	n.endLease(f.Now)
 	n.followWish(f)
 	n.answerClaims()
@@ -118,7 +130,7 @@ func (n *Node) Step(f *Facts) {
 
 // NextTimer returns the time at which Step has something to do, or 0.
 func (n *Node) NextTimer() (at int64) {
-	for _, t := range [...]int64{n.lease.givenUntil, n.store.retryAt, n.owner.restsUntil} {
+	for _, t := range [...]int64{n.lease.toOwner.until, n.lease.toSecond.until, n.store.retryAt, n.owner.restsUntil, n.pair.restsTill} {
 		if t != 0 && (at == 0 || t < at) {
 			at = t
 		}
@@ -144,8 +156,17 @@ func (n *Node) End() {
 }
 
 func (n *Node) dropLineage() {
-	n.vote.Record, n.newest = Record{}, Record{}
-	n.resign()
+	n.vote.Record = Record{}
+	n.setNewest(&Record{})
+	n.stopBeside()
+}
+
+// setNewest takes another record for the highest one.
+func (n *Node) setNewest(r *Record) {
+	if r.Voters != n.newest.Voters {
+		n.dropLease() // A lease must come from the voters of the newest record (rule 11).
+	}
+	n.newest, n.pair.agree, n.pair.theirs = *r, 0, Consent{}
 }
 
 // identity returns the identity of a node that is connected, or of this one.
@@ -180,4 +201,4 @@ func (n *Node) HasMajority(members nodes.Set) bool { return n.carry(&n.newest, n
 func (n *Node) Present(members nodes.Set) nodes.Set { return n.votesIn(&n.newest, n.working(members)) }
 
 // PeerServes reports whether a connected node is Primary, or about to be.
-func (n *Node) PeerServes() bool { return n.peers.serve != 0 }
+func (n *Node) PeerServes() bool { return n.peers.serve|n.pair.stay != 0 }

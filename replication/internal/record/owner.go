@@ -10,8 +10,8 @@ type owner struct {
 	serves   bool // We are Primary or about to be, and voters that follow us promise nobody else a term.
 	proposes bool // We have proposed a record in this term. The last one is Node.newest.
 
-	rises  bool  // Our records name us as Primary, and our promotion has not ended yet.
-	former uint8 // The Primary that the record named before.
+	rises  bool // Our records name us as Primary, and our promotion has not ended yet.
+	former former
 
 	promised nodes.Set // These peers have our term on stable storage.
 	accepted nodes.Set // These have our last record on stable storage.
@@ -21,7 +21,14 @@ type owner struct {
 	restsUntil int64 // A Secondary that has lost its term asks for no other before this time.
 }
 
-// counted is our last record that counts, as far as it is needed.
+// former is whom the record named before it named us.
+type former struct {
+	primary, second uint8
+	pairing         Pairing
+}
+
+// counted is the last record of our term that we know to count, as far as it is needed. A second Primary
+// has it too, and so does the set of loyal peers.
 type counted struct {
 	is        bool
 	number    uint32
@@ -51,16 +58,19 @@ func (n *Node) dropClaim() {
 // nameSelf makes r a record that names this node as Primary.
 func (n *Node) nameSelf(r *Record, wish Wish) {
 	o := &n.owner
-	o.rises, o.former, o.serves = wish == Rise, r.Primary, true
-	r.Primary = uint8(n.self)
+	o.rises, o.former, o.serves = wish == Rise, former{r.Primary, r.Second, r.Pairing}, true
+	n.keepPartner(r, wish)
+	r.Primary, n.pair.restarted, n.pair.restsTill = uint8(n.self), false, 0
 }
 
 // withdraw takes back a promotion that has not come about, so that the former Primary may go on (rule 18).
 // The record need not count: what it says is true, whoever hears of it.
 func (n *Node) withdraw() {
 	if o := &n.owner; o.rises && n.newest.Term == o.claim {
-		n.newest.Number++
-		n.newest.Primary, o.serves = o.former, false
+		r := n.newest
+		r.Number++
+		r.Primary, r.Second, r.Pairing, o.serves = o.former.primary, o.former.second, o.former.pairing, false
+		n.setNewest(&r)
 	}
 }
 
@@ -80,12 +90,18 @@ func (n *Node) followWish(f *Facts) {
 	if o.claim != 0 && n.highest > o.claim && n.obeys(rulePromise) {
 		n.loseTerm(f.Now)
 	}
+	n.followPartner(f.Now)
 	switch {
+	case n.workBeside(f):
+	case f.Wish == Stay && n.yields(f):
+		if o.serves || !n.mayTakeOver() {
+			n.resign()
+		}
 	case f.Wish == Stay && !n.Replaced():
 		if o.serves = true; !n.InForce() && !n.mayFound(f) {
 			n.dropClaim()
 		}
-	case f.Wish == Rise && n.InForce():
+	case f.Wish == Rise && n.InForce() && n.hosts() == 0:
 		o.serves = o.proposes && o.serves
 	case f.Wish == Tend && !o.serves && n.mayTend(f):
 	default:
@@ -93,11 +109,11 @@ func (n *Node) followWish(f *Facts) {
 	}
 }
 
-// Replaced reports whether another node than this one was promoted last. A Primary of which that is true
-// never answers a request again (rule 13).
+// Replaced reports whether another node than this one was promoted last, or has gone on without it. A
+// Primary of which that is true never answers a request again (rules 13 and 30).
 func (n *Node) Replaced() bool {
 	last := int(n.newest.Primary)
-	return n.InForce() && last != n.self && last != Nobody && n.obeys(ruleReplaced)
+	return n.InForce() && last != n.self && last != Nobody && !n.isStillSecond() && n.obeys(ruleReplaced)
 }
 
 // mayFound reports whether all configured nodes are there, and could keep a first record (rule 14).
@@ -114,7 +130,7 @@ func (n *Node) mayFound(f *Facts) bool {
 func (n *Node) mayTend(f *Facts) bool {
 	spareOthers := f.Spare &^ nodes.Of(n.self) // A node that is to be dropped may not know so.
 	switch {
-	case n.owner.restsUntil != 0 || n.peers.serve != 0:
+	case n.owner.restsUntil != 0 || n.PeerServes():
 		return false
 	case !n.InForce():
 		return f.Shown != 0 && lowest(f.Disks) == n.self && n.mayFound(f)
@@ -128,8 +144,7 @@ func (n *Node) mayTend(f *Facts) bool {
 // own does the next thing that an owner has to do.
 func (n *Node) own(f *Facts) {
 	o := &n.owner
-	wantsTerm := o.serves && (n.InForce() || n.mayFound(f)) || f.Wish == Rise && n.InForce() && o.restsUntil == 0 || f.Wish == Tend && n.mayTend(f)
-	if o.claim == 0 && wantsTerm && n.couldWin(f) {
+	if o.claim == 0 && n.wantsTerm(f) && n.couldWin(f) {
 		o.claim = n.highest.after(n.self, n.vote.Identity)
 		n.promise(o.claim)
 	}
@@ -144,6 +159,20 @@ func (n *Node) own(f *Facts) {
 	case o.counted.is && !n.obeys(ruleOneAtATime):
 		n.proposeNext(f)
 	}
+}
+
+func (n *Node) wantsTerm(f *Facts) bool {
+	switch o := &n.owner; {
+	case o.serves:
+		return n.InForce() || n.mayFound(f)
+	case o.restsUntil != 0:
+		return false
+	case f.Wish == Rise:
+		return n.InForce() && n.hosts() == 0
+	case f.Wish == Tend:
+		return n.mayTend(f)
+	}
+	return n.mayTakeOver()
 }
 
 // couldWin keeps a node from disturbing the others with a term that they would refuse (rule 16).
@@ -164,6 +193,8 @@ func (n *Node) proposeFirst(f *Facts) {
 	}
 	promised := o.promised | nodes.Of(n.self)
 	switch {
+	case f.Wish == Stay && n.awaitsPartner():
+		return
 	case r.Exists() && (n.carry(&r, promised) || !n.obeys(ruleElection)):
 	case !r.Exists() && promised&f.Mesh == f.Mesh && f.Shown != 0:
 		r = Record{Lineage: mix(n.seed^uint64(o.claim)) | 1, Primary: Nobody, Gen: f.Shown}
@@ -179,10 +210,8 @@ func (n *Node) proposeFirst(f *Facts) {
 }
 
 func (n *Node) propose(r Record) {
-	if r.Voters != n.newest.Voters {
-		n.dropLease() // A lease must come from the voters of the newest record (rule 11).
-	}
-	n.vote.Record, n.newest = r, r
+	n.setNewest(&r)
+	n.vote.Record = r
 	n.owner.proposes, n.owner.accepted = true, 0
 }
 
@@ -199,14 +228,16 @@ func (n *Node) lastCounts() bool {
 // proposeNext proposes one change, if any is due. The record before it counts (rule 4).
 func (n *Node) proposeNext(f *Facts) {
 	r := n.newest
+	stable, fresh := n.generations(f)
 	switch {
 	case f.Wish >= Rise && int(r.Primary) != n.self: // We have tended the voters, and are promoted now.
 		n.nameSelf(&r, f.Wish)
-	case f.Wish == Stay && f.Shown != 0 && f.Shown != r.Gen:
-		r.Gen, r.Next = f.Shown, 0
-	case f.Wish == Stay && f.Shown != 0 && f.Fresh != 0 && (r.Next == 0 || r.Next != f.Fresh && !n.obeys(ruleAgreeFirst)):
-		r.Next = f.Fresh
-	case !n.changeVoters(&r, f):
+	case f.Wish == Stay && stable != 0 && stable != r.Gen:
+		r.Gen, r.Next = stable, 0
+	case f.Wish == Stay && stable != 0 && fresh != 0 && (r.Next == 0 || r.Next != fresh && !n.obeys(ruleAgreeFirst)):
+		r.Next = fresh
+	case f.Wish == Stay && n.changeSecond(&r):
+	case !n.partnerAgrees() || !n.changeVoters(&r, f):
 		n.owner.serves = n.owner.serves || f.Wish == Rise
 		return
 	}
@@ -214,8 +245,14 @@ func (n *Node) proposeNext(f *Facts) {
 	n.propose(r)
 }
 
-// Elected reports whether a record counts that names this node as Primary, in a term that it still owns.
-func (n *Node) Elected() bool { return n.owner.serves && n.owner.counted.primary }
+// Elected reports whether a record counts that names this node as Primary, in a term that it still owns,
+// or in which it works as the second Primary.
+func (n *Node) Elected() bool { return n.serves() && n.owner.counted.primary }
+
+func (n *Node) serves() bool { return n.owner.serves || n.pair.beside != 0 }
+
+// term returns the term that the node asks for, owns or works in, or 0.
+func (n *Node) term() Term { return max(n.owner.claim, n.pair.beside) }
 
 // IsCurrent reports whether a disk of the generation gen has every answered write (rule 7). descends says
 // whether that generation is known to descend from the record's.
@@ -268,5 +305,5 @@ func (n *Node) Settled(f *Facts) bool {
 	if f.Wish < Rise {
 		return f.Wish != Tend || !due && (n.owner.claim == 0 || n.owner.proposes && n.lastCounts())
 	}
-	return n.Elected() && n.owner.counted.number == n.newest.Number && !due
+	return n.Elected() && n.owner.counted.number == n.newest.Number && (!due || n.pair.beside != 0)
 }

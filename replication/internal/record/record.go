@@ -62,6 +62,9 @@ type Record struct {
 
 	Voters     nodes.Set
 	Identities [maxNodes]Identity // They are 0 for nodes that are no voters.
+
+	Pairing Pairing
+	Second  uint8 // The second Primary. It is 0 if Pairing is Alone.
 }
 
 // Exists reports whether r is a record.
@@ -74,7 +77,14 @@ func (r *Record) String() string {
 	if !r.Exists() {
 		return "no record"
 	}
-	return fmt.Sprintf("record %v/%d primary %d gen %04X next %04X voters %b", r.Term, r.Number, r.Primary, r.Gen>>48, r.Next>>48, r.Voters)
+	text := fmt.Sprintf("record %v/%d primary %d gen %04X next %04X voters %b", r.Term, r.Number, r.Primary, r.Gen>>48, r.Next>>48, r.Voters)
+	switch r.Pairing {
+	case Together:
+		text += fmt.Sprintf(" beside %d", r.Second)
+	case Apart:
+		text += fmt.Sprintf(" without %d", r.Second)
+	}
+	return text
 }
 
 // Vote is what a node keeps on stable storage.

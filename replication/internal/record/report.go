@@ -16,7 +16,7 @@ type Report struct {
 	Ended    uint64
 	Newest   Record
 
-	Claims Term // The term that the sender owns or asks for, or 0.
+	Claims Term // The term that the sender owns, asks for or works in, or 0.
 	Serves bool // The sender is Primary, or about to be.
 	Loyal  bool // The sender has promised the receiver's term, and promises no other node one (rule 8).
 	Free   bool // The sender would promise the receiver a new term.
@@ -26,6 +26,14 @@ type Report struct {
 	Grant uint32 // The number of the receiver's lease that the sender has granted, or 0.
 
 	Mesh nodes.Set // The nodes in the sender's configuration, or 0 if its options allow no record.
+
+	// The remaining fields are about two Primaries.
+	IsOlder  bool // The sender knows of none of them, nor of a second Primary in a record.
+	Stays    bool // The sender is Primary, or was so until its daemon was replaced, and has not been replaced.
+	Joins    bool // It wants to work in the receiver's term.
+	IsSecond bool // It works in the term of another node.
+	Counts   bool // It has proposed Newest, and that record counts.
+	Consent  Consent
 }
 
 func (r Report) String() string {
@@ -36,10 +44,14 @@ func (r Report) String() string {
 // ReportTo returns what a peer is to know.
 func (n *Node) ReportTo(peer int) Report {
 	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, Kept: n.store.stable.promised, Has: n.store.stable.position,
-		Ended: n.vote.Ended, Newest: n.newest, Claims: n.owner.claim, Serves: n.owner.serves, Loyal: n.isLoyalTo(peer),
-		Free: n.mayPromise(peer), Broken: n.store.broken, Ask: n.lease.ask}
-	if r.Loyal {
-		r.Grant = n.lease.granted
+		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
+		Free: n.mayPromise(peer), Broken: n.store.broken, Ask: n.lease.ask,
+		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0}
+	if g := n.grantOf(peer); r.Loyal && g != nil {
+		r.Grant = g.number
+	}
+	if o := &n.owner; n.partner().Has(peer) {
+		r.Counts, r.Consent = o.claim == n.newest.Term && o.counted.is && o.counted.number == n.newest.Number, n.pair.ours
 	}
 	if n.fits {
 		r.Mesh = n.mesh
@@ -55,14 +67,15 @@ func (n *Node) Hear(peer int, r *Report) {
 	p.serve, p.free, p.broken = with(p.serve, peer, r.Serves), with(p.free, peer, r.Free), with(p.broken, peer, r.Broken)
 	n.highest = max(n.highest, r.Promised, r.Newest.Term)
 	n.learn(r)
+	n.hearPair(peer, r)
 
-	promised := o.claim != 0 && r.Promised == o.claim
+	promised := n.term() != 0 && r.Promised == n.term()
 	o.promised = with(o.promised, peer, promised && r.Kept == o.claim)
 	o.accepted = with(o.accepted, peer, o.proposes && r.Has == n.newest.Position)
 	o.loyal = with(o.loyal, peer, promised && r.Loyal)
 	n.lease.grants = with(n.lease.grants, peer, promised && r.Grant != 0 && r.Grant == n.lease.ask)
-	if !r.Serves && n.vote.Promised.Owner() == peer {
-		n.lease.givenUntil = 0 // The peer has given the lease back (rule 11).
+	if g := n.grantOf(peer); !r.Serves && g != nil {
+		g.until = 0 // The peer has given the lease back (rule 11).
 	}
 }
 
@@ -73,14 +86,15 @@ func (n *Node) learn(r *Report) {
 	case n.InForce() && r.Ended == n.newest.Lineage:
 		n.End()
 	case n.InForce() && theirs.Exists() && theirs.Lineage != n.newest.Lineage && theirs.Lineage != n.vote.Ended:
-		if r.Serves && !n.owner.serves { // Our vote is left over from an earlier resource of this name.
+		if r.Serves && !n.serves() { // Our vote is left over from an earlier resource of this name.
 			n.dropLineage()
 			n.takeNewIdentity()
 		}
 	}
 	isOurs := !n.InForce() || theirs.Lineage == n.newest.Lineage
 	if theirs.Exists() && theirs.Lineage != n.vote.Ended && isOurs && n.newest.before(theirs.Position) {
-		n.newest = *theirs
+		n.setNewest(theirs)
+		n.pair.ours = Consent{} // It was about the record before.
 	}
 }
 
@@ -91,6 +105,7 @@ func (n *Node) Lose(peer int) {
 		*set &= others
 	}
 	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = 0, 0, 0, 0
+	n.losePair(peer)
 }
 
 // Heard returns the peers that have reported on their present connection.

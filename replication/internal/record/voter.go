@@ -62,7 +62,7 @@ func (n *Node) answerClaims() {
 		n.vote.Record = n.newest
 	}
 	for rest := n.peers.heard; rest != 0; rest &= rest - 1 {
-		if peer := lowest(rest); n.mayPromise(peer) {
+		if peer := lowest(rest); n.mayPromise(peer) && !n.pair.second.Has(peer) {
 			n.promise(n.peers.claims[peer])
 		}
 	}
@@ -70,6 +70,9 @@ func (n *Node) answerClaims() {
 
 // mayAccept is rule 2. A lease does not stand in the way: the record's owner has won its election already.
 func (n *Node) mayAccept(t Term) bool {
+	if t > n.vote.Promised && n.isBoundToSecond() {
+		return false
+	}
 	return (t >= n.vote.Promised || !n.obeys(rulePromise)) && !n.isBoundAgainst(t.Owner())
 }
 
@@ -78,14 +81,18 @@ func (n *Node) promise(t Term) {
 		return
 	}
 	if t.Owner() != n.vote.Promised.Owner() {
-		n.lease.givenUntil = 0
+		n.lease.toOwner.until = 0
 	}
-	n.vote.Promised, n.highest, n.lease.granted = t, max(n.highest, t), 0
+	n.vote.Promised, n.highest = t, max(n.highest, t)
+	n.lease.toOwner.number, n.lease.toSecond = 0, grant{}
 }
 
-// mayPromise reports whether the given node could have a new term from us (rules 8 and 11).
+// mayPromise reports whether the given node could have a new term from us (rules 8, 11, 31 and 32).
 func (n *Node) mayPromise(node int) bool {
-	leased := n.lease.givenUntil != 0 && n.vote.Promised.Owner() != node
+	if n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
+		return false
+	}
+	leased := n.lease.toOwner.until != 0 && n.vote.Promised.Owner() != node
 	return !n.isBoundAgainst(node) && !(leased && n.obeys(ruleLease))
 }
 
@@ -98,7 +105,7 @@ func (n *Node) isBoundAgainst(node int) bool {
 	return n.vote.Promised != 0 && leader != node && n.peers.serve.Has(leader) && n.obeys(ruleLoyalty)
 }
 
-// isLoyalTo reports whether the peer is a Primary whose term we have promised.
+// isLoyalTo reports whether the peer is a Primary that works in the term which we have promised.
 func (n *Node) isLoyalTo(peer int) bool {
 	return n.peers.serve.Has(peer) && n.vote.Promised != 0 && n.peers.claims[peer] == n.vote.Promised
 }

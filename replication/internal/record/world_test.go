@@ -41,10 +41,16 @@ type machine struct {
 	acks      nodes.Set // The disks that have it.
 	late      bool      // It was issued after another node had been promoted.
 	spare     nodes.Set
+
+	mayJoin bool // It is being promoted under allow-two-primaries.
+	resumes bool // It was one of two Primaries when its daemon was replaced, and its applications wait.
 }
 
 // budget is how often each thing may still happen.
-type budget struct{ promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8 }
+type budget struct {
+	promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8
+	seconds, demotions                                                                                uint8
+}
 
 func (b budget) String() string {
 	return strings.NewReplacer("{", "", "}", "").Replace(regexp.MustCompile(` ?\w+:0\b`).ReplaceAllString(fmt.Sprintf("%+v", plainBudget(b)), ""))
@@ -60,7 +66,9 @@ type world struct {
 	gens     uint64    // The last generation that was drawn.
 	issued   uint8     // How many writes were issued.
 	answered writes
-	promoted int // The node that was promoted last.
+	drawer   [8]uint8  // By generation: the node that drew it.
+	rightful nodes.Set // The Primaries that have not been replaced.
+	parted   nodes.Set // The Primary that the other of two has gone on without.
 	disks    nodes.Set
 }
 
@@ -99,10 +107,11 @@ func (w *world) isCurrent(i int, gen uint64) bool {
 
 func (w *world) facts(i int) Facts {
 	m, all := &w.nodes[i], nodes.Set(1<<size-1)
-	f := Facts{Wish: m.wish, Fits: true, Mesh: all, Members: m.linked, Disks: w.disks, TieBreakers: all &^ w.disks, Fresh: m.fresh, Spare: m.spare}
+	f := Facts{Wish: m.wish, Fits: true, Mesh: all, Members: m.linked, Disks: w.disks, TieBreakers: all &^ w.disks, Fresh: m.fresh, Spare: m.spare,
+		MayJoin: m.mayJoin, NoData: m.wish != Stay || m.resumes}
 	stable := m.followers != 0
 	m.followers.Each(func(j int) { stable = stable && w.nodes[j].gen == m.shown })
-	if m.wish == Stay && stable && w.isCurrent(i, m.shown) {
+	if !f.NoData && stable && w.isCurrent(i, m.shown) {
 		f.Shown = m.shown
 	}
 	return f
@@ -123,6 +132,7 @@ func (w *world) settle(i int) {
 	if vote, due := m.rules.ToStore(0); due {
 		m.next = *vote
 	}
+	w.noteParting(i)
 }
 
 func (w *world) hear(from, to int) {
@@ -158,6 +168,7 @@ func (w *world) lose(i, j int) {
 		m.followers &^= nodes.Of(j)
 		m.dirty = true
 	}
+	m.dirty = m.dirty || m.wish == Stay && m.rules.partner().Has(j)
 	m.rules.Lose(j)
 	w.settle(i)
 }
@@ -165,16 +176,18 @@ func (w *world) lose(i, j int) {
 // restart replaces a daemon. Its peers notice later. If resumes is set, a Primary's applications wait for it.
 func (w *world) restart(i int, resumes bool) {
 	m := &w.nodes[i]
-	without := m.rules.without
+	without, wasOneOfTwo := m.rules.without, m.rules.Newest().Pairing != Alone
 	*m = machine{stored: m.stored, gen: m.gen, data: m.data, wish: m.wish, shown: m.shown}
 	if m.dirty = true; resumes && m.gen != 0 {
 		m.shown, m.followers = m.gen, nodes.Of(i)
+		m.resumes = wasOneOfTwo
 	} else {
+		w.rightful &^= nodes.Of(i)
 		m.wish, m.shown, m.dirty = Follow, 0, false
 	}
 	m.rules = Start(i, m.stored, uint64(100+i+int(w.left.lostVotes)*size), 0)
 	if m.rules.without = without; without == ruleRestart {
-		m.rules.lease.givenUntil = 0
+		m.rules.lease.toOwner.until = 0
 	}
 	w.settle(i)
 }
@@ -183,7 +196,7 @@ func (w *world) restart(i int, resumes bool) {
 func (w *world) passTime() {
 	for i := range w.nodes {
 		rules := &w.nodes[i].rules
-		rules.lease.givenUntil, rules.owner.restsUntil = 0, 0
+		rules.lease.toOwner.until, rules.lease.toSecond.until, rules.owner.restsUntil, rules.pair.restsTill = 0, 0, 0, 0
 		if rules.lease.ask != 0 {
 			rules.lease.askedAt, rules.lease.validUntil = -Lease, 0
 		}
@@ -198,7 +211,12 @@ func (w *world) promote(i, j int) {
 		panic(violation("a node is promoted on a disk that lacks an answered write"))
 	}
 	m.wish, m.shown, m.followers, m.dirty = Stay, w.nodes[j].gen, nodes.Of(j), true
-	w.promoted = i
+	if m.resumes {
+		w.checkReturn(i)
+	} else {
+		w.rightful, w.parted = nodes.Of(i), 0
+	}
+	m.mayJoin, m.resumes = false, false
 	w.settle(i)
 }
 
@@ -213,6 +231,9 @@ func (w *world) advance(i, j int) {
 	w.nodes[j].gen = gen
 	w.begun |= 1 << gen
 	w.settle(i)
+	if other, ok := w.partnerOf(i); ok {
+		w.settle(other)
+	}
 }
 
 func (w *world) answer(i int) {
@@ -222,17 +243,19 @@ func (w *world) answer(i int) {
 	}
 	w.answered |= m.write
 	m.write, m.acks = 0, 0
-	w.nodes[w.promoted].followers.Each(func(j int) {
-		if w.promoted != i && w.answered&^w.nodes[j].data != 0 {
-			panic(violation("a write is answered that the new Primary does not have"))
-		}
+	(w.rightful &^ nodes.Of(i)).Each(func(other int) {
+		w.nodes[other].followers.Each(func(j int) {
+			if !w.nodes[other].resumes && w.answered&^w.nodes[j].data != 0 {
+				panic(violation("a write is answered that the new Primary does not have"))
+			}
+		})
 	})
 }
 
 // checkReads fails if a replaced Primary would answer a read that arrives now.
 func (w *world) checkReads() {
 	for i := range w.nodes {
-		if m := &w.nodes[i]; i != w.promoted && m.wish == Stay && m.rules.MayRead(0) {
+		if m := &w.nodes[i]; !w.rightful.Has(i) && m.wish == Stay && !m.resumes && m.rules.MayRead(0) {
 			panic(violation("a replaced Primary would answer a read"))
 		}
 	}
@@ -247,7 +270,8 @@ func (w *world) mayServe(j, i int) bool {
 func (w *world) successors(try func(s step, do func(*world))) {
 	for i := range size {
 		w.nodeSteps(i, try)
-		if w.nodes[i].wish == Stay {
+		w.pairSteps(i, try)
+		if w.nodes[i].wish == Stay && !w.nodes[i].resumes {
 			w.primarySteps(i, try)
 		}
 		for j := range size {
@@ -274,7 +298,7 @@ func (w *world) nodeSteps(i int, try func(step, func(*world))) {
 	})
 	do(left.withdrawals > 0 && m.wish == Rise, "the promotion of %c fails", func(w *world) {
 		w.left.withdrawals--
-		w.nodes[i].wish = Follow
+		w.nodes[i].wish, w.nodes[i].mayJoin = Follow, false
 		w.settle(i)
 	})
 	do(left.tends > 0 && m.wish == Follow, "%c looks after the voters", func(w *world) {
@@ -290,7 +314,7 @@ func (w *world) nodeSteps(i int, try func(step, func(*world))) {
 		w.restart(i, false)
 	})
 	for j := range size {
-		if m.wish == Rise && w.mayServe(j, i) && w.isCurrent(i, w.nodes[j].gen) {
+		if (m.wish == Rise || m.resumes) && m.rules.pair.beside == 0 && w.mayServe(j, i) && w.isCurrent(i, w.nodes[j].gen) {
 			try(step{"%c becomes Primary on the disk of %c", int8(i), int8(j)}, func(w *world) { w.promote(i, j) })
 		}
 	}
@@ -322,15 +346,16 @@ func (w *world) primarySteps(i int, try func(step, func(*world))) {
 	do(stable && m.dirty && wantsWrite && m.fresh == 0 && int(w.gens) < len(w.parent)-1, "%c draws a generation", func(w *world, m *machine) {
 		w.gens++
 		m.fresh, w.parent[w.gens] = w.gens, m.shown
+		w.drawer[w.gens] = uint8(i)
 	})
-	do(stable && m.rules.Successor(m.shown) != 0, "%c begins the next generation", func(_ *world, m *machine) {
+	do(stable && m.rules.Successor(m.shown) != 0 && !w.isPartners(m.rules.Successor(m.shown), i), "%c begins the next generation", func(_ *world, m *machine) {
 		m.shown = m.rules.Successor(m.shown)
 		m.dirty, m.fresh = m.shown != m.fresh, 0 // An earlier Primary may have put that one on other disks.
 	})
 	mayWrite := stable && !m.dirty && m.rules.MayWrite(m.shown, m.linked)
 	do(mayWrite && m.write == 0 && w.left.writes > 0, "%c starts a write", func(w *world, m *machine) {
 		w.left.writes--
-		m.write, m.late = 1<<w.issued, w.promoted != i
+		m.write, m.late = 1<<w.issued, !w.rightful.Has(i)
 		w.issued++
 	})
 	// A write that some disk of its generation lacks waits until a record confirms a later one.
@@ -353,7 +378,7 @@ func (w *world) followerSteps(i, j int, try func(step, func(*world))) {
 		}
 	}
 	follows := m.followers.Has(j) && w.reaches(i, j)
-	do(follows && w.nodes[j].gen == w.parent[m.shown], "the generation of %c reaches the disk of %c", func(w *world, _ *machine) { w.advance(i, j) })
+	do(follows && w.nodes[j].gen == w.parent[m.shown] && !w.isPartners(m.shown, i), "the generation of %c reaches the disk of %c", func(w *world, _ *machine) { w.advance(i, j) })
 	do(follows && m.write != 0 && !m.acks.Has(j), "the write of %c reaches the disk of %c", func(w *world, m *machine) {
 		w.nodes[j].data |= m.write
 		m.acks |= nodes.Of(j)
@@ -361,9 +386,13 @@ func (w *world) followerSteps(i, j int, try func(step, func(*world))) {
 	isOlder := w.nodes[j].gen == m.shown || w.descends(m.shown, w.nodes[j].gen)
 	source := lowest(m.followers)
 	idle := w.facts(i).Shown != 0 && m.write == 0 && w.reaches(i, source)
-	do(idle && !m.followers.Has(j) && isOlder && w.mayServe(j, i), "%c synchronises %c", func(w *world, m *machine) {
+	do(idle && !m.followers.Has(j) && isOlder && w.mayServe(j, i) && w.partnerAllowsResync(i, j), "%c synchronises %c", func(w *world, m *machine) {
 		w.nodes[j].gen, w.nodes[j].data = m.shown, w.nodes[source].data
 		m.followers |= nodes.Of(j)
+		if other, ok := w.partnerOf(i); ok {
+			w.nodes[other].followers |= nodes.Of(j)
+			w.settle(other)
+		}
 	})
 	do(i != j && w.left.leaves > 0 && !m.spare.Has(j), "%c wants to drop the voter %c", func(w *world, m *machine) {
 		w.left.leaves--
@@ -373,7 +402,7 @@ func (w *world) followerSteps(i, j int, try func(step, func(*world))) {
 
 // newWorld returns a cluster whose Primary has made the first record, and has all disks as followers.
 func newWorld(disks nodes.Set, primary int, without rule) *world {
-	w := &world{disks: disks, gens: firstGen, begun: 1 << firstGen, promoted: primary}
+	w := &world{disks: disks, gens: firstGen, begun: 1 << firstGen, rightful: nodes.Of(primary)}
 	for i := range w.nodes {
 		w.nodes[i].rules = Start(i, Vote{}, uint64(i), 0)
 		if disks.Has(i) {

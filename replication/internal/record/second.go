@@ -1,0 +1,299 @@
+package record
+
+import "github.com/urbd/urbd/replication/internal/nodes"
+
+// This file lets two nodes be Primary at the same time, as in a live migration (rules 29 to 33). One of them
+// owns the term and proposes all records. The other, the second Primary, works in that term for as long as
+// the two are connected. Whichever of them goes on without the other needs a new term.
+
+// Pairing says whether a record has a second Primary.
+type Pairing uint8
+
+// Pairings.
+const (
+	Alone    Pairing = iota // The record has one Primary, or none.
+	Together                // Record.Second is Primary too.
+	Apart                   // Record.Second was Primary too, and Record.Primary has gone on without it.
+)
+
+// Consent is what a second Primary tells the owner about the generations of the newest record (rule 33).
+type Consent struct {
+	Stable bool   // Next is stable on all disks that get the sender's writes.
+	NoData bool   // The sender's applications see no data at present.
+	Fresh  uint64 // The sender wants to begin this generation after Gen, or it is 0.
+}
+
+// pair is what a node keeps for the case of two Primaries.
+type pair struct {
+	wish    Wish // Facts.Wish of the last step.
+	mayJoin bool // Facts.MayJoin of the last step.
+
+	beside Term    // We are the second Primary, and work in this term.
+	left   Term    // The last term in which we have ceased to do so.
+	ours   Consent // What we tell the owner.
+
+	// restarted is true from the start of the daemon until the node is Primary. Such a node may have been
+	// left behind only because its daemon was replaced, so its partner may admit it again.
+	restarted bool
+	restsTill int64 // Before this time it leaves a new term to a partner that is still running.
+
+	stay, join nodes.Set // The peers that report Stays, and those that report Joins.
+	agree      nodes.Set // The peers whose last report has our newest record.
+	count      nodes.Set // The peers that report Counts.
+	second     nodes.Set // The peers that report IsSecond.
+	older      nodes.Set // The peers that know of no second Primary.
+	theirs     Consent   // What the second Primary has told us.
+}
+
+// restAfterRestart is how long a restarted Primary leaves the term to its partner, in nanoseconds. The
+// partner has to wait for one lease at most.
+const restAfterRestart = 3 * Lease
+
+// Primaries returns the nodes that the record names, also one that has been left behind.
+func (r *Record) Primaries() (set nodes.Set) {
+	if r.Exists() && r.Primary != Nobody {
+		set = nodes.Of(int(r.Primary))
+	}
+	if r.Pairing != Alone {
+		set |= nodes.Of(int(r.Second))
+	}
+	return set
+}
+
+// partner returns the other node if the newest record has this node and another working together, or else
+// the empty set.
+func (n *Node) partner() nodes.Set {
+	if r := &n.newest; r.Pairing == Together && r.Primaries().Has(n.self) {
+		return r.Primaries() &^ nodes.Of(n.self)
+	}
+	return 0
+}
+
+func (n *Node) startPair(now int64) {
+	r := &n.vote.Record
+	n.pair.restarted = r.Pairing != Apart || int(r.Second) != n.self
+	if n.partner() != 0 {
+		n.pair.restsTill = now + restAfterRestart
+	}
+}
+
+// isStillSecond reports whether the newest record lets this node be the second Primary, now or when it is
+// admitted again (rule 30).
+func (n *Node) isStillSecond() bool {
+	r := &n.newest
+	return int(r.Second) == n.self && (r.Pairing == Together || r.Pairing == Apart && n.pair.restarted)
+}
+
+// stays reports whether this node is Primary, or was so until its daemon was replaced, and may go on.
+func (n *Node) stays() bool { return n.pair.wish == Stay && n.InForce() && !n.Replaced() }
+
+// hosts returns the connected Primaries beside which this node is being promoted, or is Primary already.
+func (n *Node) hosts() nodes.Set {
+	others := n.newest.Primaries() &^ nodes.Of(n.self)
+	switch p := &n.pair; {
+	case n.stays():
+		return others
+	case p.wish == Rise && p.mayJoin:
+		return n.Hosts()
+	}
+	return 0
+}
+
+// joins reports whether this node wants to work in the peer's term. It never does so twice in one term,
+// because the voters' reports do not say for which time they are meant.
+func (n *Node) joins(peer int) bool {
+	return n.hosts().Has(peer) && (n.pair.left == 0 || n.peers.claims[peer] != n.pair.left)
+}
+
+// workBeside begins and ends the work of a second Primary, and reports whether this node is one (rule 29).
+func (n *Node) workBeside(f *Facts) bool {
+	p, r, term := &n.pair, &n.newest, n.vote.Promised
+	owner := term.Owner()
+	isNamed := r.Term == term && r.Pairing == Together && int(r.Second) == n.self
+	works := isNamed && n.highest == term && n.isLoyalTo(owner) && n.joins(owner)
+	if p.beside != 0 && (!works || p.beside != term) {
+		n.stopBeside()
+	}
+	if !works {
+		return false
+	}
+	if p.beside == 0 {
+		n.resign()
+		p.beside = term
+	}
+	if (p.count & p.agree).Has(owner) || !n.obeys(ruleSecond) {
+		n.owner.counted = counted{true, r.Number, true, r.Gen, r.Next}
+		p.restarted, p.restsTill = false, 0
+	}
+	p.ours = Consent{Stable: r.Next != 0 && f.Shown == r.Next, NoData: f.NoData}
+	if f.Shown == r.Gen {
+		p.ours.Fresh = f.Fresh
+	}
+	return true
+}
+
+func (n *Node) stopBeside() {
+	p := &n.pair
+	p.left, p.beside, p.ours = p.beside, 0, Consent{}
+	n.resign()
+}
+
+// part ends the work in a term that two Primaries have shared (rule 30).
+func (n *Node) part() {
+	o := &n.owner
+	switch {
+	case n.pair.beside != 0:
+		n.stopBeside()
+	case !o.proposes || !o.serves:
+	case n.obeys(ruleParting):
+		n.dropClaim()
+	case o.claim == n.newest.Term:
+		r := n.newest
+		r.Number++
+		r.Pairing = Apart
+		n.propose(r)
+	}
+}
+
+// followPartner has the owner give up its term if the second Primary has gone, or works in it no more.
+func (n *Node) followPartner(now int64) {
+	p, r := &n.pair, &n.newest
+	if now >= p.restsTill {
+		p.restsTill = 0
+	}
+	if gone := ^n.peers.heard | p.agree&^p.join; p.beside == 0 && n.partner()&gone != 0 {
+		n.part()
+	}
+	if r.Pairing == Apart && int(r.Second) == n.self && (p.agree &^ p.stay).Has(int(r.Primary)) {
+		p.restarted = false // The Primary that could admit us has been demoted.
+	}
+}
+
+// yields reports whether this Primary is one of two, and leaves the next term to the other if that one wants
+// it. The owner goes first, unless it has been restarted or lacks a majority.
+func (n *Node) yields(f *Facts) bool {
+	if r := &n.newest; r.Pairing != Alone && int(r.Second) == n.self {
+		return true
+	}
+	return n.partner() != 0 && (n.pair.restarted || !n.HasMajority(f.Members))
+}
+
+// mayTakeOver reports whether a Primary that yields may ask for a term all the same.
+func (n *Node) mayTakeOver() bool {
+	partner := n.partner()
+	isDemoted := partner&n.peers.heard&^n.pair.stay != 0
+	rests := n.pair.restsTill != 0 && !isDemoted
+	return n.stays() && partner != 0 && partner&n.peers.serve == 0 && !rests
+}
+
+// awaitsPartner reports whether the first record of a term has to wait until the other Primary has said
+// whether it goes on.
+func (n *Node) awaitsPartner() bool { return n.partner()&n.peers.heard&^n.pair.agree != 0 }
+
+// keepPartner says in r, which is about to name this node as Primary, what becomes of the other Primary.
+func (n *Node) keepPartner(r *Record, wish Wish) {
+	p, partner := &n.pair, n.partner()
+	switch {
+	case wish == Stay && partner == 0 && int(r.Primary) == n.self:
+	case wish == Rise || partner == 0 || partner&p.agree&^(p.stay|p.join) != 0:
+		r.Second, r.Pairing = 0, Alone
+	case partner&n.peers.heard != 0:
+		r.Second = uint8(lowest(partner))
+	default:
+		r.Second, r.Pairing = uint8(lowest(partner)), Apart
+	}
+}
+
+// changeSecond admits a second Primary to r, or takes one out that was left behind and has been demoted. It
+// reports whether it has done so.
+func (n *Node) changeSecond(r *Record) bool {
+	p := &n.pair
+	switch asking := p.join & p.agree & n.owner.loyal; {
+	case r.Pairing == Together:
+		return false
+	case asking != 0:
+		r.Second, r.Pairing = uint8(lowest(asking)), Together
+	case r.Pairing == Apart && (p.agree &^ p.stay &^ p.join).Has(int(r.Second)):
+		r.Second, r.Pairing = 0, Alone
+	default:
+		return false
+	}
+	return true
+}
+
+// partnerAgrees reports whether there is no second Primary, or one that knows the newest record (rule 33).
+func (n *Node) partnerAgrees() bool { return n.partner()&^n.pair.agree == 0 || !n.obeys(ruleConsent) }
+
+// generations returns the generation that the record is to name, and one to begin after it. Either may be 0.
+// With two Primaries, a generation has to be stable for each of them that has data (rule 33).
+func (n *Node) generations(f *Facts) (stable, fresh uint64) {
+	r, theirs := &n.newest, &n.pair.theirs
+	if n.partner() == 0 {
+		return f.Shown, f.Fresh
+	}
+	ourConsent := f.Shown == r.Next || f.NoData && theirs.Stable
+	theirConsent := theirs.Stable || theirs.NoData || !n.obeys(ruleConsent)
+	switch {
+	case !n.partnerAgrees():
+		return 0, 0
+	case r.Next != 0 && ourConsent && theirConsent:
+		return r.Next, 0
+	case f.Shown == r.Gen && f.Fresh != 0:
+		return r.Gen, f.Fresh
+	}
+	return r.Gen, theirs.Fresh
+}
+
+// isBoundToSecond reports whether a connected node works as the second Primary in the term that we have
+// promised. We then take part in no later term (rule 31).
+func (n *Node) isBoundToSecond() bool {
+	second := n.loyalSecond()
+	return second != Nobody && n.obeys(ruleSecondLoyalty)
+}
+
+// loyalSecond returns the second Primary that we follow, or Nobody.
+func (n *Node) loyalSecond() int {
+	for rest := n.pair.second; rest != 0; rest &= rest - 1 {
+		if n.isLoyalTo(lowest(rest)) {
+			return lowest(rest)
+		}
+	}
+	return Nobody
+}
+
+// hearPair takes what a report says about two Primaries. The node has learnt the report's record already.
+func (n *Node) hearPair(peer int, r *Report) {
+	p := &n.pair
+	p.stay, p.join, p.count = with(p.stay, peer, r.Stays), with(p.join, peer, r.Joins), with(p.count, peer, r.Counts)
+	p.second, p.older = with(p.second, peer, r.IsSecond), with(p.older, peer, r.IsOlder)
+	p.agree = with(p.agree, peer, r.Newest.Position == n.newest.Position)
+	if n.partner().Has(peer) {
+		p.theirs = r.Consent
+	}
+}
+
+// losePair forgets that when the connection has ended.
+func (n *Node) losePair(peer int) {
+	p := &n.pair
+	for _, set := range [...]*nodes.Set{&p.stay, &p.join, &p.count, &p.second, &p.older, &p.agree} {
+		*set &^= nodes.Of(peer)
+	}
+	if n.partner().Has(peer) {
+		p.theirs = Consent{}
+		n.part()
+	}
+}
+
+// MeetsOlderPeer reports whether the record has two Primaries, and a peer does not know what that means. The
+// caller then ends the record (rule 15).
+func (n *Node) MeetsOlderPeer() bool { return n.newest.Pairing == Together && n.pair.older != 0 }
+
+// Hosts returns the connected Primaries that the record names, and beside which this node could be promoted.
+func (n *Node) Hosts() nodes.Set { return n.newest.Primaries() & n.pair.stay }
+
+// MayBeSecond reports whether the record could name this node beside the Primary that it has. That needs a
+// free place, and peers that know of second Primaries.
+func (n *Node) MayBeSecond() bool {
+	isFull := n.newest.Pairing == Together && n.Hosts() == n.newest.Primaries()
+	return n.InForce() && !isFull && n.pair.older == 0
+}

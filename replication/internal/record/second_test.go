@@ -1,0 +1,125 @@
+package record
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+)
+
+// The explorer judges only safety. These cases show that one of two Primaries does go on.
+func TestProgressOfTwoPrimaries(t *testing.T) {
+	const restartA = "; the daemon of a is replaced; b notices that a has gone; c notices that a has gone"
+	for _, c := range []struct {
+		name, steps       string
+		elected, replaced nodes.Set
+		pairing           Pairing
+	}{
+		{"both work", "", nodes.Of(0, 1), 0, Together},
+		{"the owner is demoted", "; a is demoted", nodes.Of(1), 0, Alone},
+		{"the second is demoted", "; b is demoted", nodes.Of(0), 0, Alone},
+		{"they part", "; " + cutAB, nodes.Of(0), nodes.Of(1), Apart},
+		{"the owner is cut off", "; c loses a; b loses a", nodes.Of(0, 1), 0, Apart},
+		{"they meet again", "; " + cutAC + "; " + cutBC + "; " + cutAB + "; a and b connect", nodes.Of(0, 1), 0, Together},
+		{"a restarted owner leaves the term to its partner", restartA + "; a and c connect", nodes.Of(1), 0, Apart},
+		{"it is admitted again", restartA + "; settle bc; a and c connect; a and b connect; a lease goes by", nodes.Of(0, 1), 0, Together},
+		{"it is replaced if its partner is demoted first", restartA + "; settle bc; b is demoted; a and b connect", 0, nodes.Of(0), Apart},
+	} {
+		w := played(twoAndOne, bothAB+c.steps+"; settle abc")
+		var elected, replaced nodes.Set
+		for i := range w.nodes {
+			m := &w.nodes[i]
+			elected, replaced = with(elected, i, m.rules.Elected()), with(replaced, i, m.wish == Stay && m.rules.Replaced())
+		}
+		if r := w.nodes[1].rules.Newest(); elected != c.elected || replaced != c.replaced || r.Pairing != c.pairing {
+			t.Errorf("%s: %b are elected and %b replaced, and b has %v", c.name, elected, replaced, r)
+		}
+	}
+}
+
+// Both Primaries have lost power, and one of them its vote. The other mends the voters as a Secondary.
+func TestFormerPrimaryTendsTheVoters(t *testing.T) {
+	w := played(twoAndOne, bothAB+"; a loses power; b loses its vote; c notices that a has gone; c notices that b has gone; "+
+		"a and b connect; a and c connect; b and c connect; a lease goes by; a looks after the voters; settle abc")
+	if a := &w.nodes[0].rules; a.Present(three) != three {
+		t.Errorf("a says %v", a.ReportTo(1))
+	}
+}
+
+// These are the released layouts, which binary.Append turns into the bytes of an older urbd.
+type (
+	olderRecord struct {
+		Lineage    uint64
+		Position   Position
+		Primary    uint8
+		Gen, Next  uint64
+		Voters     nodes.Set
+		Identities [maxNodes]Identity
+	}
+	olderVote struct {
+		Identity Identity
+		Promised Term
+		Ended    uint64
+		Record   olderRecord
+	}
+	olderReport struct {
+		Serial                      uint64
+		Identity                    Identity
+		Promised, Kept              Term
+		Has                         Position
+		Ended                       uint64
+		Newest                      olderRecord
+		Claims                      Term
+		Serves, Loyal, Free, Broken bool
+		Ask, Grant                  uint32
+		Mesh                        nodes.Set
+	}
+)
+
+func olderBytes(t *testing.T, v any) []byte {
+	b, err := binary.Append(nil, binary.BigEndian, v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestReleasedLayouts(t *testing.T) {
+	r := Record{Lineage: 3, Position: Position{4, 5}, Primary: 1, Gen: 6, Next: 8, Voters: three, Identities: [maxNodes]Identity{9, 11, 13}}
+	old := olderRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
+	vote, stored := Vote{9, 14, 15, r}, olderBytes(t, olderVote{9, 14, 15, old})
+	if got, err := DecodeVote(stored); got != vote || err != nil || !bytes.Equal(vote.Encode(), stored) {
+		t.Errorf("an older vote is read as %v, %v, and written as %x", got, err, vote.Encode())
+	}
+
+	report := Report{Identity: 9, Promised: 14, Kept: 16, Has: Position{17, 18}, Ended: 15, Newest: r, Claims: 19, Serves: true, Free: true, Ask: 20, Grant: 21, Mesh: 22}
+	sent := olderBytes(t, olderReport{7, 9, 14, 16, Position{17, 18}, 15, old, 19, true, false, true, false, 20, 21, 22})
+	if got := report.Encode(7)[:ReportSizeWithoutPair]; !bytes.Equal(got, sent) {
+		t.Errorf("an older urbd gets %x, want %x", got, sent)
+	}
+	report.IsOlder = true
+	if got, _, err := DecodeReport(append(sent, make([]byte, ReportSize-len(sent))...)); got != report || err != nil {
+		t.Errorf("an older report is read as %v, %v", got, err)
+	}
+}
+
+func TestEncodingOfTwoPrimaries(t *testing.T) {
+	w := played(twoAndOne, bothAB)
+	report, vote := w.nodes[1].rules.ReportTo(0), w.nodes[2].stored
+	report.Ended, report.Counts, report.Consent = 5, true, Consent{Stable: true, NoData: true, Fresh: 6}
+	if got, _, err := DecodeReport(report.Encode(7)); got != report || err != nil {
+		t.Errorf("the report came back as %+v, %v", got, err)
+	}
+	if got, err := DecodeVote(vote.Encode()); got != vote || vote.Record.Pairing != Together || err != nil {
+		t.Errorf("the vote came back as %v, %v", got, err)
+	}
+	var older olderReport
+	if _, err := binary.Decode(report.Encode(7), binary.BigEndian, &older); err != nil || older.Ended != report.Newest.Lineage {
+		t.Errorf("an older urbd is not told that the record has ended: %+v, %v", older, err)
+	}
+	vote.Record.Second = vote.Record.Primary
+	if _, err := DecodeVote(vote.Encode()); err == nil {
+		t.Error("a vote is taken whose Primary is the second Primary too")
+	}
+}
