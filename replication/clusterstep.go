@@ -166,6 +166,9 @@ func (p *PeerDevice) lostMember(m *peerDeviceChange) {
 	if c.cluster.knownPrimaries&n.node() != 0 || m.wasConn.Role == state.Primary {
 		c.cluster.primaryLost = true
 	}
+	if m.wasConn.Role == state.Primary {
+		p.dev.lostPartner()
+	}
 	n.awaitReturn()
 	p.excused = p.leftOutdated(m)
 }

@@ -138,6 +138,9 @@ func (p *PeerDevice) conflictReason() string {
 	if why := p.exchange().misfit; why != "" {
 		return why
 	}
+	if p.dev.isLeftBehind() && (role == state.Primary || p.hasOtherPrimary()) {
+		return "the other Primary has gone on without this one: run 'secondary --force' here"
+	}
 	if role == state.Primary && c.inUse() && !p.conn.allowsTwoPrimaries() {
 		return "Multiple primaries not allowed by config"
 	}

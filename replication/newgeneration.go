@@ -43,7 +43,10 @@ func (d *Device) continueNewGeneration() {
 		d.askMembers()
 		d.pingKernels()
 	case cluster.Draw:
-		d.ledger.fresh = d.nextGeneration()
+		d.ledger.fresh = pl.next
+		if !d.mayBeNext(pl.next) {
+			d.ledger.fresh = d.nextGeneration()
+		}
 		d.c.markRulesDue()
 	case cluster.Begin:
 		d.beginGeneration()
@@ -92,10 +95,12 @@ func (d *Device) generationIsStable() bool {
 }
 
 // holdsUp reports whether a new generation has to wait for this peer. Of two Primaries, the one with the
-// lower node-id goes first. The other follows when all disks have the first one's generation.
+// lower node-id goes first. The other follows when all disks have the first one's generation. Under a record,
+// the record decides which of them goes first.
 func (p *PeerDevice) holdsUp() bool {
 	d := p.dev
-	return p.silent() || p.exchange().pinged || p.isBeginningGeneration() && p.conn.peer < d.c.cfg.NodeID || d.hasSecondPrimary() && p.lags()
+	goesFirst := p.isBeginningGeneration() && p.conn.peer < d.c.cfg.NodeID && !d.recorded()
+	return p.silent() || p.exchange().pinged || goesFirst || d.hasSecondPrimary() && p.lags()
 }
 
 // refused notes that a follower could not do a write or flush. Its disk is no longer UpToDate, but the
@@ -237,7 +242,8 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 		d.place.follows = false // We have to establish again that our disk has the Primary's data.
 	}
 	beside := d.place.leads && is.Writers&d.c.self() != 0 && (d.disk != state.UpToDate || is.Is(standing.Feeds))
-	if beside && p.goesOnFromOurs(is.Shown) || d.place.follows && d.succeeds(is.Shown, d.shownOrOwn(), p.conn.peer) {
+	isNext := d.succeeds(is.Shown, d.shownOrOwn(), p.conn.peer) && !isDrawnByOther(is.Shown, d.shownOrOwn(), is.Writers, p.conn.peer)
+	if beside && (isNext || p.goesOnFromOurs(is.Shown)) || d.place.follows && isNext {
 		p.followGeneration(is.Shown, uuid.Same(is.Gen, is.Shown))
 	}
 }

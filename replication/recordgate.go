@@ -96,7 +96,8 @@ func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
 
 // successor returns the generation that the record allows us to begin now, or 0.
 func (d *Device) successor() uint64 {
-	if gen := d.ledger.rules.Successor(plainGen(d.ids.Exposed)); gen != 0 {
+	gen := d.ledger.rules.Successor(plainGen(d.ids.Exposed))
+	if gen != 0 && !isDrawnByOther(gen, d.ids.Exposed, d.leaders(), d.c.cfg.NodeID) {
 		return gen | 1
 	}
 	return 0
@@ -136,7 +137,7 @@ func (d *Device) recordHolds(r *Request) bool {
 		return !l.rules.MayRead(r.start) && !c.noQuorum && d.hasData()
 	}
 	if c.cluster.rulesDue {
-		l.mayWrite = l.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+		l.mayWrite = d.recordAllowsWrite()
 	}
 	return !l.mayWrite && !c.noQuorum && d.hasData()
 }
@@ -160,6 +161,9 @@ func (d *Device) reasonToEndRecord() string {
 	}
 	if !d.recorded() {
 		return ""
+	}
+	if l.rules.MeetsOlderPeer() {
+		return "it names two Primaries, and a peer runs an older urbd"
 	}
 	l.unrecorded = l.unrecorded && c.inUse() && l.rules.Replaced()
 	if l.unrecorded {
@@ -346,6 +350,8 @@ func (c *Core) explainRefusal(rv state.RV) string {
 		rules := &d.ledger.rules
 		r := rules.Newest()
 		switch v := d.recordVerdict(); {
+		case v.replaced && d.isLeftBehind():
+			return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", r.Primary)
 		case v.replaced:
 			return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", r.Primary)
 		case !v.breaksTie:

@@ -22,8 +22,9 @@ type ledger struct {
 	fresh      uint64 // The generation that the present attempt to begin one has drawn, or 0.
 	unrecorded bool   // We were promoted while we knew of no record.
 	verdict    recordVerdict
-	mayWrite   bool // The result of rules.MayWrite when the cluster was last settled.
+	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
+	leftBehind bool // The result of isLeftBehind when the rules last ran.
 	traced     Promise
 }
 
@@ -76,7 +77,7 @@ func (d *Device) recordObstacle() string {
 	case c.cfg.LocalFlush:
 		return "flushes do not wait for the peers"
 	case len(c.joining) > 0:
-		return "a second Primary is being promoted"
+		return "a second Primary is being promoted that a record cannot name"
 	}
 	for _, p := range d.peerDevices() {
 		switch {
@@ -106,7 +107,8 @@ func (d *Device) memberSet() (set nodes.Set) {
 // recordFacts collects what the rules need to know.
 func (d *Device) recordFacts() record.Facts {
 	c, pl := d.c, &d.place
-	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: c.self(), Members: d.memberSet()}
+	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: c.self(), Members: d.memberSet(),
+		NoData: !pl.leads, MayJoin: c.optionsAllowTwoPrimaries()}
 	if d.client {
 		f.TieBreakers = c.self()
 	} else {
@@ -186,7 +188,7 @@ func (d *Device) stepRecord() {
 	if vote, due := l.rules.ToStore(c.now); due {
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
-	l.mayWrite = l.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+	l.mayWrite = d.recordAllowsWrite()
 	if verdict := d.recordVerdict(); verdict != l.verdict {
 		l.verdict = verdict
 		c.followQuorum()
@@ -197,6 +199,7 @@ func (d *Device) stepRecord() {
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: -1, Why: "on-suspended-primary-outdated"})
 	}
 	l.givesWay = givesWay
+	d.leaveOtherPrimarysNodes()
 	if l.traced == PromiseRecord && !l.rules.InForce() {
 		d.traceRecord("a peer has ended the record")
 	} else if l.traced != PromiseRecord && d.recorded() {
@@ -252,6 +255,11 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	report := d.ledger.rules.ReportTo(int(p.conn.peer))
 	if stream == wire.Control && report == r.sent {
 		return
+	}
+	// An older urbd that has no vote takes the record from one report, and its end only from the next.
+	if !r.sends && report.Newest.Pairing == record.Together {
+		d.c.reports++
+		p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
 	}
 	d.c.reports++
 	r.sent, r.sends = report, true

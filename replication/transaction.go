@@ -131,12 +131,10 @@ func (c *Core) allowsPrimaries(ch *twopc.Change, v twopc.Vote) bool {
 	if ch.Link != twopc.Connects && c.anyUnreachable(v.Primaries) {
 		return false // Neither Primary would get the other's writes.
 	}
-	for _, n := range c.connections() {
-		if n != nil && !n.allowsTwoPrimaries() {
-			return false
-		}
+	if ch.Link == twopc.Connects {
+		return c.optionsAllowTwoPrimaries() && c.recordsName(v.Primaries)
 	}
-	return true
+	return c.optionsAllowTwoPrimaries() && c.recordsAdmitUsBeside(v.Primaries&^c.self())
 }
 
 // runTransactionOutput sends the messages and applies the results that package twopc has queued.

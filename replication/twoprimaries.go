@@ -14,7 +14,7 @@ import (
 )
 
 // This file has what is special about two Primaries in a cluster: a second one that has no data yet, the loss
-// of one of them, the generations that they propose, and the record, which allows only one.
+// of one of them, and the generations that they propose. recordpair.go has what a record adds to that.
 
 // This part deals with a Primary that has no data yet, while a second Primary has data and goes on writing.
 // That happens when the first one was just promoted, when its engine was replaced, or when both lost their
@@ -61,8 +61,14 @@ func (p *PeerDevice) exposeNewerGeneration() {
 	if !c.primaryChoosesData() || !p.conn.allowsTwoPrimaries() || !c.resuming && (d.place.leads || d.disk == state.UpToDate) {
 		return
 	}
-	if others := p.peerStanding().Writers &^ c.self(); others != 0 && (c.resuming || !c.anyUnreachable(others)) && p.isPastExposed() {
-		d.ids.Expose(p.exchange().said.Current)
+	others, said := p.peerStanding().Writers&^c.self(), p.exchange().said
+	if others == 0 || !c.resuming && c.anyUnreachable(others) {
+		return
+	}
+	// The record's next generation is exposed at once too. Otherwise the peer's disk would seem Outdated for a
+	// moment when the record moves on, and that would end a resync from it.
+	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.ids.Exposed) {
+		d.ids.Expose(said.Current)
 	}
 }
 
@@ -262,83 +268,4 @@ func (d *Device) aheadByProposal(gen uint64) bool {
 	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
 		return p != nil && p.proposal.Led(gen, d.ids.Current())
 	})
-}
-
-// This part is allow-two-primaries under a record, which names one Primary (rule 15 in docs/protocol.md).
-// While the record is in force the option changes nothing, so a fail-over keeps the promise. A node that
-// is promoted beside the living Primary ends the record first. The Primary that is left makes a new one.
-
-// hasRecord reports whether some volume goes by a record.
-func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }
-
-// allowsTwoPrimaries reports whether two Primaries may meet over this connection now.
-func (n *Connection) allowsTwoPrimaries() bool { return n.net.TwoPrimaries && !n.c.hasRecord() }
-
-// primaryToJoin returns the connection to the Primary beside which this node may be promoted, or nil.
-// A Primary that has been replaced is none: without the record it could go on.
-func (c *Core) primaryToJoin() (primary *Connection) {
-	for _, n := range c.connections() {
-		switch {
-		case n == nil:
-		case !n.net.TwoPrimaries:
-			return nil
-		case n.usable() && n.role == state.Primary:
-			primary = n
-		}
-	}
-	namesAnother := func(d *Device) bool { return d.recorded() && d.ledger.rules.Newest().Primary != primary.peer }
-	if primary == nil || slices.ContainsFunc(c.vols, namesAnother) {
-		return nil
-	}
-	return primary
-}
-
-// makeRoomForSecondPrimary ends the record, and tries the promotion again when the peers know of that. It
-// reports whether the promotion has to wait.
-func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
-	primary := c.primaryToJoin()
-	if primary == nil || m.joins || c.resuming || !slices.ContainsFunc(c.vols, (*Device).takesPart) {
-		return false
-	}
-	m.joins, m.waited = true, false
-	// The Primary may have died unnoticed. The promotion is then a fail-over, and needs the record most.
-	c.afterPingsOf([]*Connection{primary}, func() {
-		if c.primaryToJoin() != primary || c.noQuorum {
-			c.tryPromotion(m)
-			return
-		}
-		c.joining = append(c.joining, m.cmd.ID)
-		c.markRulesDue()
-		c.soon(0, func() bool { return !c.cluster.rulesDue }, func() {
-			c.afterPingsOf(c.connections(), func() { c.tryPromotion(m) })
-		})
-	})
-	return true
-}
-
-// endJoining lets the nodes make a record again when the given command was a promotion beside a Primary.
-func (c *Core) endJoining(command uint64) {
-	if i := slices.Index(c.joining, command); i >= 0 {
-		c.joining = slices.Delete(c.joining, i, i+1)
-		c.markRulesDue()
-	}
-}
-
-// afterPingsOf calls then when each of the connections has had a round trip, or has ended.
-func (c *Core) afterPingsOf(conns []*Connection, then func()) {
-	unanswered := map[*Connection]uint32{} // The values are the sessions in which the pings were sent.
-	for _, n := range conns {
-		if n != nil && n.usable() {
-			unanswered[n] = n.session
-			n.afterPing(func() {
-				delete(unanswered, n)
-				c.mayProceed = true
-			})
-		}
-	}
-	isAwaited := func(n *Connection) bool {
-		session, asked := unanswered[n]
-		return asked && n.usable() && n.session == session
-	}
-	c.when(func() bool { return !slices.ContainsFunc(c.connections(), isAwaited) }, then)
 }

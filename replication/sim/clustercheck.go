@@ -35,7 +35,13 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	}
 	for _, o := range s.inUse() {
 		isPrimary := !o.rising() || s.resuming[o] || o.Core.Primary()
-		if theirs := o.vols[v.num]; o != v.n && isPrimary && !s.migrating && s.ousted[theirs] == 0 && op.begin > s.rose[o] && s.rose[o] <= s.rose[v.n] {
+		switch theirs := o.vols[v.num]; {
+		case o == v.n || !isPrimary || s.ousted[theirs] != 0:
+		case s.arePartners(o, v.n):
+			if s.promised && s.goesOnAlone(v.n, op) {
+				s.ousted[theirs] = s.oracle.clock
+			}
+		case !s.migrating && op.begin > s.rose[o] && s.rose[o] <= s.rose[v.n]:
 			s.ousted[theirs] = op.begin
 		}
 	}
@@ -58,12 +64,16 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 
 // transition follows what the cores do.
 func (s *saga) transition(n *Node, t *replication.Transition) {
+	s.noteApart(n)
 	switch {
-	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !s.resuming[n]:
+	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:
+		s.noteReturn(n)
+	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary:
 		s.rose[n], s.roseAt[n] = s.oracle.clock, s.now
 		for _, v := range n.vols {
 			delete(s.ousted, v)
 		}
+		s.notePartner(n)
 		s.onlyPrimary(n)
 		s.oustOthers(n)
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
@@ -87,23 +97,23 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 func (s *saga) oustOthers(n *Node) {
 	for _, o := range s.inUse() {
 		// Of two promotions that overlap, either may have had its record first.
-		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt {
+		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt || s.arePartners(n, o) {
 			continue
 		}
+		delete(s.partners, o)
 		for _, v := range o.vols {
 			s.ousted[v] = cmp.Or(s.ousted[v], s.oracle.clock)
 		}
 	}
 }
 
-// recordEnded judges the end of a record. In a guarded life only lost votes and a second Primary excuse it.
+// recordEnded judges the end of a record. In a guarded life only lost votes and a third Primary excuse it.
 func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
 	s.Cover[why]++
-	switch joins := strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord(); {
-	case joins && s.migrating:
-	case joins:
-		panic(unplannedSecondPrimary)
+	switch {
+	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
+		panic(unplannedThirdPrimary)
 	case !strings.Contains(why, "lost their vote"):
 		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	case s.mayMigrateUnderRecord():
@@ -117,7 +127,7 @@ func (s *saga) onlyPrimary(n *Node) {
 		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
 	}
 	for _, o := range s.inUse() {
-		if o != n && !s.migrating && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
+		if o != n && (!s.migrating || s.promised) && !s.arePartners(n, o) && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
 			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
 		}
 	}

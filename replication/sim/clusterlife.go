@@ -27,6 +27,7 @@ type saga struct {
 	ousted   map[*Volume]uint64 // When the first write began that a later Primary has answered.
 	voted    map[uint16]voters  // By volume: who voted for the generation of the last answered write.
 	restarts map[uint64]voters  // By generation: the restarts of all nodes before it began.
+	partners map[*Node]*partnership
 
 	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
 	promised bool
@@ -115,6 +116,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
 	s.restarts, s.roseAt = map[uint64]voters{}, map[*Node]int64{}
+	s.partners = map[*Node]*partnership{}
 	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
 	for _, node := range s.Nodes {
 		node.Fence = func() int32 { return s.outdate(node) }
@@ -240,7 +242,7 @@ func (s *saga) inUse() (all []*Node) {
 func (s *saga) applications() {
 	for _, n := range s.inUse() {
 		for range s.dice.Intn(4) {
-			if v := n.vols[s.dice.Intn(len(n.vols))]; n.open() {
+			if v := n.vols[s.dice.Intn(len(n.vols))]; n.open() && !s.isUnwanted(n) {
 				s.request(v)
 			}
 		}

@@ -1,21 +1,136 @@
 package sim
 
-import "slices"
+import (
+	"slices"
 
-// This file is for guarded lives that allow two Primaries. They keep their record except during a migration.
+	"github.com/urbd/urbd/replication"
+)
+
+// This file is for guarded lives that allow two Primaries. They keep their record also while two nodes are
+// Primary, and the checks have to know which two may write beside each other.
 
 // outOfScope ends a life whose free promotions can no longer be judged, and is counted in its Coverage.
 // Without a record, allow-two-primaries lets such promotions make Primaries that later lose each other.
 type outOfScope string
 
 const (
-	unplannedSecondPrimary    outOfScope = "a life ended early: a promoter made a second Primary"
+	unplannedThirdPrimary     outOfScope = "a life ended early: a promoter made a third Primary"
 	twoPrimariesWithoutRecord outOfScope = "a life ended early: two Primaries are allowed, and the record was lost"
 )
 
+// partnership is what is known of a Primary that has worked beside another one since its promotion.
+type partnership struct {
+	other      *Node
+	apartSince uint64 // When it lost the connection to the other, by the oracle's clock, or 0.
+	unwanted   bool   // A promoter has made it the second Primary by mistake, and it gets no applications.
+}
+
 func (s *saga) mayMigrateUnderRecord() bool { return s.guarded && s.Conf.Net.TwoPrimaries }
 
-// hasLivingPrimaryAsPeer reports whether a promotion of n would make a second Primary, and not a fail-over.
-func (s *saga) hasLivingPrimaryAsPeer(n *Node) bool {
-	return slices.ContainsFunc(s.inUse(), func(o *Node) bool { return o != n && !s.linkOf(n, o).dead() })
+// mightBeThirdPrimary reports whether a promotion of n could join two Primaries, which would end the record.
+func (s *saga) mightBeThirdPrimary(n *Node) bool {
+	others := slices.DeleteFunc(s.inUse(), func(o *Node) bool { return o == n })
+	inReach := func(o *Node) bool { return !s.linkOf(n, o).dead() }
+	return s.mayMigrateUnderRecord() && len(others) > 1 && slices.ContainsFunc(others, inReach)
+}
+
+// arePartners reports whether one of two Primaries was promoted beside the other.
+func (s *saga) arePartners(a, b *Node) bool {
+	return s.partners[a] != nil && s.partners[a].other == b && s.partners[b] != nil && s.partners[b].other == a
+}
+
+// notePartner finds the Primary beside which n has just been promoted, if there is one.
+func (s *saga) notePartner(n *Node) {
+	delete(s.partners, n)
+	for _, o := range s.inUse() {
+		if s.mayMigrateUnderRecord() && o != n && (o.Core.Primary() || s.resuming[o]) && n.replicates(o) {
+			s.partners[n], s.partners[o] = &partnership{other: o, unwanted: !s.migrating}, &partnership{other: n}
+		}
+	}
+}
+
+// noteApart notes whether a Primary is connected to its partner.
+func (s *saga) noteApart(n *Node) {
+	switch p := s.partners[n]; {
+	case p == nil:
+	case n.replicates(p.other):
+		p.apartSince = 0
+	case p.apartSince == 0:
+		p.apartSince = s.oracle.clock
+	}
+}
+
+// goesOnAlone reports whether a Primary began a request, and has answered it, without its partner. At most
+// one of the two may do that.
+func (s *saga) goesOnAlone(n *Node, op *operation) bool {
+	p := s.partners[n]
+	return p.apartSince != 0 && op.begin > p.apartSince
+}
+
+// noteReturn lets a Primary whose daemon was replaced work again, if it was one of two and no promotion has
+// replaced it since. Its partner may have admitted it again.
+func (s *saga) noteReturn(n *Node) {
+	if s.partners[n] != nil {
+		for _, v := range n.vols {
+			delete(s.ousted, v)
+		}
+	}
+}
+
+// isUnwanted reports whether the node is a second Primary that nobody has asked for.
+func (s *saga) isUnwanted(n *Node) bool { return s.partners[n] != nil && s.partners[n].unwanted }
+
+// demoteUnwanted has a promoter take back the second Primary that it has made.
+func (s *saga) demoteUnwanted(n *Node) {
+	if s.isUnwanted(n) && n.Core != nil && n.open() {
+		s.Cover["a promoter made a second Primary"]++
+		n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})
+	}
+}
+
+// troublePartners has something go wrong while two nodes are Primary under a record. One of them may be left
+// behind by that.
+func (s *saga) troublePartners(from, to *Node) {
+	one, other := from, to
+	if s.dice.Chance(0.5) {
+		one, other = to, from
+	}
+	between, third := s.linkOf(from, to), s.anyNode()
+	switch s.dice.Intn(6) {
+	case 0:
+		s.Cover["the link between two Primaries is cut"]++
+		between.Cut()
+	case 1:
+		s.Cover["one of two Primaries loses the other"]++
+		between.loseAt(one)
+	case 2:
+		s.Cover["one of two Primaries is cut off"]++
+		s.isolate(one)
+	case 3:
+		s.Cover["one of two Primaries dies"]++
+		s.kill(one, true)
+	case 4:
+		s.Cover["the daemon of one of two Primaries is replaced"]++
+		s.replaceEngine(one)
+	case 5:
+		if third != one && third != other {
+			s.Cover["one of two Primaries loses a third node"]++
+			s.linkOf(one, third).loseAt(one)
+		}
+	}
+	for end := s.now + s.dice.Between(0, 15*Second); s.now < end; s.Run(s.dice.Between(0, 500e6)) {
+		s.applications()
+		s.resumeAll()
+	}
+	s.healAll()
+	s.within(5*Second, s.Quiet)
+}
+
+// endMigration demotes a node that was one of two Primaries, whatever has become of its requests.
+func (s *saga) endMigration(from *Node) {
+	if from.Core != nil {
+		s.within(30*Second, func() bool { return !from.rising() })
+		s.resuming[from] = false
+		s.Do(from, replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+	}
 }

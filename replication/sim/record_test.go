@@ -139,7 +139,7 @@ func TestRecord_LostVote(t *testing.T) {
 	}, majority, clients(nC))
 }
 
-// The record ends for two Primaries, and beside an older node. A new one is made when the reason has gone.
+// The record ends for three Primaries, and beside an older node. A new one is made when the reason has gone.
 func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -156,7 +156,11 @@ func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 				s.primary(nB)
 				s.write(nB, 1, 1)
 				s.write(nA, 2, 1)
+				s.promises(replication.PromiseRecord, nA, nB, nC)
+				s.primary(nC)
+				s.write(nC, 3, 1)
 				s.promises(replication.PromiseDRBD, nA, nB, nC)
+				s.secondary(nC)
 				s.secondary(nB)
 				s.promises(replication.PromiseRecord, nA, nB, nC)
 			}

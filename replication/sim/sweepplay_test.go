@@ -118,6 +118,7 @@ func newScene(l *layout) *scene {
 // play plays the case, and gives its trace to log unless that is nil.
 func (c sweepCase) play(log func(string)) (r result) {
 	s := newScene(c.layout)
+	s.Conf.Net.TwoPrimaries, s.migrating = c.story.two, c.story.two
 	s.Log, s.quiet = log, log == nil
 	r.fail = s.attempt(func() {
 		s.begin(true)
@@ -216,7 +217,7 @@ const patience = 3 * Second
 
 // tryPromotion promotes the node if the cluster allows it, as a promoter would.
 func (s *scene) tryPromotion(n *Node) {
-	if n.Core == nil || n.Core.Primary() || n.rising() {
+	if n.Core == nil || n.Core.Primary() || n.rising() || !s.resuming[n] && s.mightBeThirdPrimary(n) {
 		return
 	}
 	r := n.Command(promotion)
@@ -261,6 +262,10 @@ func (s *scene) judge() {
 	s.giveSize()
 	s.healAll()
 	s.connectAll(nil)
+	if all := s.inUse(); s.migrating && len(all) > 1 {
+		s.within(Second, s.InSync)
+		s.endMigration(all[0])
+	}
 	s.repair()
 }
 

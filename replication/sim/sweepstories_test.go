@@ -9,6 +9,7 @@ import (
 type sweepStory struct {
 	name    string
 	primary bool         // It makes sense only if a node is Primary at the beginning.
+	two     bool         // It needs allow-two-primaries.
 	before  func(*scene) // It runs without faults, and may be nil.
 	play    func(*scene)
 }
@@ -29,6 +30,12 @@ var sweepStories = []sweepStory{
 		s.Try(s.user, demotion)
 		s.write(s.peer)
 	}},
+	{name: "migrate", primary: true, two: true, play: (*scene).migrate},
+	{name: "two Primaries part", primary: true, two: true, before: func(s *scene) { s.write(s.peer) }, play: (*scene).partPrimaries},
+	{name: "upgrade one of two Primaries", primary: true, two: true, before: func(s *scene) { s.write(s.peer) }, play: thenWrite(func(s *scene) {
+		s.upgrade(s.user)
+		s.write(s.peer)
+	})},
 	{name: "lose a peer", play: thenWrite(func(s *scene) { s.linkOf(s.user, s.peer).loseAt(s.user) })},
 	{name: "disconnect", play: func(s *scene) {
 		s.disconnectAll(s.user)
@@ -47,6 +54,23 @@ var sweepStories = []sweepStory{
 	{name: "replace a node", before: (*scene).wipePeer, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
 	{name: "upgrade", play: thenWrite(func(s *scene) { s.upgrade(s.user) })},
 	{name: "upgrade a peer", primary: true, play: thenWrite(func(s *scene) { s.upgrade(s.peer) })},
+}
+
+// migrate promotes the peer beside the user. Both write, and then the user is demoted.
+func (s *scene) migrate() {
+	s.write(s.peer)
+	s.write(s.user)
+	if s.user.Core != nil && s.Try(s.user, demotion).OK() {
+		s.resuming[s.user] = false
+	}
+	s.write(s.peer)
+}
+
+// partPrimaries cuts the link between two Primaries, and has both write.
+func (s *scene) partPrimaries() {
+	s.cutOffPeer()
+	s.write(s.user)
+	s.write(s.peer)
 }
 
 // cutOffPeer cuts the link between the user and its peer, and both notice.

@@ -152,8 +152,9 @@ func (s *saga) promote(n *Node) {
 		return
 	}
 	if s.guarded {
-		if !s.mayMigrateUnderRecord() || !s.hasLivingPrimaryAsPeer(n) {
-			n.Command(replication.Command{Kind: replication.CmdPrimary})
+		if !s.mightBeThirdPrimary(n) {
+			r := n.Command(replication.Command{Kind: replication.CmdPrimary})
+			r.then = append(r.then, func(*Pending) { s.after(1, func() { s.demoteUnwanted(n) }) })
 		}
 		return
 	}
@@ -295,17 +296,23 @@ func (s *saga) repair() {
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.yieldsToDeadCandidate(n) {
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.yieldsToDeadCandidate(n) || s.isLeftBehind(n) {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}
 	}
 }
 
+func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
+
+// isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
+func (s *saga) isLeftBehind(n *Node) bool {
+	return s.partners[n] != nil && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+}
+
 // yieldsToDeadCandidate reports whether a Primary counts as replaced by a node that died in the middle of
 // its promotion. Nobody can know that this promotion has not taken place (rule 18).
 func (s *saga) yieldsToDeadCandidate(n *Node) bool {
-	isReplaced := func(d replication.DeviceStatus) bool { return d.Replaced }
 	diedRising := func(o *Node) bool { return o != n && o.diedRisingAt > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, diedRising)
 }

@@ -122,7 +122,7 @@ func (s *saga) grow(n *Node) {
 }
 
 // migrate moves the applications as a virtual machine moves: for a while two nodes are Primary. A third
-// one may die meanwhile and return, or the one that they leave dies.
+// one may die meanwhile and return, or the one that they leave dies. Under a record more may go wrong.
 func (s *saga) migrate(to *Node) {
 	all := s.inUse()
 	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.spare(to) || !all[0].open() {
@@ -138,14 +138,14 @@ func (s *saga) migrate(to *Node) {
 	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {
 		s.Cover["two Primaries"]++
 		s.bothWork(all[0], to)
-		if all[0].Core != nil {
-			s.Do(all[0], replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+		if s.promised && all[0].Core != nil && s.dice.Chance(0.7) {
+			s.troublePartners(all[0], to)
 		}
+		s.endMigration(all[0])
 	}
 	s.migrating, s.upper = false, nil
 	if s.guarded {
 		s.repair()
-		s.awaitRecord()
 	}
 }
 

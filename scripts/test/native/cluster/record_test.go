@@ -80,3 +80,31 @@ func TestRestartedPrimaryGivesWay(t *testing.T) {
 	a.Boot()
 	bothDisksHold(t, c, 0x22)
 }
+
+// A live migration keeps the record. Both Primaries are upgraded under load, and the first one is demoted while
+// the second one writes.
+func TestRecord_Migration(t *testing.T) {
+	c := three(t, native.Options{More: majority, Dual: true})
+	a, b := c.Nodes[0], c.Nodes[1]
+	promiseIs(t, c, "urbd")
+	b.Run("urbdadm", "primary", r0)
+	var load native.Load
+	load.Start(b, native.Minor(1, 0), 1)
+	for _, n := range []*native.Node{a, b} {
+		load.Await(t)
+		n.Upgrade()
+		n.Await("being Primary again", func(s *native.Status) bool { return s.Role == "Primary" && s.Connected() })
+		c.InSync()
+	}
+	load.Await(t)
+	promiseIs(t, c, "urbd")
+	a.Run("urbdadm", "secondary", r0)
+	load.Await(t)
+	load.End(t)
+	c.Compare(&load, b, native.Minor(1, 0))
+	for _, n := range c.Nodes {
+		if log := n.Daemon().Log(); strings.Contains(log, "record has ended") || strings.Contains(log, "ended the record") {
+			t.Errorf("the record has ended on %s:\n%s", n.Name, log)
+		}
+	}
+}

@@ -1,0 +1,169 @@
+package replication
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file is allow-two-primaries under a record (rules 29 to 33 in docs/protocol.md). The option alone
+// allows nothing then: two Primaries meet only if the record names both.
+
+// hasRecord reports whether some volume goes by a record.
+func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }
+
+// optionsAllowTwoPrimaries reports whether all connections have allow-two-primaries.
+func (c *Core) optionsAllowTwoPrimaries() bool {
+	return !slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && !n.net.TwoPrimaries })
+}
+
+// recordsName reports whether each record names all of the given nodes as Primaries.
+func (c *Core) recordsName(primaries nodes.Set) bool {
+	return every(c.vols, func(d *Device) bool { return !d.recorded() || primaries&^d.ledger.rules.Newest().Primaries() == 0 })
+}
+
+// recordsAdmitUsBeside reports whether others is one node, which each record has as a Primary that goes on.
+func (c *Core) recordsAdmitUsBeside(others nodes.Set) bool {
+	isOne := bits.OnesCount64(uint64(others)) == 1
+	return every(c.vols, func(d *Device) bool { return !d.recorded() || isOne && d.ledger.rules.Hosts() == others })
+}
+
+// isReplaced reports whether we are a Primary that some volume has gone on without.
+func (c *Core) isReplaced() bool {
+	return c.inUse() && slices.ContainsFunc(c.vols, func(d *Device) bool { return d.recordVerdict().replaced })
+}
+
+// allowsTwoPrimaries reports whether we, as a Primary, may meet another Primary or its followers over this
+// connection now.
+func (n *Connection) allowsTwoPrimaries() bool {
+	return n.net.TwoPrimaries && !n.c.isReplaced() && n.c.recordsName(n.certainPrimaries())
+}
+
+// hasOtherPrimary reports whether the peer gets the writes of a Primary other than us, or is such a Primary.
+func (p *PeerDevice) hasOtherPrimary() bool { return p.peerStanding().Writers&^p.dev.c.self() != 0 }
+
+// isLeftBehind reports whether we were one of two Primaries, and the other has gone on without us.
+func (d *Device) isLeftBehind() bool {
+	r := d.ledger.rules.Newest()
+	return r.Pairing == record.Apart && r.Second == d.c.cfg.NodeID && d.recordVerdict().replaced
+}
+
+// leaveOtherPrimarysNodes has a replaced Primary end its connections to the nodes that another Primary uses.
+// Those nodes then deal with its last writes as with those of a Primary that has died. When it has just been
+// left behind it ends all connections, because the other Primary may be waiting for that to choose its data.
+func (d *Device) leaveOtherPrimarysNodes() {
+	l := &d.ledger
+	isNews := !l.leftBehind && d.isLeftBehind()
+	l.leftBehind = d.isLeftBehind()
+	for p := range d.members() {
+		if isNews || l.verdict.replaced && p.hasOtherPrimary() {
+			p.conn.fail(state.NetworkFailure, "the other Primary has gone on without this one: connecting anew")
+		}
+	}
+}
+
+// recordAllowsWrite reports whether the Primary may begin a write now. One that has gone on without its partner
+// waits until the partner's last writes have landed on all disks, so that none of them overwrites a later one.
+func (d *Device) recordAllowsWrite() bool {
+	rules := &d.ledger.rules
+	if rules.Newest().Pairing == record.Apart && d.anyMember((*PeerDevice).servesAnother) {
+		return false
+	}
+	return rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+}
+
+// isDrawnByOther reports whether one of the given Primaries other than primary has drawn gen to follow parent.
+// Only that Primary may take a disk to the generation, because it may be leaving that disk out.
+func isDrawnByOther(gen, parent uint64, primaries nodes.Set, primary uint8) (drawn bool) {
+	(primaries &^ nodes.Of(int(primary))).Each(func(node int) { drawn = drawn || uuid9.IsChild(gen, parent, node) })
+	return drawn
+}
+
+// lostPartner is called when the connection to another Primary has ended. Under a record we begin a generation
+// even if that node has no disk, because it may meanwhile take other disks to one that we have drawn.
+func (d *Device) lostPartner() {
+	if d.recorded() && d.c.role == state.Primary {
+		d.newUUID = true
+	}
+}
+
+// This part ends the record for a Primary that it cannot name: a third one, or a second one beside an older urbd.
+
+// primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary
+// that has been replaced is none: without the record it could go on.
+func (c *Core) primaryToJoin() *Connection {
+	if !c.optionsAllowTwoPrimaries() {
+		return nil
+	}
+	for _, n := range c.connections() {
+		isNamed := func(d *Device) bool { return !d.recorded() || n != nil && d.ledger.rules.Newest().Primary == n.peer }
+		if n != nil && n.usable() && n.role == state.Primary && every(c.vols, isNamed) {
+			return n
+		}
+	}
+	return nil
+}
+
+func every(vols []*Device, holds func(*Device) bool) bool {
+	return !slices.ContainsFunc(vols, func(d *Device) bool { return !holds(d) })
+}
+
+// recordsHaveRoom reports whether each volume that may have a record has one, which could name us as the
+// second Primary.
+func (c *Core) recordsHaveRoom() bool {
+	return every(c.vols, func(d *Device) bool { return !d.takesPart() || d.recorded() && d.ledger.rules.MayBeSecond() })
+}
+
+// makeRoomForSecondPrimary finds out whether the Primary beside which we are to be promoted is alive, and ends a
+// record that has no room for us. It then tries the promotion again, and reports whether that has to wait.
+func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
+	primary := c.primaryToJoin()
+	if primary == nil || m.joins || c.resuming || !slices.ContainsFunc(c.vols, (*Device).takesPart) {
+		return false
+	}
+	m.joins, m.waited = true, false
+	// A Primary may have died unnoticed. The promotion is then a fail-over, and needs the record most.
+	c.afterPingsOf(c.connections(), func() {
+		if c.primaryToJoin() != primary || c.noQuorum || c.recordsHaveRoom() {
+			c.tryPromotion(m)
+			return
+		}
+		c.joining = append(c.joining, m.cmd.ID)
+		c.markRulesDue()
+		c.soon(0, func() bool { return !c.cluster.rulesDue }, func() {
+			c.afterPingsOf(c.connections(), func() { c.tryPromotion(m) })
+		})
+	})
+	return true
+}
+
+// endJoining lets the nodes make a record again when the given command was a promotion beside a Primary.
+func (c *Core) endJoining(command uint64) {
+	if i := slices.Index(c.joining, command); i >= 0 {
+		c.joining = slices.Delete(c.joining, i, i+1)
+		c.markRulesDue()
+	}
+}
+
+// afterPingsOf calls then when each of the connections has had a round trip, or has ended.
+func (c *Core) afterPingsOf(conns []*Connection, then func()) {
+	unanswered := map[*Connection]uint32{} // The values are the sessions in which the pings were sent.
+	for _, n := range conns {
+		if n != nil && n.usable() {
+			unanswered[n] = n.session
+			n.afterPing(func() {
+				delete(unanswered, n)
+				c.mayProceed = true
+			})
+		}
+	}
+	isAwaited := func(n *Connection) bool {
+		session, asked := unanswered[n]
+		return asked && n.usable() && n.session == session
+	}
+	c.when(func() bool { return !slices.ContainsFunc(c.connections(), isAwaited) }, then)
+}

@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// These tests are of two Primaries under a record: rules 29 to 33 in docs/protocol.md.
+
+// recordedMigrations are clusters in which the nodes from and to are both Primary, and either has quorum alone.
+var recordedMigrations = []struct {
+	name     string
+	nodes    int
+	clients  setup
+	from, to int
+}{
+	{"among three disks", 3, clients(), nB, nA},
+	{"beside a tie-breaker", 3, clients(nC), nA, nB},
+	{"to a client", 4, clients(nD), nA, nD},
+	{"between clients", 5, clients(nD, nE), nE, nD},
+}
+
+// eachRecordedMigration plays a story in the middle of each. The record must never end.
+func eachRecordedMigration(t *testing.T, story func(s *stage, from, to int)) {
+	for _, c := range recordedMigrations {
+		t.Run(c.name, func(t *testing.T) {
+			play(t, c.nodes, func(s *stage) {
+				s.primary(c.from)
+				s.write(c.from, 0, 2)
+				s.primary(c.to)
+				s.write(c.to, 2, 2)
+				story(s, c.from, c.to)
+				s.never("record 2 -> ")
+			}, c.clients, majority, twoPrimaries)
+		})
+	}
+}
+
+// The first Primary is demoted, and no request of the second one fails meanwhile.
+func TestRecord_Migration(t *testing.T) {
+	eachRecordedMigration(t, func(s *stage, from, to int) {
+		s.rewrites(to, 100, Second)
+		s.secondary(from)
+		s.Run(2 * Second)
+		s.write(to, 4, 2)
+		s.promises(replication.PromiseRecord, from, to)
+		vote, err := record.DecodeVote(s.vol(from).vote.data)
+		s.expect(err == nil && vote.Record.Pairing == record.Alone, "an older urbd could not read the vote with %v: %v", &vote.Record, err)
+	})
+}
+
+// The two lose only each other. The first Primary goes on, and the second one stays replaced.
+func TestRecord_TwoPrimariesPart(t *testing.T) {
+	eachRecordedMigration(t, func(s *stage, from, to int) {
+		s.rewrites(from, 100, 2*Second)
+		s.cut(from, to)
+		s.write(from, 2, 2)
+		s.cantWrite(to)
+		s.healAll()
+		s.Run(15 * Second)
+		s.ends(s.submit(to, replication.OpRead, 2), errIO)
+		s.write(from, 4, 2)
+		s.do(to, deposing)
+	})
+}
+
+// The first Primary is cut off while its daemon is paused. It does not answer a read with old data afterwards.
+func TestRecord_SecondPrimaryTakesOver(t *testing.T) {
+	eachRecordedMigration(t, func(s *stage, from, to int) {
+		s.write(from, 0, 1)
+		s.Nodes[from].Pause(30 * Second)
+		s.isolate(s.Nodes[from])
+		s.write(to, 0, 1)
+		s.expect(s.now < s.Nodes[from].paused, "going on took longer than the pause")
+		s.ends(s.submit(from, replication.OpRead, 0), errIO)
+		s.do(from, deposing)
+	})
+}
+
+// The daemons of both are replaced in turn, and both go on.
+func TestRecord_OneOfTwoPrimariesIsRestarted(t *testing.T) {
+	eachRecordedMigration(t, func(s *stage, from, to int) {
+		for _, pair := range [][2]int{{from, to}, {from, to}, {to, from}} {
+			restarted, other := s.Nodes[pair[0]], pair[1]
+			s.replaceEngine(restarted)
+			s.write(other, 4, 2)
+			s.await("the next engine is Primary", func() bool { s.resumeAll(); return !s.resuming[restarted] })
+			s.write(pair[0], 6, 2)
+			s.await("equal disks", s.InSync)
+		}
+	})
+}
+
+// Two nodes are all voters, so neither goes on alone. Both go on when their link is back.
+func TestRecord_TwoPrimariesMeetAgain(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.primary(nB)
+		s.write(nA, 0, 1)
+		s.write(nB, 1, 1)
+		s.cut(nA, nB)
+		waiting := []*operation{s.submit(nA, replication.OpWrite, 2), s.submit(nB, replication.OpWrite, 3)}
+		s.heal(nA, nB)
+		for _, op := range waiting {
+			s.ends(op, 0)
+		}
+		s.never("record 2 -> ")
+	}, suspending, twoPrimaries)
+}
+
+// A peer's records name only one Primary. The record ends, whether the second Primary comes before or after that peer.
+func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
+	for _, isLate := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.kill(nC)
+			if isLate {
+				s.primary(nB)
+				s.write(nB, 0, 1)
+			}
+			s.received = func(_ *Node, p *wire.Packet) {
+				if p.Code != wire.PVote {
+					return
+				}
+				own, _ := record.DecodeVote(s.vol(nC).vote.data)
+				if report, _, _ := record.DecodeReport(p.Bytes); report.Identity == own.Identity {
+					clear(p.Bytes[record.ReportSizeWithoutPair:])
+				}
+			}
+			s.start(nC)
+			s.are(state.UpToDate, nC)
+			if !isLate {
+				s.promises(replication.PromiseRecord, nA, nB, nC)
+				s.primary(nB)
+			}
+			s.write(nA, 1, 1)
+			s.write(nB, 2, 1)
+			s.promises(replication.PromiseDRBD, nA, nB, nC)
+			s.secondary(nA)
+			s.promises(replication.PromiseRecord, nA, nB, nC)
+		}, majority, twoPrimaries)
+	}
+}
