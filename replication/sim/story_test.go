@@ -109,7 +109,7 @@ func takeOutRule(n *Node, number int) {
 	}
 	writable(rules.FieldByName("without")).SetUint(uint64(number))
 	if number == ruleRestart {
-		writable(rules.FieldByName("lease").FieldByName("givenUntil")).SetInt(0)
+		writable(rules.FieldByName("lease").FieldByName("toOwner").FieldByName("until")).SetInt(0)
 	}
 }
 

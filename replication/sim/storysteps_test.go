@@ -55,6 +55,11 @@ var storySteps = []storyStep{
 	{"X wants to drop the voter X", ofTwo((*player).leave)},
 	{"X wants to drop its peers", ofOne((*player).leaveAll)},
 
+	{"X is to be promoted beside a Primary", ofOne((*player).joinPrimary)},
+	{"X becomes Primary beside X", ofOne((*player).becomePrimary)},
+	{"X follows the generation of X", func(*player, []*Node) {}}, // A real Primary does these two by itself.
+	{"X gives up the disk of X", func(*player, []*Node) {}},
+
 	{"X asks for a lease", ofOne((*player).read)},
 	{"X draws a generation", ofOne((*player).drawGeneration)},
 	{"X begins the next generation", ofOne(func(p *player, n *Node) { p.awaitGeneration(n, p.Nodes...) })},
@@ -152,6 +157,18 @@ func (p *player) becomePrimary(n *Node) {
 			p.read(other)
 		}
 	}
+}
+
+// joinPrimary sets allow-two-primaries on all connections, and makes the node a candidate.
+func (p *player) joinPrimary(n *Node) {
+	p.Conf.Net.TwoPrimaries, p.migrating = true, true
+	for _, o := range p.Nodes {
+		for _, peer := range p.peersOf(o) {
+			conf := p.Conf.Net
+			o.Command(command{Kind: replication.CmdNetOpts, Peer: peer.ID, Net: &conf})
+		}
+	}
+	p.candidates[n] = nil
 }
 
 func (p *player) withdraw(n *Node) {

@@ -56,16 +56,12 @@ func (f *finding) compareWithFile(t *testing.T, name string) {
 	}
 }
 
-// prepare makes one step of a case's beginning. A beginning may have three steps that the search does not try.
+// prepare makes one step of a case's beginning. A beginning may have two steps that the search does not try.
 // The record cannot tell a detached disk from one that is connected and does not follow the Primary, and
 // the search may use such a disk at any time. So an attach changes nothing here.
 func (w *world) prepare(line string) {
 	i := int(line[0] - 'a')
 	switch line[1:] {
-	case " is demoted":
-		m := &w.nodes[i]
-		m.wish, m.shown, m.followers, m.dirty, m.fresh = Follow, 0, 0, false, 0
-		w.settle(i)
 	case " detaches its disk":
 		for j := range w.nodes {
 			if m := &w.nodes[j]; m.followers.Has(i) {
