@@ -20,7 +20,7 @@ import (
 // perCluster is how long a cluster begins new rounds: the next one has another layout.
 const perCluster = 45 * time.Second
 
-// What a tally counts, beside known faults and the help of an operator.
+// What a tally counts, beside known faults.
 const (
 	clustersLived  = "clusters"
 	roundsPlayed   = "rounds"
@@ -64,7 +64,6 @@ type cluster struct {
 	disks   []*member // the members that have a disk
 	ledger  *ledger
 	round   int
-	helped  map[string]bool // in this round
 
 	preferred atomic.Pointer[member] // Its promoter is the quickest.
 	closed    atomic.Int64           // While it is above 0, no promoter starts the service.
@@ -141,7 +140,6 @@ func (c *cluster) startPromoters() {
 // the cluster is fit for another round.
 func (c *cluster) play(breakThings func()) bool {
 	c.round++
-	c.helped = map[string]bool{}
 	for _, m := range c.members {
 		m.logRead = len(m.Daemon().Log())
 	}
@@ -154,6 +152,7 @@ func (c *cluster) play(breakThings func()) bool {
 		c.checkHealth(true)
 		differing = c.compare()
 	}
+	c.checkNoSplitBrain()
 	dataIntact := c.verdict(differing)
 	return dataIntact && !c.t.Failed()
 }

@@ -2,20 +2,10 @@ package storm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/urbd/urbd/scripts/test/native"
-)
-
-// These are the ways in which a cluster is known not to heal by itself. The storm then does what
-// an operator would do, and counts it.
-const (
-	helpAfterForcedDemotion = "operator needed: opens are refused after a forced demotion"
-	helpRestartedPrimary    = "operator needed: a restarted Primary stays StandAlone"
-	helpFrozenPrimary       = "operator needed: a Primary without quorum is not demoted beside its successor"
-	helpSplitBrain          = "operator needed: split brain"
 )
 
 const (
@@ -23,7 +13,7 @@ const (
 	stuckAfter = 25 * time.Second
 	// healWithin ends the wait for a cluster that changes for ever.
 	healWithin = 90 * time.Second
-	// lookEvery is how often the operator looks at a cluster that is not whole.
+	// lookEvery is how often the storm repeats the commands that it still owes.
 	lookEvery = 3 * time.Second
 )
 
@@ -73,7 +63,8 @@ func (c *cluster) progress() string {
 }
 
 // heal is called when all strikes have ended. It waits until the cluster is whole and a service
-// writes, and tells whether that has happened.
+// writes, and tells whether that has happened. No operator helps: the storm only takes back its own
+// commands.
 func (c *cluster) heal() bool {
 	c.note("all faults have ended")
 	owed := map[*member]map[string]bool{}
@@ -92,16 +83,11 @@ func (c *cluster) heal() bool {
 		if until(lookEvery, c.whole) && c.awaitWrites(lookEvery) && c.whole() {
 			return true
 		}
-		if c.help(time.Since(begin)) {
-			for _, m := range c.members {
-				owed[m]["adjust"] = true
-			}
-		}
 		if now := c.progress(); now != last {
 			changed, last = time.Now(), now
 		}
 	}
-	c.fail("the cluster does not heal, for no reason that is known:%s", c.picture())
+	c.fail("the cluster does not heal by itself:%s", c.picture())
 	for _, m := range c.members {
 		out, err := m.Try("urbdsetup", "status", "--verbose", "--statistics")
 		c.log("%s: status: %v\n%s", m.name, err, out)
@@ -131,65 +117,12 @@ func (m *member) standsAlone(from *member) bool {
 	return p != nil && p.State == "StandAlone"
 }
 
-// help looks for a known reason why the cluster is not whole after some time, and removes it.
-// It tells whether all nodes have to be adjusted now.
-func (c *cluster) help(waited time.Duration) (adjust bool) {
-	apart := slices.ContainsFunc(c.members, func(m *member) bool { return slices.ContainsFunc(c.members, m.standsAlone) })
+// checkNoSplitBrain fails the round if a daemon has reported a split brain. The storm's options
+// promise that there is none, and a reconnect by the storm's own commands must not hide one.
+func (c *cluster) checkNoSplitBrain() {
 	for _, m := range c.members {
-		if apart && m.logged("went on without us") && c.helpOnce(helpRestartedPrimary, m) {
-			m.demote()
-			adjust = true
-		}
-	}
-	if adjust {
-		return true
-	}
-	for _, m := range c.members {
-		if apart && m.logged("Split-Brain detected but unresolved") && c.helpOnce(helpSplitBrain, nil) {
-			c.resolveSplitBrain()
-			return true
-		}
-		s := m.status()
-		frozen := s.Role == "Primary" && (s.Quorum["0"] != "yes" || s.Suspended != "no")
-		succeeded := slices.ContainsFunc(c.except(m), func(other *member) bool { return other.status().Role == "Primary" })
-		if frozen && succeeded && waited > 3*lookEvery && c.helpOnce(helpFrozenPrimary, m) {
-			m.demote()
-		}
-	}
-	return false
-}
-
-// helpOnce counts a kind of help, unless a node has had it in this round already.
-func (c *cluster) helpOnce(kind string, m *member) bool {
-	key := fmt.Sprint(kind, m)
-	if c.helped[key] {
-		return false
-	}
-	c.helped[key] = true
-	c.count(kind)
-	c.note("%s:%s", kind, c.picture())
-	c.t.Logf("round %d: %s", c.round, kind)
-	return true
-}
-
-func (m *member) demote() {
-	m.stopService()
-	m.try("urbdsetup", "secondary", "--force", native.Resource)
-}
-
-// resolveSplitBrain keeps the side that has the last answered write. If the other side had
-// answered writes too, the ledger misses them afterwards.
-func (c *cluster) resolveSplitBrain() {
-	defer c.closeEverywhere()()
-	last := c.ledger.lastAnswered(1)[0]
-	candidates := slices.Concat([]*member{last.by.node}, last.copies, c.disks)
-	keeper := candidates[max(0, slices.IndexFunc(candidates, func(m *member) bool { return m.status().UpToDate() }))]
-	c.note("the data of %s are kept", keeper.name)
-	for _, m := range c.except(keeper) {
-		if m.hasDisk() && !slices.Contains(last.copies, m) {
-			m.demote()
-			m.adm("disconnect", "--force")
-			m.adm("connect", "--discard-my-data")
+		if m.logged("Split-Brain detected") {
+			c.fail("%s has reported a split brain", m.name)
 		}
 	}
 }

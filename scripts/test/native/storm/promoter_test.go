@@ -61,13 +61,7 @@ func (m *member) startService(r *rand.Rand) {
 	if c.closed.Load() > 0 || !c.setup.autoPromote && !m.try("urbdsetup", "primary", native.Resource) {
 		return
 	}
-	volume, err := native.Dial(m.Socket(minor))
-	if err != nil && strings.Contains(err.Error(), "demoted by force") && m.status().MayPromote == "yes" {
-		c.count(helpAfterForcedDemotion)
-		if m.try("urbdsetup", "primary", native.Resource) {
-			volume, err = native.Dial(m.Socket(minor))
-		}
-	}
+	volume, err := m.open()
 	if err != nil {
 		c.note("%s: open: %v", m.name, err)
 		return
@@ -86,6 +80,23 @@ func (m *member) startService(r *rand.Rand) {
 	_ = volume.Close() // The connection may have ended before.
 	m.application.Store(nil)
 	c.note("%v has ended", a.service)
+}
+
+// open connects to the volume. After a forced demotion the daemon refuses that until it has seen the
+// last close, which a hanging disk can delay. The storm fails if the refusal outlasts every fault.
+func (m *member) open() (*native.Client, error) {
+	const pause, attempts = 100 * time.Millisecond, 150
+	for attempt := 1; ; attempt++ {
+		volume, err := native.Dial(m.Socket(minor))
+		if err == nil || !strings.Contains(err.Error(), "demoted by force") || m.status().MayPromote != "yes" {
+			return volume, err
+		}
+		if attempt == attempts {
+			m.cluster.fail("%s says may_promote, and has refused every open for %v: %v", m.name, attempts*pause, err)
+			return nil, err
+		}
+		time.Sleep(pause)
+	}
 }
 
 // application is the load of a running service.
