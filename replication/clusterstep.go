@@ -82,6 +82,7 @@ func (d *Device) runVolumeRules() {
 	d.beginWhileWhole()
 	d.continueNewGeneration()
 	d.growIfAllHaveRoom()
+	d.reviewGrowingCopies()
 }
 
 // watchesProgress reports whether a decision between us and the peer waits for the writes of a third node to

@@ -26,26 +26,28 @@ type Device struct {
 	mark uint8 // The volume's bit in a received epoch's set of written volumes. With more than 64 volumes, some share a bit.
 
 	// These describe the attached disk. bm and al are nil without one.
-	super      md.Superblock
-	layout     md.Layout
-	bm         *bitmap.Bitmap
-	spare      []uint64 // Memory for a larger bitmap.
-	al         *actlog.Log
-	limits     QueueLimits
-	maxSize    unit.Sector // The size that the backing device offers (m_size).
-	pinned     unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.
-	stuck      bool        // The shell's answer to the resize that is being voted on had InUse.
-	block      uint32      // The logical block size of the block device, or 0 if it is not known.
-	moving     bool        // The meta data are being moved to another place.
-	wanted     *resizing   // A resize that a command waits for.
-	sizing     sizing9
-	dropped    twopc.Resize // The last resize by transaction, if it was aborted on this node.
-	meta       metaQueue
-	alBlock    uint64   // The block of the on-disk ring that the transaction in flight goes to.
-	evict      []int32  // The bitmap pages that must be written before that transaction.
-	genPeer    int      // The node whose entry in the superblock has the bitmap UUID. -1 means the only peer.
-	foldTarget *Request // The request that represents the folded writes of the open epoch, or is going to.
-	local      uint32   // How many data I/Os are in flight on the backing device.
+	super   md.Superblock
+	layout  md.Layout
+	bm      *bitmap.Bitmap
+	spare   []uint64 // Memory for a larger bitmap.
+	al      *actlog.Log
+	limits  QueueLimits
+	maxSize unit.Sector // The size that the backing device offers (m_size).
+	pinned  unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.
+	stuck   bool        // The shell's answer to the resize that is being voted on had InUse.
+	block   uint32      // The logical block size of the block device, or 0 if it is not known.
+	moving  bool        // The meta data are being moved to another place.
+	wanted  *resizing   // A resize that a command waits for.
+	sizing  sizing9
+	dropped twopc.Resize // The last resize by transaction, if it was aborted on this node.
+
+	growingCopies nodes.Set // The peers that are Inconsistent, or about to be, only because the volume grows.
+	meta          metaQueue
+	alBlock       uint64   // The block of the on-disk ring that the transaction in flight goes to.
+	evict         []int32  // The bitmap pages that must be written before that transaction.
+	genPeer       int      // The node whose entry in the superblock has the bitmap UUID. -1 means the only peer.
+	foldTarget    *Request // The request that represents the folded writes of the open epoch, or is going to.
+	local         uint32   // How many data I/Os are in flight on the backing device.
 
 	changingLog bool       // al-extents or al-updates is about to change.
 	nextLog     logOptions // The values that disk-options last gave those two options.

@@ -50,6 +50,7 @@ func (c *Core) modSpecial(r *Request, p *PeerDevice, ev reqEvent, was rq) {
 		r.local |= postponed
 	case negAcked:
 		p.refused(r)
+		p.dev.keepGrowingCopies(^p.conn.node())
 		p.missed(r)
 	case connectionLostWhilePending:
 		if was&netDone != 0 {

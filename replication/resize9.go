@@ -91,6 +91,7 @@ func (d *Device) bitmapInUse() bool {
 func (d *Device) decideResize() {
 	t, w := d.c.transactions(), d.sizing.own
 	votes, size := t.Tally(), d.size
+	d.noteCopiesBeforeResize()
 	w.rv, w.text = d.mayPropose()
 	switch {
 	case !w.rv.OK():
@@ -191,6 +192,9 @@ func (d *Device) measured() {
 // voteOnResize tells the initiator how much room we have. d is nil if the volume is not configured here.
 func (c *Core) voteOnResize(d *Device) {
 	t := c.transactions()
+	if d != nil {
+		d.noteCopiesBeforeResize()
+	}
 	switch asked := unit.Sector(t.Tally().Change.Resize.UserSize); {
 	case d != nil && (d.bitmapInUse() || asked != 0 && asked < d.size && c.inUse()):
 		t.Decide(twopc.No)
@@ -214,7 +218,7 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	if d == nil {
 		return
 	}
-	if d.place.yieldsToResize {
+	if d.place.yieldsToResize || d.growingCopies != 0 {
 		d.place.yieldsToResize = false
 		c.markRulesDue()
 	}

@@ -92,7 +92,7 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 
 // vote returns what the peer counts for if it is there, or if it is not.
 func (p *PeerDevice) vote(there bool) quorum.Vote {
-	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.disk,
+	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.diskAsCopy(),
 		Newcomer: p.isNewcomer(), Excused: p.excused, Quorumless: p.quorumless}
 	return v.Vote(p.dev.c.quorumConf())
 }

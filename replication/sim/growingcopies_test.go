@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+func redundant(s *stage) {
+	majority(s)
+	s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority
+}
+
+// A minimum redundancy does not stop the Primary while its peers get the new space. It does stop the Primary
+// when their data are thrown away afterwards.
+func TestGrowthKeepsRedundancy(t *testing.T) {
+	for _, primary := range []int{nA, nD} {
+		for _, asked := range []int{nA, nB} {
+			play(t, 4, func(s *stage) {
+				s.primary(primary)
+				s.write(primary, 0, 2)
+				s.resize(asked, 2*allSectors, false)
+				s.write(primary, 2, 2)
+				s.are(state.UpToDate, nA, nB, nC)
+				s.Run(Second)
+				s.never("handler quorum-lost")
+
+				for _, n := range []int{nB, nC} {
+					for _, source := range []int{nA, nB + nC - n} {
+						s.do(n, command{Kind: replication.CmdPauseSync, Peer: uint8(source)})
+					}
+					s.do(n, command{Kind: replication.CmdInvalidate, Peer: nA})
+				}
+				s.Run(Second)
+				s.expect(!s.hasQuorum(primary), "the Primary has quorum with one good disk of three")
+				for _, n := range []int{nB, nC} {
+					for _, source := range []int{nA, nB + nC - n} {
+						s.do(n, command{Kind: replication.CmdResumeSync, Peer: uint8(source)})
+					}
+				}
+			}, redundant, roomy, clients(nD))
+		}
+	}
+}
