@@ -58,7 +58,9 @@ const volume1 = "        volume 1 {\n            device\t\t\tminor 2;\n" + diskL
 var anyPath = regexp.MustCompile(`(?s)        path \{.*?\}\n`)
 
 // to7 turns peer 2 into one that the configuration doesn't know.
-func to7(c string) string { return replace("_peer_node_id 2", "_peer_node_id 7", ".3:", ".7:")(c) }
+func to7(c string) string {
+	return replace("_peer_node_id 2", "_peer_node_id 7", ".3:", ".7:", `"gamma"`, `"omega"`)(c)
+}
 
 var edits = []edit{
 	{name: "nothing", do: replace()},
@@ -157,6 +159,10 @@ func TestTurns(t *testing.T) {
 	}{
 		{"other peer", "adjust.conf", inPeer("2", to7),
 			[]string{"new-peer r0 2", "new-path r0 2", "connect r0 2", "wait-connect-connection r0 2", "del-peer r0 7"}},
+		{"its name is needed", "adjust.conf", inPeer("2", both(to7, replace("omega", "gamma"))),
+			[]string{"del-peer r0 7", "new-peer r0 2", "new-path r0 2", "connect r0 2"}},
+		{"its path is needed", "adjust.conf", inPeer("2", both(to7, replace(".7:", ".3:"))),
+			[]string{"del-peer r0 7", "new-peer r0 2", "new-path r0 2", "connect r0 2"}},
 		{"other paths", "adjust.conf", replace("10.0.0.1:", "10.0.0.11:"),
 			[]string{"disconnect r0 1", "del-path r0 1", "new-path r0 1", "connect r0 1", "wait-connect-connection r0 1",
 				"disconnect r0 2", "del-path r0 2", "new-path r0 2", "connect r0 2"}},

@@ -26,26 +26,57 @@ func (d *differ) connections(fresh map[int]bool) {
 		running[c.PeerNodeID] = c
 		connected = connected || c.State == "Connected"
 	}
-	links := slices.Clone(d.t.links())
-	slices.SortStableFunc(links, func(a, b link) int { return rank(running[a.peer.NodeID]) - rank(running[b.peer.NodeID]) })
+	links, surplus := slices.Clone(d.t.links()), d.surplus()
+	ousted := map[int][]*config.ConnectionSection{} // by the node id of the peer that takes their place
+	for _, k := range links {
+		surplus = slices.DeleteFunc(surplus, func(c *config.ConnectionSection) bool {
+			if inTheWay(c, k) {
+				ousted[k.peer.NodeID] = append(ousted[k.peer.NodeID], c)
+			}
+			return inTheWay(c, k)
+		})
+	}
+	rankOf := func(k link) int { return rank(append(ousted[k.peer.NodeID], running[k.peer.NodeID])...) }
+	slices.SortStableFunc(links, func(a, b link) int { return rankOf(a) - rankOf(b) })
 	var turns []*turn
 	lost := false
 	for _, k := range links {
 		t, breaks := d.connection(k, running[k.peer.NodeID], fresh)
+		for _, c := range ousted[k.peer.NodeID] {
+			t.add(stageNetPrepDown, d.delPeer(c))
+			breaks = true
+		}
 		turns, lost = append(turns, t), lost || breaks
 	}
-	for _, c := range d.surplus() {
+	for _, c := range surplus {
 		t := &turn{}
-		t.add(stageNetPrepDown, setup(d.t.res.Name, "del-peer", d.t.res.Name, itoa(c.PeerNodeID)))
+		t.add(stageNetPrepDown, d.delPeer(c))
 		turns, lost = append(turns, t), true
 	}
 	// A pair has no quorum to lose, and at the level of DRBD 8.4 a node refuses a second peer.
 	d.queueTurns(turns, lost && connected && len(d.t.res.Hosts) > 2)
 }
 
-// rank is 1 for connections that are up.
-func rank(c *config.ConnectionSection) int {
-	if c != nil && c.State == "Connected" {
+func (d *differ) delPeer(c *config.ConnectionSection) *call {
+	return setup(d.t.res.Name, "del-peer", d.t.res.Name, itoa(c.PeerNodeID))
+}
+
+// inTheWay reports whether a surplus connection has the name or a path that k needs, as it has when a
+// peer gets another node id. The daemon refuses k until that connection is gone.
+func inTheWay(c *config.ConnectionSection, k link) bool {
+	if name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name")); name != "" && name == k.peer.Name {
+		return true
+	}
+	return slices.ContainsFunc(c.Paths, func(has *config.PathSection) bool {
+		return slices.ContainsFunc(k.Paths, func(wanted *config.Path) bool {
+			return plain(has.Local) == plain(wanted.Ends[k.side].Address) && plain(has.Remote) == plain(wanted.Remote(k.side))
+		})
+	})
+}
+
+// rank is 1 if one of some connections is up. Each may be nil.
+func rank(some ...*config.ConnectionSection) int {
+	if slices.ContainsFunc(some, func(c *config.ConnectionSection) bool { return c != nil && c.State == "Connected" }) {
 		return 1
 	}
 	return 0
