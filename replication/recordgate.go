@@ -239,7 +239,7 @@ func (d *Device) fencingGivesQuorum() bool {
 // Primary must be able to do without.
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.ledger.rules.Newest().Voters
-	forgotten := voters &^ (f.Disks | f.TieBreakers)
+	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
 	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.ids.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
 	if f.Wish != record.Stay && !partsByCommand {
 		return forgotten

@@ -309,6 +309,7 @@ type VolumeFacts struct {
 	FreeSlots int
 	Votes     Votes
 	Replaced  bool // This node is Primary, but the record names another node.
+	Former    FormerPeers
 	Peers     []PeerFacts
 }
 
@@ -338,7 +339,7 @@ type PeerFacts struct {
 func (c *Core) Facts(now int64) []VolumeFacts {
 	var all []VolumeFacts
 	for _, d := range c.vols {
-		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced}
+		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers()}
 		if d.bm != nil {
 			f.Room, f.Slots = d.maxSize, d.bm.Slots()
 			for slot := range f.Slots {

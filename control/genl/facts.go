@@ -32,6 +32,11 @@ type DeviceFacts struct {
 
 	// Replaced says that this node is Primary, and that another node has been promoted since.
 	Replaced bool `nla:"11,replaced"`
+
+	// FormerPeers has a bit for each node-id that has a disk by the meta data, and no connection.
+	FormerPeers uint32 `nla:"12,former_peers"`
+	// FormerPeersDispensable says that the volume has a record, and keeps it if they are all forgotten.
+	FormerPeersDispensable bool `nla:"13,former_peers_dispensable"`
 }
 
 // ConnectionFacts explain why a connection is not up.

@@ -23,6 +23,7 @@ type snapshot struct {
 
 type deviceSnapshot struct {
 	Volume, Minor        int
+	Size                 uint64 // KiB
 	Disk                 string `json:"disk-state"`
 	Client, Open, Quorum bool
 }
@@ -39,6 +40,10 @@ type peerVolumeSnapshot struct {
 	Volume int
 	Disk   string `json:"peer-disk-state"`
 	Paused string `json:"resync-suspended"`
+
+	Replication string `json:"replication-state"`
+	OutOfSync   uint64 `json:"out-of-sync"` // KiB
+	Total       uint64 `json:"rs-total"`    // The sectors that a resync or verify began with.
 }
 
 // snapshotOf asks the daemon for the states of a resource. Without an answer they are empty, and the
@@ -229,17 +234,4 @@ func quorumRules(options config.List) (needed, redundancy forecast.Rule) {
 		return map[string]forecast.Rule{"off": forecast.Off, "majority": forecast.Majority, "all": forecast.All}[value]
 	}
 	return rule("quorum"), rule("quorum-minimum-redundancy")
-}
-
-// remindOfFormerPeers tells the administrator that a node which the plan has removed keeps its vote.
-func (p *plan) remindOfFormerPeers() {
-	if needed, _ := quorumRules(p.t.res.Options); needed == forecast.Off || p.a.opts.dryRun || len(p.t.disks()) == 0 {
-		return
-	}
-	for _, c := range p.steps("del-peer") {
-		hadDisk := func(v *config.Volume) bool { return keepsBitmap(peerDeviceOf(p.before.connection(c.peer()), v.VNR)) }
-		if p.removes(c.peer()) && !p.onPeer("forget-peer", c.peer()) && slices.ContainsFunc(p.t.disks(), hadDisk) {
-			fmt.Fprintf(p.a.stderr, "%s: node %d still counts for quorum. When it is down for good, run '%s forget-peer %[1]s %[2]d'.\n", c.res, c.peer(), p.a.setup.shown)
-		}
-	}
 }

@@ -237,11 +237,12 @@ func (a *app) runStaged(cmd *command, targets []target) (code int) {
 	}
 	atBoot := cmd.name == "adjust-with-progress"
 	failed := a.runStages(s, atBoot)
+	var done []*plan
 	for _, p := range s.plans {
 		name := p.t.res.Name
 		switch {
 		case failed[name] == 0:
-			p.remindOfFormerPeers()
+			done = append(done, p)
 			continue
 		case failed[name] < exitExecute && locked[name] && !atBoot && p.reversible:
 			a.undo(name, p.before)
@@ -249,7 +250,7 @@ func (a *app) runStaged(cmd *command, targets []target) (code int) {
 		delete(failed, name) // Several targets may be parts of one resource.
 		code = max(code, exitUsage)
 	}
-	return code
+	return max(code, a.dismissFormerPeers(done))
 }
 
 // runStages returns the exit code of each resource that had a failure.

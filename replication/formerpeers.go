@@ -1,0 +1,32 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+)
+
+// This file is about the nodes that have been removed from the configuration, and still have a vote.
+
+// FormerPeers are the nodes that have a disk by a volume's meta data, and no connection. They count as
+// missing until they are forgotten.
+type FormerPeers struct {
+	Nodes uint32 // Bit n stands for the node-id n.
+
+	// Dispensable says that the volume has a record, and keeps it if all of them are forgotten. The record
+	// then sees to it that they cannot have a quorum of their own beside ours.
+	Dispensable bool
+}
+
+func (d *Device) formerPeers() FormerPeers {
+	former, voters := nodes.Of(d.unconfigured()...), d.ledger.rules.Newest().Voters
+	return FormerPeers{Nodes: uint32(former), Dispensable: d.recorded() && record.IsMajority(^former, voters)}
+}
+
+// dismissedVoters returns the voters that neither we nor any connected peer have in the configuration. A
+// node without meta data cannot be told to forget a voter, so it goes by this instead.
+func (d *Device) dismissedVoters(f *record.Facts) nodes.Set {
+	if d.attached() {
+		return 0
+	}
+	return d.ledger.rules.Newest().Voters &^ (f.Mesh | d.ledger.rules.ConfiguredOn(f.Members))
+}
