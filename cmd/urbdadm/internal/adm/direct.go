@@ -52,9 +52,13 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 	var before *running
 	several := !a.opts.dryRun && len((&stages{calls: [numStages][]*call{calls}}).steps(cmd.name)) > 1
 	undoes := slices.Contains(reversible, cmd.name) && !a.has("force")
-	if several && (undoes || alreadyDone[cmd.name] != nil) {
+	if several && (undoes || alreadyDone[cmd.name] != nil || objectIsMissing[cmd.name] != nil) {
 		before, _ = a.runningResource(t.res.Name) // Without it the calls speak for themselves.
-		calls = a.stillToDo(cmd, before, calls)
+		if doomed := doomedCall(cmd, before, calls); doomed != nil {
+			calls = []*call{doomed} // The daemon says what is missing, and nothing else is done.
+		} else {
+			calls = a.stillToDo(cmd, before, calls)
+		}
 	}
 	for i, c := range calls {
 		code := a.do(c)
@@ -74,6 +78,36 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 	return worst
 }
 
+// objectIsMissing tells, for commands that undo cannot take back, whether a call is about a volume or a
+// peer that is in the configuration and not in the daemon.
+var objectIsMissing = map[string]func(r *running, c *call) bool{
+	"connect":           (*running).lacksPeer,
+	"invalidate-remote": (*running).lacksPeerDevice,
+	"pause-sync":        (*running).lacksPeerDevice,
+	"resume-sync":       (*running).lacksPeerDevice,
+	"verify":            (*running).lacksPeerDevice,
+	"resize":            (*running).lacksMinor,
+	"suspend-io":        (*running).lacksMinor,
+}
+
+func (r *running) lacksMinor(c *call) bool { return r.minor(c) == nil }
+func (r *running) lacksPeer(c *call) bool  { return r.connection(c.peer()) == nil }
+
+// lacksPeerDevice is for a call of the form NAME RESOURCE ID VOLUME.
+func (r *running) lacksPeerDevice(c *call) bool {
+	return r.lacksPeer(c) || !slices.ContainsFunc(r.host.Volumes, func(v *config.VolumeSection) bool { return itoa(v.VNR) == c.args[3] })
+}
+
+// doomedCall returns the first call that the daemon is going to refuse for want of its object, or nil.
+func doomedCall(cmd *command, r *running, calls []*call) *call {
+	if missing := objectIsMissing[cmd.name]; r != nil && missing != nil {
+		if i := slices.IndexFunc(calls, func(c *call) bool { return missing(r, c) }); i >= 0 {
+			return calls[i]
+		}
+	}
+	return nil
+}
+
 // alreadyDone tells, for the commands that fail when they are repeated, whether a call would change nothing.
 var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
 	"attach":    func(_ *app, r *running, c *call) bool { v := r.minor(c); return v != nil && r.hasDisk(v.VNR) },
@@ -87,6 +121,16 @@ var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
 	},
 	"pause-sync":  func(a *app, _ *running, c *call) bool { return a.pausedByUser(c) },
 	"resume-sync": func(a *app, _ *running, c *call) bool { return !a.pausedByUser(c) },
+	"invalidate": func(a *app, r *running, c *call) bool {
+		v := r.minor(c)
+		return v != nil && a.coversVolume(c.res, anyPeer, itoa(v.VNR), "StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT")
+	},
+	"invalidate-remote": func(a *app, _ *running, c *call) bool {
+		return a.coversVolume(c.res, c.peer(), c.args[3], "StartingSyncS", "WFBitMapS", "SyncSource", "PausedSyncS")
+	},
+	"verify": func(a *app, _ *running, c *call) bool {
+		return len(a.opts.passOn) == 0 && a.peerVolume(c).Replication == "VerifyS" // A range would be lost.
+	},
 }
 
 // stillToDo leaves out the calls that are done already. If all are, they stay, and the daemon says so
@@ -122,12 +166,33 @@ func (r *running) hasPath(c *call) bool {
 	})
 }
 
-// pausedByUser reports whether pause-sync is in force for a call: NAME RESOURCE ID VOLUME.
-func (a *app) pausedByUser(c *call) bool {
+// pausedByUser reports whether pause-sync is in force for a call.
+func (a *app) pausedByUser(c *call) bool { return strings.Contains(a.peerVolume(c).Paused, "user") }
+
+// peerVolume returns the state of what a call is about: NAME RESOURCE ID VOLUME.
+func (a *app) peerVolume(c *call) peerVolumeSnapshot {
 	for _, k := range a.snapshotOf(c.res).Connections {
 		for _, v := range k.Volumes {
 			if k.ID == c.peer() && itoa(v.Volume) == c.args[3] {
-				return strings.Contains(v.Paused, "user")
+				return v
+			}
+		}
+	}
+	return peerVolumeSnapshot{}
+}
+
+const anyPeer = -1
+
+// coversVolume reports whether a resync of a whole volume runs with a peer, in one of the given
+// replication states. A resync of a part does not do the job of the command that is being repeated.
+func (a *app) coversVolume(res string, peer int, volume string, states ...string) bool {
+	s := a.snapshotOf(res)
+	for _, d := range s.Devices {
+		for _, k := range s.Connections {
+			v := k.volume(d.Volume)
+			meant := itoa(d.Volume) == volume && (peer == anyPeer || peer == k.ID)
+			if meant && slices.Contains(states, v.Replication) && max(v.Total/2, v.OutOfSync) >= d.Size {
+				return true
 			}
 		}
 	}
