@@ -2,6 +2,7 @@ package storm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -42,13 +43,13 @@ func (t tally) String() string {
 
 // stormClusters breaks one cluster after the other. Each has a seed of its own, the one after that
 // of the cluster before. A cluster that fails does not end the storm.
-func stormClusters(t *testing.T, seed uint64, d time.Duration) {
+func stormClusters(t *testing.T, seed uint64, d time.Duration, round func(*cluster)) {
 	total, first := tally{}, seed
 	for end := time.Now().Add(d); time.Now().Before(end); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newCluster(t, seed, drawSetup(seed), total)
 			until := time.Now().Add(min(perCluster, time.Until(end)))
-			for c.play(c.strikeAtRandom) && time.Now().Before(until) {
+			for c.play(func() { round(c) }) && time.Now().Before(until) {
 			}
 		})
 	}
@@ -57,13 +58,17 @@ func stormClusters(t *testing.T, seed uint64, d time.Duration) {
 
 // cluster is three to five nodes with a promoter on each, and what happens to them.
 type cluster struct {
-	t       *testing.T
-	seed    uint64
-	setup   setup
-	members []*member
-	disks   []*member // the members that have a disk
-	ledger  *ledger
-	round   int
+	t        *testing.T
+	seed     uint64
+	setup    setup
+	machines []*member // The members, and those that may become members. The list never changes.
+	members  []*member
+	disks    []*member // the members that have a disk
+	usedIDs  int       // The node-ids below it have been given out.
+	volumes  int
+	diskMB   int // The size of the first volume's lower disks.
+	ledger   *ledger
+	round    int
 
 	preferred atomic.Pointer[member] // Its promoter is the quickest.
 	closed    atomic.Int64           // While it is above 0, no promoter starts the service.
@@ -85,26 +90,24 @@ func newCluster(t *testing.T, seed uint64, s setup, total tally) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, seed: seed, setup: s, logs: logs, ledger: newLedger(), tally: tally{clustersLived: 1}}
+	c := &cluster{t: t, seed: seed, setup: s, volumes: 1, diskMB: clusterDiskMB, usedIDs: s.disks + s.diskless, logs: logs, ledger: newLedger(), tally: tally{clustersLived: 1}}
 	t.Cleanup(func() { c.report(total) })
 	c.note("%v", s)
-	names := []string{"a", "b", "c", "d", "e"}[:s.disks+s.diskless]
-	nodes := native.New(t, native.Options{Nodes: names, Diskless: names[s.disks:], DiskMB: clusterDiskMB, Faults: true, Down: true, Logs: logs})
+	names := []string{"a", "b", "c", "d", "e", "f"}[:c.usedIDs+1] // The last machine is a spare.
+	nodes := native.New(t, native.Options{Nodes: names, Diskless: names, Spare: 1, DiskMB: clusterDiskMB, Faults: true, Down: true, Logs: logs})
 	for id, n := range nodes.Nodes {
-		m := &member{Node: n, cluster: c, name: n.Name, id: id, owed: map[string]bool{}}
-		c.members = append(c.members, m)
-		if m.hasDisk() {
-			if m.store, err = n.Disk(0).Store(); err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { m.store.Close() })
+		m := &member{Node: n, cluster: c, name: n.Name, id: id, diskful: id < s.disks, owed: map[string]bool{}}
+		c.machines = append(c.machines, m)
+		if m.store, err = n.Disk(0).Store(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.disks = c.members[:s.disks]
-	for _, m := range c.members {
+		t.Cleanup(func() { m.store.Close() })
 		m.Watch(m.see)
 		m.useLargePackets()
-		m.WriteFile("/etc/urbd.conf", m.configuration())
+	}
+	c.setMembers(c.machines[:c.usedIDs])
+	for _, m := range c.members {
+		m.WriteFile(confFile, m.configuration())
 		if m.hasDisk() {
 			m.restore(image{})
 			m.createMetaData(m.id == 0)
@@ -121,15 +124,21 @@ func newCluster(t *testing.T, seed uint64, s setup, total tally) *cluster {
 	return c
 }
 
+// setMembers is called between strikes, when the members or their disks change.
+func (c *cluster) setMembers(members []*member) {
+	c.members = slices.Clone(members)
+	c.disks = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return !m.hasDisk() })
+}
+
 func (c *cluster) startPromoters() {
 	c.preferred.Store(c.members[0])
 	var promoters sync.WaitGroup
-	for _, m := range c.members {
-		promoters.Go(func() { m.promote(rand.New(rand.NewPCG(c.seed, uint64(1000+m.id)))) })
+	for i, m := range c.machines {
+		promoters.Go(func() { m.promote(rand.New(rand.NewPCG(c.seed, uint64(1000+i)))) })
 	}
 	c.t.Cleanup(func() {
 		c.ended.Store(true)
-		for _, m := range c.members {
+		for _, m := range c.machines {
 			m.Daemon().End() // Whatever a promoter waits for ends with it.
 		}
 		promoters.Wait()
@@ -140,7 +149,7 @@ func (c *cluster) startPromoters() {
 // the cluster is fit for another round.
 func (c *cluster) play(breakThings func()) bool {
 	c.round++
-	for _, m := range c.members {
+	for _, m := range c.machines {
 		m.logRead = len(m.Daemon().Log())
 	}
 	c.count(roundsPlayed)
@@ -155,6 +164,15 @@ func (c *cluster) play(breakThings func()) bool {
 	c.checkNoSplitBrain()
 	dataIntact := c.verdict(differing)
 	return dataIntact && !c.t.Failed()
+}
+
+// strikeOrWork makes one round in four a round of planned work.
+func (c *cluster) strikeOrWork() {
+	if rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(4) == 0 {
+		c.workAsPlanned()
+	} else {
+		c.strikeAtRandom()
+	}
 }
 
 // strikeAtRandom deals some strikes that overlap, and waits for their ends.
@@ -205,9 +223,6 @@ func (c *cluster) strikeAtRandom() {
 	all.Wait()
 }
 
-// dataBlocks is the size of the volume. The rest of a disk is meta data with seven bitmaps.
-const dataBlocks = (clusterDiskMB<<10 - 124) / 4
-
 // compare has the ledger judge every disk of a cluster that is whole, and returns the blocks in
 // which the disks differ.
 func (c *cluster) compare() (differing []int) {
@@ -224,7 +239,7 @@ func (c *cluster) compare() (differing []int) {
 		for _, m := range c.disks {
 			images = append(images, m.image())
 		}
-		if differing = differences(images); len(differing) > 0 {
+		if differing = differences(images, int(c.disks[0].Figures(0).Size<<10/blockSize)); len(differing) > 0 {
 			time.Sleep(eventLag) // A node may have lost a peer, and its event may be on the way.
 		}
 		settled = c.changes.Load() == before
@@ -254,8 +269,9 @@ func (c *cluster) idle() bool {
 	})
 }
 
-// differences returns the blocks of the volume in which some images differ.
-func differences(images []image) []int {
+// differences returns the blocks of the volume in which some images differ. Meta data follow the
+// volume's dataBlocks.
+func differences(images []image, dataBlocks int) []int {
 	found := map[int]bool{}
 	for _, one := range images {
 		for block, data := range one {
@@ -358,8 +374,8 @@ func (c *cluster) report(total tally) {
 		return
 	}
 	total["clusters that FAILED"]++
-	c.t.Logf("last steps:\n%s\nagain: make storm ONLY=clusters SEED=%d SECONDS=%.0f\nlogs, and all steps and states: %s",
-		strings.Join(c.steps[max(0, len(c.steps)-lastSteps):], "\n"), c.seed, perCluster.Seconds(), c.logs)
+	c.t.Logf("last steps:\n%s\nagain: make storm ONLY=%s SEED=%d SECONDS=%.0f\nlogs, and all steps and states: %s",
+		strings.Join(c.steps[max(0, len(c.steps)-lastSteps):], "\n"), cmp.Or(os.Getenv("URBD_STORM_ONLY"), "clusters"), c.seed, perCluster.Seconds(), c.logs)
 }
 
 // except returns all members but some.

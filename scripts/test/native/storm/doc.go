@@ -16,6 +16,8 @@
 //	member_test.go    a node, and what its events have said
 //	strike_test.go    faults, and the commands of operators
 //	sequence_test.go  strikes of several steps
+//	work_test.go      the rounds of planned work, and their judge
+//	jobs_test.go      the kinds of planned work
 //	image_test.go     copies of lower disks
 //	promoter_test.go  the promoter, and the service that it starts
 //	ledger_test.go    every write, and the judge of every read

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -19,14 +20,27 @@ const (
 
 // whole tells whether all nodes are connected, and each calls all disks UpToDate.
 func (c *cluster) whole() bool {
+	return c.allDisksAre("0", "UpToDate") && (c.volumes == 1 || c.allDisksAre("1", "UpToDate"))
+}
+
+// allDisksAre tells whether all nodes are connected, and each sees all disks of a volume in a state.
+func (c *cluster) allDisksAre(volume, state string) bool {
 	for _, viewer := range c.members {
 		s := viewer.status()
 		for _, m := range c.members {
-			want := "Diskless"
+			want := native.PeerVolume{Replication: "Established", Disk: "Diskless"}
 			if m.hasDisk() {
-				want = "UpToDate"
+				want.Disk = state
 			}
-			if m.diskSeenBy(viewer, s) != want || m != viewer && s.Peers[m.name].Volumes["0"].Replication != "Established" {
+			seen := native.PeerVolume{Replication: "Established", Disk: s.Disks[volume]}
+			if m != viewer {
+				p := s.Peers[m.name]
+				if p == nil || p.State != "Connected" {
+					return false
+				}
+				seen = p.Volumes[volume]
+			}
+			if seen.Disk != want.Disk || seen.Replication != want.Replication {
 				return false
 			}
 		}
@@ -76,7 +90,7 @@ func (c *cluster) heal() bool {
 		owed[m] = m.takeOwed()
 	}
 	begin, changed, last := time.Now(), time.Now(), ""
-	for time.Since(changed) < stuckAfter && time.Since(begin) < healWithin {
+	for time.Since(changed) < lab.Scale(stuckAfter) && time.Since(begin) < lab.Scale(healWithin) {
 		for _, m := range c.members {
 			m.takeBack(owed[m])
 		}
@@ -121,7 +135,7 @@ func (m *member) standsAlone(from *member) bool {
 // promise that there is none, and a reconnect by the storm's own commands must not hide one.
 func (c *cluster) checkNoSplitBrain() {
 	for _, m := range c.members {
-		if m.logged("Split-Brain detected") {
+		if strings.Contains(m.logOfRound(), "Split-Brain detected") {
 			c.fail("%s has reported a split brain", m.name)
 		}
 	}

@@ -78,7 +78,7 @@ func (s *storm) checkHealthBesideHangingDisk(n *native.Node) {
 // checkHealth compares health with the events on all nodes of a cluster.
 func (c *cluster) checkHealth(repaired bool) {
 	var diskless []string
-	for _, m := range c.members[len(c.disks):] {
+	for _, m := range c.except(c.disks...) {
 		diskless = append(diskless, m.name)
 	}
 	for _, m := range c.members {

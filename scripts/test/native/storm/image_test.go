@@ -58,7 +58,7 @@ func (m *member) restore(from image) {
 		m.cluster.t.Fatalf("%s: %v", m.name, err)
 	}
 	defer store.Close()
-	err = errors.Join(disk.Sync(), unix.Fallocate(int(store.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, clusterDiskMB<<20))
+	err = errors.Join(disk.Sync(), unix.Fallocate(int(store.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, int64(m.cluster.diskMB)<<20))
 	for number, data := range from {
 		_, failed := store.WriteAt(data, int64(number)*blockSize)
 		err = errors.Join(err, failed)

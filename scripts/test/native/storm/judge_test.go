@@ -16,9 +16,9 @@ import (
 func paperCluster(s setup) *cluster {
 	c := &cluster{setup: s, ledger: newLedger()}
 	for id := range s.disks + s.diskless {
-		c.members = append(c.members, &member{cluster: c, id: id, name: string(rune('a' + id))})
+		c.members = append(c.members, &member{cluster: c, id: id, diskful: id < s.disks, name: string(rune('a' + id))})
 	}
-	c.disks = c.members[:s.disks]
+	c.setMembers(c.members)
 	return c
 }
 
@@ -146,8 +146,9 @@ func TestJudge_SetBack(t *testing.T) {
 }
 
 func TestJudge_Differences(t *testing.T) {
+	const dataBlocks = 100
 	one, other := filledWith(1), filledWith(2)
-	got := differences([]image{{1: one, 2: one, dataBlocks: one}, {1: one, 2: one, 3: one}, {1: one, 2: other}})
+	got := differences([]image{{1: one, 2: one, dataBlocks: one}, {1: one, 2: one, 3: one}, {1: one, 2: other}}, dataBlocks)
 	if !slices.Equal(got, []int{2, 3}) {
 		t.Errorf("the images differ in the blocks %v, want 2 and 3", got)
 	}

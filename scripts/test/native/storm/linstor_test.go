@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"time"
+
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 )
 
 const (
@@ -11,9 +14,10 @@ const (
 	// 4 MiB. A resync of the activity log therefore does not hide a bit that is missing.
 	clusterDiskMB = 400
 
-	minor   = 1000
-	dayZero = "1A2B3C4D5E6F7080" // the generation of disks that read as zeroes
-	dayOne  = "90A1B2C3D4E5F600" // the generation of the first disk
+	confFile = "/etc/urbd.conf"
+	minor    = 1000
+	dayZero  = "1A2B3C4D5E6F7080" // the generation of disks that read as zeroes
+	dayOne   = "90A1B2C3D4E5F600" // the generation of the first disk
 )
 
 // setup is the layout and the options of a cluster. The nodes with disks come first.
@@ -62,24 +66,28 @@ resource "r0" {
 	options { %s }
 	net {
 		cram-hmac-alg sha1; shared-secret "storm"; verify-alg "crct10dif"; rr-conflict retry-connect;
-		ping-int 1; ping-timeout 15; connect-int 1; timeout 9; ko-count 5;
+		ping-int 1; ping-timeout %d; connect-int 1; timeout 9; ko-count %d;
 	}
-`, m.cluster.setup.options())
+`, m.cluster.setup.options(), lab.Scale(1500*time.Millisecond)/(100*time.Millisecond), lab.Scale(5*time.Second)/time.Second)
 	for _, other := range m.cluster.members {
-		disk := "none"
-		if other.hasDisk() && other == m {
-			disk = m.Disk(0).Path
-		} else if other.hasDisk() {
-			disk = "/dev/drbd/this/is/not/used"
-		}
-		fmt.Fprintf(&b, `	on %q {
-		volume 0 {
+		fmt.Fprintf(&b, "\ton %q {\n", other.name)
+		for volume := range m.cluster.volumes {
+			disk, size := "none", ""
+			if other.hasDisk() && other == m {
+				disk = m.Disk(volume).Path
+			} else if other.hasDisk() {
+				disk = "/dev/drbd/this/is/not/used"
+			}
+			if volume > 0 {
+				size = "size " + smallSize + ";"
+			}
+			fmt.Fprintf(&b, `		volume %d {
 			disk %s; meta-disk internal; device minor %d;
-			disk { discard-zeroes-if-aligned yes; rs-discard-granularity 262144; al-extents 67; }
+			disk { discard-zeroes-if-aligned yes; rs-discard-granularity 262144; al-extents 67; %s }
 		}
-		node-id %d;
-	}
-`, other.name, disk, minor, other.id)
+`, volume, disk, minor+volume, size)
+		}
+		fmt.Fprintf(&b, "\t\tnode-id %d;\n\t}\n", other.id)
 		if other != m {
 			fmt.Fprintf(&b, `	connection {
 		disk { c-plan-ahead 0; resync-rate 400M; c-min-rate 0; }
@@ -93,16 +101,21 @@ resource "r0" {
 
 // createMetaData does what LINSTOR does for a thin disk: no resync is needed for a new one.
 func (m *member) createMetaData(first bool) {
-	m.Run("urbdadm", "--max-peers", "7", "--", "--force", "create-md", "r0/0")
+	m.createPlainMetaData(0)
 	own, others := dayZero+"::::1:1", dayZero+":::::"
 	if first {
 		own, others = dayOne+":"+dayZero+":::1:1", ":"+dayZero+"::::"
 	}
-	for id := range 32 {
+	for id := range nodeIDs {
 		generations := others
 		if id == m.id {
 			generations = own
 		}
 		m.Run("urbdmeta", "--force", "--node-id", fmt.Sprint(id), fmt.Sprint(minor), "v09", m.Disk(0).Path, "internal", "set-gi", generations)
 	}
+}
+
+// createPlainMetaData leaves a disk without a generation, so it needs a full resync.
+func (m *member) createPlainMetaData(volume int) {
+	m.Run("urbdadm", "--max-peers", "7", "--", "--force", "create-md", fmt.Sprint("r0/", volume))
 }

@@ -26,7 +26,9 @@ type member struct {
 	cluster     *cluster
 	name        string
 	id          int
-	store       *os.File // the data of its lower disk; nil on a node without one
+	diskful     bool
+	oldDiskFits bool     // It is a client, and its lower disk still has the meta data of its time as a disk.
+	store       *os.File // the data of its first lower disk, which a client does not use
 	application atomic.Pointer[application]
 
 	// busy is held by whatever ends, pauses or replaces the daemon, or makes its disk hang.
@@ -47,7 +49,7 @@ type moment struct {
 
 func (m *member) String() string { return m.name }
 
-func (m *member) hasDisk() bool { return m.id < m.cluster.setup.disks }
+func (m *member) hasDisk() bool { return m.diskful }
 
 // useLargePackets spares the switch, which is a program, most of its work.
 func (m *member) useLargePackets() {
@@ -81,6 +83,9 @@ func brief(s *native.Status) string {
 		return "down"
 	}
 	text := s.Role + " " + s.Disks["0"]
+	if s.Disks["1"] != "" {
+		text += "+" + s.Disks["1"]
+	}
 	if s.Quorum["0"] != "yes" {
 		text += " quorum:no"
 	}
@@ -94,6 +99,9 @@ func brief(s *native.Status) string {
 		p := s.Peers[name]
 		if p.State == "Connected" {
 			text += fmt.Sprintf("; %s %s %s %s", name, p.Role, p.Volumes["0"].Disk, p.Volumes["0"].Replication)
+			if v, has := p.Volumes["1"]; has {
+				text += fmt.Sprintf(" + %s %s", v.Disk, v.Replication)
+			}
 		} else {
 			text += fmt.Sprintf("; %s %s", name, p.State)
 		}
@@ -124,6 +132,12 @@ const commandLimit = 90 * time.Second
 
 // try runs a command that may be refused. A command that never ends fails the storm.
 func (m *member) try(args ...string) (ok bool) {
+	ok, _ = m.tell(args...)
+	return ok
+}
+
+// tell is try that also returns the command's messages.
+func (m *member) tell(args ...string) (ok bool, said string) {
 	c, text := m.cluster, strings.Join(args, " ")
 	c.note("%s: %s", m.name, text)
 	out, err := m.Exec(commandLimit, "", args...)
@@ -131,11 +145,11 @@ func (m *member) try(args ...string) (ok bool) {
 	case err != nil:
 		c.fail("%s: %v", m.name, err)
 	case out.Status != 0:
-		c.note("%s: %s: exit status %d: %s", m.name, text, out.Status, strings.Join(strings.Fields(out.Stderr), " "))
+		c.note("%s: %s: exit status %d: %s", m.name, text, out.Status, strings.Join(strings.Fields(out.Stderr+out.Stdout), " "))
 	default:
 		c.log("%s: %s: done", m.name, text)
 	}
-	return err == nil && out.Status == 0
+	return err == nil && out.Status == 0, out.Stderr
 }
 
 // adm is try for urbdadm and the whole resource. words are a verb and its options.
@@ -254,7 +268,5 @@ func (m *member) setDisk(f fault.DiskFault) {
 	}
 }
 
-// logged tells whether the daemon has logged some words in this round.
-func (m *member) logged(words string) bool {
-	return strings.Contains(m.Daemon().Log()[m.logRead:], words)
-}
+// logOfRound returns what the node's daemons have logged in this round.
+func (m *member) logOfRound() string { return m.Daemon().Log()[m.logRead:] }

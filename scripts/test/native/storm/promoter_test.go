@@ -107,6 +107,7 @@ type application struct {
 	stopping atomic.Bool
 	failed   atomic.Bool
 	busy     atomic.Int64 // workers that have a request under way
+	slowest  atomic.Int64 // The longest time that a request has taken since this was last cleared.
 }
 
 // stop ends the service. Requests that still wait after a second are abandoned, as when a service
@@ -197,7 +198,11 @@ func (a *application) flush() {
 
 // do sends one request, and tells whether it succeeded.
 func (a *application) do(command, flags uint16, block int, data []byte) bool {
+	asked := time.Now()
 	err := a.volume.Do(command, flags, int64(block)*blockSize, data)
+	for took := int64(time.Since(asked)); took > a.slowest.Load(); {
+		took = a.slowest.Swap(took) // Another worker may have stored a longer time meanwhile.
+	}
 	if err == nil {
 		return true
 	}
@@ -214,7 +219,7 @@ func (a *application) do(command, flags uint16, block int, data []byte) bool {
 // copiesOf looks which lower disks hold a write. It does not ask the daemons.
 func (c *cluster) copiesOf(w *write) (copies []*member) {
 	var id [8]byte
-	for _, m := range c.disks {
+	for _, m := range c.machines {
 		if _, err := m.store.ReadAt(id[:], int64(w.block)*blockSize); err == nil && binary.LittleEndian.Uint64(id[:]) == w.id {
 			copies = append(copies, m)
 		}
