@@ -238,7 +238,7 @@ many: ## what many resources on a node cost (STEPS=10,100,1000)
 	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^TestMany$$' ./scripts/test/native/many
 
 .PHONY: storm
-storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters)
+storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters or planned)
 	@URBD_STORM_ONLY='$(ONLY)' URBD_STORM_KEEP='$(KEEP)' URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/test/native/storm
 
 # --- long runs in guests
@@ -246,6 +246,10 @@ storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ON
 .PHONY: kill-test
 kill-test: deps ## daemons killed below file systems under load (N=200)
 	@URBD_KILLS=$(or $(N),200) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestDeath_
+
+.PHONY: move-test
+move-test: deps ## umount on one node and at once mount on the other (N=100)
+	@URBD_MOVES=$(or $(N),100) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestOpen_MountAtOnce
 
 .PHONY: upgrade-test
 upgrade-test: deps ## daemons replaced (N=50 KERNEL=backports OTHER=commit)

@@ -436,6 +436,17 @@ func TestDialectsBetween(t *testing.T) {
 	}
 }
 
+// A later DRBD offers a level and features that we don't know. It gets the highest level that we speak.
+func TestLaterDialect(t *testing.T) {
+	p := Params{MinVersion: 100, MaxVersion: 124, Features: wire.Features84, NodeID: 1, PeerNodeID: 2}
+	for _, high := range []uint32{124, 125, 200} {
+		l, err := p.agree(&wire.Features{ProtocolMin: 86, ProtocolMax: high, Flags: 0xffff, Sender: 2, Receiver: 1})
+		if want := (wire.Level{Version: 124, Features: wire.Features84}); err != nil || l != want {
+			t.Errorf("a peer that speaks up to %d: %+v, %v; want %+v", high, l, err, want)
+		}
+	}
+}
+
 // The kernel of 8.4 offers 86 to 101.
 func TestDialects(t *testing.T) {
 	leaks(t)

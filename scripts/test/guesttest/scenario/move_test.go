@@ -1,16 +1,20 @@
 package scenario
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
 
 // A file system is unmounted on one node, and mounted on the other without a pause, as docs/opening.md
-// shows it.
+// shows it. make move-test does that 100 times, with the default options.
 func TestOpen_MountAtOnce(t *testing.T) {
-	const moves = 3
-	// An emulated CPU that is shared with other tests may take longer than mount waits by default.
-	c := newPair(t, resource{modules: []string{"ext4"}, sizeMB: 16, extra: "options { auto-promote-timeout 300; }"})
+	moves, r := times(t, "URBD_MOVES", 3), resource{modules: []string{"ext4"}, sizeMB: 16}
+	if os.Getenv("URBD_MOVES") == "" {
+		// An emulated CPU that is shared with other tests may take longer than mount waits by default.
+		r.extra = "options { auto-promote-timeout 300; }"
+	}
+	c := newPair(t, r)
 	c.atRest()
 	from, to := c.a, c.b
 	to.Run("mkdir", "-p", "/mnt")

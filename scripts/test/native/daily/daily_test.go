@@ -24,7 +24,15 @@ const (
 
 // adm runs urbdadm with the words of line.
 func adm(n *native.Node, line string) string {
-	return n.Run(append([]string{"urbdadm"}, strings.Fields(line)...)...)
+	return n.Run(command(n, line)...)
+}
+
+// command returns the words of a line, which is for urbdadm unless it begins with the name of another tool.
+func command(n *native.Node, line string) []string {
+	if !strings.HasPrefix(line, "urbd") {
+		line = "urbdadm " + line
+	}
+	return strings.Fields(n.Lab().Expand(line))
 }
 
 // edit replaces regular expressions in the configuration of a node, and returns what puts the old one back.
@@ -58,11 +66,11 @@ func picture(n *native.Node) string {
 func refused(t *testing.T, n *native.Node, line, want string) {
 	t.Helper()
 	before := picture(n)
-	o := n.Fails(append([]string{"urbdadm"}, strings.Fields(line)...)...)
+	o := n.Fails(command(n, line)...)
 	if !strings.Contains(o.Stderr, want) {
 		t.Fatalf("%s: %s does not say %q:\n%s", n.Name, line, want, o.Stderr)
 	}
-	t.Logf("%s# urbdadm %s\n%s", n.Name, line, o.Stderr)
+	t.Logf("%s# %s\n%s", n.Name, line, o.Stderr)
 	lab.Eventually(t, patience, n.Name+": the state before "+line, func() error { // A connection may have to come back.
 		if now := picture(n); now != before {
 			return fmt.Errorf("it was\n%s\nand is\n%s", before, now)

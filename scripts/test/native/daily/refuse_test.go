@@ -7,6 +7,90 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
+// refusal is a command that has to be refused.
+type refusal struct {
+	on         int // The index of a node.
+	line, want string
+	edits      []string // They change the configuration of that node beforehand.
+}
+
+const alpha, gamma = 0, 2
+
+const option, changed = `ping-int 1;`, `ping-int 2;` // A first step that would succeed.
+
+// refusals are for a cluster of two disks and the client gamma, which is Primary and has a volume open.
+var refusals = []refusal{
+	{alpha, "primary r0", "gamma is Primary", nil},
+	{alpha, "verify r0:beta", "verify-alg sha256;", nil},
+	{alpha, "outdate r0", "disconnect", nil},
+	{alpha, "attach r0", "(124)", nil},
+	{alpha, "connect r0", "(125)", nil},
+	{alpha, "new-peer r0", "already exists", nil},
+	{alpha, "new-path r0", "has this path", nil},
+	{alpha, "del-path r0", "in use", nil},
+	{alpha, "del-minor r0", "urbdadm detach r0/0", nil},
+	{alpha, "forget-peer r0:beta", "exit code", nil},
+	{alpha, "resume-sync r0", "exit code", nil},
+	{alpha, "create-md --force r0", "exit code", nil},
+	{alpha, "wipe-md --force r0", "exit code", nil},
+	{alpha, "apply-al r0", "exit code", nil},
+	{alpha, "resize --size=8M r0", "exit code", nil},
+	{alpha, "net-options --verify-alg=rot13 r0", "rot13", nil},
+	{alpha, "disk-options --resync-after=11 r0", "taken back", nil},
+	{alpha, "peer-device-options --c-plan-ahead=999 r0", "c-plan-ahead", nil},
+	{alpha, "resource-options --cpu-mask=xyz r0", "exit code", nil},
+	{alpha, "new-resource r0", "exists with node id 0", []string{`node-id 0`, `node-id 7`}},
+	{alpha, "new-minor r0", "exit code", []string{`minor 11;`, `minor 12;`}},
+	{alpha, "pause-sync r0", "exit code", []string{`node-id 2`, `node-id 7`}},
+	{alpha, "suspend-io r0", "exit code", []string{`minor 11;`, `minor 12;`}},
+	{alpha, "resume-io r0/1", "exit code", []string{`minor 11;`, `minor 12;`}},
+	{alpha, "check-resize r0/1", "exit code", []string{`minor 11;`, `minor 12;`}},
+	{alpha, "repair-md r0", "exit code", nil},
+	{alpha, "add-slots --force --max-peers=3 r0", "exit code", nil},
+	{alpha, "clear-unknown-flags --force r0", "exit code", nil},
+	{alpha, "-- 1110 --force set-gi r0/0", "exit code", nil},
+	{alpha, "urbdsetup del-resource r0", "r0", nil},
+	{alpha, "urbdsetup rename-resource r0 a/b", "r0", nil},
+	{gamma, "secondary r0", "open", nil},
+	{gamma, "create-md r0", "requires a local disk", nil},
+	{gamma, "invalidate r0", "requires a local disk", nil},
+	{gamma, "resize r0", "requires a local disk", nil},
+	{gamma, "invalidate-remote r0", "configured without a disk", nil},
+	{gamma, "new-current-uuid r0/0", "configured without a disk", nil},
+	{gamma, "disconnect r0", "no good copy", nil},
+	{gamma, "del-peer r0", "no good copy", nil},
+
+	{alpha, "adjust r0", "transport", []string{option, changed + " transport rdma;"}},
+	{alpha, "adjust r0", "connection-mesh { hosts alpha beta gamma; }", []string{`connection-mesh .*`, ""}},
+	{alpha, "adjust r0", "create-md r0/1", []string{option, changed, "${alpha.disk1};", "${alpha.disk2};"}},
+	{alpha, "adjust r0", "/dev/absent does not exist", []string{option, changed, "${alpha.disk1};", "/dev/absent;"}},
+	{alpha, "adjust r0", "Not enough free bitmap slots", []string{option, changed, `minor 30; disk none;`, "minor 30; disk /dev/x;"}},
+	{alpha, "adjust r0", "taken back", []string{option, changed, `minor 11;`, `minor 11; disk { resync-after r0/1; }`}},
+	{alpha, "up r0", "urbdadm adjust r0", []string{`hosts alpha beta gamma`, `hosts alpha gamma`}},
+	{gamma, "adjust r0", "without a good copy", []string{`hosts alpha beta gamma`, `hosts alpha beta`}},
+	{gamma, "adjust r0", "it is Primary", []string{`node-id 2`, `node-id 7`}},
+	{alpha, "adjust-with-progress r0", "transport", []string{option, changed + " transport rdma;"}},
+}
+
+// refusalsBesideResync are for the same cluster, while alpha has the only good copy of the second volume.
+var refusalsBesideResync = []refusal{
+	{alpha, "down r0", "gamma is Primary without good data of its own", nil},
+	{alpha, "adjust r0", "volume 1 without a good copy", []string{`disk ${alpha.disk1}; meta-disk internal;`, "disk none;"}},
+	{alpha, "detach r0", "needs the disk of this node", nil},
+}
+
+// refusalsWhileDown must not change a byte of the lower disks.
+var refusalsWhileDown = []refusal{
+	{alpha, "create-md r0", "exit code", nil}, // Nobody answers the question.
+	{alpha, "create-md --force --max-peers=99 r0", "exit code", nil},
+	{alpha, "wipe-md r0", "exit code", nil},
+	{alpha, "add-slots --force --max-peers=99 r0", "exit code", nil},
+	{alpha, "-- 1110:nonsense --force set-gi r0/0", "exit code", nil},
+	{alpha, "urbdmeta --force 10 v09 ${alpha.disk0} internal write-dev-uuid nonsense", "nonsense", nil},
+	{alpha, "urbdmeta --force 10 v09 ${alpha.disk0} internal restore-md /etc/urbd.conf", "Parse error", nil},
+	{alpha, "urbdmeta --force 10 v09 ${alpha.disk0} internal set-node-id 99", "99", nil},
+}
+
 // Each verb that changes something is refused once, in a cluster of two disks and a client that is Primary.
 func TestRefusalsChangeNothing(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, Volumes: 2, Spare: 1, DiskMB: diskMB, Disk: fastResync})
@@ -15,52 +99,18 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	for _, n := range c.Nodes[:2] {
 		n.Await("the Primary", func(s *native.Status) bool { return s.Peers["gamma"].Role == "Primary" })
 	}
-	const option, changed = `ping-int 1;`, `ping-int 2;` // A first step that would succeed.
-	for _, row := range []struct {
-		on         *native.Node
-		line, want string
-		edits      []string
-	}{
-		{a, "primary r0", "gamma is Primary", nil},
-		{a, "verify r0:beta", "verify-alg sha256;", nil},
-		{a, "outdate r0", "disconnect", nil},
-		{a, "attach r0", "(124)", nil},
-		{a, "connect r0", "(125)", nil},
-		{a, "new-peer r0", "already exists", nil},
-		{a, "new-path r0", "has this path", nil},
-		{a, "del-path r0", "in use", nil},
-		{a, "del-minor r0", "urbdadm detach r0/0", nil},
-		{a, "forget-peer r0:beta", "exit code", nil},
-		{a, "resume-sync r0", "exit code", nil},
-		{a, "create-md --force r0", "exit code", nil},
-		{a, "wipe-md --force r0", "exit code", nil},
-		{a, "apply-al r0", "exit code", nil},
-		{a, "resize --size=8M r0", "exit code", nil},
-		{a, "net-options --verify-alg=rot13 r0", "rot13", nil},
-		{a, "disk-options --resync-after=11 r0", "taken back", nil},
-		{a, "peer-device-options --c-plan-ahead=999 r0", "c-plan-ahead", nil},
-		{a, "resource-options --cpu-mask=xyz r0", "exit code", nil},
-		{client, "create-md r0", "requires a local disk", nil},
-		{client, "invalidate r0", "requires a local disk", nil},
-		{client, "resize r0", "requires a local disk", nil},
-		{client, "invalidate-remote r0", "configured without a disk", nil},
-		{client, "new-current-uuid r0/0", "configured without a disk", nil},
-		{client, "disconnect r0", "no good copy", nil},
-		{client, "del-peer r0", "no good copy", nil},
-
-		{a, "adjust r0", "transport", []string{option, changed + " transport rdma;"}},
-		{a, "adjust r0", "connection-mesh { hosts alpha beta gamma; }", []string{`connection-mesh .*`, ""}},
-		{a, "adjust r0", "create-md r0/1", []string{option, changed, "${alpha.disk1};", "${alpha.disk2};"}},
-		{a, "adjust r0", "/dev/absent does not exist", []string{option, changed, "${alpha.disk1};", "/dev/absent;"}},
-		{a, "adjust r0", "Not enough free bitmap slots", []string{option, changed, `minor 30; disk none;`, "minor 30; disk /dev/x;"}},
-		{a, "adjust r0", "taken back", []string{option, changed, `minor 11;`, `minor 11; disk { resync-after r0/1; }`}},
-		{a, "up r0", "urbdadm adjust r0", []string{`hosts alpha beta gamma`, `hosts alpha gamma`}},
-		{client, "adjust r0", "without a good copy", []string{`hosts alpha beta gamma`, `hosts alpha beta`}},
-		{client, "adjust r0", "it is Primary", []string{`node-id 2`, `node-id 7`}},
-	} {
-		restore := edit(t, row.on, row.edits...)
-		refused(t, row.on, row.line, row.want)
-		restore()
+	user, err := native.Dial(client.Socket(native.Minor(gamma, 0)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer user.Close()
+	try := func(r refusal) {
+		t.Helper()
+		defer edit(t, c.Nodes[r.on], r.edits...)()
+		refused(t, c.Nodes[r.on], r.line, r.want)
+	}
+	for _, r := range refusals {
+		try(r)
 		c.InSync()
 	}
 
@@ -71,13 +121,21 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		n.Await("beta's resync", func(s *native.Status) bool { return s.Peers["beta"].Volumes["1"].Disk == "Inconsistent" })
 	}
 	a.Await("the pause", func(s *native.Status) bool { return s.Peers["beta"].Volumes["1"].Replication == "PausedSyncS" })
-	refused(t, a, "down r0", "gamma is Primary without good data of its own")
-	restore := edit(t, a, `disk ${alpha.disk1}; meta-disk internal;`, "disk none;")
-	refused(t, a, "adjust r0", "volume 1 without a good copy")
-	restore()
-	refused(t, a, "detach r0", "needs the disk of this node")
+	for _, r := range refusalsBesideResync {
+		try(r)
+	}
 	adm(b, "resume-sync r0")
 	c.InSync()
+
+	adm(a, "down r0")
+	adm(a, "apply-al r0")
+	checksums := func() string { return a.Run("cksum", a.Disk(0).Path, a.Disk(1).Path) }
+	before := checksums()
+	for _, r := range refusalsWhileDown {
+		if try(r); checksums() != before {
+			t.Fatalf("%s was refused, and has written to a disk", r.line)
+		}
+	}
 }
 
 // With one node away, adjust takes no step that would stop the Primary.
@@ -135,4 +193,21 @@ func TestUpCanBeRepeated(t *testing.T) {
 	if o, err := a.Exec(patience, "", "urbdadm", "resize", "--size=1G", r0); err != nil || !strings.Contains(o.Stderr, "that were asked for") {
 		t.Errorf("a size that the disk does not have: %v\n%s", err, o.Stderr)
 	}
+}
+
+// Meta data of a later version are refused by urbdadm and by the daemon, until the flag is cleared on request.
+func TestUnknownFlagIsRefused(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha"}, DiskMB: diskMB, Down: true})
+	a := c.Nodes[0]
+	a.Shell(c.Expand(setUnknownFlag(0)))
+	const want = "field features is 0x4"
+	before := a.Run("cksum", a.Disk(0).Path)
+	refused(t, a, "up r0", want)
+	adm(a, "adjust --skip-disk r0")
+	refused(t, a, "urbdsetup attach 10 ${alpha.disk0} ${alpha.disk0} internal", want)
+	if a.Run("cksum", a.Disk(0).Path) != before {
+		t.Error("a refused attach has written to the disk")
+	}
+	adm(a, "clear-unknown-flags --force r0")
+	adm(a, "attach r0")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -112,4 +113,49 @@ func TestRoutine(t *testing.T) {
 	load.Await(t)
 	load.End(t)
 	c.Compare(&load, a, native.Minor(0, 0))
+}
+
+// A dead node is replaced, and a node-id changes, by adjust alone and with bitmap slots to spare. The former
+// node-ids keep no vote, so the cluster survives the next failure.
+func TestReplacedNodeKeepsNoVote(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Disk: fastResync,
+		Connections: "connection-mesh { hosts alpha beta gamma; }", More: "options { quorum majority; on-no-quorum io-error; }"})
+	a, b, dead, heir := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
+	c.Each(func(n *native.Node) { adm(n, "create-md --force --max-peers=7 r0") })
+	c.Nodes = []*native.Node{a, b, dead}
+	c.Each(func(n *native.Node) { adm(n, "up r0") })
+	a.Await("its peers", (*native.Status).Met)
+	adm(a, "new-current-uuid --clear-bitmap r0/0")
+	c.InSync()
+	adm(a, "primary r0")
+	c.Each(func(n *native.Node) {
+		lab.Eventually(t, patience, n.Name+": a record", func() error {
+			_, err := n.Try("sh", "-c", `urbdsetup status --json | grep '"promise": *"urbd"'`)
+			return err
+		})
+	})
+	var load native.Load
+	load.Start(a, native.Minor(0, 0), 1)
+	dead.Kill()
+
+	c.Nodes = []*native.Node{b, heir, a}
+	for _, n := range c.Nodes {
+		edit(t, n, `(?s)on gamma \{.*?\n\}\n`, "", `hosts alpha beta gamma`, `hosts alpha beta delta`)
+		adm(n, "adjust r0")
+	}
+	sees(a, heir, "UpToDate")
+	sees(b, heir, "UpToDate")
+
+	t.Log("delta gets another node id, and hears of that last")
+	for _, n := range []*native.Node{a, b, heir} {
+		edit(t, n, `node-id 3`, `node-id 9`)
+		adm(n, "adjust r0")
+	}
+	sees(a, heir, "UpToDate")
+	sees(b, heir, "UpToDate")
+	adm(b, "may-stop --wait")
+	b.Kill()
+	misses(a, b)
+	load.Await(t)
+	load.End(t)
 }

@@ -1,0 +1,72 @@
+package daily
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// harmless matches the verbs that change nothing.
+var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|doctor|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
+	`events2|proc-drbd|hexdump-superblock|verify-dump|read-dev-uuid|split-brain-image)$`)
+
+// handlers matches the verbs that only run a program of the administrator.
+var handlers = regexp.MustCompile(`^(pri-.*|.*-resync-.*|(un)?fence-peer|initial-split-brain|local-io-error|out-of-sync|quorum-lost|disconnected)$`)
+
+// testedElsewhere names, for the verbs that need more than one resource of one node, the tests that refuse
+// and interrupt them: a file, and the functions in it.
+var testedElsewhere = map[string][]string{
+	"up":          {"refuse_test.go", "TestUpCanBeRepeated"},
+	"init":        {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
+	"init-node":   {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
+	"split-brain": {"../firstuse/splitbrain_test.go", "TestSplitBrain_Pair", "TestSplitBrain_ThreeDisksWithoutSSH"},
+}
+
+// A verb that the help of a tool lists has to be refused by one test and interrupted by another, unless it
+// changes nothing. A verb of urbdsetup or urbdmeta is tested by the verb of urbdadm that has its name.
+func TestEveryVerbIsRefusedAndRepeated(t *testing.T) {
+	n := native.New(t, native.Options{Nodes: []string{"alpha"}, DiskMB: diskMB, Down: true}).Nodes[0]
+	var refusedVerbs, repeatedVerbs []string
+	for _, r := range slices.Concat(refusals, refusalsBesideResync, refusalsWhileDown) {
+		refusedVerbs = append(refusedVerbs, command(n, r.line)...)
+	}
+	for _, r := range slices.Concat(repetitionsWhileDown, repetitionsWhileAlone, repetitionsWhileConnected) {
+		repeatedVerbs = append(repeatedVerbs, command(n, r.line)...)
+	}
+	for help, pattern := range map[string]string{
+		"urbdadm help; urbdadm hidden-commands": `(?m)^ ([a-z]\S*) +(\S*) *$`,
+		"urbdsetup help":                        `(?m)^    (\S+) - `,
+		"urbdmeta --help":                       `(?m)^  ([a-z]\S*) .*   `,
+	} {
+		var verbs []string
+		for _, found := range regexp.MustCompile(pattern).FindAllStringSubmatch(n.Shell("exec 2>&1; "+help), -1) {
+			verbs = append(verbs, strings.Fields(strings.Join(found[1:], " "))...)
+		}
+		if !slices.Contains(verbs, "forget-peer") || !slices.Contains(verbs, "check-resize") {
+			t.Errorf("%s has another form than this test expects. These verbs were found: %v", help, verbs)
+		}
+		for _, verb := range verbs {
+			if harmless.MatchString(verb) || handlers.MatchString(verb) || testedElsewhere[verb] != nil {
+				continue
+			}
+			if !slices.Contains(refusedVerbs, verb) {
+				t.Errorf("%s lists %s, and refuse_test.go has no row for it", help, verb)
+			}
+			if !slices.Contains(repeatedVerbs, verb) {
+				t.Errorf("%s lists %s, and repeat_test.go has no row for it", help, verb)
+			}
+		}
+	}
+	for verb, where := range testedElsewhere {
+		text, err := os.ReadFile(where[0])
+		for _, test := range where[1:] {
+			if !strings.Contains(string(text), "func "+test+"(") {
+				t.Errorf("%s is said to be tested by %s, which is not in %s (%v)", verb, test, where[0], err)
+			}
+		}
+	}
+}
