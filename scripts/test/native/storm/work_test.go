@@ -68,7 +68,7 @@ func (w *work) begin(job string, subject *member) {
 	w.count("planned work: " + job)
 	w.note("planned work: %s: %v", job, subject)
 	others := w.except(w.service.node, subject)
-	if m := oneOf(w.r, others...); w.r.IntN(3) == 0 && w.mayStop(m) {
+	if m := oneOf(w.r, others...); w.r.IntN(3) == 0 && w.canSpare(m) && w.mayStop(m) {
 		w.sendAway(m)
 	}
 }
