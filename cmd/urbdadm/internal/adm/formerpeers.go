@@ -44,6 +44,28 @@ func (a *app) dismissFormerPeers(done []*plan) (code int) {
 	return code
 }
 
+// forgetReplacedPeers forgets the absent nodes that leave the configuration before a new disk connects.
+// Otherwise both would count for a moment, and too few of the disks would be UpToDate for
+// quorum-minimum-redundancy. The record stays, because absent nodes are a minority where there is quorum.
+func (p *plan) forgetReplacedPeers() error {
+	if p.before == nil || p.renumbers || !p.mayForget() || !p.has("del-peer") || len(p.attached()) > 0 || !slices.ContainsFunc(p.t.disks(), p.addsDiskfulPeer) {
+		return nil
+	}
+	s := p.snapshot()
+	if slices.ContainsFunc(s.Devices, func(d deviceSnapshot) bool { return !d.Quorum || d.Promise != "urbd" }) {
+		return nil
+	}
+	for _, c := range s.Connections {
+		isHost := slices.ContainsFunc(p.t.res.Hosts, func(h *config.Host) bool { return h.NodeID == c.ID })
+		if !c.connected() && !isHost && p.removes(c.ID) {
+			if err := p.forget(c.ID, nil, false); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // mayForget reports whether the plan has applied the whole configuration of a resource that may have a record.
 func (p *plan) mayForget() bool {
 	needed, _ := quorumRules(p.t.res.Options)

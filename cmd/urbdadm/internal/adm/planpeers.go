@@ -24,6 +24,7 @@ type snapshot struct {
 type deviceSnapshot struct {
 	Volume, Minor        int
 	Size                 uint64 // KiB
+	Promise              string
 	Disk                 string `json:"disk-state"`
 	Client, Open, Quorum bool
 }

@@ -119,7 +119,7 @@ func TestRoutine(t *testing.T) {
 // node-ids keep no vote, so the cluster survives the next failure.
 func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Disk: fastResync,
-		Connections: "connection-mesh { hosts alpha beta gamma; }", More: "options { quorum majority; on-no-quorum io-error; }"})
+		Connections: "connection-mesh { hosts alpha beta gamma; }", More: "options { quorum majority; quorum-minimum-redundancy majority; on-no-quorum io-error; }"})
 	a, b, dead, heir := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
 	c.Each(func(n *native.Node) { adm(n, "create-md --force --max-peers=7 r0") })
 	c.Nodes = []*native.Node{a, b, dead}
@@ -137,6 +137,8 @@ func TestReplacedNodeKeepsNoVote(t *testing.T) {
 	var load native.Load
 	load.Start(a, native.Minor(0, 0), 1)
 	dead.Kill()
+	misses(a, dead)
+	misses(b, dead)
 
 	c.Nodes = []*native.Node{b, heir, a}
 	for _, n := range c.Nodes {
