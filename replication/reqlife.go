@@ -49,8 +49,8 @@ func (c *Core) modSpecial(r *Request, p *PeerDevice, ev reqEvent, was rq) {
 	case postponeWrite:
 		r.local |= postponed
 	case negAcked:
-		p.refused(r)
 		p.dev.keepGrowingCopies(^p.conn.node())
+		p.refused(r)
 		p.missed(r)
 	case connectionLostWhilePending:
 		if was&netDone != 0 {

@@ -116,15 +116,17 @@ func TestScenario_net_namespaces(t *testing.T) {
 	}
 }
 
-// A path whose namespace has ended does not disturb the connection, and can be removed. What can be
-// taken from the daemon's own namespace are its devices.
+// A connection refuses a path from a second namespace, and goes on as it was, also after a restart of the
+// daemon. It is lost when its interface is moved out of the daemon's namespace.
 func TestScenario_net_namespaces_config_change(t *testing.T) {
 	c, a, b := two(t, native.Options{})
 	before := a.Run("urbdsetup", "show")
-	a.Run("unshare", "--net", "urbdsetup", "new-path", r0, "1", v6(a), v6(b))
+	_, err := a.Try("unshare", "--net", "urbdsetup", "new-path", r0, "1", v6(a), v6(b))
+	if err == nil || !strings.Contains(err.Error(), "from one namespace") {
+		t.Errorf("a path from another namespace: %v", err)
+	}
 	a.Restart()
 	c.InSync()
-	a.Run("urbdsetup", "del-path", r0, "1", v6(a), v6(b))
 	if after := a.Run("urbdsetup", "show"); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
