@@ -213,7 +213,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	p := d.connectedPeer()
-	if p != nil && cmd.Force && d.unused() && !d.hasData() {
+	if cmd.Force && d.unused() && !d.hasData() {
 		d.forceResync(cmd)
 		return
 	}

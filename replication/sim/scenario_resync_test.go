@@ -117,6 +117,27 @@ func TestScenario_force_resync(t *testing.T) {
 	}
 }
 
+// The command does not have to wait for the peer. It may come before, or at any moment of, their handshake.
+func TestForceResyncMeetsHandshake(t *testing.T) {
+	for _, n := range []int{2, 3} {
+		for delay := int64(0); delay < 4e6; delay += 100e3 {
+			play(t, n, func(s *stage) {
+				s.damage(nB, 7)
+				for other := 1; other < n; other++ {
+					s.kill(other)
+				}
+				s.Run(Second)
+				s.restartAll()
+				s.until("n0 connection up", func() {
+					s.after(delay, func() { s.Nodes[nA].Command(command{Kind: replication.CmdNewCurrentUUID, Force: true}) })
+				})
+				s.Run(Second)
+				s.are(state.UpToDate, nA)
+			}, unused)
+		}
+	}
+}
+
 // verify compares two disks, and checks how many blocks differ.
 func (s *stage) verify(a, b, want int) {
 	s.do(a, command{Kind: replication.CmdVerify, Peer: uint8(b), Stop: replication.VerifyFrom})
