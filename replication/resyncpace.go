@@ -24,6 +24,9 @@ import (
 // All that holds where the configuration names a rate. An automatic resync measures instead how much it
 // delays the applications, and serves as many requests at a time as syncrate.Courtesy allows. It also uses
 // the pauses of applications that make regular ones.
+//
+// A c-min-rate other than the default replaces both ways. It then means what it means in DRBD: beside
+// applications the resync gets that rate, and no more.
 const (
 	paceIdle = syncrate.Tick // After so many ns without a request, the resync is not slowed down.
 	paceBase = 8             // The sectors that a request earns, whatever its size.
@@ -41,6 +44,7 @@ const paceCost = 2e6
 type pace struct {
 	last   int64 // The time at which the last application request was answered.
 	credit int64 // Sectors that the resync has earned. It is negative if a request was served in advance.
+	fixed  bool  // Only c-min-rate earns credit.
 	held   int   // How many resync requests of the peer are waiting.
 	cost   int64 // The ns that a resync request takes until the peer has acknowledged the answer.
 	since  int64 // When the last resync request began or was acknowledged, whichever is later.
@@ -62,6 +66,9 @@ func (d *Device) idle() bool {
 func (w *pace) answered(c *Core, r *Request) {
 	pause := max(r.start-w.last, 0)
 	w.last = c.now
+	if w.fixed {
+		return
+	}
 	if !w.watching(c.now) {
 		w.earn(c, paceBase+int64(r.sectors())/2, paceMost)
 		return
@@ -90,6 +97,7 @@ func (d *Device) hold(r *peerReq) bool {
 		w.credit -= int64(r.sectors())
 		w.begin(d)
 		return false
+	case r.p.conf.namesMinRate(): // It waits for the next tick.
 	case w.watching(d.c.now):
 		if d.serving() <= w.courtesy.Allowed() || d.fitsIntoPause() { // r is one of those served.
 			w.begin(d)
@@ -165,7 +173,7 @@ func (d *Device) paceTimer() int64 {
 	if d.pace.held == 0 || d.ublkRequests > 0 {
 		return 0
 	}
-	if d.pace.watching(d.c.now) && !d.idle() {
+	if (d.pace.fixed || d.pace.watching(d.c.now)) && !d.idle() {
 		return d.pace.last + paceIdle
 	}
 	if end := d.pauseEnds() + d.pace.costs(); d.c.now < end { // Count in the one request more that would be served.
@@ -175,11 +183,17 @@ func (d *Device) paceTimer() int64 {
 	return 0
 }
 
+// namesMinRate reports whether the configuration says how fast a resync runs beside applications.
+func (k *PeerDeviceConf) namesMinRate() bool {
+	return k.CMinRate != 0 && k.CMinRate != DefaultPeerDeviceConf().CMinRate
+}
+
 // paceTick lets waiting resync requests go on at c-min-rate, or at once if no application is at work any
 // more.
 func (p *PeerDevice) paceTick() {
 	d := p.dev
 	w := &d.pace
+	w.fixed = p.conf.namesMinRate()
 	if p.conf.automatic() {
 		if !w.watching(d.c.now - paceForgets) {
 			w.courtesy = syncrate.Courtesy{}

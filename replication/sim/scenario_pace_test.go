@@ -11,13 +11,13 @@ import (
 
 var invalidation = command{Kind: replication.CmdInvalidate}
 
-// Applications that get on slowly leave a resync c-min-rate, and not much more.
+// Applications leave a resync c-min-rate, and not much more, whether they get on slowly or fast.
 func TestScenario_c_min_rate(t *testing.T) {
 	const rate, blocks = 1000, 2048 // KiB/s
-	took := func(minRate uint32) (ns int64) {
+	took := func(minRate uint32, latency int64) (ns int64) {
 		play(t, 2, func(s *stage) {
 			s.primary(nA)
-			s.vol(nA).disk.Min, s.vol(nA).disk.Max = 50e6, 60e6
+			s.vol(nA).disk.Min, s.vol(nA).disk.Max = latency, latency*6/5
 			over := false
 			var read func(*operation)
 			read = func(*operation) {
@@ -35,8 +35,10 @@ func TestScenario_c_min_rate(t *testing.T) {
 		return ns
 	}
 	const atMinRate = blocks * 4 * Second / rate
-	if free, paced := took(0), took(rate); free > atMinRate/3 || paced < atMinRate/2 || paced > atMinRate+Second {
-		t.Errorf("%d ms without c-min-rate, %d ms with it, which stands for %d ms", free/1e6, paced/1e6, int64(atMinRate/1e6))
+	for _, latency := range []int64{50e6, 1e6} {
+		if free, paced := took(0, latency), took(rate, latency); free > atMinRate/3 || paced < atMinRate/2 || paced > atMinRate+Second {
+			t.Errorf("%d ms without c-min-rate, %d ms with it, which stands for %d ms", free/1e6, paced/1e6, int64(atMinRate/1e6))
+		}
 	}
 }
 
