@@ -11,6 +11,22 @@ import (
 
 var invalidation = command{Kind: replication.CmdInvalidate}
 
+// A write that waits for its minimum redundancy does not slow down the resync which it waits for.
+func TestSuspendedWriteLeavesResyncAlone(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, allBlocks)
+		s.do(nB, command{Kind: replication.CmdDetach})
+		op := s.hangs(nA)
+		s.kill(nB)
+		s.Nodes[nB].provision(0)
+		took := s.takes(func() { s.start(nB); s.ends(op, 0) })
+		s.expect(took < 2*Second, "the write has waited for %d ms", took/1e6)
+	}, clients(nC), suspending, func(s *stage) {
+		s.Conf.Res.Quorum.Redundancy, s.Conf.PeerDev.CMinRate = 2, 200
+	})
+}
+
 // Applications leave a resync c-min-rate, and not much more, whether they get on slowly or fast.
 func TestScenario_c_min_rate(t *testing.T) {
 	const rate, blocks = 1000, 2048 // KiB/s
