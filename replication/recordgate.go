@@ -173,7 +173,7 @@ func (d *Device) reasonToEndRecord() string {
 	case c.inUse() && l.rules.Replaced(): // Without the record we would go on as Primary (rule 13).
 	case !hasMajority && d.fencingGivesQuorum():
 		return "the fence-peer handler answers for the voters that are away"
-	case !d.disksDecide() || c.cluster.knownPrimaries&^c.self() != 0 || l.rules.PeerServes():
+	case !d.disksDecide() || d.anotherMayWrite():
 	case !hasMajority:
 		return "all disks are connected, but too many voters have lost their vote"
 	case !d.someDiskIsCurrent():
@@ -210,6 +210,14 @@ func (c *Core) afterVotesAreStored(then func()) {
 // disksDecide reports whether all disks are there to be compared. No other node can be Primary then.
 func (d *Device) disksDecide() bool {
 	return d.seesAll() && (d.attached() || d.client) && !d.anyMember((*PeerDevice).predatesRecord)
+}
+
+// anotherMayWrite reports whether another node is Primary, or was by the last words of some peer. The
+// standings of the disks may then be out of date: a report on the control stream can overtake them.
+func (d *Device) anotherMayWrite() bool {
+	c := d.c
+	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }
+	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.ledger.rules.PeerServes() || d.anyMember(hasWriter)
 }
 
 // predatesRecord reports whether the peer's last words are older than the newest record. Its connection may
