@@ -53,3 +53,16 @@ func TestClusterRegressions(t *testing.T) {
 		}
 	}
 }
+
+// These lives have found something too, and may have thin disks.
+func TestLaterClusterRegressions(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		61000169: "the simulator's: a Primary that was overtaken while its daemon restarted was never demoted",
+		64000583: "a report overtook a disk's standing, and the record was ended for want of a current disk",
+		64001162: "suspended requests slowed down the resync that they waited for",
+	} {
+		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
 )
 
 // This file is for guarded lives that allow two Primaries. They keep their record also while two nodes are
@@ -43,10 +44,18 @@ func (s *saga) arePartners(a, b *Node) bool {
 func (s *saga) notePartner(n *Node) {
 	delete(s.partners, n)
 	for _, o := range s.inUse() {
-		if s.mayMigrateUnderRecord() && o != n && (o.Core.Primary() || s.resuming[o]) && n.replicates(o) {
+		if s.mayMigrateUnderRecord() && o != n && (o.Core.Primary() || s.resuming[o]) && (n.replicates(o) || s.wasAdmittedBy(n, o)) {
 			s.partners[n], s.partners[o] = &partnership{other: o, unwanted: !s.migrating}, &partnership{other: n}
 		}
 	}
+}
+
+// wasAdmittedBy reports whether o has stored a record that has n as its second Primary. A Primary whose daemon
+// was replaced can admit n before their handshake has ended.
+func (s *saga) wasAdmittedBy(n, o *Node) bool {
+	vote, err := record.DecodeVote(o.vols[0].vote.data)
+	r := &vote.Record
+	return err == nil && !s.linkOf(n, o).dead() && r.Pairing == record.Together && r.Primary == o.ID && r.Second == n.ID
 }
 
 // noteApart notes whether a Primary is connected to its partner.

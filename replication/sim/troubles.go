@@ -296,7 +296,7 @@ func (s *saga) repair() {
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.yieldsToDeadCandidate(n) || s.isLeftBehind(n) {
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToDeadCandidate(n) || s.isLeftBehind(n) {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}
@@ -308,6 +308,12 @@ func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
 // isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
 func (s *saga) isLeftBehind(n *Node) bool {
 	return s.partners[n] != nil && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+}
+
+// isOvertaken reports whether a Primary has heard that another node was promoted after it, and that is true.
+func (s *saga) isOvertaken(n *Node) bool {
+	roseLater := func(o *Node) bool { return s.roseAt[o] > s.roseAt[n] }
+	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, roseLater)
 }
 
 // yieldsToDeadCandidate reports whether a Primary counts as replaced by a node that died in the middle of
