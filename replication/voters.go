@@ -58,7 +58,8 @@ func (c *Core) followQuorum() {
 
 // quorateAmong reports whether the volume would have quorum if only the given nodes stayed connected.
 func (d *Device) quorateAmong(staying nodes.Set) bool {
-	return quorum.Have(d.c.quorumConf(), d.votes(staying, 0), d.quorate || d.ledger.verdict.breaksTie)
+	conf, votes := d.c.quorumConf(), d.votes(staying, 0)
+	return quorum.Have(conf, votes, d.quorate || d.ledger.verdict.breaksTie && quorum.TieHasCopies(conf, votes))
 }
 
 // votes returns the votes of all nodes if only those of staying are connected. Those of excused have left

@@ -19,6 +19,8 @@ func TestSuspendedWriteLeavesResyncAlone(t *testing.T) {
 		s.do(nB, command{Kind: replication.CmdDetach})
 		op := s.hangs(nA)
 		s.kill(nB)
+		s.Run(10 * Second)
+		s.expect(!op.Done, "the tie-breaker has given back a quorum with one copy")
 		s.Nodes[nB].provision(0)
 		took := s.takes(func() { s.start(nB); s.ends(op, 0) })
 		s.expect(took < 2*Second, "the write has waited for %d ms", took/1e6)

@@ -72,3 +72,18 @@ func Have(conf Conf, all []Vote, had bool) bool {
 	tie := voters > 0 && voters%2 == 0 && here == need-1
 	return tie && had && n[Diskless] >= Majority.at(n[Diskless]+n[MissingDiskless])
 }
+
+// TieHasCopies reports whether half of the disks have the redundancy to gain a quorum that they did not have.
+// The rule Majority counts as met, because the tie-breaker is there to make that half a majority.
+func TieHasCopies(conf Conf, all []Vote) bool {
+	if conf.Redundancy == Majority || conf.Redundancy == All {
+		return conf.Redundancy == Majority
+	}
+	copies := 0
+	for _, v := range all {
+		if v == UpToDate {
+			copies++
+		}
+	}
+	return copies >= int(conf.Redundancy)
+}
