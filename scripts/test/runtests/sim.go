@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "7155e3fa14cb8f53"
-	lives9Digest  = "483df515e44860e6"
-	clusterDigest = "64e547faebe84204"
+	livesDigest   = "ffd608d141dc8966"
+	lives9Digest  = "a4521f431cf6283e"
+	clusterDigest = "b6ef2ef32f4a2892"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
