@@ -104,7 +104,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 	done(enum("on-no-quorum", "suspend-io", res(12, "on_no_quorum", 32), "io-error", "suspend-io")).
 		says("On a Primary that has lost quorum, I/O fails (io-error), or waits until quorum is back (suspend-io)."),
 	done(symbolic("quorum-minimum-redundancy", 1, 32, "off", res(13, "quorum_min_redundancy", 32), "off", "majority", "all")).
-		says("A node has quorum only while this many UpToDate disks are in reach, so that each write has that many copies."),
+		says("A node has quorum only while this many UpToDate disks are in reach, so that each write has that many copies. As in DRBD, a node that a tie-breaker lets keep its quorum is exempt."),
 	done(enum("on-suspended-primary-outdated", "disconnect", res(14, "on_susp_primary_outdated", 32), "disconnect", "force-secondary")).
 		says("When a Primary whose I/O is suspended finds that others have gone on without it, it waits for you (disconnect), or fails its requests and becomes Secondary (force-secondary)."),
 	boolean("drbd8-api-compatibility", "no", res(16, "explicit_drbd8_compat", 1)).
@@ -255,7 +255,7 @@ var peerDeviceOptions = in(SectionDisk, GroupPeerDevice,
 	done(number("c-max-rate", 0, 4<<20, "102400", UnitKiB, "bytes/second", pd(5, "c_max_rate", 32))).
 		says("A resync goes no faster than this. With 0, it has no limit. The default applies only if the configuration names this or another rate option."),
 	done(number("c-min-rate", 0, 4<<20, "250", UnitKiB, "bytes/second", pd(6, "c_min_rate", 32))).
-		says("A resync gives way to applications, but not below this speed. With 0, it does not give way."),
+		says("A resync has this speed beside applications. At the default it may run faster where they do not suffer. With 0, it does not give way."),
 	done(boolean("bitmap", "yes", pd(7, "bitmap", 1))).
 		says("This node notes in a bitmap slot which blocks the peer misses. urbdadm turns it off for a peer without a disk."),
 	done(boolean("resync-without-replication", "yes", pd(8, "resync_without_replication", 1))).
