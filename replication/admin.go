@@ -25,6 +25,11 @@ func (c *Core) onCommand(cmd *Command) {
 	case CmdForgetPeer:
 		c.forgetPeer(cmd)
 	case CmdResOpts:
+		for _, d := range c.vols {
+			if c.cfg.Options.Quorum != cmd.Res.Quorum {
+				d.copiesWithQuorum = 0
+			}
+		}
 		c.cfg.Options = *cmd.Res
 		c.considerCluster()
 		c.request("resource options", func(*resource.State) {}) // The new options may take quorum away, or give it back.

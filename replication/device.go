@@ -76,6 +76,8 @@ type Device struct {
 	unflushed            bool             // A resync has written since the last flush.
 	cached               bool             // An application has written since the data were last flushed for the activity log.
 	quorate              bool             // The volume has quorum.
+	removedBy            nodes.Set        // The peers that have removed the volume, and have not been seen with it since.
+	copiesWithQuorum     int              // How many good disks it has that quorum with. See noteCopiesWithQuorum.
 	client               bool             // The volume is meant to have no disk.
 	absent               uint32           // The bitmap slots that get bits although no configured peer owns them.
 	ledger               ledger

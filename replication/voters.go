@@ -34,6 +34,7 @@ func (c *Core) followQuorum() {
 		d.ledger.verdict = d.recordVerdict()
 		barred := d.place.witness.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
 		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
+		d.noteCopiesWithQuorum()
 		d.reviewAside(had)
 		if !d.quorate {
 			c.noQuorum = c.noQuorum || !d.isAside()
@@ -56,9 +57,22 @@ func (c *Core) followQuorum() {
 	}
 }
 
+// noteCopiesWithQuorum remembers with how many good disks the volume has quorum. Under a record those stay
+// enough, so a disk that arrives and waits for its resync does not stop I/O by raising the minimum redundancy.
+// Without a record that minimum also protects against a loss of writes, and is always counted anew.
+func (d *Device) noteCopiesWithQuorum() {
+	d.copiesWithQuorum = 0
+	if d.quorate && d.recorded() && d.c.cfg.Options.Quorum.Redundancy != 0 {
+		d.copiesWithQuorum = quorum.Copies(d.votes(^nodes.Set(0), 0))
+	}
+}
+
 // quorateAmong reports whether the volume would have quorum if only the given nodes stayed connected.
 func (d *Device) quorateAmong(staying nodes.Set) bool {
 	conf, votes := d.c.quorumConf(), d.votes(staying, 0)
+	if d.copiesWithQuorum != 0 && d.recorded() && quorum.Copies(votes) >= d.copiesWithQuorum {
+		conf.Redundancy = quorum.Off
+	}
 	return quorum.Have(conf, votes, d.quorate || d.ledger.verdict.breaksTie && quorum.TieHasCopies(conf, votes))
 }
 

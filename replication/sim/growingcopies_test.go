@@ -43,3 +43,25 @@ func TestGrowthKeepsRedundancy(t *testing.T) {
 		}
 	}
 }
+
+// A disk that arrives does not cost the Primary its quorum while it waits for its resync. A minimum redundancy
+// that the operator raises meanwhile does.
+func TestArrivalKeepsQuorum(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 2)
+		s.kill(nB)
+		s.write(nA, 2, 2)
+		s.do(nA, command{Kind: replication.CmdPauseSync, Peer: nB})
+		s.start(nB)
+		s.shows(nA, nB, state.PausedSyncS)
+		s.write(nA, 4, 2)
+		s.never("handler quorum-lost")
+
+		raised := s.Conf.Res
+		raised.Quorum.Redundancy = 2
+		s.do(nA, command{Kind: replication.CmdResOpts, Res: &raised})
+		s.expect(!s.hasQuorum(nA), "the Primary has quorum with one good disk, and is to have two")
+		s.do(nA, command{Kind: replication.CmdResumeSync, Peer: nB})
+	}, redundant, clients(nC))
+}

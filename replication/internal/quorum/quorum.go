@@ -79,11 +79,15 @@ func TieHasCopies(conf Conf, all []Vote) bool {
 	if conf.Redundancy == Majority || conf.Redundancy == All {
 		return conf.Redundancy == Majority
 	}
-	copies := 0
+	return Copies(all) >= int(conf.Redundancy)
+}
+
+// Copies returns how many UpToDate disks are present.
+func Copies(all []Vote) (n int) {
 	for _, v := range all {
 		if v == UpToDate {
-			copies++
+			n++
 		}
 	}
-	return copies >= int(conf.Redundancy)
+	return n
 }
