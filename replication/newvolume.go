@@ -102,11 +102,13 @@ func (p *PeerDevice) removed() {
 		p.of(s).Disk = state.DUnknown
 	})
 	p.seq, p.peerSeq = 0, 0
+	p.dev.removedBy |= p.conn.node()
 }
 
 // tellAgain sends our sizes and generations again if the peer's P_STATE announces a new volume. Our own
 // P_STATE follows them.
 func (p *PeerDevice) tellAgain(w wire.StateWord) {
+	p.dev.removedBy &^= p.conn.node()
 	if isNew(w) {
 		p.sendSizes(false, 0)
 		p.sendUUIDs(0)
@@ -132,6 +134,7 @@ func (d *Device) leavePeers(agreed, heard func()) {
 		if p != nil && p.established() && p.conn.usable() {
 			asked++
 			silent++
+			p.knowsRemoval = p.conn.sendsStandings()
 			d.c.agree(p.conn, p, twopc.Request{Want: twopc.WantVolumeGone}, func(state.RV) {
 				last(&asked, agreed)
 				d.c.whenOrAt(d.c.now+lastStateTimeout, func() bool { return !p.established() || !p.conn.usable() }, func() { last(&silent, heard) })
@@ -194,8 +197,10 @@ func (d *Device) neverHadData() bool {
 	return !d.hasData() && (d.ids.Exposed == 0 || uuid.Same(d.ids.Exposed, uuid.JustCreated))
 }
 
-// isLeftOver reports whether the volume is being removed, or is idle and no connected peer has it. Losing its
-// data does not suspend the resource or call a handler, and a Primary may detach its last disk.
+// isLeftOver reports whether the volume is being removed, here or in the cluster. The latter holds if it is
+// idle, and a peer has removed it or no connected peer has it. Losing its data does not suspend the resource
+// or call a handler, and its last disk may be detached.
 func (d *Device) isLeftOver() bool {
-	return d.removing || d.ublkRequests == 0 && d.inLog == 0 && d.lackedByConnectedPeer() && !d.anyMember(func(*PeerDevice) bool { return true })
+	isIdle := d.ublkRequests == 0 && d.inLog == 0
+	return d.removing || isIdle && (d.removedBy != 0 || d.lackedByConnectedPeer() && d.memberSet() == 0)
 }

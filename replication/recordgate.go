@@ -63,8 +63,14 @@ func (d *Device) recordVerdict() recordVerdict {
 		return recordVerdict{}
 	}
 	rules := &d.ledger.rules
-	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.c.inUse() && rules.Replaced() && !d.ledger.unrecorded,
+	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced() && !d.ledger.unrecorded,
 		breaksTie: d.reachesCurrentData()}
+}
+
+// wasReplaced reports whether we are Primary, and the record names another node that was promoted later. A
+// volume that has just been added may have the record of an earlier volume with its number.
+func (d *Device) wasReplaced() bool {
+	return d.c.inUse() && d.ledger.rules.Replaced() && !d.ledger.added
 }
 
 // isCurrent reports whether the record allows a Primary to use data of the given generation (rule 7).
@@ -170,7 +176,7 @@ func (d *Device) reasonToEndRecord() string {
 		return "this node was promoted without it"
 	}
 	switch hasMajority := l.rules.HasMajority(members); {
-	case c.inUse() && l.rules.Replaced(): // Without the record we would go on as Primary (rule 13).
+	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
 	case !hasMajority && d.fencingGivesQuorum():
 		return "the fence-peer handler answers for the voters that are away"
 	case !d.disksDecide() || d.anotherMayWrite():

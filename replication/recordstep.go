@@ -21,6 +21,7 @@ type ledger struct {
 
 	fresh      uint64 // The generation that the present attempt to begin one has drawn, or 0.
 	unrecorded bool   // We were promoted while we knew of no record.
+	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
 	verdict    recordVerdict
 	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
@@ -54,6 +55,7 @@ func (d *Device) startLedger(stored []byte) {
 		}
 	}
 	d.ledger.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
+	d.ledger.added = c.role == state.Primary
 }
 
 func (d *Device) traceRecord(why string) {
@@ -157,6 +159,8 @@ func (d *Device) allDisksAreEqual() bool {
 
 func (d *Device) recordWish() record.Wish {
 	switch c := d.c; {
+	case d.ledger.added && d.ledger.rules.Replaced():
+		return record.Rise // The record is older than the volume on this node, so we stand for election.
 	case c.inUse():
 		return record.Stay
 	case c.electing > 0:
@@ -174,6 +178,7 @@ func (d *Device) stepRecord() {
 		return
 	}
 	d.forgetLostReports()
+	l.added = l.added && c.role == state.Primary && !l.rules.Elected() && !c.isReplaced()
 	if why := d.reasonToEndRecord(); why != "" {
 		d.endRecord(why)
 	}

@@ -164,6 +164,9 @@ func (p *PeerDevice) sendState() {
 
 // sendStateAs sends a P_STATE that shows the replication state conn. In a cluster our standing goes before it.
 func (p *PeerDevice) sendStateAs(conn uint8) {
+	if p.knowsRemoval {
+		return
+	}
 	w := p.word(conn)
 	if p.dev.c.judgesDisksByRules() {
 		p.exchange().word = w

@@ -80,6 +80,7 @@ func (c *Core) delVolume(cmd *Command) {
 		}, func() {
 			c.when(func() bool { return d.removed && idle() }, func() {
 				c.vols = slices.Delete(c.vols, c.position(d), c.position(d)+1)
+				c.followQuorum() // It may have been the only volume without quorum.
 			})
 		})
 	})

@@ -307,7 +307,8 @@ func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
 
 // isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
 func (s *saga) isLeftBehind(n *Node) bool {
-	return s.partners[n] != nil && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+	wasOneOfTwo := s.partners[n] != nil || !s.guarded && s.Conf.Net.TwoPrimaries // Only guarded lives note partners.
+	return wasOneOfTwo && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
 // isOvertaken reports whether a Primary has heard that another node was promoted after it, and that is true.

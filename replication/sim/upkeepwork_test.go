@@ -87,3 +87,51 @@ func TestVolumeWithoutQuorumIsSetAside(t *testing.T) {
 		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 	}, majority, twoVolumes)
 }
+
+// A volume is removed from all nodes, and added again after another node has been promoted. The record of the
+// earlier volume does not make that Primary a replaced one.
+func TestVolumeAddedAgainUnderAnotherPrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, true, nil), 0)
+		s.secondary(nA)
+		s.Run(Second)
+		for _, n := range []int{nA, nB, nC} {
+			s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
+			s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+			s.truths.removed(s.Nodes[n].vols[1])
+		}
+		s.Run(5 * Second)
+		s.primary(nB)
+		for _, n := range []int{nB, nA, nC} {
+			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: s.Nodes[n].vols[1].vote.data})
+		}
+		s.mend()
+		s.write(nB, 0, 2)
+		s.ends(s.Nodes[nB].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+	}, majority, twoVolumes)
+}
+
+// A Primary without disks may be the last node from which a volume is removed.
+func TestVolumeLeavesClientLast(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 2)
+		s.do(nA, command{Kind: replication.CmdDetach, Vol: 1})
+		s.Run(Second)
+		s.refuses(nB, command{Kind: replication.CmdDetach, Vol: 1})
+		for _, n := range []int{nA, nB} {
+			if n == nB {
+				s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
+			}
+			s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+			s.truths.removed(s.Nodes[n].vols[1])
+			s.Run(5 * Second)
+			s.write(nC, 2, 2)
+		}
+		s.never("handler quorum-lost")
+		for _, n := range []int{nA, nB} {
+			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: s.Nodes[n].vols[1].vote.data})
+		}
+	}, suspending, twoVolumes, clients(nC))
+}

@@ -129,7 +129,7 @@ func (s *State) MayDetach(vol int) state.RV {
 // PeerMayDetach checks whether our applications, or the peer's, can do without the peer's disk.
 func (s *State) PeerMayDetach(vol, conn int) state.RV {
 	v := &s.Volumes[vol]
-	if (s.Role == state.Primary || s.Conns[conn].Role == state.Primary && !s.Cluster) && (v.Disk < state.UpToDate || v.Leaving) && !v.otherServes(conn) {
+	if (s.Role == state.Primary || s.Conns[conn].Role == state.Primary && !s.Cluster) && (v.Disk < state.UpToDate || v.Leaving) && !v.otherServes(conn) && !v.LeftOver {
 		return state.SSNoUpToDateDisk
 	}
 	return state.SSSuccess

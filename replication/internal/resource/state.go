@@ -74,7 +74,7 @@ type Volume struct {
 	PeerAlone state.Disk // The state that the peers' disks get in that case.
 	Leaving   bool       // We are about to detach the disk.
 	Removing  bool       // The volume is about to be removed.
-	LeftOver  bool       // Nobody needs its data: it is about to go, or it is idle and the peers have removed it.
+	LeftOver  bool       // Nobody needs its data: it is about to go, or it is idle and peers have removed it.
 }
 
 // PeerDevice is the state of a volume toward a peer.
