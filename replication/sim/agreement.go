@@ -14,7 +14,16 @@ import (
 type agreement struct {
 	stored  map[recordName]*storedRecord
 	counted map[uint64]*record.Record // By lineage: the highest record that a majority of its voters has stored.
+
+	burst      int // How many records have come to count since burstBegan.
+	burstBegan int64
 }
+
+// No cluster has a reason for so many records in so short a time. More of them go round in a circle.
+const (
+	longestBurst = 1000
+	burstTime    = 5 * Second
+)
 
 type recordName struct {
 	lineage uint64
@@ -74,6 +83,18 @@ func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	if record.IsMajority(known.by, r.Voters) {
 		a.counted[r.Lineage] = &known.Record
 		s.Cover["a record counts"]++
+		s.judgeBurst()
+	}
+}
+
+// judgeBurst fails a life in which records follow each other without end. Each of them costs a synchronous write.
+func (s *saga) judgeBurst() {
+	a := &s.agreement
+	if s.now > a.burstBegan+burstTime {
+		a.burst, a.burstBegan = 0, s.now
+	}
+	if a.burst++; a.burst > longestBurst {
+		s.failf("%d records have come to count within %d s\n%s", a.burst, burstTime/Second, s.Dump())
 	}
 }
 
