@@ -251,7 +251,7 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	if _, ok := p.kin(); !ok || err != nil {
 		return
 	}
-	out, kin := p.handshakeOutcome(disk, role), w.told.KinTo(w.said)
+	out, kin := p.handshakeOutcome(disk, role), p.kinOf(&w.told)
 	switch {
 	case out.Action == uuid.BecomeTarget && (kin == uuid9.Forked || kin == uuid9.Newer):
 		w.ruledKin, w.losingGeneration = uuid9.Older, w.told.Current

@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/syncrate"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -57,11 +58,12 @@ type PeerDevice struct {
 	answered                  bool           // The peer has sent its generations since we connected or announced a disk.
 	// Both disks were equal when the last connection ended, and ours has stayed attached since (RECONNECT).
 	equalAtDisconnect bool
-	leaving           bool   // We have agreed that the peer detaches its disk.
-	knowsRemoval      bool   // The peer is being told that we remove the volume. It would take a P_STATE for a new one.
-	detaching         bool   // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
-	mayHaveLostWrites bool   // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
-	syncUUID          uint64 // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
+	need              standing.Need // What we tell the peer of our quorum without it. See noteNeededPeers.
+	leaving           bool          // We have agreed that the peer detaches its disk.
+	knowsRemoval      bool          // The peer is being told that we remove the volume. It would take a P_STATE for a new one.
+	detaching         bool          // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
+	mayHaveLostWrites bool          // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
+	syncUUID          uint64        // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
 
 	lastMarkedAt uint64 // The position of our stamp when we last set a bit for a write that the peer lacks.
 	// The peer missed a write while it had our current UUID. Equal UUIDs then do not prove equal data, so

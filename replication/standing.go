@@ -40,7 +40,7 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 		standing.Patient.If(p.patient()) |
 		standing.Flushes.If(s.TwoWrite() && p.conn.sendsStandings() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(p.asOurSource(p == direct).Declined())
-	s.Queued, s.Resync = p.queuedGeneration(), p.resyncFlags()
+	s.Queued, s.Resync, s.Need = p.queuedGeneration(), p.resyncFlags(), p.need
 	return s
 }
 
@@ -134,9 +134,18 @@ func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
 		return w.ruledKin, true
 	}
 	if !p.descentIsNews() {
-		return w.told.KinTo(w.said), true
+		return p.kinOf(&w.told), true
 	}
-	return d.descent().KinTo(w.said), true
+	return p.kinOf(d.descent()), true
+}
+
+// kinOf returns how our generation, with the given descent, relates to the peer's.
+func (p *PeerDevice) kinOf(ours *uuid9.Said) uuid9.Kin {
+	w := p.exchange()
+	if !p.conn.sendsStandings() {
+		return ours.KinTo(w.said)
+	}
+	return ours.KinOfDisks(w.said, p.dev.disk, w.claimedDisk)
 }
 
 // stateIsOnDisk reports whether the generation and the state of our disk are on stable storage, so that an attach

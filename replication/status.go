@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -102,6 +103,9 @@ type PeerDeviceStatus struct {
 	Want       uint64  // The speed that the controller aims at, in KiB/s.
 	Done       float64 // percent
 	Remaining  int64   // The ns until the end at the speed Rate, or -1 if unknown.
+
+	// A Primary that is urbd says whether it keeps its quorum if this node leaves it in order.
+	SparesUs, NeedsUs bool
 
 	// The core leaves these two to its shell.
 	StandsStill int64 // For how many ns the resync or verify has not been seen to move.
@@ -262,6 +266,10 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	s := PeerDeviceStatus{Vol: int(p.dev.vol), BitmapUUID: p.gen().Bitmap, Sent: p.sentSect, Received: p.recvSect,
 		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
 	s.show(p.object())
+	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {
+		need := p.exchange().heard.Need
+		s.SparesUs, s.NeedsUs = need == standing.Spared, need == standing.Needed
+	}
 	if p.dev.bm != nil {
 		s.Flags = uint32(p.dev.super.Peers[p.conn.peer].Flags)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -35,6 +36,7 @@ func (c *Core) followQuorum() {
 		barred := d.place.witness.overtaken || d.ledger.verdict.minority || d.ledger.verdict.replaced
 		d.quorate = !c.countsVotes() || !barred && d.quorateAmong(^nodes.Set(0))
 		d.noteCopiesWithQuorum()
+		d.noteNeededPeers()
 		d.reviewAside(had)
 		if !d.quorate {
 			c.noQuorum = c.noQuorum || !d.isAside()
@@ -67,9 +69,33 @@ func (d *Device) noteCopiesWithQuorum() {
 	}
 }
 
+// noteNeededPeers works out for each peer of a Primary whether quorum would last if that peer left in order.
+// The peer's adjust asks for that before it ends the connection.
+func (d *Device) noteNeededPeers() {
+	for _, p := range d.peerDevices() {
+		if p == nil {
+			continue
+		}
+		need := standing.NeedUntold
+		if leaver := p.conn.node(); d.c.role == state.Primary && d.c.countsVotes() && d.quorate && p.established() {
+			need = standing.Needed
+			if d.quorateBy(d.votes(^leaver, leaver)) {
+				need = standing.Spared
+			}
+		}
+		if need != p.need {
+			p.need = need
+			d.c.markRulesDue()
+		}
+	}
+}
+
 // quorateAmong reports whether the volume would have quorum if only the given nodes stayed connected.
-func (d *Device) quorateAmong(staying nodes.Set) bool {
-	conf, votes := d.c.quorumConf(), d.votes(staying, 0)
+func (d *Device) quorateAmong(staying nodes.Set) bool { return d.quorateBy(d.votes(staying, 0)) }
+
+// quorateBy reports whether the given votes would give the volume quorum, or keep the one that it has.
+func (d *Device) quorateBy(votes []quorum.Vote) bool {
+	conf := d.c.quorumConf()
 	if d.copiesWithQuorum != 0 && d.recorded() && quorum.Copies(votes) >= d.copiesWithQuorum {
 		conf.Redundancy = quorum.Off
 	}
@@ -85,12 +111,8 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 		if p == nil {
 			continue
 		}
-		there := p.established() && staying&p.conn.node() != 0
-		vote := p.vote(there)
-		if excused&p.conn.node() != 0 && vote == quorum.Unknown {
-			vote = quorum.Outdated
-		}
-		all = append(all, vote)
+		there := p.established() && staying&p.conn.node() != 0 && !p.leavesExcused()
+		all = append(all, p.vote(there, p.excused || excused&p.conn.node() != 0 || p.leavesExcused()))
 		if d.disk == state.Diskless && there && p.disk == state.UpToDate && p.exchange().quorate && !p.hasNoVote() && d.c.cfg.Options.Quorum.Redundancy == 0 {
 			all = append(all, quorum.Quorate)
 		}
@@ -105,10 +127,16 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 	return all
 }
 
+// leavesExcused reports whether the peer's connection is about to end by an agreement that outdates its disk.
+// The peer counts as gone already. As a disk that is present and Outdated it would raise the minimum redundancy.
+func (p *PeerDevice) leavesExcused() bool {
+	return p.established() && p.conn.agreedDown && p.conn.link.peerPledged && p.disk >= state.Inconsistent
+}
+
 // vote returns what the peer counts for if it is there, or if it is not.
-func (p *PeerDevice) vote(there bool) quorum.Vote {
+func (p *PeerDevice) vote(there, excused bool) quorum.Vote {
 	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.diskAsCopy(),
-		Newcomer: p.isNewcomer(), Excused: p.excused, Quorumless: p.quorumless}
+		Newcomer: p.isNoVoter() && !p.mayHaveData(), Excused: excused, Quorumless: p.quorumless || p.isNoVoter()}
 	return v.Vote(p.dev.c.quorumConf())
 }
 
@@ -123,11 +151,11 @@ func (p *PeerDevice) hasNoVote() bool {
 	return p.client() && p.conf.NoTiebreaker || p.conn.net.NoRemoteRead
 }
 
-// isNewcomer reports whether the peer has only been configured so far. It has no vote in the record, so it
-// cannot help others to a quorum, and does not count against ours.
-func (p *PeerDevice) isNewcomer() bool {
+// isNoVoter reports whether the peer has no vote in the record, so that it cannot help others to a quorum.
+// Unlike what we have heard of the peer's quorum, that knowledge outlasts a restart.
+func (p *PeerDevice) isNoVoter() bool {
 	d := p.dev
-	return d.recorded() && !p.mayHaveData() && !d.ledger.rules.Newest().Voters.Has(int(p.conn.peer))
+	return d.recorded() && !d.ledger.rules.Newest().Voters.Has(int(p.conn.peer))
 }
 
 // excuseAbsentPeers takes all disks that are away for Outdated, as DRBD does for primary --force.

@@ -163,6 +163,9 @@ func jsonPeerDevice(w io.Writer, d *control.Device, pd *control.PeerDevice) {
 	i, s := &pd.Info, &pd.Stats
 	details := detailed(s)
 	fmt.Fprintln(w, "        {")
+	if s.QuorumWithoutUs != "" {
+		fields(w, 10, true, "quorum-without-this-node", s.QuorumWithoutUs)
+	}
 	fields(w, 10, details || resyncWithoutDetails(pd),
 		"volume", pd.Volume, "replication-state", i.ReplState, "peer-disk-state", i.DiskState,
 		"peer-client", i.PeerIntentionalDiskless, "resync-suspended", resyncSuspended(i),

@@ -114,7 +114,17 @@ type PeerDeviceStatistics struct {
 	RSDb1Sectors  uint64 `nla:"22,peer_dev_rs_db1_sectors"`
 	RSCSyncRate   uint32 `nla:"23,peer_dev_rs_c_sync_rate"` // KiB/s
 	UUIDFlags     uint64 `nla:"24,peer_dev_uuid_flags"`     // UUIDFlagStable
+
+	// QuorumWithoutUs is what becomes of a Primary's quorum if this node leaves it in order: QuorumKept, QuorumLost, or ""
+	// if the peer does not say. It is urbd's own.
+	QuorumWithoutUs string `nla:"64,peer_dev_quorum_without_us,max=8"`
 }
+
+// The values of PeerDeviceStatistics.QuorumWithoutUs.
+const (
+	QuorumKept = "kept"
+	QuorumLost = "lost"
+)
 
 // RSNoDetails in PeerDeviceStatistics.RSTotal says that a resync runs whose
 // progress is not known.

@@ -211,6 +211,11 @@ func peerDeviceStatistics(p *replication.PeerDeviceStatus) genl.PeerDeviceStatis
 		// a disk, and a control plane would take those marks for a resync that never ends.
 		out.OutOfSync = 0
 	}
+	if p.SparesUs {
+		out.QuorumWithoutUs = genl.QuorumKept
+	} else if p.NeedsUs {
+		out.QuorumWithoutUs = genl.QuorumLost
+	}
 	if p.Repl.Verifying() {
 		out.OVStartSector, out.OVStopSector, out.OVPosition = uint64(p.OV.Start), uint64(p.OV.Stop), uint64(p.OV.Position)
 		out.OVLeft, out.OVSkipped = p.OV.Left, p.OV.Skipped

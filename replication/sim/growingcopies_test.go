@@ -65,3 +65,19 @@ func TestArrivalKeepsQuorum(t *testing.T) {
 		s.do(nA, command{Kind: replication.CmdResumeSync, Peer: nB})
 	}, redundant, clients(nC))
 }
+
+// A disk that leaves in order is Outdated a moment before it has gone. That moment does not cost the Primary
+// its minimum redundancy.
+func TestOrderlyLeaveKeepsRedundancy(t *testing.T) {
+	for _, primary := range []int{nA, nC} {
+		for _, asksToLeave := range [][2]int{{primary, nB}, {nB, primary}} {
+			play(t, 3, func(s *stage) {
+				s.primary(primary)
+				s.write(primary, 0, 2)
+				s.leave(asksToLeave[0], asksToLeave[1])
+				s.write(primary, 2, 2)
+				s.never("handler quorum-lost")
+			}, redundant, clients(nC))
+		}
+	}
+}

@@ -354,3 +354,27 @@ func TestRestartedPrimaryMeetsACandidate(t *testing.T) {
 		}, suspending, forceSecondary, func(s *stage) { s.Conf.Net.RRConflict = uint32(uuid.ASBRetryConnect) })
 	}
 }
+
+// A Primary that has dropped all other voters is the majority, also after a restart. The others get no quorum
+// without it, whatever they know.
+func TestRecord_LastVoterStartsAlone(t *testing.T) {
+	for _, crashes := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.cut(nB, nA, nC)
+			s.Run(5 * Second)
+			s.cut(nC, nA)
+			s.write(nA, 0, 2)
+			if !crashes {
+				s.secondary(nA)
+				s.Run(Second)
+			}
+			s.kill(nA)
+			s.heal(nB, nC)
+			s.refuses(nB, promotion)
+			s.start(nA)
+			s.quorate(nA)
+			s.use(nA, 2, 2)
+		}, majority, clients(nC))
+	}
+}

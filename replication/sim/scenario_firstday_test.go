@@ -213,3 +213,29 @@ func TestScenario_diskless_join_leave(t *testing.T) {
 		s.admit(nC, nA)
 	}, majority, clients(nC, nD))
 }
+
+// A new disk takes a generation from its source when its first resync begins, and that generation's ancestors only
+// at the end. Meanwhile a node that returns with an older generation must not take it for unrelated.
+func TestNewDiskMeetsReturningNode(t *testing.T) {
+	for _, sourceDies := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.kill(nC)
+			s.dismiss(nC, nA, nB)
+			s.do(nA, byForce)
+			s.are(state.UpToDate, nB)
+			s.cut(nB, nA, nC)
+			s.write(nA, 0, 1)
+			s.secondary(nA)
+			s.start(nC)
+			for _, n := range []int{nA, nB} {
+				s.addPeer(s.Nodes[n], s.Nodes[nC])
+				s.do(n, command{Kind: replication.CmdConnect, Peer: nC})
+			}
+			s.syncs(nA, nC)
+			if sourceDies {
+				s.kill(nA)
+			}
+			s.heal(nB, nC)
+		}, provisioned(), slowly)
+	}
+}

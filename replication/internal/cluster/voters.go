@@ -32,7 +32,7 @@ type Voter struct {
 	// These fields count only for a node that is away.
 	Newcomer   bool // It has never been met, and is no voter of the record.
 	Excused    bool // It has left with an Outdated disk.
-	Quorumless bool // It had lost quorum before we did.
+	Quorumless bool // It had lost quorum before we did, or the record has dropped it.
 }
 
 // Vote returns what the peer counts for (rule 24). With a minimum redundancy, a node without quorum keeps counting,

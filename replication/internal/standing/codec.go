@@ -51,6 +51,9 @@ func (s Standing) String() string {
 	if s.Queued != 0 {
 		text += fmt.Sprintf(" queued %04X", s.Queued>>48)
 	}
+	if s.Need == Needed {
+		text += " needs-you"
+	}
 	for i, name := range resyncFlagNames {
 		if s.Says(1 << i) {
 			text += " " + name

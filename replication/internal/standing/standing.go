@@ -120,7 +120,20 @@ type Standing struct {
 	// to pass that on. Otherwise it is 0. Older versions treat this field and the next one like Superseded.
 	Queued uint64
 	Resync ResyncFlags
+
+	Need Need // Older versions treat this field like Superseded too.
 }
+
+// Need is a Primary's word on whether it keeps its quorum if the receiver leaves it in order. The receiver
+// cannot work that out, because the Primary may reach other nodes than the receiver does.
+type Need uint8
+
+// The values of Need.
+const (
+	NeedUntold Need = iota // The sender is no Primary with quorum, or is an older version.
+	Spared
+	Needed
+)
 
 // Says reports whether all resync flags of f are set.
 func (s *Standing) Says(f ResyncFlags) bool { return s.Resync&f == f }

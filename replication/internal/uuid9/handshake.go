@@ -116,7 +116,7 @@ func Meet(l *Link, self, peer *Said, in *uuid.Input) uuid.Outcome {
 	in.Self.Gen, in.Peer.Gen = self.Toward(l.Peer), peer.Toward(l.Self)
 	mine, theirs := in.Self.Disk > state.Inconsistent, in.Peer.Disk > state.Inconsistent
 	s := SplitBrainRecover
-	switch kin := self.KinTo(peer); {
+	switch kin := self.KinOfDisks(peer, in.Self.Disk, in.Peer.Disk); {
 	case kin == Same || !mine && !theirs:
 		s = NoSync
 	case kin == Forked && !self.Related(peer):

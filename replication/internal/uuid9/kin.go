@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/lostdisk"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
 
@@ -49,6 +50,26 @@ func (s *Said) KinTo(o *Said) Kin {
 		return Older
 	}
 	return Newer
+}
+
+// KinOfDisks is KinTo for two disks in the given states. A disk in its first resync has a generation from its
+// source, but none of the ancestors by which others could place it. It has no data of its own, and so counts as
+// older than any whole disk that does not know that generation.
+func (s *Said) KinOfDisks(o *Said, ours, theirs state.Disk) Kin {
+	switch kin := s.KinTo(o); {
+	case kin != Forked:
+		return kin
+	case ours == state.Inconsistent && theirs > ours && !s.hasAncestors():
+		return Older
+	case theirs == state.Inconsistent && ours > theirs && !o.hasAncestors():
+		return Newer
+	}
+	return Forked
+}
+
+func (s *Said) hasAncestors() bool {
+	isSet := func(v uint64) bool { return v != Unknown && !noData(v) }
+	return slices.ContainsFunc(s.Bitmaps[:], isSet) || slices.ContainsFunc(s.History[:], isSet)
 }
 
 // Related reports whether s and o have a common ancestor.

@@ -63,7 +63,7 @@ func (p *plan) queueRenumbering() error {
 	case !p.a.opts.dryRun && p.snapshot().Role == "Primary":
 		return p.refusal(change+", and it is Primary", "Run '%s secondary %s' first.", p.a.name, res)
 	}
-	p.renumbers, p.reversible = true, false
+	p.renumbers = true
 	for _, c := range p.before.Connections {
 		p.add(stagePrereq, setup(res, "disconnect", res, itoa(c.PeerNodeID)))
 	}

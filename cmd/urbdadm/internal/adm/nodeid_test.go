@@ -67,6 +67,30 @@ func TestKeepsNodeIDs(t *testing.T) {
 	}
 }
 
+// A change of the own node id that is refused at its detach connects the peer again. There is no way back
+// once the resource has been taken down.
+func TestRenumberingIsTakenBack(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	conf := filepath.Join(t.TempDir(), "r0.res")
+	text := `global { disable-ip-verification; } resource r0 { device /dev/drbd1; disk /dev/x; meta-disk internal;
+		on alpha { node-id 7; address 10.0.0.1:7701; } on bravo { node-id 1; address 10.0.0.2:7701; } }`
+	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	connected := fmt.Sprintf(pairRunning, "ipv4 10.0.0.1:7701", "ipv4 10.0.0.2:7701")
+	for failing, takenBack := range map[string]bool{"detach": true, "new-resource": false} {
+		left := filepath.Join(t.TempDir(), "left")
+		argv0, log := fakeTools(t, fmt.Sprintf(`*"show r0") if [ -e %[1]s ]; then echo '%[2]s'; else echo '%[3]s'; fi;;
+			*" disconnect "*) touch %[1]s;;
+			*" %[4]s "*) exit 11;;`, left, strings.Replace(connected, "Connected", "StandAlone", 1), connected, failing))
+		_, stderr, code := run(argv0, "-c", conf, "adjust", "r0")
+		ran := logged(t, log)
+		if code == 0 || strings.HasSuffix(ran, "urbdsetup connect r0 1\n") != takenBack || strings.Contains(stderr, "taken back") != takenBack {
+			t.Errorf("%s fails: exit code %d, ran\n%s%s", failing, code, ran, stderr)
+		}
+	}
+}
+
 // TestSameAddress: an address in other words is the same address.
 func TestSameAddress(t *testing.T) {
 	t.Setenv("__DRBD_NODE__", "alpha")

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/forecast"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -41,6 +42,9 @@ type peerVolumeSnapshot struct {
 	Volume int
 	Disk   string `json:"peer-disk-state"`
 	Paused string `json:"resync-suspended"`
+
+	// A Primary's own word on its quorum if this node left it in order. See genl.PeerDeviceStatistics.
+	QuorumWithoutUs string `json:"quorum-without-this-node"`
 
 	Replication string `json:"replication-state"`
 	OutOfSync   uint64 `json:"out-of-sync"` // KiB
@@ -108,7 +112,7 @@ func (p *plan) moments() (all [][]int) {
 
 // checkCopies refuses to detach the last good copy within reach, and to cut a Primary off from it.
 func (p *plan) checkCopies() error {
-	if !p.has("detach", "disconnect", "del-peer") || p.renumbers {
+	if !p.has("detach", "disconnect", "del-peer") {
 		return nil
 	}
 	s := p.snapshot()
@@ -120,10 +124,19 @@ func (p *plan) checkCopies() error {
 		}
 		atStake := good && detaches || !good && s.Role == "Primary" && served(nil)
 		atRest := s.Role != "Primary" && s.primaryPeer() == nil
-		if v == nil || !atStake || atRest && mayHaveData(v) {
+		switch {
+		case !atStake, atRest && (v == nil || p.renumbers || mayHaveData(v)):
+			continue
+		case v == nil:
+			if err := p.checkRemoval(d, served(nil)); err != nil {
+				return err
+			}
 			continue
 		}
 		for _, away := range p.moments() {
+			if p.renumbers {
+				away = nil // The peers stay connected to each other.
+			}
 			if !served(away) {
 				return p.refusal(fmt.Sprintf("that would leave volume %d without a good copy of its data", d.Volume),
 					"Wait until another node is connected and UpToDate. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
@@ -131,6 +144,17 @@ func (p *plan) checkCopies() error {
 		}
 	}
 	return nil
+}
+
+// checkRemoval refuses to begin the removal of a volume with the last good disk that a Primary has. The
+// Primary gives that disk up only when it knows that the volume is being removed, from a peer that has done so.
+func (p *plan) checkRemoval(d deviceSnapshot, otherServes bool) error {
+	lacksVolume := func(c peerSnapshot) bool { return c.connected() && c.volume(d.Volume).Disk == "DUnknown" }
+	if d.Disk != "UpToDate" || otherServes || slices.ContainsFunc(p.snapshot().Connections, lacksVolume) {
+		return nil
+	}
+	return p.refusal(fmt.Sprintf("volume %d is to go, but this node has the last good copy of its data beside a Primary", d.Volume),
+		"Remove the volume from another node first, or demote the Primary. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
 }
 
 // mayHaveData reports whether the configured disk of v can be a good copy, as it is when the disk in
@@ -156,11 +180,17 @@ func (p *plan) checkQuorum() error {
 	}
 	neededNow, redundancyNow := quorumRules(listOf(p.before.Sections[config.SectionOptions]))
 	for _, d := range s.Devices {
-		if !d.Quorum || p.t.host.Volume(d.Volume) == nil || !forecast.KeepsQuorum(p.votes(d, nil, false), neededNow, redundancyNow) {
-			continue // There is nothing to lose, or the daemon knows more than its status tells.
+		if p.t.host.Volume(d.Volume) == nil {
+			continue
 		}
+		// If the forecast finds no quorum now, there is nothing to lose, or the daemon knows more than its status tells.
+		foresees := d.Quorum && forecast.KeepsQuorum(p.votes(d, nil, false), neededNow, redundancyNow)
 		for _, away := range p.moments() {
-			if !forecast.KeepsQuorum(p.votes(d, away, p.onMinor("detach", d.Minor)), needed, redundancy) {
+			loses := foresees && !forecast.KeepsQuorum(p.votes(d, away, p.onMinor("detach", d.Minor)), needed, redundancy)
+			if s.Role != "Primary" && slices.Contains(away, primary.ID) && primary.volume(d.Volume).QuorumWithoutUs != "" {
+				loses = primary.volume(d.Volume).QuorumWithoutUs == genl.QuorumLost // It may reach other nodes than we do.
+			}
+			if loses {
 				return p.refusal("the Primary would lose quorum, and its I/O would stop",
 					"Bring the missing nodes back first; '%s status %s' shows them. Or demote the Primary.", p.a.name, p.t.res.Name)
 			}

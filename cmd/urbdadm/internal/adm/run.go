@@ -244,7 +244,7 @@ func (a *app) runStaged(cmd *command, targets []target) (code int) {
 		case failed[name] == 0:
 			done = append(done, p)
 			continue
-		case failed[name] < exitExecute && locked[name] && !atBoot && p.reversible:
+		case failed[name] < exitExecute && locked[name] && !atBoot && p.canBeUndone():
 			a.undo(name, p.before)
 		}
 		delete(failed, name) // Several targets may be parts of one resource.
@@ -266,6 +266,7 @@ func (a *app) runStages(s *stages, atBoot bool) (failed map[string]int) {
 				progress.skip(c.res)
 				continue
 			}
+			c.begun = true
 			code := a.do(c)
 			if code == 0 {
 				continue

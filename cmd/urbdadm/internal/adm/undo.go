@@ -17,6 +17,13 @@ import (
 // This file takes back the steps of a command whose later step has failed. The output of show is a
 // configuration, so the way back is an adjust to what show said before the command.
 
+// canBeUndone reports whether there is a way back from a plan that has failed. A change of the own node id
+// has one until it touches the meta data or takes the resource down.
+func (p *plan) canBeUndone() bool {
+	givesUpOldID := func(c *call) bool { return c.begun && (c.tool == toolMeta || c.name == "down") }
+	return p.reversible && !(p.renumbers && slices.ContainsFunc(p.calls[stagePrereq], givesUpOldID))
+}
+
 // undo makes a resource what it was before, and tells the user whether that has worked. before is nil
 // if the resource was not up. A disk that the command has attached to an existing volume stays attached,
 // because it may be a good copy by now.

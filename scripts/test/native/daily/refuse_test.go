@@ -1,9 +1,11 @@
 package daily
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -76,6 +78,8 @@ var refusals = []refusal{
 var refusalsBesideResync = []refusal{
 	{alpha, "down r0", "gamma is Primary without good data of its own", nil},
 	{alpha, "adjust r0", "volume 1 without a good copy", []string{`disk ${alpha.disk1}; meta-disk internal;`, "disk none;"}},
+	{alpha, "adjust r0", "volume 1 without a good copy", []string{`node-id 0`, `node-id 7`}},
+	{alpha, "adjust r0", "Remove the volume from another node first", []string{`volume 1 \{[^}]*\}`, ""}},
 	{alpha, "detach r0", "needs the disk of this node", nil},
 }
 
@@ -162,6 +166,40 @@ func TestAdjustKeepsQuorum(t *testing.T) {
 		refused(t, row.on, "adjust r0", "would lose quorum")
 		restore()
 	}
+}
+
+// A node cannot tell whether the Primary reaches a third node that it does not reach itself. So its adjust goes
+// by the Primary's word: it is refused while the third node is dead, and goes on if that node is merely
+// adjusted already.
+func TestAdjustAsksThePrimary(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: diskMB, Disk: fastResync, More: "options { quorum majority; }"})
+	a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	says := func(word string) {
+		lab.Eventually(t, patience, "the Primary's word", func() error {
+			if status := b.Shell("urbdsetup status --json"); !strings.Contains(status, `"quorum-without-this-node": "`+word) {
+				return errors.New(status)
+			}
+			return nil
+		})
+	}
+	adm(a, "primary r0")
+	third.Kill()
+	misses(b, third)
+	says("lost")
+	restore := edit(t, b, `node-id 1`, `node-id 7`)
+	refused(t, b, "adjust r0", "would lose quorum")
+	restore()
+
+	third.Boot()
+	c.InSync()
+	for _, n := range []*native.Node{third, b, a} {
+		if edit(t, n, `node-id 1`, `node-id 7`); n == b {
+			misses(b, third)
+			says("kept")
+		}
+		adm(n, "adjust r0")
+	}
+	c.InSync()
 }
 
 // The first commands of a new user, in the wrong order, and interrupted after each step.

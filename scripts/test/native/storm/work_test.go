@@ -142,7 +142,7 @@ func (w *work) adjustAll(extra ...func()) {
 }
 
 // adjust gives a node the new configuration. With a node away, adjust may refuse a step that would
-// cost quorum or the last good copy. It has to succeed when that node is back.
+// cost quorum or the last good copy. It has to succeed when that node is back as it was.
 func (w *work) adjust(m *member) {
 	if m == w.away {
 		w.missed = true
@@ -157,8 +157,13 @@ func (w *work) adjust(m *member) {
 	case ok:
 	case w.away != nil && strings.Contains(said, "Nothing was changed"):
 		w.count("planned work that adjust refused until a node was back")
+		late, missed := w.away, w.missed
+		w.missed = false // With its old configuration the node still reaches the source of its resync.
 		w.bringBack()
 		w.repeat(m, "adjust")
+		if missed && !w.t.Failed() {
+			w.adjust(late)
+		}
 	default:
 		w.fail("%s: adjust has failed: %s%s", m.name, said, w.picture())
 	}
