@@ -71,8 +71,10 @@ func changed(from, to *Resource) []Event {
 	return out
 }
 
+// find returns the event about the same object as e. A connection that gets another name stays the same object.
 func find(events []Event, e Event) *Event {
 	for i := range events {
+		e.ID.ConnName = events[i].ID.ConnName
 		if events[i].Object == e.Object && events[i].ID == e.ID && events[i].Minor == e.Minor {
 			return &events[i]
 		}
@@ -87,7 +89,7 @@ func differs(a, b *Event) bool {
 	case ObjectDevice:
 		return a.Device.Info != b.Device.Info
 	case ObjectConnection:
-		return a.Connection.Info != b.Connection.Info
+		return a.Connection.Info != b.Connection.Info || a.ID.ConnName != b.ID.ConnName
 	case ObjectPath:
 		return a.Established != b.Established
 	default:

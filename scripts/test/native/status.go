@@ -113,7 +113,12 @@ func (o objects) take(line string) {
 		key, value, _ := strings.Cut(word, ":")
 		is[key] = value
 	}
-	key := strings.Join([]string{is["name"], f[1], is["conn-name"], is["volume"], is["local"], is["peer"]}, " ")
+	for _, known := range o { // A peer may have got another name.
+		if name := is["conn-name"]; name != "" && known["name"] == is["name"] && known["peer-node-id"] == is["peer-node-id"] {
+			known["conn-name"] = name
+		}
+	}
+	key := strings.Join([]string{is["name"], f[1], is["peer-node-id"], is["volume"], is["local"], is["peer"]}, " ")
 	switch {
 	case f[0] == "destroy":
 		delete(o, key)

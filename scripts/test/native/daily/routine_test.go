@@ -115,6 +115,16 @@ func TestRoutine(t *testing.T) {
 	c.Compare(&load, a, native.Minor(0, 0))
 }
 
+// A peer gets another host name and keeps its node-id. The events go on telling of it.
+func TestRenamedPeerStaysInEvents(t *testing.T) {
+	a := native.New(t, native.Options{DiskMB: diskMB}).Nodes[0]
+	adm(a, "urbdsetup net-options r0 1 --_name=delta")
+	adm(a, "urbdsetup disconnect r0 1")
+	a.Await("the disconnect", func(s *native.Status) bool { return s.Peers["delta"] != nil && s.Peers["delta"].State == "StandAlone" })
+	adm(a, "urbdsetup connect r0 1")
+	a.Await("the peer", func(s *native.Status) bool { return len(s.Peers) == 1 && s.Synced() })
+}
+
 // A dead node is replaced, and a node-id changes, by adjust alone and with bitmap slots to spare. The former
 // node-ids keep no vote, so the cluster survives the next failure.
 func TestReplacedNodeKeepsNoVote(t *testing.T) {
