@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
@@ -125,10 +126,18 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 }
 
 // refuseUnexpectedDisk gives up the connection if the peer has a disk for which we keep no bitmap, and reports whether
-// it did.
+// it did. In a cluster of urbd nodes such a peer gets a free slot instead, because a client that is given a disk may be
+// adjusted before us.
 func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 	if p.slot >= 0 || !p.dev.attached() || disk < state.Negotiating {
 		return false
+	}
+	if d := p.dev; d.c.isCluster() && p.conn.sendsStandings() && d.super.Version == md.V09 {
+		if d.allotSlot(p, true); p.slot >= 0 {
+			d.countAbsent()
+			d.meta.sync(nil)
+			return false
+		}
 	}
 	p.conn.giveUp("the peer has a disk, and is configured here as having none (bitmap no): correct the configuration and adjust")
 	return true

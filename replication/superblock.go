@@ -140,13 +140,16 @@ func (d *Device) assignSlots() {
 // assignSlot gives a peer its slot in the bitmap. If the volume was in use before, a slot that no node had
 // says nothing about what the peer lacks. All its bits are then set, unless the slot has tracked the writes
 // since day 0.
-func (d *Device) assignSlot(p *PeerDevice) {
+func (d *Device) assignSlot(p *PeerDevice) { d.allotSlot(p, false) }
+
+// allotSlot is assignSlot. With showsDisk, a peer gets a slot even if it is meant to have no disk.
+func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 	node := int(p.conn.peer)
 	if d.super.Version == md.V08 {
 		d.super.Assign(int(d.c.cfg.NodeID), node)
 	}
 	had := d.super.Peers[node].BitmapIndex >= 0
-	if p.slotless() && !had {
+	if p.slotless() && !had && !showsDisk {
 		p.slot = -1
 		return
 	}

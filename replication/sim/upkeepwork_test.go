@@ -135,3 +135,18 @@ func TestVolumeLeavesClientLast(t *testing.T) {
 		}
 	}, suspending, twoVolumes, clients(nC))
 }
+
+// A client gets a disk before its peers have been told so. It stays connected, also if it is the Primary.
+func TestClientGetsDiskFirst(t *testing.T) {
+	for _, primary := range []int{nA, nC} {
+		play(t, 3, func(s *stage) {
+			s.primary(primary)
+			s.write(primary, 0, 2)
+			s.vol(nC).Attach(s.Conf.Disk)
+			s.busy(primary, func() bool { return s.vol(nC).Disk() == state.UpToDate })
+			s.never("handler disconnected")
+			s.reconfigure()
+			s.write(primary, 2, 2)
+		}, majority, clients(nC), func(s *stage) { s.Conf.Slots = 2 })
+	}
+}
