@@ -123,3 +123,20 @@ func TestMinorInUse(t *testing.T) {
 		}
 	}
 }
+
+// A Primary gives up the last good copy of a volume only after a connected peer has removed that volume.
+func TestLastCopyGoesAfterAPeers(t *testing.T) {
+	t.Setenv("__DRBD_NODE__", "alpha")
+	conf := pairConf(t, "10.0.0.1:7701", "10.0.0.2:7701")
+	running := strings.Replace(fmt.Sprintf(pairRunning, "ipv4 10.0.0.1:7701", "ipv4 10.0.0.2:7701"), "node-id 0;",
+		`node-id 0; volume 1 { device minor 9; disk "/dev/y"; meta-disk internal; }`, 1)
+	for replication, goes := range map[string]bool{"Established": false, "Off": true} {
+		status := fmt.Sprintf(`[{"role": "Primary", "devices": [{"volume": 1, "minor": 9, "disk-state": "UpToDate"}], "connections": [{"connection-state":
+			"Connected", "peer_devices": [{"volume": 1, "peer-disk-state": "Outdated", "replication-state": %q}]}]}]`, replication)
+		argv0, log := fakeTools(t, fmt.Sprintf(`*"show r0") echo '%s';; *"status r0 --json") echo '%s';;`, running, status))
+		_, stderr, code := run(argv0, "-c", conf, "adjust", "r0")
+		if ran := logged(t, log); strings.Contains(ran, "del-minor 9") != goes || strings.Contains(stderr, "Nothing was changed") == goes {
+			t.Errorf("replication %s: exit code %d, ran\n%s%s", replication, code, ran, stderr)
+		}
+	}
+}

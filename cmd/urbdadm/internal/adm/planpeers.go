@@ -149,7 +149,7 @@ func (p *plan) checkCopies() error {
 // checkRemoval refuses to begin the removal of a volume with the last good disk that a Primary has. The
 // Primary gives that disk up only when it knows that the volume is being removed, from a peer that has done so.
 func (p *plan) checkRemoval(d deviceSnapshot, otherServes bool) error {
-	lacksVolume := func(c peerSnapshot) bool { return c.connected() && c.volume(d.Volume).Disk == "DUnknown" }
+	lacksVolume := func(c peerSnapshot) bool { return c.connected() && c.volume(d.Volume).Replication == "Off" }
 	if d.Disk != "UpToDate" || otherServes || slices.ContainsFunc(p.snapshot().Connections, lacksVolume) {
 		return nil
 	}
