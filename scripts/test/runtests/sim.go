@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "ffd608d141dc8966"
-	lives9Digest  = "a4521f431cf6283e"
-	clusterDigest = "b6ef2ef32f4a2892"
+	lives9Digest  = "42c9d4eefe26f50a"
+	clusterDigest = "134894e65c9b51c6"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
