@@ -207,10 +207,13 @@ func (n *Connection) sendPing() {
 }
 
 // sendPingAt sends a ping at the given time of Event.Now. The ping goes earlier if another packet is sent on
-// the control stream before then.
+// the control stream before then. A further ping never puts off the time-out of an unanswered one.
 func (n *Connection) sendPingAt(at int64) {
 	n.pings++
-	n.pingSent, n.pingDue, n.heard = at, at, 0
+	if n.pingSent == 0 || at < n.pingSent {
+		n.pingSent = at
+	}
+	n.pingDue, n.heard = at, 0
 	o := n.send(wire.Control)
 	o.Packet.Code = wire.PPing
 	if at > n.c.now {

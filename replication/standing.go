@@ -29,7 +29,8 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 		s.Writers |= d.c.self()
 	}
 	if pl.pendingPeerAcks > 0 && pl.knownUpToLine == pl.stamp.Line {
-		s.Sure = min(pl.knownUpTo, s.Sure)
+		// A write that is pending keeps Sure behind the stamp, even if a Primary's count has replaced ours since.
+		s.Sure = min(pl.knownUpTo, max(s.Sure, 1)-1)
 	} else if pl.pendingPeerAcks > 0 {
 		s.Sure = 0
 	}

@@ -62,6 +62,7 @@ type operation struct {
 	Errno   int32
 	changes uint64 // of states before it began
 	alone   bool   // a write that is answered out of the other node's reach
+	shared  bool   // a write that the other node's oracle expects too
 	unsure  bool   // a read of a node that got other data meanwhile
 	then    func(*operation)
 }

@@ -272,6 +272,7 @@ var boldRegressions = []struct {
 	{Options{Seed: 32002321, Level: 124}, "both disks were attached during the handshake, and never compared"},
 	{Options{Seed: 32003000, Level: 124}, "a source counted refusals of an earlier resync, and sent no writes to a target that was UpToDate"},
 	{Options{Seed: 34000108, Level: 124}, "the simulator's: the repair promoted a node beside one that was about to resume as Primary"},
+	{Options{Seed: 66000174, Level: 124}, "the oracle's: a write that the peer had acknowledged was answered after the connection had ended"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -252,8 +252,33 @@ func TestSweep(t *testing.T) {
 	}
 }
 
+// These cases have failed before. A case names its packet by number, which moves when the core sends
+// other packets. So the fault is played at every packet of its story.
+var sweepRegressions = []struct{ name, what string }{
+	{"3+1 client/two Primaries part/3 loses 2", "a disk passed for equal to one Primary's while a write of the other was pending on it"},
+}
+
+func TestSweepRegressions(t *testing.T) {
+	for _, r := range sweepRegressions {
+		c := namedCase(t, r.name+"@0")
+		for at := range allPlots(t, func(name string) bool { return name == c.plot.String() })[0].points {
+			c.strikes[0].at = at
+			if result := c.play(nil); result.fail != nil {
+				t.Errorf("%v (%s): %s", c, r.what, result.fail.What)
+			}
+		}
+	}
+}
+
 // showCase plays the case with the given name, and prints its trace.
 func showCase(t *testing.T, name string) {
+	if r := namedCase(t, name).play(func(line string) { fmt.Println(line) }); r.fail != nil {
+		t.Error(r.fail.What)
+	}
+}
+
+// namedCase returns the case that a failure has named.
+func namedCase(t *testing.T, name string) sweepCase {
 	parts := strings.Split(name, "/")
 	var c sweepCase
 	for _, l := range layouts() {
@@ -274,9 +299,7 @@ func showCase(t *testing.T, name string) {
 		}
 		c.strikes = append(c.strikes, s)
 	}
-	if r := c.play(func(line string) { fmt.Println(line) }); r.fail != nil {
-		t.Error(r.fail.What)
-	}
+	return c
 }
 
 // The order and the numbering together reach each pair of faults once.

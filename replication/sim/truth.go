@@ -82,6 +82,7 @@ func (v *Volume) begun(op *operation) {
 	op.unsure = true
 	if op.isWrite() {
 		o.expect(op, false)
+		op.shared = true
 	}
 }
 
@@ -92,6 +93,8 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		x := v.n.w.truths.vols[v.num]
 		// Else the other has it: also one that has just died, if its ack was on its way.
 		op.alone = (!x.met[v.n.ID] && v.Repl() < state.Established || x.through[1-v.n.ID]) && v.Disk() >= state.Inconsistent
+		// A disk that is not UpToDate cannot answer a write alone. The other node's oracle demands that write.
+		op.alone = op.alone && (v.Disk() == state.UpToDate || !op.shared)
 	}
 	v.truth().end(v.n.w, op, data)
 	if second != nil && op.isWrite() {

@@ -99,3 +99,19 @@ func TestIdleClusterIsNotWatched(t *testing.T) {
 		s.expect(s.Cover["sent P_PING"] <= 3*11, "three connections had %d pings in 100 s", s.Cover["sent P_PING"])
 	}, majority)
 }
+
+// A Primary that reads pings its peers whenever it waits for a lease. Those pings must not put off the
+// time-out of the first one. No request waits for a client, so nothing else finds out that it is dead.
+func TestRepeatedPingsDoNotKeepADeadClient(t *testing.T) {
+	patient := func(s *stage) { s.Conf.Net.PingInt, s.Conf.Net.PingTimeo = 1, 30 }
+	play(t, 4, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.vanish(nD)
+		for range 10 {
+			s.Run(Second)
+			s.ends(s.submit(nA, replication.OpRead, 0), 0)
+		}
+		s.expect(s.conn(nA, nD).State != state.Connected, "the client has been dead for ten seconds, and is still connected")
+	}, majority, clients(nD), patient)
+}

@@ -74,6 +74,8 @@ func TestFencingOfAll(t *testing.T) {
 	a.RunFor(10*time.Minute, "urbdadm", "primary", "all")
 	a.standIn(func(net.Conn) {})
 	b.daemon.Kill()
+	all("lost peers", "connection:Connecting")
+	// One status asks for the resources before their connections, so the first may have missed that I/O is frozen.
 	all("fenced peers", "connection:Connecting")
 	got := strings.Fields(a.Run("cat", "/run/fenced"))
 	if slices.Sort(got); !slices.Equal(got, want) {
