@@ -164,8 +164,18 @@ func (d *Device) reviewAside(hadQuorum bool) {
 	case d.quorate || d.c.role != state.Primary:
 		d.place.aside = false
 	case hadQuorum && d.ublkRequests == 0 && d.inLog == 0:
-		d.place.aside = d.lackedByConnectedPeer()
+		d.place.aside = d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
 	}
+}
+
+// losesDiskByCommand reports whether some node is detaching its disk, as it must before it removes the volume.
+func (d *Device) losesDiskByCommand() bool {
+	return d.disk == state.Detaching || d.anyMember(func(p *PeerDevice) bool { return p.disk == state.Detaching })
+}
+
+// hasQuorateSibling reports whether another volume of the resource has quorum.
+func (d *Device) hasQuorateSibling() bool {
+	return slices.ContainsFunc(d.c.vols, func(o *Device) bool { return o != d && o.quorate })
 }
 
 // isAside reports whether the volume has no quorum, while the resource goes on without it.

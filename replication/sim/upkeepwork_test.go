@@ -88,6 +88,29 @@ func TestVolumeWithoutQuorumIsSetAside(t *testing.T) {
 	}, majority, twoVolumes)
 }
 
+// The first node that removes a volume detaches a disk which the minimum redundancy needs. The other volume
+// goes on, whichever node that is. The Primary loses its quorum when the last volume has too few disks.
+func TestVolumeIsSetAsideWhenItsRemovalBegins(t *testing.T) {
+	twoCopies := func(s *stage) { s.Conf.Res.Quorum.Redundancy = 2 }
+	for _, first := range []int{nA, nB} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 3)
+			s.do(first, command{Kind: replication.CmdDetach, Vol: 1})
+			s.Run(Second)
+			s.write(nA, 3, 3)
+			s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), errIO)
+			s.never("handler quorum-lost")
+			s.do(first, command{Kind: replication.CmdDetach, Vol: 0})
+			s.Run(Second)
+			s.ends(s.submit(nA, replication.OpWrite, 0), errIO)
+			s.expect(s.Cover["handler quorum-lost"] > 0, "the Primary has not lost its quorum")
+			s.mend()
+			s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+		}, majority, twoVolumes, twoCopies, clients(nC))
+	}
+}
+
 // A volume is removed from all nodes, and added again after another node has been promoted. The record of the
 // earlier volume does not make that Primary a replaced one.
 func TestVolumeAddedAgainUnderAnotherPrimary(t *testing.T) {
