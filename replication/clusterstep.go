@@ -124,6 +124,9 @@ func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	if m.was.Repl >= state.Established && m.is.Repl < state.Established {
 		p.exchange().reports = reports{} // The peer may have removed the volume, and its vote with it.
 	}
+	if m.was.Repl < state.Established && m.is.Repl >= state.Established && p.client() {
+		d.awaitDisksBesideTieBreaker()
+	}
 	if m.was.Disk != m.is.Disk && (m.is.Disk == state.DUnknown || m.is.Disk <= state.Failed) {
 		p.voidOwnWrites()
 	}

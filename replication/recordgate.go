@@ -56,6 +56,7 @@ type recordVerdict struct {
 	minority  bool // The connected nodes are no majority of the voters.
 	replaced  bool // We are Primary, and another node was promoted since.
 	breaksTie bool // Current data are in reach, so a tie-breaker may give back a quorum that was lost.
+	tieWaits  bool // It does not do so yet, because the missing disks may be about to connect too.
 }
 
 func (d *Device) recordVerdict() recordVerdict {
@@ -64,7 +65,22 @@ func (d *Device) recordVerdict() recordVerdict {
 	}
 	rules := &d.ledger.rules
 	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced() && !d.ledger.unrecorded,
-		breaksTie: d.reachesCurrentData()}
+		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
+}
+
+// disksPatience is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in ns.
+const disksPatience = 5e9
+
+// awaitDisksBesideTieBreaker is called when a client has connected. When the network of a Primary comes back, its
+// connections return one after the other. If it went on with the tie-breaker at once, it would leave a good disk
+// behind and write only one copy.
+func (d *Device) awaitDisksBesideTieBreaker() {
+	c := d.c
+	if c.role != state.Primary || c.resuming || d.quorate || !d.recorded() {
+		return
+	}
+	d.ledger.tieWaitsUntil = c.now + disksPatience
+	c.whenOrAt(d.ledger.tieWaitsUntil, func() bool { return false }, c.markRulesDue)
 }
 
 // wasReplaced reports whether we are Primary, and the record names another node that was promoted later. A

@@ -27,6 +27,8 @@ type ledger struct {
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
 	leftBehind bool // The result of isLeftBehind when the rules last ran.
 	traced     Promise
+
+	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 }
 
 // reports is what two nodes have reported of a volume on their present connection.

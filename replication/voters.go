@@ -99,7 +99,8 @@ func (d *Device) quorateBy(votes []quorum.Vote) bool {
 	if d.copiesWithQuorum != 0 && d.recorded() && quorum.Copies(votes) >= d.copiesWithQuorum {
 		conf.Redundancy = quorum.Off
 	}
-	return quorum.Have(conf, votes, d.quorate || d.ledger.verdict.breaksTie && quorum.TieHasCopies(conf, votes))
+	record := &d.ledger.verdict
+	return quorum.Have(conf, votes, d.quorate || record.breaksTie && !record.tieWaits && quorum.TieHasCopies(conf, votes))
 }
 
 // votes returns the votes of all nodes if only those of staying are connected. Those of excused have left

@@ -92,6 +92,30 @@ func TestRecord_TieBreakerGivesQuorumBack(t *testing.T) {
 	}
 }
 
+// A Primary has lost both peers at once, and reaches the tie-breaker first. It waits a little for the other
+// disk, and goes on with one copy only if that disk stays away.
+func TestRecord_PrimaryAwaitsDiskBesideTieBreaker(t *testing.T) {
+	for _, diskReturns := range []bool{true, false} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.cut(nA, nB, nC)
+			s.kill(nB)
+			s.link(nA, nC).Heal()
+			s.Wait(30*Second, "the tie-breaker", func() bool { return s.peer(nA, nC).Repl == state.Established })
+			s.Run(2 * Second)
+			s.cantWrite(nA)
+			if diskReturns {
+				s.start(nB)
+				s.mend()
+			} else {
+				s.Run(4 * Second)
+			}
+			s.write(nA, 1, 1)
+		}, majority, clients(nC))
+	}
+}
+
 // A Primary puts a new generation on its own disk alone, and dies. Its successor goes through that generation.
 func TestRecord_NoSplitBrainWithoutAWrite(t *testing.T) {
 	play(t, 3, func(s *stage) {
