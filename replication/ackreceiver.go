@@ -48,6 +48,7 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 		p.resyncAcked(k.Sector, k.Size, false)
 		return nil
 	}
+	defer p.beginGenerationIfLeftBehind()
 	r := c.byBlockID(k.BlockID, k.Sector)
 	if r == nil || !r.isWrite() || r.dev != p.dev || !r.sentTo(n) {
 		if err := p.dev.inDevice(k.Sector, max(k.Size, unit.SectorSize), wire.MaxTrimSize); err != nil {

@@ -62,6 +62,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 	if p.owesSizes && p.disk < state.Inconsistent {
 		d.peerResized(p)
 	}
+	p.followLostSource(m)
 	if m.was.Disk == state.UpToDate && m.is.Disk.HasData() && m.is.Disk < state.UpToDate {
 		d.forgetAcks() // The peer's disk is going to be overwritten.
 	}
@@ -77,6 +78,19 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 	if m.was.Disk <= state.Failed && m.is.Disk.HasData() && p.established() && n.usable() {
 		p.sendUUIDs(0) // The peer has attached a disk.
 		p.sendState()
+	}
+}
+
+// followLostSource notes when a peer ends its resync although our disk, its source, has just been lost. The
+// peer then has all of that disk's data, while the disk's meta data say that the resync is unfinished.
+func (p *PeerDevice) followLostSource(m *peerDeviceChange) {
+	switch {
+	case m.disk > state.Failed || m.is.Repl < state.Established:
+		p.lostSource = 0
+	case m.wasDisk == state.UpToDate && m.was.Repl.IsSource():
+		p.lostSource = p.dev.ids.Current()
+	case p.lostSource != 0 && m.is.Disk == state.UpToDate && m.conn.Role != state.Primary:
+		p.dev.handedOnGeneration, p.lostSource = p.lostSource, 0
 	}
 }
 

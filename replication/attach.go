@@ -69,6 +69,9 @@ func (d *Device) adoptDisk(cmd *Command) {
 	}
 	d.applyFullSync()
 	d.negotiated, d.negPeer = d.diskByFlags()
+	if !c.inUse() && !c.usesStamps() && d.isBehindPeer() {
+		d.negotiated = min(d.negotiated, state.Outdated) // That holds even if the peer is lost before the handshake.
+	}
 	d.meta.dirty, d.client = true, false
 	c.considerCluster()
 	if c.usesStamps() {
@@ -86,6 +89,16 @@ func (d *Device) adoptDisk(cmd *Command) {
 		}
 		c.reply(cmd.ID, state.SSSuccess, "")
 	})
+}
+
+// isBehindPeer reports whether a peer with good data has said that it has gone on from the generation of our disk.
+func (d *Device) isBehindPeer() bool {
+	p := d.upToDatePeer()
+	if p == nil {
+		return false
+	}
+	said, ok := d.ids.Heard(int(p.conn.peer))
+	return ok && said.Bitmap != 0 && uuid.Same(said.Bitmap, d.ids.Current()) && !uuid.Same(said.Current, d.ids.Current()) && p.gen().Bitmap == 0
 }
 
 // staysClear reports whether the bitmap of a new disk begins without a set bit. DRBD sets them all at

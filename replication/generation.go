@@ -86,6 +86,15 @@ func (d *Device) beginPostponedGeneration() {
 	}
 }
 
+// beginGenerationIfLeftBehind begins a postponed generation if the peer is connected, and has lost its disk
+// before that disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent
+// to a disk that is attached again, so it must not pass for equal.
+func (p *PeerDevice) beginGenerationIfLeftBehind() {
+	if d := p.dev; d.newUUID && d.c.beginsGenerationsAtOnce() && p.established() && !p.disk.HasData() && p.weight() > 0 {
+		d.beginPostponedGeneration()
+	}
+}
+
 // lacking returns the peers that do not get what is written from now on. If no peer is configured, it returns
 // all nodes.
 func (d *Device) lacking() nodes.Set {
@@ -122,6 +131,7 @@ func (p *PeerDevice) contactLost() {
 	case !primary || d.bm == nil || d.disk < state.UpToDate:
 	case d.c.suspended():
 		d.newUUID = d.newUUID || hasOurs
+		p.beginGenerationIfLeftBehind()
 	case !hasOurs:
 		d.forgetAcks()
 	default:

@@ -115,7 +115,12 @@ func (d *Device) getsNewSpace() bool {
 // becomes Inconsistent for the resize must not be ahead of the disk that stays UpToDate. If the Primary died
 // at that moment, the first disk would outdate the second, and no good disk would be left. Once we have voted
 // for the resize, the generation waits for the resize instead.
+//
+// A resize also waits for a detach that has been agreed on, because that counts on the other disks staying good.
 func (d *Device) resizeWaits() bool {
+	if d.leaving || d.anyMember(func(p *PeerDevice) bool { return p.leaving }) {
+		return true
+	}
 	return d.getsNewSpace() && (d.aheadOfFollowers() || d.anyMember((*PeerDevice).isBeginningGeneration))
 }
 

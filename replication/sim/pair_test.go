@@ -272,6 +272,11 @@ var boldRegressions = []struct {
 	{Options{Seed: 32002321, Level: 124}, "both disks were attached during the handshake, and never compared"},
 	{Options{Seed: 32003000, Level: 124}, "a source counted refusals of an earlier resync, and sent no writes to a target that was UpToDate"},
 	{Options{Seed: 34000108, Level: 124}, "the simulator's: the repair promoted a node beside one that was about to resume as Primary"},
+	{Options{Seed: 66000558, Level: 124}, "a new disk took a claim for its generation, and its source forgot the claim"},
+	{Options{Seed: 66000988, Level: 124}, "a source lost its disk as the resync ended, and could never attach it again"},
+	{Options{Seed: 66001151, Level: 124}, "a disk that was known to be behind became UpToDate when the peer was lost during its attach"},
+	{Options{Seed: 67000987, Level: 124}, "a disk refused answered writes while the Primary was suspended, and passed for equal at its next attach"},
+	{Options{Seed: 67001700, Level: 124}, "a resize made a target of the disk that a detach counted on"},
 	{Options{Seed: 66000174, Level: 124}, "the oracle's: a write that the peer had acknowledged was answered after the connection had ended"},
 }
 

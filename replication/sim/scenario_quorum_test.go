@@ -183,9 +183,11 @@ func TestScenario_quorum_multi_volume(t *testing.T) {
 		s.primary(nA)
 		s.cut(nC, nA, nB)
 		s.write(nA, 0, 1)
-		s.do(nB, command{Kind: replication.CmdDetach, Vol: 1, Force: true})
+		s.Nodes[nB].vols[1].disk.WriteErrors = 1
+		s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil)
 		s.Run(Second)
 		s.cantWrite(nA)
+		s.Nodes[nB].vols[1].disk.WriteErrors = 0
 	}, majority, twoVolumes, func(s *stage) { s.Conf.Res.Quorum.Redundancy = 2 })
 }
 

@@ -185,6 +185,9 @@ func (s *Story) promoteBlindly(n *Node, _ *Volume) {
 	if n.exposed != nil || !s.sane(n, replication.CmdPrimary) && s.truths == nil {
 		return
 	}
+	if s.truths == nil && s.Conf.Net.Protocol != replication.ProtocolC && s.Other(n).Core == nil {
+		return // The peer may have died as Primary, with answered writes that never left it.
+	}
 	for _, v := range n.vols {
 		_, p := v.status()
 		if s.truths == nil && (p.Repl < state.Established || min(v.Disk(), p.Disk) < state.Inconsistent) {
@@ -196,11 +199,14 @@ func (s *Story) promoteBlindly(n *Node, _ *Volume) {
 }
 
 // newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk.
-// After a split brain that could bury the generation that both nodes stem from.
+// After a split brain that could bury the generation that both nodes stem from. So could several of them
+// while the peer is away, because a pair's history has two entries.
 func (s *Story) newCurrentUUID(n *Node, v *Volume) {
-	if n.Core.Primary() && v.Disk() == state.UpToDate && !s.rivals(n) {
+	_, p := v.status()
+	buriesPeer := p.Repl < state.Established && p.BitmapUUID != 0 && v.buriedOne
+	if n.Core.Primary() && !buriesPeer && v.Disk() == state.UpToDate && !s.rivals(n) {
 		n.Command(replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num)})
-		n.lastCmd = nil
+		n.lastCmd, v.buriedOne = nil, p.BitmapUUID != 0
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type Volume struct {
 	metaFailed bool // The disk last ceased to be UpToDate because its meta data could not be written.
 	forgotten  bool // A daemon has ended since then, and has left no note of that for the next one.
+	buriedOne  bool // The last new-current-uuid moved a bitmap UUID into the history.
 
 	n        *Node
 	num      uint16

@@ -176,10 +176,16 @@ func (t *Table) HasOurs(g *uuid.Gen) bool { return g.Bitmap == 0 || t.Claimed(g)
 
 // Begin starts a generation of our own that the peers in lacking will not have. A peer that already lacks an
 // older generation keeps its bitmap UUID. If there is only one peer, it always counts as lacking, and always
-// gets a new bitmap UUID.
+// gets a new bitmap UUID. A claim then goes into the history, because a new disk takes its source's bitmap
+// UUID as its first generation.
 func (t *Table) Begin(lacking nodes.Set, random uint64, primary bool) {
 	if t.only() {
-		t.each(func(g *uuid.Gen) { g.NewCurrent(random, primary) })
+		t.each(func(g *uuid.Gen) {
+			if t.Claimed(g) {
+				g.MoveBitmap(0)
+			}
+			g.NewCurrent(random, primary)
+		})
 		t.Exposed = t.current
 		return
 	}
