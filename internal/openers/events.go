@@ -124,6 +124,9 @@ func (t *Tracker) Follow(ctx context.Context) error {
 		t.mu.Lock()
 		t.takeEvents()
 		if fds[0].Revents != 0 {
+			for _, d := range t.disks {
+				d.unsure = d.unsure || d.open // The user may have been a mount that came and went between two looks.
+			}
 			t.stir()
 		}
 		t.mu.Unlock()

@@ -30,6 +30,8 @@ type inquiry struct {
 	trap *Trap
 	// wasOpen says that the inquiry before found the disk open, so the user is no passing probe.
 	wasOpen bool
+	// isProbed reports whether a program such as udev or blkid is known to have the disk open.
+	isProbed func() bool
 	// found is called with each answer, and the time before which the answer was not known to
 	// hold. A disk that was found open may be found closed later in the same inquiry.
 	found func(open bool, since time.Time)
@@ -94,7 +96,7 @@ func (q *inquiry) run(s *session) error {
 // closeBehindMarker has the helper close the disk while the marker is held, until that close is the
 // last one or the marker has to be answered.
 func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
-	for end := time.Now().Add(markerPatience); ; {
+	for begin := time.Now(); ; {
 		since := time.Now()
 		s.send(opReopen, "")
 		r, err := s.await(closePatience)
@@ -116,7 +118,9 @@ func (q *inquiry) closeBehindMarker(s *session, m *marker) error {
 			return nil
 		}
 		q.found(true, since)
-		if m.serve(q.wasOpen) || r.Others || time.Now().After(end) {
+		// A user that is no probe may be waiting for the marker itself: a mount empties the page cache.
+		stays := q.wasOpen || time.Since(begin) > userPatience && !q.isProbed()
+		if m.serve(stays) || r.Others || time.Since(begin) > markerPatience {
 			return nil
 		}
 		select {

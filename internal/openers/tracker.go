@@ -3,6 +3,7 @@ package openers
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -289,6 +290,7 @@ func (t *Tracker) inquire(d *disk) {
 	}
 	q := newInquiry(d.path, d.trap)
 	q.wasOpen = d.open
+	q.isProbed = func() bool { return t.isProbed(d) }
 	d.inquiry, d.unsure, d.doubts = q, false, t.doubts
 	t.ours++
 	q.found = func(open bool, since time.Time) { t.note(d, q, open, since, nil) }
@@ -321,6 +323,15 @@ func (t *Tracker) inquire(d *disk) {
 			time.AfterFunc(wait, t.ring)
 		}
 	}()
+}
+
+// isProbed reports whether a probe is known to have a disk open.
+func (t *Tracker) isProbed(d *disk) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.takeEvents()
+	d.lookAtUsers()
+	return slices.ContainsFunc(d.knownUsers(), isProbe)
 }
 
 // note takes an answer of an inquiry.
