@@ -99,7 +99,7 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	}
 	primaries, away := v.names(peer.primary), v.names(func(p peer) bool { return !p.connected() })
 	// A node leaves with an Outdated disk, and so drops out of the count, only beside a Primary.
-	survivesDown := v.Facts.OthersSurviveDown && len(primaries) > 0
+	survivesDown := v.Facts.OthersSurviveDown && len(primaries) > 0 || v.isSparedByPrimaries()
 	switch {
 	case !r.Facts.Examined && len(away) == 0 && len(v.peers) > 1: // An older daemon does not count the votes for us.
 		return nil
@@ -120,6 +120,13 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 		h.Until = fmt.Sprintf("The others keep quorum if this node leaves in order first: urbdadm down %s", r.Name)
 	}
 	return []Harm{h}
+}
+
+// isSparedByPrimaries reports whether every Primary says that it keeps quorum if this node leaves in order. A
+// Primary may reach nodes that this one does not.
+func (v *volume) isSparedByPrimaries() bool {
+	needsUs := func(p peer) bool { return p.primary() && p.Stats.QuorumWithoutUs != genl.QuorumKept }
+	return slices.ContainsFunc(v.peers, peer.primary) && !slices.ContainsFunc(v.peers, needsUs)
 }
 
 // HarmOfDisconnect lists what it would cost to end the connections to the peers with these node-ids.

@@ -178,6 +178,11 @@ func TestHarms(t *testing.T) {
 		return func(r *control.Resource) []Harm { return HarmOfResize(r, 0, size) }
 	}
 	betaWrites := func(s scene) { s.beta.Info.Role = genl.RolePrimary }
+	sparedByBeta := func(s scene) {
+		betaWrites(s)
+		s.loseGamma()
+		s.onBeta.Stats.QuorumWithoutUs = genl.QuorumKept
+	}
 	pairWithQuorum := func(s scene) {
 		betaWrites(s)
 		s.Opts.Quorum, s.disk.Facts = genl.QuorumMajority, genl.DeviceFacts{Votes: 2, VotesPresent: 2, OthersSurviveDown: true}
@@ -199,6 +204,8 @@ func TestHarms(t *testing.T) {
 		{"the peer is away", 2, func(s scene) { lose(s.beta, genl.Connecting, "") }, HarmOfDown, "until beta is connected"},
 		{"the disk of a client", 2, func(s scene) { betaWrites(s); s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.Diskless, false }, MayStop, "I/O on beta would stop"},
 		{"the deciding vote", 3, func(s scene) { betaWrites(s); s.loseGamma() }, HarmOfDown, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until gamma is connected"},
+		{"a Primary that reaches more nodes", 3, sparedByBeta, MayStop, "leaves in order first: urbdadm down r0"},
+		{"a Primary that reaches more nodes, in order", 3, sparedByBeta, HarmOfDown, ""},
 		{"the deciding vote, without a Primary", 3, scene.loseGamma, MayStop, "none of them could become Primary"},
 		{"a pair with quorum", 2, pairWithQuorum, MayStop, "leaves in order first: urbdadm down r0"},
 		{"a pair with quorum, in order", 2, pairWithQuorum, HarmOfDown, ""},

@@ -137,7 +137,9 @@ func (w *work) removeNode() bool {
 func (w *work) takeDown(m *member) {
 	if w.away != nil && !w.mayStop(m) {
 		w.bringBack()
-		w.repeat(m, "may-stop")
+		if !until(lab.Scale(stuckAfter), func() bool { return w.mayLeaveInOrder(m) }) {
+			w.fail("%s may not leave although all nodes are back:%s", m.name, w.picture())
+		}
 	}
 	w.must(m, "down")
 }

@@ -149,7 +149,7 @@ func (m *member) tell(args ...string) (ok bool, said string) {
 	default:
 		c.log("%s: %s: done", m.name, text)
 	}
-	return err == nil && out.Status == 0, out.Stderr
+	return err == nil && out.Status == 0, out.Stderr + out.Stdout
 }
 
 // adm is try for urbdadm and the whole resource. words are a verb and its options.

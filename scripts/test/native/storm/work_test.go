@@ -75,6 +75,14 @@ func (w *work) begin(job string, subject *member) {
 
 func (w *work) mayStop(m *member) bool { return m.try("urbdadm", "may-stop") }
 
+// mayLeaveInOrder reports whether may-stop agrees, or advises to take the resource down first.
+func (w *work) mayLeaveInOrder(m *member) bool {
+	ok, said := m.tell("urbdadm", "may-stop", native.Resource)
+	said = strings.Join(strings.Fields(said), " ")
+	reasons := strings.Count(said, "reason:")
+	return ok || reasons > 0 && reasons == strings.Count(said, "leaves in order first")
+}
+
 // sendAway has a node leave in order, lose its power, or lose its network and run on.
 func (w *work) sendAway(m *member) {
 	w.count("planned work with one node away")
