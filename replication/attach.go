@@ -244,6 +244,11 @@ func (d *Device) refuseAttach(a *Attach) string {
 	return ""
 }
 
+// lacksShownData reports whether applications have seen data that the disk, which is being attached, may lack.
+func (d *Device) lacksShownData() bool {
+	return d.c.inUse() && (d.wroteWithoutDisk || d.ids.Exposed != 0 && !d.ids.MayExpose(d.ids.Current()))
+}
+
 // adoptMetaData adopts the disk and the meta data that the shell has handed over.
 func (d *Device) adoptMetaData(a *Attach) {
 	d.super, d.layout, d.bm = a.Super, a.Layout, a.Bitmap

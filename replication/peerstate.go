@@ -224,7 +224,11 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		n.of(s).Role = role
 		p.of(s).Disk = real
 		p.of(s).PauseIf(w.Has(wire.StateAftrISP) || w.Has(wire.StateUserISP), resource.PausePeer)
-		if d.disk == state.Negotiating && (p.answered || real < state.Negotiating) {
+		switch {
+		case d.disk != state.Negotiating:
+		case real < state.Negotiating && d.lacksShownData():
+			d.of(s).Move(state.Failed) // No disk is left that could bring ours up to date.
+		case p.answered || real < state.Negotiating:
 			d.of(s).Move(d.negotiated)
 		}
 	})

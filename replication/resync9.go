@@ -26,7 +26,7 @@ func (p *PeerDevice) enterSource9() {
 		p.of(s).Move(state.SyncSource)
 		p.of(s).Disk = state.Inconsistent
 	})
-	p.untouchedSinceResync = !p.dev.c.inUse()
+	p.noteUntouched()
 	p.beginWithholding()
 	p.sendState()
 }

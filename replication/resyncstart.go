@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file begins a resync.
@@ -30,7 +31,7 @@ func (p *PeerDevice) enterSource() {
 			p.of(s).Move(state.SyncSource)
 			p.of(s).Disk = state.Inconsistent
 		})
-		p.untouchedSinceResync = !c.inUse()
+		p.noteUntouched()
 		p.sendSyncUUID(u)
 		p.rs.progress(p)
 	})
@@ -110,6 +111,15 @@ func (p *PeerDevice) resyncAfterGrow(source bool) {
 		return
 	}
 	p.dev.c.request("resync of new space", func(s *resource.State) { p.of(s).Move(state.WFSyncUUID) })
+}
+
+// noteUntouched is called when we become the source of a resync. From now on our bits stand for no changes of
+// ours, unless the resync ends a split brain. Its target may not have stored that yet, and the policies would
+// then have to weigh the same changes again.
+func (p *PeerDevice) noteUntouched() {
+	said, _ := p.dev.ids.Heard(int(p.conn.peer))
+	hasForked := said.Bitmap != 0 && !uuid.Same(said.Current, p.dev.ids.Current()) && !uuid.Same(said.Current, p.gen().Bitmap)
+	p.untouchedSinceResync = !p.dev.c.inUse() && !hasForked
 }
 
 // aheadPause is how long we stay Ahead after the peer has got all writes that were sent, in ns.

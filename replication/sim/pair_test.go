@@ -277,6 +277,8 @@ var boldRegressions = []struct {
 	{Options{Seed: 66001151, Level: 124}, "a disk that was known to be behind became UpToDate when the peer was lost during its attach"},
 	{Options{Seed: 67000987, Level: 124}, "a disk refused answered writes while the Primary was suspended, and passed for equal at its next attach"},
 	{Options{Seed: 67001700, Level: 124}, "a resize made a target of the disk that a detach counted on"},
+	{Options{Seed: 68000056, Level: 124}, "the winner of a split brain called its changes none, and lost the next decision of the policy"},
+	{Options{Seed: 68000265, Level: 124}, "a Primary went on with its old disk, because the peer lost the newer one during the attach"},
 	{Options{Seed: 66000174, Level: 124}, "the oracle's: a write that the peer had acknowledged was answered after the connection had ended"},
 }
 

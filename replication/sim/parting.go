@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -28,11 +29,18 @@ func (t *truths) refused(n *Node, tr *replication.Transition) {
 		if !split && v.lostDiskInAResync84() {
 			return
 		}
-		if split && (x.unfinished(v) || x.unfinished(v.other())) {
+		if split && (x.unfinished(v) || x.unfinished(v.other()) || x.forgotItsDefeat(v) || x.forgotItsDefeat(v.other())) {
 			return
 		}
 	}
 	t.w.failf("node %d refuses the other's data, though only one node was Primary: %s\n%s", n.ID, tr.Why, t.w.Dump())
+}
+
+// forgotItsDefeat tells whether a disk still has the generation with which it lost the last split brain. It was
+// detached before it had stored the decision, so that split brain is reported again.
+func (x *schism) forgotItsDefeat(v *Volume) bool {
+	f, err := mdfile.Open(v.place)
+	return err == nil && x.defeated[v.n.ID] != 0 && uuid.Same(f.Super.CurrentUUID, x.defeated[v.n.ID])
 }
 
 // lostDiskInAResync84 tells whether a node has lost its source and then its disk, as the target of a

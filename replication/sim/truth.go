@@ -27,6 +27,7 @@ type schism struct {
 	began   [2]bool // the node has begun a generation since they parted
 
 	syncUUID [2]uint64 // the node's current UUID when it last became a resync target
+	defeated [2]uint64 // the node's current UUID when it last lost a split brain
 }
 
 func newTruths(p *Pair) *truths {
@@ -275,6 +276,9 @@ func (t *truths) join(v *Volume) {
 	x, i := t.vols[v.num], v.n.ID
 	if s, l := x.of[i].alone(v.num, i, x.parted, v.other().disk.now.data); l != nil && !x.decided {
 		t.w.failf("node %d wrote sector %d of volume %d alone, and loses that without split brain: %s", i, s, v.num, printVersions(l))
+	}
+	if d, _ := v.status(); x.decided && v.Repl().IsTarget() {
+		x.defeated[i] = d.CurrentUUID
 	}
 	x.of[i], x.through = x.of[1-i], [2]bool{}
 	v.doubtReads()
