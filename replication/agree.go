@@ -81,6 +81,18 @@ func (a *agreement) obsoleteReason() state.RV {
 	return state.SSSuccess
 }
 
+// mayBegin checks whether we could begin our half of the resync or verify that the request asks for. A request
+// may wait for seconds behind other transactions, so the check that its command has passed does not last.
+func (a *agreement) mayBegin() state.RV {
+	switch a.w.Want {
+	case twopc.WantFullSyncSource, twopc.WantFullSyncTarget:
+		return a.p.mayFullSync(a.w.Want == twopc.WantFullSyncSource)
+	case twopc.WantVerify:
+		return a.n.c.states().MayVerify(a.p.at())
+	}
+	return state.SSSuccess
+}
+
 // nextWish sends the connection's next queued request, if there is one.
 func (n *Connection) nextWish() {
 	c := n.c

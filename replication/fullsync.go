@@ -77,8 +77,9 @@ func (p *PeerDevice) startFullSync(source bool) {
 
 // owesFullSync reports whether both nodes agreed on a full sync of our disk that never began, because the
 // connection broke while the bits were being set. The generations do not show that, and DRBD 8.4 forgets it.
+// A peer that has been restarted is only Consistent until this handshake has ended.
 func (p *PeerDevice) owesFullSync(peerDisk state.Disk) bool {
-	return peerDisk == state.UpToDate && p.lacksAll(p.dev.shownDisk())
+	return peerDisk >= state.Consistent && p.lacksAll(p.dev.shownDisk())
 }
 
 // fullSyncCalledOff reports whether a full sync of our disk that the peer asked for will not begin, because the peer's
@@ -113,7 +114,7 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 			}
 		} else if rv == state.SSUnknownError {
 			rv = state.SSNeedConnection
-		} else {
+		} else if rv = p.mayFullSync(source); rv.OK() {
 			rv = state.SSCWFailedByPeer
 		}
 		// In StartingSyncT, the sync UUID belongs to an earlier request that was granted.

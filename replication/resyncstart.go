@@ -113,9 +113,10 @@ func (p *PeerDevice) resyncAfterGrow(source bool) {
 	p.dev.c.request("resync of new space", func(s *resource.State) { p.of(s).Move(state.WFSyncUUID) })
 }
 
-// noteUntouched is called when we become the source of a resync. From now on our bits stand for no changes of
-// ours, unless the resync ends a split brain. Its target may not have stored that yet, and the policies would
-// then have to weigh the same changes again.
+// noteUntouched is called when we become the source of a resync. The after-split-brain policies take the
+// number of our dirty bits for the size of our changes. The bits of a resync only say what the target lacks,
+// so a Secondary announces none from now on. A resync that ends a split brain is the exception. If it is
+// interrupted before the target has stored its defeat, the policies decide again, and must see the same numbers.
 func (p *PeerDevice) noteUntouched() {
 	said, _ := p.dev.ids.Heard(int(p.conn.peer))
 	hasForked := said.Bitmap != 0 && !uuid.Same(said.Current, p.dev.ids.Current()) && !uuid.Same(said.Current, p.gen().Bitmap)

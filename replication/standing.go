@@ -29,7 +29,9 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 		s.Writers |= d.c.self()
 	}
 	if pl.pendingPeerAcks > 0 && pl.knownUpToLine == pl.stamp.Line {
-		// A write that is pending keeps Sure behind the stamp, even if a Primary's count has replaced ours since.
+		// We have not yet heard which other nodes have some of our writes. A peer takes a disk whose Sure
+		// equals its stamp for one without such writes, so Sure must stay below the stamp. knownUpTo alone
+		// does not ensure that, because a new Primary may have given our disk a stamp with a lower count.
 		s.Sure = min(pl.knownUpTo, max(s.Sure, 1)-1)
 	} else if pl.pendingPeerAcks > 0 {
 		s.Sure = 0

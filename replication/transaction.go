@@ -87,7 +87,9 @@ func (c *Core) weakNodesWith(node int) nodes.Set {
 // mayCommit has the last word on our own transaction, to which all nodes have agreed.
 func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 	n := c.connOf(uint8(ch.Target))
-	switch {
+	switch a := c.nine.ownRequest; {
+	case a != nil && !a.mayBegin().OK():
+		return twopc.No // The peer would begin a resync or a verify that we cannot join any more.
 	case ch.Link == twopc.Disconnects && n != nil && n.indispensable():
 		return twopc.No // Our other server has gone since the command was given.
 	case c.allowsPrimaries(ch, v):

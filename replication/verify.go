@@ -50,7 +50,9 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 		case rv == state.SSUnknownError:
 			rv = state.SSNeedConnection
 		default:
-			rv = state.SSCWFailedByPeer
+			if rv = c.states().MayVerify(p.at()); rv.OK() {
+				rv = state.SSCWFailedByPeer
+			}
 		}
 		c.reply(cmd.ID, rv, "")
 	})

@@ -16,9 +16,10 @@ const (
 	// closePatience is how long a marker is held for a close that has neither returned nor been
 	// seen to be the last one.
 	closePatience = 5 * time.Second
-	// markerPatience is how long a node that serves no reads at once holds the marker for another
-	// opener to leave. udev opens every new disk for a moment, and a marker that fails leaves an
-	// I/O error in the kernel's log.
+	// markerPatience is the longest time for which the marker is held so that another opener can leave.
+	// udev opens every new disk for a moment, and a marker that fails leaves an I/O error in the
+	// kernel's log. The whole time is used only beside such a probe, or on a node that cannot serve the
+	// marker's read. Otherwise the read is served after userPatience, because a mount may wait for it.
 	markerPatience = probePatience
 	// pollPause is the time between two tries. The kernel has no event for a last close.
 	pollPause = 10 * time.Millisecond

@@ -280,6 +280,8 @@ var boldRegressions = []struct {
 	{Options{Seed: 68000056, Level: 124}, "the winner of a split brain called its changes none, and lost the next decision of the policy"},
 	{Options{Seed: 68000265, Level: 124}, "a Primary went on with its old disk, because the peer lost the newer one during the attach"},
 	{Options{Seed: 66000174, Level: 124}, "the oracle's: a write that the peer had acknowledged was answered after the connection had ended"},
+	{Options{Seed: 68000311, Level: 124}, "a node committed a full sync that it could no longer join, and both nodes stayed SyncSource"},
+	{Options{Seed: 68000429, Level: 124}, "both nodes lost their power as a full sync began, and forgot it"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "c58474d1103c6613"
-	lives9Digest  = "ca7d7d1aaa804cc6"
-	clusterDigest = "503d644237f13514"
+	livesDigest   = "673d063e48e56c2f"
+	lives9Digest  = "59abd73536a39b1f"
+	clusterDigest = "335522ba028ca195"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
