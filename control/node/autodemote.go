@@ -55,6 +55,18 @@ func (r *resource) followLastClose(ctx context.Context) (done bool) {
 	}).Succeeded()
 }
 
+// catchUpWithLastClose is the first step of a command whose effect depends on the role. DRBD demotes within
+// the last close, so a command that follows that close finds a Secondary. We hear of a close a moment later.
+// A disconnect in that moment would outdate the peers, and an outdate would be refused.
+//
+// A forced disconnect or detach leaves this step out, because it may wait for a disk or a peer that hangs.
+func (r *resource) catchUpWithLastClose(ctx context.Context) {
+	if r.currentRole() == openedPrimary {
+		r.n.openMinors([]*resource{r}) // This asks the kernel about users whose close causes no event.
+		r.followLastClose(ctx)
+	}
+}
+
 // neededByUsers reports whether a known user needs the resource in its present role. Any user of a block
 // device keeps a Primary, because only a socket's client can promise not to write.
 func (r *resource) neededByUsers() bool {

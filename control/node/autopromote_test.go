@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
 	"github.com/urbd/urbd/control"
@@ -61,6 +62,35 @@ func TestDepartedOpener(t *testing.T) {
 	b.ublk.change(open)
 	if r.admitOpener(101, true); !r.isPrimary() {
 		t.Error("not promoted for a writer")
+	}
+}
+
+// A command that comes right after the last close finds a Secondary, although the daemon has not yet heard
+// of that close.
+func TestCommandAfterLastClose(t *testing.T) {
+	t.Parallel()
+	for verb, command := range map[string]func(context.Context, *testNode) control.Result{
+		"disconnect": func(ctx context.Context, n *testNode) control.Result { return n.Disconnect(ctx, n.peer(), false) },
+		"detach":     func(ctx context.Context, n *testNode) control.Result { return n.Detach(ctx, 100, genl.DetachParms{}) },
+		"invalidate": func(ctx context.Context, n *testNode) control.Result {
+			return n.Invalidate(ctx, 100, genl.InvalidateParms{SyncFromPeerNodeID: -1, ResetBitmap: true})
+		},
+	} {
+		t.Run(verb, func(t *testing.T) {
+			a, _ := syncedPair(t)
+			must(t, "secondary", a.Secondary(t.Context(), "r", false))
+			r, _ := a.findMinor(100)
+			a.ublk.change(func() { a.ublk.busy[100], a.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true })
+			if r.admitOpener(100, true); !r.isPrimary() {
+				t.Fatal("the writer has not promoted the node")
+			}
+			r.reconcileOnce()
+			a.ublk.change(func() { clear(a.ublk.busy) })
+			must(t, verb, command(t.Context(), a))
+			if r.isPrimary() {
+				t.Error("the command has found a Primary")
+			}
+		})
 	}
 }
 

@@ -137,7 +137,10 @@ func (n *Node) Detach(ctx context.Context, minor uint32, p genl.DetachParms) con
 	if r, v := n.findMinor(minor); p.Force && r != nil && r.life.Err() == nil {
 		return r.detach(ctx, v, p)
 	}
-	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result { return r.detach(ctx, v, p) })
+	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
+		r.catchUpWithLastClose(ctx)
+		return r.detach(ctx, v, p)
+	})
 }
 
 func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) control.Result {

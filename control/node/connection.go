@@ -119,6 +119,9 @@ func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectPar
 // Disconnect implements control.Backend.
 func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
+		if !force {
+			r.catchUpWithLastClose(ctx)
+		}
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !purpose.IsDown(ctx)})
 		if res.Succeeded() || res.Code == genl.SSAlreadyStandalone {
 			r.mu.Lock()

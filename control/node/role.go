@@ -132,9 +132,7 @@ func (n *Node) Primary(ctx context.Context, name string, force bool) control.Res
 }
 
 func (r *resource) promote(ctx context.Context, force bool) control.Result {
-	if r.currentRole() == openedPrimary {
-		r.followLastClose(ctx) // DRBD demotes within the last close, so a command that follows it finds a Secondary.
-	}
+	r.catchUpWithLastClose(ctx)
 	was := r.currentRole()
 	r.cutThrownOutClients(ctx)
 	if !was.primary() && !r.isServing() {

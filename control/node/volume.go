@@ -93,6 +93,7 @@ func (r *resource) sizedStatus(v *volume) (*replication.DeviceStatus, error) {
 // volumeCommand gives the core a command about the volume of a minor.
 func (n *Node) volumeCommand(ctx context.Context, minor uint32, cmd replication.Command) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
+		r.catchUpWithLastClose(ctx)
 		cmd.Vol = int(v.number)
 		return r.command(ctx, &cmd)
 	})
