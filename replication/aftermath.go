@@ -82,15 +82,21 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 }
 
 // followLostSource notes when a peer ends its resync although our disk, its source, has just been lost. The
-// peer then has all of that disk's data, while the disk's meta data say that the resync is unfinished.
+// peer then has all of that disk's data, while the disk's meta data say that the resync is unfinished. We either
+// see the peer's disk become UpToDate, or meet it again with the generation of the lost disk.
 func (p *PeerDevice) followLostSource(m *peerDeviceChange) {
+	d := p.dev
 	switch {
-	case m.disk > state.Failed || m.is.Repl < state.Established:
-		p.lostSource = 0
+	case m.disk > state.Failed:
+		d.lostSource = 0
 	case m.wasDisk == state.UpToDate && m.was.Repl.IsSource():
-		p.lostSource = p.dev.ids.Current()
-	case p.lostSource != 0 && m.is.Disk == state.UpToDate && m.conn.Role != state.Primary:
-		p.dev.handedOnGeneration, p.lostSource = p.lostSource, 0
+		d.lostSource = d.ids.Current()
+	case d.lostSource != 0 && m.is.Disk == state.UpToDate && m.conn.Role != state.Primary:
+		said, _ := d.ids.Heard(int(p.conn.peer))
+		if m.was.Disk == state.Inconsistent || uuid.Same(said.Current, d.lostSource) {
+			d.handedOnGeneration = d.lostSource
+		}
+		d.lostSource = 0
 	}
 }
 
@@ -147,6 +153,9 @@ func (d *Device) afterInPair(was, is state.Disk) {
 	}
 	if was == state.Attaching && is >= state.Negotiating {
 		d.announceAttach()
+	}
+	if was == state.Attaching && is == state.Diskless {
+		d.sendStates() // A state that was sent for another reason may have shown the disk as Attaching.
 	}
 	if was == state.Negotiating && is >= state.Inconsistent && !d.c.inUse() {
 		d.ids.Expose(d.ids.Current()) // A peer has compared the disk with the data that applications saw last.

@@ -69,8 +69,8 @@ func (d *Device) adoptDisk(cmd *Command) {
 	}
 	d.applyFullSync()
 	d.negotiated, d.negPeer = d.diskByFlags()
-	if !c.inUse() && !c.usesStamps() && d.isBehindPeer() {
-		d.negotiated = min(d.negotiated, state.Outdated) // That holds even if the peer is lost before the handshake.
+	if !c.inUse() && !c.usesStamps() && (d.wroteWithoutDisk || d.isBehindPeer()) {
+		d.negotiated = min(d.negotiated, state.Outdated) // We know of newer data, also if no handshake follows.
 	}
 	d.meta.dirty, d.client = true, false
 	c.considerCluster()

@@ -70,6 +70,7 @@ type Device struct {
 	usedDisk             bool             // We have had a disk since we became Primary.
 	kernelToldOver       *exchange9       // The connection over which we told a kernel a new generation since we lost the disk.
 	handedOnGeneration   uint64           // The generation of the disk that we last gave up, if an UpToDate peer had all its data.
+	lostSource           uint64           // The generation of our disk, if we lost it while it was the source of a pair's resync.
 	returnedGeneration   uint64           // The generation of our disk, if it came back without having missed an answered write.
 	negotiated           state.Disk       // The state that a Negotiating disk has according to its meta data.
 	negPeer              state.Disk       // The state of the peer's disk according to those meta data.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication/internal/lostdisk"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -83,5 +84,44 @@ func TestAttachBesideNewPrimary(t *testing.T) {
 	r.up(wire.UUIDs{Current: lostdisk.Own(rigUUID), Bitmap: rigUUID, DirtyBits: 5}, rigSectors, peerState(state.Primary, state.UpToDate, 8))
 	if r.n().state != state.StandAlone || !r.ran("split-brain") {
 		t.Errorf("%v, %v, %v", r.n().state, r.p().repl, r.handlers)
+	}
+}
+
+// A node has answered a write without its disk, and attaches that disk as a lone Secondary. It knows that
+// the disk is old, so it is not promoted. Without such a write the disk is as good as before.
+func TestDiskThatMissedAWriteIsOutdated(t *testing.T) {
+	for writes, want := range map[bool]state.Disk{true: state.Outdated, false: state.UpToDate} {
+		r := newRig(t)
+		r.pair()
+		r.promote()
+		r.command(Command{Kind: CmdDetach, Force: true})
+		if writes {
+			r.request(OpWrite, 0, 0, 4096)
+			r.ackWrite()
+		}
+		r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
+		r.command(Command{Kind: CmdSecondary})
+		r.attach()
+		if r.c.role != state.Secondary || r.d().disk != want {
+			t.Errorf("writes %v: the node is %v with a disk that is %v", writes, r.c.role, r.d().disk)
+		}
+	}
+}
+
+// The peer has seen the disk as Attaching, and then the attach is refused. The peer is told so.
+func TestRefusedAttachIsTold(t *testing.T) {
+	r := newRig(t)
+	r.diskless()
+	r.request(OpWrite, 0, 0, 4096) // The attach waits for this write.
+	r.super = func(sb *md.Superblock) { sb.CurrentUUID, sb.Peers[rigPeer].BitmapUUID = rigUUID+0x200, rigUUID }
+	r.attach()
+	r.command(Command{Kind: CmdPauseSync, Peer: rigPeer})
+	if told := r.last(wire.PState).State.Disk(); told != state.Attaching.To84() {
+		t.Fatalf("the peer was told disk state %d during the attach", told)
+	}
+	r.ackWrite()
+	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.barrierOf(), SetSize: 1})
+	if told := r.last(wire.PState).State.Disk(); r.d().disk != state.Diskless || told != state.Diskless.To84() {
+		t.Errorf("the disk is %v, and the peer was told disk state %d", r.d().disk, told)
 	}
 }

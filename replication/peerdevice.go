@@ -36,8 +36,7 @@ type PeerDevice struct {
 	// peerRepl is the replication state in the peer's last P_STATE.
 	peerRepl uint8
 
-	lostSource           uint64 // The generation of our disk, if we lost that disk while it was the source of the peer's resync.
-	untouchedSinceResync bool   // The peer got a resync from us, and no application has written here since.
+	untouchedSinceResync bool // The peer got a resync from us, and no application has written here since.
 
 	introduced    bool // The peer has been told over this connection what our disk is.
 	attachedSince bool // A disk was attached after that, before the volume was established.

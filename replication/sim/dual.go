@@ -67,9 +67,10 @@ func (s *Story) secondPrimary() {
 }
 
 // rivals tells whether a node may have data of its own, which are not to be given up on the
-// way.
+// way. They may also be on a disk that is detached.
 func (s *Story) rivals(n *Node) bool {
-	return s.truths != nil && n.vols[0].truth() != s.Other(n).vols[0].truth()
+	wasPrimaryApart := func(v *Volume) bool { x := s.truths.vols[v.num]; return x.apart() && x.ruled[n.ID] }
+	return s.truths != nil && (n.vols[0].truth() != s.Other(n).vols[0].truth() || slices.ContainsFunc(n.vols, wasPrimaryApart))
 }
 
 // oneYields has a Primary become Secondary, one of both if both are, where the nodes do not

@@ -60,6 +60,7 @@ func TestLaterClusterRegressions(t *testing.T) {
 		61000169: "the simulator's: a Primary that was overtaken while its daemon restarted was never demoted",
 		64000583: "a report overtook a disk's standing, and the record was ended for want of a current disk",
 		64001162: "suspended requests slowed down the resync that they waited for",
+		71007886: "the simulator's: a candidate was cut off before it could withdraw, and the former Primary was never demoted",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

@@ -41,7 +41,7 @@ type Node struct {
 	idle    int   // Readys at the same time in a row
 	idleAt  int64
 
-	diedRisingAt int64 // When it last died with a promotion unanswered.
+	lostRisingAt int64 // When it last died, or lost its quorum, with a promotion unanswered.
 	promotedAt   int64 // When it was given the oldest promotion that is unanswered, or else the last one.
 
 	skew    int64                // what its clock is ahead
@@ -57,6 +57,8 @@ type Node struct {
 	split     bool                      // the split-brain handler ran
 	unrelated bool                      // a handshake found unrelated data
 	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
+
+	peerLostCache bool // The peer of this Primary has lost its power, and the connection does not show that yet.
 }
 
 // peer is a node's end of a link.
@@ -254,7 +256,14 @@ func (n *Node) transition(t *replication.Transition) {
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
+		if n.peerLostCache && state.Disk(t.To) == state.Failed {
+			n.w.oracle.powerCut() // The disk that lost its cache is the one that counts now.
+		}
 	}
+	if t.Kind == replication.StQuorum && t.To == 0 && n.rising() {
+		n.lostRisingAt = n.w.now
+	}
+	n.peerLostCache = n.peerLostCache && t.Kind != replication.StConn
 	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster { // the table knows what a pair makes of its generations
 		n.judgeMeeting(t)
 	}
@@ -560,7 +569,7 @@ func (n *Node) die(power, devices bool) {
 	}
 	n.tracef("killed, power cut %v, devices stay %v", power, devices)
 	if n.rising() {
-		n.diedRisingAt = n.w.now
+		n.lostRisingAt = n.w.now
 	}
 	n.w.Cover[fmt.Sprintf("kill, power cut %v, devices stay %v", power, devices)]++
 	n.w.truths.part()

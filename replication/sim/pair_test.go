@@ -282,6 +282,11 @@ var boldRegressions = []struct {
 	{Options{Seed: 66000174, Level: 124}, "the oracle's: a write that the peer had acknowledged was answered after the connection had ended"},
 	{Options{Seed: 68000311, Level: 124}, "a node committed a full sync that it could no longer join, and both nodes stayed SyncSource"},
 	{Options{Seed: 68000429, Level: 124}, "both nodes lost their power as a full sync began, and forgot it"},
+	{Options{Seed: 69001050, Level: 124}, "a node had written without its disk, and attached it as UpToDate beside a diskless peer"},
+	{Options{Seed: 69002454, Level: 124}, "a node had written without its disk, and attached it as UpToDate while it was alone"},
+	{Options{Seed: 69002610, Level: 124}, "a source lost its disk and its connection as the resync ended, and could never attach that disk again"},
+	{Options{Seed: 70001800, Level: 124}, "the oracle's: a Primary lost its disk just after its peer had lost the unflushed writes"},
+	{Options{Seed: 70002814, Level: 124}, "the simulator's: its operator wiped a detached disk that had writes of its own"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -245,6 +245,8 @@ func (s *Story) killWith(n *Node, power bool) {
 			s.oracle.powerCut()
 		} else if mine, _ := s.view(o); !mine {
 			s.oracle.powerCut()
+		} else {
+			o.peerLostCache = true
 		}
 	}
 	n.Kill(power)

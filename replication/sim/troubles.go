@@ -296,7 +296,7 @@ func (s *saga) repair() {
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToDeadCandidate(n) || s.isLeftBehind(n) {
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}
@@ -317,11 +317,11 @@ func (s *saga) isOvertaken(n *Node) bool {
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, roseLater)
 }
 
-// yieldsToDeadCandidate reports whether a Primary counts as replaced by a node that died in the middle of
-// its promotion. Nobody can know that this promotion has not taken place (rule 18).
-func (s *saga) yieldsToDeadCandidate(n *Node) bool {
-	diedRising := func(o *Node) bool { return o != n && o.diedRisingAt > s.roseAt[n] }
-	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, diedRising)
+// yieldsToLostCandidate reports whether a Primary counts as replaced by a node that died or was cut off in
+// the middle of its promotion. Nobody can know that this promotion has not taken place (rule 18).
+func (s *saga) yieldsToLostCandidate(n *Node) bool {
+	lostRising := func(o *Node) bool { return o != n && o.lostRisingAt > s.roseAt[n] }
+	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, lostRising)
 }
 
 // passed tells whether some disk has a generation that the applications of a volume know nothing of.

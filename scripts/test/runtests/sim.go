@@ -14,8 +14,8 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "673d063e48e56c2f"
-	lives9Digest  = "59abd73536a39b1f"
+	livesDigest   = "f05a6947f6f19c0c"
+	lives9Digest  = "42faae2ec435a140"
 	clusterDigest = "335522ba028ca195"
 )
 
