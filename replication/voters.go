@@ -193,8 +193,11 @@ func (p *PeerDevice) client() bool {
 
 // unconfigured are the nodes that have a disk by our meta data, and no connection.
 func (d *Device) unconfigured() (ids []int) {
+	if d.bm == nil {
+		return nil
+	}
 	for i := range d.super.Peers {
-		if r := &d.super.Peers[i]; d.bm != nil && r.BitmapIndex >= 0 && r.Flags&md.PeerDeviceSeen != 0 && i != int(d.c.cfg.NodeID) && d.c.connOf(uint8(i)) == nil {
+		if r := &d.super.Peers[i]; r.Flags&md.PeerDeviceSeen != 0 && r.BitmapIndex >= 0 && i != int(d.c.cfg.NodeID) && d.c.connOf(uint8(i)) == nil {
 			ids = append(ids, i)
 		}
 	}

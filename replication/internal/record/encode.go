@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 )
 
 // This file has the bytes of reports and votes. All numbers are big-endian. Both begin with the fields that
@@ -16,12 +15,71 @@ const ReportSize = 272
 // ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
 const ReportSizeWithoutPair = 249
 
-// fields returns the fields of a record that every version knows, in their order.
-func (r *Record) fields() []any {
-	return []any{&r.Lineage, (*uint64)(&r.Term), &r.Number, &r.Primary, &r.Gen, &r.Next, (*uint64)(&r.Voters), &r.Identities}
+// coder moves fields to or from the bytes that are left, so that one list of fields serves both ways.
+type coder struct {
+	left  []byte
+	reads bool
 }
 
-func (r *Record) pairFields() []any { return []any{(*uint8)(&r.Pairing), &r.Second} }
+func (c *coder) u64(v *uint64) {
+	if c.reads {
+		*v = binary.BigEndian.Uint64(c.left)
+	} else {
+		binary.BigEndian.PutUint64(c.left, *v)
+	}
+	c.left = c.left[8:]
+}
+
+func (c *coder) u32(v *uint32) {
+	if c.reads {
+		*v = binary.BigEndian.Uint32(c.left)
+	} else {
+		binary.BigEndian.PutUint32(c.left, *v)
+	}
+	c.left = c.left[4:]
+}
+
+func (c *coder) u8(v *uint8) {
+	if c.reads {
+		*v = c.left[0]
+	} else {
+		c.left[0] = *v
+	}
+	c.left = c.left[1:]
+}
+
+// flag takes a whole byte. The bytes that it writes to must be zeroes.
+func (c *coder) flag(v *bool) {
+	if c.reads {
+		*v = c.left[0] != 0
+	} else if *v {
+		c.left[0] = 1
+	}
+	c.left = c.left[1:]
+}
+
+// code moves the fields of a record that every version knows, in their order.
+func (r *Record) code(c *coder) {
+	c.u64(&r.Lineage)
+	r.Position.code(c)
+	c.u8(&r.Primary)
+	c.u64(&r.Gen)
+	c.u64(&r.Next)
+	c.u64((*uint64)(&r.Voters))
+	for i := range r.Identities {
+		c.u32((*uint32)(&r.Identities[i]))
+	}
+}
+
+func (p *Position) code(c *coder) {
+	c.u64((*uint64)(&p.Term))
+	c.u32(&p.Number)
+}
+
+func (r *Record) codePair(c *coder) {
+	c.u8((*uint8)(&r.Pairing))
+	c.u8(&r.Second)
+}
 
 // packet is what a P_VOTE has beside the report.
 type packet struct {
@@ -37,35 +95,27 @@ func (r *Report) flags() [6]*bool {
 	return [...]*bool{&r.Stays, &r.Joins, &r.IsSecond, &r.Counts, &r.Consent.Stable, &r.Consent.NoData}
 }
 
-func (r *Report) fields(p *packet) []any {
-	return slices.Concat(
-		[]any{&p.serial, (*uint32)(&r.Identity), (*uint64)(&r.Promised), (*uint64)(&r.Kept), (*uint64)(&r.Has.Term), &r.Has.Number, &p.endedForOlder},
-		r.Newest.fields(),
-		[]any{(*uint64)(&r.Claims), &r.Serves, &r.Loyal, &r.Free, &r.Broken, &r.Ask, &r.Grant, (*uint64)(&r.Mesh)},
-		r.Newest.pairFields(),
-		[]any{&p.flags, &r.Ended, &r.Consent.Fresh})
-}
+func (r *Report) code(c *coder, p *packet) {
+	c.u64(&p.serial)
+	c.u32((*uint32)(&r.Identity))
+	c.u64((*uint64)(&r.Promised))
+	c.u64((*uint64)(&r.Kept))
+	r.Has.code(c)
+	c.u64(&p.endedForOlder)
+	r.Newest.code(c)
+	c.u64((*uint64)(&r.Claims))
+	c.flag(&r.Serves)
+	c.flag(&r.Loyal)
+	c.flag(&r.Free)
+	c.flag(&r.Broken)
+	c.u32(&r.Ask)
+	c.u32(&r.Grant)
+	c.u64((*uint64)(&r.Mesh))
 
-func appendFields(b []byte, fields []any) []byte {
-	for _, field := range fields {
-		var err error
-		if b, err = binary.Append(b, binary.BigEndian, field); err != nil {
-			panic("record: " + err.Error())
-		}
-	}
-	return b
-}
-
-// readFields fills the fields from b, which must be long enough, and returns the rest.
-func readFields(b []byte, fields []any) []byte {
-	for _, field := range fields {
-		size, err := binary.Decode(b, binary.BigEndian, field)
-		if err != nil {
-			panic("record: " + err.Error())
-		}
-		b = b[size:]
-	}
-	return b
+	r.Newest.codePair(c)
+	c.u8(&p.flags)
+	c.u64(&r.Ended)
+	c.u64(&r.Consent.Fresh)
 }
 
 // Encode returns the body of a P_VOTE. Of two reports the one with the higher serial number is the later one.
@@ -79,7 +129,9 @@ func (r *Report) Encode(serial uint64) []byte {
 			p.flags |= 2 << i
 		}
 	}
-	return appendFields(make([]byte, 0, ReportSize), r.fields(&p))[:ReportSize]
+	b := make([]byte, ReportSize)
+	r.code(&coder{left: b}, &p)
+	return b
 }
 
 // DecodeReport reads the body of a P_VOTE.
@@ -88,7 +140,7 @@ func DecodeReport(b []byte) (r Report, serial uint64, err error) {
 		return r, 0, fmt.Errorf("it has %d bytes, and needs %d", len(b), ReportSize)
 	}
 	var p packet
-	readFields(b, r.fields(&p))
+	r.code(&coder{left: b, reads: true}, &p)
 	for i, flag := range r.flags() {
 		*flag = p.flags&(2<<i) != 0
 	}
@@ -105,16 +157,24 @@ const (
 	voteSizeWithPair = voteSize + 2
 )
 
-func (v *Vote) fields() []any {
-	return append([]any{(*uint32)(&v.Identity), (*uint64)(&v.Promised), &v.Ended}, v.Record.fields()...)
+func (v *Vote) code(c *coder) {
+	c.u32((*uint32)(&v.Identity))
+	c.u64((*uint64)(&v.Promised))
+	c.u64(&v.Ended)
+	v.Record.code(c)
+	if len(c.left) > 0 {
+		v.Record.codePair(c)
+	}
 }
 
 // Encode returns the bytes that stand for the vote on stable storage.
 func (v *Vote) Encode() []byte {
-	b := appendFields(nil, v.fields())
+	size := voteSize
 	if v.Record.Pairing != Alone {
-		b = appendFields(b, v.Record.pairFields())
+		size = voteSizeWithPair
 	}
+	b := make([]byte, size)
+	v.code(&coder{left: b})
 	return b
 }
 
@@ -124,9 +184,7 @@ func DecodeVote(b []byte) (Vote, error) {
 	if len(b) != voteSize && len(b) != voteSizeWithPair {
 		return Vote{}, fmt.Errorf("it has %d bytes, and needs %d or %d", len(b), voteSize, voteSizeWithPair)
 	}
-	if rest := readFields(b, v.fields()); len(rest) > 0 {
-		readFields(rest, v.Record.pairFields())
-	}
+	v.code(&coder{left: b, reads: true})
 	if v.Identity == 0 || v.Record.Term > v.Promised {
 		return Vote{}, errors.New("its identity is missing, or its record is of a term that it has not promised")
 	}
