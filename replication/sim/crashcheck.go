@@ -257,19 +257,17 @@ func (c *crash) install(v *Volume, s *survivor, x *attached) {
 
 // afterPowerCut returns the oracle of nodes that lost power now.
 func (o *Oracle) afterPowerCut(volatile bool) *Oracle {
-	n := &Oracle{vols: map[uint16]*register{}, common: &common{next: o.next, clock: o.clock + 1}}
+	n := &Oracle{vols: map[uint16]register{}, common: &common{next: o.next, clock: o.clock + 1}}
 	for vol, r := range o.vols {
-		to := make(register, len(*r))
-		for s, l := range *r {
-			k := slices.Clone(l)
+		to := r.clone()
+		for _, k := range to {
 			for i := range k {
 				if k[i].end == never {
 					k[i].end, k[i].acked = n.clock, false
 				}
 			}
-			to[s] = k
 		}
-		n.vols[vol] = &to
+		n.vols[vol] = to
 	}
 	n.clock++
 	if volatile {

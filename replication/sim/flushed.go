@@ -43,7 +43,7 @@ func (v *Volume) flushedHere(op *operation) {
 		return
 	}
 	w.Cover["flushed on both"]++
-	r, disk := w.oracle.register(v.num), v.other().disk
+	r, disk := w.oracle.vols[v.num], v.other().disk
 	look := func(s unit.Sector) {
 		l := r[s]
 		if int(s) >= len(disk.stable.data) {
@@ -62,7 +62,7 @@ func (v *Volume) flushedHere(op *operation) {
 		}
 		return
 	}
-	for s := range r {
+	for s := range r.all {
 		look(s)
 	}
 }

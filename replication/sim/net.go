@@ -2,12 +2,9 @@ package sim
 
 import (
 	"errors"
-	"fmt"
-	mathbits "math/bits"
+	"slices"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/internal/record"
-	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -65,14 +62,17 @@ type endpoint struct {
 type stream struct {
 	from, to *endpoint
 	which    wire.Stream
-	held     *message  // goes out at its time, or before the next
-	queue    []message // not taken by TCP
-	wire     []message // taken, not delivered
-	taking   bool      // an event is under way that takes the first of queue
-	bytes    int       // taken and not read
-	last     int64     // arrival of the youngest
-	blocked  bool      // the receiver doesn't read
-	coming   bool      // an event is under way that delivers the first of wire
+	held     *message // goes out at its time, or before the next
+	queue    messages // not taken by TCP
+	wire     messages // taken, not delivered
+	taking   bool     // an event is under way that takes the first of queue
+	bytes    int      // taken and not read
+	last     int64    // arrival of the youngest
+	blocked  bool     // the receiver doesn't read
+	coming   bool     // an event is under way that delivers the first of wire
+	life     int      // The sender's life when TCP began to take a message.
+
+	onTaken, onArrival func() // These are taken and arrived. They are kept because a method value is allocated.
 }
 
 type message struct {
@@ -187,7 +187,8 @@ func (l *link) establish(pa, pb *peer) {
 	a.other = b
 	for _, e := range []*endpoint{a, b} {
 		for i, s := range []wire.Stream{wire.Data, wire.Control} {
-			e.out[i] = stream{from: e, to: e.other, which: s}
+			out := &e.out[i]
+			*out = stream{from: e, to: e.other, which: s, onTaken: out.taken, onArrival: out.arrived}
 		}
 	}
 	pa.end, pb.end = a, b
@@ -221,22 +222,36 @@ func (n *Node) send(o *replication.Outbound) {
 		return
 	}
 	e := p.end
-	m := message{head: o.Packet.Append(nil, e.level), n: int(o.Packet.DataLen / 512), buf: o.Buf, id: o.ID}
-	n.tracef("-> n%d %s", p.node.ID, (*described)(&o.Packet))
-	n.w.Cover["sent "+o.Packet.Code.String()]++
+	m := message{head: o.Packet.Append(n.w.freeHead(), e.level), n: int(o.Packet.DataLen / 512), buf: o.Buf, id: o.ID}
+	if !n.w.quiet {
+		n.tracef("-> n%d %s", p.node.ID, (*described)(&o.Packet))
+	}
+	n.w.Cover[n.w.names.sent(o.Packet.Code)]++
 	p.note(0, &o.Packet)
 	s := &e.out[streamIndex(o.Stream)]
 	s.release()
 	if at := o.At - n.skew; at > n.w.now {
-		s.hold(&m, at)
+		s.hold(m, at)
 		return
 	}
-	s.queue = append(s.queue, m)
+	s.queue.push(&m)
 	s.take()
 }
 
+// freeHead returns an empty buffer for an encoded packet.
+func (w *World) freeHead() []byte {
+	n := len(w.heads) - 1
+	if n < 0 {
+		return make([]byte, 0, 320)
+	}
+	head := w.heads[n]
+	w.heads = w.heads[:n]
+	return head[:0]
+}
+
 // hold keeps a message for its time, or for the next one.
-func (s *stream) hold(m *message, at int64) {
+func (s *stream) hold(held message, at int64) {
+	m := &held
 	s.held = m
 	s.from.l.w.atTime(at, func() {
 		if s.held == m {
@@ -252,79 +267,77 @@ func (s *stream) release() {
 		return
 	}
 	s.held = nil
-	s.queue = append(s.queue, *m)
+	s.queue.push(m)
 	s.take()
 }
 
 // take has TCP take the first message of the queue, if there is room.
 func (s *stream) take() {
 	e := s.from
-	if s.taking || e.closed || len(s.queue) == 0 || s.bytes > e.l.Window {
+	if s.taking || e.closed || s.queue.len() == 0 || s.bytes > e.l.Window {
 		return
 	}
 	s.taking = true
-	life := e.node.life
-	e.l.w.after(e.l.w.rng.Between(1e3, 30e3), func() {
-		s.taking = false
-		if e.closed || e.node.life != life {
-			return
-		}
-		m := s.queue[0]
-		s.queue = s.queue[1:]
-		if m.n > 0 {
-			m.data = append([]uint64(nil), e.node.memory(m.buf, m.n)...)
-			for _, v := range m.data {
-				if v == poison {
-					e.l.w.failf("node %d: memory that was given back is sent", e.node.ID)
-				}
-			}
-		}
-		s.fly(m)
-		if m.id != 0 {
-			e.node.step(&replication.Event{Kind: replication.EvSent, Conn: e.peer.idx, ID: m.id})
-		}
-		s.take()
-		e.maybeStopped()
-	})
+	s.life = e.node.life
+	e.l.w.after(e.l.w.rng.Between(1e3, 30e3), s.onTaken)
 }
 
-func (s *stream) fly(m message) {
+// taken is the moment at which TCP has the first message of the queue.
+func (s *stream) taken() {
+	e := s.from
+	s.taking = false
+	if e.closed || e.node.life != s.life {
+		return
+	}
+	m := s.queue.pop()
+	if m.n > 0 {
+		m.data = slices.Clone(e.node.memory(m.buf, m.n))
+		if slices.Contains(m.data, poison) {
+			e.l.w.failf("node %d: memory that was given back is sent", e.node.ID)
+		}
+	}
+	s.fly(&m)
+	if m.id != 0 {
+		e.node.step(&replication.Event{Kind: replication.EvSent, Conn: e.peer.idx, ID: m.id})
+	}
+	s.take()
+	e.maybeStopped()
+}
+
+func (s *stream) fly(m *message) {
 	s.bytes += m.size()
 	s.last = max(s.last, s.from.l.w.now+s.from.l.w.rng.Between(s.from.l.Min, s.from.l.Max))
 	m.at = s.last
-	s.wire = append(s.wire, m)
+	s.wire.push(m)
 	s.deliver()
 }
 
 // deliver hands the first message on the wire to the other side when its time
 // has come, it reads, and the network lets it through.
 func (s *stream) deliver() {
-	if s.coming || len(s.wire) == 0 {
+	if s.coming || s.wire.len() == 0 {
 		return
 	}
 	s.coming = true
-	w := s.from.l.w
-	w.atTime(s.wire[0].at, func() {
-		s.coming = false
-		s.arrive()
-	})
+	s.from.l.w.atTime(s.wire.first().at, s.onArrival)
 }
 
-func (s *stream) arrive() {
+// arrived is the moment at which the first message on the wire reaches the other side.
+func (s *stream) arrived() {
+	s.coming = false
 	e := s.to
-	if e.closed || e.l.cut || e.l.lost == e.node || !e.up || !e.node.reads(s.which) || len(s.wire) == 0 {
+	if e.closed || e.l.cut || e.l.lost == e.node || !e.up || !e.node.reads(s.which) || s.wire.len() == 0 {
 		return // heal, comesUp, or listen, goes on
 	}
-	if s.which == wire.Data && !s.wire[0].fin && !e.node.Core.CanReceive(e.peer.idx) {
+	if s.which == wire.Data && !s.wire.first().fin && !e.node.Core.CanReceive(e.peer.idx) {
 		s.blocked = true
 		e.node.w.Cover["data stream paused"]++
 		return
 	}
-	if keepsBack := e.l.w.intercept; keepsBack != nil && !s.wire[0].fin && keepsBack(s) {
+	if keepsBack := e.l.w.intercept; keepsBack != nil && !s.wire.first().fin && keepsBack(s) {
 		return
 	}
-	m := s.wire[0]
-	s.wire = s.wire[1:]
+	m := s.wire.pop()
 	if m.fin {
 		e.close(false)
 		e.peer.down(replication.DownEOF, "the peer closed")
@@ -361,29 +374,37 @@ func (n *Node) wakeLinks() {
 // packet decodes a message and gives it to the core.
 func (e *endpoint) packet(which wire.Stream, m *message) {
 	n := e.node
-	var p wire.Packet
+	p, waits := &n.w.packet, n.w.now < n.paused
+	if waits {
+		p = new(wire.Packet) // The event waits for the end of the pause, and keeps its memory until then.
+	}
 	if n.w.garble != nil && len(m.data) == 0 {
 		n.w.garble(m.head)
 	}
-	if err := decode(m.head, e.level, which, &p); err != nil {
+	if err := decode(m.head, e.level, which, p); err != nil {
 		n.tracef("bad packet: %v", err)
 		e.close(true)
 		e.peer.down(replication.DownProtocol, err.Error())
 		return
 	}
-	ev := replication.Event{Kind: replication.EvPacket, Conn: e.peer.idx, Stream: which, Packet: &p}
+	ev := replication.Event{Kind: replication.EvPacket, Conn: e.peer.idx, Stream: which, Packet: p}
 	if p.DataLen > 0 {
 		if int(p.DataLen/512) != len(m.data) {
 			n.w.failf("packet %v: %d bytes announced, %d sectors sent", p.Code, p.DataLen, len(m.data))
 		}
-		ev.Buf = n.takeBuf(append([]uint64(nil), m.data...))
+		ev.Buf = n.takeBuf(m.data)
 	}
-	n.tracef("<- n%d %s", e.peer.node.ID, (*described)(&p))
-	e.peer.hear(&p)
+	if !n.w.quiet {
+		n.tracef("<- n%d %s", e.peer.node.ID, (*described)(p))
+	}
+	e.peer.hear(p)
 	if n.w.received != nil {
-		n.w.received(n, &p)
+		n.w.received(n, p)
 	}
 	n.step(&ev)
+	if !waits {
+		n.w.heads = append(n.w.heads, m.head)
+	}
 }
 
 func decode(b []byte, l wire.Level, s wire.Stream, p *wire.Packet) error {
@@ -430,7 +451,7 @@ func (e *endpoint) boundStop() {
 }
 
 func (e *endpoint) maybeStopped() {
-	if !e.closing || e.closed || len(e.out[0].queue)+len(e.out[1].queue) > 0 {
+	if !e.closing || e.closed || e.out[0].queue.len()+e.out[1].queue.len() > 0 {
 		return
 	}
 	e.close(false)
@@ -446,12 +467,12 @@ func (e *endpoint) close(reset bool) {
 	e.closed = true
 	for i := range e.out {
 		s := &e.out[i]
-		s.queue, s.held = nil, nil
+		s.queue, s.held = messages{}, nil
 		if reset && e.l.w.rng.Chance(0.5) {
-			s.wire = nil
+			s.wire.clear()
 		}
 		s.last = max(s.last, e.l.w.now+e.l.Max)
-		s.wire = append(s.wire, message{fin: true, at: s.last})
+		s.wire.push(&message{fin: true, at: s.last})
 		s.deliver()
 	}
 }
@@ -465,8 +486,7 @@ func (e *endpoint) vanish(tell bool) {
 	}
 	e.closed = true
 	for i := range e.out {
-		e.out[i].queue, e.out[i].held = nil, nil
-		e.out[i].wire = nil
+		e.out[i].queue, e.out[i].held, e.out[i].wire = messages{}, nil, messages{}
 	}
 	e.other.boundStop()
 }
@@ -536,47 +556,4 @@ func (l *link) Reset() {
 			p.down(replication.DownNetwork, "connection reset")
 		}
 	}
-}
-
-// described is a packet that prints itself, if somebody reads the trace.
-type described wire.Packet
-
-func (p *described) String() string {
-	s := fmt.Sprintf("%v v%d", p.Code, p.Volume)
-	switch p.Code {
-	case wire.PState:
-		return s + fmt.Sprintf(" role %d peer %d conn %d disk %d pdsk %d", p.State.Role(), p.State.Peer(), p.State.Conn(), p.State.Disk(), p.State.PDsk())
-	case wire.PStateChgReq, wire.PConnStChgReq:
-		return s + fmt.Sprintf(" mask %08x value %08x", p.Mask, p.Value)
-	case wire.PStateChgReply, wire.PConnStChgReply:
-		return s + fmt.Sprintf(" %d", p.RetCode)
-	case wire.PUUIDs:
-		u := p.UUIDs
-		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x", u.Current, u.Bitmap, u.History[0], u.History[1], u.DirtyBits, u.Flags)
-	case wire.PUUIDs110:
-		u := p.UUIDs110
-		return s + fmt.Sprintf(" cur %016X bm %016X hist %016X %016X dirty %d flags %x nodes %x", u.Current, u.Bitmap[:mathbits.Len64(u.BitmapMask)], u.History[0], u.History[1], u.DirtyBits, u.Flags, u.NodeMask)
-	case wire.PStanding:
-		st, _ := standing.Decode(p.Bytes)
-		return s + " " + st.String()
-	case wire.PVote:
-		report, _, _ := record.DecodeReport(p.Bytes)
-		return s + " " + report.String()
-	case wire.PCurrentUUID:
-		return s + fmt.Sprintf(" %016X", p.UUID)
-	case wire.PTwoPCPrepare, wire.PTwoPCCommit, wire.PTwoPCAbort:
-		return s + fmt.Sprintf(" %08x target %d body %x", p.TwoPC.TID, p.TwoPC.Target, p.TwoPC.Body)
-	case wire.PTwoPCYes, wire.PTwoPCNo, wire.PTwoPCRetry:
-		return s + fmt.Sprintf(" %08x", p.Vote.TID)
-	case wire.PSizes:
-		return s + fmt.Sprintf(" d %d u %d c %d", p.Sizes.DSize, p.Sizes.USize, p.Sizes.CSize)
-	case wire.PSyncUUID:
-		return s + fmt.Sprintf(" %016X", p.UUID)
-	case wire.PBarrier, wire.PBarrierAck:
-		return s + fmt.Sprintf(" %08x size %d", p.Barrier, p.SetSize)
-	}
-	if p.Sector != 0 || p.DataLen != 0 || p.Size != 0 {
-		s += fmt.Sprintf(" sector %d bytes %d id %x seq %d flags %x", p.Sector, max(p.DataLen, p.Size), p.BlockID, p.Seq, p.Flags)
-	}
-	return s
 }

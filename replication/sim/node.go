@@ -118,8 +118,9 @@ func (n *Node) step(ev *replication.Event) {
 		n.stepLater()
 		return
 	}
-	ev.Now = n.w.now + n.skew
-	n.Core.Step(ev)
+	n.w.event = *ev
+	n.w.event.Now = n.w.now + n.skew
+	n.Core.Step(&n.w.event)
 	n.stale = true
 }
 
@@ -246,17 +247,15 @@ func (n *Node) transition(t *replication.Transition) {
 	if t.Kind == replication.StPeerStable { // for who listens to events; nothing follows from it
 		return
 	}
-	from, to := t.Names()
-	if from == "" && to == "" {
-		from, to = fmt.Sprint(t.From), fmt.Sprint(t.To)
+	if !n.w.quiet {
+		n.tracef("%s v%d c%d: %s (%s)", stateKinds[t.Kind], t.Vol, t.Conn, fromTo(t), t.Why)
 	}
-	n.tracef("%s v%d c%d: %s -> %s (%s)", stateKinds[t.Kind], t.Vol, t.Conn, from, to, t.Why)
-	n.w.Cover[fmt.Sprintf("%s %s -> %s", stateKinds[t.Kind], from, to)]++
+	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
-		if n.peerLostCache && state.Disk(t.To) == state.Failed {
+		if n.peerLostCache && state.Disk(t.To) <= state.Failed {
 			n.w.oracle.powerCut() // The disk that lost its cache is the one that counts now.
 		}
 	}
@@ -319,9 +318,12 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 func (n *Node) open() bool { return !n.rising() && n.Core.Primary() }
 
 // rising tells whether a promotion is yet to be answered.
-func (n *Node) rising() bool {
+func (n *Node) rising() bool { return n.awaits(replication.CmdPrimary) }
+
+// awaits tells whether a command of a kind is yet to be answered.
+func (n *Node) awaits(kind replication.CmdKind) bool {
 	for _, p := range n.replies {
-		if p.kind == replication.CmdPrimary {
+		if p.kind == kind {
 			return true
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // were in flight when their node died, replace nothing, but may show up until
 // they are replaced themselves.
 type Oracle struct {
-	vols  map[uint16]*register
+	vols  map[uint16]register
 	loose map[uint16]map[unit.Sector]bool // those that a flush may make stable; nil: any
 	*common
 }
@@ -31,7 +31,9 @@ type common struct {
 	two   bool         // there may be two Primaries
 }
 
-type register map[unit.Sector][]version
+// register has the versions of each sector. It ends at the last sector that was written, and has nil for
+// the sectors before it that were not.
+type register [][]version
 
 // version is one value of a sector. The first of a list is the oldest.
 type version struct {
@@ -72,24 +74,43 @@ func (op *operation) isWrite() bool {
 }
 
 func newOracle() *Oracle {
-	return &Oracle{vols: map[uint16]*register{}, loose: map[uint16]map[unit.Sector]bool{}, common: &common{}}
+	return &Oracle{vols: map[uint16]register{}, loose: map[uint16]map[unit.Sector]bool{}, common: &common{}}
 }
 
-func (o *Oracle) register(vol uint16) register {
-	r := o.vols[vol]
-	if r == nil {
-		r = &register{}
-		o.vols[vol] = r
+// written returns the versions of a sector, or nil if it was never written.
+func (r register) written(s unit.Sector) []version {
+	if int(s) < len(r) {
+		return r[s]
 	}
-	return *r
+	return nil
 }
 
-// list returns the versions of a sector; it was created with zeroes.
+// all yields the sectors that were written, with their versions.
+func (r register) all(yield func(unit.Sector, []version) bool) {
+	for s, l := range r {
+		if l != nil && !yield(unit.Sector(s), l) {
+			return
+		}
+	}
+}
+
+// zeroes are the versions of a sector that was never written.
+var zeroes = []version{{end: 1, acked: true, stable: true}}
+
+// list returns the versions of a sector. The caller must not change them.
 func (r register) list(s unit.Sector) []version {
-	if l := r[s]; l != nil {
+	if l := r.written(s); l != nil {
 		return l
 	}
-	return []version{{end: 1, acked: true, stable: true}}
+	return zeroes
+}
+
+func (r register) clone() register {
+	to := make(register, len(r))
+	for s, l := range r {
+		to[s] = slices.Clone(l)
+	}
+	return to
 }
 
 // valueOf is what a write leaves in a sector: different for each.
@@ -118,10 +139,17 @@ func (o *Oracle) begin(op *operation) {
 
 // expect notes that a write is under way, if that is not known.
 func (o *Oracle) expect(op *operation, early bool) {
-	r := o.register(op.vol)
+	r := o.vols[op.vol]
+	if more := int(op.sector) + op.n512 - len(r); more > 0 {
+		r = append(r, make(register, more)...)
+		o.vols[op.vol] = r
+	}
 	for i := range op.n512 {
 		s := op.sector + unit.Sector(i)
-		l := r.list(s)
+		l := r[s]
+		if l == nil {
+			l = append(make([]version, 0, 2), zeroes...)
+		}
 		if at := slices.IndexFunc(l, func(v version) bool { return v.begin == op.begin }); at >= 0 {
 			if l[at].end == never {
 				continue
@@ -136,7 +164,7 @@ func (o *Oracle) expect(op *operation, early bool) {
 func (o *Oracle) end(w *World, op *operation, data []uint64) {
 	o.clock++
 	o.forgetRead(op)
-	r := o.register(op.vol)
+	r := o.vols[op.vol]
 	switch {
 	case op.op == replication.OpFlush:
 		if op.Errno == 0 {
@@ -172,10 +200,10 @@ func (o *Oracle) forgetRead(op *operation) {
 }
 
 func (o *Oracle) endWrite(op *operation, acked bool) {
-	r := o.register(op.vol)
+	r := o.vols[op.vol]
 	for i := range op.n512 {
 		s := op.sector + unit.Sector(i)
-		l := r[s]
+		l := r.written(s)
 		if l == nil {
 			continue // that write is the other node's
 		}
@@ -229,8 +257,8 @@ func candidate(l []version, i int) bool {
 func (o *Oracle) flushed(op *operation, r register) {
 	vol := op.vol
 	if o.loose[vol] == nil {
-		all := make(map[unit.Sector]bool, len(r))
-		for s := range r {
+		all := map[unit.Sector]bool{}
+		for s := range r.all {
 			all[s] = true
 		}
 		if o.loose == nil {
@@ -255,7 +283,7 @@ func (o *Oracle) flushed(op *operation, r register) {
 // are to be answered yet: the disk that lost power may be the one that counts.
 func (o *Oracle) powerCut() {
 	for _, r := range o.vols {
-		for _, l := range *r {
+		for _, l := range r {
 			for k := range l {
 				l[k].acked = l[k].acked && l[k].stable
 				l[k].doubt = l[k].end == never
@@ -266,13 +294,9 @@ func (o *Oracle) powerCut() {
 
 // clone returns an oracle that begins with the same knowledge.
 func (o *Oracle) clone() *Oracle {
-	c := &Oracle{vols: map[uint16]*register{}, loose: map[uint16]map[unit.Sector]bool{}, common: o.common}
+	c := &Oracle{vols: map[uint16]register{}, loose: map[uint16]map[unit.Sector]bool{}, common: o.common}
 	for vol, r := range o.vols {
-		to := make(register, len(*r))
-		for s, l := range *r {
-			to[s] = slices.Clone(l)
-		}
-		c.vols[vol] = &to
+		c.vols[vol] = r.clone()
 	}
 	for vol, l := range o.loose {
 		c.loose[vol] = maps.Clone(l)
@@ -284,7 +308,7 @@ func (o *Oracle) clone() *Oracle {
 func (o *Oracle) leave(node uint8) {
 	o.clock++
 	for _, r := range o.vols {
-		for _, l := range *r {
+		for _, l := range r {
 			for k := range l {
 				if l[k].end == never && l[k].node == node {
 					l[k].end = o.clock
@@ -297,7 +321,7 @@ func (o *Oracle) leave(node uint8) {
 // alone looks for a write that a node began after a time, and answered, alone. What the
 // other's disk has is not lost, whoever knew of it when it was answered.
 func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (unit.Sector, []version) {
-	for s, l := range o.register(vol) {
+	for s, l := range o.vols[vol].all {
 		for i := range l {
 			v := &l[i]
 			if v.node != node || !v.acked || !v.alone || v.begin <= since {
@@ -315,13 +339,13 @@ func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (un
 // beginning and its end.
 func (o *Oracle) checkRead(w *World, op *operation, s unit.Sector, got uint64) {
 	if !o.mayRead(op, s, got) {
-		w.failf("read of volume %d sector %d returned %x, which is not what was written last: %s", op.vol, s, got, printVersions(o.register(op.vol).list(s)))
+		w.failf("read of volume %d sector %d returned %x, which is not what was written last: %s", op.vol, s, got, printVersions(o.vols[op.vol].list(s)))
 	}
 }
 
 // mayRead reports whether a read may return a value for a sector.
 func (o *Oracle) mayRead(op *operation, s unit.Sector, got uint64) bool {
-	l := o.register(op.vol).list(s)
+	l := o.vols[op.vol].list(s)
 	for i := range l {
 		if l[i].value == got && !replaced(l, i, func(v *version) bool { return v.acked && v.end < op.begin }) {
 			return true
@@ -339,7 +363,7 @@ func (o *Oracle) check(w *World, vol uint16, data []uint64, who string) {
 
 // lost looks for a sector that holds what it may not; ok if there is none.
 func (o *Oracle) lost(vol uint16, data []uint64) (s unit.Sector, l []version, ok bool) {
-	for s, l := range o.register(vol) {
+	for s, l := range o.vols[vol].all {
 		if int(s) >= len(data) {
 			continue
 		}

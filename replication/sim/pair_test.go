@@ -287,6 +287,10 @@ var boldRegressions = []struct {
 	{Options{Seed: 69002610, Level: 124}, "a source lost its disk and its connection as the resync ended, and could never attach that disk again"},
 	{Options{Seed: 70001800, Level: 124}, "the oracle's: a Primary lost its disk just after its peer had lost the unflushed writes"},
 	{Options{Seed: 70002814, Level: 124}, "the simulator's: its operator wiped a detached disk that had writes of its own"},
+	{Options{Seed: 71000200, Level: 124}, "the oracle's: a source was detached by force as its resync ended, which leaves the same meta data as a crash"},
+	{Options{Seed: 71000962, Level: 124}, "the simulator's: its operator promoted a node that had not noticed that the Primary had gone on alone"},
+	{Options{Seed: 71001054, Level: 124}, "the simulator's: it broke one disk just as its operator invalidated the other"},
+	{Options{Seed: 71001074, Level: 124}, "the oracle's: a Primary was detached by force just after its peer had lost the unflushed writes"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -182,7 +182,7 @@ func TestRefusalsOfAnEarlierResync(t *testing.T) {
 		p.B.Command(replication.Command{Kind: replication.CmdInvalidate})
 		p.Wait(10*Second, "the resync", func() bool { return a.Repl() == state.SyncSource && b.Repl() == state.SyncTarget })
 		p.Run(150e6)
-		p.Wait(10*Second, "requests on their way", func() bool { return len(streamOf(p.B, wire.Data).wire) > 0 })
+		p.Wait(10*Second, "requests on their way", func() bool { return streamOf(p.B, wire.Data).wire.len() > 0 })
 		streamOf(p.B, wire.Control).last = p.now + 300e6
 		p.await(b.Detach(true))
 		p.Run(20e6)

@@ -53,19 +53,19 @@ func (v *Volume) lostDiskInAResync84() bool {
 		uuid.Same(d.ExposedUUID, v.n.w.truths.vols[v.num].syncUUID[v.n.ID]) && uuid.Same(d.ExposedUUID, source.BitmapUUID)
 }
 
-// unfinished tells whether a node died with a resync unfinished, of which it is the source: what
-// was under way can't be told from what it wrote alone.
+// unfinished tells whether the source of an unfinished resync has died, or has lost its disk. Its meta data
+// then mark the writes that were under way in the same way as writes that it has answered alone.
 func (x *schism) unfinished(v *Volume) bool {
 	_, p := v.status()
-	return p.BitmapUUID != 0 && v.n.life != x.lives[v.n.ID]
+	return p.BitmapUUID != 0 && (v.n.life != x.lives[v.n.ID] || x.cutShort[v.n.ID])
 }
 
 // wrote tells whether applications were told of writes that only the oracle of a node knows.
 func (x *schism) wrote(vol uint16, node uint8) bool {
-	other := x.of[1-node].register(vol)
-	for s, l := range x.of[node].register(vol) {
+	other := x.of[1-node].vols[vol]
+	for s, l := range x.of[node].vols[vol].all {
 		for i := range l {
-			if l[i].acked && l[i].begin > x.parted && !acknowledged(other[s], l[i].begin) {
+			if l[i].acked && l[i].begin > x.parted && !acknowledged(other.written(s), l[i].begin) {
 				return true
 			}
 		}

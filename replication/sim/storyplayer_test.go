@@ -141,7 +141,7 @@ func (p *player) holdVote(n *Node, stored func()) {
 // holdPacket reports whether the first packet of a stream has to wait. A write or a transaction holds up its
 // stream. A report is taken out of its stream, as if it had not been sent yet, and replaces the one that is waiting.
 func (p *player) holdPacket(s *stream) bool {
-	m, from, to := s.wire[0], s.from.node, s.to.node
+	m, from, to := *s.wire.first(), s.from.node, s.to.node
 	event := heldEvent{from: from, to: to, isGone: func() bool { return s.from.closed || s.to.closed }}
 	event.happen = func() {
 		p.letThrough[s] = true
@@ -156,7 +156,8 @@ func (p *player) holdPacket(s *stream) bool {
 	case header.Code == wire.PTwoPCPrepare && p.differInPrimaries(from, to):
 		event.text, event.isTransaction = fmt.Sprintf("a transaction goes from %s to %s", nameOf(from), nameOf(to)), true
 	case header.Code == wire.PVote && s.which == wire.Control:
-		s.wire, s.bytes = s.wire[1:], s.bytes-m.size()
+		s.wire.pop()
+		s.bytes -= m.size()
 		s.deliver()
 		event.text = fmt.Sprintf("%s reports to %s", nameOf(from), nameOf(to))
 		event.happen = func() { s.to.packet(wire.Control, &m) }

@@ -28,6 +28,7 @@ type schism struct {
 
 	syncUUID [2]uint64 // the node's current UUID when it last became a resync target
 	defeated [2]uint64 // the node's current UUID when it last lost a split brain
+	cutShort [2]bool   // the node's last resync as a source ended with the loss of its own disk
 }
 
 func newTruths(p *Pair) *truths {
@@ -222,6 +223,9 @@ func (t *truths) moved(v *Volume, from, to state.Repl) {
 	if from == state.WFSyncUUID && to.IsTarget() {
 		d, _ := v.status()
 		x.syncUUID[i] = d.CurrentUUID
+	}
+	if from.IsSource() {
+		x.cutShort[i] = v.Disk() <= state.Failed
 	}
 	if !x.apart() {
 		return

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -188,6 +190,9 @@ func (s *Story) promoteBlindly(n *Node, _ *Volume) {
 	if s.truths == nil && s.Conf.Net.Protocol != replication.ProtocolC && s.Other(n).Core == nil {
 		return // The peer may have died as Primary, with answered writes that never left it.
 	}
+	if s.truths == nil && n.isLeftUnawares() && !s.solo[n.ID] {
+		return // The node shows a connection that has ended, and the peer has gone on alone.
+	}
 	for _, v := range n.vols {
 		_, p := v.status()
 		if s.truths == nil && (p.Repl < state.Established || min(v.Disk(), p.Disk) < state.Inconsistent) {
@@ -196,6 +201,11 @@ func (s *Story) promoteBlindly(n *Node, _ *Volume) {
 	}
 	n.Command(replication.Command{Kind: replication.CmdPrimary})
 	n.lastCmd = nil
+}
+
+// isLeftUnawares tells whether the peer has closed a connection that this node still has.
+func (n *Node) isLeftUnawares() bool {
+	return slices.ContainsFunc(n.peers, func(p *peer) bool { return p.end != nil && p.end.other.closed })
 }
 
 // newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk.
@@ -213,7 +223,7 @@ func (s *Story) newCurrentUUID(n *Node, v *Volume) {
 // breakAnyDisk lets a disk fail in any state, also if it is the only good one, and may
 // break the network at the same time.
 func (s *Story) breakAnyDisk(n *Node, v *Volume) {
-	if s.mayBeAhead(n) {
+	if s.mayBeAhead(n) || v.countsOnInvalidatedDisk() {
 		return
 	}
 	if s.Conf.Disk.OnIOError == replication.EPPassOn {
@@ -230,6 +240,15 @@ func (s *Story) breakAnyDisk(n *Node, v *Volume) {
 		s.applications()
 		s.Run(s.dice.Between(0, 10e6))
 	}
+}
+
+// countsOnInvalidatedDisk tells whether a node takes its peer's disk for good while the operator is giving
+// that disk up. If its own disk then fails a write, it marks that one as Inconsistent too, and no copy is left.
+func (v *Volume) countsOnInvalidatedDisk() bool {
+	_, p := v.status()
+	other := v.other()
+	return p.Disk == state.UpToDate && (other.n.awaits(replication.CmdInvalidate) || v.n.awaits(replication.CmdInvalidatePeer) ||
+		other.Repl() == state.StartingSyncT || other.Disk() == state.Inconsistent)
 }
 
 func (s *Story) failReads(v *Volume) {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"container/heap"
 	"fmt"
 	"strings"
 
@@ -44,14 +43,20 @@ type World struct {
 	quiet      bool // nobody reads the trace
 	policies   bool // after-split-brain policies decide too
 	Cover      Coverage
+	names      namer
 
 	reserve *tinyReserve // the memory of the bitmaps, if they are short of it
+
+	// As in the daemon, the memory of an event and of a packet is used again after the core has taken it.
+	event  replication.Event
+	packet wire.Packet
+	heads  [][]byte // Free buffers for encoded packets.
 }
 
 // New makes an empty world.
 func New(seed uint64) *World {
 	return &World{rng: Rand{seed}, now: 1e9, oracle: newOracle(), lines: make([]string, 400), Cover: Coverage{}, localFlush: localFlush(seed), journal: journal(seed),
-		reports: seed%4 == 0}
+		reports: seed%4 == 0, names: namer{map[wire.Code]string{}, map[transitionKind]string{}}}
 }
 
 // Rand is a generator of pseudo-random numbers (splitmix64).
@@ -75,27 +80,6 @@ func (r *Rand) Between(lo, hi int64) int64 { return lo + int64(r.Uint64()%uint64
 // Chance tells whether something of probability p happens.
 func (r *Rand) Chance(p float64) bool { return float64(r.Uint64()>>11)/(1<<53) < p }
 
-type event struct {
-	at  int64
-	seq uint64
-	f   func()
-}
-
-type events []event
-
-func (q events) Len() int { return len(q) }
-func (q events) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
-}
-func (q events) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *events) Push(x any)   { *q = append(*q, x.(event)) }
-func (q *events) Pop() any {
-	e := (*q)[len(*q)-1]
-	(*q)[len(*q)-1] = event{}
-	*q = (*q)[:len(*q)-1]
-	return e
-}
-
 // grain is the resolution of the clock: what falls into one grain may be one
 // batch of an engine.
 const grain = 10_000
@@ -105,7 +89,7 @@ func (w *World) after(d int64, f func()) { w.atTime(w.now+max(d, 0), f) }
 
 func (w *World) atTime(at int64, f func()) {
 	w.seq++
-	heap.Push(&w.queue, event{(max(at, w.now) + grain - 1) / grain * grain, w.seq, f})
+	w.queue.push(event{(max(at, w.now) + grain - 1) / grain * grain, w.seq, f})
 }
 
 // Now returns the time in ns.
@@ -122,7 +106,7 @@ func (w *World) step(end int64) bool {
 		w.now = max(w.now, end)
 		return false
 	}
-	e := heap.Pop(&w.queue).(event)
+	e := w.queue.pop()
 	w.now = e.at
 	w.Events++
 	e.f()

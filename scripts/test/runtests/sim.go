@@ -14,8 +14,8 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "f05a6947f6f19c0c"
-	lives9Digest  = "42faae2ec435a140"
+	livesDigest   = "211ee966344f3eeb"
+	lives9Digest  = "5aba4d7d3397ced6"
 	clusterDigest = "335522ba028ca195"
 )
 
