@@ -51,6 +51,9 @@ func (p *pkg) count(t *tally, stage string, end event, build map[string]*strings
 	passed, failed := t.passed, t.failed
 	for _, name := range p.order {
 		p.countTest(t, stage, name)
+		if text, ok := p.first[name]; ok {
+			t.doubt(stage+" "+p.name+" "+name, text)
+		}
 	}
 	// A package can fail without a test: it does not build, TestMain gave up, it crashed.
 	if end.Action == "fail" && t.failed == failed {
@@ -78,9 +81,6 @@ func (p *pkg) countTest(t *tally, stage, name string) {
 	switch result {
 	case "pass":
 		t.passed++
-		if text, ok := p.first[name]; ok {
-			t.doubt(stage+" "+p.name+" "+name, text)
-		}
 	case "skip":
 		t.skipped++
 		fmt.Printf("skip  %s %s: %s\n", p.name, name, reason(p.text(name)))
