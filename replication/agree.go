@@ -82,7 +82,7 @@ func (a *agreement) obsoleteReason() state.RV {
 }
 
 // mayBegin checks whether we could begin our half of the resync or verify that the request asks for. A request
-// may wait for seconds behind other transactions, so the check that its command has passed does not last.
+// may wait for seconds behind other transactions, and our state may have changed since its command was checked.
 func (a *agreement) mayBegin() state.RV {
 	switch a.w.Want {
 	case twopc.WantFullSyncSource, twopc.WantFullSyncTarget:

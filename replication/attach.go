@@ -70,7 +70,8 @@ func (d *Device) adoptDisk(cmd *Command) {
 	d.applyFullSync()
 	d.negotiated, d.negPeer = d.diskByFlags()
 	if !c.inUse() && !c.usesStamps() && (d.wroteWithoutDisk || d.isBehindPeer()) {
-		d.negotiated = min(d.negotiated, state.Outdated) // We know of newer data, also if no handshake follows.
+		// We know that newer data exist. The disk is Outdated at once, because the handshake may never come.
+		d.negotiated = min(d.negotiated, state.Outdated)
 	}
 	d.meta.dirty, d.client = true, false
 	c.considerCluster()

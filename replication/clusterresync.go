@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"math/bits"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
@@ -191,9 +190,9 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
-	if bits.OnesCount64(uint64(mine.Writers)) > 1 && p.dev.c.anyUnreachable(mine.Writers) {
-		// The bits may stem from a lost Primary. Positions cannot be compared here, because each node has
-		// counted the writes of the two Primaries in an order of its own.
+	if mine.TwoWrite() && (p.dirtyInSameGeneration || p.dev.c.anyUnreachable(mine.Writers)) {
+		// The bits may stem from a Primary that we or the peer have lost, perhaps unnoticed. Positions cannot
+		// show that, because each node has counted the writes of the two Primaries in an order of its own.
 		return
 	}
 	equal := standing.Forgets(&mine, &theirs, min(p.lastMarkedAt, mine.Stamp.At))
@@ -230,7 +229,7 @@ func (p *PeerDevice) caughtUp() bool {
 	if !p.serves() {
 		return p.servesAsStopgap() // No node writes to our disk, so there is nothing else to wait for.
 	}
-	if !p.sourceReportedMissedWrites() {
+	if !p.sourceReportedMissedWrites() || d.awaitsWordOnEarlyWrite() {
 		return false
 	}
 	source := p.peerStanding()
@@ -250,6 +249,17 @@ func (p *PeerDevice) caughtUp() bool {
 		}
 	}
 	return !d.place.leads || d.ids.MayExpose(source.Gen) && d.place.stage == cluster.Idle && !d.place.awaitsFollowers
+}
+
+// awaitsWordOnEarlyWrite reports whether one of two Primaries has yet to say who has a write that we got before
+// the resync began. If the source lacks that write, the resync has to undo it.
+func (d *Device) awaitsWordOnEarlyWrite() bool {
+	for w := range d.pendingWrites(nil) {
+		if w.early {
+			return true
+		}
+	}
+	return false
 }
 
 // endResyncIfCaughtUp ends a resync as target when nothing is left. It makes the synchronised data stable first, and

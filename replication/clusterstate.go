@@ -151,9 +151,16 @@ func (d *Device) invalidateAnswers() {
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			p.lastMarkedAt = 0
-			if p.conn.usable() {
-				p.exchange().serial++
-			}
+		}
+	}
+	d.askForStandings()
+}
+
+// askForStandings makes each connected peer count as silent until it has answered our next standing.
+func (d *Device) askForStandings() {
+	for _, p := range d.peerDevices() {
+		if p != nil && p.conn.usable() {
+			p.exchange().serial++
 		}
 	}
 	d.c.markRulesDue()

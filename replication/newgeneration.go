@@ -169,11 +169,12 @@ func (d *Device) beginGeneration() {
 }
 
 // forgetAcksLeftBehind stops counting the acks of disks that do not move on to the new generation. Such a
-// disk is going to be overwritten, so a write that no other disk has done must not succeed.
+// disk is going to be overwritten, so a write that no other disk has done must not succeed as it is.
 func (d *Device) forgetAcksLeftBehind() {
 	d.c.tl.walk(func(r *Request) bool {
 		if r.dev == d && !r.done && r.peerHasIt && r.isWrite() {
 			r.peerHasIt = d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate && r.net[p.conn.idx]&netOK != 0 })
+			r.alone = r.alone || !r.peerHasIt
 		}
 		return true
 	})

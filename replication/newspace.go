@@ -30,7 +30,7 @@ func (d *Device) syncNewSpace(primaries, from, to nodes.Set) {
 		}
 		switch peer, ready := int(p.conn.peer), p.repl == state.Established && p.disk.HasData() && d.disk.HasData(); {
 		case ready && from.Has(peer) && p.disk == state.UpToDate:
-			d.c.request("resync of new space", func(s *resource.State) { p.of(s).Move(state.WFSyncUUID) })
+			p.resyncAfterGrow(false)
 			p.startTarget9()
 		case ready && to.Has(peer) && (d.disk == state.UpToDate || from != 0):
 			p.resyncAfterGrow(true)

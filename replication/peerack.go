@@ -319,7 +319,7 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 	d.place.pendingPeerAcks--
 	d.c.mayProceed = d.c.mayProceed || d.place.leads // Our own writes may be waiting for this one; see roomForWrite.
 	d.place.knownUpTo, d.place.knownUpToLine = w.at, w.line
-	if d.place.watchesWrites {
+	if d.place.watchesWrites || w.early {
 		d.c.markRulesDue()
 	}
 	w.endAL()

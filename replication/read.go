@@ -43,7 +43,8 @@ func (c *Core) noData(r *Request) {
 }
 
 // mayReadLocal reports whether our disk has good data in the range. It has if it is UpToDate, or if it is
-// the target of a resync and the range is clean. Mirrors drbd_may_do_local_read.
+// the target of a resync and the range is clean. Mirrors drbd_may_do_local_read, except beside a second
+// Primary. That one may have answered a write of which our bitmap has not heard yet.
 func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	if d.disk == state.UpToDate {
 		return true
@@ -54,6 +55,9 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	first, to := unit.Outward(from, end-from)
 	syncs := false // Before the resync has begun, we do not know the source's bits.
 	for _, p := range d.peerDevices() {
+		if p != nil && p.conn.role == state.Primary && d.c.role == state.Primary {
+			return false
+		}
 		if p != nil && p.slot >= 0 && (!d.c.resyncsInvolveThirdNodes() || p.repl.IsTarget()) && d.bm.Count(p.slot, first, to) > 0 {
 			return false
 		}

@@ -191,17 +191,10 @@ func (d *Device) reasonToEndRecord() string {
 	if l.unrecorded {
 		return "this node was promoted without it"
 	}
-	switch hasMajority := l.rules.HasMajority(members); {
-	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
-	case !hasMajority && d.fencingGivesQuorum():
+	if !d.wasReplaced() && !l.rules.HasMajority(members) && d.fencingGivesQuorum() {
 		return "the fence-peer handler answers for the voters that are away"
-	case !d.disksDecide() || d.anotherMayWrite():
-	case !hasMajority:
-		return "all disks are connected, but too many voters have lost their vote"
-	case !d.someDiskIsCurrent():
-		return "all disks are connected, and none of them has the data that it names"
 	}
-	return ""
+	return d.confirmedNeedForRepair()
 }
 
 // endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
@@ -227,36 +220,6 @@ func (d *Device) endRecordOfForgottenVoters() {
 func (c *Core) afterVotesAreStored(then func()) {
 	storing := func(d *Device) bool { return d.ledger.rules.Storing() }
 	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
-}
-
-// disksDecide reports whether all disks are there to be compared. No other node can be Primary then.
-func (d *Device) disksDecide() bool {
-	return d.seesAll() && (d.attached() || d.client) && !d.anyMember((*PeerDevice).predatesRecord)
-}
-
-// anotherMayWrite reports whether another node is Primary, or was by the last words of some peer. The
-// standings of the disks may then be out of date: a report on the control stream can overtake them.
-func (d *Device) anotherMayWrite() bool {
-	c := d.c
-	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }
-	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.ledger.rules.PeerServes() || d.anyMember(hasWriter)
-}
-
-// predatesRecord reports whether the peer's last words are older than the newest record. Its connection may
-// have broken unnoticed while we heard of that record from a third node, and it may be Primary by now.
-func (p *PeerDevice) predatesRecord() bool {
-	heard, newest := &p.exchange().reports, p.dev.ledger.rules.Newest()
-	isOfAnotherLineage := heard.lineage != 0 && heard.lineage != newest.Lineage
-	return heard.received != 0 && !isOfAnotherLineage && heard.position != newest.Position
-}
-
-func (d *Device) someDiskIsCurrent() bool {
-	holds := func(p *PeerDevice) bool {
-		theirs := p.peerStanding()
-		return theirs.Whole() && d.isCurrent(theirs.Gen)
-	}
-	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.ids.Current())
-	return ours || d.anyMember(holds)
 }
 
 // fencingGivesQuorum reports whether DRBD's count has quorum because a peer has been fenced.

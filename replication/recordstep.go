@@ -28,6 +28,9 @@ type ledger struct {
 	leftBehind bool // The result of isLeftBehind when the rules last ran.
 	traced     Promise
 
+	doubts  bool            // The record seems to need a repair, and we have asked the peers for their standings.
+	doubted record.Position // The record about which we have asked them.
+
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 }
 
@@ -36,10 +39,6 @@ type reports struct {
 	sent     record.Report
 	sends    bool   // We have sent one on the data stream.
 	received uint64 // The serial number of the last one that we have taken.
-
-	// The newest record that the peer knew of in that report.
-	lineage  uint64
-	position record.Position
 }
 
 // plainGen is a current UUID without the bit that tells the role.
@@ -295,7 +294,7 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 	if r := &p.exchange().reports; err == nil && serial > r.received {
 		d := p.dev
 		d.forgetLostReports()
-		r.received, r.lineage, r.position = serial, report.Newest.Lineage, report.Newest.Position
+		r.received = serial
 		d.ledger.rules.Hear(int(n.peer), &report)
 		c.becomeCluster()
 		if report.Ask != 0 {

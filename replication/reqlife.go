@@ -205,6 +205,12 @@ func (c *Core) complete(r *Request) bool {
 		r.hold = true
 		return false
 	}
+	if ok && !all && r.isWrite() && c.writesReachThirdNodes() && r.isLackedByGoodDisk() {
+		if ok = false; !c.failIO {
+			c.backToDoor(r)
+			return false
+		}
+	}
 	if !ok {
 		r.errno = errIO
 	}
@@ -219,6 +225,14 @@ func (c *Core) complete(r *Request) bool {
 	return true
 }
 
+// isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then
+// be repeated before it is answered, because the new generation has not left that disk behind (rule 20). This
+// happens if two Primaries lose each other and meet again while the write waits for that generation.
+func (r *Request) isLackedByGoodDisk() bool {
+	lacks := func(p *PeerDevice) bool { return p.disk == state.UpToDate && r.net[p.conn.idx]&netOK == 0 }
+	return r.dev.disk == state.UpToDate && r.local&localOK == 0 || r.dev.anyMember(lacks)
+}
+
 // mayStartAnew gives a write or flush that no disk could do another chance. The request waits for data, or
 // starts again if a disk can do it now. The result is false if the request has failed.
 func (c *Core) mayStartAnew(r *Request) bool {
@@ -230,6 +244,8 @@ func (c *Core) mayStartAnew(r *Request) bool {
 		c.noData(r)
 	case r.frozen && d.hasData():
 		c.backToDoor(r)
+	case r.alone && c.restartsRequests() && d.hasData():
+		c.backToDoor(r) // We have gone over to data that lack the request, although no disk has refused it.
 	case r.op == OpFlush && d.disk < state.UpToDate && d.upToDatePeer() != nil:
 		c.backToDoor(r) // Our disk failed the flush, so the peer's disk counts now.
 	case r.leftToPeers && d.disk == state.UpToDate:

@@ -146,6 +146,8 @@ func (d *Device) mayResize(cmd *Command) (state.RV, string) {
 	// The resync of new space can start only from Established.
 	case p != nil && (p.repl != state.Established || p.asks(twopc.WantFullSyncSource, twopc.WantFullSyncTarget, twopc.WantVerify)):
 		return errResizeResync, ""
+	case p != nil && !d.c.speaks9() && p.disk.HasData() && p.isWorseDisk(p.givesNewSpace()):
+		return state.SSNoUpToDateDisk, "the disk that would be the source of the new space lacks data: resynchronise it first"
 	case k != nil && k.MaxSize < d.size && (cmd.Size == 0 || cmd.Size > k.MaxSize):
 		return errImplicitShrink, fmt.Sprintf("%d sectors are in use, the backing device offers %d", d.size, k.MaxSize)
 	case cmd.Size != 0 && cmd.Size < d.size && d.c.inUse():

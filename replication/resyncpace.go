@@ -58,9 +58,10 @@ type pace struct {
 func (w *pace) watching(now int64) bool { return now < w.watchUntil }
 
 // idle reports whether the applications on this node have left the volume alone for a while. Requests that
-// are suspended do not count, because they may be waiting for the resync to give them a second copy.
+// are suspended or wait at the door do not count, because they may be waiting for the resync to give them a
+// second copy.
 func (d *Device) idle() bool {
-	return (d.ublkRequests == 0 || d.c.suspended()) && (d.pace.last == 0 || d.c.now-d.pace.last >= paceIdle)
+	return (d.ublkRequests == d.door.n || d.c.suspended()) && (d.pace.last == 0 || d.c.now-d.pace.last >= paceIdle)
 }
 
 // answered counts a request of the applications.

@@ -104,13 +104,26 @@ func (p *PeerDevice) beforeResync(name string, then func()) {
 }
 
 // resyncAfterGrow synchronises the space by which the volume grew. source says whether we are its source.
+// This resync begins without an exchange of bitmaps. So a target that may have missed writes to the old
+// space takes all blocks.
 func (p *PeerDevice) resyncAfterGrow(source bool) {
+	if d := p.dev; p.isWorseDisk(!source) && d.bm != nil && p.slot >= 0 {
+		d.bm.SetAll(p.slot)
+	}
 	if source {
 		p.claimBitmap()
 		p.startSource()
 		return
 	}
 	p.dev.c.request("resync of new space", func(s *resource.State) { p.of(s).Move(state.WFSyncUUID) })
+}
+
+// isWorseDisk reports whether our disk, or else the peer's, is in a worse state than the other one.
+func (p *PeerDevice) isWorseDisk(ours bool) bool {
+	if ours {
+		return p.dev.disk < p.disk
+	}
+	return p.disk < p.dev.disk
 }
 
 // noteUntouched is called when we become the source of a resync. The after-split-brain policies take the

@@ -419,6 +419,10 @@ func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 		if !pending {
 			source = p.givesNewSpace()
 		}
+		if p.isWorseDisk(source) {
+			p.conn.fail(state.NetworkFailure, "the worse disk would be the source of new space: connecting anew")
+			return
+		}
 		p.resyncAfterGrow(source)
 	}
 }

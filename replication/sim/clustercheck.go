@@ -33,6 +33,7 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if ousted && op.begin > s.ousted[v] {
 		s.failf("node %d had a write answered after another partition had one\n%s", v.n.ID, s.Dump())
 	}
+	s.checkGoodDisksHave(v, op)
 	for _, o := range s.inUse() {
 		isPrimary := !o.rising() || s.resuming[o] || o.Core.Primary()
 		switch theirs := o.vols[v.num]; {
@@ -50,6 +51,33 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if s.descent.truth[v.num] != before {
 		s.noteVoters(v)
 	}
+}
+
+// checkGoodDisksHave checks that a write which is being answered under protocol C is on every disk that is
+// UpToDate, both for its own node and for the Primary. Otherwise the write would be lost only if a later resync
+// happened to run in the wrong direction, which few lives would show.
+func (s *saga) checkGoodDisksHave(v *Volume, op *operation) {
+	if op.op != replication.OpWrite || s.Conf.Net.Protocol != replication.ProtocolC {
+		return
+	}
+	versions := s.oracle.vols[v.num].list(op.sector)
+	for _, o := range s.Nodes {
+		theirs := o.vols[v.num]
+		if o.Core == nil || !theirs.attached || int(op.sector) >= len(theirs.disk.now.data) {
+			continue
+		}
+		isNoOlder := func(x version) bool { return x.value == theirs.disk.now.data[op.sector] && x.end > op.begin }
+		if !slices.ContainsFunc(versions, isNoOlder) && theirs.Disk() == state.UpToDate && (o == v.n || v.countsOn(o) && o.replicates(v.n)) {
+			s.failf("node %d answers a write to sector %d that the UpToDate disk of node %d lacks\n%s", v.n.ID, op.sector, o.ID, s.Dump())
+		}
+	}
+}
+
+// countsOn tells whether a volume takes the disk of a peer for UpToDate.
+func (v *Volume) countsOn(o *Node) bool {
+	return !v.n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, peer *Node) bool {
+		return peer != o || uint16(d.Vol) != v.num || p.Disk != state.UpToDate
+	})
 }
 
 // countStaleRead counts a read of old data on a Primary that others have replaced.
@@ -111,10 +139,11 @@ func (s *saga) oustOthers(n *Node) {
 func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
 	s.Cover[why]++
+	forgotten := n == s.lostOnlyVote && strings.Contains(why, "promoted without it")
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
 		panic(unplannedThirdPrimary)
-	case !strings.Contains(why, "lost their vote"):
+	case !strings.Contains(why, "lost their vote") && !forgotten:
 		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)

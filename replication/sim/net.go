@@ -72,7 +72,7 @@ type stream struct {
 	coming   bool     // an event is under way that delivers the first of wire
 	life     int      // The sender's life when TCP began to take a message.
 
-	onTaken, onArrival func() // These are taken and arrived. They are kept because a method value is allocated.
+	onTaken, onArrival func() // The methods taken and arrived are stored here, because each new method value would be allocated.
 }
 
 type message struct {
@@ -282,7 +282,7 @@ func (s *stream) take() {
 	e.l.w.after(e.l.w.rng.Between(1e3, 30e3), s.onTaken)
 }
 
-// taken is the moment at which TCP has the first message of the queue.
+// taken is called when TCP has accepted the first message of the queue.
 func (s *stream) taken() {
 	e := s.from
 	s.taking = false
@@ -322,7 +322,7 @@ func (s *stream) deliver() {
 	s.from.l.w.atTime(s.wire.first().at, s.onArrival)
 }
 
-// arrived is the moment at which the first message on the wire reaches the other side.
+// arrived is called when the first message on the wire reaches the other side.
 func (s *stream) arrived() {
 	s.coming = false
 	e := s.to

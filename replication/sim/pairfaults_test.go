@@ -195,3 +195,35 @@ func TestRefusalsOfAnEarlierResync(t *testing.T) {
 		p.endsEqual()
 	})
 }
+
+// A disk has passed an error on, and has missed a write since. The resync of a resize must not make it
+// UpToDate without that write.
+func TestResizeBesideInconsistentDisk(t *testing.T) {
+	passOn := func(c *PairConfig) { c.Sectors, c.Disk.DiskSize, c.Disk.OnIOError = 8192, 4096, replication.EPPassOn }
+	for bad, name := range []string{"the Primary's", "the Secondary's"} {
+		t.Run(name, func(t *testing.T) {
+			inBothDialects(t, passOn, func(p *Pair) {
+				p.bringUp()
+				a, v := p.A.vols[0], p.Nodes[bad].vols[0]
+				v.disk.full = true
+				p.writeStable(a)
+				v.disk.full = false
+				p.Run(Second)
+				w := a.Submit(replication.OpWrite, 64, 8, true, nil)
+				p.Wait(10*Second, "a write", func() bool { return w.Done && w.Errno == 0 })
+				resize := replication.Command{Kind: replication.CmdResize, Size: p.Conf.Sectors}
+				p.sizes[0] = p.Conf.Sectors
+				for _, n := range p.Nodes { // A node may refuse, so both try.
+					n.Command(resize)
+					p.Run(30 * Second)
+				}
+				if v.Disk() != state.UpToDate {
+					p.Link.Reset() // Only a handshake begins the resync.
+				}
+				p.Wait(120*Second, "in sync", p.InSync)
+				p.await(p.A.Command(resize))
+				p.endsEqual()
+			})
+		})
+	}
+}

@@ -145,3 +145,24 @@ func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
 		}, majority, twoPrimaries)
 	}
 }
+
+// The link between two Primaries breaks under a write of each, and is back before either has been replaced.
+// Both writes are answered, so all disks must have both.
+func TestRecord_TwoPrimariesMeetAgainUnderWrites(t *testing.T) {
+	eachRecordedMigration(t, func(s *stage, from, to int) {
+		s.link(from, to).Cut()
+		writes := []*operation{s.submit(from, replication.OpWrite, 4), s.submit(to, replication.OpWrite, 5)}
+		s.Run(2e6)
+		s.link(from, to).Reset()
+		s.link(from, to).Heal()
+		for _, op := range writes {
+			s.ends(op, 0)
+		}
+		for _, n := range s.Nodes {
+			if v := n.vols[0]; v.Disk() == state.UpToDate {
+				s.oracle.check(s.World, 0, v.disk.now.data, "an UpToDate disk")
+			}
+		}
+		s.secondary(to)
+	})
+}

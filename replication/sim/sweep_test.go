@@ -256,6 +256,9 @@ func TestSweep(t *testing.T) {
 // other packets. So the fault is played at every packet of its story.
 var sweepRegressions = []struct{ name, what string }{
 	{"3+1 client/two Primaries part/3 loses 2", "a disk passed for equal to one Primary's while a write of the other was pending on it"},
+	{"3/two Primaries meet again/0 loses 1", "two Primaries wrote alone while their new connection was still in its handshake"},
+	{"3+1 client/two Primaries meet again/crash 2", "a bit was dropped by positions that two Primaries had counted in different orders"},
+	{"3+1 client/two Primaries meet again/isolate 1", "a resync ended before its target had heard that the source lacked a write"},
 }
 
 func TestSweepRegressions(t *testing.T) {

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // sweepStory is something short that users do to a cluster. Any of its steps may be refused once a fault
@@ -32,6 +34,7 @@ var sweepStories = []sweepStory{
 	}},
 	{name: "migrate", primary: true, two: true, play: (*scene).migrate},
 	{name: "two Primaries part", primary: true, two: true, before: func(s *scene) { s.write(s.peer) }, play: (*scene).partPrimaries},
+	{name: "two Primaries meet again", primary: true, two: true, before: func(s *scene) { s.write(s.peer) }, play: (*scene).interruptPrimaries},
 	{name: "upgrade one of two Primaries", primary: true, two: true, before: func(s *scene) { s.write(s.peer) }, play: thenWrite(func(s *scene) {
 		s.upgrade(s.user)
 		s.write(s.peer)
@@ -71,6 +74,22 @@ func (s *scene) partPrimaries() {
 	s.cutOffPeer()
 	s.write(s.user)
 	s.write(s.peer)
+}
+
+// interruptPrimaries breaks the connection between two Primaries while a write of each is under way. They
+// connect again before either has been replaced.
+func (s *scene) interruptPrimaries() {
+	l := s.linkOf(s.user, s.peer)
+	l.Cut()
+	for _, n := range []*Node{s.user, s.peer} {
+		if s.block++; n.open() {
+			n.vols[0].Submit(replication.OpWrite, unit.Sector(s.block%sweepBlocks*unit.SectorsPerBit), unit.SectorsPerBit, true, nil)
+		}
+	}
+	s.Run(2e6)
+	l.Reset()
+	l.Heal()
+	s.within(2*Second, s.Quiet)
 }
 
 // cutOffPeer cuts the link between the user and its peer, and both notice.

@@ -122,12 +122,16 @@ func (s *Story) upgrade(n *Node, _ *Volume) {
 	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
 	r.then = append(r.then, func(*Pending) {
 		s.after(0, func() {
-			if n.life != life || !n.Core.Primary() {
+			switch {
+			case n.life != life:
 				return
+			case n.Core.Primary():
+				s.Cover["handed over under open devices"]++
+				s.know()
+				n.KillEngine()
+			default: // It was demoted meanwhile. No core goes on after a hand-over.
+				s.killWith(n, false)
 			}
-			s.Cover["handed over under open devices"]++
-			s.know()
-			n.KillEngine()
 			s.later(500e6, func() { s.restart(n) })
 		})
 	})
@@ -248,7 +252,7 @@ func (v *Volume) countsOnInvalidatedDisk() bool {
 	_, p := v.status()
 	other := v.other()
 	return p.Disk == state.UpToDate && (other.n.awaits(replication.CmdInvalidate) || v.n.awaits(replication.CmdInvalidatePeer) ||
-		other.Repl() == state.StartingSyncT || other.Disk() == state.Inconsistent)
+		other.Repl().IsTarget())
 }
 
 func (s *Story) failReads(v *Volume) {

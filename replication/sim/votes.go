@@ -2,6 +2,8 @@ package sim
 
 import (
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -71,6 +73,9 @@ func (s *saga) loseVote(n *Node) {
 	s.voteLost = true
 	s.kill(n, false)
 	for _, v := range n.vols {
+		if vote, err := record.DecodeVote(v.vote.data); err == nil && vote.Record.Voters == nodes.Of(int(n.ID)) {
+			s.lostOnlyVote = n
+		}
 		v.vote.data = nil
 	}
 }

@@ -15,7 +15,8 @@ const ReportSize = 272
 // ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
 const ReportSizeWithoutPair = 249
 
-// coder moves fields to or from the bytes that are left, so that one list of fields serves both ways.
+// coder encodes or decodes fields, one after the other, so that one list of fields serves both directions.
+// left is the part of the buffer that it has not used yet, and reads is true if it decodes.
 type coder struct {
 	left  []byte
 	reads bool

@@ -118,7 +118,7 @@ func (n *Node) takeNewIdentity() {
 // Step applies the rules. It must be called after anything has changed that the rules read.
 func (n *Node) Step(f *Facts) {
 	n.fits, n.mesh = f.Fits, f.Mesh
-	n.pair.wish, n.pair.mayJoin = f.Wish, f.MayJoin
+	n.pair.wish, n.pair.mayJoin, n.pair.unmet = f.Wish, f.MayJoin, n.peers.heard&^f.Members
 	n.endLease(f.Now)
 	n.followWish(f)
 	n.answerClaims()

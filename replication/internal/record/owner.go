@@ -172,7 +172,7 @@ func (n *Node) wantsTerm(f *Facts) bool {
 	case f.Wish == Tend:
 		return n.mayTend(f)
 	}
-	return n.mayTakeOver()
+	return n.mayTakeOver() && n.HasMajority(f.Members) // Otherwise it would yield again as soon as it has won.
 }
 
 // couldWin keeps a node from disturbing the others with a term that they would refuse (rule 16).
@@ -247,7 +247,7 @@ func (n *Node) proposeNext(f *Facts) {
 
 // Elected reports whether a record counts that names this node as Primary, in a term that it still owns,
 // or in which it works as the second Primary.
-func (n *Node) Elected() bool { return n.serves() && n.owner.counted.primary }
+func (n *Node) Elected() bool { return n.serves() && n.owner.counted.primary && !n.lacksPartner() }
 
 func (n *Node) serves() bool { return n.owner.serves || n.pair.beside != 0 }
 

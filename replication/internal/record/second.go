@@ -28,6 +28,8 @@ type pair struct {
 	wish    Wish // Facts.Wish of the last step.
 	mayJoin bool // Facts.MayJoin of the last step.
 
+	unmet nodes.Set // The peers that had reported in the last step, but did not replicate with us.
+
 	beside Term    // We are the second Primary, and work in this term.
 	left   Term    // The last term in which we have ceased to do so.
 	ours   Consent // What we tell the owner.
@@ -83,6 +85,10 @@ func (n *Node) isStillSecond() bool {
 	r := &n.newest
 	return int(r.Second) == n.self && (r.Pairing == Together || r.Pairing == Apart && n.pair.restarted)
 }
+
+// lacksPartner reports whether the other Primary has reported, but gets none of our writes yet, because its
+// connection is still in the handshake. Neither of the two may act until they replicate or part (rule 29).
+func (n *Node) lacksPartner() bool { return n.partner()&n.pair.unmet != 0 }
 
 // stays reports whether this node is Primary, or was so until its daemon was replaced, and may go on.
 func (n *Node) stays() bool { return n.pair.wish == Stay && n.InForce() && !n.Replaced() }

@@ -38,6 +38,23 @@ func TestProgressOfTwoPrimaries(t *testing.T) {
 	}
 }
 
+// Rule 29: neither of two Primaries acts while the other has reported, but does not replicate with it yet.
+func TestPartnerInTheHandshake(t *testing.T) {
+	for self, partner := range []int{1, 0} {
+		w := played(twoAndOne, bothAB+"; settle abc")
+		rules, facts := &w.nodes[self].rules, w.facts(self)
+		members := facts.Members
+		facts.Members &^= nodes.Of(partner)
+		if rules.Step(&facts); rules.Elected() {
+			t.Errorf("node %d may write without its partner", self)
+		}
+		facts.Members = members
+		if rules.Step(&facts); !rules.Elected() {
+			t.Errorf("node %d may not write beside its partner", self)
+		}
+	}
+}
+
 // Both Primaries have lost power, and one of them its vote. The other mends the voters as a Secondary.
 func TestFormerPrimaryTendsTheVoters(t *testing.T) {
 	w := played(twoAndOne, bothAB+"; a loses power; b loses its vote; c notices that a has gone; c notices that b has gone; "+

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "211ee966344f3eeb"
-	lives9Digest  = "5aba4d7d3397ced6"
-	clusterDigest = "335522ba028ca195"
+	livesDigest   = "2170871ea14c8d32"
+	lives9Digest  = "30abf0704ad8f842"
+	clusterDigest = "01d78621e4b14c7e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
@@ -38,7 +38,7 @@ func simulate(t *tally) error {
 	return errors.Join(append(errs, sweep(t))...)
 }
 
-// sweepCases is the share of the sweep's single faults that takes about three minutes of one core. It is
+// sweepCases is the share of the sweep's single faults that takes two to three minutes of one core. It is
 // a number and not a time, so that a busy machine checks no less. "make sweep FAULTS=1" plays them all.
 const sweepCases = "10000"
 

@@ -1,0 +1,64 @@
+package replication
+
+import "github.com/urbd/urbd/replication/state"
+
+// This file ends a record that can never allow a promotion again, although all disks are connected (rule 15).
+
+// confirmedNeedForRepair says why the record has to end, or returns "". What we have heard from a peer may be
+// older than the record: reports overtake standings, and a connection may have broken unnoticed. So we ask all
+// peers for a new standing, and go by their answers.
+func (d *Device) confirmedNeedForRepair() string {
+	l := &d.ledger
+	why, newest := d.needForRepair(), l.rules.Newest().Position
+	isAsked := l.doubts && l.doubted == newest
+	l.doubts, l.doubted = why != "", newest
+	if l.doubts && !isAsked {
+		d.askForStandings()
+	}
+	if d.anyMember((*PeerDevice).silent) {
+		return ""
+	}
+	return why
+}
+
+// needForRepair says why the record seems to be of no more use, or returns "".
+func (d *Device) needForRepair() string {
+	switch {
+	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
+	case !d.disksDecide() || d.anotherMayWrite():
+	case !d.ledger.rules.HasMajority(d.memberSet()):
+		return "all disks are connected, but too many voters have lost their vote"
+	case !d.someDiskIsCurrent():
+		return "all disks are connected, and none of them has the data that it names"
+	}
+	return ""
+}
+
+// disksDecide reports whether all disks are there to be compared. A node that only our peers have in their
+// configuration may have a disk too.
+func (d *Device) disksDecide() bool {
+	unknown := d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.c.self()
+	for _, p := range d.peerDevices() {
+		if p != nil {
+			unknown &^= p.conn.node()
+		}
+	}
+	return unknown == 0 && d.seesAll() && (d.attached() || d.client)
+}
+
+// anotherMayWrite reports whether another node is Primary, or was by the last words of some peer.
+func (d *Device) anotherMayWrite() bool {
+	c := d.c
+	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }
+	return c.cluster.knownPrimaries&^c.self() != 0 || c.cluster.primaryLost || d.ledger.rules.PeerServes() || d.anyMember(hasWriter)
+}
+
+// someDiskIsCurrent reports whether our disk or a peer's has the data that the record names, even if it is Outdated.
+func (d *Device) someDiskIsCurrent() bool {
+	holds := func(p *PeerDevice) bool {
+		theirs := p.peerStanding()
+		return theirs.Whole() && d.isCurrent(theirs.Gen)
+	}
+	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.ids.Current())
+	return ours || d.anyMember(holds)
+}
