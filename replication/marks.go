@@ -95,10 +95,13 @@ func (p *PeerDevice) thirdBitsAreStored(r *peerReq) bool {
 
 // saveMarks writes the bitmap, and holds back the writes of a resync until it is stable.
 func (d *Device) saveMarks() {
-	d.place.marksBeingSaved++
 	if d.bm != nil {
 		d.savedShortages = d.bm.Shortages()
 	}
+	if d.place.marksBeingSaved > 1 {
+		return // The later of those writes has not begun, so it will have the new bits too.
+	}
+	d.place.marksBeingSaved++
 	d.meta.writeBitmap(nil)
 	d.meta.sync(func(bool) { d.place.marksBeingSaved, d.c.mayProceed = d.place.marksBeingSaved-1, true })
 }

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "2170871ea14c8d32"
 	lives9Digest  = "30abf0704ad8f842"
-	clusterDigest = "01d78621e4b14c7e"
+	clusterDigest = "d8bdc9f9ff493766"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
