@@ -63,6 +63,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		d.peerResized(p)
 	}
 	p.followLostSource(m)
+	p.noteLastGoodPeer(m)
 	if m.was.Disk == state.UpToDate && m.is.Disk.HasData() && m.is.Disk < state.UpToDate {
 		d.forgetAcks() // The peer's disk is going to be overwritten.
 	}

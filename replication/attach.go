@@ -93,13 +93,26 @@ func (d *Device) adoptDisk(cmd *Command) {
 }
 
 // isBehindPeer reports whether a peer with good data has said that it has gone on from the generation of our disk.
+// That peer may have lost its disk or its connection since.
 func (d *Device) isBehindPeer() bool {
-	p := d.upToDatePeer()
+	p, said := d.onlyPeer(), d.lastGoodPeer
 	if p == nil {
 		return false
 	}
-	said, ok := d.ids.Heard(int(p.conn.peer))
-	return ok && said.Bitmap != 0 && uuid.Same(said.Bitmap, d.ids.Current()) && !uuid.Same(said.Current, d.ids.Current()) && p.gen().Bitmap == 0
+	if heard, ok := d.ids.Heard(int(p.conn.peer)); ok && p == d.upToDatePeer() {
+		said = heard.Gen
+	}
+	return said.Bitmap != 0 && uuid.Same(said.Bitmap, d.ids.Current()) && !uuid.Same(said.Current, d.ids.Current()) && p.gen().Bitmap == 0
+}
+
+// noteLastGoodPeer keeps the generations of a peer's good disk when we lose sight of it while we have no disk.
+func (p *PeerDevice) noteLastGoodPeer(m *peerDeviceChange) {
+	d := p.dev
+	if m.disk >= state.Inconsistent {
+		d.lastGoodPeer = uuid.Gen{}
+	} else if said, ok := d.ids.Heard(int(p.conn.peer)); ok && m.was.Disk == state.UpToDate && m.is.Disk != state.UpToDate {
+		d.lastGoodPeer = said.Gen
+	}
 }
 
 // staysClear reports whether the bitmap of a new disk begins without a set bit. DRBD sets them all at

@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file defines Device, the state of one volume, and the types of its parts.
@@ -71,6 +72,7 @@ type Device struct {
 	kernelToldOver       *exchange9       // The connection over which we told a kernel a new generation since we lost the disk.
 	handedOnGeneration   uint64           // The generation of the disk that we last gave up, if an UpToDate peer had all its data.
 	lostSource           uint64           // The generation of our disk, if we lost it while it was the source of a pair's resync.
+	lastGoodPeer         uuid.Gen         // The generations of a pair's other disk when we, without a disk, last saw it UpToDate.
 	returnedGeneration   uint64           // The generation of our disk, if it came back without having missed an answered write.
 	negotiated           state.Disk       // The state that a Negotiating disk has according to its meta data.
 	negPeer              state.Disk       // The state of the peer's disk according to those meta data.

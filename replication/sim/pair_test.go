@@ -288,6 +288,8 @@ var boldRegressions = []struct {
 	{Options{Seed: 72000566, Level: 124}, "the simulator's: a core went on after a hand-over, because it had been demoted meanwhile"},
 	{Options{Seed: 72000831, Level: 124}, "a target read a block from its own disk that the other Primary had written alone"},
 	{Options{Seed: 74000808, Level: 124}, "a target queued one more write of its bitmap for each write that it was told of"},
+	{Options{Seed: 74001881, Level: 124}, "the oracle's: it missed a write that began while the peer's newer disk was being attached"},
+	{Options{Seed: 74001963, Level: 124}, "a node forgot that its peer had gone on from its disk, because the peer lost its own disk too"},
 	{Options{Seed: 69002610, Level: 124}, "a source lost its disk and its connection as the resync ended, and could never attach that disk again"},
 	{Options{Seed: 70001800, Level: 124}, "the oracle's: a Primary lost its disk just after its peer had lost the unflushed writes"},
 	{Options{Seed: 70002814, Level: 124}, "the simulator's: its operator wiped a detached disk that had writes of its own"},

@@ -239,6 +239,7 @@ func (t *truths) moved(v *Volume, from, to state.Repl) {
 	if to == state.WFBitMapS && x.through[i] { // its disk is back, and newer than what it had seen
 		x.through[i] = false
 		v.underWay(func(op *operation) { x.of[i].expect(op, false) })
+		v.other().underWay(func(op *operation) { x.of[i].expect(op, true) }) // The other may have seen the disk first.
 		v.doubtReads()
 	}
 	x.equal[i] = to == state.Established

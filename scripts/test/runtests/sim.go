@@ -14,8 +14,8 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "2170871ea14c8d32"
-	lives9Digest  = "30abf0704ad8f842"
+	livesDigest   = "f25e994d6780f097"
+	lives9Digest  = "67b7066f15c00020"
 	clusterDigest = "d8bdc9f9ff493766"
 )
 
