@@ -49,7 +49,9 @@ func (c *Core) modSpecial(r *Request, p *PeerDevice, ev reqEvent, was rq) {
 	case postponeWrite:
 		r.local |= postponed
 	case negAcked:
-		p.dev.keepGrowingCopies(^p.conn.node())
+		if r.op != OpRead { // A disk that waits for new space refuses reads, and still has every write.
+			p.dev.keepGrowingCopies(^p.conn.node())
+		}
 		p.refused(r)
 		p.missed(r)
 	case connectionLostWhilePending:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 func redundant(s *stage) {
@@ -42,6 +43,27 @@ func TestGrowthKeepsRedundancy(t *testing.T) {
 			}, redundant, roomy, clients(nD))
 		}
 	}
+}
+
+// A disk refuses the reads of a client that reach it just after it has begun to wait for the new space. It still
+// has every write, so it goes on counting as a copy.
+func TestRefusedReadKeepsRedundancy(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 2)
+		var reads []*operation
+		s.received = func(to *Node, p *wire.Packet) {
+			if to.ID == nB && p.Code == wire.PTwoPCCommit && reads == nil {
+				reads = []*operation{s.submit(nC, replication.OpRead, 0), s.submit(nC, replication.OpRead, 1)}
+			}
+		}
+		s.resize(nA, 2*allSectors, false)
+		for _, read := range reads {
+			s.ends(read, 0)
+		}
+		s.expect(reads != nil, "the commit has not come")
+		s.never("handler quorum-lost")
+	}, redundant, roomy, clients(nC))
 }
 
 // A disk that arrives does not cost the Primary its quorum while it waits for its resync. A minimum redundancy
