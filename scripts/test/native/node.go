@@ -67,21 +67,22 @@ func (n *Node) Upgrade() string {
 	return text
 }
 
-// TryUpgrade is Upgrade for one that may be refused.
+// TryUpgrade is Upgrade for one that may be refused. The command also fails if the next daemon has taken over,
+// but cannot be Primary yet.
 func (n *Node) TryUpgrade() (string, error) {
 	n.t.Helper()
 	text, err := n.Try("urbd", "upgrade")
-	if err != nil {
+	_, heir, isHandedOver := strings.Cut(text, "handed over to")
+	if err != nil && !isHandedOver {
 		return text, err
 	}
-	_, heir, _ := strings.Cut(text, "handed over to")
 	found := regexp.MustCompile(`\(pid (\d+)\)`).FindStringSubmatch(heir)
 	if found == nil {
 		n.t.Fatalf("%s: urbd upgrade names no process: %s", n.Name, text)
 	}
 	pid, _ := strconv.Atoi(found[1]) // digits
 	n.succeed(pid)
-	return text, nil
+	return text, err
 }
 
 func (n *Node) succeed(pid int) {
