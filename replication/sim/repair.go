@@ -129,7 +129,7 @@ func (s *Story) settled() bool {
 			return false // what a process that stands still was sent, it has yet to write
 		}
 	}
-	if !s.InSync() || !s.Quiet() {
+	if !s.Quiet() || !s.InSync() {
 		return false
 	}
 	for _, v := range s.A.vols {
