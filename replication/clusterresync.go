@@ -190,7 +190,7 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
-	if mine.TwoWrite() && (p.dirtyInSameGeneration || p.dev.c.anyUnreachable(mine.Writers)) {
+	if mine.TwoWrite() && (p.mayLackWrite() || p.dev.c.anyUnreachable(mine.Writers)) {
 		// The bits may stem from a Primary that we or the peer have lost, perhaps unnoticed. Positions cannot
 		// show that, because each node has counted the writes of the two Primaries in an order of its own.
 		return

@@ -118,6 +118,7 @@ func (p *PeerDevice) noteMissedWrite(at uint64) {
 // markMissedThirdWrite marks a third node's write that the peer did not get. If we are the peer's resync source, it
 // also tells the peer.
 func (p *PeerDevice) markMissedThirdWrite(w *gotWrite) {
+	p.noteUnrepeated(w)
 	p.setOutOfSync(w.from, w.n)
 	p.noteMissedWrite(w.at)
 	switch {

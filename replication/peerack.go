@@ -305,6 +305,9 @@ func (c *Core) onPeerAck(n *Connection, _ *PeerDevice, ev *Event) error {
 func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 	d := w.dev
 	for _, p := range d.peerDevices() {
+		if p != nil && len(p.unrepeated) > 0 && (has &^ w.void).Has(int(p.conn.peer)) {
+			p.noteRepeated(w)
+		}
 		switch {
 		case p == nil:
 		case !(has &^ w.void).Has(int(p.conn.peer)):

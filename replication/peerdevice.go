@@ -70,7 +70,8 @@ type PeerDevice struct {
 	// The peer missed a write while it had our current UUID. Equal UUIDs then do not prove equal data, so
 	// its bits must be kept.
 	dirtyInSameGeneration bool
-	excused               bool // The peer is away, and knows that its data are old.
+	unrepeated            []span // Beside two Primaries: the writes that the peer has missed, and not got again.
+	excused               bool   // The peer is away, and knows that its data are old.
 
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.
 

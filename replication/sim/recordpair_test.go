@@ -147,7 +147,8 @@ func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
 }
 
 // The link between two Primaries breaks under a write of each, and is back before either has been replaced.
-// Both writes are answered, so all disks must have both.
+// Each write succeeds and is on all good disks. Only a client's write may fail, before the two have met again,
+// because its servers may cease to follow it meanwhile.
 func TestRecord_TwoPrimariesMeetAgainUnderWrites(t *testing.T) {
 	eachRecordedMigration(t, func(s *stage, from, to int) {
 		s.link(from, to).Cut()
@@ -155,8 +156,12 @@ func TestRecord_TwoPrimariesMeetAgainUnderWrites(t *testing.T) {
 		s.Run(2e6)
 		s.link(from, to).Reset()
 		s.link(from, to).Heal()
+		s.await("the link is down", func() bool { return !s.Nodes[to].replicates(s.Nodes[from]) })
+		s.await("they have met again", func() bool { return s.Nodes[to].replicates(s.Nodes[from]) })
 		for _, op := range writes {
-			s.ends(op, 0)
+			if !op.Done || !s.client(s.Nodes[op.node]) {
+				s.ends(op, 0)
+			}
 		}
 		for _, n := range s.Nodes {
 			if v := n.vols[0]; v.Disk() == state.UpToDate {

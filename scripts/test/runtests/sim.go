@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "f25e994d6780f097"
 	lives9Digest  = "67b7066f15c00020"
-	clusterDigest = "d8bdc9f9ff493766"
+	clusterDigest = "3ce6011b0c8e8b9e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
