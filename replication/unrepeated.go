@@ -10,7 +10,8 @@ import (
 // list the writes that a peer has missed within our generation, until their Primary has repeated them. A write
 // that has lost a conflict is always repeated.
 
-// mostUnrepeated limits that list. If more writes are missed, the peer counts as lacking one until it gets a resync.
+// mostUnrepeated limits that list. If more writes are missed, the peer counts as lacking one until it gets a resync,
+// a new generation begins, or only one Primary is left.
 const mostUnrepeated = 1024
 
 // noteUnrepeated adds a third node's write that the peer has missed. It must be called before the write is marked.
@@ -36,7 +37,7 @@ func (p *PeerDevice) noteRepeated(w *gotWrite) {
 }
 
 // mayLackWrite reports whether the peer has missed a write of our generation that it is not known to have got
-// since. A Primary does not list its own writes.
+// since. A Primary does not list its own writes, so it takes any bit of the present generation for a missed write.
 func (p *PeerDevice) mayLackWrite() bool {
 	return p.dirtyInSameGeneration && (p.dev.place.leads || len(p.unrepeated) > 0)
 }
