@@ -211,31 +211,6 @@ func (p *PeerDevice) claimBitmap() {
 	}
 }
 
-// yieldsToCrashedPrimary drops a bitmap UUID that stands for no writes of ours, and connects anew, if
-// the peer is of our generation and has crashed as a Primary. Under protocol A or B it may have
-// answered writes that never reached us. The bitmap UUID would make us the source, and the resync
-// would undo those writes. Our bits stay, so the resync from the peer covers them too.
-//
-// This has to happen before we vote on the connection. In DRBD 8.4's dialect there is no such
-// moment: the peer has outdated its disk by the time we hear of its crash.
-func (p *PeerDevice) yieldsToCrashedPrimary() bool {
-	d, n := p.dev, p.conn
-	peerDisk, err := p.peerDiskOf(p.exchange().connectState.Disk())
-	said, known := d.ids.Heard(int(n.peer))
-	if err != nil || !known || d.c.choosesResyncsByOffer() || p.established() || n.net.Protocol == ProtocolC || min(d.disk, peerDisk) < state.Consistent {
-		return false
-	}
-	peerMayHaveMore := said.Flags&uuid.FlagCrashedPrimary != 0 && said.Bitmap == 0 && uuid.Same(said.Current, d.ids.Current())
-	wroteNothing := !d.c.inUse() && !d.crashed && (p.onlyNewSpace() || p.untouchedSinceResync)
-	if !peerMayHaveMore || !wroteNothing || p.gen().Bitmap == 0 {
-		return false
-	}
-	d.ids.DropBitmap(int(n.peer))
-	d.meta.sync(nil)
-	n.fail(state.NetworkFailure, "the peer has crashed as Primary and is to be the source: connecting anew")
-	return true
-}
-
 // claimMissed gives a bitmap UUID to each peer that has missed writes but still has our generation. A Primary
 // calls it before it is demoted or its engine ends. The peer may have missed writes because we are Ahead, or
 // because it refused them and the news of its failed disk is still on its way. Only a Primary would begin a

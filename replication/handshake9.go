@@ -229,8 +229,8 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	if !p.established() {
 		l.Missed(&p.exchange().told, p.exchange().said)
 	}
-	if n.isUrbdPair() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
-		in.Self.Disk = state.Consistent // The peer, which may be attaching too, counts our disk as Consistent.
+	if !n.c.isCluster() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
+		in.Self.Disk = state.Consistent // The peer counts our disk as Consistent, and we must conclude the same.
 	}
 	out, v := uuid9.Handshake(l, &p.exchange().told, p.exchange().said, in)
 	out.OverChanges = n.isUrbdPair() && v.Rule != "lost-disk" && uuid9.OverChanges(&out, in)

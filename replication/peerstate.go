@@ -103,6 +103,10 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 		case uuid.BecomeSource:
 			next = state.WFBitMapS
 		case uuid.BecomeTarget:
+			if p.isAheadAfterCrash(role) {
+				p.beginGenerationAfterCrash()
+				return nil
+			}
 			next = state.WFBitMapT
 		}
 		if next != p.repl && !state.ReplMayChange(p.repl, next) {

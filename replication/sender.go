@@ -252,8 +252,12 @@ func (p *PeerDevice) introduce(conn state.Repl) {
 }
 
 // tellUUIDs announces our generations to every connected peer. A Primary without a disk exposes the
-// generation that it hears of.
+// generation that it hears of. If we have given up the disk meanwhile, we say nothing: the peer may have begun a
+// later generation because of that, and would take ours in its place.
 func (d *Device) tellUUIDs() {
+	if d.disk < state.Negotiating {
+		return
+	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.established() {
 			p.sendUUIDs(0)

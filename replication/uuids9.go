@@ -193,11 +193,13 @@ func (c *Core) onCurrentUUID(_ *Connection, p *PeerDevice, ev *Event) error {
 }
 
 // hearExposedInPair follows the generation that the other node of a pair shows without a disk. weak are the nodes
-// that do not get its writes.
+// that do not get its writes. We never go back to the generation that we have left, because the Primary's old disk
+// would then pass for equal to ours.
 func (p *PeerDevice) hearExposedInPair(gen uint64, weak nodes.Set) {
 	d, n := p.dev, p.conn
 	p.exchange().said, p.exchange().heard.Shown = nil, gen
-	if p.established() && n.role == state.Primary && d.disk == state.UpToDate && !uuid.Same(gen, d.ids.Current()) {
+	isNew := !uuid.Same(gen, d.ids.Current()) && !uuid.Same(gen, p.gen().Bitmap)
+	if p.established() && n.role == state.Primary && d.disk == state.UpToDate && isNew {
 		d.followGeneration(p, gen, uint64(weak|n.node()))
 	}
 }

@@ -398,6 +398,9 @@ func (e *endpoint) packet(which wire.Stream, m *message) {
 		n.tracef("<- n%d %s", e.peer.node.ID, (*described)(p))
 	}
 	e.peer.hear(p)
+	if e.other.closed {
+		n.w.truths.arrivesLate(n, p, m.data)
+	}
 	if n.w.received != nil {
 		n.w.received(n, p)
 	}

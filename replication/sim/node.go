@@ -252,6 +252,9 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
+	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
+		n.volume(uint16(t.Vol)).failedAsLastCopy = false
+	}
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
@@ -514,6 +517,9 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 	if ev.Errno = d.errno(io.Op, io.Sector, sectors); ev.Errno != 0 {
 		n.w.Cover["error "+io.Op.String()]++
 		n.tracef("I/O error: %v %d+%d of volume %d", io.Op, io.Sector, sectors, io.Vol)
+		if io.Op != replication.OpRead {
+			v.noteFailedWrite()
+		}
 	}
 	switch {
 	case io.Op == replication.OpRead:

@@ -160,6 +160,17 @@ func (o *Oracle) expect(op *operation, early bool) {
 	}
 }
 
+// allow lets an unanswered write of a node take effect from now on, until that node is out of reach.
+func (o *Oracle) allow(vol uint16, node uint8, from unit.Sector, data []uint64) {
+	o.clock++
+	r := o.vols[vol]
+	for i, value := range data {
+		if s := from + unit.Sector(i); r.written(s) != nil {
+			r[s] = append(r[s], version{value: value, begin: o.clock, end: never, node: node})
+		}
+	}
+}
+
 // end notes that an operation was answered, and checks what was read.
 func (o *Oracle) end(w *World, op *operation, data []uint64) {
 	o.clock++

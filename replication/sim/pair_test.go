@@ -297,6 +297,13 @@ var boldRegressions = []struct {
 	{Options{Seed: 71000962, Level: 124}, "the simulator's: its operator promoted a node that had not noticed that the Primary had gone on alone"},
 	{Options{Seed: 71001054, Level: 124}, "the simulator's: it broke one disk just as its operator invalidated the other"},
 	{Options{Seed: 71001074, Level: 124}, "the oracle's: a Primary was detached by force just after its peer had lost the unflushed writes"},
+	{Options{Seed: 75000191, Level: 124}, "a crashed Primary attached its disk late, and lost writes that it had flushed locally"},
+	{Options{Seed: 75100001, Level: 118}, "a Secondary undid the unsent writes of a crashed Primary"},
+	{Options{Seed: 76100065, Level: 118}, "the simulator's: a disk failed as the other became the target of new space, and nobody used force"},
+	{Options{Seed: 76101097, Level: 119}, "the simulator's: both disks failed the same write, and nobody used force"},
+	{Options{Seed: 76001106, Level: 124}, "a Primary announced its generation while it gave up its disk, and the peer went back to that generation"},
+	{Options{Seed: 76001414, Level: 124}, "the oracle's: a write of a dead Primary reached the paused peer after that one's own writes"},
+	{Options{Seed: 76002278, Level: 124}, "the simulator's: under protocol A it broke the disk of a node that was being promoted"},
 }
 
 func TestBoldRegressions(t *testing.T) {

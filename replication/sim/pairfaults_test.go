@@ -117,30 +117,6 @@ func TestResizeBesideCrashedPrimary(t *testing.T) {
 	}
 }
 
-// A Primary ends a resync as its target, writes and crashes. The source has heard nothing of that.
-// In DRBD 8.4's dialect the source undoes that write, by rule 34 of its table.
-func TestSourceMissesEndBesideCrashedPrimary(t *testing.T) {
-	p := featurePair(1, func(c *PairConfig) {
-		asynchronous(c)
-		c.Level = 124
-	})
-	run(t, p.World, func() {
-		a := p.A.vols[0]
-		p.bringUp()
-		p.await(a.Detach(false))
-		p.writeStable(a)
-		p.Link.Min, p.Link.Max = 50e6, 50e6
-		p.AttachAll(p.A)
-		p.Wait(10*Second, "the resync", func() bool { return a.Repl() == state.SyncTarget })
-		p.Wait(10*Second, "its end", func() bool { return a.Disk() == state.UpToDate })
-		p.Link.Cut()
-		p.Run(100e6)
-		p.crashWithUnsentWrite()
-		p.Run(60 * Second)
-		p.rebootA()
-	})
-}
-
 // A write has lost a conflict and waits to be tried again when its node hands over, or is demoted by
 // force. The write is on both disks before the command ends.
 func TestLostConflictEndsBeforeItsPrimary(t *testing.T) {

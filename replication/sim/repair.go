@@ -38,6 +38,9 @@ func (s *Story) repair() {
 		if tries%10 == 7 {
 			s.attachApart()
 		}
+		if tries%10 == 8 {
+			s.forceWholeDisk()
+		}
 		for _, n := range s.Nodes {
 			s.nudge(n)
 		}

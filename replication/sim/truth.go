@@ -3,6 +3,8 @@ package sim
 import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // truths are for lives with two Primaries: nodes that are apart have an oracle each, since
@@ -125,6 +127,22 @@ func (t *truths) part() {
 			}
 		}
 	}
+}
+
+// arrivesLate notes a write that reaches a node after its sender has ended the connection or has died. It was
+// never answered, and may take effect now, after writes that the receiver has answered meanwhile.
+func (t *truths) arrivesLate(n *Node, p *wire.Packet, data []uint64) {
+	if t == nil || p.Code != wire.PData && p.Code != wire.PTrim && p.Code != wire.PZeroes {
+		return
+	}
+	x := t.vols[p.Volume]
+	if x == nil || !x.apart() || n.volume(p.Volume).Repl() < state.Established {
+		return
+	}
+	if p.Code != wire.PData {
+		data = make([]uint64, p.Size/unit.SectorSize)
+	}
+	x.of[n.ID].allow(p.Volume, 1-n.ID, unit.Sector(p.Sector), data)
 }
 
 // split gives the nodes an oracle each.

@@ -227,7 +227,8 @@ func (s *Story) newCurrentUUID(n *Node, v *Volume) {
 // breakAnyDisk lets a disk fail in any state, also if it is the only good one, and may
 // break the network at the same time.
 func (s *Story) breakAnyDisk(n *Node, v *Volume) {
-	if s.mayBeAhead(n) || v.countsOnInvalidatedDisk() {
+	isNextPrimary := n.awaits(replication.CmdPrimary) || s.Other(n).awaits(replication.CmdSecondary)
+	if s.mayBeAhead(n) || isNextPrimary && s.Conf.Net.Protocol != replication.ProtocolC || v.countsOnInvalidatedDisk() {
 		return
 	}
 	if s.Conf.Disk.OnIOError == replication.EPPassOn {

@@ -12,9 +12,10 @@ import (
 
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
-	metaFailed bool // The disk last ceased to be UpToDate because its meta data could not be written.
-	forgotten  bool // A daemon has ended since then, and has left no note of that for the next one.
-	buriedOne  bool // The last new-current-uuid moved a bitmap UUID into the history.
+	failedAsLastCopy bool // The disk last failed a write while its node wrongly took the other disk for good.
+	metaFailed       bool // The disk last ceased to be UpToDate because its meta data could not be written.
+	forgotten        bool // A daemon has ended since then, and has left no note of that for the next one.
+	buriedOne        bool // The last new-current-uuid moved a bitmap UUID into the history.
 
 	n        *Node
 	num      uint16

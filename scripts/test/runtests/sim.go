@@ -15,7 +15,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "f25e994d6780f097"
-	lives9Digest  = "67b7066f15c00020"
+	lives9Digest  = "4d37b1edbb2fb359"
 	clusterDigest = "3ce6011b0c8e8b9e"
 )
 
