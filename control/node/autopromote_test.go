@@ -77,7 +77,7 @@ func TestCommandAfterLastClose(t *testing.T) {
 		},
 	} {
 		t.Run(verb, func(t *testing.T) {
-			a, _ := syncedPair(t)
+			a, b := syncedPair(t)
 			must(t, "secondary", a.Secondary(t.Context(), "r", false))
 			r, _ := a.findMinor(100)
 			a.ublk.change(func() { a.ublk.busy[100], a.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true })
@@ -85,10 +85,22 @@ func TestCommandAfterLastClose(t *testing.T) {
 				t.Fatal("the writer has not promoted the node")
 			}
 			r.reconcileOnce()
+			peersGeneration := func() uint64 { return b.Snapshot()[0].Devices[0].Stats.CurrentUUID &^ 1 }
+			before := peersGeneration()
 			a.ublk.change(func() { clear(a.ublk.busy) })
 			must(t, verb, command(t.Context(), a))
 			if r.isPrimary() {
 				t.Error("the command has found a Primary")
+			}
+			if verb != "detach" {
+				return
+			}
+			// The demotion may also have come during the detach. The peer has then begun a generation.
+			b.await("a peer without a disk", func(_ genl.DeviceInfo, _ genl.ConnectionInfo, p genl.PeerDeviceInfo) bool {
+				return p.DiskState == genl.Diskless
+			})
+			if peersGeneration() != before {
+				t.Error("the peer has seen a Primary lose its disk")
 			}
 		})
 	}
