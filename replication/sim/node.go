@@ -253,7 +253,12 @@ func (n *Node) transition(t *replication.Transition) {
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
-		n.volume(uint16(t.Vol)).failedAsLastCopy = false
+		v := n.volume(uint16(t.Vol))
+		v.failedAsLastCopy, v.lostAsSource = false, false
+	}
+	if t.Kind == replication.StRepl && state.Repl(t.From).IsSource() {
+		v := n.volume(uint16(t.Vol))
+		v.lostAsSource, v.lostInLife = v.Disk() <= state.Failed, n.life
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))

@@ -33,7 +33,7 @@ func (s *Story) repair() {
 			s.resyncAgain()
 		}
 		if tries%10 == 6 && tries > 10 {
-			s.freeDiskOfUnusedGeneration()
+			s.freeRefusedDisk()
 		}
 		if tries%10 == 7 {
 			s.attachApart()
@@ -76,12 +76,14 @@ func (s *Story) giveUpPrimary() {
 	}
 }
 
-// freeDiskOfUnusedGeneration ends a Primary whose disk failed to store its meta data, and is now refused
-// beside the peer. The failed write may have put a generation on that disk in which nothing was answered.
-// If the node has forgotten that generation, it counts as split brain, and the refusal asks for a Secondary.
-func (s *Story) freeDiskOfUnusedGeneration() {
+// freeRefusedDisk ends a Primary whose disk is refused beside the peer, because the node has forgotten that this
+// disk has no writes of its own. The refusal asks for a Secondary. It has one of two causes. A failed write of the
+// meta data may have left a generation in which nothing was answered. Or the disk was lost as the source of a
+// resync, which its meta data therefore call unfinished.
+func (s *Story) freeRefusedDisk() {
 	isRefused := func(v *Volume) bool {
-		return v.metaFailed && v.forgotten && !v.attached && v.Repl() == state.Established
+		forgotten := v.metaFailed && v.forgotten || v.lostAsSource && v.lostInLife != v.n.life
+		return forgotten && !v.attached && v.Repl() == state.Established
 	}
 	for _, n := range s.Nodes {
 		if n.Core != nil && n.Core.Primary() && slices.ContainsFunc(n.vols, isRefused) {

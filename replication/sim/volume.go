@@ -12,6 +12,8 @@ import (
 
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
+	lostAsSource     bool // The disk was last given up while it was the source of a resync.
+	lostInLife       int  // The life of the node in which that happened.
 	failedAsLastCopy bool // The disk last failed a write while its node wrongly took the other disk for good.
 	metaFailed       bool // The disk last ceased to be UpToDate because its meta data could not be written.
 	forgotten        bool // A daemon has ended since then, and has left no note of that for the next one.
