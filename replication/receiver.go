@@ -284,7 +284,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 			return nil
 		}
 		p.rs.inFlight++
-		p.rs.asked = true
+		p.rs.noteRequest()
 		p.watchForChanges(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
 		p.serving(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
 	} else {

@@ -47,13 +47,21 @@ func (p *PeerDevice) targetEnded(disk state.Disk) {
 		s.said = disk
 		return
 	}
-	began := s.started
+	began, asked := s.started, s.asked
 	p.conn.afterPing(func() {
-		if s.active && s.started == began {
+		if s.active && s.started == began && s.asked == asked {
 			s.said = disk
 			s.progress(p)
 		}
 	})
+}
+
+// noteRequest records that the target has asked for a block. Its requests and its states share one stream, so a
+// report of the end that came before the first request was sent before this resync began.
+func (s *resync) noteRequest() {
+	if !s.asked {
+		s.asked, s.said = true, state.Diskless
+	}
 }
 
 // endWithoutUs ends a resync that the target has ended although blocks are still dirty here. These blocks

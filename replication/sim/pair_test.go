@@ -305,6 +305,7 @@ var boldRegressions = []struct {
 	{Options{Seed: 76001414, Level: 124}, "the oracle's: a write of a dead Primary reached the paused peer after that one's own writes"},
 	{Options{Seed: 76002278, Level: 124}, "the simulator's: under protocol A it broke the disk of a node that was being promoted"},
 	{Options{Seed: 77001291, Level: 124}, "the simulator's: a new daemon refused a disk that was lost as a source, and nobody did what the refusal asks"},
+	{Options{Seed: 77002689, Level: 124}, "a source took an old state for the end of its resync, and made its own disk Inconsistent"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -203,3 +203,26 @@ func TestResizeBesideInconsistentDisk(t *testing.T) {
 		})
 	}
 }
+
+// The target's answer to invalidate-remote overtakes a P_STATE that it has sent before. The source must not take
+// that state for the end of the resync, and its own disk for the one that lacks blocks.
+func TestStateFromBeforeTheResync(t *testing.T) {
+	inBothDialects(t, func(c *PairConfig) { c.PeerDev.ResyncRate, c.PeerDev.CPlanAhead = 4<<10, 0 }, func(p *Pair) {
+		a := p.A.vols[0]
+		p.bringUp()
+		p.Run(Second)
+		p.Link.Min, p.Link.Max = 5e6, 5e6
+		streamOf(p.B, wire.Data).last = p.now + 100e6
+		p.B.Command(replication.Command{Kind: replication.CmdPauseSync, Peer: p.A.ID})
+		p.await(p.B.Command(replication.Command{Kind: replication.CmdResumeSync, Peer: p.A.ID}))
+		p.A.Command(replication.Command{Kind: replication.CmdInvalidatePeer, Peer: p.B.ID})
+		p.Wait(10*Second, "the resync", func() bool { return a.Repl().IsSource() })
+		p.Run(20e6)
+		streamOf(p.B, wire.Control).last = p.now + 400e6 // The first request arrives before the answer to any ping.
+		p.Wait(60*Second, "its end", func() bool { return a.Repl() == state.Established })
+		if a.Disk() != state.UpToDate {
+			p.failf("the source's disk is %v", a.Disk())
+		}
+		p.endsEqual()
+	})
+}
