@@ -248,14 +248,15 @@ func (w *work) grow() bool {
 		m.Disk(0).Grow(w.diskMB, byte(i))
 	}
 	asked := oneOf(w.r, slices.DeleteFunc(slices.Clone(w.disks), func(m *member) bool { return m == w.away })...)
-	resize := func() {
-		if !asked.try("urbdadm", "resize", native.Resource+"/0") {
+	// The volume may grow by itself when the last disk is back. The resync of the new space then refuses a resize.
+	resize := func(mayGrowByItself bool) {
+		if !asked.try("urbdadm", "resize", native.Resource+"/0") && !(mayGrowByItself && asked.Figures(0).Size > before) {
 			w.fail("%s: resize has failed:%s", asked.name, w.picture())
 		}
 	}
-	resize()
-	if w.away != nil && w.awaitWhole() {
-		resize()
+	resize(false)
+	if waits := asked.Figures(0).Size == before; w.away != nil && w.awaitWhole() {
+		resize(waits)
 	}
 	for _, m := range w.members {
 		grown := func() bool {
