@@ -53,7 +53,10 @@ func (n *Connection) fenced(exit int32) {
 	n.fencing = false
 	waits := n.fenceThen
 	n.fenceThen = nil
-	n.outdatePeer(exit)
+	// The peer may have been deleted and added again while the handler ran.
+	if now := n.c.conns[n.idx]; now != nil && now.peer == n.peer {
+		now.outdatePeer(exit)
+	}
 	for _, f := range waits {
 		f(exit == fenceInconsistent || exit == fenceOutdated || exit == fenceFencing || exit == fenceDown)
 	}

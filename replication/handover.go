@@ -51,9 +51,19 @@ func (c *Core) handedOver(cmd *Command, heard func() bool) {
 	c.markRulesDue()
 	c.claimMissed()
 	for _, d := range c.vols {
+		if d.owesGenerationForMarks() {
+			d.countAsCrashed() // The next core would not know that a generation is due, and would drop the marks.
+		}
 		d.updateFlags()
 	}
 	c.when(func() bool { return c.metaIdle() && heard() }, func() { c.reply(cmd.ID, state.SSSuccess, "") })
+}
+
+// owesGenerationForMarks reports whether a suspended Primary of a pair has put off its new generation, although the
+// peer may lack writes that were answered.
+func (d *Device) owesGenerationForMarks() bool {
+	p := d.onlyPeer()
+	return d.newUUID && d.c.beginsGenerationsAtOnce() && p != nil && p.weight() > 0
 }
 
 // metaIdle reports whether the meta data on all disks match those in memory.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // The Primary of a pair answers a write that only its own disk has, and crashes. The write survives at every
@@ -118,4 +119,46 @@ func (p *Pair) rebootAndAttachLate() {
 	p.Wait(120*Second, "the connection", func() bool { return a.Repl() == state.Established })
 	p.AttachAll(p.A)
 	p.endsEqual()
+}
+
+// A suspended Primary loses its peer, which lacks an answered write, and is upgraded before it has begun a new
+// generation. The next engine must still send that write.
+func TestHandOverBeforeDueGeneration(t *testing.T) {
+	withEachPeer(t, func(t *testing.T, set func(*PairConfig)) {
+		p := featurePair(1, func(c *PairConfig) {
+			set(c)
+			c.Net.Protocol = replication.ProtocolA
+		})
+		run(t, p.World, func() {
+			p.bringUp()
+			p.Run(Second)
+			p.Link.Cut()
+			p.writeStable(p.A.vols[0])
+			p.Do(p.A, replication.CmdSuspendIO, false)
+			p.Do(p.A, replication.CmdDisconnect, true)
+			p.Do(p.A, replication.CmdHandOver, false)
+			p.A.KillEngine()
+			p.Run(60 * Second)
+
+			p.Link.Heal()
+			p.A.Start(p.Conf.Res)
+			p.Configure(p.A)
+			p.AttachAll(p.A)
+			p.A.Command(replication.Command{Kind: replication.CmdResumePrimary, Exposed: p.A.exposed})
+			p.Connect(p.A)
+			if p.Conf.Level == 120 && p.Conf.Net.Fencing == replication.FPResource && p.Conf.Features&wire.FFStanding == 0 {
+				// DRBD's handshake at this level prefers the UpToDate disk to the Consistent one. A Primary refuses that.
+				p.Run(10 * Second)
+				if conn := p.A.Core.Status().Conns[0].State; conn != state.StandAlone {
+					p.failf("the connection is %v", conn)
+				}
+				p.oracle.check(p.World, 0, p.A.vols[0].disk.now.data, "the Primary")
+				return
+			}
+			p.Wait(60*Second, "in sync", p.InSync)
+			p.Do(p.A, replication.CmdPrimary, false)
+			p.A.Reissue()
+			p.endsEqual()
+		})
+	})
 }

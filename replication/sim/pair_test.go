@@ -306,6 +306,9 @@ var boldRegressions = []struct {
 	{Options{Seed: 76002278, Level: 124}, "the simulator's: under protocol A it broke the disk of a node that was being promoted"},
 	{Options{Seed: 77001291, Level: 124}, "the simulator's: a new daemon refused a disk that was lost as a source, and nobody did what the refusal asks"},
 	{Options{Seed: 77002689, Level: 124}, "a source took an old state for the end of its resync, and made its own disk Inconsistent"},
+	{Options{Seed: 78000417, Level: 124}, "a suspended Primary handed over before it had begun the generation that was due, and its marks were dropped"},
+	{Options{Seed: 78001742, Level: 124}, "the answer of a fence-peer handler was applied to a peer that had been added anew and was connected"},
+	{Options{Seed: 78002365, Level: 124}, "the simulator's: it did not note the generation that an engine showed while it resumed"},
 }
 
 func TestBoldRegressions(t *testing.T) {

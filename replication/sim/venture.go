@@ -147,13 +147,11 @@ func (s *Story) killTwice(n *Node, _ *Volume) {
 	s.restart(n)
 	life := n.life
 	s.later(1200e6, func() {
-		shown := n.exposed
-		if n.life != life || shown == nil || n.Core.Primary() {
+		if n.life != life || n.exposed == nil || n.Core.Primary() {
 			return
 		}
 		s.Cover["an engine died while it resumed"]++
 		n.KillEngine()
-		n.exposed = shown // the journal still says what the first engine showed
 		s.later(3e9, func() { s.restart(n) })
 	})
 }
