@@ -66,6 +66,7 @@ func (d *Device) runVolumeRules() {
 	for p := range d.members() {
 		p.followDiskless()
 		p.judgePeer()
+		p.noteLeftBehind()
 		p.forgetIfEqual()
 		p.reviewWithholding()
 	}

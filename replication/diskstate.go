@@ -34,7 +34,7 @@ func (d *Device) followWriters() {
 		if pl.writers == gone && pl.stamp.At != at {
 			return // The Primary came back and wrote in the meantime.
 		}
-		if (pl.leads || bits.OnesCount64(uint64(pl.writers)) > 1) && d.c.anyUnreachable(gone) {
+		if (pl.leads || bits.OnesCount64(uint64(pl.writers)) > 1) && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks()) {
 			d.lostOneOfTwo(gone)
 		}
 		pl.writers &^= gone

@@ -109,7 +109,7 @@ func (d *Device) saveMarks() {
 // noteMissedWrite notes that the peer did not get the write that brought our stamp to position at.
 func (p *PeerDevice) noteMissedWrite(at uint64) {
 	p.lastMarkedAt = max(p.lastMarkedAt, at)
-	p.dirtyInSameGeneration = p.dirtyInSameGeneration || p.gen().Bitmap == 0
+	p.dirtyInSameGeneration = p.dirtyInSameGeneration || p.hasOurGeneration()
 	if p.established() && p.slot >= 0 && !p.exchange().sent.Is(standing.Dirty) && p.conn.sendsStandings() {
 		p.dev.c.markRulesDue()
 	}

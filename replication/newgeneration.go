@@ -85,6 +85,7 @@ func (d *Device) newGenerationFacts() cluster.NewGeneration {
 		OnGoodDisk:      d.disk == state.UpToDate || d.peerServes(),
 		NeedsWitnesses:  d.needsWitnesses() || d.recorded(),
 		AwaitsWitnesses: d.anyMember((*PeerDevice).isNoWitnessYet) || d.awaitsConfirmation(),
+		HasSuccessor:    d.recorded() && d.successor() != 0,
 	}
 }
 
@@ -210,7 +211,7 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 	t.Advance(next, leader, d.c.random)
 	d.keepGenerations(t)
 	for _, p := range d.peerDevices() {
-		if p != nil {
+		if p != nil && !p.followsBesideTwoPrimaries() {
 			p.dirtyInSameGeneration = false // The generations now show which disk is newer.
 		}
 	}
@@ -260,8 +261,24 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	if d.place.stage == cluster.Storing && d.disk != state.UpToDate {
 		d.seen = next // The peers' disks had our own new generation before this one began, so we can no longer fall back.
 	}
+	was := d.ids.Exposed
 	d.ids.Expose(next)
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)
+		d.showUntilStored(was)
 	}
+}
+
+// showUntilStored has a Primary report gen as what its applications have seen, until its disk has stored the next
+// generation. If the daemon dies before that, the next one would otherwise refuse its own disk as too old.
+func (d *Device) showUntilStored(gen uint64) {
+	if !d.place.leads || d.seen != 0 {
+		return
+	}
+	d.seen = gen
+	d.meta.sync(func(bool) {
+		if d.seen == gen && d.place.stage != cluster.Storing {
+			d.seen = 0
+		}
+	})
 }

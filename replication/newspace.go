@@ -75,6 +75,11 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		if q == nil || change == sizeUnchanged || !q.established() || !q.conn.usable() {
 			continue
 		}
+		if q.repl == state.WFBitMapS && d.c.choosesResyncsByOffer() && q.conn.sendsStandings() {
+			// The peer may have changed its size before our bitmap arrived, and would wait for the rest of it.
+			q.conn.fail(state.NetworkFailure, "the size changed during an exchange of bitmaps: connecting anew")
+			continue
+		}
 		q.sendSizes(false, dds)
 		told |= nodes.Of(int(q.conn.peer))
 		if q.conn.role == state.Primary && q.disk.HasData() {

@@ -22,7 +22,11 @@ func (d *Device) lead() {
 	pl := &d.place
 	if d.c.role != state.Primary {
 		if pl.leads {
+			leavesWrite := pl.writers != 0 && d.hasWriteThatPeerLacks()
 			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
+			if leavesWrite {
+				d.lostOneOfTwo(d.c.self())
+			}
 		}
 		pl.survivorDeadline = 0
 		d.closeDoor(false)

@@ -339,7 +339,8 @@ func (c *Core) resumePrimary(cmd *Command) {
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.usesStamps() {
 			d.stampAttached()
-			ours = uuid.Same(shown.UUID, d.ids.Current()) || d.succeeds(d.ids.Current(), shown.UUID, c.cfg.NodeID)
+			ours = uuid.Same(shown.UUID, d.ids.Current()) || d.succeeds(d.ids.Current(), shown.UUID, c.cfg.NodeID) ||
+				d.followedPeerFrom(shown.UUID)
 			if d.disk == state.Inconsistent {
 				d.ids.Expose(shown.UUID)
 				continue

@@ -41,6 +41,13 @@ func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 	return uuid9.IsChild(gen, d.ids.Exposed, peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.unseen, peer)
 }
 
+// followedPeerFrom reports whether our disk has a generation that another Primary began right after gen.
+func (d *Device) followedPeerFrom(gen uint64) bool {
+	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
+		return p != nil && uuid9.IsChild(d.ids.Current(), gen, int(p.conn.peer))
+	})
+}
+
 // withdrewGeneration reports whether we withdrew a generation: we began it after the present one, and lost our servers
 // before any of them was known to have it.
 func (d *Device) withdrewGeneration() bool {

@@ -3,6 +3,10 @@ package replication
 import (
 	"math/bits"
 	"slices"
+
+	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file decides whether stamps may show two disks to be equal beside two Primaries (rule 27). Each node counts
@@ -11,7 +15,7 @@ import (
 // that has lost a conflict is always repeated.
 
 // mostUnrepeated limits that list. If more writes are missed, the peer counts as lacking one until it gets a resync,
-// a new generation begins, or only one Primary is left.
+// or a new generation leaves it behind.
 const mostUnrepeated = 1024
 
 // noteUnrepeated adds a third node's write that the peer has missed. It must be called before the write is marked.
@@ -20,11 +24,38 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 		p.unrepeated = p.unrepeated[:0] // The disks have been equal since, or the generations tell them apart.
 	}
 	switch {
-	case p.gen().Bitmap != 0 || bits.OnesCount64(uint64(p.dev.place.writers)) < 2:
+	case !p.hasOurGeneration() || bits.OnesCount64(uint64(p.dev.place.writers)) < 2:
 	case len(p.unrepeated) < mostUnrepeated:
 		p.unrepeated = append(p.unrepeated, span{w.from, w.from + w.n})
 	default:
 		p.unrepeated[0] = span{} // No write has this range.
+	}
+}
+
+// hasOurGeneration reports whether the generations fail to show that the peer misses a write. Beside two
+// Primaries the peer may have followed one of them into a generation before the other says who has its write. We
+// then still keep a bitmap UUID toward it.
+func (p *PeerDevice) hasOurGeneration() bool {
+	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerStanding().Gen, p.dev.ids.Current())
+}
+
+// followsBesideTwoPrimaries reports whether two Primaries write to us, and the peer has a good disk. One of them may
+// take that disk into a new generation, although it lacks a write of the other.
+func (p *PeerDevice) followsBesideTwoPrimaries() bool {
+	if !p.established() || !p.conn.sendsStandings() || p.disk != state.UpToDate {
+		return false
+	}
+	mine := p.ourStanding()
+	return mine.TwoWrite()
+}
+
+// noteLeftBehind forgets which writes a peer has missed once its older generation shows that it needs a resync.
+func (p *PeerDevice) noteLeftBehind() {
+	if !p.dirtyInSameGeneration || !p.conn.sendsStandings() || p.disk == state.UpToDate || p.gen().Bitmap == 0 {
+		return
+	}
+	if kin, ok := p.kin(); ok && kin == uuid9.Newer {
+		p.dirtyInSameGeneration = false
 	}
 }
 
@@ -40,4 +71,13 @@ func (p *PeerDevice) noteRepeated(w *gotWrite) {
 // since. A Primary does not list its own writes, so it takes any bit of the present generation for a missed write.
 func (p *PeerDevice) mayLackWrite() bool {
 	return p.dirtyInSameGeneration && (p.dev.place.leads || len(p.unrepeated) > 0)
+}
+
+// hasWriteThatPeerLacks reports whether our disk has a write of this generation that some peer may lack. A write
+// that has failed is never repeated. When one of two Primaries is demoted, all followers take the count of the
+// other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
+func (d *Device) hasWriteThatPeerLacks() bool {
+	return d.disk == state.UpToDate && slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
+		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && p.ov.found == 0)
+	})
 }

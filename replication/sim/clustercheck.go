@@ -155,8 +155,13 @@ func (s *saga) onlyPrimary(n *Node) {
 	joined := func(a, b *Node) bool {
 		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
 	}
+	// Under allow-two-primaries no transaction keeps a replaced Primary out. It leaves when it hears of the new one.
+	isLeaving := func(o *Node) bool {
+		d, _ := o.vols[0].status()
+		return s.Conf.Net.TwoPrimaries && s.promised && d.NoQuorum
+	}
 	for _, o := range s.inUse() {
-		if o != n && (!s.migrating || s.promised) && !s.arePartners(n, o) && o.open() && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
+		if o != n && (!s.migrating || s.promised) && !s.arePartners(n, o) && o.open() && !isLeaving(o) && slices.ContainsFunc(s.Nodes, func(x *Node) bool { return joined(n, x) && joined(x, o) }) {
 			s.failf("nodes %d and %d are Primary in one cluster\n%s", n.ID, o.ID, s.Dump())
 		}
 	}

@@ -273,6 +273,23 @@ func TestSweepRegressions(t *testing.T) {
 	}
 }
 
+// These cases with two faults have found something.
+func TestSweepRegressionsOfTwoFaults(t *testing.T) {
+	for name, what := range map[string]string{
+		"3/resize/cut 0 1@3/power 2@36":                                     "a size changed while a bitmap was on its way, and the resync stood still for a minute",
+		"3+1 client/migrate/cut 2 3@121/1 loses 3@174":                      "a failed write of a Primary that was then demoted stayed on some disks only",
+		"3+1 client/migrate/2 loses 3@18/cut 1 3@59":                        "the same, before the second Primary had written",
+		"3+1 client/migrate/3 loses 0@13/cut 1 3@70":                        "the simulator's: it took a replaced Primary that was about to leave for a second one",
+		"2+1 redundant/upgrade one of two Primaries/disk 0@75/crash 1@161":  "a Primary died before it had stored the other's generation, and refused its own disk",
+		"3+1 client/upgrade one of two Primaries/3 loses 2@133/cut 1 3@360": "a disk followed one Primary into a generation without a failed write of the other",
+		"2+1 redundant/two Primaries meet again/isolate 0@168/cut 0 2@176":  "a Primary waited for good for a record that the lost Primary had already gone past",
+	} {
+		if r := namedCase(t, name).play(nil); r.fail != nil {
+			t.Errorf("%s (%s): %s", name, what, r.fail.What)
+		}
+	}
+}
+
 // showCase plays the case with the given name, and prints its trace.
 func showCase(t *testing.T, name string) {
 	if r := namedCase(t, name).play(func(line string) { fmt.Println(line) }); r.fail != nil {

@@ -32,6 +32,7 @@ type NewGeneration struct {
 	OnGoodDisk      bool // Our disk or a peer's is UpToDate.
 	NeedsWitnesses  bool // The quorum may rest on a node that does not follow us, or a record has to name the generation.
 	AwaitsWitnesses bool // Such a node has yet to answer, or that record does not count yet (rule 6).
+	HasSuccessor    bool // The record already names the generation after it, and no other Primary is going to begin that.
 }
 
 // Step is what the Primary does next.
@@ -47,7 +48,7 @@ const (
 	Cancel            // No new generation is needed any more.
 	GiveUp            // None may begin now. One stays due.
 	Withdraw          // No disk is known to have the generation, so applications go back to the one before it.
-	Repeat            // No quorum knows of the generation, so another one is due before a write is answered.
+	Repeat            // No quorum knows of the generation, or the record has gone past it. Another one is due before a write is answered.
 	Finish            // Writes may be answered in the generation.
 )
 
@@ -60,11 +61,7 @@ func (g *NewGeneration) Next() Step {
 	case Storing:
 		return g.whileStoring()
 	case Witnessing:
-		if !g.AwaitsWitnesses && g.MayGoOn {
-			return Finish
-		} else if !g.AwaitsWitnesses {
-			return Repeat
-		}
+		return g.whileWitnessing()
 	}
 	return Wait
 }
@@ -95,6 +92,18 @@ func (g *NewGeneration) whileStoring() Step {
 		return Repeat
 	case g.NeedsWitnesses:
 		return AskWitnesses
+	}
+	return Finish
+}
+
+func (g *NewGeneration) whileWitnessing() Step {
+	switch {
+	case g.HasSuccessor:
+		return Repeat // No record is going to allow writes in this generation.
+	case g.AwaitsWitnesses:
+		return Wait
+	case !g.MayGoOn:
+		return Repeat
 	}
 	return Finish
 }

@@ -27,6 +27,7 @@ func TestNextStep(t *testing.T) {
 		{"a tie-breaker has to know", Storing, func(f *g) { f.NeedsWitnesses = true }, AskWitnesses},
 		{"a witness is silent", Witnessing, func(f *g) { f.AwaitsWitnesses = true }, Wait},
 		{"the witnesses that are left are no quorum", Witnessing, func(f *g) { f.MayGoOn = false }, Repeat},
+		{"a lost Primary has left the next generation in the record", Witnessing, func(f *g) { f.AwaitsWitnesses, f.HasSuccessor = true, true }, Repeat},
 		{"all are witnesses", Witnessing, func(*g) {}, Finish},
 	} {
 		f := g{Stage: c.stage, Leads: true, MayGoOn: true, AnyLacks: true, Stable: true, OnGoodDisk: true}

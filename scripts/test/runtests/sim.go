@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "f25e994d6780f097"
-	lives9Digest  = "4d37b1edbb2fb359"
-	clusterDigest = "3ce6011b0c8e8b9e"
+	livesDigest   = "c514610ffc0da1e6"
+	lives9Digest  = "e7941831a1c479c2"
+	clusterDigest = "14e21295806af645"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
