@@ -283,6 +283,7 @@ func TestSweepRegressionsOfTwoFaults(t *testing.T) {
 		"2+1 redundant/upgrade one of two Primaries/disk 0@75/crash 1@161":  "a Primary died before it had stored the other's generation, and refused its own disk",
 		"3+1 client/upgrade one of two Primaries/3 loses 2@133/cut 1 3@360": "a disk followed one Primary into a generation without a failed write of the other",
 		"2+1 redundant/two Primaries meet again/isolate 0@168/cut 0 2@176":  "a Primary waited for good for a record that the lost Primary had already gone past",
+		"3+1 client/two Primaries meet again/2 loses 0@51/3 loses 2@108":    "the simulator's: a late promotion made a second Primary beside a client during the repair",
 	} {
 		if r := namedCase(t, name).play(nil); r.fail != nil {
 			t.Errorf("%s (%s): %s", name, what, r.fail.What)

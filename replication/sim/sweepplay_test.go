@@ -262,6 +262,10 @@ func (s *scene) judge() {
 	s.giveSize()
 	s.healAll()
 	s.connectAll(nil)
+	if isRising := func(n *Node) bool { return n.Core != nil && n.rising() }; s.migrating && slices.ContainsFunc(s.Nodes, isRising) {
+		// The applications of the repair write anywhere, which two Primaries must not do if one is a client.
+		s.within(60*Second, func() bool { return !slices.ContainsFunc(s.Nodes, isRising) })
+	}
 	if all := s.inUse(); s.migrating && len(all) > 1 {
 		s.within(Second, s.InSync)
 		s.endMigration(all[0])
