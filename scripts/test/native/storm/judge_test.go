@@ -83,7 +83,7 @@ func TestJudge_LostWrites(t *testing.T) {
 	expectCauses(t, "the write before", c.causes(s, old), unexplained)
 	expectCauses(t, "zeroes", c.causes(s, zeroes), unexplained, unexplained)
 
-	c.ledger.losePower()
+	c.ledger.losePower(c.members[1])
 	expectCauses(t, "the flushed write after a loss of power", c.causes(s, old))
 	expectCauses(t, "zeroes after a loss of power", c.causes(s, zeroes), unexplained)
 	c.ledger.flush(s)()
@@ -143,6 +143,26 @@ func TestJudge_SetBack(t *testing.T) {
 	c.wrote(s, true)
 	expectCauses(t, "a write after the image was restored", c.causes(s, later), unexplained)
 	expectCauses(t, "the image over such a write", c.causes(s, inImage), knownSetBack, unexplained)
+}
+
+func TestJudge_LostCaches(t *testing.T) {
+	c := paperCluster(setup{disks: 2, diskless: 1})
+	s := c.startOn(2, current, current, "Diskless")
+	one, other := c.members[0], c.members[1]
+	steps := func(all ...func()) []string {
+		old := c.wrote(s, true, one, other)
+		c.wrote(s, false, one, other)
+		for _, step := range all {
+			step()
+			tick()
+		}
+		return c.causes(s, old)
+	}
+	cutOne, cutOther := func() { c.ledger.losePower(one) }, func() { c.ledger.losePower(other) }
+	flush := func() { c.ledger.flush(s)() }
+	expectCauses(t, "both copies lose their power before the flush", steps(cutOne, cutOther, flush), knownLostCache)
+	expectCauses(t, "one copy keeps its power", steps(cutOne, flush), unexplained)
+	expectCauses(t, "one copy loses its power after the flush", steps(cutOne, flush, cutOther), unexplained)
 }
 
 func TestJudge_Differences(t *testing.T) {

@@ -35,10 +35,11 @@ type member struct {
 	busy    sync.Mutex
 	logRead int // bytes of the daemon's log that earlier rounds have looked at
 
-	mu       sync.Mutex
-	history  []moment        // what its events said, oldest first
-	owed     map[string]bool // commands of urbdadm that take back what the storm did
-	setBacks []setBack
+	mu        sync.Mutex
+	history   []moment        // what its events said, oldest first
+	owed      map[string]bool // commands of urbdadm that take back what the storm did
+	setBacks  []setBack
+	powerCuts []time.Time // when its disk has lost its cache; the lock of the ledger guards this
 }
 
 // moment is the status of a node from some time on.
@@ -224,7 +225,7 @@ func (c *cluster) powerOff(seed uint64, victims ...*member) {
 			continue
 		}
 		m.awaitIdleDisk()
-		c.ledger.losePower()
+		c.ledger.losePower(m)
 		lost, err := m.Disk(0).Fault().CutPower(seed)
 		if err != nil {
 			c.t.Fatalf("%s: %v", m.name, err)
