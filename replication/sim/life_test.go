@@ -67,6 +67,7 @@ func TestLaterClusterRegressions(t *testing.T) {
 		72003850: "a new disk took a peer that was removed for a moment for forgotten, and ended the record",
 		72005162: "the simulator's: the only voter lost its vote, which the promise does not allow for",
 		72008098: "two Primaries met again, and one answered a write that had never reached the other",
+		75008408: "two of four voters were leaving, and records dropped and added one of them without end",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

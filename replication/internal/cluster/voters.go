@@ -98,8 +98,10 @@ func (e Electorate) Staying() nodes.Set { return e.Present & e.Disks &^ e.Leavin
 func (e Electorate) Spare(quorate bool) nodes.Set {
 	disksSuffice := record.IsMajority(e.Staying(), e.Voters)
 	switch {
-	case !quorate || disksSuffice && e.Voters&e.Leaving != 0:
+	case !quorate:
 		return 0
+	case disksSuffice && e.Voters&e.Leaving != 0:
+		return e.Leaving &^ e.Voters // A leaving node that has been dropped must not be added again.
 	case e.Leaving != 0 && !record.IsMajority(e.Present&^e.Leaving, e.Voters):
 		return e.Voters&^e.Present | e.Leaving
 	case disksSuffice:

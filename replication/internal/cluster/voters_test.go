@@ -81,6 +81,7 @@ func TestSpare(t *testing.T) {
 		{"it leaves after the third was lost", Electorate{Present: two, Disks: all, Leaving: of(1)}, false, 0},
 		{"we would depend on the tie-breaker", Electorate{Present: of(0, 2), Disks: two, LeftOut: of(1)}, true, of(1)},
 		{"a node leaves that is no voter yet", Electorate{Present: all | of(3), Disks: all | of(3), Leaving: of(3)}, true, of(3)},
+		{"two nodes leave, and one has been dropped", Electorate{Present: all | of(3), Disks: all | of(3), Leaving: of(2, 3)}, true, of(3)},
 	} {
 		c.is.Voters = all
 		if got := c.is.Spare(c.quorate); got != c.want {
