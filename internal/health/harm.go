@@ -101,6 +101,8 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	// A node leaves with an Outdated disk, and so drops out of the count, only beside a Primary.
 	survivesDown := v.Facts.OthersSurviveDown && len(primaries) > 0 || v.isSparedByPrimaries()
 	switch {
+	case slices.ContainsFunc(v.peers, peer.needsUs): // It may not reach the nodes that this one reaches.
+		survivesDown = false
 	case !r.Facts.Examined && len(away) == 0 && len(v.peers) > 1: // An older daemon does not count the votes for us.
 		return nil
 	case v.Facts.OthersSurviveLoss, inOrder && survivesDown:
@@ -113,6 +115,9 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 		h.Reason = fmt.Sprintf("%s would lose quorum for %s, and I/O there would stop.", list(primaries, "and"), v.target())
 	}
 	h.Until = "That lasts until more nodes are UpToDate, or the options ask for fewer."
+	if v.Facts.OthersSurviveLoss {
+		h.Until = fmt.Sprintf("That lasts until %s is connected to the other nodes too.", list(primaries, "and"))
+	}
 	if len(away) > 0 {
 		h.Until = fmt.Sprintf("That lasts until %s connected again.", are(away))
 	}
@@ -122,11 +127,14 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	return []Harm{h}
 }
 
+// needsUs reports whether the peer is a Primary that says it loses quorum even if this node leaves in order.
+func (p peer) needsUs() bool { return p.primary() && p.Stats.QuorumWithoutUs == genl.QuorumLost }
+
 // isSparedByPrimaries reports whether every Primary says that it keeps quorum if this node leaves in order. A
 // Primary may reach nodes that this one does not.
 func (v *volume) isSparedByPrimaries() bool {
-	needsUs := func(p peer) bool { return p.primary() && p.Stats.QuorumWithoutUs != genl.QuorumKept }
-	return slices.ContainsFunc(v.peers, peer.primary) && !slices.ContainsFunc(v.peers, needsUs)
+	mayNeedUs := func(p peer) bool { return p.primary() && p.Stats.QuorumWithoutUs != genl.QuorumKept }
+	return slices.ContainsFunc(v.peers, peer.primary) && !slices.ContainsFunc(v.peers, mayNeedUs)
 }
 
 // HarmOfDisconnect lists what it would cost to end the connections to the peers with these node-ids.

@@ -196,6 +196,10 @@ func TestHarms(t *testing.T) {
 	}{
 		{"a healthy pair", 2, betaWrites, MayStop, ""},
 		{"three healthy nodes", 3, betaWrites, MayStop, ""},
+		{"the Primary does not reach the third node", 3, func(s scene) {
+			betaWrites(s)
+			s.onBeta.Stats.QuorumWithoutUs = genl.QuorumLost
+		}, MayStop, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until beta is connected to the other nodes too."},
 		{"the source of a resync", 2, scene.resync, MayStop, "only good copy of r0/0 that is in reach. That lasts for about 3 minutes more"},
 		{"the other disk hangs", 2, func(s scene) { s.onBeta.Facts.SilentMs = 4000 }, MayStop, "beta counts as UpToDate, but does not answer"},
 		{"one of two other disks hangs", 3, func(s scene) { s.onBeta.Facts.SilentMs = 4000 }, MayStop, ""},
