@@ -83,6 +83,10 @@ func (n *Connection) tellsOfUncountedBits() bool { return n.peerIsUrbd() }
 // tellsStableWrites reports whether the ack of a write says that the write needs no flush (wire.AckStable).
 func (n *Connection) tellsStableWrites() bool { return n.peerIsUrbd() }
 
+// tellsOfLostCaches reports whether a P_STATE may have wire.StateCacheInDoubt. An older urbd ignores that flag, and
+// never sets it.
+func (n *Connection) tellsOfLostCaches() bool { return n.peerIsUrbd() }
+
 // takesUnorderedWrites reports whether the peer knows wire.DPUnordered.
 func (n *Connection) takesUnorderedWrites() bool { return n.peerIsUrbd() }
 

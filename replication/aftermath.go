@@ -14,6 +14,7 @@ func (c *Core) after(ch *change) {
 		if k >= len(ch.old.Volumes) || k >= len(ch.is.Volumes) {
 			break // A volume that was created since has no part in this change.
 		}
+		d.followCaches(&ch.old.Volumes[k], &ch.is.Volumes[k])
 		for i, p := range d.peerDevices() {
 			if p != nil {
 				p.after(ch.toward(k, i))

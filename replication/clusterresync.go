@@ -325,6 +325,7 @@ func (p *PeerDevice) inherit() {
 		}
 		q.exchange().kernel.AfterResync(q == p)
 	}
+	d.setCacheKept(!p.cacheInDoubt || pl.follows)
 	d.invalidateAnswers()
 	for _, q := range d.peerDevices() {
 		if q != nil {

@@ -16,7 +16,7 @@ type CmdKind uint8
 // The comment on each command lists the fields of Command that it uses.
 const (
 	CmdNone           CmdKind = iota
-	CmdNewVolume              // Vol, Vote
+	CmdNewVolume              // Vol, Vote, CacheKept
 	CmdDelVolume              // Vol
 	CmdNewPeer                // Peer, Net. It makes a StandAlone connection, which ConnOf finds. The Reply has no Text.
 	CmdDelPeer                // Peer
@@ -65,6 +65,11 @@ type Shown struct {
 	// Unseen is a generation of a pair that may have reached the volume's disk as that disk failed, and in
 	// which applications saw nothing. It is 0 if there is none.
 	Unseen uint64
+
+	// Unstable has a bit for each node-id whose disk may have answered writes in its volatile cache alone.
+	Unstable uint32
+	// WritesLost says that such writes may have been lost, so that flushes fail.
+	WritesLost bool
 }
 
 // VerifyFrom stands for a Command.Start or Stop that was not given.
@@ -104,6 +109,7 @@ type Command struct {
 	Refused  *Knock // The Knock that the shell has refused, or nil if it was granted.
 
 	Vote       []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
+	CacheKept  bool   // For CmdNewVolume: the volume's last CacheNote of this boot.
 	Unrecorded bool   // For CmdResumePrimary: the previous engine kept no votes.
 	Unstored   bool   // For CmdVoteStored: the vote could not be stored.
 

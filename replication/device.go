@@ -104,6 +104,11 @@ type Device struct {
 	cache    diskCache
 	habit    flushHabit
 
+	// cacheKept says that the data of our disk have lost no cache since a Primary last accepted them. It is false
+	// after a boot, and a resync passes it on. See lostcache.go.
+	cacheKept bool
+	unstable  unstableWrites
+
 	lastRead ConnIndex // The peer that we last read from.
 	readAway bool      // For round-robin reading: the last read went to a peer.
 

@@ -186,6 +186,7 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	w = w.Disks84()
 	p.hearStanding()
+	p.hearCacheFlag(w)
 	if !n.link.joined {
 		p.exchange().connectState = w
 		c.voteOnConnect(n)

@@ -169,13 +169,18 @@ func (n *Connection) storeStateAfterLoss(d *Device) {
 	})
 }
 
-// flushReceived makes the last writes of a lost peer stable before we connect to it again. By DRBD 9's rules
-// we become the resync source of a Primary that has crashed, and that node then forgets its activity log.
+// flushReceived makes the last writes of a lost peer stable before we connect to it again. The peer no longer waits
+// for their barrier acks, so its next flush would not reach them. And by DRBD 9's rules we become the resync
+// source of a Primary that has crashed, and that node then forgets its activity log. In a cluster followWriters
+// does this flush.
 func (n *Connection) flushReceived() {
-	if !n.comparesAllGenerations() || n.c.tracksWhoHasWrites() || n.in.idle() {
+	if n.c.tracksWhoHasWrites() || n.in.idle() {
 		return
 	}
 	for _, d := range n.c.vols {
+		if !d.mustFlush() {
+			continue
+		}
 		n.held++
 		n.c.when(func() bool { return n.orphans == 0 }, func() {
 			d.meta.syncData(func(bool) {

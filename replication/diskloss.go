@@ -134,6 +134,7 @@ func (c *Core) flushDone(ev *Event) {
 		if n != nil && n.in.touched(d) {
 			n.fail(state.NetworkFailure, "the disk could not be flushed")
 		}
+		d.setCacheKept(false)
 		d.ioError(true)
 		d.localDone()
 		return
@@ -154,6 +155,9 @@ func (c *Core) flushDone(ev *Event) {
 // lastFlushDone handles the end of the final flush of a disk that we give up. If the flush failed, it breaks
 // the connection of each peer that waits for a barrier ack, so that the peer counts those writes as lost.
 func (d *Device) lastFlushDone(errno int32) {
+	if errno != 0 {
+		d.ownCacheLost()
+	}
 	for _, n := range d.c.connections() {
 		if errno != 0 && n != nil && n.in.touched(d) {
 			n.fail(state.NetworkFailure, "the disk failed before it was flushed")

@@ -23,6 +23,7 @@ type Effects struct {
 	Resize   []Resize
 	Knock    []Knock
 	Votes    []StoreVote
+	Caches   []CacheNote // The shell must have noted these before it starts any other effect.
 	Trace    []Transition
 
 	// States are those that the resource has passed through since the last Ready, oldest first,
@@ -44,8 +45,16 @@ func (e *Effects) reset() {
 	e.Resize = e.Resize[:0]
 	e.Knock = e.Knock[:0]
 	e.Votes = e.Votes[:0]
+	e.Caches = e.Caches[:0]
 	e.Trace = e.Trace[:0]
 	e.States = nil
+}
+
+// CacheNote says whether the data on a volume's disk are known to have lost no volatile cache. The shell keeps
+// the last note until the machine goes down, and gives it to the next core as Command.CacheKept.
+type CacheNote struct {
+	Vol  uint16
+	Kept bool
 }
 
 // BufKind says what a BufRef means.
@@ -182,6 +191,7 @@ const (
 	StPeerStable  // From and To are 1 if no node writes to the peer.
 	StTimedOut    // A transaction of the cluster has timed out.
 	StRecord      // From and To are each a Promise. Why says what has happened to the record.
+	StWritesLost  // Answered writes may have been lost with a cache, so flushes fail. Why says what to do.
 )
 
 // Transition is one change of state, for the log and for admin events.

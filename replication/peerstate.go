@@ -20,6 +20,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if n.agreedDown {
 		return nil
 	}
+	p.hearCacheFlag(w)
 	real, err := p.peerDiskOf(w.Disk())
 	if err != nil {
 		return err

@@ -214,6 +214,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 		d.winnerCame(k.Sector, k.Sector+unit.SectorsOf(uint64(bytes)))
 		return nil
 	}
+	d.setCacheKept(true) // The Primary has accepted our data, so only what we lose from now on is news to it.
 	e.active++
 	e.touchedVols |= 1 << d.mark
 	r := c.takePeerReq(p, prWrite)

@@ -213,7 +213,7 @@ func (c *Core) complete(r *Request) bool {
 			return false
 		}
 	}
-	if !ok {
+	if !ok || r.op == OpFlush && !d.confirmFlush(r) {
 		r.errno = errIO
 	}
 	d.wroteWithoutDisk = d.wroteWithoutDisk || ok && r.isWrite() && !mine

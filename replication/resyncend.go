@@ -195,6 +195,9 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 		default:
 			d.ids.FinishTargetAlone(int(p.conn.peer), source.Gen, c.role == state.Primary)
 		}
+		if failed == 0 {
+			d.setCacheKept(!p.cacheInDoubt)
+		}
 		d.meta.dirty = true
 		c.request("resync finished", func(s *resource.State) {
 			if there {

@@ -332,6 +332,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		}
 		shown := cmd.Exposed[int(d.vol)]
 		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
+		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if shown.UUID == 0 {
 			continue
 		}
@@ -395,6 +396,7 @@ func (c *Core) giveUpResuming(cmd *Command) {
 	c.resuming, c.mayProceed = false, true
 	for _, d := range c.vols {
 		if was {
+			d.unstable = unstableWrites{}
 			d.sendStates()
 		}
 	}

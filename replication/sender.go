@@ -181,7 +181,7 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 
 // word returns stateWord in the connection's dialect.
 func (p *PeerDevice) word(conn uint8) wire.StateWord {
-	w := p.conn.word(p.stateWord(conn))
+	w := p.conn.word(p.stateWord(conn)) | p.cacheFlag()
 	if p.dev.c.noQuorum || p.dev.isAside() {
 		w &^= wire.StateQuorum
 	}

@@ -232,7 +232,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		return 0, Shown{}, false
 	}
 	d := c.vols[i]
-	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk}
+	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk, Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
 	if c.beginsGenerationsAtOnce() {
 		is.Unseen = d.unseen
 	}
@@ -319,6 +319,8 @@ type VolumeFacts struct {
 	Replaced  bool // This node is Primary, but the record names another node.
 	Former    FormerPeers
 	Peers     []PeerFacts
+
+	WritesLost bool // Answered writes may have been lost with a volatile cache, so flushes fail.
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -347,7 +349,7 @@ type PeerFacts struct {
 func (c *Core) Facts(now int64) []VolumeFacts {
 	var all []VolumeFacts
 	for _, d := range c.vols {
-		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers()}
+		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost}
 		if d.bm != nil {
 			f.Room, f.Slots = d.maxSize, d.bm.Slots()
 			for slot := range f.Slots {

@@ -17,7 +17,8 @@ func (c *Core) newVolume(cmd *Command) {
 		return
 	}
 	d := newDevice(c, uint16(cmd.Vol))
-	d.client = cmd.Client
+	d.client, d.cacheKept = cmd.Client, cmd.CacheKept
+	d.noteCache()
 	d.place.aside = c.role == state.Primary && c.countsVotes()
 	c.nextMark++
 	d.mark = c.nextMark & 63

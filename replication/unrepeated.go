@@ -32,9 +32,9 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 	}
 }
 
-// hasOurGeneration reports whether the generations fail to show that the peer misses a write. Beside two
-// Primaries the peer may have followed one of them into a generation before the other says who has its write. We
-// then still keep a bitmap UUID toward it.
+// hasOurGeneration reports whether the peer is in our generation, so that the generations cannot show that it has
+// missed a write. Usually we keep no bitmap UUID toward such a peer. Beside two Primaries we may still keep one,
+// because the peer can follow one of them into a generation before the other says who has its write.
 func (p *PeerDevice) hasOurGeneration() bool {
 	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerStanding().Gen, p.dev.ids.Current())
 }
@@ -73,9 +73,11 @@ func (p *PeerDevice) mayLackWrite() bool {
 	return p.dirtyInSameGeneration && (p.dev.place.leads || len(p.unrepeated) > 0)
 }
 
-// hasWriteThatPeerLacks reports whether our disk has a write of this generation that some peer may lack. A write
-// that has failed is never repeated. When one of two Primaries is demoted, all followers take the count of the
-// other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
+// hasWriteThatPeerLacks reports whether our disk has a write that some peer may lack, although the generations do
+// not show that. Any mark toward an UpToDate peer counts as such a write, unless a verify has set it.
+//
+// A write that has failed is never repeated. When one of two Primaries is demoted, all followers take the count of
+// the other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
 func (d *Device) hasWriteThatPeerLacks() bool {
 	return d.disk == state.UpToDate && slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
 		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && p.ov.found == 0)

@@ -104,7 +104,7 @@ func fillField(t *rapid.T, f reflect.Value) {
 	case reflect.Uint64:
 		f.SetUint(rapid.Uint64().Draw(t, "u64"))
 	case reflect.String:
-		f.SetString(rapid.StringMatching(`[a-z/]{0,20}`).Draw(t, "str"))
+		f.SetString(rapid.StringMatching(`[a-z/]{0,7}`).Draw(t, "str")) // Seven bytes fit into every attribute.
 	case reflect.Slice:
 		f.Set(reflect.ValueOf(rapid.SliceOfN(rapid.StringMatching(`[a-z ]*`), 1, 3).Draw(t, "strs")))
 	case reflect.Array:

@@ -37,6 +37,9 @@ type DeviceFacts struct {
 	FormerPeers uint32 `nla:"12,former_peers"`
 	// FormerPeersDispensable says that the volume has a record, and keeps it if they are all forgotten.
 	FormerPeersDispensable bool `nla:"13,former_peers_dispensable"`
+
+	// WritesLost says that answered writes may have been lost with a volatile cache, so that flushes fail.
+	WritesLost bool `nla:"14,writes_lost"`
 }
 
 // ConnectionFacts explain why a connection is not up.

@@ -59,7 +59,7 @@ func (r *resource) startEngine() error {
 	if err != nil {
 		return err
 	}
-	shown, first := notebook.Shown(), core.Status()
+	shown, doubted, first := notebook.Shown(), notebook.DoubtedCaches(), core.Status()
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,
@@ -72,7 +72,7 @@ func (r *resource) startEngine() error {
 	r.publishLocked() // An engine that has died may have left reports.
 	r.releaseEventsLocked()
 	r.mu.Lock()
-	r.engine, r.notebook, r.notedExposures, r.noCrashSuspected = e, notebook, shown, false
+	r.engine, r.notebook, r.notedExposures, r.doubtedCaches, r.noCrashSuspected = e, notebook, shown, doubted, false
 	r.mu.Unlock()
 	r.published.status = first
 	r.n.publisher.mu.Unlock()

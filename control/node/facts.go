@@ -77,7 +77,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		Room: uint64(v.Room), Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
 		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
-		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable}
+		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost}
 	for _, p := range v.Peers {
 		if c := r.Connection(uint32(p.Node)); c != nil {
 			f := &c.PeerDevice(d.Volume).Facts

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -130,7 +131,7 @@ func (r *resource) reconfigure(ctx context.Context) error {
 	var cmds []*replication.Command
 	for _, v := range r.volumeList() {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.number), Client: v.conf.IntentionalDiskless,
-			Vote: r.loadVote(v.number)})
+			Vote: r.loadVote(v.number), CacheKept: r.keptCache(v)})
 	}
 	if r.suspended {
 		cmds = append(cmds, &replication.Command{Kind: replication.CmdSuspendIO})
@@ -149,6 +150,14 @@ func (r *resource) reconfigure(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// keptCache reports whether the data of a volume had lost no cache when the previous engine ended. They have lost
+// none since, because the journal lasts only as long as the machine is up.
+func (r *resource) keptCache(v *volume) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !slices.Contains(r.doubtedCaches, int(v.number))
 }
 
 // diskPatience is how long the last I/O of a dead daemon may keep a backing device busy.

@@ -53,6 +53,7 @@ type resource struct {
 	notebook         *engine.Notebook          // The engine notes its requests here, for its successor.
 	noCrashSuspected bool                      // The previous daemon did not crash, so no request is suspected of crashing engines.
 	notedExposures   map[int]replication.Shown // What the previous engine noted of the data that applications saw, by volume.
+	doubtedCaches    []int                     // The volumes of which the previous engine noted that their data may have lost a cache.
 	volumes          []*volume
 	conns            []*connection
 	role             role // The role in the journal. A new engine is given this role again.

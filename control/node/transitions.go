@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 
+	"github.com/rs/zerolog"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -40,16 +42,14 @@ var kindNames = map[replication.StateKind]string{
 	replication.StDisk: "disk state", replication.StPeerDisk: "peer disk state", replication.StRepl: "replication state",
 	replication.StSuspended: "suspended", replication.StResyncPause: "resync paused", replication.StSyncDone: "resync",
 	replication.StCurrentUUID: "current UUID", replication.StSize: "size",
-	replication.StRecord:   "record",
-	replication.StTimedOut: "a cluster-wide change was given up",
-	replication.StQuorum:   "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
+	replication.StRecord:     "record",
+	replication.StWritesLost: "answered writes may be lost",
+	replication.StTimedOut:   "a cluster-wide change was given up",
+	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
 
 func (r *resource) logTransition(t replication.Transition) {
-	ev := r.log.Info()
-	if t.Kind == replication.StConn && (state.Conn(t.To).Lost() || state.Conn(t.To) == state.Disconnecting && t.Why != "disconnect") || t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed {
-		ev = r.log.Warn()
-	}
+	ev := r.log.WithLevel(levelOf(t))
 	if t.Vol >= 0 {
 		ev = ev.Int("volume", t.Vol)
 	}
@@ -63,6 +63,18 @@ func (r *resource) logTransition(t replication.Transition) {
 		t.Why = fmt.Sprintf("drbd%d: %s", v.minor, t.Why) // Scripts that were written for DRBD look for the device's name.
 	}
 	ev.Str("why", t.Why).Msg(kindNames[t.Kind])
+}
+
+// levelOf returns the level at which a change of state is logged.
+func levelOf(t replication.Transition) zerolog.Level {
+	switch conn := state.Conn(t.To); {
+	case t.Kind == replication.StWritesLost:
+		return zerolog.ErrorLevel
+	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
+		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
+		return zerolog.WarnLevel
+	}
+	return zerolog.InfoLevel
 }
 
 // nodeOf returns the node-id of the connection that has this index in the core, according to the last

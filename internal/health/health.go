@@ -48,6 +48,7 @@ const (
 	Unresponsive  Kind = "unresponsive"
 	Suspended     Kind = "suspended"
 	IOFails       Kind = "io-fails"
+	WritesLost    Kind = "writes-lost"
 	IOWaits       Kind = "io-waits"
 	NoQuorum      Kind = "no-quorum"
 	NoGoodData    Kind = "no-good-data"

@@ -129,6 +129,8 @@ func TestJudge(t *testing.T) {
 		{"a Primary was replaced", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.Info.SuspQuorum, s.Info.Role, s.disk.Facts.Replaced = false, true, genl.RolePrimary, true
 		}, Critical, "suspended no-quorum", []string{"promoted in this one's place", "promoted in its place", "does not help"}},
+		{"the servers have lost their caches", 2, func(s scene) { s.Info.Role, s.disk.Facts.WritesLost = genl.RolePrimary, true },
+			Critical, "writes-lost", []string{"fails every flush", "urbdadm secondary r0"}},
 		{"no disk", 2, func(s scene) { s.disk.Info.DiskState = genl.Diskless }, Warning, "no-disk", []string{"urbdadm attach r0/0"}},
 		{"the peer has no disk", 2, func(s scene) { s.onBeta.Info.DiskState = genl.Diskless }, Warning, "peer-no-disk", []string{"only good copy", "run on beta: urbdadm attach r0/0"}},
 		{"two new disks", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Inconsistent, genl.Inconsistent }, Critical, "no-good-data", []string{"If the disks are new, run 'urbdadm primary --force r0'"}},

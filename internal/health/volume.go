@@ -110,6 +110,7 @@ func (v *volume) finding(kind Kind, level Level, peer string) Finding {
 }
 
 func (j *judge) volume(v *volume) {
+	j.lostWrites(v)
 	j.waitingIO(v)
 	j.quorum(v)
 	j.ownDisk(v)
@@ -215,6 +216,18 @@ func (j *judge) quorum(v *volume) {
 		f.Reason = v.target() + " has no quorum on this node, because another node has been promoted in its place."
 		f.Next = stepsOfReplacedPrimary(v.resource)
 	}
+	j.add(f)
+}
+
+func (j *judge) lostWrites(v *volume) {
+	if !v.Facts.WritesLost {
+		return
+	}
+	f := v.finding(WritesLost, Critical, "")
+	f.Reason = "All disks of " + v.target() + " went away with writes that were not yet flushed, and may have lost their caches since."
+	f.Doing = "The daemon fails every flush, so that no program takes those writes for safe."
+	f.Risk = "The last writes before that may be missing, as after a power cut of this node. Nothing that was flushed is lost."
+	f.Next = fmt.Sprintf("Stop the programs, unmount the volume, and run 'urbdadm secondary %s'. Check the file system before you use it again.", v.resource)
 	j.add(f)
 }
 

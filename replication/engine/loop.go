@@ -108,7 +108,7 @@ func (e *Engine) settle() {
 		} else {
 			e.settled = e.stats.Steps
 			fx := e.core.Ready()
-			e.noteShown()
+			e.noteForSuccessor(fx)
 			e.start(fx)
 		}
 		if len(e.later) == 0 && !e.updateGates() {
@@ -123,12 +123,15 @@ func (e *Engine) settle() {
 	}
 }
 
-// noteShown writes into the notebook what applications see of the volumes, for the next engine. It runs
-// before any request is completed that depends on this.
-func (e *Engine) noteShown() {
+// noteForSuccessor writes into the notebook what applications see of the volumes, and what is known of the disks'
+// caches. It runs before any request is completed, and any packet is sent, that depends on this.
+func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 	n := e.cfg.Notebook
 	if n == nil {
 		return
+	}
+	for _, x := range fx.Caches {
+		n.noteCache(x)
 	}
 	shown := 0
 	for {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -17,7 +18,7 @@ import (
 // request, and the note is cleared when the request is completed. So the notes that a new engine finds are
 // the requests that its predecessor held when it died. If two engines in a row have died with the same
 // request, that request is failed when it comes a third time, because it may be what killed them. The
-// notebook also records what applications saw of each volume.
+// notebook also records what applications saw of each volume, and which disks may have lost a cache.
 //
 // An engine that was killed from outside is not counted, because its death says nothing about its requests.
 // If an engine dies while it takes in a request, the death counts only against that request.
@@ -32,8 +33,10 @@ type Notebook struct {
 	vols    []uint16 // The number of the volume at each place.
 	depth   int
 	shown   []shownNote
-	unseen  []uint64 // Shown.Unseen of each entry of shown. These come last in the file, where older versions cut them off.
-	taking  *note    // The entry of live that is between begin and taken.
+	unseen  []uint64     // Shown.Unseen of each entry of shown. These come last in the file, where older versions cut them off.
+	writes  []writesNote // The unstable writes of each entry of shown. Older versions cut these off too.
+	doubted []uint32     // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
+	taking  *note        // The entry of live that is between begin and taken.
 }
 
 // shownNote records in the file what applications saw of a volume.
@@ -49,6 +52,12 @@ type shownNote struct {
 const shownSet = 0x6e776f68
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
+
+// writesNote records in the file what is known of a volume's answered writes that may not be stable.
+type writesNote struct {
+	unstable uint32
+	lost     uint32 // 1 for Shown.WritesLost.
+}
 
 // note is one request in the file.
 type note struct {
@@ -80,7 +89,9 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	slots := volumes * depth
 	notes := volumes * int(unsafe.Sizeof(shownNote{}))
 	unseenAt := notes + 2*slots*int(unsafe.Sizeof(note{}))
-	size := unseenAt + volumes*8
+	writesAt := unseenAt + volumes*8
+	doubtedAt := writesAt + volumes*int(unsafe.Sizeof(writesNote{}))
+	size := doubtedAt + volumes*4
 	if err := f.Truncate(int64(size)); err != nil {
 		return nil, errors.Join(fmt.Errorf("request notebook: %w", err), f.Close())
 	}
@@ -90,8 +101,10 @@ func OpenNotebook(path string, volumes, depth int, crashed bool) (*Notebook, err
 	}
 	all := unsafe.Slice((*note)(unsafe.Pointer(&mem[notes])), 2*slots)
 	n := &Notebook{mem: mem, live: all[:slots], carried: all[slots:], depth: depth,
-		shown:  unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes),
-		unseen: unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes)}
+		shown:   unsafe.Slice((*shownNote)(unsafe.Pointer(&mem[0])), volumes),
+		unseen:  unsafe.Slice((*uint64)(unsafe.Pointer(&mem[unseenAt])), volumes),
+		writes:  unsafe.Slice((*writesNote)(unsafe.Pointer(&mem[writesAt])), volumes),
+		doubted: unsafe.Slice((*uint32)(unsafe.Pointer(&mem[doubtedAt])), volumes)}
 	for i := range n.carried {
 		if n.carried[i].op != 0 {
 			n.left++
@@ -219,6 +232,11 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 		x.strayed = 1
 	}
 	n.unseen[i] = is.Unseen
+	writes := writesNote{unstable: is.Unstable}
+	if is.WritesLost {
+		writes.lost = 1
+	}
+	n.writes[i] = writes
 	x.set = shownSet
 }
 
@@ -235,10 +253,36 @@ func (n *Notebook) Shown() map[int]replication.Shown {
 	m := map[int]replication.Shown{}
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
-			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i]}
+			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
+				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0}
 		}
 	}
 	return m
+}
+
+// noteCache notes whether the data of a volume are known to have lost no cache. If the file has no room for
+// another doubt, the next engine takes the cache for kept.
+func (n *Notebook) noteCache(x replication.CacheNote) {
+	entry := uint32(x.Vol) + 1
+	noted, free := slices.Index(n.doubted, entry), slices.Index(n.doubted, 0)
+	switch {
+	case x.Kept && noted >= 0:
+		n.doubted[noted] = 0
+	case !x.Kept && noted < 0 && free >= 0:
+		n.doubted[free] = entry
+	}
+}
+
+// DoubtedCaches returns the volumes whose last replication.CacheNote was not Kept. The cache of every other volume
+// that the last engine had is kept, also if that engine was of a version without such notes. Call it before an
+// engine is started with this notebook.
+func (n *Notebook) DoubtedCaches() (vols []int) {
+	for _, entry := range n.doubted {
+		if entry != 0 {
+			vols = append(vols, int(entry-1))
+		}
+	}
+	return vols
 }
 
 // Close unmaps the file, and leaves its contents as they are. The engine must have ended.

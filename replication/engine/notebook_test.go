@@ -3,6 +3,7 @@ package engine
 import (
 	"maps"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -22,6 +23,35 @@ func openNotebookOf(t *testing.T, path string, crashed bool) *Notebook {
 	return n
 }
 
+// The next engine finds the last note on each volume's cache.
+func TestNotebookCaches(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "requests")
+	for i, life := range []struct {
+		notes   []replication.CacheNote
+		doubted []int
+	}{
+		{nil, nil},
+		{[]replication.CacheNote{{Vol: 0}, {Vol: 65534}, {Vol: 0}}, []int{0, 65534}},
+		{nil, []int{0, 65534}},
+		{[]replication.CacheNote{{Vol: 0, Kept: true}, {Vol: 7}, {Vol: 8, Kept: true}}, []int{7, 65534}},
+	} {
+		n := openNotebook(t, path)
+		for _, x := range life.notes {
+			n.noteCache(x)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n = openNotebook(t, path)
+		if got := n.DoubtedCaches(); !slices.Equal(got, life.doubted) {
+			t.Errorf("after life %d the caches of %v are in doubt, want %v", i, got, life.doubted)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // TestNotebookShown: what an engine showed is there for the next one, until it
 // shows something else or nothing.
 func TestNotebookShown(t *testing.T) {
@@ -32,8 +62,10 @@ func TestNotebookShown(t *testing.T) {
 	}{
 		{func(n *Notebook) {
 			n.noteShown(0, 3, replication.Shown{UUID: 10})
-			n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9})
+			n.noteShown(1, 4, replication.Shown{UUID: 11, Unstable: 1 << 31, WritesLost: true})
 		},
+			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unstable: 1 << 31, WritesLost: true}}},
+		{func(n *Notebook) { n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9}) },
 			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
 		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
 		{func(n *Notebook) { n.noteShown(0, 3, replication.Shown{UUID: 12, Strayed: true}); n.clearShownFrom(1) },

@@ -58,7 +58,9 @@ type Node struct {
 	unrelated bool                      // a handshake found unrelated data
 	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
 
-	peerLostCache bool // The peer of this Primary has lost its power, and the connection does not show that yet.
+	keptCaches    map[uint16]bool // The cache notes of this boot, by volume.
+	resumed       bool            // The applications are those of the previous engine.
+	peerLostCache bool            // The peer of this Primary has lost its power, and the connection does not show that yet.
 }
 
 // peer is a node's end of a link.
@@ -88,7 +90,7 @@ func (p *Pending) OK() bool { return p.Done && p.Code.OK() }
 
 // AddNode makes a machine; its core is not started.
 func (w *World) AddNode(id uint8) *Node {
-	n := &Node{w: w, ID: id, bufs: map[replication.BufID][]uint64{}}
+	n := &Node{w: w, ID: id, bufs: map[replication.BufID][]uint64{}, keptCaches: map[uint16]bool{}}
 	w.Nodes = append(w.Nodes, n)
 	return n
 }
@@ -101,7 +103,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
 		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports})
 	n.replies = map[uint64]*Pending{}
-	n.tickAt, n.stale = 0, false
+	n.tickAt, n.stale, n.resumed = 0, false, false
 	n.tracef("started")
 }
 
@@ -211,6 +213,9 @@ func (n *Node) tick(at int64) {
 // start carries out effects, which end later, but for handlers that take no time.
 func (n *Node) start(fx *replication.Effects) {
 	n.w.digest.effects(n.w.now, n.ID, fx)
+	for _, x := range fx.Caches {
+		n.keptCaches[x.Vol] = x.Kept
+	}
 	for i := range fx.Trace {
 		n.transition(&fx.Trace[i])
 	}
@@ -252,6 +257,7 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
+	n.followOwedWrites(t)
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.failedAsLastCopy, v.lostAsSource = false, false
@@ -264,7 +270,7 @@ func (n *Node) transition(t *replication.Transition) {
 		v := n.volume(uint16(t.Vol))
 		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
 		if n.peerLostCache && state.Disk(t.To) <= state.Failed {
-			n.w.oracle.powerCut() // The disk that lost its cache is the one that counts now.
+			n.w.cacheLost() // The disk that lost its cache is the one that counts now.
 		}
 	}
 	if t.Kind == replication.StQuorum && t.To == 0 && n.rising() {
@@ -292,6 +298,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
 	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
+	replication.StWritesLost: "writes-lost",
 }
 
 // Command gives a command to the core.
@@ -310,6 +317,10 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 	if cmd.Kind == replication.CmdNewPeer {
 		n.net = *cmd.Net
 	}
+	if cmd.Kind == replication.CmdNewVolume {
+		cmd.CacheKept = n.keptCaches[uint16(cmd.Vol)]
+	}
+	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {
 	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer:
 	case replication.CmdDelVolume: // who gives it again does not make the volume anew
@@ -525,6 +536,9 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
+		if io.Op == replication.OpFlush {
+			n.w.cacheDoubtedAt = n.w.now
+		}
 	}
 	switch {
 	case io.Op == replication.OpRead:
@@ -568,6 +582,7 @@ func (n *Node) KillEngine() { n.die(false, true) }
 func (n *Node) reset() {
 	n.w.Cover["fenced before fail-over"]++
 	n.tracef("fenced")
+	n.forgetCaches()
 	n.exposed = nil
 	n.life++
 	for _, v := range n.vols {
@@ -586,6 +601,9 @@ func (n *Node) die(power, devices bool) {
 	}
 	n.w.Cover[fmt.Sprintf("kill, power cut %v, devices stay %v", power, devices)]++
 	n.w.truths.part()
+	if power {
+		n.forgetCaches()
+	}
 	n.exposed = nil
 	if devices {
 		n.exposed = map[int]replication.Shown{}

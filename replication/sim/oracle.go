@@ -20,6 +20,7 @@ import (
 type Oracle struct {
 	vols  map[uint16]register
 	loose map[uint16]map[unit.Sector]bool // those that a flush may make stable; nil: any
+	owes  bool                            // The last loss of a cache was one that the Primary has to report.
 	*common
 }
 
@@ -43,6 +44,7 @@ type version struct {
 	acked  bool   // replaces what ended before it began
 	stable bool   // and does so even after a power cut
 	doubt  bool   // a disk that may have acknowledged it already lost its cache since
+	owed   bool   // it was answered and may be lost since, so its Primary's next flush must find it or fail
 	early  bool   // its node began it before it met the other, which may not get it
 	alone  bool   // its node was out of the other's reach when it answered
 	node   uint8
@@ -223,6 +225,7 @@ func (o *Oracle) endWrite(op *operation, acked bool) {
 				acked := acked && !l[k].early
 				l[k].end, l[k].stable, l[k].alone = o.clock, acked && op.fua, op.alone
 				l[k].acked = acked && (op.fua || !l[k].doubt)
+				l[k].owed = acked && !l[k].acked && o.owes
 			}
 		}
 		if acked && !op.fua && o.loose[op.vol] != nil {
@@ -280,8 +283,11 @@ func (o *Oracle) flushed(op *operation, r register) {
 	for s := range o.loose[vol] {
 		l, left := r[s], false
 		for k := range l {
+			if l[k].owed && l[k].end < op.begin && l[k].node == op.node {
+				l[k].acked, l[k].owed = true, false
+			}
 			l[k].stable = l[k].stable || l[k].acked && l[k].end < op.begin && (!o.two || l[k].node == op.node)
-			left = left || l[k].acked && !l[k].stable
+			left = left || l[k].acked && !l[k].stable || l[k].owed
 		}
 		r[s] = o.prune(l)
 		if !left {
@@ -292,10 +298,16 @@ func (o *Oracle) flushed(op *operation, r register) {
 
 // powerCut: writes that were acknowledged and not flushed may be lost, also those that
 // are to be answered yet: the disk that lost power may be the one that counts.
-func (o *Oracle) powerCut() {
+func (o *Oracle) powerCut() { o.loseUnflushed(false) }
+
+// loseUnflushed is powerCut. If owed is true, a later flush by the Primary of those writes may succeed only if they
+// have survived after all.
+func (o *Oracle) loseUnflushed(owed bool) {
+	o.owes = owed
 	for _, r := range o.vols {
 		for _, l := range r {
 			for k := range l {
+				l[k].owed = owed && (l[k].owed || l[k].acked && !l[k].stable)
 				l[k].acked = l[k].acked && l[k].stable
 				l[k].doubt = l[k].end == never
 			}
@@ -303,9 +315,23 @@ func (o *Oracle) powerCut() {
 	}
 }
 
+// forgive is called when the applications of a node begin anew. Their flushes say nothing of earlier writes.
+func (o *Oracle) forgive(node uint8) {
+	if !o.owes {
+		return
+	}
+	for _, r := range o.vols {
+		for _, l := range r {
+			for k := range l {
+				l[k].owed = l[k].owed && l[k].node != node
+			}
+		}
+	}
+}
+
 // clone returns an oracle that begins with the same knowledge.
 func (o *Oracle) clone() *Oracle {
-	c := &Oracle{vols: map[uint16]register{}, loose: map[uint16]map[unit.Sector]bool{}, common: o.common}
+	c := &Oracle{vols: map[uint16]register{}, loose: map[uint16]map[unit.Sector]bool{}, owes: o.owes, common: o.common}
 	for vol, r := range o.vols {
 		c.vols[vol] = r.clone()
 	}

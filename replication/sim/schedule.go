@@ -242,9 +242,9 @@ func (s *Story) killWith(n *Node, power bool) {
 		if s.truths != nil {
 			s.lostCache(n)
 		} else if p := s.Primary(); p != o || p == nil {
-			s.oracle.powerCut()
+			s.cacheLost()
 		} else if mine, _ := s.view(o); !mine {
-			s.oracle.powerCut()
+			s.cacheLost()
 		} else {
 			o.peerLostCache = true
 		}

@@ -113,7 +113,7 @@ func (s *saga) kill(n *Node, power bool) {
 		return
 	}
 	if power && s.Conf.Volatile || s.Conf.Net.Protocol != replication.ProtocolC {
-		s.oracle.powerCut()
+		s.cacheLost()
 	}
 	s.resuming[n] = false
 	n.Kill(power)

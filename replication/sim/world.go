@@ -24,26 +24,27 @@ type World struct {
 	at    int
 	Log   func(line string) // every trace line, if set
 
-	moved      func(*Node, *replication.Transition) // is told of each change of state, if set
-	answering  func(*Volume, *operation, []uint64)  // sees each answer and its data before the oracle, if set
-	voting     func(*Volume, []byte)                // sees each vote before it is on stable storage, if set
-	received   func(*Node, *wire.Packet)            // is told of each packet that a node has taken, if set
-	garble     func([]byte)                         // may change each packet without a payload before it is decoded, if set
-	intercept  func(*stream) bool                   // may keep back the packet that is about to arrive on a stream, if set
-	delayVote  func(*Node, func())                  // decides when the write of a vote ends, and calls the function then, if set
-	probe      func()                               // looks at every moment, if set
-	Events     uint64                               // handled so far
-	digest     digest
-	requests   int    // of applications
-	changes    uint64 // of states
-	localFlush bool
-	journal    bool
-	reports    bool // The cores report each state, as in a daemon. That slows a life down, so only some do.
-	migrating  bool // two nodes of a cluster are meant to be Primary: a flush is of its own node's writes
-	quiet      bool // nobody reads the trace
-	policies   bool // after-split-brain policies decide too
-	Cover      Coverage
-	names      namer
+	moved          func(*Node, *replication.Transition) // is told of each change of state, if set
+	answering      func(*Volume, *operation, []uint64)  // sees each answer and its data before the oracle, if set
+	voting         func(*Volume, []byte)                // sees each vote before it is on stable storage, if set
+	received       func(*Node, *wire.Packet)            // is told of each packet that a node has taken, if set
+	garble         func([]byte)                         // may change each packet without a payload before it is decoded, if set
+	intercept      func(*stream) bool                   // may keep back the packet that is about to arrive on a stream, if set
+	delayVote      func(*Node, func())                  // decides when the write of a vote ends, and calls the function then, if set
+	probe          func()                               // looks at every moment, if set
+	Events         uint64                               // handled so far
+	digest         digest
+	requests       int    // of applications
+	changes        uint64 // of states
+	cacheDoubtedAt int64  // When a machine last lost its power, or a flush last failed.
+	localFlush     bool
+	journal        bool
+	reports        bool // The cores report each state, as in a daemon. That slows a life down, so only some do.
+	migrating      bool // two nodes of a cluster are meant to be Primary: a flush is of its own node's writes
+	quiet          bool // nobody reads the trace
+	policies       bool // after-split-brain policies decide too
+	Cover          Coverage
+	names          namer
 
 	reserve *tinyReserve // the memory of the bitmaps, if they are short of it
 

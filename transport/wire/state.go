@@ -20,6 +20,10 @@ const (
 	StateSuspNod StateWord = 1 << 21 // suspended, no data
 	StateSuspFen StateWord = 1 << 22 // suspended, fencing
 	StateQuorum  StateWord = 1 << 23 // from level 110 on
+
+	// StateCacheInDoubt is urbd's own, sent only with FFStanding. It says that the sender's data may have lost
+	// writes with a volatile cache since a Primary last wrote to them.
+	StateCacheInDoubt StateWord = 1 << 30
 )
 
 const (

@@ -17,6 +17,14 @@ func Of(ids ...int) (s Set) {
 // Has tells whether a node is in the set.
 func (s Set) Has(id int) bool { return s&(1<<id) != 0 }
 
+// If returns s if on is true, and the empty set otherwise.
+func (s Set) If(on bool) Set {
+	if on {
+		return s
+	}
+	return 0
+}
+
 // Each calls f for each node of the set, lowest id first.
 func (s Set) Each(f func(id int)) {
 	for ; s != 0; s &= s - 1 {

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "c514610ffc0da1e6"
-	lives9Digest  = "e7941831a1c479c2"
-	clusterDigest = "14e21295806af645"
+	livesDigest   = "02bfb43f0e87f36f"
+	lives9Digest  = "9bbbb283adcfda95"
+	clusterDigest = "5761f71850844edd"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

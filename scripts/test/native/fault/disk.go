@@ -32,6 +32,7 @@ type DiskFault struct {
 	Delay              time.Duration // of each request
 	MiBPerSecond       int           // the most that reads and writes transfer together; 0 is no limit
 	Hang               bool          // requests wait until the fault changes
+	HangFlush          bool          // only flushes wait like that
 }
 
 // cacheBlock is what is written as a whole, or not at all, when the power fails.
@@ -76,7 +77,7 @@ func (d *disk) admit(which func(*DiskFault) syscall.Errno, from, n int64) (errno
 		f, changed := d.fault, d.changed
 		d.mu.Unlock()
 		switch {
-		case f.Hang:
+		case f.Hang, f.HangFlush && n == 0:
 			<-changed
 		case f.Delay > 0 && !waited:
 			time.Sleep(f.Delay) // this is what a slow disk does

@@ -83,7 +83,7 @@ func TestJudge_LostWrites(t *testing.T) {
 	expectCauses(t, "the write before", c.causes(s, old), unexplained)
 	expectCauses(t, "zeroes", c.causes(s, zeroes), unexplained, unexplained)
 
-	c.ledger.losePower(c.members[1])
+	c.ledger.losePower()
 	expectCauses(t, "the flushed write after a loss of power", c.causes(s, old))
 	expectCauses(t, "zeroes after a loss of power", c.causes(s, zeroes), unexplained)
 	c.ledger.flush(s)()
@@ -158,11 +158,10 @@ func TestJudge_LostCaches(t *testing.T) {
 		}
 		return c.causes(s, old)
 	}
-	cutOne, cutOther := func() { c.ledger.losePower(one) }, func() { c.ledger.losePower(other) }
-	flush := func() { c.ledger.flush(s)() }
-	expectCauses(t, "both copies lose their power before the flush", steps(cutOne, cutOther, flush), knownLostCache)
-	expectCauses(t, "one copy keeps its power", steps(cutOne, flush), unexplained)
-	expectCauses(t, "one copy loses its power after the flush", steps(cutOne, flush, cutOther), unexplained)
+	flush, failedFlush := func() { c.ledger.flush(s)() }, func() { c.ledger.flush(s) }
+	expectCauses(t, "a flush succeeds after a power cut", steps(c.ledger.losePower, flush), unexplained)
+	expectCauses(t, "a power cut comes after the flush", steps(flush, c.ledger.losePower), unexplained)
+	expectCauses(t, "a flush fails after a power cut", steps(c.ledger.losePower, failedFlush))
 }
 
 func TestJudge_Differences(t *testing.T) {

@@ -2,17 +2,13 @@ package storm
 
 import (
 	"bytes"
-	"slices"
 	"time"
 )
 
-// This file recognises the two losses that the protocol does not promise to prevent. Each is recognised by
+// This file recognises the one loss that the protocol does not promise to prevent. It is recognised by
 // its cause, write by write, so that no other loss can hide behind it.
 
-const (
-	knownSetBack   = "known fault: a disk that was set back to an image of the running node counts as UpToDate"
-	knownLostCache = "known fault: a flush succeeds although all copies of an earlier write had lost their cache"
-)
+const knownSetBack = "known fault: a disk that was set back to an image of the running node counts as UpToDate"
 
 // eventLag is how much later than a change its event may arrive.
 const eventLag = time.Second
@@ -22,18 +18,7 @@ func (c *cluster) explain(m miss) string {
 	if c.lostWithImage(m) {
 		return knownSetBack
 	}
-	if m.want.lostWithAllCaches() {
-		return knownLostCache
-	}
 	return ""
-}
-
-// lostWithAllCaches recognises a write whose copies have all lost their power before the flush that covers it
-// was answered. Its Primary had no copy, and has outlived them.
-func (w *write) lostWithAllCaches() bool {
-	beforeFlush := func(at time.Time) bool { return at.After(w.ended) && at.Before(w.flushed) }
-	survived := func(m *member) bool { return m == w.by.node || !slices.ContainsFunc(m.powerCuts, beforeFlush) }
-	return len(w.copies) > 0 && !slices.ContainsFunc(w.copies, survived)
 }
 
 // lostWithImage recognises a write that was answered between the taking and the restoring of an

@@ -177,11 +177,10 @@ func (l *ledger) flush(s *service) (succeeded func()) {
 }
 
 // losePower allows the writes so far to be missing, unless they were flushed.
-func (l *ledger) losePower(m *member) {
+func (l *ledger) losePower() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.powerLost = time.Now()
-	m.powerCuts = append(m.powerCuts, l.powerLost)
 }
 
 // judge takes the data that a read has got. read says who asked for which block, and when.

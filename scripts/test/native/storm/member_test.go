@@ -35,11 +35,10 @@ type member struct {
 	busy    sync.Mutex
 	logRead int // bytes of the daemon's log that earlier rounds have looked at
 
-	mu        sync.Mutex
-	history   []moment        // what its events said, oldest first
-	owed      map[string]bool // commands of urbdadm that take back what the storm did
-	setBacks  []setBack
-	powerCuts []time.Time // when its disk has lost its cache; the lock of the ledger guards this
+	mu       sync.Mutex
+	history  []moment        // what its events said, oldest first
+	owed     map[string]bool // commands of urbdadm that take back what the storm did
+	setBacks []setBack
 }
 
 // moment is the status of a node from some time on.
@@ -225,7 +224,7 @@ func (c *cluster) powerOff(seed uint64, victims ...*member) {
 			continue
 		}
 		m.awaitIdleDisk()
-		c.ledger.losePower(m)
+		c.ledger.losePower()
 		lost, err := m.Disk(0).Fault().CutPower(seed)
 		if err != nil {
 			c.t.Fatalf("%s: %v", m.name, err)

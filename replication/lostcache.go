@@ -1,0 +1,146 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file keeps a flush from succeeding after an answered write has been lost with a volatile cache.
+//
+// On a single machine a power cut ends the applications together with the cache. A Primary without a good disk
+// outlives the caches that hold its writes, and goes on when a disk is back. It no longer has the data of
+// those writes, so it cannot repeat them. It can only tell the applications, by failing their flushes.
+//
+// Two facts decide that (rule 34). The Primary knows which disks it has lost while they had answered writes that
+// were not yet stable. Each disk's node knows whether its data may have lost a cache.
+
+// This part is what a node knows of its own disk.
+
+// setCacheKept records whether the data of our disk are known to have lost no cache. The shell passes that on
+// to the next core of the same boot.
+func (d *Device) setCacheKept(kept bool) {
+	if d.cacheKept != kept {
+		d.cacheKept = kept
+		d.noteCache()
+		d.c.markRulesDue()
+	}
+}
+
+func (d *Device) noteCache() {
+	d.c.out.Caches = append(d.c.out.Caches, CacheNote{Vol: d.vol, Kept: d.cacheKept})
+}
+
+// cacheFlag returns the flag with which a P_STATE tells the peer that our data may have lost a cache.
+func (p *PeerDevice) cacheFlag() wire.StateWord {
+	if d := p.dev; !d.cacheKept && d.disk >= state.Negotiating && p.conn.tellsOfLostCaches() {
+		return wire.StateCacheInDoubt
+	}
+	return 0
+}
+
+// hearCacheFlag takes that flag from the peer's P_STATE.
+func (p *PeerDevice) hearCacheFlag(w wire.StateWord) {
+	p.cacheInDoubt = w.Has(wire.StateCacheInDoubt) && p.conn.tellsOfLostCaches()
+}
+
+// ownCacheLost is called when we give up a disk that could not be flushed.
+func (d *Device) ownCacheLost() {
+	d.setCacheKept(false)
+	if d.c.inUse() && !d.cache.empty() {
+		d.addUnstable(d.c.self())
+	}
+}
+
+// This part is what a Primary concludes.
+
+// unstableWrites describes the answered writes of a Primary that only a volatile cache may have held.
+type unstableWrites struct {
+	disks nodes.Set // The nodes whose disks we have lost while they had such writes.
+	since int64     // When the last of those disks was lost (Event.Now).
+	lost  bool      // We have gone on with data that may lack such a write. Flushes fail until we are demoted.
+}
+
+func (d *Device) addUnstable(disks nodes.Set) {
+	d.unstable.disks |= disks
+	d.unstable.since = d.c.now
+}
+
+// followCaches applies a change of the volume's disk states to what we know of unstable writes.
+func (d *Device) followCaches(was, is *resource.Volume) {
+	if !d.c.inUse() {
+		d.unstable = unstableWrites{}
+		return
+	}
+	var goodBefore, goodNow, kept nodes.Set
+	note := func(node nodes.Set, was, is state.Disk, isKept bool) {
+		goodBefore |= node.If(was == state.UpToDate)
+		goodNow |= node.If(is == state.UpToDate)
+		kept |= node.If(isKept)
+	}
+	note(d.c.self(), was.Disk, is.Disk, d.cacheKept)
+	for i, p := range d.peerDevices() {
+		if p == nil {
+			continue
+		}
+		before, now := was.Peers[i].Disk, is.Peers[i].Disk
+		note(p.conn.node(), before, now, !p.cacheInDoubt)
+		if before.HasData() && now != before && now != state.UpToDate && p.cachesAckedWrite() {
+			d.addUnstable(p.conn.node())
+		}
+	}
+	arrived := goodNow &^ goodBefore
+	if hasOtherData := arrived != 0 && arrived == goodNow; hasOtherData && arrived&kept == 0 && d.unstable.disks != 0 {
+		d.loseWrites()
+	}
+	d.unstable.disks &^= arrived // Their nodes have flushed them, or a resync has.
+	if is.Disk == state.UpToDate {
+		d.setCacheKept(true)
+	}
+}
+
+// cachesAckedWrite reports whether the peer has done a write of the volume that it has not yet reported as stable.
+func (p *PeerDevice) cachesAckedWrite() (caches bool) {
+	p.dev.c.tl.walk(func(r *Request) bool {
+		s := r.net[p.conn.idx]
+		caches = r.dev == p.dev && r.isWrite() && s.inFlight() && s&netOK != 0 && (s&ackedStable == 0 || r.folded != nil)
+		return !caches
+	})
+	return caches
+}
+
+// loseWrites makes all flushes fail from now on. One failure would not be enough: it would reach only one of the
+// device's users, and a user that tries again would believe that its writes are safe.
+func (d *Device) loseWrites() {
+	if d.unstable.lost {
+		return
+	}
+	d.unstable.lost = true
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StWritesLost, Vol: int(d.vol), Conn: -1,
+		Why: "the disks that are back may have lost their caches, with writes that were answered and not yet flushed: " +
+			"all flushes fail until this node has been Secondary. Unmount the volume, demote it, and check its file system"})
+}
+
+// confirmFlush reports whether a flush that the good disks have done may succeed. Such a flush has left all other
+// disks behind, so their caches no longer matter.
+func (d *Device) confirmFlush(r *Request) bool {
+	if r.start > d.unstable.since {
+		d.unstable.disks = 0
+	}
+	return !d.unstable.lost
+}
+
+// unstableDisks returns the nodes that the next core must count as lost with unstable writes, if this one ends now.
+func (d *Device) unstableDisks() nodes.Set {
+	disks := d.unstable.disks
+	if d.disk == state.UpToDate {
+		return disks
+	}
+	for _, n := range d.c.connections() {
+		if n != nil && n.out.cached && n.usable() {
+			disks |= n.node()
+		}
+	}
+	return disks
+}

@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file judges how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
+// fails if an earlier write is gone. The check here demands that flushes don't fail without a cause.
+
+// cacheLost tells the oracle that a disk has lost its volatile cache, and that its data may be the ones that count.
+func (w *World) cacheLost() { w.oracle.loseUnflushed(w.reportsLostCaches()) }
+
+// reportsLostCaches reports whether rule 34 is in force: all nodes know each other for urbd, there is only one
+// Primary, and its flushes wait for the peers.
+func (w *World) reportsLostCaches() bool {
+	for _, l := range w.links {
+		if l.Features&wire.FFStanding == 0 || l.other.Version != 0 && l.other.Features&wire.FFStanding == 0 {
+			return false
+		}
+	}
+	for _, n := range w.Nodes {
+		if n.net.Protocol != replication.ProtocolC {
+			return false
+		}
+	}
+	return !w.localFlush && !w.oracle.two
+}
+
+// forgetCaches is called when the node's machine goes down. Its notebook ends with it.
+func (n *Node) forgetCaches() {
+	clear(n.keptCaches)
+	n.w.cacheDoubtedAt = n.w.now
+}
+
+// followOwedWrites applies a change of the node's state to what its flushes have to report.
+func (n *Node) followOwedWrites(t *replication.Transition) {
+	switch {
+	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:
+		n.w.oracle.forgive(n.ID)
+	case t.Kind == replication.StWritesLost && n.w.cacheDoubtedAt == 0:
+		n.w.failf("node %d fails its flushes, although no machine has lost its power and no disk has failed a flush", n.ID)
+	}
+}

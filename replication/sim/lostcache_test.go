@@ -1,0 +1,253 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// These tests are about a client that outlives the caches of all its servers (rule 34).
+
+// A cacheScene is a client that is Primary, and the nodes that have its disks.
+type cacheScene struct {
+	*World
+	client  *Node
+	servers []*Node
+	boot    func(*Node) // boot starts a node's daemon again, and brings its resource up.
+	Wait    func(limit int64, what string, done func() bool)
+}
+
+// withEachClient plays a story beside one server in both dialects of a pair, and beside two servers in a cluster.
+func withEachClient(t *testing.T, story func(*cacheScene)) {
+	for _, level := range []uint32{101, 124} {
+		t.Run(fmt.Sprint("pair at level ", level), func(t *testing.T) {
+			for seed := uint64(1); seed <= 2; seed++ {
+				playBesideOneServer(t, seed, level, story)
+			}
+		})
+	}
+	for name, set := range map[string]setup{"without quorum": func(*stage) {}, "with quorum": suspending} {
+		t.Run("cluster "+name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nC)
+				s.write(nC, 0, 1)
+				s.Run(Second)
+				story(&cacheScene{s.World, s.Nodes[nC], s.Nodes[:nC], s.Restart, s.Wait})
+			}, clients(nC), set, func(s *stage) { withVolatileCaches(&s.Conf) })
+		})
+	}
+}
+
+// withVolatileCaches puts the meta data on a device of their own, so that no write of them flushes the data.
+func withVolatileCaches(c *PairConfig) {
+	c.Volatile, c.Meta.External, c.Res.OnNoData = true, true, replication.OnDSuspendIO
+}
+
+func playBesideOneServer(t *testing.T, seed uint64, level uint32, story func(*cacheScene)) {
+	p := featurePair(seed, func(c *PairConfig) {
+		c.speak(124) // Two urbd nodes know each other at level 101 too.
+		c.Level = level
+		withVolatileCaches(c)
+	})
+	boot := func(n *Node) {
+		n.Start(p.Conf.Res)
+		if n == p.B {
+			p.Up(n)
+			return
+		}
+		p.Configure(n)
+		n.Command(command{Kind: replication.CmdResumePrimary, Exposed: n.exposed})
+		p.Connect(n)
+	}
+	run(t, p.World, func() {
+		p.bringUp()
+		p.await(p.A.vols[0].Detach(false))
+		p.writeStable(p.A.vols[0])
+		p.Run(Second)
+		story(&cacheScene{p.World, p.A, []*Node{p.B}, boot, p.Wait})
+	})
+}
+
+func (s *cacheScene) answer(op *operation) int32 {
+	s.Wait(120*Second, "an answer", func() bool { return op.Done })
+	return op.Errno
+}
+
+// write has the client write a block, which is only in the servers' caches when write returns.
+func (s *cacheScene) write() {
+	if errno := s.answer(s.client.vols[0].Submit(replication.OpWrite, 64, 8, false, nil)); errno != 0 {
+		s.failf("a write failed with errno %d", errno)
+	}
+}
+
+func (s *cacheScene) beginFlush() *operation {
+	return s.client.vols[0].Submit(replication.OpFlush, 0, 0, false, nil)
+}
+
+func (s *cacheScene) expectAnswer(flush *operation, want int32) {
+	if errno := s.answer(flush); errno != want {
+		s.failf("a flush ended with errno %d, want %d", errno, want)
+	}
+}
+
+// cutPower takes the power from all servers, and with it all that their caches hold.
+func (s *cacheScene) cutPower() {
+	s.cacheLost()
+	for _, n := range s.servers {
+		n.vols[0].disk.cache = nil
+		n.Kill(true)
+	}
+}
+
+func (s *cacheScene) killServers() {
+	for _, n := range s.servers {
+		n.Kill(false)
+	}
+}
+
+func (s *cacheScene) bootServers() {
+	for _, n := range s.servers {
+		s.boot(n)
+	}
+}
+
+func (s *cacheScene) eachLinkOfClient(do func(*link)) {
+	for _, l := range s.links {
+		if l.a == s.client || l.b == s.client {
+			do(l)
+		}
+	}
+}
+
+// promoteClient repeats the command until the client has good data and quorum again.
+func (s *cacheScene) promoteClient() {
+	for end := s.now + 120*Second; !s.client.Core.Primary(); s.Run(Second) {
+		if s.now > end {
+			s.failf("the client is not promoted")
+		}
+		r := s.client.Command(promotion)
+		s.Wait(120*Second, "the promotion", func() bool { return r.Done })
+	}
+	if s.client.exposed != nil {
+		s.client.Reissue()
+	}
+}
+
+// expectFailingFlushes checks that flushes fail until the client has been Secondary.
+func (s *cacheScene) expectFailingFlushes() {
+	s.expectAnswer(s.beginFlush(), errIO)
+	s.write()
+	s.expectAnswer(s.beginFlush(), errIO)
+	if !s.client.Core.Facts(s.now)[0].WritesLost {
+		s.failf("the client does not say that writes are lost")
+	}
+	s.Wait(60*Second, "the demotion", s.client.Command(demotion).OK)
+	s.promoteClient()
+	s.write()
+	s.expectAnswer(s.beginFlush(), 0)
+}
+
+func TestFlushFailsAfterAllCachesAreLost(t *testing.T) {
+	stories := map[string]func(*cacheScene){
+		"the flush comes later": func(s *cacheScene) {
+			s.cutPower()
+			s.Run(30 * Second)
+			s.bootServers()
+		},
+		"the flush is under way": func(s *cacheScene) {
+			s.cutPower()
+			flush := s.beginFlush()
+			s.Run(30 * Second)
+			s.bootServers()
+			s.expectAnswer(flush, errIO)
+		},
+		"the servers' daemons are replaced before they meet the client": func(s *cacheScene) {
+			s.cutPower()
+			s.eachLinkOfClient((*link).Cut)
+			s.bootServers()
+			s.Run(30 * Second)
+			s.killServers()
+			s.bootServers()
+			s.eachLinkOfClient((*link).Heal)
+		},
+		"the client's daemon dies before it misses the servers": func(s *cacheScene) {
+			s.cutPower()
+			s.client.KillEngine()
+			s.boot(s.client)
+			s.bootServers()
+			s.promoteClient()
+		},
+		"the client's daemon is replaced after a flush has failed": func(s *cacheScene) {
+			s.cutPower()
+			s.bootServers()
+			s.expectAnswer(s.beginFlush(), errIO)
+			s.client.KillEngine()
+			s.boot(s.client)
+			s.promoteClient()
+		},
+	}
+	for name, story := range stories {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(s *cacheScene) {
+				s.write()
+				story(s)
+				s.expectFailingFlushes()
+			})
+		})
+	}
+}
+
+// In these stories no answered write is lost, so the flush succeeds. The write is then stable on a disk.
+func TestFlushSucceedsIfNoCacheIsLost(t *testing.T) {
+	stories := map[string]func(*cacheScene){
+		"the network fails, and the disks are slow to flush": func(s *cacheScene) {
+			for _, n := range s.servers {
+				n.vols[0].disk.stick(5 * Second)
+			}
+			s.eachLinkOfClient((*link).Reset)
+		},
+		"the servers' daemons crash": func(s *cacheScene) {
+			s.killServers()
+			s.Run(Second)
+			s.bootServers()
+		},
+		"the power fails when the write is stable": func(s *cacheScene) {
+			s.Run(10 * Second)
+			s.cutPower()
+			later := s.client.vols[0].Submit(replication.OpWrite, 128, 8, false, nil)
+			s.Run(30 * Second)
+			s.bootServers()
+			s.expectAnswer(later, 0)
+		},
+		"the client's daemon crashes": func(s *cacheScene) {
+			s.client.KillEngine()
+			s.boot(s.client)
+			s.promoteClient()
+		},
+	}
+	for name, story := range stories {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(s *cacheScene) {
+				s.write()
+				story(s)
+				s.expectAnswer(s.beginFlush(), 0)
+				s.expectStableOnGoodDisks()
+			})
+		})
+	}
+}
+
+func (s *cacheScene) expectStableOnGoodDisks() {
+	good := 0
+	for _, c := range s.client.Core.Status().Conns {
+		if c.Devices[0].Disk == state.UpToDate {
+			s.oracle.check(s.World, 0, s.Nodes[c.Peer].vols[0].disk.stable.data, fmt.Sprint("the stable storage of node ", c.Peer))
+			good++
+		}
+	}
+	if good == 0 {
+		s.failf("a flush has succeeded without a good disk")
+	}
+}

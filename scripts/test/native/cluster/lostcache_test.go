@@ -1,0 +1,131 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+	"github.com/urbd/urbd/scripts/test/native/fault"
+)
+
+// A client outlives all its servers, which have an answered write only in their caches. If just their daemons have
+// died, the next flush succeeds. If their machines were started anew, flushes fail until the client has been Secondary.
+func TestClientOutlivesCaches(t *testing.T) {
+	for _, n := range []int{1, 2} {
+		t.Run(fmt.Sprint(n, " servers"), func(t *testing.T) {
+			c := unconnected(t, n+1, native.Options{Diskless: hosts[n : n+1], Faults: true, More: "options { on-no-data-accessible suspend-io; }"})
+			s := &cacheTest{t: t, c: c, servers: c.Nodes[:n], client: c.Nodes[n], minor: native.Minor(n, 0)}
+			everywhere(c, "up", r0)
+			meshed(c)
+			s.servers[0].Run("urbdadm", "primary", "--force", r0)
+			s.servers[0].Run("urbdadm", "secondary", r0)
+			s.open()
+
+			s.killServersAfterWrite()
+			for _, server := range s.servers {
+				server.Boot()
+			}
+			s.expectFlush(nil)
+
+			s.killServersAfterWrite()
+			for _, server := range s.servers {
+				reboot(t, server)
+			}
+			s.expectFlush(syscall.EIO)
+			s.client.Upgrade()
+			s.expectFlush(syscall.EIO)
+			if out := s.client.Fails("urbdadm", "health", r0).Stdout; !strings.Contains(out, "fails every flush") {
+				t.Errorf("health does not explain the failing flushes:\n%s", out)
+			}
+
+			s.volume.Close()
+			s.client.Run("urbdadm", "secondary", r0)
+			s.open()
+			s.expectFlush(nil)
+		})
+	}
+}
+
+// cacheTest is a client with an open volume, and its servers.
+type cacheTest struct {
+	t       *testing.T
+	c       *native.Cluster
+	servers []*native.Node
+	client  *native.Node
+	minor   int
+	volume  *native.Client
+}
+
+func (s *cacheTest) open() {
+	s.c.InSync()
+	s.client.Await("good data", hasGoodPeers)
+	s.client.Run("urbdadm", "primary", r0)
+	volume, err := native.Dial(s.client.Socket(s.minor))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { volume.Close() })
+	s.volume = volume
+}
+
+func hasGoodPeers(s *native.Status) bool {
+	for _, p := range s.Peers {
+		if v, ok := p.Volumes["0"]; !ok || v.Disk != "UpToDate" {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *cacheTest) write(flags uint16) {
+	s.t.Helper()
+	if err := s.volume.Do(native.Write, flags, 0, make([]byte, 4096)); err != nil {
+		s.t.Fatalf("write: %v", err)
+	}
+}
+
+func (s *cacheTest) expectFlush(want error) {
+	s.t.Helper()
+	if err := s.volume.Do(native.Flush, 0, 0, nil); !errors.Is(err, want) {
+		s.t.Fatalf("a flush ended with %v, want %v", err, want)
+	}
+}
+
+// killServersAfterWrite kills the servers' daemons while an answered write waits for a flush of their disks.
+func (s *cacheTest) killServersAfterWrite() {
+	s.c.InSync()
+	s.write(native.FUA) // The meta data need flushes for the first write.
+	s.setDisks(fault.DiskFault{HangFlush: true})
+	s.write(0)
+	for _, server := range s.servers {
+		server.Daemon().Signal(syscall.SIGKILL)
+	}
+	s.setDisks(fault.DiskFault{})
+	for _, server := range s.servers {
+		server.Daemon().Wait(time.Minute)
+	}
+	s.client.Await("loss of all servers", (*native.Status).Alone)
+}
+
+func (s *cacheTest) setDisks(f fault.DiskFault) {
+	for _, server := range s.servers {
+		if err := server.Disk(0).Fault().Set(f); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+// reboot starts the daemon of a dead node without its run directory, and brings the resource up.
+func reboot(t *testing.T, n *native.Node) {
+	n.Run("sh", "-c", "rm -rf /run/urbd/*")
+	n.Boot()
+	lab.Eventually(t, time.Minute, n.Name+": its disk, which the dead daemon's last flush may still hold", func() error {
+		_, err := n.Try("urbdadm", "adjust", r0)
+		return err
+	})
+}
