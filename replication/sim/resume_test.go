@@ -44,6 +44,24 @@ func TestResume(t *testing.T) {
 	})
 }
 
+// Applications wait for a Primary whose engine is back, so it keeps its only good disk as any Primary does. Under
+// protocol A that disk may have answered writes that the peer lacks.
+func TestResumingPrimaryKeepsItsDisk(t *testing.T) {
+	p := NewPair(3, DefaultPair())
+	run(t, p.World, func() {
+		resumed(p, p.Link.Cut)
+		for _, kind := range []replication.CmdKind{replication.CmdDetach, replication.CmdInvalidate} {
+			r := p.A.Command(replication.Command{Kind: kind})
+			p.Wait(10*Second, cmdNames[kind], func() bool { return r.Done })
+			if r.Code != state.SSNoUpToDateDisk {
+				p.failf("%s: %v, want %v", cmdNames[kind], r.Code, state.SSNoUpToDateDisk)
+			}
+		}
+		p.Do(p.A, replication.CmdSecondary, false)
+		p.Do(p.A, replication.CmdDetach, false)
+	})
+}
+
 // The peer took over meanwhile, wrote, and is Secondary again: its data don't
 // come under an application that waits for its own.
 func TestResumePeerWentOn(t *testing.T) {

@@ -120,7 +120,7 @@ func (s *State) MayDetach(vol int) state.RV {
 			return state.SSNoUpToDateDisk
 		}
 	}
-	if s.Role == state.Primary && !v.PeerServes() && !v.LeftOver {
+	if s.InUse() && !v.PeerServes() && !v.LeftOver {
 		return state.SSNoUpToDateDisk
 	}
 	return state.SSSuccess
@@ -155,7 +155,7 @@ func (s *State) MayInvalidate(vol int) state.RV {
 	switch {
 	case s.Volumes[vol].Disk < state.Inconsistent:
 		return state.SSNoLocalDisk
-	case s.Role == state.Primary:
+	case s.InUse():
 		return state.SSNoUpToDateDisk
 	}
 	return state.SSSuccess
