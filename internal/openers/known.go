@@ -78,20 +78,6 @@ func nameAndParent(pid int) (name string, parent int) {
 	return stat[from+1 : to], parent
 }
 
-// mountPoints returns where block devices are mounted in our namespace, by "major:minor".
-func mountPoints() map[string][]string {
-	text, _ := os.ReadFile("/proc/self/mountinfo")
-	points := map[string][]string{}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.SplitN(line, " ", 6); len(f) == 6 && !strings.HasPrefix(f[2], "0:") {
-			points[f[2]] = append(points[f[2]], unescape.Replace(f[4]))
-		}
-	}
-	return points
-}
-
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
 func numbers(dev uint64) string { return fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev)) }
 
 // lookAtUsers brings holders and writable up to date, except for mounts.

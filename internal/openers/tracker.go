@@ -24,6 +24,7 @@ type Tracker struct {
 
 	mu          sync.Mutex
 	events      int // fanotify; -1 if there is none.
+	mounts      mountTable
 	disks       map[int]*disk
 	byHandle    map[string]*disk
 	changes     uint64
@@ -68,6 +69,7 @@ func (t *Tracker) Close() error {
 	t.helper.close()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.mounts.close()
 	fd := t.events
 	if t.events = -1; fd < 0 {
 		return nil
@@ -208,7 +210,7 @@ func (t *Tracker) look(ids []int) map[int]*disk {
 		there[id] = d
 		d.lookAtUsers()
 	}
-	points := mountPoints()
+	points := t.mounts.points()
 	for _, d := range t.disks {
 		d.mounts = points[numbers(d.dev)]
 		d.unsure = d.unsure || d.hasKnownUser() // when he has gone, somebody else may be left

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -85,4 +86,30 @@ func ended() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
+}
+
+// The next look after a mount or an unmount knows of it, although the list of mounts is not read at each look.
+func TestKnownMount(t *testing.T) {
+	tracker, dev := loopTracker(t)
+	dir := t.TempDir()
+	run := func(args ...string) {
+		t.Helper()
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v: %s", args, err, out)
+		}
+	}
+	expectMounts := func(want ...string) {
+		t.Helper()
+		for range 2 { // The second look goes by what the first has read.
+			if tracker.Uses([]int{0}); !slices.Equal(tracker.disks[0].mounts, want) {
+				t.Errorf("the disk is mounted at %q, want %q", tracker.disks[0].mounts, want)
+			}
+		}
+	}
+	run("mkfs.ext4", "-q", "-O", "^has_journal", dev)
+	expectMounts()
+	run("mount", dev, dir)
+	expectMounts(dir)
+	run("umount", dir)
+	expectMounts()
 }

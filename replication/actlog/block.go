@@ -46,16 +46,17 @@ const (
 
 var _ [BlockSize]byte = [offContext + 4*ContextEntries]byte{}
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// castagnoli returns the table of CRC-32C. It is built at its first use, so that no command pays for it at its start.
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 var zero4 [4]byte
 
 // checksum is CRC-32C over block with its checksum field zero, without the
 // usual inversions at start and end.
 func checksum(block []byte) uint32 {
-	crc := crc32.Update(^uint32(0), castagnoli, block[:offCRC])
-	crc = crc32.Update(crc, castagnoli, zero4[:])
-	return ^crc32.Update(crc, castagnoli, block[offCRC+4:])
+	crc := crc32.Update(^uint32(0), castagnoli(), block[:offCRC])
+	crc = crc32.Update(crc, castagnoli(), zero4[:])
+	return ^crc32.Update(crc, castagnoli(), block[offCRC+4:])
 }
 
 // EncodeInitialised writes a block of a ring without history to dst, which has

@@ -33,7 +33,8 @@ const (
 	sumAt   = size - 4
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// castagnoli returns the table of CRC-32C. It is built at its first use, so that no command pays for it at its start.
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // Dir returns the directory with the votes of a resource.
 func Dir(varLib, resource string) string { return filepath.Join(varLib, "votes", resource) }
@@ -73,7 +74,7 @@ func decode(b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("has format version %d, and this urbd knows only version %d", binary.BigEndian.Uint16(b[8:]), version)
 	case len(b) != size:
 		return nil, fmt.Errorf("is torn: it does not have %d bytes", size)
-	case string(b[:len(magic)]) != magic || binary.BigEndian.Uint32(b[sumAt:]) != crc32.Checksum(b[:sumAt], castagnoli):
+	case string(b[:len(magic)]) != magic || binary.BigEndian.Uint32(b[sumAt:]) != crc32.Checksum(b[:sumAt], castagnoli()):
 		return nil, errors.New("is damaged: its checksum is wrong")
 	}
 	end := dataAt + int(binary.BigEndian.Uint16(b[10:]))
@@ -93,7 +94,7 @@ func Store(file string, vote []byte) error {
 	binary.BigEndian.PutUint16(b[8:], version)
 	binary.BigEndian.PutUint16(b[10:], uint16(len(vote)))
 	copy(b[dataAt:], vote)
-	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli))
+	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli()))
 
 	if info, err := os.Stat(file); err != nil || info.Size() != size {
 		return create(file, b)

@@ -30,7 +30,8 @@ const (
 	peerBlocks part = 2 // what only the node that was kept had changed
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// castagnoli returns the table of CRC-32C. It is built at its first use, so that no command pays for it at its start.
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // Header says whose blocks a file has.
 type Header struct {
@@ -50,7 +51,7 @@ func writeHeader(w io.Writer, h Header) error {
 }
 
 func checksum(head, data []byte) uint32 {
-	return crc32.Update(crc32.Checksum(head[:12], castagnoli), castagnoli, data)
+	return crc32.Update(crc32.Checksum(head[:12], castagnoli()), castagnoli(), data)
 }
 
 func writeRecord(w io.Writer, offset uint64, data []byte) error {
