@@ -221,21 +221,11 @@ func (g group) print() {
 	}
 }
 
-// fewSwitches spares a guest with one CPU a third of its work. Go's monitor thread wakes every
-// 20 µs in each program that is busy, and an emulated switch to it takes many times that. Guests
-// with more CPUs are there for races, and stay as they are.
-const fewSwitches = `if [ "$(nproc)" = 1 ]; then
-	echo NO_WAKEUP_PREEMPTION >/sys/kernel/debug/sched/features
-	echo 12000000 >/sys/kernel/debug/sched/base_slice_ns
-	echo 2000000 >/proc/self/timerslack_ns
-fi
-`
-
 // commands is the shell script that runs jobs in a guest, each announced by its
 // number, and stops at the first failure. No udevd is there that would load modules.
 func commands(jobs []job) string {
 	var b strings.Builder
-	b.WriteString(fewSwitches + "modprobe -a loop ublk_drv drbd\n")
+	b.WriteString("modprobe -a loop ublk_drv drbd\n")
 	for i, j := range jobs {
 		fmt.Fprintf(&b, "echo %s%d\ncd %s && %s -test.v=test2json -test.failfast -test.paniconexit0 -test.run %s || exit\n",
 			jobMark, i, vm.Quote(j.dir), vm.Quote(j.path), vm.Quote("^("+strings.Join(j.tests, "|")+")$"))

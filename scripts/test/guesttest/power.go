@@ -126,7 +126,7 @@ func (m *machine) one(ctx context.Context, p program, test string, life int) err
 		env = append(env, "URBD_POWER_LAST=1")
 	}
 	var said bytes.Buffer
-	c := vm.Config{Args: []string{"sh", "-c", commands(inside([]job{{p, []string{test}}}))}, Env: env, CPUs: m.o.cpus, MemMB: m.o.mem,
+	c := vm.Config{Args: []string{"sh", "-c", commands(inside([]job{{p, []string{test}}}))}, Env: env, FewSwitches: true, CPUs: m.o.cpus, MemMB: m.o.mem,
 		Timeout: m.o.timeout, Result: m.logs(life), Shares: []string{m.dir}, Stdout: &said, Stderr: &said, Say: func(f string, a ...any) { fmt.Fprintf(&said, f+"\n", a...) }}
 	for i, d := range m.disks {
 		path := filepath.Join(sockets, fmt.Sprint(i))

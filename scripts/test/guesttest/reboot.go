@@ -55,7 +55,7 @@ func rebooting(ctx context.Context, o options, p program, test string) (lives in
 	}
 	program := vm.Inside(p.path)
 	c := vm.Config{Args: []string{"sh", "-c", commands(inside([]job{{p, []string{test}}}))}, Init: []string{"env", "URBD_SYSTEMD=1", program},
-		CPUs: o.cpus, MemMB: o.mem, Timeout: o.timeout, Shares: []string{dir}}
+		FewSwitches: true, CPUs: o.cpus, MemMB: o.mem, Timeout: o.timeout, Shares: []string{dir}}
 	for i := range rebootDisks {
 		c.Disks = append(c.Disks, vm.Disk{Size: rebootDiskMB << 20, File: filepath.Join(dir, fmt.Sprintf("disk%d", i))})
 	}

@@ -76,7 +76,7 @@ func runGuest(ctx context.Context, o options, name string, jobs []job, out *repo
 	var errs strings.Builder
 	r, err := vm.Run(ctx, vm.Config{
 		Args: []string{"sh", "-c", commands(inside(jobs))}, Env: []string{"URBD_BIN=" + vm.Inside(filepath.Dir(jobs[0].path))},
-		CPUs: o.cpus, MemMB: o.mem, Timeout: o.timeout, Result: dir,
+		FewSwitches: true, CPUs: o.cpus, MemMB: o.mem, Timeout: o.timeout, Result: dir,
 		Stdout: events, Stderr: &errs, Say: func(f string, a ...any) { out.note(fmt.Sprintf(f, a...)) },
 	})
 	events.close()

@@ -102,7 +102,8 @@ func (t *tally) guest(ctx context.Context, o options, bin string, number int, sh
 	var reading sync.WaitGroup
 	reading.Go(func() { t.read(in) })
 	var errs bytes.Buffer
-	r, err := vm.Run(ctx, vm.Config{Args: args, Env: []string{"URBD_BIN=" + vm.Inside(bin)}, Shares: shares(o, bin), CPUs: o.cpus, Timeout: o.timeout, Result: dir, Stdout: out, Stderr: &errs})
+	r, err := vm.Run(ctx, vm.Config{Args: args, Env: []string{"URBD_BIN=" + vm.Inside(bin)}, Shares: shares(o, bin),
+		FewSwitches: true, CPUs: o.cpus, Timeout: o.timeout, Result: dir, Stdout: out, Stderr: &errs})
 	out.Close()
 	reading.Wait()
 	if err != nil || r.Status != 0 && r.Status != 1 {

@@ -27,6 +27,8 @@ type Config struct {
 	Hung   time.Duration // panic when a task sleeps uninterruptibly for longer, 0 for never
 	Append string        // more kernel parameters
 
+	FewSwitches bool // A guest with one CPU gives its threads long time slices, which the emulator runs faster.
+
 	Result string // directory that is /result in the guest; "" for a temporary one
 	Keep   bool   // leave a temporary result directory behind
 

@@ -35,6 +35,16 @@ func (c *Config) script() string {
 	return b.String()
 }
 
+// fewSwitches spares a guest with one CPU a third of its work. Go's monitor thread wakes every
+// 20 µs in each program that is busy, and an emulated switch to it takes many times that. Guests
+// with more CPUs are there for races, and stay as they are.
+const fewSwitches = `if [ "$(nproc)" = 1 ]; then
+	echo NO_WAKEUP_PREEMPTION >/sys/kernel/debug/sched/features
+	echo 12000000 >/sys/kernel/debug/sched/base_slice_ns
+	echo 2000000 >/proc/self/timerslack_ns
+fi
+`
+
 // Command is the program by which what Config.Init names runs the guest's command. The guest ends
 // with it. Output is where its output is in the result directory.
 const (
@@ -57,9 +67,12 @@ func words(args []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// surroundings are the variables and the folder of the command.
+// surroundings are the scheduling, the variables and the folder of the command.
 func (c *Config) surroundings() string {
 	var b strings.Builder
+	if c.FewSwitches {
+		b.WriteString(fewSwitches)
+	}
 	for _, kv := range c.environ() {
 		name, value, _ := strings.Cut(kv, "=")
 		fmt.Fprintf(&b, "export %s=%s\n", name, Quote(value))

@@ -29,7 +29,7 @@ func (n *Node) dial() (c *netlink.Client, err error) {
 	return c, err
 }
 
-// look asks the daemon, by the same dumps as urbdsetup status.
+// look asks the daemon for the messages that urbdsetup status reads, all in one dump.
 func (n *Node) look() (v urbdView, err error) {
 	n.asking.Lock()
 	defer n.asking.Unlock()
@@ -38,27 +38,23 @@ func (n *Node) look() (v urbdView, err error) {
 			return v, fmt.Errorf("%s: %w", n.Label, err)
 		}
 	}
-	for _, step := range []struct {
-		cmd  genl.Command
-		sets []genl.Set
-		seen *bool
-	}{
-		{genl.CmdGetResources, []genl.Set{&v.res}, &v.found},
-		{genl.CmdGetDevices, []genl.Set{&v.dev, &v.stat}, new(bool)},
-		{genl.CmdGetConnections, []genl.Set{&v.conn}, new(bool)},
-		{genl.CmdGetPeerDevices, []genl.Set{&v.peer, &v.bits}, &v.hasPeer},
-	} {
-		err := n.client.Dump(dumpOf(step.cmd), func(m *genl.Message) error {
-			if of, err := m.Context(); !m.Code().OK() || err != nil || !n.concerns(of) {
-				return err
-			}
-			*step.seen = true
-			return getAll(m, step.sets)
-		})
-		if err != nil {
-			n.hangUp()
-			return v, fmt.Errorf("%s: %w", n.Label, err)
+	sets := map[genl.Command][]genl.Set{
+		genl.CmdGetResources:   {&v.res},
+		genl.CmdGetDevices:     {&v.dev, &v.stat},
+		genl.CmdGetConnections: {&v.conn},
+		genl.CmdGetPeerDevices: {&v.peer, &v.bits},
+	}
+	err = n.client.Dump(dumpOf(genl.CmdGetFacts), func(m *genl.Message) error {
+		if of, err := m.Context(); !m.Code().OK() || err != nil || !n.concerns(of) {
+			return err
 		}
+		v.found = v.found || m.Command == genl.CmdGetResources
+		v.hasPeer = v.hasPeer || m.Command == genl.CmdGetPeerDevices
+		return getAll(m, sets[m.Command])
+	})
+	if err != nil {
+		n.hangUp()
+		return v, fmt.Errorf("%s: %w", n.Label, err)
 	}
 	v.hasDisk = v.dev.DiskState > genl.Diskless
 	return v, nil
