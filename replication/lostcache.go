@@ -91,7 +91,8 @@ func (d *Device) followCaches(was, is *resource.Volume) {
 		}
 	}
 	arrived := goodNow &^ goodBefore
-	if hasOtherData := arrived != 0 && arrived == goodNow; hasOtherData && arrived&kept == 0 && d.unstable.disks != 0 {
+	goesOnWithThem := arrived != 0 && arrived == goodNow // No disk has stayed good meanwhile.
+	if goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
 		d.loseWrites()
 	}
 	d.unstable.disks &^= arrived // Their nodes have flushed them, or a resync has.

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "02bfb43f0e87f36f"
-	lives9Digest  = "9bbbb283adcfda95"
-	clusterDigest = "5761f71850844edd"
+	livesDigest   = "30c2ecf31d420439"
+	lives9Digest  = "a1ee79db3f49eb94"
+	clusterDigest = "3a1ae35f65e00e25"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
