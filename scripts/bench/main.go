@@ -74,7 +74,7 @@ func main() {
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "give up after this time")
 	flag.BoolVar(&o.verbose, "v", false, "print every measurement")
 	flag.BoolVar(&o.profile, "profile", false, "leave a profile of the whole guest beside the tables, for each of fio's workloads (needs perf)")
-	flag.BoolVar(&o.nine, "drbd9", false, "beside DRBD 9, whose modules are in "+modules9Env+"; MEDIUM is two or three, the nodes, or client for a Primary without a disk")
+	flag.BoolVar(&o.nine, "drbd9", false, "beside DRBD 9, whose modules are in "+modules9Env+"; MEDIUM is two or three, the nodes, quorum for three with quorum majority, or client for a Primary without a disk")
 	flag.BoolVar(&o.native, "native", os.Getenv("NATIVE") != "", "measure on this machine, beside QEMU's replication in user space; make bench NATIVE=1 does")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "`directory` for the disks of -native, on the medium that counts")
 	flag.StringVar(&o.play, "play", "", "internal: measure, with the programs in this `directory`")

@@ -20,6 +20,7 @@ const (
 	twoNodes    = "two"
 	withDisk    = "three"  // the Primary has one
 	withoutDisk = "client" // three, and it has none
+	withQuorum  = "quorum" // three with disks, and quorum majority
 )
 
 // mesh is a full mesh of resources, of DRBD 9's module or of one daemon. The tools of both
@@ -56,17 +57,21 @@ func (m *play) setupMeshes(medium string) error {
 	}
 	for i, t := range m.meshes {
 		if err == nil {
-			err = t.up(m.ctx, disks[nodes*i:], medium == withoutDisk)
+			err = t.up(m.ctx, disks[nodes*i:], medium)
 		}
 	}
 	return err
 }
 
 // lines are the commands that bring node i up.
-func (t *mesh) lines(i int, disk string, client bool) (all []string) {
+func (t *mesh) lines(i int, disk, medium string) (all []string) {
+	client, quorum := medium == withoutDisk, "off"
+	if medium == withQuorum {
+		quorum = "majority"
+	}
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	port := func(from, to int) int { return 7000 + 10*(t.minor+from) + to }
-	add("setup new-resource n%d %[1]d --auto-promote=no", i)
+	add("setup new-resource n%d %[1]d --auto-promote=no --quorum=%s", i, quorum)
 	if client && i == 0 {
 		add("setup new-minor n0 %d 0 --diskless", t.minor)
 	} else {
@@ -96,9 +101,9 @@ func (t *mesh) run(ctx context.Context, lines ...string) error {
 }
 
 // up leaves the first node Primary, and all disks UpToDate and filled.
-func (t *mesh) up(ctx context.Context, disks []string, client bool) error {
+func (t *mesh) up(ctx context.Context, disks []string, medium string) error {
 	for i := range t.nodes {
-		if err := t.run(ctx, t.lines(i, disks[i], client)...); err != nil {
+		if err := t.run(ctx, t.lines(i, disks[i], medium)...); err != nil {
 			return err
 		}
 	}
@@ -114,6 +119,11 @@ func (t *mesh) up(ctx context.Context, disks []string, client bool) error {
 	if err := t.run(ctx, "setup primary n0"); err != nil {
 		return err
 	}
+	if medium == withQuorum && t.what == "urbd" {
+		if err := await(ctx, "a record", func() bool { return t.hasRecord(ctx) }); err != nil {
+			return err
+		}
+	}
 	return fill(ctx, t.device())
 }
 
@@ -121,6 +131,12 @@ func (t *mesh) up(ctx context.Context, disks []string, client bool) error {
 func (t *mesh) count(ctx context.Context, of, word string) int {
 	text, _ := exec.CommandContext(ctx, t.tools+"setup", "status", "--verbose", of).Output()
 	return strings.Count(string(text), word)
+}
+
+// hasRecord reports whether urbd's own promise is in force, so that writes take the path that checks the record.
+func (t *mesh) hasRecord(ctx context.Context) bool {
+	text, _ := exec.CommandContext(ctx, t.tools+"setup", "status", "--json", "n0").Output()
+	return strings.Contains(string(text), `"promise": "urbd"`)
 }
 
 func (t *mesh) synced(ctx context.Context) bool {

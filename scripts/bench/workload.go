@@ -62,7 +62,8 @@ func blocks(o options) (all []block) {
 	want := regexp.MustCompile(o.run)
 	kinds := []block{{medium: "ram", protocol: "C"}, {medium: "ram", protocol: "A"}, {medium: "virtio", protocol: "C"}}
 	if o.nine {
-		kinds = []block{{medium: twoNodes, protocol: "C"}, {medium: withDisk, protocol: "C"}, {medium: withoutDisk, protocol: "C"}}
+		kinds = []block{{medium: twoNodes, protocol: "C"}, {medium: withDisk, protocol: "C"}, {medium: withoutDisk, protocol: "C"},
+			{medium: withQuorum, protocol: "C"}}
 	}
 	for _, b := range kinds {
 		for _, w := range workloads {
