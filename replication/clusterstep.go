@@ -234,7 +234,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	c.noteReach(m.Reachable)
 	c.endExcusesInReach(m.Reachable)
 	for _, d := range c.vols {
-		if m.Initiator != int(c.cfg.NodeID) {
+		if m.Initiator != int(c.cfg.NodeID) || c.anyUnreachable(m.Reachable) {
 			d.forgetOwnGeneration()
 		}
 		d.followClientSize()

@@ -26,7 +26,8 @@ func (d *Device) noteOwnGeneration() {
 }
 
 // forgetOwnGeneration is called when a connection, a disk or another node's role changes, here or elsewhere in
-// the cluster. An absent node may have seen our generation by then.
+// the cluster. An absent node may have seen our generation by then. It is also called when a transaction reaches a
+// node that we are not connected to, because a third node can give it our generation while we are Secondary.
 func (d *Device) forgetOwnGeneration() { d.place.own = ownGeneration{} }
 
 // goesOnInOwnGeneration reports whether a Primary that announces the data with stamp s is in the same

@@ -273,12 +273,15 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 
 // endNegotiation gives a newly attached disk the state that its meta data have, but at most Consistent, once
 // all peers have answered. The cluster's rules then decide whether it is UpToDate.
+//
+// A Primary without a disk has no generations to answer with, and is waited for all the same. Writes that it sent
+// before it heard of the attach must be refused, because they would make the disk Inconsistent.
 func (d *Device) endNegotiation() {
 	if d.disk != state.Negotiating {
 		return
 	}
 	for p := range d.members() {
-		if !p.answered && p.exchange().claimedDisk >= state.Negotiating || p.excuseIsStored() {
+		if !p.answered && p.exchange().claimedDisk >= state.Negotiating || p.leads() && p.silent() || p.excuseIsStored() {
 			return
 		}
 	}

@@ -28,6 +28,22 @@ func TestPromotedAgainInOwnGeneration(t *testing.T) {
 	}, clients(nB, nC))
 }
 
+// A disk that reaches the Primary only through a third node ends its resync in the moment between a demotion and
+// the next promotion. It then has the Primary's generation, and does not get its writes.
+func TestPromotedAgainBesideAThirdNodesResync(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nC)
+		s.write(nA, 0, 1)
+		s.are(state.Inconsistent, nC)
+		s.secondary(nA)
+		s.primary(nA)
+		s.Run(Second)
+		s.write(nA, 1, 1)
+		s.expect(!uuid.Same(s.vol(nB).gen(), s.vol(nC).gen()), "a write was answered in the generation of a disk that lacks it")
+	})
+}
+
 // A whole cluster makes its records before the first write comes. One that lacks a node waits for a write.
 func TestRecord_HealthyWriteWaitsForNoRecord(t *testing.T) {
 	play(t, 3, func(s *stage) {

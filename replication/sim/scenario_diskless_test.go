@@ -221,3 +221,17 @@ func TestClientIsOutrun(t *testing.T) {
 		s.secondary(nC)
 	}, clients(nC))
 }
+
+// A client's only disk is detached by force and attached again while a write is on its way to it. The disk stays good.
+func TestOnlyDiskReturnsBeforeAWriteArrives(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nB)
+		s.write(nB, 0, 1)
+		s.link(nA, nB).Min, s.link(nA, nB).Max = 100e6, 100e6
+		write := s.submit(nB, replication.OpWrite, 1)
+		s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.ends(write, 0)
+		s.are(state.UpToDate, nA)
+	}, clients(nB, nC), func(s *stage) { s.Conf.Res.OnNoData = replication.OnDSuspendIO })
+}
