@@ -155,15 +155,15 @@ func (c *Core) whenGone(vol int, then func()) {
 
 // A volume is added and removed on one node after the other. Meanwhile it may lack quorum or data, which
 // would stop the I/O of all volumes. So a Primary sets such a volume aside: that volume serves no
-// request, and the others go on. No request is under way when a volume is set aside, so none is
-// ever answered without quorum.
+// request, and the others go on. No request waits for its answer when a volume is set aside, so none
+// is ever answered without quorum.
 
 // reviewAside runs when the votes of the volume have been counted. hadQuorum is the result of the count before.
 func (d *Device) reviewAside(hadQuorum bool) {
 	switch {
 	case d.quorate || d.c.role != state.Primary:
 		d.place.aside = false
-	case hadQuorum && d.ublkRequests == 0 && d.inLog == 0:
+	case hadQuorum && d.ublkRequests == 0:
 		d.place.aside = d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
 	}
 }

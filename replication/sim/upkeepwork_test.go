@@ -111,6 +111,32 @@ func TestVolumeIsSetAsideWhenItsRemovalBegins(t *testing.T) {
 	}
 }
 
+// The removal of a volume begins while its last write, which was answered, still waits for its barrier ack.
+func TestVolumeIsSetAsideJustAfterAWrite(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.ends(s.Nodes[nC].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+		s.do(nA, command{Kind: replication.CmdDetach, Vol: 1})
+		s.Run(Second)
+		s.write(nC, 1, 1)
+		s.never("handler quorum-lost")
+	}, majority, twoVolumes, clients(nC), func(s *stage) { s.Conf.Res.Quorum.Redundancy = 2 })
+}
+
+// A Primary becomes a client while one of three other disks is away. The two that are left are enough for a client,
+// so it has quorum all the time.
+func TestPrimaryBecomesClientWithoutLosingQuorum(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nA)
+		s.kill(nD)
+		s.write(nA, 0, 1)
+		s.do(nA, command{Kind: replication.CmdDetach, Client: true})
+		s.write(nA, 1, 1)
+		s.never("handler quorum-lost")
+	}, majority, func(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority })
+}
+
 // A volume is removed from all nodes, and added again after another node has been promoted. The record of the
 // earlier volume does not make that Primary a replaced one.
 func TestVolumeAddedAgainUnderAnotherPrimary(t *testing.T) {

@@ -10,14 +10,16 @@ import (
 // This file decides what each node counts for when it is about quorum. Package quorum does the counting.
 
 // OwnVote returns what our own node counts for (rule 24). client says that it is meant to have no disk.
+// Such a node counts as a client as soon as it begins to detach, or its disk would raise the minimum redundancy
+// for that moment.
 func OwnVote(disk state.Disk, client bool) quorum.Vote {
 	switch {
 	case disk == state.UpToDate:
 		return quorum.UpToDate
+	case client && (disk == state.Diskless || disk == state.Detaching):
+		return quorum.Diskless
 	case disk != state.Diskless:
 		return quorum.Present
-	case client:
-		return quorum.Diskless
 	}
 	return quorum.Unknown
 }

@@ -17,6 +17,8 @@ func TestOwnVote(t *testing.T) {
 		{upToDate, false, quorum.UpToDate},
 		{inconsistent, false, quorum.Present},
 		{state.Diskless, true, quorum.Diskless},
+		{state.Detaching, true, quorum.Diskless},
+		{state.Detaching, false, quorum.Present},
 		{state.Diskless, false, quorum.Unknown},
 	} {
 		if got := OwnVote(c.disk, c.client); got != c.want {

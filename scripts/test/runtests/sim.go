@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "30c2ecf31d420439"
 	lives9Digest  = "a1ee79db3f49eb94"
-	clusterDigest = "c2cc997b6b7fea95"
+	clusterDigest = "13afd60ba8d4c5cc"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
