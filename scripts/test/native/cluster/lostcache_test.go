@@ -82,26 +82,59 @@ func hasGoodPeers(s *native.Status) bool {
 	return true
 }
 
-func (s *cacheTest) write(flags uint16) {
+// begin sends a request, and returns the channel of its answer.
+func (s *cacheTest) begin(command, flags uint16, data []byte) <-chan error {
+	answer := make(chan error, 1)
+	go func() { answer <- s.volume.Do(command, flags, 0, data) }()
+	return answer
+}
+
+func (s *cacheTest) expect(what string, answer <-chan error, want error) {
 	s.t.Helper()
-	if err := s.volume.Do(native.Write, flags, 0, make([]byte, 4096)); err != nil {
-		s.t.Fatalf("write: %v", err)
+	select {
+	case err := <-answer:
+		if !errors.Is(err, want) {
+			s.t.Fatalf("%s ended with %v, want %v", what, err, want)
+		}
+	case <-time.After(lab.Scale(time.Minute)):
+		s.t.Fatalf("%s was not answered", what)
+	}
+}
+
+// writeWhileFlushesHang makes the servers' flushes hang, and reports whether a write was answered nevertheless. A
+// write may have to wait for meta data, for example if a server has just come back. The flushes go on again then.
+func (s *cacheTest) writeWhileFlushesHang() bool {
+	s.c.InSync()
+	block := make([]byte, 4096)
+	s.expect("a write with FUA", s.begin(native.Write, native.FUA, block), nil) // It brings the extent into the activity log.
+	s.setDisks(fault.DiskFault{HangFlush: true})
+	answer := s.begin(native.Write, 0, block)
+	select {
+	case err := <-answer:
+		if err != nil {
+			s.t.Fatalf("a write ended with %v", err)
+		}
+		return true
+	case <-time.After(lab.Scale(2 * time.Second)):
+		s.t.Log("a write has waited for a flush")
+		s.setDisks(fault.DiskFault{})
+		s.expect("a write that has waited for a flush", answer, nil)
+		return false
 	}
 }
 
 func (s *cacheTest) expectFlush(want error) {
 	s.t.Helper()
-	if err := s.volume.Do(native.Flush, 0, 0, nil); !errors.Is(err, want) {
-		s.t.Fatalf("a flush ended with %v, want %v", err, want)
-	}
+	s.expect("a flush", s.begin(native.Flush, 0, nil), want)
 }
 
 // killServersAfterWrite kills the servers' daemons while an answered write waits for a flush of their disks.
 func (s *cacheTest) killServersAfterWrite() {
-	s.c.InSync()
-	s.write(native.FUA) // The meta data need flushes for the first write.
-	s.setDisks(fault.DiskFault{HangFlush: true})
-	s.write(0)
+	for tries := 1; !s.writeWhileFlushesHang(); tries++ {
+		if tries == 5 {
+			s.t.Fatal("five writes in a row have waited for a flush of the servers' disks")
+		}
+	}
 	for _, server := range s.servers {
 		server.Daemon().Signal(syscall.SIGKILL)
 	}
