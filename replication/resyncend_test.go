@@ -154,3 +154,22 @@ func TestSourceMissesOnlyWrite(t *testing.T) {
 		t.Errorf("%v, %v, %d bits", r.n().state, r.d().disk, r.p().weight())
 	}
 }
+
+// A kernel target may report the end of a resync, and answer a ping, before it has sent its last ack. The source
+// waits for that ack. It must not conclude from the bit that is left that its own disk lacks the block.
+func TestSourceWaitsForALateAck(t *testing.T) {
+	r := newRig(t)
+	r.source(1)
+	r.data(wire.Packet{Code: wire.PRSDataRequest, BlockID: wire.IDSyncer, Size: 4096})
+	r.data(peerState(state.Secondary, state.UpToDate, uint8(state.Established)))
+	if r.n().pingAcks != r.n().pings {
+		t.Fatal("the rig has not answered the source's ping")
+	}
+	if r.p().repl != state.SyncSource || r.d().disk != state.UpToDate {
+		t.Fatalf("before the last ack: %v, and our disk is %v", r.p().repl, r.d().disk)
+	}
+	r.control(wire.Packet{Code: wire.PRSWriteAck, BlockID: wire.IDSyncer, Size: 4096})
+	if r.p().repl != state.Established || r.d().disk != state.UpToDate || r.p().disk != state.UpToDate {
+		t.Errorf("after the last ack: %v, and the disks are %v and %v", r.p().repl, r.d().disk, r.p().disk)
+	}
+}
