@@ -102,6 +102,9 @@ func (n *Connection) announcesAbsence() bool { return n.speaksDRBD9() && n.peerI
 // keepsRecords reports whether the peer knows P_VOTE.
 func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wire.FFRecord) }
 
+// comparesTallies reports whether the peer knows P_TALLY.
+func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wire.FFTally) }
+
 // A kernel has these needs and habits.
 
 // decidesResyncsItself reports whether the peer compares generations at certain moments, and expects us to reach

@@ -68,6 +68,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		}
 	}
 	d.applyFullSync()
+	d.checkTallyAtAttach()
 	d.negotiated, d.negPeer = d.diskByFlags()
 	if !c.inUse() && !c.usesStamps() && (d.wroteWithoutDisk || d.isBehindPeer()) {
 		// We know that newer data exist. The disk is Outdated at once, because the handshake may never come.
@@ -272,6 +273,7 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.failing, d.errors = false, 0
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
 	d.evict = d.evict[:0]
+	d.tally = ownTally{stored: a.Tally, latest: a.Tally, found: a.Tally.Count}
 	d.meta.attach(a.Pages)
 	d.meta.stable, d.meta.stableGen = a.Super.Flags, a.Super.CurrentUUID
 	d.newLog()

@@ -141,6 +141,7 @@ type Attach struct {
 	MaxSize  unit.Sector // The usable size of the device, in sectors.
 	Spare    []uint64    // not needed: a bitmap finds its own memory when it grows
 	ReadOnly bool
+	Tally    actlog.Tally // What the activity log on disk has counted.
 }
 
 // MetaPages is how many 4 KiB pages Attach.Pages needs.

@@ -108,6 +108,7 @@ type Device struct {
 	// after a boot, and a resync passes it on. See lostcache.go.
 	cacheKept bool
 	unstable  unstableWrites
+	tally     ownTally
 
 	lastRead ConnIndex // The peer that we last read from.
 	readAway bool      // For round-robin reading: the last read went to a peer.

@@ -130,6 +130,8 @@ func (n *Connection) handler9(code wire.Code) packetHandler {
 		return (*Core).onStanding
 	case code == wire.PVote:
 		return (*Core).onVote
+	case code == wire.PTally:
+		return (*Core).onTally
 	case code == wire.PAbsence:
 		return (*Core).onAbsence
 	}

@@ -180,21 +180,32 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 // discardAll makes our disk Inconsistent, and marks all of it as dirty toward each peer.
 func (d *Device) discardAll(then func(ok bool)) {
 	d.c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	d.markAllBlocks(func(*PeerDevice) bool { return true }, then)
+}
+
+// markAllBlocks marks all of our disk as dirty toward the chosen peers. When that is stored, the disk's tally leaps.
+func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)) {
 	left, all := 1, true
+	d.tally.leaping = true
 	done := func(ok bool) {
 		all = all && ok
 		left--
-		if left == 0 {
-			then(all)
+		if left > 0 {
+			return
 		}
+		d.tally.leaping = false
+		if all {
+			d.leapTally()
+		}
+		then(all)
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && p.slot >= 0 {
+		if p != nil && p.slot >= 0 && chosen(p) {
 			left++
 			p.fullSync(done)
 		}
 	}
-	done(true)
+	d.meta.sync(done)
 }
 
 // fullSync marks everything as dirty toward the peer, and writes the bitmap. A flag in the superblock is set

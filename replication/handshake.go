@@ -53,6 +53,7 @@ func (p *PeerDevice) connected() {
 	p.dev.ids.Forget(int(p.conn.peer))
 	p.dev.before = nil // The peer is about to hear our generation, so a promotion can no longer be undone.
 	p.peerSize, p.peerMax = 0, 0
+	p.sightings.sent = tallyBody{}
 	p.talk, p.introduced, p.attachedSince = nil, false, false
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 	p.leaving, p.resizing, p.grew, p.claimsGrowth, p.late = false, false, false, false, false

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -147,7 +146,7 @@ func (q *metaQueue) begin() {
 		q.flushData()
 	case metaALInit:
 		q.next = 0
-		actlog.EncodeInitialised(q.page(pageAL))
+		q.dev.tally.stored.EncodeInitialised(q.page(pageAL))
 		q.initAL()
 	}
 }
@@ -190,7 +189,8 @@ func (q *metaQueue) write(off uint64, mem []byte, durable bool, index int) {
 
 // wantsAL reports whether an activity-log transaction has to be written.
 func (q *metaQueue) wantsAL() bool {
-	return q.al && q.dev.disk > state.Failed && q.dev.al.Pending() > 0
+	d := q.dev
+	return (q.al && d.al.Pending() > 0 || d.tally.due && !d.moving) && d.disk > state.Failed
 }
 
 // startAL begins an activity-log transaction. The bitmap pages of the extents that it evicts are written
@@ -200,6 +200,7 @@ func (q *metaQueue) startAL() {
 	q.al, q.bad = false, false
 	q.phase = metaALPages
 	d.markAhead()
+	d.countTransaction()
 	block := d.al.Prepare(q.page(pageAL))
 	d.alBlock = uint64(block)
 	evicts := false
@@ -347,6 +348,7 @@ func (q *metaQueue) step() {
 			break
 		}
 		d.al.Committed()
+		d.transactionStored()
 		d.alCommitted()
 		q.al = q.al || d.al.Pending() > 0
 		d.finishFailing()

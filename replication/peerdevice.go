@@ -74,6 +74,8 @@ type PeerDevice struct {
 	unrepeated            []span // Beside two Primaries: the writes that the peer has missed, and not got again.
 	excused               bool   // The peer is away, and knows that its data are old.
 
+	sightings sightings
+
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.
 
 	quorumless bool // The peer is away, and has lost quorum.

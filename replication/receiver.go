@@ -214,7 +214,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 		d.winnerCame(k.Sector, k.Sector+unit.SectorsOf(uint64(bytes)))
 		return nil
 	}
-	d.setCacheKept(true) // The Primary has accepted our data, so only what we lose from now on is news to it.
+	d.setCacheKept(true) // A Primary that writes to us has already judged any earlier loss of our cache.
 	e.active++
 	e.touchedVols |= 1 << d.mark
 	r := c.takePeerReq(p, prWrite)

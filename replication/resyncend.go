@@ -66,8 +66,8 @@ func (s *resync) noteRequest() {
 
 // endWithoutUs ends a resync that the target has ended although blocks are still dirty here. These blocks
 // belong to writes that our disk failed and the target has done. It waits for such writes that are still in
-// flight on our disk. It also waits for the acks of all blocks that we have sent, because a kernel may send its
-// last ack after its report and after its answer to our ping.
+// flight on our disk. It also waits for the acks of all blocks that we have sent, because nothing orders the
+// target's last ack before its report, which comes on the other stream.
 func (s *resync) endWithoutUs(p *PeerDevice) {
 	if s.said == state.Diskless || !p.conn.usable() || s.inFlight > 0 {
 		return

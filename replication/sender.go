@@ -167,6 +167,7 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 	if p.knowsRemoval {
 		return
 	}
+	p.sendTally()
 	w := p.word(conn)
 	if p.dev.c.judgesDisksByRules() {
 		p.exchange().word = w

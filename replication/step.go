@@ -207,6 +207,9 @@ func (c *Core) timers() {
 		c.wake(d.paceTimer())
 		d.answerTimer()
 		c.wake(d.recordTimer())
+		if d.tally.tellAt != 0 {
+			c.wake(d.tallyTimer())
+		}
 		for _, p := range d.peerDevices() {
 			if p != nil && p.rs.active {
 				c.wake(p.resyncTimer())

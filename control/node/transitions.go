@@ -44,6 +44,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StCurrentUUID: "current UUID", replication.StSize: "size",
 	replication.StRecord:     "record",
 	replication.StWritesLost: "answered writes may be lost",
+	replication.StSetBack:    "the disk was set back",
 	replication.StTimedOut:   "a cluster-wide change was given up",
 	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -68,7 +69,7 @@ func (r *resource) logTransition(t replication.Transition) {
 // levelOf returns the level at which a change of state is logged.
 func levelOf(t replication.Transition) zerolog.Level {
 	switch conn := state.Conn(t.To); {
-	case t.Kind == replication.StWritesLost:
+	case t.Kind == replication.StWritesLost, t.Kind == replication.StSetBack:
 		return zerolog.ErrorLevel
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:

@@ -39,6 +39,7 @@ const (
 	offUpdates      = 14
 	offContextSize  = 16
 	offContextStart = 18
+	offTally        = 20 // DRBD reserves these 16 bytes.
 	offUpdateSlot   = 36
 	offUpdateExtent = offUpdateSlot + 2*MaxUpdates
 	offContext      = offUpdateExtent + 4*MaxUpdates
@@ -62,13 +63,7 @@ func checksum(block []byte) uint32 {
 // EncodeInitialised writes a block of a ring without history to dst, which has
 // to hold BlockSize bytes. A ring that was replayed is made of these before it
 // is used again: numbers restart at 0, and higher old ones would win.
-func EncodeInitialised(dst []byte) {
-	dst = dst[:BlockSize]
-	clear(dst)
-	binary.BigEndian.PutUint32(dst[offMagic:], magic)
-	binary.BigEndian.PutUint16(dst[offType:], typeInitialised)
-	binary.BigEndian.PutUint32(dst[offCRC:], checksum(dst))
-}
+func EncodeInitialised(dst []byte) { Tally{}.EncodeInitialised(dst) }
 
 // kind is what a block of the ring turns out to be.
 type kind uint8

@@ -60,6 +60,7 @@ type Log struct {
 	number   uint32 // tr_number of the next transaction
 	window   int    // al_tr_cycle: first slot of the next context
 	durable  Ticket // transactions committed
+	tally    Tally
 }
 
 // New returns an empty log with slots elements (option al-extents) whose next

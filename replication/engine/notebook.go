@@ -33,7 +33,7 @@ type Notebook struct {
 	vols    []uint16 // The number of the volume at each place.
 	depth   int
 	shown   []shownNote
-	unseen  []uint64     // Shown.Unseen of each entry of shown. These come last in the file, where older versions cut them off.
+	unseen  []uint64     // Shown.Unseen of each entry of shown. These follow shown in the file, and older versions cut them off.
 	writes  []writesNote // The unstable writes of each entry of shown. Older versions cut these off too.
 	doubted []uint32     // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
 	taking  *note        // The entry of live that is between begin and taken.

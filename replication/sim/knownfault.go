@@ -14,10 +14,6 @@ const (
 
 	// faultStaleRead: a Primary answered a read before it noticed that it had been replaced.
 	faultStaleRead knownFault = "a replaced Primary answered a read with old data"
-
-	// faultSetBack: a disk was set back to an image of a generation in which writes were answered
-	// afterwards, and counts as UpToDate. A life ends here.
-	faultSetBack knownFault = "a disk that was set back to an older image counts as UpToDate"
 )
 
 // knownPrefix begins the names of known faults in a Coverage.

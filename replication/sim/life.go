@@ -124,7 +124,7 @@ func (c *PairConfig) speak(level uint32) {
 		return
 	}
 	if c.Level = level; level >= 110 {
-		c.Features |= wire.FF2PCV2 | wire.FFStanding
+		c.Features |= wire.FF2PCV2 | wire.FFStanding | wire.FFTally
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are about a client that outlives the caches of all its servers (rule 34).
+// These tests are about a Primary that outlives the caches of all disks (rule 34).
 
 // A cacheScene is a client that is Primary, and the nodes that have its disks.
 type cacheScene struct {
@@ -250,4 +250,22 @@ func (s *cacheScene) expectStableOnGoodDisks() {
 	if good == 0 {
 		s.failf("a flush has succeeded without a good disk")
 	}
+}
+
+// A Primary's own disk is the only one, and cannot flush an answered write when it is given up.
+func TestFlushFailsAfterOwnCacheIsLost(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.leave(nB, nA)
+		scene, v := &cacheScene{s.World, s.Nodes[nA], nil, s.Restart, s.Wait}, s.vol(nA)
+		scene.write()
+		v.disk.FlushErrors = 1
+		s.cacheLost()
+		s.cacheDoubtedAt = s.now
+		s.await("the detach", v.Detach(true).OK)
+		v.disk.cache, v.disk.FlushErrors = nil, 0
+		v.disk.powerCut()
+		s.await("the attach", v.Attach(s.Conf.Disk).OK)
+		scene.expectFailingFlushes()
+	}, func(s *stage) { withVolatileCaches(&s.Conf) })
 }

@@ -58,6 +58,8 @@ type Node struct {
 	unrelated bool                      // a handshake found unrelated data
 	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
 
+	wasSetBack bool // Its disks have been set back to images.
+
 	keptCaches    map[uint16]bool // The cache notes of this boot, by volume.
 	resumed       bool            // The applications are those of the previous engine.
 	peerLostCache bool            // The peer of this Primary has lost its power, and the connection does not show that yet.
@@ -258,6 +260,7 @@ func (n *Node) transition(t *replication.Transition) {
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
 	n.followOwedWrites(t)
+	n.checkSetBack(t)
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.failedAsLastCopy, v.lostAsSource = false, false
@@ -298,7 +301,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
 	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
-	replication.StWritesLost: "writes-lost",
+	replication.StWritesLost: "writes-lost", replication.StSetBack: "set-back",
 }
 
 // Command gives a command to the core.

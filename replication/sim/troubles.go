@@ -268,7 +268,8 @@ func (s *saga) repair() {
 	s.tracef("repair")
 	s.healAll()
 	s.restartAll()
-	settled := func() bool { return s.Quiet() && s.InSync() && s.rolesAgree() }
+	awaitsOperator := func() bool { return !s.Conf.Res.ForceSecondary && slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
+	settled := func() bool { return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() }
 	for round := 0; !s.within(10*Second, settled); round++ {
 		if round == 20 {
 			s.failf("the cluster was not repaired\n%s", s.Dump())

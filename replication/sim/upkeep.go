@@ -62,47 +62,6 @@ func (s *saga) replaceDisk(n *Node) {
 	}
 }
 
-// setBack copies the disks of a node, lets the node go on, and later restores the copy, as a snapshot of a
-// virtual machine does. It is rare, because a life ends if the cluster does not notice.
-func (s *saga) setBack(n *Node) {
-	if !s.dice.Chance(0.3) || !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
-		return
-	}
-	settled := func() bool { return s.Quiet() && s.spare(n) && s.idle() }
-	images := map[*Disk]content{}
-	if s.down(n); n.Core != nil {
-		return
-	}
-	for _, v := range n.vols {
-		for _, d := range v.disks() {
-			images[d] = d.now.clone()
-		}
-	}
-	s.Restart(n)
-	s.within(60*Second, settled)
-	if s.applications(); !s.within(60*Second, settled) {
-		return
-	}
-	if s.down(n); n.Core != nil {
-		return
-	}
-	s.Cover["image restored"]++
-	for d, image := range images {
-		d.now, d.stable, d.cache = image, image.clone(), nil
-	}
-	s.Restart(n)
-	s.await("the restored node is in sync", settled)
-	for _, v := range n.vols {
-		differs := func(o *Node) bool { return !s.client(o) && !slices.Equal(v.disk.now.data, o.vols[v.num].disk.now.data) }
-		if slices.ContainsFunc(s.Nodes, differs) {
-			if s.promised {
-				s.failf("node %d was set back to an older image, and nobody has noticed\n%s", n.ID, s.Dump())
-			}
-			panic(faultSetBack)
-		}
-	}
-}
-
 // growth is by how much a volume grows at a time.
 const growth unit.Sector = 256
 

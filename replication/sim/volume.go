@@ -80,7 +80,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	limits.VolatileCache = v.disk.Volatile
 	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit
 	p := v.n.Command(replication.Command{Kind: replication.CmdAttach, Vol: int(v.num), Attach: &replication.Attach{
-		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf,
+		Super: f.Super, Layout: f.Layout, Bitmap: bm, Limits: limits, Conf: conf, Tally: f.Tally(),
 		Pages: make([]byte, replication.MetaPages*md.BlockSize), MaxSize: min(f.Layout.MaxData, v.disk.sectors()-v.unmade)}})
 	p.then = append(p.then, func(p *Pending) {
 		if !p.Code.OK() {

@@ -95,6 +95,8 @@ const (
 	PNewSocket Code = 0x7503
 	// PVote is urbd's own, with FFRecord: a node's part in the record of a volume, in Packet.Bytes.
 	PVote Code = 0x7504
+	// PTally is urbd's own, with FFTally: how many transactions the activity logs of both nodes have had, in Packet.Bytes.
+	PTally Code = 0x7505
 	// PRSSplit is urbd's own, with FFSplit. It cancels a P_RS_THIN_REQ whose range is to be asked for in
 	// parts. Packet.BlockID has a bit for each piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510

@@ -38,6 +38,9 @@ const (
 	// FFSplit is urbd's own, at any level: the sender knows P_RS_SPLIT.
 	FFSplit = 1 << 25
 
+	// FFTally is urbd's own: the sender knows P_TALLY.
+	FFTally = 1 << 24
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

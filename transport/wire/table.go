@@ -78,6 +78,7 @@ const (
 	layoutEnable                    // p_enable_replication
 	layoutStanding                  // bytes that the core reads
 	layoutVote                      // the same
+	layoutTally                     // the same
 )
 
 // layouts holds the name of each structure and its fixed size in bytes, digest
@@ -127,6 +128,7 @@ var layouts = [...]struct {
 	layoutEnable:      {"p_enable_replication", 4},
 	layoutStanding:    {"standing", 96},
 	layoutVote:        {"vote", 272},
+	layoutTally:       {"tally", 48},
 }
 
 // String returns the name of the structure.
@@ -251,6 +253,7 @@ var (
 var (
 	standing  = Row{"P_STANDING", Data, ScopeVolume, layoutStanding, 118, 0, FFStanding, false}
 	vote      = Row{"P_VOTE", Data | Control, ScopeVolume, layoutVote, 118, 0, FFRecord, false}
+	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, FFTally, false}
 	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
 	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, FFSplit, true}
 	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
@@ -269,6 +272,8 @@ func rowOf(c Code) *Row {
 		return &standing
 	case PVote:
 		return &vote
+	case PTally:
+		return &tally
 	case PAbsence:
 		return &absence
 	case PRSSplit:

@@ -10,8 +10,8 @@ import (
 // This file decides what each node counts for when it is about quorum. Package quorum does the counting.
 
 // OwnVote returns what our own node counts for (rule 24). client says that it is meant to have no disk.
-// Such a node counts as a client as soon as it begins to detach, or its disk would raise the minimum redundancy
-// for that moment.
+// Such a node counts as a client as soon as it begins to detach, because its disk would otherwise raise the
+// minimum redundancy for that moment.
 func OwnVote(disk state.Disk, client bool) quorum.Vote {
 	switch {
 	case disk == state.UpToDate:

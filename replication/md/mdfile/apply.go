@@ -13,11 +13,32 @@ func sectors(bytes uint64) unit.Sector { return unit.SectorsOf(bytes) }
 
 // ReplayAL reads the activity log of the device.
 func (f *File) ReplayAL() (actlog.Replayed, error) {
-	area := make([]byte, f.Layout.ALBytes)
-	if _, err := f.Device.ReadAt(area, int64(f.Layout.AL)); err != nil {
-		return actlog.Replayed{}, fmt.Errorf("reading the activity log: %w", err)
+	area, err := f.readAL()
+	if err != nil {
+		return actlog.Replayed{}, err
 	}
 	return actlog.Replay(area, f.Super.Ring)
+}
+
+func (f *File) readAL() ([]byte, error) {
+	area := make([]byte, f.Layout.ALBytes)
+	if _, err := f.Device.ReadAt(area, int64(f.Layout.AL)); err != nil {
+		return nil, fmt.Errorf("reading the activity log: %w", err)
+	}
+	return area, nil
+}
+
+// Tally returns the tally of the activity log. A log that cannot be read has none. Neither has one that is marked
+// as disabled, because it may have been about to move, and its place may hold older blocks.
+func (f *File) Tally() actlog.Tally {
+	if f.Super.Flags&md.ALDisabled != 0 {
+		return actlog.Tally{}
+	}
+	area, err := f.readAL()
+	if err != nil {
+		return actlog.Tally{}
+	}
+	return actlog.ReadTally(area)
 }
 
 // Applied is what ApplyAL did.
@@ -38,12 +59,15 @@ func (f *File) ApplyAL() (a Applied, err error) {
 		return a, nil
 	}
 	var r actlog.Replayed
+	tally := f.Tally()
 	if f.Super.Flags&md.PrimaryInd != 0 {
 		if r, a, err = f.replayIntoBitmap(); err != nil {
 			return a, err
 		}
+	} else if tally.Disk != 0 {
+		r, _ = f.ReplayAL() // The newest transaction has the tally, so it has to go last. A damaged log has none.
 	}
-	if err := f.clearAL(r); err != nil {
+	if err := f.clearAL(r, tally); err != nil {
 		return a, err
 	}
 	f.Super.Flags |= md.ALClean
@@ -72,32 +96,32 @@ func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 // if the power fails meanwhile, and a ring of torn blocks without a transaction
 // is refused: so the newest transaction stays until the others are gone, then a
 // copy of it in the block that the first transaction goes to. That one may be
-// torn when all others are initialised.
-func (f *File) clearAL(r actlog.Replayed) error {
+// torn when all others are initialised. The new ring keeps the tally t.
+func (f *File) clearAL(r actlog.Replayed, t actlog.Tally) error {
 	if r.Valid == 0 {
-		return f.initialiseAL()
+		return f.initialiseAL(t)
 	}
 	first := f.Super.Ring.BlockOf(0)
 	for i := range f.Super.Ring.Blocks() {
 		if i != r.Block {
-			if err := f.initialiseBlock(i); err != nil {
+			if err := f.initialiseBlock(i, t); err != nil {
 				return err
 			}
 		}
 	}
 	if r.Block != first {
-		if err := f.moveBlock(r.Block, first); err != nil {
+		if err := f.moveBlock(r.Block, first, t); err != nil {
 			return err
 		}
 	}
 	if err := f.syncAL(); err != nil {
 		return err
 	}
-	return f.initialiseBlock(first)
+	return f.initialiseBlock(first, t)
 }
 
 // moveBlock has a block of the activity log elsewhere before it is cleared.
-func (f *File) moveBlock(from, to int) error {
+func (f *File) moveBlock(from, to int, t actlog.Tally) error {
 	block := make([]byte, actlog.BlockSize)
 	if _, err := f.Device.ReadAt(block, f.blockAt(from)); err != nil {
 		return fmt.Errorf("reading the activity log: %w", err)
@@ -111,7 +135,7 @@ func (f *File) moveBlock(from, to int) error {
 	if err := f.syncAL(); err != nil {
 		return err
 	}
-	return f.initialiseBlock(from)
+	return f.initialiseBlock(from, t)
 }
 
 func (f *File) syncAL() error {

@@ -71,7 +71,7 @@ func Create(p Place, sb md.Superblock) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.initialiseAL(); err != nil {
+	if err := f.initialiseAL(actlog.Tally{}); err != nil {
 		return nil, err
 	}
 	if err := f.zero(f.Layout.Bitmap, f.FreshBitmap()); err != nil {
@@ -121,10 +121,10 @@ func (f *File) putSuper(block []byte) error {
 	return nil
 }
 
-// initialiseAL writes a ring without history.
-func (f *File) initialiseAL() error {
+// initialiseAL writes a ring that has no transaction, and the tally t.
+func (f *File) initialiseAL(t actlog.Tally) error {
 	for i := range f.Super.Ring.Blocks() {
-		if err := f.initialiseBlock(i); err != nil {
+		if err := f.initialiseBlock(i, t); err != nil {
 			return err
 		}
 	}
@@ -134,9 +134,9 @@ func (f *File) initialiseAL() error {
 func (f *File) blockAt(i int) int64 { return int64(f.Layout.AL) + int64(i)*actlog.BlockSize }
 
 // initialiseBlock writes a block of the activity log without a transaction.
-func (f *File) initialiseBlock(i int) error {
+func (f *File) initialiseBlock(i int, t actlog.Tally) error {
 	block := make([]byte, actlog.BlockSize)
-	actlog.EncodeInitialised(block)
+	t.EncodeInitialised(block)
 	if _, err := f.Device.WriteAt(block, f.blockAt(i)); err != nil {
 		return fmt.Errorf("initializing activity log: %w", err)
 	}

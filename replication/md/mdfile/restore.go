@@ -53,7 +53,7 @@ func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
 		f.Super.EffectiveSize = f.Layout.MaxData
 	}
 	r.EffectiveIs = f.Super.EffectiveSize
-	if err := f.initialiseAL(); err != nil {
+	if err := f.initialiseAL(actlog.Tally{}); err != nil {
 		return nil, r, err
 	}
 	if r.Truncated, err = f.putBitmaps(img.Bitmaps); err != nil {

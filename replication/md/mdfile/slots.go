@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -111,7 +112,7 @@ func (w *widening) atNewEnd() error {
 	if err := w.writeBitmap(true, false); err != nil {
 		return err
 	}
-	if err := w.to.initialiseAL(); err != nil {
+	if err := w.to.initialiseAL(actlog.Tally{}); err != nil {
 		return err
 	}
 	// A superblock spans several sectors. The first one has the magic number, and goes last.

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "30c2ecf31d420439"
-	lives9Digest  = "a1ee79db3f49eb94"
-	clusterDigest = "13afd60ba8d4c5cc"
+	livesDigest   = "63c74153b29e7624"
+	lives9Digest  = "dcad09cfd7c57b6f"
+	clusterDigest = "e4ae7eabb2ae0338"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

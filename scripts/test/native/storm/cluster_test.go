@@ -21,12 +21,16 @@ import (
 // perCluster is how long a cluster begins new rounds: the next one has another layout.
 const perCluster = 45 * time.Second
 
-// What a tally counts, beside known faults.
+// eventLag is how much later than a change its event may arrive.
+const eventLag = time.Second
+
+// These are the things that a tally counts.
 const (
 	clustersLived  = "clusters"
 	roundsPlayed   = "rounds"
 	roundsCompared = "rounds that ended with a comparison of the disks"
 	strikesDealt   = "faults and commands"
+	imagesRestored = "disks that were set back to an image"
 	answeredWrites = "answered writes"
 )
 
@@ -162,8 +166,8 @@ func (c *cluster) play(breakThings func()) bool {
 		differing = c.compare()
 	}
 	c.checkNoSplitBrain()
-	dataIntact := c.verdict(differing)
-	return dataIntact && !c.t.Failed()
+	c.verdict(differing)
+	return !c.t.Failed()
 }
 
 // strikeOrWork makes one round in four a round of planned work.
@@ -180,7 +184,7 @@ func (c *cluster) strikeAtRandom() {
 	r := rand.New(rand.NewPCG(c.seed, uint64(c.round)))
 	switch first := c.newStrike(r.Uint64(), nil); r.IntN(16) {
 	case 0:
-		// The round has nothing else, so that the image can be blamed for no other loss.
+		// The round has nothing else. Peers that were all restarted would have forgotten what the disk had.
 		first.setBack(r.IntN(2) == 0)
 		return
 	case 1, 2:
@@ -283,39 +287,25 @@ func differences(images []image, dataBlocks int) []int {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// verdict fails the test for all that was found in the round, unless a known fault has caused it.
-// It tells whether the disks still hold what the ledger expects.
-func (c *cluster) verdict(differing []int) (dataIntact bool) {
+// verdict fails the test for all that was found in the round.
+func (c *cluster) verdict(differing []int) {
 	misses, violations := c.ledger.takeFindings()
-	if len(misses) > 0 {
-		time.Sleep(eventLag) // The explanations rest on events.
-	}
-	byCause, setBackBlocks := map[string][]string{}, map[int]bool{}
-	c.ledger.mu.Lock()
-	for _, m := range misses {
-		cause := c.explain(m)
-		byCause[cause] = append(byCause[cause], m.String())
-		if cause == knownSetBack && m.reader == nil {
-			setBackBlocks[m.block] = true
-		}
-	}
-	c.ledger.mu.Unlock()
 	if len(violations) > 0 {
 		c.fail("%s", strings.Join(violations[:min(len(violations), 5)], "\n"))
 	}
-	for cause, all := range byCause {
-		c.log("%s\n%s", cause, strings.Join(all[:min(len(all), 200)], "\n"))
-		if cause == "" {
-			c.fail("answered writes are missing in %d reads. The first: %s", len(all), all[0])
-			continue
+	if len(misses) > 0 {
+		var first []string
+		c.ledger.mu.Lock()
+		for _, m := range misses[:min(len(misses), 200)] {
+			first = append(first, m.String())
 		}
-		c.count(cause)
-		c.t.Logf("round %d: %s, in %d reads. The first: %s", c.round, cause, len(all), all[0])
+		c.ledger.mu.Unlock()
+		c.log("%s", strings.Join(first, "\n"))
+		c.fail("answered writes are missing in %d reads. The first: %s", len(misses), first[0])
 	}
-	if differing = slices.DeleteFunc(differing, func(block int) bool { return setBackBlocks[block] }); len(differing) > 0 {
+	if len(differing) > 0 {
 		c.fail("all disks are UpToDate, and differ in %d blocks, first in block %d", len(differing), differing[0])
 	}
-	return byCause[knownSetBack] == nil
 }
 
 // log adds a line to the journal.

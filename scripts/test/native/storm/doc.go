@@ -21,6 +21,5 @@
 //	image_test.go     copies of lower disks
 //	promoter_test.go  the promoter, and the service that it starts
 //	ledger_test.go    every write, and the judge of every read
-//	known_test.go     the one known fault, which is counted and fails nothing
 //	heal_test.go      the wait for a whole cluster
 package storm

@@ -68,20 +68,14 @@ func (m *member) restore(from image) {
 	}
 }
 
-// setBack is a lower disk that was replaced by an older image of itself.
-type setBack struct {
-	image           image
-	taken, restored time.Time
-}
-
 // setBack takes an image of a disk, lets the cluster work, and restores the image, as happens to a
 // virtual machine with a snapshot. The image is taken of the running node, or while it is down.
 func (s *strike) setBack(running bool) {
 	m := s.diskVictim()
-	var old setBack
+	var old image
 	take := func() {
 		s.note("%s: an image is taken", m.name)
-		old = setBack{taken: time.Now(), image: m.image()}
+		old = m.image()
 	}
 	if running {
 		m.pause(func() {
@@ -91,18 +85,15 @@ func (s *strike) setBack(running bool) {
 	} else {
 		m.whileDown(take)
 	}
-	if old.image == nil {
+	if old == nil {
 		return
 	}
 	s.awaitWrites(10 * time.Second)
 	time.Sleep(between(s.r, 100, 1000))
 	m.whileDown(func() {
 		s.note("%s is set back to its image", m.name)
-		m.restore(old.image)
-		old.restored = time.Now()
-		if running { // An image of a node that was down is always found out.
-			m.setBacks = append(m.setBacks, old)
-		}
+		m.restore(old)
+		s.count(imagesRestored)
 	})
 }
 

@@ -9,8 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// These tests show, without daemons, that the cluster storm finds what it is meant to find, and
-// that its known faults excuse no more than they should.
+// These tests show, without daemons, that the cluster storm finds what it is meant to find.
 
 // paperCluster has members and a ledger, and no daemons.
 func paperCluster(s setup) *cluster {
@@ -51,49 +50,43 @@ func (c *cluster) wrote(s *service, fua bool, copies ...*member) []byte {
 	return data
 }
 
-// causes judges a read of block 0, and returns the cause of each miss.
-func (c *cluster) causes(reader *service, data []byte) (all []string) {
+// misses judges a read of block 0, and returns how many answered writes it lacks.
+func (c *cluster) misses(reader *service, data []byte) int {
 	tick()
 	c.ledger.judge(miss{reader: reader, asked: time.Now()}, data)
 	misses, _ := c.ledger.takeFindings()
-	for _, m := range misses {
-		all = append(all, c.explain(m))
-	}
-	return all
+	return len(misses)
 }
 
-func expectCauses(t *testing.T, what string, got []string, want ...string) {
+func expectMisses(t *testing.T, what string, got, want int) {
 	t.Helper()
-	if !slices.Equal(got, want) {
-		t.Errorf("%s: the causes of the misses are %q, want %q", what, got, want)
+	if got != want {
+		t.Errorf("%s: %d writes are missed, want %d", what, got, want)
 	}
 }
 
-const (
-	current     = "UpToDate"
-	unexplained = ""
-)
+const current = "UpToDate"
 
 func TestJudge_LostWrites(t *testing.T) {
 	c := paperCluster(setup{disks: 3})
 	s := c.startOn(0, current, current, current)
 	old := c.wrote(s, true)
 	unflushed := c.wrote(s, false)
-	expectCauses(t, "the last write", c.causes(s, unflushed))
-	expectCauses(t, "the write before", c.causes(s, old), unexplained)
-	expectCauses(t, "zeroes", c.causes(s, zeroes), unexplained, unexplained)
+	expectMisses(t, "the last write", c.misses(s, unflushed), 0)
+	expectMisses(t, "the write before", c.misses(s, old), 1)
+	expectMisses(t, "zeroes", c.misses(s, zeroes), 2)
 
 	c.ledger.losePower()
-	expectCauses(t, "the flushed write after a loss of power", c.causes(s, old))
-	expectCauses(t, "zeroes after a loss of power", c.causes(s, zeroes), unexplained)
+	expectMisses(t, "the flushed write after a loss of power", c.misses(s, old), 0)
+	expectMisses(t, "zeroes after a loss of power", c.misses(s, zeroes), 1)
 	c.ledger.flush(s)()
-	expectCauses(t, "the write before, after a flush", c.causes(s, old), unexplained)
+	expectMisses(t, "the write before, after a flush", c.misses(s, old), 1)
 
 	failed := make([]byte, blockSize)
 	c.ledger.fail(c.ledger.ask(s, 0, failed))
-	expectCauses(t, "a write that failed", c.causes(s, failed))
+	expectMisses(t, "a write that failed", c.misses(s, failed), 0)
 	c.wrote(c.startOn(1, current, current, current), true)
-	expectCauses(t, "a write that failed, over its successor's", c.causes(nil, failed), unexplained)
+	expectMisses(t, "a write that failed, over its successor's", c.misses(nil, failed), 1)
 }
 
 func TestJudge_TornBlock(t *testing.T) {
@@ -127,41 +120,27 @@ func TestJudge_StaleRead(t *testing.T) {
 	old := c.wrote(first, true)
 	second := c.startOn(1, "", current, current)
 	c.wrote(second, true)
-	expectCauses(t, "the deposed Primary", c.causes(first, old), unexplained)
-	expectCauses(t, "its successor", c.causes(second, old), unexplained)
-}
-
-func TestJudge_SetBack(t *testing.T) {
-	c := paperCluster(setup{disks: 2, diskless: 1})
-	s := c.startOn(0, current, current, "Diskless")
-	inImage := c.wrote(s, true)
-	taken := time.Now()
-	later := c.wrote(s, true)
-	c.members[1].setBacks = []setBack{{image{0: inImage}, taken, time.Now()}}
-	expectCauses(t, "what the image holds", c.causes(s, inImage), knownSetBack)
-	expectCauses(t, "what is older than the image", c.causes(s, zeroes), unexplained, unexplained)
-	c.wrote(s, true)
-	expectCauses(t, "a write after the image was restored", c.causes(s, later), unexplained)
-	expectCauses(t, "the image over such a write", c.causes(s, inImage), knownSetBack, unexplained)
+	expectMisses(t, "the deposed Primary", c.misses(first, old), 1)
+	expectMisses(t, "its successor", c.misses(second, old), 1)
 }
 
 func TestJudge_LostCaches(t *testing.T) {
 	c := paperCluster(setup{disks: 2, diskless: 1})
 	s := c.startOn(2, current, current, "Diskless")
 	one, other := c.members[0], c.members[1]
-	steps := func(all ...func()) []string {
+	steps := func(all ...func()) int {
 		old := c.wrote(s, true, one, other)
 		c.wrote(s, false, one, other)
 		for _, step := range all {
 			step()
 			tick()
 		}
-		return c.causes(s, old)
+		return c.misses(s, old)
 	}
 	flush, failedFlush := func() { c.ledger.flush(s)() }, func() { c.ledger.flush(s) }
-	expectCauses(t, "a flush succeeds after a power cut", steps(c.ledger.losePower, flush), unexplained)
-	expectCauses(t, "a power cut comes after the flush", steps(flush, c.ledger.losePower), unexplained)
-	expectCauses(t, "a flush fails after a power cut", steps(c.ledger.losePower, failedFlush))
+	expectMisses(t, "a flush succeeds after a power cut", steps(c.ledger.losePower, flush), 1)
+	expectMisses(t, "a power cut comes after the flush", steps(flush, c.ledger.losePower), 1)
+	expectMisses(t, "a flush fails after a power cut", steps(c.ledger.losePower, failedFlush), 0)
 }
 
 func TestJudge_Differences(t *testing.T) {

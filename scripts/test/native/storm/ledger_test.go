@@ -94,7 +94,7 @@ type ledger struct {
 	answered   map[int][]*write // by block
 	powerLost  time.Time        // when a node with a disk last lost its power
 	misses     []miss
-	violations []string // what no known fault can explain
+	violations []string // All findings other than missing writes.
 }
 
 func newLedger() *ledger { return &ledger{answered: map[int][]*write{}} }

@@ -35,10 +35,9 @@ type member struct {
 	busy    sync.Mutex
 	logRead int // bytes of the daemon's log that earlier rounds have looked at
 
-	mu       sync.Mutex
-	history  []moment        // what its events said, oldest first
-	owed     map[string]bool // commands of urbdadm that take back what the storm did
-	setBacks []setBack
+	mu      sync.Mutex
+	history []moment        // what its events said, oldest first
+	owed    map[string]bool // commands of urbdadm that take back what the storm did
 }
 
 // moment is the status of a node from some time on.

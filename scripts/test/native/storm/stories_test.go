@@ -15,7 +15,8 @@ func playStories(t *testing.T) {
 	}{
 		{"stale-majority", setup{disks: 3}, (*cluster).failOverToStaleMajority},
 		{"stale-read", setup{disks: 3, redundancy: true}, (*cluster).wakeDeposedPrimary},
-		{"set-back", setup{disks: 2, diskless: 1}, (*cluster).setBackSecondDisk},
+		{"set-back", setup{disks: 2, diskless: 1}, func(c *cluster) { c.setBackSecondDisk(false) }},
+		{"set-back-running", setup{disks: 2, diskless: 1}, func(c *cluster) { c.setBackSecondDisk(true) }},
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			c := newCluster(t, uint64(i), story.setup, tally{})
@@ -69,8 +70,8 @@ func (c *cluster) wakeDeposedPrimary() {
 	reader.read(c.ledger.lastAnswered(1)[0].block, make([]byte, blockSize))
 }
 
-func (c *cluster) setBackSecondDisk() {
+func (c *cluster) setBackSecondDisk(running bool) {
 	c.serviceOn(c.members[0])
 	s := &strike{cluster: c, r: rand.New(rand.NewPCG(uint64(c.round), 0)), victim: c.members[1]}
-	s.setBack(false)
+	s.setBack(running)
 }

@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+)
+
+// This file sets disks back to older images, as restoring the snapshot of a virtual machine does (rule 35).
+
+// images are copies of the disks of one node.
+type images map[*Disk]content
+
+func (n *Node) takeImages() images {
+	all := images{}
+	for _, v := range n.vols {
+		for _, d := range v.disks() {
+			all[d] = d.now.clone()
+		}
+	}
+	return all
+}
+
+// restore puts the images back. The node must not have its disks attached.
+func (n *Node) restore(all images) {
+	n.wasSetBack = true
+	for d, image := range all {
+		d.now, d.stable, d.cache = image.clone(), image.clone(), nil
+	}
+}
+
+// checkSetBack fails if a node takes its disk for one that was set back, and it never was.
+func (n *Node) checkSetBack(t *replication.Transition) {
+	if t.Kind == replication.StSetBack && !n.wasSetBack {
+		n.w.failf("node %d says that its disk was set back, but it never was", n.ID)
+	}
+}
+
+// setBack copies the disks of a node, which is down or is running, lets the node go on, and later restores the copy.
+func (s *saga) setBack(n *Node) {
+	if !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
+		return
+	}
+	settled := func() bool { return s.Quiet() && s.spare(n) && s.idle() }
+	var old images
+	if s.dice.Chance(0.5) {
+		s.applications()
+		s.Run(s.dice.Between(0, 2e6))
+		old = n.takeImages()
+	} else if s.down(n); n.Core == nil {
+		old = n.takeImages()
+		s.Restart(n)
+	} else {
+		return
+	}
+	s.within(60*Second, settled)
+	if s.applications(); !s.within(60*Second, settled) {
+		return
+	}
+	s.Run(Second / 5) // The peers hear of a transaction within a tenth of a second.
+	if !settled() {
+		return
+	}
+	if s.down(n); n.Core != nil {
+		return
+	}
+	s.Cover["image restored"]++
+	n.restore(old)
+	s.Restart(n)
+	s.await("the restored node is in sync", settled)
+	for _, v := range n.vols {
+		differs := func(o *Node) bool { return !s.client(o) && !slices.Equal(v.disk.now.data, o.vols[v.num].disk.now.data) }
+		if slices.ContainsFunc(s.Nodes, differs) {
+			s.failf("node %d was set back to an older image, and nobody has noticed\n%s", n.ID, s.Dump())
+		}
+	}
+}
