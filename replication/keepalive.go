@@ -153,8 +153,7 @@ func (n *Connection) isVigilant() bool {
 }
 
 func (k *NetConf) hasDefaultTimeouts() bool {
-	drbd := DefaultNetConf()
-	return k.PingInt == drbd.PingInt && k.PingTimeo == drbd.PingTimeo && k.Timeout == drbd.Timeout && k.KoCount == drbd.KoCount
+	return k.PingInt == defaultPingInt && k.PingTimeo == defaultPingTimeo && k.Timeout == defaultTimeout && k.KoCount == defaultKoCount
 }
 
 // suspicionTimer pings a peer that has been silent since the given time although it is needed. It returns

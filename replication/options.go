@@ -111,9 +111,17 @@ type NetConf struct {
 
 // DefaultNetConf has DRBD's defaults.
 func DefaultNetConf() NetConf {
-	return NetConf{Protocol: ProtocolC, Timeout: 60, PingInt: 10, PingTimeo: 5, KoCount: 7,
+	return NetConf{Protocol: ProtocolC, Timeout: defaultTimeout, PingInt: defaultPingInt, PingTimeo: defaultPingTimeo, KoCount: defaultKoCount,
 		MaxBuffers: 2048, MaxEpochSize: 2048, CongExtents: 1237, UseRLE: true}
 }
+
+// These are DRBD's defaults for the options that decide when a peer counts as dead.
+const (
+	defaultTimeout   = 60
+	defaultPingInt   = 10
+	defaultPingTimeo = 5
+	defaultKoCount   = 7
+)
 
 // DiskConf is the disk section of a volume.
 type DiskConf struct {

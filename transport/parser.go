@@ -103,6 +103,10 @@ func (q *parser) next() (verdict, error) {
 // is there.
 func (q *parser) packet() (ok bool, err error) {
 	b := q.buf[q.r:q.w]
+	if wire.DecodeWrite(b, &q.level, q.stream, &q.pkt) {
+		q.r += wire.WriteLen
+		return true, nil
+	}
 	h, err := wire.DecodeHeader(b, q.level, q.stream)
 	if err != nil {
 		if err == wire.ErrShort {

@@ -188,10 +188,14 @@ func (l *Link) taken(q *sendQueue, n uint64) {
 		n = l.chunkTaken(q.cut, n)
 	}
 	n += q.skip
-	for q.n > 0 && n >= q.at(0).bytes() {
-		n -= q.at(0).bytes()
-		q.carried += q.at(0).bytes()
-		cookie, last := q.at(0).cookie, q.at(0).last
+	for q.n > 0 {
+		first := q.at(0)
+		size, cookie, last := first.bytes(), first.cookie, first.last
+		if n < size {
+			break
+		}
+		n -= size
+		q.carried += size
 		q.pop()
 		if last {
 			l.sendNext(q)

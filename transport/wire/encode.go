@@ -14,6 +14,13 @@ var be = binary.BigEndian
 // It panics if p cannot be sent at all: no such packet, a digest of another
 // size than the level's, a pointer missing, a name too long.
 func (p *Packet) Append(b []byte, l Level) []byte {
+	if whole := p.appendWrite(b, &l); whole != nil {
+		return whole
+	}
+	return p.appendAny(b, l)
+}
+
+func (p *Packet) appendAny(b []byte, l Level) []byte {
 	r := rowOf(p.Code)
 	if r == nil || !r.Handled() {
 		panic(fmt.Sprintf("wire: %v must never be sent", p.Code))
