@@ -190,7 +190,7 @@ func (q *metaQueue) write(off uint64, mem []byte, durable bool, index int) {
 // wantsAL reports whether an activity-log transaction has to be written.
 func (q *metaQueue) wantsAL() bool {
 	d := q.dev
-	return (q.al && d.al.Pending() > 0 || d.tally.due && !d.moving) && d.disk > state.Failed
+	return (q.al && d.al.Pending() > 0 || d.tally.due && d.mayStoreTally()) && d.disk > state.Failed
 }
 
 // startAL begins an activity-log transaction. The bitmap pages of the extents that it evicts are written

@@ -94,6 +94,10 @@ func (d *Device) countTransaction() {
 	d.al.SetTally(t.writing)
 }
 
+// mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
+// clean must have none, because the next attach would not make it anew, and would number from 0 again.
+func (d *Device) mayStoreTally() bool { return !d.moving && d.super.Flags&md.ALClean == 0 }
+
 // transactionStored tells the peers the new tally, at once if they have not been told for tallyInterval.
 func (d *Device) transactionStored() {
 	t := &d.tally

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
@@ -65,6 +66,11 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	}
 	if err == nil {
 		v.Applied, err = f.ApplyAL()
+	}
+	if err == nil {
+		if ring, _ := f.ReplayAL(); ring.Valid > 0 {
+			err = errors.New("the activity log is marked as clean, and has transactions")
+		}
 	}
 	var bm *bitmap.Bitmap
 	if err == nil {

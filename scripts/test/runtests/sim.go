@@ -15,7 +15,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "63c74153b29e7624"
-	lives9Digest  = "dcad09cfd7c57b6f"
+	lives9Digest  = "05290091c4e69d4e"
 	clusterDigest = "e4ae7eabb2ae0338"
 )
 
