@@ -92,6 +92,15 @@ func (s *snapshot) primaryPeer() *peerSnapshot {
 	return nil
 }
 
+// primaryReachesMore reports whether a peer is Primary, and says that it keeps quorum without us, while some node is
+// out of our sight. Only that Primary can then judge whether our copy is its last good one, and it refuses to let
+// go of that.
+func (s *snapshot) primaryReachesMore(vnr int) bool {
+	isUnseen := func(c peerSnapshot) bool { return !c.connected() }
+	primary := s.primaryPeer()
+	return s.Role != "Primary" && primary != nil && primary.volume(vnr).QuorumWithoutUs == genl.QuorumKept && slices.ContainsFunc(s.Connections, isUnseen)
+}
+
 // removes reports whether the plan takes a peer away for good.
 func (p *plan) removes(id int) bool { return p.onPeer("del-peer", id) && !p.onPeer("new-peer", id) }
 
@@ -137,7 +146,7 @@ func (p *plan) checkCopies() error {
 			if p.renumbers {
 				away = nil // The peers stay connected to each other.
 			}
-			if !served(away) {
+			if !served(away) && !s.primaryReachesMore(d.Volume) {
 				return p.refusal(fmt.Sprintf("that would leave volume %d without a good copy of its data", d.Volume),
 					"Wait until another node is connected and UpToDate. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
 			}

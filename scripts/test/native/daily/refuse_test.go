@@ -202,6 +202,25 @@ func TestAdjustAsksThePrimary(t *testing.T) {
 	c.InSync()
 }
 
+// The Primary is a client, and the other disks have been adjusted already. So the node whose id changes sees no
+// good copy but its own, although the Primary has two more.
+func TestAdjustBesideAClientThatReachesMore(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, Diskless: []string{"delta"}, DiskMB: diskMB, Disk: fastResync,
+		More: "options { quorum majority; }"})
+	b, client := c.Nodes[1], c.Nodes[3]
+	adm(client, "primary r0")
+	for _, n := range []*native.Node{c.Nodes[0], c.Nodes[2]} {
+		edit(t, n, `node-id 1`, `node-id 7`)
+		adm(n, "adjust r0")
+		misses(b, n)
+	}
+	for _, n := range []*native.Node{b, client} {
+		edit(t, n, `node-id 1`, `node-id 7`)
+		adm(n, "adjust r0")
+	}
+	c.InSync()
+}
+
 // The first commands of a new user, in the wrong order, and interrupted after each step.
 func TestUpCanBeRepeated(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: diskMB, Down: true})
