@@ -239,8 +239,11 @@ func (n *Node) start(fx *replication.Effects) {
 	for _, op := range fx.Conn {
 		n.connOp(op)
 	}
+	life := n.life
 	for _, r := range fx.Reply {
-		n.reply(r)
+		if n.life == life { // A story may kill the node when it gets an answer. A dead daemon gives no more.
+			n.reply(r)
+		}
 	}
 	for _, x := range fx.Votes {
 		n.storeVote(x)
