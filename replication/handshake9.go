@@ -98,7 +98,7 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		return false
 	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO || c.resuming):
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
-	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect:
+	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect && !c.rivalGivesWay():
 		return false
 	case c.cfg.NodeID > n.peer:
 		n.failAfterPeer(why)

@@ -98,9 +98,15 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 		// A No gives the connection up for good, so it needs a reason that lasts. A candidate votes as a
 		// Primary while it waits for its term, and may yet lose (rule 28).
 		return twopc.Retry
+	case ch.Link == twopc.Connects && c.rivalGivesWay():
+		return twopc.Retry
 	}
 	return twopc.No
 }
+
+// rivalGivesWay reports whether one of two Primaries that meet is going to be demoted without an operator. Their
+// meeting is then no reason to give up a connection (rule 28).
+func (c *Core) rivalGivesWay() bool { return c.cfg.Options.ForceSecondary && c.hasRecord() }
 
 // certainPrimaries returns the nodes that either end of a new connection knows to be more than candidates:
 // the ends themselves if they are in use, and the Primaries that write to them.

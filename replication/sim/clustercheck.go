@@ -107,9 +107,13 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
 			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
 		}
+	case t.Kind == replication.StOutrun:
+		s.giveWay(n)
 	case s.garble != nil: // Connections are meant to break then.
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
+	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why):
+		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
 		s.recordEnded(n, t.Why)
 	case t.Kind == replication.StCurrentUUID:
@@ -170,4 +174,11 @@ func (s *saga) onlyPrimary(n *Node) {
 // replicates tells whether a node knows the role of another, as it does while they are connected.
 func (n *Node) replicates(o *Node) bool {
 	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role != state.RoleUnknown })
+}
+
+// isRefusal reports whether a connection ends for good because two Primaries have met.
+func isRefusal(why string) bool {
+	reasons := []string{"the peer refuses to connect", "Multiple primaries not allowed", "the other Primary has gone on", "Can only connect to data"}
+	isReason := func(r string) bool { return strings.HasPrefix(why, r) }
+	return slices.ContainsFunc(reasons, isReason) && !strings.HasSuffix(why, "connecting anew")
 }

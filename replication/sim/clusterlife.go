@@ -163,6 +163,7 @@ func newSaga(seed uint64) *saga {
 	}
 	s.equip(&conf, n)
 	conf.Net.TwoPrimaries = conf.Net.TwoPrimaries || s.guarded && (&Rand{seed ^ 0x2b}).Chance(0.2)
+	conf.Res.ForceSecondary = s.guarded && (&Rand{seed ^ 0xf05ec}).Chance(0.5)
 	s.inhabit(seed, n, conf)
 	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() {
 		s.withoutRecords()

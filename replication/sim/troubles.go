@@ -378,3 +378,15 @@ func (s *saga) giveUp(n *Node, v *Volume) {
 	}
 	s.Try(n, invalidate)
 }
+
+// giveWay does what the daemon does under force-secondary, a moment after the core has asked for it.
+func (s *saga) giveWay(n *Node) {
+	life, roseAt := n.life, s.roseAt[n]
+	s.after(s.dice.Between(1e5, 5e7), func() {
+		if n.life == life && s.roseAt[n] == roseAt {
+			s.Cover["a replaced Primary gave way by itself"]++
+			s.resuming[n] = false
+			n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})
+		}
+	})
+}
