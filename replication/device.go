@@ -80,6 +80,7 @@ type Device struct {
 	cached               bool             // An application has written since the data were last flushed for the activity log.
 	quorate              bool             // The volume has quorum.
 	removedBy            nodes.Set        // The peers that have removed the volume, and have not been seen with it since.
+	formerClients        nodes.Set        // The nodes that were meant to have no disk when their connections were removed.
 	copiesWithQuorum     int              // How many good disks it has that quorum with. See noteCopiesWithQuorum.
 	client               bool             // The volume is meant to have no disk.
 	absent               uint32           // The bitmap slots that get bits although no configured peer owns them.

@@ -90,6 +90,7 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerStanding().Writers&^c.self() != 0
 		outrun = outrun || rival && !n.allowsTwoPrimaries() || p.isPastExposed()
 	})
+	outrun = outrun || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
 	case !c.inUse() && n.told == state.Primary && outrun:

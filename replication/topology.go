@@ -184,6 +184,10 @@ func (c *Core) forget(n *Connection) {
 		if d.bm != nil {
 			d.fillSuper() // The peer's entry in the superblock stays.
 		}
+		d.formerClients &^= n.node()
+		if p := d.peers[n.idx]; p != nil && p.client() {
+			d.formerClients |= n.node()
+		}
 		d.peers[n.idx] = nil
 		d.ids.Remove(int(n.peer))
 		d.countAbsent()

@@ -79,7 +79,9 @@ func (d *Device) noteNeededPeers() {
 		need := standing.NeedUntold
 		if leaver := p.conn.node(); d.c.role == state.Primary && d.c.countsVotes() && d.quorate && p.established() {
 			need = standing.Needed
-			if d.quorateBy(d.votes(^leaver, leaver)) {
+			// A client may borrow the quorum of a peer with a disk, but that peer may need the leaver too.
+			isBorrowed := func(v quorum.Vote) bool { return v == quorum.Quorate }
+			if d.quorateBy(slices.DeleteFunc(d.votes(^leaver, leaver), isBorrowed)) {
 				need = standing.Spared
 			}
 		}
@@ -119,6 +121,9 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 		}
 	}
 	for _, node := range d.unconfigured() {
+		if d.formerClients.Has(node) {
+			continue // Its entry in the meta data is left from a disk that it once had.
+		}
 		vote := quorum.Unknown
 		if d.super.Peers[node].Flags&md.PeerOutdated != 0 {
 			vote = quorum.Outdated

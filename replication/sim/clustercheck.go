@@ -178,7 +178,8 @@ func (n *Node) replicates(o *Node) bool {
 
 // isRefusal reports whether a connection ends for good because two Primaries have met.
 func isRefusal(why string) bool {
-	reasons := []string{"the peer refuses to connect", "Multiple primaries not allowed", "the other Primary has gone on", "Can only connect to data"}
+	reasons := []string{"the peer refuses to connect", "Multiple primaries not allowed", "the other Primary has gone on", "Can only connect to data",
+		"I shall become SyncTarget"}
 	isReason := func(r string) bool { return strings.HasPrefix(why, r) }
 	return slices.ContainsFunc(reasons, isReason) && !strings.HasSuffix(why, "connecting anew")
 }

@@ -349,3 +349,33 @@ func TestQuorumOfTwo(t *testing.T) {
 		s.write(nA, 2, 1)
 	})
 }
+
+// A tie-breaker that once had a disk is removed from the last disk. It must not count as a disk that is away.
+func TestRemovedClientIsNoAbsentDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.do(nC, command{Kind: replication.CmdDetach, Client: true})
+		s.reconfigure(nC)
+		s.Run(Second)
+		s.leave(nB, nA, nC)
+		s.leave(nC, nA)
+		s.expect(s.delPeer(s.Nodes[nA], s.Nodes[nC]), "the peer stays")
+		s.do(nA, command{Kind: replication.CmdResOpts, Res: &s.Conf.Res}) // The votes are counted again.
+		s.write(nA, 0, 1)
+		s.admit(nC, nA)
+		s.never("handler quorum-lost")
+	}, majority)
+}
+
+// A client that reaches two of three disks needs both, although each of them has quorum until the other leaves.
+func TestClientNeedsTheLastTwoDisks(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.write(nD, 0, 1)
+		s.expect(s.peer(nC, nD).SparesUs, "the client needs one of three disks")
+		s.cut(nA, nB, nC, nD)
+		s.write(nD, 0, 1)
+		s.Run(Second)
+		s.expect(s.peer(nC, nD).NeedsUs, "the client says that it can do with one disk")
+	}, majority, clients(nD))
+}

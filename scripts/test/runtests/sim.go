@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "63c74153b29e7624"
 	lives9Digest  = "05290091c4e69d4e"
-	clusterDigest = "cc3415ea6df9ee2b"
+	clusterDigest = "7b722acd28320a2b"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
