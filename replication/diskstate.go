@@ -94,12 +94,9 @@ func (d *Device) verdict() cluster.Verdict {
 		Draining:          pl.writers != 0,
 	}
 	var leader standing.Standing
-	for p := range d.members() {
-		if p.leads() {
-			leader = p.peerStanding()
-			facts.HasPrimary, facts.Primary = true, p.asOurPrimary(&leader, followed)
-			break
-		}
+	if p := d.primaryToFollow(); p != nil {
+		leader = p.peerStanding()
+		facts.HasPrimary, facts.Primary = true, p.asOurPrimary(&leader, followed)
 	}
 	v, decided := cluster.JudgeDisk(&facts)
 	if !decided {
@@ -110,6 +107,20 @@ func (d *Device) verdict() cluster.Verdict {
 	}
 	pl.follows, pl.knownCurrent = v.Follows, pl.knownCurrent || v.Follows
 	return v
+}
+
+// primaryToFollow returns the Primary whose data our disk has to have, or nil. Of two Primaries, one with a good
+// disk goes first. The other may have taken its stamp from our disk, which would prove nothing (rule 27).
+func (d *Device) primaryToFollow() *PeerDevice {
+	if p := d.directLeader(); p != nil {
+		return p
+	}
+	for p := range d.members() {
+		if p.leads() {
+			return p
+		}
+	}
+	return nil
 }
 
 // asOurPrimary describes how our disk relates to the peer, which is a Primary with the standing leader.

@@ -257,6 +257,7 @@ func TestSweep(t *testing.T) {
 var sweepRegressions = []struct{ name, what string }{
 	{"3+1 client/two Primaries part/3 loses 2", "a disk passed for equal to one Primary's while a write of the other was pending on it"},
 	{"3/two Primaries meet again/0 loses 1", "two Primaries wrote alone while their new connection was still in its handshake"},
+	{"3/two Primaries meet again/disk 0", "a disk followed the Primary that had its stamp from it, and kept a failed write that the other Primary lacked"},
 	{"3+1 client/two Primaries meet again/crash 2", "a bit was dropped by positions that two Primaries had counted in different orders"},
 	{"3+1 client/two Primaries meet again/isolate 1", "a resync ended before its target had heard that the source lacked a write"},
 }

@@ -20,7 +20,7 @@ type Secondary struct {
 	Rechecks       bool // The node was demoted without quorum, and a peer is about to confirm its data by a resync.
 
 	HasPrimary bool    // A Primary with data is connected.
-	Primary    Primary // The first such Primary.
+	Primary    Primary // That Primary. Of two, it is one with a good disk if there is one.
 
 	PrimaryLost       bool // A Primary's connection broke, and it is not known yet whether it still writes.
 	PrimaryOutOfReach bool // The cluster has a Primary that is not connected to us.
