@@ -114,10 +114,11 @@ func (c *Cluster) Adjust(change func(*Options)) {
 	c.InSync()
 }
 
-// InSync waits until all nodes call all disks equal.
+// InSync waits until all nodes call all disks equal, and serve their volumes.
 func (c *Cluster) InSync() {
 	c.t.Helper()
 	c.Each(func(n *Node) { n.Await("equal disks", func(s *Status) bool { return c.synced(n, s) }) })
+	c.Each((*Node).AwaitTakeOver)
 }
 
 // synced is Status.Synced, where some nodes are meant to have no disks.

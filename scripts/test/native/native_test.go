@@ -56,7 +56,7 @@ func TestPair(t *testing.T) {
 	a.Run("urbdadm", "adjust", Resource)
 	c.Each(func(n *Node) { n.Await("equal disks", (*Status).Synced) })
 	b.Restart()
-	c.Each(func(n *Node) { n.Await("equal disks after the restart", (*Status).Synced) })
+	c.InSync()
 	copy(want, bytes.Repeat([]byte{4}, 4<<10))
 	copy(want[4<<10:], bytes.Repeat([]byte{5}, 4<<10))
 	c.holds(want)

@@ -24,6 +24,8 @@ type Node struct {
 
 	t      lab.TB
 	daemon *lab.Proc
+	// takesOver is true from the start of a daemon that follows another, until AwaitTakeOver has seen it ready.
+	takesOver bool
 
 	mu      sync.Mutex
 	news    chan struct{} // closed when events came
@@ -33,11 +35,22 @@ type Node struct {
 	watcher func(*Status)
 }
 
-// Boot starts the daemon, and returns when it is ready.
+// Boot starts the daemon, and returns when it takes commands.
 func (n *Node) Boot() {
 	n.t.Helper()
+	n.takesOver = n.daemon != nil
 	n.daemon = n.StartDaemon(20*time.Second, "urbd", cmp.Or(n.Program, "urbd"), "--log-format", "console")
 	n.follow()
+}
+
+// AwaitTakeOver waits until a daemon that Boot has started in place of another serves the volumes. The status
+// does not tell that: after a crash it shows the role and the disks a moment before the sockets are back.
+func (n *Node) AwaitTakeOver() {
+	n.t.Helper()
+	if n.takesOver && n.Program == "" {
+		lab.Eventually(n.t, patience, n.Name+": urbd probe ready", func() error { _, err := n.Try("urbd", "probe", "ready"); return err })
+	}
+	n.takesOver = false
 }
 
 // Daemon is the daemon that was started last.
