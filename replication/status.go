@@ -106,6 +106,8 @@ type PeerDeviceStatus struct {
 
 	// A Primary that is urbd says whether it keeps its quorum if this node leaves it in order.
 	SparesUs, NeedsUs bool
+	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excused it from quorum.
+	StillCounts bool
 
 	// The core leaves these two to its shell.
 	StandsStill int64 // For how many ns the resync or verify has not been seen to move.
@@ -269,6 +271,9 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {
 		need := p.exchange().heard.Need
 		s.SparesUs, s.NeedsUs = need == standing.Spared, need == standing.Needed
+	}
+	if c := p.dev.c; c.role == state.Primary && c.countsVotes() {
+		s.StillCounts = s.Disk == state.Outdated && !p.established() && !p.excused
 	}
 	if p.dev.bm != nil {
 		s.Flags = uint32(p.dev.super.Peers[p.conn.peer].Flags)

@@ -166,6 +166,9 @@ func jsonPeerDevice(w io.Writer, d *control.Device, pd *control.PeerDevice) {
 	if s.QuorumWithoutUs != "" {
 		fields(w, 10, true, "quorum-without-this-node", s.QuorumWithoutUs)
 	}
+	if s.StillCounts {
+		fields(w, 10, true, "still-counts-for-quorum", true)
+	}
 	fields(w, 10, details || resyncWithoutDetails(pd),
 		"volume", pd.Volume, "replication-state", i.ReplState, "peer-disk-state", i.DiskState,
 		"peer-client", i.PeerIntentionalDiskless, "resync-suspended", resyncSuspended(i),

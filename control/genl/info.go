@@ -118,6 +118,9 @@ type PeerDeviceStatistics struct {
 	// QuorumWithoutUs is what becomes of a Primary's quorum if this node leaves it in order: QuorumKept, QuorumLost, or ""
 	// if the peer does not say. It is urbd's own.
 	QuorumWithoutUs string `nla:"64,peer_dev_quorum_without_us,max=8"`
+	// StillCounts says that this node is Primary and shows the absent disk as Outdated, but still counts it as a
+	// missing vote. It is urbd's own.
+	StillCounts bool `nla:"65,peer_dev_still_counts,omitzero"`
 }
 
 // The values of PeerDeviceStatistics.QuorumWithoutUs.

@@ -45,6 +45,8 @@ type peerVolumeSnapshot struct {
 
 	// A Primary's own word on its quorum if this node left it in order. See genl.PeerDeviceStatistics.
 	QuorumWithoutUs string `json:"quorum-without-this-node"`
+	// The absent disk is shown as Outdated, but its vote is missed.
+	StillCounts bool `json:"still-counts-for-quorum"`
 
 	Replication string `json:"replication-state"`
 	OutOfSync   uint64 `json:"out-of-sync"` // KiB
@@ -226,7 +228,7 @@ func (p *plan) votes(d deviceSnapshot, away []int, detached bool) []forecast.Nod
 		}
 		disk := c.volume(d.Volume).Disk
 		sentAway := isPrimary && c.connected() && slices.Contains(away, c.ID)
-		excused := sentAway || disk == "Outdated" || !isPrimary && p.farEndChanges(c.ID)
+		excused := sentAway || disk == "Outdated" && !c.volume(d.Volume).StillCounts || !isPrimary && p.farEndChanges(c.ID)
 		client := !keepsBitmap(peerDeviceOf(p.before.connection(c.ID), d.Volume)) && disk != "UpToDate"
 		all = append(all, voteOf(client, c.connected() && !sentAway, excused, disk))
 	}

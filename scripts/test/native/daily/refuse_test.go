@@ -168,6 +168,19 @@ func TestAdjustKeepsQuorum(t *testing.T) {
 	}
 }
 
+// The Primary shows a disk that only a third node reaches as Outdated. Its vote is missed all the same.
+func TestAdjustCountsADiskThatIsOutdatedFarAway(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: diskMB, More: "options { quorum majority; }"})
+	a, far := c.Nodes[0], c.Nodes[2]
+	adm(a, "primary r0")
+	adm(far, "disconnect --force r0:alpha")
+	a.Await("gamma's disk", func(s *native.Status) bool {
+		return s.Peers["gamma"].State != "Connected" && s.Peers["gamma"].Volumes["0"].Disk == "Outdated"
+	})
+	edit(t, a, `${beta.addr}:7789`, `${beta.addr}:7790`)
+	refused(t, a, "adjust r0", "would lose quorum")
+}
+
 // A node cannot tell whether the Primary reaches a third node that it does not reach itself. So its adjust goes
 // by the Primary's word: it is refused while the third node is dead, and goes on if that node is merely
 // adjusted already.
