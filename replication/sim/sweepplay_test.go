@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -24,6 +25,7 @@ type layout struct {
 	user      int  // The node whose applications write in the story.
 	idle      bool // Nobody is Primary at the beginning.
 	redundant bool // quorum-minimum-redundancy is majority, and requests wait for quorum where else they fail.
+	yielding  bool // Requests wait for quorum, and a Primary that was replaced gives way under force-secondary.
 
 	unrecorded bool // The nodes keep no record, as beside an older urbd.
 }
@@ -35,12 +37,13 @@ func layouts() (all []*layout) {
 		{name: "3", disks: 3, nodes: 3},
 		{name: "3+1 client", disks: 3, nodes: 4, user: nD},
 	} {
-		idle, redundant := shape, shape
+		idle, redundant, yielding := shape, shape, shape
 		idle.name, idle.idle = shape.name+" idle", true
 		redundant.name, redundant.redundant = shape.name+" redundant", true
+		yielding.name, yielding.yielding = shape.name+" yielding", true
 		all = append(all, &shape, &idle)
 		if shape.user < shape.disks {
-			all = append(all, &redundant)
+			all = append(all, &redundant, &yielding)
 		}
 	}
 	return all
@@ -101,6 +104,10 @@ func newScene(l *layout) *scene {
 	conf.Res.Quorum.Nodes = replication.QuorumMajority
 	if l.redundant {
 		conf.Res.Quorum.Redundancy, conf.Res.Quorum.Suspend, conf.Res.OnNoData = replication.QuorumMajority, true, replication.OnDSuspendIO
+	}
+	if l.yielding {
+		conf.Res.Quorum.Suspend, conf.Res.OnNoData, conf.Res.ForceSecondary = true, replication.OnDSuspendIO, true
+		conf.Net.RRConflict = uint32(uuid.ASBRetryConnect)
 	}
 	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true}, reports: map[heardReport]bool{}}
 	s.inhabit(3, l.nodes, conf)
