@@ -36,7 +36,7 @@ type ownTally struct {
 	found, first uint64
 
 	due     bool  // A transaction is needed only to store the tally.
-	leaping bool  // The disk is being marked as dirty all over. Its tally says nothing until it has leapt.
+	leaping bool  // The disk is being marked as dirty all over. Peers are told no tally until leapTally has raised the count.
 	toldAt  int64 // When a transaction last made us tell the peers.
 	tellAt  int64 // When the peers are to be told next, or 0.
 }
@@ -98,7 +98,8 @@ func (d *Device) countTransaction() {
 // clean must have none, because the next attach would not make it anew, and would number from 0 again.
 func (d *Device) mayStoreTally() bool { return !d.moving && d.super.Flags&md.ALClean == 0 }
 
-// transactionStored tells the peers the new tally, at once if they have not been told for tallyInterval.
+// transactionStored sets the timer that tells the peers the new tally. It is due at once if they have not been told
+// for tallyInterval.
 func (d *Device) transactionStored() {
 	t := &d.tally
 	t.stored = t.writing
@@ -172,7 +173,9 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	case theirs.IsBehind(s.theirs.Tally) && n.link.joined:
 		// The peer has attached a disk, and does not know yet. The next handshake tells it.
 		n.fail(state.NetworkFailure, "the peer's disk was set back to an older image: connecting anew")
-	case theirs.Disk != d.tally.latest.Disk: // A disk that was copied from ours may be copied from it again.
+	case theirs.Disk != d.tally.latest.Disk:
+		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
+		// would have a lower count than before, and would pass for a disk that was set back.
 		s.theirs.add(theirs)
 	}
 	return nil

@@ -172,6 +172,48 @@ func TestImageThatIsPromotedIsCopiedInFull(t *testing.T) {
 	}, twoExtents)
 }
 
+// An administrator has told the peer to give up its data, so the older disk stays good and is copied in full.
+func TestImageWinsAgainstDiscardMyData(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		old := s.outdatedImage(nA)
+		s.crashAndRestore(nA, old)
+		s.link(nA, nB).Cut()
+		s.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA, Force: true})
+		s.do(nB, command{Kind: replication.CmdConnect, Peer: nA, Net: &replication.NetConf{DiscardMyData: true}})
+		s.start(nA)
+		s.healAll()
+		s.expectEqualAfter(1)
+		s.expect(s.vol(nB).disk.now.data[otherExtent*unit.SectorsPerBit] == 0, "the peer has kept a write that the image lacks")
+		s.primary(nA)
+		s.write(nA, otherExtent, 1) // The oracle does not know that the write was given up.
+	}, twoExtents)
+}
+
+// Both disks are rolled back, and meet each other before they meet the tie-breaker that knows better.
+func TestTwoImagesMeetEachOtherFirst(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		oldA, oldB := s.Nodes[nA].takeImages(), s.Nodes[nB].takeImages()
+		s.write(nA, otherExtent, 1)
+		s.Run(5 * Second)
+		s.crashAndRestore(nA, oldA)
+		s.crashAndRestore(nB, oldB)
+		s.cut(nC, nA, nB)
+		s.start(nA)
+		s.start(nB)
+		s.Run(30 * Second)
+		s.healAll()
+		s.await("both disks are found out", func() bool { return s.setBacks() == 2 })
+		s.Run(30 * Second)
+		s.are(state.Inconsistent, nA, nB)
+		s.refuses(nA, promotion)
+		s.do(nA, command{Kind: replication.CmdPrimary, Force: true})
+		s.write(nA, otherExtent, 1) // The oracle does not know that the write was given up.
+		s.expectEqualAfter(2)
+	}, majority, clients(nC), twoExtents)
+}
+
 func TestCrashIsNotTakenForAnImage(t *testing.T) {
 	playEverywhere(t, nB, func(s *stage) {
 		s.outdatedImage(nB)
