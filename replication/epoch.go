@@ -42,7 +42,8 @@ func (c *Core) countInEpoch(r *Request) {
 }
 
 // enterEpoch notes that the next packet belongs to the given epoch. If that is a new epoch and the previous one
-// had writes, it sends a barrier first. Mirrors re_init_if_first_write and maybe_send_barrier.
+// had writes, it sends a barrier first. Only a write goes back to an earlier epoch, when it is sent again. Any
+// other packet of an earlier epoch would cut the present one in two. Mirrors re_init_if_first_write and maybe_send_barrier.
 func (n *Connection) enterEpoch(number uint32, write bool) {
 	e := &n.out
 	if !e.seenWrite {
@@ -50,7 +51,7 @@ func (n *Connection) enterEpoch(number uint32, write bool) {
 			return
 		}
 		*e = sendEpoch{seenWrite: true, number: number}
-	} else if e.number != number {
+	} else if ahead := int32(number - e.number); ahead > 0 || ahead < 0 && write {
 		n.barrier()
 		e.number = number
 	}

@@ -49,9 +49,6 @@ func (c *Core) submitWrite(r *Request) {
 		c.noData(r)
 		return
 	}
-	if !remote {
-		r.epoch = c.epoch.number
-	}
 	c.tl.push(r)
 	if local {
 		r.local |= localPending
@@ -70,6 +67,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			p.maybePullAhead() // Going Ahead ends the epoch for all peers, so it comes before any send.
 		}
 	}
+	r.epoch = c.epoch.number
 	first := true
 	for _, p := range d.peerDevices() {
 		if p == nil || !p.conn.usable() {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // aheadPair writes more than its network takes.
@@ -58,6 +59,34 @@ func goAhead(t *testing.T, level uint32) {
 	}
 	if again == 0 {
 		t.Errorf("level %d: nobody went Ahead from a resync", level)
+	}
+}
+
+// One volume is Ahead while the other replicates. Both share the epochs of the connection.
+func TestAheadBesideAnotherVolume(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ {
+		p := featurePair(seed, func(c *PairConfig) {
+			c.speak([]uint32{101, 124}[seed%2])
+			c.Volumes, c.Sectors = 2, 16384
+			c.Net.Protocol, c.Net.OnCongestion, c.Net.CongFill = replication.ProtocolA, replication.OCPullAhead, 1024
+		})
+		run(t, p.World, func() {
+			p.bringUp()
+			p.Link.Window, p.Link.Min, p.Link.Max = 32<<10, 1e6, 8e6
+			stop := p.load(p.A.vols[0], 0, 16000)
+			p.Wait(10*Second, "the first volume is Ahead", func() bool { return p.A.vols[0].Repl() == state.Ahead })
+			stop()
+			for round := range unit.Sector(2) { // In the second round no write waits for the activity log.
+				p.Run(Second / 4)
+				for i := range unit.Sector(6) {
+					p.A.vols[i%2].Submit(replication.OpWrite, 16128+64*round+8*i, 8, false, nil)
+				}
+			}
+			p.Run(5 * Second)
+			if p.Cover["conn Connected -> ProtocolError"] != 0 {
+				p.failf("the connection has ended with a protocol error")
+			}
+		})
 	}
 }
 

@@ -264,6 +264,9 @@ func (n *Node) transition(t *replication.Transition) {
 	n.w.changes++
 	n.followOwedWrites(t)
 	n.checkSetBack(t)
+	if t.Kind == replication.StConn && n.w.garble == nil && strings.Contains(t.Why, "barrier ack for") {
+		n.w.failf("node %d: %s", n.ID, t.Why) // The next connection would hide it.
+	}
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.failedAsLastCopy, v.lostAsSource = false, false
