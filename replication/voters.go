@@ -183,9 +183,11 @@ func (d *Device) excuseAbsentPeers() {
 func (d *Device) noteQuorumless(reached nodes.Set) {
 	known := d.quorate && reached != 0
 	quorumIsHere := known && d.quorateAmong(reached)
+	// A node that hears of us as the one Primary does not go on without us, and a record would not let it.
+	yieldsToUs := d.recorded() && d.c.cluster.knownPrimaries == d.c.self()
 	for _, p := range d.peerDevices() {
 		if p != nil {
-			apart := reached&p.conn.node() == 0 && !p.conn.usable()
+			apart := !p.conn.usable() && (reached&p.conn.node() == 0 || p.quorumless && yieldsToUs)
 			p.quorumless = known && apart && (quorumIsHere || p.quorumless)
 		}
 	}

@@ -367,6 +367,23 @@ func TestRemovedClientIsNoAbsentDisk(t *testing.T) {
 	}, majority)
 }
 
+// One of four disks is lost. Another one leaves the Primary in order, which has said that it can spare that disk,
+// and stays connected to the third for a while.
+func TestSparedDiskIsStillReachedByAThirdNode(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.cut(nD, nA, nB, nC)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.expect(s.peer(nB, nA).SparesUs, "the Primary needs three of four disks, although the fourth is without quorum")
+		s.leave(nB, nA)
+		s.write(nA, 1, 1)
+		s.leave(nB, nC)
+		s.write(nA, 2, 1)
+	}, majority)
+}
+
 // A client that reaches two of three disks needs both, although each of them has quorum until the other leaves.
 func TestClientNeedsTheLastTwoDisks(t *testing.T) {
 	play(t, 4, func(s *stage) {
