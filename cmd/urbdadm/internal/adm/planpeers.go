@@ -201,6 +201,10 @@ func (p *plan) checkQuorum() error {
 			if s.Role != "Primary" && slices.Contains(away, primary.ID) && primary.volume(d.Volume).QuorumWithoutUs != "" {
 				loses = primary.volume(d.Volume).QuorumWithoutUs == genl.QuorumLost // It may reach other nodes than we do.
 			}
+			if foresees && !loses && s.Role == "Primary" && p.lacksCopiesBesideNewcomers(d, away, redundancy) {
+				return p.refusal("the Primary would have fewer good disks than quorum-minimum-redundancy asks for, and its I/O would stop",
+					"Add the new node first, and remove the old one when the new disk is UpToDate. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
+			}
 			if loses {
 				return p.refusal("the Primary would lose quorum, and its I/O would stop",
 					"Bring the missing nodes back first; '%s status %s' shows them. Or demote the Primary.", p.a.name, p.t.res.Name)
@@ -208,6 +212,28 @@ func (p *plan) checkQuorum() error {
 		}
 	}
 	return nil
+}
+
+// lacksCopiesBesideNewcomers reports whether the Primary falls below its minimum redundancy when it has met the
+// disks that the plan adds, and has sent away those that it removes. It forgets the latter only afterwards.
+func (p *plan) lacksCopiesBesideNewcomers(d deviceSnapshot, away []int, redundancy forecast.Rule) bool {
+	s, all := p.snapshot(), p.votes(d, away, false)
+	anyLeaves, anyJoins := false, false
+	for _, c := range s.Connections {
+		if slices.Contains(away, c.ID) && p.removes(c.ID) && c.serves(d.Volume) {
+			anyLeaves = true
+			if p.onPeer("forget-peer", c.ID) { // votes has left this peer out.
+				all = append(all, forecast.Excused)
+			}
+		}
+	}
+	for _, k := range p.t.local.links() {
+		isKnown := func(c peerSnapshot) bool { return c.ID == k.peer.NodeID }
+		if v := k.peer.Volume(d.Volume); v != nil && !v.Diskless() && !slices.ContainsFunc(s.Connections, isKnown) {
+			all, anyJoins = append(all, forecast.Present), true
+		}
+	}
+	return anyLeaves && anyJoins && !forecast.KeepsQuorum(all, 1, redundancy)
 }
 
 // votes returns what the nodes count for on the Primary while the plan has some peers away. If a peer

@@ -168,6 +168,19 @@ func TestAdjustKeepsQuorum(t *testing.T) {
 	}
 }
 
+// A disk that joins raises the minimum redundancy before it has data. So it cannot take the place of a good disk
+// in the same step if that disk is needed.
+func TestAdjustKeepsTheMinimumRedundancy(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: diskMB,
+		More: "options { quorum majority; quorum-minimum-redundancy majority; }"})
+	a := c.Nodes[0]
+	adm(a, "primary r0")
+	edit(t, a, `hosts alpha beta gamma`, `hosts alpha beta`)
+	adm(a, "adjust r0")
+	edit(t, a, `hosts alpha beta`, `hosts alpha gamma`)
+	refused(t, a, "adjust r0", "Add the new node first")
+}
+
 // The Primary shows a disk that only a third node reaches as Outdated. Its vote is missed all the same.
 func TestAdjustCountsADiskThatIsOutdatedFarAway(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: diskMB, More: "options { quorum majority; }"})
