@@ -260,7 +260,7 @@ func (d *Device) connectedPeer() *PeerDevice {
 // upToDatePeer returns a peer whose disk can serve reads and is not about to be detached, or nil.
 func (d *Device) upToDatePeer() *PeerDevice {
 	for _, p := range d.peerDevices() {
-		if p != nil && p.established() && p.disk == state.UpToDate && !p.leaving {
+		if p != nil && p.established() && p.isGoodCopy() && !p.leaving {
 			return p
 		}
 	}

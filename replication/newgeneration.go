@@ -174,7 +174,7 @@ func (d *Device) beginGeneration() {
 func (d *Device) forgetAcksLeftBehind() {
 	d.c.tl.walk(func(r *Request) bool {
 		if r.dev == d && !r.done && r.peerHasIt && r.isWrite() {
-			r.peerHasIt = d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate && r.net[p.conn.idx]&netOK != 0 })
+			r.peerHasIt = d.anyMember(func(p *PeerDevice) bool { return p.isGoodCopy() && r.net[p.conn.idx]&netOK != 0 })
 			r.alone = r.alone || !r.peerHasIt
 		}
 		return true

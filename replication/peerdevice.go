@@ -74,6 +74,9 @@ type PeerDevice struct {
 	unrepeated            []span // Beside two Primaries: the writes that the peer has missed, and not got again.
 	excused               bool   // The peer is away, and knows that its data are old.
 
+	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
+	isEarlyTarget bool
+
 	sightings sightings
 
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.

@@ -128,7 +128,7 @@ func (d *Device) readPeer() (best *PeerDevice) {
 	all := d.peerDevices()
 	for i := range all {
 		p := all[(int(d.lastRead)+1+i)%len(all)]
-		if p != nil && p.established() && p.disk == state.UpToDate && !p.leaving && !p.conn.net.NoRemoteRead &&
+		if p != nil && p.established() && p.isGoodCopy() && !p.leaving && !p.conn.net.NoRemoteRead &&
 			(best == nil || p.pending < best.pending) {
 			best = p
 		}

@@ -21,7 +21,7 @@ func (c *Core) mod(r *Request, p *PeerDevice, ev reqEvent) {
 	*s = *s&^rule.clear | rule.set
 	c.modSpecial(r, p, ev, was)
 	p.count(r, was, *s)
-	if was&netOK == 0 && *s&netOK != 0 && (p.disk == state.UpToDate || ev == dataReceived) {
+	if was&netOK == 0 && *s&netOK != 0 && (p.isGoodCopy() || ev == dataReceived) {
 		r.peerHasIt = true
 	}
 	if was.onItsWay() && *s&netOK == 0 {

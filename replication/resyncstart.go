@@ -89,6 +89,7 @@ func (p *PeerDevice) beforeResync(name string, then func()) {
 	id := makeID(idHandler, n.idx, 0, c.serial)
 	c.handlers = append(c.handlers, handlerWait{id, func(exit int32) {
 		n.held--
+		p.isEarlyTarget = false
 		c.mayProceed = true
 		n.reconnect()
 		switch {
@@ -112,11 +113,19 @@ func (p *PeerDevice) resyncAfterGrow(source bool) {
 	}
 	if source {
 		p.claimBitmap()
+		if p.conn.targetLeadsResync() {
+			p.isEarlyTarget = true
+			p.dev.forgetAcksLeftBehind()
+		}
 		p.startSource()
 		return
 	}
 	p.dev.c.request("resync of new space", func(s *resource.State) { p.of(s).Move(state.WFSyncUUID) })
 }
+
+// isGoodCopy reports whether the peer's disk may stand in for ours. The target of a resync may not, even if we still
+// show it as UpToDate: a write that only it has done would be overwritten.
+func (p *PeerDevice) isGoodCopy() bool { return p.disk == state.UpToDate && !p.isEarlyTarget }
 
 // isWorseDisk reports whether our disk, or else the peer's, is in a worse state than the other one.
 func (p *PeerDevice) isWorseDisk(ours bool) bool {

@@ -433,6 +433,10 @@ func (c *Core) becomeSecondary(cmd *Command) {
 		return
 	}
 	for _, d := range c.vols {
+		if d.owesGenerationForMarks() { // I/O may never be resumed before the resource goes down.
+			d.dropDueGeneration()
+			d.beginPostponedGeneration()
+		}
 		d.ids.MarkRole(false)
 		d.noteDemotion()
 	}

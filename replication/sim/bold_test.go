@@ -61,6 +61,55 @@ func TestForcedDemotionWithWritesThatThePeerLacks(t *testing.T) {
 	}
 }
 
+// A Primary that an administrator has suspended loses its peer, is demoted, and is started anew. The peer never got
+// a write that was answered under protocol A.
+func TestDemotionWhileTheGenerationIsPutOff(t *testing.T) {
+	for _, level := range []uint32{101, 118, 124} {
+		for _, force := range []bool{false, true} {
+			t.Run(fmt.Sprintf("level %d, force %v", level, force), func(t *testing.T) {
+				s := syncedPair(t, level, func(c *PairConfig) { c.Net.Protocol = replication.ProtocolA })
+				run(t, s.World, func() {
+					s.Link.Cut()
+					s.writeStable(s.A.vols[0])
+					s.Do(s.A, replication.CmdSuspendIO, false)
+					s.Wait(60*Second, "the peer is missed", func() bool { return s.A.vols[0].Repl() == state.Off })
+					s.Run(Second)
+					s.Do(s.A, replication.CmdSecondary, force)
+					s.A.Kill(false)
+					s.restart(s.A)
+					s.Link.Heal()
+					s.Wait(60*Second, "in sync", s.InSync)
+					s.Run(Second)
+					s.CheckSettled()
+				})
+			})
+		}
+	}
+}
+
+// The source of the resync of new space loses its disk while its handler runs. The peer's disk is going to be
+// overwritten, so a write that only the peer has done must not succeed. At level 101 the peer waits for the source.
+func TestSourceOfNewSpaceLosesItsDiskDuringItsHandler(t *testing.T) {
+	for _, level := range []uint32{118, 124} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			s := syncedPair(t, level, func(c *PairConfig) { c.Sectors, c.Disk.DiskSize = 8192, 4096 })
+			run(t, s.World, func() {
+				a, handlers := s.A.vols[0], s.Cover["handler before-resync-source"]
+				s.A.before, s.sizes[0] = &Rand{1}, s.Conf.Sectors
+				s.A.Command(replication.Command{Kind: replication.CmdResize, Size: s.Conf.Sectors})
+				s.Wait(10*Second, "the handler runs", func() bool { return s.Cover["handler before-resync-source"] > handlers })
+				a.Detach(true)
+				s.Wait(Second, "the disk is gone", func() bool { return a.Disk() == state.Diskless })
+				op := a.Submit(replication.OpWrite, 0, 8, false, nil)
+				s.Wait(60*Second, "the write ends", func() bool { return op.Done })
+				if op.Errno == 0 {
+					s.failf("a write has succeeded that only the target of a resync has")
+				}
+			})
+		})
+	}
+}
+
 // The source of a resync answers writes without the target until the resync begins, and tells of
 // them on the data stream. A target that loses the connection before it has read that far can't
 // know that it has everything, although none of its bits is set.

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "63c74153b29e7624"
-	lives9Digest  = "05290091c4e69d4e"
-	clusterDigest = "7b722acd28320a2b"
+	livesDigest   = "d4b6fb1632e9ebae"
+	lives9Digest  = "2280be3ddf89ad8e"
+	clusterDigest = "8c99c0eac0ac4410"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
