@@ -105,6 +105,9 @@ func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wi
 // comparesTallies reports whether the peer knows P_TALLY.
 func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wire.FFTally) }
 
+// knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn. Both came in one version.
+func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }
+
 // A kernel has these needs and habits.
 
 // decidesResyncsItself reports whether the peer compares generations at certain moments, and expects us to reach

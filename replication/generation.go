@@ -146,8 +146,10 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 	d, n := p.dev, p.conn
 	if n.role == state.Primary && p.disk < state.Inconsistent && d.disk == state.UpToDate && d.peerHasOurs() && n.usable() {
 		next := d.uuidForPeersLostDisk()
-		if promoted { // The peer had no disk before its promotion either, so any disk that it attaches must count as older.
-			next = d.c.random()
+		if promoted { // The peer had no disk before its promotion either.
+			if next = d.c.random(); n.knowsDrawnGenerations() {
+				next = lostdisk.Drawn(d.ids.Current(), next)
+			}
 		}
 		d.newCurrent(next, func() { p.sendUUIDs(0) })
 	}
@@ -183,7 +185,7 @@ func (d *Device) promotedAlone() {
 			p.untouchedSinceResync = false
 		}
 	}
-	begun := func(g *uuid.Gen) bool { return uuid.Same(g.Current, lostdisk.Peers(g.Bitmap)) }
+	begun := func(g *uuid.Gen) bool { return lostdisk.IsPeers(g.Current, g.Bitmap) }
 	p := d.connectedPeer()
 	if d.bm == nil || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.ids.Any(d.lacking(), begun) {
 		return

@@ -87,7 +87,7 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 // kernel's generation has changes, we cannot tell it from one that the kernel began for its own writes.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
 	return d.ids.Exposed == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.ids.MayExpose(said.Current) ||
-		uuid.Same(said.Bitmap, d.ids.Exposed) && (said.DirtyBits == 0 || uuid.Same(said.Current, lostdisk.Peers(d.ids.Exposed)))
+		uuid.Same(said.Bitmap, d.ids.Exposed) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.ids.Exposed))
 }
 
 // skipInitialSync adopts the peer's generation without a resync, because both disks are new and the

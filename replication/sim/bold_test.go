@@ -110,6 +110,37 @@ func TestSourceOfNewSpaceLosesItsDiskDuringItsHandler(t *testing.T) {
 	}
 }
 
+// A node is promoted without a disk, sends a write, and loses its peer before it hears of the generation that the peer
+// has begun for it. It then waits for the peer, or goes on with its own disk. Neither needs an operator.
+func TestPromotedWithoutADiskAndCutOffAtOnce(t *testing.T) {
+	for _, attachesAlone := range []bool{false, true} {
+		t.Run(fmt.Sprint("attaches alone ", attachesAlone), func(t *testing.T) {
+			s := syncedPair(t, 124, func(*PairConfig) {})
+			run(t, s.World, func() {
+				a := s.A.vols[0]
+				s.Do(s.A, replication.CmdSecondary, false)
+				s.await(a.Detach(false))
+				s.B.vols[0].disk.stuck = s.now + Second // The peer tells the generation only when it is stored.
+				s.Do(s.A, replication.CmdPrimary, false)
+				a.Submit(replication.OpWrite, 0, 8, false, nil)
+				s.Run(Second / 10)
+				s.Link.Cut()
+				s.Wait(60*Second, "the peer is missed", func() bool { return a.Repl() == state.Off })
+				if s.Run(Second); !attachesAlone {
+					s.Link.Heal()
+					s.Wait(60*Second, "the peer is back", func() bool { return a.Repl() == state.Established })
+				}
+				s.await(a.Attach(s.diskConf(a)))
+				s.writeStable(a)
+				s.Link.Heal()
+				s.Wait(60*Second, "in sync", s.InSync)
+				s.Run(Second)
+				s.CheckSettled()
+			})
+		})
+	}
+}
+
 // The source of a resync answers writes without the target until the resync begins, and tells of
 // them on the data stream. A target that loses the connection before it has read that far can't
 // know that it has everything, although none of its bits is set.

@@ -83,7 +83,7 @@ func crashedAhead(a, b *side9) bool {
 
 func lostDisk9(a, b *side9) bool {
 	u := a.bm
-	return u != 0 && u == b.bm && a.cur == lostdisk.Own(u)&^1 && b.cur == lostdisk.Peers(u)&^1
+	return u != 0 && u == b.bm && a.cur == lostdisk.Own(u)&^1 && lostdisk.IsPeers(b.cur, u)
 }
 
 // hgFailed stands for "if both failed": a Primary is the source, else who the sign names.

@@ -14,6 +14,18 @@ package lostdisk
 // Peers returns the generation of the node whose disk is left. Bit 0 of u does not count.
 func Peers(u uint64) uint64 { return mix(u | 1) }
 
+// checkBits are the bits of a generation from Drawn that follow from its other bits and its parent.
+const checkBits = 1<<36 - 1
+
+// Drawn is like Peers, for a Primary that had no disk at its promotion either. The peer may have begun Peers(u)
+// before and lost it, with other writes in it. So part of this generation is random.
+func Drawn(u, random uint64) uint64 {
+	return random&^checkBits | mix(mix(u|1)^random&^checkBits)&checkBits
+}
+
+// IsPeers reports whether the generation gen was begun from u by Peers or by Drawn. Bit 0 does not count.
+func IsPeers(gen, u uint64) bool { return gen|1 == Peers(u)|1 || gen|1 == Drawn(u, gen)|1 }
+
 // Own returns the generation of the Primary that has its disk back. Bit 0 of u does not count.
 func Own(u uint64) uint64 { return mix(u&^1 ^ 0x6f776e) }
 

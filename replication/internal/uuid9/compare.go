@@ -164,7 +164,7 @@ func compareDifferent(l *Link, self, peer *Said) Verdict {
 // The peer then began a generation for it that contains no answered write, and both nodes have the
 // generation before as their bitmap UUID. DRBD knows no such generations, and takes this for a split brain.
 func lostDisk(primary, peer, since, peerSince uint64) bool {
-	return counts(since, peerSince) && same(primary, lostdisk.Own(since)) && same(peer, lostdisk.Peers(since))
+	return counts(since, peerSince) && same(primary, lostdisk.Own(since)) && lostdisk.IsPeers(peer, since)
 }
 
 // counts tells whether a bitmap UUID is set and names generation v.
