@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -139,12 +140,22 @@ func (c *Core) connectionLost(n *Connection) {
 }
 
 // resend sends the kept requests again to the peers that are back with their data. It sends the oldest
-// first, and under their old epoch numbers.
+// first, and under their old epoch numbers. All volumes share those epochs, and an epoch is sent only once. So if
+// any write is sent again, those for which the peer has no disk are given up for that peer.
 func (c *Core) resend() {
 	c.forgetNewUUIDs()
+	var getsWrites nodes.Set
 	c.tl.walk(func(r *Request) bool {
 		r.eachKept(func(p *PeerDevice) {
-			if p.established() && p.disk.HasData() {
+			if r.isWrite() && p.established() && p.disk.HasData() {
+				getsWrites |= p.conn.node()
+			}
+		})
+		return true
+	})
+	c.tl.walk(func(r *Request) bool {
+		r.eachKept(func(p *PeerDevice) {
+			if p.established() && (p.disk.HasData() || r.isWrite() && getsWrites&p.conn.node() != 0) {
 				c.resendOne(r, p)
 			}
 		})

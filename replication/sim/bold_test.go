@@ -141,6 +141,28 @@ func TestPromotedWithoutADiskAndCutOffAtOnce(t *testing.T) {
 	}
 }
 
+// A Primary keeps writes of two volumes in one epoch for a lost peer. The peer comes back with only one of its disks.
+func TestResendOfOneVolumeAmongTwo(t *testing.T) {
+	s := syncedPair(t, 124, func(c *PairConfig) { c.Volumes, c.Res.OnNoData = 2, replication.OnDSuspendIO })
+	run(t, s.World, func() {
+		s.await(s.A.vols[0].Detach(false))
+		s.writeStable(s.A.vols[1]) // The next write to this volume does not wait for the activity log.
+		s.Run(Second)
+		s.Link.Cut()
+		first, second := s.A.vols[0].Submit(replication.OpWrite, 0, 8, false, nil), s.A.vols[1].Submit(replication.OpWrite, 0, 8, false, nil)
+		s.Wait(60*Second, "both nodes miss each other", func() bool { return s.allRepl(state.Off) })
+		s.await(s.B.vols[0].Detach(true))
+		s.Link.Heal()
+		s.Wait(60*Second, "the peer is back", func() bool { return s.allRepl(state.Established) })
+		s.Run(Second)
+		s.await(s.B.vols[0].Attach(s.diskConf(s.B.vols[0])))
+		s.Wait(60*Second, "both writes end", func() bool { return first.Done && second.Done })
+		if first.Errno != 0 || second.Errno != 0 {
+			s.failf("the writes end with the errors %d and %d", first.Errno, second.Errno)
+		}
+	})
+}
+
 // The source of a resync answers writes without the target until the resync begins, and tells of
 // them on the data stream. A target that loses the connection before it has read that far can't
 // know that it has everything, although none of its bits is set.
