@@ -121,6 +121,9 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 	if was.Syncing() && !is.Syncing() || was == state.WFSyncUUID && is < state.WFSyncUUID {
 		p.stopResync()
 	}
+	if !was.Syncing() && is.Syncing() || was.Syncing() && is == state.Established && p.disk == state.UpToDate {
+		p.dev.wroteAloneIn = 0 // The target knows what it lacks, or has everything.
+	}
 	if was != is && is.Syncing() {
 		p.resyncMoved(was, is)
 	}

@@ -68,6 +68,7 @@ type Device struct {
 	unseen               uint64           // A generation in which no application saw data, because its disk was lost while it began.
 	seen                 uint64           // While a new generation is being stored: the generation that applications saw before.
 	wroteWithoutDisk     bool             // Writes, ours or a peer's, were completed while we had no disk.
+	wroteAloneIn         uint64           // The generation in which we answered a write that a pair's peer lacks, until a resync.
 	usedDisk             bool             // We have had a disk since we became Primary.
 	kernelToldOver       *exchange9       // The connection over which we told a kernel a new generation since we lost the disk.
 	handedOnGeneration   uint64           // The generation of the disk that we last gave up, if an UpToDate peer had all its data.

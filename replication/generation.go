@@ -95,6 +95,15 @@ func (p *PeerDevice) beginGenerationIfLeftBehind() {
 	}
 }
 
+// noteWriteWithoutPeer is called when a write succeeds that no good disk of a peer has. In a pair it notes the
+// generation if the peer has not got the write. That peer may have this generation all the same, from a resync
+// whose end we have missed.
+func (d *Device) noteWriteWithoutPeer(r *Request) {
+	if p := d.onlyPeer(); p != nil && d.c.beginsGenerationsAtOnce() && r.net[p.conn.idx]&netOK == 0 {
+		d.wroteAloneIn = d.ids.Exposed
+	}
+}
+
 // lacking returns the peers that do not get what is written from now on. If no peer is configured, it returns
 // all nodes.
 func (d *Device) lacking() nodes.Set {

@@ -86,6 +86,9 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 // peer begins such a generation when it hears that our disk is gone, and we may have missed that. If a
 // kernel's generation has changes, we cannot tell it from one that the kernel began for its own writes.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
+	if d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, d.ids.Exposed) {
+		return said.Flags&uuid.FlagInconsistent != 0 // The peer lacks a write, whatever generation it has.
+	}
 	return d.ids.Exposed == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.ids.MayExpose(said.Current) ||
 		uuid.Same(said.Bitmap, d.ids.Exposed) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.ids.Exposed))
 }

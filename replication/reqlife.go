@@ -218,6 +218,9 @@ func (c *Core) complete(r *Request) bool {
 	}
 	d.wroteWithoutDisk = d.wroteWithoutDisk || ok && r.isWrite() && !mine
 	if r.isWrite() {
+		if ok && !r.peerHasIt {
+			d.noteWriteWithoutPeer(r)
+		}
 		c.clearSynced(r)
 		if r.epoch == c.epoch.number && c.epochPerAnswer() {
 			c.nextEpoch()

@@ -163,6 +163,34 @@ func TestResendOfOneVolumeAmongTwo(t *testing.T) {
 	})
 }
 
+// The target ends a resync, and the link is cut before the source hears of that. The source writes on in the
+// generation that both have now, and then loses its disk. It must not go on with the target's data.
+func TestSourceMissesTheEndOfAResyncAndLosesItsDisk(t *testing.T) {
+	for _, level := range []uint32{101, 118, 124} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			s := syncedPair(t, level, func(*PairConfig) {})
+			run(t, s.World, func() {
+				a, b := s.A.vols[0], s.B.vols[0]
+				s.await(b.Detach(false))
+				s.writeStable(a)
+				b.Attach(s.diskConf(b))
+				s.Wait(60*Second, "the resync begins", func() bool { return b.Disk() == state.Inconsistent })
+				s.Wait(60*Second, "the target has all blocks", func() bool { return b.Disk() == state.UpToDate })
+				s.Link.Cut()
+				s.Wait(60*Second, "both nodes miss each other", func() bool { return s.allRepl(state.Off) })
+				s.writeStable(a)
+				s.await(a.Detach(true))
+				s.Link.Heal()
+				s.Run(30 * Second)
+				read := a.Submit(replication.OpRead, 0, 8, false, nil)
+				if s.Wait(Second, "the read ends", func() bool { return read.Done }); read.Errno == 0 {
+					s.failf("the Primary reads from a disk that lacks an answered write")
+				}
+			})
+		})
+	}
+}
+
 // The source of a resync answers writes without the target until the resync begins, and tells of
 // them on the data stream. A target that loses the connection before it has read that far can't
 // know that it has everything, although none of its bits is set.
