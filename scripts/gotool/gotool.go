@@ -24,12 +24,6 @@ func Run(ctx context.Context, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// Build builds main packages without local paths into the directory dir.
-func Build(ctx context.Context, dir string, packages ...string) error {
-	_, err := Run(ctx, append([]string{"build", "-trimpath", "-o", dir + "/"}, packages...)...)
-	return err
-}
-
 // Cgo is the go command's setting for these GOFLAGS: off, but for the race detector, which is C.
 func Cgo(flags string) string {
 	if slices.Contains(strings.Fields(flags), "-race") {

@@ -33,8 +33,15 @@ var Names = []string{
 
 // Dir is testdata/md of the repository.
 func Dir() string {
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(file), "..", "..", "..", "testdata", "md")
+	if _, file, _, _ := runtime.Caller(0); filepath.IsAbs(file) {
+		return filepath.Join(filepath.Dir(file), "..", "..", "..", "testdata", "md")
+	}
+	// A test that was built with -trimpath does not know its source files, but it runs in their folder.
+	for top, _ := os.Getwd(); ; top = filepath.Dir(top) {
+		if _, err := os.Stat(filepath.Join(top, "go.mod")); err == nil || top == filepath.Dir(top) {
+			return filepath.Join(top, "testdata", "md")
+		}
+	}
 }
 
 // Load returns the image name.

@@ -59,8 +59,11 @@ func again() (status int, err error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir) // the cell has done it, if there is one
-	args := append([]string{"build", "-C", root, "-trimpath", "-o", dir + "/"}, programs...)
-	if _, err := gotool.Run(context.Background(), args...); err != nil {
+	var packages []string
+	for _, p := range programs {
+		packages = append(packages, filepath.Join(root, p))
+	}
+	if err := gotool.Build(context.Background(), dir, packages...); err != nil {
 		return 0, err
 	}
 	self, err := os.Executable()

@@ -15,6 +15,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/urbd/urbd/scripts/gotool"
@@ -42,6 +43,7 @@ func main() {
 	if _, err := gotool.Run(context.Background(), "mod", "download"); err != nil {
 		r.total.fail("modules", err.Error())
 	}
+	os.Setenv("GOFLAGS", buildFlags+" "+os.Getenv("GOFLAGS"))
 	if len(os.Args) == 1 {
 		r.everything()
 	}
@@ -55,15 +57,27 @@ func main() {
 	}
 }
 
-// build compiles what many stages need, as tests have it and as programs have it. Stages that
-// begin together would otherwise each compile the same packages.
+// buildFlags hold for every go command of a run. Programs are built with -trimpath, so tests
+// are too, and each package is compiled once. The tables for debuggers are left out, because
+// making them takes time. Stack traces do not need them.
+const buildFlags = "-trimpath -gcflags=all=-dwarf=false -ldflags=-w"
+
+// build compiles all packages, and links the programs for the stages after it. Stages that
+// begin together would otherwise each do that.
 func build(t *tally) error {
-	for _, args := range [][]string{{"./..."}, {"-trimpath", "./cmd/..."}} {
+	built, err := filepath.Abs("out/built")
+	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(built); err != nil {
+		return err
+	}
+	for _, args := range [][]string{{"./..."}, {"-o", built + "/", "./cmd/..."}} {
 		if err := t.check("build", rarelyCollecting(command("go", append([]string{"build"}, args...)...))); err != nil {
 			return err
 		}
 	}
-	return nil
+	return os.Setenv(gotool.BuiltEnv, built)
 }
 
 func vet(t *tally) error {

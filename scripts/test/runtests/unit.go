@@ -63,6 +63,10 @@ const (
 	hungLowPriority = "60m"
 )
 
+// uncached makes go test run a package although it has passed before. With -trimpath the go
+// command might otherwise report a result from another checkout.
+const uncached = "-count=1"
+
 // requireTools makes tests that compare with drbd-utils fail without them:
 // "make test" has installed them.
 const requireTools = "URBD_REQUIRE_TOOLS=1"
@@ -81,16 +85,16 @@ func (t *tally) testPackages(stage string, c *exec.Cmd, want func(string) bool) 
 
 // unitWaiting and unitPure together run the tests of all packages.
 func unitWaiting(t *tally) error {
-	return t.testPackages("unit", command("go", "test", "-timeout", hung), isWaiting)
+	return t.testPackages("unit", command("go", "test", uncached, "-timeout", hung), isWaiting)
 }
 
 func unitPure(t *tally) error {
-	return t.testPackages("unit", lowPriority("go", "test", "-timeout", hungLowPriority), pure.MatchString)
+	return t.testPackages("unit", lowPriority("go", "test", uncached, "-timeout", hungLowPriority), pure.MatchString)
 }
 
 // race is the one build with cgo: the race detector's runtime is C.
 func race(t *tally) error {
-	c := command("go", "test", "-race", "-timeout", hung)
+	c := command("go", "test", "-race", uncached, "-timeout", hung)
 	c.Env = append(c.Env, "CGO_ENABLED=1")
 	return t.testPackages("race", c, mayRace)
 }
