@@ -71,9 +71,10 @@ func (c *Config) kernelParameters() string {
 
 // portArgs are the ports for the command's output. QEMU inherits the write ends
 // of two pipes as descriptors 3 and 4.
-// append=on keeps QEMU from truncating what is a pipe.
+// append=on keeps QEMU from truncating what is a pipe. Each port that the device could have
+// adds two descriptors to every poll of QEMU, so it has only ours and the reserved port 0.
 func portArgs() []string {
-	a := []string{"-device", "virtio-serial-pci"}
+	a := []string{"-device", "virtio-serial-pci,max_ports=3"}
 	for i, name := range []string{"stdout", "stderr"} {
 		a = append(a, "-add-fd", fmt.Sprintf("fd=%d,set=%d", 3+i, 1+i),
 			"-chardev", fmt.Sprintf("file,id=%s,append=on,path=/dev/fdset/%d", name, 1+i),

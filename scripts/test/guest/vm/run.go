@@ -140,6 +140,8 @@ func (c *Config) prepare(k Kernel, work, result string) ([]string, error) {
 func (c *Config) boot(ctx context.Context, qemu string, args []string) (said string, cpu time.Duration, err error) {
 	var words bytes.Buffer
 	cmd := exec.CommandContext(ctx, qemu, args...)
+	// The emulator looks up translated code in a large table all the time. Huge pages make that cheaper.
+	cmd.Env = append(os.Environ(), "GLIBC_TUNABLES=glibc.malloc.hugetlb=1")
 	cmd.Stdout, cmd.Stderr = &words, &words
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.WaitDelay = 5 * time.Second
