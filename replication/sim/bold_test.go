@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // These tests are what bold lives have found, each cut down to a story.
@@ -87,10 +88,41 @@ func TestDemotionWhileTheGenerationIsPutOff(t *testing.T) {
 	}
 }
 
+// Under protocol C the peer has the write, but only in its disk's cache, and it loses power. The suspended Primary
+// is demoted and started anew. It has no new generation, so it must count as crashed.
+func TestDemotionAfterThePeerLostItsCache(t *testing.T) {
+	for _, level := range []uint32{101, 118, 124} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			s := syncedPair(t, level, func(*PairConfig) {})
+			run(t, s.World, func() {
+				a := s.A.vols[0]
+				for sector := range unit.Sector(16) {
+					w := a.Submit(replication.OpWrite, 8*sector, 8, false, nil)
+					s.Wait(10*Second, "a write", func() bool { return w.Done && w.Errno == 0 })
+				}
+				s.Link.Cut()
+				s.Do(s.A, replication.CmdSuspendIO, false)
+				s.B.Kill(true)
+				s.Wait(60*Second, "the peer is missed", func() bool { return a.Repl() == state.Off })
+				if s.Run(Second); a.OutOfSync() == 0 {
+					s.failf("the Primary has marked no block, so the story shows nothing")
+				}
+				s.Do(s.A, replication.CmdSecondary, false)
+				s.A.Kill(false)
+				s.restart(s.A)
+				s.restart(s.B)
+				s.Link.Heal()
+				s.endsEqual()
+			})
+		})
+	}
+}
+
 // The source of the resync of new space loses its disk while its handler runs. The peer's disk is going to be
-// overwritten, so a write that only the peer has done must not succeed. At level 101 the peer waits for the source.
+// overwritten, so a write that only the peer has done must not succeed. At level 101 the peer waits for the source,
+// so the write may succeed, and then it has to be kept.
 func TestSourceOfNewSpaceLosesItsDiskDuringItsHandler(t *testing.T) {
-	for _, level := range []uint32{118, 124} {
+	for _, level := range []uint32{101, 118, 124} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			s := syncedPair(t, level, func(c *PairConfig) { c.Sectors, c.Disk.DiskSize = 8192, 4096 })
 			run(t, s.World, func() {
@@ -102,9 +134,12 @@ func TestSourceOfNewSpaceLosesItsDiskDuringItsHandler(t *testing.T) {
 				s.Wait(Second, "the disk is gone", func() bool { return a.Disk() == state.Diskless })
 				op := a.Submit(replication.OpWrite, 0, 8, false, nil)
 				s.Wait(60*Second, "the write ends", func() bool { return op.Done })
-				if op.Errno == 0 {
+				if op.Errno == 0 && level > 101 {
 					s.failf("a write has succeeded that only the target of a resync has")
 				}
+				s.A.before = nil
+				s.await(a.Attach(s.diskConf(a)))
+				s.endsEqual()
 			})
 		})
 	}

@@ -114,7 +114,8 @@ func (c *Cluster) Adjust(change func(*Options)) {
 	c.InSync()
 }
 
-// InSync waits until all nodes call all disks equal, and serve their volumes.
+// InSync waits until all nodes call all disks equal. Where Boot has started the program under test
+// in place of another daemon, it also waits until that node serves its volumes.
 func (c *Cluster) InSync() {
 	c.t.Helper()
 	c.Each(func(n *Node) { n.Await("equal disks", func(s *Status) bool { return c.synced(n, s) }) })

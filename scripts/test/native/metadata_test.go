@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 )
 
@@ -83,7 +85,7 @@ func onDisk(t *testing.T, path string, do func(*os.File) error) {
 }
 
 // A Primary's daemon is killed: what its activity log names is synchronised again, no more,
-// no less. The real drbdmeta says what the log names.
+// no less. The real drbdmeta says what the log names, although the log has a tally that DRBD does not know.
 func TestActivityLogIsResynced(t *testing.T) {
 	const beyond = 16*4096 - 65496 // KiB of the last extent beyond the end of the device
 	c := New(t, Options{})
@@ -96,6 +98,7 @@ func TestActivityLogIsResynced(t *testing.T) {
 	a.Kill()
 	image := filepath.Join(t.TempDir(), "crashed")
 	a.Run("cp", "--sparse=always", a.Disk(0).Path, image)
+	requireTally(t, image)
 	meta := "drbdmeta --force 0 v09 " + image + " internal "
 	dump := a.Shell(meta + "apply-al >&2; " + meta + "dump-md")
 	found := regexp.MustCompile(`# bits-set (\d+);`).FindStringSubmatch(dump)
@@ -116,6 +119,22 @@ func TestActivityLogIsResynced(t *testing.T) {
 		t.Errorf("%d KiB were copied, the activity log names %d KiB", copied, bits*4-beyond)
 	}
 	c.sameDisks()
+}
+
+// requireTally ends the test if the activity log of a disk's image has no tally.
+func requireTally(t *testing.T, image string) {
+	t.Helper()
+	onDisk(t, image, func(f *os.File) error {
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		meta, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: uint64(info.Size())})
+		if err == nil && meta.Tally().Count == 0 {
+			t.Fatal("the activity log has no tally")
+		}
+		return err
+	})
 }
 
 // sameDisks has the Primary demoted, and compares the disks.
