@@ -105,7 +105,8 @@ func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wi
 // comparesTallies reports whether the peer knows P_TALLY.
 func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wire.FFTally) }
 
-// knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn. Both came in one version.
+// knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn. The
+// feature bit of the tally also stands for this ability.
 func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }
 
 // A kernel has these needs and habits.

@@ -433,7 +433,8 @@ func (c *Core) becomeSecondary(cmd *Command) {
 		return
 	}
 	for _, d := range c.vols {
-		if d.owesGenerationForMarks() { // I/O may never be resumed before the resource goes down.
+		// Resuming I/O would begin this generation, but the resource might go down without that.
+		if d.owesGenerationForMarks() {
 			d.dropDueGeneration()
 			d.beginPostponedGeneration()
 		}

@@ -183,7 +183,8 @@ func (d *Device) excuseAbsentPeers() {
 func (d *Device) noteQuorumless(reached nodes.Set) {
 	known := d.quorate && reached != 0
 	quorumIsHere := known && d.quorateAmong(reached)
-	// A node that hears of us as the one Primary does not go on without us, and a record would not let it.
+	// A node without quorum stays out of our count while we are the one Primary. If a majority elects it all
+	// the same, the record keeps us from writing beside it.
 	yieldsToUs := d.recorded() && d.c.cluster.knownPrimaries == d.c.self()
 	for _, p := range d.peerDevices() {
 		if p != nil {

@@ -5,10 +5,11 @@
 //	  '--Own---> the Primary's, if it attaches the same disk again, out of the peer's
 //	             reach, before a write was answered that the disk lacks
 //
-// Others are random. These follow from the generation before, since the nodes may lose
-// each other before one hears what the other began: a Primary without a disk then knows
-// its data again, and both know that the peer's generation has nothing that applications
-// were told of and the Primary's lacks.
+// These generations follow from the one before, because the nodes may lose each other
+// before one hears what the other began. A Primary without a disk then recognises its data.
+// Both nodes also know that the peer's generation has no answered write that the Primary's
+// lacks. Drawn takes the place of Peers for a Primary that was promoted without a disk, and
+// is partly random. Generations that begin for any other reason are wholly random.
 package lostdisk
 
 // Peers returns the generation of the node whose disk is left. Bit 0 of u does not count.
