@@ -135,13 +135,16 @@ func (w *work) removeNode() bool {
 // takeDown stops a node that leaves for good. Unlike adjust, down is not refused for the sake of
 // quorum, so the administrator asks first if another node is away.
 func (w *work) takeDown(m *member) {
-	if w.away != nil && !w.mayStop(m) {
-		w.bringBack()
+	if w.away == nil || w.mayStop(m) {
+		w.must(m, "down")
+		return
+	}
+	w.bringBackAsItWas(func() {
 		if !until(lab.Scale(stuckAfter), func() bool { return w.mayLeaveInOrder(m) }) {
 			w.fail("%s may not leave although all nodes are back:%s", m.name, w.picture())
 		}
-	}
-	w.must(m, "down")
+		w.must(m, "down")
+	})
 }
 
 func (w *work) changeNodeID() bool {

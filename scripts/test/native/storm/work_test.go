@@ -130,6 +130,18 @@ func (w *work) bringBack() {
 	}
 }
 
+// bringBackAsItWas ends the absence of a node with its old configuration, in which it still reaches
+// the source of its resync. If the node has missed its turn, it is adjusted after meanwhile has run.
+func (w *work) bringBackAsItWas(meanwhile func()) {
+	late, missed := w.away, w.missed
+	w.missed = false
+	w.bringBack()
+	meanwhile()
+	if missed && !w.t.Failed() {
+		w.adjust(late)
+	}
+}
+
 // adjustAll adjusts the members in a random order. Each of the extra steps comes somewhere between them.
 func (w *work) adjustAll(extra ...func()) {
 	steps := extra
@@ -165,13 +177,7 @@ func (w *work) adjust(m *member) {
 	case ok:
 	case w.away != nil && strings.Contains(said, "Nothing was changed"):
 		w.count("planned work that adjust refused until a node was back")
-		late, missed := w.away, w.missed
-		w.missed = false // With its old configuration the node still reaches the source of its resync.
-		w.bringBack()
-		w.repeat(m, "adjust")
-		if missed && !w.t.Failed() {
-			w.adjust(late)
-		}
+		w.bringBackAsItWas(func() { w.repeat(m, "adjust") })
 	default:
 		w.fail("%s: adjust has failed: %s%s", m.name, said, w.picture())
 	}
