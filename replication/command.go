@@ -65,6 +65,9 @@ type Shown struct {
 	// Unseen is a generation of a pair that may have reached the volume's disk as that disk failed, and in
 	// which applications saw nothing. It is 0 if there is none.
 	Unseen uint64
+	// WroteAlone says that a pair's peer lacks a write that was answered in the exposed generation, even if
+	// that peer has this generation.
+	WroteAlone bool
 
 	// Unstable has a bit for each node-id whose disk may have answered writes in its volatile cache alone.
 	Unstable uint32

@@ -336,6 +336,9 @@ func (c *Core) resumePrimary(cmd *Command) {
 		if shown.UUID == 0 {
 			continue
 		}
+		if shown.WroteAlone {
+			d.wroteAloneIn = shown.UUID
+		}
 		// A generation that we began from the one that applications saw contains all of that one.
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.usesStamps() {

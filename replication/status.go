@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -236,7 +237,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 	d := c.vols[i]
 	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk, Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
 	if c.beginsGenerationsAtOnce() {
-		is.Unseen = d.unseen
+		is.Unseen, is.WroteAlone = d.unseen, d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, is.UUID)
 	}
 	return d.vol, is, true
 }

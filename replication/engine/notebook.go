@@ -53,10 +53,12 @@ const shownSet = 0x6e776f68
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
 
-// writesNote records in the file what is known of a volume's answered writes that may not be stable.
+// writesNote records in the file what is known of a volume's answered writes that may not be stable,
+// or that a peer lacks.
 type writesNote struct {
 	unstable uint32
-	lost     uint32 // 1 for Shown.WritesLost.
+	lost     uint16 // 1 for Shown.WritesLost.
+	alone    uint16 // 1 for Shown.WroteAlone.
 }
 
 // note is one request in the file.
@@ -236,6 +238,9 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	if is.WritesLost {
 		writes.lost = 1
 	}
+	if is.WroteAlone {
+		writes.alone = 1
+	}
 	n.writes[i] = writes
 	x.set = shownSet
 }
@@ -254,7 +259,7 @@ func (n *Notebook) Shown() map[int]replication.Shown {
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
 			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
-				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0}
+				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0, WroteAlone: n.writes[i].alone != 0}
 		}
 	}
 	return m

@@ -65,9 +65,9 @@ func TestNotebookShown(t *testing.T) {
 			n.noteShown(1, 4, replication.Shown{UUID: 11, Unstable: 1 << 31, WritesLost: true})
 		},
 			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unstable: 1 << 31, WritesLost: true}}},
-		{func(n *Notebook) { n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9}) },
-			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
-		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9}}},
+		{func(n *Notebook) { n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9, WroteAlone: true}) },
+			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9, WroteAlone: true}}},
+		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9, WroteAlone: true}}},
 		{func(n *Notebook) { n.noteShown(0, 3, replication.Shown{UUID: 12, Strayed: true}); n.clearShownFrom(1) },
 			map[int]replication.Shown{3: {UUID: 12, Strayed: true}}},
 		{func(n *Notebook) { n.noteShown(2, 5, replication.Shown{UUID: 13}); n.clearShownFrom(0) }, map[int]replication.Shown{}},

@@ -199,30 +199,49 @@ func TestResendOfOneVolumeAmongTwo(t *testing.T) {
 }
 
 // The target ends a resync, and the link is cut before the source hears of that. The source writes on in the
-// generation that both have now, and then loses its disk. It must not go on with the target's data.
+// generation that both have now, and then loses its disk. It must not go on with the target's data, and neither
+// must an engine that takes its place.
 func TestSourceMissesTheEndOfAResyncAndLosesItsDisk(t *testing.T) {
 	for _, level := range []uint32{101, 118, 124} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			s := syncedPair(t, level, func(*PairConfig) {})
-			run(t, s.World, func() {
-				a, b := s.A.vols[0], s.B.vols[0]
-				s.await(b.Detach(false))
-				s.writeStable(a)
-				b.Attach(s.diskConf(b))
-				s.Wait(60*Second, "the resync begins", func() bool { return b.Disk() == state.Inconsistent })
-				s.Wait(60*Second, "the target has all blocks", func() bool { return b.Disk() == state.UpToDate })
-				s.Link.Cut()
-				s.Wait(60*Second, "both nodes miss each other", func() bool { return s.allRepl(state.Off) })
-				s.writeStable(a)
-				s.await(a.Detach(true))
-				s.Link.Heal()
-				s.Run(30 * Second)
-				read := a.Submit(replication.OpRead, 0, 8, false, nil)
-				if s.Wait(Second, "the read ends", func() bool { return read.Done }); read.Errno == 0 {
-					s.failf("the Primary reads from a disk that lacks an answered write")
-				}
+		for _, newEngine := range []bool{false, true} {
+			t.Run(fmt.Sprintf("level %d, new engine %v", level, newEngine), func(t *testing.T) {
+				s := syncedPair(t, level, func(*PairConfig) {})
+				run(t, s.World, func() { s.missEndOfResyncAndLoseDisk(newEngine) })
 			})
-		})
+		}
+	}
+}
+
+func (s *Story) missEndOfResyncAndLoseDisk(newEngine bool) {
+	a, b := s.A.vols[0], s.B.vols[0]
+	s.await(b.Detach(false))
+	s.writeStable(a)
+	b.Attach(s.diskConf(b))
+	s.Wait(60*Second, "the resync begins", func() bool { return b.Disk() == state.Inconsistent })
+	s.Wait(60*Second, "the target has all blocks", func() bool { return b.Disk() == state.UpToDate })
+	s.Link.Cut()
+	s.Wait(60*Second, "both nodes miss each other", func() bool { return s.allRepl(state.Off) })
+	s.writeStable(a)
+	s.await(a.Detach(true))
+	if newEngine {
+		s.A.KillEngine()
+		s.A.Start(s.Conf.Res)
+		s.Configure(s.A)
+		s.resumeExposed()
+		s.Connect(s.A)
+	}
+	s.Link.Heal()
+	s.Run(30 * Second)
+	if newEngine {
+		promotion := s.A.Command(replication.Command{Kind: replication.CmdPrimary})
+		if s.Wait(60*Second, "the promotion ends", func() bool { return promotion.Done }); promotion.OK() {
+			s.failf("the new engine is Primary with a disk that lacks an answered write")
+		}
+		return
+	}
+	read := a.Submit(replication.OpRead, 0, 8, false, nil)
+	if s.Wait(Second, "the read ends", func() bool { return read.Done }); read.Errno == 0 {
+		s.failf("the Primary reads from a disk that lacks an answered write")
 	}
 }
 
