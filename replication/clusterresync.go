@@ -311,7 +311,7 @@ func (p *PeerDevice) inherit() {
 	d.keepGenerations(t)
 	pl.knownCurrent, pl.partOf = p.disk == state.UpToDate, 0
 	if !pl.leads {
-		pl.stamp = p.peerStanding().Stamp
+		d.setStamp(p.peerStanding().Stamp)
 		if !p.conn.sendsStandings() {
 			d.restamp(standing.Counted)
 		}
@@ -320,7 +320,7 @@ func (p *PeerDevice) inherit() {
 		if q.leads() && !pl.leads {
 			pl.follows = true
 			if !p.sourceHasTwoWriters() { // A Primary without a disk does not count the other Primary's writes.
-				pl.stamp = q.peerStanding().Stamp
+				d.setStamp(q.peerStanding().Stamp)
 			}
 		}
 		q.exchange().kernel.AfterResync(q == p)
@@ -379,7 +379,7 @@ func (p *PeerDevice) sourceReportedMissedWrites() bool {
 				return false
 			}
 		case p.leads():
-		case w.hasStanding && w.heard.Sure < max(q.exchange().fedFrom, min(w.missed, q.peerStanding().Stamp.At)) || p.awaitsFlush(q):
+		case w.hasStanding && !w.heard.IsSureOf(max(q.exchange().fedFrom, min(w.missed, q.peerStanding().Stamp.At))) || p.awaitsFlush(q):
 			return false
 		}
 	}

@@ -39,7 +39,7 @@ type place struct {
 	flushingLostWriter bool           // The last writes of a lost Primary are being flushed.
 	pendingPeerAcks    int            // How many writes are waiting for the word on which other nodes have them.
 	knownUpTo          uint64         // The stamp's position just before those writes.
-	knownUpToLine      uint64         // The stamp's line to which that position belongs.
+	pendingBeforeStamp int            // How many of those writes came before the stamp was replaced.
 	watchesWrites      bool           // A rule waits for writes to advance, so each write runs the rules again.
 	// We voted for a resize that makes our disk Inconsistent, so we do not answer a Primary that wants to
 	// begin a generation.
@@ -139,9 +139,24 @@ func (c *Core) self() nodes.Set { return nodes.Of(int(c.cfg.NodeID)) }
 // node returns the set that contains only the peer.
 func (n *Connection) node() nodes.Set { return nodes.Of(int(n.peer)) }
 
+// setStamp replaces the stamp of our disk. A stamp of another line, or with a lower count, has no positions for
+// the writes that still wait for a P_PEER_ACK. They are part of the data that it names, so they get its position.
+func (d *Device) setStamp(s standing.Stamp) {
+	pl := &d.place
+	if pl.pendingPeerAcks > 0 && (s.Line != pl.stamp.Line || s.At < pl.stamp.At) {
+		pl.pendingBeforeStamp = 0
+		for w := range d.pendingWrites(nil) {
+			w.at, w.beforeStamp = s.At, true
+			pl.pendingBeforeStamp++
+		}
+	}
+	pl.stamp = s
+}
+
 // restamp gives our disk a stamp that no other disk has. The disk no longer follows a Primary.
 func (d *Device) restamp(rank standing.Rank) {
-	d.place.stamp, d.place.follows = standing.Stamp{Rank: rank, Line: d.c.random()}, false
+	d.setStamp(standing.Stamp{Rank: rank, Line: d.c.random()})
+	d.place.follows = false
 	d.invalidateAnswers()
 }
 

@@ -180,7 +180,7 @@ func (d *Device) takeStamp(s standing.Stamp) {
 	if d.place.stamp.Line != s.Line {
 		d.invalidateAnswers()
 	}
-	d.place.stamp = s
+	d.setStamp(s)
 }
 
 // verdictAtRest returns the verdict when we know of no Primary.

@@ -236,7 +236,7 @@ func (p *PeerDevice) followLeader(was, is *standing.Standing, goesOn bool) {
 	// With two Primaries, each one counts the writes of both in its own order, so their counts may differ.
 	two := was.Is(standing.Leads) && was.Stamp.Line == is.Stamp.Line && was.Writers != p.conn.node() || is.Writers != p.conn.node()
 	if two && d.place.follows && is.Writers == p.conn.node() && d.place.stamp.Line == is.Stamp.Line {
-		d.place.stamp = is.Stamp
+		d.setStamp(is.Stamp)
 	}
 	// The peer may be a new second Primary that does not know of the first one yet.
 	joins := !was.Is(standing.Leads) && d.leaders()&^p.conn.node() != 0 && d.place.stamp.Line == is.Stamp.Line

@@ -192,7 +192,6 @@ type gotWrites struct {
 
 type gotWrite struct {
 	at     uint64    // The position of our stamp after this write.
-	line   uint64    // The line of our stamp when the write came.
 	void   nodes.Set // The nodes that count as lacking the write, whatever the Primary says.
 	dagtag uint64
 	dev    *Device
@@ -200,6 +199,8 @@ type gotWrite struct {
 	n      unit.Sector
 	al     *actlog.Log // The activity log that holds the write's extents, or nil.
 	early  bool        // A later write of another Primary to the same blocks may not have been sent to us.
+
+	beforeStamp bool // Our stamp has been replaced since the write came; see setStamp.
 }
 
 // onDagtag takes a P_DAGTAG, with which the peer says how far its writes have got.
@@ -221,14 +222,14 @@ func (p *PeerDevice) notePeerWrite(r *peerReq) {
 	}
 	pl.pendingPeerAcks++
 	if pl.pendingPeerAcks == 1 {
-		pl.knownUpTo, pl.knownUpToLine = pl.stamp.At, pl.stamp.Line
+		pl.knownUpTo = pl.stamp.At
 	}
 	pl.writers |= n.node()
 	if pl.leads || pl.writers != n.node() || p.namedSecondWriter() {
 		at = pl.stamp.At + 1 // With two Primaries, the stamp counts the writes of both.
 	}
 	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, line: pl.stamp.Line, dev: d, from: r.sector, n: r.sectors()})
+	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.repeatResyncRequests(r.sector, r.end())
 	}
@@ -321,8 +322,11 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 	d.markAbsent(w.from, w.n)
 	d.place.pendingPeerAcks--
 	d.c.mayProceed = d.c.mayProceed || d.place.leads // Our own writes may be waiting for this one; see roomForWrite.
-	d.place.knownUpTo, d.place.knownUpToLine = w.at, w.line
-	if d.place.watchesWrites || w.early {
+	d.place.knownUpTo = w.at
+	if w.beforeStamp {
+		d.place.pendingBeforeStamp--
+	}
+	if d.place.watchesWrites || w.early || w.beforeStamp {
 		d.c.markRulesDue()
 	}
 	w.endAL()

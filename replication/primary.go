@@ -106,7 +106,8 @@ func (d *Device) choose() bool {
 func (d *Device) announceData(s standing.Stamp) {
 	s.Rank = standing.Counted
 	d.newUUID = d.newUUID || !d.goesOnInOwnGeneration(s)
-	d.place.stamp, d.place.leads, d.place.knownCurrent = s, true, true
+	d.setStamp(s)
+	d.place.leads, d.place.knownCurrent = true, true
 	d.askMembers()
 	d.closeDoor(true)
 }

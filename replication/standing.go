@@ -28,13 +28,13 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 	if pl.leads {
 		s.Writers |= d.c.self()
 	}
-	if pl.pendingPeerAcks > 0 && pl.knownUpToLine == pl.stamp.Line {
+	switch {
+	case pl.pendingBeforeStamp > 0:
+		s.Sure = 0 // Older versions do not know the flag Unsure.
+	case pl.pendingPeerAcks > 0:
 		// We have not yet heard which other nodes have some of our writes. A peer takes a disk whose Sure
-		// equals its stamp for one without such writes, so Sure must stay below the stamp. knownUpTo alone
-		// does not ensure that, because a new Primary may have given our disk a stamp with a lower count.
+		// equals its stamp for one without such writes, so Sure must stay below the stamp.
 		s.Sure = min(pl.knownUpTo, max(s.Sure, 1)-1)
-	} else if pl.pendingPeerAcks > 0 {
-		s.Sure = 0
 	}
 	direct := d.directLeader()
 	s.Flags = d.standingFlags(direct != nil) |
@@ -214,5 +214,6 @@ func (p *PeerDevice) resyncFlags() standing.ResyncFlags {
 		standing.MakesDo.If(p.exchange().stopgap.wanted) |
 		standing.SinglePass.If(p.givesSinglePass()) |
 		standing.Waits.If(p.needsItsData()) |
-		standing.Rechecks.If(p.dev.place.rechecks)
+		standing.Rechecks.If(p.dev.place.rechecks) |
+		standing.Unsure.If(p.dev.place.pendingBeforeStamp > 0)
 }

@@ -77,6 +77,6 @@ type Marks struct {
 // we judge the kernel's disk to be in.
 func (m *Mirror) Forgets(mine, theirs *standing.Standing, marks Marks) bool {
 	sameData := min(mine.Disk, theirs.Disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen)
-	accountedFor := !marks.Pending || mine.Sure >= marks.Last
+	accountedFor := !marks.Pending || mine.IsSureOf(marks.Last)
 	return sameData && m.Resync == NoResync && !marks.InSameGeneration && accountedFor
 }

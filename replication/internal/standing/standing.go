@@ -86,6 +86,9 @@ const (
 	Waits      // The sender's disk is Inconsistent, and needs data that the receiver has.
 	// The sender was demoted without quorum. It wants a resync even from a disk that seems equal to its own.
 	Rechecks
+	// The sender does not know yet which other nodes have some writes that came before its stamp. Sure cannot
+	// say that, because the positions of the stamp may begin after those writes.
+	Unsure
 )
 
 // If returns f if on is true, and no flags otherwise.
@@ -147,8 +150,11 @@ func (s *Standing) Whole() bool { return s.Disk >= state.Outdated && s.Disk != s
 // TwoWrite reports whether more than one Primary writes. Each node then counts the writes in its own order.
 func (s *Standing) TwoWrite() bool { return bits.OnesCount64(uint64(s.Writers)) > 1 }
 
+// IsSureOf reports whether the sender knows which other nodes have the writes up to a position of its stamp.
+func (s *Standing) IsSureOf(at uint64) bool { return s.Sure >= at && !s.Says(Unsure) }
+
 // clean reports whether the sender knows of no block in which the receiver's disk may differ.
-func (s *Standing) clean() bool { return !s.Is(Dirty) && s.Sure == s.Stamp.At }
+func (s *Standing) clean() bool { return !s.Is(Dirty) && s.Sure == s.Stamp.At && !s.Says(Unsure) }
 
 // peers reports whether a and b are consistent disks of the same generation and size.
 func peers(a, b *Standing) bool {
@@ -170,7 +176,7 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 	if self.Writers == 0 && peer.Writers == 0 {
 		return self.Stamp.At == peer.Stamp.At
 	}
-	return self.Writers == peer.Writers && self.Is(Follows) && peer.Is(Follows) && peer.Sure >= marked
+	return self.Writers == peer.Writers && self.Is(Follows) && peer.Is(Follows) && peer.IsSureOf(marked)
 }
 
 // Gives reports whether source has data that target lacks, and may send them now. kin is what the target's

@@ -81,3 +81,17 @@ func TestStopgapNeedsBothNodes(t *testing.T) {
 		}
 	}
 }
+
+// A new stamp begins at position 0, where Sure cannot lie below it. Only the flag shows the writes before it.
+func TestUnsureVouchesForNoPosition(t *testing.T) {
+	follower := Standing{Disk: state.UpToDate, Gen: 10, Stamp: Stamp{Line: 1}, Flags: Follows | Firm, Writers: 1}
+	otherLine := follower
+	otherLine.Stamp.Line = 2
+	for _, isSure := range []bool{true, false} {
+		s := follower
+		s.Resync = Unsure.If(!isSure)
+		if got := [...]bool{s.IsSureOf(0), Alike(&s, &otherLine), Forgets(&follower, &s, 0)}; got != [...]bool{isSure, isSure, isSure} {
+			t.Errorf("for %v, IsSureOf, Alike and Forgets say %v, and each should say %v", s, got, isSure)
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "d4b6fb1632e9ebae"
 	lives9Digest  = "2280be3ddf89ad8e"
-	clusterDigest = "8c99c0eac0ac4410"
+	clusterDigest = "cf23505ac3bd268c"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
