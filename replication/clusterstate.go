@@ -140,7 +140,8 @@ func (c *Core) self() nodes.Set { return nodes.Of(int(c.cfg.NodeID)) }
 func (n *Connection) node() nodes.Set { return nodes.Of(int(n.peer)) }
 
 // setStamp replaces the stamp of our disk. A stamp of another line, or with a lower count, has no positions for
-// the writes that still wait for a P_PEER_ACK. They are part of the data that it names, so they get its position.
+// the writes that still wait for a P_PEER_ACK. The new stamp names data that contain those writes, so each of
+// them gets the stamp's position. Our standing has the flag Unsure until their P_PEER_ACK has come.
 func (d *Device) setStamp(s standing.Stamp) {
 	pl := &d.place
 	if pl.pendingPeerAcks > 0 && (s.Line != pl.stamp.Line || s.At < pl.stamp.At) {

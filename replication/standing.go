@@ -30,7 +30,7 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 	}
 	switch {
 	case pl.pendingBeforeStamp > 0:
-		s.Sure = 0 // Older versions do not know the flag Unsure.
+		s.Sure = 0 // Older versions ignore the flag Unsure, so they get the lowest position.
 	case pl.pendingPeerAcks > 0:
 		// We have not yet heard which other nodes have some of our writes. A peer takes a disk whose Sure
 		// equals its stamp for one without such writes, so Sure must stay below the stamp.
