@@ -279,8 +279,8 @@ func TestSweepRegressionsOfTwoFaults(t *testing.T) {
 	for name, what := range map[string]string{
 		"3/resize/cut 0 1@3/power 2@36":                                     "a size changed while a bitmap was on its way, and the resync stood still for a minute",
 		"3+1 client/migrate/cut 2 3@121/1 loses 3@174":                      "a failed write of a Primary that was then demoted stayed on some disks only",
-		"3+1 client/migrate/0 loses 1@52/isolate 0@263":                     "a resync ended without a write that its source had got before a new stamp",
 		"3+1 client/migrate/2 loses 3@18/cut 1 3@59":                        "the same, before the second Primary had written",
+		"3+1 client/migrate/0 loses 1@52/isolate 0@263":                     "a resync ended without a write that its source had got before a new stamp",
 		"3+1 client/migrate/3 loses 0@13/cut 1 3@70":                        "the simulator's: it took a replaced Primary that was about to leave for a second one",
 		"2+1 redundant/upgrade one of two Primaries/disk 0@75/crash 1@161":  "a Primary died before it had stored the other's generation, and refused its own disk",
 		"3+1 client/upgrade one of two Primaries/3 loses 2@133/cut 1 3@360": "a disk followed one Primary into a generation without a failed write of the other",

@@ -75,12 +75,6 @@ func (s *storm) kill(i int) (died bool) {
 	if !n.Daemon().Running() {
 		return false
 	}
-	if i == s.primary && !s.known {
-		// What has just changed about the data's generations may not be on the Primary's disk.
-		// After a resync that ends in a split brain; after the loss of the peer the next daemon
-		// refuses the disk.
-		s.pause(1000, 1500)
-	}
 	s.step("%s: kill -9", n.Name)
 	n.Kill()
 	if i == s.primary {
@@ -113,9 +107,6 @@ func (s *storm) restart() {
 	if !n.Daemon().Running() {
 		return
 	}
-	if i == s.primary && !s.known {
-		s.pause(1000, 1500) // as in kill
-	}
 	s.step("%s: restart", n.Name)
 	n.Restart()
 	if i == s.primary {
@@ -140,9 +131,9 @@ func (s *storm) powerBoth() {
 	s.cutPower(1 - first)
 }
 
-// spareLast takes care that a Primary loses its disk only while its peer has the data: a
-// Secondary that comes to one without a disk, and is refused, begins a generation of its
-// own, which is a split brain later.
+// spareLast takes care that a Primary loses its disk only while its peer has the data. Otherwise
+// the pair may lose writes that were not flushed, or need an operator. docs/testing.md lists those
+// outcomes for the simulator. The storm can't tell them from defects, and would fail.
 func (s *storm) spareLast(i int) (mend func()) {
 	if i != s.primary || s.known {
 		return func() {}

@@ -2,6 +2,7 @@ package storm
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/scripts/test/native"
@@ -53,6 +54,7 @@ func (s *storm) mend() {
 			s.t.Fatalf("%s: the nodes do not become equal: %v", n.Name, err)
 		}
 	}
+	s.demoteIfWritesLost()
 	if s.l.Running() {
 		return
 	}
@@ -60,6 +62,26 @@ func (s *storm) mend() {
 		s.promote(s.r.IntN(2))
 	}
 	s.startLoad()
+}
+
+// demoteIfWritesLost does what docs/trouble.md advises for a Primary that fails every flush. Only a
+// Primary that has lost its disk may do that. The load still expects every answered write.
+func (s *storm) demoteIfWritesLost() {
+	s.t.Helper()
+	if !s.bad {
+		return
+	}
+	p := s.node(s.primary)
+	health, err := p.Exec(time.Minute, "", "urbdadm", "health")
+	if err != nil {
+		s.t.Fatalf("%s: health: %v", p.Name, err)
+	}
+	if strings.Contains(health.Stdout, "fails every flush") {
+		s.stopLoad()
+		s.step("%s fails every flush, and is demoted", p.Name)
+		p.Run("urbdadm", "secondary", native.Resource)
+		s.promote(s.primary)
+	}
 }
 
 // becomeEqual tells whether both nodes are equal within a while.

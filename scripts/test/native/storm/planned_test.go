@@ -20,9 +20,6 @@ func (s *storm) upgrade() {
 		n.Fails("urbd", "upgrade", "/bin/true")
 		return
 	}
-	if i == s.primary && !s.known {
-		s.pause(1000, 1500) // as in kill
-	}
 	s.step("%s: upgrade", n.Name)
 	if _, err := n.TryUpgrade(); err != nil {
 		if !strings.Contains(err.Error(), "this node has the only good data") {
@@ -38,9 +35,6 @@ func (s *storm) crashUpgrading() {
 	n := s.node(i)
 	if !n.Daemon().Running() {
 		return
-	}
-	if i == s.primary && !s.known {
-		s.pause(1000, 1500) // as in kill
 	}
 	s.step("%s: upgrade, and kill -9 after %v", n.Name, after)
 	heir := n.CrashUpgrading(after)

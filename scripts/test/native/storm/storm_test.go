@@ -104,7 +104,7 @@ type storm struct {
 	protocol string
 	dual     bool    // both nodes may be Primary
 	size     int     // of the lower disks, MiB
-	known    bool    // also what is known to go wrong
+	known    bool    // A Primary may lose its disk at any time; see spareLast.
 	bad      bool    // some disk failed in this round: the load may have got errors
 	failing  [2]bool // the disk of a node does now
 }
