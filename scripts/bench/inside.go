@@ -25,16 +25,31 @@ type play struct {
 	meshes  []*mesh
 	limits  []subject
 	loops   []string // the disks of the medium large
+	release string   // The commit whose programs are being measured, or "" for this tree.
 }
 
 // inside measures everything that was asked for.
 func inside(ctx context.Context, o options) error {
-	m := &play{ctx: ctx, o: o, results: &results{Rounds: o.rounds, Time: o.time, SizeMB: o.sizeMB, Nine: o.nine}}
+	m := &play{ctx: ctx, o: o, results: &results{Rounds: o.rounds, Time: o.time, SizeMB: o.sizeMB, Nine: o.nine, Release: o.release}}
 	if err := try(ctx, "modprobe", "-a", "ublk_drv", "loop"); err != nil {
 		return err
 	}
+	if err := m.measureAll(); err != nil {
+		return err
+	}
+	if o.release != "" { // Only one daemon can run at a time.
+		m.release, m.o.play = o.release, filepath.Join(o.play, releaseDir)
+		if err := m.measureAll(); err != nil {
+			return fmt.Errorf("%s: %w", o.release, err)
+		}
+	}
+	return m.results.save(filepath.Join(logDir, resultsFile))
+}
+
+// measureAll sets up each medium in turn, and measures its blocks.
+func (m *play) measureAll() error {
 	medium := ""
-	for _, b := range blocks(o) {
+	for _, b := range blocks(m.o) {
 		if b.medium != medium {
 			if err := errors.Join(m.teardown(), m.setup(b.medium)); err != nil {
 				return err
@@ -45,7 +60,7 @@ func inside(ctx context.Context, o options) error {
 			return fmt.Errorf("%s/%s: %w", b.medium, b.protocol, err)
 		}
 	}
-	return errors.Join(m.teardown(), m.results.save(filepath.Join(logDir, resultsFile)))
+	return m.teardown()
 }
 
 func (m *play) wants(subject string) bool {

@@ -48,7 +48,8 @@ type options struct {
 	timeout  time.Duration
 	verbose  bool
 	profile  bool
-	nine     bool // beside DRBD 9
+	nine     bool   // beside DRBD 9
+	release  string // The commit that takes the place of DRBD 9.
 
 	native bool
 	dir    string // of the disks of the native bench
@@ -75,10 +76,14 @@ func main() {
 	flag.BoolVar(&o.verbose, "v", false, "print every measurement")
 	flag.BoolVar(&o.profile, "profile", false, "leave a profile of the whole guest beside the tables, for each of fio's workloads (needs perf)")
 	flag.BoolVar(&o.nine, "drbd9", false, "beside DRBD 9, whose modules are in "+modules9Env+"; MEDIUM is two or three, the nodes, quorum for three with quorum majority, or client for a Primary without a disk")
+	flag.StringVar(&o.release, "release", "", "beside the urbd of this `commit`, in the same guest; MEDIUM is as with -drbd9")
 	flag.BoolVar(&o.native, "native", os.Getenv("NATIVE") != "", "measure on this machine, beside QEMU's replication in user space; make bench NATIVE=1 does")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "`directory` for the disks of -native, on the medium that counts")
 	flag.StringVar(&o.play, "play", "", "internal: measure, with the programs in this `directory`")
 	flag.Parse()
+	if o.release != "" {
+		o.nine, o.subjects = true, "urbd"
+	}
 	if o.cpus == 0 {
 		if o.cpus = 2; o.accel == "icount" {
 			o.cpus = 1 // they would take turns, and what they cost together is what counts

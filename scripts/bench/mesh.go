@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ const (
 // mesh is a full mesh of resources, of DRBD 9's module or of one daemon. The tools of both
 // take the same words.
 type mesh struct {
-	what  string // drbd or urbd
+	what  string // drbd, urbd, or the commit of -release
 	tools string // their path, up to "setup" and "meta"
 	dev   string // path of the devices, up to the minor
 	minor int    // of the first node, the Primary
@@ -34,7 +35,7 @@ type mesh struct {
 	end   func() error
 }
 
-// setupMeshes makes disks and subjects for -drbd9.
+// setupMeshes makes disks and subjects for -drbd9 and -release.
 func (m *play) setupMeshes(medium string) error {
 	disks, err := m.disks("ram")
 	if err != nil {
@@ -53,7 +54,7 @@ func (m *play) setupMeshes(medium string) error {
 	if m.wants("urbd") {
 		p := &urbdPair{dir: m.o.play}
 		err = errors.Join(err, p.startDaemon(m.ctx))
-		m.meshes = append(m.meshes, &mesh{"urbd", filepath.Join(p.dir, "urbd"), "/dev/ublkb", 21, nodes, p.stopDaemon})
+		m.meshes = append(m.meshes, &mesh{cmp.Or(m.release, "urbd"), filepath.Join(p.dir, "urbd"), "/dev/ublkb", 21, nodes, p.stopDaemon})
 	}
 	for i, t := range m.meshes {
 		if err == nil {

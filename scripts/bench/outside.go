@@ -17,10 +17,13 @@ import (
 // disksOf is how many lower disks of each medium there are.
 const disksOf = 5
 
+// releaseDir is the folder, beside this tree's programs, that has those of -release.
+const releaseDir = "release"
+
 // outside builds the programs, has a guest measure and writes what came of it.
 func outside(ctx context.Context, o options) error {
 	var shares []string
-	if o.nine {
+	if o.nine && o.release == "" {
 		if shares = []string{os.Getenv(modules9Env)}; shares[0] == "" {
 			return fmt.Errorf("-drbd9 needs the modules of DRBD 9: name their folder in %s", modules9Env)
 		}
@@ -40,10 +43,15 @@ func outside(ctx context.Context, o options) error {
 	if err := buildC(ctx, work); err != nil {
 		return err
 	}
+	if o.release != "" {
+		if err := gotool.BuildPrograms(ctx, filepath.Join(work, releaseDir), o.release); err != nil {
+			return err
+		}
+	}
 	var host busyness
 	host.begin()
 	r, err := vm.Run(ctx, vm.Config{
-		Args: []string{"sh", "-c", "mkdir /tmp/bench && cp /result/* /tmp/bench/ 2>/dev/null; exec " + guestCommand(o)},
+		Args: []string{"sh", "-c", "mkdir /tmp/bench && cp -r /result/* /tmp/bench/ 2>/dev/null; exec " + guestCommand(o)},
 		CPUs: o.cpus, MemMB: o.mem, Accel: o.accel, Timeout: o.timeout, Result: work, Disks: virtioDisks(o), Shares: shares,
 		Stdout: os.Stdout, Stderr: os.Stderr, Say: func(f string, a ...any) { fmt.Fprintf(os.Stderr, f+"\n", a...) },
 	})
@@ -64,8 +72,8 @@ func outside(ctx context.Context, o options) error {
 
 // guestCommand is what the guest runs: this program, from memory.
 func guestCommand(o options) string {
-	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -size %d -v=%v -profile=%v -drbd9=%v -cpu-mask %s",
-		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.mask))
+	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -size %d -v=%v -profile=%v -drbd9=%v -release %s -cpu-mask %s",
+		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.release), vm.Quote(o.mask))
 }
 
 func virtioDisks(o options) []vm.Disk {
@@ -82,7 +90,11 @@ func virtioDisks(o options) []vm.Disk {
 // command is what to type for the same run.
 func command(o options) string {
 	if o.nine {
-		return fmt.Sprintf("go run ./scripts/bench -drbd9 -run '%s' -rounds %d -time %v -size %d -accel %s", o.run, o.rounds, o.time, o.sizeMB, o.accel)
+		beside := "-drbd9"
+		if o.release != "" {
+			beside = "-release " + o.release
+		}
+		return fmt.Sprintf("go run ./scripts/bench %s -run '%s' -rounds %d -time %v -size %d -accel %s", beside, o.run, o.rounds, o.time, o.sizeMB, o.accel)
 	}
 	return fmt.Sprintf("make bench RUN='%s' ROUNDS=%d TIME=%v ACCEL=%s", o.run, o.rounds, o.time, o.accel)
 }

@@ -23,7 +23,8 @@ type results struct {
 	Rounds  int
 	Time    time.Duration
 	SizeMB  int
-	Nine    bool `json:",omitempty"`
+	Nine    bool   `json:",omitempty"`
+	Release string `json:",omitempty"`
 	Cells   []*cell
 }
 
@@ -141,7 +142,11 @@ func (r *results) head(w io.Writer) {
 	if r.Nine {
 		nodes, module = "two or three", "DRBD 9's"
 	}
-	fmt.Fprintf(w, "%s nodes over 127.0.0.1: drbd = %[1]s resources of %s module, urbd = %[1]s resources of one daemon\n", nodes, module)
+	other := fmt.Sprintf("drbd = %s resources of %s module", nodes, module)
+	if r.Release != "" {
+		other = fmt.Sprintf("%s = %s resources of that commit's daemon", r.Release, nodes)
+	}
+	fmt.Fprintf(w, "%s nodes over 127.0.0.1: %s, urbd = %[1]s resources of one daemon\n", nodes, other)
 	fmt.Fprintf(w, "disks of %d MiB, filled before; medians of %d rounds of %v, ± half the range; latency in µs\n", r.SizeMB, r.Rounds, r.Time)
 	fmt.Fprintf(w, "cpu: seconds per GiB of the whole guest, fio included; ctxt: context switches per operation\n\n")
 }
