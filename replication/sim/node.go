@@ -269,7 +269,8 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
-		v.failedAsLastCopy, v.lostAsSource = false, false
+		v.failedAsLastCopy = false
+		v.lostAsSource = v.lostAsSource && state.Disk(t.From) == state.Attaching // No peer has judged such a disk yet.
 	}
 	if t.Kind == replication.StRepl && state.Repl(t.From).IsSource() {
 		v := n.volume(uint16(t.Vol))

@@ -309,6 +309,7 @@ var boldRegressions = []struct {
 	{Options{Seed: 78000417, Level: 124}, "a suspended Primary handed over before it had begun the generation that was due, and its marks were dropped"},
 	{Options{Seed: 78001742, Level: 124}, "the answer of a fence-peer handler was applied to a peer that had been added anew and was connected"},
 	{Options{Seed: 78002365, Level: 124}, "the simulator's: it did not note the generation that an engine showed while it resumed"},
+	{Options{Seed: 89002537, Level: 124}, "the simulator's: its operator had no repair for split brain where each node had the newer data of one volume"},
 }
 
 func TestBoldRegressions(t *testing.T) {

@@ -34,6 +34,7 @@ func (s *Story) repair() {
 		}
 		if tries%10 == 6 && tries > 10 {
 			s.freeRefusedDisk()
+			s.invalidateRefusedDisk()
 		}
 		if tries%10 == 7 {
 			s.attachApart()
@@ -76,14 +77,35 @@ func (s *Story) giveUpPrimary() {
 	}
 }
 
-// freeRefusedDisk ends a Primary whose disk is refused beside the peer, because the node has forgotten that this
-// disk has no writes of its own. The refusal asks for a Secondary. It has one of two causes. A failed write of the
-// meta data may have left a generation in which nothing was answered. Or the disk was lost as the source of a
-// resync, which its meta data therefore call unfinished.
+// seemsToHaveOwnWrites reports whether the node may have forgotten that this disk has no writes of its own. That
+// has one of two causes. A failed write of the meta data may have left a generation in which nothing was answered.
+// Or the disk was lost as the source of a resync, which its meta data therefore call unfinished.
+func (v *Volume) seemsToHaveOwnWrites() bool {
+	return v.metaFailed && v.forgotten || v.lostAsSource && v.lostInLife != v.n.life
+}
+
+// invalidateRefusedDisk gives up such a disk after split brain, if the peer has all answered writes of that volume
+// and lacks some of another. --discard-my-data is no choice then, because it holds for all volumes of a connection.
+func (s *Story) invalidateRefusedDisk() {
+	for _, n := range s.Nodes {
+		o := s.Other(n)
+		if n.Core == nil || o.Core == nil || s.Primary() != nil || !n.split || s.complete(o) {
+			continue
+		}
+		for _, v := range n.vols {
+			if v.seemsToHaveOwnWrites() && o.volume(v.num).hasAllAnswered() {
+				s.Cover["refused disk invalidated"]++
+				n.Command(replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num), Peer: o.ID})
+			}
+		}
+	}
+}
+
+// freeRefusedDisk ends a Primary whose disk is refused beside the peer, because it seems to have writes of its own.
+// The refusal asks for a Secondary.
 func (s *Story) freeRefusedDisk() {
 	isRefused := func(v *Volume) bool {
-		forgotten := v.metaFailed && v.forgotten || v.lostAsSource && v.lostInLife != v.n.life
-		return forgotten && !v.attached && v.Repl() == state.Established
+		return v.seemsToHaveOwnWrites() && !v.attached && v.Repl() == state.Established
 	}
 	for _, n := range s.Nodes {
 		if n.Core != nil && n.Core.Primary() && slices.ContainsFunc(n.vols, isRefused) {
@@ -200,13 +222,14 @@ func (s *Story) reconnect(n *Node) {
 
 // complete tells whether a node has everything that applications were told of.
 func (s *Story) complete(n *Node) bool {
-	for _, v := range n.vols {
-		if v.Disk() < state.Outdated { // Outdated may be by an attempt in which the other volume did not agree
-			return false
-		}
-		if _, _, ok := v.truth().lost(v.num, v.disk.now.data); !ok {
-			return false
-		}
+	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return !v.hasAllAnswered() })
+}
+
+// hasAllAnswered reports whether the volume's disk has everything that applications were told of.
+func (v *Volume) hasAllAnswered() bool {
+	if v.Disk() < state.Outdated { // Outdated may be by an attempt in which the other volume did not agree
+		return false
 	}
-	return true
+	_, _, ok := v.truth().lost(v.num, v.disk.now.data)
+	return ok
 }
