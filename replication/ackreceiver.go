@@ -59,9 +59,9 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if c.asksBeforeNewGeneration() {
 		p.dev.newUUID = true // The peer's new disk state comes on the other stream, perhaps later.
-	} else if c.role == state.Primary && n.role == state.Primary && p.disk == state.UpToDate {
-		// The peer has lost its disk. That news comes on the other stream, and may never arrive. If both
-		// nodes crash, the generations must show whose data are newer.
+	} else if c.role == state.Primary && p.disk == state.UpToDate {
+		// The peer has lost its disk. That news comes on the other stream, and may never arrive. If we
+		// crash before it does, the generations must show that we have writes which that disk lacks.
 		p.contactLost()
 	}
 	r.net[n.idx] = r.net[n.idx]&^netQueued | netSent

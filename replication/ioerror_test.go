@@ -211,17 +211,16 @@ func TestDiskMissesPeersWrites(t *testing.T) {
 	}
 }
 
-// Of two Primaries the one whose write is refused begins a generation before it answers: that
-// the other's disk is gone comes on the other stream, perhaps too late.
-func TestRefusedByPrimary(t *testing.T) {
+// A Primary whose write is refused begins a generation before it answers, whatever role the peer has. The
+// news that the peer's disk is gone comes on the other stream, perhaps too late.
+func TestRefusedWriteBeginsAGeneration(t *testing.T) {
 	for _, role := range []state.Role{state.Secondary, state.Primary} {
 		r := dual(t, true)
 		r.data(peerState(role, state.UpToDate, uint8(state.Established)))
 		r.request(OpWrite, 0, 0, 4096)
 		r.holdMeta = true
 		r.ackTo(wire.PNegAck, 0)
-		two := role == state.Primary
-		if begun := r.gen().Bitmap != 0; begun != two || r.completed(0) == two {
+		if begun := r.gen().Bitmap != 0; !begun || r.completed(0) {
 			t.Errorf("peer %v: new generation %v, answered %v", role, begun, r.completed(0))
 		}
 		r.holdMeta = false

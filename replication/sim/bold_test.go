@@ -272,3 +272,33 @@ func TestTargetLosesItsSourceBeforeThatHasBegun(t *testing.T) {
 		s.CheckSettled()
 	})
 }
+
+// The Secondary detaches its disk, and refuses a write. The Primary answers that write and loses its power before it
+// has read the new disk state. An operator then promotes the other disk, whose daemon has been restarted. The nodes
+// have to report split brain, because a resync would overwrite the only copy of that write.
+func TestPrimaryDiesKnowingOnlyOfARefusedWrite(t *testing.T) {
+	for _, level := range []uint32{101, 118, 124} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			s := syncedPair(t, level, func(*PairConfig) {})
+			run(t, s.World, func() {
+				a, b := s.A.vols[0], s.B.vols[0]
+				detach := b.Detach(false)
+				s.Wait(Second, "the disk leaves", func() bool { return b.Disk() != state.UpToDate })
+				s.A.deaf = true
+				s.await(detach)
+				s.writeStable(a)
+				s.A.Kill(true)
+				s.A.deaf = false
+				s.B.Kill(false)
+				s.restart(s.B)
+				s.Wait(Second, "the disk is attached", func() bool { return b.Disk() == state.UpToDate })
+				s.Do(s.B, replication.CmdPrimary, false)
+				s.restart(s.A)
+				s.Wait(60*Second, "the nodes meet", func() bool { return s.A.split || s.InSync() })
+				if !s.A.split || !a.hasAllAnswered() {
+					s.failf("an answered write is given up without a report of split brain")
+				}
+			})
+		})
+	}
+}

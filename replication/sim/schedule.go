@@ -72,7 +72,8 @@ func (s *Story) view(n *Node) (mine, peers bool) {
 	for _, v := range n.vols {
 		d, p := v.status()
 		mine = mine && d.Disk == state.UpToDate
-		peers = peers && p.Disk == state.UpToDate && p.Repl == state.Established
+		hasRefusedWrite := p.OutOfSync != 0 && p.BitmapUUID != 0 // The peer's new disk state is still on its way.
+		peers = peers && p.Disk == state.UpToDate && p.Repl == state.Established && !hasRefusedWrite
 	}
 	return mine, peers
 }

@@ -14,8 +14,8 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "d4b6fb1632e9ebae"
-	lives9Digest  = "2280be3ddf89ad8e"
+	livesDigest   = "06068f95ea3b2a9e"
+	lives9Digest  = "d384195f9d32ec25"
 	clusterDigest = "cf23505ac3bd268c"
 )
 
