@@ -302,3 +302,23 @@ func TestPrimaryDiesKnowingOnlyOfARefusedWrite(t *testing.T) {
 		})
 	}
 }
+
+// Under pass_on, the source of a full sync fails a flush. Both disks are then Inconsistent, and no resync can begin.
+// The source still has every answered write, so "primary --force" there repairs the pair.
+func TestSourcePassesOnAFailedFlush(t *testing.T) {
+	s := syncedPair(t, 124, func(c *PairConfig) { c.Disk.OnIOError = replication.EPPassOn })
+	run(t, s.World, func() {
+		a, b := s.A.vols[0], s.B.vols[0]
+		s.writeStable(a)
+		s.await(s.A.Command(replication.Command{Kind: replication.CmdInvalidate, Peer: s.B.ID}))
+		s.Wait(Second, "A is the target", func() bool { return a.Repl() == state.SyncTarget })
+		s.Do(s.A, replication.CmdPauseSync, false)
+		b.disk.FlushErrors = 1
+		s.writeAt(0)
+		s.Wait(10*Second, "no disk is good", func() bool { return b.Disk() < state.UpToDate })
+		s.repair()
+		if s.Cover["promoted by force without a good copy"] == 0 {
+			s.failf("the pair was repaired without force")
+		}
+	})
+}

@@ -8,20 +8,22 @@ import (
 )
 
 // A disk that fails a write becomes Inconsistent if its node believes that the peer has a good disk. That belief
-// is wrong if the peer's disk has just failed too, or has just become the target of a resync. The pair then has
-// no good disk, and needs "primary --force". This file recognises that cause, and plays the operator.
+// is wrong if the peer's disk has just failed too, or has just become the target of a resync. Under
+// "on-io-error pass_on" the disk becomes Inconsistent whatever its node believes. The pair then has no good disk,
+// and needs "primary --force". This file recognises those causes, and plays the operator.
 
-// noteFailedWrite records whether a disk of a pair fails while its node wrongly counts on the other one.
+// noteFailedWrite records whether the last good disk of a pair becomes Inconsistent for one of those causes.
 func (v *Volume) noteFailedWrite() {
 	if len(v.n.w.Nodes) != 2 || v.other() == nil {
 		return
 	}
 	if d, p := v.status(); d.Disk == state.UpToDate {
-		v.failedAsLastCopy = p.Disk == state.UpToDate && v.other().Disk() < state.UpToDate
+		becomesInconsistent := p.Disk == state.UpToDate || v.passesOn
+		v.failedAsLastCopy = becomesInconsistent && v.other().Disk() < state.UpToDate
 	}
 }
 
-// hasNoGoodCopy reports whether both disks are Inconsistent for that cause.
+// hasNoGoodCopy reports whether both disks are Inconsistent for one of those causes.
 func (v *Volume) hasNoGoodCopy() bool {
 	other := v.other()
 	return (v.failedAsLastCopy || other.failedAsLastCopy) && v.Disk() == state.Inconsistent && other.Disk() == state.Inconsistent

@@ -65,8 +65,8 @@ func (s *Story) ask(p *Node) {
 	s.solo[1-i] = peers && s.Conf.Net.Protocol == replication.ProtocolC
 }
 
-// view tells whether a node sees all of its own disks, and all of its peer's,
-// UpToDate and in touch.
+// view tells whether a node sees all of its own disks, and all of its peer's, UpToDate and in touch. A peer that
+// has refused a write does not count as such, so the operator does not fail over to it.
 func (s *Story) view(n *Node) (mine, peers bool) {
 	mine, peers = true, true
 	for _, v := range n.vols {

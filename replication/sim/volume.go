@@ -15,7 +15,8 @@ import (
 type Volume struct {
 	lostAsSource     bool // The disk was last given up while it was the source of a resync.
 	lostInLife       int  // The life of the node in which that happened.
-	failedAsLastCopy bool // The disk last failed a write while its node wrongly took the other disk for good.
+	failedAsLastCopy bool // The disk last became Inconsistent by a failed write, while the other disk was not good.
+	passesOn         bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed       bool // The disk last ceased to be UpToDate because its meta data could not be written.
 	forgotten        bool // A daemon has ended since then, and has left no note of that for the next one.
 	buriedOne        bool // The last new-current-uuid moved a bitmap UUID into the history.
@@ -60,6 +61,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 		p := &Pending{Done: true, Code: state.SSInTransientState, Text: "attached"}
 		return p
 	}
+	v.passesOn = conf.OnIOError == replication.EPPassOn
 	f, err := mdfile.Open(v.place)
 	if err == nil {
 		_, err = f.Super.Check(v.place.Placement, v.place.Capacity, int(v.n.ID))
