@@ -239,3 +239,22 @@ func TestSplitBrain_KeptNodeWrites(t *testing.T) {
 		})
 	}
 }
+
+// Each node keeps one of two volumes, by the steps in docs/split-brain.md.
+func TestSplitBrain_EachNodeKeepsOneVolume(t *testing.T) {
+	c := native.New(t, native.Options{DiskMB: 16, Volumes: 2})
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	s := splitApart(t, c, 2)
+	c.Each(func(n *native.Node) {
+		n.Run("urbdadm", "secondary", "r0")
+		n.Run("urbdadm", "disconnect", "r0")
+	})
+	alpha.Run("urbdadm", "invalidate", "r0/1")
+	beta.Run("urbdadm", "invalidate", "r0/0")
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "connect", "r0") })
+	c.InSync()
+	for _, n := range c.Nodes {
+		expectEqual(t, "volume 0 of "+n.Name, stored(t, n.Disk(0), compared), s.discarded[0])
+		expectEqual(t, "volume 1 of "+n.Name, stored(t, n.Disk(1), compared), s.kept[1])
+	}
+}
