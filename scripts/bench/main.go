@@ -49,7 +49,7 @@ type options struct {
 	verbose  bool
 	profile  bool
 	nine     bool   // beside DRBD 9
-	release  string // The commit that takes the place of DRBD 9.
+	release  string // An older commit of urbd to compare this tree with, in place of kernel DRBD.
 
 	native bool
 	dir    string // of the disks of the native bench

@@ -64,8 +64,9 @@ func (s *storm) mend() {
 	s.startLoad()
 }
 
-// demoteIfWritesLost does what docs/trouble.md advises for a Primary that fails every flush. Only a
-// Primary that has lost its disk may do that. The load still expects every answered write.
+// demoteIfWritesLost does what docs/trouble.md advises for a Primary that fails every flush. The storm
+// allows that only in a round in which some disk has failed or was detached. The load still expects every
+// answered write.
 func (s *storm) demoteIfWritesLost() {
 	s.t.Helper()
 	if !s.bad {
