@@ -141,6 +141,7 @@ func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	}
 	if min(m.disk, m.is.Disk) <= state.Failed {
 		p.send, p.recv = bitmapSender{}, bitmapReceiver{}
+		p.exchange().resyncFailed = false // The disk that comes next may work.
 	}
 	if m.is.Repl >= state.Established {
 		p.excused, p.quorumless = false, false

@@ -103,19 +103,23 @@ func (r *Request) elsewhere() bool {
 // If the disk lacks data, the application gets its answer only after the superblock says Inconsistent.
 // Otherwise our disk would become the source if both nodes crashed. That superblock is also the last thing
 // written to a disk that we give up for the data of an UpToDate peer.
+//
+// Under a record we leave the superblock of such a disk alone. The write is answered only in a new generation,
+// which leaves the disk behind (rule 6). The peer's disk may be failing too, and ours may then be the last good one.
 func (d *Device) ioError(lacks bool) {
 	d.errors++
 	if d.disk <= state.Failed {
 		return
 	}
 	if d.conf.OnIOError == EPPassOn {
+		d.c.markRulesDue() // The block may have been marked although no state changes.
 		if d.disk > state.Inconsistent && lacks {
 			d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 			d.syncHeld(func(bool) {})
 		}
 		return
 	}
-	if d.disk > state.Inconsistent && lacks && d.upToDatePeer() != nil {
+	if d.disk > state.Inconsistent && lacks && d.upToDatePeer() != nil && !d.recorded() {
 		d.super.Flags &^= md.Consistent | md.WasUpToDate
 		d.syncHeld(func(bool) {})
 	}

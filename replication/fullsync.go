@@ -25,6 +25,9 @@ func (p *PeerDevice) mayFullSync(source bool) state.RV {
 // disk that lacks data.
 func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	d, c := p.dev, p.dev.c
+	if !source {
+		p.exchange().resyncFailed = false // The administrator wants it to be tried again.
+	}
 	switch ours := c.choosesResyncsByOffer() && p.conn.sendsStandings(); {
 	case ours && source:
 	case ours && d.aheadOfFollowers():

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -116,6 +117,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
 		s.recordEnded(n, t.Why)
+	case t.Kind == replication.StSyncDone:
+		n.volume(uint16(t.Vol)).noteResyncEnd(t.Why)
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
@@ -152,6 +155,8 @@ func (s *saga) recordEnded(n *Node, why string) {
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)
 	}
+	// A promotion may be forgotten with the votes. It still ousts a Primary if a write has been answered since.
+	maps.DeleteFunc(s.ousted, func(v *Volume, since uint64) bool { return s.descent.at[v.num] <= since })
 }
 
 // onlyPrimary checks that a node which has been promoted has no peer that another Primary writes to.

@@ -15,6 +15,7 @@ import (
 type saga struct {
 	*Cluster
 	dice      *Rand
+	errorDice *Rand // It chooses how disks fail. If it is nil, they only run out of space.
 	descent   descent
 	agreement agreement
 
@@ -43,13 +44,16 @@ const (
 	maxDeclined  = 1000 // more is a bitmap that is sent over and over
 )
 
-// LiveCluster lives the story of a cluster. Of the options Seed, Dense and Log count.
+// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks and Log count.
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o.Seed)
 	if !o.Dense {
 		s.thinOut(o.Seed, &s.Conf)
 		s.stintBitmaps(o.Seed)
 		growLog(o.Seed, &s.Conf)
+	}
+	if !o.OnlyFullDisks {
+		s.varyDiskErrors(o.Seed)
 	}
 	s.Log, s.quiet = o.Log, o.Log == nil
 	l.Fail = s.attempt(s.live)

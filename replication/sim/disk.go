@@ -51,10 +51,16 @@ func (d *Disk) rewritten(from unit.Sector, n int) {
 	d.unreadable = keep
 }
 
-// mend ends all errors.
-func (d *Disk) mend() {
+// endErrors has all I/O succeed again.
+func (d *Disk) endErrors() {
 	d.ReadErrors, d.WriteErrors, d.MetaErrors, d.FlushErrors = 0, 0, 0, 0
-	d.unreadable, d.unwritable, d.full, d.stuck = nil, nil, false, 0
+	d.unreadable, d.unwritable, d.full = nil, nil, false
+}
+
+// mend ends all errors, and has a stuck disk answer again.
+func (d *Disk) mend() {
+	d.endErrors()
+	d.stuck = 0
 }
 
 // wipe has all data read as zeroes.

@@ -13,13 +13,17 @@ import (
 // Options say which life is lived.
 type Options struct {
 	Seed     uint64
-	Chapters int          // 0: a full life, of at least FullTime and FullIOs, with all kinds of faults
-	Looks    int          // of a full life: it ends after this one; 0: all
-	Mute     []int        // looks of a full life at which nothing happens
-	Level    uint32       // of the protocol that the nodes speak; 0: 101
-	Cautious bool         // of a pair's full life: it is not a bold one, whatever its seed (see venture.go)
-	Dense    bool         // The life has no thin disks, tiny reserve or growing log, whatever its seed. Older regressions need that.
-	Log      func(string) // every trace line, if set
+	Chapters int    // 0: a full life, of at least FullTime and FullIOs, with all kinds of faults
+	Looks    int    // of a full life: it ends after this one; 0: all
+	Mute     []int  // looks of a full life at which nothing happens
+	Level    uint32 // of the protocol that the nodes speak; 0: 101
+	Cautious bool   // of a pair's full life: it is not a bold one, whatever its seed (see venture.go)
+	Dense    bool   // The life has no thin disks, tiny reserve or growing log, whatever its seed. Older regressions need that.
+
+	// In a cluster's life with OnlyFullDisks, a disk fails only for want of space, and only while another one has
+	// its data. Older regressions need that.
+	OnlyFullDisks bool
+	Log           func(string) // every trace line, if set
 }
 
 // A full life lasts at least this long, in ns, and has so many requests.

@@ -48,7 +48,7 @@ func TestClusterRegressions(t *testing.T) {
 		31002374: "a write was answered by the ack of a disk that the new generation had left behind",
 		32002446: "an Outdated server was not raised for a client whose engine had been replaced",
 	} {
-		if l := LiveCluster(Options{Seed: seed, Dense: true}); l.Fail != nil {
+		if l := LiveCluster(Options{Seed: seed, Dense: true, OnlyFullDisks: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}
@@ -69,7 +69,7 @@ func TestLaterClusterRegressions(t *testing.T) {
 		72008098: "two Primaries met again, and one answered a write that had never reached the other",
 		75008408: "two of four voters were leaving, and records dropped and added one of them without end",
 	} {
-		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
+		if l := LiveCluster(Options{Seed: seed, OnlyFullDisks: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
 		}
 	}

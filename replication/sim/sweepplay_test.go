@@ -65,6 +65,7 @@ func faultsIn(l *layout) (all []fault) {
 		add(func(s *scene) { s.isolate(s.Nodes[a]) }, "isolate %d", a)
 		if a < l.disks {
 			add(func(s *scene) { s.Nodes[a].vols[0].Detach(true) }, "disk %d", a)
+			add(func(s *scene) { s.Nodes[a].vols[0].disk.full = true }, "full %d", a)
 		}
 		for b := range l.nodes {
 			if a != b {
@@ -77,6 +78,9 @@ func faultsIn(l *layout) (all []fault) {
 		if a > 0 && l.nodes == 4 {
 			add(func(s *scene) { s.halve(nodes.Of(0, a)) }, "halves 0 %d", a)
 		}
+	}
+	if !l.unrecorded {
+		add((*scene).fillAllDisks, "all full")
 	}
 	return all
 }
@@ -210,6 +214,13 @@ func (s *scene) crash(n *Node) {
 	}
 }
 
+// fillAllDisks has all disks refuse writes from now on, as equal thin pools do.
+func (s *scene) fillAllDisks() {
+	for _, n := range s.Nodes {
+		n.vols[0].disk.full = true
+	}
+}
+
 // halve cuts all links between the given nodes and the others.
 func (s *scene) halve(half nodes.Set) {
 	for _, l := range s.links {
@@ -260,6 +271,7 @@ func (s *scene) write(n *Node) {
 func (s *scene) judge() {
 	s.tracef("judging")
 	s.promoteAll()
+	s.endDiskErrors()
 	if slices.ContainsFunc(s.Nodes, func(n *Node) bool { return n.Core == nil || !s.client(n) && !n.vols[0].attached }) {
 		s.tracef("judging with all nodes and disks")
 		s.restartAll()

@@ -191,23 +191,8 @@ func (s *saga) detach(n *Node) {
 
 // spare tells whether the data of a node may be destroyed: all others have them.
 func (s *saga) spare(n *Node) bool {
-	return n.Core != nil && !s.resuming[n] && s.InSync() && !slices.ContainsFunc(s.links, (*link).dead) &&
+	return n.Core != nil && !s.resuming[n] && s.InSync() && !s.anyDiskFails() && !slices.ContainsFunc(s.links, (*link).dead) &&
 		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || o.paused > s.now })
-}
-
-// hasTwin tells whether another node has all the data of a node, and gets what is written to it.
-func (s *saga) hasTwin(n *Node) bool {
-	twin := func(o *Node) bool {
-		return o != n && o.Core != nil && s.reachesAll(o) && s.whole(o) && !slices.ContainsFunc(o.vols, (*Volume).bad)
-	}
-	return n.Core != nil && !s.resuming[n] && slices.ContainsFunc(s.Nodes, twin)
-}
-
-// reachesAll tells whether a node is connected to all nodes that run.
-func (s *saga) reachesAll(n *Node) bool {
-	return n.paused <= s.now && !slices.ContainsFunc(s.Nodes, func(o *Node) bool {
-		return o != n && o.Core != nil && (s.linkOf(n, o).dead() || !n.replicates(o) || !o.replicates(n))
-	})
 }
 
 // forAWhile gives a command, and another one that undoes it some seconds later.
@@ -230,15 +215,6 @@ func (s *saga) pauseResync(n *Node) {
 func (s *saga) suspendIO(n *Node) {
 	if s.Conf.Net.Fencing == replication.FPDontCare {
 		s.forAWhile(n, replication.Command{Kind: replication.CmdSuspendIO}, replication.Command{Kind: replication.CmdResumeIO})
-	}
-}
-
-func (s *saga) failDisk(n *Node) {
-	if d := n.vols[0].disk; s.spare(n) || s.guarded && s.hasTwin(n) {
-		d.full = true
-		s.applications()
-		s.Until(30*Second, s.Quiet)
-		d.full = false
 	}
 }
 
@@ -267,6 +243,7 @@ func (s *saga) remakePeer(n *Node) {
 func (s *saga) repair() {
 	s.tracef("repair")
 	s.healAll()
+	s.endDiskErrors()
 	s.restartAll()
 	awaitsOperator := func() bool { return !s.Conf.Res.ForceSecondary && slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
 	settled := func() bool { return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() }
@@ -275,6 +252,7 @@ func (s *saga) repair() {
 			s.failf("the cluster was not repaired\n%s", s.Dump())
 		}
 		s.demoteRivals()
+		s.detachAfterFailedResync()
 		s.attachAll()
 		s.giveUpVolumes()
 		s.connectAll(s.loses)

@@ -65,9 +65,10 @@ func (v *Volume) interruptVote() {
 }
 
 // loseVote has a node lose its votes, as when /var/lib is restored or a container has none. The promise
-// allows that for a minority, so it happens once in a life.
+// allows that for a minority, so it happens once in a life. It does not happen while disks fail, because it may
+// end the record, and failDisk has relied on that record.
 func (s *saga) loseVote(n *Node) {
-	if s.voteLost || s.resuming[n] {
+	if s.voteLost || s.resuming[n] || s.anyDiskFails() {
 		return
 	}
 	s.voteLost = true

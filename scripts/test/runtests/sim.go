@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "06068f95ea3b2a9e"
 	lives9Digest  = "d384195f9d32ec25"
-	clusterDigest = "cf23505ac3bd268c"
+	clusterDigest = "ff9faf43adb4a1c0"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -146,11 +146,7 @@ func (s *cacheTest) killServersAfterWrite() {
 }
 
 func (s *cacheTest) setDisks(f fault.DiskFault) {
-	for _, server := range s.servers {
-		if err := server.Disk(0).Fault().Set(f); err != nil {
-			s.t.Fatal(err)
-		}
-	}
+	setDiskFault(s.t, f, s.servers...)
 }
 
 // reboot starts the daemon of a dead node without its run directory, and brings the resource up.

@@ -1,0 +1,123 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has the disks of a cluster's life fail for a while.
+
+// diskErrors are the ways in which a disk fails.
+var diskErrors = []struct {
+	name  string
+	begin func(*Volume)
+}{
+	{"no space", func(v *Volume) { v.disk.full = true }},
+	{"all I/O fails", func(v *Volume) {
+		v.disk.ReadErrors, v.disk.WriteErrors, v.disk.FlushErrors, v.meta.MetaErrors = 1, 1, 1, 1
+	}},
+	{"some reads fail", func(v *Volume) { v.disk.ReadErrors = 0.5 }},
+	{"some writes fail", func(v *Volume) { v.disk.WriteErrors = 0.5 }},
+	{"some flushes fail", func(v *Volume) { v.disk.FlushErrors = 0.5 }},
+	{"meta data fail", func(v *Volume) { v.meta.MetaErrors = 0.5 }},
+}
+
+// varyDiskErrors lets the disks of a life fail in all the ways of diskErrors, and gives some lives "on-io-error pass_on".
+func (s *saga) varyDiskErrors(seed uint64) {
+	s.errorDice = &Rand{seed ^ 0x9a55}
+	if s.errorDice.Chance(0.15) {
+		s.Conf.Disk.OnIOError = replication.EPPassOn
+	}
+}
+
+// failDisk has a disk of a node fail while the applications work. Usually another node has the same data, and the
+// errors end when the requests have been answered. Under a record the disk may be the only good one, all disks of
+// the volume may fail at once as equal thin pools do, and the errors may last into the next troubles.
+func (s *saga) failDisk(n *Node) {
+	dice := s.errorDice
+	needsNoTwin := dice != nil && s.promised && !s.voteLost && !s.passesOn()
+	if !needsNoTwin && !s.spare(n) && !(s.guarded && s.hasTwin(n)) {
+		return
+	}
+	failing, vol, how := []*Node{n}, 0, &diskErrors[0]
+	if dice != nil {
+		vol, how = dice.Intn(len(n.vols)), &diskErrors[dice.Intn(len(diskErrors))]
+	}
+	if needsNoTwin && dice.Chance(0.3) {
+		s.Cover["all disks fail at once"]++
+		failing = s.Nodes
+	}
+	s.tracef("volume %d of %d nodes: %s", vol, len(failing), how.name)
+	s.Cover["disk errors: "+how.name]++
+	for _, o := range failing {
+		how.begin(o.vols[vol])
+	}
+	s.applications()
+	if needsNoTwin && dice.Chance(0.6) {
+		s.after(dice.Between(1e6, 10*Second), s.endDiskErrors)
+		return
+	}
+	s.Until(30*Second, s.Quiet)
+	s.endDiskErrors()
+}
+
+// endDiskErrors has all disks work again.
+func (s *saga) endDiskErrors() {
+	for _, n := range s.Nodes {
+		for _, v := range n.vols {
+			for _, d := range v.disks() {
+				d.endErrors()
+			}
+		}
+	}
+}
+
+// passesOn reports whether a disk that fails stays in use, and becomes Inconsistent.
+func (s *saga) passesOn() bool { return s.Conf.Disk.OnIOError == replication.EPPassOn }
+
+// anyDiskFails reports whether some I/O of some node may fail.
+func (s *saga) anyDiskFails() bool {
+	fails := func(v *Volume) bool { return slices.ContainsFunc(v.disks(), (*Disk).ill) }
+	return slices.ContainsFunc(s.Nodes, func(n *Node) bool { return slices.ContainsFunc(n.vols, fails) })
+}
+
+// noteResyncEnd remembers whether the last resync to a disk has left blocks out.
+func (v *Volume) noteResyncEnd(why string) {
+	if strings.HasPrefix(why, "Resync done as target") {
+		v.resyncFailed = !strings.HasSuffix(why, ", 0 blocks failed")
+	}
+}
+
+// detachAfterFailedResync detaches each disk that an error under pass_on has kept from becoming good. Its resync is
+// repeated when it is attached again.
+func (s *saga) detachAfterFailedResync() {
+	for _, n := range s.Nodes {
+		for _, v := range n.vols {
+			if s.passesOn() && v.resyncFailed && n.Core != nil && v.Disk() == state.Inconsistent {
+				s.Cover["detached after a failed resync"]++
+				v.resyncFailed = false
+				s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Force: true})
+			}
+		}
+	}
+}
+
+// hasTwin reports whether another node has all the data of a node, and gets what is written to it. A paused
+// node may give up any connection when it goes on, so there is no twin while one is paused.
+func (s *saga) hasTwin(n *Node) bool {
+	twin := func(o *Node) bool {
+		return o != n && o.Core != nil && s.reachesAll(o) && s.whole(o) && !slices.ContainsFunc(o.vols, (*Volume).bad)
+	}
+	isPaused := func(o *Node) bool { return o.paused > s.now }
+	return n.Core != nil && !s.resuming[n] && !slices.ContainsFunc(s.Nodes, isPaused) && slices.ContainsFunc(s.Nodes, twin)
+}
+
+// reachesAll reports whether a node is connected to all nodes that run.
+func (s *saga) reachesAll(n *Node) bool {
+	return n.paused <= s.now && !slices.ContainsFunc(s.Nodes, func(o *Node) bool {
+		return o != n && o.Core != nil && (s.linkOf(n, o).dead() || !n.replicates(o) || !o.replicates(n))
+	})
+}

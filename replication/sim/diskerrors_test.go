@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// These tests are about disks of a cluster that fail for a while, and then work again.
+
+// Equal thin pools fill up with the same write. No disk may give its data up for those of another one, because
+// none would be left. The cluster has to become whole again without force.
+func TestAllDisksFillUpAtOnce(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		layout  setup
+		primary int
+	}{{"three disks", clients(), nA}, {"tie-breaker", clients(nC), nA}, {"client", clients(nC), nC}} {
+		t.Run(c.name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.promises(replication.PromiseRecord, nA, nB, nC)
+				s.primary(c.primary)
+				s.write(c.primary, 0, 2)
+				for n := range s.Nodes {
+					s.vol(n).disk.full = true
+				}
+				s.cantWrite(c.primary)
+				s.are(state.Diskless, nA, nB, nC)
+				for n := range s.Nodes {
+					s.vol(n).disk.endErrors()
+				}
+				s.mend()
+				s.write(c.primary, 2, 1)
+			}, majority, c.layout)
+		})
+	}
+}
+
+// A disk that has failed a write keeps the state UpToDate in its meta data. The record must still keep it from
+// being used, whether it was the Primary's own disk or not.
+func TestFailedDiskIsNotUsedWithoutTheWrite(t *testing.T) {
+	for _, failed := range []int{nA, nB} {
+		t.Run(fmt.Sprint(failed), func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.promises(replication.PromiseRecord, nA, nB, nC)
+				s.primary(nA)
+				s.write(nA, 0, 1)
+				s.vol(failed).disk.full = true
+				s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+				for n := range s.Nodes {
+					s.kill(n)
+				}
+				s.vol(failed).disk.endErrors()
+				s.start(failed)
+				s.start(nC)
+				s.await("a connection", func() bool { return s.peer(failed, nC).Repl == state.Established })
+				s.refuses(failed, promotion)
+				s.refuses(nC, promotion)
+			}, majority, clients(nC))
+		})
+	}
+}
+
+func passingOn(s *stage) { s.Conf.Disk.OnIOError = replication.EPPassOn }
+
+// A resync that has left blocks out is not repeated by itself, because it would fail over and over. It is
+// repeated when one of its two disks has been attached again, or when the operator asks for it.
+func TestFailedResyncIsRepeated(t *testing.T) {
+	reattach := func(n int) func(*stage) {
+		return func(s *stage) {
+			s.do(n, command{Kind: replication.CmdDetach, Force: true})
+			s.attachAll()
+		}
+	}
+	for name, repair := range map[string]func(*stage){
+		"the target is attached": reattach(nB),
+		"the source is attached": reattach(nA),
+		"invalidate":             func(s *stage) { s.do(nB, command{Kind: replication.CmdInvalidate}) },
+		"invalidate-remote":      func(s *stage) { s.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB, KeepBitmap: true}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.vol(nB).disk.full = true
+				s.write(nA, 0, 2)
+				s.secondary(nA)
+				s.vol(nB).disk.endErrors()
+				s.are(state.Inconsistent, nB)
+				repair(s)
+				s.are(state.UpToDate, nA, nB)
+			}, majority, passingOn, clients(nC))
+		})
+	}
+}
+
+// A failed read marks its block toward all peers. The disks are equal, so the marks must go although nothing
+// else changes in the cluster.
+func TestFailedReadLeavesNoMarks(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 3)
+		s.Run(Second / 2)
+		s.vol(nA).disk.ReadErrors = 1
+		s.ends(s.submit(nA, replication.OpRead, 0), 0)
+		s.vol(nA).disk.endErrors()
+		s.await("the marks are gone", s.InSync)
+	}, passingOn)
+}
