@@ -52,7 +52,7 @@ func (p *PeerDevice) connected() {
 	p.seq, p.peerSeq, p.peerRepl, p.syncUUID, p.unsized = 0, 0, 0, 0, 0
 	p.dev.ids.Forget(int(p.conn.peer))
 	p.dev.before = nil // The peer is about to hear our generation, so a promotion can no longer be undone.
-	p.peerSize, p.peerMax = 0, 0
+	p.peerSize, p.peerMax, p.hasCached = 0, 0, false
 	p.sightings.sent = tallyBody{}
 	p.talk, p.introduced, p.attachedSince = nil, false, false
 	p.send, p.recv = bitmapSender{}, bitmapReceiver{}

@@ -138,9 +138,10 @@ func (d *Device) unstableDisks() nodes.Set {
 	if d.disk == state.UpToDate {
 		return disks
 	}
-	for _, n := range d.c.connections() {
-		if n != nil && n.out.cached && n.usable() {
-			disks |= n.node()
+	for _, p := range d.peerDevices() {
+		// The connection's epochs cover all volumes, also those that have never been written to.
+		if p != nil && p.hasCached && p.conn.out.cached && p.conn.usable() {
+			disks |= p.conn.node()
 		}
 	}
 	return disks

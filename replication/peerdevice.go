@@ -64,6 +64,7 @@ type PeerDevice struct {
 	knowsRemoval      bool          // The peer is being told that we remove the volume. It would take a P_STATE for a new one.
 	detaching         bool          // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
 	cacheInDoubt      bool          // The peer's last P_STATE said that its data may have lost a cache.
+	hasCached         bool          // Over this connection, the peer has acknowledged a write of the volume before it was stable.
 	mayHaveLostWrites bool          // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
 	syncUUID          uint64        // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
 

@@ -112,6 +112,7 @@ func (p *PeerDevice) count(r *Request, was, is rq) {
 		p.conn.gotAck()
 		if is.inFlight() && is&ackedStable == 0 {
 			p.conn.out.mayCache(r.epoch)
+			p.hasCached = true
 		}
 	}
 	switch {

@@ -269,3 +269,23 @@ func TestFlushFailsAfterOwnCacheIsLost(t *testing.T) {
 		scene.expectFailingFlushes()
 	}, func(s *stage) { withVolatileCaches(&s.Conf) })
 }
+
+// The servers have been booted, and the client has written only to one of two volumes since. The other volume
+// has no write that a cache could have lost, so its flushes must succeed after the client's daemon has died.
+func TestIdleVolumeLosesNoWritesWithItsDaemon(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		for _, n := range s.Nodes[:nC] {
+			n.Kill(true)
+		}
+		s.mend()
+		s.primary(nC)
+		client := s.Nodes[nC]
+		idle, busy := client.vols[0], client.vols[1]
+		s.ends(busy.Submit(replication.OpWrite, 0, 8, false, nil), 0)
+		s.replaceEngine(client)
+		s.await("the next daemon is Primary", func() bool { s.resumeAll(); return client.open() })
+		for _, v := range []*Volume{idle, busy} {
+			s.ends(v.Submit(replication.OpFlush, 0, 0, false, nil), 0)
+		}
+	}, clients(nC), twoVolumes, func(s *stage) { withVolatileCaches(&s.Conf) })
+}
