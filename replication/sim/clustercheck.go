@@ -117,6 +117,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
 		s.recordEnded(n, t.Why)
+	case t.Kind == replication.StDisk:
+		n.volume(uint16(t.Vol)).awaitsInvalidation = false
 	case t.Kind == replication.StSyncDone:
 		n.volume(uint16(t.Vol)).noteResyncEnd(t.Why)
 	case t.Kind == replication.StCurrentUUID:

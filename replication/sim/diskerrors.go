@@ -39,7 +39,9 @@ func (s *saga) varyDiskErrors(seed uint64) {
 func (s *saga) failDisk(n *Node) {
 	dice := s.errorDice
 	needsNoTwin := dice != nil && s.promised && !s.voteLost && !s.passesOn()
-	if !needsNoTwin && !s.spare(n) && !(s.guarded && s.hasTwin(n)) {
+	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk only seems to be a twin.
+	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, isDoomed)
+	if !needsNoTwin && !hasCopy {
 		return
 	}
 	failing, vol, how := []*Node{n}, 0, &diskErrors[0]

@@ -220,7 +220,8 @@ func (s *saga) suspendIO(n *Node) {
 
 func (s *saga) invalidate(n *Node) {
 	if s.spare(n) {
-		s.Try(n, replication.Command{Kind: replication.CmdInvalidate})
+		accepted := s.Try(n, replication.Command{Kind: replication.CmdInvalidate}).OK()
+		n.vols[0].awaitsInvalidation = accepted && n.Core != nil && n.vols[0].Disk() == state.UpToDate
 	}
 }
 

@@ -13,14 +13,15 @@ import (
 
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
-	lostAsSource     bool // The disk was last given up while it was the source of a resync.
-	lostInLife       int  // The life of the node in which that happened.
-	failedAsLastCopy bool // The disk last became Inconsistent by a failed write or flush, while the other disk was not good.
-	passesOn         bool // The disk was last attached with "on-io-error pass_on".
-	metaFailed       bool // The disk last ceased to be UpToDate because its meta data could not be written.
-	resyncFailed     bool // The last resync to the disk has left blocks out.
-	forgotten        bool // A daemon has ended since then, and has left no note of that for the next one.
-	buriedOne        bool // The last new-current-uuid moved a bitmap UUID into the history.
+	lostAsSource       bool // The disk was last given up while it was the source of a resync.
+	lostInLife         int  // The life of the node in which that happened.
+	failedAsLastCopy   bool // The disk last became Inconsistent by a failed write or flush, while the other disk was not good.
+	passesOn           bool // The disk was last attached with "on-io-error pass_on".
+	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
+	awaitsInvalidation bool // The disk has accepted an invalidate, and has not changed its state since.
+	resyncFailed       bool // The last resync to the disk has left blocks out.
+	forgotten          bool // A daemon has ended since then, and has left no note of that for the next one.
+	buriedOne          bool // The last new-current-uuid moved a bitmap UUID into the history.
 
 	n        *Node
 	num      uint16
