@@ -1,6 +1,9 @@
 package replication
 
-import "github.com/urbd/urbd/replication/state"
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/state"
+)
 
 // This file ends a record that can never allow a promotion again, although all disks are connected (rule 15).
 
@@ -35,9 +38,12 @@ func (d *Device) needForRepair() string {
 }
 
 // disksDecide reports whether all disks are there to be compared. A node that only our peers have in their
-// configuration may have a disk too.
+// configuration may have a disk too. We know of such nodes only under a record, from the reports of the peers.
 func (d *Device) disksDecide() bool {
-	unknown := d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.c.self()
+	var unknown nodes.Set
+	if d.recorded() {
+		unknown = d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.c.self()
+	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			unknown &^= p.conn.node()

@@ -205,3 +205,20 @@ func TestWitnessKnowsASibling(t *testing.T) {
 		s.discard(nA, nB)
 	}, suspending, func(s *stage) { s.prepare = func() { s.withoutRecords() } })
 }
+
+// An administrator discards the newest data of a cluster without quorum, while a client that has witnessed them
+// is away. When the client is back, the disks decide, and do not stay Outdated by its word.
+func TestWitnessOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.cut(nB, nA, nC)
+		s.forNothing(func() { s.use(nA, 0, 1) })
+		s.Run(Second)
+		s.cut(nC, nA)
+		s.discard(nA, nB)
+		s.are(state.UpToDate, nA, nB)
+		s.heal(nC, nA, nB)
+		s.await("the client is back", func() bool { return s.Joined(s.Nodes[nC]) })
+		s.are(state.UpToDate, nA, nB)
+		s.use(nC, 1, 1)
+	}, clients(nC))
+}

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "06068f95ea3b2a9e"
 	lives9Digest  = "d384195f9d32ec25"
-	clusterDigest = "ff9faf43adb4a1c0"
+	clusterDigest = "47767de406b1dea6"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
