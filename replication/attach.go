@@ -270,7 +270,7 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
 	d.spare, d.savedShortages = a.Spare, 0
 	d.userSize = a.Conf.DiskSize
-	d.failing, d.errors = false, 0
+	d.failing, d.errors, d.cache.failed = false, 0, false
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
 	d.evict = d.evict[:0]
 	d.tally = ownTally{stored: a.Tally, latest: a.Tally, found: a.Tally.Count}
@@ -354,7 +354,7 @@ func (d *Device) stampAttached() {
 			}
 		}
 	}
-	if d.c.resuming {
+	if d.c.resuming && !d.mayHaveLostOwnWrites() { // Applications saw this disk, and it still has all that they wrote.
 		rank = standing.Foremost
 	}
 	d.restamp(rank)

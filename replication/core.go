@@ -142,9 +142,10 @@ const (
 	SuspQuorum  = resource.SuspQuorum
 )
 
-// Errno values that reach ublk.
+// Errno values of requests and of the backing device.
 const (
-	errIO = 5 // EIO
+	errIO      = 5  // EIO
+	errNoSpace = 28 // ENOSPC
 )
 
 // device returns a volume, or nil.

@@ -16,6 +16,9 @@ import (
 // requestDiskDone ends the local part of a request. Mirrors drbd_request_endio.
 func (c *Core) requestDiskDone(r *Request, errno int32) {
 	d := r.dev
+	if r.op == OpFlush {
+		errno = d.flushResult(errno)
+	}
 	d.cache.done(r, errno == 0)
 	d.localDone()
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
@@ -96,9 +99,10 @@ func (r *Request) elsewhere() bool {
 // ioError applies on-io-error after an error of the backing device. lacks says whether the disk now lacks
 // data that a peer has.
 //
-// It mirrors __drbd_chk_io_error, except under pass_on for reads and for writes that no other node got. DRBD
-// makes the disk Inconsistent for those too, and the next handshake then overwrites what may be the only copy
-// of the newest data with older data. Here the block only stays marked.
+// It mirrors __drbd_chk_io_error, with two exceptions under pass_on. DRBD makes the disk Inconsistent also for
+// a read, and for a write that no other node got. The next handshake then overwrites what may be the only copy
+// of the newest data with older data, so we leave the state of the disk alone. And we give the disk up after a
+// failed flush, because nothing tells us which blocks it has lost. The next attach treats that like a power cut.
 //
 // If the disk lacks data, the application gets its answer only after the superblock says Inconsistent.
 // Otherwise our disk would become the source if both nodes crashed. That superblock is also the last thing
@@ -111,7 +115,7 @@ func (d *Device) ioError(lacks bool) {
 	if d.disk <= state.Failed {
 		return
 	}
-	if d.conf.OnIOError == EPPassOn {
+	if d.conf.OnIOError == EPPassOn && !d.cache.failed {
 		d.c.markRulesDue() // The block may have been marked although no state changes.
 		if d.disk > state.Inconsistent && lacks {
 			d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
@@ -134,11 +138,10 @@ func (c *Core) flushDone(ev *Event) {
 	id := ev.ID
 	d := c.device(uint16(id.index()))
 	n := c.conns[id.conn()]
-	if ev.Errno != 0 {
+	if d.flushResult(ev.Errno) != 0 {
 		if n != nil && n.in.touched(d) {
 			n.fail(state.NetworkFailure, "the disk could not be flushed")
 		}
-		d.setCacheKept(false)
 		d.ioError(true)
 		d.localDone()
 		return
@@ -159,9 +162,7 @@ func (c *Core) flushDone(ev *Event) {
 // lastFlushDone handles the end of the final flush of a disk that we give up. If the flush failed, it breaks
 // the connection of each peer that waits for a barrier ack, so that the peer counts those writes as lost.
 func (d *Device) lastFlushDone(errno int32) {
-	if errno != 0 {
-		d.ownCacheLost()
-	}
+	errno = d.flushResult(errno)
 	for _, n := range d.c.connections() {
 		if errno != 0 && n != nil && n.in.touched(d) {
 			n.fail(state.NetworkFailure, "the disk failed before it was flushed")

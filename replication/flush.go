@@ -104,6 +104,7 @@ func (c *Core) flushRemote(r *Request) bool {
 // cache is dirty.
 type diskCache struct {
 	clean    bool   // Since the last application flush began, only writes with FUA have completed.
+	failed   bool   // A flush has failed since the disk was attached, so the cache may have been lost.
 	flushing uint32 // How many application flushes are in progress.
 }
 

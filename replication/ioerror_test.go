@@ -140,7 +140,11 @@ func TestErrorIsRecorded(t *testing.T) {
 			r.endDisk(r.ios[0], errIO)
 			r.ios, r.holdDisk = nil, nil
 			r.step(Event{Kind: EvTick})
-			if r.d().disk != disk || r.completed(tag) {
+			want := disk
+			if op == OpFlush { // A failed flush is never passed on.
+				want = state.Failed
+			}
+			if r.d().disk != want || r.completed(tag) {
 				t.Errorf("%v: %v, answered too early: %v", op, r.d().disk, r.completed(tag))
 			}
 			r.release()

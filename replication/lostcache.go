@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"cmp"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
@@ -45,12 +47,20 @@ func (p *PeerDevice) hearCacheFlag(w wire.StateWord) {
 	p.cacheInDoubt = w.Has(wire.StateCacheInDoubt) && p.conn.tellsOfLostCaches()
 }
 
-// ownCacheLost is called when we give up a disk that could not be flushed.
-func (d *Device) ownCacheLost() {
+// flushResult takes the errno of a flush of our disk, and returns the errno that counts.
+//
+// A disk that fails a flush may have lost its cache. The next flush then has nothing left to write, and succeeds
+// although the data are gone. So all flushes count as failed from the first failure until the next attach.
+func (d *Device) flushResult(errno int32) int32 {
+	if errno == 0 && !d.cache.failed {
+		return 0
+	}
+	d.cache.failed = true
 	d.setCacheKept(false)
 	if d.c.inUse() && !d.cache.empty() {
 		d.addUnstable(d.c.self())
 	}
+	return cmp.Or(errno, errIO)
 }
 
 // This part is what a Primary concludes.
@@ -66,6 +76,9 @@ func (d *Device) addUnstable(disks nodes.Set) {
 	d.unstable.disks |= disks
 	d.unstable.since = d.c.now
 }
+
+// mayHaveLostOwnWrites reports whether our own disk may have lost answered writes with its cache.
+func (d *Device) mayHaveLostOwnWrites() bool { return d.unstable.disks&d.c.self() != 0 && !d.cacheKept }
 
 // followCaches applies a change of the volume's disk states to what we know of unstable writes.
 func (d *Device) followCaches(was, is *resource.Volume) {
@@ -92,7 +105,9 @@ func (d *Device) followCaches(was, is *resource.Volume) {
 	}
 	arrived := goodNow &^ goodBefore
 	goesOnWithThem := arrived != 0 && arrived == goodNow // No disk has stayed good meanwhile.
-	if goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
+	// Our own disk is good again, and no resync has ended the doubt about it.
+	ownDiskWins := arrived&d.c.self() != 0 && d.mayHaveLostOwnWrites()
+	if ownDiskWins || goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
 		d.loseWrites()
 	}
 	d.unstable.disks &^= arrived // Their nodes have flushed them, or a resync has.

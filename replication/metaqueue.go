@@ -136,6 +136,10 @@ func (q *metaQueue) start() {
 // begin starts the first phase of the current job.
 func (q *metaQueue) begin() {
 	q.phase, q.bad = q.cur.kind, false
+	if q.dev.cache.failed && !q.marksInconsistent() {
+		q.bad = true
+		return
+	}
 	switch q.phase {
 	case metaSuper:
 		q.writeSuper()
@@ -149,6 +153,13 @@ func (q *metaQueue) begin() {
 		q.dev.tally.stored.EncodeInitialised(q.page(pageAL))
 		q.initAL()
 	}
+}
+
+// marksInconsistent reports whether the current job stores that the disk is Inconsistent. No other job may write
+// after a failed flush, because it could vouch for data that the disk has lost: by a cleared bit, a new
+// generation, or an extent that leaves the activity log.
+func (q *metaQueue) marksInconsistent() bool {
+	return q.phase == metaSuper && q.dev.super.Flags&md.Consistent == 0
 }
 
 // initAL writes the next blocks of a fresh activity log. Mirrors
@@ -170,6 +181,9 @@ func (q *metaQueue) flushData() {
 func (q *metaQueue) writeSuper() {
 	d := q.dev
 	d.fillSuper()
+	if d.cache.failed {
+		d.super.Flags |= q.stable & md.PrimaryInd // Only the activity log knows where the lost writes were.
+	}
 	p := q.page(pageSuper)
 	d.super.Encode(p)
 	q.flags, q.gen, q.excused = d.super.Flags, d.super.CurrentUUID, excusedIn(&d.super)
@@ -299,15 +313,26 @@ func (q *metaQueue) done(index int, errno int32) {
 			q.inUse[index-pageBitmap] = -1
 		}
 	}
+	if errno != 0 && errno != errNoSpace && q.flushesData() { // A want of space stops the write, and not its flush.
+		q.dev.flushResult(errno)
+	}
 	q.ended(errno)
 }
+
+// flushesData reports whether the write in progress begins with a flush of the device that has the data.
+func (q *metaQueue) flushesData() bool {
+	return q.isDurableWrite() && q.dev.conf.MDFlushes && !q.dev.metaApart()
+}
+
+// isDurableWrite reports whether the write in progress is one that ends its job and is made stable.
+func (q *metaQueue) isDurableWrite() bool { return q.phase == metaSuper || q.phase == metaALBlock }
 
 // ended counts one completed I/O of the current phase, and goes on after the last one.
 func (q *metaQueue) ended(errno int32) {
 	if q.left == 0 {
 		panic("replication: more meta-data completions than writes")
 	}
-	q.bad = q.bad || errno != 0
+	q.bad = q.bad || errno != 0 || q.dev.cache.failed && !q.isDurableWrite() // After a failed flush no job goes on.
 	q.left--
 	if q.left == 0 {
 		q.step()

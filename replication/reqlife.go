@@ -217,7 +217,9 @@ func (c *Core) complete(r *Request) bool {
 	if !ok || r.op == OpFlush && !d.confirmFlush(r) {
 		r.errno = errIO
 	}
-	d.wroteWithoutDisk = d.wroteWithoutDisk || ok && r.isWrite() && !mine
+	if ok && r.isWrite() && !mine && !r.isOnLostDisk() {
+		d.wroteWithoutDisk = true
+	}
 	if r.isWrite() {
 		if ok && !r.peerHasIt {
 			d.noteWriteWithoutPeer(r)
@@ -230,6 +232,9 @@ func (c *Core) complete(r *Request) bool {
 	c.answer(r)
 	return true
 }
+
+// isOnLostDisk reports whether our disk had done the write before we gave the disk up.
+func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Failed }
 
 // isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then
 // be repeated before it is answered, because the new generation has not left that disk behind (rule 20). This

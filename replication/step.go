@@ -156,7 +156,7 @@ func (c *Core) onDiskDone(ev *Event) {
 	case idMeta:
 		d := c.device(uint16(id.index()))
 		d.localDone()
-		d.meta.ended(ev.Errno)
+		d.meta.ended(d.flushResult(ev.Errno))
 	default:
 		panic("replication: an I/O of an unknown kind ended")
 	}

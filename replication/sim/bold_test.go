@@ -303,9 +303,9 @@ func TestPrimaryDiesKnowingOnlyOfARefusedWrite(t *testing.T) {
 	}
 }
 
-// Under pass_on, the source of a full sync fails a flush. Both disks are then Inconsistent, and no resync can begin.
-// The source still has every answered write, so "primary --force" there repairs the pair.
-func TestSourcePassesOnAFailedFlush(t *testing.T) {
+// Under pass_on, the source of a full sync fails a flush, so no good disk is left. The source gives its disk up and
+// does not make it Inconsistent. The next attach therefore repairs the pair without force.
+func TestSourceFailsAFlushUnderPassOn(t *testing.T) {
 	s := syncedPair(t, 124, func(c *PairConfig) { c.Disk.OnIOError = replication.EPPassOn })
 	run(t, s.World, func() {
 		a, b := s.A.vols[0], s.B.vols[0]
@@ -317,8 +317,8 @@ func TestSourcePassesOnAFailedFlush(t *testing.T) {
 		s.writeAt(0)
 		s.Wait(10*Second, "no disk is good", func() bool { return b.Disk() < state.UpToDate })
 		s.repair()
-		if s.Cover["promoted by force without a good copy"] == 0 {
-			s.failf("the pair was repaired without force")
+		if s.Cover["promoted by force without a good copy"] != 0 {
+			s.failf("the repair has used force")
 		}
 	})
 }

@@ -22,6 +22,9 @@ type Disk struct {
 	Min, Max int64 // ns an I/O takes
 	// Probabilities of an error, drawn for each I/O.
 	ReadErrors, WriteErrors, MetaErrors, FlushErrors float64
+	// If forgets is set, a flush that fails loses the cache, and the next flush has nothing left to fail for.
+	// Linux treats the dirty pages of a file like that. The function tells the oracle of the loss.
+	forgets func()
 
 	unreadable, unwritable []sectorRange // sectors that fail for good; the first until they are written
 	full                   bool          // no space
@@ -133,6 +136,8 @@ type write struct {
 	meta    []byte
 	durable bool
 	covers  int // of a flush: how many entries of the cache
+
+	overtaken bool // The cache was lost while this was on its way. If it is a flush, it fails too.
 }
 
 func newDisk(w *World, data, meta unit.Sector) *Disk {
@@ -208,12 +213,30 @@ func (d *Disk) powerCut() {
 		x.durable = false
 		d.cache = append(d.cache, *x)
 	}
+	d.flying = nil
+	d.dropCache()
+}
+
+// dropCache loses some or all of the completed writes that are not stable.
+func (d *Disk) dropCache() {
 	keep := d.w.rng.Intn(3) // nothing, some of it, everything
 	for i := range d.cache {
 		d.tear(&d.cache[i], keep)
 	}
-	d.now = d.stable.clone()
-	d.cache, d.flying = nil, nil
+	d.now, d.cache = d.stable.clone(), nil
+}
+
+// failFlush is called when a flush fails, also one that is part of a durable write.
+func (d *Disk) failFlush() {
+	d.w.cacheDoubtedAt = d.w.now
+	if d.forgets != nil && d.Volatile {
+		d.w.Cover["a failed flush drops the cache"]++
+		d.forgets()
+		d.dropCache()
+		for _, x := range d.flying {
+			x.covers, x.overtaken = 0, true
+		}
+	}
 }
 
 func (d *Disk) tear(x *write, keep int) {

@@ -56,6 +56,9 @@ func (s *saga) failDisk(n *Node) {
 	s.Cover["disk errors: "+how.name]++
 	for _, o := range failing {
 		how.begin(o.vols[vol])
+		if dice != nil {
+			o.vols[vol].disk.forgets = s.cacheLost
+		}
 	}
 	s.applications()
 	if needsNoTwin && dice.Chance(0.6) {

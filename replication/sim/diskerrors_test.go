@@ -63,6 +63,26 @@ func TestFailedDiskIsNotUsedWithoutTheWrite(t *testing.T) {
 	}
 }
 
+// A resize makes all other disks Inconsistent, and the Primary's disk fails before they have their new space. A
+// write that this disk has done is answered only afterwards. The disk lacks nothing, so it must be accepted again.
+func TestDiskThatFailsInAResizeComesBack(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.vol(nC).disk.stick(Second)
+		write := s.submit(nA, replication.OpWrite, 1)
+		s.Run(Second / 100)
+		s.Nodes[nA].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors})
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		s.vol(nA).disk.ReadErrors = 1 // The resync's first read fails.
+		s.ends(write, 0)
+		s.are(state.Diskless, nA)
+		s.are(state.Inconsistent, nB, nC)
+		s.vol(nA).disk.endErrors()
+	}, majority, roomy)
+}
+
 func passingOn(s *stage) { s.Conf.Disk.OnIOError = replication.EPPassOn }
 
 // A resync that has left blocks out is not repeated by itself, because it would fail over and over. It is

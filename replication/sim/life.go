@@ -20,6 +20,9 @@ type Options struct {
 	Cautious bool   // of a pair's full life: it is not a bold one, whatever its seed (see venture.go)
 	Dense    bool   // The life has no thin disks, tiny reserve or growing log, whatever its seed. Older regressions need that.
 
+	// In a pair's life with KeepsCaches, a flush that fails does not lose the cache. Older regressions need that.
+	KeepsCaches bool
+
 	// In a cluster's life with OnlyFullDisks, a disk fails only for want of space, and only while another one has
 	// its data. Older regressions need that.
 	OnlyFullDisks bool

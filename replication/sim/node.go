@@ -484,9 +484,12 @@ func (n *Node) startMeta(m replication.MetaIO) {
 		d.land(x)
 		v.inflight--
 		errno := int32(0)
-		if n.w.rng.Chance(d.MetaErrors) {
+		if n.w.rng.Chance(d.MetaErrors) || m.Durable && x.overtaken {
 			errno = errIO
 			n.w.Cover["error of meta data"]++
+			if m.Durable {
+				d.failFlush()
+			}
 		} else {
 			if m.Durable {
 				d.flush(x.covers)
@@ -540,14 +543,18 @@ func (n *Node) startDisk(io replication.DiskIO) {
 func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors int) {
 	d := v.disk
 	ev := replication.Event{Kind: replication.EvDiskDone, ID: io.ID}
-	if ev.Errno = d.errno(io.Op, io.Sector, sectors); ev.Errno != 0 {
+	ev.Errno = d.errno(io.Op, io.Sector, sectors)
+	if io.Op == replication.OpFlush && x.overtaken {
+		ev.Errno = errIO
+	}
+	if ev.Errno != 0 {
 		n.w.Cover["error "+io.Op.String()]++
 		n.tracef("I/O error: %v %d+%d of volume %d", io.Op, io.Sector, sectors, io.Vol)
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
 		if io.Op == replication.OpFlush {
-			n.w.cacheDoubtedAt = n.w.now
+			d.failFlush()
 		}
 	}
 	switch {

@@ -115,7 +115,7 @@ var regressions = []struct {
 
 func TestRegressions(t *testing.T) {
 	for _, r := range regressions {
-		if fail := Live(Options{Seed: r.seed, Chapters: r.chapters, Dense: true}).Fail; fail != nil {
+		if fail := Live(Options{Seed: r.seed, Chapters: r.chapters, Dense: true, KeepsCaches: true}).Fail; fail != nil {
 			t.Errorf("seed %d (%s): %v", r.seed, r.what, fail)
 		}
 	}
@@ -315,6 +315,7 @@ var boldRegressions = []struct {
 func TestBoldRegressions(t *testing.T) {
 	for _, r := range boldRegressions {
 		r.o.Dense = true
+		r.o.KeepsCaches = true
 		if l := Live(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
 		}
@@ -325,6 +326,7 @@ func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
 		r.o.Dense = true
 		r.o.Cautious = true // these lives were found before there were bold ones
+		r.o.KeepsCaches = true
 		if l := Live(r.o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", r.o.Seed, r.what, l.Fail)
 		}

@@ -239,18 +239,24 @@ func (s *Story) endAsPlanned(n *Node) {
 func (s *Story) killWith(n *Node, power bool) {
 	s.know()
 	if power && s.Conf.Volatile {
-		o := s.Other(n)
-		if s.truths != nil {
-			s.lostCache(n)
-		} else if p := s.Primary(); p != o || p == nil {
-			s.cacheLost()
-		} else if mine, _ := s.view(o); !mine {
-			s.cacheLost()
-		} else {
-			o.peerLostCache = true
-		}
+		s.noteLostCache(n)
 	}
 	n.Kill(power)
+}
+
+// noteLostCache tells the oracle that a node's disk is losing its cache. That excuses nothing while the other
+// node is Primary and has a good disk.
+func (s *Story) noteLostCache(n *Node) {
+	o := s.Other(n)
+	if s.truths != nil {
+		s.lostCache(n)
+	} else if p := s.Primary(); p != o || p == nil {
+		s.cacheLost()
+	} else if mine, _ := s.view(o); !mine {
+		s.cacheLost()
+	} else {
+		o.peerLostCache = true
+	}
 }
 
 // restart boots a dead node as its init system would.
@@ -427,9 +433,22 @@ func (s *Story) breakDisk(v *Volume) {
 	s.startErrors(v)
 }
 
+// noteFailedFlush tells the oracle that a failed flush has lost a disk's cache. Unlike a power cut, that need
+// not part the nodes.
+func (s *Story) noteFailedFlush(v *Volume) {
+	if s.truths != nil {
+		s.truths.vols[v.num].of[v.n.ID].powerCut()
+	} else {
+		s.noteLostCache(v.n)
+	}
+}
+
 // startErrors makes one kind of I/O of a disk fail for up to a second.
 func (s *Story) startErrors(v *Volume) {
 	d := v.disk
+	if !s.KeepsCaches {
+		d.forgets = func() { s.noteFailedFlush(v) }
+	}
 	switch s.dice.Intn(4) {
 	case 0:
 		d.ReadErrors = 0.3

@@ -28,7 +28,7 @@ type schism struct {
 	lives   [2]int  // which life of each it was then
 	began   [2]bool // the node has begun a generation since they parted
 
-	syncUUID [2]uint64 // the node's current UUID when it last became a resync target
+	syncUUID [2]uint64 // the node's current UUID when it last was about to become a resync target
 	defeated [2]uint64 // the node's current UUID when it last lost a split brain
 	cutShort [2]bool   // the node's last resync as a source ended with the loss of its own disk
 }
@@ -238,7 +238,7 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 
 func (t *truths) moved(v *Volume, from, to state.Repl) {
 	x, i := t.vols[v.num], v.n.ID
-	if from == state.WFSyncUUID && to.IsTarget() {
+	if from == state.WFSyncUUID { // The node may have taken the UUID although its handler has not ended.
 		d, _ := v.status()
 		x.syncUUID[i] = d.CurrentUUID
 	}

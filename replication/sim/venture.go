@@ -230,7 +230,7 @@ func (s *Story) breakAnyDisk(n *Node, v *Volume) {
 		return
 	}
 	if s.Conf.Disk.OnIOError == replication.EPPassOn {
-		s.failReads(v) // a failed write or flush would make the only good disk Inconsistent
+		s.failReads(v) // a failed write would make the only good disk Inconsistent
 	} else {
 		s.startErrors(v)
 	}

@@ -200,7 +200,7 @@ var diskOptions = in(SectionDisk, GroupDisk,
 	done(fixed(number("size", 0, 1<<41, "0", UnitSector, "bytes", dc(4, "disk_size", 64)))).
 		says("The volume has this size. With 0, it is as large as the smallest disk allows."),
 	done(enum("on-io-error", "detach", dc(6, "on_io_error", 32), "pass_on", "call-local-io-error", "detach")).
-		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). Applications see the error only if no peer can serve the request."),
+		says("A disk that reports an error is detached (detach), or has the handler local-io-error run (call-local-io-error), or stays in use (pass_on). A failed flush or an error on the meta data always detaches the disk. Applications see the error only if no peer can serve the request."),
 	boolean("disk-barrier", "no", dc(16, "disk_barrier", 1)).
 		says("In DRBD, writes are kept in order by barrier requests to the disk."),
 	done(boolean("disk-flushes", "yes", dc(17, "disk_flushes", 1))).

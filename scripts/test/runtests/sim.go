@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "06068f95ea3b2a9e"
-	lives9Digest  = "d384195f9d32ec25"
-	clusterDigest = "47767de406b1dea6"
+	livesDigest   = "7a7a88b7a807bce1"
+	lives9Digest  = "717035b55e99ba1d"
+	clusterDigest = "da398e533bcb523e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// These tests are about a disk that loses its cache with a flush that fails, and then works as if nothing had happened.
+
+// forgetsOnce has the next flush of a node's disk fail, and lose all that the cache holds now. The disk works
+// again as soon as its node has noticed that.
+func (s *stage) forgetsOnce(n int) {
+	d := s.vol(n).disk
+	d.cache, d.forgets = nil, s.cacheLost
+	d.FlushErrors, d.MetaErrors = 1, 1
+	s.cues["I/O error)"] = d.endErrors
+}
+
+func volatileCaches(s *stage) { s.Conf.Volatile, s.Conf.Res.OnNoData = true, replication.OnDSuspendIO }
+
+// The only disk loses an answered write with a flush, or with a durable write of its meta data. The last flush
+// before the disk is given up then succeeds. No flush of an application may succeed after the next attach.
+func TestLaterFlushDoesNotMendAFailedOne(t *testing.T) {
+	for name, cause := range map[string]func(*stage){
+		"flush":        func(s *stage) { s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil) },
+		"activity log": func(s *stage) { s.submit(nA, replication.OpWrite, unit.BitsPerExtent) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2, func(s *stage) {
+				s.primary(nA)
+				s.leave(nB, nA)
+				scene, v := &cacheScene{s.World, s.Nodes[nA], nil, s.Restart, s.Wait}, s.vol(nA)
+				scene.write()
+				s.forgetsOnce(nA)
+				cause(s)
+				s.are(state.Diskless, nA)
+				s.await("the attach", v.Attach(s.Conf.Disk).OK)
+				scene.expectFailingFlushes()
+			}, volatileCaches, func(s *stage) { s.Conf.Sectors = 2 * unit.BitsPerExtent * unit.SectorsPerBit })
+		})
+	}
+}
+
+// Nobody knows which blocks a failed flush has lost, so pass_on has none to mark. The disk is given up instead,
+// and gets those blocks again when it is attached.
+func TestFailedFlushIsNotPassedOn(t *testing.T) {
+	for _, failed := range []int{nA, nB} {
+		t.Run(fmt.Sprint(failed), func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+				s.forgetsOnce(failed)
+				flush := s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)
+				s.ends(flush, 0)
+				s.are(state.Diskless, failed)
+				s.mend()
+				s.are(state.UpToDate, nA, nB, nC)
+			}, majority, passingOn, volatileCaches)
+		})
+	}
+}
+
+// A Secondary loses an answered write with a durable write of its meta data. It must not report that write as
+// stable after its last flush, because the Primary would then never send it again.
+func TestSecondaryLosesItsCacheWithItsMetaData(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+		s.forgetsOnce(nB)
+		s.vol(nB).Detach(false)
+		s.are(state.Diskless, nB)
+		s.ends(s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil), 0)
+		s.mend()
+	}, volatileCaches)
+}
+
+// The disk loses an answered write with the first superblock of a demotion. A later superblock must not say that
+// the activity log is out of use, because only that log knows where the write was.
+func TestNoSuperblockVouchesForALostCache(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+		s.forgetsOnce(nA)
+		s.secondary(nA)
+		s.are(state.Diskless, nA)
+		s.use(nB, 2, 1)
+	}, majority, volatileCaches)
+}
+
+// A Primary's own disk loses an answered write, and the daemon is replaced before that disk is back. The disk
+// must give way to a peer that has the write. If it wins nevertheless, the flush has to fail.
+func TestNextDaemonDoubtsItsOwnDisk(t *testing.T) {
+	for name, errno := range map[string]int32{"the peer runs": 0, "the peer was restarted": errIO} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2, func(s *stage) {
+				s.promises(replication.PromiseRecord, nA, nB)
+				s.primary(nA)
+				s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+				s.forgetsOnce(nA)
+				flush := s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)
+				s.are(state.Diskless, nA)
+				if errno != 0 {
+					s.kill(nB)
+					s.start(nB)
+				}
+				s.replaceEngine(s.Nodes[nA])
+				s.await("the peer's data", func() bool { return s.peer(nA, nB).Disk == state.UpToDate })
+				s.attachAll()
+				s.await("the next daemon is Primary", func() bool { s.resumeAll(); return s.Nodes[nA].open() })
+				s.ends(flush, errno)
+			}, suspending, volatileCaches, func(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority })
+		})
+	}
+}
