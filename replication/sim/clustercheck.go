@@ -148,7 +148,7 @@ func (s *saga) oustOthers(n *Node) {
 func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
 	s.Cover[why]++
-	forgotten := n == s.lostOnlyVote && strings.Contains(why, "promoted without it")
+	forgotten := n == s.lostMajority && strings.Contains(why, "promoted without it")
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
 		panic(unplannedThirdPrimary)

@@ -34,7 +34,7 @@ type saga struct {
 	promised bool
 	voteLost bool
 
-	lostOnlyVote *Node // The node that has lost its vote while no other node was a voter, or nil.
+	lostMajority *Node // The node that has lost its vote although the other voters are no majority, or nil.
 
 	preset uint64 // the generation of new disks, 0: none
 }

@@ -54,6 +54,17 @@ func TestClusterRegressions(t *testing.T) {
 	}
 }
 
+// These lives have all kinds of disk errors.
+func TestLatestClusterRegressions(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		88116479: "the simulator's: one of two voters lost its vote, which the promise does not allow for",
+	} {
+		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
+		}
+	}
+}
+
 // These lives have found something too, and may have thin disks.
 func TestLaterClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{

@@ -1,8 +1,9 @@
 package sim
 
 import (
+	mathbits "math/bits"
+
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -74,8 +75,9 @@ func (s *saga) loseVote(n *Node) {
 	s.voteLost = true
 	s.kill(n, false)
 	for _, v := range n.vols {
-		if vote, err := record.DecodeVote(v.vote.data); err == nil && vote.Record.Voters == nodes.Of(int(n.ID)) {
-			s.lostOnlyVote = n
+		vote, err := record.DecodeVote(v.vote.data)
+		if voters := vote.Record.Voters; err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2 {
+			s.lostMajority = n
 		}
 		v.vote.data = nil
 	}
