@@ -121,7 +121,7 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 	case n.agreedDown, p.refuseUnexpectedDisk(claim):
 		return nil
 	case role == state.Primary && d.c.inUse() && !n.net.TwoPrimaries:
-		n.giveUp("Multiple primaries not allowed by config")
+		n.leaveRival()
 		return nil
 	}
 	if isNew(word) {

@@ -108,6 +108,16 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 // meeting is then no reason to give up a connection (rule 28).
 func (c *Core) rivalGivesWay() bool { return c.cfg.Options.ForceSecondary && c.hasRecord() }
 
+// leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted
+// while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).
+func (n *Connection) leaveRival() {
+	if n.c.rivalGivesWay() {
+		n.fail(state.NetworkFailure, "the peer is Primary too: connecting anew")
+		return
+	}
+	n.giveUp("Multiple primaries not allowed by config")
+}
+
 // certainPrimaries returns the nodes that either end of a new connection knows to be more than candidates:
 // the ends themselves if they are in use, and the Primaries that write to them.
 func (n *Connection) certainPrimaries() (all nodes.Set) {
