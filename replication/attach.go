@@ -342,7 +342,7 @@ func (d *Device) diskByFlags() (mine, peers state.Disk) {
 
 // stampAttached gives a new stamp to a disk of which we know nothing but its meta data.
 func (d *Device) stampAttached() {
-	if d.place.leads {
+	if d.place.lacksStamp = d.place.leads; d.place.lacksStamp {
 		return // Our stamp names the data that applications see, not those of this disk.
 	}
 	rank := standing.Attached

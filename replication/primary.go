@@ -28,6 +28,9 @@ func (d *Device) lead() {
 				d.lostOneOfTwo(d.c.self())
 			}
 		}
+		if pl.lacksStamp && d.disk >= state.Negotiating {
+			d.stampAttached() // Our stamp would pass for that of the disk from now on.
+		}
 		pl.survivorDeadline = 0
 		d.closeDoor(false)
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
@@ -36,6 +39,7 @@ func (d *Device) lead() {
 		return
 	}
 	d.judgeOwnDisk()
+	pl.lacksStamp = d.disk == state.Negotiating // Any other disk has its stamp by now, or needs a resync.
 	d.followOtherPrimary()
 	if d.disk == state.UpToDate && !pl.leads {
 		d.ids.Expose(d.ids.Current())

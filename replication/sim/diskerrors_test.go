@@ -128,3 +128,22 @@ func TestFailedReadLeavesNoMarks(t *testing.T) {
 		s.await("the marks are gone", s.InSync)
 	}, passingOn)
 }
+
+// A Primary's disk fails a write that a peer does. The Primary attaches the disk again, and is demoted before it has
+// judged it. The disk must not pass for one that has the data which the Primary had announced.
+func TestDiskAttachedDuringADemotionHasItsOwnStamp(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.vol(nA).disk.WriteErrors = 1
+		s.hangs(nA)
+		s.are(state.Diskless, nA)
+		s.vol(nA).disk.endErrors()
+		s.link(nA, nB).Cut()
+		s.vol(nA).Attach(s.Conf.Disk)
+		demoted := s.Nodes[nA].Command(command{Kind: replication.CmdSecondary, Force: true})
+		s.Run(Second / 100)
+		s.link(nA, nB).Reset() // The demotion has waited for the peer, and ends at once now.
+		s.await("the demotion", demoted.OK)
+	}, suspending, func(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority })
+}

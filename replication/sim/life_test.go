@@ -59,6 +59,7 @@ func TestLatestClusterRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		88116479: "the simulator's: one of two voters lost its vote, which the promise does not allow for",
 		88135695: "a node was promoted while it connected to a replaced Primary, which then gave the connection up",
+		88139556: "a Primary was demoted while it attached its disk, which then kept the stamp of a peer's data",
 	} {
 		if l := LiveCluster(Options{Seed: seed}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
