@@ -34,6 +34,7 @@ var (
 	mute     = flag.String("mute", "", "looks of a full life at which nothing happens, as 1-5,9")
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
+	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
 	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
 )
@@ -80,7 +81,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level)}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -192,6 +193,9 @@ func report(seed uint64, fail *sim.Failure) {
 // again is the command that repeats a life.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./cmd/urbd-sim -seed %d", o.Seed)
+	if *cluster && o.Skewed {
+		return s + " -cluster -skewed"
+	}
 	if *cluster {
 		return s + " -cluster"
 	}

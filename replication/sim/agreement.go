@@ -103,5 +103,5 @@ func (s *saga) keeps(later, earlier *record.Record) bool {
 	if later.Gen == earlier.Gen {
 		return earlier.Next == 0 || later.Next == earlier.Next
 	}
-	return s.descent.stems(later.Gen, cmp.Or(earlier.Next, earlier.Gen))
+	return s.descent.stems(later.Gen, cmp.Or(earlier.Next, earlier.Gen)) || s.bypasses(later.Gen, earlier.Gen)
 }

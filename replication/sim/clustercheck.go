@@ -102,6 +102,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		for _, v := range n.vols {
 			delete(s.ousted, v)
 		}
+		s.judgePromotionWithoutRecord(n)
 		s.notePartner(n)
 		s.onlyPrimary(n)
 		s.oustOthers(n)
@@ -123,6 +124,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		n.volume(uint16(t.Vol)).noteResyncEnd(t.Why)
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
+		s.noteGenerationWithoutRecord(n.volume(uint16(t.Vol)))
 		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
@@ -148,7 +150,7 @@ func (s *saga) oustOthers(n *Node) {
 func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
 	s.Cover[why]++
-	forgotten := n == s.lostMajority && strings.Contains(why, "promoted without it")
+	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
 		panic(unplannedThirdPrimary)

@@ -16,6 +16,7 @@ type saga struct {
 	*Cluster
 	dice      *Rand
 	errorDice *Rand // It chooses how disks fail. If it is nil, they only run out of space.
+	mix       mix
 	descent   descent
 	agreement agreement
 
@@ -32,9 +33,7 @@ type saga struct {
 
 	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
 	promised bool
-	voteLost bool
-
-	lostMajority *Node // The node that has lost its vote although the other voters are no majority, or nil.
+	lostVote lostVote
 
 	preset uint64 // the generation of new disks, 0: none
 }
@@ -44,7 +43,7 @@ const (
 	maxDeclined  = 1000 // more is a bitmap that is sent over and over
 )
 
-// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks and Log count.
+// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks, Skewed and Log count.
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o.Seed)
 	if !o.Dense {
@@ -54,6 +53,9 @@ func LiveCluster(o Options) (l Life) {
 	}
 	if !o.OnlyFullDisks {
 		s.varyDiskErrors(o.Seed)
+	}
+	if o.Skewed {
+		s.mix = skewedMix(o.Seed)
 	}
 	s.Log, s.quiet = o.Log, o.Log == nil
 	l.Fail = s.attempt(s.live)
@@ -132,7 +134,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 func newSaga(seed uint64) *saga {
 	dice := &Rand{seed ^ 0xc105}
 	n := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}[dice.Intn(17)]
-	s := &saga{dice: dice, guarded: dice.Chance(0.55)}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55)}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -204,7 +206,7 @@ func (s *saga) look() {
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
 		s.promote(s.anyNode())
 	} else {
-		t := &troubles[s.dice.Intn(len(troubles))]
+		t := &troubles[s.mix.troubles[s.dice.Intn(len(s.mix.troubles))]]
 		n := s.anyNode()
 		if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.25) {
 			n = all[0]
@@ -213,7 +215,7 @@ func (s *saga) look() {
 		s.Cover["fault "+t.name]++
 		t.do(s, n)
 	}
-	pause := []int64{1e5, 1e6, 20e6, 300e6, 1e9, 3e9, 15e9}[s.dice.Intn(7)]
+	pause := s.mix.pauses[s.dice.Intn(len(s.mix.pauses))]
 	for range 4 {
 		s.Run(pause / 4)
 		s.runPromoters()

@@ -38,7 +38,7 @@ func (s *saga) varyDiskErrors(seed uint64) {
 // the volume may fail at once as equal thin pools do, and the errors may last into the next troubles.
 func (s *saga) failDisk(n *Node) {
 	dice := s.errorDice
-	needsNoTwin := dice != nil && s.promised && !s.voteLost && !s.passesOn()
+	needsNoTwin := dice != nil && s.promised && s.lostVote.node == nil && !s.passesOn()
 	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk only seems to be a twin.
 	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, isDoomed)
 	if !needsNoTwin && !hasCopy {

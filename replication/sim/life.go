@@ -26,7 +26,11 @@ type Options struct {
 	// In a cluster's life with OnlyFullDisks, a disk fails only for want of space, and only while another one has
 	// its data. Older regressions need that.
 	OnlyFullDisks bool
-	Log           func(string) // every trace line, if set
+
+	// A cluster's life with Skewed draws its troubles from a mix of its own, and not evenly.
+	Skewed bool
+
+	Log func(string) // every trace line, if set
 }
 
 // A full life lasts at least this long, in ns, and has so many requests.

@@ -145,24 +145,6 @@ func TestRecord_VotersComeBackWithoutAPrimary(t *testing.T) {
 	}, majority)
 }
 
-// A node that has lost its vote gives no quorum to a disk that lacks a write.
-func TestRecord_LostVote(t *testing.T) {
-	play(t, 3, func(s *stage) {
-		s.primary(nA)
-		s.cut(nA, nB)
-		s.kill(nB)
-		s.write(nA, 0, 1)
-		s.kill(nA)
-		s.kill(nC)
-		s.vol(nC).vote.data = []byte("torn")
-		s.start(nB)
-		s.cues["the stored vote is ignored"] = func() {}
-		s.start(nC)
-		s.quorate()
-		s.refuses(nB, promotion)
-	}, majority, clients(nC))
-}
-
 // The record ends for three Primaries, and beside an older node. A new one is made when the reason has gone.
 func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 	play(t, 3, func(s *stage) {

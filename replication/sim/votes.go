@@ -1,10 +1,7 @@
 package sim
 
 import (
-	mathbits "math/bits"
-
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -63,24 +60,6 @@ func (v *Volume) interruptVote() {
 		v.keepVote()
 	}
 	v.vote.writing = nil
-}
-
-// loseVote has a node lose its votes, as when /var/lib is restored or a container has none. The promise
-// allows that for a minority, so it happens once in a life. It does not happen while disks fail, because it may
-// end the record, and failDisk has relied on that record.
-func (s *saga) loseVote(n *Node) {
-	if s.voteLost || s.resuming[n] || s.anyDiskFails() {
-		return
-	}
-	s.voteLost = true
-	s.kill(n, false)
-	for _, v := range n.vols {
-		vote, err := record.DecodeVote(v.vote.data)
-		if voters := vote.Record.Voters; err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2 {
-			s.lostMajority = n
-		}
-		v.vote.data = nil
-	}
 }
 
 // breakVotes has the votes of a node fail to be stored for some seconds, or wait for them.

@@ -1,0 +1,72 @@
+package sim
+
+import (
+	mathbits "math/bits"
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has a node lose its votes, and judges what that node does before it meets the record again.
+// "A lost vote" in docs/protocol.md says what it may do.
+
+// lostVote is what a life knows about the loss.
+type lostVote struct {
+	node        *Node    // It is nil until a node has lost its votes.
+	wasNeeded   bool     // The other voters are no majority.
+	generations []uint64 // The node has begun these while it knew of no record.
+}
+
+// loseVote has a node lose its votes, as when /var/lib is restored or a container has none. The promise
+// allows that for a minority, so it happens once in a life. It does not happen while disks fail, because it may
+// end the record, and failDisk has relied on that record.
+func (s *saga) loseVote(n *Node) {
+	if s.lostVote.node != nil || s.resuming[n] || s.anyDiskFails() {
+		return
+	}
+	s.lostVote.node = n
+	s.kill(n, false)
+	for _, v := range n.vols {
+		vote, err := record.DecodeVote(v.vote.data)
+		if voters := vote.Record.Voters; err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2 {
+			s.lostVote.wasNeeded = true
+		}
+		v.vote.data = nil
+	}
+}
+
+// missesRecord reports whether the cluster keeps a record that a volume does not know of.
+func (s *saga) missesRecord(v *Volume) bool {
+	d, _ := v.status()
+	return s.promised && d.Promise != replication.PromiseRecord
+}
+
+// judgePromotionWithoutRecord judges the promotion of a node that has lost its vote and has not met the record since.
+// Its disk must be the only one that could be promoted. That is not asked of a node whose vote the majority needed.
+func (s *saga) judgePromotionWithoutRecord(n *Node) {
+	for _, v := range n.vols {
+		if n != s.lostVote.node || s.lostVote.wasNeeded || !s.missesRecord(v) {
+			continue
+		}
+		s.Cover["a node that lost its vote is promoted without the record"]++
+		isRival := func(o *Node) bool { return o != n && o.Core != nil && o.vols[v.num].Disk() > state.Outdated }
+		if !s.descent.good(v) || slices.ContainsFunc(s.Nodes, isRival) {
+			s.failf("node %d has lost its vote, and is promoted although it does not have the last good disk\n%s", n.ID, s.Dump())
+		}
+	}
+}
+
+// noteGenerationWithoutRecord is called when a disk has taken a generation.
+func (s *saga) noteGenerationWithoutRecord(v *Volume) {
+	if v.n == s.lostVote.node && v.n.Core.Primary() && s.missesRecord(v) {
+		s.lostVote.generations = append(s.lostVote.generations, v.gen())
+	}
+}
+
+// bypasses reports whether the way from the generation from to gen leads over one that was begun without the
+// record. The record's own Next is skipped then. If some disk had taken that too, the life fails for the fork.
+func (s *saga) bypasses(gen, from uint64) bool {
+	return slices.ContainsFunc(s.lostVote.generations, func(g uint64) bool { return s.descent.stems(gen, g) && s.descent.stems(g, from) })
+}

@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// These tests are of a node that has lost its vote: see "A lost vote" in docs/protocol.md.
+
+// restartsWithVote restarts a node, which finds the given bytes in the place of its vote.
+func (s *stage) restartsWithVote(n int, data []byte) {
+	s.kill(n)
+	s.vol(n).vote.data = data
+	s.start(n)
+}
+
+// A node that has lost its vote gives no quorum to a disk that lacks a write.
+func TestRecord_LostVote(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB)
+		s.kill(nB)
+		s.write(nA, 0, 1)
+		s.kill(nA)
+		s.kill(nC)
+		s.vol(nC).vote.data = []byte("torn")
+		s.start(nB)
+		s.cues["the stored vote is ignored"] = func() {}
+		s.start(nC)
+		s.quorate()
+		s.refuses(nB, promotion)
+	}, majority, clients(nC))
+}
+
+// A disk that lacks a write and has lost its vote is not promoted, neither alone nor beside the tie-breaker.
+func TestRecord_OldDiskLosesItsVote(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nB, nA, nC)
+		s.write(nA, 0, 1)
+		s.kill(nA)
+		s.restartsWithVote(nB, nil)
+		s.promises(replication.PromiseDRBD, nB)
+		s.refuses(nB, promotion)
+		s.heal(nB, nC)
+		s.promises(replication.PromiseRecord, nB)
+		s.refuses(nB, promotion)
+	}, majority, clients(nC))
+}
+
+// lastDiskLosesItsVote has A leave both peers in order, so that their disks are Outdated. A then loses its vote, is
+// promoted alone, and writes. A drops the other voters as it leaves. It cannot do so if it has lost quorum because
+// it fails to store its vote.
+func (s *stage) lastDiskLosesItsVote(dropsVoters bool) {
+	s.primary(nA)
+	s.write(nA, 0, 1)
+	s.leave(nA, nB)
+	if !dropsVoters {
+		s.vol(nA).vote.broken = true
+		s.cantWrite(nA)
+	}
+	s.leave(nA, nC)
+	s.cut(nA, nB, nC)
+	s.secondary(nA)
+	s.vol(nA).vote.broken = false
+	s.restartsWithVote(nA, nil)
+	s.promises(replication.PromiseDRBD, nA)
+	s.primary(nA)
+	s.write(nA, 1, 1)
+
+	// The other two still have the record, and are most of the nodes. They must not go on too.
+	s.promises(replication.PromiseRecord, nB, nC)
+	s.are(state.Outdated, nB, nC)
+	s.refuses(nB, promotion)
+	s.refuses(nC, promotion)
+}
+
+// The last disk goes on without its vote. Its writes reach the others, and the cluster has a record afterwards.
+func TestRecord_LastDiskLosesItsVote(t *testing.T) {
+	const majorityLost = "too many voters have lost their vote"
+	for name, c := range map[string]struct {
+		dropsVoters, isDemoted bool
+		recordEndsFor          string // It is empty if the record goes on.
+	}{
+		"the only voter stays Primary":      {true, false, majorityLost},
+		"the only voter is demoted":         {true, true, majorityLost},
+		"one of three voters stays Primary": {false, false, ""},
+		"one of three voters is demoted":    {false, true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.lastDiskLosesItsVote(c.dropsVoters)
+				if c.isDemoted {
+					s.secondary(nA)
+				}
+				ended := false
+				s.cues["the record has ended"] = func() { ended = true }
+				if c.recordEndsFor != "" {
+					s.cues[c.recordEndsFor] = func() {}
+				}
+				s.mend()
+				s.promises(replication.PromiseRecord, nA, nB, nC)
+				s.expect(ended == (c.recordEndsFor != ""), "the record has ended: %v", ended)
+				delete(s.cues, "the record has ended")
+				s.secondary(nA)
+				s.kill(nA)
+				s.Run(5 * Second)
+				s.use(nB, 2, 1)
+			}, majority)
+		})
+	}
+}
+
+// The record still names a client as Primary when the last disk loses its vote, is promoted and writes. That
+// client must not go on with data that another node has changed.
+func TestRecord_LastDiskLosesItsVoteBesideAClient(t *testing.T) {
+	for name, isDemoted := range map[string]bool{"it stays Primary": false, "it is demoted": true} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nC)
+				s.write(nC, 0, 1)
+				s.leave(nB, nC, nA)
+				s.write(nC, 1, 1)
+				s.cut(nA, nB, nC)
+				s.restartsWithVote(nA, nil)
+				s.primary(nA)
+				s.write(nA, 2, 1)
+				if isDemoted {
+					s.secondary(nA)
+				} else {
+					s.cues["this node was promoted without it"] = func() {}
+				}
+				held := s.hangs(nC)
+				s.link(nA, nC).Heal()
+				s.Run(30 * Second)
+				s.expect(!held.Done, "the client has answered a write after another node had written")
+				s.do(nC, command{Kind: replication.CmdSecondary, Force: true})
+				s.ends(held, errIO)
+			}, suspending, clients(nC))
+		})
+	}
+}

@@ -1,0 +1,24 @@
+package sim
+
+import "testing"
+
+// A skewed life lacks many of the troubles that the even life of its seed has, and passes like any other.
+func TestSkewedLives(t *testing.T) {
+	kinds := func(l Life) (n int) {
+		for _, trouble := range troubles {
+			if l.Cover["fault "+trouble.name] > 0 {
+				n++
+			}
+		}
+		return n
+	}
+	for seed := uint64(1); seed <= 5; seed++ {
+		even, skewed := LiveCluster(Options{Seed: seed}), LiveCluster(Options{Seed: seed, Skewed: true})
+		if skewed.Fail != nil {
+			t.Errorf("seed %d: %s", seed, skewed.Fail.What)
+		}
+		if kinds(skewed) == 0 || kinds(skewed) >= kinds(even) {
+			t.Errorf("seed %d: the skewed life has %d kinds of trouble, and the even one has %d", seed, kinds(skewed), kinds(even))
+		}
+	}
+}
