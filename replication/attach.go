@@ -354,7 +354,7 @@ func (d *Device) stampAttached() {
 			}
 		}
 	}
-	if d.c.resuming && !d.mayHaveLostOwnWrites() { // Applications saw this disk, and it still has all that they wrote.
+	if d.c.resuming && !d.mayHaveLostOwnWrites() { // Applications saw this disk, and we know of no write that it has lost.
 		rank = standing.Foremost
 	}
 	d.restamp(rank)
