@@ -120,6 +120,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.recordEnded(n, t.Why)
 	case t.Kind == replication.StDisk:
 		n.volume(uint16(t.Vol)).awaitsInvalidation = false
+	case t.Kind == replication.StOutOfSync:
+		n.volume(uint16(t.Vol)).verifyFound = true
 	case t.Kind == replication.StSyncDone:
 		n.volume(uint16(t.Vol)).noteResyncEnd(t.Why)
 	case t.Kind == replication.StCurrentUUID:

@@ -110,6 +110,25 @@ func (s *saga) detachAfterFailedResync() {
 	}
 }
 
+// verifyAfterReadErrors repeats each verify that may have taken an unreadable block for a difference. Its marks stay
+// until an operator acts. If the blocks do differ, the new verify marks them again, and the life fails.
+func (s *saga) verifyAfterReadErrors() {
+	for _, n := range s.Nodes {
+		if n.Core == nil {
+			continue
+		}
+		n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
+			v, theirs := n.volume(uint16(d.Vol)), o.volume(uint16(d.Vol))
+			isMarked := p.OutOfSync > 0 && p.Repl == state.Established && min(d.Disk, p.Disk) == state.UpToDate
+			if isMarked && v.verifyFound && (v.digestFailed || theirs.digestFailed) {
+				s.Cover["verified again after a read error"]++
+				n.Command(replication.Command{Kind: replication.CmdVerify, Peer: o.ID, Vol: d.Vol, Stop: replication.VerifyFrom})
+			}
+			return true
+		})
+	}
+}
+
 // hasTwin reports whether another node has all the data of a node, and gets what is written to it. A paused
 // node may give up any connection when it goes on, so there is no twin while one is paused.
 func (s *saga) hasTwin(n *Node) bool {

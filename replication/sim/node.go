@@ -553,6 +553,7 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
+		v.digestFailed = v.digestFailed || io.Sum != ""
 		if io.Op == replication.OpFlush {
 			d.failFlush()
 		}

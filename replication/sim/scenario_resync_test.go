@@ -612,3 +612,15 @@ func TestVerifyWithTwoPeers(t *testing.T) {
 		s.do(nC, command{Kind: replication.CmdInvalidate, KeepBitmap: true})
 	})
 }
+
+// A Secondary cannot know that a third node has repaired what its verify found. It keeps the marks until it verifies again.
+func TestVerifyAfterARepairByAThirdNode(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.damage(nB, 7)
+		s.verify(nC, nB, 1)
+		s.gets(nB, allBlocks, func() { s.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB}) })
+		s.expect(s.peer(nC, nB).OutOfSync > 0, "the mark of the verify has gone")
+		s.verify(nC, nB, 0)
+	})
+}

@@ -2,6 +2,17 @@ package sim
 
 import "testing"
 
+// These skewed lives have found something.
+func TestSkewedRegressions(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		3185: "the simulator's: a verify marked blocks that it could not read, and no operator looked at them",
+	} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
+		}
+	}
+}
+
 // A skewed life lacks many of the troubles that the even life of its seed has, and passes like any other.
 func TestSkewedLives(t *testing.T) {
 	kinds := func(l Life) (n int) {

@@ -254,6 +254,7 @@ func (s *saga) repair() {
 		}
 		s.demoteRivals()
 		s.detachAfterFailedResync()
+		s.verifyAfterReadErrors()
 		s.attachAll()
 		s.giveUpVolumes()
 		s.connectAll(s.loses)

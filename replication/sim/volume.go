@@ -20,6 +20,8 @@ type Volume struct {
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
 	awaitsInvalidation bool // The disk has accepted an invalidate, and has not changed its state since.
 	resyncFailed       bool // The last resync to the disk has left blocks out.
+	digestFailed       bool // A block could not be read for its digest.
+	verifyFound        bool // A verify has marked blocks that differ.
 	forgotten          bool // A daemon has ended since then, and has left no note of that for the next one.
 	buriedOne          bool // The last new-current-uuid moved a bitmap UUID into the history.
 
