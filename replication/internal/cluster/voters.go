@@ -94,20 +94,23 @@ type Electorate struct {
 // Staying returns the disks that remain when the leaving nodes have gone.
 func (e Electorate) Staying() nodes.Set { return e.Present & e.Disks &^ e.Leaving }
 
-// Spare returns the voters that the Primary drops, so that it can go on wherever DRBD's count lets it (rule 25).
-// quorate says whether that count gives quorum to the disks that stay. The Primary drops none as long as those
-// disks are a majority, because a fail-over may need all of them.
+// Spare returns the nodes that are not to be voters, so that the Primary can go on wherever DRBD's count lets it
+// (rule 25). quorate says whether that count gives quorum to the disks that stay.
+//
+// A node that is leaving is never made a voter. The only other nodes that are dropped are absent, and cannot be made
+// voters either. So no record takes back what the one before it has done, and the changes come to an end.
 func (e Electorate) Spare(quorate bool) nodes.Set {
-	disksSuffice := record.IsMajority(e.Staying(), e.Voters)
+	return e.Leaving&^e.Voters | e.dropped(quorate)
+}
+
+// dropped returns the nodes that the Primary has to do without. There are none as long as the disks that stay are a
+// majority, because a fail-over may need all voters.
+func (e Electorate) dropped(quorate bool) nodes.Set {
 	switch {
-	case !quorate:
+	case !quorate || record.IsMajority(e.Staying(), e.Voters):
 		return 0
-	case disksSuffice && e.Voters&e.Leaving != 0:
-		return e.Leaving &^ e.Voters // A leaving node that has been dropped must not be added again.
 	case e.Leaving != 0 && !record.IsMajority(e.Present&^e.Leaving, e.Voters):
 		return e.Voters&^e.Present | e.Leaving
-	case disksSuffice:
-		return e.Leaving
 	}
 	return e.LeftOut
 }

@@ -91,3 +91,26 @@ func TestSpare(t *testing.T) {
 		}
 	}
 }
+
+// Whatever the voters are, a node that is present is never both dropped and added. Records would otherwise follow
+// each other without end. The test tries all cases of five nodes, of which node 0 is the Primary.
+func TestSpareNeverGoesBack(t *testing.T) {
+	const all = nodes.Set(1<<5 - 1)
+	for present := nodes.Of(0); present <= all; present += 2 {
+		for leaving := nodes.Set(0); leaving <= all; leaving += 2 {
+			for disks := range all + 1 {
+				e := Electorate{Present: present, Disks: disks, Leaving: leaving & present, LeftOut: all &^ present}
+				var dropped, added nodes.Set
+				for e.Voters = range all + 1 {
+					for _, quorate := range []bool{true, false} {
+						dropped |= e.Voters & e.Spare(quorate)
+						added |= present &^ e.Voters &^ e.Spare(quorate)
+					}
+				}
+				if dropped&added != 0 {
+					t.Fatalf("%+v: the nodes %b are dropped from some voters, and added to others", e, dropped&added)
+				}
+			}
+		}
+	}
+}
