@@ -94,6 +94,13 @@ func (d *Device) countTransaction() {
 	d.al.SetTally(t.writing)
 }
 
+// countReuseOfLog is called when PRIMARY_IND is set. An attach ignores the activity log without that flag, so the
+// extents that are left in the log are new ones to an image from before. Writes to them need no transaction, and
+// we therefore ask for one. A log without a transaction since the attach has no extents.
+func (d *Device) countReuseOfLog() {
+	d.tally.due = d.tally.due || d.tally.first != 0
+}
+
 // mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
 // clean must have none, because the next attach would not make it anew, and would number from 0 again.
 func (d *Device) mayStoreTally() bool { return !d.moving && d.super.Flags&md.ALClean == 0 }

@@ -39,6 +39,9 @@ func (d *Device) updateFlags() {
 		f |= md.PrimaryInd
 		d.clearPrimaryInd()
 	}
+	if f&^d.super.Flags&md.PrimaryInd != 0 {
+		d.countReuseOfLog()
+	}
 	if f != d.super.Flags {
 		d.super.Flags = f
 		d.meta.dirty = true

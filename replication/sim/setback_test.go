@@ -82,6 +82,25 @@ func TestImageOfASecondary(t *testing.T) {
 	}
 }
 
+// An image that was taken without a Primary does not pass for a crashed disk, so its activity log repairs nothing.
+// It must be found out even if all later writes go to extents that are in that log.
+func TestImageBetweenTwoPrimaries(t *testing.T) {
+	for _, n := range []int{nA, nB} {
+		t.Run(fmt.Sprint("node ", n), func(t *testing.T) {
+			playEverywhere(t, n, func(s *stage) {
+				s.use(nA, 0, 1)
+				s.Run(5 * Second)
+				old := s.Nodes[n].takeImages()
+				s.use(nA, 1, 1)
+				s.Run(5 * Second)
+				s.crashAndRestore(n, old)
+				s.start(n)
+				s.expectEqualAfter(1)
+			})
+		})
+	}
+}
+
 // A crashed Primary is the source of the resync that follows. One that was set back must not be.
 func TestImageOfAPrimary(t *testing.T) {
 	playEverywhere(t, nA, func(s *stage) {
@@ -203,8 +222,10 @@ func TestTwoImagesMeetEachOtherFirst(t *testing.T) {
 		s.start(nA)
 		s.start(nB)
 		s.Run(30 * Second)
-		s.healAll()
+		s.cut(nA, nB) // The disk that is found out first could otherwise be synchronised from the other one.
+		s.eachLink(s.Nodes[nC], (*link).Heal)
 		s.await("both disks are found out", func() bool { return s.setBacks() == 2 })
+		s.healAll()
 		s.Run(30 * Second)
 		s.are(state.Inconsistent, nA, nB)
 		s.refuses(nA, promotion)

@@ -5,8 +5,9 @@ import "testing"
 // These skewed lives have found something.
 func TestSkewedRegressions(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		3185: "the simulator's: a verify marked blocks that it could not read, and no operator looked at them",
-		4290: "two disks left a Primary with a tie-breaker, and records dropped and added one of them without end",
+		3185:     "the simulator's: a verify marked blocks that it could not read, and no operator looked at them",
+		4290:     "two disks left a Primary with a tie-breaker, and records dropped and added one of them without end",
+		88160701: "an image from between two Primaries was not found out",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

@@ -171,7 +171,7 @@ func TestAckOfADiskThatIsLeftBehind(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 1)
-		s.vol(nA).disk.stick(3 * Second)
+		s.vol(nA).disk.stick(60 * Second) // Each step below may last until the next ping.
 		op := s.submit(nA, replication.OpWrite, 0)
 		s.Run(1e6)
 		s.vol(nA).disk.stick(0)

@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "7a7a88b7a807bce1"
-	lives9Digest  = "717035b55e99ba1d"
-	clusterDigest = "da398e533bcb523e"
+	lives9Digest  = "1c09f2296beba845"
+	clusterDigest = "69b229f264f75d3e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
