@@ -21,6 +21,7 @@ type promotion struct {
 	waited bool // We have waited for the cluster to find out whose disk is good.
 	again  bool // A peer was Primary at the first try, and this is the second.
 	joins  bool // It has been tried as the promotion of a second Primary.
+	agreed bool // The peers have agreed at some time, so they may count us as Primary.
 }
 
 // promote makes this node Primary if every connected peer agrees. Mirrors drbd_set_role(R_PRIMARY).
@@ -51,9 +52,13 @@ func (c *Core) tryPromotion(m *promotion) {
 		c.reply(m.cmd.ID, rv, c.explainRefusal(rv))
 		return
 	}
-	if c.makeRoomForSecondPrimary(m) {
-		return
+	if !c.makeRoomForSecondPrimary(m) {
+		c.askForPromotion(m)
 	}
+}
+
+// askForPromotion asks all connected peers for their consent.
+func (c *Core) askForPromotion(m *promotion) {
 	m.left = 1
 	for _, d := range c.vols {
 		for _, p := range d.peerDevices() {
@@ -134,12 +139,26 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 	if m.left > 0 {
 		return
 	}
-	decide := func() { c.when(c.orphansDone, func() { c.decidePromotion(m) }) }
+	m.agreed = m.agreed || m.rv.OK()
+	decide := func() { c.decideAfterOrphans(m) }
 	if m.rv.OK() && c.mayPromote(m).OK() {
 		c.elect(decide)
 		return
 	}
 	decide()
+}
+
+// decideAfterOrphans decides a promotion when the writes of lost connections have reached our disks. If that takes
+// time, the peers are asked again. We vote as a Secondary meanwhile, and may have joined a cluster that has a Primary.
+func (c *Core) decideAfterOrphans(m *promotion) {
+	waits := !c.orphansDone()
+	c.when(c.orphansDone, func() {
+		if waits && m.rv.OK() && c.role != state.Primary && c.mayPromote(m).OK() {
+			c.askForPromotion(m)
+			return
+		}
+		c.decidePromotion(m)
+	})
 }
 
 func (c *Core) decidePromotion(m *promotion) {
@@ -165,7 +184,7 @@ func (c *Core) decidePromotion(m *promotion) {
 		for _, d := range c.vols {
 			d.sendStates() // Peers that have agreed must hear that we did not become Primary.
 		}
-		if m.rv.OK() {
+		if m.agreed {
 			c.cluster.losses++ // Nodes that are not our peers learn it when we ask who is Primary.
 			c.markRulesDue()
 		}
