@@ -61,6 +61,7 @@ func (d *Device) runVolumeRules() {
 	}
 	d.lead()
 	d.stepRecord()
+	d.goBackToRecordedGeneration()
 	d.witnessOwnData()
 	d.judgeDisk()
 	for p := range d.members() {

@@ -58,8 +58,7 @@ func (d *Device) continueNewGeneration() {
 		d.newUUID = false
 		d.endNewGeneration()
 	case cluster.Withdraw:
-		d.unseen, d.newUUID = d.ids.Exposed, true
-		d.ids.Expose(d.seen)
+		d.withdrawGeneration(d.seen)
 		d.endNewGeneration()
 	case cluster.Repeat:
 		d.newUUID = true
@@ -70,6 +69,13 @@ func (d *Device) continueNewGeneration() {
 	case cluster.GiveUp:
 		d.endNewGeneration()
 	}
+}
+
+// withdrawGeneration takes applications back to the generation before the exposed one, in which no write was answered.
+// The exposed one may be on a disk that is away, so it is begun again before the next write.
+func (d *Device) withdrawGeneration(before uint64) {
+	d.unseen, d.newUUID = d.ids.Exposed, true
+	d.ids.Expose(before)
 }
 
 // newGenerationFacts collects what decides the next step toward a new generation.

@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file has the Primary of a cluster announce which data its applications see, whether those are on its
@@ -103,6 +104,34 @@ func (d *Device) choose() bool {
 		return true
 	}
 	return false
+}
+
+// goBackToRecordedGeneration has a Primary without data accept every disk that the record calls current. It may have
+// taken the record's Next from a disk that is gone, or that has lost that generation.
+func (d *Device) goBackToRecordedGeneration() {
+	if !d.c.inUse() || !d.recorded() {
+		return
+	}
+	rules := &d.ledger.rules
+	gen := rules.Newest().Gen
+	next := rules.Successor(gen)
+	if next == 0 {
+		return
+	}
+	hasExposed := func(p *PeerDevice) bool {
+		theirs := p.peerStanding()
+		return theirs.Whole() && d.ids.MayExpose(theirs.Gen)
+	}
+	exposure := cluster.Exposure{Stage: d.place.stage,
+		IsNext:      d.ids.MayExpose(next),
+		HasData:     d.place.leads || d.leaders() != 0,
+		IsInReach:   d.disk >= state.Outdated && d.ids.MayExpose(d.ids.Current()) || d.anyMember(hasExposed),
+		IsWitnessed: d.witnessedNewer(gen),
+	}
+	if exposure.GoesBack() {
+		d.withdrawGeneration(gen | uuid.PrimaryBit)
+		d.c.markRulesDue()
+	}
 }
 
 // announceData makes s the stamp of the data that applications see, and holds all requests until every peer has

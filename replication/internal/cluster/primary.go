@@ -62,3 +62,20 @@ func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage Stage) Outcome 
 	}
 	return AnnounceBest
 }
+
+// Exposure describes the generation that a Primary's applications see.
+type Exposure struct {
+	Stage       Stage
+	IsNext      bool // The Primary's last record counts, and names this generation only as Next.
+	HasData     bool // This Primary or a second one has announced data.
+	IsInReach   bool // A consistent disk in reach has this generation.
+	IsWitnessed bool // A witness calls the disks of the generation before it Outdated.
+}
+
+// GoesBack reports whether the Primary returns to the generation before the exposed one (rule 19). No write has been
+// answered in a generation that is only Next (rule 6), and the disks that showed it may never have stored it. A Primary
+// that insisted on it would refuse current disks forever. While it is storing a generation of its own,
+// NewGeneration.Next decides this.
+func (e Exposure) GoesBack() bool {
+	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsWitnessed && e.Stage != Storing
+}

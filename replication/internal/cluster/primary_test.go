@@ -41,3 +41,23 @@ func TestChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestExposureGoesBack(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		is   Exposure
+		want bool
+	}{
+		{"no disk in reach has the next generation", Exposure{IsNext: true}, true},
+		{"a write waits for a generation", Exposure{IsNext: true, Stage: Asking}, true},
+		{"writes may have been answered in the generation", Exposure{}, false},
+		{"a Primary uses the generation", Exposure{IsNext: true, HasData: true}, false},
+		{"a disk in reach has it", Exposure{IsNext: true, IsInReach: true}, false},
+		{"the older disks are Outdated", Exposure{IsNext: true, IsWitnessed: true}, false},
+		{"the Primary is storing it", Exposure{IsNext: true, Stage: Storing}, false},
+	} {
+		if got := c.is.GoesBack(); got != c.want {
+			t.Errorf("%s: GoesBack is %v, want %v", c.name, got, c.want)
+		}
+	}
+}
