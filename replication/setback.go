@@ -94,9 +94,12 @@ func (d *Device) countTransaction() {
 	d.al.SetTally(t.writing)
 }
 
-// countReuseOfLog is called when PRIMARY_IND is set. An attach ignores the activity log without that flag, so the
-// extents that are left in the log are new ones to an image from before. Writes to them need no transaction, and
-// we therefore ask for one. A log without a transaction since the attach has no extents.
+// countReuseOfLog asks for a transaction when PRIMARY_IND is set, so that the tally grows (rule 35).
+//
+// The activity log may still have extents from an earlier Primary, and writes to them need no transaction. An image
+// that was taken between the two Primaries lacks PRIMARY_IND, so its attach would not resync those extents. Without
+// this transaction the image would have the present tally too, and nobody would see that it lacks writes.
+// A log that has had no transaction since the attach has no extents, and needs none.
 func (d *Device) countReuseOfLog() {
 	d.tally.due = d.tally.due || d.tally.first != 0
 }

@@ -66,7 +66,8 @@ func (s *saga) noteGenerationWithoutRecord(v *Volume) {
 }
 
 // bypasses reports whether the way from the generation from to gen leads over one that was begun without the
-// record. The record's own Next is skipped then. If some disk had taken that too, the life fails for the fork.
+// record. The record's own Next is skipped then. If some disk had taken that too, the generations have forked. That
+// fails the life while the record lasts.
 func (s *saga) bypasses(gen, from uint64) bool {
 	return slices.ContainsFunc(s.lostVote.generations, func(g uint64) bool { return s.descent.stems(gen, g) && s.descent.stems(g, from) })
 }
