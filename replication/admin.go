@@ -79,6 +79,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.diskOpts(cmd)
 	case CmdAttach:
 		d.attach(cmd)
+	case CmdFlushFailed:
+		d.flushFailedBeforeAttach(cmd)
 	case CmdDetach:
 		if cmd.Attach != nil && d.bm != nil {
 			d.meta.pages = cmd.Attach.Pages

@@ -55,6 +55,7 @@ const (
 	CmdResyncLimit   // Vol, Force. With Force, the volume's resyncs wait until the node runs fewer resyncs.
 	CmdOpeners       // Peer, Openers. It answers a Knock with Promotion.
 	CmdVoteStored    // Vol, Unstored. It answers a StoreVote.
+	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -132,8 +133,8 @@ func (cmd *Command) dds() (dds uint16) {
 }
 
 // Attach hands a backing device, its meta data and the memory for meta-data I/O to the core. The shell has
-// opened, checked and read everything: it has applied the activity log (as drbdmeta apply-al does) and loaded
-// Bitmap.
+// opened, checked and read everything: it has flushed the backing device, applied the activity log (as drbdmeta
+// apply-al does) and loaded Bitmap.
 type Attach struct {
 	Super    md.Superblock
 	Layout   md.Layout

@@ -76,7 +76,7 @@ type Connection struct {
 	got          gotWrites
 	dagtagAtLoss uint64 // Our dagtag when the connection last ended.
 
-	held     int // How many things hold the connection back: handlers before a resync, and flushes after its loss.
+	held     int // How many handlers before a resync hold the connection back.
 	chunks   int // How many packets of a bitmap are in flight.
 	orphans  int // How many peer requests of an ended connection are not done yet.
 	requests int // How many peer requests the connection has.

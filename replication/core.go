@@ -31,6 +31,8 @@ type Core struct {
 	conns    [MaxPeers]*Connection // Indexed by ConnIndex. Free entries are nil.
 	nconn    int                   // All entries from this index on are nil.
 
+	reconnectHolds [MaxPeers + 1]int // By node-id: how many flushes and writes of meta data must end before we connect.
+
 	reqs  requestPool
 	preqs peerReqPool
 	tl    transferLog

@@ -161,34 +161,36 @@ func (n *Connection) storeStateAfterLoss(d *Device) {
 		d.meta.sync(nil)
 		return
 	}
-	n.held++
-	d.meta.sync(func(bool) {
-		n.held--
-		n.c.mayProceed = true
-		n.reconnect()
-	})
+	d.meta.sync(n.holdReconnect())
 }
 
 // flushReceived makes the last writes of a lost peer stable before we connect to it again. The peer no longer waits
 // for their barrier acks, so its next flush would not reach them. And by DRBD 9's rules we become the resync
-// source of a Primary that has crashed, and that node then forgets its activity log. In a cluster followWriters
-// does this flush.
+// source of a Primary that has crashed, and that node then forgets its activity log.
 func (n *Connection) flushReceived() {
-	if n.c.tracksWhoHasWrites() || n.in.idle() {
+	if n.in.idle() {
 		return
 	}
 	for _, d := range n.c.vols {
 		if !d.mustFlush() {
 			continue
 		}
-		n.held++
-		n.c.when(func() bool { return n.orphans == 0 }, func() {
-			d.meta.syncData(func(bool) {
-				n.held--
-				n.c.mayProceed = true
-				n.reconnect()
-			})
-		})
+		release := n.holdReconnect()
+		n.c.when(func() bool { return n.orphans == 0 }, func() { d.meta.syncData(release) })
+	}
+}
+
+// holdReconnect keeps us from connecting to the peer until release has been called. The hold belongs to the peer's
+// node-id, because an administrator may remove this connection and make a new one in the meantime.
+func (n *Connection) holdReconnect() (release func(bool)) {
+	c, peer := n.c, n.peer
+	c.reconnectHolds[peer]++
+	return func(bool) {
+		c.reconnectHolds[peer]--
+		c.mayProceed = true
+		if present := c.connOf(peer); present != nil {
+			present.reconnect()
+		}
 	}
 }
 
@@ -290,9 +292,9 @@ func (n *Connection) giveUp(why string) {
 
 // reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise
 // an old write could overwrite one that the peer sends next. The attempt also waits for a handler that looks
-// at the data before a resync.
+// at the data before a resync, and for the holds of holdReconnect.
 func (n *Connection) reconnect() {
-	if n.state != state.Unconnected || n.held > 0 || n.orphans > 0 || n.want != state.Connecting {
+	if n.state != state.Unconnected || n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.orphans > 0 || n.want != state.Connecting {
 		return
 	}
 	n.c.request("try again", func(s *resource.State) { n.of(s).Move(state.Connecting) })

@@ -63,6 +63,15 @@ func (d *Device) flushResult(errno int32) int32 {
 	return cmp.Or(errno, errIO)
 }
 
+// flushFailedBeforeAttach notes that the backing device may have lost what an earlier daemon had left in its cache.
+func (d *Device) flushFailedBeforeAttach(cmd *Command) {
+	if d.disk == state.Diskless { // Otherwise the flush was that of another device than ours.
+		d.cache.failed = true
+		d.setCacheKept(false)
+	}
+	d.c.reply(cmd.ID, state.SSSuccess, "")
+}
+
 // This part is what a Primary concludes.
 
 // unstableWrites describes the answered writes of a Primary that only a volatile cache may have held.
@@ -110,7 +119,7 @@ func (d *Device) followCaches(was, is *resource.Volume) {
 	if ownDiskWins || goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
 		d.loseWrites()
 	}
-	d.unstable.disks &^= arrived // Their nodes have flushed them, or a resync has.
+	d.unstable.disks &^= arrived // They were flushed before the connect or the attach, or by a resync.
 	if is.Disk == state.UpToDate {
 		d.setCacheKept(true)
 	}

@@ -352,6 +352,9 @@ func (c *Core) resumePrimary(cmd *Command) {
 		shown := cmd.Exposed[int(d.vol)]
 		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
+		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
+			d.addUnstable(c.self())
+		}
 		if shown.UUID == 0 {
 			continue
 		}

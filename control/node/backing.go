@@ -47,6 +47,9 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	}
 	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
 	b, err := bind.OpenBacking(p, r.diskConf(v.number, c))
+	if flush := (*bind.FlushError)(nil); errors.As(err, &flush) {
+		r.command(r.life, &replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.number)})
+	}
 	if err != nil {
 		return openFailed(err)
 	}

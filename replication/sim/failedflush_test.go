@@ -33,7 +33,7 @@ func TestLaterFlushDoesNotMendAFailedOne(t *testing.T) {
 			play(t, 2, func(s *stage) {
 				s.primary(nA)
 				s.leave(nB, nA)
-				scene, v := &cacheScene{s.World, s.Nodes[nA], nil, s.Restart, s.Wait}, s.vol(nA)
+				scene, v := &cacheScene{World: s.World, client: s.Nodes[nA], boot: s.Restart, Wait: s.Wait}, s.vol(nA)
 				scene.write()
 				s.forgetsOnce(nA)
 				cause(s)
@@ -42,6 +42,48 @@ func TestLaterFlushDoesNotMendAFailedOne(t *testing.T) {
 				scene.expectFailingFlushes()
 			}, volatileCaches, func(s *stage) { s.Conf.Sectors = 2 * unit.BitsPerExtent * unit.SectorsPerBit })
 		})
+	}
+}
+
+// A Primary's daemon dies with an answered write in the cache of the only disk. The flush before the next daemon's
+// attach loses that write. Applications must hear of it, although none of their own flushes has failed.
+func TestFlushFailsBeforeTheAttachOfAPrimary(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.leave(nB, nA)
+		scene, v := &cacheScene{World: s.World, client: s.Nodes[nA], boot: s.Restart, Wait: s.Wait}, s.vol(nA)
+		scene.write()
+		scene.client.KillEngine()
+		scene.bootWithFailingFlush(scene.client)
+		s.await("the attach", v.Attach(s.Conf.Disk).OK)
+		scene.promoteClient()
+		scene.expectFailingFlushes()
+	}, volatileCaches)
+}
+
+// The same happens to the servers of a client.
+func TestFlushFailsBeforeTheAttachOfAServer(t *testing.T) {
+	withEachClient(t, func(s *cacheScene) {
+		s.write()
+		s.killServers()
+		for _, n := range s.servers {
+			s.bootWithFailingFlush(n)
+		}
+		for _, n := range s.servers {
+			s.Wait(60*Second, "the attach", n.vols[0].Attach(replication.DefaultDiskConf()).OK)
+		}
+		s.expectFailingFlushes()
+	})
+}
+
+// bootWithFailingFlush starts a node's daemon. The flush before its attach fails, and loses all that the cache holds.
+func (s *cacheScene) bootWithFailingFlush(n *Node) {
+	v := n.vols[0]
+	v.disk.cache, v.disk.forgets, v.disk.FlushErrors = nil, s.cacheLost, 1
+	s.boot(n)
+	v.disk.endErrors()
+	if v.attached {
+		s.failf("a disk is attached although its flush has failed")
 	}
 }
 

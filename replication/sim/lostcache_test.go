@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -17,6 +18,8 @@ type cacheScene struct {
 	servers []*Node
 	boot    func(*Node) // boot starts a node's daemon again, and brings its resource up.
 	Wait    func(limit int64, what string, done func() bool)
+
+	addClient func(*Node) // addClient gives a server a new connection to the client.
 }
 
 // withEachClient plays a story beside one server in both dialects of a pair, and beside two servers in a cluster.
@@ -34,7 +37,8 @@ func withEachClient(t *testing.T, story func(*cacheScene)) {
 				s.primary(nC)
 				s.write(nC, 0, 1)
 				s.Run(Second)
-				story(&cacheScene{s.World, s.Nodes[nC], s.Nodes[:nC], s.Restart, s.Wait})
+				addClient := func(n *Node) { s.addPeer(n, s.Nodes[nC]) }
+				story(&cacheScene{s.World, s.Nodes[nC], s.Nodes[:nC], s.Restart, s.Wait, addClient})
 			}, clients(nC), set, func(s *stage) { withVolatileCaches(&s.Conf) })
 		})
 	}
@@ -66,7 +70,7 @@ func playBesideOneServer(t *testing.T, seed uint64, level uint32, story func(*ca
 		p.await(p.A.vols[0].Detach(false))
 		p.writeStable(p.A.vols[0])
 		p.Run(Second)
-		story(&cacheScene{p.World, p.A, []*Node{p.B}, boot, p.Wait})
+		story(&cacheScene{p.World, p.A, []*Node{p.B}, boot, p.Wait, p.addPeer})
 	})
 }
 
@@ -239,6 +243,77 @@ func TestFlushSucceedsIfNoCacheIsLost(t *testing.T) {
 	}
 }
 
+// The client forgets the unstable writes of a disk when that disk is good again. So a server must have flushed them
+// by then, however its connection has ended and however slow its disk is.
+func TestCacheIsFlushedBeforeTheDiskIsGoodAgain(t *testing.T) {
+	stories := map[string]func(*cacheScene){
+		"the servers remove the connection, and make a new one": func(s *cacheScene) {
+			for _, n := range s.servers {
+				n.vols[0].disk.stick(60 * Second)
+			}
+			for _, n := range s.servers {
+				s.remakeConnection(n)
+			}
+		},
+		"the servers' daemons crash": func(s *cacheScene) {
+			s.slowDisks(3 * Second)
+			s.killServers()
+			s.bootServers()
+		},
+		"the network fails while a slow disk is writing": func(s *cacheScene) {
+			s.slowDisks(3 * Second)
+			s.client.vols[0].Submit(replication.OpWrite, 128, 8, false, nil)
+			s.Wait(Second, "the servers have the write", func() bool {
+				return !slices.ContainsFunc(s.servers, func(n *Node) bool { return len(n.vols[0].ios) == 0 })
+			})
+			s.eachLinkOfClient((*link).Reset)
+		},
+	}
+	for name, story := range stories {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(s *cacheScene) {
+				s.write()
+				story(s)
+				s.Wait(120*Second, "the loss of all disks", func() bool { return len(s.goodDisks()) == 0 })
+				s.Wait(120*Second, "a good disk", func() bool { return len(s.goodDisks()) > 0 })
+				for _, d := range s.goodDisks() {
+					if d.stable.data[64] != d.now.data[64] {
+						s.failf("a disk is good again, and has the answered write only in its cache")
+					}
+				}
+				s.slowDisks(1e6)
+				s.expectAnswer(s.beginFlush(), 0)
+			})
+		})
+	}
+}
+
+// slowDisks has each I/O of the servers' data take so many ns. Their meta data lie on other disks.
+func (s *cacheScene) slowDisks(ns int64) {
+	for _, n := range s.servers {
+		n.vols[0].disk.Min, n.vols[0].disk.Max = ns, ns
+	}
+}
+
+// remakeConnection has a server remove its connection to the client, and make a new one.
+func (s *cacheScene) remakeConnection(n *Node) {
+	s.Wait(Second, "the disconnect", n.Command(command{Kind: replication.CmdDisconnect, Peer: s.client.ID, Force: true}).OK)
+	s.Wait(Second, "the removal", n.Command(command{Kind: replication.CmdDelPeer, Peer: s.client.ID}).OK)
+	n.peers = slices.DeleteFunc(n.peers, func(p *peer) bool { return p.node == s.client })
+	s.addClient(n)
+	n.Command(command{Kind: replication.CmdConnect, Peer: s.client.ID})
+}
+
+// goodDisks returns the disks that the client takes for UpToDate.
+func (s *cacheScene) goodDisks() (disks []*Disk) {
+	for _, c := range s.client.Core.Status().Conns {
+		if c.Devices[0].Disk == state.UpToDate {
+			disks = append(disks, s.Nodes[c.Peer].vols[0].disk)
+		}
+	}
+	return disks
+}
+
 func (s *cacheScene) expectStableOnGoodDisks() {
 	good := 0
 	for _, c := range s.client.Core.Status().Conns {
@@ -257,7 +332,7 @@ func TestFlushFailsAfterOwnCacheIsLost(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.primary(nA)
 		s.leave(nB, nA)
-		scene, v := &cacheScene{s.World, s.Nodes[nA], nil, s.Restart, s.Wait}, s.vol(nA)
+		scene, v := &cacheScene{World: s.World, client: s.Nodes[nA], boot: s.Restart, Wait: s.Wait}, s.vol(nA)
 		scene.write()
 		v.disk.FlushErrors = 1
 		s.cacheLost()

@@ -369,6 +369,7 @@ var cmdNames = map[replication.CmdKind]string{
 	replication.CmdPauseSync: "pause-sync", replication.CmdResumeSync: "resume-sync", replication.CmdSuspendIO: "suspend-io",
 	replication.CmdResumeIO: "resume-io", replication.CmdOutdate: "outdate", replication.CmdNewCurrentUUID: "new-current-uuid",
 	replication.CmdVerify: "verify", replication.CmdResyncAfter: "resync-after", replication.CmdResize: "resize", replication.CmdResumePrimary: "resume-primary", replication.CmdHandOver: "hand-over",
+	replication.CmdFlushFailed: "flush-failed",
 }
 
 func (n *Node) reply(r replication.Reply) {

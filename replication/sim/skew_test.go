@@ -9,6 +9,7 @@ func TestSkewedRegressions(t *testing.T) {
 		4290:     "two disks left a Primary with a tie-breaker, and records dropped and added one of them without end",
 		88160701: "an image from between two Primaries was not found out",
 		88198499: "a promotion waited for a slow disk, and took place in a cluster that had got a Primary meanwhile",
+		88213738: "a node made its connection anew, and met its Primary before its slow disk had stored what it owed",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

@@ -58,12 +58,15 @@ func (n *Node) AddVolume(num uint16, data unit.Sector, v md.Version, peers uint3
 	return n.AddVolumeAt(num, data, v, peers, MetaPlace{})
 }
 
-// Attach does what the daemon does to attach: it reads the meta data, applies
+// Attach does what the daemon does to attach: it flushes the disk, reads the meta data, applies
 // the activity log, loads the bitmap, and tells the core.
 func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	if v.attached {
 		p := &Pending{Done: true, Code: state.SSInTransientState, Text: "attached"}
 		return p
+	}
+	if conf.DiskFlushes && v.disk.Volatile && !v.flushBeforeAttach() {
+		return &Pending{Done: true, Code: state.SSUnknownError, Text: "the flush has failed"}
 	}
 	v.passesOn = conf.OnIOError == replication.EPPassOn
 	f, err := mdfile.Open(v.place)
@@ -100,6 +103,18 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 		}
 	})
 	return p
+}
+
+// flushBeforeAttach flushes the disk, and tells the core if that fails.
+func (v *Volume) flushBeforeAttach() bool {
+	if v.disk.FlushErrors == 0 || !v.n.w.rng.Chance(v.disk.FlushErrors) {
+		v.disk.flush(len(v.disk.cache))
+		return true
+	}
+	v.n.tracef("I/O error: flush of volume %d before its attach", v.num)
+	v.disk.failFlush()
+	v.n.Command(replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.num)})
+	return false
 }
 
 // Detach has the core let go of the disk; it is closed when it says so.

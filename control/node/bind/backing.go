@@ -47,10 +47,11 @@ type Place struct {
 	Find func(at mdfile.Place, why error) (*mdfile.File, error)
 }
 
-// OpenBacking opens the devices, reads the superblock and checks it, applies the activity log if a crash
-// left it unclean, and loads the bitmap. It blocks.
+// OpenBacking opens the devices, flushes the backing device, reads the superblock and checks it, applies the
+// activity log if a crash left it unclean, and loads the bitmap. It blocks.
 //
-// An error comes from disk.Open, comes from package md and has one of DRBD's codes, or wraps an errno.
+// An error comes from disk.Open, comes from package md and has one of DRBD's codes, or wraps an errno. If it is
+// a FlushError, the core must be told so with CmdFlushFailed.
 func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	b = &Backing{place: p}
 	defer func() {
@@ -61,6 +62,12 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	}()
 	if err = b.open(p); err != nil {
 		return b, err
+	}
+	// A daemon that has died may have left answered writes in the cache, which no later flush of a peer would reach.
+	if !p.ReadOnly && conf.DiskFlushes {
+		if err = b.Data.Sync(); err != nil {
+			return b, &FlushError{err}
+		}
 	}
 	at := mdfile.Place{Device: b.Meta, Placement: p.Placement, Capacity: uint64(b.Meta.Size())}
 	if b.MD, err = mdfile.Open(at); err != nil && p.Find != nil && !p.ReadOnly {
@@ -102,6 +109,16 @@ func (e *MetaError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the error of disk.Open.
 func (e *MetaError) Unwrap() error { return e.Err }
+
+// FlushError says that the backing device has failed a flush, and so may have lost its cache.
+type FlushError struct{ Err error }
+
+func (e *FlushError) Error() string {
+	return e.Err.Error() + ". The device may have lost its cache. Look at the kernel's log, and attach it again when it works"
+}
+
+// Unwrap returns the error of the flush.
+func (e *FlushError) Unwrap() error { return e.Err }
 
 // load reads the bitmap, and fills in b.Attach for the core.
 func (b *Backing) load(p Place, conf replication.DiskConf) error {

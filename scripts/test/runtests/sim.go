@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "7a7a88b7a807bce1"
-	lives9Digest  = "1c09f2296beba845"
-	clusterDigest = "69b229f264f75d3e"
+	livesDigest   = "11f33171f90503e7"
+	lives9Digest  = "e7e0f658247c170d"
+	clusterDigest = "ab0f5d9eb88ce7b8"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
