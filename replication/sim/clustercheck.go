@@ -102,6 +102,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		for _, v := range n.vols {
 			delete(s.ousted, v)
 		}
+		s.noteWhetherRecorded(n)
 		s.judgePromotionWithoutRecord(n)
 		s.notePartner(n)
 		s.onlyPrimary(n)

@@ -35,6 +35,9 @@ type saga struct {
 	promised bool
 	lostVote lostVote
 
+	// roseUnrecordedIn has the nodes that knew of no record at their last promotion, and their life at that time.
+	roseUnrecordedIn map[*Node]int
+
 	preset uint64 // the generation of new disks, 0: none
 }
 
@@ -123,7 +126,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
-	s.restarts, s.roseAt = map[uint64]voters{}, map[*Node]int64{}
+	s.restarts, s.roseAt, s.roseUnrecordedIn = map[uint64]voters{}, map[*Node]int64{}, map[*Node]int{}
 	s.partners = map[*Node]*partnership{}
 	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
 	for _, node := range s.Nodes {

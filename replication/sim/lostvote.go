@@ -58,6 +58,23 @@ func (s *saga) judgePromotionWithoutRecord(n *Node) {
 	}
 }
 
+// noteWhetherRecorded is called when a node is promoted.
+func (s *saga) noteWhetherRecorded(n *Node) {
+	delete(s.roseUnrecordedIn, n)
+	for _, v := range n.vols {
+		if d, _ := v.status(); d.Promise != replication.PromiseRecord {
+			s.roseUnrecordedIn[n] = n.life
+		}
+	}
+}
+
+// forgotUnrecordedPromotion reports whether a Primary counts as replaced because only an earlier daemon knew that it
+// was promoted without the record. Its vote was lost then, or the end of the record could not be stored.
+func (s *saga) forgotUnrecordedPromotion(n *Node) bool {
+	life, wasUnrecorded := s.roseUnrecordedIn[n]
+	return wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+}
+
 // noteGenerationWithoutRecord is called when a disk has taken a generation.
 func (s *saga) noteGenerationWithoutRecord(v *Volume) {
 	if v.n == s.lostVote.node && v.n.Core.Primary() && s.missesRecord(v) {

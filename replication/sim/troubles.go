@@ -277,7 +277,8 @@ func (s *saga) repair() {
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) {
+		mustGiveWay := s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.forgotUnrecordedPromotion(n)
+		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || mustGiveWay {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}
