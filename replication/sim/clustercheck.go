@@ -152,6 +152,7 @@ func (s *saga) oustOthers(n *Node) {
 // recordEnded judges the end of a record. In a guarded life only lost votes and a third Primary excuse it.
 func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
+	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
 	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
 	switch {
