@@ -240,7 +240,9 @@ func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Out
 		return p.compare9(&in)
 	}
 	in.Peer.Announced, _ = p.dev.ids.Heard(int(p.conn.peer))
-	return uuid9.Meet(p.link9(), &w.told, w.said, &in)
+	link, theirs := p.link9(), p.peerStanding()
+	link.PeerShowsOther = !uuid.Same(theirs.Shown, theirs.Gen)
+	return uuid9.Meet(link, &w.told, w.said, &in)
 }
 
 // noteWhoGivesWay notes which node gives way when a policy or an administrator has resolved a split brain, or has

@@ -12,6 +12,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88213738: "a node made its connection anew, and met its Primary before its slow disk had stored what it owed",
 		88227250: "the simulator's: no node could store the end of a record, and no operator demoted the Primary when it came back",
 		88234120: "the simulator's: all disks went on failing after the record had ended",
+		88239746: "an Inconsistent disk refused a Primary that was attaching an older disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

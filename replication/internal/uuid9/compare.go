@@ -47,6 +47,9 @@ type Link struct {
 	SourceMissedEnd, PeerMissedEnd bool
 
 	ResolveConflicts bool // Breaks ties. It is true on exactly one of the two nodes.
+
+	// PeerShowsOther says that the peer's applications see another generation than its disk has. Only Meet uses it.
+	PeerShowsOther bool
 }
 
 // Verdict is a strategy, and the name of the rule that chose it.

@@ -127,7 +127,8 @@ func Meet(l *Link, self, peer *Said, in *uuid.Input) uuid.Outcome {
 		s = SourceUseBitmap
 	}
 	s = l.discards(s, in)
-	if s == TargetUseBitmap && !theirs && !in.Self.Primary || s == SourceUseBitmap && !mine && !in.Peer.Primary {
+	peerUsesDisk := in.Peer.Primary && !l.PeerShowsOther
+	if s == TargetUseBitmap && !theirs && !in.Self.Primary || s == SourceUseBitmap && !mine && !peerUsesDisk {
 		s = NoSync // The node with the newer generation has yet to get the rest of its data from a third node.
 	}
 	return uuid.Decide(in, results[s])
