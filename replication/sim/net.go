@@ -439,9 +439,9 @@ func (e *endpoint) stop() {
 const stopTimeout = 500e6
 
 // boundStop ends a connection that is to be stopped and whose peer takes nothing any more,
-// since it is gone. One that only takes its time may have it here.
+// because it is gone or the link is cut. A peer that is only slow gets its time here.
 func (e *endpoint) boundStop() {
-	if !e.closing || e.closed || !e.other.closed {
+	if !e.closing || e.closed || !e.other.closed && !e.l.dead() {
 		return
 	}
 	life := e.node.life

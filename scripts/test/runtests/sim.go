@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "11f33171f90503e7"
 	lives9Digest  = "e7e0f658247c170d"
-	clusterDigest = "ab0f5d9eb88ce7b8"
+	clusterDigest = "0b7de84fd5ce0de5"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
