@@ -88,7 +88,7 @@ type peerExchange struct {
 	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.
 
 	offer        cluster.Offer
-	resyncFailed bool   // A resync from the peer's present disk to ours failed to copy some blocks.
+	resyncFailed bool   // A resync from the peer's present disk to ours left blocks out, and ours has not been good since.
 	needs        uint64 // The data that the source has sent contain writes up to this position.
 	missed       uint64 // The position of the last write of a third node that we got and the peer did not.
 	stopgap      stopgap

@@ -211,6 +211,9 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 	}
 	if is == state.UpToDate && was != is {
 		d.wroteWithoutDisk, d.place.excusedBy = false, 0
+		for p := range d.members() {
+			p.exchange().resyncFailed = false // The blocks that failed have been copied since.
+		}
 	}
 	if d.disk == state.UpToDate && d.peerServes() {
 		d.crashed = false

@@ -115,6 +115,27 @@ func TestFailedResyncIsRepeated(t *testing.T) {
 	}
 }
 
+// A resync from the Primary fails, and a third node repairs the disk. The old failure must not keep the Primary from
+// repairing that disk after its next error.
+func TestFailedResyncIsForgottenWhenTheDiskIsGood(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		disk := s.vol(nB).disk
+		s.primary(nA)
+		disk.full = true
+		s.write(nA, 0, 2)
+		s.are(state.Inconsistent, nB)
+		disk.endErrors()
+		s.secondary(nA)
+		s.are(state.UpToDate, nB)
+
+		s.primary(nA)
+		disk.full = true
+		s.cues["n1 I/O error"] = disk.endErrors
+		s.write(nA, 0, 1)
+		s.are(state.UpToDate, nB)
+	}, majority, passingOn)
+}
+
 // A failed read marks its block toward all peers. The disks are equal, so the marks must go although nothing
 // else changes in the cluster.
 func TestFailedReadLeavesNoMarks(t *testing.T) {

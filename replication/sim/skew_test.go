@@ -14,6 +14,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88234120: "the simulator's: all disks went on failing after the record had ended",
 		88239746: "an Inconsistent disk refused a Primary that was attaching an older disk",
 		88245439: "the simulator's: a connection that was stopped on a cut link waited for its queue without a limit",
+		88251068: "a disk declined its Primary for a failed resync that a third node had made good long before",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
