@@ -311,7 +311,7 @@ func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	r := p.takeRequest(k.Sector, 0)
 	if r == nil {
-		if p.ov.active || !p.repl.Syncing() {
+		if p.ov.active || !p.repl.Syncing() || p.repl.IsSource() {
 			return nil // The refusal belongs to a verify, or to a resync that has ended.
 		}
 		return fmt.Errorf("no resync request for sector %d", k.Sector)

@@ -73,6 +73,17 @@ func TestVerifyStrayReply(t *testing.T) {
 	}
 }
 
+// A refusal travels on the control stream. The resync that follows a verify may therefore begin before the
+// refusals of that verify's requests arrive.
+func TestRefusalOfAVerifyReachesTheNextResyncSource(t *testing.T) {
+	r := newRig(t)
+	r.source(8)
+	r.control(wire.Packet{Code: wire.PNegRSDReply, Sector: 0, Size: 4096, BlockID: wire.IDSyncer})
+	if r.n().state != state.Connected || r.p().repl != state.SyncSource {
+		t.Errorf("a late refusal has ended the resync: %v, %v", r.n().state, r.p().repl)
+	}
+}
+
 // A verify stops at its stop sector, tells the peer so by P_STATE, and the next
 // one goes on there.
 func TestVerifyStop(t *testing.T) {

@@ -15,6 +15,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88239746: "an Inconsistent disk refused a Primary that was attaching an older disk",
 		88245439: "the simulator's: a connection that was stopped on a cut link waited for its queue without a limit",
 		88251068: "a disk declined its Primary for a failed resync that a third node had made good long before",
+		88256797: "the refusal of a verify's request came when its node was a resync source, and broke the connection",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
