@@ -157,6 +157,11 @@ func (p *PeerDevice) aheadTimer() int64 {
 		return 0
 	case p.aheadUntil == 0:
 		p.aheadUntil = c.now + aheadPause
+	case c.now >= p.aheadUntil && p.dev.disk == state.Inconsistent:
+		// The resync would make the peer's disk Inconsistent too. A handshake finds a better source, if there is one.
+		p.aheadUntil = -1
+		p.conn.fail(state.NetworkFailure, "the disk is Inconsistent, and cannot be the source of a resync: connecting anew")
+		return 0
 	case c.now >= p.aheadUntil:
 		p.aheadUntil = -1
 		p.startSource()

@@ -23,6 +23,28 @@ func aheadPair(seed uint64, level uint32) *Pair {
 	})
 }
 
+// A Primary is Ahead of both peers when its disk fails a write under pass_on. That disk must not become the source of
+// a resync, which would take the last consistent data from the peers.
+func TestInconsistentDiskIsNoSourceAfterAhead(t *testing.T) {
+	pullsAhead := func(s *stage) {
+		s.Conf.Net.OnCongestion, s.Conf.Net.CongFill = replication.OCPullAhead, 16
+	}
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.vol(nA).disk.unwritable = []sectorRange{{0, 8}}
+		s.cues["n0 I/O error"] = s.vol(nA).disk.endErrors
+		for block := range 8 {
+			s.submit(nA, replication.OpWrite, block)
+		}
+		s.Run(30 * Second)
+		s.expect(s.Cover["repl Established -> Ahead"] == 2, "the Primary has not pulled ahead of both peers")
+		s.are(state.UpToDate, nA, nB, nC)
+		s.write(nA, 0, 1)
+	}, async, pullsAhead, passingOn)
+}
+
 // A writer that is faster than the network pulls ahead again and again, from
 // Connected and from a resync, and the peer gets everything in the end.
 func TestAheadStory(t *testing.T) {
