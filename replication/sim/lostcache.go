@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -34,12 +36,21 @@ func (n *Node) forgetCaches() {
 	n.w.cacheDoubtedAt = n.w.now
 }
 
+// hasDiskUnusedSinceBoot reports whether a good disk of the volume has had no write since the life began. Its node
+// cannot tell that first boot from a power cut, so its data are still in doubt.
+func (w *World) hasDiskUnusedSinceBoot(vol uint16) bool {
+	return slices.ContainsFunc(w.Nodes, func(n *Node) bool {
+		v := n.volume(vol)
+		return !v.wasEverKept && n.Core != nil && v.Disk() == state.UpToDate
+	})
+}
+
 // followOwedWrites applies a change of the node's state to what its flushes have to report.
 func (n *Node) followOwedWrites(t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:
 		n.w.oracle.forgive(n.ID)
-	case t.Kind == replication.StWritesLost && n.w.cacheDoubtedAt == 0:
+	case t.Kind == replication.StWritesLost && n.w.cacheDoubtedAt == 0 && !n.w.hasDiskUnusedSinceBoot(uint16(t.Vol)):
 		n.w.failf("node %d fails its flushes, although no machine has lost its power and no disk has failed a flush", n.ID)
 	}
 }

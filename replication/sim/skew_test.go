@@ -17,6 +17,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88251068: "a disk declined its Primary for a failed resync that a third node had made good long before",
 		88256797: "the refusal of a verify's request came when its node was a resync source, and broke the connection",
 		88263653: "a Primary that was Ahead began resyncs from its Inconsistent disk, and no good disk was left",
+		88267859: "the simulator's: flushes failed for a disk that had had no write since its first boot",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
