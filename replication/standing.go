@@ -71,6 +71,7 @@ func (p *PeerDevice) asOurSource(isDirect bool) cluster.Source {
 		Draining: d.place.writers != d.leaders(),
 		Stale:    w.claimedDisk == state.UpToDate && p.disk == state.Outdated,
 	}
+	s.AheadOfPrimary = d.disk == state.UpToDate && d.place.writers != 0 && !d.place.follows && !d.place.leads
 	if other := d.source(); other != nil && other != p {
 		s.HasOther, s.OtherRunning, s.OtherLeads = true, other.repl.Syncing(), other.leads()
 	}

@@ -14,10 +14,11 @@ import (
 
 // Source describes a peer that might give us a resync.
 type Source struct {
-	FailedBefore bool // The last resync from it left blocks out.
-	Draining     bool // The writes of a former Primary are not yet stable here.
-	Stale        bool // It calls its disk UpToDate, but we know that the disk is Outdated.
-	IsDirect     bool // It is a Primary with a good disk of its own.
+	FailedBefore   bool // The last resync from it left blocks out.
+	Draining       bool // The writes of a former Primary are not yet stable here.
+	Stale          bool // It calls its disk UpToDate, but we know that the disk is Outdated.
+	IsDirect       bool // It is a Primary with a good disk of its own.
+	AheadOfPrimary bool // Our disk stays UpToDate because it is ahead of what we last heard from our Primary.
 
 	HasOther     bool // Another peer is our source, or is about to be.
 	OtherRunning bool // That resync has begun.
@@ -29,7 +30,7 @@ type Source struct {
 func (s Source) Declined() bool {
 	replacesOther := s.IsDirect && s.OtherRunning && !s.OtherLeads
 	prefersOther := s.HasOther && !replacesOther
-	return s.FailedBefore || s.Draining || s.Stale || prefersOther
+	return s.FailedBefore || s.Draining || s.Stale || s.AheadOfPrimary || prefersOther
 }
 
 // Stopgap describes a peer whose data are better than ours, although they cannot make our disk UpToDate.

@@ -15,6 +15,7 @@ func TestDeclined(t *testing.T) {
 		{FailedBefore: true, IsDirect: true}: true,
 		{Draining: true}:                     true,
 		{Stale: true}:                        true,
+		{AheadOfPrimary: true}:               true,
 		{HasOther: true, OtherRunning: true}: true,
 		{HasOther: true, IsDirect: true}:     true,
 		{HasOther: true, OtherRunning: true, IsDirect: true}:                   false,
