@@ -51,6 +51,32 @@ func TestClientOutlivesCaches(t *testing.T) {
 	}
 }
 
+// The server's daemon dies with an answered write in the cache, and the flush before the next attach fails. That
+// attach is refused. A later one succeeds, but the cache may be gone by then, so the client's flushes fail.
+func TestFlushFailsBeforeAnAttach(t *testing.T) {
+	c := unconnected(t, 2, native.Options{Diskless: hosts[1:2], Faults: true, More: "options { on-no-data-accessible suspend-io; }"})
+	server := c.Nodes[0]
+	s := &cacheTest{t: t, c: c, servers: c.Nodes[:1], client: c.Nodes[1], minor: native.Minor(1, 0)}
+	everywhere(c, "up", r0)
+	meshed(c)
+	server.Run("urbdadm", "primary", "--force", r0)
+	server.Run("urbdadm", "secondary", r0)
+	s.open()
+
+	s.killServersAfterWrite()
+	s.setDisks(fault.DiskFault{Flush: syscall.EIO})
+	server.Boot()
+	lab.Eventually(t, time.Minute, "an attach that is refused for its flush", func() error {
+		if out := server.Shell("urbdadm attach r0 2>&1 || true"); !strings.Contains(out, "may have lost its cache") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	s.setDisks(fault.DiskFault{})
+	server.Run("urbdadm", "adjust", r0)
+	s.expectFlush(syscall.EIO)
+}
+
 // cacheTest is a client with an open volume, and its servers.
 type cacheTest struct {
 	t       *testing.T
