@@ -212,7 +212,7 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 	if is == state.UpToDate && was != is {
 		d.wroteWithoutDisk, d.place.excusedBy = false, 0
 		for p := range d.members() {
-			p.exchange().resyncFailed = false // The blocks that failed have been copied since.
+			p.exchange().resyncFailed = false // An UpToDate disk lacks no block, so that failure no longer matters.
 		}
 	}
 	if d.disk == state.UpToDate && d.peerServes() {

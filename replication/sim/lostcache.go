@@ -36,8 +36,9 @@ func (n *Node) forgetCaches() {
 	n.w.cacheDoubtedAt = n.w.now
 }
 
-// hasDiskUnusedSinceBoot reports whether a good disk of the volume has had no write since the life began. Its node
-// cannot tell that first boot from a power cut, so its data are still in doubt.
+// hasDiskUnusedSinceBoot reports whether the data of a good disk of the volume have been in doubt since the life began.
+// Its node cannot tell that first boot from a power cut, and the doubt lasts until the disk is used (rule 34). This
+// function takes the core's word for that, so it would not notice a core that never ends the doubt.
 func (w *World) hasDiskUnusedSinceBoot(vol uint16) bool {
 	return slices.ContainsFunc(w.Nodes, func(n *Node) bool {
 		v := n.volume(vol)
