@@ -40,7 +40,7 @@ func (q *request) advice(code genl.RetCode) string {
 	case genl.SSCWFailedByPeer:
 		return q.adviseOnPeersRefusal()
 	case genl.SSNoQuorum:
-		return fmt.Sprintf("Too few nodes of %s are connected. Bring the others back: 'urbdadm status %[1]s' shows which are missing.", res)
+		return fmt.Sprintf("Too few nodes of %s are connected and able to vote. 'urbdadm health %[1]s' says which are missing.", res)
 	case genl.SSNoVerifyAlg:
 		return fmt.Sprintf("Add 'verify-alg sha256;' to the net section of %s, and run 'urbdadm adjust %[1]s' on all nodes.", res)
 	case genl.SSNeedConnection, genl.SSNoRemoteDisk:

@@ -68,6 +68,14 @@ func (d *Device) recordVerdict() recordVerdict {
 		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
 }
 
+// unstoredVotes returns the connected voters, this node included, that fail to store their vote.
+func (d *Device) unstoredVotes() nodes.Set {
+	if !d.recorded() {
+		return 0
+	}
+	return d.ledger.rules.Unstored(d.memberSet())
+}
+
 // disksPatience is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in ns.
 const disksPatience = 5e9
 
@@ -350,6 +358,9 @@ func (c *Core) explainRefusal(rv state.RV) string {
 		case !v.breaksTie:
 			return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
 				"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.disksOutOfReach())
+		case v.minority && d.unstoredVotes() != 0:
+			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, but the node-ids %v cannot store their votes. "+
+				"Make /var/lib/urbd writable there; their logs have the error.", d.vol, listOf(r.Voters), listOf(d.unstoredVotes()))
 		case v.minority:
 			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, and has those of %v. Connect the others. "+
 				"'primary --force' would lose whatever they have written without this node.", d.vol, listOf(r.Voters), listOf(rules.Present(d.memberSet())))

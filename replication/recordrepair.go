@@ -25,11 +25,12 @@ func (d *Device) confirmedNeedForRepair() string {
 }
 
 // needForRepair says why the record seems to be of no more use, or returns "".
+// A voter that cannot store its vote could not store the end either, and would have the record back after a restart.
 func (d *Device) needForRepair() string {
 	switch {
 	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
 	case !d.disksDecide() || d.anotherMayWrite():
-	case !d.ledger.rules.HasMajority(d.memberSet()):
+	case !d.ledger.rules.HasMajority(d.memberSet()) && d.unstoredVotes() == 0:
 		return "all disks are connected, but too many voters have lost their vote"
 	case !d.someDiskIsCurrent():
 		return "all disks are connected, and none of them has the data that it names"

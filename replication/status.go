@@ -326,7 +326,8 @@ type VolumeFacts struct {
 	Former    FormerPeers
 	Peers     []PeerFacts
 
-	WritesLost bool // Answered writes may have been lost with a volatile cache, so flushes fail.
+	WritesLost   bool // Answered writes may have been lost with a volatile cache, so flushes fail.
+	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -349,13 +350,16 @@ type PeerFacts struct {
 	Yielding bool        // We are the source of a resync, and hold it back in favour of applications.
 	Silent   int64       // For how many ns the peer has owed an answer that requests wait for.
 	InState  int64       // For how many ns the replication state has been the same.
+
+	VoteUnstored bool // The peer is a voter, and does not count because it fails to store its vote.
 }
 
 // Facts returns the facts of all volumes. now is on the clock of Event.Now.
 func (c *Core) Facts(now int64) []VolumeFacts {
 	var all []VolumeFacts
 	for _, d := range c.vols {
-		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost}
+		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
+			VoteUnstored: d.unstoredVotes()&c.self() != 0}
 		if d.bm != nil {
 			f.Room, f.Slots = d.maxSize, d.bm.Slots()
 			for slot := range f.Slots {
@@ -385,6 +389,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 	}
 	f.Room, f.InState = p.peerSize, now-p.since
 	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
+	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
 	f.Yielding = p.rs.active && d.pace.held > 0
 	if n.ackWaiters > 0 {
 		f.Silent = now - n.ackSince

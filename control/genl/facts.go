@@ -40,6 +40,9 @@ type DeviceFacts struct {
 
 	// WritesLost says that answered writes may have been lost with a volatile cache, so that flushes fail.
 	WritesLost bool `nla:"14,writes_lost"`
+
+	// VoteUnstored says that this node does not count for quorum, because it fails to store its vote.
+	VoteUnstored bool `nla:"15,vote_unstored"`
 }
 
 // ConnectionFacts explain why a connection is not up.
@@ -60,6 +63,7 @@ type PeerDeviceFacts struct {
 	NoSlot        bool   `nla:"6,no_slot"`         // Our meta data have no bitmap slot left for the peer.
 	Decisive      bool   `nla:"7,decisive"`        // This node would lose quorum with the peer.
 	Yielding      bool   `nla:"8,yielding"`        // The resync is held back in favour of applications.
+	VoteUnstored  bool   `nla:"9,vote_unstored"`   // The peer fails to store its vote, and does not count for quorum.
 }
 
 func (*ResourceFacts) nest() Nest   { return NestResourceFacts }

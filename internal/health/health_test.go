@@ -118,6 +118,10 @@ func TestJudge(t *testing.T) {
 			lose(s.beta, genl.Connecting, "")
 			s.disk.Info.HasQuorum, s.disk.Facts.VotesPresent = false, 1
 		}, Critical, "no-quorum not-connected not-connected", []string{"1 of 3 votes", "Bring beta or gamma back"}},
+		{"a vote is not stored", 3, func(s scene) { s.onBeta.Facts.VoteUnstored = true }, OK, "", []string{"cannot be stored on beta, and does not count"}},
+		{"most votes are not stored", 3, func(s scene) {
+			s.disk.Info.HasQuorum, s.disk.Facts.VoteUnstored, s.onBeta.Facts.VoteUnstored = false, true, true
+		}, Critical, "no-quorum", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd writable"}},
 		{"a Secondary is cut off", 3, func(s scene) {
 			s.loseGamma()
 			lose(s.beta, genl.Connecting, "")

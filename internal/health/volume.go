@@ -187,9 +187,24 @@ func (j *judge) waitingIO(v *volume) {
 	j.add(f)
 }
 
+const repairVoteFolder = "Make /var/lib/urbd writable there. The log has the error: journalctl -u urbd"
+
+// nodesWithUnstoredVote names the voters that fail to store their vote.
+func (v *volume) nodesWithUnstoredVote() []string {
+	names := v.names(func(p peer) bool { return p.Facts.VoteUnstored })
+	if v.Facts.VoteUnstored {
+		return append([]string{"this node"}, names...)
+	}
+	return names
+}
+
 func (j *judge) quorum(v *volume) {
 	votes := fmt.Sprintf("%d of %d votes", v.Facts.VotesPresent, v.Facts.Votes)
+	unstored := list(v.nodesWithUnstoredVote(), "and")
 	if v.Info.HasQuorum {
+		if unstored != "" {
+			j.note("The vote for %s cannot be stored on %s, and does not count for quorum. %s", v.target(), unstored, repairVoteFolder)
+		}
 		switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
 		case v.Facts.Votes == 0:
 		case len(decisive) > 0:
@@ -211,6 +226,11 @@ func (j *judge) quorum(v *volume) {
 	f.Next = "Too few of the connected nodes have current data. Wait for the resync, and check each peer: urbdadm health " + v.resource
 	if away := v.names(func(p peer) bool { return !p.connected() }); len(away) > 0 {
 		f.Next = fmt.Sprintf("Bring %s back.", list(away, "or"))
+	}
+	if unstored != "" {
+		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote cannot be stored on %s.", v.target(), unstored)
+		f.Doing = "The daemon lets nobody write here, and tries every second to store the votes."
+		f.Next = repairVoteFolder
 	}
 	if v.Facts.Replaced {
 		f.Reason = v.target() + " has no quorum on this node, because another node has been promoted in its place."

@@ -68,11 +68,11 @@ func (s *saga) noteWhetherRecorded(n *Node) {
 	}
 }
 
-// forgotUnrecordedPromotion reports whether a Primary counts as replaced because only an earlier daemon knew that it
-// was promoted without the record. Its vote was lost then, or the end of the record could not be stored.
+// forgotUnrecordedPromotion reports whether the node that has lost its vote counts as replaced, because only an
+// earlier daemon knew that it was promoted without the record.
 func (s *saga) forgotUnrecordedPromotion(n *Node) bool {
 	life, wasUnrecorded := s.roseUnrecordedIn[n]
-	return wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+	return n == s.lostVote.node && wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
 // noteGenerationWithoutRecord is called when a disk has taken a generation.

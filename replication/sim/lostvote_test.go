@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -141,4 +142,52 @@ func TestRecord_LastDiskLosesItsVoteBesideAClient(t *testing.T) {
 			}, suspending, clients(nC))
 		})
 	}
+}
+
+// Most voters cannot store their votes, so they could not store the end of the record either. If A went on without
+// the record, they would have it back after a restart, and would promote B without A's last write.
+func TestRecord_UnstoredVotesAreNotLost(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.Run(Second)
+		s.vol(nB).vote.broken, s.vol(nC).vote.broken = true, true
+		stored := [][]byte{s.vol(nB).vote.data, s.vol(nC).vote.data}
+		s.Try(s.Nodes[nA], promotion)
+		s.Run(5 * Second)
+		r := s.Try(s.Nodes[nA], promotion)
+		if r.OK() {
+			s.cut(nB, nA, nC)
+			s.write(nA, 1, 1)
+		}
+		s.kill(nA)
+		for i, n := range []int{nB, nC} {
+			s.vol(n).vote.broken = false
+			s.restartsWithVote(n, stored[i])
+		}
+		s.heal(nB, nC)
+		s.promises(replication.PromiseRecord, nB, nC)
+		s.Run(5 * Second)
+		s.primary(nB)
+		s.ends(s.submit(nB, replication.OpRead, 1), 0)
+		s.expect(strings.Contains(r.Text, "node-ids [1 2] cannot store their votes"), "the refusal is %d %q", r.Code, r.Text)
+	}, majority, clients(nC))
+}
+
+// A Primary whose voters cannot store their votes goes on by itself when they can again, under the same record.
+func TestRecord_PrimaryWaitsForUnstoredVotes(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.vol(nA).vote.broken, s.vol(nC).vote.broken = true, true
+		s.cut(nB, nA, nC)
+		held := s.hangs(nA)
+		s.heal(nB, nA, nC)
+		s.Run(10 * Second)
+		s.expect(!held.Done, "a write was answered, although most votes cannot be stored")
+		d, _ := s.vol(nA).status()
+		s.expect(d.Promise == replication.PromiseRecord, "the record has ended")
+		s.vol(nC).vote.broken = false
+		s.ends(held, 0)
+		s.vol(nA).vote.broken = false
+	}, suspending)
 }

@@ -10,7 +10,6 @@ func TestSkewedRegressions(t *testing.T) {
 		88160701: "an image from between two Primaries was not found out",
 		88198499: "a promotion waited for a slow disk, and took place in a cluster that had got a Primary meanwhile",
 		88213738: "a node made its connection anew, and met its Primary before its slow disk had stored what it owed",
-		88227250: "the simulator's: no node could store the end of a record, and no operator demoted the Primary when it came back",
 		88234120: "the simulator's: all disks went on failing after the record had ended",
 		88239746: "an Inconsistent disk refused a Primary that was attaching an older disk",
 		88245439: "the simulator's: a connection that was stopped on a cut link waited for its queue without a limit",

@@ -62,8 +62,18 @@ func (v *Volume) interruptVote() {
 	v.vote.writing = nil
 }
 
-// breakVotes has the votes of a node fail to be stored for some seconds, or wait for them.
+// breakVotes has the votes of a node, or sometimes of all nodes, fail to be stored for some seconds, or wait for them.
 func (s *saga) breakVotes(n *Node) {
+	hit := []*Node{n}
+	if s.dice.Chance(0.25) {
+		hit = s.Nodes
+	}
+	for _, n := range hit {
+		s.breakVote(n)
+	}
+}
+
+func (s *saga) breakVote(n *Node) {
 	f, lasts := &n.vols[0].vote, s.dice.Between(1e7, 5e9)
 	if s.dice.Chance(0.5) {
 		f.stuck = s.now + lasts

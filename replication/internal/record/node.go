@@ -200,5 +200,11 @@ func (n *Node) HasMajority(members nodes.Set) bool { return n.carry(&n.newest, n
 // Present returns the voters that count among this node and the given peers.
 func (n *Node) Present(members nodes.Set) nodes.Set { return n.votesIn(&n.newest, n.working(members)) }
 
+// Unstored returns the voters among this node and the given peers that fail to store their vote. Such a vote is not
+// lost: its node finds the last stored one after a restart.
+func (n *Node) Unstored(members nodes.Set) nodes.Set {
+	return n.votesIn(&n.newest, with(members&n.peers.broken, n.self, n.store.broken))
+}
+
 // PeerServes reports whether a connected node is Primary, or about to be.
 func (n *Node) PeerServes() bool { return n.peers.serve|n.pair.stay != 0 }

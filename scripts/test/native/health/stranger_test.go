@@ -57,6 +57,24 @@ func TestReplacedPrimary(t *testing.T) {
 	})
 }
 
+// No node is promoted while most voters cannot store their votes. The refusal and health name those nodes, and the
+// cluster goes on by itself when one of the folders has been repaired.
+func TestVotesCannotBeStored(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: "options { quorum majority; }"})
+	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	write(t, a, 0, 1)
+	a.Run("urbdadm", "secondary", r0)
+	for _, n := range []*native.Node{b, g} {
+		n.Run("mount", "--bind", "-o", "ro", "/var/lib/urbd", "/var/lib/urbd")
+	}
+	says(t, a, "primary r0", 11, "the node-ids [1 2] cannot store their votes")
+	says(t, a, "health", 2, "cannot be stored on beta and gamma", "Make /var/lib/urbd writable")
+	g.Run("umount", "/var/lib/urbd")
+	says(t, a, "primary r0", 0)
+	write(t, a, 0, 1)
+	says(t, b, "health r0", 0, "cannot be stored on this node")
+}
+
 // Refusals of urbdmeta get a next step, and a daemon that is frozen does not hang its monitoring.
 func TestNextStepsAndAFrozenDaemon(t *testing.T) {
 	a := native.New(t, native.Options{DiskMB: 16, Down: true}).Nodes[0]
