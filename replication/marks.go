@@ -266,11 +266,12 @@ func (s slotBits) SetBits(from, end unit.Bit) {
 }
 
 // mayDiffer reports whether a third node's write to a block under verify may have reached only one of the two
-// disks when they were read. If the disks are in different generations, one of them has lost that third node.
+// disks when they were read. If the disks are in different generations, one of them has lost that third node. A write
+// that has ended during the request counts even if that node is no longer Primary.
 func (p *PeerDevice) mayDiffer(r *peerReq) bool {
 	pl, w := &p.dev.place, p.exchange()
 	apart := w.hasStanding && (w.heard.Stamp.At > pl.stamp.At || !uuid.Same(w.heard.Gen, p.dev.ids.Current()))
-	return pl.writers&^p.conn.node() != 0 && (r.rewritten || p.contested(r.sector, r.end()) || apart)
+	return r.rewritten || p.contested(r.sector, r.end()) || pl.writers&^p.conn.node() != 0 && apart
 }
 
 // rewritten flags the outstanding verify requests that overlap a third node's write, which is about to leave

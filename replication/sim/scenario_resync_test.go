@@ -599,6 +599,21 @@ func TestVerifyWithOneThatIsLeftBehind(t *testing.T) {
 	}
 }
 
+// Nor is a write that comes between the two reads of a block, if its Primary has been demoted by the second read.
+func TestVerifyOutlastsThePrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.link(nB, nC).Min, s.link(nB, nC).Max = 200e6, 200e6
+		s.do(nB, command{Kind: replication.CmdVerify, Peer: nC, Stop: replication.VerifyFrom})
+		s.until("n2 -> n1 P_OV_REPLY v0 sector 0 ", func() {
+			s.submit(nA, replication.OpWrite, 0).then = func(*operation) { s.Nodes[nA].Command(demotion) }
+		})
+		s.await("the end of the verify", func() bool { return !s.peer(nB, nC).Repl.Verifying() })
+		s.never("out-of-sync")
+	}, slowly)
+}
+
 // A node verifies with all its peers at once.
 func TestVerifyWithTwoPeers(t *testing.T) {
 	play(t, 3, func(s *stage) {
