@@ -22,6 +22,7 @@ import (
 func (d *Device) followWriters() {
 	pl := &d.place
 	pl.writers |= d.leaders()
+	pl.undercounts = pl.leads && (pl.undercounts || pl.writers != 0 && d.disk != state.UpToDate)
 	gone := pl.writers &^ d.leaders()
 	if gone == 0 || pl.flushingLostWriter || !d.c.restsFrom(gone) {
 		return
@@ -38,6 +39,7 @@ func (d *Device) followWriters() {
 			d.lostOneOfTwo(gone)
 		}
 		pl.writers &^= gone
+		d.leapPastOtherWriter()
 		d.updateFlags()
 	}
 	// A Primary that was demoted in order has had its barriers answered, so no flush is needed.

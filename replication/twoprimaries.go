@@ -116,6 +116,19 @@ func (d *Device) hasSecondPrimary() bool {
 	return d.place.writers != 0 || d.anyMember(func(p *PeerDevice) bool { return p.conn.role == state.Primary })
 }
 
+// stampLeap is more than one Primary writes beside another one: five years of 100,000 writes a second.
+const stampLeap = 1 << 44
+
+// leapPastOtherWriter is called when another Primary has ceased to write. Our followers have counted the writes of
+// both, and take our count from now on. Without a good disk we have counted only our own. The followers' count would
+// then go back, and their old standings would vouch for positions that are given to new writes (rule 27).
+func (d *Device) leapPastOtherWriter() {
+	if pl := &d.place; pl.undercounts && pl.leads && pl.writers == 0 {
+		pl.stamp.At += stampLeap
+		pl.undercounts = false
+	}
+}
+
 // This part handles the loss of one of two Primaries. Each disk may have got a different part of the lost
 // Primary's last writes, so each disk gets a stamp of its own.
 //

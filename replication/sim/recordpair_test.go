@@ -171,3 +171,27 @@ func TestRecord_TwoPrimariesMeetAgainUnderWrites(t *testing.T) {
 		s.secondary(to)
 	})
 }
+
+// A client has not counted the writes of the Primary that was demoted beside it. Later one server misses a write of
+// that client. The other server must keep its bit, although it has heard a high count from the first one.
+func TestRecord_CountDoesNotGoBackAfterAMigration(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.write(nA, 1, 20)
+		s.secondary(nA)
+		s.write(nC, 0, 1)
+		s.Run(Second)
+		s.vol(nB).vote.broken = true // C loses its quorum, and begins no generation.
+		s.link(nC, nA).Cut()
+		held := s.submit(nC, replication.OpWrite, 30)
+		s.Run(10e6)
+		s.do(nC, command{Kind: replication.CmdDisconnect, Peer: nA, Force: true})
+		s.Run(100e6)
+		s.expect(!held.Done, "a write was answered with one copy")
+		s.kill(nC)
+		s.cut(nC, nA)
+		s.vol(nB).vote.broken = false
+	}, suspending, twoPrimaries, clients(nC))
+}

@@ -19,6 +19,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88267859: "the simulator's: flushes failed for a disk that had had no write since its first boot",
 		88271076: "a disk that was ahead of a silent Primary refused offers without saying so, and got them over and over",
 		88292414: "a verify took a write for a difference, because its Primary had been demoted before the comparison",
+		88326153: "the count of two disks went back after a migration to a client, and one dropped its bits toward the other",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)

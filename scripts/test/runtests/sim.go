@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "11f33171f90503e7"
 	lives9Digest  = "e7e0f658247c170d"
-	clusterDigest = "e77eba7899a98ef6"
+	clusterDigest = "322289d8ea24662d"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
