@@ -24,8 +24,8 @@ func (d *Device) confirmedNeedForRepair() string {
 	return why
 }
 
-// needForRepair says why the record seems to be of no more use, or returns "".
-// A voter that cannot store its vote could not store the end either, and would have the record back after a restart.
+// needForRepair says why the record seems to be of no more use, or returns "". A vote that cannot be stored is no
+// reason. Its node could not store the end either, and would have the record back after a restart.
 func (d *Device) needForRepair() string {
 	switch {
 	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).

@@ -116,11 +116,12 @@ func (d *Device) hasSecondPrimary() bool {
 	return d.place.writers != 0 || d.anyMember(func(p *PeerDevice) bool { return p.conn.role == state.Primary })
 }
 
-// stampLeap is more than one Primary writes beside another one: five years of 100,000 writes a second.
+// stampLeap has to exceed the number of writes that a Primary makes while there is a second one. At 100,000 writes a
+// second, it lasts for five years.
 const stampLeap = 1 << 44
 
 // leapPastOtherWriter is called when another Primary has ceased to write. Our followers have counted the writes of
-// both, and take our count from now on. Without a good disk we have counted only our own. The followers' count would
+// both, and take our count from now on. Without a good disk we may have counted only our own. The followers' count would
 // then go back, and their old standings would vouch for positions that are given to new writes (rule 27).
 func (d *Device) leapPastOtherWriter() {
 	if pl := &d.place; pl.undercounts && pl.leads && pl.writers == 0 {
