@@ -271,7 +271,14 @@ func (s slotBits) SetBits(from, end unit.Bit) {
 func (p *PeerDevice) mayDiffer(r *peerReq) bool {
 	pl, w := &p.dev.place, p.exchange()
 	apart := w.hasStanding && (w.heard.Stamp.At > pl.stamp.At || !uuid.Same(w.heard.Gen, p.dev.ids.Current()))
-	return r.rewritten || p.contested(r.sector, r.end()) || pl.writers&^p.conn.node() != 0 && apart
+	return r.rewritten || p.contested(r.sector, r.end()) || pl.writers&^p.conn.node() != 0 && apart || p.awaitsMissedWrite(r.sector)
+}
+
+// awaitsMissedWrite reports whether a block is marked toward a peer whose stamp has not reached our last mark.
+func (p *PeerDevice) awaitsMissedWrite(at unit.Sector) bool {
+	d, w := p.dev, p.exchange()
+	isBehind := w.hasStanding && w.heard.Stamp.Line == d.place.stamp.Line && w.heard.Stamp.At < min(p.lastMarkedAt, d.place.stamp.At)
+	return isBehind && d.bm != nil && p.slot >= 0 && d.bm.Test(p.slot, unit.BitOf(at))
 }
 
 // rewritten flags the outstanding verify requests that overlap a third node's write, which is about to leave

@@ -599,6 +599,24 @@ func TestVerifyWithOneThatIsLeftBehind(t *testing.T) {
 	}
 }
 
+// Nor are those that are marked already, because a Primary without quorum has said that the peer lacks them.
+func TestVerifyWithOneThatHasMissedAWrite(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.do(nB, command{Kind: replication.CmdVerify, Peer: nC, Stop: replication.VerifyFrom})
+		s.vol(nB).vote.broken = true // A loses its quorum, and begins no generation.
+		s.link(nA, nC).Cut()
+		s.submit(nA, replication.OpWrite, 60)
+		s.Run(10e6)
+		s.do(nA, command{Kind: replication.CmdDisconnect, Peer: nC, Force: true})
+		s.await("the end of the verify", func() bool { return !s.peer(nB, nC).Repl.Verifying() })
+		s.never("out-of-sync")
+		s.vol(nB).vote.broken = false
+	}, slowly, suspending)
+}
+
 // Nor is a write that comes between the two reads of a block, if its Primary has been demoted by the second read.
 func TestVerifyOutlastsThePrimary(t *testing.T) {
 	play(t, 3, func(s *stage) {
