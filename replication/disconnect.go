@@ -126,7 +126,7 @@ func (c *Core) onConnDown(ev *Event) {
 	n.eachPeerDevice(func(p *PeerDevice) {
 		p.rs.stop()
 		p.rs.reqs = p.rs.reqs[:0]
-		p.rs.sectOut, p.rs.inFlight = 0, 0
+		p.rs.sectOut, p.rs.inFlight, p.rs.answers = 0, 0, resyncAnswers{}
 		p.send, p.recv = bitmapSender{}, bitmapReceiver{}
 		p.asked, p.news, p.resizing = asked{}, sizeNews{}, false
 		p.dev.peerResized(p)

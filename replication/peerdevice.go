@@ -180,6 +180,8 @@ type resync struct {
 	reqs     []uint32 // Target: the requests that are not answered or not written yet.
 	inFlight int      // Source: requests whose answers the target has not acknowledged yet.
 
+	answers resyncAnswers // Source: those of the requests whose data have been sent.
+
 	next    int64  // The time of the next tick.
 	sectIn  uint64 // Sectors that have arrived since the last tick.
 	sectOut uint64 // Sectors that were requested and have not arrived.

@@ -278,6 +278,7 @@ func (c *Core) replyData(r *peerReq) {
 	code := wire.PDataReply
 	if r.kind == prRSRead {
 		code = wire.PRSDataReply
+		p.rs.answers.add(r.sector, r.end())
 	}
 	o := p.sendOn(wire.Data, code)
 	o.ID = makeID(idPeerSent, 0, r.gen, r.idx)

@@ -39,7 +39,7 @@ func (s *resync) awaitLeftovers(p *PeerDevice) {
 // one, because they may still be answered.
 func (s *resync) renew(total uint64, now int64) {
 	s.pace.Restart()
-	*s = resync{reqs: s.reqs, pace: s.pace, sectOut: s.sectOut, inFlight: s.inFlight, total: total, started: now, next: now}
+	*s = resync{reqs: s.reqs, pace: s.pace, sectOut: s.sectOut, inFlight: s.inFlight, answers: s.answers, total: total, started: now, next: now}
 	s.speed.Start(now, total)
 }
 

@@ -82,6 +82,9 @@ func (p *PeerDevice) expectedAck(r *Request) rq {
 // missed marks a write dirty toward a peer that does not have it, or may not have it.
 func (p *PeerDevice) missed(r *Request) {
 	p.missedFolded(r)
+	if r.isWrite() && r.active {
+		p.rs.answers.overtake(r.sector, r.end())
+	}
 	if d := p.dev; d.c.usesStamps() && r.isWrite() {
 		p.noteMissedWrite(d.place.stamp.At)
 		// If the write was already answered, the peer may have lost an answered write. Normally a new

@@ -277,9 +277,9 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 		p.rs.inFlight--
 		p.dev.pace.acked(p.dev)
 	}
-	if ok {
+	if overtaken := p.rs.answers.take(sector); ok && !overtaken {
 		p.isEqual(sector, n)
-	} else if !p.rs.leftovers {
+	} else if !ok && !p.rs.leftovers {
 		p.rs.failed += uint64(unit.BitsFor(sector+n) - unit.BitOf(sector))
 	}
 	p.doneServing(sector)

@@ -255,6 +255,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	case r.thin && ev.Zero:
 		p.unacked--
+		p.rs.answers.add(r.sector, r.end())
 		p.sendDeallocated(r)
 		c.putPeerReq(r)
 		return

@@ -98,6 +98,7 @@ func (d *Device) markMissed(r *Request) {
 	for i, p := range d.peerDevices() {
 		if p != nil && r.net[i]&netMask == 0 {
 			p.setOutOfSync(r.sector, r.sectors())
+			p.rs.answers.overtake(r.sector, r.end())
 			p.noteMissedWrite(d.place.stamp.At)
 		}
 	}
