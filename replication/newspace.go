@@ -69,6 +69,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 	if !p.established() {
 		p.grew = p.grew || grew // A connect transaction that is retried sends the sizes again, and they then look unchanged.
 	}
+	p.noteGrowthWhileAttaching(grew)
 	var told nodes.Set
 	primaries := d.selfIfPrimary()
 	for _, q := range d.peerDevices() {

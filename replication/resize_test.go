@@ -480,3 +480,27 @@ func TestResizeBesideDiskless(t *testing.T) {
 		}
 	}
 }
+
+// Two disks that are attached at the same time learn only from each other that there is room to grow. The new
+// space is synchronised then too.
+func TestGrownWhileBothAttach(t *testing.T) {
+	r := newRig(t)
+	r.pair()
+	r.command(Command{Kind: CmdDetach, Force: true})
+	r.sizes(0, rigSectors/2, 0)
+	r.data(peerState(state.Secondary, state.Diskless, uint8(state.Established)))
+	r.super = func(sb *md.Superblock) { sb.EffectiveSize = rigSectors / 2 }
+	r.attach()
+	if r.d().size != rigSectors/2 || r.d().disk != state.Negotiating {
+		t.Fatalf("the disk is %v with %d sectors", r.d().disk, r.d().size)
+	}
+	r.sizes(rigSectors, rigSectors/2, 0)
+	r.data(wire.Packet{Code: wire.PUUIDs, UUIDs: &wire.UUIDs{Current: rigUUID}})
+	r.data(peerState(state.Secondary, state.Negotiating, uint8(state.Established)))
+	if r.n().state == state.Connecting {
+		r.up(wire.UUIDs{Current: rigUUID, DirtyBits: rigBits / 2}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
+	}
+	if r.p().repl != state.WFBitMapS {
+		t.Errorf("%v with %d bits", r.p().repl, r.p().weight())
+	}
+}

@@ -414,6 +414,7 @@ func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 		p.grew = change == sizeGrew && sync
 		return
 	}
+	p.noteGrowthWhileAttaching(change == sizeGrew && sync)
 	if sync && (pending && change != sizeShrunk || change == sizeGrew) && p.repl == state.Established && p.disk.HasData() && p.dev.disk.HasData() {
 		source := p.sourceOfGrowth || p.sourceOfGrowthIfSecondary && p.conn.role == state.Secondary
 		if !pending {
@@ -425,6 +426,12 @@ func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 		}
 		p.resyncAfterGrow(source)
 	}
+}
+
+// noteGrowthWhileAttaching leaves new space to the handshake of a disk that is being attached. No resync can
+// begin before that handshake has ended.
+func (p *PeerDevice) noteGrowthWhileAttaching(grew bool) {
+	p.grew = p.grew || grew && p.dev.disk == state.Negotiating
 }
 
 // givesNewSpace reports whether we are the source of the space by which the volume grew. The Primary is the

@@ -322,6 +322,18 @@ func TestBoldRegressions(t *testing.T) {
 	}
 }
 
+// These lives have found something too. Their disks may lose their caches.
+func TestLaterPairRegressions(t *testing.T) {
+	for what, o := range map[string]Options{
+		"the late ack of a resync block cleared the mark of a write that the target had refused": {Seed: 91001304, Level: 124},
+		"two disks grew as both were attached, and nobody synchronised the new space":            {Seed: 91000467},
+	} {
+		if l := Live(o); l.Fail != nil {
+			t.Errorf("seed %d (%s): %v", o.Seed, what, l.Fail)
+		}
+	}
+}
+
 func TestFullRegressions(t *testing.T) {
 	for _, r := range fullRegressions {
 		r.o.Dense = true
