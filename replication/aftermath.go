@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -203,10 +205,7 @@ func (c *Core) afterSusp(ch *change) {
 		return
 	}
 	back, fenced := c.peersNoLongerAwaited(ch)
-	gotData := true
-	for _, d := range c.vols {
-		gotData = gotData && (d.hasData() || d.neverHadData() || d.removing)
-	}
+	gotData := !slices.ContainsFunc(c.vols, (*Device).lacksData)
 	switch {
 	case back != 0:
 		c.resend()

@@ -185,7 +185,8 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.Repl) {
 	disk := p.view()
 	paused := word.Has(wire.StateAftrISP) || word.Has(wire.StateUserISP)
-	if next != p.repl || role != p.conn.role || disk != p.disk || paused != (p.pause&resource.PausePeer != 0) {
+	mayResume := p.dev.c.susp&SuspNoData != 0 && !p.dev.lacksData() // A peer calls off its detach by an unchanged state.
+	if next != p.repl || role != p.conn.role || disk != p.disk || paused != (p.pause&resource.PausePeer != 0) || mayResume {
 		p.dev.c.request("peer state", func(s *resource.State) {
 			p.of(s).Move(next)
 			p.conn.of(s).Role, p.of(s).Disk = role, disk

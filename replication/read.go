@@ -33,13 +33,22 @@ func (c *Core) noData(r *Request) {
 		c.backToDoor(r)
 		return
 	}
-	if c.waitsForData() && !c.failIO && c.inUse() && !r.dev.unreadable() && !r.dev.neverHadData() {
+	if c.waitsForData() && !c.failIO && c.inUse() && r.dev.lacksData() {
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 		c.backToDoor(r)
 		return
 	}
 	r.errno = errIO
 	c.finish(r)
+}
+
+// lacksData reports whether the volume is a reason to suspend I/O for want of data. It decides both when a request
+// begins that suspension and when the suspension ends, or the request would be tried again without end.
+//
+// Waiting does not help if good data are in reach on peers that may not be read from. A resync source that is about
+// to detach does not count as good data, because nothing is read from it.
+func (d *Device) lacksData() bool {
+	return d.disk != state.UpToDate && d.upToDatePeer() == nil && !d.neverHadData() && !d.removing
 }
 
 // mayReadLocal reports whether our disk has good data in the range. It has if it is UpToDate, or if it is
@@ -166,7 +175,3 @@ func (d *Device) balanced(r *Request) *PeerDevice {
 	}
 	return p
 }
-
-// unreadable reports whether good data are in reach, but only on peers that may not be read from. Waiting
-// for data would not help then.
-func (d *Device) unreadable() bool { return d.upToDatePeer() != nil && d.readPeer() == nil }

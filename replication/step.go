@@ -172,9 +172,16 @@ func (c *Core) onHandlerDone(ev *Event) {
 	}
 }
 
+// mostRetries is far more passes than the longest chain of requests that wait for each other can need. Rules that
+// undo each other would otherwise fill the machine's memory with their effects.
+const mostRetries = 1 << 18
+
 // retry starts the waiters and requests that need not wait any longer. It runs in Ready.
 func (c *Core) retry() {
-	for c.mayProceed || c.resumed {
+	for pass := 0; c.mayProceed || c.resumed; pass++ {
+		if pass == mostRetries {
+			panic("replication: waiting requests are retried without end")
+		}
 		c.wakeWaiters()
 		if c.resumed {
 			c.resumed = false

@@ -158,3 +158,22 @@ func TestSecondaryWhileSuspended(t *testing.T) {
 		t.Errorf("%v, reply %v", r.c.role, r.replies[id])
 	}
 }
+
+// A Primary is the target of a resync, and its source has been allowed to detach, because a third disk was good
+// at that time. Nothing is read from such a source, so a read of a dirty block waits until it keeps its disk.
+func TestReadWaitsWhileTheResyncSourceDetaches(t *testing.T) {
+	r := newRig(t)
+	r.net.TwoPrimaries = true
+	r.target(64)
+	r.c.cfg.Options.OnNoData = OnDSuspendIO
+	r.promote()
+	r.p().leaving = true
+	r.request(OpRead, 0, 63*8, 4096)
+	if r.completed(0) || r.c.susp != SuspNoData {
+		t.Fatalf("the read is answered: %v, and the suspension is %v", r.completed(0), r.c.susp)
+	}
+	r.data(peerState(state.Primary, state.UpToDate, uint8(state.SyncSource)))
+	if r.c.susp != 0 || r.last(wire.PDataRequest) == nil {
+		t.Errorf("the suspension is %v, and the read request is %v", r.c.susp, r.last(wire.PDataRequest))
+	}
+}

@@ -21,6 +21,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88292414: "a verify took a write for a difference, because its Primary had been demoted before the comparison",
 		88326153: "the count of two disks went back after a migration to a client, and one dropped its bits toward the other",
 		88347401: "a verify reported writes that a disk was known to lack, and its marks outlasted the resync from a third node",
+		88349765: "a Primary whose resync source was detaching suspended and resumed a read without end",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
