@@ -83,6 +83,16 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		p.sendUUIDs(0) // The peer has attached a disk.
 		p.sendState()
 	}
+	if m.isTakenForUpToDate() && n.usable() {
+		n.fail(state.NetworkFailure, "the peer has no disk, and does not know that ours is Outdated: connecting anew")
+	}
+}
+
+// isTakenForUpToDate reports whether our attach has ended Outdated beside a peer without a disk. That peer takes a
+// Negotiating disk for UpToDate, and may send writes before a correction could reach it. It would answer them,
+// although only an Outdated disk has them. A new handshake tells it the true state first.
+func (m *peerDeviceChange) isTakenForUpToDate() bool {
+	return m.wasDisk == state.Negotiating && m.disk == state.Outdated && m.is.Repl == state.Established && m.is.Disk < state.Inconsistent
 }
 
 // followLostSource notes when a peer ends its resync although our disk, its source, has just been lost. The

@@ -335,3 +335,22 @@ func TestFailedAttachWaitsForIO(t *testing.T) {
 		t.Errorf("%d answers, %v, the disk is %v", r.answers[id], r.replies[id], r.d().disk)
 	}
 }
+
+// A peer without a disk takes a Negotiating disk for UpToDate, because the wire cannot say that it is going to be
+// Outdated. No write may be acknowledged in that belief: any UpToDate disk of the generation would later overwrite it.
+func TestOutdatedDiskIsAttachedBesideADisklessPrimary(t *testing.T) {
+	r := newRig(t)
+	r.pair()
+	r.command(Command{Kind: CmdDetach, Force: true})
+	diskless := peerState(state.Primary, state.Diskless, uint8(state.Established))
+	r.data(diskless)
+	r.super = func(sb *md.Superblock) { sb.Flags &^= md.WasUpToDate }
+	r.attach()
+	if r.d().disk != state.Negotiating {
+		t.Fatalf("the disk is %v", r.d().disk)
+	}
+	r.data(diskless)
+	if r.d().disk != state.Outdated || r.n().usable() {
+		t.Errorf("the disk is %v, and the connection is %v", r.d().disk, r.n().state)
+	}
+}
