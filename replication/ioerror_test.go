@@ -237,3 +237,27 @@ func TestRefusedWriteBeginsAGeneration(t *testing.T) {
 		}
 	}
 }
+
+// Our disk fails a flush and may have lost an answered write with its cache. The peer has flushed that write, so
+// the flush succeeds. Our disk then lacks data that applications rely on, and is refused while the peer is away.
+func TestDiskIsRefusedAfterAFlushThatOnlyThePeerDid(t *testing.T) {
+	r := newRig(t)
+	r.volatile = true
+	r.pair()
+	r.promote()
+	r.request(OpWrite, 0, 0, 4096)
+	r.ackWrite()
+	r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush }
+	r.request(OpFlush, 1, 0, 0)
+	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.last(wire.PBarrier).Barrier, SetSize: 1})
+	r.failDisk()
+	r.release()
+	if e := r.errnoOf(1); e != 0 || r.d().disk != state.Diskless {
+		t.Fatalf("the flush has errno %d, and the disk is %v", e, r.d().disk)
+	}
+	r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
+	r.attach()
+	if r.d().disk != state.Diskless {
+		t.Errorf("the disk is %v", r.d().disk)
+	}
+}

@@ -148,8 +148,12 @@ func (d *Device) loseWrites() {
 }
 
 // confirmFlush reports whether a flush that the good disks have done may succeed. Such a flush has left all other
-// disks behind, so their caches no longer matter.
+// disks behind, so their caches no longer matter. If our own disk may have lost writes that the flush vouches for, it
+// counts as lacking them, as if they had been completed without it.
 func (d *Device) confirmFlush(r *Request) bool {
+	if !d.unstable.lost && d.disk != state.UpToDate && d.mayHaveLostOwnWrites() {
+		d.wroteWithoutDisk = true
+	}
 	if r.start > d.unstable.since {
 		d.unstable.disks = 0
 	}

@@ -26,6 +26,15 @@ func (v *Volume) editMD(edit func(*md.Superblock)) {
 	}
 }
 
+// storedGen returns the generation in the superblock of a disk, or 0 if that cannot be read.
+func (v *Volume) storedGen() uint64 {
+	f, err := mdfile.Open(v.place)
+	if err != nil {
+		return 0
+	}
+	return f.Super.CurrentUUID
+}
+
 // provision gives a node that is down new disks, which are UpToDate in generation gen unless that is 0.
 func (n *Node) provision(gen uint64) {
 	for _, v := range n.vols {
