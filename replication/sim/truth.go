@@ -75,6 +75,7 @@ func (x *schism) apart() bool { return x.of[0] != x.of[1] }
 // begun notes what an application began, also where the other node may see it.
 func (v *Volume) begun(op *operation) {
 	v.truth().begin(op)
+	op.beganWithoutDisk = op.isWrite() && v.Disk() < state.Inconsistent
 	o := v.second()
 	if o == nil {
 		return
@@ -100,7 +101,11 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		// A disk that is not UpToDate cannot answer a write alone. The other node's oracle demands that write.
 		op.alone = op.alone && (v.Disk() == state.UpToDate || !op.shared)
 	}
-	v.truth().end(v.n.w, op, data)
+	if second != nil && op.beganWithoutDisk && v.Disk() < state.Inconsistent && !v.n.w.truths.vols[v.num].through[v.n.ID] {
+		v.truth().abandon(op) // The other node did the write just before they parted. This node's disk never saw it.
+	} else {
+		v.truth().end(v.n.w, op, data)
+	}
 	if second != nil && op.isWrite() {
 		// Of a node without a disk the second is what that had: it has not got the write.
 		second.endWrite(op, op.Errno == 0 && !v.n.w.truths.vols[v.num].through[v.n.ID])
