@@ -242,7 +242,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		p.tellAgain(w)
 		p.sendState()
 	}
-	if !wasReport && state.Repl(w.Conn()) >= state.Established {
+	if state.Repl(w.Conn()) >= state.Established { // For a volume that was added late, the first state says so already.
 		p.beginGenerationForDisklessPrimary(false)
 	}
 	if spared {
