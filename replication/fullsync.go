@@ -86,11 +86,11 @@ func (p *PeerDevice) owesFullSync(peerDisk state.Disk) bool {
 }
 
 // fullSyncCalledOff reports whether a full sync of our disk that the peer asked for will not begin, because the peer's
-// disk failed before the peer heard our yes. The peer still counts our disk as UpToDate, and ours is now the
-// only disk with what the peer has written since.
+// disk failed, or missed a write, before the peer heard our yes. The peer still counts our disk as UpToDate, and
+// ours is now the only disk with what the peer has written since.
 func (p *PeerDevice) fullSyncCalledOff(w wire.StateWord, peerDisk state.Disk) bool {
 	return (p.repl == state.StartingSyncT || p.repl == state.WFSyncUUID) && p.dev.disk == state.Outdated &&
-		peerDisk <= state.Failed && w.PDsk() == state.UpToDate.To84()
+		peerDisk <= state.Inconsistent && w.PDsk() == state.UpToDate.To84()
 }
 
 // askFullSync starts a full resync with the peer's agreement.

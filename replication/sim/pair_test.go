@@ -325,13 +325,14 @@ func TestBoldRegressions(t *testing.T) {
 // These lives have found something too. Their disks may lose their caches.
 func TestLaterPairRegressions(t *testing.T) {
 	for what, o := range map[string]Options{
-		"the late ack of a resync block cleared the mark of a write that the target had refused":                {Seed: 91001304, Level: 124},
-		"two disks grew as both were attached, and nobody synchronised the new space":                           {Seed: 91000467},
-		"a volume was added beside a Primary without a disk, and began no generation for that Primary's writes": {Seed: 91026877, Level: 124},
-		"the oracle's: it demanded of a detached disk a write that only the peer had done":                      {Seed: 91006731, Level: 124},
-		"a flush succeeded through the peer, and the Primary took back its own disk that had failed it":         {Seed: 91005805, Level: 124},
-		"the simulator's: new-current-uuid pushed the peer's generation out of the history":                     {Seed: 91003358},
-		"a Primary without a disk took an Outdated disk for UpToDate, and its writes were overwritten":          {Seed: 91003113},
+		"the late ack of a resync block cleared the mark of a write that the target had refused":                   {Seed: 91001304, Level: 124},
+		"two disks grew as both were attached, and nobody synchronised the new space":                              {Seed: 91000467},
+		"a disk became Inconsistent while it asked for a full sync, and the peer waited for that sync without end": {Seed: 91010132},
+		"a volume was added beside a Primary without a disk, and began no generation for that Primary's writes":    {Seed: 91026877, Level: 124},
+		"the oracle's: it demanded of a detached disk a write that only the peer had done":                         {Seed: 91006731, Level: 124},
+		"a flush succeeded through the peer, and the Primary took back its own disk that had failed it":            {Seed: 91005805, Level: 124},
+		"the simulator's: new-current-uuid pushed the peer's generation out of the history":                        {Seed: 91003358},
+		"a Primary without a disk took an Outdated disk for UpToDate, and its writes were overwritten":             {Seed: 91003113},
 	} {
 		if l := Live(o); l.Fail != nil {
 			t.Errorf("seed %d (%s): %v", o.Seed, what, l.Fail)

@@ -14,7 +14,7 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "11f33171f90503e7"
+	livesDigest   = "c6291b8dd284ca47"
 	lives9Digest  = "e7e0f658247c170d"
 	clusterDigest = "322289d8ea24662d"
 )
