@@ -109,6 +109,9 @@ func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wi
 // feature bit of the tally also stands for this ability.
 func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }
 
+// tellsOfDisksLeftBehind reports whether the peer sets wire.StateLeftBehind, and waits for it.
+func (n *Connection) tellsOfDisksLeftBehind() bool { return n.has(wire.FFLeftBehind) }
+
 // A kernel has these needs and habits.
 
 // decidesResyncsItself reports whether the peer compares generations at certain moments, and expects us to reach

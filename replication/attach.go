@@ -270,6 +270,7 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
 	d.spare, d.savedShortages = a.Spare, 0
 	d.userSize = a.Conf.DiskSize
+	d.forgetWritesInLostCache()
 	d.failing, d.errors, d.cache.failed = false, 0, false
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
 	d.evict = d.evict[:0]

@@ -67,7 +67,7 @@ type Device struct {
 	superHold            int              // How many superblock writes hold back the completion of writes that some replica lacks.
 	unseen               uint64           // A generation in which no application saw data, because its disk was lost while it began.
 	seen                 uint64           // While a new generation is being stored: the generation that applications saw before.
-	wroteWithoutDisk     bool             // Writes, ours or a peer's, were completed while we had no disk.
+	wroteWithoutDisk     bool             // Our disk may lack writes that were completed without it, or that a flush vouched for after it had lost its cache.
 	wroteAloneIn         uint64           // The generation in which we answered a write that a pair's peer lacks, until a resync.
 	usedDisk             bool             // We have had a disk since we became Primary.
 	kernelToldOver       *exchange9       // The connection over which we told a kernel a new generation since we lost the disk.

@@ -72,6 +72,17 @@ func (d *Device) flushFailedBeforeAttach(cmd *Command) {
 	d.c.reply(cmd.ID, state.SSSuccess, "")
 }
 
+// forgetWritesInLostCache is called when a disk is attached. If the previous disk failed a flush, it may have lost the
+// unanswered writes that a suspended pair has kept. They no longer count as done here, so they are repeated.
+func (d *Device) forgetWritesInLostCache() {
+	d.c.tl.walk(func(r *Request) bool {
+		if d.cache.failed && r.dev == d && r.frozen && !r.done && r.isWrite() {
+			r.local &^= localOK
+		}
+		return true
+	})
+}
+
 // This part is what a Primary concludes.
 
 // unstableWrites describes the answered writes of a Primary that only a volatile cache may have held.

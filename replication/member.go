@@ -185,7 +185,9 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.Repl) {
 	disk := p.view()
 	paused := word.Has(wire.StateAftrISP) || word.Has(wire.StateUserISP)
-	mayResume := p.dev.c.susp&SuspNoData != 0 && !p.dev.lacksData() // A peer calls off its detach by an unchanged state.
+	// A peer that calls off its detach sends the same state as before. Its disk then counts again, so I/O that was
+	// suspended for want of data has to be resumed although no state changes.
+	mayResume := p.dev.c.susp&SuspNoData != 0 && !p.dev.lacksData()
 	if next != p.repl || role != p.conn.role || disk != p.disk || paused != (p.pause&resource.PausePeer != 0) || mayResume {
 		p.dev.c.request("peer state", func(s *resource.State) {
 			p.of(s).Move(next)

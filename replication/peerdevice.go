@@ -64,6 +64,8 @@ type PeerDevice struct {
 	knowsRemoval      bool          // The peer is being told that we remove the volume. It would take a P_STATE for a new one.
 	detaching         bool          // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
 	cacheInDoubt      bool          // The peer's last P_STATE said that its data may have lost a cache.
+	hasLeftOursBehind bool          // The peer's last P_STATE said that it has stored a generation which our lost disk lacks.
+	toldLeftBehind    bool          // Our last P_STATE said the same of the peer's lost disk.
 	hasCached         bool          // Over this connection, the peer has acknowledged a write of the volume before it was stable.
 	mayHaveLostWrites bool          // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
 	syncUUID          uint64        // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
@@ -180,7 +182,8 @@ type resync struct {
 	reqs     []uint32 // Target: the requests that are not answered or not written yet.
 	inFlight int      // Source: requests whose answers the target has not acknowledged yet.
 
-	answers resyncAnswers // Source: those of the requests whose data have been sent.
+	// On the source, answers lists the blocks that have been sent and that the target has not acknowledged yet.
+	answers resyncAnswers
 
 	next    int64  // The time of the next tick.
 	sectIn  uint64 // Sectors that have arrived since the last tick.

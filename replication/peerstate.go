@@ -21,6 +21,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	p.hearCacheFlag(w)
+	p.hearLeftBehindFlag(w)
 	real, err := p.peerDiskOf(w.Disk())
 	if err != nil {
 		return err
@@ -242,7 +243,9 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		p.tellAgain(w)
 		p.sendState()
 	}
-	if state.Repl(w.Conn()) >= state.Established { // For a volume that was added late, the first state says so already.
+	// A Primary without a disk has accepted our data when it says Established. That is usually in its second P_STATE,
+	// but in the first one if the volume was added while the connection was up.
+	if state.Repl(w.Conn()) >= state.Established {
 		p.beginGenerationForDisklessPrimary(false)
 	}
 	if spared {

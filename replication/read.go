@@ -28,18 +28,27 @@ func (c *Core) submitRead(r *Request) {
 }
 
 // noData fails a request that no disk can serve, or makes it wait, as the option on-no-data-accessible says.
+// It frees a request that fails, so no peer may count that request in an epoch.
 func (c *Core) noData(r *Request) {
-	if c.restartsRequests() && c.inUse() && !c.failIO && (c.suspended() || r.dev.place.awaitsFollowers) {
-		c.backToDoor(r)
-		return
+	if !c.awaitData(r) {
+		r.errno = errIO
+		c.finish(r)
 	}
-	if c.waitsForData() && !c.failIO && c.inUse() && r.dev.lacksData() {
+}
+
+// awaitData has a request that no disk can serve wait at the door. It returns false if the request must fail instead.
+func (c *Core) awaitData(r *Request) bool {
+	switch {
+	case c.failIO || !c.inUse():
+		return false
+	case c.restartsRequests() && (c.suspended() || r.dev.place.awaitsFollowers):
+	case c.waitsForData() && r.dev.lacksData():
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
-		c.backToDoor(r)
-		return
+	default:
+		return false
 	}
-	r.errno = errIO
-	c.finish(r)
+	c.backToDoor(r)
+	return true
 }
 
 // lacksData reports whether the volume is a reason to suspend I/O for want of data. It decides both when a request

@@ -204,6 +204,12 @@ func (c *Core) complete(r *Request) bool {
 			return false
 		}
 	}
+	if ok && r.local&localOK == 0 && r.op != OpRead && d.lacksReport() {
+		if ok = false; d.reportMayCome() {
+			d.holdForReport(r)
+			return false
+		}
+	}
 	if !ok && c.mayStartAnew(r) {
 		return false
 	}
@@ -255,7 +261,7 @@ func (c *Core) mayStartAnew(r *Request) bool {
 	case c.failIO:
 		return false
 	case c.waitsForData() && !d.hasData():
-		c.noData(r)
+		return c.awaitData(r)
 	case r.frozen && d.hasData():
 		c.backToDoor(r)
 	case r.alone && c.restartsRequests() && d.hasData():

@@ -177,7 +177,7 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 			w = kernelpeer.StateToSend(w, p.exchange().told.Flags)
 		}
 	}
-	p.sendOn(wire.Data, wire.PState).Packet.State = w
+	p.sendOn(wire.Data, wire.PState).Packet.State = w | p.leftBehindFlag()
 }
 
 // word returns stateWord in the connection's dialect.

@@ -96,6 +96,7 @@ func (c *Core) Ready() *Effects {
 		c.runTransactionOutput()
 		c.voteOnPendingConnects()
 		c.runClusterRules()
+		c.reportLeftBehind()
 		c.startMeta() // This may end jobs at once, and so let other work start.
 	}
 	for _, d := range c.vols {

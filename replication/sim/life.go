@@ -135,7 +135,7 @@ func (c *PairConfig) speak(level uint32) {
 		return
 	}
 	if c.Level = level; level >= 110 {
-		c.Features |= wire.FF2PCV2 | wire.FFStanding | wire.FFTally
+		c.Features |= wire.FF2PCV2 | wire.FFStanding | wire.FFTally | wire.FFLeftBehind
 	}
 }
 

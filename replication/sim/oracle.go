@@ -68,10 +68,7 @@ type operation struct {
 	alone   bool   // a write that is answered out of the other node's reach
 	shared  bool   // a write that the other node's oracle expects too
 	unsure  bool   // a read of a node that got other data meanwhile
-
-	beganWithoutDisk bool // It is a write, and its node had no disk when it began.
-
-	then func(*operation)
+	then    func(*operation)
 }
 
 func (op *operation) isWrite() bool {

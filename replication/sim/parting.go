@@ -26,7 +26,7 @@ func (t *truths) refused(n *Node, tr *replication.Transition) {
 		if !split && (!v.other().complete() || x.began[n.ID] && v.Disk() < state.Inconsistent) {
 			return // it went on alone, and has no disk to tell that nobody was told of a write; as DRBD
 		}
-		if !split && v.lostDiskInAResync84() {
+		if !split && (v.lostDiskInAResync84() || v.missedItsGeneration84()) {
 			return
 		}
 		if split && (x.unfinished(v) || x.unfinished(v.other()) || x.forgotItsDefeat(v) || x.forgotItsDefeat(v.other())) {
@@ -51,6 +51,15 @@ func (v *Volume) lostDiskInAResync84() bool {
 	_, source := v.other().status()
 	return v.n.w.linkOf(v.n, v.other().n).Version < 118 && d.Disk < state.Inconsistent &&
 		uuid.Same(d.ExposedUUID, v.n.w.truths.vols[v.num].syncUUID[v.n.ID]) && uuid.Same(d.ExposedUUID, source.BitmapUUID)
+}
+
+// missedItsGeneration84 tells whether a node was promoted without a disk in DRBD 8.4's dialect, and was cut off before
+// it heard of the generation that its peer began for that. "Pairs" in docs/protocol.md names this limit.
+func (v *Volume) missedItsGeneration84() bool {
+	d, _ := v.status()
+	_, other := v.other().status()
+	return v.n.w.linkOf(v.n, v.other().n).Version < 118 && d.Disk < state.Inconsistent &&
+		v.n.w.truths.vols[v.num].promotedWithoutDisk[v.n.ID] && uuid.Same(d.ExposedUUID, other.BitmapUUID)
 }
 
 // unfinished tells whether the source of an unfinished resync has died, or has lost its disk. Its meta data

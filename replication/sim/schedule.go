@@ -336,6 +336,9 @@ func (s *Story) failOver() {
 			return
 		}
 	}
+	if o.peerLostCache {
+		s.cacheLost() // The Primary died before it noticed that, so the disk that lost its cache counts now.
+	}
 	if o.exposed != nil {
 		if s.Conf.Volatile {
 			s.lostCache(o) // it may be its data that count in the end

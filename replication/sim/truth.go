@@ -31,6 +31,8 @@ type schism struct {
 	syncUUID [2]uint64 // the node's current UUID when it last was about to become a resync target
 	defeated [2]uint64 // the node's current UUID when it last lost a split brain
 	cutShort [2]bool   // the node's last resync as a source ended with the loss of its own disk
+
+	promotedWithoutDisk [2]bool // The node had no disk at its last promotion.
 }
 
 func newTruths(p *Pair) *truths {
@@ -75,7 +77,6 @@ func (x *schism) apart() bool { return x.of[0] != x.of[1] }
 // begun notes what an application began, also where the other node may see it.
 func (v *Volume) begun(op *operation) {
 	v.truth().begin(op)
-	op.beganWithoutDisk = op.isWrite() && v.Disk() < state.Inconsistent
 	o := v.second()
 	if o == nil {
 		return
@@ -101,7 +102,7 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		// A disk that is not UpToDate cannot answer a write alone. The other node's oracle demands that write.
 		op.alone = op.alone && (v.Disk() == state.UpToDate || !op.shared)
 	}
-	if second != nil && op.beganWithoutDisk && v.Disk() < state.Inconsistent && !v.n.w.truths.vols[v.num].through[v.n.ID] {
+	if second != nil && op.isWrite() && v.Disk() < state.Inconsistent && !v.diskHas(op) && !v.n.w.truths.vols[v.num].through[v.n.ID] {
 		v.truth().abandon(op) // The other node did the write just before they parted. This node's disk never saw it.
 	} else {
 		v.truth().end(v.n.w, op, data)
@@ -110,6 +111,17 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		// Of a node without a disk the second is what that had: it has not got the write.
 		second.endWrite(op, op.Errno == 0 && !v.n.w.truths.vols[v.num].through[v.n.ID])
 	}
+}
+
+// diskHas reports whether the volume's disk holds all that a write has written.
+func (v *Volume) diskHas(op *operation) bool {
+	data := v.disk.now.data
+	for s := op.sector; s < op.sector+unit.Sector(op.n512); s++ {
+		if int(s) >= len(data) || data[s] != op.valueOf(s) {
+			return false
+		}
+	}
+	return true
 }
 
 // other is the volume on the other node.
@@ -173,11 +185,15 @@ func (t *truths) letGo(v *Volume) {
 	x.of[i].leave(1)
 }
 
-// removed is a volume without a disk that is made anew: it has not found the other yet.
+// removed is a volume without a disk that is made anew: it has not found the other yet. A Primary forgets with the
+// volume whether it has answered writes on the other's disk alone, as a restarted node does.
 func (t *truths) removed(v *Volume) {
-	if t != nil {
-		t.vols[v.num].equal[v.n.ID] = false
+	if t == nil {
+		return
 	}
+	x, i := t.vols[v.num], v.n.ID
+	x.equal[i] = false
+	x.ruled[1-i] = x.ruled[1-i] || v.n.Core.Primary() && x.through[i]
 }
 
 // lostCache tells the oracles that a node lost power, and the other node by that.
@@ -202,6 +218,9 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 	case replication.StCurrentUUID:
 		t.vols[uint16(tr.Vol)].began[n.ID] = true
 	case replication.StRole:
+		for vol, x := range t.vols {
+			x.promotedWithoutDisk[n.ID] = state.Role(tr.To) == state.Primary && n.volume(vol).Disk() < state.Inconsistent
+		}
 		if state.Role(tr.To) == state.Primary || n.left == t.w.now { // or it was one when they parted
 			for _, x := range t.vols {
 				x.ruled[n.ID] = true

@@ -172,6 +172,9 @@ func (n *Node) judge(t *replication.Transition) {
 	if v.Disk() <= state.Failed || k == nil || k.late && from == state.Off || k.uuids != [2]bool{true, true} || k.states != [2]bool{true, true} {
 		return // one of them has no disk, or has none any more
 	}
+	if k.heardState.Disk() == state.Diskless.To84() {
+		return // The peer has detached since it announced its generations, for example to remove the volume.
+	}
 	a, b := newSide(&k.said, k.saidState), newSide(&k.heard, k.heardState)
 	a.decides, a.primary = p.resolve, a.primary || n.exposed != nil
 	a.inconsistent = v.Disk() == state.Inconsistent // invalidate may have come in between

@@ -214,11 +214,13 @@ func (n *Node) isLeftUnawares() bool {
 // newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk.
 // After a split brain that could bury the generation that both nodes stem from. So could several of them
 // while the peer is away, because a pair's history has two entries. One is enough if the peer has missed the
-// end of a resync, so that its generation is the oldest in the history already.
+// start or the end of a resync, so that its generation is in the history already.
 func (s *Story) newCurrentUUID(n *Node, v *Volume) {
 	d, p := v.status()
-	isOldest := func(o *Volume) bool { return o.num == v.num && uuid.Same(o.storedGen(), d.History[1]) }
-	buriesPeer := p.Repl < state.Established && p.BitmapUUID != 0 && (v.buriedOne || slices.ContainsFunc(s.Other(n).vols, isOldest))
+	isInHistory := func(o *Volume) bool {
+		return o.num == v.num && (uuid.Same(o.storedGen(), d.History[0]) || uuid.Same(o.storedGen(), d.History[1]))
+	}
+	buriesPeer := p.Repl < state.Established && p.BitmapUUID != 0 && (v.buriedOne || slices.ContainsFunc(s.Other(n).vols, isInHistory))
 	if n.Core.Primary() && !buriesPeer && v.Disk() == state.UpToDate && !s.rivals(n) {
 		n.Command(replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num)})
 		n.lastCmd, v.buriedOne = nil, p.BitmapUUID != 0

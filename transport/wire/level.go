@@ -41,6 +41,9 @@ const (
 	// FFTally is urbd's own: the sender knows P_TALLY.
 	FFTally = 1 << 24
 
+	// FFLeftBehind is urbd's own: the sender sets StateLeftBehind, so a Primary may wait for that flag.
+	FFLeftBehind = 1 << 23
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

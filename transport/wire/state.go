@@ -24,6 +24,10 @@ const (
 	// StateCacheInDoubt is urbd's own, sent only with FFStanding. It says that the sender's data may have lost
 	// writes with a volatile cache since a Primary last wrote to them.
 	StateCacheInDoubt StateWord = 1 << 30
+
+	// StateLeftBehind is urbd's own, sent only with FFLeftBehind. It tells the Primary of a pair, which has no disk,
+	// that the sender has stored a generation which the Primary's lost disk does not have.
+	StateLeftBehind StateWord = 1 << 29
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "c6291b8dd284ca47"
-	lives9Digest  = "e7e0f658247c170d"
+	lives9Digest  = "aa4ca635ed746496"
 	clusterDigest = "322289d8ea24662d"
 )
 

@@ -1,0 +1,95 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file keeps the lost disk of a pair's Primary from passing for equal to the peer's disk.
+//
+// A disk that has failed often cannot store that it is Inconsistent, and may work again after a reboot. It would
+// then win the handshake as the disk of a crashed Primary, and overwrite writes that only the peer has. Only a new
+// generation on the peer's disk prevents that. So the peer reports when it has stored that generation, and the
+// Primary waits for the report before it answers a write or a flush that its own disk has not done.
+
+// This part is what the Primary does.
+
+// lacksReport reports whether a request that only the peer has done must not succeed yet, because our lost disk
+// could still pass for equal to the peer's.
+func (d *Device) lacksReport() bool {
+	p := d.onlyPeer()
+	return d.disk < state.Negotiating && p != nil && p.reportsLeavingBehind() && !p.hasLeftOursBehind
+}
+
+// reportMayCome reports whether there is a point in waiting for that report.
+func (d *Device) reportMayCome() bool {
+	p := d.onlyPeer()
+	return p.established() && p.disk == state.UpToDate && !d.c.failIO
+}
+
+// holdForReport keeps a request unanswered until the report has come, or can no longer come.
+func (d *Device) holdForReport(r *Request) {
+	if r.hold {
+		return
+	}
+	r.hold = true
+	d.c.tl.push(r) // A flush that had nothing to wait for is not in the transfer log yet.
+	d.c.soon(0, func() bool { return !d.lacksReport() || !d.reportMayCome() }, d.c.releaseHeld)
+}
+
+// hearLeftBehindFlag takes the report from the peer's P_STATE.
+func (p *PeerDevice) hearLeftBehindFlag(w wire.StateWord) {
+	p.hasLeftOursBehind = w.Has(wire.StateLeftBehind)
+	p.dev.c.mayProceed = true
+}
+
+// This part is what its peer does.
+
+// reportsLeavingBehind reports whether this rule holds between the two nodes. In a cluster the Primary begins
+// the generation itself, and waits until all followers have stored it.
+func (p *PeerDevice) reportsLeavingBehind() bool {
+	return p.dev.c.beginsGenerationsAtOnce() && p.conn.tellsOfDisksLeftBehind()
+}
+
+// servesDisklessPrimary reports whether the peer is a Primary without a disk that has accepted our data.
+func (p *PeerDevice) servesDisklessPrimary() bool {
+	return p.disk < state.Inconsistent && p.conn.role == state.Primary && p.established() && p.conn.usable() &&
+		state.Repl(p.peerRepl) >= state.Established && p.dev.disk >= state.Inconsistent && p.reportsLeavingBehind()
+}
+
+// isLeftBehind reports whether we serve a Primary without a disk, and have stored any generation that this needs.
+func (p *PeerDevice) isLeftBehind() bool {
+	d := p.dev
+	return p.servesDisklessPrimary() && d.superHold == 0 && (d.disk != state.UpToDate || !d.peerHasOurs())
+}
+
+// reportLeftBehind sends the reports that are due.
+func (c *Core) reportLeftBehind() {
+	if !c.beginsGenerationsAtOnce() {
+		return
+	}
+	for _, d := range c.vols {
+		if p := d.onlyPeer(); p != nil && p.disk < state.Inconsistent {
+			p.reportLeftBehind()
+		}
+	}
+}
+
+// reportLeftBehind sends the report when it is due. It also begins the generation if no event has done so, because
+// the Primary's requests would otherwise wait without end.
+func (p *PeerDevice) reportLeftBehind() {
+	if !p.servesDisklessPrimary() || p.toldLeftBehind && p.isLeftBehind() {
+		return
+	}
+	p.beginGenerationForDisklessPrimary(false)
+	if p.isLeftBehind() {
+		p.toldLeftBehind = true
+		p.sendState()
+	}
+}
+
+// leftBehindFlag returns the flag with which each later P_STATE repeats the report, for as long as it is true.
+func (p *PeerDevice) leftBehindFlag() wire.StateWord {
+	p.toldLeftBehind = p.toldLeftBehind && p.isLeftBehind()
+	return wire.StateWord(0).WithFlag(wire.StateLeftBehind, p.toldLeftBehind)
+}
