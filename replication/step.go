@@ -96,7 +96,9 @@ func (c *Core) Ready() *Effects {
 		c.runTransactionOutput()
 		c.voteOnPendingConnects()
 		c.runClusterRules()
-		c.reportLeftBehind()
+		if c.report.due || len(c.out.Trace) > 0 { // Reads and writes that go well make no such report due.
+			c.reportLeftBehind()
+		}
 		c.startMeta() // This may end jobs at once, and so let other work start.
 	}
 	for _, d := range c.vols {
