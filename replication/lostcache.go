@@ -72,12 +72,13 @@ func (d *Device) flushFailedBeforeAttach(cmd *Command) {
 	d.c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// forgetWritesInLostCache is called when a disk is attached. If the previous disk failed a flush, it may have lost the
-// unanswered writes that a suspended pair has kept. They no longer count as done here, so they are repeated.
+// forgetWritesInLostCache is called when a disk is attached. If the previous disk failed a flush, it may have lost
+// writes that still wait for their answers. They no longer count as done here, so they are repeated.
 func (d *Device) forgetWritesInLostCache() {
 	d.c.tl.walk(func(r *Request) bool {
-		if d.cache.failed && r.dev == d && r.frozen && !r.done && r.isWrite() {
+		if d.cache.failed && r.dev == d && !r.done && r.isWrite() && r.local&localOK != 0 {
 			r.local &^= localOK
+			r.alone = true // If no peer has the write either, it starts again instead of failing.
 		}
 		return true
 	})

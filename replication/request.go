@@ -28,7 +28,7 @@ type Request struct {
 	hold        bool // Its completion waits for the superblock or for a new generation.
 	peerHasIt   bool // A peer with an UpToDate disk has done it. A target of a resync does not count.
 	ahead       bool // Our disk has the write, but a peer has refused it, so it must be tried again.
-	alone       bool // We went on without the peers that it was sent to.
+	alone       bool // We went on without the peers that it was sent to, or without the cache that held it.
 	failed      bool // This is a read that the local disk could not serve.
 	leftToPeers bool // This is a flush that was left to the peers.
 	frozen      bool // The request was kept while I/O was suspended.
