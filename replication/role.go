@@ -22,6 +22,8 @@ type promotion struct {
 	again  bool // A peer was Primary at the first try, and this is the second.
 	joins  bool // It has been tried as the promotion of a second Primary.
 	agreed bool // The peers have agreed at some time, so they may count us as Primary.
+
+	asked nodes.Set // The peers that were asked for their consent.
 }
 
 // promote makes this node Primary if every connected peer agrees. Mirrors drbd_set_role(R_PRIMARY).
@@ -59,7 +61,7 @@ func (c *Core) tryPromotion(m *promotion) {
 
 // askForPromotion asks all connected peers for their consent.
 func (c *Core) askForPromotion(m *promotion) {
-	m.left = 1
+	m.left, m.asked = 1, c.establishedPeers()
 	for _, d := range c.vols {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.established() && p.conn.usable() {
@@ -73,6 +75,18 @@ func (c *Core) askForPromotion(m *promotion) {
 		c.askPeer(n, nil, twopc.Request{Want: twopc.WantPrimary}, func(rv state.RV) { c.promotionAnswer(m, rv) })
 	}
 	c.promotionAnswer(m, state.SSSuccess)
+}
+
+// establishedPeers returns the peers with which some volume has finished its handshake.
+func (c *Core) establishedPeers() (set nodes.Set) {
+	for _, d := range c.vols {
+		for _, p := range d.peerDevices() {
+			if p != nil && p.established() && p.conn.usable() {
+				set |= p.conn.node()
+			}
+		}
+	}
+	return set
 }
 
 // knowsDisks reports whether the cluster has found out what has become of its last Primary, and so which
@@ -150,10 +164,12 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 
 // decideAfterOrphans decides a promotion when the writes of lost connections have reached our disks. If that takes
 // time, the peers are asked again. We vote as a Secondary meanwhile, and may have joined a cluster that has a Primary.
+// They are also asked again if a peer has joined since, because we may have voted on that connection as a Secondary too.
 func (c *Core) decideAfterOrphans(m *promotion) {
 	waits := !c.orphansDone()
 	c.when(c.orphansDone, func() {
-		if waits && m.rv.OK() && c.role != state.Primary && c.mayPromote(m).OK() {
+		isStale := waits || c.establishedPeers()&^m.asked != 0
+		if isStale && m.rv.OK() && c.role != state.Primary && c.mayPromote(m).OK() {
 			c.askForPromotion(m)
 			return
 		}
