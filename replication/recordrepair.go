@@ -2,6 +2,7 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -29,7 +30,7 @@ func (d *Device) confirmedNeedForRepair() string {
 func (d *Device) needForRepair() string {
 	switch {
 	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
-	case !d.disksDecide() || d.anotherMayWrite():
+	case !d.disksDecide() || !d.reachesMostVoters() || d.anotherMayWrite():
 	case !d.ledger.rules.HasMajority(d.memberSet()) && d.unstoredVotes() == 0:
 		return "all disks are connected, but too many voters have lost their vote"
 	case !d.someDiskIsCurrent():
@@ -51,6 +52,13 @@ func (d *Device) disksDecide() bool {
 		}
 	}
 	return unknown == 0 && d.seesAll() && (d.attached() || d.client)
+}
+
+// reachesMostVoters reports whether a majority of the record's voters are connected, whether or not they still have
+// their votes. A minority cannot tell that it knows all disks: a node with new meta data knows only those in its
+// configuration, and del-peer takes them out of that.
+func (d *Device) reachesMostVoters() bool {
+	return record.IsMajority(d.memberSet()|d.c.self(), d.ledger.rules.Newest().Voters)
 }
 
 // anotherMayWrite reports whether another node is Primary, or was by the last words of some peer.

@@ -13,6 +13,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88234120: "the simulator's: all disks went on failing after the record had ended",
 		88364319: "a write was answered after a failed flush had dropped it from the cache of the disk that was attached again",
 		88368782: "a candidate joined a cluster with a Primary while it waited for its term, and was promoted without asking",
+		88372502: "a lone node with a new disk ended the record when the only other disk left its configuration",
 		88239746: "an Inconsistent disk refused a Primary that was attaching an older disk",
 		88245439: "the simulator's: a connection that was stopped on a cut link waited for its queue without a limit",
 		88251068: "a disk declined its Primary for a failed resync that a third node had made good long before",

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "c6291b8dd284ca47"
 	lives9Digest  = "aa4ca635ed746496"
-	clusterDigest = "de8f5983aa48a6f5"
+	clusterDigest = "986ed6cd72d0e9e3"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
