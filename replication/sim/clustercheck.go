@@ -154,11 +154,12 @@ func (s *saga) recordEnded(n *Node, why string) {
 	s.promised = false
 	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
+	lostVotes := s.lostVote.node != nil && strings.Contains(why, "lost their vote")
 	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
 		panic(unplannedThirdPrimary)
-	case !strings.Contains(why, "lost their vote") && !forgotten:
+	case !lostVotes && !forgotten:
 		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)
