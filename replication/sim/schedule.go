@@ -337,7 +337,9 @@ func (s *Story) failOver() {
 		}
 	}
 	if o.peerLostCache {
-		s.cacheLost() // The Primary died before it noticed that, so the disk that lost its cache counts now.
+		// The new Primary had a power cut, and the old one died before it noticed. So the disk that lost its
+		// cache is the one that counts now.
+		s.cacheLost()
 	}
 	if o.exposed != nil {
 		if s.Conf.Volatile {

@@ -26,7 +26,8 @@ const (
 	StateCacheInDoubt StateWord = 1 << 30
 
 	// StateLeftBehind is urbd's own, sent only with FFLeftBehind. It tells the Primary of a pair, which has no disk,
-	// that the sender has stored a generation which the Primary's lost disk does not have.
+	// that its lost disk can no longer pass for equal to the sender's. Either the sender has stored a generation
+	// which that disk does not have, or the sender's disk is not UpToDate, and the Primary does not rely on it.
 	StateLeftBehind StateWord = 1 << 29
 )
 
