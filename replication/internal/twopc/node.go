@@ -303,7 +303,7 @@ func (n *Node) end(now int64, from int, m Message) {
 		return
 	}
 	// A node that lost the initiator may end the transaction while other nodes still wait for our vote.
-	if !t.answered && t.parents&(t.parents-1) != 0 {
+	if !t.answered && t.parents&^nodes.Of(from) != 0 {
 		t.result.Kind = Retry
 		n.report()
 	}

@@ -17,6 +17,9 @@ type net struct {
 	now   int64
 	nodes []*member
 	air   []packet
+
+	slowOneIn int // One message in so many takes up to twenty times as long, unless this is 0.
+	timeOuts  int // How many transactions were aborted because they took too long.
 }
 
 type member struct {
@@ -69,6 +72,9 @@ func (m *member) take() {
 	for _, o := range out {
 		if o.To != NoNode {
 			at := w.now + 1 + w.rng.Int63n(2*ms)
+			if w.slowOneIn > 0 && w.rng.Intn(w.slowOneIn) == 0 {
+				at += w.rng.Int63n(38 * ms)
+			}
 			for _, p := range w.air {
 				if p.from == m.Self && p.to == o.To && p.at > at {
 					at = p.at
@@ -123,7 +129,10 @@ func (w *net) step() bool {
 		return true
 	}
 	for _, m := range w.nodes {
-		if m.Tick(w.now); !m.dead && m.wants > 0 && !m.Busy() && m.at <= w.now {
+		if m.Tick(w.now) {
+			w.timeOuts++
+		}
+		if !m.dead && m.wants > 0 && !m.Busy() && m.at <= w.now {
 			m.begin()
 		}
 		m.take()
@@ -226,4 +235,37 @@ func TestDisconnect(t *testing.T) {
 			t.Errorf("ring %v: %b and %b", c.ring, a, b)
 		}
 	}
+}
+
+// Connections are lost in any phase, while some others are slow. Every prepare is still answered, so no node waits
+// for its time-out.
+func TestLostConnectionLeavesNobodyWaiting(t *testing.T) {
+	for seed := range int64(1000) {
+		w := newNet(t, seed, 4+int(seed%4))
+		w.slowOneIn = 4
+		for _, m := range w.nodes {
+			m.wants = 2
+		}
+		for range 3 {
+			for range w.rng.Intn(60) {
+				w.step()
+			}
+			w.part(w.nodes[w.rng.Intn(len(w.nodes))], w.nodes[w.rng.Intn(len(w.nodes))])
+		}
+		w.run(600e9)
+		if w.timeOuts > 0 {
+			t.Fatalf("seed %d: %d transactions have timed out", seed, w.timeOuts)
+		}
+	}
+}
+
+// part ends the connection between two nodes, if they have one.
+func (w *net) part(a, b *member) {
+	if !a.Near.Has(b.Self) {
+		return
+	}
+	a.Lost(w.now, b.Self)
+	b.Lost(w.now, a.Self)
+	a.take()
+	b.take()
 }
