@@ -78,6 +78,10 @@ func (n *Connection) word(w wire.StateWord) wire.StateWord {
 	return w
 }
 
+// isJoining reports whether the streams are up, but the connect transaction has not been committed. No other
+// transaction reaches the peer by this connection yet.
+func (n *Connection) isJoining() bool { return n.usable() && n.usesTransactions() && !n.link.joined }
+
 // connectedNodes returns the nodes that we are connected to, with a committed connect transaction.
 func (c *Core) connectedNodes() (near nodes.Set) {
 	for _, n := range c.connections() {

@@ -27,7 +27,12 @@ func (c *Core) disconnect(cmd *Command) {
 		c.reply(cmd.ID, state.SSInTransientState, "a disconnect is under way")
 		return
 	}
-	if cmd.Force || !n.usable() {
+	if !cmd.Force && n.isJoining() && !c.nine.free() {
+		// The running transaction may yet complete the connection, which then has to end in order.
+		c.when(func() bool { return !n.isJoining() || c.nine.free() }, func() { c.disconnect(cmd) })
+		return
+	}
+	if cmd.Force || !n.usable() || n.isJoining() {
 		n.leaving = append(n.leaving, cmd.ID)
 		n.leave("disconnect")
 		return

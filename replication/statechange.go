@@ -198,7 +198,7 @@ func (d *Device) object() history.Object {
 // object returns the states of the connection as administrators see them.
 func (n *Connection) object() history.Object {
 	conn := n.state
-	if n.usable() && n.usesTransactions() && !n.link.joined {
+	if n.isJoining() {
 		conn = state.Connecting // The cluster may still refuse the connection.
 	}
 	o := history.Object{Vol: history.None, Peer: int8(n.peer)}

@@ -90,6 +90,8 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 	switch a := c.nine.ownRequest; {
 	case a != nil && !a.mayBegin().OK():
 		return twopc.No // The peer would begin a resync or a verify that we cannot join any more.
+	case ch.Link != twopc.Connects && n != nil && n.isJoining():
+		return twopc.No // The change concerns a peer that has not been asked.
 	case ch.Link == twopc.Disconnects && n != nil && n.indispensable():
 		return twopc.No // Our other server has gone since the command was given.
 	case c.allowsPrimaries(ch, v):

@@ -25,6 +25,8 @@ func TestSkewedRegressions(t *testing.T) {
 		88326153: "the count of two disks went back after a migration to a client, and one dropped its bits toward the other",
 		88347401: "a verify reported writes that a disk was known to lack, and its marks outlasted the resync from a third node",
 		88349765: "a Primary whose resync source was detaching suspended and resumed a read without end",
+		88391735: "a replaced Primary disconnected before the connect was committed, and excused a peer that was never asked",
+		88392419: "a node heard of an abort from one neighbour, and never answered the prepare of another",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
