@@ -31,26 +31,36 @@ func (p *PeerDevice) enterSource9() {
 	p.sendState()
 }
 
-// startTarget9 enters SyncTarget if the handler allows it. A disk that was never used adopts the source's
-// bitmap UUID as its generation, so that an interrupted resync can continue where it stopped.
+// startTarget9 enters SyncTarget if the handler allows it.
 func (p *PeerDevice) startTarget9() {
-	d := p.dev
-	if said := p.exchange().said; said != nil && uuid.Same(d.ids.Current(), uuid.JustCreated) {
-		if d.c.primaryChoosesData() {
-			defer d.ids.Expose(d.ids.Exposed) // Applications see a peer's data, so the exposed generation stays.
-		}
-		if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
-			d.ids.SetCurrent(since, d.c.role == state.Primary)
-		} else if d.c.primaryChoosesData() {
-			d.ids.SetCurrent(said.Current, d.c.role == state.Primary)
-		}
-	}
 	p.beforeResync("before-resync-target", func() {
-		if d.disk >= state.Inconsistent {
+		if p.dev.disk >= state.Inconsistent {
 			p.enterTarget()
 			p.sendState() // Without this the source would never see the end of the resync.
 		}
 	})
+}
+
+// takeFirstGeneration gives a disk that was never used the source's bitmap UUID as its generation, so that an
+// interrupted resync can continue where it stopped. The disk has none of that generation's data, and only its own
+// bits tell a third node so. They must therefore be on disk first, which bitsWritten says.
+func (p *PeerDevice) takeFirstGeneration(bitsWritten bool) {
+	d := p.dev
+	if !bitsWritten || !p.conn.targetLeadsResync() || !p.repl.Syncing() || !p.repl.IsTarget() {
+		return
+	}
+	said := p.exchange().said
+	if said == nil || !uuid.Same(d.ids.Current(), uuid.JustCreated) {
+		return
+	}
+	if d.c.primaryChoosesData() {
+		defer d.ids.Expose(d.ids.Exposed) // Applications see a peer's data, so the exposed generation stays.
+	}
+	if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
+		d.ids.SetCurrent(since, d.c.role == state.Primary)
+	} else if d.c.primaryChoosesData() {
+		d.ids.SetCurrent(said.Current, d.c.role == state.Primary)
+	}
 }
 
 // mayBegin9 notes that a full sync with us as the target may begin as soon as all bits are set, because no

@@ -168,8 +168,7 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0
 		d.ids.SetBitmap(node, first)
 	default:
-		d.bm.SetAll(slot)
-		d.meta.writeBitmap(nil)
+		p.fullSync(func(bool) {}) // Its flag stands for the bits in a superblock that is stored before them.
 	}
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -50,13 +51,14 @@ type Node struct {
 	deaf    bool                 // it does not read its data streams
 	lastCmd *replication.Command // the last one without a buffer in it
 
-	fences    int                       // runs of fence-peer
-	Fence     func() int32              // the fence-peer handler; its exit code
-	before    *Rand                     // says how long handlers before a resync take; nil: no time
-	Demoted   func()                    // it is Primary no longer
-	split     bool                      // the split-brain handler ran
-	unrelated bool                      // a handshake found unrelated data
-	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
+	fences       int                       // runs of fence-peer
+	Fence        func() int32              // the fence-peer handler; its exit code
+	before       *Rand                     // says how long handlers before a resync take; nil: no time
+	Demoted      func()                    // it is Primary no longer
+	beforeAtMost int64                     // How long such a handler takes at most, or 0 for 20 seconds.
+	split        bool                      // the split-brain handler ran
+	unrelated    bool                      // a handshake found unrelated data
+	exposed      map[int]replication.Shown // block devices wait for a new engine: what they showed
 
 	wasSetBack bool // Its disks have been set back to images.
 
@@ -402,7 +404,7 @@ func (n *Node) handler(h replication.Handler) {
 			n.step(&done)
 			return
 		}
-		n.w.after(n.before.Between(0, 20e9), func() {
+		n.w.after(n.before.Between(0, cmp.Or(n.beforeAtMost, 20*Second)), func() {
 			if n.life == life {
 				n.step(&done)
 			}

@@ -25,6 +25,10 @@ func (w *World) stintBitmaps(seed uint64) {
 	}
 }
 
+// attachAsLarge has new disks attached as the daemon attaches large ones, with no bit set. Their bitmaps get all the
+// memory that they ask for.
+func (w *World) attachAsLarge() { w.reserve = &tinyReserve{luck: 1, chunkBits: 512, zeroes: true} }
+
 // Take implements bitmap.Memory.
 func (r *tinyReserve) Take(bool) []uint64 {
 	if !r.dice.Chance(r.luck) {
