@@ -66,7 +66,9 @@ func (s *saga) replaceDisk(n *Node) {
 	s.kill(n, false)
 	n.provision(s.preset)
 	s.Restart(n)
-	if !s.guarded { // An operator who chooses the Primary by hand also waits until the new disk is known.
+	// An operator who chooses the Primary by hand also waits until the new disk is known. So does one who has no
+	// record to tell that a disk of day 0, which calls itself UpToDate, lacks data.
+	if !s.guarded || s.preset != 0 && !s.promised {
 		s.within(60*Second, func() bool { return s.Joined(n) })
 	}
 }
