@@ -293,6 +293,7 @@ func (p *PeerDevice) finishTargetInCluster() {
 	isEqual, disk := !w.resyncFailed && !w.stopgap.passed, p.disk
 	if isEqual {
 		p.inherit()
+		d.place.restEnds = d.c.now + resyncRest
 	}
 	d.c.request("resync finished", func(s *resource.State) {
 		p.of(s).Move(state.Established)
@@ -301,6 +302,24 @@ func (p *PeerDevice) finishTargetInCluster() {
 		}
 	})
 	d.c.runHandler("after-resync-target", d, p)
+}
+
+// resyncRest is the least time between the end of a resync and one that repairs a failed write, in ns.
+const resyncRest = 1e9
+
+// restBeforeResync puts off the resync of a disk that has failed a write just after its last one. A resync by
+// checksums, or a thin one, may succeed without writing the block. The write may then be repeated and fail again,
+// and that would go round without a pause.
+func (d *Device) restBeforeResync() {
+	c, pl := d.c, &d.place
+	if pl.rests || c.now >= pl.restEnds {
+		return
+	}
+	pl.rests = true
+	c.whenOrAt(pl.restEnds, func() bool { return false }, func() {
+		pl.rests = false
+		c.markRulesDue()
+	})
 }
 
 // inherit gives our disk the source's generations, and the stamp that goes with its data.

@@ -118,6 +118,7 @@ func (d *Device) ioError(lacks bool) {
 	if d.conf.OnIOError == EPPassOn && !d.cache.failed {
 		d.c.markRulesDue() // The block may have been marked although no state changes.
 		if d.disk > state.Inconsistent && lacks {
+			d.restBeforeResync()
 			d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 			d.syncHeld(func(bool) {})
 		}

@@ -67,7 +67,7 @@ func (d *Device) standingFlags(hasDirectLeader bool) standing.Flags {
 // asOurSource describes the peer as a possible source of a resync. isDirect says that it is the volume's directLeader.
 func (p *PeerDevice) asOurSource(isDirect bool) cluster.Source {
 	d, w := p.dev, p.exchange()
-	s := cluster.Source{FailedBefore: w.resyncFailed, IsDirect: isDirect,
+	s := cluster.Source{FailedBefore: w.resyncFailed, Resting: d.place.rests, IsDirect: isDirect,
 		Draining: d.place.writers != d.leaders(),
 		Stale:    w.claimedDisk == state.UpToDate && p.disk == state.Outdated,
 	}

@@ -168,3 +168,24 @@ func TestDiskAttachedDuringADemotionHasItsOwnStamp(t *testing.T) {
 		s.await("the demotion", demoted.OK)
 	}, suspending, func(s *stage) { s.Conf.Res.Quorum.Redundancy = replication.QuorumMajority })
 }
+
+// A full disk fails a write of zeroes, and a resync by checksums makes it good without writing the block. The write
+// is then repeated, because it needs two copies, and fails again. That must not go round without a pause.
+func TestResyncThatWritesNothingIsNotRepeatedAtOnce(t *testing.T) {
+	for _, full := range []int{nA, nB} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.vol(full).disk.full = true
+			clear(s.Cover)
+			op := s.submit(nA, replication.OpWriteZeroes, 9)
+			s.Run(5 * Second)
+			resyncs := s.Cover["handler after-resync-target"]
+			s.expect(resyncs > 1 && resyncs <= 6, "%d resyncs in five seconds", resyncs)
+			s.vol(full).disk.endErrors()
+			s.ends(op, 0)
+		}, suspending, passingOn, clients(nC), func(s *stage) {
+			s.Conf.Res.Quorum.Redundancy, s.Conf.Net.CsumsAlg = replication.QuorumMajority, "sha1"
+		})
+	}
+}

@@ -15,6 +15,7 @@ import (
 // Source describes a peer that might give us a resync.
 type Source struct {
 	FailedBefore   bool // The last resync from it left blocks out.
+	Resting        bool // Our disk has failed a write just after a resync had made it good.
 	Draining       bool // The writes of a former Primary are not yet stable here.
 	Stale          bool // It calls its disk UpToDate, but we know that the disk is Outdated.
 	IsDirect       bool // It is a Primary with a good disk of its own.
@@ -30,7 +31,8 @@ type Source struct {
 func (s Source) Declined() bool {
 	replacesOther := s.IsDirect && s.OtherRunning && !s.OtherLeads
 	prefersOther := s.HasOther && !replacesOther
-	return s.FailedBefore || s.Draining || s.Stale || s.AheadOfPrimary || prefersOther
+	failsAgain := s.FailedBefore || s.Resting
+	return failsAgain || s.Draining || s.Stale || s.AheadOfPrimary || prefersOther
 }
 
 // Stopgap describes a peer whose data are better than ours, although they cannot make our disk UpToDate.

@@ -13,6 +13,7 @@ func TestDeclined(t *testing.T) {
 	for source, want := range map[Source]bool{
 		{}:                                   false,
 		{FailedBefore: true, IsDirect: true}: true,
+		{Resting: true, IsDirect: true}:      true,
 		{Draining: true}:                     true,
 		{Stale: true}:                        true,
 		{AheadOfPrimary: true}:               true,
