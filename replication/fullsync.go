@@ -222,6 +222,7 @@ func (p *PeerDevice) fullSync(then func(ok bool)) {
 	rec := &d.super.Peers[p.conn.peer]
 	rec.Flags |= md.PeerFullSync
 	d.bm.SetAll(p.slot)
+	p.rs.again = p.rs.again || p.repl.Syncing() // A running resync has passed some of these blocks.
 	d.meta.sync(nil)
 	d.meta.writeBitmap(func(ok bool) {
 		if !ok || d.bm == nil {

@@ -657,3 +657,16 @@ func TestVerifyAfterARepairByAThirdNode(t *testing.T) {
 		s.verify(nC, nB, 0)
 	})
 }
+
+// A second invalidate names another source, and sets the bits that the running resync has cleared already.
+func TestInvalidateDuringAResyncFromAnotherSource(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 2)
+		s.do(nB, command{Kind: replication.CmdInvalidate, FromPeer: true, Peer: nA})
+		s.syncs(nA, nB)
+		s.Run(2 * Second)
+		s.do(nB, command{Kind: replication.CmdInvalidate, FromPeer: true, Peer: nC})
+		s.are(state.UpToDate, nB)
+	}, slowly)
+}
