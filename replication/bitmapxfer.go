@@ -87,8 +87,8 @@ func (c *Core) chunkSent(conn ConnIndex) {
 // onBitmap merges a packet of the peer's bitmap into ours. Mirrors receive_bitmap.
 func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 	d := p.dev
-	if d.bm == nil || p.slot < 0 {
-		return nil
+	if d.bm == nil || p.slot < 0 || d.disk <= state.Failed && c.choosesResyncsByOffer() {
+		return nil // The loss of our disk has ended the exchange, and this may be the rest of a bitmap.
 	}
 	if !p.recv.active {
 		p.recv = bitmapReceiver{active: true, codec: wire.NewBitmapReceiver(d.bits(), n.level())}

@@ -219,15 +219,20 @@ func (p *PeerDevice) answerFirstState(word wire.StateWord) {
 // ended a resync or a verify.
 func (p *PeerDevice) followPeersResync(was state.Repl) {
 	is := state.Repl(p.peerRepl)
+	p.ov.peerJoined = p.ov.peerJoined || p.repl.Verifying() && is.Verifying()
 	switch {
 	case p.repl == state.VerifyT && p.ov.begun && is == state.Established:
 		p.verifyEnds()
+	case p.repl.Verifying() && p.ov.peerJoined && !is.Verifying() && !p.ov.finishing:
+		p.moveTo(state.Established, "the peer has left the verify")
 	case p.repl == state.Behind && was == state.Ahead && is.Syncing():
 		p.startTarget9()
 	case was.IsSource() && is == state.Established && p.repl != state.Established && p.source() && (p.repl != state.WFBitMapT || p.exchange().offer.Replied):
 		p.conn.fail(state.NetworkFailure, "the source has left the resync: connecting anew")
 	case was == state.WFBitMapS && is == state.Established && !p.exchange().offer.Replied:
 		p.exchange().offer.Received, p.recv = false, bitmapReceiver{}
+	case was == state.WFBitMapT && is == state.Established && p.conn.tradesOffers():
+		p.recv = bitmapReceiver{} // The peer may have broken off its reply.
 	}
 }
 

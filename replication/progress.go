@@ -92,6 +92,9 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 			o.start, o.pos = 0, 0
 		}
 		p.verifyFrom(o.start)
+		if p.announcesVerify() {
+			p.sendState()
+		}
 		return
 	}
 	if left := unit.Bit(o.left); o.left > 0 && left <= d.bits() {
@@ -102,9 +105,15 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 	p.reportDifference(0, 0)
 	o.active = false
 	d.c.dropVerify(p)
-	if was == state.VerifyS && p.conn.usable() {
+	if was == state.VerifyS && p.conn.usable() || p.announcesVerify() {
 		p.sendState() // The peer does not know our stop sector, and must be told of the end.
 	}
+}
+
+// announcesVerify reports whether we tell the peer when we enter and leave a verify. In a cluster each node judges
+// the other's disk by itself, so one may leave the verify for a reason that the other does not see.
+func (p *PeerDevice) announcesVerify() bool {
+	return p.dev.c.judgesDisksByRules() && p.conn.usable() && p.conn.sendsStandings()
 }
 
 // verifyFrom starts the bookkeeping of a verify. Mirrors set_ov_position.
