@@ -86,8 +86,9 @@ func (p *PeerDevice) sendOffer() {
 	d, w := p.dev, p.exchange()
 	w.kernel.Resync, p.ov.found = kernelpeer.NoResync, 0
 	p.voidPending()
-	written := d.everWritten()
-	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: written >= 0 && d.isFirstDay(w.said.Current)}
+	written, theirs := d.everWritten(), p.peerStanding()
+	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: written >= 0 && d.isFirstDay(w.said.Current),
+		HasBegun: theirs.Disk == state.Inconsistent && theirs.Is(standing.Dirty)}
 	switch target.Lacks(d.ids.Current(), p.gen().Bitmap) {
 	case cluster.MarkedBlocks:
 		p.startBitmap()

@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// In these tests the first resync of a new disk is cut short, and a third node ends it. That node has no bits for the
+// In these tests the first resync of a new disk is cut short. A third node that ends it has no bits for the
 // blocks that the new disk still lacks. So the new disk must have those bits, or have no generation yet.
 
 // beginsFirstResync gives C a new disk, and runs until the handler before its resync from A has been started.
@@ -50,4 +50,41 @@ func TestFirstResyncLosesItsTarget(t *testing.T) {
 			})
 		}
 	}
+}
+
+// All disks of day 0 have one generation. The source has cleared bits for the first of them, and the one that replaces
+// it in the middle of its resync has none of those blocks.
+func TestDiskOfDayZeroIsReplacedDuringItsResync(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.kill(nC)
+		s.Run(30 * Second)
+		s.use(nA, 0, 200)
+		s.cut(nC, nB)
+		s.start(nC)
+		s.syncs(nA, nC)
+		s.Run(2 * Second)
+		s.kill(nC)
+		s.Nodes[nC].provision(firstDay)
+		s.start(nC)
+		s.syncs(nA, nC)
+		s.are(state.UpToDate, nC)
+	}, provisioned(nA, nB, nC), slowly)
+}
+
+// The disk that has begun that resync goes on where it was.
+func TestDiskOfDayZeroResumesItsResync(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.kill(nC)
+		s.Run(30 * Second)
+		s.use(nA, 0, 200)
+		s.cut(nC, nB)
+		s.start(nC)
+		s.syncs(nA, nC)
+		s.Run(2 * Second)
+		s.cut(nC, nA)
+		had := s.written(nC)
+		s.heal(nC, nA)
+		s.are(state.UpToDate, nC)
+		s.expect(had > 50 && s.written(nC) < 220, "the disk got %d blocks before the cut, and %d in all", had, s.written(nC))
+	}, provisioned(nA, nB, nC), slowly)
 }
