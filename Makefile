@@ -205,11 +205,11 @@ crash-images: ## what power cuts leave of meta data (IMAGES=100000)
 SEEDS ?= 100
 FROM ?= 0
 .PHONY: sim
-sim: ## fresh lives (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1; one: SEED=x)
+sim: ## fresh lives (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1 AIMED=1; one: SEED=x)
 ifdef SEED
-	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed),-full -level $(or $(LEVEL),101)) -seed $(SEED)
+	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -seed $(SEED)
 else
-	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed),-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
+	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
 endif
 
 FAULTS ?= 2

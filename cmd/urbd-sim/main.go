@@ -35,6 +35,7 @@ var (
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
+	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
 	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
 )
@@ -81,7 +82,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -193,10 +194,13 @@ func report(seed uint64, fail *sim.Failure) {
 // again is the command that repeats a life.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./cmd/urbd-sim -seed %d", o.Seed)
-	if *cluster && o.Skewed {
-		return s + " -cluster -skewed"
-	}
 	if *cluster {
+		if o.Skewed {
+			s += " -skewed"
+		}
+		if o.Aimed {
+			s += " -aimed"
+		}
 		return s + " -cluster"
 	}
 	if o.Level != 101 {

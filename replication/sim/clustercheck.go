@@ -93,6 +93,7 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 
 // transition follows what the cores do.
 func (s *saga) transition(n *Node, t *replication.Transition) {
+	s.aim.note(n)
 	s.noteApart(n)
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:

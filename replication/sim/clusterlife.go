@@ -17,6 +17,7 @@ type saga struct {
 	dice      *Rand
 	errorDice *Rand // It chooses how disks fail. If it is nil, they only run out of space.
 	mix       mix
+	aim       *aim // It is nil unless the life is aimed.
 	descent   descent
 	agreement agreement
 
@@ -46,7 +47,7 @@ const (
 	maxDeclined  = 1000 // more is a bitmap that is sent over and over
 )
 
-// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks, Skewed and Log count.
+// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks, Skewed, Aimed and Log count.
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o.Seed)
 	if !o.Dense {
@@ -59,6 +60,9 @@ func LiveCluster(o Options) (l Life) {
 	}
 	if o.Skewed {
 		s.mix = skewedMix(o.Seed)
+	}
+	if o.Aimed {
+		s.takeAim(o.Seed)
 	}
 	s.Log, s.quiet = o.Log, o.Log == nil
 	l.Fail = s.attempt(s.live)
@@ -206,19 +210,24 @@ func (s *saga) look() {
 		s.applications()
 		s.Run(s.dice.Between(0, 1e6))
 	}
+	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
-		s.promote(s.anyNode())
+		s.promote(cmp.Or(target, s.anyNode()))
 	} else {
-		t := &troubles[s.mix.troubles[s.dice.Intn(len(s.mix.troubles))]]
+		t := cmp.Or(s.aim.errand(), &troubles[s.mix.troubles[s.dice.Intn(len(s.mix.troubles))]])
 		n := s.anyNode()
 		if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.25) {
 			n = all[0]
 		}
+		n = cmp.Or(target, n)
 		s.tracef("trouble: %s, n%d", t.name, n.ID)
 		s.Cover["fault "+t.name]++
 		t.do(s, n)
 	}
 	pause := s.mix.pauses[s.dice.Intn(len(s.mix.pauses))]
+	if s.aim != nil && s.aim.dice.Chance(0.7) {
+		pause = 0 // The next trouble is to meet the changes that this one causes.
+	}
 	for range 4 {
 		s.Run(pause / 4)
 		s.runPromoters()

@@ -29,6 +29,8 @@ type Options struct {
 
 	// A cluster's life with Skewed draws its troubles from a mix of its own, and not evenly.
 	Skewed bool
+	// A cluster's life with Aimed has most of its troubles at moments in which states change, and bolder operators.
+	Aimed bool
 
 	Log func(string) // every trace line, if set
 }

@@ -51,14 +51,16 @@ type Node struct {
 	deaf    bool                 // it does not read its data streams
 	lastCmd *replication.Command // the last one without a buffer in it
 
-	fences       int                       // runs of fence-peer
-	Fence        func() int32              // the fence-peer handler; its exit code
-	before       *Rand                     // says how long handlers before a resync take; nil: no time
-	Demoted      func()                    // it is Primary no longer
-	beforeAtMost int64                     // How long such a handler takes at most, or 0 for 20 seconds.
-	split        bool                      // the split-brain handler ran
-	unrelated    bool                      // a handshake found unrelated data
-	exposed      map[int]replication.Shown // block devices wait for a new engine: what they showed
+	fences    int                       // runs of fence-peer
+	Fence     func() int32              // the fence-peer handler; its exit code
+	before    *Rand                     // says how long handlers before a resync take; nil: no time
+	Demoted   func()                    // it is Primary no longer
+	split     bool                      // the split-brain handler ran
+	unrelated bool                      // a handshake found unrelated data
+	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
+
+	beforeAtMost        int64 // How long a handler before a resync takes at most, or 0 for 20 seconds.
+	refusesResyncsUntil int64 // Until this time, those handlers end with an error.
 
 	wasSetBack bool // Its disks have been set back to images.
 
@@ -184,12 +186,14 @@ func (n *Node) ready() {
 	if n.idle++; n.idle > 10000 {
 		n.w.failf("node %d: the core does not come to rest at one time", n.ID)
 	}
-	n.start(n.Core.Ready())
+	effects := n.Core.Ready()
+	broken := n.Core.CheckInvariants() // They hold after Ready, and a handler that takes no time steps the core again.
+	n.start(effects)
+	if broken != nil {
+		n.w.failf("node %d: %v", n.ID, broken)
+	}
 	if n.Core == nil {
 		return
-	}
-	if err := n.Core.CheckInvariants(); err != nil {
-		n.w.failf("node %d: %v", n.ID, err)
 	}
 	if n.stale { // a handler that took no time
 		n.ready()
@@ -400,6 +404,9 @@ func (n *Node) handler(h replication.Handler) {
 	life := n.life
 	if strings.HasPrefix(h.Name, "before-resync") {
 		done := replication.Event{Kind: replication.EvHandlerDone, ID: h.ID}
+		if n.w.now < n.refusesResyncsUntil {
+			done.Errno = 1
+		}
 		if n.before == nil {
 			n.step(&done)
 			return

@@ -7,11 +7,14 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// troubles are what happens to a node of a cluster, and what is mended.
-var troubles = []struct {
+// trouble is something that happens to a node of a cluster.
+type trouble struct {
 	name string
 	do   func(s *saga, n *Node)
-}{
+}
+
+// troubles are what happens to a node of a cluster, and what is mended.
+var troubles = []trouble{
 	{"link cut", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
 	{"link reset", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
 	{"one-way partition", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).CutTo(n) }},
@@ -192,7 +195,7 @@ func (s *saga) detach(n *Node) {
 // spare tells whether the data of a node may be destroyed: all others have them.
 func (s *saga) spare(n *Node) bool {
 	return n.Core != nil && !s.resuming[n] && s.InSync() && !s.anyDiskFails() && !slices.ContainsFunc(s.links, (*link).dead) &&
-		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || o.paused > s.now })
+		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || max(o.paused, o.refusesResyncsUntil) > s.now })
 }
 
 // forAWhile gives a command, and another one that undoes it some seconds later.
@@ -219,8 +222,8 @@ func (s *saga) suspendIO(n *Node) {
 }
 
 func (s *saga) invalidate(n *Node) {
-	if s.spare(n) {
-		accepted := s.Try(n, replication.Command{Kind: replication.CmdInvalidate}).OK()
+	if s.mayGiveUp(n) {
+		accepted := s.Try(s.invalidation(n)).OK()
 		n.vols[0].awaitsInvalidation = accepted && n.Core != nil && n.vols[0].Disk() == state.UpToDate
 	}
 }
@@ -243,6 +246,9 @@ func (s *saga) remakePeer(n *Node) {
 // operator may decide: which of two Primaries stays, and who gives way after split brain.
 func (s *saga) repair() {
 	s.tracef("repair")
+	for _, n := range s.Nodes {
+		n.refusesResyncsUntil = 0
+	}
 	s.healAll()
 	s.endDiskErrors()
 	s.restartAll()

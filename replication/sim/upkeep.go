@@ -60,7 +60,7 @@ func (c *Cluster) beginAtFirstDay() {
 }
 
 func (s *saga) replaceDisk(n *Node) {
-	if !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
+	if !s.mayGiveUp(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
 	}
 	s.kill(n, false)

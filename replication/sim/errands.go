@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has what the operators of an aimed life do in addition to the troubles of other lives.
+
+// errands are commands and changes of options that must do no harm at any moment.
+var errands = []trouble{
+	{"net options changed", (*saga).changeNetOptions},
+	{"resync options changed", (*saga).changeResyncOptions},
+	{"disk options changed", (*saga).changeDiskOptions},
+	{"resync waits for another", func(s *saga, n *Node) {
+		vol := s.dice.Intn(len(n.vols))
+		s.forAWhile(n, replication.Command{Kind: replication.CmdResyncAfter, Vol: vol, Force: true}, replication.Command{Kind: replication.CmdResyncAfter, Vol: vol})
+	}},
+	{"whole verify", func(s *saga, n *Node) {
+		n.Command(replication.Command{Kind: replication.CmdVerify, Peer: s.other(n).ID, Vol: s.dice.Intn(len(n.vols)), Stop: replication.VerifyFrom})
+	}},
+	{"resize to the same size", func(s *saga, n *Node) {
+		s.Try(n, replication.Command{Kind: replication.CmdResize, Size: s.Conf.Disk.DiskSize})
+	}},
+	{"handler refuses a resync", func(s *saga, n *Node) { n.refusesResyncsUntil = s.now + s.dice.Between(1e6, 5*Second) }},
+}
+
+// chooseErrands gives an aimed life about a third of the errands.
+func (s *saga) chooseErrands() {
+	for i := range errands {
+		if s.aim.dice.Chance(0.35) {
+			s.aim.errands = append(s.aim.errands, &errands[i])
+		}
+	}
+}
+
+// errand returns the errand that takes the place of the next trouble, or nil.
+func (a *aim) errand() *trouble {
+	if a == nil || len(a.errands) == 0 || !a.dice.Chance(0.2) {
+		return nil
+	}
+	return a.errands[a.dice.Intn(len(a.errands))]
+}
+
+func (s *saga) changeNetOptions(n *Node) {
+	conf := s.Conf.Net
+	conf.MaxEpochSize, conf.UseRLE = []uint32{2048, 20, 3}[s.dice.Intn(3)], s.dice.Chance(0.5)
+	n.Command(replication.Command{Kind: replication.CmdNetOpts, Peer: s.other(n).ID, Net: &conf})
+}
+
+func (s *saga) changeResyncOptions(n *Node) {
+	conf, peer := s.Conf.PeerDev, s.other(n)
+	conf.Client, conf.ResyncWithoutReplication = s.client(peer), s.dice.Chance(0.5)
+	if s.Conf.Sectors <= 4096 && s.dice.Chance(0.5) { // A large volume would take too long at this rate.
+		conf.ResyncRate, conf.CPlanAhead = 1024, 0
+	}
+	n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: peer.ID, Vol: s.dice.Intn(len(n.vols)), PeerDev: &conf})
+}
+
+// changeDiskOptions changes the size of the activity log and the balancing of reads. It also switches the log off,
+// unless the life sets disks back: a disk without a log is not always found out.
+func (s *saga) changeDiskOptions(n *Node) {
+	conf := s.Conf.Disk
+	conf.ALExtents, conf.ReadBalancing = []uint32{7, 67, 1237}[s.dice.Intn(3)], uint8(s.dice.Intn(6))
+	setsBack := slices.ContainsFunc(s.mix.troubles, func(i int) bool { return troubles[i].name == "disk set back" })
+	conf.ALUpdates = setsBack || s.dice.Chance(0.5)
+	n.Command(replication.Command{Kind: replication.CmdDiskOpts, Vol: s.dice.Intn(len(n.vols)), Disk: &conf})
+}
+
+// mayGiveUp reports whether the data of a node may be destroyed. In an aimed life with a record that may also be
+// done while other nodes are away or behind, if the only Primary has all answered writes on its own disks.
+func (s *saga) mayGiveUp(n *Node) bool {
+	if s.spare(n) {
+		return true
+	}
+	all := s.inUse()
+	if s.aim == nil || !s.promised || n.Core == nil || s.anyDiskFails() || len(all) != 1 || all[0] == n || !all[0].open() {
+		return false
+	}
+	lacksData := func(v *Volume) bool { return v.Disk() != state.UpToDate || !s.descent.good(v) || s.ousted[v] != 0 }
+	return !slices.ContainsFunc(all[0].vols, lacksData)
+}
+
+// invalidation returns a command that invalidates the disk of n, and the node on which it is to be given. An aimed life
+// may name the source, give the command on the source, and keep the bitmap.
+func (s *saga) invalidation(n *Node) (*Node, replication.Command) {
+	if s.aim != nil {
+		source, keepsBitmap := s.other(n), s.aim.dice.Chance(0.3)
+		switch s.aim.dice.Intn(3) {
+		case 0:
+			return n, replication.Command{Kind: replication.CmdInvalidate, FromPeer: true, Peer: source.ID, KeepBitmap: keepsBitmap}
+		case 1:
+			return source, replication.Command{Kind: replication.CmdInvalidatePeer, Peer: n.ID, KeepBitmap: keepsBitmap}
+		}
+	}
+	return n, replication.Command{Kind: replication.CmdInvalidate}
+}
