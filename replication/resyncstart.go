@@ -65,6 +65,7 @@ func (p *PeerDevice) enterTarget() {
 	})
 	p.rs.active, p.rs.entering = false, true
 	p.markThirdsAhead()
+	d.countResync()
 	d.meta.writeBitmap(p.takeFirstGeneration) // Our bits must be on disk, because the source clears its own as we write.
 	d.meta.sync(func(ok bool) {
 		p.rs.entering = false

@@ -104,6 +104,13 @@ func (d *Device) countReuseOfLog() {
 	d.tally.due = d.tally.due || d.tally.first != 0
 }
 
+// countResync asks for a transaction when our disk becomes the target of a resync, so that the tally grows (rule 35).
+// The source clears its bits as we write, although our generation stays until the end. An image from before the
+// resync would have that generation too, and would not get those blocks again.
+func (d *Device) countResync() {
+	d.tally.due = d.tally.due || d.tally.latest.Disk != 0
+}
+
 // mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
 // clean must have none, because the next attach would not make it anew, and would number from 0 again.
 func (d *Device) mayStoreTally() bool { return !d.moving && d.super.Flags&md.ALClean == 0 }

@@ -85,6 +85,6 @@ func TestDiskOfDayZeroResumesItsResync(t *testing.T) {
 		had := s.written(nC)
 		s.heal(nC, nA)
 		s.are(state.UpToDate, nC)
-		s.expect(had > 50 && s.written(nC) < 220, "the disk got %d blocks before the cut, and %d in all", had, s.written(nC))
+		s.expect(had > 50 && had < 180 && s.written(nC) < 220, "the disk got %d blocks before the cut, and %d in all", had, s.written(nC))
 	}, provisioned(nA, nB, nC), slowly)
 }

@@ -277,3 +277,24 @@ func TestTallyOutlastsPowerCutsDuringAnAttach(t *testing.T) {
 		})
 	}
 }
+
+// The image has the generation that the source's bitmap counts from, but the source has cleared bits since.
+func TestImageIsRestoredDuringAResync(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		play(t, nodes, func(s *stage) {
+			s.use(nA, 0, 1)
+			s.Run(5 * Second)
+			s.kill(nB)
+			old := s.Nodes[nB].takeImages()
+			s.Run(30 * Second)
+			s.use(nA, 0, 200)
+			s.start(nB)
+			s.until("n1 repl v0 c0: WFBitMapT -> SyncTarget", func() {})
+			s.Run(2 * Second)
+			s.expect(s.vol(nB).Disk() == state.Inconsistent, "the resync has ended too early")
+			s.crashAndRestore(nB, old)
+			s.start(nB)
+			s.expectEqualAfter(1)
+		}, slowly)
+	}
+}
