@@ -62,11 +62,11 @@ type place struct {
 	sizesTold     bool // Sizes were told since we last looked whether all disks have room for more.
 	growthRefused int  // How often the cluster has refused to grow since then.
 
-	partOf uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
+	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
+	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.
 
 	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.
-	rests    bool  // That has happened.
-	rechecks bool  // We were demoted without quorum, and have not compared our disk with a good one since.
+	rests    bool  // Our disk has failed such a write, and restEnds has not come yet.
 
 	awaited   awaitedVotes
 	witness   witness

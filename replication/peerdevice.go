@@ -223,6 +223,7 @@ func (s *span) cover(from, end unit.Sector) {
 type verify struct {
 	active     bool // We are VerifyS or VerifyT.
 	peerJoined bool // In a cluster, the peer has said since the start of this verify that it takes part.
+
 	// VerifyT: the first request has told where the verify begins. A P_STATE that arrives before that may be
 	// older than the verify.
 	begun     bool

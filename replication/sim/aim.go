@@ -7,8 +7,8 @@ package sim
 type aim struct {
 	dice    *Rand
 	changes int        // How many states have changed on all nodes so far.
+	last    *Node      // The node on which a state has changed last.
 	errands []*trouble // The further troubles that this life has.
-	last    *Node      // The node on which the last one has changed.
 }
 
 // takeAim makes a life an aimed one. In half of these lives new disks begin without a set bit. In half of them the

@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "c6291b8dd284ca47"
-	lives9Digest  = "cf6c7c8ce9b37b6c"
-	clusterDigest = "e78c107c7a4b9f13"
+	lives9Digest  = "cd9522a74687feea"
+	clusterDigest = "a724402284bcfe2f"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
