@@ -26,17 +26,7 @@ func (w *Witness) IsSuperseded(gen uint64) bool {
 // IsSibling reports whether gen was begun after an ancestor of the newest generation, and led nowhere: the
 // cluster has gone on from that ancestor in another generation.
 func (w *Witness) IsSibling(gen uint64) bool {
-	if w.Newest == nil || uuid.Same(gen, 0) || w.IsNewest(gen) {
-		return false
-	}
-	for _, ancestor := range w.Newest.History {
-		for node := 0; ancestor != 0 && node < uuid9.Nodes; node++ {
-			if uuid9.IsChild(gen, ancestor, node) {
-				return true
-			}
-		}
-	}
-	return false
+	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen)
 }
 
 // ContinuesIn reports whether descent is the witness's newest generation, or goes on from it.

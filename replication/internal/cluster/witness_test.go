@@ -26,6 +26,9 @@ func TestWitness(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.name, got, want)
 		}
 	}
+	if away := (Witness{Newest: &uuid9.Said{Current: newest, Bitmaps: [uuid9.Nodes]uint64{2: parent}}}); !away.IsSibling(sibling) {
+		t.Error("the witness overlooks a parent that is only the bitmap UUID toward an absent node")
+	}
 	if !w.ContinuesIn(w.Newest.Then(unknown)) {
 		t.Error("the witness does not accept a descendant")
 	}

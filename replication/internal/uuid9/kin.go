@@ -44,12 +44,46 @@ func (s *Said) KinTo(o *Said) Kin {
 	switch {
 	case same(s.Current, o.Current) || noData(s.Current) && noData(o.Current):
 		return Same
+	case !older && !newer && o.hasLostAncestor(s.Current):
+		return Older
+	case !older && !newer && s.hasLostAncestor(o.Current):
+		return Newer
 	case older == newer:
 		return Forked
 	case older:
 		return Older
 	}
 	return Newer
+}
+
+// hasLostAncestor reports whether v is the parent of a generation of s, although s does not name it. A power cut can
+// tear the superblock, so that a new generation is stored without the history that names its parent. The check value of
+// that generation still fits the parent. A generation whose parent s does name is not tried, so that a chance match
+// stays as unlikely as it is for a single generation.
+func (s *Said) hasLostAncestor(v uint64) bool {
+	isOrphanOfV := func(gen uint64) bool { return isChildByAnyNode(gen, v) && !s.NamesParentOf(gen) }
+	return isOrphanOfV(s.Current) || s.anyAncestor(isOrphanOfV)
+}
+
+// NamesParentOf reports whether some node began gen right after an ancestor of s.
+func (s *Said) NamesParentOf(gen uint64) bool {
+	return s.anyAncestor(func(parent uint64) bool { return !same(parent, s.Current) && isChildByAnyNode(gen, parent) })
+}
+
+// anyAncestor reports whether something holds for an ancestor that s names. A generation that is still a bitmap UUID
+// need not be in the history.
+func (s *Said) anyAncestor(holds func(uint64) bool) bool {
+	test := func(v uint64) bool { return v != Unknown && !noData(v) && holds(v) }
+	return slices.ContainsFunc(s.Bitmaps[:], test) || slices.ContainsFunc(s.History[:], test)
+}
+
+func isChildByAnyNode(gen, parent uint64) bool {
+	for node := 0; !noData(gen) && node < len(Said{}.Bitmaps); node++ {
+		if IsChild(gen, parent, node) {
+			return true
+		}
+	}
+	return false
 }
 
 // KinOfDisks is KinTo for two disks in the given states. A disk in its first resync has a generation from its
@@ -67,10 +101,7 @@ func (s *Said) KinOfDisks(o *Said, ours, theirs state.Disk) Kin {
 	return Forked
 }
 
-func (s *Said) hasAncestors() bool {
-	isSet := func(v uint64) bool { return v != Unknown && !noData(v) }
-	return slices.ContainsFunc(s.Bitmaps[:], isSet) || slices.ContainsFunc(s.History[:], isSet)
-}
+func (s *Said) hasAncestors() bool { return s.anyAncestor(func(uint64) bool { return true }) }
 
 // Related reports whether s and o have a common ancestor.
 func (s *Said) Related(o *Said) bool {
