@@ -238,6 +238,14 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 			}
 		}
 	}
+	if d.recorded() && !cmd.ClearBitmap {
+		// No disk may take a generation that the record has not agreed on (rule 5). A Primary begins one as soon as it
+		// has quorum, and every promotion begins one.
+		d.newUUID = d.newUUID || d.place.leads
+		d.awaitsNewGeneration()
+		c.reply(cmd.ID, state.SSSuccess, "")
+		return
+	}
 	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
 	if !cmd.ClearBitmap {
 		d.storeGenerationOfAdmin(func() { c.reply(cmd.ID, state.SSSuccess, "") })

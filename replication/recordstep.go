@@ -94,9 +94,10 @@ func (d *Device) recordObstacle() string {
 	return ""
 }
 
-// takesPart reports whether the volume has anything to do with records.
+// takesPart reports whether the volume has anything to do with records. A volume whose removal has been answered
+// stores no more votes, because the shell may have read the last one for the next volume with that number.
 func (d *Device) takesPart() bool {
-	return d.c.cfg.KeepsVotes && (d.c.cfg.Options.Quorum.Nodes == QuorumMajority || d.ledger.rules.HasNews())
+	return !d.removed && d.c.cfg.KeepsVotes && (d.c.cfg.Options.Quorum.Nodes == QuorumMajority || d.ledger.rules.HasNews())
 }
 
 // memberSet returns the peers that the volume replicates with.

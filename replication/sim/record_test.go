@@ -384,3 +384,51 @@ func TestRecord_LastVoterStartsAlone(t *testing.T) {
 		}, majority, clients(nC))
 	}
 }
+
+// A generation that no record has agreed on would fork from the one that the other nodes begin (rule 5).
+func TestRecord_NewCurrentUUIDWaitsForTheRecord(t *testing.T) {
+	for _, isPrimary := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			if !isPrimary {
+				s.secondary(nA)
+			}
+			s.cut(nA, nB, nC)
+			for _, peer := range []uint8{nB, nC} {
+				s.do(nA, command{Kind: replication.CmdDisconnect, Peer: peer, Force: true})
+			}
+			s.do(nA, command{Kind: replication.CmdNewCurrentUUID})
+			s.secondary(nA)
+			s.Run(5 * Second)
+			s.use(nB, 1, 1)
+		}, majority)
+	}
+}
+
+// The last node that runs has quorum, and so does begin the generation.
+func TestRecord_NewCurrentUUIDOnTheLastNode(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.leave(nA, nB, nC)
+		s.write(nA, 0, 1)
+		before := s.vol(nA).gen()
+		s.do(nA, command{Kind: replication.CmdNewCurrentUUID})
+		s.await("a new generation", func() bool { return s.vol(nA).gen() != before })
+		s.write(nA, 1, 1)
+		s.promises(replication.PromiseRecord, nA)
+	}, majority)
+}
+
+// A has become a client, and sees that three disks need no tie-breaker. Its peers take it for a disk until adjust has
+// run on them too. A and B must not drop and add its vote in turn.
+func TestRecord_TendersDisagreeAboutADisk(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.use(nB, 0, 1)
+		s.do(nA, command{Kind: replication.CmdDetach, Client: true})
+		stored := 0
+		s.voting = func(*Volume, []byte) { stored++ }
+		s.Run(2 * Second)
+		s.expect(stored < 40, "the nodes have stored %d votes", stored)
+	}, majority)
+}

@@ -37,6 +37,10 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 	case candidates != 0:
 		replaceable = ties &^ present
 	}
+	if f.Wish == Tend {
+		// The next tender may have another configuration, and add us again. That would go on without end.
+		replaceable &^= nodes.Of(n.self)
+	}
 	if absent := replaceable &^ present; absent != 0 {
 		replaceable = absent
 	}
