@@ -87,6 +87,13 @@ func (n *Connection) tellsStableWrites() bool { return n.peerIsUrbd() }
 // never sets it.
 func (n *Connection) tellsOfLostCaches() bool { return n.peerIsUrbd() }
 
+// endsIntroduction reports whether the nodes say when they have told each other of all their volumes. An older urbd
+// never says so.
+func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
+
+// tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk. An older urbd ignores that flag.
+func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.sizesInvolveThirdNodes() }
+
 // takesUnorderedWrites reports whether the peer knows wire.DPUnordered.
 func (n *Connection) takesUnorderedWrites() bool { return n.peerIsUrbd() }
 

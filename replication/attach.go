@@ -59,8 +59,9 @@ func (d *Device) adoptDisk(cmd *Command) {
 		refuse(text)
 		return
 	}
-	d.size = d.super.EffectiveSize
-	if d.determineSize(false, first || d.staysClear()) == sizeGrew {
+	size := d.newSize(d.userSize, false) // It depends on the size that applications see so far.
+	d.size, d.place.sizesTold = d.super.EffectiveSize, true
+	if d.changeSize(size, first || d.staysClear()) == sizeGrew {
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				p.grew = true

@@ -66,6 +66,9 @@ func (p *PeerDevice) offerResync() {
 	if p.recv.active || p.send.active || !w.offer.MayOffer(p.repl, state.Repl(p.peerRepl)) || !p.owesOffer() {
 		return
 	}
+	if p.dev.beingResized() {
+		return // Our vote says that the bitmap may change its size. The two bitmaps of an exchange need one size.
+	}
 	if p.conn.decidesResyncsItself() && p.stabilityIsNews() {
 		p.sendUUIDs(0) // A kernel stays Inconsistent after a resync from a source that it believes to be unstable.
 	}
@@ -86,9 +89,10 @@ func (p *PeerDevice) sendOffer() {
 	d, w := p.dev, p.exchange()
 	w.kernel.Resync, p.ov.found = kernelpeer.NoResync, 0
 	p.voidPending()
-	written, theirs := d.everWritten(), p.peerStanding()
-	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: written >= 0 && d.isFirstDay(w.said.Current),
-		HasBegun: theirs.Disk == state.Inconsistent && theirs.Is(standing.Dirty)}
+	written := d.everWritten()
+	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
+		HasSpareSlot: written >= 0, Resumes: p.resumesFirstResync()}
+	p.hasOfferedAll = target.IsFirstDay
 	switch target.Lacks(d.ids.Current(), p.gen().Bitmap) {
 	case cluster.MarkedBlocks:
 		p.startBitmap()
@@ -104,6 +108,13 @@ func (p *PeerDevice) sendOffer() {
 			}
 		})
 	}
+}
+
+// resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to it.
+// A peer without tallies does not name its disk. Its bits are then the only sign that the disk is still the same.
+func (p *PeerDevice) resumesFirstResync() bool {
+	theirs := p.peerStanding()
+	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesTallies() || theirs.Is(standing.Dirty))
 }
 
 // seekSource looks for a resync source if our disk lacks data, and answers the offers of the peers.
@@ -356,12 +367,13 @@ func (p *PeerDevice) inherit() {
 
 // askFlush sends P_FLUSH_REQUESTS to each Primary that is not our source. The source answers when it has
 // told us of all that Primary's writes which we did not get. The Primary sends us its later writes itself,
-// because it hears first that our disk is Inconsistent. Beside two Primaries we ask once more when no block
-// is left.
+// because it hears first that our disk is Inconsistent. Beside two Primaries we ask only when both send us their
+// writes. Until then a write of one Primary must clear no bit, because the other may have written that block again
+// without us. We ask once more when no block is left.
 func (p *PeerDevice) askFlush() {
 	for q := range p.dev.members() {
-		f, m, leader := &q.exchange().flush, &p.dev.c.cluster, q.peerStanding()
-		if !p.rs.active || q == p || !q.leads() || !p.awaitsFlush(q) || p.sourceHasTwoWriters() && !leader.Is(standing.Feeds) {
+		f, m := &q.exchange().flush, &p.dev.c.cluster
+		if !p.rs.active || q == p || !q.leads() || !p.awaitsFlush(q) || p.sourceHasTwoWriters() && !p.dev.isFedByAllPrimaries() {
 			continue
 		}
 		if again := f.isFor(p); !again || f.acked && p.weight() <= p.rs.failed && len(p.rs.reqs) == 0 {
@@ -376,6 +388,14 @@ func (p *PeerDevice) askFlush() {
 			q.conn.send(wire.Data).Packet = wire.Packet{Code: wire.PFlushRequests, FlushSeq: m.flushes}
 		}
 	}
+}
+
+// isFedByAllPrimaries reports whether each connected Primary has said that it sends us its writes.
+func (d *Device) isFedByAllPrimaries() bool {
+	return !d.anyMember(func(q *PeerDevice) bool {
+		leader := q.peerStanding()
+		return q.leads() && !leader.Is(standing.Feeds)
+	})
 }
 
 // noteIfThrough has the rules run when the target of a resync has nothing left to ask for.

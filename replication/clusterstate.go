@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -58,9 +59,10 @@ type place struct {
 	// Primary too. It is 0 when nothing waits.
 	survivorDeadline int64
 
-	aside         bool // The volume has no quorum because it is being added or removed: see reviewAside.
-	sizesTold     bool // Sizes were told since we last looked whether all disks have room for more.
-	growthRefused int  // How often the cluster has refused to grow since then.
+	aside         bool        // The volume has no quorum because it is being added or removed: see reviewAside.
+	agreedSize    unit.Sector // The size of the last resize that was committed while we had no disk, or 0.
+	sizesTold     bool        // Sizes were told since we last looked whether all disks have room for more.
+	growthRefused int         // How often the cluster has refused to grow since then.
 
 	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
 	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.

@@ -71,6 +71,7 @@ func (d *Device) runVolumeRules() {
 		p.forgetIfEqual()
 		p.reviewWithholding()
 	}
+	d.followServers()
 	d.reviewRecheck()
 	for p := range d.members() {
 		p.reviewStopgap()

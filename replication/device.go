@@ -89,7 +89,9 @@ type Device struct {
 	place                place    // The volume's state in a cluster.
 	pendingInvalidations int      // How many invalidations wait for a generation to reach all disks. They outlast the cluster.
 	leaving              bool     // A detach has been agreed on.
-	removing             bool     // The peers are being told that the volume goes. Nobody uses it any more.
+	removing             bool     // The volume is to be removed. Nobody uses it any more.
+	leftPeers            bool     // The peers are being told of the removal. A peer that connects now does not hear of the volume.
+	answersDue           int64    // Until then the peers may answer the announcement of a volume that was made while they were connected.
 	removed              bool     // The removal has been answered, and the volume waits for the peers' last P_STATE.
 	failing              bool     // The disk is Failed or Detaching, and waits for its I/O to end.
 	flushed              bool     // The failing disk has had its last flush.

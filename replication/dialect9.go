@@ -38,6 +38,8 @@ type link9 struct {
 	tagged  bool   // The peer has been told our dagtag over this connection.
 	dagtag  uint64 // Our dagtag as the peer knows it.
 
+	introduced bool // The peer has said that it has told us of all its volumes.
+
 	lostToReport       nodes.Set // The Primaries that we have lost and have not yet reported to this kernel peer (P_PEER_DAGTAG).
 	reportedLost       uint8     // The Primary that this kernel peer has reported as lost.
 	reportedLostDagtag uint64    // The last dagtag that the peer got from that Primary, or 0 if there is no report.
@@ -184,6 +186,13 @@ func mayLackVolume(k *wire.Packet) bool {
 // that arrives earlier is kept until then. Mirrors receive_state of DRBD 9.
 func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	w := ev.Packet.State
+	if p == nil && w == endOfIntroduction && n.endsIntroduction() {
+		n.link.introduced = true
+		if !n.link.joined {
+			c.voteOnConnect(n)
+		}
+		return nil
+	}
 	if p == nil { // The packet tells the role of the whole resource.
 		if role := state.Role(w.Role()); n.link.joined && (role == state.Secondary || role == state.Primary && len(c.vols) == 0) {
 			n.takeRole(role)

@@ -45,7 +45,28 @@ func (n *Connection) introduce9() {
 	if n.c.resuming && n.c.transactionsReachThirdNodes() {
 		n.told = state.Primary // A node that is resuming as Primary counts as Primary in the transaction.
 	}
-	n.eachPeerDevice(func(p *PeerDevice) { p.introduce(state.Repl(state.Connecting)) })
+	n.eachPeerDevice(func(p *PeerDevice) {
+		if !p.dev.leftPeers {
+			p.introduce(state.Repl(state.Connecting))
+		}
+	})
+	if n.endsIntroduction() {
+		n.send(wire.Data).Packet = wire.Packet{Code: wire.PState, Volume: wire.VolumeNone, State: endOfIntroduction}
+	}
+}
+
+// endOfIntroduction is the P_STATE of the whole resource that follows those of all volumes. It names no role, so an
+// older urbd ignores it.
+var endOfIntroduction = wire.StateWord(0).WithConn(uint8(state.Connecting))
+
+// eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is
+// left out, and joins later as a new volume does. Every volume that the peer has begins its introduction with P_SIZES.
+func (n *Connection) eachCommonVolume(f func(*PeerDevice)) {
+	n.eachPeerDevice(func(p *PeerDevice) {
+		if !p.dev.leftPeers && (p.peerMax != 0 || !n.link.introduced) {
+			f(p)
+		}
+	})
 }
 
 // voteOnConnect casts our vote on a connection, once the peer has sent the state of every volume.
@@ -54,20 +75,24 @@ func (c *Core) voteOnConnect(n *Connection) {
 		return // Our vote on this connection is not due, for example because another transaction is running.
 	}
 	all, why := true, ""
-	n.eachPeerDevice(func(p *PeerDevice) { all = all && p.exchange().connectState != 0 })
+	n.eachCommonVolume(func(p *PeerDevice) { all = all && p.exchange().connectState != 0 })
 	if !all || n.anyPeerDevice((*PeerDevice).excuseIsStored) {
 		return
 	}
 	if n.anyPeerDevice((*PeerDevice).yieldsToCrashedPrimary) {
 		return
 	}
-	n.eachPeerDevice(func(p *PeerDevice) {
+	n.eachCommonVolume(func(p *PeerDevice) {
 		p.exposeNewerGeneration()
 		if r := p.conflictReason(); why == "" {
 			why = r
 		}
 	})
 	if c.primaryChoosesData() && n.waitsForDemotion(why) {
+		return
+	}
+	if why != "" && c.primaryChoosesData() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
+		n.fail(state.NetworkFailure, "our generation has changed during the handshake: connecting anew")
 		return
 	}
 	vote := twopc.Yes
@@ -81,12 +106,19 @@ func (c *Core) voteOnConnect(n *Connection) {
 	c.runTransactionOutput()
 }
 
+// hasLeftToldGeneration reports whether our disk has another generation than the peer was told, for example because a
+// resync from a third node has ended. A conflict that was found with the old one may not exist any more.
+func (p *PeerDevice) hasLeftToldGeneration() bool {
+	told := p.exchange().told.Current
+	return told != 0 && p.dev.attached() && !uuid.Same(told, p.dev.ids.Current())
+}
+
 // waitsForDemotion handles a Primary that meets another Primary, or newer data. If the options say so, it
 // breaks the connection so that it is tried again instead of being given up, and returns true. why describes
 // the conflict, and may be empty.
 func (n *Connection) waitsForDemotion(why string) bool {
 	c, outrun := n.c, false
-	n.eachPeerDevice(func(p *PeerDevice) {
+	n.eachCommonVolume(func(p *PeerDevice) {
 		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerStanding().Writers&^c.self() != 0
 		outrun = outrun || rival && !n.allowsTwoPrimaries() || p.isPastExposed()
 	})
@@ -187,7 +219,11 @@ func (n *Connection) joined() {
 	c := n.c
 	n.link.joined, n.link.met, n.parting = true, true, partedByFault
 	n.eachPeerDevice(func(p *PeerDevice) {
-		if !n.usable() || p.established() {
+		if !n.usable() || p.established() || p.dev.leftPeers {
+			return
+		}
+		if p.exchange().connectState == 0 || p.peerMax == 0 && n.link.introduced {
+			p.late = true // The peer does not have this volume yet.
 			return
 		}
 		if why := p.exchange().misfit; why != "" { // The peer told its sizes anew after our vote.

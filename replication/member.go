@@ -40,6 +40,7 @@ func (p *PeerDevice) hearStanding() {
 	}
 	was, is := w.heard, *w.next
 	w.heard, w.hasStanding, w.next, p.conn.announcedReturn = is, true, nil, is.Is(standing.Returns)
+	p.peerHad = is.Size
 	if is.Is(standing.Leads) {
 		p.hearLeader(&was, &is)
 	}

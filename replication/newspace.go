@@ -5,7 +5,6 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -202,18 +201,26 @@ func (d *Device) growthEnded(rv state.RV, _ string) {
 	})
 }
 
+// followServers gives a volume without a disk the size of the good disks in reach. Another disk may be larger, because
+// it is new or has grown alone, and no good disk could do a write to that space. A volume does not shrink while it is in
+// use, or because a good disk has yet to hear the commit of a resize.
+func (d *Device) followServers() {
+	size := d.servedSize()
+	if d.disk != state.Diskless || size == 0 {
+		return
+	}
+	if mayShrink := !d.c.inUse() && d.size != d.place.agreedSize; size > d.size || size < d.size && mayShrink {
+		d.setSize(size)
+	}
+}
+
 // fitUnusedDisk shrinks a disk that never had data to the size of the peers that have some. Their size may
 // be limited by a node that we do not reach, and only disks of one size can be synchronised.
 func (d *Device) fitUnusedDisk() {
-	if !d.unused() || d.c.inUse() || d.moving || d.beingResized() {
+	if !d.hasNewDisk() || d.disk < state.Inconsistent || d.disk == state.UpToDate || d.source() != nil || d.c.inUse() || d.moving || d.beingResized() {
 		return
 	}
-	size := unit.Sector(0)
-	for p := range d.members() {
-		if theirs := &p.exchange().heard; p.exchange().hasStanding && theirs.Disk >= state.Inconsistent && !uuid.Same(theirs.Gen, uuid.JustCreated) {
-			size = max(size, theirs.Size)
-		}
-	}
+	size := d.sizeOfUsedDisks()
 	if size == 0 || size >= d.size {
 		return
 	}
@@ -221,4 +228,17 @@ func (d *Device) fitUnusedDisk() {
 	for p := range d.members() {
 		p.sendSizes(false, 0)
 	}
+}
+
+// sizeOfUsedDisks returns the largest size among the peers whose disks are not new, or 0 if there is none. A standing from
+// the handshake does not count, because the peer may have grown since.
+func (d *Device) sizeOfUsedDisks() (size unit.Sector) {
+	for p := range d.members() {
+		theirs := &p.exchange().heard
+		isRecent := p.exchange().hasStanding && state.Repl(p.peerRepl) >= state.Established
+		if isRecent && theirs.Disk >= state.Inconsistent && !d.isGenerationOfNewDisks(theirs.Gen) {
+			size = max(size, theirs.Size)
+		}
+	}
+	return size
 }

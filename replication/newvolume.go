@@ -25,8 +25,16 @@ func (d *Device) reportNew() {
 			p.connected()
 			p.late = true
 			p.introduce(state.Off)
+			d.answersDue = d.c.now + lastStateTimeout
 		}
 	}
+}
+
+// awaitsFirstAnswer reports whether a peer may be about to answer the announcement of a new volume. A peer that does not
+// have the volume never answers, so this ends after a while.
+func (d *Device) awaitsFirstAnswer() bool {
+	isSilent := func(p *PeerDevice) bool { return p != nil && p.late && p.conn.usable() && !p.established() }
+	return d.c.now < d.answersDue && slices.ContainsFunc(d.peerDevices(), isSilent)
 }
 
 // heardNew handles the peer's announcement of a volume that it has just created, or to which it has attached
@@ -123,6 +131,7 @@ const lastStateTimeout = 2e9
 // next volume with this number must not take that for its own. A peer that refuses or no longer answers does
 // not prevent the removal.
 func (d *Device) leavePeers(agreed, heard func()) {
+	d.leftPeers = true
 	asked, silent := 1, 1
 	last := func(left *int, then func()) {
 		*left--
@@ -131,6 +140,9 @@ func (d *Device) leavePeers(agreed, heard func()) {
 		}
 	}
 	for _, p := range d.peerDevices() {
+		if p != nil && p.introduced && p.conn.isJoining() { // No transaction reaches that peer yet.
+			p.conn.fail(state.NetworkFailure, "a volume was removed during the handshake: connecting anew")
+		}
 		if p != nil && p.established() && p.conn.usable() {
 			asked++
 			silent++

@@ -47,7 +47,8 @@ type PeerDevice struct {
 	sourceOfGrowthIfSecondary bool           // We are its source if the peer was Secondary when it heard of the resize.
 	grew                      bool           // We grew during the handshake.
 	claimsGrowth              bool           // We have asked for a resync of the space by which we grew during the handshake.
-	peerHad                   unit.Sector    // The size of the peer's volume when it told us its sizes.
+	peerHad                   unit.Sector    // The size of the peer's volume, as it has last told us or as a resize has made it.
+	hasNewDisk                bool           // The peer said with its sizes that its disk is new.
 	owesSizes                 bool           // The peer has yet to answer our resize.
 	asked                     asked          // The peer's resize, while it waits for the shell to measure our disk.
 	news                      sizeNews       // The peer's resize, while it waits for the peer's answer to our promotion.
@@ -81,6 +82,9 @@ type PeerDevice struct {
 	isEarlyTarget bool
 
 	sightings sightings
+	// We have offered the peer's disk of day 0 all that it lacked, so each bit that we have cleared since is of a
+	// block which it has got. That ends when the peer shows a tally of another disk, or when we attach a disk.
+	hasOfferedAll bool
 
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.
 

@@ -72,11 +72,25 @@ func (d *Device) judgeOwnDisk() {
 	}
 	if d.peerServes() || d.wroteWithoutDisk || !d.hasAnsweredWrites(d.ids.Current()) {
 		d.c.request("applications see a peer's data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+		d.leaveUnusedGeneration()
 		return
 	}
 	d.restamp(standing.Counted)
 	d.place.leads = false
 	d.c.request("the disk has what applications see", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
+}
+
+// leaveUnusedGeneration takes our Inconsistent disk back to the generation that applications see, if it is in the
+// record's Next. No write was answered in Next (rule 6). The good disks could not be the source of a disk that seems
+// newer, and would become Outdated beside it if we were demoted.
+func (d *Device) leaveUnusedGeneration() {
+	if d.recorded() && d.disk == state.Inconsistent && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()) {
+		d.ids.SetCurrent(d.ids.Exposed, true)
+		d.meta.sync(nil)
+		for p := range d.members() {
+			p.sendUUIDs(0)
+		}
+	}
 }
 
 // choose is for a Primary without a good disk. It picks the best data that a peer has, and announces them. It

@@ -191,7 +191,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("write-same is not supported")
 	}
 	if d.disk >= state.Inconsistent {
-		if err := d.inDevice(k.Sector, bytes, limit); err != nil {
+		if err := p.inVolume(k.Sector, bytes, limit); err != nil {
 			return err
 		}
 	}
@@ -264,7 +264,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		p.sendAck(wire.PRSCancel, k.Sector, k.Size, k.BlockID)
 		return nil
 	}
-	if err := d.inDevice(k.Sector, k.Size, wire.MaxBioSize); err != nil {
+	if err := p.inVolume(k.Sector, k.Size, wire.MaxBioSize); err != nil {
 		return err
 	}
 	kind, refusal := prRead, wire.PNegDReply
@@ -324,7 +324,7 @@ func (c *Core) onDataReply(n *Connection, p *PeerDevice, ev *Event) error {
 // onOutOfSync marks what the peer wrote without sending it. Mirrors
 // receive_out_of_sync.
 func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
-	if err := p.dev.inDevice(ev.Packet.Sector, ev.Packet.Size, wire.MaxTrimSize); err != nil {
+	if err := p.inVolume(ev.Packet.Sector, ev.Packet.Size, wire.MaxTrimSize); err != nil {
 		return err
 	}
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))

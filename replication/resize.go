@@ -169,6 +169,10 @@ func (d *Device) resized(cmd *Command, change sizeChange) {
 		if p == nil || !p.established() || !p.conn.usable() {
 			continue
 		}
+		if p.conn.usesTransactions() { // The peer has connected while the meta data were moved, and answers no P_SIZES.
+			p.followedSizes9(change, cmd.dds())
+			break
+		}
 		p.resizing = change == sizeGrew && !cmd.NoResync
 		// The peer sees these roles when it hears of the resize. They may change before it answers.
 		p.sourceOfGrowth = p.givesNewSpace()

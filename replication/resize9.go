@@ -34,10 +34,13 @@ func (d *Device) beingResized() bool {
 	return ch.Resize.Is && ch.Volume == d.vol
 }
 
-// propose asks the cluster for an administrator's resize, and calls then with the answer.
+// propose asks the cluster for an administrator's resize, and calls then with the answer. It waits for a
+// proposal that was made while the meta data were moved for this one.
 func (d *Device) propose(cmd *Command, then func(state.RV, string)) {
-	d.sizing.own = &proposal{cmd: cmd, then: then}
-	d.c.when(d.c.nine.free, d.prepareResize)
+	d.c.when(func() bool { return d.sizing.own == nil }, func() {
+		d.sizing.own = &proposal{cmd: cmd, then: then}
+		d.c.when(d.c.nine.free, d.prepareResize)
+	})
 }
 
 // prepareResize begins the transaction. We vote last, when all other nodes have told their room.
@@ -146,7 +149,7 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 // proposed ends our own resize and answers the administrator.
 func (d *Device) proposed(rv state.RV, text string) {
 	w := d.sizing.own
-	d.sizing.own = nil
+	d.sizing.own, d.c.mayProceed = nil, true
 	if rv.OK() {
 		d.userSize, d.conf.DiskSize = w.cmd.Size, w.cmd.Size
 	}
@@ -218,10 +221,8 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 	if d == nil {
 		return
 	}
-	if d.place.yieldsToResize || d.growingCopies != 0 {
-		d.place.yieldsToResize = false
-		c.markRulesDue()
-	}
+	d.place.yieldsToResize = false
+	c.markRulesDue() // A generation or an offer of a resync may have waited for this.
 	d.dropped = o.Change.Resize
 	if o.Kind == twopc.Commit {
 		d.dropped.Is = false
@@ -258,6 +259,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 		d.pinned = size
 	}
 	if !disk {
+		d.place.agreedSize = size
 		d.setSize(size)
 		return
 	}
@@ -266,6 +268,18 @@ func (d *Device) commitSize(o *twopc.Out) {
 		d.syncNewSpace(o.Primaries, o.Parents, o.Asked)
 		d.claimForAbsent()
 	}
+}
+
+// inVolume is Device.inDevice for a request of the peer's applications. The peer may have got the commit of a resize
+// before us. If it uses the new space while we still wait for that commit, we grow to the peer's size at once.
+func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
+	d := p.dev
+	err := d.inDevice(sector, bytes, limit)
+	if err == nil || p.peerHad <= d.size || p.peerHad > d.offer() || !d.beingResized() || !d.attached() || d.moving || d.bitmapInUse() || d.sizing != (sizing9{}) {
+		return err
+	}
+	d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(p.peerHad), Change: d.c.nine.twoPC.Tally().Change}})
+	return d.inDevice(sector, bytes, limit)
 }
 
 // followClientSize makes up for a lost commit of a resize. If the initiator was lost midway, a Primary without a

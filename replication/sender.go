@@ -28,10 +28,9 @@ func (p *PeerDevice) sendReadRequest(r *Request) {
 
 // sendOutOfSync marks a write that the peer does not get, and tells the peer so. Mirrors w_send_out_of_sync.
 func (p *PeerDevice) sendOutOfSync(r *Request) {
-	// In a cluster a bit that is already set may stem from a resync with a third node, so the peer need not
-	// know of it.
-	shared := !p.dev.c.resyncsInvolveThirdNodes() || p.repl == state.WFBitMapS
-	shared = shared && !p.coarse() // The peer does not have the bits that coarse marking has added.
+	// In a cluster the peer may lack a bit that we have. Ours may stem from a resync with a third node, and the peer
+	// clears its own when a third node writes that block. Nor does it have the bits that coarse marking has added.
+	shared := !p.dev.c.resyncsInvolveThirdNodes() && !p.coarse()
 	if p.setOutOfSync(r.sector, r.sectors()) == 0 && shared {
 		return // The peer learns of these bits from the exchange of bitmaps.
 	}
@@ -84,6 +83,9 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 		}
 	} else if d.c.sizesInvolveThirdNodes() {
 		s.USize = 0 // The size is an option of the disk, and the volume may have grown since our disk went.
+	}
+	if d.hasNewDisk() && p.conn.tellsOfNewDisks() {
+		s.DDSFlags |= wire.DDSFNewDisk
 	}
 	if ask {
 		s.CSize = 0

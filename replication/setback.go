@@ -141,8 +141,11 @@ func (d *Device) tallyTimer() int64 {
 // ownSighting returns what we tell peers of our disk. It is zero if there is nothing to tell.
 func (d *Device) ownSighting() sighting {
 	t := &d.tally
-	if d.bm == nil || d.disk <= state.Failed || t.leaping || t.stored.Count < t.found || t.stored.Disk == 0 {
+	switch {
+	case d.bm == nil || d.disk <= state.Failed || t.leaping || t.stored.Count < t.found:
 		return sighting{}
+	case t.stored.Disk == 0: // The disk has stored no count yet. Its new name tells the peers that it is another disk.
+		return sighting{actlog.Tally{Disk: t.latest.Disk}, d.ids.Current()}
 	}
 	return sighting{t.stored, d.ids.Current()}
 }
@@ -184,6 +187,9 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 		p.sendTally() // The peer has to hear our old sighting before its new one replaces that.
 	}
 	s.ours.add(ours)
+	if theirs.Disk != 0 && theirs.Disk != s.theirs.Disk {
+		p.hasOfferedAll = false
+	}
 	switch {
 	case d.disk > state.Failed && d.hasLost(ours):
 		d.mendSetBack(p, ours)

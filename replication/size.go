@@ -58,11 +58,25 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	if user != 0 && user <= s {
 		s = user
 	}
+	if served := d.servedSize(); served != 0 && d.c.inUse() && d.disk != state.UpToDate && d.c.sizesInvolveThirdNodes() {
+		s = min(s, max(served, d.size)) // Applications must get no space that the good disks do not have.
+	}
 	return s
 }
 
+// servedSize returns the size that all good disks of the peers have, or 0 if none is in reach.
+func (d *Device) servedSize() (size unit.Sector) {
+	for p := range d.members() {
+		if p.disk == state.UpToDate {
+			size = minNonZero(size, p.peerHad)
+		}
+	}
+	return size
+}
+
 // sizeWithoutTransaction is how far a volume of a cluster may grow by what its peers tell: to the largest
-// size that a node has already. Beside a kernel there is no such limit once all disks have told their
+// size that a node has already. The size of a new disk does not count, because a node that is away may lack that room.
+// Beside a kernel there is no such limit once all disks have told their
 // room, and the result is 0.
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
@@ -70,13 +84,25 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.state == state.Connected && p.peerSize != 0 {
 			told |= nodes.Of(int(p.conn.peer))
-			most = max(most, p.peerHad)
+			if !p.hasNewDisk || d.hasNewDisk() && d.sizeOfUsedDisks() == 0 {
+				most = max(most, p.peerHad)
+			}
 		}
 	}
 	if _, some := d.diskOutside(told); !some && (told == 0 || !d.growsByTransaction()) {
 		return 0
 	}
 	return most
+}
+
+// hasNewDisk reports whether our disk has no data that were written in this volume.
+func (d *Device) hasNewDisk() bool {
+	return d.bm != nil && d.isGenerationOfNewDisks(d.ids.Current())
+}
+
+// isGenerationOfNewDisks reports whether gen is one with which disks are created.
+func (d *Device) isGenerationOfNewDisks(gen uint64) bool {
+	return uuid.Same(gen, uuid.JustCreated) || d.isFirstDay(gen)
 }
 
 // diskOutside finds another node that is known to have a disk and is not in the given set.
@@ -303,7 +329,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	if s.MaxBioSize < unit.SectorSize {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
-	p.peerSize, p.peerHad = s.DSize, s.CSize
+	p.peerSize, p.peerHad, p.hasNewDisk = s.DSize, s.CSize, s.DDSFlags&wire.DDSFNewDisk != 0 && n.tellsOfNewDisks()
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
 	block, shown := s.Limits.LogicalBlockSize, d.blockInUse()
 	if shown != 0 && block > shown && (d.disk >= state.Negotiating || s.DSize != 0) {
@@ -339,7 +365,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	local := d.maxSize
-	dds := s.DDSFlags
+	dds := s.DDSFlags &^ wire.DDSFNewDisk
 	if s.CSize == 0 && p.established() && c.cfg.AskSize && !n.usesTransactions() {
 		p.asked = asked{true, dds}
 		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
@@ -388,7 +414,9 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 		p.refuseSize(fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size))
 		return nil
 	}
-	if next != 0 {
+	if c.sizesInvolveThirdNodes() && d.size != 0 && (c.inUse() || d.peerServes()) {
+		c.markRulesDue() // The peer's disk may not be a good one, so followServers decides.
+	} else if next != 0 {
 		d.setSize(next)
 	}
 	d.limits = limitsOf(s)

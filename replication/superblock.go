@@ -123,6 +123,7 @@ func (d *Device) assignSlots() {
 	d.genPeer = -1
 	for _, p := range d.peerDevices() {
 		if p != nil {
+			p.hasOfferedAll = false
 			d.assignSlot(p)
 		}
 	}
@@ -168,7 +169,9 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0
 		d.ids.SetBitmap(node, first)
 	default:
-		p.fullSync(func(bool) {}) // Its flag stands for the bits in a superblock that is stored before them.
+		// The superblock with the new slot is stored before the slot's bits. So it has the flag PeerFullSync, which
+		// makes the next attach set those bits if the node crashes in between.
+		p.fullSync(func(bool) {})
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *Core) delVolume(cmd *Command) {
 	if d.busy() {
 		c.startEpoch()
 	}
-	c.when(func() bool { return !d.busy() || c.suspended() }, func() {
+	d.whenPeersMayBeAsked(func() bool { return !d.busy() || c.suspended() }, func() {
 		if d.busy() {
 			d.removing = false
 			inUse()
@@ -85,6 +85,12 @@ func (c *Core) delVolume(cmd *Command) {
 			})
 		})
 	})
+}
+
+// whenPeersMayBeAsked calls then when ready holds, and the peers can be asked about the removal of the volume. A peer
+// that has just been told of the volume has to answer that first.
+func (d *Device) whenPeersMayBeAsked(ready func() bool, then func()) {
+	d.c.whenOrAt(d.answersDue, func() bool { return !d.awaitsFirstAnswer() }, func() { d.c.when(ready, then) })
 }
 
 // busy reports whether a request, a peer's request or a freeze still refers to the volume.

@@ -52,39 +52,77 @@ func TestFirstResyncLosesItsTarget(t *testing.T) {
 	}
 }
 
+// withoutSpareSlot gives the meta data of three nodes only the slots that their peers need.
+func withoutSpareSlot(s *stage) { s.Conf.Slots = 2 }
+
+// playAtDayZero plays a story with and without a spare slot. Before it begins, C has a disk of day 0, and has got
+// about half of 200 written blocks from A.
+func playAtDayZero(t *testing.T, story func(*stage)) {
+	for name, slots := range map[string]func(*stage){"a spare slot": func(*stage) {}, "no spare slot": withoutSpareSlot} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.kill(nC)
+				s.Run(30 * Second)
+				s.use(nA, 0, 200)
+				s.cut(nC, nB)
+				s.start(nC)
+				s.syncs(nA, nC)
+				s.Run(2 * Second)
+				story(s)
+				s.are(state.UpToDate, nC)
+			}, provisioned(nA, nB, nC), slowly, slots)
+		})
+	}
+}
+
 // All disks of day 0 have one generation. The source has cleared bits for the first of them, and the one that replaces
 // it in the middle of its resync has none of those blocks.
 func TestDiskOfDayZeroIsReplacedDuringItsResync(t *testing.T) {
-	play(t, 3, func(s *stage) {
-		s.kill(nC)
-		s.Run(30 * Second)
-		s.use(nA, 0, 200)
-		s.cut(nC, nB)
-		s.start(nC)
-		s.syncs(nA, nC)
-		s.Run(2 * Second)
+	playAtDayZero(t, func(s *stage) {
 		s.kill(nC)
 		s.Nodes[nC].provision(firstDay)
 		s.start(nC)
 		s.syncs(nA, nC)
-		s.are(state.UpToDate, nC)
-	}, provisioned(nA, nB, nC), slowly)
+	})
 }
 
-// The disk that has begun that resync goes on where it was.
-func TestDiskOfDayZeroResumesItsResync(t *testing.T) {
-	play(t, 3, func(s *stage) {
+// The new disk begins with another source, and gets a write that A misses. It is then Inconsistent and has bits toward
+// A, like the disk that it has replaced.
+func TestDiskOfDayZeroIsReplacedAndChangesItsSource(t *testing.T) {
+	playAtDayZero(t, func(s *stage) {
 		s.kill(nC)
-		s.Run(30 * Second)
-		s.use(nA, 0, 200)
-		s.cut(nC, nB)
+		s.Nodes[nC].provision(firstDay)
+		s.cut(nA, nB, nC)
 		s.start(nC)
-		s.syncs(nA, nC)
-		s.Run(2 * Second)
-		s.cut(nC, nA)
-		had := s.written(nC)
+		s.heal(nC, nB)
+		s.syncs(nB, nC)
+		s.use(nB, 300, 1)
+		s.cut(nC, nB)
+		s.heal(nA, nB)
+		s.are(state.UpToDate, nA)
 		s.heal(nC, nA)
-		s.are(state.UpToDate, nC)
-		s.expect(had > 50 && had < 180 && s.written(nC) < 220, "the disk got %d blocks before the cut, and %d in all", had, s.written(nC))
-	}, provisioned(nA, nB, nC), slowly)
+	})
+}
+
+// The disk that has begun that resync goes on where it was, also after its node has been restarted. Without a spare
+// slot the resync is one of all blocks.
+func TestDiskOfDayZeroResumesItsResync(t *testing.T) {
+	for name, interrupt := range map[string]func(*stage){
+		"a lost connection": func(s *stage) { s.cut(nC, nA); s.heal(nC, nA) },
+		"a restart":         func(s *stage) { s.do(nC, detaching); s.kill(nC); s.start(nC) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			playAtDayZero(t, func(s *stage) {
+				had, all := s.written(nC), 200
+				if s.Conf.Slots == 2 {
+					all = allBlocks
+				}
+				interrupt(s)
+				before := s.written(nC)
+				s.are(state.UpToDate, nC)
+				rest := s.written(nC) - before
+				s.expect(had > 50 && had < 180 && had+rest < all+20, "the disk got %d blocks before the cut, and %d after it", had, rest)
+			})
+		})
+	}
 }

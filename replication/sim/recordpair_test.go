@@ -90,6 +90,12 @@ func TestRecord_OneOfTwoPrimariesIsRestarted(t *testing.T) {
 			s.write(other, 4, 2)
 			s.await("the next engine is Primary", func() bool { s.resumeAll(); return !s.resuming[restarted] })
 			s.write(pair[0], 6, 2)
+			if s.client(s.Nodes[other]) && !s.client(restarted) && s.vol(pair[0]).Disk() != state.UpToDate {
+				// Only the other Primary can be the source for one of two Primaries, and a client has no data.
+				s.secondary(other)
+				s.are(state.UpToDate, pair[0])
+				s.primary(other)
+			}
 			s.await("equal disks", s.InSync)
 		}
 	})

@@ -181,6 +181,9 @@ func TestScenario_storage_migration_uuid(t *testing.T) {
 func TestScenario_toggle_disk(t *testing.T) {
 	for _, slots := range []uint32{1, 4} {
 		for gen, blocks := range map[uint64]int{firstDay: 3, 0: allBlocks} {
+			if slots == 1 {
+				blocks = allBlocks // Only a spare slot is sure to mark all that was ever written.
+			}
 			play(t, 2, func(s *stage) {
 				s.primary(nB)
 				s.write(nB, 0, 3)

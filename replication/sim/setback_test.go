@@ -289,7 +289,7 @@ func TestImageIsRestoredDuringAResync(t *testing.T) {
 			s.Run(30 * Second)
 			s.use(nA, 0, 200)
 			s.start(nB)
-			s.until("n1 repl v0 c0: WFBitMapT -> SyncTarget", func() {})
+			s.until("WFBitMapT -> SyncTarget", func() {})
 			s.Run(2 * Second)
 			s.expect(s.vol(nB).Disk() == state.Inconsistent, "the resync has ended too early")
 			s.crashAndRestore(nB, old)

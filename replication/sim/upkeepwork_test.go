@@ -199,3 +199,42 @@ func TestClientGetsDiskFirst(t *testing.T) {
 		}, majority, clients(nC), func(s *stage) { s.Conf.Slots = 2 })
 	}
 }
+
+// A node is away while a volume is added or removed, so the two ends of its next connection have different volumes.
+// They connect for the volumes that both have, and the other one follows when it is made.
+func TestNodesWithDifferentVolumesConnect(t *testing.T) {
+	plainPair := func(*stage) {}
+	for _, c := range []struct {
+		nodes, lacking int
+		options        setup
+	}{{3, nA, majority}, {3, nC, majority}, {2, nA, plainPair}} {
+		lacking := c.lacking
+		play(t, c.nodes, func(s *stage) {
+			s.do(lacking, command{Kind: replication.CmdDetach, Vol: 1})
+			s.do(lacking, command{Kind: replication.CmdDelVolume, Vol: 1})
+			s.cut(lacking, nB)
+			s.link(lacking, nB).Heal()
+			s.Run(15 * Second)
+			s.expect(s.peer(nB, lacking).Repl == state.Established, "the nodes have not connected")
+			s.use(nB, 0, 3)
+			s.do(lacking, command{Kind: replication.CmdNewVolume, Vol: 1})
+		}, c.options, twoVolumes)
+	}
+}
+
+// The peer has heard of the volume in the handshake, and offers a resync as soon as the connection is committed.
+func TestVolumeIsRemovedDuringAHandshake(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.cut(nC, nA, nB)
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+		s.link(nC, nA).Min, s.link(nC, nA).Max = 50e6, 60e6
+		s.link(nC, nA).Heal()
+		s.until("n2 -> n0 P_STATE v1", func() {})
+		s.do(nC, command{Kind: replication.CmdDetach, Vol: 1})
+		s.do(nC, command{Kind: replication.CmdDelVolume, Vol: 1})
+		s.Run(5 * Second)
+		s.never("conn Connected -> ProtocolError")
+		s.do(nC, command{Kind: replication.CmdNewVolume, Vol: 1})
+	}, majority, twoVolumes)
+}

@@ -182,6 +182,9 @@ func decodeSyncParam(c Code, b []byte) (q *SyncParam, err error) {
 const (
 	DDSFForced   = 1 // assume that the peer has enough space
 	DDSFNoResync = 2 // the new area needs no resync
+
+	// DDSFNewDisk is urbd's own. The sender's disk is new, so its size is not one that the volume has ever had.
+	DDSFNewDisk = 1 << 15
 )
 
 // Sizes is struct p_sizes. Limits travels with FFWSame only.

@@ -133,8 +133,9 @@ const (
 type Target struct {
 	Said         *uuid9.Said // Its generation, and that generation's ancestors.
 	TradesOffers bool        // It keeps bits for the generations that it has gone on from.
-	IsFirstDay   bool        // It is of day 0, and we have a slot that marks all writes since then.
-	HasBegun     bool        // It is Inconsistent and has bits toward us, as a disk in the middle of a resync is.
+	IsFirstDay   bool        // It is of day 0.
+	HasSpareSlot bool        // We have a slot that marks all writes since day 0.
+	Resumes      bool        // We have offered this very disk all that it lacked, and it is in the middle of a resync.
 }
 
 // Lacks returns which blocks the target may lack (rule 23). current is our generation, and since is our bitmap UUID
@@ -143,14 +144,16 @@ func (t Target) Lacks(current, since uint64) Extent {
 	switch {
 	case uuid.Same(t.Said.Current, current):
 		return MarkedBlocks
-	case t.IsFirstDay && !t.HasBegun:
-		return WrittenBlocks // All disks of day 0 look alike, so we may have cleared bits for an earlier one.
+	case t.IsFirstDay && t.Resumes:
+		return MarkedBlocks
+	case t.IsFirstDay && t.HasSpareSlot:
+		return WrittenBlocks // All disks of day 0 have one generation, so our bits may be those of an earlier one.
+	case t.IsFirstDay:
+		return AllBlocks
 	case uuid.Same(t.Said.Current, since):
 		return MarkedBlocks
 	case t.TradesOffers && t.Said.Covers(cmp.Or(since, current)):
 		return MarkedBlocks
-	case t.IsFirstDay:
-		return WrittenBlocks
 	}
 	return AllBlocks
 }

@@ -104,9 +104,10 @@ func TestLacks(t *testing.T) {
 		{"it has gone on from there", Target{Said: descendant, TradesOffers: true}, old, MarkedBlocks},
 		{"a kernel has gone on from there", Target{Said: descendant}, old, AllBlocks},
 		{"an image from before", Target{Said: &uuid9.Said{Current: first}, TradesOffers: true}, old, AllBlocks},
-		{"a disk of day 0", Target{Said: &uuid9.Said{Current: first}, TradesOffers: true, IsFirstDay: true}, old, WrittenBlocks},
-		{"a disk of day 0 in the place of another", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true}, first, WrittenBlocks},
-		{"a disk of day 0 that resumes its resync", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true, HasBegun: true}, first, MarkedBlocks},
+		{"a disk of day 0", Target{Said: &uuid9.Said{Current: first}, TradesOffers: true, IsFirstDay: true, HasSpareSlot: true}, old, WrittenBlocks},
+		{"a disk of day 0 in the place of another", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true, HasSpareSlot: true}, first, WrittenBlocks},
+		{"the same without a spare slot", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true}, first, AllBlocks},
+		{"a disk of day 0 that resumes its resync", Target{Said: &uuid9.Said{Current: first}, IsFirstDay: true, Resumes: true}, first, MarkedBlocks},
 	} {
 		if got := c.target.Lacks(current, c.since); got != c.want {
 			t.Errorf("%s: extent %d, want %d", c.name, got, c.want)

@@ -1,0 +1,88 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// These tests are of nodes whose sizes differ, because a disk is new or a resize has not reached all of them.
+
+// withSmallDisk gives the volume no option size, and backing devices that are twice as large as it is. Only that of
+// the given node has no more room than the volume.
+func withSmallDisk(small int) setup {
+	return func(s *stage) {
+		roomy(s)
+		s.Conf.Meta.External = true
+		s.prepare = func() { s.Conf.Disk.DiskSize, s.vol(small).unmade = 0, allSectors }
+	}
+}
+
+func (s *stage) hasSizeOn(n int, want unit.Sector) {
+	d, _ := s.vol(n).status()
+	s.expect(d.Size == want, "node %d has %d sectors, want %d", n, d.Size, want)
+}
+
+// A new disk has the size of its backing device. If its source took that size, the small disk could not come back.
+func TestNewDiskMakesNobodyGrow(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 3)
+		s.kill(nC)
+		s.kill(nB)
+		s.Nodes[nB].provision(0)
+		s.start(nB)
+		s.are(state.UpToDate, nB)
+		s.hasSizeOn(nA, allSectors)
+		s.hasSizeOn(nB, allSectors)
+	}, withSmallDisk(nC))
+}
+
+// The new disk reaches only the client, and has no reason to shrink.
+func TestClientHasTheSizeOfItsServers(t *testing.T) {
+	for _, isPrimary := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.use(nA, 0, 3)
+			if isPrimary {
+				s.primary(nC)
+			}
+			s.kill(nB)
+			s.cut(nA, nB)
+			s.Nodes[nB].provision(0)
+			s.start(nB)
+			s.heal(nB, nC)
+			s.Run(Second)
+			s.hasSizeOn(nC, allSectors)
+		}, withSmallDisk(nA), clients(nC))
+	}
+}
+
+// The Primary's servers have room for the size of its new disk, but have not grown because a small disk is away.
+func TestPrimaryAttachesALargerDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.kill(nC)
+		s.write(nA, 0, 3)
+		s.do(nA, detaching)
+		s.Nodes[nA].provision(0)
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.are(state.UpToDate, nA)
+		s.hasSizeOn(nA, allSectors)
+		s.hasSizeOn(nB, allSectors)
+	}, withSmallDisk(nC))
+}
+
+// The Primary gets the commit of a resize long before C does, and writes to the new space at once.
+func TestWriteOvertakesTheCommitOfAResize(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nB)
+		s.write(nB, 0, 1)
+		s.link(nA, nC).Min, s.link(nA, nC).Max = 100e6, 110e6
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		s.Nodes[nA].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors})
+		s.until("n1 size", func() {})
+		s.write(nB, allBlocks, 1)
+		s.never("conn Connected -> ProtocolError")
+	}, roomy, majority)
+}
