@@ -9,6 +9,8 @@ type aim struct {
 	changes int        // How many states have changed on all nodes so far.
 	last    *Node      // The node on which a state has changed last.
 	errands []*trouble // The further troubles that this life has.
+
+	awaitsRecord bool // An errand has ended the record, and a new one is to be made.
 }
 
 // takeAim makes a life an aimed one. In half of these lives new disks begin without a set bit. In half of them the
@@ -16,6 +18,13 @@ type aim struct {
 func (s *saga) takeAim(seed uint64) {
 	s.aim = &aim{dice: &Rand{seed ^ 0xa13ed}}
 	s.chooseErrands()
+	s.discards = true
+	if s.aim.dice.Chance(0.5) {
+		s.leaveRoomToGrow()
+	}
+	if s.aim.dice.Chance(0.7) {
+		s.askShell(seed)
+	}
 	if s.aim.dice.Chance(0.5) && s.reserve == nil {
 		s.attachAsLarge()
 	}

@@ -36,3 +36,17 @@ func TestAimedLives(t *testing.T) {
 		t.Errorf("%d aimed troubles and %d others met a change, and %d errands were done", hits[true], hits[false], errandsDone)
 	}
 }
+
+// Each of these aimed lives has found a fault. A change to the errands or to their dice makes other lives of them.
+func TestAimedRegressions(t *testing.T) {
+	for seed, fault := range map[uint64]string{
+		89198982: "a disk of day 0 was offered the bits of its predecessor by a node that had never met that one",
+		89199003: "a resize was never answered, because a peer had connected while the meta data were moved",
+		89210206: "a volume stored a vote after its removal had been answered",
+		89216120: "a Primary's Inconsistent disk was in the record's Next, and outdated the only good disk",
+	} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, fault, l.Fail.What)
+		}
+	}
+}

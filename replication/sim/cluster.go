@@ -18,6 +18,9 @@ type Cluster struct {
 	clients  nodes.Set      // that are meant to have no disk
 	upper    *Node          // if set, it uses the upper half of a volume, and others the lower
 	resuming map[*Node]bool // its applications wait for a new engine to be Primary
+
+	discards    bool // Applications also discard blocks.
+	usesOwnSize bool // The nodes may differ in size, and applications use all that their node has.
 }
 
 // NewCluster makes n nodes whose cores run, with nothing configured.
@@ -188,6 +191,8 @@ func (c *Cluster) request(v *Volume) *operation {
 		op = replication.OpFlush
 	case k == 7:
 		op = replication.OpWriteZeroes
+	case k == 8 && c.discards:
+		op = replication.OpDiscard
 	}
 	if flushes {
 		op = v.logged(op, &c.rng)
@@ -195,7 +200,12 @@ func (c *Cluster) request(v *Volume) *operation {
 	if op == replication.OpFlush {
 		return v.Submit(op, 0, 0, false, nil)
 	}
-	at := unit.Sector(c.rng.Intn(int(c.Conf.Sectors) - n))
+	size := c.Conf.Sectors
+	if c.usesOwnSize {
+		d, _ := v.status()
+		size = max(size, d.Size)
+	}
+	at := unit.Sector(c.rng.Intn(int(size) - n))
 	if half := c.Conf.Sectors / 2; c.upper != nil {
 		if at %= half - unit.Sector(n); v.n == c.upper {
 			at += half

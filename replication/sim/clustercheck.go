@@ -111,12 +111,14 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
 			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
 		}
+	case t.Kind == replication.StSize && s.usesOwnSize:
+		s.checkRoomEverywhere(n)
 	case t.Kind == replication.StOutrun:
 		s.giveWay(n)
 	case s.garble != nil: // Connections are meant to break then.
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
-	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why):
+	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
 		s.recordEnded(n, t.Why)
@@ -131,9 +133,15 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.noteGenerationWithoutRecord(n.volume(uint16(t.Vol)))
 		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
-	if s.Conf.Net.Protocol != replication.ProtocolC && t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate && n.Core.Primary() {
-		s.oracle.powerCut() // what was answered may be nowhere else
+	if s.Conf.Net.Protocol != replication.ProtocolC && n.losesCopy(t) {
+		s.oracle.powerCut() // What was answered may be nowhere else.
 	}
+}
+
+// losesCopy reports whether a Primary loses its own good disk in a transition, or a peer's while it has none.
+func (n *Node) losesCopy(t *replication.Transition) bool {
+	isPeers := t.Kind == replication.StPeerDisk && n.volume(uint16(t.Vol)).Disk() != state.UpToDate
+	return (t.Kind == replication.StDisk || isPeers) && state.Disk(t.From) == state.UpToDate && n.Core.Primary()
 }
 
 // oustOthers notes that the promotion of a node has replaced all other Primaries, if there is a record.
@@ -165,7 +173,12 @@ func (s *saga) recordEnded(n *Node, why string) {
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)
 	}
-	// A promotion may be forgotten with the votes. It still ousts a Primary if a write has been answered since.
+	s.forgetUnprovenOusters()
+}
+
+// forgetUnprovenOusters is called when a record ends. A promotion may be forgotten with the votes. It still ousts a
+// Primary if a write has been answered since.
+func (s *saga) forgetUnprovenOusters() {
 	maps.DeleteFunc(s.ousted, func(v *Volume, since uint64) bool { return s.descent.at[v.num] <= since })
 }
 

@@ -119,6 +119,7 @@ func (s *saga) live() {
 			s.look()
 		}
 		s.repair()
+		s.resumePromise()
 	}
 	if n := s.Cover["repl WFBitMapS -> Established"]; n > maxDeclined {
 		s.failf("%d offers of a resync were declined", n)

@@ -25,6 +25,18 @@ var errands = []trouble{
 		s.Try(n, replication.Command{Kind: replication.CmdResize, Size: s.Conf.Disk.DiskSize})
 	}},
 	{"handler refuses a resync", func(s *saga, n *Node) { n.refusesResyncsUntil = s.now + s.dice.Between(1e6, 5*Second) }},
+	{"resource options changed", (*saga).changeResourceOptions},
+	{"reader on a Secondary", func(s *saga, n *Node) {
+		s.forAWhile(n, replication.Command{Kind: replication.CmdBeginReading}, replication.Command{Kind: replication.CmdEndReading})
+	}},
+	{"new generation by command", (*saga).beginGeneration},
+	{"disk given or taken", (*saga).toggleDisk},
+	{"node replaced", (*saga).replaceNode},
+	{"volume made anew", (*saga).remakeVolume},
+	{"volume grown at once", (*saga).growNow},
+	{"promotion undone", (*saga).undoPromotion},
+	{"activity log reshaped", (*saga).reshapeLog},
+	{"record renewed", (*saga).renewRecord},
 }
 
 // chooseErrands gives an aimed life about a third of the errands.
@@ -38,7 +50,7 @@ func (s *saga) chooseErrands() {
 
 // errand returns the errand that takes the place of the next trouble, or nil.
 func (a *aim) errand() *trouble {
-	if a == nil || len(a.errands) == 0 || !a.dice.Chance(0.2) {
+	if a == nil || len(a.errands) == 0 || !a.dice.Chance(0.25) {
 		return nil
 	}
 	return a.errands[a.dice.Intn(len(a.errands))]
@@ -48,6 +60,24 @@ func (s *saga) changeNetOptions(n *Node) {
 	conf := s.Conf.Net
 	conf.MaxEpochSize, conf.UseRLE = []uint32{2048, 20, 3}[s.dice.Intn(3)], s.dice.Chance(0.5)
 	n.Command(replication.Command{Kind: replication.CmdNetOpts, Peer: s.other(n).ID, Net: &conf})
+}
+
+// undoPromotion takes a promotion back at once, as the daemon does if it cannot make the block devices.
+func (s *saga) undoPromotion(n *Node) {
+	if !s.guarded || n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) || s.mightBeThirdPrimary(n) {
+		return
+	}
+	if s.Try(n, replication.Command{Kind: replication.CmdPrimary}).OK() {
+		s.Try(n, replication.Command{Kind: replication.CmdSecondary, Undo: true})
+		s.demoteUnwanted(n)
+	}
+}
+
+// changeResourceOptions chooses anew whether requests wait or fail without quorum, and without data.
+func (s *saga) changeResourceOptions(n *Node) {
+	conf := s.Conf.Res
+	conf.OnNoData, conf.Quorum.Suspend = replication.OnNoData(s.dice.Intn(2)), s.dice.Chance(0.5)
+	n.Command(replication.Command{Kind: replication.CmdResOpts, Res: &conf})
 }
 
 func (s *saga) changeResyncOptions(n *Node) {
@@ -81,6 +111,12 @@ func (s *saga) mayGiveUp(n *Node) bool {
 	}
 	lacksData := func(v *Volume) bool { return v.Disk() != state.UpToDate || !s.descent.good(v) || s.ousted[v] != 0 }
 	return !slices.ContainsFunc(all[0].vols, lacksData)
+}
+
+// mayMigrateTo reports whether the applications of the only Primary may move to a node. In an aimed life with a record
+// other nodes may be away or behind.
+func (s *saga) mayMigrateTo(to, from *Node) bool {
+	return s.spare(to) || s.mayGiveUp(to) && !to.lacksVolume && !s.resuming[to] && !s.linkOf(from, to).dead() && from.replicates(to) && to.replicates(from)
 }
 
 // invalidation returns a command that invalidates the disk of n, and the node on which it is to be given. An aimed life

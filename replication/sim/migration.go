@@ -140,6 +140,7 @@ func (s *saga) endMigration(from *Node) {
 	if from.Core != nil {
 		s.within(30*Second, func() bool { return !from.rising() })
 		s.resuming[from] = false
+		s.Until(30*Second, func() bool { return !from.awaits(replication.CmdSecondary) }) // It may be giving way by itself.
 		s.Do(from, replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
 	}
 }

@@ -187,3 +187,32 @@ func TestLostConflictFailsInACluster(t *testing.T) {
 		})
 	}
 }
+
+// The source of a resync is one of two Primaries, and sends no write to the target while its handler runs. The other
+// Primary writes a block, which does reach the target, and then the source writes that block again.
+func TestSourceRewritesABlockDuringItsHandler(t *testing.T) {
+	for _, pause := range []int64{0, Second / 2} { // The target hears who has the first write after the second, or before it.
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.primary(nB)
+			s.kill(nC)
+			s.write(nA, 0, 200)
+			for _, n := range s.Nodes[:nC] {
+				n.before, n.beforeAtLeast, n.beforeAtMost = &Rand{1}, 3*Second, 4*Second
+			}
+			s.start(nC)
+			s.until("handler before-resync-source", func() {})
+			s.Run(Second)
+			source, other := nA, nB
+			if s.peer(nC, nB).Repl == state.SyncTarget {
+				source, other = nB, nA
+			}
+			s.link(other, nC).Min, s.link(other, nC).Max = 50e6, 60e6
+			s.write(other, 0, 1)
+			s.Run(pause)
+			s.write(source, 0, 1)
+			s.are(state.UpToDate, nC)
+			s.secondary(nB)
+		}, majority, twoPrimaries)
+	}
+}

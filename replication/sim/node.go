@@ -59,10 +59,14 @@ type Node struct {
 	unrelated bool                      // a handshake found unrelated data
 	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
 
+	beforeAtLeast       int64 // How long a handler before a resync takes at least.
 	beforeAtMost        int64 // How long a handler before a resync takes at most, or 0 for 20 seconds.
 	refusesResyncsUntil int64 // Until this time, those handlers end with an error.
 
-	wasSetBack bool // Its disks have been set back to images.
+	shell *Rand // It says how long the daemon takes to answer the core's questions. If it is nil, the core asks none.
+
+	lacksVolume bool // A volume has been removed from the running core, and is going to be made anew.
+	wasSetBack  bool // Its disks have been set back to images.
 
 	keptCaches    map[uint16]bool // The cache notes of this boot, by volume.
 	resumed       bool            // The applications are those of the previous engine.
@@ -107,9 +111,10 @@ func (n *Node) Start(opts replication.ResOpts) {
 		panic("sim: node started twice")
 	}
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports})
+		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
+		AskOpeners: n.shell != nil, AskSize: n.shell != nil})
 	n.replies = map[uint64]*Pending{}
-	n.tickAt, n.stale, n.resumed = 0, false, false
+	n.tickAt, n.stale, n.resumed, n.lacksVolume = 0, false, false, false
 	n.tracef("started")
 }
 
@@ -257,6 +262,7 @@ func (n *Node) start(fx *replication.Effects) {
 	for _, x := range fx.Votes {
 		n.storeVote(x)
 	}
+	n.answerQuestions(fx)
 	for _, h := range fx.Handler {
 		n.handler(h)
 	}
@@ -378,7 +384,8 @@ var cmdNames = map[replication.CmdKind]string{
 	replication.CmdPauseSync: "pause-sync", replication.CmdResumeSync: "resume-sync", replication.CmdSuspendIO: "suspend-io",
 	replication.CmdResumeIO: "resume-io", replication.CmdOutdate: "outdate", replication.CmdNewCurrentUUID: "new-current-uuid",
 	replication.CmdVerify: "verify", replication.CmdResyncAfter: "resync-after", replication.CmdResize: "resize", replication.CmdResumePrimary: "resume-primary", replication.CmdHandOver: "hand-over",
-	replication.CmdFlushFailed: "flush-failed",
+	replication.CmdFlushFailed: "flush-failed", replication.CmdForgetPeer: "forget-peer", replication.CmdBeginReading: "begin-reading",
+	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers",
 }
 
 func (n *Node) reply(r replication.Reply) {
@@ -411,7 +418,7 @@ func (n *Node) handler(h replication.Handler) {
 			n.step(&done)
 			return
 		}
-		n.w.after(n.before.Between(0, cmp.Or(n.beforeAtMost, 20*Second)), func() {
+		n.w.after(n.before.Between(n.beforeAtLeast, cmp.Or(n.beforeAtMost, 20*Second)), func() {
 			if n.life == life {
 				n.step(&done)
 			}

@@ -42,6 +42,7 @@ func (s *saga) setBack(n *Node) {
 		return
 	}
 	settled := func() bool { return s.Quiet() && s.spare(n) && s.idle() }
+	before, _ := n.vols[0].status()
 	var old images
 	if s.dice.Chance(0.5) {
 		s.applications()
@@ -58,7 +59,7 @@ func (s *saga) setBack(n *Node) {
 		return
 	}
 	s.Run(Second / 5) // The peers hear of a transaction within a tenth of a second.
-	if !settled() {
+	if now, _ := n.vols[0].status(); !settled() || now.Size != before.Size { // A client would refuse the smaller image.
 		return
 	}
 	if s.down(n); n.Core != nil {

@@ -151,12 +151,12 @@ func (s *saga) handOver(n *Node) {
 // promote has a node try to become Primary. Without the guard of quorum the operator makes sure that
 // there is no other, and that what was answered is on the node or on one of its peers.
 func (s *saga) promote(n *Node) {
-	if n.Core == nil || slices.Contains(s.inUse(), n) {
+	if n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) {
 		return
 	}
 	if s.guarded {
 		if !s.mightBeThirdPrimary(n) {
-			r := n.Command(replication.Command{Kind: replication.CmdPrimary})
+			r := n.Command(replication.Command{Kind: replication.CmdPrimary, Auto: s.aim != nil && s.aim.dice.Chance(0.3)})
 			r.then = append(r.then, func(*Pending) { s.after(1, func() { s.demoteUnwanted(n) }) })
 		}
 		return
@@ -181,6 +181,7 @@ func (s *saga) switchOver(n *Node) {
 			s.Until(20e6, func() bool { return p.vols[0].Busy() == 0 })
 			r := p.Command(replication.Command{Kind: replication.CmdSecondary, Force: s.dice.Chance(0.3)})
 			s.Until(Second, func() bool { return r.Done })
+			s.resuming[p] = s.resuming[p] && !r.OK()
 		}
 	}
 	s.promote(n)
@@ -192,7 +193,8 @@ func (s *saga) detach(n *Node) {
 	}
 }
 
-// spare tells whether the data of a node may be destroyed: all others have them.
+// spare reports whether the data of a node may be destroyed, because all others have them and can give them back. That
+// is not so while a link is broken, a disk fails, a daemon is paused or a handler refuses resyncs.
 func (s *saga) spare(n *Node) bool {
 	return n.Core != nil && !s.resuming[n] && s.InSync() && !s.anyDiskFails() && !slices.ContainsFunc(s.links, (*link).dead) &&
 		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || max(o.paused, o.refusesResyncsUntil) > s.now })
@@ -253,7 +255,9 @@ func (s *saga) repair() {
 	s.endDiskErrors()
 	s.restartAll()
 	awaitsOperator := func() bool { return !s.Conf.Res.ForceSecondary && slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
-	settled := func() bool { return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() }
+	settled := func() bool {
+		return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() && !slices.ContainsFunc(s.Nodes, s.isSmall)
+	}
 	for round := 0; !s.within(10*Second, settled); round++ {
 		if round == 20 {
 			s.failf("the cluster was not repaired\n%s", s.Dump())
@@ -265,6 +269,7 @@ func (s *saga) repair() {
 		s.giveUpVolumes()
 		s.connectAll(s.loses)
 		s.resumeAll()
+		s.finishGrowth()
 	}
 	if s.promised && s.descent.everForked() {
 		s.failf("the data generations have forked, although the nodes keep a record")

@@ -64,6 +64,9 @@ func (s *saga) replaceDisk(n *Node) {
 		return
 	}
 	s.kill(n, false)
+	if s.usesOwnSize && s.dice.Chance(0.5) {
+		s.enlargeLikeOthers(n)
+	}
 	n.provision(s.preset)
 	s.Restart(n)
 	// An operator who chooses the Primary by hand also waits until the new disk is known. So does one who has no
@@ -78,7 +81,7 @@ const growth unit.Sector = 256
 
 func (s *saga) grow(n *Node) {
 	to := s.Conf.Sectors + growth
-	if !s.spare(n) || s.Conf.Disk.DiskSize == 0 || to > n.vols[0].disk.sectors() {
+	if !s.spare(n) || s.Conf.Disk.DiskSize == 0 || s.usesOwnSize || to > n.vols[0].disk.sectors() {
 		return
 	}
 	s.applications()
@@ -95,14 +98,15 @@ func (s *saga) grow(n *Node) {
 // one may die meanwhile and return, or the one that they leave dies. Under a record more may go wrong.
 func (s *saga) migrate(to *Node) {
 	all := s.inUse()
-	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.spare(to) || !all[0].open() {
+	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.mayMigrateTo(to, all[0]) || !all[0].open() {
 		return
 	}
-	if s.Run(11 * Second); !s.spare(to) { // no loss is yet to be noticed
+	if s.Run(11 * Second); !s.mayMigrateTo(to, all[0]) { // By now every loss has been noticed.
 		return
 	}
-	if s.migrating = true; s.client(to) || s.client(all[0]) {
-		s.upper = to // a node without a disk hears of no conflict
+	isDiskless := func(v *Volume) bool { return !v.attached }
+	if s.migrating = true; slices.ContainsFunc(slices.Concat(to.vols, all[0].vols), isDiskless) {
+		s.upper = to // A node without a disk hears of no conflict.
 	}
 	s.applications()
 	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {

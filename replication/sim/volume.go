@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -33,6 +34,8 @@ type Volume struct {
 	vote     voteFile
 	shape    md.Shape
 	place    mdfile.Place
+	layout   md.Layout // The layout and the ring of the meta data that are attached.
+	ring     actlog.Ring
 	attached bool
 	had      bool        // attached when the core died
 	unmade   unit.Sector // of the disk's end: it is yet to grow by that
@@ -92,6 +95,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	if v.Applied.Extents > 0 {
 		v.n.tracef("activity log of volume %d: %d extents, %d bits", v.num, v.Applied.Extents, v.Applied.Bits)
 	}
+	v.layout, v.ring = f.Layout, f.Super.Ring
 	limits := v.Limits
 	limits.VolatileCache = v.disk.Volatile
 	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit
@@ -104,6 +108,13 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 		}
 	})
 	return p
+}
+
+// readLayout reads from the superblock how the meta data are laid out now.
+func (v *Volume) readLayout() {
+	if f, err := mdfile.Open(v.place); err == nil {
+		v.layout, v.ring = f.Layout, f.Super.Ring
+	}
 }
 
 // flushBeforeAttach flushes the disk, and tells the core if that fails.

@@ -15,8 +15,8 @@ import (
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
 	livesDigest   = "c6291b8dd284ca47"
-	lives9Digest  = "cd9522a74687feea"
-	clusterDigest = "a724402284bcfe2f"
+	lives9Digest  = "bb5814dd1adc53cc"
+	clusterDigest = "42ba8e55bb7119b2"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -1,0 +1,137 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the errands that resize a volume or its activity log while the cluster is in any state. A volume
+// grows by its option size, or because its backing devices are enlarged one after the other.
+
+// leaveRoomToGrow has the backing devices of a life begin smaller than they can be.
+func (s *saga) leaveRoomToGrow() {
+	if s.Conf.Volumes != 1 || s.Conf.Disk.DiskSize != 0 || s.Conf.Sectors != 2048 {
+		return
+	}
+	s.usesOwnSize, s.Conf.Sectors = true, s.Conf.Sectors-2*growth
+	for _, n := range s.Nodes {
+		n.vols[0].unmade = n.vols[0].disk.sectors() - s.Conf.Sectors
+		n.used = min(n.used, s.Conf.Sectors) // The oracle expects zeroes in new space.
+	}
+}
+
+// room returns how many sectors of data the backing device offers.
+func (v *Volume) room() unit.Sector { return v.disk.sectors() - v.unmade }
+
+// capacity returns what the daemon measures for a resize, or nil if no disk is attached.
+func (v *Volume) capacity() *replication.Capacity {
+	if !v.attached {
+		return nil
+	}
+	return &replication.Capacity{Layout: v.layout, Ring: v.ring, MaxSize: min(v.layout.MaxData, v.room())}
+}
+
+// growNow raises the option size or enlarges the backing device of n, and begins a resize there. Applications use the
+// new space as soon as their own node has it.
+func (s *saga) growNow(n *Node) {
+	v, to := n.vols[0], s.Conf.Disk.DiskSize+growth
+	switch {
+	case !s.promised && !s.spare(n):
+	case s.Conf.Disk.DiskSize != 0 && to <= v.room():
+		s.Cover["the option size is raised in any state"]++
+		s.Conf.Disk.DiskSize, s.usesOwnSize = to, true
+		n.Command(replication.Command{Kind: replication.CmdResize, Size: to, Force: s.dice.Chance(0.5)})
+	case v.unmade >= growth:
+		s.Cover["a backing device is enlarged"]++
+		v.unmade -= growth
+		n.Command(replication.Command{Kind: replication.CmdResize, Capacity: v.capacity()})
+	}
+}
+
+// enlargeLikeOthers gives a new disk at least the room of every other one.
+func (s *saga) enlargeLikeOthers(n *Node) {
+	for _, o := range s.Nodes {
+		n.vols[0].unmade = min(n.vols[0].unmade, o.vols[0].unmade)
+	}
+}
+
+// checkRoomEverywhere fails if a good disk grows beyond the backing device of a node whose disk all others have seen.
+func (s *saga) checkRoomEverywhere(n *Node) {
+	d, _ := n.vols[0].status()
+	isTooSmall := func(o *Node) bool { return !s.client(o) && o.vols[0].room() < d.Size && s.isKnownToAll(o) }
+	if d.Disk == state.UpToDate && slices.ContainsFunc(s.Nodes, isTooSmall) {
+		s.failf("node %d has grown to %d sectors, for which another disk has no room\n%s", n.ID, d.Size, s.Dump())
+	}
+}
+
+// isKnownToAll reports whether the meta data of all other disks say that n has a disk.
+func (s *saga) isKnownToAll(n *Node) bool {
+	return !slices.ContainsFunc(s.peersOf(n), func(o *Node) bool {
+		f, err := mdfile.Open(o.vols[0].place)
+		return !s.client(o) && (err != nil || f.Super.Peers[n.ID].Flags&md.PeerDeviceSeen == 0)
+	})
+}
+
+// wantedSize returns the size that the operator expects in the end.
+func (s *saga) wantedSize() (size unit.Sector) {
+	if s.Conf.Disk.DiskSize != 0 {
+		return s.Conf.Disk.DiskSize
+	}
+	for _, n := range s.Nodes {
+		size = max(size, n.vols[0].room())
+	}
+	return size
+}
+
+// isSmall reports whether a running node lacks some of that size.
+func (s *saga) isSmall(n *Node) bool {
+	if !s.usesOwnSize || n.Core == nil {
+		return false
+	}
+	d, _ := n.vols[0].status()
+	return d.Size < s.wantedSize()
+}
+
+// mayBeRefusedForSize reports whether a peer may have refused a connection because a resize has not reached all nodes.
+// It also does that if its disk is one of day 0, and larger than our room. The node that is refused does not hear the reason.
+func (s *saga) mayBeRefusedForSize(why string) bool {
+	return s.usesOwnSize && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && strings.HasPrefix(why, "the peer refuses to connect")
+}
+
+// finishGrowth enlarges the remaining backing devices, and repeats a resize that has not reached all nodes.
+func (s *saga) finishGrowth() {
+	size := s.Conf.Disk.DiskSize
+	for _, n := range s.Nodes {
+		s.enlargeLikeOthers(n)
+		if !s.client(n) && slices.ContainsFunc(s.Nodes, s.isSmall) {
+			s.Try(n, replication.Command{Kind: replication.CmdResize, Size: size, Force: size != 0, Capacity: n.vols[0].capacity()})
+			s.Run(Second) // The other nodes refuse a resize until they have heard that this one has ended.
+		}
+	}
+}
+
+// reshapeLog gives external meta data an activity log of another size, as resize --al-stripes does. That moves the
+// bitmap.
+func (s *saga) reshapeLog(n *Node) {
+	v := n.vols[s.dice.Intn(len(n.vols))]
+	if !s.Conf.Meta.External || !v.attached || n.awaits(replication.CmdResize) || n.shell != nil {
+		return
+	}
+	shape, k := v.shape, v.capacity()
+	shape.Ring = actlog.Ring{Stripes: 1 << s.dice.Intn(3), StripeBlocks: 8}
+	layout, err := shape.Layout()
+	if err != nil {
+		s.failf("node %d: %v", n.ID, err)
+	}
+	s.Cover["an activity log is reshaped"]++
+	k.Layout, k.Ring = layout, shape.Ring
+	r := n.Command(replication.Command{Kind: replication.CmdResize, Vol: int(v.num), Size: s.Conf.Disk.DiskSize, Capacity: k})
+	r.then = append(r.then, func(*Pending) { v.readLayout() })
+}

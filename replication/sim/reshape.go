@@ -1,0 +1,181 @@
+package sim
+
+import (
+	mathbits "math/bits"
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+)
+
+// This file has the errands that change the shape of a running cluster: its disks, nodes, volumes and quorum.
+// Under a record most of them do not wait for a whole cluster, and the next trouble meets what they have begun.
+
+// toggleDisk makes a client of a node that has a disk, or gives a client a disk. At least two disks stay.
+func (s *saga) toggleDisk(n *Node) {
+	switch disks := len(s.Nodes) - mathbits.OnesCount32(uint32(s.clients)); {
+	case n.Core == nil || s.resuming[n] || n.paused > s.now || n.lacksVolume:
+		return
+	case s.client(n) && (s.promised || s.spare(n)):
+		s.giveDisk(n)
+	case !s.client(n) && disks > 2 && s.mayGiveUp(n):
+		s.takeDisk(n)
+	default:
+		return
+	}
+	if !s.promised { // DRBD's count is only safe while all nodes agree on who has a disk.
+		s.within(60*Second, s.InSync)
+	}
+}
+
+func (s *saga) takeDisk(n *Node) {
+	for _, v := range n.vols {
+		if r := s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Client: true}); !r.OK() || v.attached {
+			return
+		}
+	}
+	s.Cover["a node becomes a client"]++
+	s.clients |= nodes.Of(int(n.ID))
+	s.tellWhetherClient(n)
+}
+
+// giveDisk attaches new disks to a client, or those that it had before.
+func (s *saga) giveDisk(n *Node) {
+	s.Cover["a client gets a disk"]++
+	s.enlargeLikeOthers(n)
+	if n.vols[0].found == 0 || s.dice.Chance(0.5) {
+		n.provision(s.preset)
+	}
+	s.clients &^= nodes.Of(int(n.ID))
+	s.tellWhetherClient(n)
+	for _, v := range n.vols {
+		v.Attach(s.Conf.Disk)
+	}
+}
+
+// tellWhetherClient brings the options of all running peers of n up to date. The others read them when they start.
+func (s *saga) tellWhetherClient(n *Node) {
+	conf := s.Conf.PeerDev
+	conf.Client = s.client(n)
+	for _, o := range s.peersOf(n) {
+		for _, v := range o.vols {
+			o.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: n.ID, Vol: int(v.num), PeerDev: &conf})
+		}
+	}
+}
+
+// replaceNode has all nodes remove and forget n. A new machine without data and votes then takes its node-id.
+func (s *saga) replaceNode(n *Node) {
+	if len(s.Nodes) < 3 || !s.spare(n) || slices.Contains(s.inUse(), n) || s.lostVote.node != nil || !s.outvoted(n) {
+		return
+	}
+	s.Cover["a node is forgotten and replaced"]++
+	s.loseVote(n)
+	for _, o := range s.peersOf(n) {
+		s.applications()
+		if !s.delPeer(o, n) {
+			s.failf("node %d keeps its connection to node %d\n%s", o.ID, n.ID, s.Dump())
+		}
+		s.Try(o, replication.Command{Kind: replication.CmdForgetPeer, Peer: n.ID})
+	}
+	s.applications()
+	s.Run(s.dice.Between(0, Second))
+	n.provision(s.preset)
+	for _, o := range s.peersOf(n) {
+		s.addPeer(o, n)
+		o.Command(replication.Command{Kind: replication.CmdConnect, Peer: n.ID})
+	}
+	if s.Restart(n); !s.promised {
+		s.within(60*Second, func() bool { return s.Joined(n) })
+	}
+}
+
+// outvoted reports whether the other voters are a majority without n, in every vote that is stored.
+func (s *saga) outvoted(n *Node) bool {
+	needsNode := func(v *Volume) bool {
+		vote, err := record.DecodeVote(v.vote.data)
+		voters := vote.Record.Voters
+		return err == nil && vote.Record.Exists() && !record.IsMajority(voters&^nodes.Of(int(n.ID)), voters)
+	}
+	return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, needsNode) })
+}
+
+// remakeVolume has a Secondary remove a volume, and make it anew later, as adjust does when the minor has changed.
+// Under a record other troubles happen meanwhile, so nodes with different volumes connect.
+func (s *saga) remakeVolume(n *Node) {
+	v, life := n.vols[s.dice.Intn(len(n.vols))], n.life
+	if n.Core == nil || slices.Contains(s.inUse(), n) || n.lacksVolume || !s.promised && !s.spare(n) {
+		return
+	}
+	s.Try(n, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Client: s.client(n)})
+	if n.life != life || v.attached || !s.Try(n, replication.Command{Kind: replication.CmdDelVolume, Vol: int(v.num)}).OK() {
+		return
+	}
+	s.Cover["a volume made anew"]++
+	n.lacksVolume = true
+	s.after(s.dice.Between(0, 1e6<<s.dice.Intn(15)), func() {
+		if n.life == life {
+			s.addVolume(v)
+		}
+	})
+	if s.applications(); !s.promised {
+		s.Until(20*Second, func() bool { return !n.lacksVolume })
+	}
+}
+
+// addVolume configures a volume that a running node does not have, and attaches its disk.
+func (s *saga) addVolume(v *Volume) {
+	n, life := v.n, v.n.life
+	made := n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: s.client(n), Vote: v.vote.data})
+	n.onSuccess(made, func() {
+		for _, o := range s.peersOf(n) {
+			conf := s.Conf.PeerDev
+			conf.Client = s.client(o)
+			n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: o.ID, Vol: int(v.num), PeerDev: &conf})
+		}
+		if n.lacksVolume = false; n.life == life && !s.client(n) {
+			v.Attach(s.Conf.Disk)
+		}
+	})
+}
+
+// renewRecord switches quorum off in a whole cluster, which ends its record, and on again. The next troubles meet the
+// making of a new record. The life has only DRBD's promise until the next repair.
+func (s *saga) renewRecord(n *Node) {
+	if !s.promised || !s.spare(n) || s.Conf.Net.TwoPrimaries || s.lostVote.node != nil || len(s.inUse()) > 1 {
+		return
+	}
+	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.descent.hasChild(v.gen()) }
+	if slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, hasLostChild) }) {
+		return // Only the record knows of a generation that was begun and is on no disk. The next one would be a fork.
+	}
+	s.Cover["quorum switched off and on"]++
+	s.promised, s.aim.awaitsRecord = false, true
+	s.forgetUnprovenOusters()
+	without := s.Conf.Res
+	without.Quorum.Nodes, without.Quorum.Redundancy = 0, 0
+	for _, opts := range []*replication.ResOpts{&without, &s.Conf.Res} {
+		for _, o := range s.Nodes {
+			s.applications()
+			s.Do(o, replication.Command{Kind: replication.CmdResOpts, Res: opts})
+			s.Run(s.dice.Between(0, 1e6))
+		}
+	}
+}
+
+// resumePromise goes back to the checks of a record after renewRecord, unless something has happened meanwhile that
+// only DRBD's promise allows.
+func (s *saga) resumePromise() {
+	if s.aim != nil && s.aim.awaitsRecord && !s.descent.everForked() {
+		s.aim.awaitsRecord = false
+		s.awaitRecord()
+	}
+}
+
+// beginGeneration gives new-current-uuid under a record, where it must do no harm on any node.
+func (s *saga) beginGeneration(n *Node) {
+	if v := n.vols[s.dice.Intn(len(n.vols))]; n.Core != nil && s.promised && !s.missesRecord(v) && n.paused <= s.now {
+		n.Command(replication.Command{Kind: replication.CmdNewCurrentUUID, Vol: int(v.num)})
+	}
+}

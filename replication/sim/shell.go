@@ -1,0 +1,36 @@
+package sim
+
+import "github.com/urbd/urbd/replication"
+
+// This file answers the questions that a core asks its daemon. Only the cores of aimed lives ask them.
+
+// askShell starts all cores anew, so that they ask about openers and about the size of their disks as those of a
+// daemon do. It has to be called before they are configured.
+func (s *saga) askShell(seed uint64) {
+	for _, n := range s.Nodes {
+		n.shell, n.Core = &Rand{seed ^ 0x5e11 + uint64(n.ID)}, nil
+		n.Start(s.Conf.Res)
+	}
+}
+
+// answerQuestions says after a moment that nobody has opened a volume unseen, and how much room a disk has.
+func (n *Node) answerQuestions(fx *replication.Effects) {
+	for _, k := range fx.Knock {
+		n.answerLater(replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: replication.OpenersAdmitted})
+	}
+	for _, r := range fx.Resize {
+		n.answerLater(replication.Command{Kind: replication.CmdResize, Vol: r.Vol, Asked: true})
+	}
+}
+
+func (n *Node) answerLater(cmd replication.Command) {
+	life := n.life
+	n.w.after(n.shell.Between(1e4, 1e5<<n.shell.Intn(12)), func() {
+		if n.life == life {
+			if cmd.Asked {
+				cmd.Capacity = n.volume(uint16(cmd.Vol)).capacity()
+			}
+			n.Command(cmd)
+		}
+	})
+}
