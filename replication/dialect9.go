@@ -186,7 +186,7 @@ func mayLackVolume(k *wire.Packet) bool {
 // that arrives earlier is kept until then. Mirrors receive_state of DRBD 9.
 func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	w := ev.Packet.State
-	if p == nil && w == endOfIntroduction && n.endsIntroduction() {
+	if p == nil && isEndOfIntroduction(w) && n.endsIntroduction() {
 		n.link.introduced = true
 		if !n.link.joined {
 			c.voteOnConnect(n)

@@ -51,13 +51,14 @@ func (n *Connection) introduce9() {
 		}
 	})
 	if n.endsIntroduction() {
-		n.send(wire.Data).Packet = wire.Packet{Code: wire.PState, Volume: wire.VolumeNone, State: endOfIntroduction}
+		last := wire.StateWord(0).WithRole(uint8(n.c.role)).WithConn(uint8(state.Connecting))
+		n.send(wire.Data).Packet = wire.Packet{Code: wire.PState, Volume: wire.VolumeNone, State: last}
 	}
 }
 
-// endOfIntroduction is the P_STATE of the whole resource that follows those of all volumes. It names no role, so an
-// older urbd ignores it.
-var endOfIntroduction = wire.StateWord(0).WithConn(uint8(state.Connecting))
+// isEndOfIntroduction reports whether a P_STATE of the whole resource is the one that follows those of all volumes. It
+// repeats their role, and an older urbd reads nothing else from it.
+func isEndOfIntroduction(w wire.StateWord) bool { return state.Conn(w.Conn()) == state.Connecting }
 
 // eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is
 // left out, and joins later as a new volume does. Every volume that the peer has begins its introduction with P_SIZES.

@@ -58,7 +58,7 @@ func (s *saga) setBack(n *Node) {
 	if s.applications(); !s.within(60*Second, settled) {
 		return
 	}
-	s.Run(Second / 5) // The peers hear of a transaction within a tenth of a second.
+	s.Run(Second / 5)                                                        // The peers hear of a transaction within a tenth of a second.
 	if now, _ := n.vols[0].status(); !settled() || now.Size != before.Size { // A client would refuse the smaller image.
 		return
 	}
