@@ -271,14 +271,23 @@ func (d *Device) commitSize(o *twopc.Out) {
 }
 
 // inVolume is Device.inDevice for a request of the peer's applications. The peer may have got the commit of a resize
-// before us. If it uses the new space while we still wait for that commit, we grow to the peer's size at once.
+// that we still wait for, or that we have given up with its initiator. If the peer uses the new space, we grow to its
+// size at once.
 func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
 	d := p.dev
 	err := d.inDevice(sector, bytes, limit)
-	if err == nil || p.peerHad <= d.size || p.peerHad > d.offer() || !d.beingResized() || !d.attached() || d.moving || d.bitmapInUse() || d.sizing != (sizing9{}) {
+	if err == nil || p.peerHad <= d.size || p.peerHad > d.offer() || !d.attached() || d.moving || d.bitmapInUse() || d.sizing != (sizing9{}) {
 		return err
 	}
-	d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(p.peerHad), Change: d.c.nine.twoPC.Tally().Change}})
+	resize := d.dropped
+	if d.beingResized() {
+		resize = d.c.nine.twoPC.Tally().Change.Resize
+	}
+	if !resize.Is {
+		return err
+	}
+	d.dropped.Is = false
+	d.commitSize(&twopc.Out{Message: twopc.Message{Size: uint64(p.peerHad), Change: twopc.Change{Resize: resize}}})
 	return d.inDevice(sector, bytes, limit)
 }
 

@@ -86,3 +86,21 @@ func TestWriteOvertakesTheCommitOfAResize(t *testing.T) {
 		s.never("conn Connected -> ProtocolError")
 	}, roomy, majority)
 }
+
+// The initiator is lost when only the Primary has got its commit. The other disk gives the transaction up, and then gets a
+// write to the new space.
+func TestWriteFollowsALostCommitOfAResize(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nB)
+		s.write(nB, 0, 1)
+		s.link(nA, nC).Min, s.link(nA, nC).Max = 100e6, 110e6
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		s.Nodes[nA].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors})
+		s.until("n1 size", func() {})
+		s.link(nB, nC).Min, s.link(nB, nC).Max = 20e6, 21e6
+		s.link(nA, nC).Cut()
+		s.link(nA, nC).Reset()
+		s.write(nB, allBlocks, 1)
+		s.never("conn Connected -> ProtocolError")
+	}, roomy, majority)
+}
