@@ -220,6 +220,9 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	p := d.connectedPeer()
+	if cmd.Force || cmd.ClearBitmap {
+		d.endRecordOfEarlierVolume()
+	}
 	if cmd.Force && d.unused() && !d.hasData() {
 		d.forceResync(cmd)
 		return

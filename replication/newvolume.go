@@ -176,7 +176,7 @@ func (d *Device) reviewAside(hadQuorum bool) {
 	case d.quorate || d.c.role != state.Primary:
 		d.place.aside = false
 	case hadQuorum && d.ublkRequests == 0:
-		d.place.aside = d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
+		d.place.aside = d.neverHadData() || d.lackedByConnectedPeer() || d.losesDiskByCommand() && d.hasQuorateSibling()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file ends a record that can never allow a promotion again, although all disks are connected (rule 15).
@@ -37,6 +38,16 @@ func (d *Device) needForRepair() string {
 		return "all disks are connected, and none of them has the data that it names"
 	}
 	return ""
+}
+
+// endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected and
+// none was ever used, a record can only be left over from an earlier volume with this number. No repair ends that record
+// if most of its voters have left the cluster since.
+func (d *Device) endRecordOfEarlierVolume() {
+	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerStanding().Gen, uuid.JustCreated) }
+	if d.recorded() && d.unused() && d.disksDecide() && !d.anyMember(isUsed) && !d.wasReplaced() {
+		d.endRecord("new-current-uuid has begun the volume anew")
+	}
 }
 
 // disksDecide reports whether all disks are there to be compared. A node that only our peers have in their

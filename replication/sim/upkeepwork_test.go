@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -158,6 +159,71 @@ func TestVolumeAddedAgainUnderAnotherPrimary(t *testing.T) {
 		s.mend()
 		s.write(nB, 0, 2)
 		s.ends(s.Nodes[nB].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+	}, majority, twoVolumes)
+}
+
+// A new volume has quorum, until the client brings the record of an earlier volume with its number. The disks have no
+// votes in that record. The new volume has no data yet, so the other one goes on.
+func TestNewVolumeMeetsTheRecordOfAnEarlierOne(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		for n := range s.Nodes[:nD] {
+			s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
+			s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+			s.truths.removed(s.Nodes[n].vols[1])
+		}
+		s.Run(5 * Second)
+		s.cut(nD, nA, nB, nC)
+		s.primary(nA)
+		for n := range s.Nodes[:nD] {
+			v := s.Nodes[n].vols[1]
+			v.disk.wipe()
+			v.CreateMD(md.V09)
+			v.vote.data = nil
+			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1})
+			s.do(n, command{Kind: replication.CmdPeerDeviceOpts, Peer: nD, Vol: 1, PeerDev: &replication.PeerDeviceConf{Client: true}})
+			v.Attach(s.Conf.Disk)
+		}
+		s.Run(Second)
+		s.heal(nD, nA, nB, nC)
+		s.write(nA, 0, 1)
+		s.never("handler quorum-lost")
+		s.Run(Second)
+		s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, ClearBitmap: true})
+		s.mend()
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+	}, suspending, twoVolumes, clients(nD))
+}
+
+// Most voters of an earlier volume have left the cluster since it was removed. Its record can never count again, and
+// must not keep a new volume with that number from having quorum.
+func TestNewVolumeHasARecordOfFormerNodes(t *testing.T) {
+	play(t, 5, func(s *stage) {
+		for n := range s.Nodes {
+			s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
+			s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+			s.truths.removed(s.Nodes[n].vols[1])
+		}
+		s.Run(5 * Second)
+		s.primary(nA)
+		for _, gone := range []int{nE, nD, nC} {
+			s.kill(gone)
+			s.Run(30 * Second)
+			s.dismiss(gone, []int{nA, nB, nC, nD}[:gone]...)
+			s.Run(Second)
+		}
+		s.Nodes = s.Nodes[:nC]
+		for n := range s.Nodes {
+			v := s.Nodes[n].vols[1]
+			v.disk.wipe()
+			v.CreateMD(md.V09)
+			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: v.vote.data})
+			v.Attach(s.Conf.Disk)
+		}
+		s.Run(5 * Second)
+		s.write(nA, 0, 1)
+		s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, ClearBitmap: true})
+		s.mend()
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
 	}, majority, twoVolumes)
 }
 
