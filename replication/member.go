@@ -34,6 +34,7 @@ func (p *PeerDevice) hearStanding() {
 	w := p.exchange()
 	if w.nextSaid != nil {
 		w.said, w.nextSaid, p.answered = w.nextSaid, nil, true
+		p.dev.rememberAncestors(w.said)
 	}
 	if w.next == nil {
 		return

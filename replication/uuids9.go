@@ -154,6 +154,17 @@ func (d *Device) hearOfOthers(p *PeerDevice) {
 	}
 }
 
+// rememberAncestors keeps in our history what a peer of our generation knows of absent disks. The next superblock
+// stores it.
+func (d *Device) rememberAncestors(said *uuid9.Said) {
+	if !d.attached() {
+		return
+	}
+	if t := d.generations(); t.Remember(said) {
+		d.super.History = t.History
+	}
+}
+
 // onUUIDs110 stores what the peer says of its generations.
 func (c *Core) onUUIDs110(n *Connection, p *PeerDevice, ev *Event) error {
 	if p == nil {

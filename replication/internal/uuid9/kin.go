@@ -135,6 +135,7 @@ func (t *Table) Advance(next uint64, leader *Said, draw func() uint64) {
 		}
 	}
 	t.push(was)
+	t.Remember(t.said())
 }
 
 // Inherit adopts the source's generation and its ancestors at the end of a resync. None of our own

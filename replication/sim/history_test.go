@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// Under a record each promotion begins a generation, and the meta data have room for 32 former ones. In these tests a
+// disk comes that is older than those.
+
+// switchesOverOften promotes two nodes in turn until their history has been filled twice over.
+func (s *stage) switchesOverOften(a, b int) {
+	for i := range 35 {
+		s.use(a, i, 1)
+		s.use(b, i, 1)
+	}
+}
+
+// C dies at each step of a new generation. It may have that generation, while the others' bitmaps name the one before.
+func TestDiskReturnsAfterManyGenerations(t *testing.T) {
+	for steps := 0; steps < 40; steps += 8 {
+		t.Run(fmt.Sprintf("it died after %d steps", steps), func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				had := s.vol(nC).storedGen()
+				s.Nodes[nA].Command(promotion)
+				s.Wait(Second, "C has stored a generation", func() bool { return !uuid.Same(s.vol(nC).storedGen(), had) })
+				for range steps {
+					s.step(s.now + Second)
+				}
+				s.kill(nC)
+				s.Run(30 * Second)
+				s.secondary(nA)
+				s.switchesOverOften(nA, nB)
+				s.start(nC)
+				s.are(state.UpToDate, nC)
+				s.never("conn Connected -> Disconnecting")
+			}, majority)
+		})
+	}
+}
+
+// B was added with a plain create-md, so it knows the generation of day 0 only from its history.
+func TestDiskOfDayZeroMeetsANodeWithoutThatGeneration(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.kill(nB)
+		s.Nodes[nB].provision(0)
+		s.start(nB)
+		s.mend()
+		s.switchesOverOften(nA, nB)
+		s.cut(nC, nA, nB)
+		s.kill(nC)
+		s.Nodes[nC].provision(firstDay)
+		s.start(nC)
+		s.heal(nC, nB)
+		s.are(state.UpToDate, nC)
+		s.never("conn Connected -> Disconnecting")
+	}, provisioned(nA, nB, nC), majority)
+}
