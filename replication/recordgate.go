@@ -306,6 +306,19 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 	})
 }
 
+// joiningPrimary returns the connection to a Primary that we follow already, although its connect transaction has not
+// been committed, or nil. No other node can be elected with us then, and a candidate would hold up that transaction.
+// So we neither agree to a promotion nor wait for our own (rule 28).
+func (c *Core) joiningPrimary() *Connection {
+	for _, n := range c.connections() {
+		follows := func(d *Device) bool { return d.recorded() && d.ledger.rules.Follows(int(n.peer)) }
+		if n != nil && n.isJoining() && slices.ContainsFunc(c.vols, follows) {
+			return n
+		}
+	}
+	return nil
+}
+
 // elect has a node that the cluster has agreed to promote take a term in each volume (rule 3).
 func (c *Core) elect(then func()) {
 	if !c.hasRecord() {
@@ -315,7 +328,8 @@ func (c *Core) elect(then func()) {
 	c.electing++
 	c.markRulesDue()
 	waits := func(d *Device) bool { return d.recorded() && !d.ledger.rules.Leads(d.memberSet()) }
-	c.soon(c.now+voteStorePatience, func() bool { return c.noQuorum || !slices.ContainsFunc(c.vols, waits) }, func() {
+	isDecided := func() bool { return c.noQuorum || c.joiningPrimary() != nil || !slices.ContainsFunc(c.vols, waits) }
+	c.soon(c.now+voteStorePatience, isDecided, func() {
 		c.when(c.orphansDone, func() {
 			then()
 			c.electing--

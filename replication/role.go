@@ -194,17 +194,25 @@ func (c *Core) decidePromotion(m *promotion) {
 	case c.role == state.Primary:
 		c.reply(m.cmd.ID, state.SSNothingToDo, "")
 	case rv == state.SSTwoPrimaries && c.promoteLater(m):
+		if m.agreed {
+			c.tellNotPromoted(m)
+		}
 	case rv.OK():
 		c.becomePrimary(m.cmd, m.raised)
 	default:
-		for _, d := range c.vols {
-			d.sendStates() // Peers that have agreed must hear that we did not become Primary.
-		}
-		if m.agreed {
-			c.cluster.losses++ // Nodes that are not our peers learn it when we ask who is Primary.
-			c.markRulesDue()
-		}
+		c.tellNotPromoted(m)
 		c.reply(m.cmd.ID, rv, c.explainRefusal(rv))
+	}
+}
+
+// tellNotPromoted tells the nodes that may have agreed to a promotion that it has not taken place.
+func (c *Core) tellNotPromoted(m *promotion) {
+	for _, d := range c.vols {
+		d.sendStates()
+	}
+	if m.agreed {
+		c.cluster.losses++ // Nodes that are not our peers learn it when we ask who is Primary.
+		c.markRulesDue()
 	}
 }
 
@@ -237,6 +245,9 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 	raises, rv := c.states().MayPromote(m.cmd.Force, m.fenced)
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
+	}
+	if rv.OK() && c.joiningPrimary() != nil {
+		rv = state.SSTwoPrimaries
 	}
 	if rv.OK() && m.cmd.Auto {
 		rv = c.mayGoOn(toWrite)

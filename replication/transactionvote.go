@@ -32,6 +32,11 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		return v
 	}
 	w := m.Change.Request()
+	if rival := c.joiningPrimary(); w.Want == twopc.WantPrimary && rival != nil {
+		rival.ping() // If that Primary is dead, we must notice it before the candidate tries again.
+		v.Kind = twopc.No
+		return v
+	}
 	if w.Want == twopc.WantPrimary && n.mustAskOpeners() {
 		prepare := *m
 		n.askOpenersForVote(m.ID, func() { // Our vote waits until the shell has checked whether a device is open.

@@ -8,15 +8,17 @@ type aim struct {
 	dice    *Rand
 	changes int        // How many states have changed on all nodes so far.
 	last    *Node      // The node on which a state has changed last.
+	calm    bool       // See Options.calm.
 	errands []*trouble // The further troubles that this life has.
 
-	awaitsRecord bool // An errand has ended the record, and a new one is to be made.
+	hasFilledHistory bool // An errand has begun more generations than the meta data remember.
+	awaitsRecord     bool // An errand has ended the record, and a new one is to be made.
 }
 
 // takeAim makes a life an aimed one. In half of these lives new disks begin without a set bit. In half of them the
 // handlers before a resync take time, which lets troubles fall between the exchange of bitmaps and the resync.
-func (s *saga) takeAim(seed uint64) {
-	s.aim = &aim{dice: &Rand{seed ^ 0xa13ed}}
+func (s *saga) takeAim(seed uint64, calm bool) {
+	s.aim = &aim{dice: &Rand{seed ^ 0xa13ed}, calm: calm}
 	s.chooseErrands()
 	s.discards = true
 	if s.aim.dice.Chance(0.5) {

@@ -45,7 +45,7 @@ func TestAimedRegressions(t *testing.T) {
 		89210206: "a volume stored a vote after its removal had been answered",
 		89216120: "a Primary's Inconsistent disk was in the record's Next, and outdated the only good disk",
 	} {
-		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true}); l.Fail != nil {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true, calm: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, fault, l.Fail.What)
 		}
 	}

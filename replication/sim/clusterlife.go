@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -62,7 +61,7 @@ func LiveCluster(o Options) (l Life) {
 		s.mix = skewedMix(o.Seed)
 	}
 	if o.Aimed {
-		s.takeAim(o.Seed)
+		s.takeAim(o.Seed, o.calm)
 	}
 	s.Log, s.quiet = o.Log, o.Log == nil
 	l.Fail = s.attempt(s.live)
@@ -118,6 +117,7 @@ func (s *saga) live() {
 		for range 10 + s.dice.Intn(30) {
 			s.look()
 		}
+		s.healBesidePromoters()
 		s.repair()
 		s.resumePromise()
 	}
@@ -241,9 +241,8 @@ func (s *saga) look() {
 
 // runPromoters has some of the nodes that are connected to no Primary try to be promoted.
 func (s *saga) runPromoters() {
-	isPrimary := func(c replication.ConnStatus) bool { return c.Role == state.Primary }
 	for _, n := range s.Nodes {
-		if s.eager && n.Core != nil && s.dice.Chance(0.3) && !slices.ContainsFunc(n.Core.Status().Conns, isPrimary) {
+		if s.eager && n.Core != nil && s.dice.Chance(0.3) && !n.seesPrimary() {
 			s.promote(n)
 		}
 	}

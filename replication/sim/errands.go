@@ -37,11 +37,16 @@ var errands = []trouble{
 	{"promotion undone", (*saga).undoPromotion},
 	{"activity log reshaped", (*saga).reshapeLog},
 	{"record renewed", (*saga).renewRecord},
+	{"many switch-overs", (*saga).switchOverOften}, // A calm life leaves out this last one.
 }
 
 // chooseErrands gives an aimed life about a third of the errands.
 func (s *saga) chooseErrands() {
-	for i := range errands {
+	choice := errands
+	if s.aim.calm {
+		choice = errands[:len(errands)-1]
+	}
+	for i := range choice {
 		if s.aim.dice.Chance(0.35) {
 			s.aim.errands = append(s.aim.errands, &errands[i])
 		}
@@ -73,6 +78,26 @@ func (s *saga) undoPromotion(n *Node) {
 	}
 }
 
+// switchOverOften promotes and demotes nodes until more generations have been begun than the meta data remember. It does
+// so once in a life.
+func (s *saga) switchOverOften(*Node) {
+	if !s.promised || s.aim.hasFilledHistory || len(s.inUse()) > 1 {
+		return
+	}
+	s.aim.hasFilledHistory = true
+	for range 80 {
+		s.switchOver(s.anyNode())
+		s.Run(20e6)
+		s.applications()
+		s.Run(20e6)
+	}
+}
+
+// setsDisksBack reports whether the life has that trouble.
+func (s *saga) setsDisksBack() bool {
+	return slices.ContainsFunc(s.mix.troubles, func(i int) bool { return troubles[i].name == "disk set back" })
+}
+
 // changeResourceOptions chooses anew whether requests wait or fail without quorum, and without data.
 func (s *saga) changeResourceOptions(n *Node) {
 	conf := s.Conf.Res
@@ -94,8 +119,7 @@ func (s *saga) changeResyncOptions(n *Node) {
 func (s *saga) changeDiskOptions(n *Node) {
 	conf := s.Conf.Disk
 	conf.ALExtents, conf.ReadBalancing = []uint32{7, 67, 1237}[s.dice.Intn(3)], uint8(s.dice.Intn(6))
-	setsBack := slices.ContainsFunc(s.mix.troubles, func(i int) bool { return troubles[i].name == "disk set back" })
-	conf.ALUpdates = setsBack || s.dice.Chance(0.5)
+	conf.ALUpdates = s.setsDisksBack() || s.dice.Chance(0.5)
 	n.Command(replication.Command{Kind: replication.CmdDiskOpts, Vol: s.dice.Intn(len(n.vols)), Disk: &conf})
 }
 

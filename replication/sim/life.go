@@ -31,6 +31,8 @@ type Options struct {
 	Skewed bool
 	// A cluster's life with Aimed has most of its troubles at moments in which states change, and bolder operators.
 	Aimed bool
+	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
+	calm bool
 
 	Log func(string) // every trace line, if set
 }

@@ -91,12 +91,13 @@ func (s *saga) replaceNode(n *Node) {
 	}
 }
 
-// outvoted reports whether the other voters are a majority without n, in every vote that is stored.
+// outvoted reports whether the other voters are a majority without n, in every vote that is stored. It is false
+// while a vote is being written, because the voters may be changing.
 func (s *saga) outvoted(n *Node) bool {
 	needsNode := func(v *Volume) bool {
 		vote, err := record.DecodeVote(v.vote.data)
 		voters := vote.Record.Voters
-		return err == nil && vote.Record.Exists() && !record.IsMajority(voters&^nodes.Of(int(n.ID)), voters)
+		return v.vote.writing != nil || err == nil && vote.Record.Exists() && !record.IsMajority(voters&^nodes.Of(int(n.ID)), voters)
 	}
 	return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, needsNode) })
 }

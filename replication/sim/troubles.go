@@ -248,12 +248,7 @@ func (s *saga) remakePeer(n *Node) {
 // operator may decide: which of two Primaries stays, and who gives way after split brain.
 func (s *saga) repair() {
 	s.tracef("repair")
-	for _, n := range s.Nodes {
-		n.refusesResyncsUntil = 0
-	}
-	s.healAll()
-	s.endDiskErrors()
-	s.restartAll()
+	s.endFaults()
 	awaitsOperator := func() bool { return !s.Conf.Res.ForceSecondary && slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
 	settled := func() bool {
 		return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() && !slices.ContainsFunc(s.Nodes, s.isSmall)
@@ -282,6 +277,16 @@ func (s *saga) repair() {
 		s.failf("the cluster does not stay equal\n%s", s.Dump())
 	}
 	s.CheckSettled()
+}
+
+// endFaults mends the links and the disks, and starts the nodes that are down.
+func (s *saga) endFaults() {
+	for _, n := range s.Nodes {
+		n.refusesResyncsUntil = 0
+	}
+	s.healAll()
+	s.endDiskErrors()
+	s.restartAll()
 }
 
 // demoteRivals demotes all if there is more than one Primary, and one that others have gone on without.

@@ -105,6 +105,11 @@ func (n *Node) isBoundAgainst(node int) bool {
 	return n.vote.Promised != 0 && leader != node && n.peers.serve.Has(leader) && n.obeys(ruleLoyalty)
 }
 
+// Follows reports whether the peer is a Primary that keeps us from promising another node a term (rules 8 and 31).
+func (n *Node) Follows(peer int) bool {
+	return n.vote.Promised != 0 && n.vote.Promised.Owner() == peer && n.peers.serve.Has(peer) || n.loyalSecond() == peer
+}
+
 // isLoyalTo reports whether the peer is a Primary that works in the term which we have promised.
 func (n *Node) isLoyalTo(peer int) bool {
 	return n.peers.serve.Has(peer) && n.vote.Promised != 0 && n.peers.claims[peer] == n.vote.Promised

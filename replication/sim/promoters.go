@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file has promoters that never pause. As in drbd-reactor, each node tries to be promoted again and again while
+// it is connected to no Primary. Such attempts must not keep a cluster from becoming whole.
+
+// promotersPatience is how long a cluster may take to become whole beside such promoters.
+const promotersPatience = 60 * Second
+
+// seesPrimary reports whether a node is connected to a peer that it takes for Primary.
+func (n *Node) seesPrimary() bool {
+	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
+}
+
+// runEagerPromoters calls promote several times a second for each node that could try a promotion. It returns true as
+// soon as done holds, and false after promotersPatience.
+func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func() bool) bool {
+	for end := c.now + promotersPatience; c.now < end; {
+		n := c.Nodes[dice.Intn(len(c.Nodes))]
+		if n.Core != nil && !n.Core.Primary() && !n.rising() && !c.resuming[n] && !n.seesPrimary() {
+			promote(n)
+		}
+		if dice.Chance(0.05) {
+			c.resumeAll()
+		}
+		if c.Run(dice.Between(0, 50e6)); done() {
+			return true
+		}
+	}
+	return false
+}
+
+// healBesidePromoters ends the faults of an aimed life, and lets the promoters go on. The cluster may need an operator,
+// which repair judges. But it must not need the promoters to stop.
+func (s *saga) healBesidePromoters() {
+	if s.aim == nil || s.aim.calm || !s.eager {
+		return
+	}
+	s.tracef("the faults end, and the promoters go on")
+	s.endFaults()
+	s.attachAll()
+	hasPrimary := func() bool { return slices.ContainsFunc(s.Nodes, (*Node).open) }
+	if s.runEagerPromoters(s.aim.dice, s.promote, func() bool { return hasPrimary() && s.InSync() }) {
+		s.Cover["the cluster became whole beside promoters"]++
+		return
+	}
+	before := s.Dump()
+	if s.within(30*Second, s.InSync) && (hasPrimary() || s.within(11*Second, s.idle)) {
+		s.failf("the cluster became whole only when the promoters had stopped\n%s", before)
+	}
+}
