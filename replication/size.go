@@ -74,9 +74,9 @@ func (d *Device) servedSize() (size unit.Sector) {
 	return size
 }
 
-// sizeWithoutTransaction is how far a volume of a cluster may grow by what its peers tell: to the largest
-// size that a node has already. The size of a new disk does not count, because a node that is away may lack that room.
-// Beside a kernel there is no such limit once all disks have told their
+// sizeWithoutTransaction is how far a volume of a cluster may grow by what its peers tell: to the largest size that a
+// node has already. The size of a peer's new disk counts only if our disk is new too and no used disk is in reach,
+// because a node that is away may lack that room. Beside a kernel there is no limit once all disks have told their
 // room, and the result is 0.
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
@@ -95,7 +95,8 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 	return most
 }
 
-// hasNewDisk reports whether our disk has no data that were written in this volume.
+// hasNewDisk reports whether our disk still has the generation with which it was created. A disk of day 0 keeps that
+// generation until its first resync has ended.
 func (d *Device) hasNewDisk() bool {
 	return d.bm != nil && d.isGenerationOfNewDisks(d.ids.Current())
 }

@@ -104,8 +104,9 @@ func TestDiskOfDayZeroIsReplacedAndChangesItsSource(t *testing.T) {
 	})
 }
 
-// The disk that has begun that resync goes on where it was, also after its node has been restarted. Without a spare
-// slot the resync is one of all blocks.
+// The disk that has begun that resync goes on where it was, also after its node has been restarted. The disk is
+// detached before that restart: after a plain kill it asks for all its blocks again. Without a spare slot the resync is
+// one of all blocks.
 func TestDiskOfDayZeroResumesItsResync(t *testing.T) {
 	for name, interrupt := range map[string]func(*stage){
 		"a lost connection": func(s *stage) { s.cut(nC, nA); s.heal(nC, nA) },
