@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -57,6 +58,8 @@ type exchange9 struct {
 
 	written      bool // A Primary writes to the peer, according to our last trace.
 	resyncServed bool // A resync from us has ended, and some of its bits may still be set.
+
+	agreedSize unit.Sector // The size of the last resize that was committed. The peer may not have told it yet.
 
 	reports reports
 

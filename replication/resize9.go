@@ -252,7 +252,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.peerSize != 0 {
-			p.peerSize, p.peerHad = size, size
+			p.peerSize, p.peerHad, p.exchange().agreedSize = size, size, size
 		}
 	}
 	if d.pinned != 0 { // A block device that was made since the vote shows only a part of the volume.

@@ -359,8 +359,8 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	was := d.userSize
 	d.userSize = user
 	next := d.newSize(user, false)
-	servesMore := func(q *PeerDevice) bool { return q.disk == state.UpToDate && q.peerStanding().Size > next }
-	if next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(servesMore)) && (!p.established() || p.disk == state.Diskless) {
+	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
+	if next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore)) && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
 		p.refuseSize(fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size))
 		return nil
@@ -385,6 +385,13 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		d.peerResized(p)
 	}
 	return nil
+}
+
+// needsMoreThan reports whether the peer is Primary or has a good disk, and its volume is larger than size. Our disk
+// then keeps its size even if it is Inconsistent, because it gets that peer's blocks.
+func (p *PeerDevice) needsMoreThan(size unit.Sector) bool {
+	sendsBlocks := p.disk == state.UpToDate || p.conn.role == state.Primary
+	return sendsBlocks && max(p.peerStanding().Size, p.exchange().agreedSize) > size
 }
 
 // refuseSize gives up a peer whose volume does not fit ours. While connecting is a transaction we vote

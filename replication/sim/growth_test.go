@@ -104,3 +104,41 @@ func TestWriteFollowsALostCommitOfAResize(t *testing.T) {
 		s.never("conn Connected -> ProtocolError")
 	}, roomy, majority)
 }
+
+// C connects to B during a resize, and still has the old option size. B hears that after the commit, when its disk waits
+// for the new space, and before the Primary has told it of the new size.
+func TestJoiningNodeDoesNotUndoAResize(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.leave(nC, nA, nB)
+		s.link(nA, nB).Min, s.link(nA, nB).Max = 200e6, 210e6
+		s.Nodes[nB].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors, Force: true})
+		s.Nodes[nB].Command(command{Kind: replication.CmdConnect, Peer: nC})
+		s.Nodes[nC].Command(command{Kind: replication.CmdConnect, Peer: nB})
+		s.until("n1 size", func() {})
+		s.Run(100e6)
+		s.hasSizeOn(nB, 2*allSectors)
+		s.leave(nC, nB)
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		s.do(nC, command{Kind: replication.CmdResize, Size: 2 * allSectors})
+	}, roomy)
+}
+
+// B is Inconsistent and reaches no good disk. It must still keep the size of the client that writes to it.
+func TestJoiningNodeDoesNotShrinkTheDiskOfAClient(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.leave(nC, nA, nB, nD)
+		s.do(nB, command{Kind: replication.CmdInvalidate})
+		s.syncs(nA, nB)
+		s.cut(nA, nB)
+		s.Nodes[nA].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors, Force: true})
+		s.Run(Second)
+		s.Nodes[nC].Command(command{Kind: replication.CmdConnect, Peer: nB})
+		s.Run(5 * Second)
+		s.hasSizeOn(nB, 2*allSectors)
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		s.do(nC, command{Kind: replication.CmdResize, Size: 2 * allSectors})
+		s.secondary(nD) // A client Primary refuses a disk that has missed a resize.
+	}, roomy, slowly, clients(nD))
+}
