@@ -16,6 +16,12 @@ import (
 // hasRecord reports whether some volume goes by a record.
 func (c *Core) hasRecord() bool { return slices.ContainsFunc(c.vols, (*Device).recorded) }
 
+// mayBeUnderRecord reports whether the cluster keeps a record, as far as we can tell. A node without a volume hears of
+// no record, so it goes by its options.
+func (c *Core) mayBeUnderRecord() bool {
+	return c.hasRecord() || len(c.vols) == 0 && c.cfg.KeepsVotes && c.cfg.Options.Quorum.Nodes == QuorumMajority
+}
+
 // optionsAllowTwoPrimaries reports whether all connections have allow-two-primaries.
 func (c *Core) optionsAllowTwoPrimaries() bool {
 	return !slices.ContainsFunc(c.connections(), func(n *Connection) bool { return n != nil && !n.net.TwoPrimaries })

@@ -96,7 +96,7 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 		return twopc.No // Our other server has gone since the command was given.
 	case c.allowsPrimaries(ch, v):
 		return twopc.Yes
-	case ch.Link == twopc.Connects && n != nil && c.hasRecord() && bits.OnesCount64(uint64(v.Primaries&n.certainPrimaries())) < 2:
+	case ch.Link == twopc.Connects && n != nil && c.mayBeUnderRecord() && bits.OnesCount64(uint64(v.Primaries&n.certainPrimaries())) < 2:
 		// A No gives the connection up for good, so it needs a reason that lasts. A candidate votes as a
 		// Primary while it waits for its term, and may yet lose (rule 28).
 		return twopc.Retry
@@ -108,7 +108,7 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 
 // rivalGivesWay reports whether one of two Primaries that meet is going to be demoted without an operator. Their
 // meeting is then no reason to give up a connection (rule 28).
-func (c *Core) rivalGivesWay() bool { return c.cfg.Options.ForceSecondary && c.hasRecord() }
+func (c *Core) rivalGivesWay() bool { return c.cfg.Options.ForceSecondary && c.mayBeUnderRecord() }
 
 // leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted
 // while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).

@@ -304,3 +304,24 @@ func TestVolumeIsRemovedDuringAHandshake(t *testing.T) {
 		s.do(nC, command{Kind: replication.CmdNewVolume, Vol: 1})
 	}, majority, twoVolumes)
 }
+
+// A node without a volume has no record. It must still not give up its connection to a replaced Primary, which is
+// going to give way.
+func TestNodeWithoutAVolumeMeetsAReplacedPrimary(t *testing.T) {
+	play(t, 5, func(s *stage) {
+		s.primary(nB)
+		s.write(nB, 0, 1)
+		s.cut(nB, nA, nC, nD, nE)
+		s.primary(nC)
+		s.write(nC, 1, 1)
+		s.do(nA, detaching)
+		s.do(nA, command{Kind: replication.CmdDelVolume})
+		s.link(nA, nB).Heal()
+		s.Run(30 * Second)
+		s.expect(s.conn(nA, nB).State != state.StandAlone, "the connection was given up")
+		s.healAll()
+		s.until("n1 outrun", func() {})
+		s.do(nB, deposing)
+		s.do(nA, command{Kind: replication.CmdNewVolume})
+	}, suspending, forceSecondary)
+}
