@@ -30,11 +30,18 @@ func (v *Volume) shown() uint64 {
 	return d.ExposedUUID &^ uuid.PrimaryBit
 }
 
-// begin takes the data of a node for the first.
+// begin takes the data of a node for the first. That node may have just begun a generation which is on no disk yet.
+// The first one is then its parent, which the other nodes still have.
 func (d *descent) begin(n *Node) {
 	*d = descent{map[uint64]uint64{}, map[uint16]uint64{}, map[uint16]uint64{}}
 	for _, v := range n.vols {
-		d.parent[v.gen()], d.truth[v.num] = 0, v.gen()
+		first := v.gen()
+		for _, o := range n.w.Nodes {
+			if theirs := o.vols[v.num].gen(); theirs != 0 && uuid9.IsChild(v.gen(), theirs, int(n.ID)) {
+				d.parent[v.gen()], first = theirs, theirs
+			}
+		}
+		d.parent[first], d.truth[v.num] = 0, first
 	}
 }
 

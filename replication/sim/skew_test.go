@@ -27,6 +27,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88349765: "a Primary whose resync source was detaching suspended and resumed a read without end",
 		88391735: "a replaced Primary disconnected before the connect was committed, and excused a peer that was never asked",
 		88392419: "a node heard of an abort from one neighbour, and never answered the prepare of another",
+		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
