@@ -70,6 +70,7 @@ func (p *PeerDevice) asOurSource(isDirect bool) cluster.Source {
 	s := cluster.Source{FailedBefore: w.resyncFailed, Resting: d.place.rests, IsDirect: isDirect,
 		Draining: d.place.writers != d.leaders(),
 		Stale:    w.claimedDisk == state.UpToDate && p.disk == state.Outdated,
+		Unproven: w.claimedDisk == state.UpToDate && p.disk == state.Consistent && d.disk == state.Inconsistent,
 	}
 	s.AheadOfPrimary = d.disk == state.UpToDate && d.place.writers != 0 && !d.place.follows && !d.place.leads
 	if other := d.source(); other != nil && other != p {

@@ -50,3 +50,14 @@ func TestAimedRegressions(t *testing.T) {
 		}
 	}
 }
+
+// These lives have the promoters that never pause.
+func TestLaterAimedRegressions(t *testing.T) {
+	for seed, fault := range map[uint64]string{
+		89258797: "a Primary that waited for a silent peer declined the offers of another one without saying so",
+	} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, fault, l.Fail.What)
+		}
+	}
+}

@@ -16,6 +16,7 @@ func TestDeclined(t *testing.T) {
 		{Resting: true, IsDirect: true}:      true,
 		{Draining: true}:                     true,
 		{Stale: true}:                        true,
+		{Unproven: true}:                     true,
 		{AheadOfPrimary: true}:               true,
 		{HasOther: true, OtherRunning: true}: true,
 		{HasOther: true, IsDirect: true}:     true,
