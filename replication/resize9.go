@@ -204,6 +204,8 @@ func (c *Core) voteOnResize(d *Device) {
 	case d != nil && d.stuck && (asked == 0 || asked > d.size):
 		// An offer of the old size would tell the initiator that our disk is yet to grow.
 		t.Decide(twopc.No)
+	case d != nil && d.hidesMissingDisk():
+		t.Offer(twopc.Vote{Kind: twopc.Yes}, uint64(d.size))
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
 	case d.resizeWaits():
@@ -212,6 +214,14 @@ func (c *Core) voteOnResize(d *Device) {
 		d.place.yieldsToResize = d.getsNewSpace()
 		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(d.offer()))
 	}
+}
+
+// hidesMissingDisk reports whether the initiator of the running resize cannot see that our disk is missing. It would
+// take our vote for a measurement of that disk, which may have no more room than it had. A forced resize does not care.
+func (d *Device) hidesMissingDisk() bool {
+	t := d.c.transactions()
+	isForced := t.Tally().Change.Resize.Flags&wire.DDSFForced != 0
+	return d.disk < state.Inconsistent && !d.client && d.size != 0 && t.IsRelayed() && !isForced
 }
 
 // resizeEnded carries out the result of a resize transaction. Our own resize is tried again after a random

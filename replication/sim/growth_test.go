@@ -142,3 +142,15 @@ func TestJoiningNodeDoesNotShrinkTheDiskOfAClient(t *testing.T) {
 		s.secondary(nD) // A client Primary refuses a disk that has missed a resize.
 	}, roomy, slowly, clients(nD))
 }
+
+// The small disk is detached, and the resize reaches its node only through the client.
+func TestResizeWaitsForADetachedDiskBehindAnotherNode(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 3)
+		s.do(nB, detaching)
+		s.cut(nA, nB)
+		s.do(nA, command{Kind: replication.CmdResize})
+		s.Run(Second)
+		s.hasSizeOn(nA, allSectors)
+	}, withSmallDisk(nB), clients(nC))
+}

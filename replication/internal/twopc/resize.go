@@ -35,3 +35,9 @@ func (n *Node) Offer(v Vote, room uint64) {
 		n.Decide(v.Kind)
 	}
 }
+
+// IsRelayed reports whether another node's transaction is running, and has reached us only through third nodes.
+func (n *Node) IsRelayed() bool {
+	t := n.now
+	return t != nil && t.Initiator != n.Self && !t.parents.Has(t.Initiator)
+}
