@@ -261,8 +261,12 @@ func (d *Device) commitSize(o *twopc.Out) {
 		return
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && p.peerSize != 0 {
-			p.peerSize, p.peerHad, p.exchange().agreedSize = size, size, size
+		if p == nil || p.peerSize == 0 {
+			continue
+		}
+		p.peerHad, p.exchange().agreedSize = size, size
+		if size < d.size || size > p.peerSize { // A volume that grows takes no room away from the peer's disk.
+			p.peerSize = size
 		}
 	}
 	if d.pinned != 0 { // A block device that was made since the vote shows only a part of the volume.

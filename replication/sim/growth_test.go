@@ -154,3 +154,23 @@ func TestResizeWaitsForADetachedDiskBehindAnotherNode(t *testing.T) {
 		s.hasSizeOn(nA, allSectors)
 	}, withSmallDisk(nB), clients(nC))
 }
+
+// C has grown alone by force, and then meets only B. A and D follow B, although they have not heard of each other's room
+// since an earlier resize.
+func TestGrowthSpreadsAfterAnEarlierResize(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.resize(nA, allSectors*3/2, false)
+		s.mend()
+		s.cut(nC, nA, nB, nD)
+		s.Conf.Disk.DiskSize = 2 * allSectors
+		for _, n := range []int{nA, nB, nC, nD} {
+			s.do(n, command{Kind: replication.CmdResize, Size: 2 * allSectors, Force: n == nC})
+			s.Run(Second)
+		}
+		s.cut(nB, nA, nD)
+		s.heal(nB, nA, nD)
+		s.heal(nB, nC)
+		s.Run(Second)
+		s.hasSize(2 * allSectors)
+	}, roomy)
+}
