@@ -265,7 +265,9 @@ func (d *Device) commitSize(o *twopc.Out) {
 			continue
 		}
 		p.peerHad, p.exchange().agreedSize = size, size
-		if size < d.size || size > p.peerSize { // A volume that grows takes no room away from the peer's disk.
+		// peerSize is the room that we know the peer's disk to have. A growth never lowers it, because the disk
+		// may be larger than the new size. A shrink lowers it to the new size.
+		if size < d.size || size > p.peerSize {
 			p.peerSize = size
 		}
 	}

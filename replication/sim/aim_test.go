@@ -51,7 +51,7 @@ func TestAimedRegressions(t *testing.T) {
 	}
 }
 
-// These lives have the promoters that never pause.
+// In these lives the promoters go on for up to a minute after the faults have ended.
 func TestLaterAimedRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		89258797: "a Primary that waited for a silent peer declined the offers of another one without saying so",

@@ -18,7 +18,7 @@ type Source struct {
 	Resting        bool // Our disk has failed a write just after a resync had made it good.
 	Draining       bool // The writes of a former Primary are not yet stable here.
 	Stale          bool // It calls its disk UpToDate, but we know that the disk is Outdated.
-	Unproven       bool // It calls its disk UpToDate, but we are Primary and don't know yet that it follows us.
+	Unproven       bool // It calls its disk UpToDate, but we are a Primary with an Inconsistent disk, and don't know yet that it follows us.
 	IsDirect       bool // It is a Primary with a good disk of its own.
 	AheadOfPrimary bool // Our disk stays UpToDate because it is ahead of what we last heard from our Primary.
 

@@ -16,6 +16,10 @@ const poisonSector = 4097
 // than the longest before, and than the busy machine explains.
 const stepMax = 100 * time.Millisecond
 
+// Two restarts of an engine keep an emulated CPU busy for as long as about 100 writes in the other daemon take.
+// A guest that shares its host needs longer for both, so the limit is never less than the time of restartWrites.
+const restartWrites = 200
+
 // A request that kills the engine of its resource is failed with EIO when it comes
 // the third time, which is reported; the file system on another volume of that
 // resource sees pauses and no error, another resource not even that, and the daemon
@@ -60,10 +64,12 @@ func TestPanic_OneResourceOnly(t *testing.T) {
 	if !c.a.daemon.Running() || c.a.daemon.Pid() != pid {
 		t.Error("another daemon")
 	}
-	judge(t, "two engines' deaths in a row", pauses(same.end(c.a), deaths), 2*pauseP99, 2*pauseMax)
-	all := apart.end(c.a)
+	own, all, undisturbed := same.end(c.a), apart.end(c.a), elsewhere.end(c.b)
+	limit := max(2*pauseMax, restartWrites*period(undisturbed, deaths[0], deaths[len(deaths)-1]))
+	t.Logf("two deaths in a row may cost a pause of %v", limit)
+	judge(t, "two engines' deaths in a row", pauses(own, deaths), 2*pauseP99, limit)
 	before, during := longest(all, begin, deaths[0]), ownPauses(all, deaths)
-	machine := ownPauses(elsewhere.end(c.b), deaths)
+	machine := ownPauses(undisturbed, deaths)
 	t.Logf("writes to the other resource took at most %v before, %v during the deaths, in another daemon %v", before, during, machine)
 	const nodes = 2                                                                               // that a write to the other resource passes; one to r2 passes one
 	step := min(during[0]-max(before, nodes*machine[0]), during[1]-max(before, nodes*machine[1])) // it would be there each time

@@ -82,6 +82,21 @@ func ownPauses(all []pause, moments []time.Duration) []time.Duration {
 	return took
 }
 
+// period returns the mean time from one write of a probe to the next, between two moments.
+// It returns 0 if no write began in that time.
+func period(all []pause, from, to time.Duration) time.Duration {
+	var writes time.Duration
+	for _, p := range all {
+		if p.start >= from && p.start < to {
+			writes++
+		}
+	}
+	if writes == 0 {
+		return 0
+	}
+	return (to - from) / writes
+}
+
 func monotonic() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {

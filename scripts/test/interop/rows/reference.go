@@ -8,8 +8,8 @@ import (
 )
 
 // referenceTries is how often two kernel nodes may go through a row until they come to
-// rest.
-const referenceTries = 3
+// rest. On a busy host they have lost the end of the same resync three times in a row.
+const referenceTries = 6
 
 // Reference takes two kernel nodes through a row by run, which is Run, until they come
 // to rest after every step; tell hears why they have to do it again. Kernel DRBD can

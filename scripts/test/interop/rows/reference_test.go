@@ -2,6 +2,7 @@ package rows
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,8 +28,8 @@ func TestReference(t *testing.T) {
 		"at rest":             {nil, []Outcome{atRest}, 0, ""},
 		"at the second try":   {nil, []Outcome{hung, atRest}, 1, ""},
 		"at the third try":    {nil, []Outcome{late, hung, atRest}, 2, ""},
-		"never":               {nil, []Outcome{hung, hung, hung}, 2, `no reference, not even at try 3: after 1, "A connect", A was SyncSource, B Connected`},
-		"never, an error":     {nil, []Outcome{late, late, late}, 2, "step 3, insync"},
+		"never":               {nil, slices.Repeat([]Outcome{hung}, 6), 5, `no reference, not even at try 6: after 1, "A connect", A was SyncSource, B Connected`},
+		"never, an error":     {nil, slices.Repeat([]Outcome{late}, 6), 5, "step 3, insync"},
 		"not on purpose":      {nil, []Outcome{broken}, 0, "no such command"},
 		"on purpose":          {[]string{"restless"}, []Outcome{hung}, 0, ""},
 		"cannot be done over": {nil, []Outcome{stuck}, 0, "it stays"},
