@@ -177,9 +177,14 @@ func (p *PeerDevice) tell(progress bool) {
 	p.sendStateAs(uint8(p.repl))
 }
 
-// descentIsNews reports whether our generations have changed since we last sent them to the peer.
+// descentIsNews reports whether our generations have changed since we last sent them to the peer. An urbd peer
+// judges other disks by our ancestors, so for it the history counts too. Its first two entries show each new
+// ancestor. The others are left out, because two peers could reorder them for each other without end.
 func (p *PeerDevice) descentIsNews() bool {
 	told := &p.exchange().told
+	if p.conn.sendsStandings() && [2]uint64(told.History[:2]) != p.dev.ids.History() {
+		return true
+	}
 	for _, q := range p.dev.peerDevices() {
 		if q != nil && q.slot >= 0 && q.gen().Bitmap != told.Bitmaps[q.conn.peer] {
 			return true

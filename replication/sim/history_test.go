@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -59,4 +60,49 @@ func TestDiskOfDayZeroMeetsANodeWithoutThatGeneration(t *testing.T) {
 		s.are(state.UpToDate, nC)
 		s.never("conn Connected -> Disconnecting")
 	}, provisioned(nA, nB, nC), majority)
+}
+
+// B learns its ancestors only at the end of its first resync, and no bitmap UUID changes with them. The Primary needs
+// those ancestors to see that its old disk is only behind.
+func TestOldDiskIsAttachedBesideANewNode(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 3)
+		s.do(nA, command{Kind: replication.CmdDetach, Client: true})
+		s.reconfigure(nA)
+		s.write(nA, 3, 1)
+		s.kill(nB)
+		s.dismiss(nB, nA, nC)
+		s.Nodes[nB].provision(0)
+		s.start(nB)
+		s.admit(nB, nA, nC)
+		s.are(state.UpToDate, nB)
+		s.reconfigure()
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.are(state.UpToDate, nA)
+	}, majority)
+}
+
+// The history has forgotten the generation of the image, so the peers refuse it. docs/trouble.md advises create-md.
+func TestImageIsOlderThanTheHistory(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.kill(nC)
+		old := s.Nodes[nC].takeImages()
+		s.start(nC)
+		s.mend()
+		s.switchesOverOften(nA, nB)
+		s.primary(nA)
+		s.crashAndRestore(nC, old)
+		s.start(nC)
+		s.Run(30 * Second)
+		s.expect(s.conn(nC, nA).State == state.StandAlone, "the connection is %v", s.conn(nC, nA).State)
+		s.refuses(nC, promotion)
+		s.write(nA, 0, 1)
+		s.kill(nC)
+		s.Nodes[nC].provision(0)
+		s.start(nC)
+		s.mend()
+		s.expect(s.written(nC) == allBlocks, "the disk got %d blocks, want all", s.written(nC))
+	}, majority)
 }

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "c6291b8dd284ca47"
 	lives9Digest  = "bb5814dd1adc53cc"
-	clusterDigest = "b95c8c32443196d2"
+	clusterDigest = "ffbb7e4b2bbd79d5"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
