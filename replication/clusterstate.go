@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -189,9 +190,10 @@ func (d *Device) askForStandings() {
 	d.c.markRulesDue()
 }
 
-// mayGoOnAlone reports whether a Primary may go on writing without the nodes that are absent.
+// mayGoOnAlone reports whether a Primary may go on writing without the nodes that are absent. A volume that
+// is set aside has no quorum, although the resource has.
 func (d *Device) mayGoOnAlone() bool {
-	return !d.c.noQuorum && d.c.susp&^SuspUser == 0 && !d.c.failIO && d.hasData()
+	return !d.c.noQuorum && !d.isAside() && d.c.susp&^SuspUser == 0 && !d.c.failIO && d.hasData()
 }
 
 // peerServes reports whether a peer's disk is UpToDate, and so has the data that applications see.
@@ -206,7 +208,12 @@ func (d *Device) peerServes() bool {
 
 // hasAnsweredWrites reports whether generation gen contains every write that our applications were told is done.
 func (d *Device) hasAnsweredWrites(gen uint64) bool {
-	return d.ids.Exposed == 0 || d.ids.MayExpose(gen) || d.succeeds(gen, d.ids.Exposed, d.c.cfg.NodeID)
+	return d.showsNoGeneration() || d.ids.MayExpose(gen) || d.succeeds(gen, d.ids.Exposed, d.c.cfg.NodeID)
+}
+
+// showsNoGeneration reports whether applications have seen nothing yet, or only a disk that has never had data.
+func (d *Device) showsNoGeneration() bool {
+	return d.ids.Exposed == 0 || d.ids.MayExpose(uuid.JustCreated)
 }
 
 // succeeds reports whether the given Primary may have begun gen right after parent.

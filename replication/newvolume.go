@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -216,7 +215,7 @@ func (d *Device) admitAside(r *Request) bool {
 // neverHadData reports whether applications have never seen data in the volume, as in one that was added
 // to a Primary. Its requests do not wait for data, because udev's first read would suspend the resource.
 func (d *Device) neverHadData() bool {
-	return !d.hasData() && (d.ids.Exposed == 0 || uuid.Same(d.ids.Exposed, uuid.JustCreated))
+	return !d.hasData() && d.showsNoGeneration()
 }
 
 // isLeftOver reports whether the volume is being removed, here or in the cluster. The latter holds if it is

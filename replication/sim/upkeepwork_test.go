@@ -194,37 +194,58 @@ func TestNewVolumeMeetsTheRecordOfAnEarlierOne(t *testing.T) {
 	}, suspending, twoVolumes, clients(nD))
 }
 
+// replacesVolumeAfterMostVotersLeft removes volume 1 from five nodes, dismisses three of them, and gives the Primary
+// nA and nB a new volume 1. Its disks are of the generation gen, or have none if gen is 0.
+func (s *stage) replacesVolumeAfterMostVotersLeft(gen uint64) {
+	for n := range s.Nodes {
+		s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
+		s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+		s.truths.removed(s.Nodes[n].vols[1])
+	}
+	s.Run(5 * Second)
+	s.primary(nA)
+	for _, gone := range []int{nE, nD, nC} {
+		s.kill(gone)
+		s.Run(30 * Second)
+		s.dismiss(gone, []int{nA, nB, nC, nD}[:gone]...)
+		s.Run(Second)
+	}
+	s.Nodes = s.Nodes[:nC]
+	for n := range s.Nodes {
+		s.addsSecondVolume(n, gen)
+	}
+	s.Run(5 * Second)
+}
+
 // Most voters of an earlier volume have left the cluster since it was removed. Its record can never count again, and
 // must not keep a new volume with that number from having quorum.
 func TestNewVolumeHasARecordOfFormerNodes(t *testing.T) {
-	play(t, 5, func(s *stage) {
-		for n := range s.Nodes {
-			s.do(n, command{Kind: replication.CmdDetach, Vol: 1})
-			s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
-			s.truths.removed(s.Nodes[n].vols[1])
-		}
-		s.Run(5 * Second)
-		s.primary(nA)
-		for _, gone := range []int{nE, nD, nC} {
-			s.kill(gone)
-			s.Run(30 * Second)
-			s.dismiss(gone, []int{nA, nB, nC, nD}[:gone]...)
-			s.Run(Second)
-		}
-		s.Nodes = s.Nodes[:nC]
-		for n := range s.Nodes {
-			v := s.Nodes[n].vols[1]
-			v.disk.wipe()
-			v.CreateMD(md.V09)
-			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: v.vote.data})
-			v.Attach(s.Conf.Disk)
-		}
-		s.Run(5 * Second)
-		s.write(nA, 0, 1)
-		s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, ClearBitmap: true})
-		s.mend()
-		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
-	}, majority, twoVolumes)
+	for name, c := range map[string]struct {
+		gen   uint64
+		begin func(*stage)
+	}{
+		"--clear-bitmap": {0, func(s *stage) {
+			s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, ClearBitmap: true})
+		}},
+		"--force-resync": {0, func(s *stage) {
+			s.do(nB, command{Kind: replication.CmdNewCurrentUUID, Vol: 1, Force: true})
+		}},
+		"disks of day 0": {secondFirstDay, func(s *stage) {
+			s.secondary(nA)
+			s.do(nA, byForce)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 5, func(s *stage) {
+				s.replacesVolumeAfterMostVotersLeft(c.gen)
+				s.write(nA, 0, 1)
+				s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), errIO)
+				c.begin(s)
+				s.mend()
+				s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
+			}, majority, twoVolumes)
+		})
+	}
 }
 
 // A Primary without disks may be the last node from which a volume is removed.
