@@ -21,6 +21,11 @@ func (d *Device) attach(cmd *Command) {
 		c.reply(cmd.ID, state.SSInTransientState, "the volume has a disk, or is being removed")
 		return
 	}
+	if c.role == state.Primary && a.Super.Flags&md.Consistent != 0 && d.asksForPeersData() {
+		// The volume is new here, and the peers may have newer data. Applications would see the disk's at once.
+		c.whenOrAt(d.answersDue, func() bool { return !d.asksForPeersData() }, func() { d.attach(cmd) })
+		return
+	}
 	d.forgetUnseen(&a.Super)
 	if text := d.refuseAttach(a); text != "" {
 		c.reply(cmd.ID, state.SSUnknownError, text)

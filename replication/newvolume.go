@@ -36,6 +36,11 @@ func (d *Device) awaitsFirstAnswer() bool {
 	return d.c.now < d.answersDue && slices.ContainsFunc(d.peerDevices(), isSilent)
 }
 
+// asksForPeersData reports whether a Primary is still finding out which data its peers have of a new volume.
+func (d *Device) asksForPeersData() bool {
+	return d.awaitsFirstAnswer() || d.c.now < d.answersDue && d.place.awaitsFollowers
+}
+
 // heardNew handles the peer's announcement of a volume that it has just created, or to which it has attached
 // a disk before we answered.
 func (p *PeerDevice) heardNew() {

@@ -100,7 +100,7 @@ func (d *Device) choose() bool {
 	for p := range d.members() {
 		theirs := p.peerStanding()
 		choice.Consider(&cluster.Candidate{Standing: theirs,
-			HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen),
+			HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen) && !d.knowsOfNewerData(&theirs),
 			IsShown:           d.ids.MayExpose(theirs.Gen),
 			IsOurTarget:       p.repl.IsSource(),
 			HasOtherPrimary:   d.c.anyUnreachable(theirs.Writers),
@@ -118,6 +118,12 @@ func (d *Device) choose() bool {
 		return true
 	}
 	return false
+}
+
+// knowsOfNewerData is for a volume that was added to a Primary, and has shown no data by which to judge a peer's disk. It
+// reports whether that disk may lack the writes of an earlier Primary, by its own word or by the record.
+func (d *Device) knowsOfNewerData(theirs *standing.Standing) bool {
+	return d.showsNoGeneration() && (theirs.Disk == state.Outdated || !d.isCurrent(theirs.Gen))
 }
 
 // goBackToRecordedGeneration has a Primary without data accept every disk that the record calls current. It may have

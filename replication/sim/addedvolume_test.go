@@ -13,8 +13,7 @@ import (
 // dropsSecondVolume removes volume 1 from all nodes, with its votes.
 func (s *stage) dropsSecondVolume() {
 	for n, node := range s.Nodes {
-		s.do(n, command{Kind: replication.CmdDetach, Vol: 1, Client: s.client(node)})
-		s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+		s.removesSecondVolume(n)
 		s.truths.removed(node.vols[1])
 	}
 	s.Run(5 * Second)
@@ -23,15 +22,20 @@ func (s *stage) dropsSecondVolume() {
 	}
 }
 
-// addsSecondVolume gives a node volume 1 on a new disk of the generation gen, or without a generation if gen is 0.
-func (s *stage) addsSecondVolume(n int, gen uint64) {
-	v := s.Nodes[n].vols[1]
+// recreate wipes the disk and makes meta data of the generation gen, or without a generation if gen is 0.
+func (v *Volume) recreate(gen uint64) {
 	v.disk.wipe()
 	if v.CreateMD(md.V09); gen != 0 {
 		v.editMD(func(super *md.Superblock) {
 			super.CurrentUUID, super.Flags = gen, super.Flags|md.Consistent|md.WasUpToDate
 		})
 	}
+}
+
+// addsSecondVolume gives a node volume 1 on a new disk of the generation gen, or without a generation if gen is 0.
+func (s *stage) addsSecondVolume(n int, gen uint64) {
+	v := s.Nodes[n].vols[1]
+	v.recreate(gen)
 	s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: v.vote.data})
 	v.Attach(s.Conf.Disk)
 }
@@ -80,3 +84,66 @@ func TestPrimaryTakesTheFirstDataOfANewVolume(t *testing.T) {
 
 // secondFirstDay is the generation of day 0 of volume 1.
 const secondFirstDay = firstDay + 1<<48
+
+// B was promoted while it lacked the volume, and its disk has missed a write. It attaches that disk before its peers
+// have answered the announcement of the volume.
+func TestPrimaryAddsAVolumeWithAStaleDisk(t *testing.T) {
+	story := func(s *stage) {
+		v := s.Nodes[nB].vols[1]
+		s.removesSecondVolume(nB)
+		s.primary(nA)
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, true, nil), 0)
+		s.secondary(nA)
+		s.primary(nB)
+		s.takesSecondVolumeBack(nB, 0)
+		s.Run(Second)
+		s.ends(v.Submit(replication.OpRead, 0, 8, false, nil), 0)
+		s.write(nB, 0, 1)
+		s.never("conn Connected -> BrokenPipe")
+	}
+	t.Run("pair", func(t *testing.T) { play(t, 2, story, twoVolumes) })
+	t.Run("without quorum", func(t *testing.T) { play(t, 3, story, twoVolumes) })
+	t.Run("with quorum", func(t *testing.T) { play(t, 3, story, twoVolumes, majority) })
+}
+
+// The volume was removed everywhere, and from B before the last write. It comes back on B first, and then on the
+// Primary. The record keeps the Primary from taking the data of B.
+func TestPrimaryAddsAVolumeWithTheNewestDisk(t *testing.T) {
+	for name, pause := range map[string]int64{"at once": 0, "later": Second} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				v := s.Nodes[nA].vols[1]
+				s.primary(nA)
+				s.removesSecondVolume(nB)
+				s.ends(v.Submit(replication.OpWrite, 0, 8, true, nil), 0)
+				s.secondary(nA)
+				s.removesSecondVolume(nC)
+				s.removesSecondVolume(nA)
+				s.Run(5 * Second)
+				s.primary(nA)
+				for _, n := range []int{nB, nA, nC} {
+					s.takesSecondVolumeBack(n, pause)
+					s.Run(Second)
+				}
+				s.ends(v.Submit(replication.OpRead, 0, 8, false, nil), 0)
+			}, twoVolumes, majority)
+		})
+	}
+}
+
+func (s *stage) removesSecondVolume(n int) {
+	s.do(n, command{Kind: replication.CmdDetach, Vol: 1, Client: s.client(s.Nodes[n])})
+	s.do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+}
+
+// takesSecondVolumeBack configures volume 1 again, and attaches its old disk after a pause.
+func (s *stage) takesSecondVolumeBack(n int, pause int64) {
+	v := s.Nodes[n].vols[1]
+	s.Nodes[n].Command(command{Kind: replication.CmdNewVolume, Vol: 1, Vote: v.vote.data})
+	if pause != 0 {
+		s.Run(pause)
+	}
+	attach := v.Attach(s.Conf.Disk)
+	s.await("the attach is answered", func() bool { return attach.Done })
+	s.expect(attach.OK(), "node %d: the attach is refused: %s", n, attach.Text)
+}
