@@ -72,11 +72,17 @@ func (d *Device) mayPropose() (state.RV, string) {
 		return errResizeResync, ""
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && p.disk == state.UpToDate && d.disk != state.UpToDate {
+		if p != nil && p.disk == state.UpToDate && d.disk != state.UpToDate && !p.hasShrunkTo(d.sizing.own.cmd.Size) {
 			return state.SSNoUpToDateDisk, fmt.Sprintf("this disk can't be the source of new space: resize on node %d", p.conn.peer)
 		}
 	}
 	return state.SSSuccess, ""
+}
+
+// hasShrunkTo reports whether the peer's volume has the given size already, while ours is larger. A resize to that size
+// makes no new space, and only repeats a shrink that we have missed.
+func (p *PeerDevice) hasShrunkTo(size unit.Sector) bool {
+	return size != 0 && size == p.peerHad && size < p.dev.size
 }
 
 // bitmapInUse reports whether an attach, a resync or a verify needs the bitmap to keep its size.
