@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -51,7 +52,16 @@ func (s *saga) healBesidePromoters() {
 		return
 	}
 	before := s.Dump()
-	if s.within(30*Second, s.InSync) && (hasPrimary() || s.within(11*Second, s.idle)) {
+	if s.within(30*Second, s.InSync) && (hasPrimary() || s.within(11*Second, s.idle) && !slices.ContainsFunc(s.Nodes, s.awaitsForcedDemotion)) {
 		s.failf("the cluster became whole only when the promoters had stopped\n%s", before)
 	}
+}
+
+// awaitsForcedDemotion reports whether n is to resume as Primary, but has been replaced. Without force-secondary it
+// waits for an operator, whether promoters run or not.
+func (s *saga) awaitsForcedDemotion(n *Node) bool {
+	if !s.resuming[n] || s.Conf.Res.ForceSecondary {
+		return false
+	}
+	return strings.Contains(s.Try(n, replication.Command{Kind: replication.CmdPrimary}).Text, "Run 'secondary --force' here")
 }
