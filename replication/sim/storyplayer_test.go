@@ -48,7 +48,7 @@ func nameOf(n *Node) string { return string('a' + rune(n.ID)) }
 
 // play plays the story, and then judges the cluster as the sweep does. without is a rule to take out, or 0.
 func (s *script) play(seed uint64, without int, log func(string)) *player {
-	p := &player{scene: newScene(&layout{disks: s.disks, nodes: 3, user: s.primary}), without: without,
+	p := &player{scene: newScene(&layout{disks: s.disks, nodes: 3, user: s.primary}, 1), without: without,
 		candidates: map[*Node]*Pending{}, writes: map[*Node]*operation{}, oldGens: map[*Node][]uint64{}, letThrough: map[*stream]bool{}}
 	p.rng, p.Log, p.quiet = Rand{seed}, log, log == nil
 	p.Conf.Res.Quorum.Suspend, p.Conf.Res.OnNoData = true, replication.OnDSuspendIO // The explorer's requests never fail.

@@ -260,6 +260,7 @@ var sweepRegressions = []struct{ name, what string }{
 	{"3/two Primaries meet again/disk 0", "a disk followed the Primary that had its stamp from it, and kept a failed write that the other Primary lacked"},
 	{"3+1 client/two Primaries meet again/crash 2", "a bit was dropped by positions that two Primaries had counted in different orders"},
 	{"3+1 client/two Primaries meet again/isolate 1", "a resync ended before its target had heard that the source lacked a write"},
+	{"3/shrink/1 loses 2", "an Outdated disk that had missed a shrink could neither repeat it nor get a resync"},
 }
 
 func TestSweepRegressions(t *testing.T) {

@@ -101,11 +101,12 @@ type result struct {
 	fail   *Failure
 }
 
-func newScene(l *layout) *scene {
+func newScene(l *layout, volumes int) *scene {
 	conf := DefaultPair()
+	conf.Volumes = volumes
 	conf.Disk.DiskSize = sweepBlocks * unit.SectorsPerBit
 	conf.Sectors = 2 * conf.Disk.DiskSize
-	conf.Res.Quorum.Nodes = replication.QuorumMajority
+	conf.Res.Quorum.Nodes, conf.Net.VerifyAlg = replication.QuorumMajority, "sha1"
 	if l.redundant {
 		conf.Res.Quorum.Redundancy, conf.Res.Quorum.Suspend, conf.Res.OnNoData = replication.QuorumMajority, true, replication.OnDSuspendIO
 	}
@@ -128,7 +129,7 @@ func newScene(l *layout) *scene {
 
 // play plays the case, and gives its trace to log unless that is nil.
 func (c sweepCase) play(log func(string)) (r result) {
-	s := newScene(c.layout)
+	s := newScene(c.layout, c.story.volumes())
 	s.Conf.Net.TwoPrimaries, s.migrating = c.story.two, c.story.two
 	s.Log, s.quiet = log, log == nil
 	r.fail = s.attempt(func() {

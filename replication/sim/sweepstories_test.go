@@ -1,7 +1,10 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -12,11 +15,19 @@ type sweepStory struct {
 	name    string
 	primary bool         // It makes sense only if a node is Primary at the beginning.
 	two     bool         // It needs allow-two-primaries.
+	second  bool         // The resource has a second volume.
 	before  func(*scene) // It runs without faults, and may be nil.
 	play    func(*scene)
 }
 
 func (st *sweepStory) fits(l *layout) bool { return !st.primary || !l.idle }
+
+func (st *sweepStory) volumes() int {
+	if st.second {
+		return 2
+	}
+	return 1
+}
 
 // thenWrite plays some steps and has the user write afterwards.
 func thenWrite(steps func(*scene)) func(*scene) {
@@ -54,6 +65,14 @@ var sweepStories = []sweepStory{
 	{name: "attach the stale disk", primary: true, before: (*scene).detachAndWrite, play: thenWrite((*scene).swapDisks)},
 	{name: "fail over after a vote without a disk", primary: true, before: (*scene).leaveOneCopy, play: (*scene).failOverFromOneCopy},
 	{name: "resize", play: thenWrite((*scene).resize)},
+	{name: "shrink", before: (*scene).growWhileIdle, play: thenWrite((*scene).shrink)},
+	{name: "invalidate", play: thenWrite(func(s *scene) { s.Try(s.peer, command{Kind: replication.CmdInvalidate}) })},
+	{name: "verify", play: thenWrite((*scene).verify)},
+	{name: "add a volume", second: true, before: (*scene).dropSecondVolume, play: func(s *scene) { s.addSecondVolume(s.user, s.peer, s.third) }},
+	{name: "add a volume to the user last", second: true, before: (*scene).dropSecondVolume, play: func(s *scene) { s.addSecondVolume(s.peer, s.third) }},
+	{name: "promote a node that lacks a volume", primary: true, second: true, before: (*scene).takeVolumeFromPeer, play: (*scene).switchOverAndAddVolume},
+	{name: "become a client", play: thenWrite(func(s *scene) { s.takeDisk(s.peer) })},
+	{name: "get the old disk back", before: (*scene).makePeerAClient, play: thenWrite((*scene).givePeerItsDisk)},
 	{name: "replace a node", before: (*scene).wipePeer, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
 	{name: "upgrade", play: thenWrite(func(s *scene) { s.upgrade(s.user) })},
 	{name: "upgrade a peer", primary: true, play: thenWrite(func(s *scene) { s.upgrade(s.peer) })},
@@ -163,13 +182,132 @@ func (s *scene) resize() {
 	s.within(20e6, s.InSync)
 }
 
+// verify has the peer compare its disk with another one.
+func (s *scene) verify() {
+	other := s.user
+	if s.client(other) {
+		other = s.third
+	}
+	s.Try(s.peer, command{Kind: replication.CmdVerify, Peer: other.ID, Stop: ^unit.Sector(0)})
+}
+
+// growWhileIdle doubles the volume, and demotes the user, because a Primary's volume does not shrink.
+func (s *scene) growWhileIdle() {
+	s.resize()
+	s.await("the new space is in sync", s.InSync)
+	s.Try(s.user, demotion)
+}
+
+// shrink takes the volume back to its first size.
+func (s *scene) shrink() {
+	s.Conf.Disk.DiskSize, s.usesOwnSize = sweepBlocks*unit.SectorsPerBit, true
+	s.Try(s.peer, resizeTo(s.Conf.Disk.DiskSize))
+}
+
 // giveSize tells each node the new size once more. A node that was lost during resize --size needs that.
 func (s *scene) giveSize() {
+	missedShrink := slices.ContainsFunc(s.Nodes, func(n *Node) bool {
+		d, _ := n.vols[0].status()
+		return d.Size > s.Conf.Disk.DiskSize
+	})
+	if missedShrink {
+		s.demoteAll()
+	}
 	for _, n := range s.Nodes {
-		if d, _ := n.vols[0].status(); !s.client(n) && d.Size < s.Conf.Disk.DiskSize {
+		if d, _ := n.vols[0].status(); !s.client(n) && d.Size != s.Conf.Disk.DiskSize {
 			s.await("the transaction of the resize has ended", func() bool { return s.Try(n, resizeTo(s.Conf.Disk.DiskSize)).Code != state.SSInTransientState })
 		}
 	}
+}
+
+// demoteAll leaves the cluster without a Primary, and gives its resyncs the time to end.
+func (s *scene) demoteAll() {
+	for _, n := range s.Nodes {
+		s.within(60*Second, func() bool { return !n.rising() })
+		s.Try(n, deposing)
+		s.resuming[n] = false
+	}
+	s.Run(Second)
+}
+
+// dropSecondVolume removes volume 1 from all nodes, and prepares disks of day 0 for a new one.
+func (s *scene) dropSecondVolume() {
+	wasPrimary := s.user.Core.Primary()
+	s.Try(s.user, demotion)
+	for _, n := range s.Nodes {
+		s.Try(n, command{Kind: replication.CmdDetach, Vol: 1, Client: s.client(n)})
+		s.Do(n, command{Kind: replication.CmdDelVolume, Vol: 1})
+	}
+	s.Run(5 * Second)
+	for _, n := range s.Nodes {
+		n.vols[1].vote.data = nil
+		n.vols[1].recreate(secondFirstDay)
+	}
+	s.promised = false // The new volume has only the promise of DRBD until its first record counts.
+	s.descent.parent[secondFirstDay], s.descent.truth[1] = 0, secondFirstDay
+	if wasPrimary {
+		s.write(s.user)
+	}
+}
+
+// addSecondVolume adds volume 1 on the given nodes, and then on the others. The user writes to both volumes after each.
+func (s *scene) addSecondVolume(first ...*Node) {
+	for _, n := range slices.Concat(first, s.Nodes) {
+		if n.Core == nil || n.hasAllVolumes() {
+			continue
+		}
+		s.addVolume(n.vols[1])
+		s.Run(5e6)
+		s.write(s.user)
+		s.useSecondVolume(s.user)
+	}
+}
+
+func (n *Node) hasAllVolumes() bool { return len(n.Core.Status().Devices) == len(n.vols) }
+
+// useSecondVolume has a Primary that has volume 1 read all of it and write one block. It waits for neither.
+func (s *scene) useSecondVolume(n *Node) {
+	if n.Core != nil && n.open() && n.hasAllVolumes() {
+		n.vols[1].Submit(replication.OpRead, 0, sweepBlocks*unit.SectorsPerBit, false, nil)
+		n.vols[1].Submit(replication.OpWrite, unit.Sector(s.block%sweepBlocks*unit.SectorsPerBit), unit.SectorsPerBit, true, nil)
+	}
+}
+
+// takeVolumeFromPeer removes volume 1 from the peer, whose disk then misses a write.
+func (s *scene) takeVolumeFromPeer() {
+	s.Do(s.peer, command{Kind: replication.CmdDetach, Vol: 1})
+	s.Do(s.peer, command{Kind: replication.CmdDelVolume, Vol: 1})
+	s.useSecondVolume(s.user)
+}
+
+// switchOverAndAddVolume promotes the peer, and only then gives it volume 1 back with its stale disk.
+func (s *scene) switchOverAndAddVolume() {
+	s.Try(s.user, demotion)
+	s.write(s.peer)
+	if s.peer.Core != nil && !s.peer.hasAllVolumes() {
+		s.addVolume(s.peer.vols[1])
+	}
+	for _, pause := range []int64{1e6, 10e6} {
+		s.Run(pause)
+		s.useSecondVolume(s.peer)
+		s.useSecondVolume(s.user)
+	}
+}
+
+// makePeerAClient has the peer give up its disk for good, which then misses a write.
+func (s *scene) makePeerAClient() {
+	wasPrimary := s.user.Core.Primary()
+	s.takeDisk(s.peer)
+	if s.write(s.user); !wasPrimary {
+		s.Do(s.user, demotion)
+	}
+}
+
+// givePeerItsDisk tells all nodes that the peer has a disk again, and attaches its old one.
+func (s *scene) givePeerItsDisk() {
+	s.clients &^= nodes.Of(int(s.peer.ID))
+	s.tellWhetherClient(s.peer)
+	s.attach(s.peer)
 }
 
 // wipePeer puts a new machine with an empty disk in the place of the peer.
