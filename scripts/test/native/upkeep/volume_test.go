@@ -49,3 +49,51 @@ func TestVolumeInAnyOrder(t *testing.T) {
 		})
 	}
 }
+
+// A node is promoted while it lacks a volume, and gets that volume back with a disk that has missed writes. The
+// third node lacks the volume too and never answers, so the attach waits for its whole time.
+func TestPrimaryGetsAVolumeBack(t *testing.T) {
+	for name, more := range map[string]string{"without quorum": "", "with quorum": "options { quorum majority; }"} {
+		t.Run(name, func(t *testing.T) {
+			c := native.New(t, native.Options{Nodes: three, DiskMB: diskMB, Volumes: 2, Disk: fastResync, More: more})
+			a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+			removeFrom := func(n *native.Node) {
+				c.Configure(func(o *native.Options) { o.Volumes = 1 })
+				adm(n, "adjust r0")
+				c.Configure(func(o *native.Options) { o.Volumes = 2 })
+			}
+			removeFrom(b)
+			adm(a, "primary r0")
+			var load native.Load
+			load.Start(a, native.Minor(0, 1), 1)
+			load.Await(t)
+			load.End(t)
+			adm(a, "secondary r0")
+			removeFrom(third)
+			adm(b, "primary r0")
+			adm(b, "adjust r0")
+			adm(third, "adjust r0")
+			c.InSync()
+			c.Compare(&load, b, native.Minor(1, 1))
+		})
+	}
+}
+
+// A volume is added beside a Primary, and a Secondary is made the source of its first resync.
+func TestSecondaryFillsANewVolume(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: three, DiskMB: diskMB, Spare: 1, Disk: fastResync, More: "options { quorum majority; }"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	adm(a, "primary r0")
+	c.Configure(func(o *native.Options) { o.Volumes = 2 })
+	c.Each(func(n *native.Node) {
+		adm(n, "create-md --force r0/1")
+		adm(n, "adjust r0")
+	})
+	adm(b, "new-current-uuid --force-resync r0/1")
+	c.InSync()
+	var load native.Load
+	load.Start(a, native.Minor(0, 1), 1)
+	load.Await(t)
+	load.End(t)
+	c.Compare(&load, a, native.Minor(0, 1))
+}
