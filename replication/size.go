@@ -80,7 +80,10 @@ func (d *Device) servedSize() (size unit.Sector) {
 // room, and the result is 0.
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
-	most := max(d.size, d.super.EffectiveSize)
+	most := d.size
+	if d.disk <= state.Attaching { // Later the superblock may still have the size from before a shrink.
+		most = max(most, d.super.EffectiveSize)
+	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.state == state.Connected && p.peerSize != 0 {
 			told |= nodes.Of(int(p.conn.peer))

@@ -55,6 +55,7 @@ func TestAimedRegressions(t *testing.T) {
 func TestLaterAimedRegressions(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		89258797: "a Primary that waited for a silent peer declined the offers of another one without saying so",
+		89280946: "a new disk that had shrunk grew again, because its superblock still had the larger size",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true}); l.Fail != nil {
 			t.Errorf("seed %d (%s): %s", seed, fault, l.Fail.What)
