@@ -44,7 +44,8 @@ func (s *saga) takeDisk(n *Node) {
 func (s *saga) giveDisk(n *Node) {
 	s.Cover["a client gets a disk"]++
 	s.enlargeLikeOthers(n)
-	if n.vols[0].found == 0 || s.dice.Chance(0.5) {
+	isForgotten := s.aim != nil && s.aim.hasFilledHistory // No node keeps the generation of a client's former disk.
+	if n.vols[0].found == 0 || s.dice.Chance(0.5) || isForgotten {
 		n.provision(s.preset)
 	}
 	s.clients &^= nodes.Of(int(n.ID))
