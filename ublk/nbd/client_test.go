@@ -331,8 +331,11 @@ func TestManyConnects(t *testing.T) {
 		t.Fatalf("clients that are gone still count: %v", users)
 	}
 	release()
-	if now := open(); now > before {
-		t.Errorf("%d files are open, %d were before", now, before)
+	// The goroutine of a handshake closes its copy of the socket when it returns, which may be after the client has gone.
+	for end := time.Now().Add(10 * time.Second); open() > before; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%d files are open, %d were before", open(), before)
+		}
 	}
 }
 
