@@ -94,7 +94,9 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 
 // takesQuorum is the harm of taking this node's vote away from the other nodes.
 func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
-	if r.Opts.Quorum == genl.QuorumOff || !v.Info.HasQuorum || !slices.ContainsFunc(v.peers, peer.connected) {
+	// A Primary may have quorum with our vote although we have none, because it reaches nodes that we do not.
+	isAtStake := r.Opts.Quorum != genl.QuorumOff && v.Info.HasQuorum || slices.ContainsFunc(v.peers, peer.isPrimaryWithQuorum)
+	if !isAtStake || !slices.ContainsFunc(v.peers, peer.connected) {
 		return nil
 	}
 	primaries, away := v.names(peer.primary), v.names(func(p peer) bool { return !p.connected() })
@@ -126,6 +128,10 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	}
 	return []Harm{h}
 }
+
+// isPrimaryWithQuorum reports whether the peer is a Primary that says what would become of its quorum without this
+// node. Only a Primary that has quorum says so.
+func (p peer) isPrimaryWithQuorum() bool { return p.primary() && p.Stats.QuorumWithoutUs != "" }
 
 // needsUs reports whether the peer is a Primary that says it loses quorum even if this node leaves in order.
 func (p peer) needsUs() bool { return p.primary() && p.Stats.QuorumWithoutUs == genl.QuorumLost }

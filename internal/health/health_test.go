@@ -189,6 +189,13 @@ func TestHarms(t *testing.T) {
 		s.loseGamma()
 		s.onBeta.Stats.QuorumWithoutUs = genl.QuorumKept
 	}
+	withoutQuorum := func(primarysWord string) func(scene) {
+		return func(s scene) {
+			betaWrites(s)
+			s.loseGamma()
+			s.disk.Info.HasQuorum, s.onBeta.Stats.QuorumWithoutUs = false, primarysWord
+		}
+	}
 	pairWithQuorum := func(s scene) {
 		betaWrites(s)
 		s.Opts.Quorum, s.disk.Facts = genl.QuorumMajority, genl.DeviceFacts{Votes: 2, VotesPresent: 2, OthersSurviveDown: true}
@@ -216,6 +223,12 @@ func TestHarms(t *testing.T) {
 		{"the deciding vote", 3, func(s scene) { betaWrites(s); s.loseGamma() }, HarmOfDown, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until gamma is connected"},
 		{"a Primary that reaches more nodes", 3, sparedByBeta, MayStop, "leaves in order first: urbdadm down r0"},
 		{"a Primary that reaches more nodes, in order", 3, sparedByBeta, HarmOfDown, ""},
+		{"a node without quorum that the Primary needs", 3, withoutQuorum(genl.QuorumLost), MayStop, "beta would lose quorum"},
+		{"the same node, in order", 3, withoutQuorum(genl.QuorumLost), HarmOfDown, "beta would lose quorum"},
+		{"the same node disconnects", 3, withoutQuorum(genl.QuorumLost), disconnectBeta, "beta would lose quorum"},
+		{"a node without quorum that may leave in order", 3, withoutQuorum(genl.QuorumKept), MayStop, "leaves in order first"},
+		{"a node without quorum leaves in order", 3, withoutQuorum(genl.QuorumKept), HarmOfDown, ""},
+		{"the Primary has no quorum either", 3, withoutQuorum(""), MayStop, ""},
 		{"the deciding vote, without a Primary", 3, scene.loseGamma, MayStop, "none of them could become Primary"},
 		{"a pair with quorum", 2, pairWithQuorum, MayStop, "leaves in order first: urbdadm down r0"},
 		{"a pair with quorum, in order", 2, pairWithQuorum, HarmOfDown, ""},
