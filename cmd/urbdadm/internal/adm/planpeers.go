@@ -205,13 +205,23 @@ func (p *plan) checkQuorum() error {
 				return p.refusal("the Primary would have fewer good disks than quorum-minimum-redundancy asks for, and its I/O would stop",
 					"Add the new node first, and remove the old one when the new disk is UpToDate. '%s status %s' shows the nodes.", p.a.name, p.t.res.Name)
 			}
-			if loses {
+			if loses || p.takesCopyThatPrimaryNeeds(d, redundancy) {
 				return p.refusal("the Primary would lose quorum, and its I/O would stop",
 					"Bring the missing nodes back first; '%s status %s' shows them. Or demote the Primary.", p.a.name, p.t.res.Name)
 			}
 		}
 	}
 	return nil
+}
+
+// takesCopyThatPrimaryNeeds reports whether the plan detaches a good disk that the Primary's minimum redundancy may
+// need. It is for a Secondary without quorum, which reaches too few nodes for a forecast and goes by the Primary's word.
+func (p *plan) takesCopyThatPrimaryNeeds(d deviceSnapshot, redundancy forecast.Rule) bool {
+	primary := p.snapshot().primaryPeer()
+	if d.Quorum || primary == nil || redundancy == forecast.Off {
+		return false
+	}
+	return d.Disk == "UpToDate" && p.onMinor("detach", d.Minor) && primary.volume(d.Volume).QuorumWithoutUs == genl.QuorumLost
 }
 
 // lacksCopiesBesideNewcomers reports whether the Primary falls below its minimum redundancy when it has met the

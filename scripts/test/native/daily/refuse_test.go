@@ -228,6 +228,31 @@ func TestAdjustAsksThePrimary(t *testing.T) {
 	c.InSync()
 }
 
+// One of four disks is dead, and two Secondaries do not reach each other. Neither of them has quorum, but the
+// Primary has it and needs both.
+func TestPrimaryNeedsANodeWithoutQuorum(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB,
+		More: "options { quorum majority; quorum-minimum-redundancy majority; }"})
+	a, b, dead := c.Nodes[0], c.Nodes[1], c.Nodes[3]
+	adm(a, "primary r0")
+	dead.Kill()
+	misses(b, dead)
+	adm(c.Nodes[2], "disconnect r0:beta")
+	lab.Eventually(t, patience, "the Primary's word to a node without quorum", func() error {
+		status := b.Shell("urbdsetup status --json")
+		if !strings.Contains(status, `"quorum-without-this-node": "lost"`) || !strings.Contains(status, `"quorum": false`) {
+			return errors.New(status)
+		}
+		return nil
+	})
+	b.Await("its disk", (*native.Status).UpToDate)
+	if said := b.Shell("! urbdadm may-stop"); !strings.Contains(said, "alpha would lose quorum") {
+		t.Errorf("may-stop says: %s", said)
+	}
+	edit(t, b, `disk ${beta.disk0}; meta-disk internal;`, `disk none;`)
+	refused(t, b, "adjust r0", "would lose quorum")
+}
+
 // The Primary is a client, and the other disks have been adjusted already. So the node whose id changes sees no
 // good copy but its own, although the Primary has two more.
 func TestAdjustBesideAClientThatReachesMore(t *testing.T) {
