@@ -23,18 +23,25 @@ func (p *PeerDevice) owesOffer() bool {
 	if !ok || p.slot < 0 || p.dev.leaving {
 		return false
 	}
-	mine, theirs := p.ourStanding(), p.peerStanding()
+	w := p.exchange()
 	if p.conn.decidesResyncsItself() {
-		return p.exchange().kernel.AwaitsOffer(mine.Disk, kin)
+		return w.kernel.AwaitsOffer(p.dev.disk, kin)
 	}
-	return p.exchange().hasStanding && standing.Gives(&mine, &theirs, kin.Mirror())
+	if !w.hasStanding || !standing.MayTake(&w.heard, kin.Mirror()) {
+		return false
+	}
+	mine := p.ourStanding()
+	return standing.Gives(&mine, &w.heard, kin.Mirror())
 }
 
 // wantsResync reports whether we want a resync from the peer.
 func (p *PeerDevice) wantsResync() bool {
 	d, w := p.dev, p.exchange()
+	if p.slot < 0 || !p.hasUsableData() || d.disk == state.UpToDate || d.disk < state.Inconsistent {
+		return false
+	}
 	kin, ok := p.kin()
-	if !ok || p.slot < 0 || !p.hasUsableData() || d.disk == state.UpToDate || d.disk < state.Inconsistent || d.place.writers != d.leaders() {
+	if !ok || d.place.writers != d.leaders() {
 		return false
 	}
 	mine, theirs := p.ourStanding(), p.peerStanding()

@@ -32,9 +32,10 @@ func (c *Core) runClusterRules() {
 		d.tellRecord()
 		d.place.watchesWrites = d.place.writers != d.leaders()
 		for p := range d.members() {
-			progress := p.watchesProgress()
+			mine := p.ourStanding()
+			progress := p.watchesProgress(&mine)
 			d.place.watchesWrites = d.place.watchesWrites || progress
-			p.tell(progress)
+			p.tellStanding(&mine, progress)
 			p.traceStability()
 		}
 	}
@@ -89,9 +90,9 @@ func (d *Device) runVolumeRules() {
 }
 
 // watchesProgress reports whether a decision between us and the peer waits for the writes of a third node to
-// advance. The peer must then be told each new position.
-func (p *PeerDevice) watchesProgress() bool {
-	mine, theirs := p.ourStanding(), p.peerStanding()
+// advance. The peer must then be told each new position. mine is our present standing toward the peer.
+func (p *PeerDevice) watchesProgress(mine *standing.Standing) bool {
+	theirs := p.peerStanding()
 	switch {
 	case mine.Writers == 0:
 		return true // Nobody writes, so it costs nothing to tell the position.

@@ -162,16 +162,22 @@ func (d *Device) stateIsOnDisk() bool {
 // tell sends our standing and state to the peer if they have changed. A new position of the writes counts as
 // a change only if progress is true.
 func (p *PeerDevice) tell(progress bool) {
+	mine := p.ourStanding()
+	p.tellStanding(&mine, progress)
+}
+
+// tellStanding is tell for a caller that has already worked out s, our present standing toward the peer.
+func (p *PeerDevice) tellStanding(s *standing.Standing, progress bool) {
 	d, w := p.dev, p.exchange()
 	if p.conn.decidesResyncsItself() {
 		p.tellKernel()
 		return
 	}
-	s, was := p.ourStanding(), w.sent
+	was := w.sent
 	if !progress {
 		was.Stamp.At, was.Sure = s.Stamp.At, s.Sure
 	}
-	if s == was && p.word(uint8(p.repl)) == w.word && (!d.attached() || !p.descentIsNews()) {
+	if *s == was && p.word(uint8(p.repl)) == w.word && (!d.attached() || !p.descentIsNews()) {
 		return
 	}
 	p.sendStateAs(uint8(p.repl))

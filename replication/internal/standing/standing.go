@@ -184,7 +184,14 @@ func Forgets(self, peer *Standing, marked uint64) bool {
 // power cut.
 func Gives(source, target *Standing, kin uuid9.Kin) bool {
 	helps := Serves(source, target) || target.Says(MakesDo) && Improves(source, target, kin)
-	return Lacks(source, target, kin) && helps && source.Is(Firm) && !target.Is(Declines)
+	return MayTake(target, kin) && Lacks(source, target, kin) && helps && source.Is(Firm)
+}
+
+// MayTake is the part of Gives that does not depend on the source's standing. It is false for most peers most of
+// the time, so a source asks it before it works out its own standing.
+func MayTake(target *Standing, kin uuid9.Kin) bool {
+	mayBeBehind := kin == uuid9.Older || kin == uuid9.Same && target.Disk != state.UpToDate
+	return mayBeBehind && !target.Is(Declines)
 }
 
 // Improves reports whether source has better data than target, although a resync cannot make the target
