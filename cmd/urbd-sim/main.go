@@ -36,6 +36,7 @@ var (
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
+	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
 	digests  = flag.Bool("digests", false, "print a sum of each life: the same life has the same")
 )
@@ -86,28 +87,36 @@ func options(seed uint64) sim.Options {
 	if *full || *shrink {
 		o.Chapters = 0
 	}
-	for _, r := range strings.FieldsFunc(*mute, func(r rune) bool { return r == ',' }) {
+	o.Mute = numbers("mute", *mute)
+	return o
+}
+
+// numbers reads the text of the flag with the given name, which is a list like 1-5,9.
+func numbers(name, text string) (list []int) {
+	for _, r := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		from, to, found := strings.Cut(r, "-")
 		if !found {
 			to = from
 		}
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
-		if err1 != nil || err2 != nil {
-			fmt.Fprintf(os.Stderr, "urbd-sim: -mute %q: not a list like 1-5,9\n", *mute)
+		if err1 != nil || err2 != nil || a > b {
+			fmt.Fprintf(os.Stderr, "urbd-sim: -%s %q: not a list like 1-5,9\n", name, text)
 			os.Exit(2)
 		}
 		for ; a <= b; a++ {
-			o.Mute = append(o.Mute, a)
+			list = append(list, a)
 		}
 	}
-	return o
+	return list
 }
 
 // run is what came of all seeds.
 type run struct {
 	sync.Mutex
 	next, end uint64
+	sizes     []int // Only clusters of so many nodes are lived. If it is nil, all are.
+	lived     int
 	total     sim.Coverage
 	failed    int
 	requests  int
@@ -118,7 +127,11 @@ type run struct {
 // many lives all seeds.
 func many() int {
 	start := time.Now()
-	r := &run{next: *from, end: *from + *seeds, total: sim.Coverage{}}
+	r := &run{next: *from, end: *from + *seeds, sizes: numbers("nodes", *sizes), total: sim.Coverage{}}
+	if r.sizes != nil && !*cluster {
+		fmt.Fprintln(os.Stderr, "urbd-sim: -nodes chooses among the lives of clusters; add -cluster")
+		return 2
+	}
 	var wg sync.WaitGroup
 	for range *jobs {
 		wg.Go(r.work)
@@ -135,8 +148,10 @@ func many() int {
 			fmt.Printf("never hit: %s\n", what)
 		}
 	}
-	lived := r.next - *from
-	fmt.Printf("%d seeds, %d failed, %v; %d requests, %v simulated, digest %016x\n", lived, r.failed, time.Since(start).Round(time.Millisecond),
+	if r.sizes != nil {
+		fmt.Printf("skipped for their number of nodes: %d seeds\n", int(r.next-*from)-r.lived)
+	}
+	fmt.Printf("%d seeds, %d failed, %v; %d requests, %v simulated, digest %016x\n", r.lived, r.failed, time.Since(start).Round(time.Millisecond),
 		r.requests, time.Duration(r.simulated).Round(time.Second), r.digest)
 	if r.failed > 0 || unmet > 0 {
 		return 1
@@ -158,6 +173,9 @@ func (r *run) work() {
 		seed := r.next
 		r.next++
 		r.Unlock()
+		if r.sizes != nil && !slices.Contains(r.sizes, sim.ClusterSize(seed)) {
+			continue
+		}
 		spins := time.AfterFunc(endless, func() { panic(fmt.Sprintf("seed %d FAILED: it does not end\nagain: %s", seed, again(options(seed)))) })
 		l := live(options(seed))
 		spins.Stop()
@@ -165,6 +183,7 @@ func (r *run) work() {
 		for k, v := range l.Cover {
 			r.total[k] += v
 		}
+		r.lived++
 		r.requests += l.IOs
 		r.simulated += l.Time
 		r.digest += l.Digest

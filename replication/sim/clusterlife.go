@@ -139,9 +139,21 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	}
 }
 
+// ClusterSize returns how many nodes the cluster has that LiveCluster makes from a seed.
+func ClusterSize(seed uint64) int {
+	_, n := drawSize(seed)
+	return n
+}
+
+// drawSize draws the number of nodes of a life, and returns the generator from which the life draws the rest.
+func drawSize(seed uint64) (dice *Rand, nodes int) {
+	dice = &Rand{seed ^ 0xc105}
+	sizes := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}
+	return dice, sizes[dice.Intn(len(sizes))]
+}
+
 func newSaga(seed uint64) *saga {
-	dice := &Rand{seed ^ 0xc105}
-	n := []int{2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7}[dice.Intn(17)]
+	dice, n := drawSize(seed)
 	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55)}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
