@@ -60,6 +60,9 @@ func (r *resource) logTransition(t replication.Transition) {
 	if from, to := t.Names(); from != "" {
 		ev = ev.Str("from", from).Str("to", to)
 	}
+	if t.Kind == replication.StQuorum {
+		ev = ev.Bool("quorum", t.To != 0)
+	}
 	if v := r.volumeByNumber(t.Vol); v != nil && t.Kind == replication.StOutOfSync {
 		t.Why = fmt.Sprintf("drbd%d: %s", v.minor, t.Why) // Scripts that were written for DRBD look for the device's name.
 	}
