@@ -22,7 +22,8 @@ func (d *Device) attach(cmd *Command) {
 		return
 	}
 	if c.role == state.Primary && a.Super.Flags&md.Consistent != 0 && d.asksForPeersData() {
-		// The volume is new here, and the peers may have newer data. Applications would see the disk's at once.
+		// The volume is new here, and the peers may have newer data. Without this wait, applications would
+		// see the data of the disk that is being attached before it has been compared with the peers' disks.
 		c.whenOrAt(d.answersDue, func() bool { return !d.asksForPeersData() }, func() { d.attach(cmd) })
 		return
 	}

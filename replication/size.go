@@ -81,7 +81,7 @@ func (d *Device) servedSize() (size unit.Sector) {
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
 	most := d.size
-	if d.disk <= state.Attaching { // Later the superblock may still have the size from before a shrink.
+	if d.disk <= state.Attaching { // After the attach, the superblock may still have the size from before a shrink.
 		most = max(most, d.super.EffectiveSize)
 	}
 	for _, p := range d.peerDevices() {
