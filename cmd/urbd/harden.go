@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/proc/stall"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -19,6 +20,7 @@ const mclOnFault = 4 // MCL_ONFAULT: pages are locked as they are used
 // some, and not to be slowed down by its own housekeeping. What can't be had is
 // logged: it matters only under memory pressure.
 func harden(log zerolog.Logger) {
+	stall.Limit()
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0); err != nil {
 		log.Warn().Err(err).Msg("oom_score_adj")
 	}

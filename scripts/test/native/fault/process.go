@@ -10,6 +10,8 @@ import (
 	"os/exec"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/stall"
 )
 
 // Disk is a disk that can fail: a file for a loop device. A process of its own answers for
@@ -102,6 +104,7 @@ func answerFor(path string) error {
 		return err
 	}
 	d := &disk{store: file, changed: make(chan struct{}), cached: map[int64][]byte{}}
+	stall.Limit() // Otherwise a read from /dev/fuse now and then makes the disk hang for a minute.
 	go serve(fd, d)
 	s := rpc.NewServer()
 	if err := s.Register(&Calls{d}); err != nil {

@@ -1,0 +1,33 @@
+// Package stall limits how long a race in Go's runtime can stop the whole process.
+//
+// The garbage collector stops all goroutines for a moment. Go 1.26 looks only once for threads in system calls when
+// it does so, and misses a thread that is just entering a call. No goroutine runs then until that call returns, or
+// until the runtime's monitor thread notices it. The monitor sleeps until the next timer of the process is due, and
+// for a minute if there is none.
+//
+// Any call that lasts can be hit, also one in the standard library: the wait for a child process, an fsync, or the
+// open of a disk that hangs. So this package does not wrap calls. It makes sure that a timer is always due soon.
+package stall
+
+import (
+	"sync"
+	"time"
+)
+
+// period is how long a stall usually lasts at most. It is half of DRBD's default ping-timeout, so that the peers do
+// not give the node up.
+const period = 250 * time.Millisecond
+
+var started sync.Once
+
+// Limit keeps stalls short for the rest of the life of the process. It wakes the process four times a second.
+func Limit() { started.Do(func() { go keepTimerPending() }) }
+
+func keepTimerPending() {
+	// The second timer is pending between two sleeps. It expires only if this goroutine is held up.
+	backstop := time.AfterFunc(2*period, func() {})
+	for {
+		time.Sleep(period)
+		backstop.Reset(2 * period)
+	}
+}
