@@ -160,6 +160,9 @@ func (t *Tool) Run(ctx context.Context, args, env []string) (End, error) {
 	if err == nil {
 		err = t.ends.Decode(&e)
 	}
+	if err == nil && !stop() {
+		err = ctx.Err() // The answer came too late, and the tool is being killed.
+	}
 	if err == nil {
 		return e, nil
 	}

@@ -3,6 +3,7 @@ package series
 import (
 	"bytes"
 	"context"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -71,6 +72,32 @@ func TestTrouble(t *testing.T) {
 	defer cancel()
 	if _, err := start(t, io.Discard).Run(ctx, []string{"hang"}, nil); !errors.As(err, &exit) || exit.ExitCode() != -1 {
 		t.Errorf("after the time: %v", err)
+	}
+}
+
+// lateAnswer is an answer that arrives just as the caller's time is up.
+type lateAnswer struct {
+	io.Reader
+	timeIsUp func()
+}
+
+func (a lateAnswer) Read(b []byte) (int, error) {
+	a.timeIsUp()
+	return a.Reader.Read(b)
+}
+
+// The tool is killed when the time is up. Run must not report success then, or the next command would fail in its place.
+func TestAnswerAtTheDeadline(t *testing.T) {
+	var answer bytes.Buffer
+	if err := gob.NewEncoder(&answer).Encode(End{}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	tool := start(t, io.Discard)
+	tool.ends = gob.NewDecoder(lateAnswer{&answer, cancel})
+	if _, err := tool.Run(ctx, []string{"a"}, nil); err == nil {
+		t.Errorf("Run has succeeded, and the tool has ended with: %v", tool.Close())
 	}
 }
 
