@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// period is how long a stall usually lasts at most. It is half of DRBD's default ping-timeout, so that the peers do
-// not give the node up.
-const period = 250 * time.Millisecond
+// period is how long a stall usually lasts at most. It is less than the 1.5 seconds of silence after which a cluster
+// with quorum drops a node. Stalls are rare, and a shorter period would cost every idle daemon more CPU time.
+const period = time.Second
 
 var started sync.Once
 
-// Limit keeps stalls short for the rest of the life of the process. It wakes the process four times a second.
+// Limit keeps stalls short for the rest of the life of the process. It wakes the process once a second.
 func Limit() { started.Do(func() { go keepTimerPending() }) }
 
 func keepTimerPending() {
