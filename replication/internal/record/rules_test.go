@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// These tests are of what the explorer does not judge: that things get on, and how records begin and end.
+// These tests check what the explorer does not judge: who votes, how records begin and end, and their bytes.
 
 func played(disks nodes.Set, steps string) *world {
 	w := newWorld(disks, 0, 0)
@@ -15,39 +15,6 @@ func played(disks nodes.Set, steps string) *world {
 		w.play(line)
 	}
 	return w
-}
-
-func TestProgress(t *testing.T) {
-	elected := func(i int) func(*world) bool { return func(w *world) bool { return w.nodes[i].rules.Elected() } }
-	voters := func(want nodes.Set) func(*world) bool {
-		return func(w *world) bool {
-			rules := &w.nodes[0].rules
-			return rules.Newest().Voters == want && rules.Present(three) == want
-		}
-	}
-	lostVote := "c loses its vote; a notices that c has gone; b notices that c has gone; a and c connect; b and c connect"
-	for _, c := range []struct {
-		name, steps string
-		holds       func(*world) bool
-	}{
-		{"rule 3: a majority elects", alone + "; b is to be promoted; settle bc", elected(1)},
-		{"rule 11: a lease is granted", leased, func(w *world) bool { return w.nodes[0].rules.MayRead(0) }},
-		{"rule 11: a lease ends", leased + "; c loses a; b is to be promoted; a lease goes by; settle bc", elected(1)},
-		{"rule 13: a Primary resumes if nobody was promoted", cutAB + "; the daemon of a is replaced; c notices that a has gone; a and c connect; settle ac", elected(0)},
-		{"rule 16: a candidate leaves a working Primary alone", cutAB + "; b is to be promoted; settle abc",
-			func(w *world) bool { return w.nodes[1].rules.highest == w.nodes[0].rules.owner.claim }},
-		{"rule 18: a Primary goes on after a promotion that has failed",
-			alone + "; b is to be promoted; settle bc; the promotion of b fails; settle bc; a and c connect; settle abc", elected(0)},
-		{"rules 9 and 10: a lost vote is replaced", lostVote + "; settle abc", voters(three)},
-		{"rule 9: the last node votes alone", "a wants to drop its peers; settle abc", voters(nodes.Of(0))},
-		{"rule 17: a Secondary replaces a lost vote",
-			"a loses power; b notices that a has gone; c notices that a has gone; a and b connect; " +
-				"c loses its vote; b notices that c has gone; a and c connect; b and c connect; a looks after the voters; settle abc", voters(three)},
-	} {
-		if w := played(twoAndOne, c.steps); !c.holds(w) {
-			t.Errorf("%s: it does not after %q: %v", c.name, c.steps, w.nodes[0].rules.ReportTo(1))
-		}
-	}
 }
 
 // Rule 9: the disks vote, and one tie-breaker if their number is even.
