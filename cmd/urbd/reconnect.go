@@ -23,14 +23,19 @@ func wouldLose(why error) error {
 	if why == nil {
 		return nil
 	}
+	return fmt.Errorf("connections that are up now could not be made again:\n  %s\n"+
+		"Mend that and try again. To upgrade all the same, for example because a peer has renewed its certificate since: urbd upgrade --force",
+		listed(why))
+}
+
+// listed returns the first lines of an error for an indented list, and says how many more there are.
+func listed(why error) string {
 	const most = 5
 	lines := strings.Split(why.Error(), "\n")
 	if more := len(lines) - most; more > 0 {
 		lines = append(lines[:most], fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Errorf("connections that are up now could not be made again:\n  %s\n"+
-		"Mend that and try again. To upgrade all the same, for example because a peer has renewed its certificate since: urbd upgrade --force",
-		strings.Join(lines, "\n  "))
+	return strings.Join(lines, "\n  ")
 }
 
 // eachConnected collects what check has to say of the connections that are up.
@@ -80,7 +85,11 @@ func checkForOlderDaemon() error {
 	if err != nil {
 		return nil // likewise
 	}
-	return ownCertificates(t.Resources, ktls.ConfigFiles...)
+	err = wouldLose(ownCertificates(t.Resources, ktls.ConfigFiles...))
+	if isFromOlderDaemon(t.Resources) {
+		err = errors.Join(err, refuseTwoPrimaries("the running daemon", t.Resources))
+	}
+	return err
 }
 
 // ownCertificates checks this node's certificates for those connections of which the daemon says

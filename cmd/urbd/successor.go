@@ -48,7 +48,8 @@ type hello struct {
 	Port    bool   `json:",omitempty"` // it takes the admin socket from us; else it binds the port
 	Err     string `json:",omitempty"`
 
-	Namespaces bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
+	Namespaces   bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
+	TwoPrimaries bool `json:",omitempty"` // Its resyncs lose no write of two Primaries.
 }
 
 type done struct {
@@ -213,7 +214,7 @@ func runSuccessor(o options) error {
 // await says that we are ready and waits for our turn. It returns the admin socket, if
 // the other one knows how to hand it over.
 func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true}); err != nil {
+	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true}); err != nil {
 		return nil, err
 	}
 	var word struct{}

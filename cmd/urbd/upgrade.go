@@ -25,7 +25,8 @@ the devices notices anything else. Only what a Primary elsewhere writes meanwhil
 is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
 it waits 10 s, and then refuses. It also refuses if a connection that is up now
-could not be made again, for example because a certificate has expired.
+could not be made again, for example because a certificate has expired, or if one
+of the two versions could lose a write beside two Primaries.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 
@@ -42,7 +43,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
-	Force    bool   `json:",omitempty"` // also if connections will be lost
+	Force    bool   `json:",omitempty"` // It overrides the refusals for connections and for two Primaries.
 }
 
 type answer struct {
@@ -57,7 +58,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
-	force := f.Bool("force", false, "Upgrade although connections that are up now could not be made again.")
+	force := f.Bool("force", false, "Upgrade although connections could not be made again, or two Primaries are at risk.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -77,7 +78,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 		return err
 	}
 	if !*force {
-		if err := wouldLose(checkForOlderDaemon()); err != nil {
+		if err := checkForOlderDaemon(); err != nil {
 			return fmt.Errorf("%s: not upgraded: %w", program, err)
 		}
 	}
@@ -213,7 +214,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
-	if err := x.keepsConnections(o, &s.hello); err != nil {
+	if err := errors.Join(x.keepsConnections(o, &s.hello), x.keepsTwoPrimaries(o, &s.hello)); err != nil {
 		_ = s.end() // it fails as it was killed
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
@@ -235,6 +236,19 @@ func (x *door) keepsConnections(o *order, h *hello) error {
 		return nil
 	}
 	return wouldLose(why)
+}
+
+// keepsTwoPrimaries refuses a successor that could lose a write of two Primaries.
+func (x *door) keepsTwoPrimaries(o *order, h *hello) error {
+	if h.TwoPrimaries {
+		return nil
+	}
+	why := refuseTwoPrimaries("urbd "+h.Version, x.node.Snapshot())
+	if why != nil && o.Force {
+		x.d.log.Warn().Err(why).Msg("upgrade --force: verify these resources afterwards")
+		return nil
+	}
+	return why
 }
 
 // staysInNamespaces refuses a successor that would make all connections in its own network

@@ -137,6 +137,11 @@ func (c *Cluster) synced(n *Node, s *Status) bool {
 	return s.Connected() && (s.UpToDate() || slices.Contains(c.o.Diskless, n.Name))
 }
 
+// WithDisk returns the nodes that are meant to have disks.
+func (c *Cluster) WithDisk() []*Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(c.o.Diskless, n.Name) })
+}
+
 // Each does something on all nodes at once, and ends the test if it failed on one.
 func (c *Cluster) Each(do func(*Node)) {
 	c.t.Helper()
@@ -159,7 +164,8 @@ func (o *Options) config() string {
 	fmt.Fprintf(&b, "global { usage-count no; }\nresource %s {\n", Resource)
 	patience := "ping-timeout 20; ko-count 5;"
 	if o.Dual {
-		patience = "ping-timeout 200; ko-count 30; allow-two-primaries yes;"
+		// After two connects have crossed, both nodes wait for socket-check-timeout, which is ping-timeout by default.
+		patience = "ping-timeout 200; socket-check-timeout 20; ko-count 30; allow-two-primaries yes;"
 	}
 	timeouts := fmt.Sprintf("ping-int %d; connect-int 1; timeout 9; %s", cmp.Or(o.PingInt, 1), patience)
 	if o.NoTimeouts {

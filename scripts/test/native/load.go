@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -23,8 +24,11 @@ const (
 // flushes, reads, and checks what it reads.
 type Load struct {
 	*model
+	Span int64 // If it is not 0, the load uses only so many bytes at the start of the volume.
+
 	Done   atomic.Int64 // requests that were acknowledged
 	Failed atomic.Int64 // requests that got an I/O error
+	HungUp atomic.Int64 // requests whose connection ended before their answer
 	Tried  atomic.Int64 // blocks that were to be written, 4 KiB each
 
 	last    atomic.Pointer[string] // of those that failed
@@ -49,10 +53,11 @@ func (l *Load) Start(n *Node, minor int, seed uint64) {
 		n.t.Fatalf("%s: connect to the volume: %v", n.Name, err)
 	}
 	if len(l.clients) == 0 {
+		size := cmp.Or(l.Span, c.Size)
 		if l.model == nil {
-			l.model = newModel(c.Size)
+			l.model = newModel(size)
 		}
-		l.grow(c.Size)
+		l.grow(size)
 		l.stop = make(chan struct{})
 	}
 	l.clients = append(l.clients, c)
@@ -223,6 +228,7 @@ func (l *Load) count(c *Client, command uint16, err error) bool {
 		last := fmt.Sprintf("%s: command %d to %v: %v", time.Now().Format("15:04:05.000"), command, c.conn.RemoteAddr(), err)
 		l.last.Store(&last)
 	default:
+		l.HungUp.Add(1)
 		return false
 	}
 	return true
@@ -242,7 +248,8 @@ func (c *Cluster) Compare(l *Load, primary *Node, minor int) {
 		}
 	}
 	volume := minor % 10
-	for _, n := range c.Nodes { // a peer may have been lost meanwhile, which events tell later
+	withDisk := c.WithDisk()
+	for _, n := range withDisk { // a peer may have been lost meanwhile, which events tell later
 		lab.Eventually(c.t, patience, n.Name+": equal disks", func() error {
 			if f := n.Figures(volume); f.Replication != "Established" || f.PeerDisk != "UpToDate" || f.OutOfSync != 0 {
 				return fmt.Errorf("%+v", f)
@@ -250,8 +257,8 @@ func (c *Cluster) Compare(l *Load, primary *Node, minor int) {
 			return nil
 		})
 	}
-	first := c.Nodes[0].Disk(volume)
-	for _, n := range c.Nodes[1:] {
+	first := withDisk[0].Disk(volume)
+	for _, n := range withDisk[1:] {
 		lab.SameData(c.t, first, n.Disk(volume), int64(len(l.blocks))*blockSize)
 	}
 	if err := l.holds(first); err != nil {

@@ -70,7 +70,7 @@ func (n *Node) Restart() {
 	n.Boot()
 }
 
-// Upgrade has another process of the same program take over, and returns what was said.
+// Upgrade has a new process of n.Program take over, and returns what was said.
 func (n *Node) Upgrade() string {
 	n.t.Helper()
 	text, err := n.TryUpgrade()
@@ -84,7 +84,11 @@ func (n *Node) Upgrade() string {
 // but cannot be Primary yet.
 func (n *Node) TryUpgrade() (string, error) {
 	n.t.Helper()
-	text, err := n.Try("urbd", "upgrade")
+	command := []string{"urbd", "upgrade"}
+	if n.Program != "" {
+		command = append(command, n.Program)
+	}
+	text, err := n.Try(command...)
 	_, heir, isHandedOver := strings.Cut(text, "handed over to")
 	if err != nil && !isHandedOver {
 		return text, err

@@ -73,33 +73,9 @@ func TestReleases(t *testing.T) {
 	for _, commit := range gotool.Releases[1:] {
 		t.Run(commit, func(t *testing.T) {
 			dir := release(t, commit)
-			t.Run("cluster", func(t *testing.T) { upgradeAndBack(t, filepath.Join(dir, "urbd")) })
 			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
+			playRollingUpgrades(t, filepath.Join(dir, "urbd"))
 		})
-	}
-}
-
-// upgradeAndBack takes a cluster with quorum from a release to this version and back, node by
-// node and under load. Each daemon goes on with the run directory of the one before it.
-func upgradeAndBack(t *testing.T, released string) {
-	c := three(t, native.Options{Program: released, More: "options { quorum majority; }"})
-	a, minor := c.Nodes[0], native.Minor(0, 0)
-	a.Run("urbdadm", "primary", r0)
-	var load native.Load
-	for i, program := range []string{"", released} {
-		for j, n := range c.Nodes {
-			load.Start(a, minor, uint64(len(c.Nodes)*i+j))
-			load.Await(t)
-			n.Program = program
-			n.Restart()
-			load.Await(t)
-			load.End(t)
-			c.InSync()
-		}
-		c.Compare(&load, a, minor)
-		if program == "" {
-			promiseIs(t, c, "urbd")
-		}
 	}
 }
 

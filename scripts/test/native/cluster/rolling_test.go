@@ -1,0 +1,267 @@
+package cluster
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// This file takes clusters with quorum from a release to this version and back. No story may cost an answered
+// write or a full resync.
+
+// thisVersion is the value of Node.Program for the daemon under test.
+const thisVersion = ""
+
+// playRollingUpgrades plays each story in each layout. released is the path of the release's daemon.
+func playRollingUpgrades(t *testing.T, released string) {
+	layouts := []struct {
+		name     string
+		diskless []string
+	}{{"three disks", nil}, {"tie-breaker", hosts[2:3]}}
+	stories := []struct {
+		name string
+		dual bool
+		play func(*rolling)
+	}{
+		{"restart", false, func(r *rolling) { r.nodeByNode((*native.Node).Restart) }},
+		{"hand-over", false, func(r *rolling) { r.nodeByNode(handOver) }},
+		{"two Primaries", true, (*rolling).twoPrimaries},
+		{"daemon crashes", false, (*rolling).daemonCrashes},
+		{"machine crashes", false, (*rolling).machineCrashes},
+		{"fail-over", false, (*rolling).failOver},
+	}
+	for _, layout := range layouts {
+		for _, story := range stories {
+			t.Run(layout.name+"/"+story.name, func(t *testing.T) {
+				r := newRolling(t, native.Options{Program: released, Diskless: layout.diskless, Dual: story.dual})
+				story.play(r)
+				r.checkNoFullResync()
+			})
+		}
+	}
+}
+
+// rolling is a cluster of three nodes that begins with the daemons of a release. Its first node is Primary.
+type rolling struct {
+	*native.Cluster
+	t        *testing.T
+	programs [2]string // The nodes go to the first of these daemons, and then back to the second.
+	load     native.Load
+	loads    uint64 // The number of loads that were started, which is the seed of the next one.
+}
+
+// The load stays in the first extent of the activity log. Behind it each disk has a block of its own, which
+// urbd does not know of. Only a full resync replaces that block.
+const (
+	loadSpan = 4 << 20
+	ownBlock = 12 << 20
+)
+
+func newRolling(t *testing.T, o native.Options) *rolling {
+	o.Nodes, o.DiskMB, o.More = hosts[:3], diskMB, "options { quorum majority; }"
+	r := &rolling{Cluster: native.New(t, o), t: t, programs: [2]string{thisVersion, o.Program}}
+	r.load.Span = loadSpan
+	r.promote(0)
+	for i, n := range r.WithDisk() {
+		disk, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer disk.Close()
+		if _, err := disk.WriteAt(filledBlock(byte(1+i)), ownBlock); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return r
+}
+
+// checkNoFullResync fails if a disk has lost its own block.
+func (r *rolling) checkNoFullResync() {
+	for i, n := range r.WithDisk() {
+		store, err := n.Disk(0).Store()
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		defer store.Close()
+		block := make([]byte, 4096)
+		if _, err := store.ReadAt(block, ownBlock); err != nil {
+			r.t.Fatal(err)
+		}
+		if !bytes.Equal(block, filledBlock(byte(1+i))) {
+			r.t.Errorf("the disk of %s was copied in full:\n%s", n.Name, n.Daemon().Log())
+		}
+	}
+}
+
+// promote tries as a cluster manager does, until the node is Primary.
+func (r *rolling) promote(node int) {
+	lab.Eventually(r.t, time.Minute, r.Nodes[node].Name+": the promotion", func() error {
+		_, err := r.Nodes[node].Try("urbdadm", "primary", r0)
+		return err
+	})
+}
+
+// startLoad starts requests to a Primary, and waits until some have been answered.
+func (r *rolling) startLoad(node int) {
+	r.loads++
+	r.load.Start(r.Nodes[node], native.Minor(node, 0), r.loads)
+	r.load.Await(r.t)
+}
+
+// endLoad fails if a request has failed, or if a disk lacks an answered write once the cluster is in sync.
+func (r *rolling) endLoad(node int) {
+	r.load.Await(r.t)
+	r.load.End(r.t)
+	if n := r.load.HungUp.Load(); n > 0 {
+		r.t.Fatalf("%d requests lost their connection to the volume", n)
+	}
+	r.InSync()
+	r.Compare(&r.load, r.Nodes[node], native.Minor(node, 0))
+}
+
+// crash kills the daemon of a Primary under load.
+func (r *rolling) crash(node int) {
+	r.startLoad(node)
+	r.Nodes[node].Kill()
+	if err := r.load.Halt(); err != nil {
+		r.t.Fatal(err)
+	}
+	r.load.HungUp.Store(0)
+}
+
+func handOver(n *native.Node) { n.Upgrade() }
+
+// nodeByNode replaces each daemon while one load goes on. The next daemon takes over the run directory.
+func (r *rolling) nodeByNode(replace func(*native.Node)) {
+	for _, program := range r.programs {
+		r.startLoad(0)
+		r.replaceAll(program, replace)
+		r.awaitRecordUnder(program)
+	}
+}
+
+// replaceAll takes one node after the other to the given daemon, and then ends the load.
+func (r *rolling) replaceAll(program string, replace func(*native.Node)) {
+	for _, n := range r.Nodes {
+		r.t.Logf("%s goes to the daemon %q", n.Name, program)
+		n.Program = program
+		replace(n)
+		r.load.Await(r.t)
+		r.InSync()
+	}
+	r.endLoad(0)
+}
+
+// awaitRecordUnder waits for the promise of a record if all nodes run this version.
+func (r *rolling) awaitRecordUnder(program string) {
+	if program == thisVersion {
+		promiseIs(r.t, r.Cluster, "urbd")
+	}
+}
+
+// twoPrimaries replaces each daemon while the first two nodes are Primary and write. Before the way back, the
+// second one is promoted anew, so that a record names both. If a third node has a disk, that is refused.
+func (r *rolling) twoPrimaries() {
+	if len(r.WithDisk()) > 2 {
+		r.refusedBesideTwoPrimaries()
+		return
+	}
+	for _, program := range r.programs {
+		r.promote(1)
+		r.startLoad(0)
+		r.startLoad(1)
+		r.replaceAll(program, handOver)
+		r.Nodes[1].Run("urbdadm", "secondary", r0)
+		r.awaitRecordUnder(program)
+	}
+}
+
+// refusedBesideTwoPrimaries has a second Primary in each version. No node may be upgraded until that one is demoted.
+func (r *rolling) refusedBesideTwoPrimaries() {
+	second := r.Nodes[1]
+	for _, program := range r.programs {
+		r.promote(1)
+		r.startLoad(0)
+		for _, n := range r.Nodes {
+			advice := `run "urbdadm secondary r0" on ` + second.Name
+			if n == second {
+				advice = `run "urbdadm secondary r0" on this node`
+			} else {
+				n.Await("the second Primary", func(s *native.Status) bool { return s.Peers[second.Name].Role == "Primary" })
+			}
+			n.Program = program
+			daemon := n.Daemon()
+			if _, err := n.TryUpgrade(); err == nil || !strings.Contains(err.Error(), advice) || n.Daemon() != daemon {
+				r.t.Fatalf("%s: an upgrade to the daemon %q beside two Primaries: %v", n.Name, program, err)
+			}
+		}
+		second.Run("urbdadm", "secondary", r0)
+		r.Each(func(n *native.Node) {
+			n.Await("the demotion", func(s *native.Status) bool { return n == second || s.Peers[second.Name].Role == "Secondary" })
+		})
+		r.replaceAll(program, handOver)
+		r.awaitRecordUnder(program)
+	}
+}
+
+// replaceSecondaries takes all nodes but the first to the given daemon.
+func (r *rolling) replaceSecondaries(program string) {
+	for _, n := range r.Nodes[1:] {
+		n.Program = program
+		n.Upgrade()
+		r.InSync()
+	}
+}
+
+// daemonCrashes has the other version take over the run directory and the disk of a Primary whose daemon was killed.
+func (r *rolling) daemonCrashes() {
+	a := r.Nodes[0]
+	for _, program := range r.programs {
+		r.crash(0)
+		a.Program = program
+		a.Boot()
+		r.awaitService(0)
+		r.startLoad(0)
+		r.endLoad(0)
+		r.replaceSecondaries(program)
+	}
+}
+
+// awaitService waits until a node that was Primary before its daemon died answers a read.
+func (r *rolling) awaitService(node int) {
+	r.Nodes[node].Await("being Primary again", func(s *native.Status) bool { return s.Role == "Primary" })
+	lab.Eventually(r.t, time.Minute, "the volume is served", func() error { return onFirstBlock(r.Cluster, node, native.Read, make([]byte, 4096)) })
+}
+
+// machineCrashes has the other version open the disk of a crashed Primary without its run directory.
+func (r *rolling) machineCrashes() {
+	a := r.Nodes[0]
+	for _, program := range r.programs {
+		r.crash(0)
+		a.Program = program
+		reboot(r.t, a)
+		r.promote(0)
+		r.startLoad(0)
+		r.endLoad(0)
+		r.replaceSecondaries(program)
+	}
+}
+
+// failOver has a node of each version take over from a crashed Primary of the other.
+func (r *rolling) failOver() {
+	r.Nodes[1].Program = thisVersion
+	r.Nodes[1].Upgrade()
+	r.InSync()
+	for from, to := range []int{1, 0} {
+		r.crash(from)
+		r.promote(to)
+		r.startLoad(to)
+		reboot(r.t, r.Nodes[from])
+		r.endLoad(to)
+	}
+}
