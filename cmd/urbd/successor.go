@@ -8,11 +8,13 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
 // takeOver is the command by which a daemon starts its successor. The two talk
@@ -50,6 +52,7 @@ type hello struct {
 
 	Namespaces   bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
 	TwoPrimaries bool `json:",omitempty"` // Its resyncs lose no write of two Primaries.
+	Votes        bool `json:",omitempty"` // It keeps the node's votes up to date.
 }
 
 type done struct {
@@ -167,6 +170,19 @@ func (s *successor) succeed(closing error) bool {
 	return true
 }
 
+// dropVotes deletes the node's votes if the successor keeps none. The record would not hear of that daemon's
+// writes. After the next upgrade it would call a disk current that has missed them, and let it be promoted.
+func (s *successor) dropVotes() error {
+	if s.hello.Votes {
+		return nil
+	}
+	if err := votes.RemoveAll(s.d.varLib); err != nil {
+		return fmt.Errorf("urbd %s keeps no votes, and the old ones could not be deleted (%w): "+
+			"delete %s before the next upgrade, or an old disk may be promoted then", s.hello.Version, err, votes.Dir(s.d.varLib, ""))
+	}
+	return nil
+}
+
 // letGo says that it is the successor's turn, and gives it the admin port.
 func (s *successor) letGo() error {
 	if s.hello.Port && s.d.port != nil {
@@ -182,6 +198,10 @@ func (s *successor) handedOver(is *done, err error) {
 	text := fmt.Sprintf("urbd %s (pid %d) handed over to urbd %s (pid %d); I/O waited for at most %v",
 		version, os.Getpid(), s.hello.Version, pid, time.Since(s.began).Round(time.Millisecond))
 	s.d.log.Info().Err(err).Str("waits", is.Waits).Msg(text)
+	if err := s.dropVotes(); err != nil {
+		s.d.log.Error().Err(err).Msg("stale votes")
+		is.Waits = strings.TrimSpace(is.Waits + "\n" + err.Error()) // The command prints this, and fails.
+	}
 	if err := errors.Join(notify("MAINPID="+strconv.Itoa(pid)+"\nREADY=1"), notifyDone()); err != nil {
 		s.d.log.Warn().Err(err).Msg("notify systemd")
 	}
@@ -214,7 +234,7 @@ func runSuccessor(o options) error {
 // await says that we are ready and waits for our turn. It returns the admin socket, if
 // the other one knows how to hand it over.
 func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true}); err != nil {
+	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true}); err != nil {
 		return nil, err
 	}
 	var word struct{}

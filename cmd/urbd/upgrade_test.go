@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
 // TestMain plays successors of several kinds.
@@ -48,7 +50,8 @@ func play(kind string) {
 		_ = p.say(is)
 	case "cannot":
 		_ = p.say(done{Err: "it has no legs"})
-	case "dies", "fails", "serves":
+	case "dies", "fails", "serves", "keeps votes":
+		is.Votes = kind == "keeps votes"
 		_ = p.say(is)
 		var word struct{}
 		if p.hear(&word, 10*time.Second) != nil || kind == "dies" {
@@ -66,7 +69,7 @@ func play(kind string) {
 
 func testDaemon(t *testing.T) *daemon {
 	t.Helper()
-	return &daemon{o: options{runDir: t.TempDir(), logFormat: "json", logLevel: "info"}, log: zerolog.Nop()}
+	return &daemon{o: options{runDir: t.TempDir(), logFormat: "json", logLevel: "info"}, log: zerolog.Nop(), varLib: t.TempDir()}
 }
 
 // What is not ready to take over is refused, with the reason, while the daemon serves.
@@ -111,6 +114,31 @@ func TestSuccession(t *testing.T) {
 		}
 		if want == "" {
 			_ = s.end()
+		}
+	}
+}
+
+// The votes are deleted only when a successor that keeps none has taken over.
+func TestVotesAfterSuccession(t *testing.T) {
+	for kind, kept := range map[string]bool{"dies": true, "fails": true, "keeps votes": true, "serves": false} {
+		t.Setenv("URBD_TEST_SUCCESSOR", kind)
+		d := testDaemon(t)
+		file := votes.File(d.varLib, "r0", 1, 0)
+		if err := votes.Store(file, []byte("a vote")); err != nil {
+			t.Fatal(err)
+		}
+		s, err := startSuccessor(d, os.Args[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		told := make(chan struct{})
+		close(told)
+		s.verdict, s.told = make(chan answer, 1), told
+		if s.succeed(nil) {
+			_ = s.end()
+		}
+		if vote, err := votes.Load(file); (vote != nil) != kept || err != nil {
+			t.Errorf("after a successor that %s the vote is %q, %v", kind, vote, err)
 		}
 	}
 }

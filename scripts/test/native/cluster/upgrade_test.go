@@ -74,9 +74,52 @@ func TestReleases(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			dir := release(t, commit)
 			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
+			t.Run("stale votes", func(t *testing.T) { staleVotes(t, filepath.Join(dir, "urbd")) })
 			playRollingUpgrades(t, filepath.Join(dir, "urbd"))
 		})
 	}
+}
+
+// staleVotes takes all nodes back to a release while the resource is down, so that no node sees the record end.
+// One disk misses a write under that release. After the next upgrade it meets only the tie-breaker.
+func staleVotes(t *testing.T, released string) {
+	c, a, b, tieBreaker := withTieBreaker(t, native.Options{More: majority})
+	if err := promoteAndWrite(c, 0, 0x11); err != nil {
+		t.Fatal(err)
+	}
+	promiseIs(t, c, "urbd")
+	a.Run("urbdadm", "secondary", r0)
+	for _, n := range c.Nodes {
+		n.Run("urbdadm", "down", r0)
+	}
+	c.Each(func(n *native.Node) {
+		n.Program = released
+		n.Upgrade()
+		n.Run("urbdadm", "up", r0)
+	})
+	c.InSync()
+	a.Await("quorum", func(s *native.Status) bool { return s.Quorum["0"] == "yes" })
+	b.Kill()
+	a.Await("the loss of the other disk", apart(b))
+	lab.Eventually(t, time.Minute, "a write to one disk", func() error { return promoteAndWrite(c, 0, 0x22) })
+	a.Kill()
+	tieBreaker.Kill()
+
+	for _, n := range c.Nodes[1:] {
+		n.Program = thisVersion
+		reboot(t, n)
+	}
+	b.Await("the tie-breaker", func(s *native.Status) bool {
+		return !apart(tieBreaker)(s) && s.Peers[tieBreaker.Name].Role == "Secondary"
+	})
+	neverReadsOther(t, c, 1, 0x22)
+	if text := b.Run("urbdsetup", "status", "--json", r0); !strings.Contains(text, `"promise": "drbd"`) {
+		t.Errorf("a record has outlasted the older daemons: %s", text)
+	}
+	a.Program = thisVersion
+	reboot(t, a)
+	bothDisksHold(t, c, 0x22)
+	promiseIs(t, c, "urbd")
 }
 
 // storedData has each version read the meta data that the other one left, with the bits of a
