@@ -121,7 +121,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
-		s.recordEnded(n, t.Why)
+		s.recordEnded(n, uint16(t.Vol), t.Why)
 	case t.Kind == replication.StDisk:
 		n.volume(uint16(t.Vol)).awaitsInvalidation = false
 	case t.Kind == replication.StOutOfSync:
@@ -158,17 +158,19 @@ func (s *saga) oustOthers(n *Node) {
 	}
 }
 
-// recordEnded judges the end of a record. In a guarded life only lost votes and a third Primary excuse it.
-func (s *saga) recordEnded(n *Node, why string) {
+// recordEnded judges the end of a record. In a guarded life only these things excuse it: lost votes, a third Primary,
+// and an operator who has given up the last current disk.
+func (s *saga) recordEnded(n *Node, vol uint16, why string) {
 	s.promised = false
 	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
 	lostVotes := s.lostVote.node != nil && strings.Contains(why, "lost their vote")
 	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
+	noCurrentDisk := strings.Contains(why, "none of them has the data") && s.gaveUpLastCurrentDisk(vol)
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
 		panic(unplannedThirdPrimary)
-	case !lostVotes && !forgotten:
+	case !lostVotes && !forgotten && !noCurrentDisk:
 		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)

@@ -34,6 +34,7 @@ type saga struct {
 	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
 	promised bool
 	lostVote lostVote
+	givenUp  []givenUp
 
 	// roseUnrecordedIn has the nodes that knew of no record at their last promotion, and their life at that time.
 	roseUnrecordedIn map[*Node]int

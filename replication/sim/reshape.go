@@ -20,6 +20,7 @@ func (s *saga) toggleDisk(n *Node) {
 	case s.client(n) && (s.promised || s.spare(n)):
 		s.giveDisk(n)
 	case !s.client(n) && disks > 2 && s.mayGiveUp(n):
+		s.noteGivenUp(n)
 		s.takeDisk(n)
 	default:
 		return

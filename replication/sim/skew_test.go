@@ -27,6 +27,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88349765: "a Primary whose resync source was detaching suspended and resumed a read without end",
 		88391735: "a replaced Primary disconnected before the connect was committed, and excused a peer that was never asked",
 		88392419: "a node heard of an abort from one neighbour, and never answered the prepare of another",
+		88446187: "the simulator's: its operator replaced the only disk that had stored the record's generation",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

@@ -225,6 +225,7 @@ func (s *saga) suspendIO(n *Node) {
 
 func (s *saga) invalidate(n *Node) {
 	if s.mayGiveUp(n) {
+		s.noteGivenUp(n)
 		accepted := s.Try(s.invalidation(n)).OK()
 		n.vols[0].awaitsInvalidation = accepted && n.Core != nil && n.vols[0].Disk() == state.UpToDate
 	}

@@ -63,6 +63,7 @@ func (s *saga) replaceDisk(n *Node) {
 	if !s.mayGiveUp(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
 	}
+	s.noteGivenUp(n)
 	s.kill(n, false)
 	if s.usesOwnSize && s.dice.Chance(0.5) {
 		s.enlargeLikeOthers(n)

@@ -1,0 +1,37 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/state"
+)
+
+// An operator gives up a disk when all disks are UpToDate. That disk may still be the only one to have stored a
+// generation which is being begun. If the record names that generation and the other disks then lose their power,
+// no current disk is left. The record ends for a repair, as docs/protocol.md says, and no answered write is lost.
+
+// noteGivenUp remembers the generations of the disks that an operator is about to destroy.
+func (s *saga) noteGivenUp(n *Node) {
+	for _, v := range n.vols {
+		if gen := v.gen(); gen != 0 {
+			s.givenUp = append(s.givenUp, givenUp{v.num, gen})
+		}
+	}
+}
+
+// givenUp is the generation of a disk that was replaced, invalidated or taken away.
+type givenUp struct {
+	vol uint16
+	gen uint64
+}
+
+// gaveUpLastCurrentDisk reports whether such a generation is on no whole disk any more, and has no answered write.
+func (s *saga) gaveUpLastCurrentDisk(vol uint16) bool {
+	return slices.ContainsFunc(s.givenUp, func(g givenUp) bool {
+		hasIt := func(n *Node) bool {
+			v := n.vols[vol]
+			return n.Core != nil && v.Disk() > state.Inconsistent && s.descent.stems(v.gen(), g.gen)
+		}
+		return g.vol == vol && !s.descent.stems(s.descent.truth[vol], g.gen) && !slices.ContainsFunc(s.Nodes, hasIt)
+	})
+}
