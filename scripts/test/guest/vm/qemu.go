@@ -44,6 +44,10 @@ func (c *Config) qemuArgs(k Kernel, work, result string) ([]string, error) {
 // a fifth of every exec. With ERMS the kernel copies to and from user space, and clears
 // pages, by "rep movsb" and "rep stosb": on a real processor the fastest way, but the
 // emulator does them byte by byte, eight times as slowly as without.
+//
+// QEMU 7.2 may fill all of EFLAGS with an earlier operand when it emulates cmpxchg16b. The kernel's allocator
+// uses that instruction, and a long run then dies of a double fault. Without cx16 the kernel takes other code.
+// A guest that counts instructions keeps cx16, because it has to run the code of a real machine.
 func accel(kind string) []string {
 	const cpu = "max,la57=off,erms=off"
 	switch kind {
@@ -52,7 +56,7 @@ func accel(kind string) []string {
 	case "icount":
 		return []string{"-accel", "tcg,thread=single", "-icount", "shift=1", "-cpu", cpu}
 	}
-	return []string{"-accel", "tcg,thread=multi", "-cpu", cpu}
+	return []string{"-accel", "tcg,thread=multi", "-cpu", cpu + ",cx16=off"}
 }
 
 // kernelParameters: on a loaded host the watchdog would find the emulated TSC unstable.
