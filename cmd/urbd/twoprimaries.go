@@ -63,7 +63,7 @@ func refuseTwoPrimaries(older string, all []control.Resource) error {
 		r := &all[i]
 		if primaries := primariesBesideResync(r); primaries != nil {
 			first, last := primaries[0].name, primaries[len(primaries)-1].name
-			errs = append(errs, fmt.Errorf("%s is Primary on %s and on %s. Demote one of them: run \"urbdadm secondary %[1]s\" on %[3]s.",
+			errs = append(errs, fmt.Errorf("%s is Primary on %s and on %s; to demote one of them, run \"urbdadm secondary %[1]s\" on %[3]s",
 				r.Name, first, last))
 		}
 	}

@@ -37,9 +37,9 @@ func TestAllNodesNameTheSamePrimaryToDemote(t *testing.T) {
 	} {
 		for self := range layout {
 			err := refuseTwoPrimaries("urbd 1", seenBy(self, layout))
-			want := `run "urbdadm secondary r0" on ` + string(rune('a'+demote)) + "."
+			want := `run "urbdadm secondary r0" on ` + string(rune('a'+demote)) + "\n"
 			if self == demote {
-				want = `run "urbdadm secondary r0" on this node.`
+				want = `run "urbdadm secondary r0" on this node`
 			}
 			if (err == nil) != (demote == nobody) || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("node %d of %s says: %v", self, layout, err)
