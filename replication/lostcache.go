@@ -126,13 +126,16 @@ func (d *Device) followCaches(was, is *resource.Volume) {
 	}
 	arrived := goodNow &^ goodBefore
 	goesOnWithThem := arrived != 0 && arrived == goodNow // No disk has stayed good meanwhile.
-	// Our own disk is good again, and no resync has ended the doubt about it.
-	ownDiskWins := arrived&d.c.self() != 0 && d.mayHaveLostOwnWrites()
+	// Our own disk wins if applications get its data, and no resync has ended the doubt about them. A new daemon may
+	// find the disk UpToDate already. That disk can still give way to a peer until the node is Primary again.
+	isDoubted := d.mayHaveLostOwnWrites()
+	isServed := is.Disk == state.UpToDate && d.c.role == state.Primary && !d.cache.failed
+	ownDiskWins := isDoubted && (arrived&d.c.self() != 0 || isServed)
 	if ownDiskWins || goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
 		d.loseWrites()
 	}
 	d.unstable.disks &^= arrived // They were flushed before the connect or the attach, or by a resync.
-	if is.Disk == state.UpToDate {
+	if is.Disk == state.UpToDate && (!isDoubted || ownDiskWins) {
 		d.setCacheKept(true)
 	}
 }

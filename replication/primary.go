@@ -40,6 +40,7 @@ func (d *Device) lead() {
 		return
 	}
 	d.judgeOwnDisk()
+	d.leaveUnusedGeneration()
 	pl.lacksStamp = d.disk == state.Negotiating // Any other disk has its stamp by now, or needs a resync.
 	d.followOtherPrimary()
 	if d.disk == state.UpToDate && !pl.leads {
@@ -72,7 +73,6 @@ func (d *Device) judgeOwnDisk() {
 	}
 	if d.peerServes() || d.wroteWithoutDisk || !d.hasAnsweredWrites(d.ids.Current()) {
 		d.c.request("applications see a peer's data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
-		d.leaveUnusedGeneration()
 		return
 	}
 	d.restamp(standing.Counted)
@@ -84,7 +84,7 @@ func (d *Device) judgeOwnDisk() {
 // record's Next. No write was answered in Next (rule 6). The good disks could not be the source of a disk that seems
 // newer, and would become Outdated beside it if we were demoted.
 func (d *Device) leaveUnusedGeneration() {
-	if d.recorded() && d.disk == state.Inconsistent && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()) {
+	if d.disk == state.Inconsistent && d.recorded() && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()) {
 		d.ids.SetCurrent(d.ids.Exposed, true)
 		d.meta.sync(nil)
 		for p := range d.members() {

@@ -158,3 +158,26 @@ func TestNextDaemonDoubtsItsOwnDisk(t *testing.T) {
 		})
 	}
 }
+
+// The daemon dies when its disk has just failed a flush, so the next one attaches that disk at its start. No peer
+// has better data, and the disk is UpToDate all along. The flush is issued again, and has to fail.
+func TestNextDaemonServesTheDiskThatFailedAFlush(t *testing.T) {
+	for name, quorum := range map[string]func(*stage){"pair": func(*stage) {}, "record": suspending} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2, func(s *stage) {
+				s.primary(nA)
+				s.leave(nB, nA)
+				v := s.vol(nA)
+				s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+				s.forgetsOnce(nA)
+				flush := v.Submit(replication.OpFlush, 0, 0, false, nil)
+				s.Wait(Second, "the note of the failed flush", func() bool { return !s.Nodes[nA].keptCaches[v.num] })
+				v.disk.endErrors()
+				s.replaceEngine(s.Nodes[nA])
+				s.are(state.UpToDate, nA)
+				s.await("the next daemon is Primary", func() bool { s.resumeAll(); return s.Nodes[nA].open() })
+				s.ends(flush, errIO)
+			}, quorum, volatileCaches)
+		})
+	}
+}

@@ -36,6 +36,17 @@ func (n *Node) forgetCaches() {
 	n.w.cacheDoubtedAt = n.w.now
 }
 
+// noteWhetherKept follows the doubt of the first boot. The target of a resync takes that doubt over from its source.
+func (n *Node) noteWhetherKept(x replication.CacheNote) {
+	hasFirstDoubt := func(o *Node) bool {
+		v := o.volume(x.Vol)
+		return o != n && v.attached && !v.wasEverKept
+	}
+	if x.Kept || slices.ContainsFunc(n.w.Nodes, hasFirstDoubt) {
+		n.volume(x.Vol).wasEverKept = x.Kept
+	}
+}
+
 // hasDiskUnusedSinceBoot reports whether the data of a good disk of the volume have been in doubt since the life began.
 // Its node cannot tell that first boot from a power cut, and the doubt lasts until the disk is used (rule 34). This
 // function takes the core's word for that, so it would not notice a core that never ends the doubt.

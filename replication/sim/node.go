@@ -228,9 +228,7 @@ func (n *Node) start(fx *replication.Effects) {
 	n.w.digest.effects(n.w.now, n.ID, fx)
 	for _, x := range fx.Caches {
 		n.keptCaches[x.Vol] = x.Kept
-		if x.Kept {
-			n.volume(x.Vol).wasEverKept = true
-		}
+		n.noteWhetherKept(x)
 	}
 	for i := range fx.Trace {
 		n.transition(&fx.Trace[i])

@@ -28,6 +28,9 @@ func TestSkewedRegressions(t *testing.T) {
 		88391735: "a replaced Primary disconnected before the connect was committed, and excused a peer that was never asked",
 		88392419: "a node heard of an abort from one neighbour, and never answered the prepare of another",
 		88446187: "the simulator's: its operator replaced the only disk that had stored the record's generation",
+		88453251: "a new daemon served a disk that had failed a flush, and the flush that it was given again succeeded",
+		88456711: "the simulator's: flushes failed for a disk that had got the doubt of a first boot with a resync",
+		88458385: "a Primary went back from Next after its disk had become Inconsistent, and that disk outdated the good one",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

@@ -19,7 +19,7 @@ type Volume struct {
 	failedAsLastCopy   bool // The disk last became Inconsistent by a failed write or flush, while the other disk was not good.
 	passesOn           bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
-	wasEverKept        bool // A core has once said that the disk's data have lost no cache.
+	wasEverKept        bool // The disk's data are no longer in the doubt of a first boot.
 	awaitsInvalidation bool // The disk has accepted an invalidate, and has not changed its state since.
 	resyncFailed       bool // The last resync to the disk has left blocks out.
 	digestFailed       bool // A block could not be read for its digest.
