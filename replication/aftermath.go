@@ -16,7 +16,7 @@ func (c *Core) after(ch *change) {
 		if k >= len(ch.old.Volumes) || k >= len(ch.is.Volumes) {
 			break // A volume that was created since has no part in this change.
 		}
-		d.followCaches(&ch.old.Volumes[k], &ch.is.Volumes[k])
+		d.followCaches(&ch.old.Volumes[k], &ch.is.Volumes[k], ch.old.Role != state.Primary && ch.is.Role == state.Primary)
 		for i, p := range d.peerDevices() {
 			if p != nil {
 				p.after(ch.toward(k, i))

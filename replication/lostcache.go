@@ -101,8 +101,9 @@ func (d *Device) addUnstable(disks nodes.Set) {
 // mayHaveLostOwnWrites reports whether our own disk may have lost answered writes with its cache.
 func (d *Device) mayHaveLostOwnWrites() bool { return d.unstable.disks&d.c.self() != 0 && !d.cacheKept }
 
-// followCaches applies a change of the volume's disk states to what we know of unstable writes.
-func (d *Device) followCaches(was, is *resource.Volume) {
+// followCaches applies a change of the volume's disk states to what we know of unstable writes. isPromoted says that
+// the same change makes this node Primary.
+func (d *Device) followCaches(was, is *resource.Volume, isPromoted bool) {
 	if !d.c.inUse() {
 		d.unstable = unstableWrites{}
 		return
@@ -124,18 +125,21 @@ func (d *Device) followCaches(was, is *resource.Volume) {
 			d.addUnstable(p.conn.node())
 		}
 	}
-	arrived := goodNow &^ goodBefore
-	goesOnWithThem := arrived != 0 && arrived == goodNow // No disk has stayed good meanwhile.
-	// Our own disk wins if applications get its data, and no resync has ended the doubt about them. A new daemon may
-	// find the disk UpToDate already. That disk can still give way to a peer until the node is Primary again.
-	isDoubted := d.mayHaveLostOwnWrites()
-	isServed := is.Disk == state.UpToDate && d.c.role == state.Primary && !d.cache.failed
-	ownDiskWins := isDoubted && (arrived&d.c.self() != 0 || isServed)
-	if ownDiskWins || goesOnWithThem && arrived&kept == 0 && d.unstable.disks != 0 {
+	arrived, noted := goodNow&^goodBefore, d.unstable.disks
+	// A Primary decides whose data applications get when disks arrive. After its daemon was replaced, the disks may
+	// become good and overwrite each other without it, so it judges all of them when it is Primary again.
+	goesOnWithThem := goodNow != 0 && (arrived == goodNow || isPromoted) // No disk has served applications meanwhile.
+	servedAsTheyAre := arrived&d.c.self() | goodNow.If(isPromoted)
+	allAreInDoubt := goodNow&kept == 0 && noted != 0
+	if goesOnWithThem && allAreInDoubt || servedAsTheyAre&noted&^kept != 0 {
 		d.loseWrites()
 	}
+	isPrimary := d.c.role == state.Primary
+	if !isPrimary {
+		arrived &= kept // A disk in doubt keeps its note until that judgement.
+	}
 	d.unstable.disks &^= arrived // They were flushed before the connect or the attach, or by a resync.
-	if is.Disk == state.UpToDate && (!isDoubted || ownDiskWins) {
+	if is.Disk == state.UpToDate && (isPrimary || d.unstable.disks == 0) {
 		d.setCacheKept(true)
 	}
 }

@@ -31,6 +31,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88453251: "a new daemon served a disk that had failed a flush, and the flush that it was given again succeeded",
 		88456711: "the simulator's: flushes failed for a disk that had got the doubt of a first boot with a resync",
 		88458385: "a Primary went back from Next after its disk had become Inconsistent, and that disk outdated the good one",
+		88477172: "a disk that had lost its cache overwrote a good one while the Primary's new daemon waited, and a flush succeeded",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
