@@ -38,10 +38,8 @@ func (n *Node) forgetCaches() {
 
 // noteWhetherKept follows the doubt of the first boot. The target of a resync takes that doubt over from its source.
 func (n *Node) noteWhetherKept(x replication.CacheNote) {
-	hasFirstDoubt := func(o *Node) bool {
-		v := o.volume(x.Vol)
-		return o != n && v.attached && !v.wasEverKept
-	}
+	isInFirstDoubt := func(v *Volume) bool { return v.num == x.Vol && v.attached && !v.wasEverKept }
+	hasFirstDoubt := func(o *Node) bool { return o != n && slices.ContainsFunc(o.vols, isInFirstDoubt) }
 	if x.Kept || slices.ContainsFunc(n.w.Nodes, hasFirstDoubt) {
 		n.volume(x.Vol).wasEverKept = x.Kept
 	}

@@ -70,7 +70,7 @@ func (n *Node) Restart() {
 	n.Boot()
 }
 
-// Upgrade has a new process of n.Program take over, and returns what was said.
+// Upgrade has another process of the program under test take over, and returns what was said.
 func (n *Node) Upgrade() string {
 	n.t.Helper()
 	text, err := n.TryUpgrade()
@@ -84,9 +84,15 @@ func (n *Node) Upgrade() string {
 // but cannot be Primary yet.
 func (n *Node) TryUpgrade() (string, error) {
 	n.t.Helper()
+	return n.TryUpgradeTo("")
+}
+
+// TryUpgradeTo is TryUpgrade with the path of the next daemon. "" stands for the program under test.
+func (n *Node) TryUpgradeTo(program string) (string, error) {
+	n.t.Helper()
 	command := []string{"urbd", "upgrade"}
-	if n.Program != "" {
-		command = append(command, n.Program)
+	if program != "" {
+		command = append(command, program)
 	}
 	text, err := n.Try(command...)
 	_, heir, isHandedOver := strings.Cut(text, "handed over to")

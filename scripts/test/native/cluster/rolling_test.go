@@ -29,7 +29,7 @@ func playRollingUpgrades(t *testing.T, released string) {
 		play func(*rolling)
 	}{
 		{"restart", false, func(r *rolling) { r.nodeByNode((*native.Node).Restart) }},
-		{"hand-over", false, func(r *rolling) { r.nodeByNode(handOver) }},
+		{"hand-over", false, func(r *rolling) { r.nodeByNode(r.handOver) }},
 		{"two Primaries", true, (*rolling).twoPrimaries},
 		{"daemon crashes", false, (*rolling).daemonCrashes},
 		{"machine crashes", false, (*rolling).machineCrashes},
@@ -134,7 +134,15 @@ func (r *rolling) crash(node int) {
 	r.load.HungUp.Store(0)
 }
 
-func handOver(n *native.Node) { n.Upgrade() }
+// handOver has the daemon n.Program take over by "urbd upgrade".
+func handOver(t *testing.T, n *native.Node) {
+	t.Helper()
+	if _, err := n.TryUpgradeTo(n.Program); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *rolling) handOver(n *native.Node) { handOver(r.t, n) }
 
 // nodeByNode replaces each daemon while one load goes on. The next daemon takes over the run directory.
 func (r *rolling) nodeByNode(replace func(*native.Node)) {
@@ -175,7 +183,7 @@ func (r *rolling) twoPrimaries() {
 		r.promote(1)
 		r.startLoad(0)
 		r.startLoad(1)
-		r.replaceAll(program, handOver)
+		r.replaceAll(program, r.handOver)
 		r.Nodes[1].Run("urbdadm", "secondary", r0)
 		r.awaitRecordUnder(program)
 	}
@@ -196,7 +204,7 @@ func (r *rolling) refusedBesideTwoPrimaries() {
 			}
 			n.Program = program
 			daemon := n.Daemon()
-			if _, err := n.TryUpgrade(); err == nil || !strings.Contains(err.Error(), advice) || n.Daemon() != daemon {
+			if _, err := n.TryUpgradeTo(program); err == nil || !strings.Contains(err.Error(), advice) || n.Daemon() != daemon {
 				r.t.Fatalf("%s: an upgrade to the daemon %q beside two Primaries: %v", n.Name, program, err)
 			}
 		}
@@ -204,7 +212,7 @@ func (r *rolling) refusedBesideTwoPrimaries() {
 		r.Each(func(n *native.Node) {
 			n.Await("the demotion", func(s *native.Status) bool { return n == second || s.Peers[second.Name].Role == "Secondary" })
 		})
-		r.replaceAll(program, handOver)
+		r.replaceAll(program, r.handOver)
 		r.awaitRecordUnder(program)
 	}
 }
@@ -213,7 +221,7 @@ func (r *rolling) refusedBesideTwoPrimaries() {
 func (r *rolling) replaceSecondaries(program string) {
 	for _, n := range r.Nodes[1:] {
 		n.Program = program
-		n.Upgrade()
+		r.handOver(n)
 		r.InSync()
 	}
 }
@@ -255,7 +263,7 @@ func (r *rolling) machineCrashes() {
 // failOver has a node of each version take over from a crashed Primary of the other.
 func (r *rolling) failOver() {
 	r.Nodes[1].Program = thisVersion
-	r.Nodes[1].Upgrade()
+	r.handOver(r.Nodes[1])
 	r.InSync()
 	for from, to := range []int{1, 0} {
 		r.crash(from)

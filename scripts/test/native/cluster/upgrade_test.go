@@ -94,7 +94,7 @@ func staleVotes(t *testing.T, released string) {
 	}
 	c.Each(func(n *native.Node) {
 		n.Program = released
-		n.Upgrade()
+		handOver(t, n)
 		n.Run("urbdadm", "up", r0)
 	})
 	c.InSync()
