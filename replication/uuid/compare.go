@@ -6,20 +6,21 @@ import (
 	"github.com/urbd/urbd/replication/internal/lostdisk"
 )
 
-// Result is what a comparison of generations finds.
+// Result is what a comparison of generations finds. The numbers beside the values are those that drbd_uuid_compare
+// of DRBD 8.4 returns.
 type Result uint8
 
 const (
-	NoSync               Result = iota // 0
-	SourceBitmap                       // 1: we are the source, the bitmaps say what differs
-	SourceFull                         // 2: we are the source of everything
-	TargetBitmap                       // -1
-	TargetFull                         // -2
-	SplitBrainAuto                     // 100: split brain with a common ancestor; the policies may solve it
-	SplitBrainDisconnect               // -100: split brain; the policies only with always-asbp
-	Unrelated                          // -1000: never the same data
-	NeedProtocol                       // -1091: only a higher protocol version tells
-	NeedFeatures                       // -(0x10000 | version | features<<8)
+	NoSync               Result = iota // 0: No resync is needed.
+	SourceBitmap                       // 1: We are the source, and the bitmaps say which blocks differ.
+	SourceFull                         // 2: We are the source of a full resync.
+	TargetBitmap                       // -1: We are the target, and the bitmaps say which blocks differ.
+	TargetFull                         // -2: We are the target of a full resync.
+	SplitBrainAuto                     // 100: Split brain with a common ancestor. The policies may solve it.
+	SplitBrainDisconnect               // -100: Split brain. The policies apply only with always-asbp.
+	Unrelated                          // -1000: The disks never had the same data.
+	NeedProtocol                       // -1091: The decision needs a higher protocol version.
+	NeedFeatures                       // -(0x10000 | version | features<<8): The decision needs a feature flag.
 )
 
 var resultNames = [...]string{
@@ -49,7 +50,7 @@ func (r Result) IsFull() bool { return r == SourceFull || r == TargetFull }
 // IsSplitBrain reports whether both nodes have data of their own.
 func (r Result) IsSplitBrain() bool { return r == SplitBrainAuto || r == SplitBrainDisconnect }
 
-// full returns r with every block to be sent.
+// full turns a resync by bitmap into a full resync in the same direction. Other results stay as they are.
 func (r Result) full() Result {
 	switch r {
 	case SourceBitmap:
@@ -81,15 +82,15 @@ type Correction uint8
 
 const (
 	CorrectNone Correction = iota
-	// CorrectOwnFinish: we were source and missed the end of the resync.
+	// CorrectOwnFinish means that we were the source and missed the end of the resync.
 	CorrectOwnFinish
-	// CorrectPeerFinish: the peer was source and missed the end; what we
-	// remember of it is corrected.
+	// CorrectPeerFinish means that the peer was the source and missed the end of the resync. We correct our copy of
+	// the peer's UUIDs.
 	CorrectPeerFinish
-	// CorrectPeerStart: the peer's last P_SYNC_UUID did not reach us; what we
-	// remember of it is corrected.
+	// CorrectPeerStart means that the peer's last P_SYNC_UUID did not reach us. We correct our copy of the peer's
+	// UUIDs.
 	CorrectPeerStart
-	// CorrectOwnStart: our last P_SYNC_UUID did not reach the peer.
+	// CorrectOwnStart means that our last P_SYNC_UUID did not reach the peer.
 	CorrectOwnStart
 )
 
@@ -109,14 +110,14 @@ type Verdict struct {
 	Rule       int // DRBD's number of the rule that matched, 0 if none did
 	Correction Correction
 
-	NeedVersion  uint32 // NeedProtocol, NeedFeatures: the protocol version both sides have to support
-	NeedFeatures uint32 // NeedFeatures: the feature flags both sides have to support
+	NeedVersion  uint32 // With NeedProtocol or NeedFeatures, both sides must support this protocol version.
+	NeedFeatures uint32 // With NeedFeatures, both sides must support these feature flags.
 }
 
 func (v Verdict) String() string { return fmt.Sprintf("%v by rule %d", v.Result, v.Rule) }
 
-// Correct applies the verdict's correction to our own UUIDs, which then have to
-// be written, or to those we remember of the peer.
+// Correct applies the verdict's correction to our own UUIDs or to our copy of the peer's UUIDs. If our own UUIDs
+// change, the caller must write the superblock.
 func (v Verdict) Correct(self, peer *Gen) {
 	switch v.Correction {
 	case CorrectOwnFinish:
@@ -130,15 +131,14 @@ func (v Verdict) Correct(self, peer *Gen) {
 	}
 }
 
-// OverChanges reports whether v, which Compare found for self and peer, lets an
-// ancestor of the source's data be overwritten that was written to since.
+// OverChanges reports whether the resync would overwrite changes that only the target has, although the target's
+// generation is an ancestor of the source's. v must be the verdict of Compare for self and peer.
 //
-// Below level 110 that can happen: a target ends its resync, the connection
-// breaks before the source notices. Both share a current UUID now, but the
-// source still has its bitmap UUID and so starts no generation for what it
-// writes alone. If the former target is promoted too, its new generation looks
-// like a successor of all of that, and the rules find no split brain. What gives
-// it away is that the new target has a bitmap UUID and bits. Both nodes see it.
+// This can happen below level 110. Node B finishes a resync from node A, and the connection breaks before A notices
+// the end. Both nodes now have the same current UUID. But A still has its bitmap UUID, so it starts no new
+// generation when it writes alone. If B is promoted too, B's new generation looks like a successor of all of A's
+// data, and the rules find no split brain. Both nodes can recognise this case, because the new target, A, has a
+// bitmap UUID and set bits.
 func (v Verdict) OverChanges(self, peer *Side) bool {
 	if v.Rule < 50 || v.Rule > 80 {
 		return false
@@ -150,8 +150,8 @@ func (v Verdict) OverChanges(self, peer *Side) bool {
 	return target.Bitmap != 0 && target.DirtyBits != 0
 }
 
-// undoStart takes back what StartSource did. The oldest history entry was lost
-// there and stays doubled.
+// undoStart reverts StartSource. StartSource has dropped the oldest history entry, so both history entries are equal
+// afterwards.
 func (g *Gen) undoStart() {
 	g.Bitmap = g.History[0]
 	g.History[0] = g.History[1]
@@ -174,8 +174,8 @@ func Compare(self, peer *Side, link Link) Verdict {
 	return compareAncestors(&self.Gen, &peer.Gen, link)
 }
 
-// compareEqual handles equal current UUIDs: an end of resync that one side
-// missed (34 to 37), or a crash of one or both (40, 41).
+// compareEqual handles equal current UUIDs. One node may have missed the end of a resync (rules 34 to 37), or one or
+// both nodes may have crashed (rules 40 and 41).
 func compareEqual(self, peer *Side, link Link) Verdict {
 	switch {
 	case peer.Bitmap == 0 && self.Bitmap != 0:
@@ -198,8 +198,8 @@ func finishMissed(source, target *Gen) bool {
 	return Same(source.Bitmap, target.History[0]) && Same(source.History[0], target.History[1])
 }
 
-// compareCrashed handles equal current UUIDs without a bitmap UUID on one side
-// only: either nothing happened, or one or both crashed as Primary.
+// compareCrashed handles equal current UUIDs where both nodes have a bitmap UUID or neither has. Either nothing has
+// happened, or at least one node crashed as Primary.
 func compareCrashed(self, peer *Side, link Link) Verdict {
 	mine, theirs := self.has(FlagCrashedPrimary), peer.has(FlagCrashedPrimary)
 	switch {
@@ -215,8 +215,8 @@ func compareCrashed(self, peer *Side, link Link) Verdict {
 	return Verdict{Result: TargetBitmap, Rule: 40}
 }
 
-// comparePrimaryNow is rule 41: somebody crashed, and somebody went on without
-// a new generation.
+// comparePrimaryNow is rule 41. At least one node crashed as Primary, and at least one node is Primary now without
+// having started a new generation.
 func comparePrimaryNow(self, peer *Side, link Link) Verdict {
 	switch {
 	case link.Features&FeatureWSame == 0:
@@ -232,8 +232,8 @@ func comparePrimaryNow(self, peer *Side, link Link) Verdict {
 // maxVersion84 is PRO_VERSION_MAX of DRBD 8.4, which rule 41 asks for.
 const maxVersion84 = 101
 
-// compareAncestors handles different current UUIDs: one is an ancestor of the
-// other (50 to 80), both have a common one (90, 100), or none.
+// compareAncestors handles different current UUIDs. Either one generation is an ancestor of the other (rules 50 to
+// 80), or the two have a common ancestor (rules 90 and 100), or they are unrelated.
 func compareAncestors(self, peer *Gen, link Link) Verdict {
 	switch {
 	case Same(self.Current, peer.Bitmap):
@@ -259,14 +259,14 @@ func compareAncestors(self, peer *Gen, link Link) Verdict {
 	case self.Bitmap&^PrimaryBit != 0 && Same(self.Bitmap, peer.Bitmap):
 		return Verdict{Result: SplitBrainAuto, Rule: 90}
 	case inHistory(peer, self.History[0]) || inHistory(peer, self.History[1]):
-		return Verdict{Result: SplitBrainDisconnect, Rule: 100} // an empty entry equals an empty entry, as in DRBD
+		return Verdict{Result: SplitBrainDisconnect, Rule: 100} // Two empty history entries match too, as in DRBD.
 	}
 	return Verdict{Result: Unrelated}
 }
 
-// lostDisk reports whether primary lost its disk for a while, in which peer began a
-// generation for it that has no answered write: both descend from u. DRBD takes this for
-// split brain.
+// lostDisk reports whether the two generations parted from u only because the Primary lost its disk for a while. The
+// peer began a generation for the Primary in that time, but no write was answered in that generation. DRBD takes
+// this case for a split brain. See package lostdisk.
 func lostDisk(primary, peer *Gen, u uint64) bool {
 	return u != 0 && Same(u, peer.Bitmap) && Same(primary.Current, lostdisk.Own(u)) && Same(peer.Current, lostdisk.Peers(u))
 }
@@ -282,8 +282,8 @@ func (l Link) startMissed(source, target *Gen) bool {
 
 func inHistory(g *Gen, id uint64) bool { return Same(g.History[0], id) || Same(g.History[1], id) }
 
-// since91 returns v where the peers may trust it: below level 91 both would
-// draw different conclusions.
+// since91 returns v from protocol level 91 on, and NeedProtocol otherwise. Below that level the two nodes would draw
+// different conclusions.
 func (l Link) since91(v Verdict) Verdict {
 	if l.Version >= 91 {
 		return v
@@ -291,7 +291,7 @@ func (l Link) since91(v Verdict) Verdict {
 	return Verdict{Result: NeedProtocol, Rule: v.Rule, NeedVersion: 91}
 }
 
-// coin decides between equals, mirrored on both nodes.
+// coin breaks a tie. It makes one node the source and the other the target.
 func (l Link) coin() Result {
 	if l.ResolveConflicts {
 		return TargetBitmap

@@ -1,11 +1,11 @@
 package uuid
 
-// Decide is Handshake where other rules have compared the generations and the disks: r is
-// what they found.
+// Decide is like Handshake, for a caller that has already compared the generations and the disk states by other
+// rules. r is the result of that comparison.
 func Decide(in *Input, r Result) Outcome {
 	h := handshake{in: in, primary: in.Self.Primary && in.Demotion != DemotionDone}
 	h.out = Outcome{Verdict: Verdict{Result: r}, Result: r}
-	switch r { // by the numbers that 8.4 has for the same rules
+	switch r { // Use the numbers that DRBD 8.4 gives to the same rules.
 	case SplitBrainAuto:
 		h.out.Verdict.Rule = 90
 	case SplitBrainDisconnect:

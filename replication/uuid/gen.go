@@ -11,8 +11,8 @@ const (
 	// starts (UUID_NEW_BM_OFFSET). It changes the top 16 bits only.
 	SyncOffset uint64 = 0x0001000000000000
 
-	// PrimaryBit of a current UUID says that its node was Primary; it travels
-	// into the bitmap UUID. Comparisons ignore it.
+	// PrimaryBit is set in a current UUID if the node was Primary. The bit is kept when the current UUID becomes the
+	// bitmap UUID. Comparisons ignore it.
 	PrimaryBit uint64 = 1
 )
 
@@ -24,12 +24,12 @@ func isEmpty(current uint64) bool { return isJustCreated(current) || Same(curren
 
 func isJustCreated(current uint64) bool { return Same(current, JustCreated) }
 
-// Gen is the generations of one node toward one peer, as in md.uuid and, of the
-// peer, p_uuid: UI_CURRENT, UI_BITMAP, UI_HISTORY_START, UI_HISTORY_END.
+// Gen holds the UUIDs of one node toward one peer: UI_CURRENT, UI_BITMAP, UI_HISTORY_START and UI_HISTORY_END. DRBD
+// keeps a node's own UUIDs in md.uuid, and those of the peer in p_uuid.
 type Gen struct {
 	Current uint64
-	Bitmap  uint64    // 0: no differences toward the peer are tracked
-	History [2]uint64 // newest first, 0 where empty
+	Bitmap  uint64    // Bitmap is 0 if no differences from the peer are tracked.
+	History [2]uint64 // The newest entry comes first. An empty entry is 0.
 }
 
 // String returns the UUIDs as drbdsetup show-gi and the kernel log print them.
@@ -37,9 +37,8 @@ func (g Gen) String() string {
 	return fmt.Sprintf("%016X:%016X:%016X:%016X", g.Current, g.Bitmap, g.History[0], g.History[1])
 }
 
-// SetCurrent adopts v as current UUID; its bit 0 becomes primary, the own role.
-// Nothing is moved to the history. The caller also exposes the new current UUID
-// (drbd_set_ed_uuid). Mirrors _drbd_uuid_set(UI_CURRENT).
+// SetCurrent makes v the current UUID, with bit 0 set only if we are Primary. The history does not change. The
+// caller must also expose the new current UUID (drbd_set_ed_uuid). Mirrors _drbd_uuid_set(UI_CURRENT).
 func (g *Gen) SetCurrent(v uint64, primary bool) {
 	g.Current = v &^ PrimaryBit
 	if primary {
@@ -47,9 +46,8 @@ func (g *Gen) SetCurrent(v uint64, primary bool) {
 	}
 }
 
-// MarkRole sets bit 0 of the current UUID at promotion and clears it at
-// demotion, and by the role at attach (drbd_set_role). In memory only: the
-// superblock need not be written for it.
+// MarkRole sets bit 0 of the current UUID for a Primary, and clears it for a Secondary (drbd_set_role). It is called
+// at promotion, demotion and attach. The caller need not write the superblock for this change.
 func (g *Gen) MarkRole(primary bool) { g.SetCurrent(g.Current, primary) }
 
 // MoveHistory shifts the history by one and forgets the oldest entry
@@ -74,10 +72,9 @@ func (g *Gen) MoveBitmap(v uint64) {
 	g.Bitmap = v
 }
 
-// SetBitmap sets the bitmap UUID as drbd_uuid_set_bm does: 0 moves what was
-// there into the history, any other value replaces it without a trace, bit 0
-// cleared. It reports whether a value that was set got lost, which the kernel
-// logs as "bm UUID was already set".
+// SetBitmap sets the bitmap UUID as drbd_uuid_set_bm does. If v is 0, the old bitmap UUID moves into the history.
+// Any other v is stored with bit 0 cleared, and the old bitmap UUID is dropped. SetBitmap reports whether it dropped
+// a UUID other than 0, which the kernel logs as "bm UUID was already set".
 func (g *Gen) SetBitmap(v uint64) (lost bool) {
 	if v == 0 {
 		g.MoveBitmap(0)
@@ -88,10 +85,9 @@ func (g *Gen) SetBitmap(v uint64) (lost bool) {
 	return lost
 }
 
-// NewCurrent starts a generation of our own: the current UUID becomes the
-// bitmap UUID, bit 0 included, and random, with bit 0 by our role, the current
-// one. It reports whether a bitmap UUID that was set got lost; callers that
-// must not lose one test Bitmap first.
+// NewCurrent starts a generation of our own. The current UUID becomes the bitmap UUID, including its bit 0. random
+// becomes the current UUID, with our role in bit 0. NewCurrent reports whether it overwrote a bitmap UUID. A caller
+// that must not lose the bitmap UUID has to test Bitmap first.
 //
 // The superblock has to be on disk before a write of the new generation is
 // completed. Mirrors drbd_uuid_new_current.
@@ -102,23 +98,21 @@ func (g *Gen) NewCurrent(random uint64, primary bool) (lost bool) {
 	return lost
 }
 
-// AdminNewCurrent is the command new-current-uuid (drbd_adm_new_c_uuid): a
-// bitmap UUID that is set goes to the history, then a new generation starts.
-// The order in which the bitmap is cleared and the peer told is the caller's:
-// see SkipSync for --clear-bitmap.
+// AdminNewCurrent implements the command new-current-uuid (drbd_adm_new_c_uuid). It moves the bitmap UUID, if any,
+// into the history, and then starts a new generation. The caller decides in which order it clears the bitmap and
+// tells the peer. See SkipSync for --clear-bitmap.
 func (g *Gen) AdminNewCurrent(random uint64, primary bool) {
 	g.MoveBitmap(0)
 	g.NewCurrent(random, primary)
 }
 
-// SkipSync ends new-current-uuid --clear-bitmap on the side that ran it, after
-// P_UUIDS with FlagSkipInitialSync went out: the bitmap UUID (JustCreated) is
-// dropped, not kept in the history.
+// SkipSync finishes new-current-uuid --clear-bitmap on the node that ran the command, after the node has sent
+// P_UUIDS with FlagSkipInitialSync. It drops the bitmap UUID (JustCreated) without keeping it in the history.
 func (g *Gen) SkipSync() { g.Bitmap = 0 }
 
-// AcceptSkipSync is the receiver's half: never used meta data take the peer's
-// current UUID, without a resync (receive_uuids). See SkipsSync for when. The
-// bitmap is cleared by the caller before.
+// AcceptSkipSync is the counterpart of SkipSync on the receiving node. Meta data that were never used take the
+// peer's current UUID without a resync (receive_uuids). Link.SkipsSync says when this is allowed. The caller must
+// clear the bitmap first.
 func (g *Gen) AcceptSkipSync(peer Gen, primary bool) {
 	g.SetCurrent(peer.Current, primary)
 	g.Bitmap = 0

@@ -6,18 +6,18 @@ import "github.com/urbd/urbd/replication/state"
 type Action uint8
 
 const (
-	// Stay: nothing to resync, go on to Connected. Bits that are set stay set.
+	// Stay means that the volume goes to Connected without a resync. Bits that are set stay set.
 	Stay Action = iota
-	// BecomeSource: go to WFBitMapS.
+	// BecomeSource means that the volume goes to WFBitMapS.
 	BecomeSource
-	// BecomeTarget: go to WFBitMapT.
+	// BecomeTarget means that the volume goes to WFBitMapT.
 	BecomeTarget
-	// Disconnect: give the whole connection up, go to StandAlone.
+	// Disconnect means that the node drops the whole connection, which goes to StandAlone.
 	Disconnect
-	// Retry: give the connection up and connect again (rr-conflict retry-connect).
+	// Retry means that the node drops the connection and connects again (rr-conflict retry-connect).
 	Retry
-	// Demote: try to become Secondary, then call Handshake again with the same
-	// input except Demotion.
+	// Demote means that the node tries to become Secondary. It then calls Handshake again with the same input,
+	// except that Input.Demotion holds the result of the attempt.
 	Demote
 )
 
@@ -25,7 +25,7 @@ var actionNames = [...]string{"Connected", "WFBitMapS", "WFBitMapT", "Disconnect
 
 func (a Action) String() string { return actionNames[a] }
 
-// Demotion tells Handshake how an attempt that it asked for with Demote ended.
+// Demotion is the result of the attempt to become Secondary that the action Demote asks for.
 type Demotion uint8
 
 const (
@@ -52,8 +52,8 @@ type Input struct {
 	Policies   Policies
 	DryRun     bool // connect --tentative
 
-	// Attaching: our disk is still Negotiating. A Primary may make it a target:
-	// its data are not those that applications see.
+	// Attaching is true while our disk is still Negotiating. Such a disk may become a resync target even on a
+	// Primary, because applications do not see its data.
 	Attaching bool
 
 	// Demotion is set in the second call, after the action Demote. Self.Primary
@@ -63,29 +63,28 @@ type Input struct {
 
 // Outcome is what the handshake of one volume decided.
 type Outcome struct {
-	Verdict Verdict // of the generations alone
-	Result  Result  // after disk states and policies
+	Verdict Verdict // The result of comparing only the generations.
+	Result  Result  // The result after the disk states and the policies were applied.
 	Action  Action
-	Reason  Reason // why, in DRBD's words
+	Reason  Reason // Why the connection is dropped, in DRBD's words.
 	Helpers Helpers
 
-	SetAllBits bool // full sync: set and write all bits first (drbd_bmio_set_n_write)
+	SetAllBits bool // The resync is a full one, so the caller first sets and writes all bits (drbd_bmio_set_n_write).
 
-	// OverChanges: the generations say that the target has an ancestor of the
-	// source's data, but the target keeps account of changes of its own; see
-	// Verdict.OverChanges. It is the caller's to go on, as DRBD does, or not.
+	// OverChanges is true if the target's generation is an ancestor of the source's, but the target's bitmap marks
+	// changes of its own. See Verdict.OverChanges. The caller decides whether to resync anyway, as DRBD does.
 	OverChanges bool
-	// ByDisks: the disk states decided, not the generations.
+	// ByDisks is true if the disk states decided the direction, rather than the generations.
 	ByDisks bool
-	// Solved: there was split brain, and a policy or discard-my-data solved it.
+	// Solved says whether a policy or discard-my-data has solved a split brain.
 	Solved Solution
-	// Primaries counts who is Primary in a split brain that a policy looked at.
+	// Primaries is the number of Primaries in a split brain. It is set only if an after-sb policy was consulted.
 	Primaries int
-	// Violated: a Primary becomes sync target (rr-conflict violently).
+	// Violated is true if we become a resync target as Primary (rr-conflict violently).
 	Violated bool
 }
 
-// Solution says who solved a split brain.
+// Solution says how a split brain was solved.
 type Solution uint8
 
 const (
@@ -106,10 +105,10 @@ func Handshake(in *Input) Outcome {
 	return h.out
 }
 
-// handshake is one evaluation.
+// handshake is the state of one call of Handshake or Decide.
 type handshake struct {
 	in      *Input
-	primary bool // our role, after a demotion that was asked for
+	primary bool // We are Primary, and have not given up that role after the action Demote.
 	out     Outcome
 }
 
@@ -154,8 +153,8 @@ func (h *handshake) stop(a Action, why Reason) bool {
 	return true
 }
 
-// byDisks lets the better disk win if exactly one is Inconsistent and the other
-// better, whatever the generations say.
+// byDisks handles the case that one disk is Inconsistent and the other is better. The better disk becomes the
+// source, whatever the generations say.
 func (h *handshake) byDisks() {
 	mine, theirs := h.in.Self.Disk, h.in.Peer.Disk
 	if min(mine, theirs) != state.Inconsistent || mine == theirs {
@@ -174,12 +173,12 @@ func (h *handshake) byDisks() {
 	}
 }
 
-// solve reports whether there is no split brain, or none any more.
+// solve tries to solve a split brain. It returns true if it has succeeded, or if there was no split brain.
 func (h *handshake) solve() bool {
 	if !h.out.Result.IsSplitBrain() {
 		return true
 	}
-	if h.in.Demotion == DemotionNotTried { // the second call is still the same split brain
+	if h.in.Demotion == DemotionNotTried { // The call after Demote must not announce the same split brain again.
 		h.out.Helpers |= HelperInitialSplitBrain
 	}
 	if h.out.Result == SplitBrainAuto || h.in.Policies.AlwaysASBP {
@@ -199,8 +198,8 @@ func (h *handshake) solve() bool {
 	return true
 }
 
-// byPolicy asks the after-sb policy for the number of Primaries. A split brain
-// without a common ancestor costs a full sync.
+// byPolicy applies the after-sb policy that matches the number of Primaries. A split brain without a common ancestor
+// needs a full resync.
 func (h *handshake) byPolicy() {
 	forced := h.out.Result == SplitBrainDisconnect
 	h.out.Result = h.recover()
@@ -225,7 +224,7 @@ func (h *handshake) byDiscard() {
 	}
 }
 
-// conflict ends the evaluation if the direction is not to be had.
+// conflict ends the evaluation and returns true if our disk state or role forbids a resync in the chosen direction.
 func (h *handshake) conflict() bool {
 	switch {
 	case h.out.Result.IsSource() && h.in.Self.Disk <= state.Inconsistent:

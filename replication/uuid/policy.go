@@ -59,9 +59,9 @@ func (p Policy) Mirror() Policy {
 
 // Policies are the net options that decide conflicts.
 type Policies struct {
-	AfterSB0Pri Policy // nobody Primary
-	AfterSB1Pri Policy // one Primary
-	AfterSB2Pri Policy // two Primaries
-	AlwaysASBP  bool   // also without a common ancestor; then by full sync
-	RRConflict  Policy // a Primary would become sync target
+	AfterSB0Pri Policy // The policy for a split brain without a Primary.
+	AfterSB1Pri Policy // The policy for a split brain with one Primary.
+	AfterSB2Pri Policy // The policy for a split brain with two Primaries.
+	AlwaysASBP  bool   // These policies also apply without a common ancestor, and then cause a full resync.
+	RRConflict  Policy // The policy for a Primary that would become a resync target.
 }

@@ -1,7 +1,7 @@
 package uuid
 
-// recover applies the after-sb policy. Its result is a direction by bitmap, or
-// SplitBrainDisconnect if the policy finds none.
+// recover applies the after-sb policy. It returns SourceBitmap or TargetBitmap, or SplitBrainDisconnect if the
+// policy chooses no direction.
 func (h *handshake) recover() Result {
 	in := h.in
 	switch {
@@ -15,7 +15,7 @@ func (h *handshake) recover() Result {
 	return h.recover0p()
 }
 
-// recover0p decides between equals. Mirrors drbd_asb_recover_0p.
+// recover0p applies after-sb-0pri, which ignores the nodes' present roles. Mirrors drbd_asb_recover_0p.
 func (h *handshake) recover0p() Result {
 	switch h.in.Policies.AfterSB0Pri {
 	case ASBDiscardYounger:
@@ -31,12 +31,12 @@ func (h *handshake) recover0p() Result {
 	case ASBDiscardRemote:
 		return SourceBitmap
 	}
-	return SplitBrainDisconnect // disconnect, or a configuration error
+	return SplitBrainDisconnect // The policy is disconnect, or is not valid for this option.
 }
 
-// byAge decides by who was Primary when the generations parted: bit 0 of the
-// bitmap UUIDs. younger is the direction of a node whose bit is clear while
-// the peer's is set. Without a difference the changes count.
+// byAge decides by which node was Primary when the generations parted, as bit 0 of the bitmap UUIDs shows. younger
+// is the result for a node whose bit is clear while the peer's bit is set. If the bits are equal, the numbers of
+// changed blocks decide.
 func (h *handshake) byAge(younger Result) Result {
 	mine, theirs := h.in.Self.Bitmap&PrimaryBit, h.in.Peer.Bitmap&PrimaryBit
 	switch {
@@ -110,8 +110,8 @@ func (h *handshake) recover2p() Result {
 	return SplitBrainDisconnect
 }
 
-// recoverDemoting takes the decision between equals; a Primary that loses gives
-// up its role first, or calls for help.
+// recoverDemoting decides by after-sb-0pri. A Primary that loses must first become Secondary. If it cannot, the
+// handler pri-lost-after-sb runs and the split brain stays unsolved.
 func (h *handshake) recoverDemoting() Result {
 	r := h.recover0p()
 	if r != TargetBitmap || !h.in.Self.Primary {

@@ -1,9 +1,9 @@
 package uuid
 
-// StartSource begins a resync of which we are the source, and returns the UUID
-// to announce in P_SYNC_UUID: the bitmap UUID plus SyncOffset, or random if
-// there is no bitmap UUID to derive it from. It becomes the bitmap UUID, the
-// old one history; the superblock is written before the packet goes out.
+// StartSource begins a resync of which we are the source, and returns the UUID to announce in P_SYNC_UUID. That UUID
+// is the bitmap UUID plus SyncOffset, or random if the bitmap UUID is 0 or JustCreated. It becomes the new bitmap
+// UUID, and the old bitmap UUID moves into the history. The caller must write the superblock before it sends the
+// packet.
 //
 // Mirrors drbd_gen_and_send_sync_uuid.
 func (g *Gen) StartSource(random uint64) (sync uint64) {
@@ -15,29 +15,29 @@ func (g *Gen) StartSource(random uint64) (sync uint64) {
 	return sync
 }
 
-// StartTarget begins a resync of which we are the target: P_SYNC_UUID arrived.
-// The current UUID is replaced, so that a resync that breaks off is found again
-// by the bitmap of its source; nothing goes to the history. The superblock is
-// written before the first resync request. Mirrors receive_sync_uuid.
+// StartTarget begins a resync of which we are the target, once P_SYNC_UUID has arrived. sync replaces our current
+// UUID, which then matches the source's bitmap UUID, so that an interrupted resync can continue by bitmap. The
+// history does not change. The caller must write the superblock before the first resync request. Mirrors
+// receive_sync_uuid.
 func (g *Gen) StartTarget(sync uint64, primary bool) {
 	g.SetCurrent(sync, primary)
 	g.Bitmap = 0
 }
 
-// FinishSource ends a resync of which we were the source, or one that found
-// nothing to do: the bitmap UUID is settled. peer becomes equal to g: that is
-// what the peer now has. Not to be called if blocks failed
-// (drbd_resync_finished).
+// FinishSource ends a resync of which we were the source, or which had nothing to do. It moves the bitmap UUID into
+// the history. It also copies g to peer, because the peer now has the same UUIDs. It must not be called if any block
+// failed to resync (drbd_resync_finished).
 func (g *Gen) FinishSource(peer *Gen) {
 	g.SetBitmap(0)
 	*peer = *g
 }
 
-// FinishTarget ends a resync of which we were the target: we are now on the
-// source's generation, with its history, its bitmap UUID of the handshake and
-// the UUID of this resync in front. peer is what the source last announced and
-// becomes equal to g. Not to be called if blocks failed: then the UUIDs stay as
-// they are (drbd_resync_finished).
+// FinishTarget ends a resync of which we were the target. peer holds the UUIDs that the source last announced. We
+// adopt the source's current UUID and history. We then push two UUIDs onto that history: first the source's bitmap
+// UUID from the handshake, and then the UUID of this resync. Finally g is copied to peer.
+//
+// FinishTarget must not be called if any block failed to resync. The UUIDs then stay as they are
+// (drbd_resync_finished).
 func (g *Gen) FinishTarget(peer *Gen, primary bool) {
 	g.Bitmap, g.History = peer.Bitmap, peer.History
 	g.MoveBitmap(g.Current)

@@ -1,32 +1,29 @@
 package uuid
 
-// Rules is one family of rules for the generations of one volume: Pair's below
-// level 110; those with a bitmap UUID per peer above. It holds our own UUIDs
-// and what the peers last announced. peer is a node-id.
+// Rules manages the generations of one volume. It holds our own UUIDs and those that the peers last announced. Pair
+// implements the rules below level 110. The rules from level 110 on keep a bitmap UUID for each peer. The parameter
+// peer is always a node-id.
 //
-// Every method that returns nothing changes UUIDs in memory; the caller writes
-// the superblock.
+// The methods change UUIDs in memory only. The caller writes the superblock.
 type Rules interface {
 	// Current is our current UUID, 0 without a disk.
 	Current() uint64
 	// Toward returns our generations toward peer: what P_UUIDS announces.
 	Toward(peer int) Gen
-	// Heard returns what peer last announced; ok is false if it did not since
-	// it connected.
+	// Heard returns what peer last announced. ok is false if the peer has announced nothing since it connected.
 	Heard(peer int) (a Announced, ok bool)
 
 	// Hear records what peer announced (receive_uuids).
 	Hear(peer int, a Announced)
 	// Forget drops what peer announced: its connection is gone.
 	Forget(peer int)
-	// Handshake decides for peer, and corrects the UUIDs that turned out stale.
-	// The generations in in are filled in from what is held here.
+	// Handshake decides whether and how to resync with peer, and corrects the UUIDs that turn out to be stale. It
+	// fills the UUIDs of both sides into the Input itself.
 	Handshake(peer int, in *Input) Outcome
 
 	// MarkRole notes our role in bit 0 of the current UUID.
 	MarkRole(primary bool)
-	// NewCurrent starts a generation of our own: peers without contact have an
-	// older one from here on.
+	// NewCurrent starts a generation of our own. Peers that we cannot reach stay in an older generation.
 	NewCurrent(random uint64, primary bool)
 
 	// StartSource and StartTarget begin a resync with peer, FinishSource and
@@ -37,10 +34,10 @@ type Rules interface {
 	FinishTarget(peer int, primary bool)
 }
 
-// Pair is the rules of levels below 110: there is one peer, whatever its
-// node-id. The zero value is a node without disk that heard of nobody.
+// Pair implements the rules of levels below 110. There is only one peer, so Pair ignores node-ids. The zero value is
+// a node that has no disk and has received no UUIDs.
 type Pair struct {
-	Self Gen // own meta data; zero without a disk
+	Self Gen // The UUIDs in our own meta data. They are zero without a disk.
 
 	// Exposed is the generation that this node, even without a disk, presents
 	// to applications (ed_uuid). It only ever changes together with Self.Current
@@ -53,15 +50,14 @@ type Pair struct {
 
 var _ Rules = (*Pair)(nil)
 
-// Attach takes the generations of a disk (drbd_adm_attach). The caller has
-// tested MayExpose, if it is a Primary.
+// Attach adopts the UUIDs of a disk (drbd_adm_attach). On a Primary, the caller must have checked MayExpose.
 func (p *Pair) Attach(g Gen, primary bool) {
 	p.Self = g
 	p.MarkRole(primary)
 	p.Exposed = p.Self.Current
 }
 
-// Detach forgets our generations; what is exposed stays.
+// Detach forgets the UUIDs of our disk. Exposed keeps its value.
 func (p *Pair) Detach() { p.Self = Gen{} }
 
 // MayExpose reports whether data of generation current continue what this node
@@ -69,8 +65,8 @@ func (p *Pair) Detach() { p.Self = Gen{} }
 // to them: "Can only connect to data with current UUID=…".
 func (p *Pair) MayExpose(current uint64) bool { return Same(p.Exposed, current) }
 
-// Expose follows the peer's generation on a node without a disk, and reports
-// whether it changed (drbd_set_ed_uuid).
+// Expose sets Exposed to the peer's generation on a node without a disk. It reports whether Exposed has changed
+// (drbd_set_ed_uuid).
 func (p *Pair) Expose(current uint64) (changed bool) {
 	changed = p.Exposed != current
 	p.Exposed = current
@@ -145,8 +141,9 @@ func (p *Pair) FinishTarget(_ int, primary bool) {
 	p.Exposed = p.Self.Current
 }
 
-// FinishTargetAlone is FinishTarget when the source has gone since: what it announces
-// by now may be of a later generation than what we have.
+// FinishTargetAlone is like FinishTarget, for the case that we have lost the source in the meantime. The caller
+// passes the UUIDs that the source had for this resync, because a newer announcement may name a later generation
+// than our disk has.
 func (p *Pair) FinishTargetAlone(source Gen, primary bool) {
 	p.Self.FinishTarget(&source, primary)
 	p.Exposed = p.Self.Current

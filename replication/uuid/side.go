@@ -7,39 +7,39 @@ type Flags uint64
 
 const (
 	FlagDiscardMyData   Flags = 1 << iota // UUID_FLAG_DISCARD_MY_DATA
-	FlagCrashedPrimary                    // UUID_FLAG_CRASHED_PRIMARY: was Primary when it crashed
-	FlagInconsistent                      // UUID_FLAG_INCONSISTENT: what a Negotiating disk will be
+	FlagCrashedPrimary                    // UUID_FLAG_CRASHED_PRIMARY: The node was Primary when it crashed.
+	FlagInconsistent                      // UUID_FLAG_INCONSISTENT: The Negotiating disk will become Inconsistent.
 	FlagSkipInitialSync                   // UUID_FLAG_SKIP_INITIAL_SYNC
 
-	// FlagsWire84 are those that travel below level 110.
+	// FlagsWire84 are the flags that are sent below level 110.
 	FlagsWire84 = FlagDiscardMyData | FlagCrashedPrimary | FlagInconsistent | FlagSkipInitialSync
 )
 
-// Announced is what a node says of itself in P_UUIDS. Levels 110 and up say
-// more in P_UUIDS110; what their rules need is added here.
+// Announced is what a node says about itself in P_UUIDS. From level 110 on, nodes send P_UUIDS110, which has further
+// fields.
 type Announced struct {
 	Gen
-	DirtyBits uint64 // weight of its bitmap in 4 KiB bits, when the packet was made (comm_bm_set)
+	DirtyBits uint64 // The number of set bits, of 4 KiB each, when the packet was built (comm_bm_set).
 	Flags     Flags
 }
 
-// Side is what the comparison knows of one node. Both nodes see the same two
-// sides, exchanged, and so come to mirrored results. Our own Announced is what
-// went out in our last P_UUIDS, not what the bitmap weighs by now.
+// Side is what the comparison knows about one node. Both nodes compare the same two sides, swapped, and so reach
+// mirrored results. Our own Announced must therefore be what we sent in our last P_UUIDS, even if the number of set
+// bits has changed since.
 type Side struct {
 	Announced
-	Primary bool // role now
+	Primary bool // The node is Primary now.
 
-	// Disk is the disk state. A Negotiating disk counts as what it will be: our
-	// own as the meta data say, the peer's by its FlagInconsistent, else
+	// Disk is the disk state. For a Negotiating disk it is the state that the disk will have. Our own meta data give
+	// that state for our disk. The peer's disk counts as Inconsistent with FlagInconsistent, and otherwise as
 	// Consistent.
 	Disk state.Disk
 }
 
 func (s *Side) has(f Flags) bool { return s.Flags&f != 0 }
 
-// NegotiatingDisk is what to take for the disk of a peer that reports
-// D_NEGOTIATING, from the flags of its P_UUIDS.
+// NegotiatingDisk returns the disk state to assume for a peer that reports D_NEGOTIATING. f holds the flags of the
+// peer's P_UUIDS.
 func NegotiatingDisk(f Flags) state.Disk {
 	if f&FlagInconsistent != 0 {
 		return state.Inconsistent
@@ -52,9 +52,8 @@ type Link struct {
 	Version  uint32 // agreed protocol version
 	Features uint32 // agreed feature flags, DRBD_FF_*
 
-	// ResolveConflicts is the mirrored coin: set on the node that accepted the
-	// second (meta) socket, clear on the one that connected it
-	// (RESOLVE_CONFLICTS).
+	// ResolveConflicts breaks ties (RESOLVE_CONFLICTS). It is true on the node that accepted the second (meta)
+	// socket, and false on the node that connected that socket.
 	ResolveConflicts bool
 }
 
@@ -62,8 +61,8 @@ type Link struct {
 // rule 41.
 const FeatureWSame uint32 = 4
 
-// SkipsSync reports whether P_UUIDS with these flags, received while Connected,
-// lets never used meta data skip the initial sync (receive_uuids).
+// SkipsSync reports whether we skip the initial sync when P_UUIDS with the flags f arrives in the state Connected.
+// Only meta data that were never used may skip it (receive_uuids).
 func (l Link) SkipsSync(self Gen, f Flags) bool {
 	return l.Version >= 90 && self.Current == JustCreated && f&FlagSkipInitialSync != 0
 }
