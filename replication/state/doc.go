@@ -1,8 +1,8 @@
 // Package state holds DRBD's states and the legal moves between them.
 //
-// Numbers are DRBD 9's (drbd.h, enum drbd_role, drbd_disk_state,
-// drbd_conn_state, drbd_repl_state). A peer below level 110 speaks of disks in
-// 8.4's numbers: Disk.To84 and DiskFrom84 convert.
+// The states have the numbers of DRBD 9 (drbd.h, enum drbd_role, drbd_disk_state, drbd_conn_state, drbd_repl_state).
+// A peer below protocol level 110 uses the numbers of DRBD 8.4 for disk states. Disk.To84 and DiskFrom84 convert
+// between the two.
 //
 //	Role   of a node in a resource         Primary, Secondary
 //	Disk   of a volume on a node           Diskless ... UpToDate

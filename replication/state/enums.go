@@ -14,9 +14,8 @@ var roleNames = [...]string{"Unknown", "Primary", "Secondary"}
 
 func (r Role) String() string { return name(roleNames[:], int(r)) }
 
-// Disk is enum drbd_disk_state in DRBD 9's numbers. The order is meant:
-// comparisons such as d < UpToDate are DRBD's own. DUnknown is used for peers
-// only and sits between Outdated and Consistent.
+// Disk is enum drbd_disk_state, with the numbers of DRBD 9. The order matters, because the code uses comparisons
+// such as d < UpToDate, as DRBD does. DUnknown is used only for peers, and lies between Outdated and Consistent.
 type Disk uint8
 
 // Disk states, DRBD 9's numbers.
@@ -56,8 +55,8 @@ func DiskFrom84(n uint8) (d Disk, ok bool) {
 	return Disk(n), Disk(n) <= UpToDate
 }
 
-// HasData tells whether a disk in this state holds data at all, if only old or
-// half of it (D_INCONSISTENT and better, a peer's unknown disk excluded).
+// HasData reports whether a disk in this state holds any data, even old or incomplete data. That is true for
+// D_INCONSISTENT and better states, except for DUnknown.
 func (d Disk) HasData() bool { return d >= Inconsistent && d != DUnknown }
 
 // Conn is enum drbd_conn_state: the state of a connection.
@@ -94,11 +93,11 @@ type Repl uint8
 const (
 	Off           Repl = iota + 9 // 8.4: WFReportParams or not connected
 	Established                   // 8.4: Connected
-	StartingSyncS                 // full sync as source, bits are being set
+	StartingSyncS                 // We will be the source of a full resync, and the bits are being set.
 	StartingSyncT
-	WFBitMapS // waiting for the peer's bitmap, source to be
+	WFBitMapS // We will be the source, and wait for the peer's bitmap.
 	WFBitMapT
-	WFSyncUUID // bitmaps are exchanged, target waits for P_SYNC_UUID; below level 110 only
+	WFSyncUUID // The target has exchanged bitmaps and waits for P_SYNC_UUID. Only levels below 110 use this state.
 	SyncSource
 	SyncTarget
 	VerifyS
@@ -138,7 +137,7 @@ func (r Repl) Syncing() bool {
 // Verifying tells whether an online verify runs.
 func (r Repl) Verifying() bool { return r == VerifyS || r == VerifyT }
 
-// MaySetInSync is the range in which writes carry DP_MAY_SET_IN_SYNC (16..21).
+// MaySetInSync reports whether writes carry DP_MAY_SET_IN_SYNC in this state. They do in the states 16 to 21.
 func (r Repl) MaySetInSync() bool { return r >= SyncSource && r <= PausedSyncT }
 
 func name(names []string, i int) string {

@@ -27,9 +27,9 @@ func ConnMayChange(from, to Conn) bool {
 	return from <= Connected && to <= Connected && legalConn[from]&(1<<to) != 0
 }
 
-// legalDisk has a row per disk state: the states a local disk may move to.
-// Mirrors is_valid_soft_transition and is_valid_transition: a disk comes only
-// through Attaching, and whatever it was, it may fail or be detached.
+// legalDisk lists, for each disk state, the states that a local disk may move to. The only way out of Diskless is
+// Attaching. An attached disk may fail or be detached in any state. Mirrors is_valid_soft_transition and
+// is_valid_transition.
 var legalDisk = [UpToDate + 1]uint16{
 	Diskless:     disks(Attaching),
 	Attaching:    disks(Diskless, Failed, Negotiating, Inconsistent, Outdated, Consistent, UpToDate),
@@ -54,8 +54,8 @@ func DiskMayChange(from, to Disk) bool {
 	return from <= UpToDate && to <= UpToDate && legalDisk[from]&(1<<to) != 0
 }
 
-// legalRepl has a row per replication state. Every state may fall back to Off
-// (the connection went) and to Established (the other states end there).
+// legalRepl lists, for each replication state, the states that may follow it. Every state may also move to Off, when
+// the connection is lost, and to Established, when an activity such as a resync ends.
 var legalRepl = [Behind - Off + 1]uint32{
 	0 /* Off */ :        repls(WFBitMapS, WFBitMapT, Ahead, Behind, StartingSyncS, StartingSyncT, SyncSource, SyncTarget),
 	Established - Off:   repls(StartingSyncS, StartingSyncT, WFBitMapS, WFBitMapT, WFSyncUUID, SyncSource, VerifyS, VerifyT, Ahead, Behind),

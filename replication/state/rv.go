@@ -1,8 +1,7 @@
 package state
 
-// RV is enum drbd_state_rv: what became of a requested state change. Values
-// of 1 and above are success. They travel as s32 in P_STATE_CHG_REPLY and are
-// the exit reasons of drbdsetup.
+// RV is enum drbd_state_rv, the result of a requested state change. Values of 1 and above mean success. The value is
+// sent as an s32 in P_STATE_CHG_REPLY, and drbdsetup gives it as the reason for its exit.
 type RV int32
 
 // Results of a state change, DRBD's numbers.
