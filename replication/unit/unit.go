@@ -50,16 +50,15 @@ func ExtentOf(s Sector) Extent { return Extent(s >> (ExtentShift - SectorShift))
 // Sector returns the first sector of e.
 func (e Extent) Sector() Sector { return Sector(e) << (ExtentShift - SectorShift) }
 
-// Outward returns the bits that [from, from+n) touches, as a half-open range:
-// what has to be marked out of sync when the range is written.
+// Outward returns the half-open range of the bits that the sectors [from, from+n) touch. These are the bits to mark
+// out of sync for a write to those sectors.
 func Outward(from, n Sector) (first, end Bit) {
 	return BitOf(from), BitsFor(from + n)
 }
 
-// Inward returns the bits that [from, from+n) covers as a whole, as a half-open
-// range, empty if first >= end: what may be marked in sync once the range is
-// equal. On a device of capacity sectors the last bit counts as covered when
-// the range reaches the end of the device.
+// Inward returns the half-open range of the bits that the sectors [from, from+n) cover completely. The range is
+// empty if first >= end. These bits may be marked in sync once the sectors are equal on both disks. capacity is the
+// size of the device. The last bit counts as covered when the sectors reach the end of the device.
 func Inward(from, n, capacity Sector) (first, end Bit) {
 	first, end = BitsFor(from), BitOf(from+n)
 	if from+n >= capacity {
