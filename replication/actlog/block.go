@@ -60,21 +60,21 @@ func checksum(block []byte) uint32 {
 	return ^crc32.Update(crc, castagnoli(), block[offCRC+4:])
 }
 
-// EncodeInitialised writes a block of a ring without history to dst, which has
-// to hold BlockSize bytes. A ring that was replayed is made of these before it
-// is used again: numbers restart at 0, and higher old ones would win.
+// EncodeInitialised writes a block without a transaction to dst, which must hold BlockSize bytes. After a replay,
+// the ring is filled with such blocks before it is used again. Transaction numbers restart at 0, so an old
+// transaction with a higher number would otherwise look like the newest.
 func EncodeInitialised(dst []byte) { Tally{}.EncodeInitialised(dst) }
 
 // kind is what a block of the ring turns out to be.
 type kind uint8
 
 const (
-	torn kind = iota // wrong magic or checksum: torn, or never written
+	torn kind = iota // The magic or checksum is wrong, so the block is torn or was never written.
 	initialised
 	update
 )
 
-// kindOf judges a block of BlockSize bytes.
+// kindOf classifies a block of BlockSize bytes.
 func kindOf(block []byte) kind {
 	switch {
 	case binary.BigEndian.Uint32(block[offMagic:]) != magic,
@@ -86,7 +86,7 @@ func kindOf(block []byte) kind {
 	return update
 }
 
-// Ring is the place of the transactions in the activity log area.
+// Ring describes how the transactions are laid out in the activity log area.
 type Ring struct {
 	Stripes      uint32 // al_stripes
 	StripeBlocks uint32 // al_stripe_size_4k: blocks of 4 KiB per stripe
@@ -105,9 +105,9 @@ func (r Ring) BlockOf(tr uint32) int {
 	return t%int(r.Stripes)*int(r.StripeBlocks) + t/int(r.Stripes)
 }
 
-// after returns the number of the transaction that follows n. At the wrap to 0
-// the numbers that would not go to the next block are left out: in a ring whose
-// length does not divide 2^32 number 0 could overwrite the newest transaction.
+// after returns the number of the transaction that follows n. When the number wraps, after skips to the first number
+// that belongs to the next block. If the ring's length does not divide 2^32, number 0 could otherwise overwrite the
+// newest transaction.
 func (r Ring) after(n uint32) uint32 {
 	if n != math.MaxUint32 {
 		return n + 1
@@ -116,7 +116,7 @@ func (r Ring) after(n uint32) uint32 {
 }
 
 const (
-	// MinSlots, MaxSlots and DefaultSlots bound the option al-extents.
+	// MinSlots, MaxSlots and DefaultSlots are the limits and the default of the option al-extents.
 	MinSlots     = 67
 	MaxSlots     = 65534
 	DefaultSlots = 1237

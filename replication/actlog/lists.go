@@ -44,7 +44,7 @@ func (l *list) remove(slots []slot, i int32) {
 	s.prev, s.next = none, none
 }
 
-// len counts up to limit members.
+// len returns the length of the list, but stops counting at limit.
 func (l *list) len(slots []slot, limit int) (n int) {
 	for i := l.head; i != none && n < limit; i = slots[i].next {
 		n++
@@ -52,7 +52,7 @@ func (l *list) len(slots []slot, limit int) (n int) {
 	return n
 }
 
-// tableSize returns a power of two that keeps the chains short.
+// tableSize returns the size of the hash table, a power of two that keeps the chains short.
 func tableSize(slots int) int { return 1 << bits.Len(uint(slots)) }
 
 func (l *Log) bucket(e unit.Extent) *int32 { return &l.heads[int(e)&(len(l.heads)-1)] }

@@ -10,45 +10,45 @@ import (
 type State uint8
 
 const (
-	Hot  State = iota // the extents are in the log on disk: the write may start
-	Cold              // it has to wait for the transaction that its ticket names
-	Full              // no slot or no room in the next transaction: nothing was taken
+	Hot  State = iota // The extents are in the log on disk, so the write may start.
+	Cold              // The write must wait for the transaction that its ticket names.
+	Full              // The log lacks a slot, or the next transaction lacks room. No reference was taken.
 )
 
 func (s State) String() string { return [...]string{"Hot", "Cold", "Full"}[s] }
 
-// Ticket counts transactions: what holds a ticket may go on as soon as
-// Durable() has reached it. It never wraps, unlike the number on disk.
+// Ticket identifies a transaction by counting. A write that holds a ticket may start as soon as Durable() has
+// reached that ticket. Unlike the transaction number on disk, a Ticket never wraps.
 type Ticket uint64
 
 const none = -1 // no slot
 
 // slot is one element of the cache (struct lc_element).
 type slot struct {
-	disk       unit.Extent // the extent that the disk names for this slot, or free
-	extent     unit.Extent // the extent it stands for; differs from disk while a change is under way
-	refs       uint32      // requests that use it
-	ahead      bool        // MarkAhead has chosen the extent, and its transaction is not committed yet
-	ticket     Ticket      // the transaction that makes extent durable
-	chain      int32       // next slot with the same hash
-	prev, next int32       // idle list
+	disk       unit.Extent // The extent that the log on disk has in this slot, or free.
+	extent     unit.Extent // The slot's extent in memory. It differs from disk while a change is under way.
+	refs       uint32      // The number of requests that use the slot.
+	ahead      bool        // MarkAhead has chosen the extent, and its transaction is not committed yet.
+	ticket     Ticket      // The transaction that makes extent durable.
+	chain      int32       // The next slot with the same hash.
+	prev, next int32       // The neighbours on the idle list.
 }
 
 func (s *slot) changing() bool { return s.disk != s.extent }
 
 // Log is the activity log of one volume (struct lru_cache act_log).
 //
-// Each slot is in one of four places: on the list of free slots, on the idle
-// list (on disk, nobody uses it, oldest release first), in use, or changing
-// (chosen for a new extent, in pending or in writing).
+// Each slot is free, idle, in use or changing. An idle slot has an extent that is recorded on disk, but that no
+// request uses. The idle slot that was released first is reused first. A changing slot was chosen for a new extent,
+// and is listed in pending or in writing.
 type Log struct {
 	ring  Ring
 	slots []slot
-	heads []int32 // hash table of slots by extent, power of two
+	heads []int32 // The hash table that finds a slot by its extent. Its size is a power of two.
 
-	free []uint16 // last one is handed out first
-	used int      // slots with users
-	idle list     // slots without users, most recently released first
+	free []uint16 // The slots without an extent. The last entry is handed out first.
+	used int      // The number of slots that requests use.
+	idle list     // The idle slots, with the most recently released first.
 
 	pending [MaxUpdates]uint16 // changes for the next transaction, oldest first
 	npend   int
@@ -63,9 +63,8 @@ type Log struct {
 	tally    Tally
 }
 
-// New returns an empty log with slots elements (option al-extents) whose next
-// transaction is number 0. Panics if slots is not in 1..ring.SlotLimit(): the
-// configuration was checked before.
+// New returns an empty log with the given number of slots (option al-extents). Its first transaction has the number
+// 0. New panics if slots is not in 1..ring.SlotLimit(), so the caller must check the configuration first.
 func New(slots int, ring Ring) *Log {
 	if slots < 1 || slots > ring.SlotLimit() {
 		panic(fmt.Sprintf("actlog: %d slots in a ring of %d blocks", slots, ring.Blocks()))
@@ -80,9 +79,9 @@ func New(slots int, ring Ring) *Log {
 	return l
 }
 
-// Reset forgets everything but the tickets: no extent is named, the next
-// transaction is number 0. Tickets given out before stay unfulfilled. For a
-// disk that went away and came back after its ring was replayed.
+// Reset removes all extents from the log, and gives the next transaction the number 0. It does not change Durable,
+// so it fulfils none of the tickets that were given out. Reset is meant for a disk that is attached again after its
+// ring was replayed.
 func (l *Log) Reset() {
 	l.free = l.free[:0]
 	for i := range l.slots {
@@ -107,11 +106,12 @@ func (l *Log) Durable() Ticket { return l.durable }
 // Begin takes a reference on the extents first..last, both included, for one
 // write, until End.
 //
-// Hot: the write may start. Cold: it may start once Durable has reached ticket;
-// if Pending, a transaction has to be prepared for that. Full: nothing was
-// taken. The caller asks again after the next End or Committed, in the order of
-// arrival and before newer requests, otherwise a wide request may starve.
-// Panics if the range could never fit. Mirrors drbd_al_begin_io_nonblock.
+// If Begin returns Hot, the write may start. If it returns Cold, the write may start once Durable has reached the
+// ticket, and the caller must prepare a transaction if Pending is not 0. If it returns Full, no reference was taken,
+// and the caller tries again after the next End or Committed. Waiting requests must be retried in their order of
+// arrival and before newer requests. Otherwise a request that spans several extents may starve.
+//
+// Begin panics if the range could never fit. Mirrors drbd_al_begin_io_nonblock.
 func (l *Log) Begin(first, last unit.Extent) (State, Ticket) {
 	if first > last || int(last-first) >= min(MaxUpdates, len(l.slots)) {
 		panic(fmt.Sprintf("actlog: extents %d..%d in one request", first, last))
@@ -122,7 +122,7 @@ func (l *Log) Begin(first, last unit.Extent) (State, Ticket) {
 		ticket = l.hold(i)
 	case !l.roomFor(first, last):
 		return Full, 0
-	default: // those that are there first, lest one is evicted for another
+	default: // First hold the extents that are in the log, so that the missing extents cannot evict them.
 		ticket = max(l.take(first, last, false), l.take(first, last, true))
 	}
 	if ticket > l.durable {
@@ -131,9 +131,8 @@ func (l *Log) Begin(first, last unit.Extent) (State, Ticket) {
 	return Hot, ticket
 }
 
-// roomFor reports whether all of first..last are in the log or can be brought
-// in by the next transaction. Slots that first..last itself keeps from being
-// reused are not counted as available.
+// roomFor reports whether each of the extents first..last is in the log or can be added by the next transaction. An
+// idle slot that holds one of these extents does not count as available.
 func (l *Log) roomFor(first, last unit.Extent) bool {
 	missing, kept := 0, 0
 	for e := first; ; e++ {
@@ -150,8 +149,9 @@ func (l *Log) roomFor(first, last unit.Extent) bool {
 	return missing == 0 || missing <= MaxUpdates-l.npend && missing <= len(l.free)+l.idle.len(l.slots, missing+kept)-kept
 }
 
-// take references those of first..last that are in the log already, or with
-// missing those that are not, and returns the latest of their tickets.
+// take takes a reference on each of the extents first..last that is already in the log. If missing is true, it
+// instead adds and references the extents that are not in the log. It returns the highest ticket of the extents that
+// it has referenced.
 func (l *Log) take(first, last unit.Extent, missing bool) (ticket Ticket) {
 	for e := first; ; e++ {
 		if i := l.find(e); i != none && !missing {
@@ -179,8 +179,8 @@ func (l *Log) hold(i int32) Ticket {
 	return s.ticket
 }
 
-// change chooses a slot for e and puts it on the list for the next transaction
-// (lc_prepare_for_change): a free one, else the one that was released first.
+// change chooses a slot for e, and adds the slot to the next transaction (lc_prepare_for_change). It prefers a free
+// slot, and otherwise takes the idle slot that was released first.
 func (l *Log) change(e unit.Extent) int32 {
 	var i int32
 	if n := len(l.free); n > 0 {
@@ -236,14 +236,14 @@ func (l *Log) put(e unit.Extent) {
 // Used returns how many extents requests hold (act_log->used).
 func (l *Log) Used() int { return l.used }
 
-// Active reports whether a request holds e: resync stays away from it.
+// Active reports whether a request holds e.
 func (l *Log) Active(e unit.Extent) bool {
 	i := l.find(e)
 	return i != none && l.slots[i].refs > 0
 }
 
-// Idle reports whether nothing is in use and nothing is on its way, so that the
-// log may be replaced by one of another size.
+// Idle reports whether no slot is in use and no transaction is pending or in flight. The log may then be replaced by
+// a log of another size.
 func (l *Log) Idle() bool {
 	for i := range l.slots {
 		if l.slots[i].refs > 0 {

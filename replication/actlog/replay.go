@@ -9,34 +9,33 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// ErrNoTransaction: no block of the ring is a transaction or initialised, so
-// nothing is known about writes in flight. Fatal if the superblock says that
-// there may have been any (PRIMARY_IND), otherwise the ring is made anew.
+// ErrNoTransaction means that no block of the ring holds a transaction or is initialised, so nothing is known about
+// writes in flight. The error is fatal if the superblock says that there may have been such writes (PRIMARY_IND).
+// Otherwise the caller initialises the ring again.
 var ErrNoTransaction = errors.New("no valid activity log transaction found")
 
-// CorruptError: a block of a ring without any transaction is neither a
-// transaction nor initialised, and it is not the one that the first transaction
-// goes to. Fatal under the same condition as ErrNoTransaction.
+// CorruptError means that a ring without any transaction has a damaged block. The block of the first transaction
+// does not count, because a crash may have torn it. The error is fatal under the same condition as ErrNoTransaction.
 type CorruptError struct{ Block int }
 
 func (e *CorruptError) Error() string {
 	return fmt.Sprintf("activity log block %d is corrupt, and no other block has a transaction", e.Block)
 }
 
-// Replayed is what a ring on disk says.
+// Replayed is what Replay has found in a ring.
 type Replayed struct {
-	Extents []unit.Extent // named by the newest transaction, ascending, each once
-	Newest  uint32        // its tr_number, meaningless if Valid is 0
-	Block   int           // of the area that has it
-	Valid   int           // blocks that hold a transaction
-	Torn    int           // blocks with a wrong magic or checksum
+	Extents []unit.Extent // The extents in the log after the newest transaction, ascending and without duplicates.
+	Newest  uint32        // The tr_number of the newest transaction. It has no meaning if Valid is 0.
+	Block   int           // The block of the area that holds the newest transaction.
+	Valid   int           // The number of blocks that hold a transaction.
+	Torn    int           // The number of blocks with a wrong magic or checksum.
 }
 
 // Replay reads the activity log area, ring.Blocks() blocks as they lie on disk.
 //
-// A torn block is passed over: if it was to be the newest, its writes had not
-// started. Errors are those above; Replayed then has the counts only. Panics if
-// area has another size. Mirrors replay_al_84 of drbdmeta.
+// Replay skips a torn block. If that block was to hold the newest transaction, the writes that waited for it had not
+// started. An error is ErrNoTransaction or a *CorruptError, and only the counts in Replayed are set then. Replay
+// panics if area has the wrong size. Mirrors replay_al_84 of drbdmeta.
 func Replay(area []byte, ring Ring) (Replayed, error) {
 	if len(area) != ring.Blocks()*BlockSize {
 		panic(fmt.Sprintf("actlog: area of %d bytes for a ring of %d blocks", len(area), ring.Blocks()))
@@ -59,7 +58,7 @@ type player struct {
 	area           []byte
 	ring           Ring
 	oldest, newest int                 // positions in the ring
-	slots          map[int]unit.Extent // only looked up and collected, order does not matter
+	slots          map[int]unit.Extent // The extent of each slot. The order of iteration does not affect the result.
 	found          Replayed
 }
 
@@ -70,14 +69,14 @@ func (p *player) block(t int) []byte {
 
 func number(block []byte) uint32 { return binary.BigEndian.Uint32(block[offNumber:]) }
 
-// survey counts the blocks and finds the oldest and the newest transaction.
-// Numbers wrap: what matters is the sign of their difference.
+// survey counts the blocks, and finds the oldest and the newest transaction. Transaction numbers wrap, so they are
+// compared by the sign of their difference.
 func (p *player) survey() error {
 	firstTorn, empty := -1, 0
 	for t := range p.ring.Blocks() {
 		switch block := p.block(t); kindOf(block) {
 		case torn:
-			if p.found.Torn++; firstTorn <= 0 { // position 0 is excused, report one that is not
+			if p.found.Torn++; firstTorn <= 0 { // Position 0 may be torn legitimately, so prefer a later position.
 				firstTorn = t
 			}
 		case initialised:
@@ -125,7 +124,7 @@ func (p *player) play() {
 	}
 }
 
-// apply takes over first the context, then the updates of a transaction.
+// apply replays one transaction into p.slots: first its context, and then its updates.
 func (p *player) apply(b []byte) {
 	be := binary.BigEndian
 	size, start := int(be.Uint16(b[offContextSize:])), int(be.Uint16(b[offContextStart:]))

@@ -17,11 +17,12 @@ func (l *Log) InFlight() bool { return l.inFlight }
 // hold BlockSize bytes, and returns the block of the activity log area that dst
 // goes to.
 //
-// Before dst is written, the bitmap pages of Evicted have to be stable; dst
-// itself goes with flush and FUA; Committed follows. Without pending changes
-// the transaction only repeats context: Ring.Blocks() of these in a row, each
-// committed, initialise a ring at attach or after it moved (drbd_al_initialize).
-// Panics while another transaction is in flight. Mirrors __al_write_transaction.
+// The caller first makes the bitmap pages of the Evicted extents stable. It then writes dst with flush and FUA, and
+// finally calls Committed.
+//
+// Without pending changes, the transaction only repeats unchanged slots (the context). To initialise a ring at
+// attach or after a move, the caller prepares and commits Ring.Blocks() such transactions (drbd_al_initialize).
+// Prepare panics while another transaction is in flight. Mirrors __al_write_transaction.
 func (l *Log) Prepare(dst []byte) (block int) {
 	if l.inFlight {
 		panic("actlog: two transactions in flight")
@@ -48,13 +49,13 @@ func (l *Log) Evicted(yield func(unit.Extent) bool) {
 	}
 }
 
-// encode builds the block. Updates are listed newest first, the context has the
-// extents from before them.
+// encode builds the block of the transaction in flight. It lists the newest update first. The context shows the
+// slots as they were before these updates.
 func (l *Log) encode(b []byte) {
 	be := binary.BigEndian
 	clear(b[:offUpdateSlot])
 	for i := offUpdateSlot; i < BlockSize; i++ {
-		b[i] = 0xff // noSlot, free
+		b[i] = 0xff // This makes every unused entry read as noSlot or free.
 	}
 	be.PutUint32(b[offMagic:], magic)
 	be.PutUint32(b[offNumber:], l.number)
@@ -101,8 +102,7 @@ func (l *Log) Committed() Ticket {
 // Number returns the tr_number of the next transaction.
 func (l *Log) Number() uint32 { return l.number }
 
-// ContinueAt makes number the tr_number of the next transaction. A ring that is
-// kept has to be continued: lower numbers than those on disk would be taken for
-// older ones. A ring of initialised blocks starts at 0: only there may the first
-// transaction be torn without doubt about the others.
+// ContinueAt sets the tr_number of the next transaction. If the ring on disk is kept, its numbering must continue,
+// because Replay would take lower numbers for older transactions. A ring of initialised blocks must start at 0,
+// because Replay accepts a torn first transaction only at that position.
 func (l *Log) ContinueAt(number uint32) { l.number = number }
