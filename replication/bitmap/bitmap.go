@@ -30,21 +30,21 @@ type Bitmap struct {
 	dirs      []directory
 	leaves    leaves
 	shortages uint64
-	given     []uint64 // what New or Resize was given as words
+	given     []uint64 // The argument words of New or Resize.
 	pages     pages
-	zeroPages int // the disk has zeroes from page Pages() up to this one
-	fold      int // a bit on disk stands for 1<<fold of these
+	zeroPages int // The disk has zeroes in the pages [Pages(), zeroPages).
+	fold      int // One bit on disk stands for 1<<fold bits in memory.
 }
 
-// WordsFor returns the number of 64-bit words that bits bits in each of slots
-// slots fill: one peer of a 1 TiB device needs 4 Mi words, 32 MiB.
+// WordsFor returns the number of 64-bit words in a bitmap with the given number of slots and of bits per slot. For
+// example, one peer of a 1 TiB device needs 4 Mi words, which is 32 MiB.
 func WordsFor(bits unit.Bit, slots int) int {
 	return strideFor(bits) * slots
 }
 
 // SparseBytes returns about how much memory a sparse bitmap takes before it has any leaf.
 func SparseBytes(bits unit.Bit, slots int) int64 {
-	const perChunk = 5 // the directory's entry, and the bits that are kept for a chunk and a page
+	const perChunk = 5 // Bytes for the directory's entry, and for the status bits of a chunk and a page.
 	return int64(bits>>maxChunkShift) * int64(slots) * perChunk
 }
 
@@ -60,25 +60,25 @@ func strideFor(bits unit.Bit) int { return int((bits + wordBits - 1) >> wordShif
 // New returns a bitmap with all bits clear and all pages clean. It allocates room
 // for all leaves at once, so it never marks coarsely; NewSparse is for large volumes.
 //
-// words is nil, or WordsFor(bits, slots) words that the bitmap keeps, unused, until
-// Resize returns them. Panics if the length is another one, or slots is not in
-// 1..MaxSlots. Mirrors drbd_bm_init.
+// words must be nil or have the length WordsFor(bits, slots). The bitmap does not use words, but keeps the slice
+// until Resize returns it. New panics if words has another length, or if slots is not in 1..MaxSlots. Mirrors
+// drbd_bm_init.
 func New(bits unit.Bit, slots int, words []uint64) *Bitmap {
 	return NewFolded(bits, slots, unit.BlockSize, words)
 }
 
 // Options say how NewSparse makes a bitmap. Every field may be zero.
 type Options struct {
-	BytesPerBit uint32 // on disk, as for NewFolded
-	Memory      Memory // where leaves come from; nil is the Go heap
+	BytesPerBit uint32 // How many bytes one bit on disk stands for. See NewFolded.
+	Memory      Memory // The source of memory for leaves. If it is nil, the Go heap is used.
 
 	// These let tests run short of leaves on small volumes.
 	ChunkBits     int // a power of two from 64 to 32768
 	SegmentLeaves int // how many leaves of a segment are used, and how many the bitmap has of its own
 }
 
-// NewSparse is New for a bitmap that takes memory for leaves only when it needs them, and gives
-// that memory back. It marks coarsely while o.Memory has none.
+// NewSparse is like New, but the bitmap takes memory for leaves only when it needs them, and gives that memory back.
+// The bitmap marks coarsely while o.Memory is exhausted.
 func NewSparse(n unit.Bit, slots int, o Options) *Bitmap {
 	if o.Memory == nil {
 		o.Memory = heap{}
@@ -106,7 +106,7 @@ func newBitmap(n unit.Bit, slots int, o Options) *Bitmap {
 	return b
 }
 
-// keep takes the words that New or Resize was given, and returns those of before.
+// keep stores the argument words of New or Resize, and returns the slice that was stored before.
 func (b *Bitmap) keep(words []uint64) (old []uint64) {
 	if n := b.stride * b.slots; words != nil && len(words) != n {
 		panic(fmt.Sprintf("bitmap: %d words of memory for %d bits in %d slots, want %d", len(words), b.bits, b.slots, n))
@@ -136,8 +136,8 @@ func (b *Bitmap) Test(slot int, i unit.Bit) bool {
 // Set sets the bits [first, end) of slot and returns how many bits became set. A
 // bitmap that lacks a leaf sets further bits of the chunk, see Coarse.
 //
-// In memory only: the pages that changed become dirty, see DirtySet. Panics if
-// the range leaves the bitmap. Mirrors drbd_bm_set_bits.
+// Set changes only memory, and marks the changed pages dirty (see DirtySet). It panics if the range exceeds the
+// bitmap. Mirrors drbd_bm_set_bits.
 func (b *Bitmap) Set(slot int, first, end unit.Bit) (newly uint64) {
 	b.check(slot, first, end)
 	before := b.dirs[slot].weight
@@ -152,9 +152,8 @@ func (b *Bitmap) Set(slot int, first, end unit.Bit) (newly uint64) {
 // Clear clears the bits [first, end) of slot and returns how many bits became clear.
 // A bitmap that lacks a leaf leaves them set if they lie in the middle of a run, see Coarse.
 //
-// In memory only; a cleared bit that never reaches the disk costs a needless
-// resync of its block and nothing else. Panics if the range leaves the bitmap.
-// Mirrors drbd_bm_clear_bits.
+// Clear changes only memory. If a cleared bit never reaches the disk, the only cost is a needless resync of its
+// block. Clear panics if the range exceeds the bitmap. Mirrors drbd_bm_clear_bits.
 func (b *Bitmap) Clear(slot int, first, end unit.Bit) (cleared uint64) {
 	b.check(slot, first, end)
 	d := &b.dirs[slot]
@@ -186,8 +185,8 @@ func (b *Bitmap) Count(slot int, first, end unit.Bit) (n uint64) {
 	return n
 }
 
-// CopySlot makes slot to equal to slot from (drbd_bm_copy_slot): a day-0 slot
-// becomes the bitmap of a new peer. It may wait for memory.
+// CopySlot overwrites one slot with a copy of another (drbd_bm_copy_slot). This is how a new peer gets its bits from
+// a day-0 slot, which has no owner and has marked every write. CopySlot may wait for memory.
 func (b *Bitmap) CopySlot(from, to int) {
 	b.checkSlot(from)
 	b.checkSlot(to)
@@ -206,17 +205,16 @@ func (b *Bitmap) CopySlot(from, to int) {
 // Resize changes the number of bits, in every slot. Bits that are new become
 // set if setNew, clear otherwise; bits beyond the new end are dropped.
 //
-// words is as for New; those of before are returned. The part of the disk area
-// beyond the bits that stay counts as unknown, unless NoteZeroes has told of it:
-// its pages become dirty as if bits had been set. Panics while page writes are in
-// flight. Mirrors drbd_bm_resize.
+// words has the same meaning as for New, and Resize returns the previous slice. The disk's content beyond the bits
+// that are kept counts as unknown, so those pages become dirty as if bits had been set. Pages that NoteZeroes has
+// reported are exempt. Resize panics while page writes are in flight. Mirrors drbd_bm_resize.
 func (b *Bitmap) Resize(to unit.Bit, words []uint64, setNew bool) (old []uint64) {
 	keep, pagesBefore := min(to, b.bits), b.Pages()
 	if to < b.bits {
 		b.zeroPages = 0
 	}
 	for s := range b.slots {
-		b.Clear(s, keep, b.bits) // The end of a run needs no leaf.
+		b.Clear(s, keep, b.bits) // Clearing the end of a run needs no leaf.
 	}
 	b.bits, b.stride = to, strideFor(to)
 	b.pages = b.pages.resized(b.pagesOnDisk())

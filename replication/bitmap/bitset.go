@@ -15,9 +15,9 @@ func newBitset(n int) bitset {
 	return bitset{n, resident[uint64](words), resident[uint64]((words + wordBits - 1) / wordBits)}
 }
 
-// resident returns n zeroes that have been written to, so that no later store waits for a page.
+// resident allocates n zeroes and touches each of their memory pages, so that no later store waits for a page fault.
 func resident[T ~uint32 | ~uint64](n int) []T {
-	const perPage = 512 // or more
+	const perPage = 512 // A memory page holds at least this many elements.
 	s := make([]T, n)
 	for i := 0; i < n; i += perPage {
 		s[i] = 0

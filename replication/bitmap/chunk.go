@@ -9,8 +9,8 @@ import (
 // maxChunkShift makes a chunk 32768 bits: 128 MiB of the volume, and a leaf of 4 KiB.
 const maxChunkShift = 15
 
-// chunk is what a directory says of some bits of a slot: either the one run of them that is set,
-// or the number of a leaf. The zero value is a clean chunk.
+// chunk is the directory's entry for a fixed range of a slot's bits. It holds either the bounds of the only run of
+// set bits in that range, or the number of a leaf. The zero value is a clean chunk.
 type chunk uint32
 
 const hasLeaf chunk = 1 << 31
@@ -37,7 +37,7 @@ type directory struct {
 
 func (b *Bitmap) chunkBits() uint32 { return 1 << b.shift }
 
-// sizeDirectories gives every slot as many chunks as b.bits needs. Chunks that go must be clean.
+// sizeDirectories gives every slot as many chunks as b.bits needs. The chunks that it drops must be clean.
 func (b *Bitmap) sizeDirectories() {
 	n := int((b.bits + unit.Bit(b.chunkBits()) - 1) >> b.shift)
 	for s := range b.dirs {
@@ -52,7 +52,7 @@ func (b *Bitmap) sizeDirectories() {
 	b.leaves.fit(n * b.slots)
 }
 
-// store makes c chunk i of slot.
+// store sets chunk i of slot to c, and updates anySet and anyClear.
 func (b *Bitmap) store(slot, i int, c chunk) {
 	d := &b.dirs[slot]
 	d.chunks[i] = c
@@ -68,7 +68,7 @@ func (b *Bitmap) piece(first, end unit.Bit) (i int, from, to uint32, next unit.B
 	return int(first >> b.shift), uint32(first - base), uint32(next - base), next
 }
 
-// skipClean returns first, or a later bit up to end if slot has no set bit in between.
+// skipClean may advance first over chunks of slot that have no set bit. It returns the new position, at most end.
 func (b *Bitmap) skipClean(slot int, first, end unit.Bit) unit.Bit {
 	d, i := &b.dirs[slot], int(first>>b.shift)
 	if end-first <= unit.Bit(b.chunkBits()) || d.chunks[i] != 0 {
@@ -118,7 +118,7 @@ func (b *Bitmap) clearIn(slot, i int, from, to uint32) {
 	}
 }
 
-// account keeps weight and page state for the bits [from, to) of chunk i, all of which change.
+// account updates the slot's weight and the pages' state for the bits [from, to) of chunk i, all of which change.
 func (b *Bitmap) account(slot, i int, from, to uint32, set bool) {
 	if from >= to {
 		return
@@ -132,8 +132,8 @@ func (b *Bitmap) account(slot, i int, from, to uint32, set bool) {
 	b.touchRange(slot, base+unit.Bit(from), base+unit.Bit(to), set)
 }
 
-// giveLeaf turns the run of chunk i into a leaf. If there is no leaf to be had, it notes that the
-// slot is going to be coarse, and returns false.
+// giveLeaf turns the run of chunk i into a leaf. If no leaf is available, it marks the slot as coarse and returns
+// false.
 func (b *Bitmap) giveLeaf(slot, i int) bool {
 	p, d := &b.leaves, &b.dirs[slot]
 	if p.free() == 0 && !p.grow(false) {
@@ -166,7 +166,8 @@ func (b *Bitmap) changeLeaf(slot, i int, from, to uint32, set bool) {
 	b.dropUniformLeaf(slot, i, l)
 }
 
-// changeWord sets or clears mask in word w of l, the leaf of chunk i, and keeps weight and page state.
+// changeWord sets or clears mask in word w of l, the leaf of chunk i. It updates the slot's weight and the pages'
+// state.
 func (b *Bitmap) changeWord(slot, i int, l leaf, w int, mask uint64, set bool) {
 	word, d := &l.words()[w], &b.dirs[slot]
 	if set {
@@ -252,8 +253,8 @@ func (b *Bitmap) orWord(slot, w int, mask uint64) {
 	}
 }
 
-// span cuts [from, to) after the word that holds from: its index, the mask
-// of the range's bits in it, and where the rest of the range starts.
+// span cuts [from, to) after the word that holds from. It returns the index of that word, the mask of the range's
+// bits in the word, and the start of the rest of the range.
 func span(from, to uint32) (w int, mask uint64, next uint32) {
 	next = min(to, (from|(wordBits-1))+1)
 	mask = ^uint64(0) << (from % wordBits)

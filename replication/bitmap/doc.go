@@ -9,18 +9,17 @@
 // of the peer that owns the slot ("out of sync"). On disk the slots are
 // interleaved word by word, because one write touches all of them.
 //
-// A chunk whose set bits form one run needs no leaf. That covers a clean chunk,
-// a chunk that is all dirty, and one that a resync works through in order. So
-// memory follows what is dirty here and there, not the size of the volume.
+// A chunk whose set bits form one run needs no leaf. That is true of a clean chunk, of a chunk that is all dirty,
+// and of a dirty chunk that a resync clears in order. The memory for leaves therefore depends on how scattered the
+// set bits are, and not on the size of the volume.
 //
-// A bitmap of NewSparse gets its leaves from a Memory, which may have none. The
-// bitmap then marks coarsely: Set extends the chunk's run to the new bits, and
-// Clear leaves alone what would cut the run in two. No bit is ever lost, and the
-// first bits of a run can always be cleared, so a resync always gets on.
+// A bitmap from NewSparse gets its leaves from a Memory, which may run out. The bitmap then marks coarsely: Set
+// extends the chunk's run to the new bits, and Clear ignores a range that would cut the run in two. No set bit is
+// ever lost. The first bits of a run can always be cleared, so a resync always makes progress.
 //
-// A page of the disk is clean, dirty because bits were only cleared (losing
-// that costs a needless resync), or dirty because a bit was set: the last kind
-// has to be stable before the activity log may forget the extent.
+// Each page of the bitmap on disk is clean or dirty. If bits were only cleared in a dirty page, losing the change
+// costs no more than a needless resync. If a bit was set, the page must be stable before the activity log may evict
+// that bit's extent.
 //
 // The package is pure: no I/O and no clock. Only the constructors, Resize and a
 // Memory allocate.

@@ -6,9 +6,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// NewFolded is New for meta data in which a bit stands for bytesPerBit bytes, a power of two from
-// 4 KiB on. In memory it stands for 4 KiB all the same, as on the wire: a bit on disk is set if
-// any of its blocks is dirty, and makes all of them so when it is read.
+// NewFolded is like New, for meta data in which one bit stands for bytesPerBit bytes. bytesPerBit must be a power of
+// two and at least 4 KiB. In memory and on the wire, a bit still stands for 4 KiB. A bit on disk is set if any of
+// its blocks is dirty, and reading a set bit from disk makes all of its blocks dirty.
 func NewFolded(n unit.Bit, slots int, bytesPerBit uint32, words []uint64) *Bitmap {
 	b := newBitmap(n, slots, Options{BytesPerBit: bytesPerBit})
 	b.keep(words)

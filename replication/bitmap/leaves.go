@@ -1,6 +1,6 @@
 package bitmap
 
-// SegmentWords is the size of the pieces in which a Memory deals: 256 KiB.
+// SegmentWords is the number of words in a segment, the unit that a Memory hands out. A segment has 256 KiB.
 const SegmentWords = 32 << 10
 
 // Memory supplies a sparse bitmap with room for leaves, a segment at a time.
@@ -19,8 +19,8 @@ type heap struct{}
 func (heap) Take(bool) []uint64 { return make([]uint64, SegmentWords) }
 func (heap) Give([]uint64)      {}
 
-// leaf is one word of header, followed by the bits of a chunk. The header has the number of set
-// bits, and says whose bits they are.
+// leaf is one word of header, followed by the bits of a chunk. The header holds the number of set bits, and the slot
+// and chunk that the leaf belongs to.
 type leaf []uint64
 
 const (
@@ -43,16 +43,16 @@ func (l leaf) reset(slot, chunk int) {
 // leaves is the pool of a bitmap's leaves. Those in use are always the first ones, so that whole
 // segments become free at the end.
 type leaves struct {
-	memory     Memory     // nil: own has room for a leaf for every chunk
-	size       int        // words of a leaf
-	perSegment int        // leaves
-	own        []uint64   // the first leaves, which the bitmap keeps for good
-	owned      int        // how many those are
-	segments   [][]uint64 // the others; appending never allocates
+	memory     Memory     // If memory is nil, own has room for a leaf for every chunk.
+	size       int        // The number of words in a leaf.
+	perSegment int        // The number of leaves in a segment.
+	own        []uint64   // The first leaves, which the bitmap never gives back.
+	owned      int        // The number of leaves in own.
+	segments   [][]uint64 // The further leaves. The capacity is reserved, so appending never allocates.
 	used       int
 }
 
-// fit prepares the pool for a bitmap that has so many chunks in all its slots.
+// fit prepares the pool for a bitmap with the given number of chunks, counted over all slots.
 func (p *leaves) fit(chunks int) {
 	owned := max(p.owned, chunks)
 	if p.memory != nil {
@@ -83,7 +83,7 @@ func (p *leaves) at(i int) leaf {
 
 func (p *leaves) free() int { return p.owned + len(p.segments)*p.perSegment - p.used }
 
-// grow adds a segment, and reports whether there was one.
+// grow tries to add a segment to the pool, and reports whether it has succeeded.
 func (p *leaves) grow(mayWait bool) bool {
 	if len(p.segments) == cap(p.segments) {
 		return false
@@ -95,7 +95,7 @@ func (p *leaves) grow(mayWait bool) bool {
 	return segment != nil
 }
 
-// shrink gives back the segments without which keep leaves are still free.
+// shrink gives unused segments back to the Memory, as long as at least keep leaves remain free.
 func (p *leaves) shrink(keep int) {
 	for last := len(p.segments) - 1; last >= 0 && p.free()-p.perSegment >= keep; last-- {
 		p.memory.Give(p.segments[last])
@@ -104,9 +104,9 @@ func (p *leaves) shrink(keep int) {
 	}
 }
 
-// MakeRoom sees to it that the next Set or Clear of one range in each slot is exact, unless the
-// machine has no memory left. MakeRoom may wait for the allocator. It is for those who mark many
-// ranges at once, such as the exchange of bitmaps, and not for the path of a write.
+// MakeRoom reserves enough leaves that the next Set or Clear of one range in each slot is exact, unless the machine
+// has no memory left. MakeRoom may wait for the allocator. It is meant for callers that mark many ranges at once,
+// such as the exchange of bitmaps, and not for the path of a write.
 func (b *Bitmap) MakeRoom() {
 	const endsOfARange = 2
 	p := &b.leaves
@@ -118,8 +118,8 @@ func (b *Bitmap) MakeRoom() {
 // Leaves returns how many chunks have a leaf, of 4 KiB, because their set bits were not one run.
 func (b *Bitmap) Leaves() int { return b.leaves.used }
 
-// Coarse reports whether slot may have bits that nobody asked for, because a leaf was lacking.
-// That ends when the slot is clean.
+// Coarse reports whether slot may have more bits set than necessary, because no leaf was available. A slot stays
+// coarse until all its bits are clear.
 func (b *Bitmap) Coarse(slot int) bool { return b.dirs[slot].coarse }
 
 // Shortages counts the times that a leaf was lacking, in any slot.

@@ -16,18 +16,18 @@ const (
 	halvesOfPage = PageSize * 8 / halfBits
 )
 
-// PagesFor returns the number of 4 KiB pages that a bitmap of bits bits in each
-// of slots slots occupies on disk (bm_bytes / 4096).
+// PagesFor returns how many 4 KiB pages a bitmap occupies on disk, given its number of slots and of bits per slot
+// (bm_bytes / 4096).
 func PagesFor(bits unit.Bit, slots int) int {
 	halves := strideFor(bits) * 2 * slots
 	return (halves + halvesOfPage - 1) / halvesOfPage
 }
 
-// pages is what is known of each page of the disk.
+// pages holds the state of each page of the bitmap on disk.
 type pages struct {
-	dirty   bitset // memory differs from what was last handed to the disk
-	set     bitset // subset of dirty: a bit was set, or the disk's content is unknown
-	writing bitset // a write is in flight
+	dirty   bitset // The pages that have changed in memory since they were last handed to the disk.
+	set     bitset // The dirty pages in which a bit was set, or whose content on disk is unknown.
+	writing bitset // The pages that have a write in flight.
 }
 
 func newPages(n int) pages {
@@ -123,10 +123,9 @@ func (b *Bitmap) uniform(page int) (content []byte, ok bool) {
 	return onesPage, set == PageSize*8<<b.fold
 }
 
-// DecodePage replaces the bits of page by what src, PageSize bytes, holds, and
-// marks the page clean. Bits beyond the end of the bitmap are dropped: tools
-// set whole extents. It may wait for memory; if there is none, the page has more
-// bits than the disk and is dirty. Mirrors drbd_bm_read.
+// DecodePage replaces the bits of page with the PageSize bytes of src, and marks the page clean. It drops bits
+// beyond the end of the bitmap, which occur because tools set whole extents. DecodePage may wait for memory. If it
+// gets none, the page has more set bits in memory than on disk, and is marked dirty. Mirrors drbd_bm_read.
 func (b *Bitmap) DecodePage(page int, src []byte) {
 	b.checkPage(page, src)
 	shortages, full := b.shortages, bytes.Equal(src, onesPage)
@@ -166,13 +165,12 @@ func (b *Bitmap) mergePage(page int, src []byte) {
 // page end. A Resize that grows into those pages need not write them.
 func (b *Bitmap) NoteZeroes(end int) { b.zeroPages = end }
 
-// GrowsIntoZeroes reports whether NoteZeroes has told of pages beyond the end.
+// GrowsIntoZeroes reports whether pages beyond the end of the bitmap are known to hold zeroes. See NoteZeroes.
 func (b *Bitmap) GrowsIntoZeroes() bool { return b.zeroPages > b.Pages() }
 
-// BeginWrite encodes page into dst and marks it clean and in flight. Bits that
-// change from now on make it dirty again; it must not be written a second time
-// before EndWrite, since two writes of one block have no order. Panics if it is
-// in flight.
+// BeginWrite encodes page into dst, and marks the page clean and in flight. A later change makes the page dirty
+// again. The page must not be written again before EndWrite, because the disk may reorder two writes of the same
+// block. BeginWrite panics if the page is already in flight.
 func (b *Bitmap) BeginWrite(page int, dst []byte) {
 	if b.pages.writing.test(page) {
 		panic(fmt.Sprintf("bitmap: page %d written twice at once", page))
@@ -182,8 +180,8 @@ func (b *Bitmap) BeginWrite(page int, dst []byte) {
 	b.pages.writing.add(page)
 }
 
-// EndWrite ends what BeginWrite began: the page is in the disk's hands, and
-// stable after the next flush. If the write failed the page is dirty again.
+// EndWrite takes the result of the write that BeginWrite has prepared. After a successful write, the page becomes
+// stable with the next flush. After a failed write, the page is dirty again.
 func (b *Bitmap) EndWrite(page int, ok bool) {
 	if !b.pages.writing.test(page) {
 		panic(fmt.Sprintf("bitmap: page %d was not being written", page))
@@ -209,8 +207,8 @@ func (b *Bitmap) MarkDirty(page int) {
 	b.pages.set.add(page)
 }
 
-// MarkAllDirty notes that nothing is known of the disk: a bitmap that has moved
-// or was never written.
+// MarkAllDirty notes that the content of all pages on disk is unknown, because the bitmap has moved or was never
+// written.
 func (b *Bitmap) MarkAllDirty() {
 	b.zeroPages = 0
 	for i := range b.Pages() {
@@ -245,9 +243,9 @@ func (b *Bitmap) touchPage(page int, set bool) {
 	}
 }
 
-// markUnknown marks every page that holds words of which not all bits lie below
-// keep: whatever the disk has there was never valid, or is no longer. It spares
-// the pages from pagesBefore on that are known to hold zeroes.
+// markUnknown marks as dirty every page with a word that reaches bit keep or lies beyond it. The disk's content
+// there was never valid, or is no longer valid. Pages from pagesBefore on are skipped if they are known to hold
+// zeroes.
 func (b *Bitmap) markUnknown(keep unit.Bit, pagesBefore int) {
 	for page := b.pageOf(0, int(keep/halfBits)); page < b.Pages(); page++ {
 		if page < pagesBefore || page >= b.zeroPages {
@@ -256,7 +254,7 @@ func (b *Bitmap) markUnknown(keep unit.Bit, pagesBefore int) {
 	}
 }
 
-// position returns slot and 32-bit word of the first word of page.
+// position returns the slot that the first 32-bit word of page belongs to, and that word's index within the slot.
 func (b *Bitmap) position(page int) (slot, half int) {
 	first := page * halvesOfPage
 	return first % b.slots, first / b.slots

@@ -11,9 +11,9 @@ import (
 // P_BITMAP transfer carries (drbd_bm_words).
 func (b *Bitmap) Words() int { return b.stride }
 
-// AppendWords appends n words of slot, from word at on, to dst: little-endian,
-// bit 0 of a word is the lowest block. That is the payload of one P_BITMAP.
-// Panics if the range leaves the slot. Mirrors drbd_bm_get_lel.
+// AppendWords appends the words [at, at+n) of slot to dst, as the payload of one P_BITMAP. The words are
+// little-endian, and bit 0 of a word is its lowest block. AppendWords panics if the range exceeds the slot. Mirrors
+// drbd_bm_get_lel.
 func (b *Bitmap) AppendWords(dst []byte, slot, at, n int) []byte {
 	b.checkWords(slot, at, n)
 	for w := at; w < at+n; w++ {
@@ -26,8 +26,8 @@ func (b *Bitmap) AppendWords(dst []byte, slot, at, n int) []byte {
 // P_BITMAP that starts at word at, and returns how many were clear. Bits beyond
 // the end of the bitmap are ignored.
 //
-// Panics if p is not a whole number of words or leaves the slot: the length was
-// checked when the packet came in. Mirrors drbd_bm_merge_lel.
+// MergeWords panics if p is not a whole number of words or exceeds the slot, so the caller must check the length
+// when the packet arrives. Mirrors drbd_bm_merge_lel.
 func (b *Bitmap) MergeWords(slot, at int, p []byte) (newly uint64) {
 	if len(p)%8 != 0 {
 		panic(fmt.Sprintf("bitmap: %d bytes are no words", len(p)))
