@@ -6,11 +6,11 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Check says whether these meta data, found with placement p on a device of
-// capacity bytes, may be attached by node, and where everything is.
+// Check verifies that the given node may attach these meta data, and returns their layout. The meta data were found
+// with placement p on a device of capacity bytes.
 //
-// Errors are of type *Error. An unclean activity log is none: see Unclean.
-// Mirrors check_offsets_and_sizes and the other checks of drbd_md_read.
+// Errors are of type *Error. An unclean activity log is not an error here; see Superblock.Unclean. Mirrors
+// check_offsets_and_sizes and the other checks of drbd_md_read.
 func (sb *Superblock) Check(p Placement, capacity uint64, node int) (Layout, error) {
 	if err := sb.valid(); err != nil {
 		return Layout{}, err
@@ -24,8 +24,8 @@ func (sb *Superblock) Check(p Placement, capacity uint64, node int) (Layout, err
 	return sb.CheckPlace(p, capacity)
 }
 
-// CheckPlace checks only that the meta data belong to a device of capacity
-// bytes with placement p: what a tool can say that knows no configuration.
+// CheckPlace checks only that the meta data belong to a device of capacity bytes with placement p. A tool can make
+// this check without knowing the configuration.
 func (sb *Superblock) CheckPlace(p Placement, capacity uint64) (Layout, error) {
 	l, err := sb.Shape(p, capacity).Layout()
 	if err != nil {
@@ -42,8 +42,8 @@ func (sb *Superblock) CheckPlace(p Placement, capacity uint64) (Layout, error) {
 	return l, sb.checkSize(l)
 }
 
-// checkSize: the bitmap of the agreed size has to fit, and so has the data area
-// if it is in front of the meta data.
+// checkSize checks that the agreed size is within the supported limit, and that its bitmap fits into the bitmap
+// area. CheckShrink checks whether the data fit.
 func (sb *Superblock) checkSize(l Layout) error {
 	if sb.EffectiveSize > maxCapacity/unit.SectorSize {
 		return refuse(Invalid, "la-size-sect %d", sb.EffectiveSize)
@@ -64,8 +64,9 @@ func (sb *Superblock) checkNode(node int) error {
 	return nil
 }
 
-// CheckShrink refuses consistent data whose agreed size is larger than size,
-// what the device can offer now. configured is the option size, 0 if not set.
+// CheckShrink refuses consistent data if the device now offers less than their agreed size. size is what the device
+// offers. configured is the value of the option size, or 0 if that is not set. Shrinking is allowed if configured
+// equals the agreed or the offered size.
 func (sb *Superblock) CheckShrink(size, configured unit.Sector) error {
 	if sb.Flags&Consistent != 0 && size < sb.EffectiveSize && sb.EffectiveSize != configured && size != configured {
 		return refuse(Shrunk, "%d sectors were agreed, %d are left", sb.EffectiveSize, size)

@@ -12,10 +12,10 @@ func (e *LossError) Error() string {
 // ToV09 returns the version 9 form of version 8 meta data. The bitmap stays
 // where it is: with one slot the layouts are the same.
 //
-// The record of the peer goes to index peer, its node id, with bitmap slot 0;
-// bitmap UUID and flags are kept. If the id is not known, -1, the record stays
-// at index 0 without a slot, which loses whose it was: a *LossError if there is
-// a bitmap UUID, unless force.
+// peer is the node id of the only peer. The peer's record moves to that index, gets bitmap slot 0, and keeps its
+// bitmap UUID and flags. If the id is unknown, peer is -1. The record is then put at index 0 without a slot, and no
+// longer says which node it describes. In that case ToV09 returns a *LossError if the record has a bitmap UUID,
+// unless force is set.
 func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
 	to := *sb
 	to.Version, to.PeerMaxBioSize = V09, 0
@@ -36,9 +36,9 @@ func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
 	return to, nil
 }
 
-// ToV08 returns the version 8 form of version 9 meta data with one bitmap slot.
-// It is a *LossError if version 8 has no place for something, unless force; more
-// than one slot is refused anyway, the bitmap would have to be rewritten.
+// ToV08 returns the version 8 form of version 9 meta data with one bitmap slot. It returns a *LossError if version 8
+// cannot store some of the content, unless force is set. It refuses more than one slot even with force, because the
+// bitmap would have to be rewritten.
 func (sb *Superblock) ToV08(force bool) (Superblock, error) {
 	to := *sb
 	if sb.MaxPeers != 1 {
@@ -58,8 +58,8 @@ func (sb *Superblock) ToV08(force bool) (Superblock, error) {
 	return to, nil
 }
 
-// beyond08 lists what version 8 cannot say. Node ids, what is known to exist
-// and dagtags are not missed there.
+// beyond08 lists the content of sb that version 8 cannot store. It leaves out node ids, dagtags and the knowledge of
+// which nodes exist, because version 8 does not need them.
 func (sb *Superblock) beyond08() (lost []string) {
 	for _, u := range sb.History[historyUUIDs84:] {
 		if u != 0 {

@@ -6,15 +6,15 @@ import "fmt"
 type Problem uint8
 
 const (
-	NoSignature    Problem = iota + 1 // no magic of any version: never created, wiped, or elsewhere
-	UnknownVersion                    // a magic that is DRBD's, of a version that is not read
-	Invalid                           // fields out of their range: torn, or garbage
-	WrongSize                         // offsets or sizes belong to a device of another size
-	TooSmall                          // the device has no room for the meta data
-	WrongNode                         // the meta data of another node of the cluster
-	Unclean                           // the activity log has to be applied first
-	Shrunk                            // the device is smaller than the agreed size
-	UnknownFeature                    // a flag of a later version is set
+	NoSignature    Problem = iota + 1 // There is no magic. The meta data never existed, were wiped, or lie elsewhere.
+	UnknownVersion                    // The magic belongs to a version of DRBD's format that urbd does not read.
+	Invalid                           // A field is out of range, so the superblock is torn or is garbage.
+	WrongSize                         // The offsets or sizes belong to a device of another size.
+	TooSmall                          // The device has no room for the meta data.
+	WrongNode                         // The meta data belong to another node of the cluster.
+	Unclean                           // The activity log has to be applied first.
+	Shrunk                            // The device is smaller than the agreed size.
+	UnknownFeature                    // A flag of a later version is set.
 )
 
 // Error says why meta data are refused.
@@ -23,9 +23,9 @@ type Error struct {
 	Detail  string
 }
 
-// texts are DRBD's words for the problems, as its tools print them. DRBD says
-// "No valid meta-data signature found" for four more, and advises to make new ones:
-// that is for a device without.
+// texts holds the message for each problem, in the words of DRBD's tools where those fit. DRBD also prints "No valid
+// meta-data signature found" for four other problems, and advises creating new meta data. That advice suits only a
+// device without meta data, so those problems have their own messages here.
 var texts = map[Problem]string{
 	NoSignature:    "No valid meta-data signature found.",
 	UnknownVersion: "There are meta data of another version.",

@@ -9,7 +9,7 @@ const (
 	WasUpToDate       Flags = 1 << 4 // MDF_WAS_UP_TO_DATE: the disk was better than Outdated
 	CrashedPrimary    Flags = 1 << 6 // MDF_CRASHED_PRIMARY
 	ALClean           Flags = 1 << 7 // MDF_AL_CLEAN: the activity log needs no replay
-	ALDisabled        Flags = 1 << 8 // MDF_AL_DISABLED: after a crash nothing is known
+	ALDisabled        Flags = 1 << 8 // MDF_AL_DISABLED: the activity log does not show which writes were in flight
 	PrimaryLostQuorum Flags = 1 << 9 // MDF_PRIMARY_LOST_QUORUM
 	HaveQuorum        Flags = 1 << 10
 )
@@ -28,11 +28,11 @@ type PeerFlags uint32
 
 const (
 	PeerConnected  PeerFlags = 1 << 0  // MDF_PEER_CONNECTED: replication was established
-	PeerOutdated   PeerFlags = 1 << 1  // MDF_PEER_OUTDATED: its disk was Inconsistent or Outdated
-	PeerFencing    PeerFlags = 1 << 2  // MDF_PEER_FENCING: a fencing policy towards it is set
-	PeerFullSync   PeerFlags = 1 << 3  // MDF_PEER_FULL_SYNC: all its bits have to be set at attach
-	PeerDeviceSeen PeerFlags = 1 << 4  // MDF_PEER_DEVICE_SEEN: it had a disk at some time
-	NodeExists     PeerFlags = 1 << 16 // MDF_NODE_EXISTS: it is part of the cluster
+	PeerOutdated   PeerFlags = 1 << 1  // MDF_PEER_OUTDATED: the peer's disk was Inconsistent or Outdated
+	PeerFencing    PeerFlags = 1 << 2  // MDF_PEER_FENCING: a fencing policy is set for the peer
+	PeerFullSync   PeerFlags = 1 << 3  // MDF_PEER_FULL_SYNC: all bits of the peer's slot have to be set at attach
+	PeerDeviceSeen PeerFlags = 1 << 4  // MDF_PEER_DEVICE_SEEN: the peer had a disk at some time
+	NodeExists     PeerFlags = 1 << 16 // MDF_NODE_EXISTS: the node is part of the cluster
 	HaveBitmap     PeerFlags = 1 << 31 // MDF_HAVE_BITMAP: in memory only, never on disk
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Placement is the meta-disk index: where on which device the meta data lie.
-// Values from 0 on are slots of 128 MiB of a device that volumes share.
+// Placement is the meta-disk index, which says on which device the meta data lie, and where. A value of 0 or more
+// selects an area of 128 MiB on a device that several volumes share.
 type Placement int32
 
 const (
@@ -34,7 +34,7 @@ const (
 	maxCapacity  = 1 << 50 // 1 PiB
 )
 
-// Shape is what place and size of all meta data follow from.
+// Shape holds the parameters that determine the position and size of each part of the meta data.
 type Shape struct {
 	Placement   Placement
 	Capacity    uint64 // bytes of the device that carries the meta data
@@ -52,11 +52,12 @@ type Layout struct {
 	Bitmap     uint64
 	BitmapRoom uint64 // room for the bitmap of all slots
 
-	// MaxData is the largest data area. Internal: what is left of the device.
-	// External: what the bitmap can cover.
+	// MaxData is the largest possible data area. With internal meta data, it is the rest of the device. With
+	// external meta data, it is as much as the bitmap can cover.
 	MaxData unit.Sector
 
-	// As they stand in the superblock: sectors, offsets relative to it.
+	// These fields have the form that the superblock stores. They count sectors, and the offsets are relative to the
+	// superblock.
 	MDSize   uint32
 	ALOffset int32
 	BMOffset int32
@@ -134,8 +135,8 @@ func checkRing(r actlog.Ring) error {
 	return nil
 }
 
-// internal dimensions the bitmap for the whole device, meta data included: any
-// other choice puts it elsewhere for some sizes.
+// internal returns the layout of internal meta data. It sizes the bitmap for the whole device, including the meta
+// data. For some device sizes, any other choice would put the bitmap where DRBD does not expect it.
 func (s Shape) internal(at uint64) (Layout, error) {
 	al := uint64(s.Ring.Blocks()) * BlockSize
 	bm := BitmapBytes(unit.SectorsOf(s.Capacity), s.BytesPerBit, s.MaxPeers)

@@ -8,9 +8,9 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Assign notes the own node id. In version 8, which has no ids, it moves the
-// record of the only peer to index peer; encoding finds it there. Panics if the
-// ids are equal or out of range: they were configured.
+// Assign stores our own node id. Version 8 has no node ids, so for that version Assign also moves the record of the
+// only peer to index peer, where Encode still finds it. Assign panics if the ids are equal or out of range, which a
+// valid configuration rules out.
 func (sb *Superblock) Assign(self, peer int) {
 	if self == peer || self < 0 || peer < 0 || self >= MaxNodes || peer >= MaxNodes {
 		panic(fmt.Sprintf("md: node ids %d and %d", self, peer))
@@ -27,9 +27,8 @@ func (sb *Superblock) Assign(self, peer int) {
 	sb.Peers[peer] = rec
 }
 
-// AllocateSlot gives node the lowest bitmap slot that nobody has and returns
-// it; if it has one already, that. ok is false if all are taken. Mirrors
-// allocate_bitmap_index.
+// AllocateSlot returns the bitmap slot of node. A node that has no slot yet gets the lowest free slot. ok is false
+// if it needs a slot and all are taken. Mirrors allocate_bitmap_index.
 func (sb *Superblock) AllocateSlot(node int) (slot int, ok bool) {
 	if i := sb.Peers[node].BitmapIndex; i != -1 {
 		return int(i), true
@@ -52,15 +51,15 @@ func (sb *Superblock) taken() (set uint32) {
 	return set
 }
 
-// SlotTaken reports whether a peer owns the bitmap slot. Those without owner
-// collect every write, for a peer that joins later (day 0).
+// SlotTaken reports whether a peer owns the bitmap slot. A slot without an owner marks every write since the start
+// of the volume (day 0), for a peer that joins later.
 func (sb *Superblock) SlotTaken(slot int) bool { return sb.taken()>>slot&1 != 0 }
 
-// Apply marks the extents of a replayed activity log out of sync in all slots
-// of b, owned or not, and returns how many bits were clear. What lies beyond
-// the end of b is passed over. After that, and before anything else is written,
-// the dirty pages of b, an initialised ring and a superblock with ALClean go to
-// disk, in this order.
+// Apply marks the extents of a replayed activity log out of sync in all slots of b, including slots without an
+// owner. It ignores bits beyond the end of b, and returns the number of newly set bits.
+//
+// Before the caller writes anything else, it must write the dirty pages of b, then an initialised ring, and then a
+// superblock with ALClean.
 func Apply(b *bitmap.Bitmap, extents []unit.Extent) (newly uint64) {
 	for _, e := range extents {
 		first := min(unit.BitOf(e.Sector()), b.Bits())

@@ -38,38 +38,38 @@ const (
 	JustCreated = 4
 )
 
-// Peer is the record of the node with the id that is its index.
+// Peer is the superblock's record of one node. Its index in Superblock.Peers is the node id.
 type Peer struct {
-	BitmapUUID   uint64 // 0: in sync; else the current UUID when tracking began, or the day-0 UUID
+	BitmapUUID   uint64 // The current UUID when tracking began, or the day-0 UUID. It is 0 if the peer is in sync.
 	BitmapDagtag uint64
 	Flags        PeerFlags
-	BitmapIndex  int32 // bitmap slot, -1 none
+	BitmapIndex  int32 // The peer's bitmap slot, or -1 if it has none.
 }
 
-// Superblock is the meta data block as a value. It says what is on disk, not
-// what the kernel would have in memory: HaveBitmap is not set by Decode.
+// Superblock is the decoded meta data block. It holds what is on disk, rather than what the kernel would have in
+// memory, so Decode never sets HaveBitmap.
 type Superblock struct {
 	Version       Version
-	EffectiveSize unit.Sector // last agreed size (la-size-sect), 0 never agreed
+	EffectiveSize unit.Sector // The last agreed size (la-size-sect), or 0 if no size was ever agreed.
 	CurrentUUID   uint64
-	Members       uint64 // node ids in my partition when last written, 9.2 on
-	DeviceUUID    uint64 // to recognise a device that was moved
+	Members       uint64 // The nodes in our partition when the superblock was last written (since DRBD 9.2).
+	DeviceUUID    uint64 // DeviceUUID serves to recognise a device that was moved.
 	Flags         Flags
 
-	// Geometry, sectors relative to the superblock; see Layout.
+	// These fields count sectors, and the offsets are relative to the superblock. See Layout.
 	MDSize   uint32
 	ALOffset int32
 	BMOffset int32
 
 	ALExtents      uint32 // al-extents of the last attach
 	BytesPerBit    uint32
-	PeerMaxBioSize uint32 // last negotiated request size, bytes
-	MaxPeers       uint32 // bitmap slots
-	NodeID         int32  // own node id, -1 not assigned
+	PeerMaxBioSize uint32 // The last negotiated request size, in bytes.
+	MaxPeers       uint32 // The number of bitmap slots.
+	NodeID         int32  // Our own node id, or -1 if none is assigned.
 	Ring           actlog.Ring
 
 	Peers   [MaxNodes]Peer
-	History [HistoryUUIDs]uint64 // newest first, 0 unused
+	History [HistoryUUIDs]uint64 // The newest entry comes first. An unused entry is 0.
 }
 
 // freshALExtents is what drbdmeta puts into new meta data.
@@ -107,7 +107,7 @@ func New(v Version, s Shape) (Superblock, error) {
 	return sb, nil
 }
 
-// Place takes over the geometry of l, for fresh meta data or after a resize.
+// Place copies the size and the offsets of l into the superblock, for fresh meta data or after a resize.
 func (sb *Superblock) Place(l Layout) {
 	sb.MDSize, sb.ALOffset, sb.BMOffset = l.MDSize, l.ALOffset, l.BMOffset
 }
@@ -117,8 +117,8 @@ func (sb *Superblock) Shape(p Placement, capacity uint64) Shape {
 	return Shape{p, capacity, sb.MaxPeers, sb.Ring, sb.BytesPerBit}
 }
 
-// Unclean reports whether the activity log may name extents with writes in
-// flight: it has to be replayed, or, by tools, applied.
+// Unclean reports whether the activity log may name extents that had writes in flight. Such a log must be replayed
+// at attach, or applied by a tool.
 func (sb *Superblock) Unclean() bool { return sb.Flags&ALClean == 0 }
 
 // Bits returns the number of bits of each bitmap slot on disk.
@@ -141,9 +141,9 @@ const (
 
 // Decode reads a superblock of BlockSize bytes of version 8 or 9.
 //
-// Errors are of type *Error: NoSignature, UnknownVersion, Invalid or UnknownFeature.
-// That the block fits its device is for Check to say. Panics if block has another size.
-// Mirrors drbd_md_decode.
+// An error is an *Error with the problem NoSignature, UnknownVersion, Invalid or UnknownFeature. Decode does not
+// verify that the superblock fits its device; Check does that. Decode panics if the capacity of block is less than
+// BlockSize. Mirrors drbd_md_decode.
 func Decode(block []byte) (Superblock, error) {
 	block = block[:BlockSize:BlockSize]
 	var sb Superblock

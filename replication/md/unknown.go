@@ -69,7 +69,7 @@ func (f flagField) put(block []byte, value uint64) {
 	be.PutUint64(block[f.offset:], value)
 }
 
-// unknownFlags collects the fields that have unknown flags, in words.
+// unknownFlags collects a message for each field that has unknown flags.
 type unknownFlags []string
 
 func (u *unknownFlags) check(field string, value, known uint64) {

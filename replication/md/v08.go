@@ -13,8 +13,8 @@ const (
 	off8StripeSize = 0x5c
 )
 
-// decode08 puts what belongs to the peer into record 0. The unclean magic is
-// the same as the absence of ALClean.
+// decode08 decodes a superblock of version 8, and puts the peer's fields into record 0. It clears ALClean if the
+// block has the unclean magic.
 func (sb *Superblock) decode08(b []byte) {
 	sb.Version = V08
 	sb.EffectiveSize = unit.Sector(be.Uint64(b[off8Size:]))
@@ -69,8 +69,8 @@ func (sb *Superblock) only() *Peer {
 	return &sb.Peers[0]
 }
 
-// Gen08 is what version 8 keeps of the generations, as tools show it: all flags
-// in one word.
+// Gen08 holds the UUIDs and flags of version 8 as tools show them. The flags of the device and of the peer share one
+// word.
 type Gen08 struct {
 	Current, Bitmap uint64
 	History         [historyUUIDs84]uint64

@@ -99,7 +99,8 @@ func (sb *Superblock) encodeCommon(b []byte) {
 	be.PutUint32(b[offMaxBioSize:], sb.PeerMaxBioSize)
 }
 
-// ringOf reads the ring of a superblock; those of early 8.4 say nothing.
+// ringOf returns the ring that a superblock describes. Early versions of DRBD 8.4 leave both fields 0, which means
+// the default ring.
 func ringOf(stripes, stripeSize uint32) actlog.Ring {
 	if stripes == 0 && stripeSize == 0 {
 		return actlog.DefaultRing
