@@ -28,8 +28,8 @@ func (f *File) readAL() ([]byte, error) {
 	return area, nil
 }
 
-// Tally returns the tally of the activity log. A log that cannot be read has none. Neither has one that is marked
-// as disabled, because it may have been about to move, and its place may hold older blocks.
+// Tally returns the tally of the activity log, or the zero tally if the log cannot be read or is marked as disabled.
+// A disabled log may have been about to move, so its area may hold older blocks.
 func (f *File) Tally() actlog.Tally {
 	if f.Super.Flags&md.ALDisabled != 0 {
 		return actlog.Tally{}
@@ -43,17 +43,16 @@ func (f *File) Tally() actlog.Tally {
 
 // Applied is what ApplyAL did.
 type Applied struct {
-	Extents int    // that were marked
-	Bits    uint64 // of 4 KiB each, that were clear before
+	Extents int    // The number of extents that were marked.
+	Bits    uint64 // The number of newly set bits, of 4 KiB each.
 }
 
 // ApplyAL marks what a crashed Primary was writing to as out of sync, towards
 // all peers, and makes the meta data clean.
 //
-// Nothing happens if they are clean already. An activity log that cannot be
-// read is an error only if writes may have been in flight. The bitmap is stable
-// before the ring is made anew, and that before the superblock says clean: it
-// can be interrupted and repeated. Mirrors meta_apply_al.
+// ApplyAL does nothing if the meta data are already clean. An unreadable activity log is an error only if writes may
+// have been in flight. ApplyAL first makes the bitmap stable, then the initialised ring, and last the clean
+// superblock. It can therefore be interrupted and repeated. Mirrors meta_apply_al.
 func (f *File) ApplyAL() (a Applied, err error) {
 	if !f.Super.Unclean() {
 		return a, nil
@@ -65,7 +64,7 @@ func (f *File) ApplyAL() (a Applied, err error) {
 			return a, err
 		}
 	} else if tally.Disk != 0 {
-		r, _ = f.ReplayAL() // The newest transaction has the tally, so it has to go last. A damaged log has none.
+		r, _ = f.ReplayAL() // Find the newest transaction, if any. It holds the tally, so clearAL must erase it last.
 	}
 	if err := f.clearAL(r, tally); err != nil {
 		return a, err
@@ -77,7 +76,7 @@ func (f *File) ApplyAL() (a Applied, err error) {
 func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 	r, err = f.ReplayAL()
 	if err != nil && f.Super.Flags&md.ALDisabled != 0 {
-		return r, a, nil // it says nothing: a crash led to a full resync already, or will
+		return r, a, nil // A disabled log is not needed, because the crash has caused or will cause a full resync.
 	}
 	if err != nil {
 		return r, a, err
@@ -92,11 +91,12 @@ func (f *File) replayIntoBitmap() (r actlog.Replayed, a Applied, err error) {
 	return r, a, nil
 }
 
-// clearAL makes a ring anew whose extents are in the bitmap. Blocks may be torn
-// if the power fails meanwhile, and a ring of torn blocks without a transaction
-// is refused: so the newest transaction stays until the others are gone, then a
-// copy of it in the block that the first transaction goes to. That one may be
-// torn when all others are initialised. The new ring keeps the tally t.
+// clearAL initialises a ring whose extents are already marked in the bitmap. The new ring keeps the tally t.
+//
+// A power failure may tear the blocks that are being written, and Replay refuses a ring that has torn blocks but no
+// transaction. So clearAL keeps the newest transaction while it initialises all other blocks. It then moves that
+// transaction to the block of transaction 0, and initialises this block last. Replay accepts that this block is torn
+// if all other blocks are initialised.
 func (f *File) clearAL(r actlog.Replayed, t actlog.Tally) error {
 	if r.Valid == 0 {
 		return f.initialiseAL(t)
@@ -120,7 +120,7 @@ func (f *File) clearAL(r actlog.Replayed, t actlog.Tally) error {
 	return f.initialiseBlock(first, t)
 }
 
-// moveBlock has a block of the activity log elsewhere before it is cleared.
+// moveBlock copies a block of the activity log, makes the copy stable, and then initialises the original block.
 func (f *File) moveBlock(from, to int, t actlog.Tally) error {
 	block := make([]byte, actlog.BlockSize)
 	if _, err := f.Device.ReadAt(block, f.blockAt(from)); err != nil {
@@ -150,17 +150,16 @@ func (f *File) bitmapBytes() uint64 {
 	return md.BitmapBytes(f.Super.EffectiveSize, f.Super.BytesPerBit, f.Super.MaxPeers)
 }
 
-// markExtents sets all bits of the extents, ascending, in all slots: since the
-// slots are interleaved, that is one range of bytes for each. Bits beyond the
-// end of the device are set as well, up to the end of the area, as drbdmeta
-// does; whoever loads the bitmap drops them.
+// markExtents sets all bits of the given extents in all slots. The extents are in ascending order. The slots are
+// interleaved, so each extent is one range of bytes. Like drbdmeta, markExtents also sets bits beyond the end of the
+// device, up to the end of the bitmap's last page. Those bits are dropped when the bitmap is loaded.
 func (f *File) markExtents(extents []unit.Extent) (newly uint64, err error) {
 	perExtent := unit.ExtentSize / uint64(f.Super.BytesPerBit)
-	row := 4 * uint64(f.Super.MaxPeers) // bytes: a 32-bit word of each slot
+	row := 4 * uint64(f.Super.MaxPeers) // The bytes in a row, which has one 32-bit word of each slot.
 	p := pager{f: f, at: -1}
 	for _, e := range extents {
 		first := uint64(e) * perExtent
-		word := (uint64(1)<<min(perExtent, 32) - 1) << (first % 32) // with large blocks an extent is part of one
+		word := (uint64(1)<<min(perExtent, 32) - 1) << (first % 32) // With large blocks, an extent is part of a word.
 		at, end := first/32*row, min((first+perExtent+31)/32*row, f.bitmapBytes())
 		for ; at < end; at++ {
 			b, err := p.byteAt(at)
@@ -175,14 +174,14 @@ func (f *File) markExtents(extents []unit.Extent) (newly uint64, err error) {
 	return newly, p.flush()
 }
 
-// pager is a window of one page of the bitmap area.
+// pager keeps one page of the bitmap area in memory, and writes it back before it loads another page.
 type pager struct {
 	f    *File
-	at   int64 // page number, -1 none
+	at   int64 // The number of the loaded page, or -1 if there is none.
 	page [md.BlockSize]byte
 }
 
-// byteAt returns byte i of the area, to be changed.
+// byteAt returns a pointer through which the caller can change byte i of the bitmap area.
 func (p *pager) byteAt(i uint64) (*byte, error) {
 	if page := int64(i / md.BlockSize); page != p.at {
 		if err := p.flush(); err != nil {

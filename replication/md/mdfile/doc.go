@@ -1,5 +1,5 @@
-// Package mdfile reads and writes the meta data of a device that nobody uses:
-// what the meta tool does, without its command line.
+// Package mdfile reads and writes the meta data of a device that is not in use. It implements the operations of
+// urbdmeta, without the command line.
 //
 //	Create ─► activity log, bitmap, then the superblock
 //	Open ─► File ─► ApplyAL, Dump, Store, Wipe

@@ -17,8 +17,8 @@ const uncleanToken = "This_is_an_unclean_meta_data_dump._Don't_trust_the_bitmap.
 // Dump writes the meta data as text, as drbdmeta dump-md prints it. header are
 // the lines of the leading comment.
 //
-// Unclean meta data get a token that no parser accepts: the caller decided that
-// the dump is wanted anyway. Mirrors meta_dump_md.
+// Dump does not refuse unclean meta data; that decision is left to the caller. It marks their dump with a token that
+// no parser accepts. Mirrors meta_dump_md.
 func (f *File) Dump(w io.Writer, header ...string) error {
 	d := dumper{Writer: bufio.NewWriterSize(w, 1<<16), f: f}
 	d.printf("# DRBD meta data dump\n")
@@ -44,7 +44,7 @@ func (f *File) Dump(w io.Writer, header ...string) error {
 type dumper struct {
 	*bufio.Writer
 	f       *File
-	bitsSet uint64 // of the last bitmap
+	bitsSet uint64 // The number of set bits in the slot that was printed last.
 }
 
 func (d *dumper) printf(format string, args ...any) { fmt.Fprintf(d.Writer, format, args...) }
@@ -60,7 +60,7 @@ func (d *dumper) super09() {
 	d.printf("max-peers %d;\n", sb.MaxPeers)
 	d.place()
 	d.printf("node-id %d;\ncurrent-uuid 0x%016X;\nflags 0x%08X;\n", sb.NodeID, sb.CurrentUUID, uint32(sb.Flags))
-	if sb.Members != 0 { // tools before 9.2 do not know it
+	if sb.Members != 0 { // Tools before DRBD 9.2 do not know this keyword.
 		d.printf("members 0x%016X;\n", sb.Members)
 	}
 	for n, p := range sb.Peers {
@@ -75,7 +75,7 @@ func (d *dumper) super09() {
 	d.tail()
 }
 
-// separator goes before the i-th of several values, four of them in a line.
+// separator returns the text to print before value i, so that each line has four values.
 func separator(i int, line string) string {
 	if i%4 == 0 {
 		return line
@@ -125,8 +125,7 @@ func (d *dumper) tail() {
 	d.printf("# bm-bytes %d;\n", d.f.bitmapBytes())
 }
 
-// bitmaps prints all slots. The number of set bits is that of the last one, as
-// drbdmeta has it.
+// bitmaps prints all slots. As in drbdmeta, the line "bits-set" counts only the last slot.
 func (d *dumper) bitmaps() error {
 	for slot := range int(d.f.Super.MaxPeers) {
 		if d.f.Super.Version == md.V08 {
@@ -143,8 +142,8 @@ func (d *dumper) bitmaps() error {
 	return nil
 }
 
-// bitmap prints the words of a slot: whole lines of four that are all zeroes or
-// all ones are counted, if there are two of them or more.
+// bitmap prints the words of a slot, four to a line. Two or more consecutive lines of only zeroes, or of only ones,
+// are printed as one word with a repeat count.
 func (d *dumper) bitmap(w *words) error {
 	p := wordPrinter{d: d, w: w}
 	d.bitsSet = 0
@@ -167,7 +166,7 @@ type wordPrinter struct {
 	w    *words
 	next uint64 // number of the first word that is not printed yet
 	fill uint64 // value of the run
-	run  uint64 // words of the run, whole lines
+	run  uint64 // number of words in the run, always a multiple of four
 	line [4]uint64
 	n    int // words in line
 }
@@ -217,8 +216,8 @@ func (p *wordPrinter) flushLine() {
 	p.n = 0
 }
 
-// comment says now and then where on the device a line is. With more than one
-// slot drbdmeta is off by their number, and so are we: dumps can be compared.
+// comment prints the position on the device before some of the lines. drbdmeta wrongly multiplies that position by
+// the number of slots. We do the same, so that the dumps of both tools can be compared.
 func (p *wordPrinter) comment() {
 	if at := p.next * p.w.slots; at%32 == 0 {
 		p.d.printf("   # at %dkB\n", at*64*uint64(p.d.f.Super.BytesPerBit)/1024)

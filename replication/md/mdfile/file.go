@@ -63,9 +63,9 @@ func openWith(p Place, edit func(block []byte)) (*File, error) {
 // Create writes fresh meta data: the activity log, an empty bitmap, and last,
 // once these are stable, the superblock.
 //
-// Of an external bitmap only what the size of the meta data device asks for is
-// cleared; nothing is read from it before a size was agreed and it was written.
-// Mirrors meta_create_md.
+// For external meta data, Create may clear only part of the bitmap area, which FreshBitmap computes from the size of
+// the meta data device. The rest is not read until a size has been agreed and its bitmap has been written. Mirrors
+// meta_create_md.
 func Create(p Place, sb md.Superblock) (*File, error) {
 	f, err := newFile(p, sb)
 	if err != nil {
@@ -80,7 +80,7 @@ func Create(p Place, sb md.Superblock) (*File, error) {
 	return f, f.Store()
 }
 
-// newFile places sb on the device.
+// newFile computes the layout of sb at p, and returns a File with that layout. It writes nothing.
 func newFile(p Place, sb md.Superblock) (*File, error) {
 	l, err := sb.Shape(p.Placement, p.Capacity).Layout()
 	if err != nil {
@@ -90,15 +90,14 @@ func newFile(p Place, sb md.Superblock) (*File, error) {
 	return &File{p, sb, l}, nil
 }
 
-// FreshBitmap returns the number of bytes that Create clears: at least what the
-// agreed size needs, if there is one already.
+// FreshBitmap returns how many bytes of the bitmap area Create clears. If a size was already agreed, these bytes
+// cover at least the bitmap of that size.
 func (f *File) FreshBitmap() uint64 {
 	fresh := md.BitmapBytes(sectors(f.Capacity), f.Super.BytesPerBit, f.Super.MaxPeers)
 	return min(f.Layout.BitmapRoom, max(fresh, f.bitmapBytes()))
 }
 
-// Store writes the superblock once everything before it is stable, and makes it
-// stable too.
+// Store makes all earlier writes stable. It then writes the superblock and makes that stable too.
 func (f *File) Store() error {
 	if err := f.Device.Sync(); err != nil {
 		return fmt.Errorf("syncing the meta data: %w", err)

@@ -30,10 +30,9 @@ func (f *File) pageAt(i int) int64 { return int64(f.Layout.Bitmap) + int64(i)*bi
 
 // ForgetPeer frees the bitmap slot of node and clears its record.
 //
-// A slot without owner promises to hold every block written since day 0: the
-// slot becomes a copy of another free one, or all ones if there is none. The
-// record takes over the day-0 UUID of the other unallocated records. Mirrors
-// drbd_adm_forget_peer.
+// A slot without an owner must mark every block written since day 0. So the freed slot becomes a copy of another
+// free slot, or has all its bits set if no other slot is free. The node's record gets the day-0 UUID of the other
+// unallocated records. Mirrors drbd_adm_forget_peer.
 func (f *File) ForgetPeer(node int) error {
 	sb := &f.Super
 	slot := int(sb.Peers[node].BitmapIndex)

@@ -6,14 +6,14 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// Move takes internal meta data to where they belong on a device that has grown
-// to capacity bytes since f was written. The agreed size stays; the next attach
-// grows.
+// Move moves internal meta data to the end of a device that has grown to capacity bytes since f was written. The
+// agreed size does not change, so the volume grows only at the next attach.
 //
-// The bitmap is read from where it was by its old offset: drbdmeta 9.22 takes
-// the new one, and shifts the bits if the area has another size. What is left of the
-// old meta data is zeroed once the new ones are stable, the superblock first: nobody
-// shall find it, and what was there becomes data. Mirrors
+// Move reads the bitmap at its old offset. drbdmeta 9.22 uses the new offset instead, which shifts the bits if the
+// size of the bitmap area has changed.
+//
+// Once the new meta data are stable, Move zeroes the remains of the old meta data, starting with the superblock. The
+// old superblock must not be found again, and the old area becomes part of the data. Mirrors
 // v08_move_internal_md_after_resize.
 func (f *File) Move(capacity uint64) (*File, error) {
 	to, err := newFile(Place{f.Device, f.Placement, capacity}, f.Super)
@@ -21,7 +21,7 @@ func (f *File) Move(capacity uint64) (*File, error) {
 		return nil, err
 	}
 	bitmap := f.bitmapBytes()
-	if f.Super.EffectiveSize == 0 { // nobody has said yet how much of it counts
+	if f.Super.EffectiveSize == 0 { // Without an agreed size, any part of the bitmap area may matter.
 		bitmap = min(f.Layout.BitmapRoom, to.Layout.BitmapRoom)
 	}
 	parts, err := f.readParts(bitmap)
@@ -49,7 +49,8 @@ func (f *File) Move(capacity uint64) (*File, error) {
 	return to, f.vacate(to)
 }
 
-// vacate zeroes the meta data of f where those of to, further behind, are not.
+// vacate zeroes the old meta data, f, except where the new meta data overlap them. The new meta data lie closer to
+// the end of the device.
 func (f *File) vacate(to *File) error {
 	end := min(f.Layout.Superblock+md.BlockSize, to.Layout.Bitmap)
 	if end > f.Layout.Superblock {

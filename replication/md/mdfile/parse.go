@@ -16,11 +16,10 @@ type Image struct {
 	Bitmaps [][]Run
 }
 
-// Run is Count times the same 64 bits of a bitmap slot, lowest block in bit 0.
+// Run is a 64-bit word of a bitmap slot that repeats Count times. Bit 0 of the word is its lowest block.
 type Run struct{ Count, Word uint64 }
 
-// Parse reads a dump as Dump or drbdmeta dump-md wrote it. What is wrong with
-// the text is a *ParseError.
+// Parse reads a dump that Dump or drbdmeta dump-md has written. It returns a *ParseError if the text is malformed.
 func Parse(r io.Reader) (img *Image, err error) {
 	p := &parser{s: newScanner(r)}
 	defer func() {
@@ -40,11 +39,11 @@ func Parse(r io.Reader) (img *Image, err error) {
 // failure carries an error out of the recursive descent.
 type failure struct{ error }
 
-// parser reads the grammar with one token ahead.
+// parser parses a dump with one token of lookahead.
 type parser struct {
 	s    *scanner
 	tok  token
-	line int // of tok
+	line int // The line number of tok.
 	img  Image
 }
 
@@ -60,7 +59,7 @@ func (p *parser) fail(format string, args ...any) {
 	panic(failure{&ParseError{Line: p.line, Reason: fmt.Sprintf(format, args...)}})
 }
 
-// expected fails because something else stands here.
+// expected aborts the parse with an error that says what was expected and what was found instead.
 func (p *parser) expected(what string) {
 	e := &ParseError{Line: p.line, Reason: what + " expected"}
 	switch t := p.tok; t.kind {
@@ -98,7 +97,7 @@ func (p *parser) keyword(w string) {
 	p.advance()
 }
 
-// isKeyword reports whether w stands here, and passes it if so.
+// isKeyword reports whether the current token is the keyword w, and consumes the token if so.
 func (p *parser) isKeyword(w string) bool {
 	if p.tok.kind != word || p.tok.text != w {
 		return false
@@ -143,7 +142,7 @@ func (p *parser) within(what string, lo, hi int64) int64 {
 	return v
 }
 
-// The statements "name VALUE;".
+// The next three functions read statements of the form "name VALUE;".
 
 func (p *parser) stmtNumber(name string, lo, hi int64) int64 {
 	p.keyword(name)

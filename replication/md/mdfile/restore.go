@@ -10,28 +10,27 @@ import (
 )
 
 const (
-	// MaxStripes and MaxStripeKB bound the activity log of new meta data;
-	// together MaxALKB.
+	// MaxStripes and MaxStripeKB limit the number and the size of the activity log's stripes in new meta data.
+	// MaxALKB and MinALKB limit the size of all stripes together.
 	MaxStripes  = 1024
 	MaxStripeKB = 16777216
 	MaxALKB     = 32 << 10
 	MinALKB     = 32
 )
 
-// freshALExtents is what drbdmeta notes where no attach has said more.
+// freshALExtents is the value of al-extents that drbdmeta stores. An attach replaces it.
 const freshALExtents = 257
 
-// Restored says what Restore could not take over as it was.
+// Restored says what Restore had to change to make the dump fit the device.
 type Restored struct {
 	SizeWas     unit.Sector // the agreed size of the dump, if it had to be reduced
 	Truncated   bool        // words beyond the bitmap were left out
 	EffectiveIs unit.Sector
 }
 
-// Restore writes meta data with the content of img and the geometry of p, in
-// the order of Create. ring replaces the activity log's of the dump unless it
-// is nil. The activity log is made anew, so the meta data are clean, whatever
-// the dump says: drbdmeta 9.22 dumps version 8 without flags. Mirrors
+// Restore writes meta data with the content of img and the geometry of p, in the same order as Create. If ring is
+// not nil, it replaces the dump's layout of the activity log. Restore initialises the activity log, so it marks the
+// meta data clean whatever the dump says. That matters because drbdmeta 9.22 dumps version 8 without flags. Mirrors
 // meta_restore_md.
 func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
 	sb := img.Super
@@ -111,8 +110,8 @@ func (f *File) putBitmaps(slots [][]Run) (truncated bool, err error) {
 	return truncated, nil
 }
 
-// interleave fills buf with the next words of the cursors. Only at the end of
-// the area may the group of words be incomplete.
+// interleave fills buf with the next words of the cursors, in groups of one 64-bit word from each slot. buf may end
+// within a group only at the end of the bitmap area.
 func interleave(buf []byte, cursors []cursor) {
 	n := len(cursors)
 	clear(buf)

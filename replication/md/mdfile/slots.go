@@ -56,8 +56,8 @@ func (f *File) AddSlots(slots uint32, capacity uint64) (*File, error) {
 
 func (f *File) internal() bool { return f.Placement == md.Internal || f.Placement == md.FlexInternal }
 
-// withSlots returns f as it would be with more slots on a device of capacity bytes, and
-// whether there is room to get there safely.
+// withSlots returns f as it would be with more slots on a device of capacity bytes. ok reports whether the device
+// has enough room for a safe conversion.
 func (f *File) withSlots(slots uint32, capacity uint64) (to *File, ok bool) {
 	sb := f.Super
 	sb.MaxPeers = slots
@@ -65,7 +65,7 @@ func (f *File) withSlots(slots uint32, capacity uint64) (to *File, ok bool) {
 	if err != nil {
 		return nil, false
 	}
-	if to.Layout.Superblock != f.Layout.Superblock { // The old meta data stay whole until the new ones are.
+	if to.Layout.Superblock != f.Layout.Superblock { // The old meta data must stay intact until the new are complete.
 		return to, to.Layout.Bitmap >= f.Layout.Superblock+md.BlockSize
 	}
 	data := sb.EffectiveSize
@@ -84,7 +84,7 @@ func (f *File) noRoom(slots uint32, capacity uint64) error {
 		_, ok := f.withSlots(slots, capacity+blocks*md.BlockSize)
 		return ok
 	}
-	low, high := uint64(0), uint64(1) // low blocks more are too few.
+	low, high := uint64(0), uint64(1) // Growing the device by low blocks is not enough.
 	for ; !fits(high); low, high = high, 2*high {
 		if high > 1<<32 {
 			return fmt.Errorf("meta data cannot have %d bitmap slots on a device of this size", slots)
@@ -115,7 +115,7 @@ func (w *widening) atNewEnd() error {
 	if err := w.to.initialiseAL(actlog.Tally{}); err != nil {
 		return err
 	}
-	// A superblock spans several sectors. The first one has the magic number, and goes last.
+	// A superblock spans several sectors. Its first sector has the magic number, so that sector is written last.
 	block := make([]byte, md.BlockSize)
 	w.to.Super.Encode(block)
 	clear(block[:unit.SectorSize])
@@ -128,9 +128,9 @@ func (w *widening) atNewEnd() error {
 	return w.from.vacate(w.to)
 }
 
-// inPlace first writes the union of the old and the new bitmap, which has all bits in either
-// layout. Then it switches the layout: the superblocks differ in their first sector only.
-// Last it removes the bits of the old layout.
+// inPlace adds the slots without moving the superblock. It first writes the union of the old and the new bitmap, so
+// that no set bit is missing in either layout. It then writes the new superblock, which differs from the old
+// superblock only in its first sector. Finally it removes the bits of the old layout.
 func (w *widening) inPlace() error {
 	// A new slot is trusted only together with the bitmap UUID of a node that has no slot
 	// yet. Without such a UUID the new slots can be filled last, and a power cut does not

@@ -18,17 +18,17 @@ import (
 // zeroes already. It is the bitmap of 2 TiB for one peer.
 const LargeBitmap = 64 << 20
 
-// Zeroer is a Device that may be able to make a range read as zeroes without being sent any.
-// After an error the range is written instead.
+// Zeroer is a Device that may be able to zero a range without a write of zeroes. If ZeroRange fails, this package
+// writes the zeroes instead.
 type Zeroer interface {
 	ZeroRange(offset, n int64) error
 }
 
 var zeroChunk = make([]byte, chunk)
 
-// skipHole returns the first byte from at on that may be anything but zero, or end. Only a Device
-// that is an io.Seeker on a sparse file has holes. It may say by io.EOF that no data follow; after
-// any other error nothing is skipped. The result is at plus a number of whole blocks.
+// skipHole returns the first offset in [at, end) that may hold data other than zeroes, or end if there is none. It
+// skips only whole blocks. Only a Device that is an io.Seeker on a sparse file has holes. Seek may return io.EOF to
+// say that no data follow. After any other error, skipHole skips nothing.
 func (f *File) skipHole(at, end uint64) uint64 {
 	const seekData = 3 // SEEK_DATA
 	seeker, ok := f.Device.(io.Seeker)
@@ -45,8 +45,8 @@ func (f *File) skipHole(at, end uint64) uint64 {
 	return min(end, at+(uint64(data)-at)/md.BlockSize*md.BlockSize)
 }
 
-// eachNonZero calls do for the chunks of n bytes at byte start that are not all zeroes, until do
-// returns false. offset counts from start, and data is valid during the call.
+// eachNonZero reads the bytes [start, start+n) in chunks. It calls do for each chunk that is not all zeroes, until
+// do returns false. offset is relative to start, and data is valid only during the call.
 func (f *File) eachNonZero(start, n uint64, do func(offset uint64, data []byte) bool) error {
 	buf, end := make([]byte, min(n, chunk)), start+n
 	for at := f.skipHole(start, end); at < end; at = f.skipHole(at+uint64(len(buf)), end) {
@@ -78,8 +78,8 @@ func (f *File) LoadSparseBitmap(o bitmap.Options) (*bitmap.Bitmap, error) {
 	return b, nil
 }
 
-// NoteZeroes tells b, the empty bitmap of a disk that was never attached, if the device has
-// only zeroes where the bitmap of size sectors is going to be.
+// NoteZeroes checks whether the device has only zeroes where the bitmap for size sectors is going to be, and calls
+// b.NoteZeroes if so. b is the empty bitmap of a disk that was never attached.
 func (f *File) NoteZeroes(b *bitmap.Bitmap, size unit.Sector) error {
 	n, zero := min(md.BitmapBytes(size, f.Super.BytesPerBit, f.Super.MaxPeers), f.Layout.BitmapRoom), true
 	err := f.eachNonZero(f.Layout.Bitmap, n, func(uint64, []byte) bool {

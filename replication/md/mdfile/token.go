@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// ParseError says where a dump is not one.
+// ParseError says where and why a dump is malformed.
 type ParseError struct {
 	Line   int
 	Reason string
-	Note   string // what was found there, if it was no token at all
+	Note   string // A description of the input, if that was not a valid token.
 }
 
 func (e *ParseError) Error() string {
@@ -24,13 +24,13 @@ func (e *ParseError) Error() string {
 	return fmt.Sprintf("line %d: %s ...\n%s", e.Line, e.Note, s)
 }
 
-// kind of a token of a dump.
+// kind classifies the tokens of a dump.
 type kind uint8
 
 const (
 	end    kind = iota
 	punct       // one of { } [ ] ;
-	word        // a keyword, checked by who expects it
+	word        // a possible keyword, which the parser checks
 	number      // decimal, up to 20 digits
 	hex64       // 0x and 16 digits
 	hex32       // 0x and 8 digits
@@ -54,7 +54,7 @@ type scanner struct {
 
 func newScanner(r io.Reader) *scanner { return &scanner{in: bufio.NewReader(r), line: 1} }
 
-// maxToken bounds a token; none of the grammar is longer.
+// maxToken limits the length of a token, in bytes. No valid token is longer.
 const maxToken = 80
 
 // next returns the next token. Errors are those of the reader.
@@ -100,7 +100,7 @@ func isWordByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_'
 }
 
-// take collects bytes from first on as long as more says so.
+// take appends input bytes to first while the function more accepts them, up to a length of maxToken.
 func (s *scanner) take(first string, more func(byte) bool) (string, error) {
 	s.buf.Reset()
 	s.buf.WriteString(first)

@@ -7,9 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// words walks the 64-bit words of one bitmap slot on the device, all that its
-// pages have room for. The area is read in chunks that hold the same number of
-// words of each slot.
+// words reads the 64-bit words of one bitmap slot from the device, including the padding in the last page. It reads
+// the bitmap area in chunks that hold the same number of words of each slot.
 type words struct {
 	f     *File
 	slot  uint64
@@ -20,7 +19,7 @@ type words struct {
 	have  uint64 // words in buf
 }
 
-const wordsPerChunk = 4096 // of each slot
+const wordsPerChunk = 4096 // A chunk holds this many words of each slot.
 
 func (f *File) words(slot int) *words {
 	w := &words{f: f, slot: uint64(slot), slots: uint64(f.Super.MaxPeers)}
@@ -32,7 +31,7 @@ func (f *File) words(slot int) *words {
 // chunkBytes is a multiple of the block size for every number of slots.
 func (w *words) chunkBytes() uint64 { return wordsPerChunk * 8 * w.slots }
 
-// at returns word i; i may not go back beyond the chunk of the previous call.
+// at returns word i of the slot. The word must not lie before the chunk that the previous call has used.
 func (w *words) at(i uint64) (uint64, error) {
 	if i >= w.first+w.have {
 		if err := w.load(i / wordsPerChunk); err != nil {
