@@ -14,7 +14,7 @@ type Image struct {
 	pages map[int64]*[pageSize]byte
 }
 
-// NewImage returns a disk of size zero bytes.
+// NewImage returns a disk of size bytes that is filled with zeroes.
 func NewImage(size int64) *Image {
 	return &Image{size, map[int64]*[pageSize]byte{}}
 }
@@ -54,7 +54,7 @@ func (m *Image) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// Sync does nothing: an Image is as stable as the test that made it.
+// Sync does nothing, because an Image exists only in memory.
 func (m *Image) Sync() error { return nil }
 
 // At returns a copy of n bytes at off.

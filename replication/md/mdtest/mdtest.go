@@ -1,9 +1,8 @@
 // Package mdtest loads the golden meta data images of testdata/md for tests.
 //
-// An image is a text file: "# image-bytes N" and "# sha256 H" head lines, rows
-// of a ten-digit hex offset and 16 bytes in hex, "*" for a row that repeats
-// until the next offset, "OFFSET end" where explicit bytes end. What is not
-// covered is zero.
+// An image is a text file that begins with the lines "# image-bytes N" and "# sha256 H". Each row after them has a
+// ten-digit hex offset and 16 bytes in hex. A line "*" repeats the previous row up to the next offset. A line
+// "OFFSET end" marks where the listed bytes end. All bytes that no row covers are zero.
 package mdtest
 
 import (
@@ -17,7 +16,7 @@ import (
 	"testing"
 )
 
-// Names are the images, as Load takes them.
+// Names lists the names of the images that Load accepts.
 var Names = []string{
 	"v08-flexext-8m-setgi",
 	"v08-int-512m-kernel-primary",
@@ -44,7 +43,7 @@ func Dir() string {
 	}
 }
 
-// Load returns the image name.
+// Load returns the image with the given name.
 func Load(t testing.TB, name string) *Image {
 	t.Helper()
 	return load(t, name).image
