@@ -20,7 +20,7 @@ const (
 	Conn                  // of a connection
 	Disk                  // of a volume, here or on a peer
 	NoQuorum              // of a volume
-	Repl                  // this and the rest: of a peer device
+	Repl                  // Repl and the fields below belong to a peer device.
 	Pause
 	Client
 	Stable
@@ -40,16 +40,16 @@ type Object struct {
 // A View is all objects of a resource at one moment, always in the same order.
 type View []Object
 
-// History is the views that nobody has taken yet. Its zero value is ready for use.
+// History holds the views that Take has not returned yet. Its zero value is ready for use.
 type History struct {
-	taken View   // the last one that Take has returned
-	views []View // since then, oldest first
-	cause uint64 // of the last of views
+	taken View   // The last view that Take has returned.
+	views []View // The views that were noted since then, oldest first.
+	cause uint64 // The event that caused the last entry of views.
 }
 
-// Note records now if it differs from the view before. cause identifies the event that led to it,
-// and does not decrease from call to call. Note keeps no reference to now, and allocates nothing
-// if nothing has changed.
+// Note records the view now if it differs from the previous view. cause identifies the event that led to the view,
+// and must not decrease from call to call. Note keeps no reference to now, and allocates nothing if nothing has
+// changed.
 func (h *History) Note(now View, cause uint64) {
 	n := len(h.views)
 	switch {
@@ -61,8 +61,8 @@ func (h *History) Note(now View, cause uint64) {
 	}
 }
 
-// Settle is Note for what follows from all events so far: it belongs to the last of them that
-// changed something.
+// Settle is like Note, for changes that follow from all events so far rather than from a single event. It attributes
+// these changes to the last event that changed something.
 func (h *History) Settle(now View) { h.Note(now, h.cause) }
 
 // Take returns the views that were noted since its last call, oldest first.
@@ -82,7 +82,8 @@ func (h *History) at(i int) View {
 	return h.views[i]
 }
 
-// joinable reports whether next can replace last, which followed before, without hiding a state.
+// joinable takes three consecutive views. It reports whether the third can replace the second without hiding a state
+// that only the second shows.
 func joinable(before, last, next View) bool {
 	if len(before) != len(last) || len(last) != len(next) {
 		return false
