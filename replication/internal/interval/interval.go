@@ -1,49 +1,48 @@
-// Package interval has ranges of sectors that are busy, and who holds them.
+// Package interval tracks which ranges of sectors are busy, and which requests hold them.
 package interval
 
 import "github.com/urbd/urbd/replication/unit"
 
-// Kind says who holds an interval.
+// Kind says what sort of request holds an interval.
 type Kind uint8
 
 const (
-	Write     Kind = 1 << iota // an application write, until it is answered
-	PeerWrite                  // a write of a peer, from its arrival until it is on our disk
-	Resync                     // resync: a read as source, until its answer is queued, or a write as target
-	Request                    // resync: a request as target that the source has not answered
-	Read                       // a read of a peer's applications: nobody waits for it
-	Verify                     // a block of an online verify, from its request to its result: our applications wait for it
+	Write     Kind = 1 << iota // An application's write, until it is answered.
+	PeerWrite                  // A peer's write, from its arrival until it is on our disk.
+	Resync                     // A resync source's read, until its answer is queued, or a resync target's write.
+	Request                    // A resync target's request that the source has not answered yet.
+	Read                       // A read for a peer's application. No other request waits for it.
+	Verify                     // A block of an online verify, from request to result. Our applications wait for it.
 	Any       = Write | PeerWrite | Resync | Request | Verify
 )
 
 const (
-	regionShift = 8                         // sectors to regions of 128 KiB
-	maxRegions  = 1<<(20-9-regionShift) + 1 // of a request of up to 1 MiB
-	buckets     = 1 << bucketBits           // of the hash of regions
+	regionShift = 8                         // This shift converts sectors to regions of 128 KiB.
+	maxRegions  = 1<<(20-9-regionShift) + 1 // A request of up to 1 MiB touches at most this many regions.
+	buckets     = 1 << bucketBits           // The size of the hash table of regions.
 	bucketBits  = 10
 )
 
 // interval is a range of sectors that is busy.
 type interval struct {
 	from, end unit.Sector
-	stamp     uint64 // grows with each add
+	stamp     uint64 // An interval that was added later has a higher stamp.
 	owner     uint32
 	kind      Kind
-	big       bool // too large for the buckets: in the list of those
+	big       bool // The interval is too large for the buckets, and is listed in Set.big instead.
 	used      bool
-	prev      [maxRegions]int32 // of each region's bucket, -1 at its head
+	prev      [maxRegions]int32 // For each region, the previous node in its bucket, or -1 at the head.
 	next      [maxRegions]int32
 }
 
-// Set is the busy ranges of a volume. Adding, removing and looking
-// up cost as much as there are regions of 128 KiB in the range, and holders
-// near it. Nothing is allocated as long as there are no more of them than ever
-// before.
+// Set holds the busy ranges of a volume. The cost of adding, removing or looking up a range grows with the number of
+// 128 KiB regions in the range, and with the number of busy ranges nearby. A Set allocates only when it holds more
+// ranges than ever before.
 type Set struct {
 	all   []interval
 	free  []int32
 	big   []int32
-	heads [buckets]int32 // node: interval*maxRegions + region's position in it
+	heads [buckets]int32 // Each bucket's first node. A node is handle*maxRegions + the region's index in the interval.
 	n     int
 	stamp uint64
 }
@@ -65,8 +64,8 @@ func (t *Set) bucket(region uint64) *int32 {
 	return &t.heads[region*0x9e3779b97f4a7c15>>(64-bucketBits)]
 }
 
-// Add makes [from, end), which is not empty, busy and returns the handle that Remove wants.
-// owner is the caller's name for who holds it.
+// Add marks the range [from, end) as busy, and returns a handle for Remove. The range must not be empty. owner is a
+// number by which the caller identifies the request that holds the range.
 func (t *Set) Add(from, end unit.Sector, kind Kind, owner uint32) int32 {
 	if from >= end {
 		panic("interval: an empty range")
@@ -106,7 +105,7 @@ func (t *Set) link(h, i int32, head *int32) {
 	*head = node
 }
 
-// Remove ends what Add began.
+// Remove releases the range for which Add has returned the handle h.
 func (t *Set) Remove(h int32) {
 	v := &t.all[h]
 	if !v.used {
@@ -143,12 +142,12 @@ func (t *Set) forgetBig(h int32) {
 	}
 }
 
-// Overlaps tells whether a holder of one of kinds is in [from, end).
+// Overlaps reports whether a busy range of one of the given kinds overlaps [from, end).
 func (t *Set) Overlaps(from, end unit.Sector, kinds Kind) bool {
 	return t.overlapsOlder(from, end, kinds, ^uint64(0))
 }
 
-// OverlapsBefore tells whether one that was added before h is in its range.
+// OverlapsBefore reports whether the range with the handle h overlaps an older range of one of the given kinds.
 func (t *Set) OverlapsBefore(h int32, kinds Kind) bool {
 	v := &t.all[h]
 	return t.overlapsOlder(v.from, v.end, kinds, v.stamp)
@@ -188,7 +187,8 @@ func (v *interval) blocks(from, end unit.Sector, kinds Kind, stamp uint64) bool 
 	return v.kind&kinds != 0 && v.from < end && from < v.end && v.stamp < stamp
 }
 
-// Owner returns who holds a range of a kind from a sector on, and is wanted: there may be several.
+// Owner returns the owner of a range of the given kind that starts exactly at the sector from. Several ranges may
+// match, so Owner returns the first owner that wanted accepts. It does not search the ranges in Set.big.
 func (t *Set) Owner(from unit.Sector, kind Kind, wanted func(idx uint32) bool) (idx uint32, ok bool) {
 	for node := *t.bucket(uint64(from) >> regionShift); node >= 0; {
 		v := &t.all[node/maxRegions]
@@ -200,7 +200,7 @@ func (t *Set) Owner(from unit.Sector, kind Kind, wanted func(idx uint32) bool) (
 	return 0, false
 }
 
-// Each calls f for each range of a kind in [from, end). It looks at all there are.
+// Each calls f for each range of the given kind that overlaps [from, end). It scans the whole set.
 func (t *Set) Each(from, end unit.Sector, kind Kind, f func(first, last unit.Sector, owner uint32)) {
 	for i := range t.all {
 		if v := &t.all[i]; v.used && v.kind == kind && v.from < end && from < v.end {
