@@ -1,35 +1,35 @@
-// Package syncrate says how much a resync may ask for, and measures how fast it gets on.
+// Package syncrate decides how much data a resync may request, and measures the speed of a resync.
 package syncrate
 
 const (
-	// Tick is how often the controller is asked, in ns (SLEEP_TIME).
+	// Tick is the time between two calls of Controller.Next, in ns (SLEEP_TIME).
 	Tick   = 100e6
-	tenths = 1 // the same in 0.1 s
+	tenths = 1 // The length of a tick in units of 0.1 s.
 
-	maxSteps = 300 // of the plan
+	maxSteps = 300 // The plan covers at most this many ticks.
 )
 
 // Options are the resync options of a volume toward a peer, in DRBD's units.
 type Options struct {
-	Rate        uint32 // KiB/s: resync-rate
-	PlanAhead   uint32 // 0.1 s, 0: the rate is fixed
-	DelayTarget uint32 // 0.1 s
-	FillTarget  uint32 // sectors
-	MaxRate     uint32 // KiB/s, 0: no limit
+	Rate        uint32 // resync-rate, in KiB/s.
+	PlanAhead   uint32 // c-plan-ahead, in units of 0.1 s. With 0, the rate is fixed.
+	DelayTarget uint32 // c-delay-target, in units of 0.1 s.
+	FillTarget  uint32 // c-fill-target, in sectors.
+	MaxRate     uint32 // c-max-rate, in KiB/s. With 0, there is no limit.
 }
 
-// Controller is DRBD's resync controller: it spreads what is to be corrected over the ticks of its
-// plan, so that as much is on its way as the options say. It allocates once, in Init.
+// Controller is DRBD's resync controller. It aims to keep as many sectors in flight as the options ask for. It
+// spreads each correction over the coming ticks, which form its plan. It allocates only once, in Init.
 type Controller struct {
-	Want uint64 // KiB/s that it aims at, for status
+	Want uint64 // The rate that the controller aims at, in KiB/s. The status shows it.
 
 	begun bool
-	plan  []int64 // sectors to add in each of the next ticks
-	pos   int     // in plan, a ring
-	sum   int64   // of plan
+	plan  []int64 // A ring with the number of sectors to add in each of the next ticks.
+	pos   int     // The index of the next tick in plan.
+	sum   int64   // The sum of all entries of plan.
 }
 
-// Init makes a controller.
+// Init allocates the plan. It must be called before the controller is used.
 func (c *Controller) Init() { c.plan = make([]int64, maxSteps) }
 
 // Restart forgets everything, for the next resync.
@@ -38,12 +38,13 @@ func (c *Controller) Restart() {
 	*c = Controller{plan: c.plan}
 }
 
-// PerTick is how many sectors a rate in KiB/s is in a tick.
+// PerTick converts a rate in KiB/s to sectors per tick.
 func PerTick(kib uint32) int64 { return int64(kib) * 2 / 10 * tenths }
 
-// Next returns how many sectors may be asked for in the tick that begins: in came during the last
-// one, out were asked for and have not come; least is asked for whatever the plan says, up to the
-// largest rate. Mirrors drbd_rs_controller and drbd_rs_number_requests.
+// Next returns how many sectors the resync may request in the tick that begins now. The parameter in counts the
+// sectors that arrived during the last tick, and out counts those that were requested but have not arrived. Unless
+// the rate is fixed, the result is raised to least, whatever the plan says, and is then limited by MaxRate. Mirrors
+// drbd_rs_controller and drbd_rs_number_requests.
 func (c *Controller) Next(o *Options, in, out, least int64) int64 {
 	if o.PlanAhead == 0 {
 		c.Want = uint64(o.Rate)
@@ -59,7 +60,7 @@ func (c *Controller) Next(o *Options, in, out, least int64) int64 {
 	return next
 }
 
-// fill is how many sectors are to be on their way.
+// fill returns how many sectors should be in flight.
 func (c *Controller) fill(o *Options, in int64, steps int) int64 {
 	switch {
 	case !c.begun:

@@ -12,13 +12,14 @@ const (
 
 // Courtesy says how many resync requests a source may serve at a time while applications use the volume.
 //
-// It compares the applications' requests that met the resync with those that did not, and keeps two
-// accounts. The first allows one request in 200 to take more than 1.75 times the usual 99th
-// percentile. The second allows requests to take 1.5 times as long as usual on average. While an
-// account is overdrawn the resync stands still, and what is usual is measured anew.
+// An application's request is called disturbed if a resync request was served while it ran. Courtesy learns the
+// usual latency from undisturbed requests, and charges disturbed requests to two accounts. The first account allows
+// one request in 200 to take more than 1.75 times the usual 99th percentile. The second allows requests to take 1.5
+// times as long as usual on average. While an account is overdrawn, the resync pauses and the usual latency is
+// measured again.
 type Courtesy struct {
 	seen       int64 // The undisturbed requests so far, up to samples.
-	mean, tail int64 // What they take on average, and their 99th percentile, in ns.
+	mean, tail int64 // The mean and the 99th percentile of the latency of undisturbed requests, in ns.
 
 	requests int64 // The first account, in requests.
 	time     int64 // The second account, in ns.
@@ -35,7 +36,7 @@ func (c *Courtesy) Allowed() int {
 	return 1 + c.extra
 }
 
-// Answered counts a request of an application that took so many ns. disturbed says whether a resync
+// Answered counts a finished request of an application. took is its latency in ns. disturbed says whether a resync
 // request was served meanwhile.
 func (c *Courtesy) Answered(took int64, disturbed bool) {
 	if !disturbed {

@@ -5,7 +5,7 @@ const (
 	markStep = 3e9 // ns (DRBD_SYNC_MARK_STEP)
 )
 
-// Meter measures the speed of the last seconds.
+// Meter measures the speed of a resync over the last few seconds.
 type Meter struct {
 	marks [marks]mark
 	last  int
@@ -25,7 +25,7 @@ func (m *Meter) Start(now int64, left uint64) {
 	}
 }
 
-// Mark notes now and then how many bits are left.
+// Mark records how many bits are left, if at least markStep has passed since the last mark.
 func (m *Meter) Mark(now int64, left uint64) {
 	if now-m.marks[m.last].at >= markStep {
 		m.last = (m.last + 1) % marks
@@ -33,8 +33,8 @@ func (m *Meter) Mark(now int64, left uint64) {
 	}
 }
 
-// Rate returns the speed in KiB/s and the time in ns that so many bits will take, -1 while unknown.
-// Mirrors drbd_get_syncer_progress.
+// Rate returns the speed in KiB/s, and the time in ns that the remaining bits will take. It returns 0 and -1 while
+// the speed is unknown. Mirrors drbd_get_syncer_progress.
 func (m *Meter) Rate(now int64, left uint64) (kib uint64, rest int64) {
 	from := m.marks[(m.last+marks-2)%marks]
 	dt := now - from.at

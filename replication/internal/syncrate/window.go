@@ -7,12 +7,12 @@ const (
 	slack = 2e6
 )
 
-// Window says how many requests a resync target keeps under way where no rate is configured. It
-// aims at twice as many as the link and the disks can work on at a time. That keeps all of them busy,
-// and keeps the queue short behind which the next write of an application has to wait.
+// Window says how many requests a resync target keeps in flight if no rate is configured. It aims at twice as many
+// requests as the link and the disks can work on at a time. That keeps the link and the disks busy, while an
+// application's next write has to wait only behind a short queue.
 type Window struct {
 	size  int64
-	base  int64 // The least that a request took on average in any tick, in ns. Queues add to it.
+	base  int64 // The lowest mean latency of any tick, in ns. It estimates the latency without queueing.
 	since int64 // When the present measurement began.
 	done  int64 // The requests that have ended since then.
 	took  int64 // The sum of their times.
