@@ -1,4 +1,4 @@
-// Package blocks is a set of a volume's blocks that lie in few extents.
+// Package blocks implements a set of a volume's 4 KiB blocks. It is meant for blocks that lie in few extents.
 package blocks
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Set takes 140 bytes for each extent that it has a block of. The zero value is empty.
+// Set is a set of blocks. It takes 140 bytes for each extent in which it has a block. The zero value is empty.
 type Set struct {
 	extents []extent
 	places  map[unit.Extent]int
@@ -19,7 +19,7 @@ type extent struct {
 	words  [unit.BitsPerExtent / 64]uint64
 }
 
-// Add adds the blocks of one extent that n sectors touch, and tells whether the extent is new.
+// Add adds the blocks of extent e that the sectors [from, from+n) touch. It reports whether e is new to the set.
 func (s *Set) Add(e unit.Extent, from, n unit.Sector) (added bool) {
 	i, had := s.places[e]
 	if !had {
@@ -37,7 +37,7 @@ func (s *Set) Add(e unit.Extent, from, n unit.Sector) (added bool) {
 	return !had
 }
 
-// Extents yields those that have a block, in the order in which they came.
+// Extents yields the extents in which the set has a block, in the order in which they were added.
 func (s *Set) Extents() iter.Seq[unit.Extent] {
 	return func(yield func(unit.Extent) bool) {
 		for i := range s.extents {
