@@ -1,4 +1,4 @@
-// Package nodes has sets of nodes.
+// Package nodes implements sets of node-ids.
 package nodes
 
 import "math/bits"
@@ -6,7 +6,7 @@ import "math/bits"
 // Set is a set of nodes, a bit per node-id, as DRBD 9 sends them.
 type Set uint64
 
-// Of is the set of some nodes.
+// Of returns the set of the given node-ids.
 func Of(ids ...int) (s Set) {
 	for _, n := range ids {
 		s |= 1 << n
