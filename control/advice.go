@@ -3,6 +3,7 @@ package control
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/control/genl"
 )
@@ -10,11 +11,14 @@ import (
 // This file adds the cause and the next step to refusals. DRBD's code and its words stay as they are,
 // because programs match them.
 
-// advised adds a line to r if r is a refusal that we can explain. The request has the states from
+// advised adds lines to r if r is a refusal that we can explain. The request has the states from
 // before the command.
 func (q *request) advised(r Result) Result {
 	if r.Succeeded() || q.res == nil {
 		return r
+	}
+	if q.m.Command == genl.CmdPrimary && (r.Code == genl.SSNoQuorum || r.Code == genl.SSNoUpToDateDisk) {
+		r.Info = append(r.Info, q.res.missingPeers()...)
 	}
 	if line := q.advice(r.Code); line != "" {
 		r.Info = append(r.Info, line)
@@ -116,6 +120,31 @@ func (q *request) adviseOnConnectionInUse() string {
 		return fmt.Sprintf("The resource still has connections. 'urbdadm down %s' removes it with all its parts.", res)
 	}
 	return ""
+}
+
+// missingPeers returns a line for the peers that are not connected, and one for those that lack a disk which they
+// should have. The core knows its peers only by their node-ids, so the lines have both the id and the name.
+func (r *Resource) missingPeers() (lines []string) {
+	lacksDisk := func(p PeerDevice) bool {
+		return p.Info.DiskState == genl.Diskless && p.Conf.Bitmap && !p.Info.PeerIntentionalDiskless
+	}
+	var away, detached []string
+	for i := range r.Connections {
+		c := &r.Connections[i]
+		name := fmt.Sprintf("%s (node-id %d)", c.peerName(), c.PeerNodeID)
+		if c.Info.State != genl.Connected {
+			away = append(away, name)
+		} else if slices.ContainsFunc(c.PeerDevices, lacksDisk) {
+			detached = append(detached, name)
+		}
+	}
+	if away != nil {
+		lines = append(lines, "This node is not connected to "+strings.Join(away, ", ")+".")
+	}
+	if detached != nil {
+		lines = append(lines, "A disk is not attached on "+strings.Join(detached, ", ")+".")
+	}
+	return lines
 }
 
 // primaryPeer returns a connection whose peer is Primary, or nil.

@@ -193,6 +193,7 @@ const (
 	StRecord      // From and To are each a Promise. Why says what has happened to the record.
 	StWritesLost  // Answered writes may have been lost with a cache, so flushes fail. Why says what to do.
 	StSetBack     // The disk was set back to an older image. Why says what follows from that.
+	StVoteLost    // The record shows that this node has lost its vote. Why says what to do.
 )
 
 // Transition is one change of state, for the log and for admin events.

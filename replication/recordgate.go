@@ -1,9 +1,6 @@
 package replication
 
 import (
-	"cmp"
-	"fmt"
-	"math/bits"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
@@ -40,17 +37,6 @@ func (d *Device) promise() Promise {
 	return PromiseNone
 }
 
-// whyNoRecord says why a volume with quorum has only DRBD's promise, or returns "".
-func (d *Device) whyNoRecord() string {
-	if d.promise() != PromiseDRBD {
-		return ""
-	}
-	if bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1 {
-		return "two nodes are Primary"
-	}
-	return cmp.Or(d.recordObstacle(), "a first record needs all nodes connected to each other, each with a place for its vote")
-}
-
 // recordVerdict is what the record has to say about a volume's quorum.
 type recordVerdict struct {
 	minority  bool // The connected nodes are no majority of the voters.
@@ -74,6 +60,14 @@ func (d *Device) unstoredVotes() nodes.Set {
 		return 0
 	}
 	return d.ledger.rules.Unstored(d.memberSet())
+}
+
+// lostVotes returns the connected voters, this node included, that have lost their vote and are not admitted again yet.
+func (d *Device) lostVotes() nodes.Set {
+	if !d.recorded() {
+		return 0
+	}
+	return d.ledger.rules.Lost(d.memberSet())
 }
 
 // disksPatience is how long a Primary without quorum waits for the disks after it has reached a tie-breaker, in ns.
@@ -354,56 +348,4 @@ func (c *Core) judgeElection(m *promotion) state.RV {
 		}
 	}
 	return state.SSSuccess
-}
-
-// explainRefusal says what the record has against a promotion, or returns "".
-func (c *Core) explainRefusal(rv state.RV) string {
-	for _, d := range c.vols {
-		if !d.recorded() || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
-			continue
-		}
-		rules := &d.ledger.rules
-		r := rules.Newest()
-		switch v := d.recordVerdict(); {
-		case v.replaced && d.isLeftBehind():
-			return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", r.Primary)
-		case v.replaced:
-			return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", r.Primary)
-		case !v.breaksTie:
-			return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
-				"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.disksOutOfReach())
-		case v.minority && d.unstoredVotes() != 0:
-			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, but the node-ids %v cannot store their votes. "+
-				"Make /var/lib/urbd writable there; their logs have the error.", d.vol, listOf(r.Voters), listOf(d.unstoredVotes()))
-		case v.minority:
-			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, and has those of %v. Connect the others. "+
-				"'primary --force' would lose whatever they have written without this node.", d.vol, listOf(r.Voters), listOf(rules.Present(d.memberSet())))
-		case d.quorate && rv == state.SSNoQuorum:
-			return fmt.Sprintf("The voters of volume %d have not stored their votes in time, or follow another Primary. Try again.", d.vol)
-		}
-	}
-	return ""
-}
-
-// disksOutOfReach returns the nodes that are meant to have a disk, and show us none.
-func (d *Device) disksOutOfReach() []int {
-	var set nodes.Set
-	if !d.client && !d.attached() {
-		set = d.c.self()
-	}
-	for _, p := range d.peerDevices() {
-		if p != nil && !p.client() && (!p.established() || p.disk < state.Inconsistent) {
-			set |= p.conn.node()
-		}
-	}
-	return listOf(set | nodes.Of(d.unconfigured()...))
-}
-
-func listOf(set nodes.Set) (ids []int) {
-	for node := range MaxPeers + 1 {
-		if set.Has(node) {
-			ids = append(ids, node)
-		}
-	}
-	return ids
 }

@@ -26,7 +26,9 @@ type ledger struct {
 	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
 	leftBehind bool // The result of isLeftBehind when the rules last ran.
-	traced     Promise
+
+	traced         Promise // The promise that the log has last named.
+	tracedLostVote bool    // The log has said that our vote is lost.
 
 	doubts  bool            // The record seems to need a repair, and we have asked the peers for their standings.
 	doubted record.Position // The record about which we have asked them.
@@ -180,6 +182,7 @@ func (d *Device) stepRecord() {
 		return
 	}
 	d.forgetLostReports()
+	d.traceLostVote()
 	l.added = l.added && c.role == state.Primary && !l.rules.Elected() && !c.isReplaced()
 	if why := d.reasonToEndRecord(); why != "" {
 		d.endRecord(why)

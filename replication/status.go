@@ -328,6 +328,7 @@ type VolumeFacts struct {
 
 	WritesLost   bool // Answered writes may have been lost with a volatile cache, so flushes fail.
 	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
+	VoteLost     bool // This node is a voter, and does not count because it has lost its vote.
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -352,6 +353,7 @@ type PeerFacts struct {
 	InState  int64       // For how many ns the replication state has been the same.
 
 	VoteUnstored bool // The peer is a voter, and does not count because it fails to store its vote.
+	VoteLost     bool // The peer is a voter, and does not count because it has lost its vote.
 }
 
 // Facts returns the facts of all volumes. now is on the clock of Event.Now.
@@ -359,7 +361,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 	var all []VolumeFacts
 	for _, d := range c.vols {
 		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
-			VoteUnstored: d.unstoredVotes()&c.self() != 0}
+			VoteUnstored: d.unstoredVotes()&c.self() != 0, VoteLost: d.lostVotes()&c.self() != 0}
 		if d.bm != nil {
 			f.Room, f.Slots = d.maxSize, d.bm.Slots()
 			for slot := range f.Slots {
@@ -390,6 +392,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 	f.Room, f.InState = p.peerSize, now-p.since
 	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
 	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
+	f.VoteLost = d.lostVotes()&n.node() != 0
 	f.Yielding = p.rs.active && d.pace.held > 0
 	if n.ackWaiters > 0 {
 		f.Silent = now - n.ackSince

@@ -43,6 +43,8 @@ type DeviceFacts struct {
 
 	// VoteUnstored says that this node does not count for quorum, because it fails to store its vote.
 	VoteUnstored bool `nla:"15,vote_unstored"`
+	// VoteLost says that this node does not count for quorum, because it has lost its vote.
+	VoteLost bool `nla:"16,vote_lost"`
 }
 
 // ConnectionFacts explain why a connection is not up.
@@ -64,6 +66,7 @@ type PeerDeviceFacts struct {
 	Decisive      bool   `nla:"7,decisive"`        // This node would lose quorum with the peer.
 	Yielding      bool   `nla:"8,yielding"`        // The resync is held back in favour of applications.
 	VoteUnstored  bool   `nla:"9,vote_unstored"`   // The peer fails to store its vote, and does not count for quorum.
+	VoteLost      bool   `nla:"10,vote_lost"`      // The peer has lost its vote, and does not count for quorum.
 }
 
 func (*ResourceFacts) nest() Nest   { return NestResourceFacts }

@@ -77,12 +77,14 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		Room: uint64(v.Room), Slots: uint32(v.Slots), FreeSlots: uint32(v.FreeSlots),
 		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
-		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost, VoteUnstored: v.VoteUnstored}
+		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,
+		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost}
 	for _, p := range v.Peers {
 		if c := r.Connection(uint32(p.Node)); c != nil {
 			f := &c.PeerDevice(d.Volume).Facts
 			f.SilentMs, f.InStateMs, f.Room = milliseconds(p.Silent), milliseconds(p.InState), uint64(p.Room)
-			f.NoSlot, f.Decisive, f.Yielding, f.VoteUnstored = p.NoSlot, p.Decisive, p.Yielding, p.VoteUnstored
+			f.NoSlot, f.Decisive, f.Yielding = p.NoSlot, p.Decisive, p.Yielding
+			f.VoteUnstored, f.VoteLost = p.VoteUnstored, p.VoteLost
 		}
 	}
 }

@@ -45,6 +45,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StRecord:     "record",
 	replication.StWritesLost: "answered writes may be lost",
 	replication.StSetBack:    "the disk was set back",
+	replication.StVoteLost:   "this node has lost its vote",
 	replication.StTimedOut:   "a cluster-wide change was given up",
 	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -76,6 +77,8 @@ func levelOf(t replication.Transition) zerolog.Level {
 		return zerolog.ErrorLevel
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
+		return zerolog.WarnLevel
+	case t.Kind == replication.StVoteLost, t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
 		return zerolog.WarnLevel
 	}
 	return zerolog.InfoLevel

@@ -122,6 +122,11 @@ func TestJudge(t *testing.T) {
 		{"most votes are not stored", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteUnstored, s.onBeta.Facts.VoteUnstored = false, true, true
 		}, Critical, "no-quorum", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd writable"}},
+		{"a vote is lost", 3, func(s scene) { s.disk.Facts.VoteLost = true }, OK, "", []string{"has been lost on this node, and does not count"}},
+		{"a vote is lost and a node is away", 3, func(s scene) {
+			s.loseGamma()
+			s.disk.Info.HasQuorum, s.onBeta.Facts.VoteLost = false, true
+		}, Critical, "no-quorum not-connected", []string{"its vote has been lost on beta", "survives a reboot on beta"}},
 		{"a Secondary is cut off", 3, func(s scene) {
 			s.loseGamma()
 			lose(s.beta, genl.Connecting, "")

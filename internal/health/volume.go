@@ -198,10 +198,23 @@ func (v *volume) nodesWithUnstoredVote() []string {
 	return names
 }
 
+// nodesWithLostVote names the voters in reach that have lost their vote, and have not been admitted again.
+func (v *volume) nodesWithLostVote() []string {
+	names := v.names(func(p peer) bool { return p.Facts.VoteLost })
+	if v.Facts.VoteLost {
+		return append([]string{"this node"}, names...)
+	}
+	return names
+}
+
 func (j *judge) quorum(v *volume) {
 	votes := fmt.Sprintf("%d of %d votes", v.Facts.VotesPresent, v.Facts.Votes)
 	unstored := list(v.nodesWithUnstoredVote(), "and")
+	lost := list(v.nodesWithLostVote(), "and")
 	if v.Info.HasQuorum {
+		if lost != "" {
+			j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), lost)
+		}
 		if unstored != "" {
 			j.note("The vote for %s cannot be stored on %s, and does not count for quorum. %s", v.target(), unstored, repairVoteFolder)
 		}
@@ -226,6 +239,10 @@ func (j *judge) quorum(v *volume) {
 	f.Next = "Too few of the connected nodes have current data. Wait for the resync, and check each peer: urbdadm health " + v.resource
 	if away := v.names(func(p peer) bool { return !p.connected() }); len(away) > 0 {
 		f.Next = fmt.Sprintf("Bring %s back.", list(away, "or"))
+	}
+	if lost != "" {
+		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote has been lost on %s.", v.target(), lost)
+		f.Next = "Connect all nodes, and attach their disks: a lost vote is then replaced. Check that /var/lib/urbd survives a reboot on " + lost + "."
 	}
 	if unstored != "" {
 		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote cannot be stored on %s.", v.target(), unstored)

@@ -41,7 +41,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	}
 	for i := range fx.Trace {
 		t := &fx.Trace[i]
-		if t.Kind == replication.StPeerStable { // it repeats what a peer has said
+		if repeatsPeer(t) {
 			continue
 		}
 		d.add(5, uint64(now), uint64(node), uint64(t.Kind), uint64(t.Vol+1), uint64(t.Conn+1), uint64(t.From), uint64(t.To))

@@ -266,8 +266,14 @@ func (n *Node) start(fx *replication.Effects) {
 	}
 }
 
+// repeatsPeer reports whether a transition only passes on what a peer has said, for the events or for the log.
+// Nothing follows from such a transition.
+func repeatsPeer(t *replication.Transition) bool {
+	return t.Kind == replication.StPeerStable || t.Kind == replication.StVoteLost
+}
+
 func (n *Node) transition(t *replication.Transition) {
-	if t.Kind == replication.StPeerStable { // for who listens to events; nothing follows from it
+	if repeatsPeer(t) {
 		return
 	}
 	if !n.w.quiet {

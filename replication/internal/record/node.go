@@ -206,5 +206,12 @@ func (n *Node) Unstored(members nodes.Set) nodes.Set {
 	return n.votesIn(&n.newest, with(members&n.peers.broken, n.self, n.store.broken))
 }
 
+// Lost returns the voters among this node and the given peers that have lost their vote. The newest record knows
+// them under another identity than they have now (rule 10).
+func (n *Node) Lost(members nodes.Set) nodes.Set {
+	here := with(members&n.peers.heard, n.self, true)
+	return here & n.newest.Voters &^ n.votesIn(&n.newest, here)
+}
+
 // PeerServes reports whether a connected node is Primary, or about to be.
 func (n *Node) PeerServes() bool { return n.peers.serve|n.pair.stay != 0 }
