@@ -122,13 +122,10 @@ const (
 	DefaultSlots = 1237
 )
 
-// SlotLimit returns the largest al-extents that the ring supports: all but one
-// of its blocks have to hold the context of all slots.
+// SlotLimit returns the largest al-extents that the ring supports. One block may be torn, so the other blocks
+// have to hold the context of all slots. Mirrors drbd_al_extents_max.
 func (r Ring) SlotLimit() int {
-	if r.Blocks() >= MaxSlots/ContextEntries+1 {
-		return MaxSlots
-	}
-	return (r.Blocks() - 1) * ContextEntries
+	return min((r.Blocks()-1)*ContextEntries, MaxSlots)
 }
 
 func putExtent(b []byte, e unit.Extent) { binary.BigEndian.PutUint32(b, uint32(e)) }

@@ -93,7 +93,7 @@ func (l *Log) Reset() {
 	}
 	l.idle = list{none, none}
 	l.npend, l.nwrit, l.inFlight = 0, 0, false
-	l.number, l.window = 0, 0
+	l.number, l.window, l.used = 0, 0, 0
 }
 
 // Slots returns the number of slots (al-extents).

@@ -229,7 +229,7 @@ func TestMisusePanics(t *testing.T) {
 }
 
 func TestSlotLimit(t *testing.T) {
-	for blocks, want := range map[uint32]int{8: 6433, 71: 64330, 72: MaxSlots, 8192: MaxSlots} {
+	for blocks, want := range map[uint32]int{8: 6433, 71: 64330, 72: 65249, 73: MaxSlots, 8192: MaxSlots} {
 		if got := (Ring{1, blocks}).SlotLimit(); got != want {
 			t.Errorf("%d blocks: %d slots, want %d", blocks, got, want)
 		}
