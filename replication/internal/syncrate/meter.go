@@ -44,5 +44,6 @@ func (m *Meter) Rate(now int64, left uint64) (kib uint64, rest int64) {
 	if kib = (from.left - left) * 4 * 1e6 / uint64(dt/1e3); kib == 0 {
 		return 0, -1
 	}
-	return kib, int64(left * 4 * 1e9 / kib)
+	const longest = 1 << 62 // About 146 years. A longer time might not fit into the result.
+	return kib, int64(min(float64(left)*4e9/float64(kib), longest))
 }

@@ -82,3 +82,13 @@ func TestMeter(t *testing.T) {
 		t.Errorf("%d KiB/s, %d ns left of %d bits", kib, rest, left)
 	}
 }
+
+// A resync of 100 TiB at 1 GiB/s takes 102,400 seconds.
+func TestMeterOfALargeVolume(t *testing.T) {
+	const left, bitsPerSecond = 100 << 28, 1 << 18
+	var m Meter
+	m.Start(0, left+bitsPerSecond)
+	if kib, rest := m.Rate(1e9, left); kib != 1<<20 || rest != 102_400e9 {
+		t.Errorf("%d KiB/s, %d ns left", kib, rest)
+	}
+}
