@@ -267,7 +267,7 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	if !p.established() {
 		l.Missed(&p.exchange().told, p.exchange().said)
 	}
-	if !n.c.isCluster() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
+	if !n.c.judgesDisksByRules() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
 		in.Self.Disk = state.Consistent // The peer counts our disk as Consistent, and we must conclude the same.
 	}
 	out, v := uuid9.Handshake(l, &p.exchange().told, p.exchange().said, in)

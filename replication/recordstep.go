@@ -68,7 +68,7 @@ func (d *Device) traceRecord(why string) {
 
 // recorded reports whether the volume has a record, and so goes by its rules.
 func (d *Device) recorded() bool {
-	return d.ledger.rules.InForce() && d.c.isCluster() && d.c.cfg.Options.Quorum.Nodes == QuorumMajority
+	return d.ledger.rules.InForce() && d.c.countsMajority()
 }
 
 // recordObstacle says why the volume can have no record, or returns "" if it can have one.

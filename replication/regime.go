@@ -202,6 +202,11 @@ func (c *Core) markRulesDue() { c.cluster.rulesDue = c.cluster.active }
 // countsVotes reports whether the resource needs quorum.
 func (c *Core) countsVotes() bool { return c.cluster.active && c.cfg.Options.Quorum.Nodes != 0 }
 
+// countsMajority reports whether that quorum is a majority, which is the only kind that can have a record.
+func (c *Core) countsMajority() bool {
+	return c.cluster.active && c.cfg.Options.Quorum.Nodes == QuorumMajority
+}
+
 // The functions from here on name the reasons for which shared code differs. The write path calls some of
 // them, so they must stay small enough to be inlined.
 
@@ -269,6 +274,10 @@ func (c *Core) sizesInvolveThirdNodes() bool { return c.cluster.active }
 // keepsTrackOfFormerPeers reports whether a node's bitmap UUID is kept up to date while that node is not
 // configured.
 func (c *Core) keepsTrackOfFormerPeers() bool { return c.cluster.active }
+
+// clientsMayGetDisks reports whether a peer may show a disk before our configuration gives it one. The nodes of a
+// cluster are adjusted one after the other, in any order.
+func (c *Core) clientsMayGetDisks() bool { return c.cluster.active }
 
 // isUrbdPair reports whether two urbd nodes form a pair. They then behave at every protocol level as they do
 // at level 101, wherever DRBD 9 would do something else.
