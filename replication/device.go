@@ -42,6 +42,8 @@ type Device struct {
 	sizing  sizing9
 	dropped twopc.Resize // The last resize by transaction, if it was aborted on this node.
 
+	bitmapIsVoid bool // The meta data have a new place, and the bitmap has not been written there yet.
+
 	growingCopies nodes.Set // The peers that are Inconsistent, or about to be, only because the volume grows.
 	meta          metaQueue
 	alBlock       uint64   // The block of the on-disk ring that the transaction in flight goes to.

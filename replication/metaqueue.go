@@ -184,9 +184,12 @@ func (q *metaQueue) writeSuper() {
 	if d.cache.failed {
 		d.super.Flags |= q.stable & md.PrimaryInd // Only the activity log knows where the lost writes were.
 	}
-	p := q.page(pageSuper)
-	d.super.Encode(p)
-	q.flags, q.gen, q.excused = d.super.Flags, d.super.CurrentUUID, excusedIn(&d.super)
+	p, super := q.page(pageSuper), d.super
+	if d.bitmapIsVoid {
+		super.VoidBitmap()
+	}
+	super.Encode(p)
+	q.flags, q.gen, q.excused = super.Flags, d.super.CurrentUUID, excusedIn(&d.super)
 	q.write(d.layout.Superblock, p, true, pageSuper)
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/twopc"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -212,8 +211,8 @@ func (d *Device) answerSizes(change sizeChange) {
 // drbd_md_write.
 //
 // The superblock is written to the new place first, with flags that declare the bitmap and the activity log
-// invalid. So a crash before these two are written leads to a full resync. The old meta data are not erased;
-// later writes overwrite them.
+// void. After a crash before these two are written, the next attach marks all blocks in all slots. The old meta
+// data are not erased; later writes overwrite them.
 func (d *Device) moveMeta(k *Capacity, size func() unit.Sector, dds uint16, then func(ok bool, change sizeChange)) {
 	d.moving = true
 	d.freeze(d.logIdle, func(thaw func()) {
@@ -245,7 +244,7 @@ func (d *Device) switchPlace(k *Capacity, size func() unit.Sector, dds uint16, e
 	d.super.Place(k.Layout)
 	d.super.Ring = k.Ring
 	d.newLog()
-	marked := d.markForFullSync()
+	d.bitmapIsVoid = true
 	s, change := size(), sizeUnchanged
 	if unit.BitsFor(s) != d.bm.Bits() {
 		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), dds&wire.DDSFNoResync == 0)
@@ -265,10 +264,7 @@ func (d *Device) switchPlace(k *Capacity, size func() unit.Sector, dds uint16, e
 			end(false, sizeUnchanged)
 			return
 		}
-		d.moving = false
-		for _, p := range marked {
-			d.super.Peers[p.conn.peer].Flags &^= md.PeerFullSync
-		}
+		d.moving, d.bitmapIsVoid = false, false
 		d.updateFlags()
 		d.meta.sync(func(ok bool) {
 			// If the move left the size alone, a transaction may have changed the size since.
@@ -278,19 +274,4 @@ func (d *Device) switchPlace(k *Capacity, size func() unit.Sector, dds uint16, e
 			end(ok, change)
 		})
 	})
-}
-
-// markForFullSync sets the flags by which a crash during the move leads to a full resync. It returns the
-// peers that did not have the flag before.
-func (d *Device) markForFullSync() (marked []*PeerDevice) {
-	for _, p := range d.peerDevices() {
-		if p == nil || p.slot < 0 {
-			continue
-		}
-		if rec := &d.super.Peers[p.conn.peer]; rec.Flags&md.PeerFullSync == 0 {
-			rec.Flags |= md.PeerFullSync
-			marked = append(marked, p)
-		}
-	}
-	return marked
 }

@@ -164,6 +164,8 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 	}
 	p.slot, d.genPeer = slot, -1
 	switch first, _ := d.firstDay(); {
+	case had && d.super.Peers[node].Flags&md.PeerFullSync != 0 && d.disk != state.Attaching:
+		p.fullSync(func(bool) {}) // The attach has done this only for the peers that were configured then.
 	case had || d.super.EffectiveSize == 0:
 	case first != 0:
 		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0

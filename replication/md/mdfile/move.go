@@ -1,6 +1,7 @@
 package mdfile
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/urbd/urbd/replication/md"
@@ -11,6 +12,9 @@ import (
 //
 // Move reads the bitmap at its old offset. drbdmeta 9.22 uses the new offset instead, which shifts the bits if the
 // size of the bitmap area has changed.
+//
+// If the device has grown by less than the size of the meta data, the new ones overwrite the old ones. Move then
+// begins with a new superblock that declares the bitmap void. So an interruption costs a full resync, and loses no bit.
 //
 // Once the new meta data are stable, Move zeroes the remains of the old meta data, starting with the superblock. The
 // old superblock must not be found again, and the old area becomes part of the data. Mirrors
@@ -32,6 +36,13 @@ func (f *File) Move(capacity uint64) (*File, error) {
 	if _, err := f.Device.ReadAt(log, int64(f.Layout.AL)); err != nil {
 		return nil, fmt.Errorf("reading the old meta data: %w", err)
 	}
+	if to.Layout.Bitmap < f.Layout.Superblock+md.BlockSize {
+		void := *to
+		void.Super.VoidBitmap()
+		if err := void.Store(); err != nil {
+			return nil, err
+		}
+	}
 	if err := to.zero(to.Layout.Bitmap, to.Layout.BitmapRoom); err != nil {
 		return nil, fmt.Errorf("clearing the new bitmap: %w", err)
 	}
@@ -47,6 +58,21 @@ func (f *File) Move(capacity uint64) (*File, error) {
 		return nil, err
 	}
 	return to, f.vacate(to)
+}
+
+// fillVoidBitmap sets all bits in all slots, and then clears the flags that have asked for that.
+func (f *File) fillVoidBitmap() error {
+	size := f.bitmapBytes()
+	ones := bytes.Repeat([]byte{0xff}, int(min(size, chunk)))
+	for at := uint64(0); at < size; at += chunk {
+		if err := f.put(ones[:min(chunk, size-at)], f.Layout.Bitmap+at); err != nil {
+			return err
+		}
+	}
+	for n := range f.Super.Peers {
+		f.Super.Peers[n].Flags &^= md.PeerFullSync
+	}
+	return f.Store()
 }
 
 // vacate zeroes the old meta data, f, except where the new meta data overlap them. The new meta data lie closer to

@@ -1,0 +1,120 @@
+package mdfile
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdtest"
+)
+
+// dying is a device that fails all writes after some number of them. The earlier writes have reached it.
+type dying struct {
+	*mdtest.Image
+	writes int
+}
+
+func (d *dying) WriteAt(p []byte, off int64) (int, error) {
+	if d.writes == 0 {
+		return 0, errBroken
+	}
+	d.writes--
+	return d.Image.WriteAt(p, off)
+}
+
+const sizeBeforeMove = 1 << 30
+
+// markedDisk returns a disk whose first and last bits are set in each slot. Of version 9 only one slot has an owner.
+func markedDisk(t *testing.T, version md.Version) *mdtest.Image {
+	disk, slots := mdtest.NewImage(sizeBeforeMove), uint32(3)
+	if version == md.V08 {
+		slots = 1
+	}
+	sb, err := md.New(version, md.DefaultShape(md.Internal, sizeBeforeMove, slots))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sb.EffectiveSize, sb.CurrentUUID = 2_000_000, 0xc0ffee
+	sb.Assign(0, 1)
+	sb.AllocateSlot(1)
+	f, err := Create(Place{disk, md.Internal, sizeBeforeMove}, sb)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := f.LoadBitmap()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for slot := range b.Slots() {
+		b.Set(slot, 0, 3)
+		b.Set(slot, b.Bits()-70, b.Bits())
+	}
+	if err := f.StoreBitmap(b); err != nil {
+		t.Fatal(err)
+	}
+	return disk
+}
+
+// checkAttach opens a disk of markedDisk as an attach does, and checks that no bit is lost.
+func checkAttach(disk *mdtest.Image) error {
+	f, err := Open(Place{disk, md.Internal, uint64(disk.Size)})
+	if err != nil {
+		if f, err = Open(Place{disk, md.Internal, sizeBeforeMove}); err != nil {
+			return fmt.Errorf("neither place has meta data: %w", err)
+		}
+		if f, err = f.Move(uint64(disk.Size)); err != nil {
+			return err
+		}
+	}
+	if _, err := f.ApplyAL(); err != nil {
+		return err
+	}
+	if _, err := f.ReplayAL(); err != nil {
+		return err
+	}
+	b, err := f.LoadBitmap()
+	if err != nil {
+		return err
+	}
+	for slot := range b.Slots() {
+		if lost := b.Set(slot, 0, 3) + b.Set(slot, b.Bits()-70, b.Bits()); lost != 0 {
+			return fmt.Errorf("slot %d has lost %d bits", slot, lost)
+		}
+	}
+	if f.Super.CurrentUUID != 0xc0ffee {
+		return fmt.Errorf("the current UUID is %x", f.Super.CurrentUUID)
+	}
+	return nil
+}
+
+// A move may end at any write or flush, also where the new meta data overlap the old ones.
+func TestInterruptedMove(t *testing.T) {
+	faults := map[string]func(*mdtest.Image, int) Device{
+		"the process dies": func(disk *mdtest.Image, n int) Device { return &dying{disk, n} },
+		"the cache is lost": func(disk *mdtest.Image, n int) Device {
+			return &torn{Image: disk, syncs: n + 1, keep: func(int) bool { return false }}
+		},
+		"writes are torn": func(disk *mdtest.Image, n int) Device {
+			return &torn{Image: disk, syncs: n + 1, keep: func(sector int) bool { return sector%2 == 0 }}
+		},
+	}
+	for name, fault := range faults {
+		for _, version := range []md.Version{md.V08, md.V09} {
+			for _, growth := range []int64{4 << 10, 32 << 10, 40 << 10, 64 << 10, 132 << 10, 136 << 10, 1 << 20} {
+				for n, isDone := 0, false; !isDone; n++ {
+					disk := markedDisk(t, version)
+					disk.Size += growth
+					_, err := open(t, Place{fault(disk, n), md.Internal, sizeBeforeMove}).Move(uint64(disk.Size))
+					if err != nil && !errors.Is(err, errBroken) {
+						t.Fatal(err)
+					}
+					isDone = err == nil
+					if err := checkAttach(disk); err != nil {
+						t.Errorf("%s at step %d, version %v, grown by %d bytes: %v", name, n, version, growth, err)
+					}
+				}
+			}
+		}
+	}
+}
