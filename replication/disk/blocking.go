@@ -50,10 +50,10 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	return done, f.failed("write", off+int64(done), err)
 }
 
-// Sync makes everything written durable. It does nothing on a device without a
-// volatile cache.
+// Sync makes everything written durable. It does nothing on a device that has no
+// volatile cache and cannot get one.
 func (f *File) Sync() error {
-	if !f.limits.VolatileCache {
+	if !f.limits.VolatileCache && !f.limits.mayGainCache {
 		return nil
 	}
 	for {

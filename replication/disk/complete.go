@@ -34,6 +34,8 @@ func (d *Device) again(l *lane, res int32) bool {
 	switch {
 	case res < 0:
 		return d.failed(l, unix.Errno(-res))
+	case d.writeBackFailed && o.file == d.data && o.flushes():
+		return d.failed(l, unix.EIO)
 	case o.whole():
 		if l.call != nil {
 			if errno := l.called(); errno != 0 {
@@ -67,6 +69,12 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 			return true
 		}
 	case unix.ENOSPC:
+		if o.flushes() {
+			// The kernel reports a failed write-back once, so a second try would succeed without the data.
+			// ENOSPC would tell our caller that no earlier write was lost.
+			errno = unix.EIO
+			break
+		}
 		// Under scattered writes to large sparse files, ext4 now and then finds no space although it has plenty.
 		if l.tries++; !o.file.block && l.tries < triesWithoutSpace {
 			d.stats.Again++
@@ -79,6 +87,9 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 			d.queue(o)
 			return false
 		}
+	}
+	if o.file == d.data && !o.file.direct && o.flushes() {
+		d.writeBackFailed = true
 	}
 	o.fail(int32(errno))
 	return false
@@ -147,8 +158,7 @@ func (d *Device) ended(o *op) {
 
 // needsPostflush: a discard or a zeroing by fallocate has no FUA of its own.
 func (o *op) needsPostflush() bool {
-	return o.fua && o.file.limits.VolatileCache &&
-		(o.stage != noStage || o.code == opPunch || o.code == opZeroRange)
+	return o.writesThrough() && (o.stage != noStage || o.code == opPunch || o.code == opZeroRange)
 }
 
 // fail keeps the first error.

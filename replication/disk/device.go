@@ -52,6 +52,10 @@ type Device struct {
 	busy    int // operations not yet reported
 	closed  bool
 	stats   Stats
+
+	// writeBackFailed is true if the page cache may have lost writes to the data device. The kernel may
+	// have told that to a write with FUA alone, so we fail all later flushes.
+	writeBackFailed bool
 }
 
 // lane is a part of an operation in the kernel.

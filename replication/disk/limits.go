@@ -28,6 +28,11 @@ type Limits struct {
 	MaxWriteZeroes     uint64 // 0: it can't, the kernel writes pages of zeroes
 	VolatileCache      bool   // write back: a flush means something
 	Rotational         bool
+
+	// mayGainCache is true for a stacked device that had no volatile cache when it was opened. It can get
+	// one at any time, as by pvmove, and our callers will not flush it. So every change to it is made durable.
+	// While there is no cache, the block layer drops the FUA flag of a write.
+	mayGainCache bool
 }
 
 const (
@@ -51,6 +56,11 @@ func blockLimits(rdev uint64) (Limits, error) {
 	if err != nil {
 		return Limits{}, err
 	}
+	return queueLimits(dir, rdev)
+}
+
+// queueLimits reads dir, which is the queue directory of the device rdev.
+func queueLimits(dir string, rdev uint64) (Limits, error) {
 	q := sysfs{dir: dir}
 	l := Limits{
 		LogicalBlock:       uint32(q.number("logical_block_size")),
@@ -73,7 +83,13 @@ func blockLimits(rdev uint64) (Limits, error) {
 		return Limits{}, q.err
 	}
 	l.MaxIO = onePiece(l.MaxIO, uint32(segments), l.LogicalBlock)
+	l.mayGainCache = !l.VolatileCache && isStacked(dir)
 	return l, nil
+}
+
+// isStacked reports whether a queue directory belongs to a device of the device mapper or of md.
+func isStacked(dir string) bool {
+	return unix.Access(dir+"/../dm", unix.F_OK) == nil || unix.Access(dir+"/../md", unix.F_OK) == nil
 }
 
 // discardAlignment is where the granules of a device, or of a partition, begin. A

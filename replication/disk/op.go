@@ -60,6 +60,18 @@ func (o *op) whole() bool {
 	return o.phase != mainPart || (o.code != opRead && o.code != opWrite && o.code != opWriteZeros)
 }
 
+// writesThrough reports whether the kernel must be asked to make the changes of the main part durable.
+func (o *op) writesThrough() bool {
+	return o.fua && o.file.limits.VolatileCache || o.file.limits.mayGainCache
+}
+
+// flushes reports whether the current phase can report the loss of earlier writes. A flush can, and so can a
+// durable write through the page cache.
+func (o *op) flushes() bool {
+	return o.phase != mainPart || o.code == opFlush ||
+		!o.file.direct && o.writesThrough() && (o.code == opWrite || o.code == opWriteZeros)
+}
+
 // left tells whether parts are still to be handed to lanes. After an error
 // nothing more is.
 func (o *op) left() bool { return o.errno == 0 && o.issued < max(o.n, 1) }

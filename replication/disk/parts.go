@@ -130,7 +130,7 @@ func (d *Device) send(l *lane) {
 
 // flags are those of a write: a FUA write stays inline where a flush would not.
 func (o *op) flags() int {
-	if o.fua && o.file.limits.VolatileCache {
+	if o.writesThrough() {
 		return unix.RWF_DSYNC
 	}
 	return 0
