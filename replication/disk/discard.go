@@ -17,6 +17,9 @@ import (
 //
 // So whole granules are discarded, and read: from the first byte that is not zero
 // on, zeroes are written. The parts of granules at both ends are zeroed in any case.
+//
+// In a thin pool that does not zero new chunks, the zeroes last only until the next write
+// to their chunk. We accept that, as DRBD does, because written zeroes would fill the pool.
 
 // scratchSize is how much of what was discarded is looked at in one go.
 const scratchSize = 256 << 10

@@ -62,7 +62,9 @@ func (d *Device) FindHole(id uint64, off, n uint64) {
 }
 
 // Clear makes n bytes from off read as zeroes, and leaves a thin device thin and a full device full.
-// With discard it gives the space back on any device that can do so, as Discard does.
+// With discard it gives the space back on any device that can do so, as Discard does. The exception is
+// a thin pool that is known not to zero new chunks: an application may have written these zeroes, and they
+// would not last there.
 func (d *Device) Clear(id uint64, off, n uint64, discard bool) {
 	o := d.start(id, d.data, opSurvey, off, n)
 	o.discard = discard
@@ -135,7 +137,7 @@ func (d *Device) afterSurvey(o *op, hole bool) {
 	finding := o.stage == findingHole
 	o.stage = noStage
 	o.begin(mainPart)
-	mayUnmap := o.discard || known.sparse
+	mayUnmap := o.discard && !known.showsOldData || known.sparse
 	whole := f.limits.granules(o.all)
 	discards := mayUnmap && f.block && f.limits.Discard && !f.noDiscard.Load() && whole.from != whole.end
 	switch {

@@ -171,7 +171,7 @@ func TestThinProvisioning(t *testing.T) {
 		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 16 999", provisioning{zeroesStay: true, sparse: true}},
 		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin 1000 999", provisioning{zeroesStay: true, full: true}},
 		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 0", "thin Fail", provisioning{zeroesStay: true}},
-		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 1 skip_block_zeroing", "thin 16 999", provisioning{}},
+		{"thin 253:2 1", "thin-pool 253:0 253:1 8192 0 1 skip_block_zeroing", "thin 16 999", provisioning{showsOldData: true}},
 		{"thin 253:2 1", "", "thin 16 999", provisioning{}},
 		{"linear 253:2 0", "thin-pool 253:0 253:1 8192 0 0", "linear", provisioning{}},
 	} {
@@ -190,5 +190,31 @@ func TestThinProvisioning(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%+v: %+v", c, got)
 		}
+	}
+}
+
+// In a pool that does not zero new chunks, a resync writes its zeroes even under rs-discard-granularity.
+// An application's discard still gives the space back.
+func TestClear_PoolWithoutZeroing(t *testing.T) {
+	f := newFile(t, t.TempDir(), 1<<20)
+	f.block = true
+	b := newBench(t, f, f, Options{})
+	m := &moody{t: t, f: f}
+	b.dev.trim, b.dev.surveys.expires = m.trim, time.Now().Add(time.Hour)
+	b.dev.surveys.known = thinProvisioning(1, func(dev uint64, _ bool) (mapperTarget, error) {
+		if dev == 1 {
+			return mapperTarget{kind: "thin", words: []string{"253:2", "1"}}, nil
+		}
+		return mapperTarget{kind: "thin-pool", words: []string{"skip_block_zeroing"}}, nil
+	})
+	b.dev.Clear(1, 0, 1<<20, true)
+	b.ok()
+	if got := allocated(t, f.Path()); m.trims != 0 || got < 1<<20 {
+		t.Fatalf("Clear made %d discards, and left %d bytes allocated", m.trims, got)
+	}
+	b.dev.Discard(2, 0, 1<<20, false)
+	b.ok()
+	if m.trims != 1 {
+		t.Errorf("Discard made %d discards", m.trims)
 	}
 }

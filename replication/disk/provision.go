@@ -25,6 +25,8 @@ type provisioning struct {
 	full       bool // All of its space is known to be allocated.
 	hasMap     bool // SEEK_DATA tells where its holes are.
 
+	showsOldData bool // It is known to lie in a thin pool that does not zero new chunks.
+
 	loop loopFile // The file behind a loop device. The path is empty for all other devices.
 }
 
@@ -126,8 +128,11 @@ func thinProvisioning(dev uint64, ask func(dev uint64, table bool) (mapperTarget
 		return provisioning{}
 	}
 	pool, err := ask(unix.Mkdev(major, minor), true)
-	if err != nil || pool.kind != "thin-pool" || slices.Contains(pool.words, "skip_block_zeroing") {
+	if err != nil || pool.kind != "thin-pool" {
 		return provisioning{}
+	}
+	if slices.Contains(pool.words, "skip_block_zeroing") {
+		return provisioning{showsOldData: true}
 	}
 	p := provisioning{zeroesStay: true}
 	if status, err := ask(dev, false); err == nil && len(status.words) > 0 {
