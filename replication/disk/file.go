@@ -27,6 +27,7 @@ type File struct {
 	noPunch     atomic.Bool
 	noZeroRange atomic.Bool
 	forsaken    atomic.Int32 // operations that were given up, and that the kernel still has
+	keepsLock   atomic.Bool  // Device.KeepLocks was called.
 }
 
 // key names what a path leads to.
@@ -188,7 +189,7 @@ func (f *File) Close() error {
 	}
 	delete(table.files, f.key)
 	var err error
-	if !f.block && !f.Hangs() { // or the lock stays until a process that is just being started lets go of our descriptors
+	if !f.block && !f.Hangs() && !f.keepsLock.Load() { // or the lock stays until a process that is just being started lets go of our descriptors
 		err = unix.Flock(f.fd, unix.LOCK_UN)
 	}
 	if err = errors.Join(err, unix.Close(f.fd)); err != nil {

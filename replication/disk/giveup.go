@@ -26,6 +26,14 @@ func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 	}
 }
 
+// KeepLocks is for a Device whose ring will not run again although I/O is in flight. File.Close then does
+// not unlock its regular files. The kernel does so when their last I/O has ended, just as it releases a block
+// device, and until then Open fails with EBUSY. A File that another user keeps open is not protected.
+func (d *Device) KeepLocks() {
+	d.data.keepsLock.Store(true)
+	d.meta.keepsLock.Store(true)
+}
+
 // forsake has an operation end as soon as the kernel lets go of it. Until then nobody
 // else opens its file.
 func (o *op) forsake() {

@@ -118,11 +118,27 @@ func (e *Engine) run() (err error) {
 // leave closes what only the engine's own thread can close. After a panic it leaves the waker open, because
 // closing it would run the ring once more.
 func (e *Engine) leave() error {
+	e.keepDiskLocks() // This comes first, because a caller whom the mailbox refuses may close the files.
 	e.box.close()
 	if e.waker == nil || e.broken {
 		return nil
 	}
 	return guard(e.waker.Close)
+}
+
+// lockingDisk is a Disk whose files can stay locked until the kernel has ended their I/O.
+type lockingDisk interface {
+	KeepLocks()
+}
+
+// keepDiskLocks keeps the next engine from opening files for which a panic has left I/O in flight. Our
+// writes could otherwise land after those of that engine. A disk that was given up keeps its locks anyway.
+func (e *Engine) keepDiskLocks() {
+	for _, v := range e.vols {
+		if d, ok := v.disk.(lockingDisk); ok && v.disk.InFlight() > 0 {
+			d.KeepLocks()
+		}
+	}
 }
 
 // release closes everything else, after the thread is gone; launch explains the order. After a panic it
