@@ -1,6 +1,7 @@
 package mdfile
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -61,7 +62,8 @@ func openWith(p Place, edit func(block []byte)) (*File, error) {
 }
 
 // Create writes fresh meta data: the activity log, an empty bitmap, and last,
-// once these are stable, the superblock.
+// once these are stable, the superblock. An interruption leaves earlier meta data intact, or with a void bitmap, or
+// without a valid superblock.
 //
 // For external meta data, Create may clear only part of the bitmap area, which FreshBitmap computes from the size of
 // the meta data device. The rest is not read until a size has been agreed and its bitmap has been written. Mirrors
@@ -71,13 +73,58 @@ func Create(p Place, sb md.Superblock) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.initialiseAL(actlog.Tally{}); err != nil {
+	err = f.overwrite(func() error {
+		if err := f.zero(f.Layout.Bitmap, f.FreshBitmap()); err != nil {
+			return fmt.Errorf("initializing bitmap: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	if err := f.zero(f.Layout.Bitmap, f.FreshBitmap()); err != nil {
-		return nil, fmt.Errorf("initializing bitmap: %w", err)
+	return f, nil
+}
+
+// overwrite replaces whatever is at the place of f with an empty activity log, the bitmap that writeBitmap writes,
+// and the superblock of f.
+func (f *File) overwrite(writeBitmap func() error) error {
+	isVoid, err := f.invalidateOld()
+	if err != nil {
+		return err
 	}
-	return f, f.Store()
+	if err := f.initialiseAL(actlog.Tally{}); err != nil {
+		return err
+	}
+	if err := writeBitmap(); err != nil {
+		return err
+	}
+	if isVoid {
+		// A torn write over the old superblock could join the old current UUID with new peer records, which do not
+		// declare the bitmap void. So the old superblock is wiped, but only after the long flush of the bitmap.
+		if err := f.Device.Sync(); err != nil {
+			return fmt.Errorf("syncing the meta data: %w", err)
+		}
+		if err := f.Wipe(); err != nil {
+			return err
+		}
+	}
+	return f.Store()
+}
+
+// invalidateOld makes sure that no earlier superblock vouches for what f is going to overwrite. If the old superblock
+// opens and its data stay intact, invalidateOld keeps its UUIDs, declares its bitmap void and returns true. Any other
+// superblock is wiped, because another version of the software might accept it.
+func (f *File) invalidateOld() (isVoid bool, err error) {
+	old, err := Open(f.Place)
+	var bad *md.Error
+	if errors.As(err, &bad) && bad.Problem == md.NoSignature {
+		return false, nil
+	}
+	if err != nil || old.Super.EffectiveSize == 0 || old.Super.EffectiveSize > f.Layout.MaxData {
+		return false, f.Wipe()
+	}
+	old.Super.VoidBitmap()
+	return true, old.Store()
 }
 
 // newFile computes the layout of sb at p, and returns a File with that layout. It writes nothing.

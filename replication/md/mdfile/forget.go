@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // LoadBitmap reads the bitmap of the agreed size.
@@ -30,9 +31,10 @@ func (f *File) pageAt(i int) int64 { return int64(f.Layout.Bitmap) + int64(i)*bi
 
 // ForgetPeer frees the bitmap slot of node and clears its record.
 //
-// A slot without an owner must mark every block written since day 0. So the freed slot becomes a copy of another
-// free slot, or has all its bits set if no other slot is free. The node's record gets the day-0 UUID of the other
-// unallocated records. Mirrors drbd_adm_forget_peer.
+// A slot without an owner must mark every block written since day 0. So the freed slot also gets the bits of
+// another free slot, or all bits if no other slot is free. No bit is cleared, because the node still owns the slot
+// if ForgetPeer is interrupted. The node's record gets the day-0 UUID of the other unallocated records. Mirrors
+// drbd_adm_forget_peer.
 func (f *File) ForgetPeer(node int) error {
 	sb := &f.Super
 	slot := int(sb.Peers[node].BitmapIndex)
@@ -48,12 +50,24 @@ func (f *File) ForgetPeer(node int) error {
 	if free < 0 {
 		b.SetAll(slot)
 	} else {
-		b.CopySlot(free, slot)
+		addSlot(b, free, slot)
 	}
 	if err := f.StoreBitmap(b); err != nil {
 		return err
 	}
 	return f.Store()
+}
+
+// addSlot sets in slot to every bit that is set in slot from.
+func addSlot(b *bitmap.Bitmap, from, to int) {
+	for first := unit.Bit(0); first < b.Bits(); {
+		end, isSet := b.Run(from, first)
+		if isSet {
+			b.MakeRoom()
+			b.Set(to, first, end)
+		}
+		first = end
+	}
 }
 
 // dayZero returns the record of an unallocated peer.

@@ -52,13 +52,16 @@ func (img *Image) Restore(p Place, ring *actlog.Ring) (*File, Restored, error) {
 		f.Super.EffectiveSize = f.Layout.MaxData
 	}
 	r.EffectiveIs = f.Super.EffectiveSize
-	if err := f.initialiseAL(actlog.Tally{}); err != nil {
+	err = f.overwrite(func() (err error) {
+		if r.Truncated, err = f.putBitmaps(img.Bitmaps); err != nil {
+			return fmt.Errorf("writing the bitmap: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
 		return nil, r, err
 	}
-	if r.Truncated, err = f.putBitmaps(img.Bitmaps); err != nil {
-		return nil, r, fmt.Errorf("writing the bitmap: %w", err)
-	}
-	return f, r, f.Store()
+	return f, r, nil
 }
 
 // cursor walks the words of a slot.
