@@ -57,6 +57,9 @@ func (c *call) createMD() error {
 	if err := c.checkData(l); err != nil {
 		return err
 	}
+	if err := c.wipeOverlapped(l); err != nil {
+		return err
+	}
 	return c.create(sb)
 }
 
@@ -240,7 +243,7 @@ func (c *call) convert(old *mdfile.File) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.finish(old, old.Store())
+	return c.finish(old, old.StoreConverted())
 }
 
 func (c *call) create(sb md.Superblock) error {

@@ -73,6 +73,15 @@ func (c *call) inPlace(f *mdfile.File) (*mdfile.File, error) {
 	return f, nil
 }
 
+// wipeOverlapped wipes a superblock that stayed behind when the device grew, if new meta data at l are going to cover
+// it. After an interruption, the note would otherwise lead to that superblock and its erased bitmap.
+func (c *call) wipeOverlapped(l md.Layout) error {
+	if old, err := c.find(); err == nil && old.Capacity != c.dev.size && l.Bitmap <= old.Layout.Superblock {
+		return old.Wipe()
+	}
+	return nil
+}
+
 // checkResize moves internal meta data to the end of a device that has grown
 // while nobody used it, and notes where they are.
 func (c *call) checkResize() error {

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
@@ -59,11 +62,11 @@ func (c *call) restoreMD() error {
 		}
 		fmt.Fprintln(c.stderr, "override activity log striping from commandline")
 	}
-	if _, err := mdfile.OpenIgnoringUnknown(c.place()); err == nil {
-		if !c.confirmed("Valid meta-data in place, overwrite?") {
-			return c.cancelled()
-		}
-	} else if err := c.checkRestore(img); err != nil {
+	l, err := c.checkRestore(img.Super, ring)
+	if err != nil {
+		return err
+	}
+	if err := c.wipeOverlapped(l); err != nil {
 		return err
 	}
 	fmt.Fprintln(c.stderr, "reinitializing")
@@ -82,13 +85,38 @@ func (c *call) restoreMD() error {
 	return nil
 }
 
-// checkRestore looks for data where no meta data are yet.
-func (c *call) checkRestore(img *mdfile.Image) error {
-	l, err := img.Super.Shape(c.placement, c.dev.size).Layout()
-	if err != nil {
-		return err
+// checkRestore asks or refuses if a restore of sb would overwrite meta data or data, and returns the final layout.
+// If ring is not nil, it replaces the activity log of sb.
+func (c *call) checkRestore(sb md.Superblock, ring *actlog.Ring) (md.Layout, error) {
+	old, err := mdfile.OpenIgnoringUnknown(c.place())
+	hasOld := err == nil
+	if hasOld && !c.confirmed("Valid meta-data in place, overwrite?") {
+		return md.Layout{}, c.cancelled()
 	}
-	return c.checkData(l)
+	if ring != nil {
+		sb.Ring = *ring
+	}
+	l, err := sb.Shape(c.placement, c.dev.size).Layout()
+	if err != nil {
+		return l, err
+	}
+	if hasOld {
+		if reaches, err := c.reachesIntoData(old, l); err != nil || !reaches {
+			return l, err
+		}
+	}
+	return l, c.checkData(l)
+}
+
+// reachesIntoData reports whether meta data at l would cover data that the old meta data leave alone. A file system
+// says where its data end. Other data end at the agreed size, or anywhere if no size was ever agreed.
+func (c *call) reachesIntoData(old *mdfile.File, l md.Layout) (bool, error) {
+	if c.placement != md.Internal && c.placement != md.FlexInternal || l.MaxData >= old.Layout.MaxData {
+		return false, nil
+	}
+	found, _, err := signature.Read(c.dev, c.dev.size)
+	end := cmp.Or(found.Bytes, old.Super.EffectiveSize.Bytes(), old.Layout.MaxData.Bytes())
+	return end > l.MaxData.Bytes(), err
 }
 
 // ring returns the activity log that the options ask for.
