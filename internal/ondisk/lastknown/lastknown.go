@@ -35,12 +35,29 @@ func name(dir string, minor int) string {
 	return filepath.Join(dir, fmt.Sprintf("drbd-minor-%d.lkbd", minor))
 }
 
-// Write replaces the note of minor in dir.
-func (n Note) Write(dir string, minor int) error {
+// Write replaces the note of minor in dir, and makes the new note stable. It writes nothing if the note is unchanged,
+// as it is at nearly every attach.
+func (n Note) Write(dir string, minor int) error { return n.write(dir, minor, syncPath) }
+
+// syncPath makes a file or a folder stable.
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func (n Note) write(dir string, minor int, sync func(path string) error) error {
 	text := fmt.Sprintf("%d\t%s\n", n.Size, n.Device)
 	if n.UUID != 0 {
 		text += fmt.Sprintf("uuid:\t%016X\n", n.UUID)
 	}
+	if old, err := os.ReadFile(name(dir, minor)); err == nil && string(old) == text {
+		return nil
+	}
+	_, err := os.Stat(dir)
+	dirIsNew := err != nil
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -48,7 +65,16 @@ func (n Note) Write(dir string, minor int) error {
 	if err := os.WriteFile(tmp, []byte(text), 0o644); err != nil {
 		return err
 	}
-	return os.Rename(tmp, name(dir, minor))
+	if err := sync(tmp); err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, name(dir, minor)); err != nil {
+		return err
+	}
+	if err := sync(dir); err != nil || !dirIsNew {
+		return err
+	}
+	return sync(filepath.Join(dir, ".."))
 }
 
 // Read returns the note of minor in the first of dirs that has one.
