@@ -1,17 +1,19 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/ondisk/lastknown"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
 // find loads the resource of a call and prints that there is none, if so.
@@ -117,33 +119,36 @@ func checkResize(t *tool, c *call) int {
 	if d.Disk == nil {
 		return t.noDisk(r, d)
 	}
-	size, err := deviceSize(d.Disk.BackingDev)
-	if err == nil {
-		text := fmt.Sprintf("%d\t%s\n", size, d.Disk.BackingDev)
-		err = writeFile(filepath.Join(lastKnownDir, fmt.Sprintf("drbd-minor-%d.lkbd", d.Minor)), text)
-	}
-	if err != nil {
+	if err := noteSize(lastKnownDir, int(d.Minor), d.Disk.BackingDev, md.Placement(d.Disk.MetaDevIdx)); err != nil {
 		return t.refuse(exitUsage, refusal.Because("%s: remember the size of %s: %w", c.object(), d.Disk.BackingDev, err).
 			Then("%s", refusal.Next(err, "Check that "+lastKnownDir+" is a folder that can be written, and repeat the command.")))
 	}
 	return exitOK
 }
 
-// deviceSize returns the size of a block device or file in bytes.
-func deviceSize(path string) (int64, error) {
-	f, err := os.Open(path)
+// noteSize notes the size of the backing disk at path. If internal meta data are not at the end of the disk, the
+// disk has grown and they have not moved yet. The old note then stays, because only that note leads to them.
+func noteSize(dir string, minor int, path string, placement md.Placement) error {
+	disk, err := os.Open(path)
 	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	return f.Seek(0, unix.SEEK_END)
-}
-
-// writeFile replaces a file so that readers see the old or the new one.
-func writeFile(path, text string) error {
-	tmp := path + ".new"
-	if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return os.Rename(tmp, path)
+	defer disk.Close()
+	size, err := disk.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	note := lastknown.Note{Size: uint64(size), Device: path}
+	if placement == md.Internal || placement == md.FlexInternal {
+		f, err := mdfile.Open(mdfile.Place{Device: disk, Placement: placement, Capacity: note.Size})
+		var absent *md.Error
+		if errors.As(err, &absent) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		note.UUID = f.Super.DeviceUUID
+	}
+	return note.Write(dir, minor)
 }
