@@ -54,10 +54,11 @@ func Load(file string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, size+1))
-	if err == nil {
-		err = errors.Join(f.Sync(), syncParents(file))
+	// After a failed write, the page cache may keep the new vote as if it had been written. Only the disk's vote counts.
+	if err := errors.Join(f.Sync(), syncParents(file), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)); err != nil {
+		return nil, err
 	}
+	b, err := io.ReadAll(io.LimitReader(f, size+1))
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 func stored(t *testing.T, varLib string, votes ...string) string {
@@ -77,4 +79,31 @@ func TestRenameDropsTheVotesOfAnEarlierResource(t *testing.T) {
 	expect(t, file, "")
 	expect(t, File(varLib, "r1", 2, 0), "ours")
 	expect(t, File(varLib, "r1", 2, 1), "")
+}
+
+// blocksRead returns how many blocks this process has read from storage.
+func blocksRead(t *testing.T) int64 {
+	var usage unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return usage.Inblock
+}
+
+// After a failed write, the page cache has a vote that the disk lacks. So Load has to read the disk.
+func TestVoteIsNotLoadedFromThePageCache(t *testing.T) {
+	file := stored(t, t.TempDir(), "a vote")
+	var fs unix.Statfs_t
+	if err := unix.Statfs(file, &fs); err != nil {
+		t.Fatal(err)
+	}
+	if fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
+		t.Skip("the temporary folder is not on ext4 or XFS, so its reads may not reach a disk")
+	}
+	expect(t, file, "a vote")
+	before := blocksRead(t)
+	expect(t, file, "a vote")
+	if blocksRead(t) == before {
+		t.Error("Load has read nothing from the disk")
+	}
 }
