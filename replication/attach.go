@@ -275,7 +275,7 @@ func (d *Device) lacksShownData() bool {
 func (d *Device) adoptMetaData(a *Attach) {
 	d.super, d.layout, d.bm = a.Super, a.Layout, a.Bitmap
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
-	d.spare, d.savedShortages, d.bitmapIsVoid = a.Spare, 0, false
+	d.spare, d.savedShortages = a.Spare, 0
 	d.userSize = a.Conf.DiskSize
 	d.forgetWritesInLostCache()
 	d.failing, d.errors, d.cache.failed = false, 0, false

@@ -42,8 +42,6 @@ type Device struct {
 	sizing  sizing9
 	dropped twopc.Resize // The last resize by transaction, if it was aborted on this node.
 
-	bitmapIsVoid bool // The meta data have a new place, and the bitmap has not been written there yet.
-
 	growingCopies nodes.Set // The peers that are Inconsistent, or about to be, only because the volume grows.
 	meta          metaQueue
 	alBlock       uint64   // The block of the on-disk ring that the transaction in flight goes to.
@@ -156,6 +154,8 @@ type metaQueue struct {
 	staged         int    // How many bitmap pages are encoded and wait for a flush.
 
 	excused, stableExcused nodes.Set // The nodes that the same two superblocks excuse from the vote.
+
+	move metaMove
 }
 
 // metaJob is one piece of meta-data work. The jobs of a volume run one after the other, and activity-log
@@ -176,7 +176,8 @@ const (
 	metaBitmap             // A batch of bitmap pages.
 	metaDataSync           // A flush of the data device.
 	metaTurn               // No I/O: the job's callback runs while the meta-data device is idle.
-	metaALInit             // a fresh activity log
+	metaALInit             // A fresh activity log.
+	metaErase              // Zeroes over the superblock at the former place of the meta data.
 )
 
 // beforePromotion is what a volume was before a promotion whose block devices may not come. A node that is

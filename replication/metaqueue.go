@@ -136,7 +136,7 @@ func (q *metaQueue) start() {
 // begin starts the first phase of the current job.
 func (q *metaQueue) begin() {
 	q.phase, q.bad = q.cur.kind, false
-	if q.dev.cache.failed && !q.marksInconsistent() {
+	if q.dev.cache.failed && !q.marksInconsistent() || q.lacksPlace() {
 		q.bad = true
 		return
 	}
@@ -152,6 +152,8 @@ func (q *metaQueue) begin() {
 		q.next = 0
 		q.dev.tally.stored.EncodeInitialised(q.page(pageAL))
 		q.initAL()
+	case metaErase:
+		q.eraseOldSuper()
 	}
 }
 
@@ -185,7 +187,7 @@ func (q *metaQueue) writeSuper() {
 		d.super.Flags |= q.stable & md.PrimaryInd // Only the activity log knows where the lost writes were.
 	}
 	p, super := q.page(pageSuper), d.super
-	if d.bitmapIsVoid {
+	if q.move.stage != notMoving {
 		super.VoidBitmap()
 	}
 	super.Encode(p)

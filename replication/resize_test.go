@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"bytes"
 	"regexp"
 	"testing"
 
@@ -45,7 +46,7 @@ func supers(t *testing.T, list []MetaIO, at uint64) (out []md.Superblock) {
 
 // Meta data that move go through DRBD's steps: a superblock at the new place that
 // counts on nothing, a fresh activity log, the bitmap, and a superblock that
-// counts on both.
+// counts on both. The old superblock is erased after the first of these steps.
 func TestMetaDataMove(t *testing.T) {
 	r := newRig(t)
 	r.start(ResOpts{})
@@ -53,6 +54,7 @@ func TestMetaDataMove(t *testing.T) {
 	r.step(Event{Kind: EvTick})
 	r.d().bm.Set(0, 5, 9)
 	k := r.capacityOf(2 * rigSectors)
+	old := r.d().layout.Superblock
 	r.holdMeta = true
 	id := r.command(Command{Kind: CmdResize, Capacity: k, Force: true})
 	var kinds string
@@ -73,6 +75,8 @@ func TestMetaDataMove(t *testing.T) {
 				} else {
 					kinds += "S"
 				}
+			case m.Off == old && bytes.Equal(m.Mem, make([]byte, pageSize)):
+				kinds += "0"
 			case m.Off >= k.Layout.AL && m.Off < k.Layout.Superblock:
 				kinds += "a"
 			case m.Off >= k.Layout.Bitmap && m.Off < k.Layout.AL:
@@ -88,7 +92,7 @@ func TestMetaDataMove(t *testing.T) {
 		}
 		r.step(Event{Kind: EvTick})
 	}
-	if !regexp.MustCompile("^Ma{8}bS+$").MatchString(kinds) {
+	if !regexp.MustCompile("^M0M*a{8}bS+$").MatchString(kinds) {
 		t.Errorf("order of writes %q", kinds)
 	}
 	if r.replies[id] != state.SSSuccess || r.d().size != 2*rigSectors || r.d().moving {
@@ -96,6 +100,55 @@ func TestMetaDataMove(t *testing.T) {
 	}
 	if w := r.p().weight(); w != 4+rigBits {
 		t.Errorf("%d bits set, want those from before and the new ones", w)
+	}
+}
+
+// The new place may overlap the old one. So nothing else is written there before the new superblock is stable: not by
+// a job that was already queued, and not after that superblock has failed.
+func TestMoveBeginsWithTheSuperblock(t *testing.T) {
+	r := newRig(t)
+	r.volatile = true
+	r.pair()
+	k := r.capacityOf(2 * rigSectors)
+	r.holdMeta, r.holdDisk = true, func(DiskIO) bool { return true }
+	r.d().meta.sync(nil)
+	r.command(Command{Kind: CmdResize, Capacity: k})
+	r.d().meta.writeBitmap(nil)
+	failed := 0
+	for len(r.metas) > 0 {
+		m := r.metas[0]
+		r.metas = r.metas[1:]
+		ev := Event{Kind: EvMetaDone, ID: m.ID}
+		if m.Off == k.Layout.Superblock {
+			ev.Errno = errNoSpace
+			failed++
+		} else if r.d().layout == k.Layout {
+			t.Errorf("a write at byte %d, although no superblock names the new place", m.Off)
+		}
+		r.step(ev)
+	}
+	if failed == 0 {
+		t.Error("the move has not begun")
+	}
+}
+
+// A node without a disk takes the limits of its peer's disk. A disk that is being given up still needs its last flush.
+func TestSizesDoNotCancelTheLastFlush(t *testing.T) {
+	r := newRig(t)
+	r.volatile = true
+	r.pair()
+	r.data(peerState(state.Primary, state.UpToDate, 10))
+	r.holdDisk = func(DiskIO) bool { return true }
+	r.data(wire.Packet{Code: wire.PData, DataLen: 4096, Size: 4096, BlockID: 1, Seq: 1})
+	r.command(Command{Kind: CmdDetach, Force: true})
+	if len(r.ios) != 1 || r.d().disk != state.Detaching {
+		t.Fatalf("the disk is %v, and has the I/O %+v", r.d().disk, r.ios)
+	}
+	r.sizes(rigSectors, rigSectors, 0)
+	r.endDisk(r.ios[0], 0)
+	r.step(Event{Kind: EvTick})
+	if last := r.ios[len(r.ios)-1]; last.Op != OpFlush {
+		t.Errorf("the disk is %v without a flush", r.d().disk)
 	}
 }
 

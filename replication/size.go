@@ -430,7 +430,9 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	} else if next != 0 {
 		d.setSize(next)
 	}
+	needsFlush := d.bm != nil && d.limits.VolatileCache // A disk that we are giving up keeps its cache until it has gone.
 	d.limits = limitsOf(s)
+	d.limits.VolatileCache = needsFlush
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -58,6 +59,7 @@ type DeviceStatus struct {
 	Flags       uint32 // MDF_*
 	History     [2]uint64
 	Limits      QueueLimits // The limits of the block device, from our disk and the peers'.
+	MetaLayout  md.Layout   // Where the meta data are. It is valid only while a disk is attached.
 }
 
 // ConnStatus is a connection in a Status.
@@ -221,7 +223,7 @@ func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
 		ALWrites: d.alWrites, BMWrites: d.bmWrites, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
 		CurrentUUID: d.ids.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.shown(), Flags: uint32(d.super.Flags),
-		History: d.ids.History(), Limits: d.shownLimits()}
+		History: d.ids.History(), Limits: d.shownLimits(), MetaLayout: d.layout}
 	s.show(d.object())
 	return s
 }

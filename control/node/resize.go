@@ -121,11 +121,18 @@ func (r *resource) resize(ctx context.Context, v *volume, p *genl.ResizeParms, a
 	cmd := &replication.Command{Kind: replication.CmdResize, Vol: int(v.number), Size: sectors(p.Size), Force: p.Force,
 		NoResync: p.NoResync, Capacity: k, Asked: asked}
 	res = r.command(ctx, cmd)
-	if res.Succeeded() {
+	if res.Succeeded() || r.hasMetaDataAt(v, k) {
 		b.Adopt(k)
 		r.noteSize(v, b)
 	}
 	return r.refitDevice(ctx, v, removed, res)
+}
+
+// hasMetaDataAt reports whether the meta data of a volume have the layout of k. They move before the peers vote on a
+// resize, so they may have moved although the command has failed.
+func (r *resource) hasMetaDataAt(v *volume, k *replication.Capacity) bool {
+	st, err := r.sizedStatus(v)
+	return err == nil && st.Disk.HasData() && st.MetaLayout == k.Layout
 }
 
 // targetSize returns the size that a resize may lead to on this node.

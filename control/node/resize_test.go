@@ -275,6 +275,44 @@ func TestResizeAlone(t *testing.T) {
 	}
 }
 
+// A refused resize has moved the meta data all the same. After another growth the attach has to find them at their
+// second place, and the first place must not have a superblock any more: its bitmap would lack the later writes.
+func TestRefusedResizeLeavesNoOldMetaData(t *testing.T) {
+	t.Parallel()
+	a, b := syncedPair(t)
+	ctx := context.Background()
+	a.live(100)
+	a.setHeldOpen(true)
+	a.enlarge()
+	b.enlarge()
+	if r := b.resize(); r.Code.OK() {
+		t.Fatal("the volume has grown below an open device")
+	}
+	a.setHeldOpen(false)
+	must(t, "secondary", a.Secondary(ctx, "r", false))
+	must(t, "disconnect", b.Disconnect(ctx, b.peer(), false))
+	must(t, "primary", b.Primary(ctx, "r", false))
+	must(t, "secondary", b.Secondary(ctx, "r", false))
+	newest := b.Snapshot()[0].Devices[0].Stats.CurrentUUID
+	must(t, "detach", b.Detach(ctx, 101, genl.DetachParms{}))
+
+	f, err := os.Open(b.file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := mdfile.Open(mdfile.Place{Device: f, Placement: md.Internal, Capacity: testSize}); err == nil {
+		t.Error("the first place still has a superblock")
+	}
+	b.enlarge()
+	c := control.NewDiskConf()
+	c.BackingDev, c.MetaDev, c.MetaDevIdx = b.file, b.file, genl.MetaInternal
+	must(t, "attach", b.Attach(ctx, 101, c))
+	if found := b.Snapshot()[0].Devices[0].Stats.CurrentUUID; found|1 != newest|1 {
+		t.Errorf("the attach has found the generation %016X, want %016X", found, newest)
+	}
+}
+
 // The test attaches what a crash leaves in the middle of a move of the meta data. A full resync is due,
 // and nothing else is lost.
 func TestCutShortMove(t *testing.T) {
