@@ -2,8 +2,8 @@ package md
 
 import "slices"
 
-// While meta data move, the superblock names a place where the bitmap and the activity log have not been written yet.
-// This file has the flags that say so. They are those that DRBD sets in drbd_determine_dev_size.
+// While meta data move or are overwritten, the superblock names a place that does not have its bitmap and its activity
+// log. This file has the flags that say so. They are those that DRBD sets in drbd_determine_dev_size.
 
 // VoidBitmap sets the flags which say that neither the activity log nor any slot of the bitmap can be trusted.
 func (sb *Superblock) VoidBitmap() {
@@ -13,7 +13,7 @@ func (sb *Superblock) VoidBitmap() {
 	}
 }
 
-// BitmapIsVoid reports whether a move of the meta data may have been interrupted. Every slot may then lack bits,
+// BitmapIsVoid reports whether the superblock has the flags of VoidBitmap. Every slot may then lack bits,
 // including the spare slots and those of former peers.
 //
 // One flagged peer with a slot is enough, because an older urbd flags only its configured peers. The flags of entries

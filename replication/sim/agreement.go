@@ -57,7 +57,7 @@ func (s *saga) judgeVote(v *Volume, data []byte) {
 }
 
 // judgeRecord checks that a position names one record, and that each record keeps what the counting
-// records before it have said (invariant 1 in docs/protocol.md).
+// records before it have said (the record's invariant in docs/protocol.md).
 func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	a, r, node := &s.agreement, &vote.Record, int(v.n.ID)
 	if a.stored == nil {

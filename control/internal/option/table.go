@@ -226,7 +226,7 @@ var diskOptions = in(SectionDisk, GroupDisk,
 		"128K-striping", "256K-striping", "512K-striping", "1M-striping")).
 		says("This chooses whether a read goes to this node's disk or to that of a peer."),
 	done(number("rs-discard-granularity", 0, 1048576, "0", UnitOne, "bytes", dc(25, "rs_discard_granularity", 32))).
-		says("If this is not 0, a resync discards zeroes on any disk. With 0, it does so only on a disk that is known to be thin."),
+		says("If this is not 0, a resync discards zeroes on any disk, except in a thin pool that does not zero new chunks. With 0, it does so only on a disk that is known to be thin."),
 )
 
 // deviceOptions mirrors struct device_conf; diskless is derived from "disk none". No

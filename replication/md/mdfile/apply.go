@@ -50,14 +50,14 @@ type Applied struct {
 // ApplyAL marks what a crashed Primary was writing to as out of sync, towards
 // all peers, and makes the meta data clean.
 //
-// After an interrupted move of the meta data, ApplyAL marks every block in every slot. Apart from that it does nothing
+// If the superblock declares the bitmap void, ApplyAL marks every block in every slot. Apart from that it does nothing
 // if the meta data are already clean. An unreadable activity log is an error only if writes may have been in flight.
 // ApplyAL first makes the bitmap stable, then the initialised ring, and last the clean superblock. It can therefore
 // be interrupted and repeated. Mirrors meta_apply_al.
 func (f *File) ApplyAL() (a Applied, err error) {
 	if f.Super.BitmapIsVoid() {
 		if err := f.fillVoidBitmap(); err != nil {
-			return a, fmt.Errorf("marking all blocks after an interrupted move of the meta data: %w", err)
+			return a, fmt.Errorf("marking all blocks after an interrupted change of the meta data: %w", err)
 		}
 	}
 	if !f.Super.Unclean() {
