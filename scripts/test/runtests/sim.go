@@ -14,8 +14,8 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "c6291b8dd284ca47"
-	lives9Digest  = "bb5814dd1adc53cc"
+	livesDigest   = "153c86a537d16fd2"
+	lives9Digest  = "49d81db6b141220b"
 	clusterDigest = "ffbb7e4b2bbd79d5"
 )
 
