@@ -261,3 +261,23 @@ func TestDiskIsRefusedAfterAFlushThatOnlyThePeerDid(t *testing.T) {
 		t.Errorf("the disk is %v", r.d().disk)
 	}
 }
+
+// Under protocol A the Primary answers a write before our disk has it, and may then read the block from us.
+func TestPeerReadWaitsForAWriteThatFails(t *testing.T) {
+	r := newRig(t)
+	r.disk.OnIOError = EPPassOn
+	r.pair()
+	r.data(peerState(state.Primary, state.UpToDate, 10))
+	r.holdDisk = func(io DiskIO) bool { return io.Op == OpWrite }
+	r.data(wire.Packet{Code: wire.PData, DataLen: 4096, Size: 4096, BlockID: 1, Seq: 1})
+	r.data(wire.Packet{Code: wire.PDataRequest, Size: 4096, BlockID: 2})
+	r.endDisk(r.ios[0], errIO)
+	r.step(Event{Kind: EvTick})
+	sent := map[wire.Code]bool{}
+	for _, o := range r.sent {
+		sent[o.Packet.Code] = true
+	}
+	if sent[wire.PDataReply] || !sent[wire.PNegDReply] {
+		t.Errorf("the read was not refused: the node has sent %v", sent)
+	}
+}

@@ -78,7 +78,8 @@ var blockers = [...]interval.Kind{
 // tryPeerReq submits a peer request if nothing is in its way. It returns false if the request has to wait.
 func (c *Core) tryPeerReq(r *peerReq) bool {
 	d := r.p.dev
-	if d.disk < state.Inconsistent {
+	// A read may have waited for a write that has failed. Under on-io-error pass_on the disk then stays, with the old data.
+	if d.disk < state.Inconsistent || d.disk == state.Inconsistent && r.kind == prRead {
 		c.peerReqFailed(r)
 		return true
 	}

@@ -43,7 +43,7 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 			if s.promised && s.goesOnAlone(v.n, op) {
 				s.ousted[theirs] = s.oracle.clock
 			}
-		case !s.migrating && op.begin > s.rose[o] && s.rose[o] <= s.rose[v.n]:
+		case !s.migrating && op.begin > s.rose[o] && s.mayOvertake(v.n, o):
 			s.ousted[theirs] = op.begin
 		}
 	}
@@ -52,6 +52,12 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if s.descent.truth[v.num] != before {
 		s.noteVoters(v)
 	}
+}
+
+// mayOvertake reports whether the Primary n may go on in place of the Primary o. Normally the later one goes on. Under
+// quorum without a record, the earlier one may get quorum back if the later one has not answered a write yet.
+func (s *saga) mayOvertake(n, o *Node) bool {
+	return s.rose[o] <= s.rose[n] || s.guarded && !s.promised
 }
 
 // checkGoodDisksHave checks that a write which is being answered under protocol C is on every disk that is

@@ -32,6 +32,8 @@ func TestSkewedRegressions(t *testing.T) {
 		88456711: "the simulator's: flushes failed for a disk that had got the doubt of a first boot with a resync",
 		88458385: "a Primary went back from Next after its disk had become Inconsistent, and that disk outdated the good one",
 		88477172: "a disk that had lost its cache overwrote a good one while the Primary's new daemon waited, and a flush succeeded",
+		88590797: "the simulator's: it did not recognise the known stale read of a Primary that an earlier one had overtaken",
+		88596033: "a peer's read waited for a write that failed under pass_on, and then got the old data",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
