@@ -266,6 +266,9 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 	for _, d := range c.vols {
 		d.saveBeforePromotion()
 		d.ledger.unrecorded = !d.recorded() && (!c.resuming || cmd.Force)
+		if cmd.Force {
+			d.chooseOwnBranch()
+		}
 		if cmd.Force && c.countsVotes() && !d.quorate {
 			d.excuseAbsentPeers()
 		}

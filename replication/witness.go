@@ -48,7 +48,7 @@ func (p *PeerDevice) prevails() bool {
 // witnessSettled notes the settled generation that the Primary with the given node-id uses.
 func (d *Device) witnessSettled(gen uint64, primary uint8) {
 	w := &d.place.witness
-	if w.IsNewest(gen) || w.IsSuperseded(gen) || !d.recorded() && primary != d.c.cfg.NodeID && w.IsSibling(gen) {
+	if w.IsNewest(gen) || w.IsSuperseded(gen) || primary != d.c.cfg.NodeID && d.isDeadEnd(gen) {
 		return
 	}
 	descent := d.descentOf(gen)
@@ -129,7 +129,7 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 	if heard.Is(standing.Leads) {
 		gen = heard.Shown
 	}
-	if w := &p.dev.place.witness; w.IsSuperseded(gen) || heard.Is(standing.Leads) && !p.dev.recorded() && w.IsSibling(gen) {
+	if p.dev.place.witness.IsSuperseded(gen) || heard.Is(standing.Leads) && p.dev.isDeadEnd(gen) {
 		return gen
 	}
 	return 0
@@ -152,7 +152,23 @@ func (d *Device) witnessedNewer(gen uint64) bool {
 // no quorum. Beside a second Primary the news may only have come before that Primary's own word.
 func (d *Device) overtaken() bool {
 	pl := &d.place
-	return pl.leads && d.witnessedNewer(d.ids.Exposed) && !d.hasSecondPrimary() && pl.survivorDeadline == 0
+	if !pl.leads {
+		return false
+	}
+	isOld := d.witnessedNewer(d.ids.Exposed) || d.isDeadEnd(d.ids.Exposed) && !d.disksDecide()
+	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
+}
+
+// isDeadEnd reports whether we have witnessed that the cluster went on from the parent of gen in another generation.
+// No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
+func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.witness.IsSibling(gen) }
+
+// chooseOwnBranch is called for primary --force. If our disk is at a dead end, the administrator has given up the
+// generation that we have witnessed.
+func (d *Device) chooseOwnBranch() {
+	if d.attached() && d.isDeadEnd(d.ids.Current()) {
+		d.place.witness.Newest = nil
+	}
 }
 
 // needsWitnesses reports whether our quorum may rest on a node that does not have our generation on disk.
