@@ -46,7 +46,7 @@ type Device struct {
 	meta          metaQueue
 	alBlock       uint64   // The block of the on-disk ring that the transaction in flight goes to.
 	evict         []int32  // The bitmap pages that must be written before that transaction.
-	genPeer       int      // The node whose entry in the superblock has the bitmap UUID. -1 means the only peer.
+	genPeer       int      // While no peer is configured, the node whose entry in the superblock has the bitmap UUID; else -1.
 	foldTarget    *Request // The request that represents the folded writes of the open epoch, or is going to.
 	local         uint32   // How many data I/Os are in flight on the backing device.
 

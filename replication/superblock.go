@@ -162,7 +162,7 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 		p.slot = -1
 		return
 	}
-	p.slot, d.genPeer = slot, -1
+	p.slot = slot
 	switch first, _ := d.firstDay(); {
 	case had && d.super.Peers[node].Flags&md.PeerFullSync != 0 && d.disk != state.Attaching:
 		p.fullSync(func(bool) {}) // The attach has done this only for the peers that were configured then.

@@ -148,7 +148,10 @@ func newConnection(c *Core, idx ConnIndex, peer uint8, net NetConf) *Connection 
 func (d *Device) addPeer(n *Connection) {
 	p := &PeerDevice{dev: d, conn: n, conf: DefaultPeerDeviceConf(), slot: -1, repl: state.Off, disk: state.DUnknown}
 	p.rs.init()
-	d.peers[n.idx] = p
+	if d.bm != nil {
+		d.fillSuper()
+	}
+	d.peers[n.idx], d.genPeer = p, -1
 	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
 	if d.bm != nil && d.c.keepsTrackOfFormerPeers() {
 		d.ids.Take(d.ids.Current(), d.ids.History(), func(peer int) uint64 {
@@ -196,6 +199,9 @@ func (c *Core) forget(n *Connection) {
 		}
 		d.peers[n.idx] = nil
 		d.ids.Remove(int(n.peer))
+		if d.bm != nil && c.peersConfigured() == 1 && d.super.Peers[n.peer].BitmapIndex >= 0 {
+			d.genPeer = int(n.peer) // The generations that begin without a peer are stored toward this one.
+		}
 		d.countAbsent()
 	}
 	c.conns[n.idx] = nil
