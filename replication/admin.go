@@ -250,6 +250,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		return
 	}
 	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
+	d.keepParentWithoutEntry()
 	if !cmd.ClearBitmap {
 		d.storeGenerationOfAdmin(func() { c.reply(cmd.ID, state.SSSuccess, "") })
 		return

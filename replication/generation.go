@@ -28,6 +28,7 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 	}
 	d.ids.Begin(lacking, next, d.c.role == state.Primary)
 	d.forgetAcks()
+	d.keepParentWithoutEntry()
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
 	d.syncHeld(func(ok bool) {
 		if !ok {

@@ -97,6 +97,19 @@ func (d *Device) dropDueGeneration() {
 	}
 }
 
+// secureMarksOfRemovedPeer makes sure that the next handshake with a peer which is being removed heeds our marks. It
+// chooses as dropDueGeneration does, which cannot see that peer later. The generation stays due if it is not begun.
+func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
+	switch {
+	case !d.owesGenerationForMarks():
+	case n.net.Protocol == ProtocolC:
+		d.countAsCrashed()
+		d.updateFlags()
+	default:
+		d.beginPostponedGeneration()
+	}
+}
+
 // frozenAreKnown reports whether the transfer log already shows which requests are kept. In a suspended pair
 // it does not while a connection has broken and the shell has not yet reported it down.
 func (c *Core) frozenAreKnown() bool {

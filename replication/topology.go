@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -183,7 +184,13 @@ func (c *Core) delPeer(cmd *Command) {
 		}
 		return true
 	})
+	for _, d := range c.vols {
+		d.secureMarksOfRemovedPeer(n)
+	}
 	c.forget(n)
+	for _, d := range c.vols {
+		d.passOnOnlyEntry()
+	}
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
@@ -277,6 +284,21 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 func (d *Device) keepAncestorOf(node uint8) {
 	t := d.generations()
 	t.Equal(int(node))
+	d.keepHistory(t)
+}
+
+// keepParentWithoutEntry puts the parent of a new generation into the history if no peer's entry stores it as a bitmap
+// UUID. A node that was forgotten may come back with that generation.
+func (d *Device) keepParentWithoutEntry() {
+	if d.c.peersConfigured() == 0 && d.genPeer < 0 {
+		t := d.generations()
+		t.KeepAncestor(d.ids.Toward(-1).Bitmap)
+		d.keepHistory(t)
+	}
+}
+
+// keepHistory stores the history of a changed table, and nothing else of it.
+func (d *Device) keepHistory(t *uuid9.Table) {
 	d.super.History = t.History
 	d.ids.Take(d.ids.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.ids.Toward(peer).Bitmap })
 }

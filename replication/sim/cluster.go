@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -27,7 +28,9 @@ type Cluster struct {
 func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 	c := &Cluster{World: New(seed), Conf: conf, Apart: map[[2]uint8]bool{}, resuming: map[*Node]bool{}}
 	c.localFlush = false
-	conf.Slots = max(conf.Slots, uint32(n-1))
+	if conf.MD != md.V08 {
+		conf.Slots = max(conf.Slots, uint32(n-1))
+	}
 	for i := range n {
 		node := c.AddNode(uint8(i))
 		for _, o := range c.Nodes[:i] {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // These tests are about disks of a cluster that fail for a while, and then work again.
@@ -186,6 +187,36 @@ func TestResyncThatWritesNothingIsNotRepeatedAtOnce(t *testing.T) {
 			s.ends(op, 0)
 		}, suspending, passingOn, clients(nC), func(s *stage) {
 			s.Conf.Res.Quorum.Redundancy, s.Conf.Net.CsumsAlg = replication.QuorumMajority, "sha1"
+		})
+	}
+}
+
+// A read of a resync waits for a write to its block, and the source's disk fails that write. The target must not
+// become UpToDate with the old data that the read would find. The write has one sector, because a whole block would
+// clear its own bit, and the target would not ask for it.
+func TestResyncReadWaitsForAWriteThatFails(t *testing.T) {
+	unthrottled := func(s *stage) { s.Conf.PeerDev.CMinRate = 0 }
+	for quorum, setup := range map[string]func(*stage){"majority": majority, "off": func(*stage) {}} {
+		t.Run("quorum "+quorum, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.behind(200)
+				s.primary(nA)
+				s.heal(nC, nA)
+				s.write(nA, 300, 1)
+				s.syncs(nA, nC)
+				disk := s.vol(nA).disk
+				disk.full = true
+				disk.stick(5 * Second)
+				write := s.vol(nA).Submit(replication.OpWrite, 199*unit.SectorsPerBit, 1, false, nil)
+				s.Run(Second / 100)
+				disk.stuck = 0 // Only that write is slow, and only that write fails.
+				s.Run(4500e6)
+				s.expect(s.peer(nA, nC).Unacked > 0, "no read of the resync waits")
+				s.until("n0 I/O error", disk.endErrors)
+				s.ends(write, 0)
+				s.Run(10 * Second)
+				s.secondary(nA)
+			}, passingOn, setup, slowly, unthrottled)
 		})
 	}
 }

@@ -4,37 +4,165 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
 
-// A node removes all its peers, writes, and then has only its meta data to remember by. The peers must get just those
-// writes when they are configured again, and no split brain may be reported.
-func TestWritesWithoutPeersAreRemembered(t *testing.T) {
-	for _, nodes := range []int{2, 3} {
-		for name, forget := range map[string]func(s *stage){
-			"restart": func(s *stage) {
-				s.kill(nA)
-				s.start(nA)
-			},
-			"detach": func(s *stage) {
-				s.do(nA, detaching)
-				s.attachAll()
-				s.are(state.UpToDate, nA)
-				for _, peer := range s.Nodes[nB:] {
-					s.addPeer(s.Nodes[nA], peer)
-				}
-			},
-		} {
-			t.Run(fmt.Sprint(nodes, " nodes, ", name), func(t *testing.T) {
-				play(t, nodes, func(s *stage) {
-					for _, peer := range s.Nodes[nB:] {
-						s.expect(s.delPeer(s.Nodes[nA], peer), "del-peer is refused")
-					}
-					s.use(nA, 0, 10)
-					s.Run(30 * Second)
-					s.gets(nB, 10, func() { forget(s); s.mend() })
-				})
+// What a node knows of a peer's disk must stay right while that peer is not configured.
+
+func v08(s *stage) { s.Conf.MD, s.Conf.Slots = md.V08, 1 }
+
+// playWithEachLayout plays a story with each kind of meta data. A and B take turns as the node n, because the entry
+// of v08 is first read as that of node 0.
+func playWithEachLayout(t *testing.T, story func(s *stage, n, other int)) {
+	for name, layout := range map[string]struct {
+		nodes  int
+		setups []setup
+	}{
+		"pair":              {2, nil},
+		"three disks":       {3, nil},
+		"v08":               {2, []setup{v08}},
+		"v08 with a client": {3, []setup{v08, clients(nC)}},
+	} {
+		for _, n := range []int{nA, nB} {
+			t.Run(fmt.Sprintf("%s, node %d", name, n), func(t *testing.T) {
+				play(t, layout.nodes, func(s *stage) { story(s, n, nA+nB-n) }, layout.setups...)
 			})
 		}
 	}
+}
+
+func (s *stage) removesPeers(n int) {
+	for id, peer := range s.Nodes {
+		s.expect(id == n || s.delPeer(s.Nodes[n], peer), "del-peer is refused")
+	}
+}
+
+// addsPeers begins with the highest node-id, so that a client comes before the disks. It then mends the cluster.
+func (s *stage) addsPeers(n int) {
+	for id := len(s.Nodes) - 1; id >= 0; id-- {
+		if id != n {
+			s.addPeer(s.Nodes[n], s.Nodes[id])
+		}
+	}
+	s.mend()
+}
+
+func (s *stage) attachesAgain(n int) {
+	s.do(n, detaching)
+	s.attachAll()
+	s.are(state.UpToDate, n)
+}
+
+// restartsAtRest restarts a node when its meta data are written, with all peers configured. It then mends the cluster.
+func (s *stage) restartsAtRest(n int) {
+	s.Run(30 * Second)
+	s.kill(n)
+	s.mend()
+}
+
+func TestWritesWithoutPeersOutlastARestart(t *testing.T) {
+	playWithEachLayout(t, func(s *stage, n, other int) {
+		s.removesPeers(n)
+		s.use(n, 0, 10)
+		s.gets(other, 10, func() { s.restartsAtRest(n) })
+	})
+}
+
+func TestWritesWithoutPeersOutlastADetach(t *testing.T) {
+	playWithEachLayout(t, func(s *stage, n, other int) {
+		s.removesPeers(n)
+		s.use(n, 0, 10)
+		s.attachesAgain(n)
+		s.gets(other, 10, func() { s.addsPeers(n) })
+	})
+}
+
+func TestWritesAfterAnAttachWithoutPeersAreMarked(t *testing.T) {
+	playWithEachLayout(t, func(s *stage, n, other int) {
+		s.removesPeers(n)
+		s.attachesAgain(n)
+		s.use(n, 0, 10)
+		s.gets(other, 10, func() { s.addsPeers(n) })
+	})
+}
+
+func TestInvalidateWithoutPeersCopiesAllBlocks(t *testing.T) {
+	playWithEachLayout(t, func(s *stage, n, _ int) {
+		s.removesPeers(n)
+		s.damage(n, 7)
+		s.do(n, command{Kind: replication.CmdInvalidate})
+		s.addsPeers(n)
+	})
+}
+
+// The only entry of v08 belongs to the other disk, whichever node-id the client has.
+func TestClientLeavesTheEntryOfV08ToTheDisk(t *testing.T) {
+	for _, client := range []int{nB, nC} {
+		other := nB + nC - client
+		t.Run(fmt.Sprint("client ", client), func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.cut(other, nA, client)
+				s.use(nA, 0, 10)
+				s.gets(other, 10, func() { s.restartsAtRest(nA) })
+			}, v08, majority, clients(client))
+		})
+	}
+}
+
+// A client holds the entry of v08 while it is the only peer. The entry has to count the writes of that time too.
+func TestClientKeepsTheEntryOfV08UpToDate(t *testing.T) {
+	for _, writer := range []int{nA, nC} {
+		play(t, 3, func(s *stage) {
+			s.cut(nB, nC)
+			s.removesPeers(nA)
+			s.admit(nC, nA)
+			s.heal(nA, nC)
+			s.use(writer, 0, 10)
+			s.gets(nB, 10, func() { s.admit(nB, nA); s.mend() })
+		}, v08, clients(nC))
+	}
+}
+
+func TestForgottenPeerOfAPairIsCopiedAnew(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.dismiss(nB, nA)
+		for round := range 4 {
+			s.use(nA, 10*round, 10)
+			s.attachesAgain(nA)
+		}
+		s.addsPeers(nA)
+	})
+}
+
+// A suspended Primary has put its new generation off, although the peer lacks an answered write.
+func TestRemovedPeerGetsTheWritesOfASuspendedPrimary(t *testing.T) {
+	removeAndAdd := func(s *stage) {
+		s.cut(nA, nB)
+		s.removesPeers(nA)
+		s.do(nA, deposing)
+		s.do(nA, command{Kind: replication.CmdResumeIO})
+		s.addsPeers(nA)
+	}
+	t.Run("the write was not sent", func(t *testing.T) {
+		play(t, 2, func(s *stage) {
+			s.primary(nA)
+			s.link(nA, nB).Cut()
+			s.ends(s.submit(nA, replication.OpWrite, 0), 0)
+			s.do(nA, command{Kind: replication.CmdSuspendIO})
+			removeAndAdd(s)
+		}, async)
+	})
+	t.Run("the peer may have lost its cache", func(t *testing.T) {
+		play(t, 2, func(s *stage) {
+			s.primary(nA)
+			s.ends(s.submit(nA, replication.OpWrite, 0), 0)
+			s.link(nA, nB).Cut()
+			s.do(nA, command{Kind: replication.CmdSuspendIO})
+			s.Nodes[nB].Kill(true)
+			s.start(nB)
+			s.gets(nB, 1, func() { removeAndAdd(s) })
+		})
+	})
 }

@@ -49,10 +49,11 @@ func (d Disk) To84() uint8 {
 // DiskFrom84 converts a disk state received from a peer below level 110.
 // ok is false for a number 8.4 does not have.
 func DiskFrom84(n uint8) (d Disk, ok bool) {
+	ok = n <= UpToDate.To84()
 	if n >= 2 {
 		n++
 	}
-	return Disk(n), Disk(n) <= UpToDate
+	return Disk(n), ok
 }
 
 // HasData reports whether a disk in this state holds any data, even old or incomplete data. That is true for

@@ -18,8 +18,10 @@ func TestDiskNumbers(t *testing.T) {
 			t.Errorf("DiskFrom84(%d) = %v, %v; want %v", d.To84(), back, ok, d)
 		}
 	}
-	if _, ok := DiskFrom84(9); ok {
-		t.Error("DiskFrom84 accepts 9, which 8.4 does not have")
+	for _, n := range []uint8{9, 255} {
+		if _, ok := DiskFrom84(n); ok {
+			t.Errorf("DiskFrom84 accepts %d, which 8.4 does not have", n)
+		}
 	}
 }
 

@@ -55,6 +55,9 @@ func (t *Table) setBitmap(node int, v, dagtag uint64) {
 	t.push(was)
 }
 
+// KeepAncestor puts an ancestor of the current generation into the history, unless the table has it already.
+func (t *Table) KeepAncestor(v uint64) { t.push(v) }
+
 // push puts a generation into the history, unless it is known already.
 func (t *Table) push(v uint64) {
 	v &^= uuid.PrimaryBit

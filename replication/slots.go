@@ -1,0 +1,141 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file gives each peer its slot in the bitmap. No two peers share a slot, because a resync of one would clear
+// the bits that the other needs.
+
+// assignSlots finds the bitmap slot of each peer.
+func (d *Device) assignSlots() {
+	self := int(d.c.cfg.NodeID)
+	d.genPeer = -1
+	if d.super.Version == md.V08 && d.super.Peers[self].BitmapIndex >= 0 {
+		d.super.Assign(self, self^1) // The entry names no node, and any node-id but our own will do.
+	}
+	for _, p := range d.peerDevices() {
+		if p != nil {
+			p.hasOfferedAll = false
+			d.assignSlot(p)
+		}
+	}
+	d.super.NodeID = int32(self)
+	d.countAbsent()
+	for _, p := range d.peerDevices() {
+		if p != nil {
+			return
+		}
+	}
+	for i := range d.super.Peers {
+		if d.super.Peers[i].BitmapIndex >= 0 && d.genPeer < 0 {
+			d.genPeer = i // No peer is configured yet, so keep the bitmap UUID that is there.
+		}
+	}
+}
+
+// assignSlot gives a peer its slot in the bitmap. If the volume was in use before, a slot that no node had
+// says nothing about what the peer lacks. All its bits are then set, unless the slot has tracked the writes
+// since day 0.
+func (d *Device) assignSlot(p *PeerDevice) { d.allotSlot(p, false) }
+
+// allotSlot is assignSlot. With showsDisk, a peer gets a slot even if it is meant to have no disk.
+func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
+	node := int(p.conn.peer)
+	if d.super.Version == md.V08 {
+		p.takeOnlyEntry()
+	}
+	had := d.super.Peers[node].BitmapIndex >= 0
+	if p.slotless() && !had && !showsDisk {
+		p.slot = -1
+		return
+	}
+	slot, ok := d.super.AllocateSlot(node)
+	if !ok || slot >= d.bm.Slots() {
+		p.slot = -1
+		return
+	}
+	p.slot = slot
+	switch first, _ := d.firstDay(); {
+	case had && d.super.Peers[node].Flags&md.PeerFullSync != 0 && d.disk != state.Attaching:
+		p.fullSync(func(bool) {}) // The attach has done this only for the peers that were configured then.
+	case had || d.super.EffectiveSize == 0:
+	case first != 0:
+		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0
+		d.ids.SetBitmap(node, first)
+	default:
+		// The superblock with the new slot is stored before the slot's bits. So it has the flag PeerFullSync, which
+		// makes the next attach set those bits if the node crashes in between.
+		p.fullSync(func(bool) {})
+	}
+}
+
+// takeOnlyEntry gives this peer the one entry that v08 meta data have, with its slot and its bitmap UUID. The entry
+// stays where it is if this peer needs no slot, or if its present holder needs one.
+func (p *PeerDevice) takeOnlyEntry() {
+	if p.slotless() {
+		return
+	}
+	d := p.dev
+	for _, holder := range d.peerDevices() {
+		if holder != nil && d.super.Peers[holder.conn.peer].BitmapIndex >= 0 {
+			if !holder.slotless() {
+				return
+			}
+			holder.slot = -1
+		}
+	}
+	d.super.Assign(int(d.c.cfg.NodeID), int(p.conn.peer))
+	d.ids.Take(d.ids.Current(), d.ids.History(), d.bitmapUUID)
+}
+
+// passOnOnlyEntry offers the entry of v08 meta data to the peers that wait for a slot. Its holder may have been
+// removed, or may have become a client.
+func (d *Device) passOnOnlyEntry() {
+	if d.bm == nil || d.super.Version != md.V08 {
+		return
+	}
+	d.fillSuper()
+	for _, p := range d.peerDevices() {
+		if p != nil && p.slot < 0 && !p.conf.Client {
+			d.assignSlot(p)
+		}
+	}
+	d.countAbsent()
+}
+
+// reviewSlot takes the slot from a peer that is meant to have no disk and never had one. It gives a slot
+// to a peer that is now meant to have a disk.
+func (p *PeerDevice) reviewSlot() {
+	d := p.dev
+	switch rec := &d.super.Peers[p.conn.peer]; {
+	case d.bm == nil || d.super.Version != md.V09:
+		d.passOnOnlyEntry()
+		return
+	case p.slotless() && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
+		rec.BitmapIndex, p.slot = -1, -1
+		d.ids.DropBitmap(int(p.conn.peer))
+	case !p.conf.Client && p.slot < 0:
+		d.assignSlot(p)
+	default:
+		return
+	}
+	d.countAbsent()
+	d.meta.sync(nil)
+}
+
+// slotless reports whether the peer should have no slot, so that the slots are left to peers with a disk.
+func (p *PeerDevice) slotless() bool { return p.conf.Client && p.dev.c.peersConfigured() > 1 }
+
+// bitmapUUID returns the bitmap UUID that the superblock has for a node. The node -1 stands for the peer
+// that is not configured yet.
+func (d *Device) bitmapUUID(node int) uint64 {
+	if node < 0 {
+		node = d.genPeer
+	}
+	if node < 0 {
+		return 0
+	}
+	return d.super.Peers[node].BitmapUUID
+}
