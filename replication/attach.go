@@ -101,16 +101,16 @@ func (d *Device) adoptDisk(cmd *Command) {
 }
 
 // isBehindPeer reports whether a peer with good data has said that it has gone on from the generation of our disk.
-// That peer may have lost its disk or its connection since.
+// That peer may have lost its disk or its connection since, or may have been removed.
 func (d *Device) isBehindPeer() bool {
-	p, said := d.onlyPeer(), d.lastGoodPeer
-	if p == nil {
-		return false
+	ours, said := d.ids.Toward(-1), d.lastGoodPeer
+	if p := d.onlyPeer(); p != nil {
+		ours = p.gen()
+		if heard, ok := d.ids.Heard(int(p.conn.peer)); ok && p == d.upToDatePeer() {
+			said = heard.Gen
+		}
 	}
-	if heard, ok := d.ids.Heard(int(p.conn.peer)); ok && p == d.upToDatePeer() {
-		said = heard.Gen
-	}
-	return said.Bitmap != 0 && uuid.Same(said.Bitmap, d.ids.Current()) && !uuid.Same(said.Current, d.ids.Current()) && p.gen().Bitmap == 0
+	return said.Bitmap != 0 && uuid.Same(said.Bitmap, ours.Current) && !uuid.Same(said.Current, ours.Current) && ours.Bitmap == 0
 }
 
 // noteLastGoodPeer keeps the generations of a peer's good disk when we lose sight of it while we have no disk.

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"math/bits"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
@@ -9,6 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -214,7 +217,18 @@ func (d *Device) seesAll() bool {
 			return false
 		}
 	}
-	return (d.c.peersConfigured() > 1 || d.anyMember((*PeerDevice).hasOnlyUs)) && len(d.unconfigured()) == 0
+	return (d.c.peersConfigured() > 1 || d.anyMember((*PeerDevice).hasOnlyUs)) && !d.knowsOfUnconfiguredDisk()
+}
+
+// knowsOfUnconfiguredDisk reports whether a node that is not configured has a disk. v08 meta data do not remember such
+// a node. But there has to be one if the record names data that the only configured disk lacks.
+func (d *Device) knowsOfUnconfiguredDisk() bool {
+	if d.super.Version != md.V08 {
+		return len(d.unconfigured()) > 0
+	}
+	hasDisk := func(p *PeerDevice) bool { return p != nil && !p.client() }
+	return d.attached() && d.recorded() && !d.hasNewDisk() && !d.isCurrent(d.ids.Current()) &&
+		!slices.ContainsFunc(d.peerDevices(), hasDisk)
 }
 
 // hasOnlyUs reports whether the peer knows no node but us. A kernel does not say so, so we go by the nodes

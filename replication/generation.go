@@ -100,7 +100,7 @@ func (p *PeerDevice) beginGenerationIfLeftBehind() {
 // generation if the peer has not got the write. That peer may have this generation all the same, from a resync
 // whose end we have missed.
 func (d *Device) noteWriteWithoutPeer(r *Request) {
-	if p := d.onlyPeer(); p != nil && d.c.beginsGenerationsAtOnce() && r.net[p.conn.idx]&netOK == 0 {
+	if p := d.onlyPeer(); d.c.beginsGenerationsAtOnce() && (p == nil || r.net[p.conn.idx]&netOK == 0) {
 		d.wroteAloneIn = d.ids.Exposed
 	}
 }

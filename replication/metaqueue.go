@@ -190,6 +190,9 @@ func (q *metaQueue) writeSuper() {
 	if q.move.stage != notMoving {
 		super.VoidBitmap()
 	}
+	if super.Version == md.V08 && super.History[2] != 0 {
+		super.History[0], super.History[1] = d.generations().ShortHistory()
+	}
 	super.Encode(p)
 	q.flags, q.gen, q.excused = super.Flags, d.super.CurrentUUID, excusedIn(&d.super)
 	q.write(d.layout.Superblock, p, true, pageSuper)

@@ -48,6 +48,9 @@ func (c *Core) explainRefusal(rv state.RV) string {
 			return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", r.Primary)
 		case v.replaced:
 			return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", r.Primary)
+		case !v.breaksTie && d.knowsOfUnconfiguredDisk() && len(d.disksOutOfReach()) == 0:
+			return fmt.Sprintf("No disk in reach has all writes to volume %d. The disk that has them is on a node that is not configured here. "+
+				"Add that node again. 'primary --force' would lose every write since this disk was left out.", d.vol)
 		case !v.breaksTie:
 			return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
 				"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.disksOutOfReach())

@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/twopc"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -117,7 +116,7 @@ func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
 		}
 	}
 	for id := range d.super.Peers {
-		if id != int(d.c.cfg.NodeID) && !these.Has(id) && d.super.Peers[id].Flags&md.PeerDeviceSeen != 0 {
+		if id != int(d.c.cfg.NodeID) && !these.Has(id) && d.hasMetDiskOf(id) {
 			return id, true
 		}
 	}

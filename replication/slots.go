@@ -125,6 +125,17 @@ func (p *PeerDevice) reviewSlot() {
 	d.meta.sync(nil)
 }
 
+// hasMetDiskOf reports whether our disk has ever met a disk on that node. v08 meta data do not say so. In a cluster,
+// used ones are therefore taken to have met the configured peer that has their slot.
+func (d *Device) hasMetDiskOf(node int) bool {
+	rec := &d.super.Peers[node]
+	if d.super.Version != md.V08 {
+		return rec.Flags&md.PeerDeviceSeen != 0
+	}
+	return d.c.judgesDisksByRules() && rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) != nil &&
+		!d.isGenerationOfNewDisks(d.super.CurrentUUID)
+}
+
 // slotless reports whether the peer should have no slot, so that the slots are left to peers with a disk.
 func (p *PeerDevice) slotless() bool { return p.conf.Client && p.dev.c.peersConfigured() > 1 }
 

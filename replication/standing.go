@@ -58,7 +58,7 @@ func (d *Device) standingFlags(hasDirectLeader bool) standing.Flags {
 		standing.Vouched.If(pl.knownCurrent && d.disk > state.Outdated) |
 		standing.Firm.If(d.stateIsOnDisk()) |
 		standing.Turns.If(pl.stage == cluster.Asking) |
-		standing.Lone.If(d.c.peersConfigured() == 1 && len(d.unconfigured()) == 0) |
+		standing.Lone.If(d.c.peersConfigured() == 1 && !d.knowsOfUnconfiguredDisk()) |
 		standing.Returns.If(pl.leads && d.c.hasHandedOver) |
 		standing.Settled.If(pl.witness.IsNewest(d.shownOrOwn())) |
 		standing.Relays.If(pl.witness.relaying)

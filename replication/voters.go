@@ -360,7 +360,7 @@ func (d *Device) reviewExcuses() {
 
 // mayHaveData reports whether the peer has a disk that has ever met ours.
 func (p *PeerDevice) mayHaveData() bool {
-	return !p.client() && (p.conn.link.met || p.dev.super.Peers[p.conn.peer].Flags&md.PeerDeviceSeen != 0)
+	return !p.client() && (p.conn.link.met || p.dev.hasMetDiskOf(int(p.conn.peer)))
 }
 
 // endExcusesInReach ends the excuses of nodes that the cluster reaches by way of others (rule 2). Only

@@ -35,6 +35,7 @@ var (
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
+	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
@@ -83,7 +84,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -216,6 +217,9 @@ func again(o sim.Options) string {
 	if *cluster {
 		if o.Skewed {
 			s += " -skewed"
+		}
+		if o.V08 {
+			s += " -v08"
 		}
 		if o.Aimed {
 			s += " -aimed"

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -49,7 +50,7 @@ const (
 
 // LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks, Skewed, Aimed and Log count.
 func LiveCluster(o Options) (l Life) {
-	s := newSaga(o.Seed)
+	s := newSaga(o)
 	if !o.Dense {
 		s.thinOut(o.Seed, &s.Conf)
 		s.stintBitmaps(o.Seed)
@@ -153,7 +154,8 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 	return dice, sizes[dice.Intn(len(sizes))]
 }
 
-func newSaga(seed uint64) *saga {
+func newSaga(o Options) *saga {
+	seed := o.Seed
 	dice, n := drawSize(seed)
 	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55)}
 	conf := DefaultPair()
@@ -191,11 +193,17 @@ func newSaga(seed uint64) *saga {
 	s.equip(&conf, n)
 	conf.Net.TwoPrimaries = conf.Net.TwoPrimaries || s.guarded && (&Rand{seed ^ 0x2b}).Chance(0.2)
 	conf.Res.ForceSecondary = s.guarded && (&Rand{seed ^ 0xf05ec}).Chance(0.5)
+	if o.V08 {
+		conf.MD, conf.Slots, s.preset = md.V08, 1, 0
+		if n == 2 {
+			conf.Res.Quorum.Nodes = replication.QuorumMajority // Nothing else can make these two nodes a cluster.
+		}
+	}
 	s.inhabit(seed, n, conf)
 	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() {
 		s.withoutRecords()
 	}
-	for id := n - 1; id >= 2 && dice.Chance(0.45); id-- {
+	for id := n - 1; id >= 2 && (o.V08 || dice.Chance(0.45)); id-- {
 		s.clients |= 1 << id
 	}
 	return s

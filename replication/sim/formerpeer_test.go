@@ -5,13 +5,10 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 )
 
 // What a node knows of a peer's disk must stay right while that peer is not configured.
-
-func v08(s *stage) { s.Conf.MD, s.Conf.Slots = md.V08, 1 }
 
 // playWithEachLayout plays a story with each kind of meta data. A and B take turns as the node n, because the entry
 // of v08 is first read as that of node 0.
@@ -97,34 +94,6 @@ func TestInvalidateWithoutPeersCopiesAllBlocks(t *testing.T) {
 	})
 }
 
-// The only entry of v08 belongs to the other disk, whichever node-id the client has.
-func TestClientLeavesTheEntryOfV08ToTheDisk(t *testing.T) {
-	for _, client := range []int{nB, nC} {
-		other := nB + nC - client
-		t.Run(fmt.Sprint("client ", client), func(t *testing.T) {
-			play(t, 3, func(s *stage) {
-				s.cut(other, nA, client)
-				s.use(nA, 0, 10)
-				s.gets(other, 10, func() { s.restartsAtRest(nA) })
-			}, v08, majority, clients(client))
-		})
-	}
-}
-
-// A client holds the entry of v08 while it is the only peer. The entry has to count the writes of that time too.
-func TestClientKeepsTheEntryOfV08UpToDate(t *testing.T) {
-	for _, writer := range []int{nA, nC} {
-		play(t, 3, func(s *stage) {
-			s.cut(nB, nC)
-			s.removesPeers(nA)
-			s.admit(nC, nA)
-			s.heal(nA, nC)
-			s.use(writer, 0, 10)
-			s.gets(nB, 10, func() { s.admit(nB, nA); s.mend() })
-		}, v08, clients(nC))
-	}
-}
-
 func TestForgottenPeerOfAPairIsCopiedAnew(t *testing.T) {
 	play(t, 2, func(s *stage) {
 		s.dismiss(nB, nA)
@@ -164,5 +133,53 @@ func TestRemovedPeerGetsTheWritesOfASuspendedPrimary(t *testing.T) {
 			s.start(nB)
 			s.gets(nB, 1, func() { removeAndAdd(s) })
 		})
+	})
+}
+
+// A has missed the end of a resync, so both disks have one generation, and only A's bitmap UUID tells them apart.
+func TestForgottenPeerDoesNotPassForEqual(t *testing.T) {
+	for _, writesFirst := range []bool{false, true} {
+		t.Run(fmt.Sprint("the writes come first: ", writesFirst), func(t *testing.T) {
+			play(t, 2, func(s *stage) {
+				s.missEnd()
+				if writesFirst {
+					s.use(nA, 10, 3)
+				}
+				s.dismiss(nB, nA)
+				if !writesFirst {
+					s.use(nA, 10, 3)
+				}
+				s.attachesAgain(nA)
+				s.addsPeers(nA)
+			})
+		})
+	}
+}
+
+func TestRemovedPeerThatLacksAWriteIsNotRead(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.missEnd()
+		s.removesPeers(nA)
+		s.primary(nA)
+		s.write(nA, 10, 1)
+		s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+		s.link(nA, nB).Heal()
+		s.admit(nB, nA)
+		s.Run(30 * Second)
+		s.ends(s.submit(nA, replication.OpRead, 10), errIO)
+		s.secondary(nA)
+	})
+}
+
+func TestRemovedPeerStillOutdatesAnOldDisk(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.do(nB, detaching)
+		s.write(nA, 0, 3)
+		s.Run(Second)
+		s.removesPeers(nB)
+		s.attachAll()
+		s.are(state.Outdated, nB)
+		s.addsPeers(nB)
 	})
 }

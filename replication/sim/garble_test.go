@@ -46,7 +46,7 @@ func (g *garbler) garble(packet []byte) {
 func TestGarbledPackets(t *testing.T) {
 	first := max(*clusterSeed, 1)
 	for seed := first; seed < first+cmp.Or(*clusterSeeds, 20); seed++ {
-		s := newSaga(seed)
+		s := newSaga(Options{Seed: seed})
 		s.thinOut(seed, &s.Conf)
 		g := &garbler{dice: Rand{seed}, seen: map[wire.Code]int{}}
 		g.skip = g.dice.Intn(10000)

@@ -31,6 +31,9 @@ type Options struct {
 	Skewed bool
 	// A cluster's life with Aimed has most of its troubles at moments in which states change, and bolder operators.
 	Aimed bool
+
+	// V08 gives a cluster two disks with v08 meta data. All its other nodes are clients.
+	V08 bool
 	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
 	calm bool
 

@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/md"
 )
 
 // This file has the errands that change the shape of a running cluster: its disks, nodes, volumes and quorum.
@@ -16,6 +17,8 @@ import (
 func (s *saga) toggleDisk(n *Node) {
 	switch disks := len(s.Nodes) - mathbits.OnesCount32(uint32(s.clients)); {
 	case n.Core == nil || s.resuming[n] || n.paused > s.now || n.lacksVolume:
+		return
+	case s.Conf.MD == md.V08: // There is no slot for a third disk.
 		return
 	case s.client(n) && (s.promised || s.spare(n)):
 		s.giveDisk(n)

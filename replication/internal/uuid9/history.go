@@ -61,6 +61,20 @@ func (t *Table) Remember(from *Said) (changed bool) {
 	return changed
 }
 
+// ShortHistory returns the two ancestors that are stored where there is no room for more, as in v08 meta data. They
+// are the latest ones, unless the first generation after a bitmap UUID would then be forgotten.
+func (t *Table) ShortHistory() (latest, second uint64) {
+	for _, r := range t.Peers {
+		if r.Slot < 0 || noData(r.Bitmap) {
+			continue
+		}
+		if i := slices.IndexFunc(t.History[:], func(gen uint64) bool { return isChildByAnyNode(gen, r.Bitmap) }); i > 1 {
+			return t.History[0], t.History[i]
+		}
+	}
+	return t.History[0], t.History[1]
+}
+
 // said returns the generations as an announcement has them.
 func (t *Table) said() *Said {
 	s := &Said{Current: t.Current, History: t.History}
