@@ -142,7 +142,9 @@ func (c *Core) netOpts(cmd *Command) {
 		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
 		return
 	}
+	isTentative := n.net.Tentative // That is a flag of connect, and not an option.
 	n.net = *cmd.Net
+	n.net.Tentative = isTentative
 	if n.usable() && n.gotProtocol {
 		n.sendProtocol(wire.PProtocolUpdate)
 		n.eachPeerDevice(func(p *PeerDevice) { p.sendSyncParam() })

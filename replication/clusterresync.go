@@ -363,6 +363,9 @@ func (p *PeerDevice) inherit() {
 		}
 		q.exchange().kernel.AfterResync(q == p)
 	}
+	if pl.follows || d.recorded() && d.isCurrent(d.ids.Current()) || p.exchange().ruledKin == uuid9.Older {
+		d.c.expireDiscards()
+	}
 	d.setCacheKept(!p.cacheInDoubt || pl.follows)
 	d.invalidateAnswers()
 	for _, q := range d.peerDevices() {

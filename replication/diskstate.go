@@ -1,9 +1,8 @@
 package replication
 
 import (
-	"slices"
-
 	"math/bits"
+	"slices"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"

@@ -283,6 +283,21 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 	d.c.helpers(out.Helpers, d, p.conn)
 }
 
+// expireDiscards ends connect --discard-my-data toward the peers that have not joined since. It is called when our
+// disk has got the data with which the cluster goes on. The administrator has not given up those, and a peer that was
+// away would overwrite them with older ones.
+func (c *Core) expireDiscards() {
+	for _, n := range c.connections() {
+		if n == nil || !n.discardOnce {
+			continue
+		}
+		n.discardOnce = false
+		if n.usable() {
+			n.fail(state.NetworkFailure, "the data to be discarded are gone: connecting anew without discard-my-data")
+		}
+	}
+}
+
 // endNegotiation gives a newly attached disk the state that its meta data have, but at most Consistent, once
 // all peers have answered. The cluster's rules then decide whether it is UpToDate.
 //

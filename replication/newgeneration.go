@@ -272,6 +272,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)
 		d.showUntilStored(was)
+		d.c.expireDiscards()
 	}
 }
 

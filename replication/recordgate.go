@@ -210,10 +210,10 @@ func (d *Device) endRecord(why string) {
 }
 
 // endRecordOfForgottenVoters ends a record that can never count again, because an administrator has
-// declared half of its voters gone.
+// declared half of its voters gone. A configured peer is not gone, even if our options give it no vote.
 func (d *Device) endRecordOfForgottenVoters() {
 	facts := d.recordFacts()
-	if d.recorded() && !record.IsMajority(facts.Disks|facts.TieBreakers, d.ledger.rules.Newest().Voters) {
+	if d.recorded() && !record.IsMajority(facts.Mesh|facts.Disks, d.ledger.rules.Newest().Voters) {
 		d.endRecord("forget-peer has removed too many of its voters")
 	}
 }

@@ -13,7 +13,9 @@ func (e *LossError) Error() string {
 // where it is: with one slot the layouts are the same.
 //
 // peer is the node id of the only peer. The peer's record moves to that index, gets bitmap slot 0, and keeps its
-// bitmap UUID and flags. If the id is unknown, peer is -1. The record is then put at index 0 without a slot, and no
+// bitmap UUID and flags. Used meta data then say that this peer has a disk, which version 8 takes for granted.
+//
+// If the id is unknown, peer is -1. The record is then put at index 0 without a slot, and no
 // longer says which node it describes. In that case ToV09 returns a *LossError if the record has a bitmap UUID,
 // unless force is set.
 func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
@@ -25,6 +27,9 @@ func (sb *Superblock) ToV09(peer int, force bool) (Superblock, error) {
 	}
 	if peer >= 0 {
 		rec.BitmapIndex = 0
+		if sb.CurrentUUID != JustCreated {
+			rec.Flags |= PeerDeviceSeen
+		}
 		to.Peers[peer] = rec
 		return to, nil
 	}

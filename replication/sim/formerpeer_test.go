@@ -183,3 +183,20 @@ func TestRemovedPeerStillOutdatesAnOldDisk(t *testing.T) {
 		s.addsPeers(nB)
 	})
 }
+
+// allow-remote-read no takes a peer out of our count of votes. That does not make it a forgotten voter.
+func TestForgottenPeerIsNotOneWithoutRemoteReads(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.Conf.Net.NoRemoteRead = true
+		for _, near := range []int{nA, nB} {
+			s.do(near, command{Kind: replication.CmdNetOpts, Peer: nC, Net: &s.Conf.Net})
+			s.do(nC, command{Kind: replication.CmdNetOpts, Peer: uint8(near), Net: &s.Conf.Net})
+		}
+		s.primary(nA)
+		s.Run(Second)
+		s.cut(nC, nA, nB)
+		s.write(nA, 0, 3)
+		s.do(nC, command{Kind: replication.CmdForgetPeer, Peer: nD})
+		s.refuses(nC, promotion)
+	}, majority)
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -72,10 +73,24 @@ func TestV08DoesNotOutgrowTheAbsentDisk(t *testing.T) {
 
 // v08 meta data do not remember a removed peer. The record still shows that another disk has newer data.
 func TestV08IsNotPromotedWithoutTheRemovedDisk(t *testing.T) {
+	playRemovalOfTheCurrentDisk(t, func(*stage) {})
+}
+
+func TestV08KnowsTheOtherDiskAfterItsConversion(t *testing.T) {
+	playRemovalOfTheCurrentDisk(t, func(s *stage) {
+		f, err := mdfile.Open(s.vol(nA).place)
+		s.expect(err == nil, "opening the meta data: %v", err)
+		f.Super, err = f.Super.ToV09(nB, false)
+		s.expect(err == nil && f.StoreConverted() == nil, "the conversion has failed")
+	})
+}
+
+func playRemovalOfTheCurrentDisk(t *testing.T, whileDetached func(*stage)) {
 	play(t, 3, func(s *stage) {
 		s.do(nA, detaching) // A stays a voter, which it would not if it were cut off.
 		s.use(nB, 0, 10)
 		s.cut(nB, nA, nC)
+		whileDetached(s)
 		s.attachAll()
 		for _, n := range []int{nA, nC} {
 			s.expect(s.delPeer(s.Nodes[n], s.Nodes[nB]), "del-peer is refused")
