@@ -97,8 +97,9 @@ func (d *Device) dropDueGeneration() {
 	}
 }
 
-// secureMarksOfRemovedPeer makes sure that the next handshake with a peer which is being removed heeds our marks. It
-// chooses as dropDueGeneration does, which cannot see that peer later. The generation stays due if it is not begun.
+// secureMarksOfRemovedPeer is for a suspended Primary of a pair whose peer is being removed. Both disks still have the
+// same generation, so their next handshake would drop the marks of answered writes. Under protocol C the peer has got
+// those writes, and it is enough to count as crashed. Under A and B it may lack them, so the postponed generation begins.
 func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
 	switch {
 	case !d.owesGenerationForMarks():
