@@ -36,6 +36,7 @@ var (
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
+	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
@@ -84,7 +85,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -217,6 +218,9 @@ func again(o sim.Options) string {
 	if *cluster {
 		if o.Skewed {
 			s += " -skewed"
+		}
+		if o.Far {
+			s += " -far"
 		}
 		if o.V08 {
 			s += " -v08"

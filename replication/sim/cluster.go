@@ -17,6 +17,7 @@ type Cluster struct {
 	Apart map[[2]uint8]bool // nodes without a connection between them, the lower id first
 
 	clients  nodes.Set      // that are meant to have no disk
+	far      nodes.Set      // These nodes are at another site. Connections between the sites have allow-remote-read no.
 	upper    *Node          // if set, it uses the upper half of a volume, and others the lower
 	resuming map[*Node]bool // its applications wait for a new engine to be Primary
 

@@ -141,9 +141,16 @@ func (c *Cluster) idle() bool {
 	return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return n.Core != nil && n.Core.CheckIdle() != nil })
 }
 
+// netBetween returns the options of the connection between two nodes.
+func (c *Cluster) netBetween(n, o *Node) replication.NetConf {
+	conf := c.Conf.Net
+	conf.NoRemoteRead = conf.NoRemoteRead || c.far.Has(int(n.ID)) != c.far.Has(int(o.ID))
+	return conf
+}
+
 // addPeer configures a connection.
 func (c *Cluster) addPeer(n, o *Node) {
-	conf := c.Conf.Net
+	conf := c.netBetween(n, o)
 	n.Command(replication.Command{Kind: replication.CmdNewPeer, Peer: o.ID, Net: &conf})
 	idx, ok := n.Core.ConnOf(o.ID)
 	if !ok {

@@ -157,7 +157,7 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 func newSaga(o Options) *saga {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55)}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -200,11 +200,14 @@ func newSaga(o Options) *saga {
 		}
 	}
 	s.inhabit(seed, n, conf)
-	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() {
+	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far {
 		s.withoutRecords()
 	}
 	for id := n - 1; id >= 2 && (o.V08 || dice.Chance(0.45)); id-- {
 		s.clients |= 1 << id
+	}
+	if o.Far {
+		s.far = 1 << (seed % 2) // The first two nodes always begin with a disk.
 	}
 	return s
 }

@@ -62,9 +62,10 @@ func (a *aim) errand() *trouble {
 }
 
 func (s *saga) changeNetOptions(n *Node) {
-	conf := s.Conf.Net
-	conf.MaxEpochSize, conf.UseRLE = []uint32{2048, 20, 3}[s.dice.Intn(3)], s.dice.Chance(0.5)
-	n.Command(replication.Command{Kind: replication.CmdNetOpts, Peer: s.other(n).ID, Net: &conf})
+	epochSize, useRLE, peer := []uint32{2048, 20, 3}[s.dice.Intn(3)], s.dice.Chance(0.5), s.other(n)
+	conf := s.netBetween(n, peer)
+	conf.MaxEpochSize, conf.UseRLE = epochSize, useRLE
+	n.Command(replication.Command{Kind: replication.CmdNetOpts, Peer: peer.ID, Net: &conf})
 }
 
 // undoPromotion takes a promotion back at once, as the daemon does if it cannot make the block devices.

@@ -34,6 +34,9 @@ type Options struct {
 
 	// V08 gives a cluster two disks with v08 meta data. All its other nodes are clients.
 	V08 bool
+	// Far puts one disk of a cluster at another site: all its connections have allow-remote-read no. The nodes
+	// always keep a record, because DRBD's count gives each site a quorum of its own.
+	Far bool
 	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
 	calm bool
 

@@ -19,11 +19,16 @@ type lostVote struct {
 	generations []uint64 // The node has begun these while it knew of no record.
 }
 
-// loseVote has a node lose its votes, as when /var/lib is restored or a container has none. The promise
-// allows that for a minority, so it happens once in a life. It does not happen while disks fail, because it may
-// end the record, and failDisk has relied on that record.
+// mayLoseVote reports whether the promise allows a node to lose its votes now. It allows that for a minority, so it
+// happens once in a life, and never with two sites. It does not happen while disks fail, because it may end the
+// record, and failDisk has relied on that record.
+func (s *saga) mayLoseVote(n *Node) bool {
+	return s.lostVote.node == nil && s.far == 0 && !s.resuming[n] && !s.anyDiskFails()
+}
+
+// loseVote has a node lose its votes, as when /var/lib is restored or a container has none.
 func (s *saga) loseVote(n *Node) {
-	if s.lostVote.node != nil || s.resuming[n] || s.anyDiskFails() {
+	if !s.mayLoseVote(n) {
 		return
 	}
 	s.lostVote.node = n

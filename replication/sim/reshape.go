@@ -20,6 +20,8 @@ func (s *saga) toggleDisk(n *Node) {
 		return
 	case s.Conf.MD == md.V08: // There is no slot for a third disk.
 		return
+	case s.far.Has(int(n.ID)): // Without its disk this node could read from nobody, and would never have quorum.
+		return
 	case s.client(n) && (s.promised || s.spare(n)):
 		s.giveDisk(n)
 	case !s.client(n) && disks > 2 && s.mayGiveUp(n):
@@ -72,7 +74,7 @@ func (s *saga) tellWhetherClient(n *Node) {
 
 // replaceNode has all nodes remove and forget n. A new machine without data and votes then takes its node-id.
 func (s *saga) replaceNode(n *Node) {
-	if len(s.Nodes) < 3 || !s.spare(n) || slices.Contains(s.inUse(), n) || s.lostVote.node != nil || !s.outvoted(n) {
+	if len(s.Nodes) < 3 || !s.spare(n) || slices.Contains(s.inUse(), n) || !s.mayLoseVote(n) || !s.outvoted(n) {
 		return
 	}
 	s.Cover["a node is forgotten and replaced"]++
@@ -151,6 +153,9 @@ func (s *saga) addVolume(v *Volume) {
 func (s *saga) renewRecord(n *Node) {
 	if !s.promised || !s.spare(n) || s.Conf.Net.TwoPrimaries || s.lostVote.node != nil || len(s.inUse()) > 1 {
 		return
+	}
+	if s.far != 0 {
+		return // Without a record each site would have quorum.
 	}
 	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.descent.hasChild(v.gen()) }
 	if slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, hasLostChild) }) {

@@ -68,9 +68,9 @@ func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 			set(s)
 		}
 		s.Conf.Disk.DiskSize = cmp.Or(s.Conf.Disk.DiskSize, s.Conf.Sectors)
-		diskless := s.clients
+		diskless, far := s.clients, s.far
 		s.Cluster = NewCluster(seed, n, s.Conf)
-		s.clients, s.Log, s.Conf.Sectors = diskless, s.cue, s.Conf.Disk.DiskSize
+		s.clients, s.far, s.Log, s.Conf.Sectors = diskless, far, s.cue, s.Conf.Disk.DiskSize
 		if *clusterSeed != 0 {
 			s.Log = func(line string) { t.Log(line); s.cue(line) }
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -99,6 +100,25 @@ func playRemovalOfTheCurrentDisk(t *testing.T, whileDetached func(*stage)) {
 		s.refuses(nA, promotion)
 		s.are(state.Outdated, nA)
 		s.admit(nB, nA, nC)
+	}, v08, majority, clients(nC))
+}
+
+// Two disks that shared the one slot of v08 would clear each other's bits.
+func TestV08RefusesAThirdDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		declaresClient := func(client bool) {
+			conf := s.Conf.PeerDev
+			conf.Client = client
+			s.do(nA, command{Kind: replication.CmdPeerDeviceOpts, Peer: nC, PeerDev: &conf})
+		}
+		s.do(nA, detaching)
+		declaresClient(false)
+		attach := s.vol(nA).Attach(s.Conf.Disk)
+		s.Wait(10*Second, "the attach is answered", func() bool { return attach.Done })
+		s.expect(!attach.OK() && strings.Contains(attach.Text, "Not enough free bitmap slots"), "the attach ended with %d %q", attach.Code, attach.Text)
+		declaresClient(true)
+		s.attachAll()
+		s.are(state.UpToDate, nA)
 	}, v08, majority, clients(nC))
 }
 
