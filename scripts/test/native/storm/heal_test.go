@@ -120,15 +120,17 @@ func (m *member) takeBack(owed map[string]bool) {
 	}
 	for _, peer := range m.cluster.except(m) {
 		command := "connect " + peer.name
-		if owed[command] && (!m.standsAlone(peer) || m.try("urbdadm", "connect", native.Resource+":"+peer.name)) {
+		if owed[command] && (m.seeksConnection(peer) || m.try("urbdadm", "connect", native.Resource+":"+peer.name)) {
 			delete(owed, command)
 		}
 	}
 }
 
-func (m *member) standsAlone(from *member) bool {
-	p := m.status().Peers[from.name]
-	return p != nil && p.State == "StandAlone"
+// seeksConnection reports whether the node is connected to a peer, or tries to be. It asks the daemon, because the
+// events of a daemon that has just started may not have arrived yet.
+func (m *member) seeksConnection(peer *member) bool {
+	out, err := m.Try("urbdadm", "cstate", native.Resource+":"+peer.name)
+	return err == nil && !strings.Contains(out, "StandAlone")
 }
 
 // checkNoSplitBrain fails the round if a daemon has reported a split brain. The storm's options
