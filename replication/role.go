@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
@@ -96,7 +98,8 @@ func (c *Core) knowsDisks() bool {
 		return false
 	}
 	for _, d := range c.vols {
-		if d.place.writers != d.leaders() || d.disk == state.Negotiating || !d.hasData() && d.anyMember((*PeerDevice).undecided) {
+		if d.place.writers != d.leaders() || d.disk == state.Negotiating || d.reliesOnOldStanding() ||
+			!d.hasData() && d.anyMember((*PeerDevice).undecided) {
 			return false
 		}
 	}
@@ -246,6 +249,9 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
 	}
+	if rv.OK() && slices.ContainsFunc(c.vols, (*Device).reliesOnOldStanding) {
+		rv = state.SSNoUpToDateDisk
+	}
 	if rv.OK() && c.joiningPrimary() != nil {
 		rv = state.SSTwoPrimaries
 	}
@@ -257,6 +263,20 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 		m.raised[c.vols[k]] = true
 	}
 	return rv
+}
+
+// reliesOnOldStanding reports whether a promotion would use a peer's disk that is shown as UpToDate only by a standing
+// from the time of a Primary that has gone. That disk may have missed writes or lost its data since. We would give up
+// our own disk for it, which may be the only current one. A Primary that resumes has only new connections.
+func (d *Device) reliesOnOldStanding() bool {
+	c := d.c
+	if !c.judgesDisksByRules() || c.resuming || d.disk == state.UpToDate {
+		return false
+	}
+	return d.anyMember(func(p *PeerDevice) bool {
+		gone := p.peerStanding().Writers &^ (c.cluster.knownPrimaries | c.self())
+		return p.disk == state.UpToDate && p.conn.sendsStandings() && gone != 0
+	})
 }
 
 // becomePrimary makes the promotion that all peers have agreed to, and answers the command when the meta

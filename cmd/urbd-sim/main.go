@@ -37,6 +37,7 @@ var (
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
+	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
 	jobs     = flag.Int("j", runtime.NumCPU(), "lives at the same time")
@@ -85,7 +86,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far, Stalls: *stalls}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -221,6 +222,9 @@ func again(o sim.Options) string {
 		}
 		if o.Far {
 			s += " -far"
+		}
+		if o.Stalls {
+			s += " -stalls"
 		}
 		if o.V08 {
 			s += " -v08"

@@ -41,6 +41,8 @@ type saga struct {
 	roseUnrecordedIn map[*Node]int
 
 	preset uint64 // the generation of new disks, 0: none
+
+	hasStalls bool // Single streams of connections are held up.
 }
 
 const (
@@ -157,7 +159,7 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 func newSaga(o Options) *saga {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far, hasStalls: o.Stalls}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -235,6 +237,7 @@ func (s *saga) look() {
 		s.applications()
 		s.Run(s.dice.Between(0, 1e6))
 	}
+	s.stallSomeStream()
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
 		s.promote(cmp.Or(target, s.anyNode()))

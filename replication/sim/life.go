@@ -37,6 +37,8 @@ type Options struct {
 	// Far puts one disk of a cluster at another site: all its connections have allow-remote-read no. The nodes
 	// always keep a record, because DRBD's count gives each site a quorum of its own.
 	Far bool
+	// Stalls has single streams of a cluster's connections held up for as long as five seconds.
+	Stalls bool
 	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
 	calm bool
 

@@ -34,6 +34,8 @@ func TestSkewedRegressions(t *testing.T) {
 		88477172: "a disk that had lost its cache overwrote a good one while the Primary's new daemon waited, and a flush succeeded",
 		88590797: "the simulator's: it did not recognise the known stale read of a Primary that an earlier one had overtaken",
 		88596033: "a peer's read waited for a write that failed under pass_on, and then got the old data",
+		88724444: "a node was promoted on a peer's older data, and made its own disk Inconsistent, which was the newest",
+		88739292: "the simulator's: its operator attached a disk with the old size after a resize that had been put off",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

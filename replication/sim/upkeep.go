@@ -86,12 +86,14 @@ func (s *saga) grow(n *Node) {
 		return
 	}
 	s.applications()
-	s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
+	resize := s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
 	grown := func(o *Node) bool { d, _ := o.vols[0].status(); return d.Size == to }
 	if grown(n) {
 		s.Conf.Disk.DiskSize = to
 		s.await("all have grown", func() bool { return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return !grown(o) }) })
 		s.Conf.Sectors = to
+	} else if resize.OK() { // A node was lost meanwhile, and the volume grows when that node is back.
+		s.Conf.Disk.DiskSize, s.usesOwnSize = to, true
 	}
 }
 

@@ -1,0 +1,73 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// In these stories the candidate still has a standing in which a peer follows a Primary that has died.
+
+func (s *stage) writesAndStalls(primary, from, to int) {
+	s.primary(primary)
+	s.write(primary, 0, 3)
+	s.Run(Second)
+	s.stall(s.Nodes[from], s.Nodes[to], wire.Data, 50*Second)
+}
+
+func (s *stage) triesToTakeOver(from, candidate int, promote command) {
+	s.kill(from)
+	s.link(candidate, from).Reset()
+	s.Try(s.Nodes[candidate], promote)
+}
+
+// The Primary has gone on with A alone, so A must not give up its disk for B's data.
+func TestCandidateKeepsTheOnlyCurrentDisk(t *testing.T) {
+	for _, promote := range []command{promotion, byForce} {
+		t.Run(fmt.Sprint("force ", promote.Force), func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.writesAndStalls(nC, nB, nA)
+				s.link(nB, nC).loseAt(s.Nodes[nC])
+				s.write(nC, 3, 3)
+				s.triesToTakeOver(nC, nA, promote)
+				s.Run(60 * Second)
+				s.are(state.UpToDate, nA)
+			}, majority)
+		})
+	}
+}
+
+// B has A's generation, but is gone before it can be the source of a resync.
+func TestCandidateKeepsItsDiskBesideAnEqualOne(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.writesAndStalls(nC, nB, nA)
+		s.triesToTakeOver(nC, nA, promotion)
+		s.kill(nB)
+		s.Run(60 * Second)
+		s.are(state.UpToDate, nA)
+	}, majority)
+}
+
+// The client must not settle on A's generation, which the Primary has left behind.
+func TestCandidateWithoutADiskTakesTheCurrentData(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.writesAndStalls(nC, nA, nD)
+		s.link(nA, nC).loseAt(s.Nodes[nC])
+		s.write(nC, 3, 3)
+		s.triesToTakeOver(nC, nD, promotion)
+		s.Run(60 * Second)
+		s.primary(nD)
+		s.ends(s.submit(nD, replication.OpRead, 3), 0)
+	}, majority, clients(nD))
+}
+
+func TestLivesWithStalls(t *testing.T) {
+	for seed := uint64(1); seed <= 20; seed++ {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Stalls: true}); l.Fail != nil {
+			t.Errorf("urbd-sim -cluster -skewed -stalls -seed %d: %v", seed, l.Fail)
+		}
+	}
+}
