@@ -172,8 +172,14 @@ func (q *metaQueue) initAL() {
 	}
 }
 
+// mustFlushData reports whether data may sit in a volatile cache, so that meta data which vouch for them have to wait
+// for a flush. That also holds for a disk that is being given up, because its queued jobs still run.
+func (q *metaQueue) mustFlushData() bool {
+	return q.dev.mustFlush() || q.dev.failing && q.dev.caches()
+}
+
 func (q *metaQueue) flushData() {
-	if d := q.dev; d.mustFlush() {
+	if d := q.dev; q.mustFlushData() {
 		q.left = 1
 		d.local++
 		d.c.out.Disk = append(d.c.out.Disk, DiskIO{Vol: d.vol, Op: OpFlush, ID: makeID(idMeta, 0, 0, uint32(d.vol))})
@@ -227,7 +233,7 @@ func (q *metaQueue) startAL() {
 	d.alBlock = uint64(block)
 	evicts := false
 	d.al.Evicted(func(e unit.Extent) bool { evicts = true; q.markEvicted(e); return true })
-	if evicts && d.cached && d.metaApart() && d.mustFlush() {
+	if evicts && d.cached && d.metaApart() && q.mustFlushData() {
 		d.cached = false
 		q.flushData() // The bitmap pages are written after this flush.
 		return
@@ -289,7 +295,7 @@ func (q *metaQueue) stagePage(pg int) {
 // the data first, because those blocks would not be clean on a disk that loses its cache.
 func (q *metaQueue) flushStaged() {
 	d := q.dev
-	if q.staged > 0 && d.unflushed && d.mustFlush() {
+	if q.staged > 0 && d.unflushed && q.mustFlushData() {
 		d.unflushed = false
 		q.flushData()
 		return

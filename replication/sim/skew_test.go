@@ -36,6 +36,7 @@ func TestSkewedRegressions(t *testing.T) {
 		88596033: "a peer's read waited for a write that failed under pass_on, and then got the old data",
 		88724444: "a node was promoted on a peer's older data, and made its own disk Inconsistent, which was the newest",
 		88739292: "the simulator's: its operator attached a disk with the old size after a resize that had been put off",
+		88810911: "a resync target that was detaching stored its cleared bits before its data, and the flush then failed",
 		88414301: "the simulator's: it took a generation for the first one that never reached a disk",
 	} {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "153c86a537d16fd2"
-	lives9Digest  = "49d81db6b141220b"
-	clusterDigest = "ffbb7e4b2bbd79d5"
+	livesDigest   = "519c96d8d2d37084"
+	lives9Digest  = "23842d97b776f5d4"
+	clusterDigest = "538fadc5039b5e81"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

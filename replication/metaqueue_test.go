@@ -1,0 +1,36 @@
+package replication
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// A resync ends while its target stores the superblock for a detach. The cleared bits are then next in the queue, and
+// must not reach the disk while their blocks may still be in its cache.
+func TestDetachingTargetFlushesBeforeItStoresClearedBits(t *testing.T) {
+	r := newRig(t)
+	r.volatile = true
+	r.target(1)
+	r.ticks()
+	ask := r.last(wire.PRSDataRequest)
+	r.holdMeta = true
+	r.command(Command{Kind: CmdDetach, Force: true})
+	r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush }
+	r.data(wire.Packet{Code: wire.PRSDataReply, Sector: ask.Sector, BlockID: wire.IDSyncer, DataLen: ask.Size})
+	for len(r.metas) > 0 {
+		m := r.metas[0]
+		r.metas = r.metas[1:]
+		if m.Off == r.d().layout.Bitmap {
+			t.Error("the bitmap is written before any flush has ended")
+		}
+		r.step(Event{Kind: EvMetaDone, ID: m.ID})
+	}
+	if r.d().disk != state.Detaching || r.p().weight() != 0 {
+		t.Fatalf("the disk is %v with %d bits, want Detaching with none", r.d().disk, r.p().weight())
+	}
+	if r.release(); r.d().disk != state.Diskless {
+		t.Errorf("the disk is %v after its flushes, want Diskless", r.d().disk)
+	}
+}
