@@ -71,11 +71,17 @@ func (p *PeerDevice) seqTimer() int64 {
 	return 0
 }
 
-// dropSeqWait discards the held writes of a lost connection. The peer has marked them as out of sync.
-func (p *PeerDevice) dropSeqWait() {
+// endSeqWait deals with the held writes of a lost connection. A Secondary of a cluster does them, because its stamp has
+// counted them and it has no write that they could conflict with. Other nodes discard them: in a pair the peer's marks
+// cover them, and a Primary takes a stamp of its own when it loses the other one.
+func (p *PeerDevice) endSeqWait() {
 	c := p.dev.c
 	for _, w := range p.seqWait {
-		c.putPeerReq(c.preqs.reqs[w.idx])
+		if r := c.preqs.reqs[w.idx]; c.usesStamps() && c.role != state.Primary {
+			c.startPeerReq(r)
+		} else {
+			c.putPeerReq(r)
+		}
 	}
 	p.seqWait = p.seqWait[:0]
 }

@@ -123,7 +123,7 @@ func (c *Core) onConnDown(ev *Event) {
 		to, why = state.Disconnecting, n.wantWhy
 	}
 	c.request(why, func(s *resource.State) { n.of(s).Move(to) })
-	n.eachPeerDevice(func(p *PeerDevice) { p.dropSeqWait() })
+	n.eachPeerDevice(func(p *PeerDevice) { p.endSeqWait() })
 	n.conflictAt = 0
 	c.orphanPeerReqs(n)
 	n.flushReceived()

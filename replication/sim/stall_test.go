@@ -64,6 +64,13 @@ func TestCandidateWithoutADiskTakesTheCurrentData(t *testing.T) {
 	}, majority, clients(nD))
 }
 
+// A Secondary holds a write back for an ack of a verify that does not arrive, and then loses its Primary.
+func TestHeldWriteIsDoneAfterItsConnectionBreaks(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71000373, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 func TestLivesWithStalls(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Stalls: true}); l.Fail != nil {
