@@ -74,6 +74,9 @@ type Shown struct {
 	Unstable uint32
 	// WritesLost says that such writes may have been lost, so that flushes fail.
 	WritesLost bool
+
+	// Added says that the volume was added to a Primary, which has yet to win its first term there.
+	Added bool
 }
 
 // VerifyFrom stands for a Command.Start or Stop that was not given.

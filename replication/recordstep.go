@@ -183,7 +183,7 @@ func (d *Device) stepRecord() {
 	}
 	d.forgetLostReports()
 	d.traceLostVote()
-	l.added = l.added && c.role == state.Primary && !l.rules.Elected() && !c.isReplaced()
+	l.added = l.added && c.inUse() && !l.rules.Elected() && !c.isReplaced()
 	if why := d.reasonToEndRecord(); why != "" {
 		d.endRecord(why)
 	}

@@ -401,6 +401,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		}
 		shown := cmd.Exposed[int(d.vol)]
 		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
+		d.ledger.added = shown.Added
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
 			d.addUnstable(c.self())

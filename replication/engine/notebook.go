@@ -58,7 +58,8 @@ var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
 type writesNote struct {
 	unstable uint32
 	lost     uint16 // 1 for Shown.WritesLost.
-	alone    uint16 // 1 for Shown.WroteAlone.
+	alone    uint8  // 1 for Shown.WroteAlone.
+	added    uint8  // 1 for Shown.Added. It is kept here because older versions leave no stale value in this note.
 }
 
 // note is one request in the file.
@@ -241,6 +242,9 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	if is.WroteAlone {
 		writes.alone = 1
 	}
+	if is.Added {
+		writes.added = 1
+	}
 	n.writes[i] = writes
 	x.set = shownSet
 }
@@ -259,7 +263,8 @@ func (n *Notebook) Shown() map[int]replication.Shown {
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
 			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
-				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0, WroteAlone: n.writes[i].alone != 0}
+				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0, WroteAlone: n.writes[i].alone != 0,
+				Added: n.writes[i].added != 0}
 		}
 	}
 	return m

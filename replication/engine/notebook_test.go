@@ -62,9 +62,9 @@ func TestNotebookShown(t *testing.T) {
 	}{
 		{func(n *Notebook) {
 			n.noteShown(0, 3, replication.Shown{UUID: 10})
-			n.noteShown(1, 4, replication.Shown{UUID: 11, Unstable: 1 << 31, WritesLost: true})
+			n.noteShown(1, 4, replication.Shown{UUID: 11, Unstable: 1 << 31, WritesLost: true, Added: true})
 		},
-			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unstable: 1 << 31, WritesLost: true}}},
+			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unstable: 1 << 31, WritesLost: true, Added: true}}},
 		{func(n *Notebook) { n.noteShown(1, 4, replication.Shown{UUID: 11, Unseen: 9, WroteAlone: true}) },
 			map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9, WroteAlone: true}}},
 		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9, WroteAlone: true}}},

@@ -261,6 +261,7 @@ var sweepRegressions = []struct{ name, what string }{
 	{"3+1 client/two Primaries meet again/crash 2", "a bit was dropped by positions that two Primaries had counted in different orders"},
 	{"3+1 client/two Primaries meet again/isolate 1", "a resync ended before its target had heard that the source lacked a write"},
 	{"3/shrink/1 loses 2", "an Outdated disk that had missed a shrink could neither repeat it nor get a resync"},
+	{"3+1 client/promote a node that lacks a volume/crash 0", "a new daemon counted as replaced in a volume that had just been added"},
 }
 
 func TestSweepRegressions(t *testing.T) {
