@@ -257,7 +257,8 @@ func (d *Device) refuseAttach(a *Attach) string {
 	if inUse && d.wroteWithoutDisk && d.upToDatePeer() == nil {
 		return "Writes were completed that the disk does not have, and nobody is connected who has them"
 	}
-	if inUse && exposed != 0 && !d.ids.MayExpose(a.Super.CurrentUUID) && d.upToDatePeer() == nil {
+	hasShownData := d.ids.MayExpose(a.Super.CurrentUUID) || d.isRecordedSuccessor(a.Super.CurrentUUID, exposed)
+	if inUse && exposed != 0 && !hasShownData && d.upToDatePeer() == nil {
 		return fmt.Sprintf("Can only attach to data with current UUID=%016X", exposed)
 	}
 	if shown := d.blockInUse(); shown != 0 && a.Limits.LogicalBlock > shown {

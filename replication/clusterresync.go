@@ -520,7 +520,7 @@ func (p *PeerDevice) reviewWithholding() {
 	}
 }
 
-// patient tells whether we can do without the peer's writes while it gives us a resync.
-func (p *PeerDevice) patient() bool {
+// doesWithoutWrites reports whether we can do without the peer's writes while it gives us a resync.
+func (p *PeerDevice) doesWithoutWrites() bool {
 	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.through)
 }

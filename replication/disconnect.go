@@ -66,6 +66,7 @@ func (c *Core) disconnect(cmd *Command) {
 // askDisconnect asks the peer to agree to the disconnect, and acts on the answer.
 func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 	c.agree(n, nil, w, func(rv state.RV) {
+		_, peerIsOld := n.disksAreOld()
 		switch {
 		case rv.OK() || !n.usable():
 			n.leaving = append(n.leaving, cmd.ID)
@@ -86,6 +87,9 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 			n.leave("disconnect")
 		case rv == state.SSPrimaryNOP && !w.OutdatesPeer && !w.OutdatesSelf:
 			c.askDisconnect(n, cmd, twopc.Request{Want: twopc.WantDisconnect, OutdatesSelf: true})
+		case w.OutdatesPeer && c.role == state.Secondary && n.storesPledges() && !peerIsOld:
+			w.OutdatesPeer = false // The peer's disk has become good since we asked.
+			c.askDisconnect(n, cmd, w)
 		case n.indispensable():
 			c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
 		default:

@@ -172,7 +172,7 @@ func (q *queue) filter(c *Core, keep func(*Request) bool) {
 		rest.tail = int32(r.idx)
 		rest.n++
 	}
-	// The requests that keep has pushed go behind those that it has kept.
+	// The callback may have added requests to the queue. They go behind the requests that stay in it.
 	if rest.head >= 0 {
 		if q.head >= 0 {
 			c.reqs.reqs[rest.tail].link = q.head

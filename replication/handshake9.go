@@ -83,17 +83,22 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if n.anyPeerDevice((*PeerDevice).yieldsToCrashedPrimary) {
 		return
 	}
+	if n.anyPeerDevice((*PeerDevice).prefersCurrentData) {
+		n.fail(state.NetworkFailure, "our disk has turned out to be old: connecting anew")
+		return
+	}
 	n.eachCommonVolume(func(p *PeerDevice) {
 		p.exposeNewerGeneration()
+		p.finishInterruptedGeneration()
 		if r := p.conflictReason(); why == "" {
 			why = r
 		}
 	})
-	if c.primaryChoosesData() && n.waitsForDemotion(why) {
-		return
-	}
 	if why != "" && c.primaryChoosesData() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
 		n.fail(state.NetworkFailure, "our generation has changed during the handshake: connecting anew")
+		return
+	}
+	if c.primaryChoosesData() && n.waitsForDemotion(why) {
 		return
 	}
 	vote := twopc.Yes
@@ -108,29 +113,35 @@ func (c *Core) voteOnConnect(n *Connection) {
 }
 
 // hasLeftToldGeneration reports whether our disk has another generation than the peer was told, for example because a
-// resync from a third node has ended. A conflict that was found with the old one may not exist any more.
+// resync from a third node has ended, or because the disk has just been attached. A conflict that was found with
+// the old one may not exist any more.
 func (p *PeerDevice) hasLeftToldGeneration() bool {
-	told := p.exchange().told.Current
-	return told != 0 && p.dev.attached() && !uuid.Same(told, p.dev.ids.Current())
+	w := p.exchange()
+	wasCompared := w.told.Current != 0 || w.said != nil && p.conn.sendsStandings()
+	return wasCompared && p.dev.attached() && !uuid.Same(w.told.Current, p.dev.ids.Current())
 }
 
 // waitsForDemotion handles a Primary that meets another Primary, or newer data. If the options say so, it
 // breaks the connection so that it is tried again instead of being given up, and returns true. why describes
 // the conflict, and may be empty.
 func (n *Connection) waitsForDemotion(why string) bool {
-	c, outrun := n.c, false
+	c, meetsRival, meetsNewerData := n.c, false, false
 	n.eachCommonVolume(func(p *PeerDevice) {
 		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerStanding().Writers&^c.self() != 0
-		outrun = outrun || rival && !n.allowsTwoPrimaries() || p.isPastExposed()
+		meetsRival = meetsRival || rival && !n.allowsTwoPrimaries()
+		meetsNewerData = meetsNewerData || p.isPastExposed()
 	})
-	outrun = outrun || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
+	meetsNewerData = meetsNewerData || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
+	outrun := meetsRival || meetsNewerData
+	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData // It is the rival that has to go.
+	isSuspended := c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
 	case !c.inUse() && n.told == state.Primary && outrun:
 		// We are Secondary by now, but the peer still judges us as the Primary that we announced.
 	case !c.inUse() || !outrun:
 		return false
-	case c.cfg.Options.ForceSecondary && (c.susp&(SuspQuorum|SuspNoData) != 0 || c.failIO || c.resuming):
+	case c.cfg.Options.ForceSecondary && (isSuspended && !staysByRecord || c.failIO):
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
 	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect && !c.rivalGivesWay():
 		return false

@@ -12,7 +12,7 @@ import (
 // generation on the peer's disk prevents that. So the peer reports when it has stored that generation, and the
 // Primary waits for the report before it answers a write or a flush that its own disk has not done.
 
-// This part is what the Primary does.
+// This part has the Primary wait for the report.
 
 // lacksReport reports whether a request that only the peer has done must not succeed yet, because our lost disk
 // could still pass for equal to the peer's.
@@ -43,7 +43,7 @@ func (p *PeerDevice) hearLeftBehindFlag(w wire.StateWord) {
 	p.dev.c.mayProceed = true
 }
 
-// This part is what its peer does.
+// This part has the Primary's peer send the report.
 
 // reportsLeavingBehind reports whether this rule holds between the two nodes. In a cluster the Primary begins
 // the generation itself, and waits until all followers have stored it.

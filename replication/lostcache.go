@@ -55,7 +55,7 @@ func (d *Device) flushResult(errno int32) int32 {
 	if errno == 0 && !d.cache.failed {
 		return 0
 	}
-	d.cache.failed = true
+	d.cache.failed = true // A failed flush counts as a power cut of this disk (rule 36).
 	d.setCacheKept(false)
 	if d.c.inUse() && !d.cache.empty() {
 		d.addUnstable(d.c.self())

@@ -100,7 +100,7 @@ const logFlags = md.PrimaryInd | md.ALDisabled | md.ALClean
 // Primary has attached a disk, it may not.
 func (q *metaQueue) logFlagsAreStored() bool { return q.stable&logFlags == q.dev.super.Flags&logFlags }
 
-// This part carries them out.
+// This part writes the meta data that have been queued.
 
 // startMeta starts the meta-data I/O that can start now. It runs once per Ready, so that one transaction
 // takes all the extents of a batch of writes.

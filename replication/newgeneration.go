@@ -149,13 +149,20 @@ func (d *Device) endNewGeneration() {
 // peer that has been lost since, it begins that same generation again, and notes that another one is due. So
 // each generation descends from the one before it.
 func (d *Device) beginGeneration() {
-	c, next := d.c, d.place.next
+	next := d.place.next
 	if d.recorded() {
 		next = d.successor()
 	} else if !d.mayBeNext(next) {
 		next = d.nextGeneration()
 	}
-	d.newUUID, d.place.next = d.leftOver() != 0 || d.recorded() && next != d.ledger.fresh, 0
+	d.newUUID = d.leftOver() != 0 || d.recorded() && next != d.ledger.fresh
+	d.enterGeneration(next)
+}
+
+// enterGeneration takes our disk to the generation next, and tells the followers to store it too.
+func (d *Device) enterGeneration(next uint64) {
+	c := d.c
+	d.place.next = 0
 	d.place.stage, d.place.askedAt, d.seen, d.unseen = cluster.Storing, c.now, d.ids.Exposed, 0
 	d.ids.Expose(next)
 	if d.disk == state.UpToDate {
@@ -271,7 +278,9 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	d.ids.Expose(next)
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)
-		d.showUntilStored(was)
+		if d.place.leads {
+			d.showUntilStored(was)
+		}
 		d.c.expireDiscards()
 	}
 }
@@ -279,7 +288,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 // showUntilStored has a Primary report gen as what its applications have seen, until its disk has stored the next
 // generation. If the daemon dies before that, the next one would otherwise refuse its own disk as too old.
 func (d *Device) showUntilStored(gen uint64) {
-	if !d.place.leads || d.seen != 0 {
+	if d.seen != 0 {
 		return
 	}
 	d.seen = gen

@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -137,6 +138,58 @@ func (d *Device) awaitsConfirmation() bool {
 	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.ledger.rules.Confirms(plainGen(d.ids.Exposed))
 }
 
+// finishInterruptedGeneration takes a Primary's good disk to the record's Next, if a connecting peer is there already.
+// No write was answered in Next (rule 6), so that peer only seems to have newer data. The Primary cannot leave this to
+// takeUpSuccessor, because it may need that very peer for its quorum.
+func (p *PeerDevice) finishInterruptedGeneration() {
+	d, c, said := p.dev, p.dev.c, p.exchange().said
+	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.ids.MayExpose(d.ids.Current()) {
+		return
+	}
+	gen, next := d.ids.Current(), said.Current|1
+	if !d.isRecordedSuccessor(next, gen) || isDrawnByOther(next, gen, d.ledger.rules.Newest().Primaries(), c.cfg.NodeID) {
+		return
+	}
+	d.newUUID = true // Another disk may have Next too, and would miss the next write (rule 5).
+	if !d.place.leads {
+		d.ids.Expose(next)
+		d.advance(next, nil)
+		d.showUntilStored(gen)
+		c.markRulesDue()
+		return
+	}
+	if d.place.stage == cluster.Idle {
+		d.superHold++
+	}
+	d.enterGeneration(next)
+}
+
+// hasDataToServe reports whether a Primary may have shown its data to applications. Only the record of its own term
+// tells whether those are current, because the one in its stored vote may be old.
+func (d *Device) hasDataToServe() bool {
+	if !d.recorded() {
+		return d.place.leads && d.quorate
+	}
+	return d.place.leads && d.ledger.rules.Elected() && d.isCurrent(d.ids.Exposed)
+}
+
+// prefersCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
+// the current data. Rule 7 has kept that disk from the applications, so they do not notice the change. It reports
+// whether it has done so.
+func (p *PeerDevice) prefersCurrentData() bool {
+	d, theirs := p.dev, p.peerStanding()
+	if !d.ledger.unserved || d.disk < state.Inconsistent || d.isCurrent(d.ids.Exposed) || !p.isPastExposed() {
+		return false
+	}
+	if !theirs.Whole() || !d.isCurrent(theirs.Gen) || d.c.isReplaced() {
+		return false
+	}
+	d.place.leads = false
+	d.ids.Expose(theirs.Gen)
+	d.c.request("a peer has the current data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	return true
+}
+
 // takeUpSuccessor begins a generation that an earlier attempt has left in the record, without waiting for a
 // write. Some disk may be in that generation, and would seem newer than ours.
 func (d *Device) takeUpSuccessor() {
@@ -158,7 +211,8 @@ func (d *Device) recordHolds(r *Request) bool {
 			c.markRulesDue()
 			d.pingMembers()
 		}
-		return !l.rules.MayRead(r.start) && !c.noQuorum && d.hasData()
+		hasOldData := l.unserved && !d.isCurrent(d.ids.Exposed) // No promotion has checked this volume for rule 7.
+		return (hasOldData || !l.rules.MayRead(r.start)) && !c.noQuorum && d.hasData()
 	}
 	if c.cluster.rulesDue {
 		l.mayWrite = d.recordAllowsWrite()

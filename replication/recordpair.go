@@ -82,6 +82,16 @@ func (d *Device) recordAllowsWrite() bool {
 	return rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
 }
 
+// hasDataOfFormerPartner reports whether the peer's disk has gone on with the other of two Primaries, which may have been
+// demoted or lost since. The record tells that those data are current, and that their Primary has not replaced us.
+func (p *PeerDevice) hasDataOfFormerPartner() bool {
+	d, rules, theirs := p.dev, &p.dev.ledger.rules, p.peerStanding()
+	if !d.recorded() || d.wasReplaced() || !rules.IsCurrent(plainGen(theirs.Gen), false) {
+		return false
+	}
+	return p.isPastExposed() || theirs.Whole() && isDrawnByOther(theirs.Gen, d.ids.Exposed, rules.Newest().Primaries(), d.c.cfg.NodeID)
+}
+
 // isDrawnByOther reports whether one of the given Primaries other than primary has drawn gen to follow parent.
 // Only that Primary may take a disk to the generation, because it may be leaving that disk out.
 func isDrawnByOther(gen, parent uint64, primaries nodes.Set, primary uint8) (drawn bool) {

@@ -22,6 +22,7 @@ type ledger struct {
 	fresh      uint64 // The generation that the present attempt to begin one has drawn, or 0.
 	unrecorded bool   // We were promoted while we knew of no record.
 	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
+	unserved   bool   // The volume was added to a Primary, and has not had data since that it may serve.
 	verdict    recordVerdict
 	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
@@ -59,6 +60,7 @@ func (d *Device) startLedger(stored []byte) {
 	}
 	d.ledger.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
 	d.ledger.added = c.role == state.Primary
+	d.ledger.unserved = d.ledger.added && d.takesPart()
 }
 
 func (d *Device) traceRecord(why string) {
@@ -179,6 +181,7 @@ func (d *Device) recordWish() record.Wish {
 func (d *Device) stepRecord() {
 	c, l := d.c, &d.ledger
 	if !d.takesPart() {
+		l.unserved = false
 		return
 	}
 	d.forgetLostReports()
@@ -199,6 +202,7 @@ func (d *Device) stepRecord() {
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
 	l.mayWrite = d.recordAllowsWrite()
+	l.unserved = l.unserved && c.inUse() && !d.hasDataToServe()
 	if verdict := d.recordVerdict(); verdict != l.verdict {
 		l.verdict = verdict
 		c.followQuorum()

@@ -178,7 +178,7 @@ func (d *Device) paceTimer() int64 {
 	if (d.pace.fixed || d.pace.watching(d.c.now)) && !d.idle() {
 		return d.pace.last + paceIdle
 	}
-	if end := d.pauseEnds() + d.pace.costs(); d.c.now < end { // Count in the one request more that would be served.
+	if end := d.pauseEnds() + d.pace.costs(); d.c.now < end { // The pause also has to pay for the next request.
 		return end
 	}
 	d.c.mayProceed = true

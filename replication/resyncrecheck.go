@@ -23,7 +23,7 @@ func (d *Device) awaitsRecheck() bool {
 	})
 }
 
-// reviewRecheck gives up the wish for that resync when it has begun, or our disk has met a good one without it.
+// reviewRecheck stops asking for a recheck when its resync has begun, or when the disk no longer needs one.
 func (d *Device) reviewRecheck() {
 	if !d.place.rechecks {
 		return

@@ -265,17 +265,19 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 	return rv
 }
 
-// reliesOnOldStanding reports whether a promotion would use a peer's disk that is shown as UpToDate only by a standing
-// from the time of a Primary that has gone. That disk may have missed writes or lost its data since. We would give up
-// our own disk for it, which may be the only current one. A Primary that resumes has only new connections.
+// reliesOnOldStanding reports whether a promotion would prefer a peer's disk to ours because of a standing from the
+// time of a Primary that has gone. Such a standing may show a disk as UpToDate that has missed writes since, and it
+// keeps our own disk Consistent. We would give up our disk, which may be the only current one. A Primary that resumes
+// has only new connections.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c
 	if !c.judgesDisksByRules() || c.resuming || d.disk == state.UpToDate {
 		return false
 	}
+	givesUpDisk := d.disk == state.Consistent && d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate })
 	return d.anyMember(func(p *PeerDevice) bool {
 		gone := p.peerStanding().Writers &^ (c.cluster.knownPrimaries | c.self())
-		return p.disk == state.UpToDate && p.conn.sendsStandings() && gone != 0
+		return (p.disk == state.UpToDate || givesUpDisk) && p.conn.sendsStandings() && gone != 0
 	})
 }
 
@@ -399,9 +401,9 @@ func (c *Core) resumePrimary(cmd *Command) {
 		if cmd.Unrecorded {
 			d.endRecord("the daemon before this one was Primary without it")
 		}
-		shown := cmd.Exposed[int(d.vol)]
+		shown, isNoted := cmd.Exposed[int(d.vol)]
 		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
-		d.ledger.added = shown.Added
+		d.ledger.added, d.ledger.unserved = shown.Added, isNoted && shown.UUID == 0
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
 			d.addUnstable(c.self())
@@ -412,7 +414,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		if shown.WroteAlone {
 			d.wroteAloneIn = shown.UUID
 		}
-		// A generation that we began from the one that applications saw contains all of that one.
+		// Our disk has all data that applications saw if it has their generation, or one that we began after it.
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.usesStamps() {
 			d.stampAttached()
@@ -559,11 +561,14 @@ func (d *Device) saveBeforePromotion() {
 }
 
 // undoPromotion restores the generations and the disk state from before the promotion, unless something was
-// written or a peer has connected since.
+// written or a peer has connected since. It leaves a generation alone that the record has moved on to.
 func (d *Device) undoPromotion(s *resource.State) {
 	b := d.before
 	d.before = nil
 	if b == nil || d.written != b.written || d.disk != state.UpToDate {
+		return
+	}
+	if d.recorded() && d.ledger.rules.IsCurrent(plainGen(d.ids.Current()), false) && !d.ids.MayExpose(b.exposed) {
 		return
 	}
 	d.ids.Back(b.gen)

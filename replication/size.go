@@ -51,7 +51,8 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 	default:
 		s = max(mine, peer)
 	}
-	if la != 0 && !assume && d.c.sizesInvolveThirdNodes() {
+	hasAgreedSize := la != 0 || d.source() != nil // A resync may begin before a new disk has stored its size.
+	if hasAgreedSize && !assume && d.c.sizesInvolveThirdNodes() {
 		s = minNonZero(s, d.sizeWithoutTransaction())
 	}
 	if user != 0 && user <= s {

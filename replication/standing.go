@@ -40,7 +40,7 @@ func (p *PeerDevice) ourStanding() standing.Standing {
 	s.Flags = d.standingFlags(direct != nil) |
 		standing.Feeds.If(pl.leads && p.wantsData() && !p.withholding()) |
 		standing.Dirty.If(p.weight() > 0) |
-		standing.Patient.If(p.patient()) |
+		standing.Patient.If(p.doesWithoutWrites()) |
 		standing.Flushes.If(s.TwoWrite() && p.conn.sendsStandings() && !d.anyMember((*PeerDevice).leadsAsKernel)) |
 		standing.Declines.If(p.asOurSource(p == direct).Declined())
 	s.Queued, s.Resync, s.Need = p.queuedGeneration(), p.resyncFlags(), p.need

@@ -238,7 +238,12 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 	}
 	d := c.vols[i]
 	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk, Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
-	is.Added = d.ledger.added && d.recorded()
+	if (d.ledger.added || d.ledger.unserved) && d.recorded() {
+		is.Added = d.ledger.added
+		if d.ledger.unserved {
+			is.UUID = 0
+		}
+	}
 	if c.beginsGenerationsAtOnce() {
 		is.Unseen, is.WroteAlone = d.unseen, d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, is.UUID)
 	}

@@ -69,7 +69,7 @@ func (p *PeerDevice) exposeNewerGeneration() {
 		return
 	}
 	others, said := p.peerStanding().Writers&^c.self(), p.exchange().said
-	if others == 0 || !c.resuming && c.anyUnreachable(others) {
+	if others == 0 && !p.hasDataOfFormerPartner() || !c.resuming && c.anyUnreachable(others) {
 		return
 	}
 	// The record's next generation is exposed at once too. Otherwise the peer's disk would seem Outdated for a
@@ -77,6 +77,14 @@ func (p *PeerDevice) exposeNewerGeneration() {
 	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.ids.Exposed) {
 		d.ids.Expose(said.Current)
 	}
+}
+
+// hasDataOfOtherPrimary reports whether another Primary writes to the peer's disk, or has written to it and
+// exposeNewerGeneration has chosen those data over our own.
+func (p *PeerDevice) hasDataOfOtherPrimary() bool {
+	d, theirs := p.dev, p.peerStanding()
+	isChosen := d.recorded() && d.ids.MayExpose(theirs.Gen) && !d.ids.MayExpose(d.ids.Current())
+	return theirs.Writers&^d.c.self() != 0 || isChosen
 }
 
 // beginAgain begins a withdrawn generation once more if the other Primary has already moved to it. That

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is what the nodes of a volume count for, when it is about quorum.
+// This file decides how each node counts toward the quorum of a volume.
 
 // failsWithoutQuorum tells whether requests fail since too few nodes are there.
 func (c *Core) failsWithoutQuorum() bool {
@@ -139,7 +139,7 @@ func (p *PeerDevice) leavesExcused() bool {
 	return p.established() && p.conn.agreedDown && p.conn.link.peerPledged && p.disk >= state.Inconsistent
 }
 
-// vote returns what the peer counts for if it is there, or if it is not.
+// vote returns how the peer would count toward quorum. there says whether it is taken to be connected.
 func (p *PeerDevice) vote(there, excused bool) quorum.Vote {
 	v := cluster.Voter{Barred: p.hasNoVote(), Client: p.client(), There: there, Disk: p.diskAsCopy(),
 		Newcomer: p.isNoVoter() && !p.mayHaveData(), Excused: excused, Quorumless: p.quorumless || p.isNoVoter()}
@@ -254,7 +254,7 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 		case ended():
 		case lost():
 			c.transactions().Decide(twopc.Retry)
-		case stored() && echoed():
+		case stored() && echoed() && !(id.Initiator == int(n.peer) && n.mistakesUsForOld()):
 			c.transactions().Decide(twopc.Yes)
 		default:
 			c.transactions().Decide(twopc.No)
@@ -266,6 +266,13 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 		c.markRulesDue()
 		c.whenOrAt(deadline, func() bool { return ended() || lost() || stored() && echoed() }, vote)
 	})
+}
+
+// mistakesUsForOld is asked when the peer wants to leave us Outdated. It reports whether the peer is a Secondary, and
+// we have a good disk. A Secondary asks that only of disks that lack data, so it has gone by an old standing.
+func (n *Connection) mistakesUsForOld() bool {
+	isGood := func(p *PeerDevice) bool { return p.dev.disk > state.Outdated }
+	return n.role == state.Secondary && n.storesPledges() && n.anyPeerDevice(isGood)
 }
 
 // releasePledge ends a pledge when its transaction is known to have come to nothing.

@@ -16,7 +16,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		r.log.Warn().Uint64("lost", lost).Msg("state changes that were not logged")
 	}
 	for _, t := range list {
-		if t.Kind == replication.StPeerStable { // The events tell what follows from this one.
+		if t.Kind == replication.StPeerStable { // This change is not logged. It only causes new events to be published.
 			continue
 		}
 		r.logTransition(t)

@@ -147,3 +147,52 @@ func (s *stage) takesSecondVolumeBack(n int, pause int64) {
 	s.await("the attach is answered", func() bool { return attach.Done })
 	s.expect(attach.OK(), "node %d: the attach is refused: %s", n, attach.Text)
 }
+
+// Only A has the last write to volume 1, and is down. B and C are a majority, and both have old disks.
+func TestOldDiskOfAnAddedVolumeServesNoRead(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.removesSecondVolume(nB)
+		s.primary(nA)
+		s.do(nC, command{Kind: replication.CmdDetach, Vol: 1})
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, true, nil), 0)
+		s.secondary(nA)
+		s.kill(nA)
+		s.kill(nC)
+		s.start(nC)
+		s.Run(30 * Second)
+		s.primary(nB)
+		s.takesSecondVolumeBack(nB, Second)
+		s.Run(5 * Second)
+		read := s.Nodes[nB].vols[1].Submit(replication.OpRead, 0, 8, false, nil)
+		s.Run(5 * Second)
+		s.expect(!read.Done || read.Errno != 0, "the old disk has served a read")
+		s.start(nA)
+		s.await("the current data", s.InSync)
+		s.ends(s.Nodes[nB].vols[1].Submit(replication.OpRead, 0, 8, false, nil), 0)
+	}, majority, twoVolumes)
+}
+
+// The same with two Primaries, which do not lose their quorum when they hear of newer data.
+func TestOldDisksOfAVolumeAddedToTwoPrimariesServeNoRead(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.removesSecondVolume(nB)
+		s.primary(nA)
+		s.do(nC, command{Kind: replication.CmdDetach, Vol: 1})
+		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, true, nil), 0)
+		s.secondary(nA)
+		s.do(nC, command{Kind: replication.CmdDelVolume, Vol: 1})
+		s.kill(nA)
+		s.Run(30 * Second)
+		s.primary(nB)
+		s.primary(nC)
+		s.takesSecondVolumeBack(nB, Second)
+		s.takesSecondVolumeBack(nC, Second)
+		s.Run(5 * Second)
+		read := s.Nodes[nB].vols[1].Submit(replication.OpRead, 0, 8, false, nil)
+		s.Run(5 * Second)
+		s.expect(!read.Done, "the old disk has served a read")
+		s.secondary(nC)
+		s.start(nA)
+		s.ends(read, 0)
+	}, suspending, twoVolumes, func(s *stage) { s.Conf.Net.TwoPrimaries = true })
+}

@@ -74,7 +74,7 @@ func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	if counted != nil && !isLower(counted.Position, r.Position) {
 		return
 	}
-	if counted != nil && s.promised && !s.keeps(r, counted) {
+	if counted != nil && s.isPromised(v) && !s.keeps(r, counted) {
 		s.failf("node %d stores %v, which does not go on from %v, although that counts\n%s", node, r, counted, s.Dump())
 	}
 	if r.Identities[node] == vote.Identity {

@@ -12,7 +12,6 @@ type aim struct {
 	errands []*trouble // The further troubles that this life has.
 
 	hasFilledHistory bool // An errand has begun more generations than the meta data remember.
-	awaitsRecord     bool // An errand has ended the record, and a new one is to be made.
 }
 
 // takeAim makes a life an aimed one. In half of these lives new disks begin without a set bit. In half of them the

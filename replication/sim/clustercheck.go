@@ -20,10 +20,10 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 		return
 	}
 	ousted := s.ousted[v] != 0
-	if s.promised && ousted && op.begin > s.ousted[v] {
+	if s.isPromised(v) && ousted && op.begin > s.ousted[v] {
 		s.failf("node %d had a %v answered that began after another node was promoted\n%s", v.n.ID, op.op, s.Dump())
 	}
-	if s.guarded && !s.promised && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
+	if s.guarded && !s.isPromised(v) && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
 		panic(faultForgottenVote)
 	}
 	if !op.isWrite() {
@@ -101,6 +101,8 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
 	s.noteApart(n)
+	s.noteRival(t)
+	s.judgeGivenUp(n, t)
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:
 		s.noteReturn(n)
@@ -126,7 +128,8 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
 	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
-	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") && s.promised:
+	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") &&
+		s.isPromised(n.volume(uint16(t.Vol))):
 		s.recordEnded(n, uint16(t.Vol), t.Why)
 	case t.Kind == replication.StDisk:
 		n.volume(uint16(t.Vol)).awaitsInvalidation = false
@@ -154,12 +157,14 @@ func (n *Node) losesCopy(t *replication.Transition) bool {
 func (s *saga) oustOthers(n *Node) {
 	for _, o := range s.inUse() {
 		// Of two promotions that overlap, either may have had its record first.
-		if !s.promised || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt || s.arePartners(n, o) {
+		if !s.isPromised(n.vols[0]) || o == n || !o.Core.Primary() && !s.resuming[o] || s.roseAt[o] >= n.promotedAt || s.arePartners(n, o) {
 			continue
 		}
 		delete(s.partners, o)
 		for _, v := range o.vols {
-			s.ousted[v] = cmp.Or(s.ousted[v], s.oracle.clock)
+			if s.isPromised(v) {
+				s.ousted[v] = cmp.Or(s.ousted[v], s.oracle.clock)
+			}
 		}
 	}
 }
@@ -167,7 +172,7 @@ func (s *saga) oustOthers(n *Node) {
 // recordEnded judges the end of a record. In a guarded life only these things excuse it: lost votes, a third Primary,
 // and an operator who has given up the last current disk.
 func (s *saga) recordEnded(n *Node, vol uint16, why string) {
-	s.promised = false
+	s.promised, s.awaitsRecord = false, true
 	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
 	lostVotes := s.lostVote.node != nil && strings.Contains(why, "lost their vote")

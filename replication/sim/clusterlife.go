@@ -33,16 +33,24 @@ type saga struct {
 	partners map[*Node]*partnership
 
 	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
-	promised bool
-	lostVote lostVote
-	givenUp  []givenUp
+	promised     bool
+	awaitsRecord bool // A record has ended, and the next repair must lead to a new one.
+	lostVote     lostVote
+	givenUp      []givenUp
+
+	// firstVolumePromised says that volume 0 keeps its record, although another volume has none.
+	firstVolumePromised bool
+
+	// refusalsExcusedUntil is the time until which a connection may end because a replaced Primary was in its way.
+	refusalsExcusedUntil int64
 
 	// roseUnrecordedIn has the nodes that knew of no record at their last promotion, and their life at that time.
 	roseUnrecordedIn map[*Node]int
 
 	preset uint64 // the generation of new disks, 0: none
 
-	hasStalls bool // Single streams of connections are held up.
+	hasStalls    bool  // Single streams of connections are held up.
+	stalledUntil int64 // The last of those stalls ends at this time.
 }
 
 const (
@@ -84,6 +92,9 @@ func (s *saga) awaitRecord() {
 	s.await("a record", func() bool { return !slices.ContainsFunc(s.Nodes, lacksRecord) && s.idle() })
 	s.promised = true
 }
+
+// isPromised reports whether a volume is judged by the promise of a record.
+func (s *saga) isPromised(v *Volume) bool { return s.promised || s.firstVolumePromised && v.num == 0 }
 
 // attempt runs a story and returns what went wrong in it. A known fault ends the story and is counted.
 func (s *saga) attempt(story func()) (fail *Failure) {

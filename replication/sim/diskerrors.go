@@ -41,7 +41,8 @@ func (s *saga) failDisk(n *Node) {
 	needsNoTwin := dice != nil && s.promised && s.lostVote.node == nil && !s.passesOn()
 	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk only seems to be a twin.
 	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, isDoomed)
-	if !needsNoTwin && !hasCopy {
+	mayLoseCopy := s.now < s.stalledUntil // The connection may break, and the twin is then the target of a resync.
+	if !needsNoTwin && (!hasCopy || mayLoseCopy) {
 		return
 	}
 	failing, vol, how := []*Node{n}, 0, &diskErrors[0]

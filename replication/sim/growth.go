@@ -102,7 +102,9 @@ func (s *saga) isSmall(n *Node) bool {
 // mayBeRefusedForSize reports whether a peer may have refused a connection because a resize has not reached all nodes.
 // It also does that if its disk is one of day 0, and larger than our room. The node that is refused does not hear the reason.
 func (s *saga) mayBeRefusedForSize(why string) bool {
-	return s.usesOwnSize && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && strings.HasPrefix(why, "the peer refuses to connect")
+	reasons := []string{"the peer refuses to connect", "The peer's disk size is too small", "The peer's device is smaller"}
+	isRefused := slices.ContainsFunc(reasons, func(r string) bool { return strings.HasPrefix(why, r) })
+	return s.usesOwnSize && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
 }
 
 // finishGrowth enlarges the remaining backing devices, and repeats a resize that has not reached all nodes.

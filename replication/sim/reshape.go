@@ -157,12 +157,11 @@ func (s *saga) renewRecord(n *Node) {
 	if s.far != 0 {
 		return // Without a record each site would have quorum.
 	}
-	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.descent.hasChild(v.gen()) }
-	if slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, hasLostChild) }) {
-		return // Only the record knows of a generation that was begun and is on no disk. The next one would be a fork.
+	if s.hasLostGeneration() {
+		return
 	}
 	s.Cover["quorum switched off and on"]++
-	s.promised, s.aim.awaitsRecord = false, true
+	s.promised, s.awaitsRecord = false, true
 	s.forgetUnprovenOusters()
 	without := s.Conf.Res
 	without.Quorum.Nodes, without.Quorum.Redundancy = 0, 0
@@ -175,11 +174,18 @@ func (s *saga) renewRecord(n *Node) {
 	}
 }
 
-// resumePromise goes back to the checks of a record after renewRecord, unless something has happened meanwhile that
-// only DRBD's promise allows.
+// hasLostGeneration reports whether a whole cluster has begun a generation that is on no disk. Only the record of that
+// time knows of it, so the next generation of another record would count as a fork.
+func (s *saga) hasLostGeneration() bool {
+	hasLostChild := func(v *Volume) bool { return v.gen() != 0 && s.descent.hasChild(v.gen()) }
+	return slices.ContainsFunc(s.Nodes, func(o *Node) bool { return slices.ContainsFunc(o.vols, hasLostChild) })
+}
+
+// resumePromise goes back to the checks of a record after one has ended, unless something has happened meanwhile
+// that only DRBD's promise allows.
 func (s *saga) resumePromise() {
-	if s.aim != nil && s.aim.awaitsRecord && !s.descent.everForked() {
-		s.aim.awaitsRecord = false
+	if s.awaitsRecord && !s.descent.everForked() && !s.hasLostGeneration() {
+		s.awaitsRecord = false
 		s.awaitRecord()
 	}
 }

@@ -27,5 +27,7 @@ func (s *saga) stallSomeStream() {
 	if s.dice.Chance(0.25) {
 		which = wire.Control
 	}
-	s.stall(from, s.other(from), which, []int64{Second / 50, Second / 3, 2 * Second, 5 * Second}[s.dice.Intn(4)])
+	to, lasts := s.other(from), []int64{Second / 50, Second / 3, 2 * Second, 5 * Second}[s.dice.Intn(4)]
+	s.stall(from, to, which, lasts)
+	s.stalledUntil = max(s.stalledUntil, s.now+lasts)
 }

@@ -64,10 +64,79 @@ func TestCandidateWithoutADiskTakesTheCurrentData(t *testing.T) {
 	}, majority, clients(nD))
 }
 
+// The old standing is the tie-breaker's. It keeps A Consistent, although A is equal to the good disk of B.
+func TestCandidateKeepsItsDiskWhileAClientIsHeldUp(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nB)
+		s.write(nB, 0, 3)
+		s.Run(Second)
+		s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, 15*Second)
+		s.secondary(nB)
+		s.do(nA, detaching)
+		s.attachAll()
+		s.Run(Second)
+		s.Try(s.Nodes[nA], promotion)
+		s.kill(nB)
+		s.Run(60 * Second)
+		s.are(state.UpToDate, nA)
+	}, majority, clients(nC))
+}
+
+func TestForcedDisconnectEndsTheWaitForAStanding(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.writesAndStalls(nC, nA, nD)
+		s.secondary(nC)
+		promoted := s.Nodes[nD].Command(promotion)
+		s.Run(2 * Second)
+		s.expect(!promoted.Done, "the promotion does not wait for the standing")
+		s.do(nD, command{Kind: replication.CmdDisconnect, Peer: nA, Force: true})
+		s.Wait(3*Second, "the promotion", promoted.OK)
+	}, majority, clients(nD))
+}
+
+// The tie-breaker still shows B as Inconsistent when it leaves. By then B has the only good disk.
+func TestDisconnectOfASecondaryOutdatesNoGoodDisk(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 3)
+		s.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB})
+		s.await("the resync", func() bool { return s.peer(nC, nB).Disk == state.Inconsistent })
+		s.stall(s.Nodes[nB], s.Nodes[nC], wire.Data, 4*Second)
+		s.are(state.UpToDate, nB)
+		s.do(nA, detaching)
+		s.do(nC, command{Kind: replication.CmdDisconnect, Peer: nB})
+		s.Run(Second)
+		s.heal(nC, nB)
+		s.primary(nB)
+	}, majority, clients(nC))
+}
+
+// B offers to become Outdated, and hears only then that A is no Primary any more.
+func TestDisconnectFromAPrimaryThatIsBeingDemoted(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.Nodes[nA].Command(demotion)
+		s.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA})
+	}, suspending)
+}
+
 // A Secondary holds a write back for an ack of a verify that does not arrive, and then loses its Primary.
 func TestHeldWriteIsDoneAfterItsConnectionBreaks(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 71000373, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
+	}
+}
+
+func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		89295722: "an undone promotion took the only current disk back behind the record",
+		89296981: "a new disk grew in the middle of its resync",
+		89300501: "a Primary that attached its disk during a handshake gave up the connection",
+	} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Aimed: true, Stalls: true}); l.Fail != nil {
+			t.Errorf("seed %d (%s): %s", seed, what, l.Fail.What)
+		}
 	}
 }
 

@@ -262,6 +262,9 @@ var sweepRegressions = []struct{ name, what string }{
 	{"3+1 client/two Primaries meet again/isolate 1", "a resync ended before its target had heard that the source lacked a write"},
 	{"3/shrink/1 loses 2", "an Outdated disk that had missed a shrink could neither repeat it nor get a resync"},
 	{"3+1 client/promote a node that lacks a volume/crash 0", "a new daemon counted as replaced in a volume that had just been added"},
+	{"2+1/promote a node that lacks a volume/cut 0 1", "a Primary with an old disk in a new volume refused the current data"},
+	{"2+1 yielding/promote a node that lacks a volume/crash 1", "the same, with a new daemon"},
+	{"3+1 client/migrate/crash 0", "a resuming Primary refused the data of a partner that had been demoted"},
 }
 
 func TestSweepRegressions(t *testing.T) {

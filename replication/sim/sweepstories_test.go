@@ -243,7 +243,7 @@ func (s *scene) dropSecondVolume() {
 		n.vols[1].vote.data = nil
 		n.vols[1].recreate(secondFirstDay)
 	}
-	s.promised = false // The new volume has only the promise of DRBD until its first record counts.
+	s.promised, s.firstVolumePromised = false, true // The new volume begins without a record.
 	s.descent.parent[secondFirstDay], s.descent.truth[1] = 0, secondFirstDay
 	if wasPrimary {
 		s.write(s.user)

@@ -250,7 +250,7 @@ func (s *saga) remakePeer(n *Node) {
 func (s *saga) repair() {
 	s.tracef("repair")
 	s.endFaults()
-	awaitsOperator := func() bool { return !s.Conf.Res.ForceSecondary && slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
+	awaitsOperator := func() bool { return slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
 	settled := func() bool {
 		return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() && !slices.ContainsFunc(s.Nodes, s.isSmall)
 	}
@@ -290,16 +290,21 @@ func (s *saga) endFaults() {
 	s.restartAll()
 }
 
-// demoteRivals demotes all if there is more than one Primary, and one that others have gone on without.
+// demoteRivals demotes a Primary that others have gone on without, and all Primaries if there are several. Under a
+// record it does only as much of that as the promise leaves to an operator.
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
-		mustGiveWay := s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.forgotUnrecordedPromotion(n)
-		if len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || mustGiveWay {
+		if (len(all) > 1 || slices.ContainsFunc(n.vols, s.passed) || s.mustGiveWay(n)) && s.mayDemoteByForce(n) {
 			s.resuming[n] = false
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary, Force: true})
 		}
 	}
+}
+
+// mustGiveWay reports whether the simulator knows a reason why a Primary may not go on.
+func (s *saga) mustGiveWay(n *Node) bool {
+	return s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.forgotUnrecordedPromotion(n)
 }
 
 func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
@@ -381,7 +386,8 @@ func (s *saga) giveUp(n *Node, v *Volume) {
 func (s *saga) giveWay(n *Node) {
 	life, roseAt := n.life, s.roseAt[n]
 	s.after(s.dice.Between(1e5, 5e7), func() {
-		if n.life == life && s.roseAt[n] == roseAt {
+		if n.life == life && s.roseAt[n] == roseAt && s.givesWayByItself(n) {
+			s.judgeGivingWay(n)
 			s.Cover["a replaced Primary gave way by itself"]++
 			s.resuming[n] = false
 			n.Command(replication.Command{Kind: replication.CmdSecondary, Force: true})

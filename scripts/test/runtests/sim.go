@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "519c96d8d2d37084"
 	lives9Digest  = "23842d97b776f5d4"
-	clusterDigest = "538fadc5039b5e81"
+	clusterDigest = "c2d632559556ce6b"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -1,0 +1,89 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// In these stories nobody has replaced the Primary, so it has to go on without an operator.
+
+// The daemon dies when B has stored the next generation, and the Primary's own disk has not.
+func TestPrimaryResumesBehindItsFollower(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.kill(nC)
+		s.await("the loss of a disk", func() bool { return s.peer(nA, nC).Disk != state.UpToDate })
+		s.Run(Second)
+		s.vol(nA).disk.stick(600 * Second)
+		write := s.submit(nA, replication.OpWrite, 0)
+		s.until("n1 uuid", func() {})
+		s.Run(100e6)
+		s.vol(nA).disk.mend()
+		s.replaceEngine(s.Nodes[nA])
+		s.Wait(30*Second, "an answer", func() bool { s.resumeAll(); return write.Done })
+		s.ends(write, 0)
+	}, suspending)
+}
+
+// The Primary begins a generation without its disk, gets that disk back, and loses its peers.
+func TestPrimaryWithoutQuorumMeetsItsOwnNextGeneration(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71020944, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+// The Primary's only good disk fails just when it has stored the next generation, and is then attached again.
+func TestPrimaryAttachesItsDiskOfTheNextGeneration(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71023048, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+// One of two Primaries begins a generation and dies. The other has missed that, and then gets a new daemon.
+func TestPrimaryResumesBehindItsLostPartner(t *testing.T) {
+	for _, lost := range []int{nA, nB} {
+		t.Run(fmt.Sprint("node ", lost), func(t *testing.T) {
+			survivor := nA + nB - lost
+			play(t, 5, func(s *stage) {
+				s.primary(nA)
+				s.primary(nB)
+				s.write(lost, 0, 1)
+				s.kill(nE)
+				s.Run(30 * Second)
+				s.submit(lost, replication.OpWrite, 1)
+				s.until(fmt.Sprintf("n%d uuid", lost), func() { s.isolate(s.Nodes[survivor]) })
+				s.Run(100e6)
+				s.kill(lost)
+				s.Run(30 * Second)
+				s.replaceEngine(s.Nodes[survivor])
+				s.healAll()
+				s.await("the survivor resumes", func() bool { s.resumeAll(); return s.Nodes[survivor].open() })
+				s.write(survivor, 3, 1)
+			}, suspending, func(s *stage) { s.Conf.Net.TwoPrimaries = true })
+		})
+	}
+}
+
+// Both Primaries are suspended when they meet. The later one gets its quorum back from the earlier one.
+func TestOnlyTheReplacedPrimaryGivesWay(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.isolate(s.Nodes[nA])
+		s.hangs(nA)
+		s.primary(nB)
+		s.write(nB, 1, 2)
+		s.kill(nC)
+		write := s.hangs(nB)
+		s.cues["n1 outrun"] = func() { s.failf("the Primary that the record names gives way") }
+		s.healAll()
+		s.until("n0 outrun", func() {})
+		s.Run(5 * Second)
+		s.do(nA, deposing)
+		s.ends(write, 0)
+		delete(s.cues, "n1 outrun")
+	}, suspending, forceSecondary)
+}
