@@ -163,6 +163,7 @@ func (c *cluster) play(breakThings func()) bool {
 	var differing []int
 	if !c.t.Failed() && c.heal() {
 		c.checkHealth(true)
+		c.checkPromise()
 		differing = c.compare()
 	}
 	c.checkNoSplitBrain()

@@ -2,6 +2,7 @@ package storm
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -142,3 +143,25 @@ func (c *cluster) checkNoSplitBrain() {
 		}
 	}
 }
+
+// checkPromise fails the round if the nodes of a whole cluster keep no record, or if the first volume's record has
+// ended. The second volume is removed and made anew, and then ends the record of its predecessor.
+func (c *cluster) checkPromise() {
+	for _, m := range c.members {
+		var status string
+		keepsRecord := func() bool {
+			status, _ = m.Try("urbdsetup", "status", "--json", native.Resource)
+			return strings.Count(status, `"promise": "urbd"`) == c.volumes
+		}
+		if !until(lab.Scale(stuckAfter), keepsRecord) {
+			c.fail("the cluster is whole, and %s does not give urbd's promise:\n%s", m.name, status)
+		}
+		for line := range strings.Lines(m.logOfRound()) {
+			if strings.Contains(line, "the record has ended") && !aboutSecondVolume.MatchString(line) {
+				c.fail("%s has ended the record: %s", m.name, line)
+			}
+		}
+	}
+}
+
+var aboutSecondVolume = regexp.MustCompile(`volume"?[:=]1\b`)
