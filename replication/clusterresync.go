@@ -270,8 +270,15 @@ func (p *PeerDevice) caughtUp() bool {
 	return !d.place.leads || d.ids.MayExpose(source.Gen) && d.place.stage == cluster.Idle && !d.place.awaitsFollowers
 }
 
-// awaitsWordOnEarlyWrite reports whether one of two Primaries has yet to say who has a write that we got before
-// the resync began. If the source lacks that write, the resync has to undo it.
+// noteEarlyWrites notes that the writes which wait for a P_PEER_ACK may be no part of the data that a resync gives us.
+func (d *Device) noteEarlyWrites() {
+	for w := range d.pendingWrites(nil) {
+		w.early = true
+	}
+}
+
+// awaitsWordOnEarlyWrite reports whether a Primary has yet to say who has such a write. If the source lacks it, the
+// resync has to undo it.
 func (d *Device) awaitsWordOnEarlyWrite() bool {
 	for w := range d.pendingWrites(nil) {
 		if w.early {
@@ -389,9 +396,7 @@ func (p *PeerDevice) askFlush() {
 		if again := f.isFor(p); !again || f.acked && p.weight() <= p.rs.failed && len(p.rs.reqs) == 0 {
 			m.flushes++
 			if !again && p.sourceHasTwoWriters() {
-				for w := range p.dev.pendingWrites(nil) {
-					w.early = true
-				}
+				p.dev.noteEarlyWrites()
 			}
 			*f = flushAsked{seq: m.flushes, source: p, moves: p.replChanges, written: p.rs.written, again: again}
 			q.sendState()

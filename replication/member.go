@@ -60,6 +60,9 @@ func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At
 	}
+	if !goesOn && !is.TwoWrite() && p.conn.sendsStandings() {
+		p.dev.noteEarlyWrites() // The data that the Primary announces may lack them.
+	}
 	if !is.Is(standing.Feeds) && is.TwoWrite() {
 		w.flush = flushAsked{} // The Primary goes on writing without us.
 	}

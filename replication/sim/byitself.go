@@ -57,7 +57,7 @@ func (s *saga) noteRival(t *replication.Transition) {
 	if t.Kind != replication.StConn || !s.promised || s.Conf.Res.ForceSecondary {
 		return
 	}
-	if all := s.inUse(); len(all) > 1 || len(all) == 1 && all[0].saysReplaced() {
+	if all := s.inUse(); len(all) > 1 || len(all) == 1 && (all[0].saysReplaced() || s.mustGiveWay(all[0])) {
 		s.refusalsExcusedUntil = s.now + refusalTakes
 	}
 }

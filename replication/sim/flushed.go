@@ -42,6 +42,9 @@ func (v *Volume) flushedHere(op *operation) {
 	if op.changes != w.changes || !v.calm() {
 		return
 	}
+	if w.Cover["a stream stalls"] > 0 && !v.countsOn(v.other().n) {
+		return // The Primary has left the other disk behind, and that news is held up.
+	}
 	w.Cover["flushed on both"]++
 	r, disk := w.oracle.vols[v.num], v.other().disk
 	look := func(s unit.Sector) {

@@ -86,9 +86,10 @@ func (s *saga) grow(n *Node) {
 		return
 	}
 	s.applications()
+	isStalled := s.now < s.stalledUntil // A node may then miss the commit, and gets the size during the repair.
 	resize := s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
 	grown := func(o *Node) bool { d, _ := o.vols[0].status(); return d.Size == to }
-	if grown(n) {
+	if grown(n) && !isStalled {
 		s.Conf.Disk.DiskSize = to
 		s.await("all have grown", func() bool { return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return !grown(o) }) })
 		s.Conf.Sectors = to
