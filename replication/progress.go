@@ -16,6 +16,9 @@ func (s *resync) start(p *PeerDevice) {
 	s.renew(p.weight(), p.dev.c.now)
 	s.active, s.entering = true, entering
 	s.csums = p.repl.IsTarget() && p.usesCSums()
+	if p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings() {
+		s.answers.overtake(0, p.dev.size) // The acks of an earlier resync say nothing about the bits of this one.
+	}
 	if p.repl.IsSource() && s.inFlight > 0 && !p.dev.c.onlyTargetEndsResync() && p.conn.usable() {
 		s.awaitLeftovers(p)
 	}

@@ -291,6 +291,9 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 // meanwhile.
 func (p *PeerDevice) isEqual(sector, n unit.Sector) {
 	unchanged := p.rs.takeUnchanged(sector, sector+n)
+	if p.repl.IsTarget() {
+		return // The news is from an earlier resync. By now our bits name the blocks that we need ourselves.
+	}
 	if p.dev.c.resyncsInvolveThirdNodes() && (p.rs.marked && !unchanged || !p.repl.Syncing()) {
 		return // The target's bits show what it lacks. Ours are cleared when the disks are known to be equal.
 	}

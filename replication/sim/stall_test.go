@@ -128,6 +128,13 @@ func TestHeldWriteIsDoneAfterItsConnectionBreaks(t *testing.T) {
 	}
 }
 
+// The acks of a resync are held up until a resync in the other direction runs. They must not clear its bits.
+func TestLateAcksOfAnEarlierResync(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71079655, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		89295722: "an undone promotion took the only current disk back behind the record",
