@@ -279,6 +279,7 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 			d.ids.DropBitmap(int(p.conn.peer))
 			d.ids.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // The peer adopts our generation without saying so.
 			equal = append(equal, p)
+			p.toldToSkip = true
 		}
 	}
 	if len(equal) == 0 {
@@ -297,6 +298,15 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 		first.sendUUIDs(0) // A diskless peer has no sync to skip, and needs to hear our new state.
 		first.sendState()
 	}
+}
+
+// predatesSkip reports whether the peer has sent a state before it heard that the first resync is skipped. That state
+// still calls both disks Inconsistent. If we believed it, we would keep writes from a disk that is about to be UpToDate.
+func (p *PeerDevice) predatesSkip(w wire.StateWord) bool {
+	inconsistent := state.Inconsistent.To84()
+	p.toldToSkip = p.toldToSkip && p.repl == state.Established && p.disk == state.UpToDate && p.dev.disk == state.UpToDate &&
+		state.Repl(w.Conn()) == state.Established && w.Disk() == inconsistent && w.PDsk() == inconsistent
+	return p.toldToSkip
 }
 
 // forceResync carries out new-current-uuid --force-resync: a disk that was never used becomes the source of

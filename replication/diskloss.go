@@ -18,6 +18,8 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 	d := r.dev
 	if r.op == OpFlush {
 		errno = d.flushResult(errno)
+	} else if r.op == OpRead {
+		errno = d.readResult(errno)
 	}
 	d.cache.done(r, errno == 0)
 	d.localDone()

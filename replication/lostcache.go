@@ -63,6 +63,15 @@ func (d *Device) flushResult(errno int32) int32 {
 	return cmp.Or(errno, errIO)
 }
 
+// readResult takes the errno of a read of our disk, and returns the errno that counts. A read that ends after a failed
+// flush may have found the data from before the lost writes (rule 36).
+func (d *Device) readResult(errno int32) int32 {
+	if d.cache.failed {
+		return cmp.Or(errno, errIO)
+	}
+	return errno
+}
+
 // flushFailedBeforeAttach notes that the backing device may have lost what an earlier daemon had left in its cache.
 func (d *Device) flushFailedBeforeAttach(cmd *Command) {
 	if d.disk == state.Diskless { // Otherwise the flush was that of another device than ours.

@@ -42,6 +42,7 @@ type PeerDevice struct {
 	attachedSince bool // A disk was attached after that, before the volume was established.
 
 	considerResync            bool           // The peer was forced Primary while both disks were Inconsistent (CONSIDER_RESYNC).
+	toldToSkip                bool           // We have told the peer to skip the first resync, and its states may not show that yet.
 	resizing                  bool           // We grew, and have asked the peer to grow too.
 	sourceOfGrowth            bool           // We are the source of the new space of that resize.
 	sourceOfGrowthIfSecondary bool           // We are its source if the peer was Secondary when it heard of the resize.

@@ -144,6 +144,9 @@ func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 	errno := ev.Errno
 	if r.op == OpRead {
 		r.buf, ev.Buf = ev.Buf, 0
+		if r.kind == prRead || r.kind == prRSRead {
+			errno = d.readResult(errno)
+		}
 	}
 	if errno != 0 {
 		// If a Primary without a disk has written this, our disk has the only copy.

@@ -46,6 +46,9 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 		n.fail(state.NetworkFailure, attachedInHandshake)
 		return nil
 	}
+	if p.predatesSkip(w) {
+		real = state.UpToDate
+	}
 	conn := state.Repl(w.Conn())
 	if p.endOfResync(w, real, conn) {
 		return nil
@@ -69,7 +72,8 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if p.wantsHandshake(w, real, conn) {
 		if raw, _ := state.DiskFrom84(w.Disk()); raw == state.Negotiating && p.established() {
-			p.sent = p.announced(0) // The peer is about to be told exactly this.
+			p.sent = p.announced(0)              // The peer is about to be told exactly this.
+			p.rs.answers.overtake(0, p.dev.size) // Late acks are about the disk that the peer had before.
 		}
 		out, ok := p.handshake(w, real, role)
 		if !ok {

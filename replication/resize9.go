@@ -129,7 +129,10 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 	size := minNonZero(want, unit.Sector(votes.Size))
 	measured := votes.Reachable
 	for _, p := range d.peerDevices() {
-		if p != nil && p.disk < state.Inconsistent {
+		if p == nil {
+			continue
+		}
+		if lacksVolume := p.conn.usable() && p.conn.link.joined && !p.established(); lacksVolume || p.disk < state.Inconsistent {
 			measured &^= nodes.Of(int(p.conn.peer))
 		}
 	}

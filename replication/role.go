@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -266,9 +267,9 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 }
 
 // reliesOnOldStanding reports whether a promotion would prefer a peer's disk to ours because of a standing from the
-// time of a Primary that has gone. Such a standing may show a disk as UpToDate that has missed writes since, and it
-// keeps our own disk Consistent. We would give up our disk, which may be the only current one. A Primary that resumes
-// has only new connections.
+// time of a Primary that has gone, which may have been this node, or from a generation before ours. Such a standing may
+// show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We would give up our
+// disk, which may be the only current one. A Primary that resumes has only new connections.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c
 	if !c.judgesDisksByRules() || c.resuming || d.disk == state.UpToDate {
@@ -276,8 +277,10 @@ func (d *Device) reliesOnOldStanding() bool {
 	}
 	givesUpDisk := d.disk == state.Consistent && d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate })
 	return d.anyMember(func(p *PeerDevice) bool {
-		gone := p.peerStanding().Writers &^ (c.cluster.knownPrimaries | c.self())
-		return (p.disk == state.UpToDate || givesUpDisk) && p.conn.sendsStandings() && gone != 0
+		gone := p.peerStanding().Writers &^ (c.cluster.knownPrimaries&^c.self() | d.selfIfPrimary())
+		kin, _ := p.kin()
+		isOld := gone != 0 || givesUpDisk && p.disk == state.UpToDate && kin == uuid9.Newer
+		return (p.disk == state.UpToDate || givesUpDisk) && p.conn.sendsStandings() && isOld
 	})
 }
 

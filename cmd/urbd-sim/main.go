@@ -37,6 +37,7 @@ var (
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
+	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
 	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
 	sizes    = flag.String("nodes", "", "with -cluster: skip the seeds whose cluster has another number of nodes than these, as 2-3,5")
@@ -86,7 +87,8 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far, Stalls: *stalls}
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far, Stalls: *stalls,
+		Lossy: *lossy}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -216,6 +218,9 @@ func report(seed uint64, fail *sim.Failure) {
 // again is the command that repeats a life.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./cmd/urbd-sim -seed %d", o.Seed)
+	if o.Lossy {
+		s += " -lossy"
+	}
 	if *cluster {
 		if o.Skewed {
 			s += " -skewed"

@@ -75,6 +75,7 @@ func LiveCluster(o Options) (l Life) {
 	if o.Aimed {
 		s.takeAim(o.Seed, o.calm)
 	}
+	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
 	l.Fail = s.attempt(s.live)
 	l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)

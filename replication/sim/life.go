@@ -39,6 +39,8 @@ type Options struct {
 	Far bool
 	// Stalls has single streams of a cluster's connections held up for as long as five seconds.
 	Stalls bool
+	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
+	Lossy bool
 	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
 	calm bool
 
@@ -97,6 +99,7 @@ func Live(o Options) (l Life) {
 		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & wire.Features84}
 	}
 	s.World.Log = o.Log
+	s.World.losses = lossesOf(o)
 	s.World.quiet = o.Log == nil && o.full()
 	defer func() {
 		l.Cover, l.Looks, l.Time, l.IOs, l.Digest = s.Cover, s.look, s.now, s.requests, uint64(s.digest)

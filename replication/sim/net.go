@@ -307,6 +307,7 @@ func (s *stream) taken() {
 func (s *stream) fly(m *message) {
 	s.bytes += m.size()
 	s.last = max(s.last, s.from.l.w.now+s.from.l.w.rng.Between(s.from.l.Min, s.from.l.Max))
+	s.retransmitSometimes()
 	m.at = s.last
 	s.wire.push(m)
 	s.deliver()

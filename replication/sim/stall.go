@@ -31,3 +31,28 @@ func (s *saga) stallSomeStream() {
 	s.stall(from, to, which, lasts)
 	s.stalledUntil = max(s.stalledUntil, s.now+lasts)
 }
+
+// losses decides which segments a lossy network loses.
+type losses struct {
+	dice  Rand
+	share float64
+}
+
+func lossesOf(o Options) *losses {
+	if !o.Lossy {
+		return nil
+	}
+	l := &losses{dice: Rand{o.Seed ^ 0x1055}}
+	l.share = []float64{0.005, 0.02, 0.08}[l.dice.Intn(3)]
+	return l
+}
+
+// retransmitSometimes holds up the stream if a lossy network loses the packet that is being sent. The delay is that of a
+// fast retransmit or of TCP's shortest time-out, so the connection outlasts it.
+func (s *stream) retransmitSometimes() {
+	w := s.from.l.w
+	if l := w.losses; l != nil && l.dice.Chance(l.share) {
+		w.Cover["a stream stalls"]++
+		s.last = max(s.last, w.now+[]int64{2e6, 20e6, 200e6}[l.dice.Intn(3)])
+	}
+}

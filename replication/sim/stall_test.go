@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// In these stories the candidate still has a standing in which a peer follows a Primary that has died.
+// In these stories one stream of a connection is held up, so a node acts on an old standing or gets late acks.
 
 func (s *stage) writesAndStalls(primary, from, to int) {
 	s.primary(primary)
@@ -133,6 +133,36 @@ func TestLateAcksOfAnEarlierResync(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 71079655, Skewed: true, Stalls: true}); l.Fail != nil {
 		t.Error(l.Fail.What)
 	}
+}
+
+// The candidate was Primary before the last one, and still has a standing in which a peer follows it.
+func TestCandidateDistrustsAStandingFromItsOwnTime(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71082436, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+// The target gets a blank disk while the acks for its old one are held up. They must not end the second resync.
+func TestLateAcksForAReplacedDiskOfAPair(t *testing.T) {
+	conf := DefaultPair()
+	conf.Sectors, conf.Net.PingTimeo = 4096, 100
+	conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = 1000, 0
+	p := NewPair(1, conf)
+	run(t, p.World, func() {
+		p.bringUp()
+		p.Do(p.B, replication.CmdInvalidate, false)
+		p.Wait(Second, "the resync", func() bool { return p.B.vols[0].Repl() == state.SyncTarget })
+		p.stall(p.B, p.A, wire.Control, 3*Second)
+		p.Wait(9*Second, "all blocks", func() bool { return p.B.vols[0].OutOfSync() == 0 })
+		p.Do(p.B, replication.CmdDetach, true)
+		p.Run(Second / 10)
+		p.B.provision(0)
+		p.B.vols[0].Attach(conf.Disk)
+		p.Wait(60*Second, "the source's end of the resync", func() bool { return p.A.vols[0].countsOn(p.B) })
+		if left := p.B.vols[0].OutOfSync(); left != 0 {
+			p.failf("the source calls a disk UpToDate that still has %d out of sync", left)
+		}
+	})
 }
 
 func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {

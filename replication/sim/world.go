@@ -17,6 +17,7 @@ type World struct {
 	queue  events
 	Nodes  []*Node
 	links  []*link
+	losses *losses // It is nil unless the network loses segments.
 	oracle *Oracle
 	truths *truths // instead of it where there may be two Primaries
 

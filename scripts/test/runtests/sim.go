@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "519c96d8d2d37084"
-	lives9Digest  = "23842d97b776f5d4"
-	clusterDigest = "c2d632559556ce6b"
+	livesDigest   = "c891962e4e17115b"
+	lives9Digest  = "b003c300661b9dc1"
+	clusterDigest = "8620948847b1c4a5"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

@@ -1,0 +1,31 @@
+package sim
+
+import "testing"
+
+// The peer's last state from before "new-current-uuid --clear-bitmap" arrives when the Primary already writes.
+func TestOldStateAfterASkippedFirstResync(t *testing.T) {
+	if l := Live(Options{Seed: 91038251, Chapters: 3, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+// A read of the Primary's disk is under way when a failed flush drops that disk's cache.
+func TestReadThatEndsAfterAFailedFlush(t *testing.T) {
+	if l := Live(Options{Seed: 91046094, Chapters: 3, Level: 124, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+func TestVolumeDoesNotOutgrowAPeerThatHasRemovedIt(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 89307693, Skewed: true, Aimed: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
+func TestLivesOnALossyNetwork(t *testing.T) {
+	for seed := uint64(1); seed <= 10; seed++ {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true, Lossy: true}); l.Fail != nil {
+			t.Errorf("urbd-sim -cluster -skewed -lossy -seed %d: %v", seed, l.Fail)
+		}
+	}
+}
