@@ -373,7 +373,7 @@ func (p *PeerDevice) inherit() {
 	if pl.follows || d.recorded() && d.isCurrent(d.ids.Current()) || p.exchange().ruledKin == uuid9.Older {
 		d.c.expireDiscards()
 	}
-	d.setCacheKept(!p.cacheInDoubt || pl.follows)
+	d.setCacheKept(!p.cacheInDoubt)
 	d.invalidateAnswers()
 	for _, q := range d.peerDevices() {
 		if q != nil {

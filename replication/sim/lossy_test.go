@@ -29,3 +29,10 @@ func TestLivesOnALossyNetwork(t *testing.T) {
 		}
 	}
 }
+
+// The only good disk loses its cache, and gives its data to another before the Primary has judged either of them.
+func TestTargetOfAResyncTakesOverTheDoubtOfItsSource(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 72024887, Skewed: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
