@@ -475,6 +475,10 @@ func (c *Core) giveUpResuming(cmd *Command) {
 	c.failIO = c.failIO || c.resuming && cmd.Force
 	was := c.resuming
 	c.resuming, c.mayProceed = false, true
+	if was && c.transactionsReachThirdNodes() {
+		c.cluster.losses++ // We have voted as a Primary. All nodes learn that we are none when we ask who is Primary.
+		c.markRulesDue()
+	}
 	for _, d := range c.vols {
 		if was {
 			d.unstable = unstableWrites{}

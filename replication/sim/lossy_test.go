@@ -36,3 +36,10 @@ func TestTargetOfAResyncTakesOverTheDoubtOfItsSource(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// A Primary is demoted before it has resumed. Nodes that still counted it as Primary would leave the record to it.
+func TestRecordIsMadeAfterAResumingPrimaryHasGivenUp(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 72028520, Skewed: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
