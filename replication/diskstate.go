@@ -184,6 +184,14 @@ func (d *Device) takeStamp(s standing.Stamp) {
 	if d.place.stamp.Line != s.Line {
 		d.invalidateAnswers()
 	}
+	for _, p := range d.peerDevices() {
+		if p == nil || p.weight() == 0 || d.place.stamp.Same(s) {
+			continue
+		}
+		if isKernel := p.conn.usable() && p.conn.decidesResyncsItself(); !isKernel {
+			p.lastMarkedAt = max(p.lastMarkedAt, s.At) // Our bits may be for any write that the stamp counts.
+		}
+	}
 	d.setStamp(s)
 }
 

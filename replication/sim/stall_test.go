@@ -165,6 +165,13 @@ func TestLateAcksForAReplacedDiskOfAPair(t *testing.T) {
 	})
 }
 
+// A disk comes back with a write that is still held up on its way to the third disk. Then the Primary dies.
+func TestReturningDiskKeepsItsBitsTowardASlowFollower(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 71113299, Skewed: true, Stalls: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		89295722: "an undone promotion took the only current disk back behind the record",
