@@ -165,7 +165,7 @@ func (d *Device) allDisksAreEqual() bool {
 
 func (d *Device) recordWish() record.Wish {
 	switch c := d.c; {
-	case d.ledger.added && d.ledger.rules.Replaced():
+	case d.ledger.added && d.ledger.rules.Replaced() && !c.isReplaced():
 		return record.Rise // The record is older than the volume on this node, so we stand for election.
 	case c.inUse():
 		return record.Stay
@@ -186,7 +186,8 @@ func (d *Device) stepRecord() {
 	}
 	d.forgetLostReports()
 	d.traceLostVote()
-	l.added = l.added && c.inUse() && !l.rules.Elected() && !c.isReplaced()
+	// A new daemon may count as replaced only for a moment, by a promotion that is then withdrawn (rule 18).
+	l.added = l.added && c.inUse() && !l.rules.Elected() && (c.resuming || !c.isReplaced())
 	if why := d.reasonToEndRecord(); why != "" {
 		d.endRecord(why)
 	}
