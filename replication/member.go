@@ -61,7 +61,7 @@ func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 		w.fedFrom = is.Stamp.At
 	}
 	if !goesOn && !is.TwoWrite() && p.conn.sendsStandings() {
-		p.dev.noteEarlyWrites() // The data that the Primary announces may lack them.
+		p.dev.noteEarlyWrites() // The data that the Primary announces may lack its earlier writes.
 	}
 	if !is.Is(standing.Feeds) && is.TwoWrite() {
 		w.flush = flushAsked{} // The Primary goes on writing without us.

@@ -15,7 +15,7 @@ import (
 // resyncAnswer is a range whose data a source has sent, and that its target has not acknowledged yet.
 type resyncAnswer struct {
 	span
-	overtaken bool // The target has missed a later write to the range.
+	overtaken bool // The target has missed a later write to the range, or the answer belongs to an earlier resync.
 }
 
 // resyncAnswers lists the unacknowledged answers in the order in which they were sent.
@@ -30,7 +30,7 @@ func (q *resyncAnswers) add(from, end unit.Sector) {
 }
 
 // overtake notes that the target has missed a write to a range. The write must still hold that range, because
-// only then was no answer read after it.
+// only then was no answer read after it. A new resync or a new disk of the target overtakes the whole volume.
 func (q *resyncAnswers) overtake(from, end unit.Sector) {
 	for i := q.first; i < len(q.list); i++ {
 		if a := &q.list[i]; a.from < end && a.end > from {
