@@ -315,9 +315,9 @@ func (s *Story) swap() {
 	}
 	r := p.Command(replication.Command{Kind: replication.CmdSecondary})
 	r.then = append(r.then, func(r *Pending) {
-		// A node whose applications wait for a new engine is promoted again (resume). Only lives with
-		// an oracle for each node can judge a second Primary beside it.
-		if r.OK() && s.InSync() && (p.exposed == nil || s.truths != nil) {
+		// A node whose applications wait for a new engine is promoted again (resume), and so is one that has
+		// got that command meanwhile. Only lives with an oracle for each node can judge a second Primary beside it.
+		if r.OK() && s.InSync() && (p.exposed == nil && !p.rising() || s.truths != nil) {
 			s.Other(p).Command(replication.Command{Kind: replication.CmdPrimary})
 		}
 	})
