@@ -187,7 +187,7 @@ const (
 	StSize        // The size of a volume has changed.
 	StOutOfSync   // An online verify has found differences. Why says where.
 	StQuorum      // From and To are 1 if the volume has quorum.
-	StOutrun      // Other nodes have gone on without this suspended Primary, so the shell must force it to be Secondary.
+	StOutrun      // Other nodes have gone on without this suspended Primary, so the shell must force it to be Secondary. If Conn is -1, that holds only while a volume says Replaced.
 	StPeerStable  // From and To are 1 if no node writes to the peer.
 	StTimedOut    // A transaction of the cluster has timed out.
 	StRecord      // From and To are each a Promise. Why says what has happened to the record.

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -120,13 +121,16 @@ func (r *resource) forceRemoveDevices(ctx context.Context) error {
 }
 
 // demoteOutdatedPrimary forces a suspended Primary to become Secondary, after other nodes have gone on
-// without it.
-func (r *resource) demoteOutdatedPrimary() {
+// without it. byRecord says that the core knows this from the record, and not from a handshake.
+func (r *resource) demoteOutdatedPrimary(byRecord bool) {
 	res := r.n.change(r.life, r.name(), func(r *resource) control.Result {
 		s := r.status()
 		resumes := r.isPrimary() && s.Role != state.Primary // Requests wait because the daemon was replaced.
 		if !s.SuspQuorum && !s.SuspNoData && !s.FailIO && !resumes {
 			return control.Result{Code: genl.NoError} // It has quorum or data again.
+		}
+		if byRecord && !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Replaced }) {
+			return control.Result{Code: genl.NoError} // The other node's promotion has been withdrawn (rule 18).
 		}
 		return r.demote(r.life, true)
 	})

@@ -27,7 +27,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 			r.closeDetachedBackingLater(uint32(t.Vol))
 		}
 		if t.Kind == replication.StOutrun {
-			r.spawn(r.demoteOutdatedPrimary)
+			r.spawn(func() { r.demoteOutdatedPrimary(t.Conn < 0) })
 		}
 		if t.Kind == replication.StSize {
 			r.followSize(uint32(t.Vol))

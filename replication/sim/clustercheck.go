@@ -122,7 +122,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case t.Kind == replication.StSize && s.usesOwnSize:
 		s.checkRoomEverywhere(n)
 	case t.Kind == replication.StOutrun:
-		s.giveWay(n)
+		s.giveWay(n, t.Conn < 0)
 	case s.garble != nil: // Connections are meant to break then.
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it

@@ -383,10 +383,10 @@ func (s *saga) giveUp(n *Node, v *Volume) {
 }
 
 // giveWay does what the daemon does under force-secondary, a moment after the core has asked for it.
-func (s *saga) giveWay(n *Node) {
+func (s *saga) giveWay(n *Node, byRecord bool) {
 	life, roseAt := n.life, s.roseAt[n]
 	s.after(s.dice.Between(1e5, 5e7), func() {
-		if n.life == life && s.roseAt[n] == roseAt && s.givesWayByItself(n) {
+		if n.life == life && s.roseAt[n] == roseAt && s.givesWayByItself(n) && (!byRecord || n.saysReplaced()) {
 			s.judgeGivingWay(n)
 			s.Cover["a replaced Primary gave way by itself"]++
 			s.resuming[n] = false
