@@ -94,6 +94,9 @@ func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
 // tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk. An older urbd ignores that flag.
 func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.sizesInvolveThirdNodes() }
 
+// echoesVerifyIDs reports whether the peer's refusal of a verify request carries that request's block id at every level.
+func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }
+
 // takesUnorderedWrites reports whether the peer knows wire.DPUnordered.
 func (n *Connection) takesUnorderedWrites() bool { return n.peerIsUrbd() }
 

@@ -183,6 +183,7 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 // discardAll makes our disk Inconsistent, and marks all of it as dirty toward each peer.
 func (d *Device) discardAll(then func(ok bool)) {
 	d.c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	d.noteEarlyWrites()
 	d.markAllBlocks(func(*PeerDevice) bool { return true }, then)
 }
 

@@ -198,7 +198,7 @@ type gotWrite struct {
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // The activity log that holds the write's extents, or nil.
-	early  bool        // It came before its Primary announced other data, or before a resync beside two Primaries.
+	early  bool        // It came before its Primary announced other data, an invalidate, or a resync beside two Primaries.
 
 	beforeStamp bool // Our stamp has been replaced since the write came; see setStamp.
 }

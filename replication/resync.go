@@ -312,6 +312,9 @@ func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 		p.verifyRefused(r)
 		return nil
 	}
+	if k.BlockID == idOfVerify {
+		return nil // That verify has ended.
+	}
 	r := p.takeRequest(k.Sector, 0)
 	if r == nil {
 		if p.ov.active || !p.repl.Syncing() || p.repl.IsSource() {

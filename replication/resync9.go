@@ -141,7 +141,7 @@ func (c *Core) putOff9(r *peerReq) bool {
 
 // This part has the packets that changed with protocol level 122. Below that level, the block id of an answer
 // says whether the answer belongs to a resync, and what a verify has found. From level 122 on the packet code
-// says that, and the block id repeats that of the request. Our own requests carry ID_SYNCER at every level,
+// says that, and the block id repeats that of the request. Our own requests carry a constant id at every level,
 // because we find a request by its sector.
 
 // acksResync reports whether an ack is for a resync block rather than for an application's write.

@@ -38,7 +38,7 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 			peer = p.peerSize
 		}
 	}
-	mine, la := d.offer(), d.super.EffectiveSize
+	mine, la := d.offer(), d.lastAgreedSize()
 	if !connected && assume {
 		peer = mine
 	}
@@ -62,6 +62,15 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 		s = min(s, max(served, d.size)) // Applications must get no space that the good disks do not have.
 	}
 	return s
+}
+
+// lastAgreedSize returns the size that the disk had last, or 0 if it has stored none yet. The bitmap takes a new
+// size first. The superblock lags behind it after a plain resize, and the volume does while the meta data move.
+func (d *Device) lastAgreedSize() unit.Sector {
+	if d.disk > state.Attaching && d.super.EffectiveSize != 0 && d.bm != nil && d.bm.Bits() == unit.BitsFor(d.size) {
+		return d.size
+	}
+	return d.super.EffectiveSize
 }
 
 // servedSize returns the size that all good disks of the peers have, or 0 if none is in reach.

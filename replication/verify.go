@@ -94,6 +94,17 @@ func (p *PeerDevice) verifyTimer() int64 {
 
 func (p *PeerDevice) verifyEnd() unit.Sector { return min(p.ov.stop, p.dev.size) }
 
+// idOfVerify is the block id of our verify requests to an urbd. A refusal travels on the control stream, so it may
+// arrive when the verify has ended and a resync has asked for the same sector. The id tells the two apart.
+const idOfVerify = wire.IDSyncer - 1
+
+func (n *Connection) verifyID() uint64 {
+	if n.echoesVerifyIDs() {
+		return idOfVerify
+	}
+	return wire.IDSyncer
+}
+
 // askForDigests asks for blocks as long as the tick's credit lasts.
 func (p *PeerDevice) askForDigests() {
 	s, o, c := &p.rs, &p.ov, p.dev.c
@@ -104,7 +115,7 @@ func (p *PeerDevice) askForDigests() {
 	for s.credit > 0 && o.pos < p.verifyEnd() && c.CanReceive(p.conn.idx) {
 		n := min(unit.SectorsPerBit, p.dev.size-o.pos)
 		r := c.takePeerReq(p, prOVRequest)
-		r.op, r.sector, r.bytes, r.id = OpRead, o.pos, uint32(n.Bytes()), wire.IDSyncer
+		r.op, r.sector, r.bytes, r.id = OpRead, o.pos, uint32(n.Bytes()), p.conn.verifyID()
 		r.take(interval.Verify)
 		o.open++
 		o.pos += unit.SectorsPerBit

@@ -176,3 +176,23 @@ func TestPairGrowsOnItsFirstConnection(t *testing.T) {
 		})
 	}
 }
+
+// A client tells no room of its own. The disk must not fall back on the size in its superblock, which is still the old one.
+func TestClientConnectsBeforeTheNewSizeIsStored(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		const to = 2 * allSectors
+		s.primary(nA)
+		s.write(nA, 0, 2)
+		s.Run(Second)
+		s.vol(nA).disk.stick(5 * Second)
+		s.Nodes[nB].Command(resizeTo(to))
+		s.Run(Second / 10)
+		s.Conf.Disk.DiskSize = to
+		s.hasSizeOn(nA, to)
+		s.kill(nB)
+		s.link(nA, nC).Reset()
+		s.Run(30 * Second)
+		s.expect(s.conn(nA, nC).State == state.Connected, "the client is refused")
+		s.hasSizeOn(nA, to)
+	}, roomy, clients(nC))
+}

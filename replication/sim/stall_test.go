@@ -191,3 +191,49 @@ func TestLivesWithStalls(t *testing.T) {
 		}
 	}
 }
+
+// B hears only during the resync that its source has a write too. The administrator has asked for every block.
+func TestInvalidateCopiesABlockThatWasJustWritten(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 3)
+		s.Run(Second)
+		s.stall(s.Nodes[nC], s.Nodes[nB], wire.Control, 4*Second)
+		s.write(nC, 500, 1)
+		s.Run(Second / 10)
+		s.damage(nB, 500)
+		s.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB})
+		s.syncs(nA, nB)
+		s.Run(20 * Second)
+		s.are(state.UpToDate, nB)
+	}, clients(nC), slowly, patientPings)
+}
+
+// patientPings lets a connection outlast a stall of its control stream.
+func patientPings(s *stage) { s.Conf.Net.PingTimeo = 100 }
+
+// B loses its disk for a moment, and refuses the last requests of A's verify. A's resync from B begins before those
+// refusals arrive.
+func TestLateRefusalOfAVerifyIsNoAnswerToAResync(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nC, 0, 3)
+		s.Run(Second)
+		s.cues["ProtocolError"] = func() { s.expect(false, "a connection breaks") }
+		s.do(nA, command{Kind: replication.CmdVerify, Peer: nB, Stop: replication.VerifyFrom})
+		s.Run(Second / 20)
+		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second/4)
+		s.stall(s.Nodes[nB], s.Nodes[nA], wire.Control, 4*Second)
+		s.Run(Second / 5)
+		s.do(nB, command{Kind: replication.CmdDetach, Force: true})
+		s.Run(Second / 5)
+		s.attachAll()
+		s.are(state.UpToDate, nB)
+		s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+		s.Run(Second / 10)
+		s.Nodes[nA].provision(0)
+		s.attachAll()
+		s.syncs(nB, nA)
+		s.Run(20 * Second)
+		s.are(state.UpToDate, nA, nB)
+	}, clients(nC), slowly, patientPings)
+}
