@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
@@ -77,7 +78,7 @@ func (c *Core) modLocal(r *Request, ev localEvent) {
 				p.rs.lacks.cover(r.sector, r.end())
 			}
 		}
-		d.ioError(r.elsewhere())
+		d.ioError(r.reachedPeer())
 		c.startEpoch() // The request may now have to wait for its barrier ack.
 	}
 	if r.local&postponed != 0 {
@@ -87,9 +88,9 @@ func (c *Core) modLocal(r *Request, ev localEvent) {
 	c.completeIfDone(r)
 }
 
-// elsewhere reports whether the write, or the writes that a flush covers, also went to a peer whose data
+// reachedPeer reports whether the write, or the writes that a flush covers, also went to a peer whose data
 // still count.
-func (r *Request) elsewhere() bool {
+func (r *Request) reachedPeer() bool {
 	for i := range r.dev.c.connections() {
 		if r.net[i]&expBarrAck != 0 && !r.alone {
 			return true
@@ -109,24 +110,23 @@ func (r *Request) elsewhere() bool {
 // If the disk lacks data, the application gets its answer only after the superblock says Inconsistent.
 // Otherwise our disk would become the source if both nodes crashed. That superblock is also the last thing
 // written to a disk that we give up for the data of an UpToDate peer.
-//
-// Under a record we leave the superblock of such a disk alone. The write is answered only in a new generation,
-// which leaves the disk behind (rule 6). The peer's disk may be failing too, and ours may then be the last good one.
 func (d *Device) ioError(lacks bool) {
 	d.errors++
 	if d.disk <= state.Failed {
 		return
 	}
-	if d.conf.OnIOError == EPPassOn && !d.cache.failed {
+	e := cluster.DiskError{Disk: d.disk, PassOn: d.conf.OnIOError == EPPassOn, FlushFailed: d.cache.failed, Lacks: lacks,
+		HasGoodPeer: d.upToDatePeer() != nil, Recorded: d.recorded()}
+	if e.KeepsDisk() {
 		d.c.markRulesDue() // The block may have been marked although no state changes.
-		if d.disk > state.Inconsistent && lacks {
+		if e.MarksInconsistent() {
 			d.restBeforeResync()
 			d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 			d.syncHeld(func(bool) {})
 		}
 		return
 	}
-	if d.disk > state.Inconsistent && lacks && d.upToDatePeer() != nil && !d.recorded() {
+	if e.MarksInconsistent() {
 		d.super.Flags &^= md.Consistent | md.WasUpToDate
 		d.syncHeld(func(bool) {})
 	}
@@ -192,7 +192,7 @@ func (d *Device) detachDisk(cmd *Command) {
 	case d.disk <= state.Failed:
 		d.detach = append(d.detach, cmd.ID)
 		return
-	case d.needed(cmd):
+	case d.diskIsNeeded(cmd):
 		c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
 		return
 	}
@@ -207,7 +207,7 @@ func (d *Device) detachDisk(cmd *Command) {
 			d.detachDisk(cmd)
 		case !rv.OK():
 			c.reply(cmd.ID, state.SSCWFailedByPeer, "")
-		case d.needed(cmd): // The peer has detached in the meantime.
+		case d.diskIsNeeded(cmd): // The peer has detached in the meantime.
 			d.sendStates()
 			c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
 		default:
@@ -216,8 +216,8 @@ func (d *Device) detachDisk(cmd *Command) {
 	})
 }
 
-// needed reports whether our applications or a peer's cannot do without the disk.
-func (d *Device) needed(cmd *Command) bool {
+// diskIsNeeded reports whether our applications or a peer's cannot do without the disk.
+func (d *Device) diskIsNeeded(cmd *Command) bool {
 	return !cmd.Force && !d.c.states().MayDetach(d.c.position(d)).OK()
 }
 
@@ -252,7 +252,7 @@ func (d *Device) storeAndDetach(cmd *Command, thaw func()) {
 	d.meta.sync(func(bool) {
 		defer thaw()
 		d.leaving = false
-		if d.disk > state.Failed && d.needed(cmd) { // The peer has lost its disk in the meantime.
+		if d.disk > state.Failed && d.diskIsNeeded(cmd) { // The peer has lost its disk in the meantime.
 			d.sendStates()
 			d.c.reply(cmd.ID, state.SSNoUpToDateDisk, "")
 			return

@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 
+	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
@@ -117,11 +118,11 @@ func (d *Device) followCaches(was, is *resource.Volume, isPromoted bool) {
 		d.unstable = unstableWrites{}
 		return
 	}
-	var goodBefore, goodNow, kept nodes.Set
+	caches := cluster.Caches{Self: d.c.self(), IsPrimary: d.c.role == state.Primary, IsPromoted: isPromoted}
 	note := func(node nodes.Set, was, is state.Disk, isKept bool) {
-		goodBefore |= node.If(was == state.UpToDate)
-		goodNow |= node.If(is == state.UpToDate)
-		kept |= node.If(isKept)
+		caches.GoodBefore |= node.If(was == state.UpToDate)
+		caches.GoodNow |= node.If(is == state.UpToDate)
+		caches.Kept |= node.If(isKept)
 	}
 	note(d.c.self(), was.Disk, is.Disk, d.cacheKept)
 	for i, p := range d.peerDevices() {
@@ -134,21 +135,12 @@ func (d *Device) followCaches(was, is *resource.Volume, isPromoted bool) {
 			d.addUnstable(p.conn.node())
 		}
 	}
-	arrived, noted := goodNow&^goodBefore, d.unstable.disks
-	// A Primary decides whose data applications get when disks arrive. After its daemon was replaced, the disks may
-	// become good and overwrite each other without it, so it judges all of them when it is Primary again.
-	goesOnWithThem := goodNow != 0 && (arrived == goodNow || isPromoted) // No disk has served applications meanwhile.
-	servedAsTheyAre := arrived&d.c.self() | goodNow.If(isPromoted)
-	allAreInDoubt := goodNow&kept == 0 && noted != 0
-	if goesOnWithThem && allAreInDoubt || servedAsTheyAre&noted&^kept != 0 {
+	caches.Noted = d.unstable.disks
+	if caches.LosesWrites() {
 		d.loseWrites()
 	}
-	isPrimary := d.c.role == state.Primary
-	if !isPrimary {
-		arrived &= kept // A disk in doubt keeps its note until that judgement.
-	}
-	d.unstable.disks &^= arrived // They were flushed before the connect or the attach, or by a resync.
-	if is.Disk == state.UpToDate && (isPrimary || d.unstable.disks == 0) {
+	d.unstable.disks = caches.StillNoted()
+	if caches.EndsOwnDoubt() {
 		d.setCacheKept(true)
 	}
 }

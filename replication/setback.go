@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -212,19 +213,20 @@ func (d *Device) hasLost(seen sighting) bool {
 	if d.bm == nil || t.leaping || seen.Disk != t.latest.Disk {
 		return false
 	}
-	return seen.Count > t.found && (seen.Count < t.first || seen.Count > t.latest.Count)
+	return cluster.Counts{Found: t.found, First: t.first, Latest: t.latest.Count}.Lack(seen.Count)
 }
 
 // mendSetBack restores the invariant that each block in which two disks differ has a bit. All connections of a
 // Secondary begin anew, because what was decided over them does not hold. A Primary keeps those that work.
 func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
-	inUse := d.c.inUse()
-	keepsState := inUse || witness.conn.peerDiscard || d.hasLeftGenerationOf(seen) && d.directLeader() == nil
+	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: witness.conn.peerDiscard, OtherGeneration: d.hasLeftGenerationOf(seen),
+		HasGoodPrimary: d.directLeader() != nil}
+	keepsState := disk.KeepsState()
 	if !keepsState {
 		d.negotiated = state.Inconsistent
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && p.conn.usable() && (!inUse || !p.established() || p == witness) {
+		if p != nil && p.conn.usable() && !disk.KeepsConnection(p.established(), p == witness) {
 			p.conn.fail(state.NetworkFailure, "our disk was set back to an older image: connecting anew")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -96,19 +97,19 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 		return twopc.No // Our other server has gone since the command was given.
 	case c.allowsPrimaries(ch, v):
 		return twopc.Yes
-	case ch.Link == twopc.Connects && n != nil && c.mayBeUnderRecord() && bits.OnesCount64(uint64(v.Primaries&n.certainPrimaries())) < 2:
-		// A No gives the connection up for good, so it needs a reason that lasts. A candidate votes as a
-		// Primary while it waits for its term, and may yet lose (rule 28).
-		return twopc.Retry
-	case ch.Link == twopc.Connects && c.rivalGivesWay():
-		return twopc.Retry
+	case ch.Link == twopc.Connects && n != nil && !c.rivals(v.Primaries&n.certainPrimaries()).Last():
+		return twopc.Retry // A No would give the connection up for good.
 	}
 	return twopc.No
 }
 
 // rivalGivesWay reports whether one of two Primaries that meet is going to be demoted without an operator. Their
 // meeting is then no reason to give up a connection (rule 28).
-func (c *Core) rivalGivesWay() bool { return c.cfg.Options.ForceSecondary && c.mayBeUnderRecord() }
+func (c *Core) rivalGivesWay() bool { return c.rivals(0).OneGivesWay() }
+
+func (c *Core) rivals(certain nodes.Set) cluster.Rivals {
+	return cluster.Rivals{UnderRecord: c.mayBeUnderRecord(), ForceSecondary: c.cfg.Options.ForceSecondary, Certain: certain}
+}
 
 // leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted
 // while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).

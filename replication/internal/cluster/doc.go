@@ -1,5 +1,6 @@
 // Package cluster has the decisions of the protocol's lower layer: the state of a disk, the data that a Primary
-// uses, the beginning of a generation, resyncs, and votes. Package record has the upper layer.
+// uses, the beginning of a generation, resyncs, votes, lost caches and disks that were set back. Package record has
+// the upper layer.
 //
 //	the core ──facts──► a rule ──action──► the core carries it out, and asks the next rule
 //

@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file decides what follows when a disk may have lost its cache, or fails.
+
+// Caches describes one change of the disk states, as a node whose volume is in use sees it.
+type Caches struct {
+	Self       nodes.Set
+	GoodBefore nodes.Set // The disks that were UpToDate before the change.
+	GoodNow    nodes.Set // The disks that are UpToDate after it.
+	Kept       nodes.Set // The disks whose data are not in doubt.
+	Noted      nodes.Set // The disks that we have lost while they had answered writes that were not stable.
+
+	IsPrimary  bool // This is false while a new daemon has not resumed.
+	IsPromoted bool // The change makes this node Primary.
+}
+
+// LosesWrites reports whether applications go on with data that may lack an answered write (rule 34).
+//
+// A Primary decides whose data applications get when disks arrive. After its daemon was replaced, the disks may
+// become good and overwrite each other without it, so it judges all of them when it is Primary again.
+func (c Caches) LosesWrites() bool {
+	arrived := c.GoodNow &^ c.GoodBefore
+	goesOnWithThem := c.GoodNow != 0 && (arrived == c.GoodNow || c.IsPromoted) // No disk has served applications meanwhile.
+	servedAsTheyAre := arrived&c.Self | c.GoodNow.If(c.IsPromoted)
+	allAreInDoubt := c.GoodNow&c.Kept == 0 && c.Noted != 0
+	return goesOnWithThem && allAreInDoubt || servedAsTheyAre&c.Noted&^c.Kept != 0
+}
+
+// StillNoted returns the disks that keep their note (rule 34). A disk that arrives was flushed before the connect or
+// the attach, or by a resync. If it is in doubt, it keeps its note until a Primary has judged it.
+func (c Caches) StillNoted() nodes.Set {
+	arrived := c.GoodNow &^ c.GoodBefore
+	if !c.IsPrimary {
+		arrived &= c.Kept
+	}
+	return c.Noted &^ arrived
+}
+
+// EndsOwnDoubt reports whether the data of our own disk cease to be in doubt (rule 34).
+func (c Caches) EndsOwnDoubt() bool {
+	return c.GoodNow&c.Self != 0 && (c.IsPrimary || c.StillNoted() == 0)
+}
+
+// DiskError describes an I/O error of a disk that is in use.
+type DiskError struct {
+	Disk        state.Disk
+	PassOn      bool // The option on-io-error is pass_on.
+	FlushFailed bool // A flush has failed since the attach.
+	Lacks       bool // The disk now lacks data that another one may have.
+	HasGoodPeer bool
+	Recorded    bool // The volume has a record.
+}
+
+// KeepsDisk reports whether the disk stays in use. A failed flush counts as a power cut of the disk (rule 36).
+func (e DiskError) KeepsDisk() bool { return e.PassOn && !e.FlushFailed }
+
+// MarksInconsistent reports whether the meta data have to say that the disk is Inconsistent. Under a record a disk that
+// is given up needs no such mark, because the write is answered only in a generation that leaves it behind (rule 6).
+// The peer's disk may be failing too, and ours may then be the last good one.
+func (e DiskError) MarksInconsistent() bool {
+	return e.Disk > state.Inconsistent && e.Lacks && (e.KeepsDisk() || e.HasGoodPeer && !e.Recorded)
+}

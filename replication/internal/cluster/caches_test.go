@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/state"
+)
+
+func TestCaches(t *testing.T) {
+	self, a, b := nodes.Of(0), nodes.Of(1), nodes.Of(2)
+	for _, c := range []struct {
+		name      string
+		caches    Caches
+		loses     bool
+		noted     nodes.Set
+		endsDoubt bool
+	}{
+		{"the last disk goes", Caches{IsPrimary: true, GoodBefore: a, Noted: a}, false, a, false},
+		{"it is back with its cache", Caches{IsPrimary: true, GoodNow: a, Kept: a, Noted: a}, false, 0, false},
+		{"it is back from a power cut", Caches{IsPrimary: true, GoodNow: a, Noted: a}, true, 0, false},
+		{"all its writes were stable", Caches{IsPrimary: true, GoodNow: a}, false, 0, false},
+		{"another disk brings its data", Caches{IsPrimary: true, GoodNow: b, Noted: a}, true, a, false},
+		{"another disk has served all the time", Caches{IsPrimary: true, GoodBefore: b, GoodNow: a | b, Noted: a}, false, 0, false},
+		{"our own disk is used as it is", Caches{IsPrimary: true, GoodBefore: a, GoodNow: self | a, Kept: a, Noted: self}, true, 0, true},
+		{"a disk in doubt arrives before we resume", Caches{GoodBefore: self, GoodNow: self | a, Kept: self, Noted: a}, false, a, false},
+		{"a disk with its cache does", Caches{GoodBefore: self, GoodNow: self | a, Kept: a, Noted: a}, false, 0, true},
+		{"we resume beside a noted disk in doubt", Caches{IsPrimary: true, IsPromoted: true, GoodBefore: a | b, GoodNow: a | b, Kept: b, Noted: a}, true, a, false},
+	} {
+		c.caches.Self = self
+		loses, noted, endsDoubt := c.caches.LosesWrites(), c.caches.StillNoted(), c.caches.EndsOwnDoubt()
+		if loses != c.loses || noted != c.noted || endsDoubt != c.endsDoubt {
+			t.Errorf("%s: loses writes %v, still noted %b, our doubt ends %v", c.name, loses, noted, endsDoubt)
+		}
+	}
+}
+
+func TestDiskError(t *testing.T) {
+	const good = state.UpToDate
+	for _, c := range []struct {
+		name         string
+		err          DiskError
+		keeps, marks bool
+	}{
+		{"a read is passed on", DiskError{Disk: good, PassOn: true}, true, false},
+		{"a write is passed on", DiskError{Disk: good, PassOn: true, Lacks: true, Recorded: true}, true, true},
+		{"the disk is Inconsistent already", DiskError{Disk: state.Inconsistent, PassOn: true, Lacks: true}, true, false},
+		{"a flush is not passed on", DiskError{Disk: good, PassOn: true, FlushFailed: true, Lacks: true}, false, false},
+		{"a write fails beside a good disk", DiskError{Disk: good, Lacks: true, HasGoodPeer: true}, false, true},
+		{"the same under a record", DiskError{Disk: good, Lacks: true, HasGoodPeer: true, Recorded: true}, false, false},
+		{"a write fails on the last disk", DiskError{Disk: good, Lacks: true}, false, false},
+	} {
+		if keeps, marks := c.err.KeepsDisk(), c.err.MarksInconsistent(); keeps != c.keeps || marks != c.marks {
+			t.Errorf("%s: keeps the disk %v, marks it Inconsistent %v", c.name, keeps, marks)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package cluster
+
+// This file decides whether a disk was set back to an older image, and what becomes of it.
+
+// Counts says which counts the tally of a disk has had. The first transaction after an attach leaps ahead, so the
+// counts between Found and First were left out.
+type Counts struct {
+	Found  uint64 // The count at the attach.
+	First  uint64 // The count of the first transaction since then, or 0.
+	Latest uint64 // The count of the last transaction that was begun.
+}
+
+// Lack reports whether a peer has seen a transaction that the disk does not have (rule 35).
+func (c Counts) Lack(seen uint64) bool { return seen > c.Found && (seen < c.First || seen > c.Latest) }
+
+// SetBack describes our disk when a peer has found it out.
+type SetBack struct {
+	InUse           bool // Applications use the volume on this node.
+	PeerDiscards    bool // That peer has --discard-my-data.
+	OtherGeneration bool // The disk has another generation than that peer saw it in.
+	HasGoodPrimary  bool // A Primary with a good disk is connected.
+}
+
+// KeepsState reports whether the generations choose the source of the full resync. Otherwise the disk becomes
+// Inconsistent (rule 35).
+func (s SetBack) KeepsState() bool {
+	return s.InUse || s.PeerDiscards || s.OtherGeneration && !s.HasGoodPrimary
+}
+
+// KeepsConnection reports whether a connection goes on. What was decided over the others does not hold (rule 35).
+func (s SetBack) KeepsConnection(replicates, foundUsOut bool) bool {
+	return s.InUse && replicates && !foundUsOut
+}
