@@ -219,7 +219,7 @@ sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m 
 		-sweep.time $(if $(filter file,$(origin TIME)),30m,$(TIME)) -sweep.state '$(CURDIR)/out/sweep-$(FAULTS).json'
 
 .PHONY: explore
-explore: ## every state of three nodes under the rules of docs/protocol.md
+explore: ## every state of three nodes under the rules of the record
 	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$|^TestFaultsComeBack$$|^TestDetours$$' ./replication/internal/record -explore
 
 .PHONY: story
