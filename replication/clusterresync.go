@@ -260,7 +260,9 @@ func (p *PeerDevice) caughtUp() bool {
 			return false
 		case q == p:
 		case p.sourceHasTwoWriters():
-			if leader.Stamp.Line != source.Stamp.Line || p.awaitsFlush(q) {
+			// Two Primaries that have been apart keep different lines until one of them is demoted.
+			goesWithSource := leader.Stamp.Line == source.Stamp.Line || leader.Writers == source.Writers && d.recorded()
+			if !goesWithSource || p.awaitsFlush(q) {
 				return false
 			}
 		case !p.leads() && w.hasStanding && (leader.Stamp.Line != source.Stamp.Line || leader.Stamp.At < min(w.needs, source.Stamp.At)):

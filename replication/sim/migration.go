@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // This file is for guarded lives that allow two Primaries. They keep their record also while two nodes are
@@ -23,6 +24,7 @@ const (
 type partnership struct {
 	other      *Node
 	apartSince uint64 // When it lost the connection to the other, by the oracle's clock, or 0.
+	wasApart   bool   // It has lost that connection at some time.
 	unwanted   bool   // A promoter has made it the second Primary by mistake, and it gets no applications.
 }
 
@@ -65,7 +67,7 @@ func (s *saga) noteApart(n *Node) {
 	case n.replicates(p.other):
 		p.apartSince = 0
 	case p.apartSince == 0:
-		p.apartSince = s.oracle.clock
+		p.apartSince, p.wasApart = s.oracle.clock, true
 	}
 }
 
@@ -142,5 +144,18 @@ func (s *saga) endMigration(from *Node) {
 		s.resuming[from] = false
 		s.Until(30*Second, func() bool { return !from.awaits(replication.CmdSecondary) }) // It may be giving way by itself.
 		s.Do(from, replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
+	}
+}
+
+// endPartedMigration demotes one of two Primaries that have been apart, once all disks are UpToDate. Their stamps cannot
+// show that two disks are equal, so marks may stay until then (rule 27).
+func (s *saga) endPartedMigration() {
+	all := s.inUse()
+	lacksGoodDisk := func(n *Node) bool {
+		return !s.client(n) && slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() != state.UpToDate })
+	}
+	if len(all) == 2 && s.arePartners(all[0], all[1]) && s.partners[all[0]].wasApart && s.Quiet() && !slices.ContainsFunc(s.Nodes, lacksGoodDisk) {
+		s.Cover["one of two Primaries that were apart is demoted"]++
+		s.Try(all[0], replication.Command{Kind: replication.CmdSecondary})
 	}
 }

@@ -201,3 +201,40 @@ func TestRecord_CountDoesNotGoBackAfterAMigration(t *testing.T) {
 		s.vol(nB).vote.broken = false
 	}, suspending, twoPrimaries, clients(nC))
 }
+
+// Two Primaries that have been apart keep stamps of different lines. The resync of a third disk has to end all the same,
+// and all disks have to become equal whichever Primary is demoted or dies.
+func TestRecord_ResyncEndsBesidePrimariesThatWereApart(t *testing.T) {
+	for _, demotesFirst := range []bool{true, false} {
+		eachRecordedMigration(t, func(s *stage, from, to int) {
+			s.link(from, to).Cut()
+			s.submit(from, replication.OpWrite, 4)
+			s.submit(to, replication.OpWrite, 5)
+			s.Run(2e6)
+			s.link(from, to).Reset()
+			s.link(from, to).Heal()
+			s.Run(10 * Second)
+			s.kill(nC)
+			s.write(from, 6, 1)
+			s.write(to, 7, 1)
+			s.rewrites(from, 100, Second)
+			s.rewrites(to, 200, Second)
+			s.start(nC)
+			s.Run(2 * Second)
+			if !s.client(s.Nodes[nC]) {
+				s.are(state.UpToDate, nC)
+			}
+			if demotesFirst {
+				from, to = to, from
+			}
+			s.write(to, 8, 1)
+			if s.rng.Chance(0.5) {
+				s.secondary(to)
+			} else {
+				s.kill(to)
+				s.Run(10 * Second)
+			}
+			s.write(from, 9, 1)
+		})
+	}
+}

@@ -259,6 +259,9 @@ func (s *saga) repair() {
 			s.failf("the cluster was not repaired\n%s", s.Dump())
 		}
 		s.demoteRivals()
+		if round == 10 {
+			s.endPartedMigration()
+		}
 		s.detachAfterFailedResync()
 		s.verifyAfterReadErrors()
 		s.attachAll()
