@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -124,12 +125,17 @@ func (r *resource) forceRemoveDevices(ctx context.Context) error {
 // without it. byRecord says that the core knows this from the record, and not from a handshake.
 func (r *resource) demoteOutdatedPrimary(byRecord bool) {
 	res := r.n.change(r.life, r.name(), func(r *resource) control.Result {
-		s := r.status()
+		isFresh := false
+		s := r.statusVia(func(e *engine.Engine, ctx context.Context) (*replication.Status, error) {
+			s, err := e.Status(ctx)
+			isFresh = err == nil
+			return s, err
+		})
 		resumes := r.isPrimary() && s.Role != state.Primary // Requests wait because the daemon was replaced.
 		if !s.SuspQuorum && !s.SuspNoData && !s.FailIO && !resumes {
 			return control.Result{Code: genl.NoError} // It has quorum or data again.
 		}
-		if byRecord && !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Replaced }) {
+		if byRecord && isFresh && !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Replaced }) {
 			return control.Result{Code: genl.NoError} // The other node's promotion has been withdrawn (rule 18).
 		}
 		return r.demote(r.life, true)
