@@ -155,6 +155,7 @@ func (c *cluster) play(breakThings func()) bool {
 	c.round++
 	for _, m := range c.machines {
 		m.logRead = len(m.Daemon().Log())
+		m.recordsJudged = m.logRead
 	}
 	c.count(roundsPlayed)
 	c.note("round %d", c.round)
@@ -163,7 +164,7 @@ func (c *cluster) play(breakThings func()) bool {
 	var differing []int
 	if !c.t.Failed() && c.heal() {
 		c.checkHealth(true)
-		c.checkPromise()
+		c.checkPromise(false)
 		differing = c.compare()
 	}
 	c.checkNoSplitBrain()

@@ -144,9 +144,9 @@ func (c *cluster) checkNoSplitBrain() {
 	}
 }
 
-// checkPromise fails the round if the nodes of a whole cluster keep no record, or if the first volume's record has
-// ended. The second volume is removed and made anew, and then ends the record of its predecessor.
-func (c *cluster) checkPromise() {
+// checkPromise fails the round if the nodes of a whole cluster keep no record, or if a record has ended since the
+// last call. Only a second volume that has just been made may end one, which is that of its predecessor.
+func (c *cluster) checkPromise(secondIsNew bool) {
 	for _, m := range c.members {
 		var status string
 		keepsRecord := func() bool {
@@ -156,8 +156,11 @@ func (c *cluster) checkPromise() {
 		if !until(lab.Scale(stuckAfter), keepsRecord) {
 			c.fail("the cluster is whole, and %s does not give urbd's promise:\n%s", m.name, status)
 		}
-		for line := range strings.Lines(m.logOfRound()) {
-			if strings.Contains(line, "the record has ended") && !aboutSecondVolume.MatchString(line) {
+		news := m.Daemon().Log()[m.recordsJudged:]
+		m.recordsJudged += len(news)
+		for line := range strings.Lines(news) {
+			isOfPredecessor := secondIsNew && aboutSecondVolume.MatchString(line)
+			if strings.Contains(line, "the record has ended") && !isOfPredecessor {
 				c.fail("%s has ended the record: %s", m.name, line)
 			}
 		}

@@ -192,6 +192,7 @@ func (w *work) addVolume() bool {
 	if w.volumes > 1 {
 		return false
 	}
+	w.checkPromise(false)
 	w.begin("add a volume", nil)
 	w.volumes++
 	for _, m := range w.disks {
@@ -210,6 +211,7 @@ func (w *work) addVolume() bool {
 		if err := writeAndRead(w.service.node.Socket(minor + 1)); err != nil {
 			w.fail("the new volume: %v%s", err, w.picture())
 		}
+		w.checkPromise(true)
 	}
 	return true
 }

@@ -35,6 +35,8 @@ type member struct {
 	busy    sync.Mutex
 	logRead int // bytes of the daemon's log that earlier rounds have looked at
 
+	recordsJudged int // checkPromise has looked at this many bytes of that log.
+
 	mu      sync.Mutex
 	history []moment        // what its events said, oldest first
 	owed    map[string]bool // commands of urbdadm that take back what the storm did
