@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
 )
 
@@ -96,6 +97,25 @@ func (d *Device) checkClusterRules() error {
 	}
 	v.PrimaryOutOfReach = unreached != 0
 	return cluster.Check(&v)
+}
+
+// MayDiffer reports whether this node knows that a sector of its disk may differ from a peer's: the sector is marked, or
+// it is not known yet whether both disks have its last write. It is for tests.
+func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) (may bool) {
+	d, n := c.device(vol), c.connOf(peer)
+	if d == nil || d.bm == nil || n == nil || at >= d.size {
+		return true
+	}
+	p := d.peers[n.idx]
+	if p == nil || p.slot < 0 || d.bm.Test(p.slot, unit.BitOf(at)) || d.contested(at, at+1, nil) {
+		return true
+	}
+	c.tl.walk(func(r *Request) bool {
+		isOpen := r.local&(localPending|postponed) != 0 || r.net[n.idx]&netPending != 0 || r.net[n.idx].inFlight()
+		may = r.dev == d && r.isWrite() && r.sector <= at && at < r.end() && isOpen
+		return !may
+	})
+	return may
 }
 
 // DumpState describes the internal state that Status does not show. It is for tests.

@@ -103,6 +103,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.noteApart(n)
 	s.noteRival(t)
 	s.judgeGivenUp(n, t)
+	s.judgeDifferencesAfter(n, t)
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:
 		s.noteReturn(n)

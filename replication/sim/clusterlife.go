@@ -49,8 +49,9 @@ type saga struct {
 
 	preset uint64 // the generation of new disks, 0: none
 
-	hasStalls    bool  // Single streams of connections are held up.
-	stalledUntil int64 // The last of those stalls ends at this time.
+	comparesDisks bool  // Invariant 1 is checked while the life goes on. Stories that damage a disk do without that.
+	hasStalls     bool  // Single streams of connections are held up.
+	stalledUntil  int64 // The last of those stalls ends at this time.
 }
 
 const (
@@ -171,7 +172,7 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 func newSaga(o Options) *saga {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far, hasStalls: o.Stalls}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far, hasStalls: o.Stalls, comparesDisks: true}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -249,6 +250,7 @@ func (s *saga) look() {
 		s.applications()
 		s.Run(s.dice.Between(0, 1e6))
 	}
+	s.judgeAllDifferences()
 	s.stallSomeStream()
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {

@@ -66,6 +66,8 @@ func (s *saga) setBack(n *Node) {
 		return
 	}
 	s.Cover["image restored"]++
+	defer func(was bool) { s.comparesDisks = was }(s.comparesDisks)
+	s.comparesDisks = false // The image has no bits for what it lacks until it is found out.
 	n.restore(old)
 	s.Restart(n)
 	s.await("the restored node is in sync", settled)

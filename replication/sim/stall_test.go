@@ -237,3 +237,28 @@ func TestLateRefusalOfAVerifyIsNoAnswerToAResync(t *testing.T) {
 		s.are(state.UpToDate, nA, nB)
 	}, clients(nC), slowly, patientPings)
 }
+
+// B refuses a write for want of a disk, and has that disk back before the Primary hears of the refusal. The Primary is
+// then parted from B, and answers the write alone.
+func TestDiskThatHasRefusedAWriteDoesNotPassForEqual(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.Run(Second)
+		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second/10)
+		s.stall(s.Nodes[nB], s.Nodes[nA], wire.Control, Second)
+		write := s.submit(nA, replication.OpWrite, 5)
+		s.Run(Second / 20)
+		s.do(nB, command{Kind: replication.CmdDetach, Force: true})
+		s.Run(Second / 10)
+		s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, 3*Second) // The write waits that long for its generation.
+		s.attachAll()
+		s.Run(2 * Second)
+		s.kill(nB)
+		s.link(nA, nB).Reset()
+		s.ends(write, 0)
+		s.kill(nC)
+		s.start(nB)
+		s.are(state.UpToDate, nB)
+		s.oracle.check(s.World, 0, s.vol(nB).disk.now.data, "the disk that has refused the write")
+	}, majority, patientPings)
+}
