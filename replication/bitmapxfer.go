@@ -27,13 +27,15 @@ func (p *PeerDevice) startBitmap() {
 // markUnanswered sets the bits of the writes that the peer has not yet confirmed as on its disk. A peer that
 // attached its disk while connected may have refused them earlier, and its negative ack would come too late
 // for the bitmap. DRBD's drbd_queue_bitmap_io waits until there are no such writes instead.
-func (p *PeerDevice) markUnanswered() {
+func (p *PeerDevice) markUnanswered() (found bool) {
 	p.dev.c.tl.walk(func(r *Request) bool {
 		if s := r.net[p.conn.idx]; r.dev == p.dev && r.isWrite() && (s&netPending != 0 || s.onItsWay()) {
 			p.setOutOfSync(r.sector, r.sectors())
+			found = true
 		}
 		return true
 	})
+	return found
 }
 
 // sendBitmap sends the whole bitmap, and calls then when the last packet has been handed to the shell.

@@ -133,7 +133,7 @@ func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	}
 	if m.was.Disk != m.is.Disk && (m.is.Disk == state.DUnknown || m.is.Disk <= state.Failed) {
 		p.voidOwnWrites()
-		p.markUnansweredWrites()
+		p.expectRefusals()
 	}
 	if p.owesSizes && p.disk < state.Inconsistent {
 		d.peerResized(p)

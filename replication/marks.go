@@ -106,20 +106,12 @@ func (d *Device) saveMarks() {
 	d.meta.sync(func(bool) { d.place.marksBeingSaved, d.c.mayProceed = d.place.marksBeingSaved-1, true })
 }
 
-// markUnansweredWrites is called when a connected peer has lost its disk. It may have refused the writes that it has not
+// expectRefusals is called when a connected peer has lost its disk. It may have refused the writes that it has not
 // answered yet, and may have the disk back before the refusals arrive. Without a bit that disk would pass for equal.
-func (p *PeerDevice) markUnansweredWrites() {
-	d := p.dev
-	if p.pending == 0 || !p.conn.usable() {
-		return
+func (p *PeerDevice) expectRefusals() {
+	if p.conn.usable() && p.markUnanswered() {
+		p.noteMissedWrite(p.dev.place.stamp.At)
 	}
-	d.c.tl.walk(func(r *Request) bool {
-		if r.dev == d && r.isWrite() && r.net[p.conn.idx]&netPending != 0 {
-			p.setOutOfSync(r.sector, r.sectors())
-			p.noteMissedWrite(d.place.stamp.At)
-		}
-		return true
-	})
 }
 
 // noteMissedWrite notes that the peer did not get the write that brought our stamp to position at.

@@ -241,7 +241,7 @@ func TestLateRefusalOfAVerifyIsNoAnswerToAResync(t *testing.T) {
 // B refuses a write for want of a disk, and has that disk back before the Primary hears of the refusal. The Primary is
 // then parted from B, and answers the write alone.
 func TestDiskThatHasRefusedAWriteDoesNotPassForEqual(t *testing.T) {
-	play(t, 3, func(s *stage) {
+	story := func(s *stage) {
 		s.primary(nA)
 		s.Run(Second)
 		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second/10)
@@ -260,5 +260,7 @@ func TestDiskThatHasRefusedAWriteDoesNotPassForEqual(t *testing.T) {
 		s.start(nB)
 		s.are(state.UpToDate, nB)
 		s.oracle.check(s.World, 0, s.vol(nB).disk.now.data, "the disk that has refused the write")
-	}, majority, patientPings)
+	}
+	play(t, 3, story, majority, patientPings)
+	play(t, 3, story, majority, patientPings, async)
 }
