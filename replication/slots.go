@@ -57,6 +57,9 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 		return
 	}
 	p.slot = slot
+	if d.disk > state.Attaching {
+		p.lastMarkedAt = d.place.stamp.At // The bits that the slot has may be for any write that our stamp counts.
+	}
 	switch first, _ := d.firstDay(); {
 	case had && d.super.Peers[node].Flags&md.PeerFullSync != 0 && d.disk != state.Attaching:
 		p.fullSync(func(bool) {}) // The attach has done this only for the peers that were configured then.

@@ -264,3 +264,25 @@ func TestDiskThatHasRefusedAWriteDoesNotPassForEqual(t *testing.T) {
 	play(t, 3, story, majority, patientPings)
 	play(t, 3, story, majority, patientPings, async)
 }
+
+// A has a write that is still on its way to B when it loses the Primary and meets it again. A has to keep its bit
+// toward B, also if it has removed and added that peer meanwhile.
+func TestReturningDiskKeepsItsBitForAWriteOnItsWay(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.Run(Second)
+		s.stall(s.Nodes[nC], s.Nodes[nB], wire.Data, 20*Second)
+		s.submit(nC, replication.OpWrite, 5)
+		s.Run(Second / 10)
+		s.do(nA, command{Kind: replication.CmdDisconnect, Peer: nC, Force: true})
+		s.removesPeers(nA)
+		for _, peer := range s.Nodes[nB:] {
+			s.addPeer(s.Nodes[nA], peer)
+			s.do(nA, command{Kind: replication.CmdConnect, Peer: peer.ID})
+			s.Run(2 * Second)
+		}
+		s.expect(s.vol(nA).Disk() == state.UpToDate && s.peer(nA, nB).Repl == state.Established, "A is not back")
+		s.expect(s.peer(nA, nB).OutOfSync != 0, "A has dropped its bit")
+		s.kill(nC)
+	}, majority)
+}
