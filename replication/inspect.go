@@ -101,7 +101,7 @@ func (d *Device) checkClusterRules() error {
 
 // MayDiffer reports whether this node knows that a sector of its disk may differ from a peer's: the sector is marked, or
 // it is not known yet whether both disks have its last write. It is for tests.
-func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) (may bool) {
+func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) bool {
 	d, n := c.device(vol), c.connOf(peer)
 	if d == nil || d.bm == nil || n == nil || at >= d.size {
 		return true
@@ -110,12 +110,10 @@ func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) (may bool) {
 	if p == nil || p.slot < 0 || d.bm.Test(p.slot, unit.BitOf(at)) || d.contested(at, at+1, nil) {
 		return true
 	}
-	c.tl.walk(func(r *Request) bool {
-		isOpen := r.local&(localPending|postponed) != 0 || r.net[n.idx]&netPending != 0 || r.net[n.idx].inFlight()
-		may = r.dev == d && r.isWrite() && r.sector <= at && at < r.end() && isOpen
-		return !may
+	return slices.ContainsFunc(c.reqs.reqs, func(r *Request) bool {
+		isOpen := r.ahead || r.local&(localPending|postponed) != 0 || r.net[n.idx].inFlight()
+		return r.used && r.dev == d && r.isWrite() && r.sector <= at && at < r.end() && isOpen
 	})
-	return may
 }
 
 // DumpState describes the internal state that Status does not show. It is for tests.
