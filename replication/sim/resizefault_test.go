@@ -196,3 +196,18 @@ func TestClientConnectsBeforeTheNewSizeIsStored(t *testing.T) {
 		s.hasSizeOn(nA, to)
 	}, roomy, clients(nC))
 }
+
+// B's new meta data have never met C. The record knows that disk, which the volume could outgrow.
+func TestReplacedDiskDoesNotGrowWithoutAnAbsentVoter(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 3)
+		s.kill(nC)
+		s.kill(nB)
+		s.Nodes[nB].provision(0)
+		s.start(nB)
+		s.are(state.UpToDate, nB)
+		s.Try(s.Nodes[nB], resizeTo(2*allSectors))
+		s.Run(10 * Second)
+		s.hasSizeOn(nA, allSectors)
+	}, roomy, majority)
+}
