@@ -251,6 +251,7 @@ func (s *saga) look() {
 		s.Run(s.dice.Between(0, 1e6))
 	}
 	s.judgeAllDifferences()
+	s.judgeCurrentDisks()
 	s.stallSomeStream()
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {

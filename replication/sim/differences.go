@@ -1,19 +1,22 @@
 package sim
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file checks invariant 1 of the lower layer while a life goes on: each block in which two disks differ has a bit
-// on one of them, or is still being written. A missing bit seldom shows at the end of a life, because a repeated
-// write or the resync of an activity log covers it up.
+// This file checks invariants 1 and 2 of the lower layer while a life goes on. Each block in which two disks differ
+// has a bit on one of them or is still being written, and a current disk has every answered write. A breach seldom
+// shows at the end of a life, because a repeated write or the resync of an activity log covers it up.
 
 // judgeDifferencesAfter checks a volume when its node has dropped bits, or its disk has become UpToDate.
 func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
 	if t.Kind == replication.StSyncDone || t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
-		s.judgeDifferences(n.volume(uint16(t.Vol)))
+		s.judgeDifferences(n.volume(uint16(t.Vol)), s.Nodes)
 	}
 }
 
@@ -21,14 +24,14 @@ func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
 func (s *saga) judgeAllDifferences() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
-			s.judgeDifferences(v)
+			s.judgeDifferences(v, s.Nodes[n.ID+1:])
 		}
 	}
 }
 
-// judgeDifferences compares a disk with the other attached ones.
-func (s *saga) judgeDifferences(v *Volume) {
-	for _, o := range s.Nodes {
+// judgeDifferences compares a disk with the attached disks of some nodes.
+func (s *saga) judgeDifferences(v *Volume, others []*Node) {
+	for _, o := range others {
 		if w := o.volume(v.num); s.comparesDisks && o != v.n && v.isRunning() && w.isRunning() {
 			s.judgeTwoDisks(v, w)
 		}
@@ -40,9 +43,9 @@ func (v *Volume) isRunning() bool { return v != nil && v.n.Core != nil && v.atta
 // judgeTwoDisks looks only at consistent disks of one generation. Between others the source may offer more than its bits.
 func (s *saga) judgeTwoDisks(v, w *Volume) {
 	a, b := v.disk.now.data, w.disk.now.data
-	for i := range min(len(a), len(b)) {
+	for i := nextDifference(a, b, 0); i >= 0; i = nextDifference(a, b, i+1) {
 		at := unit.Sector(i)
-		if a[i] == b[i] || v.n.Core.MayDiffer(v.num, w.n.ID, at) || w.n.Core.MayDiffer(v.num, v.n.ID, at) {
+		if v.n.Core.MayDiffer(v.num, w.n.ID, at) || w.n.Core.MayDiffer(v.num, v.n.ID, at) {
 			continue
 		}
 		if min(v.Disk(), w.Disk()) >= state.Outdated && v.gen() == w.gen() {
@@ -50,4 +53,37 @@ func (s *saga) judgeTwoDisks(v, w *Volume) {
 		}
 		return
 	}
+}
+
+// nextDifference returns the first sector from i on in which two disks differ, or -1.
+func nextDifference(a, b []uint64, i int) int {
+	const run = 64 // Whole arrays are compared much faster than their elements.
+	for end := min(len(a), len(b)); i < end; i++ {
+		if i%run == 0 && i+run <= end && *(*[run]uint64)(a[i:]) == *(*[run]uint64)(b[i:]) {
+			i += run - 1
+		} else if a[i] != b[i] {
+			return i
+		}
+	}
+	return -1
+}
+
+// judgeCurrentDisks checks invariant 2 under a record: a consistent disk has every answered write if its generation is
+// that of the last one, or descends from it. Any such disk could be promoted.
+func (s *saga) judgeCurrentDisks() {
+	for _, n := range s.Nodes {
+		for _, v := range n.vols {
+			if s.comparesDisks && s.promised && v.isRunning() && s.differsFromAnother(v) && v.Disk() >= state.Outdated && s.descent.good(v) {
+				s.oracle.check(s.World, v.num, v.disk.now.data, fmt.Sprint("the current disk of node ", n.ID))
+			}
+		}
+	}
+}
+
+// differsFromAnother saves time. What all disks lack is still missing at the end of the life, unless it is overwritten.
+func (s *saga) differsFromAnother(v *Volume) bool {
+	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
+		w := o.volume(v.num)
+		return o != v.n && w != nil && !s.client(o) && nextDifference(v.disk.now.data, w.disk.now.data, 0) >= 0
+	})
 }

@@ -114,7 +114,7 @@ func newScene(l *layout, volumes int) *scene {
 		conf.Res.Quorum.Suspend, conf.Res.OnNoData, conf.Res.ForceSecondary = true, replication.OnDSuspendIO, true
 		conf.Net.RRConflict = uint32(uuid.ASBRetryConnect)
 	}
-	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true}, reports: map[heardReport]bool{}}
+	s := &scene{saga: &saga{dice: &Rand{1}, guarded: true, comparesDisks: true}, reports: map[heardReport]bool{}}
 	s.inhabit(3, l.nodes, conf)
 	if l.unrecorded {
 		s.withoutRecords()
