@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "c891962e4e17115b"
 	lives9Digest  = "b003c300661b9dc1"
-	clusterDigest = "713145cc27a6f478"
+	clusterDigest = "f494ad91f5b51fc6"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
