@@ -24,8 +24,9 @@ func (d *Device) lead() {
 	if d.c.role != state.Primary {
 		if pl.leads {
 			leavesWrite := pl.writers != 0 && d.hasWriteThatPeerLacks()
+			lostOther := d.disk == state.UpToDate && d.c.anyUnreachable(pl.writers) // We may have counted and dropped its last writes.
 			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
-			if leavesWrite {
+			if leavesWrite || lostOther {
 				d.lostOneOfTwo(d.c.self())
 			}
 		}

@@ -43,3 +43,10 @@ func TestRecordIsMadeAfterAResumingPrimaryHasGivenUp(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// One of two Primaries drops the writes that it has held back when it loses the other, and is demoted at once.
+func TestDemotedPrimaryDoesNotKeepTheCountOfDroppedWrites(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75026621, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
