@@ -219,6 +219,7 @@ func TestLateRefusalOfAVerifyIsNoAnswerToAResync(t *testing.T) {
 		s.use(nC, 0, 3)
 		s.Run(Second)
 		s.cues["ProtocolError"] = func() { s.expect(false, "a connection breaks") }
+		defer delete(s.cues, "ProtocolError") // The stage would otherwise demand that this cue has come.
 		s.do(nA, command{Kind: replication.CmdVerify, Peer: nB, Stop: replication.VerifyFrom})
 		s.Run(Second / 20)
 		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second/4)
