@@ -69,6 +69,9 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		p.grew = p.grew || grew // A connect transaction that is retried sends the sizes again, and they then look unchanged.
 	}
 	p.noteGrowthWhileAttaching(grew)
+	if change == sizeShrunk {
+		p.repeatOtherHandshakes()
+	}
 	var told nodes.Set
 	primaries := d.selfIfPrimary()
 	for _, q := range d.peerDevices() {
@@ -90,6 +93,16 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		d.syncNewSpace(primaries, told&lower, told&^lower)
 	} else if grew {
 		d.grewInCluster()
+	}
+}
+
+// repeatOtherHandshakes breaks the connections that are still being made, after the volume has shrunk for this peer.
+// The other peers judge us by the size that we told them, and would send bits and blocks past our end.
+func (p *PeerDevice) repeatOtherHandshakes() {
+	for _, q := range p.dev.peerDevices() {
+		if q != nil && q != p && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {
+			q.conn.fail(state.NetworkFailure, "the volume has shrunk during the handshake: connecting anew")
+		}
 	}
 }
 

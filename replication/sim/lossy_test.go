@@ -50,3 +50,10 @@ func TestDemotedPrimaryDoesNotKeepTheCountOfDroppedWrites(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// An Inconsistent disk votes for its connection to the Primary, and shrinks for a third node before the commit arrives.
+func TestDiskShrinksDuringAnotherHandshake(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75021545, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
