@@ -68,16 +68,22 @@ func newRolling(t *testing.T, o native.Options) *rolling {
 	r.load.Span = loadSpan
 	r.promote(0)
 	for i, n := range r.WithDisk() {
-		disk, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer disk.Close()
-		if _, err := disk.WriteAt(filledBlock(byte(1+i)), ownBlock); err != nil {
-			t.Fatal(err)
-		}
+		writeBehindDaemon(t, n, filledBlock(byte(1+i)), ownBlock)
 	}
 	return r
+}
+
+// writeBehindDaemon changes the first disk of a node without the knowledge of its daemon.
+func writeBehindDaemon(t *testing.T, n *native.Node, data []byte, offset int64) {
+	t.Helper()
+	disk, err := os.OpenFile(n.Disk(0).Path, os.O_WRONLY|os.O_SYNC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer disk.Close()
+	if _, err := disk.WriteAt(data, offset); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // checkNoFullResync fails if a disk has lost its own block.

@@ -75,8 +75,30 @@ func TestReleases(t *testing.T) {
 			dir := release(t, commit)
 			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
 			t.Run("stale votes", func(t *testing.T) { staleVotes(t, filepath.Join(dir, "urbd")) })
+			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, filepath.Join(dir, "urbd")) })
 			playRollingUpgrades(t, filepath.Join(dir, "urbd"))
 		})
+	}
+}
+
+// verifyAcrossVersions has each version start a verify with the other. Each verify must find one more block.
+func verifyAcrossVersions(t *testing.T, released string) {
+	c, a, b, _ := withTieBreaker(t, native.Options{Program: released, More: majority, Net: "verify-alg crc32c;"})
+	b.Program = thisVersion
+	handOver(t, b)
+	c.InSync()
+	disks := []*native.Node{a, b}
+	for i, source := range disks {
+		writeBehindDaemon(t, source, filledBlock(0x33), int64(i+1)<<20)
+		source.Run("urbdadm", "verify", r0+":"+disks[1-i].Name)
+		for _, n := range disks {
+			lab.Eventually(t, time.Minute, "the result of the verify by "+source.Name, func() error {
+				if f := n.Figures(0); f.Replication != "Established" || f.OutOfSync != int64(4*(i+1)) {
+					return fmt.Errorf("%s has %+v", n.Name, f)
+				}
+				return nil
+			})
+		}
 	}
 }
 
