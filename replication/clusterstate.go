@@ -68,6 +68,10 @@ type place struct {
 	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
 	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.
 
+	// The peers that we have offered a single pass, and that have not said since that our Primaries write to them.
+	// They count as lacking every write that reaches us: the pass may have undone one that reached them first.
+	passedTo nodes.Set
+
 	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.
 	rests    bool  // Our disk has failed such a write, and restEnds has not come yet.
 

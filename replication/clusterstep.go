@@ -76,6 +76,7 @@ func (d *Device) runVolumeRules() {
 	d.reviewRecheck()
 	for p := range d.members() {
 		p.reviewStopgap()
+		p.noteReturnAfterPass()
 	}
 	d.seekSource()
 	for p := range d.members() {
@@ -127,6 +128,7 @@ func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	}
 	if m.was.Repl >= state.Established && m.is.Repl < state.Established {
 		p.exchange().reports = reports{} // The peer may have removed the volume, and its vote with it.
+		p.voidOwnWrites()
 	}
 	if m.was.Repl < state.Established && m.is.Repl >= state.Established && p.client() {
 		d.awaitDisksBesideTieBreaker()

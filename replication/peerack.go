@@ -45,7 +45,8 @@ func (c *Core) owePeerAck(r *Request) {
 }
 
 // voidOwnWrites is called when the peer's disk has gone out of reach. That disk then counts as lacking all writes
-// for which no P_PEER_ACK has been sent yet.
+// for which no P_PEER_ACK has been sent yet. Its node no longer waits for that word, so it may take a resync from a
+// source that those writes have not reached.
 func (p *PeerDevice) voidOwnWrites() {
 	q := &p.dev.c.own
 	for i := q.first; i < len(q.list); i++ {
@@ -229,7 +230,7 @@ func (p *PeerDevice) notePeerWrite(r *peerReq) {
 		at = pl.stamp.At + 1 // With two Primaries, the stamp counts the writes of both.
 	}
 	pl.stamp.At, r.dagtag, r.listed = at, n.got.dagtag, len(n.got.list)
-	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, dev: d, from: r.sector, n: r.sectors()})
+	n.got.list = append(n.got.list, gotWrite{dagtag: r.dagtag, at: at, void: pl.passedTo, dev: d, from: r.sector, n: r.sectors()})
 	if from := d.source(); from != nil && from != p {
 		from.repeatResyncRequests(r.sector, r.end())
 	}

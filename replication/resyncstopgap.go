@@ -94,6 +94,17 @@ func (p *PeerDevice) servesAsStopgap() bool {
 func (p *PeerDevice) chooseKindOfOffer() {
 	mine, theirs := p.ourStanding(), p.peerStanding()
 	p.exchange().givesPass = theirs.Says(standing.MakesDo) && standing.WrittenAlone(&mine, &theirs)
+	if p.exchange().givesPass {
+		p.dev.place.passedTo |= p.conn.node()
+	}
+}
+
+// noteReturnAfterPass believes P_PEER_ACK about the peer again once all our Primaries write to it. They have then
+// noticed that they had lost it, and count it as lacking their earlier writes themselves.
+func (p *PeerDevice) noteReturnAfterPass() {
+	if pl := &p.dev.place; pl.passedTo&p.conn.node() != 0 && pl.writers&^p.peerStanding().Writers == 0 {
+		pl.passedTo &^= p.conn.node()
+	}
 }
 
 // givesSinglePass reports whether we offer or give the peer a single pass.

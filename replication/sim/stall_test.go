@@ -287,3 +287,41 @@ func TestReturningDiskKeepsItsBitForAWriteOnItsWay(t *testing.T) {
 		s.kill(nC)
 	}, majority)
 }
+
+// writesToTargetFirst has the client C make a write that becomes stable on B, the target of a resync. The source A
+// gets that write only eight seconds later.
+func (s *stage) writesToTargetFirst() *operation {
+	s.primary(nC)
+	s.write(nC, 0, 1)
+	s.do(nB, command{Kind: replication.CmdInvalidate})
+	s.syncs(nA, nB)
+	s.write(nC, 1, 1)
+	s.Run(Second / 2)
+	s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, 8*Second)
+	write := s.submit(nC, replication.OpWrite, 0)
+	s.Run(Second / 2)
+	s.expect(s.vol(nB).Disk() == state.Inconsistent, "the resync has ended too early")
+	return write
+}
+
+// The resync after the new connection undoes the write on B, so B's acknowledgement must not count any more.
+func TestResyncUndoesAWriteOfALostConnection(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		write := s.writesToTargetFirst()
+		s.link(nB, nC).Reset()
+		s.ends(write, 0)
+		s.are(state.UpToDate, nB)
+	}, majority, clients(nC), slowly, patientPings)
+}
+
+// A single pass undoes the write on B, and the Primary has not noticed yet that B has lost it.
+func TestSinglePassUndoesAWriteOfALostPrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		write := s.writesToTargetFirst()
+		s.link(nB, nC).loseAt(s.Nodes[nB])
+		s.ends(write, 0)
+		s.Run(Second)
+		s.heal(nB, nC)
+		s.are(state.UpToDate, nB)
+	}, majority, clients(nC), slowly, patientPings)
+}
