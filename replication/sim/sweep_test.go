@@ -30,6 +30,7 @@ var (
 	sweepSeed   = stdflag.Uint64("sweep.seed", 1, "decides the order of the sweep's cases")
 	sweepState  = stdflag.String("sweep.state", "", "file that notes how far the sweep has got, to go on from there")
 	sweepOnly   = stdflag.String("sweep.only", "", "sweep only the plots whose \"layout/story\" match this regular expression")
+	sweepKinds  = stdflag.String("sweep.kinds", "", "sweep only the faults whose names match this regular expression")
 	sweepShow   = stdflag.String("sweep.show", "", "play the one case that a failure has named, with its trace")
 )
 
@@ -224,14 +225,19 @@ func TestSweep(t *testing.T) {
 	if err != nil || *sweepFaults < 1 || *sweepFaults > 2 {
 		t.Fatalf("-sweep.only has to be a regular expression (%v), and -sweep.faults 1 or 2", err)
 	}
+	kinds, err := regexp.Compile(*sweepKinds)
+	if err != nil {
+		t.Fatalf("-sweep.kinds has to be a regular expression: %v", err)
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // A case is small and leaves much behind.
 	s := &sweep{plots: allPlots(t, only.MatchString), deadline: time.Now().Add(*sweepTime), known: Coverage{}, failed: map[string][]sweepCase{}}
 	size := uint64(0)
 	for _, p := range s.plots {
+		p.faults = slices.DeleteFunc(p.faults, func(f fault) bool { return !kinds.MatchString(f.name) })
 		size += p.size(*sweepFaults)
 	}
 	if size == 0 {
-		t.Fatalf("no plot matches %q", only)
+		t.Fatalf("no plot that matches %q has a fault that matches %q", only, kinds)
 	}
 	done := loadProgress(t, progress{Cases: size, Seed: *sweepSeed})
 	s.order, s.next, s.end = newOrder(size, *sweepSeed), done.Done, size

@@ -55,6 +55,9 @@ type fault struct {
 	do   func(*scene)
 }
 
+// sweepStall is how long a stream is held up. All other packets overtake it, and no ping times out.
+const sweepStall = Second / 5
+
 func faultsIn(l *layout) (all []fault) {
 	add := func(do func(*scene), format string, args ...any) {
 		all = append(all, fault{fmt.Sprintf(format, args...), do})
@@ -70,6 +73,8 @@ func faultsIn(l *layout) (all []fault) {
 		for b := range l.nodes {
 			if a != b {
 				add(func(s *scene) { s.linkOf(s.Nodes[a], s.Nodes[b]).loseAt(s.Nodes[a]) }, "%d loses %d", a, b)
+				add(func(s *scene) { s.stall(s.Nodes[a], s.Nodes[b], wire.Data, sweepStall) }, "stall data %d %d", a, b)
+				add(func(s *scene) { s.stall(s.Nodes[a], s.Nodes[b], wire.Control, sweepStall) }, "stall control %d %d", a, b)
 			}
 			if a < b {
 				add(func(s *scene) { s.linkOf(s.Nodes[a], s.Nodes[b]).Cut() }, "cut %d %d", a, b)
