@@ -324,4 +324,5 @@ func (r *resource) endTasks() {
 	r.mu.Unlock()
 	r.endLife()
 	r.tasks.Wait()
+	r.awaitVoteStore()
 }

@@ -53,6 +53,13 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
+// awaitVoteStore waits for a store that began before the resource's life ended. It could otherwise overwrite a later
+// vote of the daemon that takes over.
+func (r *resource) awaitVoteStore() {
+	r.voteMu.Lock()
+	defer r.voteMu.Unlock()
+}
+
 // renameVotes moves the votes to the resource's new name. The caller holds r.voteMu. Votes that stay
 // behind count as lost, which is safe.
 func (r *resource) renameVotes(from, to string) {
