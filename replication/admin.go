@@ -234,7 +234,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
 		return
 	}
-	skip := p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
+	skip := !c.judgesDisksByRules() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
 	if !skip {
 		for _, q := range d.peerDevices() {
 			if q != nil && q.conn.usable() {
@@ -263,6 +263,10 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		}
 	}
 	d.meta.writeBitmap(func(ok bool) {
+		if !ok || d.disk < state.Inconsistent {
+			c.reply(cmd.ID, state.SSNoLocalDisk, "the disk was lost while its bitmap was cleared: attach it, and repeat the command")
+			return
+		}
 		if skip {
 			d.skipInitialSync(p)
 		}

@@ -96,6 +96,10 @@ func (p *PeerDevice) sendOffer() {
 	d, w := p.dev, p.exchange()
 	w.kernel.Resync, p.ov.found = kernelpeer.NoResync, 0
 	p.voidPending()
+	p.rs.marked = false
+	if p.conn.sendsStandings() {
+		p.offeredAt = d.c.now
+	}
 	written := d.everWritten()
 	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
 		HasSpareSlot: written >= 0, Resumes: p.resumesFirstResync()}
@@ -198,7 +202,8 @@ func (p *PeerDevice) hearOfferOrReply() {
 }
 
 // forgetIfEqual clears the bits and the bitmap UUID toward a peer that has our data. Differences that a
-// verify has found stay marked.
+// verify has found stay marked. If the peer only seems equal because our stamp counts a write that our disk has
+// failed, we need a resync instead.
 func (p *PeerDevice) forgetIfEqual() {
 	if p.slot < 0 || !p.dev.attached() || p.weight() == 0 && p.gen().Bitmap == 0 {
 		p.dirtyInSameGeneration, p.exchange().resyncServed = false, false
@@ -220,6 +225,13 @@ func (p *PeerDevice) forgetIfEqual() {
 		judged.Disk = p.disk
 		marks := kernelpeer.Marks{InSameGeneration: p.dirtyInSameGeneration, Last: p.lastMarkedAt, Pending: p.dev.place.pendingPeerAcks != 0}
 		equal = w.kernel.Forgets(&mine, &judged, marks)
+	}
+	if equal && p.dev.place.mayHaveFailedWrite&p.conn.node() != 0 {
+		// A peer that keeps its bits too has failed a write itself. Only one of the two disks gives way then.
+		if p.disk == state.UpToDate && (!theirs.Is(standing.Dirty) || p.dev.c.cfg.NodeID > p.conn.peer) {
+			p.dev.admitFailedWrite()
+		}
+		return
 	}
 	if equal {
 		p.reportRemainingExtents()
@@ -272,7 +284,17 @@ func (p *PeerDevice) caughtUp() bool {
 	return !d.place.leads || d.ids.MayExpose(source.Gen) && d.place.stage == cluster.Idle && !d.place.awaitsFollowers
 }
 
+// noteSourcePosition notes that our disk may have the content of all writes that the source has counted so far. The
+// resync does not end before our own stamp counts them too.
+func (p *PeerDevice) noteSourcePosition() {
+	if p.dev.c.usesStamps() {
+		p.exchange().needs = p.exchange().heard.Stamp.At
+	}
+}
+
 // noteEarlyWrites notes that the writes which wait for a P_PEER_ACK may be no part of the data that a resync gives us.
+// That is so when their Primary announces other data, after an attach, an invalidate or a failed write, and when a
+// resync begins beside two Primaries.
 func (d *Device) noteEarlyWrites() {
 	for w := range d.pendingWrites(nil) {
 		w.early = true

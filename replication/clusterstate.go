@@ -72,6 +72,10 @@ type place struct {
 	// They count as lacking every write that reaches us: the pass may have undone one that reached them first.
 	passedTo nodes.Set
 
+	// The peers that may have a write which our stamp counts, and which our disk has failed while it saw no other good
+	// disk. Only our bits toward them show that difference.
+	mayHaveFailedWrite nodes.Set
+
 	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.
 	rests    bool  // Our disk has failed such a write, and restEnds has not come yet.
 

@@ -137,6 +137,9 @@ func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 		p.voidOwnWrites()
 		p.expectRefusals()
 	}
+	if m.is.Repl.Syncing() && !m.was.Repl.Syncing() {
+		d.place.mayHaveFailedWrite &^= p.conn.node() // The resync copies the blocks of that write.
+	}
 	if p.owesSizes && p.disk < state.Inconsistent {
 		d.peerResized(p)
 	}
@@ -203,6 +206,7 @@ func (n *Connection) awaitReturn() {
 // afterInCluster handles a change in the state of our own disk.
 func (d *Device) afterInCluster(was, is state.Disk) {
 	if was == state.Attaching && is >= state.Negotiating {
+		d.noteEarlyWrites() // They went to the disk that we had before, or we have refused later ones.
 		d.announceAttach()
 	}
 	if was == state.UpToDate && is != was && d.c.role == state.Primary {
@@ -210,6 +214,9 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 	}
 	if was == state.UpToDate && is <= state.Failed {
 		d.witnessLeavingDisk()
+	}
+	if is <= state.Inconsistent {
+		d.place.mayHaveFailedWrite = 0 // The disk has lost its stamp.
 	}
 	if is == state.UpToDate || is <= state.Failed {
 		d.place.partOf = 0

@@ -66,12 +66,13 @@ type Connection struct {
 	conflictAt    int64  // When the peer reported a conflict in an epoch that it has not yet reported as stable, or 0.
 	conflictEpoch uint32 // The epoch of that conflict.
 
-	oldest    oldest          // The oldest write for which the peer owes a barrier ack.
-	wish      *agreement      // Our request for a state change that the peer has to answer.
-	granted   bool            // The peer has agreed to our promotion, and already counts us as Primary.
-	leaving   []uint64        // The commands that wait for the end of the connection.
-	fencing   bool            // The fence-peer handler is running.
-	fenceThen []func(ok bool) // The callers that wait for that handler.
+	oldest        oldest          // The oldest write for which the peer owes a barrier ack.
+	wish          *agreement      // Our request for a state change that the peer has to answer.
+	granted       bool            // The peer has agreed to our promotion, and already counts us as Primary.
+	leaving       []uint64        // The commands that wait for the end of the connection.
+	fencing       bool            // The fence-peer handler is running.
+	metSinceFence bool            // A volume has been connected since that handler began.
+	fenceThen     []func(ok bool) // The callers that wait for that handler.
 
 	got          gotWrites
 	dagtagAtLoss uint64 // Our dagtag when the connection last ended.

@@ -77,7 +77,8 @@ type Device struct {
 	returnedGeneration   uint64           // The generation of our disk, if it came back without having missed an answered write.
 	negotiated           state.Disk       // The state that a Negotiating disk has according to its meta data.
 	negPeer              state.Disk       // The state of the peer's disk according to those meta data.
-	unflushed            bool             // A resync has written since the last flush.
+	unflushed            bool             // A resync has written a block, or found one equal, since the last flush.
+	lapses               uint32           // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
 	cached               bool             // An application has written since the data were last flushed for the activity log.
 	quorate              bool             // The volume has quorum.
 	removedBy            nodes.Set        // The peers that have removed the volume, and have not been seen with it since.

@@ -119,10 +119,11 @@ func (d *Device) ioError(lacks bool) {
 		HasGoodPeer: d.upToDatePeer() != nil, Recorded: d.recorded()}
 	if e.KeepsDisk() {
 		d.c.markRulesDue() // The block may have been marked although no state changes.
+		if lacks {
+			d.lapses++
+		}
 		if e.MarksInconsistent() {
-			d.restBeforeResync()
-			d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
-			d.syncHeld(func(bool) {})
+			d.admitFailedWrite()
 		}
 		return
 	}
@@ -134,6 +135,13 @@ func (d *Device) ioError(lacks bool) {
 	if d.conf.OnIOError == EPCallHelper {
 		d.c.runHandler("local-io-error", d, nil)
 	}
+}
+
+// admitFailedWrite makes a disk Inconsistent that stays in use although it has failed a write.
+func (d *Device) admitFailedWrite() {
+	d.restBeforeResync()
+	d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
+	d.syncHeld(func(bool) {})
 }
 
 // flushDone handles the end of the flush for a peer's epoch.

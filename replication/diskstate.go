@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"math/bits"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/cluster"
@@ -37,10 +36,14 @@ func (d *Device) followWriters() {
 		if pl.writers == gone && pl.stamp.At != at {
 			return // The Primary came back and wrote in the meantime.
 		}
-		if (pl.leads || bits.OnesCount64(uint64(pl.writers)) > 1) && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks()) {
+		if d.countsTwoWriters() && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks()) {
 			d.lostOneOfTwo(gone)
 		}
 		pl.writers &^= gone
+		if pl.mayHaveFailedWrite != 0 && pl.writers == 0 && !pl.leads {
+			pl.mayHaveFailedWrite = 0
+			d.restamp(pl.stamp.Rank) // The target of a resync from us must not pass for a disk that has the write.
+		}
 		d.leapPastOtherWriter()
 		d.updateFlags()
 	}

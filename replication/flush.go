@@ -5,8 +5,8 @@ import "github.com/urbd/urbd/replication/state"
 // This file handles the flush requests of applications.
 
 // submitFlush makes all completed writes durable on our disk, and closes the epoch so that the peers do the
-// same before they ack the barrier. If our disk is missing or is being resynced, the peers' barrier acks
-// alone answer the flush. With two Primaries the flush waits for our disk and for the acks, because the data
+// same before they ack the barrier. If our disk is missing or is being resynced, only the peers' barrier acks
+// can make the flush succeed. With two Primaries the flush waits for our disk and for the acks, because the data
 // of either node may win if both crash. The same holds under protocol C.
 func (c *Core) submitFlush(r *Request) {
 	d := r.dev
@@ -20,14 +20,22 @@ func (c *Core) submitFlush(r *Request) {
 	} else if c.flushRemote(r) {
 		c.startEpoch()
 	}
+	if !d.flushLocally(r) {
+		r.local |= localOK
+		c.completeIfDone(r)
+	}
+}
+
+// flushLocally hands a flush to our disk if that may have writes in its cache, and reports whether it did.
+func (d *Device) flushLocally(r *Request) bool {
 	if d.mustFlush() && !d.cache.empty() {
 		r.local |= localPending
 		d.cache.flushes()
 		d.localIO(r, OpFlush, false)
-		return
+		return true
 	}
-	r.local |= localOK | localCompleted
-	c.completeIfDone(r)
+	r.local |= localCompleted
+	return false
 }
 
 // flushWaits reports whether a flush must be stable on the peers before it returns.
@@ -64,14 +72,17 @@ func (d *Device) besidePrimary() bool {
 }
 
 // submitFlushRemote handles a flush on a volume that has no UpToDate disk here, so only the peers can
-// complete it. The writes of a resync are flushed when the resync ends.
+// complete it. Our disk is flushed all the same: the last flush of its resync may have begun already, and after a
+// power cut the UpToDate disk of a Primary overwrites the others.
 func (c *Core) submitFlushRemote(r *Request) {
 	switch {
 	case c.flushRemote(r):
-		r.local |= localCompleted
+		r.dev.flushLocally(r)
 		c.startEpoch()
 	case r.dev.upToDatePeer() != nil: // The peer has all writes on stable storage already.
-		r.local |= localCompleted
+		if r.dev.flushLocally(r) {
+			c.tl.push(r) // A new generation may become due meanwhile, and looks there for the requests that wait for it.
+		}
 		r.peerHasIt = true
 		c.completeIfDone(r)
 	default:

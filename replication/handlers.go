@@ -30,7 +30,7 @@ func (n *Connection) fence() {
 	if n.fencing {
 		return
 	}
-	n.fencing = true
+	n.fencing, n.metSinceFence = true, false
 	c.serial++
 	id := makeID(idHandler, n.idx, 0, c.serial)
 	c.handlers = append(c.handlers, handlerWait{id, n.fenced})
@@ -41,6 +41,7 @@ func (n *Connection) fence() {
 
 // The exit codes of the fence-peer handler (DRBD's P_* constants).
 const (
+	fenceFailed       = 1 // Every code that is not listed here means the same.
 	fenceInconsistent = 3
 	fenceOutdated     = 4
 	fenceDown         = 5
@@ -48,9 +49,18 @@ const (
 	fenceFencing      = 7
 )
 
-// fenced acts on the exit code of the fence-peer handler. Mirrors conn_try_outdate_peer.
+// fenced acts on the exit code of the fence-peer handler. Mirrors conn_try_outdate_peer. If the peer has come and gone
+// meanwhile, its disk may be UpToDate again, so the handler has to run once more.
 func (n *Connection) fenced(exit int32) {
 	n.fencing = false
+	if n.metSinceFence && !n.usable() {
+		mayBeGood := n.anyPeerDevice(func(p *PeerDevice) bool { return p.disk > state.Outdated })
+		if n.c.conns[n.idx] == n && (n.c.role == state.Primary && mayBeGood || len(n.fenceThen) > 0) {
+			n.fence()
+			return
+		}
+		exit = fenceFailed
+	}
 	waits := n.fenceThen
 	n.fenceThen = nil
 	// The peer may have been deleted and added again while the handler ran.

@@ -36,7 +36,7 @@ func (c *Core) handOver(cmd *Command) {
 			})
 			return
 		}
-		c.writeBitmaps(func() { c.handedOver(cmd, heard) })
+		c.writeBitmaps(false, func() { c.handedOver(cmd, heard) })
 	})
 }
 

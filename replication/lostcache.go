@@ -131,7 +131,9 @@ func (d *Device) followCaches(was, is *resource.Volume, isPromoted bool) {
 		}
 		before, now := was.Peers[i].Disk, is.Peers[i].Disk
 		note(p.conn.node(), before, now, !p.cacheInDoubt)
-		if before.HasData() && now != before && now != state.UpToDate && p.cachesAckedWrite() {
+		// An Inconsistent disk keeps its state when it goes out of reach, and may have ended its resync by then.
+		isLost := now != before || was.Peers[i].Repl >= state.Established && is.Peers[i].Repl < state.Established
+		if before.HasData() && isLost && now != state.UpToDate && p.cachesAckedWrite() {
 			d.addUnstable(p.conn.node())
 		}
 	}

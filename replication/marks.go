@@ -289,11 +289,11 @@ func (p *PeerDevice) awaitsMissedWrite(at unit.Sector) bool {
 	return isBehind && d.bm != nil && p.slot >= 0 && d.bm.Test(p.slot, unit.BitOf(at))
 }
 
-// rewritten flags the outstanding verify requests that overlap a third node's write, which is about to leave
-// the list of pending writes.
-func (p *PeerDevice) rewritten(w *gotWrite) {
+// rewritten flags the outstanding requests that compare checksums of a range. It is called for a third node's write
+// that is about to leave the list of pending writes, and for a write that our disk has failed.
+func (p *PeerDevice) rewritten(from, end unit.Sector) {
 	for _, r := range p.dev.c.preqs.reqs {
-		if r.used && r.p == p && r.sector < w.from+w.n && r.end() > w.from {
+		if r.used && r.p == p && r.sector < end && r.end() > from {
 			r.rewritten = true
 		}
 	}

@@ -56,6 +56,7 @@ func (p *PeerDevice) hearStanding() {
 // hearLeader handles the standing of a Primary that has data. was is the peer's previous standing.
 func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 	w := p.exchange()
+	p.ledBesideAnother = is.TwoWrite()
 	goesOn := was.Is(standing.Leads) && was.Stamp.Same(is.Stamp)
 	if !goesOn || !was.Is(standing.Feeds) {
 		w.fedFrom = is.Stamp.At

@@ -98,7 +98,14 @@ const logFlags = md.PrimaryInd | md.ALDisabled | md.ALClean
 
 // logFlagsAreStored reports whether the superblock on disk has the same log flags as the one in memory. Just after a
 // Primary has attached a disk, it may not.
-func (q *metaQueue) logFlagsAreStored() bool { return q.stable&logFlags == q.dev.super.Flags&logFlags }
+func (q *metaQueue) logFlagsAreStored() bool { return q.hasStored(logFlags) }
+
+// hasStored reports whether an attach after a crash would find these flags as they are in memory. It may find the
+// superblock that is being written, or the one before it.
+func (q *metaQueue) hasStored(flags md.Flags) bool {
+	now := q.dev.super.Flags
+	return (q.stable^now)&flags == 0 && (q.phase != metaSuper || (q.flags^now)&flags == 0)
+}
 
 // This part writes the meta data that have been queued.
 

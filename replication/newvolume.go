@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -104,6 +105,7 @@ func isWrite(code wire.Code) bool {
 // disk would.
 func (n *Connection) refuseGone(k *wire.Packet) {
 	n.in.at(n.in.open()).size++
+	n.got.dagtag += uint64(unit.SectorsOf(uint64(max(k.Size, k.DataLen))))
 	n.send(wire.Control).Packet = wire.Packet{Code: wire.PNegAck, Volume: k.Volume, Sector: k.Sector, Size: max(k.Size, k.DataLen), BlockID: k.BlockID}
 }
 

@@ -199,7 +199,7 @@ type gotWrite struct {
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // The activity log that holds the write's extents, or nil.
-	early  bool        // It came before its Primary announced other data, an invalidate, or a resync beside two Primaries.
+	early  bool        // It does not show that our disk has the present data of its blocks; see noteEarlyWrites.
 
 	beforeStamp bool // Our stamp has been replaced since the write came; see setStamp.
 }
@@ -283,8 +283,21 @@ func (n *Connection) notePeerWriteDone(r *peerReq, ok bool) {
 	case !ok:
 		q[i].markForLackingPeers(n, 0)
 		n.got.list = slices.Delete(n.got.list, n.got.first+i, n.got.first+i+1)
+		r.p.noteGapInWrites()
 	case r.inAL:
 		q[i].al, r.inAL = r.p.dev.al, false
+	}
+}
+
+// noteGapInWrites is called when our disk has failed a write of the peer. A resync then goes by the rules for a disk
+// that gets the peer's writes only from now on: no earlier write clears a bit, and the source must have them all.
+func (p *PeerDevice) noteGapInWrites() {
+	p.dev.noteEarlyWrites()
+	if p.dev.disk > state.Inconsistent {
+		p.dev.place.mayHaveFailedWrite |= ^p.conn.node()
+	}
+	if w := p.exchange(); w.hasStanding {
+		w.fedFrom = w.heard.Stamp.At
 	}
 }
 
@@ -315,7 +328,7 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 		case !(has &^ w.void).Has(int(p.conn.peer)):
 			p.markMissedThirdWrite(w)
 		case p.conn != writer && p.repl == state.VerifyS:
-			p.rewritten(w)
+			p.rewritten(w.from, w.from+w.n)
 		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.sourceReportedMissedWrites() && !w.early:
 			p.setInSync(w.from, w.n) // Otherwise a block that is written all the time would never be in sync.
 		}
@@ -339,6 +352,9 @@ func (n *Connection) lostWriter() {
 	n.dagtagAtLoss = n.c.nine.dagtag
 	for _, w := range n.got.list[n.got.first:] {
 		w.markForLackingPeers(n, n.node()) // The writer itself keeps track of these blocks.
+		for p := range w.dev.members() {
+			p.rs.cutOff = true
+		}
 	}
 	n.got.list, n.got.first = n.got.list[:0], 0
 }

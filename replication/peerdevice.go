@@ -82,10 +82,16 @@ type PeerDevice struct {
 	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
 	isEarlyTarget bool
 
+	offeredAt   int64  // When we last offered an urbd peer of a cluster a resync (Event.Now).
+	timesTarget uint32 // Counts the resyncs from this peer, so that slow I/O of one does not act on the next.
+
 	sightings sightings
 	// We have offered the peer's disk of day 0 all that it lacked, so each bit that we have cleared since is of a
 	// block which it has got. That ends when the peer shows a tally of another disk, or when we attach a disk.
 	hasOfferedAll bool
+
+	// The peer's last standing as a Primary with data named another Primary too, so we have not taken its count.
+	ledBesideAnother bool
 
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.
 
@@ -173,6 +179,7 @@ type resync struct {
 	leftovers bool       // Source: refusals that belong to an earlier resync may still arrive.
 	lacks     span       // Source: the range in which our disk failed writes that the target has.
 	said      state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
+	cutOff    bool       // Source: we have lost a Primary before it said who has its last writes.
 	marked    bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
 	unchanged []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
 	written   uint64     // Target: how many answers have been written.

@@ -242,6 +242,8 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 	switch {
 	case !ok:
 		p.setOutOfSync(r.sector, r.sectors())
+		p.rewritten(r.sector, r.end()) // An older P_RS_IS_IN_SYNC may be on its way on the other stream.
+		p.rs.unsaved = true
 		p.refuseWrite(r.sector, r.bytes, r.id)
 	case r.flags&wire.DPSendWriteAck != 0:
 		code := wire.PWriteAck

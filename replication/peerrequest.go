@@ -72,7 +72,7 @@ type peerReq struct {
 	iv       int32
 	next     int32 // The next request that waits.
 
-	rewritten bool // In a verify, a third node has written to the block meanwhile.
+	rewritten bool // The block was written meanwhile, so a comparison of checksums may be out of date.
 }
 
 func (r *peerReq) sectors() unit.Sector { return unit.SectorsOf(uint64(r.bytes)) }

@@ -62,7 +62,9 @@ func (p *PeerDevice) usesCSums() bool {
 func (p *PeerDevice) resyncMoved(from, to state.Repl) {
 	s, now := &p.rs, p.dev.c.now
 	if !from.Syncing() {
+		markedSinceOffer := s.marked && from == state.WFBitMapS && p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings()
 		s.start(p)
+		s.marked = markedSinceOffer // The target may have stored its bitmap before it heard of those bits.
 	}
 	if to == state.PausedSyncS || to == state.PausedSyncT {
 		s.pausedAt = now

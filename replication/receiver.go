@@ -333,7 +333,8 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 		p.rs.logged = true // No resync answer in flight can be older than this write; see withholds.
 		return nil
 	}
-	p.rs.unsaved = p.rs.unsaved || p.conn.targetLeadsResync() && p.conn.role == state.Primary
+	sourceKeepsBit := p.conn.role != state.Primary && p.conn.sendsStandings() // Any other source clears it at our ack.
+	p.rs.unsaved = p.rs.unsaved || p.conn.targetLeadsResync() && !sourceKeepsBit
 	if c.resyncsInvolveThirdNodes() {
 		p.repeatResyncRequests(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
 	}

@@ -182,10 +182,10 @@ func (c *Core) complete(r *Request) bool {
 		c.answer(r)
 		return true
 	}
-	d, all := r.dev, r.local&localOK != 0
-	mine := all && d.disk == state.UpToDate
+	d, doneHere := r.dev, r.local&localOK != 0 && !r.leftToPeers
+	mine := doneHere && d.disk == state.UpToDate
 	ok := mine || r.peerHasIt
-	all = all && !r.lacked
+	all := doneHere && !r.lacked
 	for i := range c.connections() {
 		if r.net[i]&netMask != 0 && r.net[i]&netOK == 0 {
 			all = false
@@ -204,7 +204,7 @@ func (c *Core) complete(r *Request) bool {
 			return false
 		}
 	}
-	if ok && r.local&localOK == 0 && r.op != OpRead && d.lacksReport() {
+	if ok && !doneHere && r.op != OpRead && d.lacksReport() {
 		if ok = false; d.reportMayCome() {
 			d.holdForReport(r)
 			return false
@@ -313,13 +313,14 @@ func (c *Core) destroy(r *Request) {
 }
 
 // clearSynced clears the bits of a write that both our disk and the peer of a resync have done. The peer has
-// cleared its own bits already. This is safe because no other write to the range can have started yet.
+// cleared its own bits already. This is safe because no other write to the range can have started yet. If the write
+// is older than our last offer, its ack may belong to an earlier resync, and to another disk.
 func (c *Core) clearSynced(r *Request) {
 	if r.local&localOK == 0 {
 		return
 	}
 	for i, p := range r.dev.peerDevices() {
-		if p != nil && r.net[i]&(netOK|netSIS) == netOK|netSIS {
+		if p != nil && r.net[i]&(netOK|netSIS) == netOK|netSIS && r.start >= p.offeredAt {
 			p.setInSync(r.sector, r.sectors())
 			p.rs.progress(p)
 		}

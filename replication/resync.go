@@ -17,13 +17,14 @@ import (
 const rsRequest = 128 << 10
 
 // dropStale ends a request of an earlier resync without writing its data. If the source has started the next
-// resync, it gets a positive ack, so that it counts no failure. That is safe because our bits, which are on
-// disk, still say that we need the block.
+// resync, it gets a positive ack, so that it counts no failure. That is safe only if our bits on
+// disk still say that we need the block.
 func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	p.rs.sectOut -= uint64(r.sectors())
 	p.rs.again = true
+	bitMayBeUnstored := p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings() && (p.rs.logged || p.rs.unsaved || p.dev.place.marksBeingSaved > 0)
 	switch {
-	case ack && p.repl > state.Established:
+	case ack && p.repl > state.Established && !bitMayBeUnstored:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
 		p.tellInSync(r.sector)
 	case ack:
@@ -217,13 +218,14 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 	s.sectOut -= uint64(r.sectors())
 	s.noteAnswer(r.sectors(), op == OpDiscard)
 	p.recvSect += uint64(r.sectors())
+	if s.logged && d.place.writers == 0 { // Without a Primary the activity log no longer stands in for those bits.
+		s.logged, s.unsaved = false, true
+	}
 	if s.unsaved { // The source clears its own bits at our ack, and our disk's cache may still lose the block.
 		s.unsaved = false
 		d.saveMarks()
 	}
-	if c.usesStamps() {
-		p.exchange().needs = p.exchange().heard.Stamp.At
-	}
+	p.noteSourcePosition()
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
 	r.wantAL = s.logged && d.place.writers != 0 && d.needsAL()
@@ -346,10 +348,11 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil {
 		return fmt.Errorf("no resync request for sector %d", k.Sector)
 	}
-	if r.stale {
+	if r.stale || r.rewritten {
 		p.dropStale(r, false)
 		return nil
 	}
+	p.dev.unflushed = true // The block that we have read may be in our disk's cache only.
 	p.setInSync(r.sector, r.sectors())
 	p.tellInSync(r.sector)
 	p.requestEnded(r)

@@ -172,14 +172,15 @@ func (p *PeerDevice) finishLeft(was, is state.Repl) {
 // the resync, and nothing else has happened since.
 func (p *PeerDevice) finishTargetAt(left uint32) {
 	d, c, s := p.dev, p.dev.c, &p.rs
-	failed := s.failed
+	failed, this, lapses := s.failed, p.timesTarget, d.lapses
 	source, _ := d.ids.Heard(int(p.conn.peer))
 	p.report("target")
 	s.ending = failed == 0
 	d.meta.writeBitmap(nil)
 	d.meta.syncData(func(ok bool) {
 		s.ending = false
-		there := p.repl == state.SyncTarget || p.repl == state.PausedSyncT
+		failed += uint64(d.lapses - lapses) // Applications have gone on writing during the flush.
+		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.timesTarget == this
 		alone := failed == 0 && p.repl <= state.Established && p.replChanges == left
 		if !ok || d.disk != state.Inconsistent || !there && !alone {
 			if p.established() && p.conn.usable() {

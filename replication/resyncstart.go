@@ -64,10 +64,17 @@ func (p *PeerDevice) enterTarget() {
 		d.of(s).Move(state.Inconsistent)
 	})
 	p.rs.active, p.rs.entering = false, true
+	p.noteSourcePosition() // An earlier resync may have brought data up to there.
 	p.markThirdsAhead()
 	d.countResync()
-	d.meta.writeBitmap(p.takeFirstGeneration) // Our bits must be on disk, because the source clears its own as we write.
+	p.timesTarget++
+	this := p.timesTarget
+	// Our bits must be on disk, because the source clears its own as we write.
+	d.meta.writeBitmap(func(ok bool) { p.takeFirstGeneration(ok && p.timesTarget == this) })
 	d.meta.sync(func(ok bool) {
+		if p.timesTarget != this {
+			return // A later resync has begun, and waits for its own bits.
+		}
 		p.rs.entering = false
 		c.mayProceed = true
 		if ok && p.repl.Syncing() && p.repl.IsTarget() {

@@ -250,7 +250,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 	}
 	switch {
 	case r.orphan || !p.conn.usable():
-	case r.csum && c.preqs.sums[r.idx].is(ev.Sum):
+	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && !p.mayNotHaveCounted(r):
 		c.alreadyInSync(r)
 		return
 	case r.thin && ev.Zero:
@@ -264,6 +264,12 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	}
 	c.replyData(r)
+}
+
+// mayNotHaveCounted reports whether the requested range has a third node's write that may not be in the target's stamp.
+// The target learns that from the standing before our data, but P_RS_IS_IN_SYNC could overtake that standing.
+func (p *PeerDevice) mayNotHaveCounted(r *peerReq) bool {
+	return p.conn.sendsStandings() && (p.rs.cutOff || p.contested(r.sector, r.end()))
 }
 
 // alreadyInSync tells the target that its block is equal to ours.

@@ -462,7 +462,7 @@ func (c *Core) demote(cmd *Command) {
 	}
 	c.demoting = true
 	c.startEpoch()
-	c.when(func() bool { return c.logEmpty() && !(c.failIO && c.busy()) }, func() { c.writeBitmaps(func() { c.agreeOnDemotion9(func() { c.becomeSecondary(cmd) }) }) })
+	c.when(func() bool { return c.logEmpty() && !(c.failIO && c.busy()) }, func() { c.writeBitmaps(true, func() { c.agreeOnDemotion9(func() { c.becomeSecondary(cmd) }) }) })
 }
 
 // giveUpResuming demotes a node that is Secondary already, but may be waiting to resume as Primary. If
@@ -488,11 +488,12 @@ func (c *Core) giveUpResuming(cmd *Command) {
 	c.reply(cmd.ID, state.SSNothingToDo, "")
 }
 
-// writeBitmaps writes the bitmaps of all volumes, and calls then when they are on disk.
-func (c *Core) writeBitmaps(then func()) {
+// writeBitmaps writes the bitmaps of all volumes, and calls then when they are on disk. isDemotion says that another
+// node may be the next Primary.
+func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	for _, d := range c.vols {
-		if d.attached() && d.place.writers != 0 {
-			d.meta.syncData(nil) // The flushes of the other Primary do not cover our writes.
+		if d.attached() && (d.place.writers != 0 || isDemotion && c.writesReachThirdNodes()) {
+			d.meta.syncData(nil) // The flushes of another Primary, now or later, do not cover our writes.
 		}
 	}
 	left := 1

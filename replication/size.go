@@ -183,11 +183,21 @@ func (d *Device) spareFor(bits unit.Bit) []uint64 {
 	return words
 }
 
-// writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap.
+// writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap. If the volume grows,
+// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume.
 func (d *Device) writeSize(s unit.Sector) {
+	grows := d.size != 0 && s > d.size
+	if grows {
+		d.superHold++
+	}
 	d.meta.writeBitmap(func(ok bool) {
-		if ok && d.bm != nil {
+		if ok = ok && d.bm != nil; ok {
 			d.super.EffectiveSize = s
+		}
+		if grows {
+			d.superHold--
+			d.syncHeld(func(bool) {})
+		} else if ok {
 			d.meta.sync(nil)
 		}
 	})

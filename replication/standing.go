@@ -156,7 +156,8 @@ func (p *PeerDevice) kinOf(ours *uuid9.Said) uuid9.Kin {
 // stateIsOnDisk reports whether the generation and the state of our disk are on stable storage, so that an attach
 // after a crash would find them.
 func (d *Device) stateIsOnDisk() bool {
-	return d.bm == nil || (d.meta.stable^d.super.Flags)&stateFlags == 0 && uuid.Same(d.meta.stableGen, d.ids.Current())
+	q, gen := &d.meta, d.ids.Current()
+	return d.bm == nil || q.hasStored(stateFlags) && uuid.Same(q.stableGen, gen) && (q.phase != metaSuper || uuid.Same(q.gen, gen))
 }
 
 // tell sends our standing and state to the peer if they have changed. A new position of the writes counts as

@@ -145,6 +145,13 @@ func (d *Device) leapPastOtherWriter() {
 // must choose among its servers. The servers go on following it until it has chosen; otherwise its next
 // write would make all of them Inconsistent.
 
+// countsTwoWriters reports whether our stamp counts the writes of two Primaries, given that a peer writes to us. After
+// a demotion that stays so until we have taken the count of the remaining Primary.
+func (d *Device) countsTwoWriters() bool {
+	wasOneOfTwo := func(p *PeerDevice) bool { return p != nil && p.ledBesideAnother && d.place.writers&p.conn.node() != 0 }
+	return d.place.leads || bits.OnesCount64(uint64(d.place.writers)) > 1 || slices.ContainsFunc(d.peerDevices(), wasOneOfTwo)
+}
+
 // lostOneOfTwo is called when all writes of the lost Primaries in gone are stable here, and are marked for
 // the nodes that may lack them.
 func (d *Device) lostOneOfTwo(gone nodes.Set) {

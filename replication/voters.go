@@ -422,5 +422,6 @@ func excusedIn(s *md.Superblock) (set nodes.Set) {
 // excuseIsStored reports whether we would still excuse the peer after a crash (rule 3).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
-	return d.c.countsVotes() && d.attached() && d.meta.stableExcused&p.conn.node() != 0
+	excused := d.meta.stableExcused | d.meta.excused.If(d.meta.phase == metaSuper)
+	return d.c.countsVotes() && d.attached() && excused&p.conn.node() != 0
 }

@@ -23,14 +23,15 @@ type saga struct {
 
 	// guarded is true under quorum majority and protocol C with one Primary. Operators then promote whom
 	// and when they like. Elsewhere they look first, as a cluster manager with fencing does.
-	guarded  bool
-	eager    bool               // A guarded life may have a promoter on each node, which tries whenever it sees no Primary.
-	rose     map[*Node]uint64   // When the node was promoted, by the oracle's clock.
-	roseAt   map[*Node]int64    // The same, by the world's clock.
-	ousted   map[*Volume]uint64 // When the first write began that a later Primary has answered.
-	voted    map[uint16]voters  // By volume: who voted for the generation of the last answered write.
-	restarts map[uint64]voters  // By generation: the restarts of all nodes before it began.
-	partners map[*Node]*partnership
+	guarded   bool
+	eager     bool               // A guarded life may have a promoter on each node, which tries whenever it sees no Primary.
+	rose      map[*Node]uint64   // When the node was promoted, by the oracle's clock.
+	roseAt    map[*Node]int64    // The same, by the world's clock.
+	ousted    map[*Volume]uint64 // When the first write began that a later Primary has answered.
+	voted     map[uint16]voters  // By volume: who voted for the generation of the last answered write.
+	restarts  map[uint64]voters  // By generation: the restarts of all nodes before it began.
+	flushedIn map[uint16]uint64  // By volume: the generation in which the last flush was answered.
+	partners  map[*Node]*partnership
 
 	// promised is true while a guarded cluster keeps its record. No known fault is excused then.
 	promised     bool
@@ -50,6 +51,7 @@ type saga struct {
 	preset uint64 // the generation of new disks, 0: none
 
 	comparesDisks bool  // Invariant 1 is checked while the life goes on. Stories that damage a disk do without that.
+	hasRaces      bool  // The life consists of races in place of chapters.
 	hasStalls     bool  // Single streams of connections are held up.
 	stalledUntil  int64 // The last of those stalls ends at this time.
 }
@@ -129,18 +131,27 @@ func (s *saga) live() {
 	}
 	s.descent.begin(s.Nodes[0])
 	s.awaitRecord()
-	for range sagaChapters {
-		[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
-		for range 10 + s.dice.Intn(30) {
-			s.look()
-		}
-		s.healBesidePromoters()
-		s.repair()
-		s.resumePromise()
+	part, parts := s.chapter, sagaChapters
+	if s.hasRaces {
+		part, parts = s.race, racesPerLife
+	}
+	for range parts {
+		part()
 	}
 	if n := s.Cover["repl WFBitMapS -> Established"]; n > maxDeclined {
 		s.failf("%d offers of a resync were declined", n)
 	}
+}
+
+// chapter has many troubles happen, and then repairs the cluster.
+func (s *saga) chapter() {
+	[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
+	for range 10 + s.dice.Intn(30) {
+		s.look()
+	}
+	s.healBesidePromoters()
+	s.repair()
+	s.resumePromise()
 }
 
 // inhabit makes the saga's cluster, whose cores run with nothing configured, and begins to watch it.
@@ -149,7 +160,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
 	s.restarts, s.roseAt, s.roseUnrecordedIn = map[uint64]voters{}, map[*Node]int64{}, map[*Node]int{}
-	s.partners = map[*Node]*partnership{}
+	s.partners, s.flushedIn = map[*Node]*partnership{}, map[uint16]uint64{}
 	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
 	for _, node := range s.Nodes {
 		node.Fence = func() int32 { return s.outdate(node) }
@@ -172,7 +183,7 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 func newSaga(o Options) *saga {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far, hasStalls: o.Stalls, comparesDisks: true}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races, hasRaces: o.Races, hasStalls: o.Stalls, comparesDisks: true}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -208,6 +219,9 @@ func newSaga(o Options) *saga {
 	s.equip(&conf, n)
 	conf.Net.TwoPrimaries = conf.Net.TwoPrimaries || s.guarded && (&Rand{seed ^ 0x2b}).Chance(0.2)
 	conf.Res.ForceSecondary = s.guarded && (&Rand{seed ^ 0xf05ec}).Chance(0.5)
+	if o.Races {
+		s.equipForRaces(&conf)
+	}
 	if o.V08 {
 		conf.MD, conf.Slots, s.preset = md.V08, 1, 0
 		if n == 2 {
@@ -215,7 +229,7 @@ func newSaga(o Options) *saga {
 		}
 	}
 	s.inhabit(seed, n, conf)
-	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far {
+	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far && !o.Races {
 		s.withoutRecords()
 	}
 	for id := n - 1; id >= 2 && (o.V08 || dice.Chance(0.45)); id-- {
@@ -262,10 +276,7 @@ func (s *saga) look() {
 		if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.25) {
 			n = all[0]
 		}
-		n = cmp.Or(target, n)
-		s.tracef("trouble: %s, n%d", t.name, n.ID)
-		s.Cover["fault "+t.name]++
-		t.do(s, n)
+		s.cause(t, cmp.Or(target, n))
 	}
 	pause := s.mix.pauses[s.dice.Intn(len(s.mix.pauses))]
 	if s.aim != nil && s.aim.dice.Chance(0.7) {
@@ -279,6 +290,13 @@ func (s *saga) look() {
 		}
 	}
 	s.resumeAll()
+}
+
+// cause has a trouble happen to a node.
+func (s *saga) cause(t *trouble, n *Node) {
+	s.tracef("trouble: %s, n%d", t.name, n.ID)
+	s.Cover["fault "+t.name]++
+	t.do(s, n)
 }
 
 // runPromoters has some of the nodes that are connected to no Primary try to be promoted.

@@ -17,6 +17,7 @@ import (
 func (s *saga) judgeDifferencesAfter(n *Node, t *replication.Transition) {
 	if t.Kind == replication.StSyncDone || t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		s.judgeDifferences(n.volume(uint16(t.Vol)), s.Nodes)
+		s.judgeCache(n.volume(uint16(t.Vol)))
 	}
 }
 
@@ -73,9 +74,34 @@ func nextDifference(a, b []uint64, i int) int {
 func (s *saga) judgeCurrentDisks() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
+			s.judgeCache(v)
 			if s.comparesDisks && s.promised && v.isRunning() && s.differsFromAnother(v) && v.Disk() >= state.Outdated && s.descent.good(v) {
 				s.oracle.check(s.World, v.num, v.disk.now.data, fmt.Sprint("the current disk of node ", n.ID))
 			}
+		}
+	}
+}
+
+// judgeCache checks that a current disk would keep every flushed write if it lost its power now.
+func (s *saga) judgeCache(v *Volume) {
+	if !s.comparesDisks || !s.promised || !v.isRunning() || len(v.disk.cache) == 0 || v.Disk() < state.Outdated || !s.descent.good(v) {
+		return
+	}
+	if s.Conf.Net.TwoPrimaries {
+		return // A flush covers only the writes of its own Primary, and the oracle does not tell those apart.
+	}
+	if gen := s.flushedIn[v.num]; gen != 0 && !s.descent.stems(v.gen(), gen) {
+		return // The disk was left behind for a flush, and no write has been answered since.
+	}
+	now, stable := v.disk.now.data, v.disk.stable.data
+	for i := nextDifference(now, stable, 0); i >= 0; i = nextDifference(now, stable, i+1) {
+		versions := s.oracle.vols[v.num][i]
+		isKept := len(versions) == 0
+		for k := range versions {
+			isKept = isKept || versions[k].value == stable[i] && !replaced(versions, k, func(x *version) bool { return x.stable })
+		}
+		if !isKept {
+			s.failf("volume %d has a flushed write to sector %d only in the cache of node %d, above %x: %s\n%s", v.num, i, v.n.ID, stable[i], printVersions(versions), s.Dump())
 		}
 	}
 }

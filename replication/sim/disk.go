@@ -29,6 +29,11 @@ type Disk struct {
 	unreadable, unwritable []sectorRange // sectors that fail for good; the first until they are written
 	full                   bool          // no space
 	stuck                  int64         // nothing completes before this time
+
+	metaLingers int64 // A write of meta data is reported this long after it has reached the disk.
+
+	// If delay is set, it says how much longer a single I/O of data takes. Later ones overtake it.
+	delay func(replication.Op) int64
 }
 
 type sectorRange struct{ from, end unit.Sector }
@@ -94,6 +99,14 @@ func (d *Disk) slow(s *Story, most int64) {
 // latency is what an I/O that begins now takes.
 func (d *Disk) latency() int64 {
 	return max(d.w.rng.Between(d.Min, d.Max), d.stuck-d.w.now)
+}
+
+// latencyOf is what an operation on data takes if it begins now.
+func (d *Disk) latencyOf(op replication.Op) int64 {
+	if d.delay == nil {
+		return d.latency()
+	}
+	return d.latency() + d.delay(op)
 }
 
 // errno is how an operation on data ends.

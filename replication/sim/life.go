@@ -39,6 +39,9 @@ type Options struct {
 	Far bool
 	// Stalls has single streams of a cluster's connections held up for as long as five seconds.
 	Stalls bool
+
+	// Races gives a cluster with a record only short troubles, which fall between the arrivals of a write on its disks.
+	Races bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
 	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.

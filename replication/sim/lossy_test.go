@@ -57,3 +57,11 @@ func TestDiskShrinksDuringAnotherHandshake(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+func TestLivesOfRaces(t *testing.T) {
+	for seed := uint64(3980); seed < 4020; seed++ {
+		if l := LiveCluster(Options{Seed: seed, Races: true}); l.Fail != nil {
+			t.Errorf("seed %d: %s", seed, l.Fail.What)
+		}
+	}
+}

@@ -51,13 +51,14 @@ type Node struct {
 	deaf    bool                 // it does not read its data streams
 	lastCmd *replication.Command // the last one without a buffer in it
 
-	fences    int                       // runs of fence-peer
-	Fence     func() int32              // the fence-peer handler; its exit code
-	before    *Rand                     // says how long handlers before a resync take; nil: no time
-	Demoted   func()                    // it is Primary no longer
-	split     bool                      // the split-brain handler ran
-	unrelated bool                      // a handshake found unrelated data
-	exposed   map[int]replication.Shown // block devices wait for a new engine: what they showed
+	fences       int                       // runs of fence-peer
+	fenceLingers int64                     // The fence-peer handler ends this long after it has done its work.
+	Fence        func() int32              // the fence-peer handler; its exit code
+	before       *Rand                     // says how long handlers before a resync take; nil: no time
+	Demoted      func()                    // it is Primary no longer
+	split        bool                      // the split-brain handler ran
+	unrelated    bool                      // a handshake found unrelated data
+	exposed      map[int]replication.Shown // block devices wait for a new engine: what they showed
 
 	beforeAtLeast       int64 // How long a handler before a resync takes at least.
 	beforeAtMost        int64 // How long a handler before a resync takes at most, or 0 for 20 seconds.
@@ -439,7 +440,21 @@ func (n *Node) handler(h replication.Handler) {
 			exit = n.Fence()
 		}
 		n.tracef("handler %s: exit %d", h.Name, exit)
-		n.step(&replication.Event{Kind: replication.EvHandlerDone, ID: h.ID, Errno: exit})
+		n.stepAfter(n.fenceLingers, &replication.Event{Kind: replication.EvHandlerDone, ID: h.ID, Errno: exit})
+	})
+}
+
+// stepAfter gives the core an event after some time, unless the node has died by then.
+func (n *Node) stepAfter(delay int64, ev *replication.Event) {
+	if delay == 0 {
+		n.step(ev)
+		return
+	}
+	life := n.life
+	n.w.after(delay, func() {
+		if n.life == life {
+			n.step(ev)
+		}
 	})
 }
 
@@ -521,7 +536,7 @@ func (n *Node) startMeta(m replication.MetaIO) {
 			x.meta = append([]byte(nil), mem...)
 			d.complete(*x)
 		}
-		n.step(&replication.Event{Kind: replication.EvMetaDone, ID: m.ID, Errno: errno})
+		n.stepAfter(d.metaLingers, &replication.Event{Kind: replication.EvMetaDone, ID: m.ID, Errno: errno})
 	})
 }
 
@@ -549,7 +564,7 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	v.ios = append(v.ios, io)
 	v.inflight++
 	life := n.life
-	n.w.after(d.latency(), func() {
+	n.w.after(d.latencyOf(io.Op), func() {
 		if n.life != life {
 			return
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -288,40 +289,30 @@ func TestReturningDiskKeepsItsBitForAWriteOnItsWay(t *testing.T) {
 	}, majority)
 }
 
-// writesToTargetFirst has the client C make a write that becomes stable on B, the target of a resync. The source A
-// gets that write only eight seconds later.
-func (s *stage) writesToTargetFirst() *operation {
-	s.primary(nC)
-	s.write(nC, 0, 1)
-	s.do(nB, command{Kind: replication.CmdInvalidate})
-	s.syncs(nA, nB)
-	s.write(nC, 1, 1)
-	s.Run(Second / 2)
-	s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, 8*Second)
-	write := s.submit(nC, replication.OpWrite, 0)
-	s.Run(Second / 2)
-	s.expect(s.vol(nB).Disk() == state.Inconsistent, "the resync has ended too early")
-	return write
-}
-
-// The resync after the new connection undoes the write on B, so B's acknowledgement must not count any more.
-func TestResyncUndoesAWriteOfALostConnection(t *testing.T) {
+// B refuses a write to a volume that it has removed. If it did not count that write, it would take each P_PEER_ACK for
+// one of the next write too, and keep no bit for the block that C misses.
+func TestWriteToARemovedVolumeKeepsItsDagtag(t *testing.T) {
 	play(t, 3, func(s *stage) {
-		write := s.writesToTargetFirst()
-		s.link(nB, nC).Reset()
-		s.ends(write, 0)
-		s.are(state.UpToDate, nB)
-	}, majority, clients(nC), slowly, patientPings)
-}
-
-// A single pass undoes the write on B, and the Primary has not noticed yet that B has lost it.
-func TestSinglePassUndoesAWriteOfALostPrimary(t *testing.T) {
-	play(t, 3, func(s *stage) {
-		write := s.writesToTargetFirst()
-		s.link(nB, nC).loseAt(s.Nodes[nB])
-		s.ends(write, 0)
+		a := s.Nodes[nA]
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.ends(a.vols[1].Submit(replication.OpWrite, 0, 8, true, nil), 0)
 		s.Run(Second)
-		s.heal(nB, nC)
-		s.are(state.UpToDate, nB)
-	}, majority, clients(nC), slowly, patientPings)
+		s.stall(a, s.Nodes[nB], wire.Data, 8*Second)
+		a.vols[1].Submit(replication.OpWrite, 0, 8, true, nil)
+		s.Run(Second / 10)
+		s.do(nB, command{Kind: replication.CmdDetach, Vol: 1, Force: true})
+		s.do(nB, command{Kind: replication.CmdDelVolume, Vol: 1})
+		s.Run(15 * Second)
+		s.stall(a, s.Nodes[nB], wire.Control, 2*Second)
+		s.write(nA, 0, 1)
+		s.stall(a, s.Nodes[nC], wire.Data, 30*Second)
+		s.submit(nA, replication.OpWrite, 7)
+		s.Run(3 * Second)
+		s.cut(nA, nB, nC)
+		s.kill(nA)
+		s.Run(30 * Second)
+		s.expect(slices.Equal(s.vol(nB).disk.now.data, s.vol(nC).disk.now.data), "B and C have not become equal")
+		s.takesSecondVolumeBack(nB, 0)
+	}, majority, twoVolumes, patientPings)
 }

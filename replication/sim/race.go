@@ -1,0 +1,119 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file has lives that consist of races. In a race a few writes reach some disks long before the others, and short
+// troubles fall into that time, mostly during a resync. Other lives seldom get there: their resyncs are short, their
+// troubles last long, and later writes cover up what was lost.
+
+const racesPerLife = 8
+
+// raceTroubles names the troubles of a race. A frequent one is listed several times.
+var raceTroubles = []string{
+	"link reset", "link reset", "link reset", "link lost at one end", "link lost at one end", "disconnect", "peer removed and added",
+	"node killed", "power cut", "engine replaced", "process paused", "down", "switch-over", "switch-over", "migration",
+	"detach", "detach", "disk fails", "slow disk", "slow disk", "invalidate", "resync paused", "verify", "volume grown",
+}
+
+// raceOpenings names the troubles that come before a race. Most of them lead to a resync.
+var raceOpenings = []string{"invalidate", "invalidate", "invalidate", "detach", "link lost at one end", "node killed", "disk replaced", "verify"}
+
+// equipForRaces makes resyncs slow. In half of the lives a connection outlasts the stall of its pings.
+func (s *saga) equipForRaces(conf *PairConfig) {
+	conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = uint32(conf.Sectors)>>s.dice.Intn(4), 0
+	conf.Meta.External = s.dice.Chance(0.5) // A write of internal meta data would make up for a missing flush.
+	if s.dice.Chance(0.5) {
+		conf.Net.PingTimeo = 100
+	}
+}
+
+// race begins and ends with a whole cluster.
+func (s *saga) race() {
+	if len(s.inUse()) == 0 || s.dice.Chance(0.3) {
+		s.switchOver(s.Nodes[max(s.anyNode().ID, s.anyNode().ID)]) // The clients are the last nodes.
+		s.Run(Second)
+	}
+	slow := s.anyNode().vols[0]
+	slow.disk.delay, slow.meta.metaLingers = s.drawDelays(), []int64{0, 0, 20e6, 300e6}[s.dice.Intn(4)]
+	s.briefTrouble(raceOpenings)
+	for i := range 1 + s.dice.Intn(4) {
+		if i == 0 || s.dice.Chance(0.5) {
+			s.holdUpOneNode()
+		}
+		s.workBriefly()
+		s.briefTrouble(raceTroubles)
+	}
+	if s.dice.Chance(0.2) {
+		s.cutAllPower()
+	}
+	s.repair()
+	slow.disk.delay, slow.meta.metaLingers = nil, 0
+	s.resumePromise()
+}
+
+// drawDelays returns a Disk.delay that holds up some operations of one kind, or none.
+func (s *saga) drawDelays() func(replication.Op) int64 {
+	kind := []replication.Op{replication.OpFlush, replication.OpFlush, replication.OpWrite, replication.OpRead}[s.dice.Intn(4)]
+	share := []float64{0, 0.1, 0.5}[s.dice.Intn(3)]
+	return func(op replication.Op) int64 {
+		if op != kind || !s.dice.Chance(share) {
+			return 0
+		}
+		return s.dice.Between(1e6, Second)
+	}
+}
+
+// cutAllPower has the applications work for a while, and then takes the power from all nodes at once.
+func (s *saga) cutAllPower() {
+	for range s.dice.Intn(12) {
+		s.workBriefly()
+	}
+	s.tracef("trouble: all nodes lose power")
+	for _, n := range s.Nodes {
+		s.kill(n, true)
+	}
+}
+
+// holdUpOneNode holds up a stream, which is mostly one of the Primary, or else a disk.
+func (s *saga) holdUpOneNode() {
+	from, lasts := s.anyNode(), []int64{Second / 3, 2 * Second, 4 * Second, 8 * Second}[s.dice.Intn(4)]
+	if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.5) {
+		from = all[0]
+	}
+	if to := s.other(from); s.dice.Chance(0.2) {
+		to.vols[0].disk.stick(lasts)
+	} else {
+		s.stall(from, to, []wire.Stream{wire.Data, wire.Data, wire.Control}[s.dice.Intn(3)], lasts)
+	}
+	s.stalledUntil = max(s.stalledUntil, s.now+lasts)
+}
+
+// workBriefly has the applications make a few requests, and lets some time pass.
+func (s *saga) workBriefly() {
+	s.applications()
+	s.Run([]int64{2e5, 2e6, 150e6, 150e6, 700e6}[s.dice.Intn(5)])
+	s.resumeAll()
+}
+
+// briefTrouble has one of the named troubles happen, and mostly mends it at once.
+func (s *saga) briefTrouble(names []string) {
+	s.judgeAllDifferences()
+	s.judgeCurrentDisks()
+	name := names[s.dice.Intn(len(names))]
+	s.cause(&troubles[slices.IndexFunc(troubles, func(t trouble) bool { return t.name == name })], s.anyNode())
+	s.workBriefly()
+	if s.dice.Chance(0.1) {
+		s.Run(9 * Second) // A disk that has no better source takes a stopgap in this time.
+	}
+	if s.dice.Chance(0.8) {
+		s.endFaults()
+		s.attachAll()
+		s.connectAll(nil)
+		s.workBriefly()
+	}
+}
