@@ -227,7 +227,7 @@ func (p *PeerDevice) forgetIfEqual() {
 		equal = w.kernel.Forgets(&mine, &judged, marks)
 	}
 	if equal && p.dev.place.mayHaveFailedWrite&p.conn.node() != 0 {
-		// A peer that keeps its bits too has failed a write itself. Only one of the two disks gives way then.
+		// A peer that keeps its bits too may have failed a write itself. Only one of the two disks gives way then.
 		if p.disk == state.UpToDate && (!theirs.Is(standing.Dirty) || p.dev.c.cfg.NodeID > p.conn.peer) {
 			p.dev.admitFailedWrite()
 		}

@@ -72,8 +72,8 @@ type place struct {
 	// They count as lacking every write that reaches us: the pass may have undone one that reached them first.
 	passedTo nodes.Set
 
-	// The peers that may have a write which our stamp counts, and which our disk has failed while it saw no other good
-	// disk. Only our bits toward them show that difference.
+	// If our disk fails a write while it sees no other good disk, it stays UpToDate, and our stamp counts that write.
+	// These are the peers on which the write may have succeeded. Only our bits toward them show the difference.
 	mayHaveFailedWrite nodes.Set
 
 	restEnds int64 // If our disk fails a write before this time, it accepts no resync until then.

@@ -199,7 +199,7 @@ type gotWrite struct {
 	from   unit.Sector
 	n      unit.Sector
 	al     *actlog.Log // The activity log that holds the write's extents, or nil.
-	early  bool        // It does not show that our disk has the present data of its blocks; see noteEarlyWrites.
+	early  bool        // A resync may have to undo this write, so it clears no bit; see noteEarlyWrites.
 
 	beforeStamp bool // Our stamp has been replaced since the write came; see setStamp.
 }
