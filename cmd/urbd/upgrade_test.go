@@ -124,7 +124,7 @@ func TestVotesAfterSuccession(t *testing.T) {
 		t.Setenv("URBD_TEST_SUCCESSOR", kind)
 		d := testDaemon(t)
 		file := votes.File(d.varLib, "r0", 1, 0)
-		if err := votes.Store(file, []byte("a vote")); err != nil {
+		if err := votes.Store(t.Context(), file, []byte("a vote")); err != nil {
 			t.Fatal(err)
 		}
 		s, err := startSuccessor(d, os.Args[0])

@@ -324,5 +324,4 @@ func (r *resource) endTasks() {
 	r.mu.Unlock()
 	r.endLife()
 	r.tasks.Wait()
-	r.awaitVoteStore()
 }

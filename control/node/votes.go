@@ -41,11 +41,11 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 		r.voteMu.Unlock()
 		return
 	}
-	err := votes.Store(r.voteFile(uint32(x.Vol)), x.Data)
+	err := votes.Store(r.life, r.voteFile(uint32(x.Vol)), x.Data)
 	isNews := r.voteFails != (err != nil)
 	r.voteFails = err != nil
 	r.voteMu.Unlock()
-	if isNews && err != nil {
+	if isNews && err != nil && r.life.Err() == nil {
 		r.log.Error().Err(err).Int("volume", x.Vol).
 			Msg("the vote could not be stored, so this node does not count for quorum. Make the directory writable; urbd tries again every second")
 	}
@@ -54,7 +54,7 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 }
 
 // awaitVoteStore waits for a store that began before the resource's life ended. It could otherwise overwrite a later
-// vote of the daemon that takes over.
+// vote of an older urbd that takes over, which does not wait for that store itself.
 func (r *resource) awaitVoteStore() {
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()

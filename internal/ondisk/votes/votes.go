@@ -13,6 +13,7 @@
 package votes
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -45,8 +46,16 @@ func File(varLib, resource string, nodeID, volume uint32) string {
 }
 
 // Load returns the vote in a file, or nil if there is no such file. The vote is on stable storage when
-// Load returns, even if the daemon that wrote it died before its flush.
+// Load returns, even if the daemon that wrote it died before its flush. Load waits for a store that is under way,
+// also in another process, because that store would otherwise overwrite a later vote.
 func Load(file string) ([]byte, error) {
+	unlock, err := lock(file, unix.LOCK_EX)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	unlock()
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -86,7 +95,9 @@ func decode(b []byte) ([]byte, error) {
 }
 
 // Store puts a vote on stable storage, in the place of the one that the file has.
-func Store(file string, vote []byte) error {
+// It first locks Load out, and then fails if ctx has ended. So a Load that begins after the end of ctx sees the last
+// vote that is ever stored with that ctx.
+func Store(ctx context.Context, file string, vote []byte) error {
 	if dataAt+len(vote) > sumAt {
 		panic("votes: a vote does not fit into a sector")
 	}
@@ -97,17 +108,40 @@ func Store(file string, vote []byte) error {
 	copy(b[dataAt:], vote)
 	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli()))
 
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	unlock, err := lock(file, unix.LOCK_SH) // Nodes that share the directory do not wait for each other's stores.
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	if info, err := os.Stat(file); err != nil || info.Size() != size {
 		return create(file, b)
 	}
 	return write(file, 0, b)
 }
 
+// lock waits for a lock on the directory of a vote. The file itself may not exist yet, or be replaced.
+func lock(file string, how int) (unlock func(), err error) {
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return nil, err
+	}
+	for err = unix.EINTR; err == unix.EINTR; {
+		err = unix.Flock(int(dir.Fd()), how)
+	}
+	if err != nil {
+		return nil, errors.Join(&fs.PathError{Op: "lock", Path: dir.Name(), Err: err}, dir.Close())
+	}
+	return func() { _ = dir.Close() }, nil // Nothing was written, so the close has nothing to report.
+}
+
 // create makes the file appear whole or not at all. If it fails, the next Store creates the file again.
 func create(file string, b []byte) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
 	if err := write(file+".new", os.O_CREATE|os.O_TRUNC, b); err != nil {
 		return err
 	}

@@ -2,7 +2,12 @@ package votes
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,7 +18,7 @@ func stored(t *testing.T, varLib string, votes ...string) string {
 	t.Helper()
 	file := File(varLib, "r0", 2, 0)
 	for _, vote := range votes {
-		if err := Store(file, []byte(vote)); err != nil {
+		if err := Store(t.Context(), file, []byte(vote)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -59,7 +64,7 @@ func TestDamageIsNamed(t *testing.T) {
 	if vote, err := Load(file); vote != nil || err == nil || !strings.Contains(err.Error(), file) {
 		t.Errorf("a file of two sectors has the vote %q and the error %v", vote, err)
 	}
-	if err := Store(file, []byte("anew")); err != nil {
+	if err := Store(t.Context(), file, []byte("anew")); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, file, "anew")
@@ -69,7 +74,7 @@ func TestRenameDropsTheVotesOfAnEarlierResource(t *testing.T) {
 	varLib := t.TempDir()
 	file := stored(t, varLib, "ours")
 	for volume := range uint32(2) {
-		if err := Store(File(varLib, "r1", 2, volume), []byte("earlier")); err != nil {
+		if err := Store(t.Context(), File(varLib, "r1", 2, volume), []byte("earlier")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -106,4 +111,53 @@ func TestVoteIsNotLoadedFromThePageCache(t *testing.T) {
 	if blocksRead(t) == before {
 		t.Error("Load has read nothing from the disk")
 	}
+}
+
+// stalling is a context whose Err calls a function first. It holds up a Store just before the write.
+type stalling struct {
+	context.Context
+	stall func()
+}
+
+func (s stalling) Err() error {
+	s.stall()
+	return s.Context.Err()
+}
+
+// hasWaiter reports whether the kernel shows somebody who waits for the lock of a vote.
+func hasWaiter(t *testing.T, file string) bool {
+	var dir unix.Stat_t
+	locks, err := os.ReadFile("/proc/locks")
+	if err := errors.Join(err, unix.Stat(filepath.Dir(file), &dir)); err != nil {
+		t.Fatal(err)
+	}
+	return regexp.MustCompile(fmt.Sprintf(`-> FLOCK .*:%d `, dir.Ino)).Match(locks)
+}
+
+func TestLoadWaitsForAStoreThatHangs(t *testing.T) {
+	for _, earlier := range [][]string{nil, {"the old vote"}} {
+		file := stored(t, t.TempDir(), earlier...)
+		loaded := make(chan bool, 1)
+		beginsLoad := func() {
+			go func() {
+				expect(t, file, "the late vote")
+				loaded <- true
+			}()
+			for len(loaded) == 0 && !hasWaiter(t, file) {
+			}
+		}
+		if err := Store(stalling{t.Context(), beginsLoad}, file, []byte("the late vote")); err != nil {
+			t.Fatal(err)
+		}
+		<-loaded
+	}
+}
+
+func TestNothingIsStoredAfterTheEnd(t *testing.T) {
+	file := stored(t, t.TempDir(), "the successor's vote")
+	ctx, end := context.WithCancel(t.Context())
+	if err := Store(stalling{ctx, end}, file, []byte("the late vote")); !errors.Is(err, context.Canceled) {
+		t.Errorf("Store returned %v, want %v", err, context.Canceled)
+	}
+	expect(t, file, "the successor's vote")
 }
