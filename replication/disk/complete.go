@@ -88,7 +88,7 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 			return false
 		}
 	}
-	if o.file == d.data && !o.file.direct && o.flushes() {
+	if d.flushesPageCache(o) || o.file == d.data && o.phase == postflush {
 		d.writeBackFailed = true
 	}
 	o.fail(int32(errno))
@@ -150,6 +150,9 @@ func (d *Device) ended(o *op) {
 	}
 	if o.forsaken {
 		o.file.forsaken.Add(-1)
+	}
+	if d.flusher == o {
+		d.nextFlusher()
 	}
 	d.ops.put(o)
 	d.busy--

@@ -53,9 +53,12 @@ type Device struct {
 	closed  bool
 	stats   Stats
 
-	// writeBackFailed is true if the page cache may have lost writes to the data device. The kernel may
-	// have told that to a write with FUA alone, so we fail all later flushes.
+	// writeBackFailed is true if a cache may have lost writes to the data device. The kernel may
+	// have told that to an operation with FUA alone, so we fail all later flushes.
 	writeBackFailed bool
+
+	flusher  *op  // The one operation that may flush the page cache now.
+	flushers fifo // The operations that wait for it.
 }
 
 // lane is a part of an operation in the kernel.

@@ -145,6 +145,7 @@ func (f *File) inspect() error {
 		}
 		mem, off := f.alignment()
 		f.limits = fileLimits(off, mem)
+		f.direct = f.direct && !f.ignoresDirect()
 	default:
 		err = fmt.Errorf("%w: neither a block device nor a regular file", unix.ENOTBLK)
 	}
@@ -165,6 +166,14 @@ func (f *File) alignment() (mem, off uint32) {
 		return sectorSize, sectorSize
 	}
 	return st.Dio_mem_align, st.Dio_offset_align
+}
+
+// ignoresDirect reports whether the file system has accepted O_DIRECT, and uses the page cache all the same. ext4 does
+// that under data=journal, for example.
+func (f *File) ignoresDirect() bool {
+	var st unix.Statx_t
+	err := unix.Statx(f.fd, "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st)
+	return err == nil && st.Mask&unix.STATX_DIOALIGN != 0 && st.Dio_mem_align == 0
 }
 
 // Refresh reads the size again: a device may have grown.

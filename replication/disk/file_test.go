@@ -95,6 +95,27 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
+// Under data=journal ext4 uses the page cache, also for a file that was opened with O_DIRECT.
+func TestFileSystemIgnoresDirectIO(t *testing.T) {
+	for options, want := range map[string]bool{"data=ordered": true, "data=journal": false} {
+		loop, dir := newLoop(t, 32<<20), t.TempDir()
+		if out, err := exec.Command("mkfs.ext4", "-q", loop).CombinedOutput(); err != nil {
+			t.Fatalf("mkfs.ext4: %v: %s", err, out)
+		}
+		if err := unix.Mount(loop, dir, "ext4", 0, options); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+				t.Error(err)
+			}
+		})
+		if got := newFile(t, dir, 1<<20).Direct(); got != want {
+			t.Errorf("under %s Direct returns %v, want %v", options, got, want)
+		}
+	}
+}
+
 func TestLoopLimits(t *testing.T) {
 	f := openFile(t, newLoop(t, 8<<20))
 	l := f.Limits()

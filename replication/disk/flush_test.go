@@ -41,7 +41,7 @@ func TestNoSpace(t *testing.T) {
 		{name: "preflush", submit: meta, want: unix.EIO},
 		{name: "preflush of a block device", submit: meta, block: true, want: unix.EIO},
 		{name: "meta data on a block device", submit: meta, block: true, after: 1, want: unix.ENOSPC},
-		{name: "postflush", submit: zero, after: 1, want: unix.EIO},
+		{name: "postflush", submit: zero, after: 1, want: unix.EIO, nextFlush: unix.EIO},
 		{name: "direct FUA", submit: fua},
 		{name: "buffered write", submit: write, buffered: true},
 		{name: "buffered FUA", submit: fua, buffered: true, want: unix.EIO, nextFlush: unix.EIO},
@@ -59,6 +59,38 @@ func TestNoSpace(t *testing.T) {
 			b.run()
 			if b.done[1] != int32(c.want) || b.done[2] != int32(c.nextFlush) {
 				t.Errorf("errno %d, and %d for the next flush; want %d and %d", b.done[1], b.done[2], c.want, c.nextFlush)
+			}
+		})
+	}
+}
+
+// Only one of several flushes would hear of a failed write-back, so the others wait for its result.
+func TestPageCacheIsFlushedByOneAtATime(t *testing.T) {
+	for name, c := range map[string]struct {
+		trouble func(*bench)
+		want    unix.Errno
+	}{
+		"all succeed":          {func(*bench) {}, 0},
+		"the first fails":      {func(b *bench) { b.dev.failed(&lane{op: b.dev.flusher}, unix.EIO) }, unix.EIO},
+		"the disk is given up": {func(b *bench) { b.dev.GiveUp(func(uint64, []byte) {}) }, unix.EIO},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFile(t, t.TempDir(), 1<<20)
+			b := newBench(t, f, f, Options{})
+			f.direct = false
+			b.dev.Write(1, 0, b.mem.Bytes()[:4096], true)
+			b.dev.Flush(2)
+			b.dev.WriteMeta(3, 4096, b.mem.Bytes()[:4096], true)
+			if got := b.dev.Stats().Parts; got != 1 {
+				t.Errorf("the kernel has %d operations that flush, want 1", got)
+			}
+			b.dev.WriteZeroes(4, 8192, 4096, true, true)
+			c.trouble(b)
+			b.run()
+			for id := uint64(1); id <= 4; id++ {
+				if got, isDone := b.done[id]; !isDone || got != int32(c.want) {
+					t.Errorf("operation %d: done %v with errno %d, want errno %d", id, isDone, got, c.want)
+				}
 			}
 		})
 	}

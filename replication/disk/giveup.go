@@ -15,7 +15,7 @@ func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 			}
 		}
 	}
-	for _, q := range []*fifo{&d.waiting, &d.lookers, &d.surveys.served, &d.surveys.waiting} {
+	for _, q := range []*fifo{&d.flushers, &d.waiting, &d.lookers, &d.surveys.served, &d.surveys.waiting} {
 		for q.head != nil {
 			o := q.head
 			q.pop()

@@ -49,7 +49,31 @@ func (d *Device) submit(o *op) {
 	d.pump()
 }
 
-func (d *Device) queue(o *op) { d.waiting.push(o) }
+// queue lets o wait for a lane. Operations that flush the page cache run one at a time. The kernel reports a failed
+// write-back to only one of them, so another one could succeed without the data before we hear of the failure.
+func (d *Device) queue(o *op) {
+	if d.flushesPageCache(o) {
+		if d.flusher != nil && d.flusher != o {
+			d.flushers.push(o)
+			return
+		}
+		d.flusher = o
+	}
+	d.waiting.push(o)
+}
+
+// flushesPageCache reports whether the current phase of o writes back what the page cache has of the data device.
+func (d *Device) flushesPageCache(o *op) bool {
+	return !o.file.direct && o.file == d.data && o.flushes()
+}
+
+// nextFlusher gives the turn to the oldest operation that waits to flush the page cache.
+func (d *Device) nextFlusher() {
+	if d.flusher = d.flushers.head; d.flusher != nil {
+		d.flushers.pop()
+		d.waiting.push(d.flusher)
+	}
+}
 
 // pump fills free lanes, oldest operation first.
 func (d *Device) pump() {
