@@ -14,6 +14,8 @@ import (
 // there has to be copied to the tag's, so larger is not faster.
 const recvBytes = 64 << 10
 
+var errHungUp = errors.New("nbd: the client hung up with requests under way")
+
 // client is the connection of one that has shaken hands. Its bytes are requests:
 //
 //	buf[from:to]: received and not looked at
@@ -55,7 +57,8 @@ type payload struct {
 
 // newClient makes a client of one that waits, whose descriptor it takes over.
 func newClient(w *Waiting, depth int, gone func(error)) (*client, error) {
-	c := &client{fd: w.fd, agreed: agreed{w.Structured, w.Allocation}, who: w.Who, gone: gone, left: w}
+	c := &client{fd: w.fd, agreed: agreed{w.Structured, w.Allocation}, who: w.Who, gone: gone, left: w,
+		write: payload{head: none, tag: none}}
 	var err error
 	if c.mem, err = uring.NewMem(recvBytes+repliesSize(depth), uring.MemOptions{Populate: true, DontFork: true}); err != nil {
 		return nil, err
@@ -93,7 +96,7 @@ func (c *client) received(res int32, flags uint32) {
 		return
 	case res == -int32(unix.EINTR) || res == -int32(unix.EAGAIN) || res == -int32(unix.ECANCELED): // the last by rest
 	case res == 0 && c.held > 0:
-		c.end(errors.New("nbd: the client hung up with requests under way"))
+		c.end(errHungUp)
 		return
 	case res == 0:
 		c.end(nil)
@@ -212,11 +215,26 @@ func (c *client) end(err error) {
 	if c.flying || c.out.flying {
 		_ = unix.Shutdown(c.fd, unix.SHUT_RDWR) // it may be closed
 	}
-	w := &c.write
+}
+
+// hasHungUp reports whether the client has closed its socket, which may still hold requests.
+func (c *client) hasHungUp() bool {
+	socket := []unix.PollFd{{Fd: int32(c.fd)}}
+	for {
+		if _, err := unix.Poll(socket, 0); err != unix.EINTR {
+			return socket[0].Revents&unix.POLLHUP != 0
+		}
+	}
+}
+
+// dropPayload gives up the write whose data have not all come. No receive may be in flight, because the kernel would
+// put this client's bytes into a buffer that another client has by then.
+func (c *client) dropPayload() {
+	w := c.write
+	c.write = payload{head: none, tag: none}
 	if w.head == none {
 		return
 	}
-	// Pieces that did not come are not waited for.
 	h := &c.q.tags[w.head]
 	h.left -= pieces(w.rest, c.q.e.MaxIO)
 	if w.tag != none {
@@ -238,6 +256,7 @@ func (c *client) settle() {
 	if !c.ended || c.flying || c.out.flying {
 		return
 	}
+	c.dropPayload()
 	c.drop()
 	if c.held > 0 || c.q.clients[c.place] != c {
 		return

@@ -189,7 +189,7 @@ func (q *Queue) Complete(i uint16, errno int32) {
 	if errno != 0 && h.errno == 0 {
 		h.errno = errno
 	}
-	if t.rest > 0 && errno == 0 {
+	if t.rest > 0 && errno == 0 && !h.client.ended { // The rest of a dead client's zeroes could hit its successor's data.
 		t.sector += uint64(t.bytes) >> 9
 		if q.frozen {
 			t.owned, t.bytes = true, 0 // the next sink gets it
@@ -330,11 +330,30 @@ func (q *Queue) join(all []*client) {
 		}
 		c.left = nil
 	}
+	if slices.ContainsFunc(all, func(c *client) bool { return c.q == q && !c.hasHungUp() }) {
+		q.endThoseWhoHungUp()
+	}
 	for _, c := range all { // all have the tags that they had
 		if c.q == q {
 			c.parse()
 			c.settle()
 		}
+	}
+}
+
+// endThoseWhoHungUp drops what dead clients have sent and we have not begun. A new client may be the successor of one
+// of them, and an old write must not replace one of its own.
+func (q *Queue) endThoseWhoHungUp() {
+	for _, c := range q.clients {
+		switch {
+		case c == nil || !c.hasHungUp():
+			continue
+		case c.held > 0 && !c.leaving || c.waits:
+			c.end(errHungUp)
+		default:
+			c.end(nil)
+		}
+		c.settle()
 	}
 }
 
