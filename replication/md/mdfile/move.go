@@ -2,6 +2,8 @@ package mdfile
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/urbd/urbd/replication/md"
@@ -14,7 +16,8 @@ import (
 // size of the bitmap area has changed.
 //
 // If the device has grown by less than the size of the meta data, the new ones overwrite the old ones. Move then
-// begins with a new superblock that declares the bitmap void. So an interruption costs a full resync, and loses no bit.
+// first declares the bitmap void in the old superblock and in the new one. So an interruption costs a full resync, and
+// loses no bit, whichever of the two is found afterwards.
 //
 // Once the new meta data are stable, Move zeroes the remains of the old meta data, starting with the superblock. The
 // old superblock must not be found again, and the old area becomes part of the data. Mirrors
@@ -23,6 +26,10 @@ func (f *File) Move(capacity uint64) (*File, error) {
 	to, err := newFile(Place{f.Device, f.Placement, capacity}, f.Super)
 	if err != nil {
 		return nil, err
+	}
+	if to.Layout.MaxData < cmp.Or(f.Super.EffectiveSize, f.Layout.MaxData) {
+		return nil, errors.New("the device has grown by less than its bitmap would, so the meta data would overwrite the end of the data; " +
+			"nothing was changed. Grow the device by another MiB")
 	}
 	bitmap := f.bitmapBytes()
 	if f.Super.EffectiveSize == 0 { // Without an agreed size, any part of the bitmap area may matter.
@@ -37,10 +44,11 @@ func (f *File) Move(capacity uint64) (*File, error) {
 		return nil, fmt.Errorf("reading the old meta data: %w", err)
 	}
 	if to.Layout.Bitmap < f.Layout.Superblock+md.BlockSize {
-		void := *to
-		void.Super.VoidBitmap()
-		if err := void.Store(); err != nil {
-			return nil, err
+		for _, void := range []File{*f, *to} {
+			void.Super.VoidBitmap()
+			if err := void.Store(); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if err := to.zero(to.Layout.Bitmap, to.Layout.BitmapRoom); err != nil {

@@ -1,6 +1,7 @@
 package mdfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"testing"
@@ -115,6 +116,45 @@ func TestInterruptedMove(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+// The device grows again after an interrupted move, so only the old superblock can be found.
+func TestGrowthAfterAnInterruptedMove(t *testing.T) {
+	for n := 0; ; n++ {
+		disk := markedDisk(t, md.V09)
+		disk.Size += 32 << 10
+		if _, err := open(t, Place{&dying{disk, n}, md.Internal, sizeBeforeMove}).Move(uint64(disk.Size)); !errors.Is(err, errBroken) {
+			t.Fatalf("the move has ended with %v, and has left the old superblock", err)
+		}
+		if _, err := Open(Place{disk, md.Internal, sizeBeforeMove}); err != nil {
+			return // From this step on, an attach is refused.
+		}
+		disk.Size += 1 << 20
+		if err := checkAttach(disk); err != nil {
+			t.Errorf("at step %d: %v", n, err)
+		}
+	}
+}
+
+// One more sector needs a larger bitmap, and the superblock stays where it is.
+func TestMoveKeepsTheLastBlockOfData(t *testing.T) {
+	disk := markedDisk(t, md.V08)
+	f := open(t, Place{disk, md.Internal, sizeBeforeMove})
+	f.Super.EffectiveSize = f.Layout.MaxData
+	last, data := int64(f.Layout.MaxData.Bytes())-md.BlockSize, bytes.Repeat([]byte{7}, md.BlockSize)
+	if _, err := disk.WriteAt(data, last); err != nil {
+		t.Fatal(err)
+	}
+	for _, growth := range []int64{512, 1 << 20} {
+		disk.Size += growth
+		if _, err := f.Move(uint64(disk.Size)); (err != nil) != (growth == 512) {
+			t.Errorf("after %d more bytes the move has ended with %v", growth, err)
+		}
+		got := make([]byte, len(data))
+		if _, err := disk.ReadAt(got, last); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("after %d more bytes the last block has changed (%v)", growth, err)
 		}
 	}
 }
