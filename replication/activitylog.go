@@ -27,7 +27,10 @@ func (d *Device) awaitsLogFlags() bool {
 // It returns false if the log is full, in which case the write stays at the door.
 func (d *Device) beginAL(r *Request) bool {
 	first, last := unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1)
-	st, ticket := d.al.Begin(first, last)
+	st, ticket := actlog.Full, actlog.Ticket(0)
+	if d.place.writers == 0 || d.leavesRoomForOtherPrimary(int(last-first)+1) {
+		st, ticket = d.al.Begin(first, last)
+	}
 	switch st {
 	case actlog.Hot:
 		r.inAL = true
@@ -44,6 +47,12 @@ func (d *Device) beginAL(r *Request) bool {
 		return false
 	}
 	return true
+}
+
+// leavesRoomForOtherPrimary reports whether a write of ours may take that many more extents. Our writes hold theirs until
+// the other Primary has done them. If both filled their logs, each would wait for the other.
+func (d *Device) leavesRoomForOtherPrimary(extents int) bool {
+	return d.al.Used()+extents <= d.al.Slots()/2 || d.ownRequestsDone()
 }
 
 // alCommitted submits the requests whose extents have now reached the log on disk.

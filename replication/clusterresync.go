@@ -473,8 +473,7 @@ func (p *PeerDevice) sourceHasTwoWriters() bool {
 
 // awaitsFlush reports whether our resync from p still needs the answer to a P_FLUSH_REQUESTS to leader. The
 // answer says that all nodes have been told who has the leader's earlier writes. It is needed where stamps
-// cannot show that: with a kernel as the source, and beside two Primaries. A kernel cannot be asked below
-// protocol level 123.
+// cannot show that: beside a kernel, and beside two Primaries.
 //
 // Beside two Primaries the answer also says that we have the writes which the source's data contained. So it
 // counts only if the resync has written nothing since we asked.
@@ -483,7 +482,31 @@ func (p *PeerDevice) awaitsFlush(leader *PeerDevice) bool {
 	if p.sourceHasTwoWriters() {
 		return !(f.isFor(p) && f.acked && f.written == p.rs.written)
 	}
-	return p.conn.decidesResyncsItself() && !p.leads() && p.conn.knowsFlushRequests() && leader.conn.knowsFlushRequests() && !(f.isFor(p) && f.acked)
+	return p.flushReplacesStamps(leader) && !(f.isFor(p) && f.acked)
+}
+
+// flushReplacesStamps reports whether our resync from p relies on P_FLUSH_REQUESTS because p or the leader is a kernel.
+// A kernel cannot be asked below protocol level 123.
+func (p *PeerDevice) flushReplacesStamps(leader *PeerDevice) bool {
+	return !(p.conn.sendsStandings() && leader.conn.sendsStandings()) && !p.leads() &&
+		p.conn.knowsFlushRequests() && leader.conn.knowsFlushRequests()
+}
+
+// sourceMayLagUnseen reports whether a write may still be on its way to our source, and no stamp would show that. A
+// block that we asked for now could be older than that write.
+func (p *PeerDevice) sourceMayLagUnseen() bool {
+	return p.dev.anyMember(func(q *PeerDevice) bool {
+		return q != p && p.flushReplacesStamps(q) && q.leads() && p.serves() && !p.sourceHasTwoWriters() && p.awaitsFlush(q)
+	})
+}
+
+// askFlushAgain forgets the answer to a P_FLUSH_REQUESTS that replaces stamps. p is the Primary, and one of its later
+// writes is missing from our disk or from that of our source.
+func (p *PeerDevice) askFlushAgain() {
+	if f := &p.exchange().flush; f.source != nil && f.source.flushReplacesStamps(p) {
+		*f = flushAsked{}
+		p.dev.c.markRulesDue()
+	}
 }
 
 // This part implements the option resync-without-replication. While much of a resync is left, a Primary does

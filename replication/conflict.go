@@ -182,7 +182,10 @@ func (c *Core) onConflictAck(n *Connection, p *PeerDevice, ev *Event) error {
 		c.mod(r, p, conflictResolved)
 		return nil
 	}
-	r.refusedInSession = n.session
+	if r.epoch == c.epoch.number {
+		c.startEpoch() // No answer will end this epoch, and the retry may have to wait for long.
+	}
+	r.refusedBy, r.refusedInSession = n, n.session
 	c.mod(r, p, postponeWrite)
 	c.retryPostponed(r)
 	return nil
@@ -200,7 +203,7 @@ func (c *Core) retryPostponed(r *Request) {
 	if r.dev.disk >= state.Inconsistent && !r.dev.active.Overlaps(r.sector, r.end(), interval.PeerWrite) {
 		// Only with a disk do we wait for the winner. Without one we may have refused it before this answer
 		// came.
-		again.refusedInSession = r.refusedInSession
+		again.refusedBy, again.refusedInSession = r.refusedBy, r.refusedInSession
 	}
 	r.dev.door.push(c, again)
 	c.mayProceed = true
@@ -210,15 +213,7 @@ func (c *Core) retryPostponed(r *Request) {
 // awaitsWinner reports whether the write that this one lost to is still on its way to us. A retry before it
 // arrives would lose again.
 func (r *Request) awaitsWinner() bool {
-	if r.refusedInSession == 0 {
-		return false
-	}
-	for _, n := range r.dev.c.connections() {
-		if n != nil && n.usable() && n.session == r.refusedInSession {
-			return true
-		}
-	}
-	return false
+	return r.refusedInSession != 0 && r.refusedBy.usable() && r.refusedBy.session == r.refusedInSession
 }
 
 // winnerCame notes that a peer's write to the range has arrived. Our writes that lost to it may be retried

@@ -128,6 +128,7 @@ func TestLoserTriesAgain(t *testing.T) {
 	if w := r.last(wire.PWriteAck); w == nil || w.BlockID != 77 || r.completed(0) {
 		t.Fatalf("%+v, completed %v", w, r.completed(0))
 	}
+	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.last(wire.PBarrier).Barrier, SetSize: 1})
 	again := r.last(wire.PData)
 	if again.BlockID == k.BlockID || again.Sector != 8 || again.DataLen != 8192 {
 		t.Fatalf("%+v", again)
@@ -137,7 +138,7 @@ func TestLoserTriesAgain(t *testing.T) {
 		t.Errorf("answered %d times", len(r.done))
 	}
 	r.step(Event{Kind: EvTick})
-	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.last(wire.PBarrier).Barrier, SetSize: 2})
+	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.last(wire.PBarrier).Barrier, SetSize: 1})
 	if r.n().state != state.Connected || r.c.tl.n != 0 {
 		t.Errorf("%v, %d requests in the transfer log", r.n().state, r.c.tl.n)
 	}

@@ -184,15 +184,15 @@ func (d *Device) confirmFlush(r *Request) bool {
 
 // unstableDisks returns the nodes that the next core must count as lost with unstable writes, if this one ends now.
 func (d *Device) unstableDisks() nodes.Set {
-	disks := d.unstable.disks
-	if d.disk == state.UpToDate {
-		return disks
-	}
+	var disks nodes.Set
 	for _, p := range d.peerDevices() {
 		// The connection's epochs cover all volumes, also those that have never been written to.
 		if p != nil && p.hasCached && p.conn.out.cached && p.conn.usable() {
 			disks |= p.conn.node()
 		}
 	}
-	return disks
+	if d.disk == state.UpToDate { // Our disk stands for all of them. The next core drops this note if it gets the disk back.
+		disks = d.c.self().If(disks != 0 || d.written != 0 && d.caches() && !d.cache.empty())
+	}
+	return d.unstable.disks | disks
 }

@@ -293,6 +293,7 @@ func (n *Connection) notePeerWriteDone(r *peerReq, ok bool) {
 // that gets the peer's writes only from now on: no earlier write clears a bit, and the source must have them all.
 func (p *PeerDevice) noteGapInWrites() {
 	p.dev.noteEarlyWrites()
+	p.askFlushAgain()
 	if p.dev.disk > state.Inconsistent {
 		p.dev.place.mayHaveFailedWrite |= ^p.conn.node()
 	}
@@ -327,6 +328,9 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 		case p == nil:
 		case !(has &^ w.void).Has(int(p.conn.peer)):
 			p.markMissedThirdWrite(w)
+			if leader := d.peers[writer.idx]; leader != nil && leader.exchange().flush.isFor(p) {
+				leader.askFlushAgain()
+			}
 		case p.conn != writer && p.repl == state.VerifyS:
 			p.rewritten(w.from, w.from+w.n)
 		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.sourceReportedMissedWrites() && !w.early:

@@ -98,6 +98,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		return true
 	}
 	io := DiskIO{Vol: d.vol, Op: r.op, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx)}
+	io.FUA = r.op != OpRead && r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
 	switch r.op {
 	case OpRead:
 		io.Sum, io.Zero, io.MapOnly = r.sumAlg(), r.thin, r.mapFirst
@@ -106,7 +107,6 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		}
 	case OpWrite:
 		io.Buf = BufRef{BufPeer, d.vol, uint32(r.buf)}
-		io.FUA = r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
 	default:
 		io.Op, io.MayUnmap = d.conf.discardBy(r.op, r.flags&wire.DPDiscard != 0)
 	}

@@ -83,10 +83,16 @@ func (d *Device) judgeOwnDisk() {
 
 // leaveUnusedGeneration takes our Inconsistent disk back to the generation that applications see, if it is in the
 // record's Next. No write was answered in Next (rule 6). The good disks could not be the source of a disk that seems
-// newer, and would become Outdated beside it if we were demoted.
+// newer, and would become Outdated beside it if we were demoted. That includes followers which are still storing Next,
+// because a power cut takes them back.
 func (d *Device) leaveUnusedGeneration() {
-	if d.disk == state.Inconsistent && d.recorded() && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()) {
-		d.ids.SetCurrent(d.ids.Exposed, true)
+	if d.disk != state.Inconsistent || !d.recorded() {
+		return
+	}
+	if next := d.successorOf(d.shown()); next != 0 && uuid.Same(next, d.ids.Current()) {
+		exposed := d.ids.Exposed
+		d.ids.SetCurrent(d.shown(), true)
+		d.ids.Expose(exposed)
 		d.meta.sync(nil)
 		for p := range d.members() {
 			p.sendUUIDs(0)

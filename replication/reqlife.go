@@ -174,7 +174,7 @@ func (c *Core) resultIsKnown(r *Request) bool {
 // again, or has to wait for a new generation or for the superblock.
 func (c *Core) complete(r *Request) bool {
 	// The other nodes may go on without this write, so it must not succeed.
-	if c.failIO && r.frozen || c.failsWithoutQuorum() && r.op != OpRead {
+	if r.mustFail || c.failIO && r.frozen || c.failsWithoutQuorum() && r.op != OpRead {
 		r.errno = errIO
 		if c.owesBarrierAck(r) {
 			c.nextEpoch()

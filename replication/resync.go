@@ -99,6 +99,9 @@ func (p *PeerDevice) faster(in int64) int64 {
 // makeRequests asks for dirty blocks as long as the tick's credit lasts.
 func (p *PeerDevice) makeRequests() {
 	s := &p.rs
+	if p.sourceMayLagUnseen() {
+		return
+	}
 	for s.credit > 0 && p.windowOpen() && p.dev.c.CanReceive(p.conn.idx) {
 		n := p.nextRequest()
 		if n == 0 {

@@ -410,6 +410,8 @@ func (c *Core) resumePrimary(cmd *Command) {
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
 			d.addUnstable(c.self())
+		} else if d.cacheKept && d.disk > state.Inconsistent && !shown.Strayed {
+			d.unstable.disks &^= c.self() // The attach has flushed those writes.
 		}
 		if shown.UUID == 0 {
 			continue

@@ -34,6 +34,7 @@ func (c *Core) mayWriteInCluster(r *Request) bool {
 	case !d.hasData():
 		c.noData(r)
 	default:
+		r.mustFail = r.ahead && c.noQuorum
 		return true
 	}
 	return false

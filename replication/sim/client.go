@@ -98,3 +98,11 @@ func (n *Node) complete(c *replication.Completion) {
 		o.then(o)
 	}
 }
+
+// wantsFUA reports whether a random request gets FUA. Zeroes and discards go by their sector, which is random already.
+func wantsFUA(op replication.Op, at unit.Sector, rng *Rand) bool {
+	if op == replication.OpWriteZeroes || op == replication.OpDiscard {
+		return at%5 == 0
+	}
+	return op == replication.OpWrite && rng.Chance(0.1)
+}

@@ -215,7 +215,7 @@ func (c *Cluster) request(v *Volume) *operation {
 			at += half
 		}
 	}
-	return v.Submit(op, at, n, flushes && op == replication.OpWrite && c.rng.Chance(0.1), nil)
+	return v.Submit(op, at, n, flushes && wantsFUA(op, at, &c.rng), nil)
 }
 
 // CheckSettled compares the nodes that live, which are in sync and idle.

@@ -61,7 +61,36 @@ func TestFlushFailsBeforeTheAttachOfAPrimary(t *testing.T) {
 	}, volatileCaches)
 }
 
-// The same happens to the servers of a client.
+// The next daemon cannot open the disk at first, so the cache is lost only after that daemon has resumed.
+func TestCacheIsLostAfterAPrimaryHasResumedWithoutItsDisk(t *testing.T) {
+	for name, owner := range map[string]int{"its own cache": nA, "the peer's cache": nB} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 2, func(s *stage) {
+				s.primary(nA)
+				if owner == nA {
+					s.leave(nB, nA)
+				}
+				v := s.vol(nA)
+				scene := &cacheScene{World: s.World, client: s.Nodes[nA], boot: func(*Node) { v.Attach(s.Conf.Disk) }, Wait: s.Wait}
+				scene.write()
+				scene.client.KillEngine()
+				v.had = false
+				s.start(nA)
+				if owner == nA {
+					scene.bootWithFailingFlush(scene.client)
+					s.await("the attach", v.Attach(s.Conf.Disk).OK)
+				} else {
+					s.losesDataCache(nB)
+					s.start(nB)
+				}
+				scene.promoteClient()
+				scene.expectFailingFlushes()
+			}, volatileCaches)
+		})
+	}
+}
+
+// The servers of a client fail the flush before their attach.
 func TestFlushFailsBeforeTheAttachOfAServer(t *testing.T) {
 	withEachClient(t, func(s *cacheScene) {
 		s.write()

@@ -132,7 +132,7 @@ func (s *stage) rewrites(n, first int, lasts int64) {
 }
 
 // beginConflict has both Primaries write to overlapping ranges while the link between them stands still.
-func (s *stage) beginConflict() (loser int) {
+func (s *stage) beginConflict() (loser int, lost *operation) {
 	s.primary(nA)
 	s.primary(nB)
 	s.write(nA, 20, 1)
@@ -143,9 +143,9 @@ func (s *stage) beginConflict() (loser int) {
 	}
 	s.link(nA, nB).Cut()
 	s.vol(winner).Submit(replication.OpWrite, 0, 16, false, nil)
-	s.vol(loser).Submit(replication.OpWrite, 8, 16, false, nil)
+	lost = s.vol(loser).Submit(replication.OpWrite, 8, 16, false, nil)
 	s.Run(50e6)
-	return loser
+	return loser, lost
 }
 
 // A write has lost a conflict and waits to be tried again when its Primary ends. The disks end up equal.
@@ -154,7 +154,7 @@ func TestLostConflictInACluster(t *testing.T) {
 		for layout, diskless := range map[string]setup{"three disks": clients(), "a tie-breaker": clients(nC)} {
 			t.Run(name+", "+layout, func(t *testing.T) {
 				play(t, 3, func(s *stage) {
-					loser := s.beginConflict()
+					loser, _ := s.beginConflict()
 					r := s.Nodes[loser].Command(end)
 					s.submit(loser, replication.OpWrite, 8) // It comes too late, and blocks the door.
 					s.link(nA, nB).Heal()
@@ -174,7 +174,7 @@ func TestLostConflictFailsInACluster(t *testing.T) {
 	for name, others := range map[string][]int{"alone": {nA, nB, nC}, "beside the winner": {nC}} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
-				loser := s.beginConflict()
+				loser, _ := s.beginConflict()
 				s.Nodes[loser].Command(command{Kind: replication.CmdSuspendIO})
 				s.link(nA, nB).Heal()
 				s.Run(50e6)
@@ -186,6 +186,24 @@ func TestLostConflictFailsInACluster(t *testing.T) {
 			}, twoPrimaries, func(s *stage) { s.Conf.Res.Quorum.Nodes = replication.QuorumAll })
 		})
 	}
+}
+
+// The same write is tried again without quorum, so no generation begins for it. Quorum is back before it ends.
+func TestWriteThatBeganWithoutQuorumFails(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		loser, lost := s.beginConflict()
+		winner := nA + nB - loser
+		s.Nodes[loser].Command(command{Kind: replication.CmdSuspendIO})
+		s.link(nA, nB).Heal()
+		s.Run(Second)
+		s.link(loser, nC).Cut()
+		s.kill(winner)
+		s.cut(loser, nC)
+		s.Nodes[loser].Command(command{Kind: replication.CmdResumeIO})
+		s.delaysOne(loser, replication.OpWrite, 30*Second, func() bool { return true })
+		s.heal(loser, nC)
+		s.ends(lost, errIO)
+	}, twoPrimaries, majority)
 }
 
 // The source of a resync is one of two Primaries, and sends no write to the target while its handler runs. The other

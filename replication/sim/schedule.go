@@ -136,7 +136,7 @@ func (p *Pair) randomRequest(v *Volume, rng *Rand) bool {
 	if op = v.logged(op, rng); op == replication.OpFlush {
 		n, s = 0, 0
 	}
-	return v.Submit(op, s, n, op == replication.OpWrite && rng.Chance(0.1), nil) != nil
+	return v.Submit(op, s, n, wantsFUA(op, s, rng), nil) != nil
 }
 
 // something happens.

@@ -163,3 +163,19 @@ func TestDemotionFlushesBesideANewPrimary(t *testing.T) {
 		}, majority, clients(nC), twoPrimaries, volatile)
 	}
 }
+
+// Each kind of write with FUA is stable on all disks when it is answered.
+func TestFUAReachesEachDisk(t *testing.T) {
+	for _, op := range []replication.Op{replication.OpWrite, replication.OpWriteZeroes, replication.OpDiscard} {
+		inPairAndCluster(t, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.ends(s.vol(nA).Submit(op, 0, 8, true, func(*operation) {
+				for n := range s.Nodes {
+					disk := s.vol(n).disk
+					s.expect(disk.stable.data[0] == disk.now.data[0], "node %d has the %v only in its cache", n, op)
+				}
+			}), 0)
+		}, volatile)
+	}
+}

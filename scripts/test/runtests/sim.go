@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "2f1e365a0c5fb058"
-	lives9Digest  = "e86e6d6e944d7367"
-	clusterDigest = "ca1764ca17fd4ef0"
+	livesDigest   = "166b0a030d579d1f"
+	lives9Digest  = "594084684bf08dee"
+	clusterDigest = "053a8fab8830cbc0"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
