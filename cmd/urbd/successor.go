@@ -198,6 +198,10 @@ func (s *successor) handedOver(is *done, err error) {
 	text := fmt.Sprintf("urbd %s (pid %d) handed over to urbd %s (pid %d); I/O waited for at most %v",
 		version, os.Getpid(), s.hello.Version, pid, time.Since(s.began).Round(time.Millisecond))
 	s.d.log.Info().Err(err).Str("waits", is.Waits).Msg(text)
+	if err != nil {
+		is.Waits = fmt.Sprintf("the new daemon has not said that it serves (%v), and the old one cannot go on because a disk hangs: "+
+			"look at urbdadm status, and start the daemon if none runs", err)
+	}
 	if err := s.dropVotes(); err != nil {
 		s.d.log.Error().Err(err).Msg("stale votes")
 		is.Waits = strings.TrimSpace(is.Waits + "\n" + err.Error()) // The command prints this, and fails.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
@@ -115,6 +116,23 @@ func TestSuccession(t *testing.T) {
 		if want == "" {
 			_ = s.end()
 		}
+	}
+}
+
+// A daemon whose engine is stuck cannot go on, but the command must hear that the successor has failed.
+func TestSuccessorOfAStuckDaemonFails(t *testing.T) {
+	t.Setenv("URBD_TEST_SUCCESSOR", "fails")
+	s, err := startSuccessor(testDaemon(t), os.Args[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	verdict, told := make(chan answer, 1), make(chan struct{})
+	close(told)
+	s.verdict, s.told = verdict, told
+	s.succeed(node.ErrStuck)
+	_ = s.end()
+	if a := <-verdict; !strings.Contains(a.Waits, "it has no arms") {
+		t.Errorf("the command is told %+v", a)
 	}
 }
 

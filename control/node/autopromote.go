@@ -190,6 +190,9 @@ func (r *resource) tryOpen(write bool, who string) control.Result {
 	if why := r.whyOpensFail(); why != "" {
 		return control.Fail(genl.ErrInvalidRequest, "%s: urbdadm primary", why)
 	}
+	if r.hasDroppedDevice() {
+		return control.Fail(genl.ErrInvalidRequest, "its devices are being taken away from their users: try again")
+	}
 	if res := r.refuseIfBlank(); !res.Succeeded() {
 		return res
 	}

@@ -132,3 +132,15 @@ func TestMisfit(t *testing.T) {
 		t.Errorf("%d sectors", got)
 	}
 }
+
+// A user that secondary --force is throwing out of a Secondary does not promote it.
+func TestThrownOutUserDoesNotPromote(t *testing.T) {
+	n := loneNode(t)
+	r, queue := n.find("r"), n.live(100).queue
+	noError(t, r.takeTurn(t.Context())) // The device is not removed meanwhile.
+	defer r.endTurn()
+	r.markDropped(r.volumeList()...)
+	if queue.Write(0, make([]byte, 4096), false) == nil {
+		t.Error("the write has succeeded")
+	}
+}

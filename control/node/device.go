@@ -282,6 +282,18 @@ func (r *resource) markDropped(vols ...*volume) {
 	}
 }
 
+// hasDroppedDevice reports whether a device that markDropped has named still exists.
+func (r *resource) hasDroppedDevice() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range r.volumes {
+		if v.dev != nil && v.dev.dropped {
+			return true
+		}
+	}
+	return false
+}
+
 // forgetDevice forgets a block device that is gone, or that belongs to another server.
 func (r *resource) forgetDevice(v *volume) {
 	if v.dev.registered {

@@ -59,6 +59,7 @@ func (r *resource) startEngine() error {
 	if err != nil {
 		return err
 	}
+	r.takeRoleFromNotes(notebook)
 	shown, doubted, first := notebook.Shown(), notebook.DoubtedCaches(), core.Status()
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,

@@ -75,8 +75,15 @@ func TestPeerWentOn(t *testing.T) {
 	a.live(100)
 }
 
-// This is TestPeerWentOn with the other way out: secondary --force keeps the peer's data.
+// This is TestPeerWentOn with the other way out: a demotion keeps the peer's data. The device is replaced also without
+// force, because a user that nobody sees may have old writes waiting in it.
 func TestPeerWentOnDiscard(t *testing.T) {
+	t.Parallel()
+	t.Run("with force", func(t *testing.T) { demoteAfterPeerWentOn(t, true) })
+	t.Run("without force", func(t *testing.T) { demoteAfterPeerWentOn(t, false) })
+}
+
+func demoteAfterPeerWentOn(t *testing.T, force bool) {
 	t.Parallel()
 	a, b := syncedPair(t)
 	ctx := context.Background()
@@ -88,7 +95,7 @@ func TestPeerWentOnDiscard(t *testing.T) {
 		return c.State == genl.StandAlone
 	})
 	tag := a.ublk.device(100).info.SrvFlags
-	must(t, "secondary --force", a.Secondary(ctx, "r", true))
+	must(t, "secondary", a.Secondary(ctx, "r", force))
 	if a.live(100).info.SrvFlags == tag {
 		t.Error("the device is left")
 	}

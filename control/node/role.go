@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -78,17 +79,21 @@ func (r *resource) promoteCore(to role, force bool) control.Result {
 	return res
 }
 
-// demoteCore demotes the core, and notes the new role. The caller holds roleMu.
-func (r *resource) demoteCore(cmd *replication.Command) control.Result {
+// demoteCore demotes the core, and notes the new role. It gives up the devices of dropped, or with force all of them.
+// The caller holds roleMu.
+func (r *resource) demoteCore(cmd *replication.Command, dropped ...*volume) control.Result {
 	res := r.doRoleChange(cmd)
 	if !res.Succeeded() {
 		return res
 	}
 	r.pinSizes(false)
 	if cmd.Force {
-		r.markDropped(r.volumeList()...)
+		dropped = r.volumeList()
 	}
+	r.markDropped(dropped...)
 	switch {
+	case !r.isPrimary() && cmd.Force:
+		r.commitChange()
 	case !r.isPrimary():
 	case cmd.Force:
 		r.setRole(forcedSecondary)
@@ -100,14 +105,28 @@ func (r *resource) demoteCore(cmd *replication.Command) control.Result {
 
 // demoteAndEndReading demotes the core for a command. The devices have no users or are about to lose them,
 // so the resource does not stay a reader.
-func (r *resource) demoteAndEndReading(ctx context.Context, cmd *replication.Command) control.Result {
+func (r *resource) demoteAndEndReading(ctx context.Context, cmd *replication.Command, dropped ...*volume) control.Result {
 	return r.withRoleLock(ctx, func() control.Result {
-		res := r.demoteCore(cmd)
+		res := r.demoteCore(cmd, dropped...)
 		if res.Succeeded() {
 			r.setReading(false)
 		}
 		return res
 	})
+}
+
+// takeRoleFromNotes corrects the journal's role if the last engine was promoted just before it died. That engine may have
+// answered writes already. The resource then counts as promoted by an open. A daemon that kept no votes is too old
+// for this, because it may have left such notes long ago.
+func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
+	if notebook.WasPrimary() && r.currentRole() == secondary && len(r.volumeList()) > 0 && !r.predecessorKeptNoVotes {
+		r.mu.Lock()
+		r.role = openedPrimary
+		r.mu.Unlock()
+	}
+	if !r.isPrimary() {
+		notebook.ForgetShown()
+	}
 }
 
 // setRole notes a role, and writes it to the journal.
@@ -264,6 +283,18 @@ func (n *Node) Secondary(ctx context.Context, name string, force bool) control.R
 	return n.change(ctx, name, func(r *resource) control.Result { return r.demote(ctx, force) })
 }
 
+// unservedDevicesOfPrimary returns the volumes whose block devices a Primary has not taken over from the previous
+// daemon. The kernel cannot be asked for their users. So they must not outlast a demotion, or a request that still
+// waits in one could overwrite what another Primary has written since. The caller has the turn.
+func (r *resource) unservedDevicesOfPrimary() (vols []*volume) {
+	for _, v := range r.volumeList() {
+		if r.isPrimary() && v.dev != nil && (!v.dev.served || v.dev.recovering) && r.n.socketPath(v.minor) == "" {
+			vols = append(vols, v)
+		}
+	}
+	return vols
+}
+
 func (r *resource) demote(ctx context.Context, force bool) control.Result {
 	if force {
 		return r.demoteForced(ctx)
@@ -280,7 +311,7 @@ func (r *resource) demote(ctx context.Context, force bool) control.Result {
 	if err != nil {
 		return r.refusedDemotion(err)
 	}
-	res := r.demoteAndEndReading(ctx, &replication.Command{Kind: replication.CmdSecondary})
+	res := r.demoteAndEndReading(ctx, &replication.Command{Kind: replication.CmdSecondary}, r.unservedDevicesOfPrimary()...)
 	if err := errors.Join(r.updateUdevRole(), release(), r.sealDevices(ctx)); err != nil {
 		r.log.Warn().Err(err).Msg("a block device is not as it should be after the demotion")
 	}

@@ -18,9 +18,13 @@ func (e *Engine) Command(ctx context.Context, cmd *replication.Command) (replica
 			if cmd.Kind == replication.CmdDelPeer {
 				e.forget(cmd.Peer)
 			}
+			if cmd.Kind == replication.CmdSecondary && r.Code.OK() && e.shown == 0 && e.cfg.Notebook != nil {
+				e.cfg.Notebook.noteDemotion() // If this engine has never resumed, the notes are still those of its predecessor.
+			}
 			e.clearDiskLimits(cmd)
 			reply <- r
 		}
+		e.handsOver = e.handsOver || cmd.Kind == replication.CmdHandOver
 		e.setDiskLimits(cmd)
 		e.noteDegraded(cmd)
 		ev := e.event(replication.EvCommand)

@@ -103,15 +103,16 @@ type reactor struct {
 	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
 	lastCmd  uint64
 
-	ev       replication.Event   // The event that is given to the core.
-	later    []replication.Event // Events that came while effects were being started.
-	starting bool
-	settled  uint64 // The value of stats.Steps at the last Ready.
-	stopping bool
-	broken   bool // The engine has panicked.
-	dialing  int  // How many dialers have yet to post their results.
-	stats    Stats
-	shown    int // How many volumes the notebook lists as seen by applications.
+	ev        replication.Event   // The event that is given to the core.
+	later     []replication.Event // Events that came while effects were being started.
+	starting  bool
+	settled   uint64 // The value of stats.Steps at the last Ready.
+	stopping  bool
+	handsOver bool // The core has been given CmdHandOver.
+	broken    bool // The engine has panicked.
+	dialing   int  // How many dialers have yet to post their results.
+	stats     Stats
+	shown     int // How many volumes the notebook lists as seen by applications.
 }
 
 // ErrStopped says that the engine has ended.

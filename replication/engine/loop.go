@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/urbd/urbd/replication"
@@ -107,9 +108,7 @@ func (e *Engine) settle() {
 			e.lockstep.awaits = 0
 		} else {
 			e.settled = e.stats.Steps
-			fx := e.core.Ready()
-			e.noteForSuccessor(fx)
-			e.start(fx)
+			e.carryOut(e.core.Ready())
 		}
 		if len(e.later) == 0 && !e.updateGates() {
 			return
@@ -123,6 +122,19 @@ func (e *Engine) settle() {
 	}
 }
 
+// carryOut starts the core's effects, unless the engine is stopping after a hand-over. The core takes that stop for the
+// loss of all peers. It would fail requests that the next engine can serve, begin a generation, or fence a healthy peer.
+// So such an engine ends as if it had been killed, and only notes a flush that fails meanwhile.
+func (e *Engine) carryOut(fx *replication.Effects) {
+	switch {
+	case !e.stopping || !e.handsOver:
+		e.noteForSuccessor(fx)
+		e.start(fx)
+	case e.cfg.Notebook != nil:
+		e.cfg.Notebook.noteDoubts(fx.Caches)
+	}
+}
+
 // noteForSuccessor writes into the notebook what applications see of the volumes, and what is known of the disks'
 // caches. It runs before any request is completed, and any packet is sent, that depends on this.
 func (e *Engine) noteForSuccessor(fx *replication.Effects) {
@@ -130,9 +142,7 @@ func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 	if n == nil {
 		return
 	}
-	for _, x := range fx.Caches {
-		n.noteCache(x)
-	}
+	n.noteDoubts(fx.Caches)
 	shown := 0
 	for {
 		vol, is, ok := e.core.Shown(shown)
@@ -142,10 +152,19 @@ func (e *Engine) noteForSuccessor(fx *replication.Effects) {
 		n.noteShown(shown, vol, is)
 		shown++
 	}
-	if e.shown > shown {
+	switch {
+	case shown == e.shown:
+	case shown == 0:
+		n.noteDemotion()
+	default:
 		n.clearShownFrom(shown)
 	}
 	e.shown = shown
+	for i, x := range fx.Caches { // A doubt ends last, when the notes have what was concluded from it.
+		if x.Kept && !slices.Contains(fx.Caches[i:], replication.CacheNote{Vol: x.Vol}) {
+			n.noteCache(x)
+		}
+	}
 }
 
 // updateGates pauses or resumes each link's data stream as the core asks, and reports whether that led to
@@ -162,7 +181,7 @@ func (e *Engine) updateGates() bool {
 
 // stop begins the end of the engine.
 func (e *Engine) stop() {
-	e.stopping = true
+	e.stopping, e.lockstep.awaits = true, 0
 	for _, v := range e.vols {
 		v.hang.awaited = letGoPatience
 	}

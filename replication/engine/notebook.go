@@ -42,7 +42,7 @@ type Notebook struct {
 // shownNote records in the file what applications saw of a volume.
 type shownNote struct {
 	uuid    uint64
-	set     uint32 // The note is valid only if this is shownSet.
+	set     uint32 // The note is valid only if this is shownSet or shownEnded.
 	vol     uint16
 	strayed uint8
 	_       uint8
@@ -50,6 +50,10 @@ type shownNote struct {
 
 // shownSet marks a valid shownNote. Whatever other versions have left in its place does not count.
 const shownSet = 0x6e776f68
+
+// shownEnded marks the last note of a Primary that has been demoted. The journal hears of a demotion only afterwards,
+// so the next engine may still resume from that note. Older versions ignore it.
+const shownEnded = 0x64646e65
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
 
@@ -228,12 +232,16 @@ func (n *Notebook) noteShown(i int, vol uint16, is replication.Shown) {
 	}
 	x := &n.shown[i]
 	if x.vol != vol {
+		if x.vol > vol && x.set == shownSet { // A volume was added before this one, whose note must exist at all times.
+			n.noteShown(i+1, x.vol, n.shownAt(i))
+		}
 		x.set = 0
 	}
-	x.vol, x.uuid, x.strayed = vol, is.UUID, 0
+	var strayed uint8
 	if is.Strayed {
-		x.strayed = 1
+		strayed = 1
 	}
+	x.vol, x.uuid, x.strayed = vol, is.UUID, strayed
 	n.unseen[i] = is.Unseen
 	writes := writesNote{unstable: is.Unstable}
 	if is.WritesLost {
@@ -256,18 +264,42 @@ func (n *Notebook) clearShownFrom(i int) {
 	}
 }
 
-// Shown returns what applications saw of the volumes when the last engine died. Call it before an engine is
-// started with this notebook.
-func (n *Notebook) Shown() map[int]replication.Shown {
-	m := map[int]replication.Shown{}
+// noteDemotion marks the notes as those of a former Primary.
+func (n *Notebook) noteDemotion() {
 	for i := range n.shown {
 		if x := &n.shown[i]; x.set == shownSet {
-			m[int(x.vol)] = replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
-				Unstable: n.writes[i].unstable, WritesLost: n.writes[i].lost != 0, WroteAlone: n.writes[i].alone != 0,
-				Added: n.writes[i].added != 0}
+			x.set = shownEnded
+		}
+	}
+}
+
+// WasPrimary reports whether the last engine was Primary when it died. Call it before an engine is started with this
+// notebook.
+func (n *Notebook) WasPrimary() bool {
+	return slices.ContainsFunc(n.shown, func(x shownNote) bool { return x.set == shownSet })
+}
+
+// ForgetShown drops what applications saw. Call it before an engine is started that will not resume as Primary.
+func (n *Notebook) ForgetShown() { n.clearShownFrom(0) }
+
+// Shown returns what applications saw of the volumes when the last engine died, or when it was last demoted. Call it
+// before an engine is started with this notebook.
+func (n *Notebook) Shown() map[int]replication.Shown {
+	m := map[int]replication.Shown{}
+	for _, mark := range []uint32{shownEnded, shownSet} {
+		for i, x := range n.shown {
+			if x.set == mark {
+				m[int(x.vol)] = n.shownAt(i)
+			}
 		}
 	}
 	return m
+}
+
+func (n *Notebook) shownAt(i int) replication.Shown {
+	x, writes := n.shown[i], n.writes[i]
+	return replication.Shown{UUID: x.uuid, Strayed: x.strayed != 0, Unseen: n.unseen[i],
+		Unstable: writes.unstable, WritesLost: writes.lost != 0, WroteAlone: writes.alone != 0, Added: writes.added != 0}
 }
 
 // noteCache notes whether the data of a volume are known to have lost no cache. If the file has no room for
@@ -280,6 +312,15 @@ func (n *Notebook) noteCache(x replication.CacheNote) {
 		n.doubted[noted] = 0
 	case !x.Kept && noted < 0 && free >= 0:
 		n.doubted[free] = entry
+	}
+}
+
+// noteDoubts notes those of the caches that may have been lost.
+func (n *Notebook) noteDoubts(caches []replication.CacheNote) {
+	for _, x := range caches {
+		if !x.Kept {
+			n.noteCache(x)
+		}
 	}
 }
 

@@ -70,6 +70,9 @@ func TestNotebookShown(t *testing.T) {
 		{func(*Notebook) {}, map[int]replication.Shown{3: {UUID: 10}, 4: {UUID: 11, Unseen: 9, WroteAlone: true}}},
 		{func(n *Notebook) { n.noteShown(0, 3, replication.Shown{UUID: 12, Strayed: true}); n.clearShownFrom(1) },
 			map[int]replication.Shown{3: {UUID: 12, Strayed: true}}},
+		{func(n *Notebook) { n.noteShown(0, 1, replication.Shown{UUID: 14}) }, // The engine dies while it notes a new volume.
+			map[int]replication.Shown{1: {UUID: 14}, 3: {UUID: 12, Strayed: true}}},
+		{(*Notebook).noteDemotion, map[int]replication.Shown{1: {UUID: 14}, 3: {UUID: 12, Strayed: true}}},
 		{func(n *Notebook) { n.noteShown(2, 5, replication.Shown{UUID: 13}); n.clearShownFrom(0) }, map[int]replication.Shown{}},
 	}
 	for i, l := range lives {

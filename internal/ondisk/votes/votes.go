@@ -108,7 +108,11 @@ func Store(ctx context.Context, file string, vote []byte) error {
 	copy(b[dataAt:], vote)
 	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli()))
 
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+	dir := filepath.Dir(file)
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	unlock, err := lock(file, unix.LOCK_SH) // Nodes that share the directory do not wait for each other's stores.
@@ -130,6 +134,9 @@ func lock(file string, how int) (unlock func(), err error) {
 	dir, err := os.Open(filepath.Dir(file))
 	if err != nil {
 		return nil, err
+	}
+	if info, err := dir.Stat(); err == nil && info.Mode().Perm() != 0o700 {
+		_ = dir.Chmod(0o700) // Any user who may read the directory could hold its lock. A read-only file system refuses this.
 	}
 	for err = unix.EINTR; err == unix.EINTR; {
 		err = unix.Flock(int(dir.Fd()), how)
