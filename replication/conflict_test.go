@@ -87,6 +87,19 @@ func TestDeciderWaitsForAcks(t *testing.T) {
 	}
 }
 
+// After hours of load, 0 would pass for the latest sequence number. A packet that has none must not count.
+func TestDeciderWaitsForAcksAfterAStateChange(t *testing.T) {
+	const late = 0x9000_0000
+	r := dual(t, true)
+	r.p().peerSeq = late
+	r.control(wire.Packet{Code: wire.PStateChgReply, RetCode: int32(state.SSSuccess)})
+	r.ours(0, 8, 4096)
+	r.theirs(8, 4096, 77, late+2)
+	if len(r.p().seqWait) != 1 {
+		t.Error("the peer's write does not wait for the ack that was sent before it")
+	}
+}
+
 // One that was acknowledged but is not on our own disk yet is no conflict: the
 // newer one waits for it.
 func TestDeciderHasItAnswered(t *testing.T) {

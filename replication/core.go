@@ -76,6 +76,10 @@ type Core struct {
 	out  *Effects
 
 	report report
+
+	// The serial of received epochs with which the next connection of each index begins. A flush for an epoch of the
+	// previous one may still be under way, and is known only by that index and its serial.
+	unusedEpoch [MaxPeers]uint32
 }
 
 // report is the state that Config.Report needs.

@@ -152,6 +152,9 @@ func (d *Device) superseded() bool {
 	}
 	for p := range d.members() {
 		theirs := p.peerStanding()
+		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.ids.Current()) {
+			continue // Our disk is current, and may be the last whole one; see leaveUnusedGeneration.
+		}
 		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
 			return true
 		}

@@ -77,6 +77,8 @@ func (d *Device) besidePrimary() bool {
 func (c *Core) submitFlushRemote(r *Request) {
 	switch {
 	case c.flushRemote(r):
+		// A good disk that the flush need not wait for has all writes on stable storage already.
+		r.peerHasIt = r.dev.anyMember(func(p *PeerDevice) bool { return p.isGoodCopy() && !p.leaving && r.net[p.conn.idx] == 0 })
 		r.dev.flushLocally(r)
 		c.startEpoch()
 	case r.dev.upToDatePeer() != nil: // The peer has all writes on stable storage already.

@@ -316,10 +316,30 @@ func (d *Device) endNegotiation() {
 			return
 		}
 	}
+	if d.attachAwaitsStoredDisk() {
+		return
+	}
 	for p := range d.members() {
 		if p.conn.decidesResyncsItself() {
 			p.decideAsKernel(p.conn.role)
 		}
 	}
 	d.c.request("attach", func(s *resource.State) { d.of(s).Move(min(d.negotiated, state.Consistent)) })
+}
+
+// attachAwaitsStoredDisk reports whether a Primary's whole disk has to stay Negotiating. It is going to become
+// Inconsistent, and a power cut would leave no other disk in its place.
+func (d *Device) attachAwaitsStoredDisk() bool {
+	return d.disk == state.Negotiating && d.c.role == state.Primary && d.negotiated > state.Inconsistent && d.goodPeersAreUnstored()
+}
+
+// dropUnstoredPeers ends that wait when the peers' answers are overdue.
+func (d *Device) dropUnstoredPeers() {
+	for p := range d.members() {
+		if due := p.answerDue(max(p.announcedAt, d.place.askedAt)); due > d.c.now {
+			d.c.wake(due)
+		} else if p.disk == state.UpToDate {
+			p.conn.fail(state.Timeout, "the peer does not store the state of its disk")
+		}
+	}
 }

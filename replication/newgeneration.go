@@ -127,10 +127,19 @@ func (p *PeerDevice) lags() bool {
 	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.ids.MayExpose(theirs.Gen))
 }
 
-// aheadOfFollowers reports whether our disk may be the only good one that has a generation which is being
-// begun.
+// goodPeersAreUnstored reports whether some peers' disks are UpToDate, but none of them would have that state and its
+// generation after a power cut. Our own disk must not give way to them yet.
+func (d *Device) goodPeersAreUnstored() bool {
+	return d.peerServes() && !d.anyMember(func(p *PeerDevice) bool {
+		theirs := p.peerStanding()
+		return p.disk == state.UpToDate && theirs.Is(standing.Firm)
+	})
+}
+
+// aheadOfFollowers reports whether our disk may be the only good one after a power cut, because a peer has yet to
+// store a new generation or the end of its resync.
 func (d *Device) aheadOfFollowers() bool {
-	return d.place.stage == cluster.Storing || d.anyMember(func(p *PeerDevice) bool {
+	return d.place.stage == cluster.Storing || d.goodPeersAreUnstored() || d.anyMember(func(p *PeerDevice) bool {
 		s := &p.exchange().heard
 		kin, _ := p.kin()
 		return s.Is(standing.Follows) && (kin == uuid9.Newer || !s.Is(standing.Firm))

@@ -8,7 +8,7 @@ import "github.com/urbd/urbd/transport/wire"
 const maxRecvEpochs = 8192
 
 func (q *recvEpochs) init(n *Connection) {
-	q.conn = n
+	q.conn, q.first = n, n.c.unusedEpoch[n.idx]
 	q.ring = make([]recvEpoch, 64)
 	q.reset()
 }

@@ -35,6 +35,7 @@ func (d *Device) lead() {
 		}
 		pl.survivorDeadline = 0
 		d.closeDoor(false)
+		d.leaveUnusedGeneration()
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
 			d.ids.Expose(p.peerStanding().Gen)
 		}
@@ -81,23 +82,38 @@ func (d *Device) judgeOwnDisk() {
 	d.c.request("the disk has what applications see", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
 }
 
-// leaveUnusedGeneration takes our Inconsistent disk back to the generation that applications see, if it is in the
-// record's Next. No write was answered in Next (rule 6). The good disks could not be the source of a disk that seems
-// newer, and would become Outdated beside it if we were demoted. That includes followers which are still storing Next,
-// because a power cut takes them back.
+// leaveUnusedGeneration takes our Inconsistent disk back from the record's Next to its Gen, if the good disks have Gen.
+// No write was answered in Next (rule 6), and those disks could not be the source of a disk that seems newer.
 func (d *Device) leaveUnusedGeneration() {
 	if d.disk != state.Inconsistent || !d.recorded() {
 		return
 	}
-	if next := d.successorOf(d.shown()); next != 0 && uuid.Same(next, d.ids.Current()) {
-		exposed := d.ids.Exposed
-		d.ids.SetCurrent(d.shown(), true)
-		d.ids.Expose(exposed)
-		d.meta.sync(nil)
-		for p := range d.members() {
-			p.sendUUIDs(0)
+	switch gen := d.ledger.rules.Newest().Gen; {
+	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()):
+		d.ids.SetCurrent(d.ids.Exposed, true)
+	case !d.c.inUse() && d.isRecordedSuccessor(d.ids.Current(), gen) && d.wholeDisksRestIn(gen):
+		d.ids.SetCurrent(gen, false)
+		d.c.markRulesDue()
+	default:
+		return
+	}
+	d.meta.sync(nil)
+	for p := range d.members() {
+		p.sendUUIDs(0)
+	}
+}
+
+// wholeDisksRestIn reports whether a majority of the voters is connected and knows of no Primary, and gen is the newest
+// generation of a whole disk among them.
+func (d *Device) wholeDisksRestIn(gen uint64) (found bool) {
+	for p := range d.members() {
+		if theirs := p.peerStanding(); theirs.Whole() && d.isCurrent(theirs.Gen) {
+			if found = uuid.Same(theirs.Gen, gen); !found {
+				return false
+			}
 		}
 	}
+	return found && d.ledger.rules.HasMajority(d.memberSet()) && !d.anotherMayWrite()
 }
 
 // choose is for a Primary without a good disk. It picks the best data that a peer has, and announces them. It
@@ -217,6 +233,9 @@ func (d *Device) noteAwaitedVotes() *awaitedVotes {
 
 // answerTimer drops the peers whose answers are overdue.
 func (d *Device) answerTimer() {
+	if d.attachAwaitsStoredDisk() {
+		d.dropUnstoredPeers()
+	}
 	begins := d.place.stage > cluster.Wanted // In the earlier stages no peer has been asked.
 	if !d.place.awaitsFollowers && !begins {
 		return

@@ -62,12 +62,12 @@ func (d *Device) lacksData() bool {
 
 // mayReadLocal reports whether our disk has good data in the range. It has if it is UpToDate, or if it is
 // the target of a resync and the range is clean. Mirrors drbd_may_do_local_read, except beside a second
-// Primary. That one may have answered a write of which our bitmap has not heard yet.
+// Primary, and on a Secondary of a cluster. Another node may have answered a write of which our bitmap has not heard.
 func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	if d.disk == state.UpToDate {
 		return true
 	}
-	if d.disk != state.Inconsistent || d.bm == nil {
+	if d.disk != state.Inconsistent || d.bm == nil || d.c.role != state.Primary && d.c.resyncsInvolveThirdNodes() {
 		return false
 	}
 	first, to := unit.Outward(from, end-from)
@@ -179,7 +179,8 @@ func (d *Device) balanced(r *Request) *PeerDevice {
 	default:
 		remote = r.sector>>(6+how-rb32KStriping)&1 != 0
 	}
-	if !remote {
+	first, end := unit.Outward(r.sector, r.sectors())
+	if !remote || p.slot >= 0 && d.bm.Count(p.slot, first, end) > 0 { // The peer may have failed a write there.
 		return nil
 	}
 	return p

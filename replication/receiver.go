@@ -150,7 +150,7 @@ func (c *Core) handlePacket(ev *Event) {
 		n.fail(state.ProtocolError, fmt.Sprintf("packet %v: %v", code, err))
 		return
 	}
-	if p != nil && ev.Stream == wire.Control {
+	if p != nil && ev.Stream == wire.Control && code != wire.PStateChgReply { // That packet has no sequence number.
 		p.sawSeq(ev.Packet.Seq)
 		p.seqAdvanced()
 	}

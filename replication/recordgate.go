@@ -120,12 +120,9 @@ func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
 }
 
 // successor returns the generation that the record allows us to begin now, or 0.
-func (d *Device) successor() uint64 { return d.successorOf(d.ids.Exposed) }
-
-// successorOf returns the generation that the record allows us to begin after from, or 0.
-func (d *Device) successorOf(from uint64) uint64 {
-	gen := d.ledger.rules.Successor(plainGen(from))
-	if gen != 0 && !isDrawnByOther(gen, from, d.leaders(), d.c.cfg.NodeID) {
+func (d *Device) successor() uint64 {
+	gen := d.ledger.rules.Successor(plainGen(d.ids.Exposed))
+	if gen != 0 && !isDrawnByOther(gen, d.ids.Exposed, d.leaders(), d.c.cfg.NodeID) {
 		return gen | 1
 	}
 	return 0

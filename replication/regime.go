@@ -56,6 +56,7 @@ func (c *Core) becomeCluster() {
 		}
 		if c.role == state.Primary {
 			d.promotedInCluster(false)
+			d.updateFlags() // In a cluster, PRIMARY_IND alone does not show who has crashed as Primary.
 		}
 	}
 	c.markRulesDue()

@@ -234,7 +234,7 @@ func (c *Core) complete(r *Request) bool {
 			d.noteWriteWithoutPeer(r)
 		}
 		c.clearSynced(r)
-		if r.epoch == c.epoch.number && c.epochPerAnswer() {
+		if r.epoch == c.epoch.number && (c.epoch.until == 0 || c.epochPerAnswer()) { // An epoch without a timer ends with an answer.
 			c.nextEpoch()
 		}
 	}

@@ -269,11 +269,15 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 // reliesOnOldStanding reports whether a promotion would prefer a peer's disk to ours because of a standing from the
 // time of a Primary that has gone, which may have been this node, or from a generation before ours. Such a standing may
 // show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We would give up our
-// disk, which may be the only current one. A Primary that resumes has only new connections.
+// disk, which may be the only current one. A standing that its node has not stored yet is no safer.
+// A Primary that resumes has only new connections.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c
 	if !c.judgesDisksByRules() || c.resuming || d.disk == state.UpToDate {
 		return false
+	}
+	if d.disk > state.Inconsistent && d.goodPeersAreUnstored() {
+		return true
 	}
 	givesUpDisk := d.disk == state.Consistent && d.anyMember(func(p *PeerDevice) bool { return p.disk == state.UpToDate })
 	return d.anyMember(func(p *PeerDevice) bool {

@@ -356,7 +356,11 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	p.peerSize, p.peerHad, p.hasNewDisk = s.DSize, s.CSize, s.DDSFlags&wire.DDSFNewDisk != 0 && n.tellsOfNewDisks()
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
 	block, shown := s.Limits.LogicalBlockSize, d.blockInUse()
-	if shown != 0 && block > shown && (d.disk >= state.Negotiating || s.DSize != 0) {
+	if shown != 0 && block > shown && s.DSize == 0 {
+		fitting := *s // A node without a disk may repeat the block size of a third node, but does not need it.
+		fitting.Limits.LogicalBlockSize = shown
+		s = &fitting
+	} else if shown != 0 && block > shown {
 		// The peer is not refused for good, because the reason ends when our device is no longer in use.
 		n.giveUp(fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, shown))
 		return nil

@@ -208,7 +208,7 @@ func (c *Core) forget(n *Connection) {
 		}
 		d.countAbsent()
 	}
-	c.conns[n.idx] = nil
+	c.conns[n.idx], c.unusedEpoch[n.idx] = nil, n.in.open()
 	for c.nconn > 0 && c.conns[c.nconn-1] == nil {
 		c.nconn--
 	}

@@ -72,6 +72,8 @@ type Node struct {
 	keptCaches    map[uint16]bool // The cache notes of this boot, by volume.
 	resumed       bool            // The applications are those of the previous engine.
 	peerLostCache bool            // The peer of this Primary has lost its power, and the connection does not show that yet.
+
+	servesReaders bool // The next core serves reads as a Secondary, after CmdBeginReading.
 }
 
 // peer is a node's end of a link.
@@ -113,7 +115,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 	}
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
 		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
-		AskOpeners: n.shell != nil, AskSize: n.shell != nil})
+		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders})
 	n.replies = map[uint64]*Pending{}
 	n.tickAt, n.stale, n.resumed, n.lacksVolume = 0, false, false, false
 	n.tracef("started")

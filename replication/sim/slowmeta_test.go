@@ -171,25 +171,3 @@ func TestDiskFailsWhileItsBitmapIsCleared(t *testing.T) {
 		s.do(nA, byForce)
 	}, unused)
 }
-
-// Only A's disk has stored the new generation. It becomes Inconsistent, and must not outdate B after a power cut.
-func TestInconsistentDiskLeavesAnUnstoredGeneration(t *testing.T) {
-	for name, cutsPower := range map[string]bool{"power cut": true, "no power cut": false} {
-		t.Run(name, func(t *testing.T) {
-			inPairAndCluster(t, func(s *stage) {
-				s.Nodes[nA].Command(promotion)
-				s.until("n0 uuid v0", func() { s.vol(nB).meta.stick(10 * Second) })
-				s.Run(Second)
-				s.await("the detach", s.vol(nA).Detach(false).OK)
-				s.await("the attach", s.vol(nA).Attach(s.Conf.Disk).OK)
-				s.Run(Second)
-				if cutsPower {
-					s.vol(nB).meta.flying = nil
-					for _, n := range s.Nodes {
-						n.Kill(true)
-					}
-				}
-			}, majority, clients(nC))
-		})
-	}
-}

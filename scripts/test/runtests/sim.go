@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "166b0a030d579d1f"
-	lives9Digest  = "594084684bf08dee"
-	clusterDigest = "053a8fab8830cbc0"
+	livesDigest   = "180a33a06901189e"
+	lives9Digest  = "4e6592abb437e31c"
+	clusterDigest = "06a6e4d458e278e0"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
