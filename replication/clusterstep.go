@@ -247,6 +247,10 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	if m.Weak == 0 {
 		c.cluster.knownPrimaries = 0 // The Primaries have no data to write to.
 	}
+	isDemoted := c.cluster.knownPrimaries&c.self() != 0 && !c.inUse() && c.electing == 0
+	if isDemoted && m.Change.Link == twopc.Connects && c.transactionsReachThirdNodes() {
+		c.cluster.losses++ // We have voted as a Primary. All nodes learn that we are none when we ask who is Primary.
+	}
 	c.cluster.reached |= m.Reachable
 	c.noteReach(m.Reachable)
 	c.endExcusesInReach(m.Reachable)

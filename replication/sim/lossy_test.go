@@ -58,6 +58,14 @@ func TestDiskShrinksDuringAnotherHandshake(t *testing.T) {
 	}
 }
 
+// A Primary is demoted between its vote on its only connection and the commit. No node makes a first record while the
+// cluster seems to have a Primary.
+func TestDemotionDuringAHandshake(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75111270, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 func TestLivesOfRaces(t *testing.T) {
 	for seed := uint64(3980); seed < 4020; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Races: true}); l.Fail != nil {

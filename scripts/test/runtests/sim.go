@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "180a33a06901189e"
 	lives9Digest  = "4e6592abb437e31c"
-	clusterDigest = "06a6e4d458e278e0"
+	clusterDigest = "f593b1eba2192250"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
