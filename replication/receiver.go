@@ -227,6 +227,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if p.disk < state.Inconsistent {
 		p.setOutOfSync(r.sector, r.sectors())
+		p.rs.answers.overtake(r.sector, r.end()) // The disk that the peer has lost may have acknowledged an older block.
 		r.flags &^= wire.DPMaySetInSync
 		r.wantAL = d.hasLog()
 	}

@@ -263,3 +263,17 @@ func TestOneOfTwoDisksThatHaveFailedAWriteStaysGood(t *testing.T) {
 		s.are(state.UpToDate, nA, nB)
 	}, majority, clients(nC), passingOn)
 }
+
+// A Primary detaches as the target of a resync, and its next write overtakes the ack of an older block.
+func TestLateAckClearsNoBitOfTheTargetsOwnWrite(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.until("n0 -> n1 P_RS_THIN_REQ", func() { s.stall(s.Nodes[nA], s.Nodes[nB], wire.Control, 5*Second) })
+		s.Run(Second)
+		s.await("the detach", s.vol(nA).Detach(false).OK)
+		s.write(nA, 0, 1)
+		s.Run(10 * Second)
+		s.secondary(nA)
+	}, slowly, patientPings)
+}
