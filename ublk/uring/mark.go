@@ -1,8 +1,8 @@
 package uring
 
 import (
+	"encoding/binary"
 	"fmt"
-	"math"
 	"sync/atomic"
 	"unsafe"
 
@@ -13,17 +13,25 @@ import (
 // completion: its last link sets a word of memory. So the thread can start
 // something and sleep on while it happens.
 //
-// The word is the result of reading an eventfd that counts down from 2^32.
+// The word is the result of reading an eventfd that counts down from markerUses.
 type Marker struct {
 	fd   int
 	word *uint64
 }
 
+// markerUses is how often a marker can be set. A busy resource would use up the 32 bits that eventfd(2) takes as
+// its first value, so the count is written afterwards.
+const markerUses = 1 << 62
+
 // NewMarker makes a marker whose word is in mem.
 func NewMarker(mem *Mem) (*Marker, error) {
-	fd, err := unix.Eventfd(math.MaxUint32, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK|unix.EFD_SEMAPHORE)
+	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK|unix.EFD_SEMAPHORE)
 	if err != nil {
 		return nil, fmt.Errorf("eventfd: %w", err)
+	}
+	if _, err := unix.Write(fd, binary.NativeEndian.AppendUint64(nil, markerUses)); err != nil {
+		unix.Close(fd)
+		return nil, fmt.Errorf("setting the count of an eventfd: %w", err)
 	}
 	return &Marker{fd: fd, word: Carve[uint64](mem)}, nil
 }
