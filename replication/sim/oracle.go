@@ -68,6 +68,7 @@ type operation struct {
 	alone   bool   // a write that is answered out of the other node's reach
 	shared  bool   // a write that the other node's oracle expects too
 	unsure  bool   // a read of a node that got other data meanwhile
+	ousted  uint64 // For a flush, this is when its Primary was replaced, or 0 if it was not.
 	then    func(*operation)
 }
 
@@ -266,8 +267,14 @@ func candidate(l []version, i int) bool {
 	return !replaced(l, i, func(v *version) bool { return v.acked })
 }
 
-// flushed makes stable what was acknowledged before the flush began; of two Primaries each
-// answers for what it wrote.
+// covers reports whether a flush answers for a write. The write must have ended before the flush began. Each of two
+// Primaries answers only for its own writes, and a replaced Primary does not answer for those of its successor.
+func (o *Oracle) covers(flush *operation, write *version) bool {
+	isSuccessors := flush.ousted != 0 && write.begin >= flush.ousted
+	return write.end < flush.begin && (write.node == flush.node || !o.two && !isSuccessors)
+}
+
+// flushed makes the answered writes stable that a flush covers.
 func (o *Oracle) flushed(op *operation, r register) {
 	vol := op.vol
 	if o.loose[vol] == nil {
@@ -286,7 +293,7 @@ func (o *Oracle) flushed(op *operation, r register) {
 			if l[k].owed && l[k].end < op.begin && l[k].node == op.node {
 				l[k].acked, l[k].owed = true, false
 			}
-			l[k].stable = l[k].stable || l[k].acked && l[k].end < op.begin && (!o.two || l[k].node == op.node)
+			l[k].stable = l[k].stable || l[k].acked && o.covers(op, &l[k])
 			left = left || l[k].acked && !l[k].stable || l[k].owed
 		}
 		r[s] = o.prune(l)

@@ -65,3 +65,10 @@ func TestSkewedLives(t *testing.T) {
 		}
 	}
 }
+
+// A replaced Primary answers a flush while its successor has writes in a cache. The flush does not cover those.
+func TestLifeWithAFlushOnAReplacedPrimary(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93002186, Skewed: true}); l.Fail != nil {
+		t.Fatal(l.Fail)
+	}
+}
