@@ -68,6 +68,7 @@ func (d *Device) switchPlace(k *Capacity, size func() unit.Sector, dds uint16, e
 	if unit.BitsFor(s) != d.bm.Bits() {
 		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), dds&wire.DDSFNoResync == 0)
 	}
+	d.markOldLastBlock(s, dds&wire.DDSFNoResync != 0)
 	if s > d.size {
 		change = sizeGrew
 	} else if s < d.size {

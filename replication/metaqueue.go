@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
@@ -41,6 +43,15 @@ func (q *metaQueue) sync(then func(ok bool)) {
 		}
 	}
 	q.add(metaJob{metaSuper, then})
+}
+
+// syncBeforeBitmap queues a write of the superblock before all other jobs. A bitmap job that is running goes on after it.
+func (q *metaQueue) syncBeforeBitmap() {
+	if q.phase == metaBitmap {
+		q.jobs = slices.Insert(q.jobs, 0, q.cur)
+		q.cur.then, q.next = nil, q.dev.bm.Pages()
+	}
+	q.jobs = slices.Insert(q.jobs, 0, metaJob{kind: metaSuper})
 }
 
 // writeBitmap queues a write of all dirty bitmap pages. then is called when the disk has completed them. They

@@ -129,6 +129,20 @@ func (d *Device) getsNewSpace() bool {
 	})
 }
 
+// missesSourceOfNewSpace reports whether our disk would stay UpToDate in a growth only because it is not connected to
+// the disk that has to give it the new space. Both disks would keep the stamp of their diskless Primary.
+func (d *Device) missesSourceOfNewSpace(dds uint16) bool {
+	if dds&(wire.DDSFForced|wire.DDSFNoResync) != 0 || d.disk != state.UpToDate || !d.place.follows || d.place.leads || d.getsNewSpace() {
+		return false
+	}
+	for _, p := range d.peerDevices() {
+		if p != nil && !p.client() && !p.established() && p.conn.peer < d.c.cfg.NodeID {
+			return true
+		}
+	}
+	return false
+}
+
 // resizeWaits reports whether a resize must be retried later because a generation is being begun. A disk that
 // becomes Inconsistent for the resize must not be ahead of the disk that stays UpToDate. If the Primary died
 // at that moment, the first disk would outdate the second, and no good disk would be left. Once we have voted

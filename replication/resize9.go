@@ -148,6 +148,8 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 		return d.size, state.SSDeviceInUse, stays + ": a Primary's volume does not shrink"
 	case size > d.size && some && !cmd.Force:
 		return d.size, state.SSSuccess, fmt.Sprintf("%s until node %d is connected and has a disk", stays, absent)
+	case size > d.size && d.missesSourceOfNewSpace(cmd.dds()):
+		return d.size, state.SSSuccess, stays + " until the nodes with disks are connected to each other"
 	case size == d.size && size < want:
 		// As with DRBD this is no error. Control planes grow each node's disk and resize there, in any order.
 		return size, state.SSSuccess, stays + ": that is what another node offers"
@@ -213,7 +215,7 @@ func (c *Core) voteOnResize(d *Device) {
 	case d != nil && d.stuck && (asked == 0 || asked > d.size):
 		// An offer of the old size would tell the initiator that our disk is yet to grow.
 		t.Decide(twopc.No)
-	case d != nil && d.hidesMissingDisk():
+	case d != nil && (d.hidesMissingDisk() || d.missesSourceOfNewSpace(t.Tally().Change.Resize.Flags)):
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, uint64(d.size))
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)

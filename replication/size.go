@@ -157,6 +157,7 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 	if d.bm != nil {
 		d.meta.forgetPages()
 		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), !noResync)
+		d.markOldLastBlock(s, noResync)
 		d.writeSize(s)
 	}
 	d.setSize(s)
@@ -169,6 +170,17 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 		return sizeShrunk
 	}
 	return sizeUnchanged
+}
+
+// markOldLastBlock marks the block in which the volume ends, if a growth to the given size adds sectors to that block.
+func (d *Device) markOldLastBlock(to unit.Sector, noResync bool) {
+	if noResync || to <= d.size || d.size%unit.SectorsPerBit == 0 {
+		return
+	}
+	for slot := range d.bm.Slots() {
+		d.bm.MakeRoom()
+		d.bm.Set(slot, unit.BitOf(d.size), unit.BitsFor(d.size))
+	}
 }
 
 // spareFor returns memory for a bitmap of the given number of bits. It returns nil if the memory that the
@@ -184,11 +196,15 @@ func (d *Device) spareFor(bits unit.Bit) []uint64 {
 }
 
 // writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap. If the volume grows,
-// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume.
+// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume. If it
+// shrinks, the size is stored first, because the bitmap's last page loses bits that the old size needs.
 func (d *Device) writeSize(s unit.Sector) {
 	grows := d.size != 0 && s > d.size
 	if grows {
 		d.superHold++
+	} else if s < min(d.size, d.super.EffectiveSize) {
+		d.super.EffectiveSize = s
+		d.meta.syncBeforeBitmap()
 	}
 	d.meta.writeBitmap(func(ok bool) {
 		if ok = ok && d.bm != nil; ok {
