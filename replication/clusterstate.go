@@ -37,6 +37,7 @@ type place struct {
 	leads              bool           // We are Primary, and have data on our own disk or on a peer's.
 	lacksStamp         bool           // We have attached a disk as Primary and not judged it, so stamp may not name its data.
 	undercounts        bool           // We lead, and stamp may lack writes of the other Primary: see leapPastOtherWriter.
+	joinedBesideTwo    bool           // Our disk began to follow two Primaries, and was compared with only one of them.
 	follows            bool           // Our disk has the data of a Primary, and gets its writes.
 	knownCurrent       bool           // No absent node can have written without this disk, so it may become UpToDate.
 	writers            nodes.Set      // The peers that write to us, or did so and whose last writes are not yet stable and marked.

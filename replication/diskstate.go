@@ -36,10 +36,11 @@ func (d *Device) followWriters() {
 		if pl.writers == gone && pl.stamp.At != at {
 			return // The Primary came back and wrote in the meantime.
 		}
-		if d.countsTwoWriters() && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks()) {
+		if d.countsTwoWriters() && (d.c.anyUnreachable(gone) || d.hasWriteThatPeerLacks() || d.mayLackCountedWrite()) {
 			d.lostOneOfTwo(gone)
 		}
 		pl.writers &^= gone
+		pl.joinedBesideTwo = false
 		if pl.mayHaveFailedWrite != 0 && pl.writers == 0 && !pl.leads {
 			pl.mayHaveFailedWrite = 0
 			d.restamp(pl.stamp.Rank) // The target of a resync from us must not pass for a disk that has the write.
@@ -112,6 +113,7 @@ func (d *Device) verdict() cluster.Verdict {
 	if v.TakesStamp {
 		d.takeStamp(leader.Stamp)
 	}
+	pl.joinedBesideTwo = (pl.joinedBesideTwo || v.TakesStamp) && d.countsTwoWriters()
 	pl.follows, pl.knownCurrent = v.Follows, pl.knownCurrent || v.Follows
 	return v
 }

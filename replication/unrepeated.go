@@ -83,3 +83,10 @@ func (d *Device) hasWriteThatPeerLacks() bool {
 		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && p.ov.found == 0)
 	})
 }
+
+// mayLackCountedWrite reports whether the remaining Primary may have counted a write that our disk lacks. Such a write
+// was still on its way to the other disks when ours joined them as equal. A Primary with a good disk has a bit for it,
+// and takes a new stamp itself.
+func (d *Device) mayLackCountedWrite() bool {
+	return d.place.joinedBesideTwo && d.disk > state.Inconsistent && d.directLeader() == nil
+}

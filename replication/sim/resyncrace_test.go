@@ -277,3 +277,33 @@ func TestLateAckClearsNoBitOfTheTargetsOwnWrite(t *testing.T) {
 		s.secondary(nA)
 	}, slowly, patientPings)
 }
+
+// B misses a write of the client C, and joins the second Primary A as equal. The write reaches A only after A's
+// demotion. It fails, so it is never repeated.
+func TestFailedWriteArrivesAfterTheSecondPrimaryIsDemoted(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.Run(Second)
+		s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, 15*Second)
+		s.link(nC, nB).Cut()
+		late := s.submit(nC, replication.OpWrite, 1)
+		s.Run(Second / 100)
+		s.cut(nC, nB)
+		deposed := s.Nodes[nC].Command(deposing)
+		s.link(nC, nB).Heal()
+		s.Run(2 * Second) // C's transaction waits behind the write, and gives way to that of A.
+		s.primary(nA)
+		s.await("B follows both", func() bool { return s.peer(nC, nB).Disk == state.UpToDate })
+		s.secondary(nA)
+		s.expect(!late.Done, "the write has ended before the demotion")
+		s.ends(late, errIO)
+		s.await("C's demotion", func() bool { return deposed.Done })
+	}, suspending, clients(nC), twoPrimaries, patientPings)
+}
+
+func TestLifeWithAFailedWriteAfterADemotion(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 73500, Races: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
