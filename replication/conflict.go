@@ -210,6 +210,17 @@ func (c *Core) retryPostponed(r *Request) {
 	c.completeIfDone(r)
 }
 
+// bufferIsQueued reports whether an earlier attempt of this write still waits in the send queue of a third node. That
+// packet refers to the tag's buffer, so the tag must not be answered yet.
+func (r *Request) bufferIsQueued() (isQueued bool) {
+	r.dev.c.tl.walk(func(old *Request) bool {
+		isQueued = old.dev == r.dev && old.tag == r.tag && old.refusedBy != nil &&
+			slices.ContainsFunc(old.net[:], func(s rq) bool { return s&netQueued != 0 })
+		return !isQueued
+	})
+	return isQueued
+}
+
 // awaitsWinner reports whether the write that this one lost to is still on its way to us. A retry before it
 // arrives would lose again.
 func (r *Request) awaitsWinner() bool {

@@ -291,3 +291,20 @@ func TestVerifyBesideConflict(t *testing.T) {
 		t.Errorf("%v: digest %+v, refusal %+v", r.p().repl, r.last(wire.POVReply), r.last(wire.PNegRSDReply))
 	}
 }
+
+// A retry waits while a send queue still refers to the buffer of its first attempt.
+func TestLoserAwaitsQueuedSend(t *testing.T) {
+	r := dual(t, false)
+	k := r.ours(0, 8, 8192)
+	old := r.c.byBlockID(k.BlockID, 8)
+	r.control(wire.Packet{Code: wire.PRetryWrite, Sector: 8, Size: 8192, BlockID: k.BlockID, Seq: 1})
+	old.net[0] |= netQueued // This stands for a slow third node.
+	r.theirs(0, 8192, 77, 2)
+	if r.last(wire.PData).BlockID != k.BlockID || r.completed(0) {
+		t.Fatal("the retry began while the first attempt was queued")
+	}
+	r.step(Event{Kind: EvSent, ID: makeID(idSent, 0, old.gen, old.idx)})
+	if r.last(wire.PData).BlockID == k.BlockID {
+		t.Fatal("the write was not tried again")
+	}
+}

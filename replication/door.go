@@ -65,6 +65,9 @@ func (d *Device) countRequest(r *Request) {
 // its extents, or the transfer log is full. Mirrors drbd_request_prepare and inc_ap_bio.
 func (d *Device) admit(r *Request) bool {
 	c := d.c
+	if r.ahead && r.bufferIsQueued() {
+		return false
+	}
 	failIO, demoting := c.failIO && !r.mustEndFirst(), c.demoting && !r.mustEndFirst()
 	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.place.awaitsFollowers || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
 		return false

@@ -33,6 +33,9 @@ func (c *Core) mod(r *Request, p *PeerDevice, ev reqEvent) {
 	if ev == negAcked && r.op == OpRead {
 		*s |= netDone
 	}
+	if r.refusedBy != nil {
+		c.mayProceed = true // Its retry may wait for this packet to leave the send queue.
+	}
 	c.completeIfDone(r)
 }
 
