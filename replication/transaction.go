@@ -294,7 +294,12 @@ func (c *Core) transactionTimer() int64 {
 	t := &c.nine.twoPC
 	if at := t.Next(); at != 0 && c.now >= at {
 		initiator := c.connOf(uint8(t.Tally().Initiator))
+		isOurs := t.Tally().Initiator == t.Self
 		if c.transactions().Tick(c.now) {
+			if !isOurs && c.transactionsReachThirdNodes() {
+				c.cluster.losses++ // We may have missed a commit. Asking who is Primary also completes a resize.
+				c.markRulesDue()
+			}
 			if initiator != nil && initiator.usable() && !c.transactionsReachThirdNodes() { // The peer may still make the change without us.
 				initiator.fail(state.Timeout, "the peer did not tell how its change has ended: connecting anew")
 			}

@@ -211,3 +211,21 @@ func TestReplacedDiskDoesNotGrowWithoutAnAbsentVoter(t *testing.T) {
 		s.hasSizeOn(nA, allSectors)
 	}, roomy, majority)
 }
+
+// The Primary gives a resize up before its commit arrives. The other disks have grown, and wait for its new space.
+func TestCommitOfAResizeComesAfterTheTimeout(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		const to = 2 * allSectors
+		s.primary(nA)
+		s.write(nA, 0, 2)
+		s.Run(5 * Second)
+		s.cues["n1 -> n0 P_TWOPC_COMMIT"] = func() { s.Nodes[nA].deaf = true }
+		s.Nodes[nB].Command(resizeTo(to))
+		s.Conf.Disk.DiskSize = to
+		s.Run(7 * Second)
+		s.Nodes[nA].listen()
+		s.Run(60 * Second)
+		s.hasSize(to)
+		s.are(state.UpToDate, nA, nB, nC)
+	}, majority, roomy, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
+}
