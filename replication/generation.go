@@ -141,6 +141,9 @@ func (p *PeerDevice) contactLost() {
 	case !primary || d.bm == nil || d.disk < state.UpToDate:
 	case d.c.suspended():
 		d.newUUID = d.newUUID || hasOurs
+		if p.established() && !p.disk.HasData() {
+			p.markUnanswered() // The disk may be back before its refusals arrive.
+		}
 		p.beginGenerationIfLeftBehind()
 	case !hasOurs:
 		d.forgetAcks()

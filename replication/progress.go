@@ -82,7 +82,7 @@ func (p *PeerDevice) resyncMoved(from, to state.Repl) {
 func (p *PeerDevice) stopResync() {
 	p.rs.stop()
 	for _, idx := range p.rs.reqs {
-		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest || p.dev.c.resyncsInvolveThirdNodes() {
+		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest || r.kind == prRSWrite || p.dev.c.resyncsInvolveThirdNodes() {
 			r.stale = true
 		}
 	}

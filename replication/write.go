@@ -85,6 +85,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			remote = true
 		case p.wantsOutOfSync() || p.withholding():
 			c.mod(r, p, queueForSendOOS)
+			p.rs.answers.overtake(r.sector, r.end())
 			p.sendOutOfSync(r)
 		}
 	}

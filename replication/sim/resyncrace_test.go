@@ -307,3 +307,45 @@ func TestLifeWithAFailedWriteAfterADemotion(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// B is still writing a block of an earlier resync when A writes that block alone.
+func TestSlowBlockOfAnEarlierResyncClearsNoBit(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.cut(nA, nB)
+		s.write(nA, 0, 1)
+		s.link(nA, nB).Heal()
+		s.delaysOne(nB, replication.OpWrite, 5*Second, func() bool { return true })
+		s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+		s.Run(Second / 5)
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.until("n0 repl v0 c0: Established -> WFBitMapS", func() { s.stall(s.Nodes[nB], s.Nodes[nA], wire.Data, Second) })
+		s.write(nA, 0, 1)
+		s.are(state.UpToDate, nA, nB)
+		s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "two UpToDate disks differ")
+	}, patientPings)
+}
+
+// B has its disk back before the suspended Primary hears that B has refused a write.
+func TestLateRefusalReachesASuspendedPrimary(t *testing.T) {
+	story := func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Run(Second)
+		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second)
+		s.stall(s.Nodes[nB], s.Nodes[nA], wire.Control, 5*Second)
+		write := s.submit(nA, replication.OpWrite, 0)
+		s.Run(Second / 10)
+		s.Nodes[nA].Command(command{Kind: replication.CmdSuspendIO})
+		s.do(nB, command{Kind: replication.CmdDetach, Force: true})
+		s.Run(2 * Second)
+		s.vol(nB).Attach(s.Conf.Disk)
+		s.Run(10 * Second)
+		s.do(nA, command{Kind: replication.CmdResumeIO})
+		s.ends(write, 0)
+		s.are(state.UpToDate, nA, nB)
+		s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "two UpToDate disks differ")
+	}
+	t.Run("protocol A", func(t *testing.T) { play(t, 2, story, async, patientPings) })
+	t.Run("protocol C", func(t *testing.T) { play(t, 2, story, patientPings) })
+}
