@@ -93,8 +93,12 @@ func (c *Core) Ready() *Effects {
 		c.timers()
 		c.runClusterRules()
 		c.retry()
-		c.runTransactionOutput()
-		c.voteOnPendingConnects()
+		if len(c.nine.twoPC.Out) > 0 {
+			c.runTransactionOutput()
+		}
+		if c.nine.twoPC.Busy() {
+			c.voteOnPendingConnects()
+		}
 		c.runClusterRules()
 		if c.report.due || len(c.out.Trace) > 0 { // Reads and writes that go well make no such report due.
 			c.reportLeftBehind()
@@ -198,23 +202,38 @@ func (c *Core) retry() {
 	}
 }
 
-// timers runs the timers that are due, and notes the time of the next one.
+// timers runs the timers that are due, and notes the time of the next one. It runs several times for each
+// write, so it makes no call for a timer that is not set.
 func (c *Core) timers() {
 	c.nextAt = 0
 	c.waiterTimers()
-	c.wake(c.transactionTimer())
-	c.wake(c.absenceTimer())
+	if c.nine.twoPC.Next() != 0 {
+		c.wake(c.transactionTimer())
+	}
+	if c.peerAbsentUntil != 0 {
+		c.wake(c.absenceTimer())
+	}
 	for _, n := range c.connections() {
 		if n != nil {
-			c.wake(n.in.timer())
+			if n.in.due != 0 {
+				c.wake(n.in.timer())
+			}
 			c.wake(n.pingTimers())
-			c.wake(n.ackTimer())
-			c.wake(n.lateAckTimer())
-			c.wake(n.conflictTimer())
+			if n.ackWaiters != 0 {
+				c.wake(n.ackTimer())
+			}
+			if n.link.ack.due != 0 {
+				c.wake(n.lateAckTimer())
+			}
+			if n.conflictAt != 0 {
+				c.wake(n.conflictTimer())
+			}
 		}
 	}
 	for _, d := range c.vols {
-		c.wake(d.paceTimer())
+		if d.pace.held != 0 {
+			c.wake(d.paceTimer())
+		}
 		d.answerTimer()
 		c.wake(d.recordTimer())
 		if d.tally.tellAt != 0 {
