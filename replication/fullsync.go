@@ -16,6 +16,9 @@ import (
 // whole volume as dirty.
 
 func (p *PeerDevice) mayFullSync(source bool) state.RV {
+	if source && p.dev.pendingInvalidations > 0 {
+		return state.SSInTransientState // Our disk is about to be invalidated.
+	}
 	vol, conn := p.at()
 	return p.dev.c.states().MayFullSync(vol, conn, source)
 }

@@ -164,32 +164,33 @@ type bitmapReceiver struct {
 // resync is one resynchronisation of a volume with a peer. A comment that begins with "Target" or "Source"
 // says on which side the field is used.
 type resync struct {
-	active    bool // The target may make requests, and the source serves them.
-	entering  bool // Target: our new state is not on disk yet, so nothing may be written.
-	ending    bool // Target: all blocks have arrived, and are being made stable.
-	recording bool // Source: the resync has ended, but the superblock does not say so yet.
-	finishing bool // The last ping, or in a cluster the last flush, is under way.
-	pos       unit.Bit
-	again     bool       // Bits were set behind pos, so another pass is needed.
-	csums     bool       // Target: blocks are requested by their checksums.
-	same      uint64     // Bits whose checksums were equal.
-	total     uint64     // Bits that were dirty at the start.
-	failed    uint64     // Bits that could not be synchronised.
-	asked     bool       // Source: the target has asked for a block.
-	leftovers bool       // Source: refusals that belong to an earlier resync may still arrive.
-	lacks     span       // Source: the range in which our disk failed writes that the target has.
-	said      state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
-	cutOff    bool       // Source: we have lost a Primary before it said who has its last writes.
-	marked    bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
-	unchanged []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
-	written   uint64     // Target: how many answers have been written.
-	through   bool       // Target in a cluster: nothing is left to ask for.
-	withheld  withheld   // Source: see beginWithholding.
-	logged    bool       // Target: some bits are not on disk, so resync writes go through the activity log.
-	unsaved   bool       // Target: some bits are not on disk, and must be written before the next block.
-	started   int64
-	pausedAt  int64
-	paused    int64
+	active      bool // The target may make requests, and the source serves them.
+	entering    bool // Target: our new state is not on disk yet, so nothing may be written.
+	ending      bool // Target: all blocks have arrived, and are being made stable.
+	recording   bool // Source: the resync has ended, but the superblock does not say so yet.
+	finishing   bool // The last ping, or in a cluster the last flush, is under way.
+	pos         unit.Bit
+	again       bool       // Bits were set behind pos, so another pass is needed.
+	csums       bool       // Target: blocks are requested by their checksums.
+	same        uint64     // Bits whose checksums were equal.
+	total       uint64     // Bits that were dirty at the start.
+	failed      uint64     // Bits that could not be synchronised.
+	asked       bool       // Source: the target has asked for a block.
+	leftovers   bool       // Source: refusals that belong to an earlier resync may still arrive.
+	lacks       span       // Source: the range in which our disk failed writes that the target has.
+	said        state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
+	cutOff      bool       // Source: we have lost a Primary before it said who has its last writes.
+	missedWrite bool       // The target has missed a write, so its checksums may be older than our bits.
+	marked      bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
+	unchanged   []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
+	written     uint64     // Target: how many answers have been written.
+	through     bool       // Target in a cluster: nothing is left to ask for.
+	withheld    withheld   // Source: see beginWithholding.
+	logged      bool       // Target: some bits are not on disk, so resync writes go through the activity log.
+	unsaved     bool       // Target: some bits are not on disk, and must be written before the next block.
+	started     int64
+	pausedAt    int64
+	paused      int64
 
 	reqs     []uint32 // Target: the requests that are not answered or not written yet.
 	inFlight int      // Source: requests whose answers the target has not acknowledged yet.

@@ -87,6 +87,7 @@ func (p *PeerDevice) missed(r *Request) {
 	p.missedFolded(r)
 	if r.isWrite() && r.active {
 		p.rs.answers.overtake(r.sector, r.end())
+		p.rs.missedWrite = true
 	}
 	if d := p.dev; d.c.usesStamps() && r.isWrite() {
 		p.noteMissedWrite(d.place.stamp.At)

@@ -250,7 +250,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 	}
 	switch {
 	case r.orphan || !p.conn.usable():
-	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && !p.mayNotHaveCounted(r):
+	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && p.repl.Syncing() && !p.rs.missedWrite && !p.mayNotHaveCounted(r):
 		c.alreadyInSync(r)
 		return
 	case r.thin && ev.Zero:

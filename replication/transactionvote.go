@@ -19,6 +19,10 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	if self := nodes.Of(int(c.cfg.NodeID)); c.inUse() || c.electing > 0 {
 		v.Primaries, v.Weak = self, c.weakNodesWith(m.Initiator)
 	}
+	if d := c.device(m.Change.Volume); d != nil && d.pendingInvalidations > 0 && m.Change.Request().Want == twopc.WantDetach {
+		v.Kind = twopc.No // The other nodes still count our disk as good.
+		return v
+	}
 	n := c.connOf(uint8(m.Initiator))
 	if !c.concerns(n, m) {
 		if c.invalidatesLastGoodDisk(m) {

@@ -110,3 +110,33 @@ func TestInconsistentSecondaryLeavesAnUnusedGeneration(t *testing.T) {
 		}, majority, slowly)
 	}
 }
+
+// A's invalidation waits for its superblock when B's is asked for.
+func TestDiskThatAwaitsItsInvalidationIsNoSource(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.vol(nA).disk.stick(Second)
+		s.submit(nA, replication.OpWrite, 0)
+		s.until("n0 uuid", func() {})
+		s.Run(Second / 10)
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.Try(s.Nodes[nA], command{Kind: replication.CmdInvalidatePeer, Peer: nB})
+		s.Run(5 * Second)
+		s.are(state.UpToDate, nA, nB)
+	}, majority, clients(nC))
+}
+
+// B's invalidation waits for A's superblock, so B still passes for a good disk when A is to be detached.
+func TestSourceStaysWhileAnInvalidationWaits(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nC)
+		s.vol(nA).disk.stick(3 * Second)
+		s.do(nD, detaching)
+		s.submit(nC, replication.OpWrite, 0)
+		s.Run(Second / 2)
+		s.do(nB, command{Kind: replication.CmdInvalidate})
+		s.Try(s.Nodes[nA], detaching)
+		s.Run(5 * Second)
+		s.are(state.UpToDate, nB)
+	}, majority, clients(nC))
+}

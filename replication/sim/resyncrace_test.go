@@ -349,3 +349,18 @@ func TestLateRefusalReachesASuspendedPrimary(t *testing.T) {
 	t.Run("protocol A", func(t *testing.T) { play(t, 2, story, async, patientPings) })
 	t.Run("protocol C", func(t *testing.T) { play(t, 2, story, patientPings) })
 }
+
+// B's checksum of a zeroed block arrives after B has got data for that block, and has missed its second zeroing.
+func TestOldChecksumClearsNoBitOfAMissedWrite(t *testing.T) {
+	play(t, 2, func(s *stage) {
+		s.primary(nA)
+		s.ends(s.submit(nA, replication.OpWriteZeroes, 70), 0)
+		s.Nodes[nB].Command(command{Kind: replication.CmdInvalidate})
+		s.until("n1 -> n0 P_CSUM_RS_REQUEST v0 sector 0 ", func() { s.stall(s.Nodes[nB], s.Nodes[nA], wire.Data, 6*Second) })
+		s.Run(3 * Second) // B has asked for block 70 by now.
+		s.write(nA, 70, 1)
+		s.do(nB, command{Kind: replication.CmdDetach, Force: true})
+		s.ends(s.submit(nA, replication.OpWriteZeroes, 70), 0)
+		s.Run(10 * Second)
+	}, slowly, byChecksums, patientPings)
+}
