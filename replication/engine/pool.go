@@ -38,6 +38,10 @@ type pool struct {
 	freePages uint32
 	general   uint32 // Pages below this one are shared, and the others are the reserves.
 	reserves  []uint32
+
+	// unmerged is the number of the buffer that was given back last, while no shared buffer is in use, or 0.
+	// It counts as free, but is in no free list. So writes that come one at a time do not split and merge a block.
+	unmerged uint32
 }
 
 // page describes a buffer. Only the entry of the buffer's first page is used.
@@ -55,7 +59,7 @@ const (
 	usedHead                  // The first page of a buffer that is in use.
 	hungHead                  // Like usedHead, but I/O that was given up also refers to the buffer.
 	hungFree                  // The buffer was given back, but I/O that was given up still refers to it.
-	spare                     // The first page of a reserve that is not in use.
+	spare                     // The first page of a reserve that is not in use, or of the unmerged buffer.
 )
 
 // newPool makes a pool of n pages, rounded up to whole MiB, plus the given number of reserves of 1 MiB each.
@@ -95,6 +99,16 @@ func orderOf(n uint32) uint8 {
 // get takes a buffer of n bytes.
 func (p *pool) get(n uint32) (id uint32, mem []byte, ok bool) {
 	order := orderOf(n)
+	if last := p.unmerged; last != 0 {
+		pg := &p.pages[last-1]
+		p.unmerged = 0
+		p.freePages -= 1 << pg.order
+		if pg.order == order {
+			pg.state = usedHead
+			return last, p.mem(last)[:n], true
+		}
+		p.merge(last-1, pg.order)
+	}
 	from := order
 	for p.heads[from] == 0 {
 		if from++; from > maxOrder {
@@ -111,7 +125,7 @@ func (p *pool) get(n uint32) (id uint32, mem []byte, ok bool) {
 	return i + 1, p.mem(i + 1)[:n], true
 }
 
-// put gives a buffer back, and merges it with its buddy as long as that is free too.
+// put gives a buffer back.
 func (p *pool) put(id uint32) {
 	i := id - 1
 	if id == 0 || int(i) >= len(p.pages) || p.pages[i].state != usedHead {
@@ -122,10 +136,19 @@ func (p *pool) put(id uint32) {
 		panic(fmt.Sprintf("engine: payload buffer %d is given back, but nobody has it", id))
 	}
 	order := p.pages[i].order
-	if i >= p.general {
+	switch {
+	case i >= p.general:
 		p.pages[i].state = spare
-		return
+	case p.freePages+1<<order == p.general:
+		p.pages[i].state = spare
+		p.unmerged, p.freePages = id, p.general
+	default:
+		p.merge(i, order)
 	}
+}
+
+// merge frees the buffer that begins at page i, and merges it with its buddy as long as that is free too.
+func (p *pool) merge(i uint32, order uint8) {
 	p.pages[i].state = inside
 	for order < maxOrder {
 		buddy := i ^ 1<<order
