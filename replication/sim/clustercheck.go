@@ -17,7 +17,9 @@ import (
 // answer judges a request that succeeded, before the oracle sees it.
 func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if op.Errno == 0 && op.op == replication.OpFlush {
-		s.flushedIn[v.num], op.ousted = v.shown(), s.ousted[v]
+		if op.ousted = s.ousted[v]; op.ousted == 0 {
+			s.flushedIn[v.num] = v.shown()
+		}
 	}
 	if op.Errno != 0 || op.op == replication.OpFlush {
 		return

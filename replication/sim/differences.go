@@ -69,29 +69,32 @@ func nextDifference(a, b []uint64, i int) int {
 	return -1
 }
 
-// judgeCurrentDisks checks invariant 2 under a record: a consistent disk has every answered write if its generation is
-// that of the last one, or descends from it. Any such disk could be promoted.
+// judgeCurrentDisks checks invariant 2 under a record: a consistent disk that is current has every answered write.
+// Any such disk could be promoted.
 func (s *saga) judgeCurrentDisks() {
 	for _, n := range s.Nodes {
 		for _, v := range n.vols {
 			s.judgeCache(v)
-			if s.comparesDisks && s.promised && v.isRunning() && s.differsFromAnother(v) && v.Disk() >= state.Outdated && s.descent.good(v) {
+			if s.comparesDisks && s.promised && v.isRunning() && s.differsFromAnother(v) && v.Disk() >= state.Outdated && s.isCurrent(v) {
 				s.oracle.check(s.World, v.num, v.disk.now.data, fmt.Sprint("the current disk of node ", n.ID))
 			}
 		}
 	}
 }
 
+// isCurrent reports whether a disk was left behind neither for the last answered write nor for the last answered flush.
+func (s *saga) isCurrent(v *Volume) bool {
+	flushed := s.flushedIn[v.num]
+	return s.descent.good(v) && (flushed == 0 || s.descent.stems(v.gen(), flushed))
+}
+
 // judgeCache checks that a current disk would keep every flushed write if it lost its power now.
 func (s *saga) judgeCache(v *Volume) {
-	if !s.comparesDisks || !s.promised || !v.isRunning() || len(v.disk.cache) == 0 || v.Disk() < state.Outdated || !s.descent.good(v) {
+	if !s.comparesDisks || !s.promised || !v.isRunning() || len(v.disk.cache) == 0 || v.Disk() < state.Outdated || !s.isCurrent(v) {
 		return
 	}
 	if s.Conf.Net.TwoPrimaries {
 		return // A flush covers only the writes of its own Primary, and the oracle does not tell those apart.
-	}
-	if gen := s.flushedIn[v.num]; gen != 0 && !s.descent.stems(v.gen(), gen) {
-		return // The disk was left behind for a flush, and no write has been answered since.
 	}
 	now, stable := v.disk.now.data, v.disk.stable.data
 	for i := nextDifference(now, stable, 0); i >= 0; i = nextDifference(now, stable, i+1) {

@@ -72,3 +72,10 @@ func TestLifeWithAFlushOnAReplacedPrimary(t *testing.T) {
 		t.Fatal(l.Fail)
 	}
 }
+
+// A disk fails a flush and loses its cache. The record leaves it behind before that flush is answered.
+func TestLifeWithADiskLeftBehindForAFlush(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93005840, Skewed: true}); l.Fail != nil {
+		t.Fatal(l.Fail)
+	}
+}
