@@ -149,6 +149,11 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 // superseded reports whether a peer has a newer generation than ours, or is the witness of one. A peer that
 // merely got our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
+	// A Primary may have left us behind before we notice that its connection has broken (rule 7).
+	showsCurrent := func(p *PeerDevice) bool { return p.leads() && d.isCurrent(p.peerStanding().Shown) }
+	if !d.isCurrent(d.ids.Current()) && d.anyMember(showsCurrent) {
+		return true
+	}
 	if d.witnessedNewer(d.ids.Current()) {
 		return true
 	}

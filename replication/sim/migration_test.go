@@ -234,3 +234,25 @@ func TestSourceRewritesABlockDuringItsHandler(t *testing.T) {
 		}, majority, twoPrimaries)
 	}
 }
+
+// The first Primary has left B behind, and B has not noticed yet. The second Primary must not read from B.
+func TestSecondPrimaryAvoidsADiskLeftBehind(t *testing.T) {
+	for name, from := range map[string]int{"from a client": nC, "from a server": nA} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 4, func(s *stage) {
+				s.primary(from)
+				s.write(from, 0, 1)
+				s.link(from, nB).loseAt(s.Nodes[from])
+				s.write(from, 0, 1)
+				s.primary(nD)
+				s.expect(s.conn(nB, from).State == state.Connected, "B has noticed the loss too early")
+				for range 4 { // The disks take turns, and the oracle checks the data.
+					s.ends(s.submit(nD, replication.OpRead, 0), 0)
+				}
+				s.expect(s.vol(nB).Disk() != state.UpToDate, "B is UpToDate without an answered write")
+				s.Run(30 * Second)
+				s.secondary(from)
+			}, clients(nC, nD), majority, twoPrimaries, patientPings)
+		})
+	}
+}
