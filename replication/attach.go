@@ -305,10 +305,16 @@ func (d *Device) takeGenerations() {
 	d.crashed = inUse && !d.replayed
 }
 
+// crashedWithoutLog reports whether the activity log was off when a Primary crashed or lost this disk. An attach
+// then marks all blocks, and the superblock has to keep its flags until those bits are stored.
+func (d *Device) crashedWithoutLog() bool {
+	return (d.crashed || d.replayed) && d.super.Flags&md.ALDisabled != 0
+}
+
 // applyFullSync marks the whole volume dirty where the bitmap cannot be trusted: after an interrupted full
 // sync, or if the activity log was off when a Primary crashed or lost its disk.
 func (d *Device) applyFullSync() {
-	unlogged := (d.crashed || d.replayed) && d.super.Flags&md.ALDisabled != 0
+	unlogged := d.crashedWithoutLog()
 	if unlogged && d.markAbsent(0, d.size) > 0 {
 		d.meta.writeBitmap(nil)
 	}

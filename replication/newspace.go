@@ -136,7 +136,10 @@ func (d *Device) missesSourceOfNewSpace(dds uint16) bool {
 		return false
 	}
 	for _, p := range d.peerDevices() {
-		if p != nil && !p.client() && !p.established() && p.conn.peer < d.c.cfg.NodeID {
+		if p == nil || p.client() || p.established() || p.conn.peer > d.c.cfg.NodeID {
+			continue
+		}
+		if _, isKnown := d.diskOutside(^p.conn.node()); isKnown {
 			return true
 		}
 	}

@@ -180,7 +180,7 @@ type resync struct {
 	lacks       span       // Source: the range in which our disk failed writes that the target has.
 	said        state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
 	cutOff      bool       // Source: we have lost a Primary before it said who has its last writes.
-	missedWrite bool       // The target has missed a write, so its checksums may be older than our bits.
+	missedWrite bool       // Source: the target has missed a write, so its checksums may be older than our bits.
 	marked      bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
 	unchanged   []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
 	written     uint64     // Target: how many answers have been written.

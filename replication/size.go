@@ -202,7 +202,7 @@ func (d *Device) writeSize(s unit.Sector) {
 	grows := d.size != 0 && s > d.size
 	if grows {
 		d.superHold++
-	} else if s < min(d.size, d.super.EffectiveSize) {
+	} else if s < min(d.size, d.super.EffectiveSize) && !d.crashedWithoutLog() {
 		d.super.EffectiveSize = s
 		d.meta.syncBeforeBitmap()
 	}

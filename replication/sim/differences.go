@@ -82,7 +82,7 @@ func (s *saga) judgeCurrentDisks() {
 	}
 }
 
-// isCurrent reports whether a disk was left behind neither for the last answered write nor for the last answered flush.
+// isCurrent reports whether a disk's generation is, or descends from, those of the last answered write and flush.
 func (s *saga) isCurrent(v *Volume) bool {
 	flushed := s.flushedIn[v.num]
 	return s.descent.good(v) && (flushed == 0 || s.descent.stems(v.gen(), flushed))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 func twoPrimaries(s *stage) { s.Conf.Net.TwoPrimaries = true }
@@ -254,5 +255,34 @@ func TestSecondPrimaryAvoidsADiskLeftBehind(t *testing.T) {
 				s.secondary(from)
 			}, clients(nC, nD), majority, twoPrimaries, patientPings)
 		})
+	}
+}
+
+// D is promoted at each step of the generation that leaves B behind, and B hears the record late.
+func TestSecondPrimaryJoinsWhileADiskIsLeftBehind(t *testing.T) {
+	for _, from := range []int{nC, nA} {
+		for delay := int64(0); delay < 10e6; delay += 1e6 {
+			play(t, 4, func(s *stage) {
+				s.primary(from)
+				s.write(from, 0, 1)
+				s.link(from, nB).loseAt(s.Nodes[from])
+				s.Run(Second)
+				write := s.submit(from, replication.OpWrite, 0)
+				s.vol(nA).meta.stick(delay)
+				promoted := s.Nodes[nD].Command(promotion)
+				for _, n := range []int{nA, nC, nD} {
+					if n != from {
+						s.stall(s.Nodes[n], s.Nodes[nB], wire.Control, Second)
+					}
+				}
+				s.await("the promotion", func() bool { return promoted.Done })
+				s.ends(write, 0)
+				for range 4 {
+					s.ends(s.submit(nD, replication.OpRead, 0), 0)
+				}
+				s.Run(30 * Second)
+				s.secondary(from)
+			}, clients(nC, nD), majority, twoPrimaries, patientPings)
+		}
 	}
 }

@@ -274,7 +274,7 @@ func (o *Oracle) covers(flush *operation, write *version) bool {
 	return write.end < flush.begin && (write.node == flush.node || !o.two && !isSuccessors)
 }
 
-// flushed makes the answered writes stable that a flush covers.
+// flushed marks as stable the answered writes that a flush covers.
 func (o *Oracle) flushed(op *operation, r register) {
 	vol := op.vol
 	if o.loose[vol] == nil {
