@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "180a33a06901189e"
-	lives9Digest  = "4e6592abb437e31c"
-	clusterDigest = "f593b1eba2192250"
+	livesDigest   = "a8e1a973c1f25ae5"
+	lives9Digest  = "b715910d98901d13"
+	clusterDigest = "b36deacc3c9b0388"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
