@@ -135,8 +135,12 @@ func (n *Connection) waitsForDemotion(why string) bool {
 	outrun := meetsRival || meetsNewerData
 	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData // It is the rival that has to go.
 	isSuspended := c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming
+	hasOutrunPeer := why == uuid.ReasonInconsistentSource.String()
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
+	case !c.inUse() && hasOutrunPeer && c.rivalGivesWay():
+		n.failAfterPeer(why) // A refusal could reach that Primary before the states that make it give way.
+		return true
 	case !c.inUse() && n.told == state.Primary && outrun:
 		// We are Secondary by now, but the peer still judges us as the Primary that we announced.
 	case !c.inUse() || !outrun:

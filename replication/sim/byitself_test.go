@@ -87,3 +87,10 @@ func TestOnlyTheReplacedPrimaryGivesWay(t *testing.T) {
 		delete(s.cues, "n1 outrun")
 	}, suspending, forceSecondary)
 }
+
+// A replaced Primary meets an Inconsistent disk of a newer generation, whose states arrive late.
+func TestLifeWithAnInconsistentDiskAheadOfThePrimary(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75121204, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Fatal(l.Fail)
+	}
+}
