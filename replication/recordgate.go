@@ -195,8 +195,22 @@ func (p *PeerDevice) prefersCurrentData() bool {
 func (d *Device) takeUpSuccessor() {
 	if d.recorded() && d.place.stage == cluster.Idle && d.place.leads && !d.place.awaitsFollowers && d.successor() != 0 {
 		d.newUUID = true
-		d.awaitsNewGeneration()
+		if !d.awaitsNewGeneration() && d.needsDiskInSuccessor() {
+			d.superHold++
+			d.enterGeneration(d.successor())
+		}
 	}
+}
+
+// needsDiskInSuccessor reports whether a Primary may be below quorum-minimum-redundancy because a connected disk has
+// the record's Next already. That disk cannot become a good one until the Primary's followers have Next too.
+func (d *Device) needsDiskInSuccessor() bool {
+	c := d.c
+	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.ledger.verdict.minority {
+		return false
+	}
+	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerStanding().Gen, d.ids.Exposed) }
+	return (d.disk == state.UpToDate || d.peerServes()) && d.anyMember(hasNext)
 }
 
 // recordHolds reports whether a request of a Primary has to wait for the record, or for a lease. A request

@@ -131,7 +131,17 @@ func every(vols []*Device, holds func(*Device) bool) bool {
 // recordsHaveRoom reports whether each volume that may have a record has one, which could name us as the
 // second Primary.
 func (c *Core) recordsHaveRoom() bool {
-	return every(c.vols, func(d *Device) bool { return !d.takesPart() || d.recorded() && d.ledger.rules.MayBeSecond() })
+	return every(c.vols, func(d *Device) bool {
+		return !d.takesPart() || d.recorded() && (d.ledger.rules.MayBeSecond() || d.namesDemotedPrimary())
+	})
+}
+
+// namesDemotedPrimary reports whether a Primary of the record is connected as a Secondary, although its last report
+// says that it stays. The commit of a demotion arrives before that node's next report.
+func (d *Device) namesDemotedPrimary() bool {
+	return d.anyMember(func(p *PeerDevice) bool {
+		return p.conn.role == state.Secondary && d.ledger.rules.Hosts()&p.conn.node() != 0
+	})
 }
 
 // makeRoomForSecondPrimary finds out whether the Primary beside which we are to be promoted is alive, and ends a

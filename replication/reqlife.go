@@ -375,6 +375,11 @@ func (c *Core) backToDoor(r *Request) {
 			c.nextEpoch() // The epoch must end now, because no answer to a write may ever come to end it.
 		}
 	}
+	for i, p := range d.peerDevices() {
+		if p != nil && c.restartsRequests() && r.net[i].inFlight() && !p.conn.usable() {
+			p.missed(r) // The connection is ending, and connectionLost will no longer find the write in the transfer log.
+		}
+	}
 	c.release(r)
 	r.forgetNet()
 	r.local, r.hold, r.frozen, r.peerHasIt, r.alone, r.tries = 0, false, false, false, false, 0

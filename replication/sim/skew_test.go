@@ -79,3 +79,16 @@ func TestLifeWithADiskLeftBehindForAFlush(t *testing.T) {
 		t.Fatal(l.Fail)
 	}
 }
+
+func TestLivesWithRareOrders(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a client needs an attached disk that is a generation ahead": 93073300,
+		"a client needs a returning disk that is a generation ahead": 93113573,
+		"a promotion follows the demotion of a second Primary":       93086490,
+		"a write starts again while a connection is ending":          93103071,
+	} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+			t.Errorf("%s: %s", name, l.Fail.What)
+		}
+	}
+}
