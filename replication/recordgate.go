@@ -202,8 +202,9 @@ func (d *Device) takeUpSuccessor() {
 	}
 }
 
-// needsDiskInSuccessor reports whether a Primary may be below quorum-minimum-redundancy because a connected disk has
-// the record's Next already. That disk cannot become a good one until the Primary's followers have Next too.
+// needsDiskInSuccessor reports whether a Primary has to enter the record's Next although it lacks quorum. A connected
+// disk may have Next already, and cannot become UpToDate while the Primary stays in Gen. The Primary may need that very
+// disk for quorum-minimum-redundancy, so each would wait for the other.
 func (d *Device) needsDiskInSuccessor() bool {
 	c := d.c
 	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.ledger.verdict.minority {

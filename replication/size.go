@@ -197,7 +197,8 @@ func (d *Device) spareFor(bits unit.Bit) []uint64 {
 
 // writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap. If the volume grows,
 // writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume. If it
-// shrinks, the size is stored first, because the bitmap's last page loses bits that the old size needs.
+// shrinks, the size is stored first, because the bitmap's last page loses bits that the old size needs. After a crash
+// without an activity log the old superblock has to stay until the bits are stored, so the bitmap goes first then.
 func (d *Device) writeSize(s unit.Sector) {
 	grows := d.size != 0 && s > d.size
 	if grows {

@@ -92,7 +92,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 	done(number("peer-ack-delay", 1, 10000, "100", UnitOne, "milliseconds", res(8, "peer_ack_delay", 32))).
 		says("The Primary of a cluster tells that at the latest when nothing has been written for this long. Up to the default, it does so at once. A higher value saves packets, and makes the resync after the loss of a Primary longer."),
 	done(number("twopc-timeout", 50, 600, "300", UnitOne, tenths, res(6, "twopc_timeout", 32))).
-		says("A change that all nodes have to agree to, such as a promotion, fails if it takes longer than this."),
+		says("An attempt to have all nodes agree to a change is given up after this time. A promotion is then tried again."),
 	done(number("twopc-retry-timeout", 1, 50, "1", UnitOne, tenths, res(7, "twopc_retry_timeout", 32))).
 		says("When two nodes have proposed changes at the same time, they try again after this pause."),
 	done(number("auto-promote-timeout", 0, 600, "20", UnitOne, tenths, res(9, "auto_promote_timeout", 32))).
