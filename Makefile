@@ -220,7 +220,8 @@ sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m 
 
 .PHONY: explore
 explore: ## every state of three nodes under the rules of the record
-	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$|^TestFaultsComeBack$$|^TestDetours$$' ./replication/internal/record -explore
+	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$|^TestFaultsComeBack$$|^TestDetours$$|^TestRandomWalks$$' \
+		./replication/internal/record -explore -walks 50000
 
 .PHONY: story
 story: ## the real cores play the explorer's stories (one: FILE=x SEED=x TRACE=1)

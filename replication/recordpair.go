@@ -72,6 +72,39 @@ func (d *Device) leaveOtherPrimarysNodes() {
 	}
 }
 
+// blockingPatience is how long a Primary without a majority may hold up the writes of its partner, in ns.
+const blockingPatience = 5e9
+
+// blockedPartner returns the other Primary if it has quorum, and waits for a generation that we have drawn and cannot
+// begin for want of a majority. Otherwise it returns nil.
+func (d *Device) blockedPartner() *PeerDevice {
+	r := d.ledger.rules.Newest()
+	if !d.ledger.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.ids.Exposed, int(d.c.cfg.NodeID)) {
+		return nil
+	}
+	for p := range d.members() {
+		if p.leads() && p.exchange().quorate {
+			return p
+		}
+	}
+	return nil
+}
+
+// leaveBlockedPartner ends the connection to such a Primary after a while. It then goes on without us (rule 30), and
+// may begin that generation itself.
+func (d *Device) leaveBlockedPartner() {
+	c, l := d.c, &d.ledger
+	switch p := d.blockedPartner(); {
+	case p == nil:
+		l.blocksUntil = 0
+	case l.blocksUntil == 0:
+		l.blocksUntil = c.now + blockingPatience
+		c.whenOrAt(l.blocksUntil, func() bool { return l.blocksUntil == 0 }, c.markRulesDue)
+	case c.now >= l.blocksUntil:
+		p.conn.fail(state.NetworkFailure, "this Primary has no quorum, and holds up the writes of the other one: connecting anew")
+	}
+}
+
 // recordAllowsWrite reports whether the Primary may begin a write now. One that has gone on without its partner
 // waits until the partner's last writes have landed on all disks, so that none of them overwrites a later one.
 func (d *Device) recordAllowsWrite() bool {

@@ -35,6 +35,7 @@ type ledger struct {
 	doubted record.Position // The record about which we have asked them.
 
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
+	blocksUntil   int64 // Until then we may hold up the other Primary: see leaveBlockedPartner.
 }
 
 // reports is what two nodes have reported of a volume on their present connection.
@@ -215,6 +216,7 @@ func (d *Device) stepRecord() {
 	}
 	l.givesWay = givesWay
 	d.leaveOtherPrimarysNodes()
+	d.leaveBlockedPartner()
 	if l.traced == PromiseRecord && !l.rules.InForce() {
 		d.traceRecord("a peer has ended the record")
 	} else if l.traced != PromiseRecord && d.recorded() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -283,6 +284,30 @@ func TestSecondPrimaryJoinsWhileADiskIsLeftBehind(t *testing.T) {
 				s.Run(30 * Second)
 				s.secondary(from)
 			}, clients(nC, nD), majority, twoPrimaries, patientPings)
+		}
+	}
+}
+
+// One of two Primaries loses its majority while it begins a generation, and stays connected to the other one.
+func TestPrimaryGoesOnBesideAPartnerWithoutQuorum(t *testing.T) {
+	for name, weak := range map[string]int{"the owner": nA, "the second": nB} {
+		for _, delay := range []int64{0, 1e6, 2e6, 4e6} {
+			t.Run(fmt.Sprintf("%s after %d ms", name, delay/1e6), func(t *testing.T) {
+				play(t, 5, func(s *stage) {
+					s.primary(nA)
+					s.primary(nB)
+					s.write(nB, 0, 1)
+					lose := func(n int) { s.link(weak, n).Cut(); s.link(weak, n).loseAt(s.Nodes[weak]) }
+					lose(2)
+					s.submit(weak, replication.OpWrite, 0)
+					s.Run(delay)
+					lose(3)
+					lose(4)
+					s.Run(30 * Second)
+					s.write(nA+nB-weak, 1, 1)
+					s.do(weak, deposing)
+				}, majority, twoPrimaries)
+			})
 		}
 	}
 }

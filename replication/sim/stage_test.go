@@ -61,7 +61,13 @@ func async(s *stage) { s.Conf.Net.Protocol = replication.ProtocolA }
 func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 	t.Helper()
 	first := max(*clusterSeed, 1)
-	for seed := first; seed < first+cmp.Or(*clusterSeeds, 2) && !t.Failed(); seed++ {
+	seed, hadFailed := first, t.Failed()
+	defer func() {
+		if t.Failed() && !hadFailed {
+			t.Logf("To see the whole trace, add -cluster.seed %d -cluster.seeds 1.", seed)
+		}
+	}()
+	for ; seed < first+cmp.Or(*clusterSeeds, 2) && !t.Failed(); seed++ {
 		s := &stage{Cluster: &Cluster{Conf: DefaultPair()}, cues: map[string]func(){}}
 		s.Conf.Sectors, s.Conf.Net.VerifyAlg = allBlocks*unit.SectorsPerBit, "sha1"
 		for _, set := range setups {

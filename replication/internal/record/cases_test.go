@@ -143,22 +143,30 @@ func (w *world) play(line string) {
 		w.settle(0)
 		return
 	}
+	act := w.stepNamed(line)
+	if act == nil {
+		panic("this cannot happen now: " + line)
+	}
+	act(w)
+}
+
+// stepNamed returns the step that is printed as line, or nil if it cannot happen now. It lifts the world's bounds.
+func (w *world) stepNamed(line string) (found func(*world)) {
 	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
-	var found func(*world)
 	w.successors(func(s step, do func(*world)) {
 		if s.String() == line {
 			found = do
 		}
 	})
-	if found == nil {
-		panic("this cannot happen now: " + line)
-	}
-	found(w)
+	return found
 }
 
 // quiesce delivers all reports among some nodes and stores their votes, until nothing changes any more.
 func (w *world) quiesce(among nodes.Set) {
-	for before := (world{}); before != *w; {
+	for before, rounds := (world{}), 0; before != *w; rounds++ {
+		if rounds == 100 {
+			panic(violation("the nodes never come to rest"))
+		}
 		before = *w
 		among.Each(func(i int) {
 			if w.nodes[i].rules.Storing() {

@@ -9,7 +9,7 @@ import (
 // This file has the bytes of reports and votes. All numbers are big-endian. Both begin with the fields that
 // every version knows, and have those about two Primaries behind them.
 
-// ReportSize is the size of a P_VOTE. A receiver ignores the zeroes at its end.
+// ReportSize is the size of a P_VOTE.
 const ReportSize = 272
 
 // ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
@@ -117,6 +117,7 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u8(&p.flags)
 	c.u64(&r.Ended)
 	c.u64(&r.Consent.Fresh)
+	c.u32(&r.Consent.Misses)
 }
 
 // Encode returns the body of a P_VOTE. Of two reports the one with the higher serial number is the later one.

@@ -24,13 +24,19 @@ func (w *world) terms() (most Term) {
 	return most
 }
 
+// firstWorld plays the beginning of a case.
+func (s *search) firstWorld(without rule) *world {
+	w := newWorld(s.disks, s.primary, without)
+	for _, line := range s.begin {
+		w.prepare(line)
+	}
+	w.left = s.bounds
+	return w
+}
+
 // explore returns how many states there are, and the shortest story that breaks a promise, if there is one.
 func (s *search) explore(without rule) (states int, found *finding) {
-	first := newWorld(s.disks, s.primary, without)
-	for _, line := range s.begin {
-		first.prepare(line)
-	}
-	first.left = s.bounds
+	first := s.firstWorld(without)
 	type origin struct {
 		from int32
 		by   step

@@ -130,7 +130,7 @@ func (n *Node) Step(f *Facts) {
 
 // NextTimer returns the time at which Step has something to do, or 0.
 func (n *Node) NextTimer() (at int64) {
-	for _, t := range [...]int64{n.lease.toOwner.until, n.lease.toSecond.until, n.store.retryAt, n.owner.restsUntil, n.pair.restsTill} {
+	for _, t := range [...]int64{n.lease.toOwner.until, n.lease.toSecond.until, n.store.retryAt, n.owner.restsUntil, n.restEnds()} {
 		if t != 0 && (at == 0 || t < at) {
 			at = t
 		}

@@ -16,11 +16,12 @@ const (
 	Apart                   // Record.Second was Primary too, and Record.Primary has gone on without it.
 )
 
-// Consent is what a second Primary tells the owner about the generations of the newest record (rule 33).
+// Consent is what a second Primary tells the owner about the generations and voters of the newest record (rule 33).
 type Consent struct {
 	Stable bool   // Next is stable on all disks that get the sender's writes.
 	NoData bool   // The sender's applications see no data at present.
 	Fresh  uint64 // The sender wants to begin this generation after Gen, or it is 0.
+	Misses uint32 // The set of nodes with which the sender does not replicate. An older urbd names none.
 }
 
 // pair is what a node keeps for the case of two Primaries.
@@ -74,9 +75,15 @@ func (n *Node) partner() nodes.Set {
 func (n *Node) startPair(now int64) {
 	r := &n.vote.Record
 	n.pair.restarted = r.Pairing != Apart || int(r.Second) != n.self
-	if n.partner() != 0 {
-		n.pair.restsTill = now + restAfterRestart
+	n.pair.restsTill = now + restAfterRestart // We may have a partner whose record has counted without our own vote.
+}
+
+// restEnds returns the time at which a restarted Primary ceases to leave the term to its partner, or 0.
+func (n *Node) restEnds() int64 {
+	if n.partner() == 0 {
+		return 0
 	}
+	return n.pair.restsTill
 }
 
 // isStillSecond reports whether the newest record lets this node be the second Primary, now or when it is
@@ -120,6 +127,9 @@ func (n *Node) workBeside(f *Facts) bool {
 	if p.beside != 0 && (!works || p.beside != term) {
 		n.stopBeside()
 	}
+	if isNamed && n.highest > term {
+		p.left = term // The owner may never hear of the higher term. It asks for a new one when we have left this one.
+	}
 	if !works {
 		return false
 	}
@@ -131,7 +141,7 @@ func (n *Node) workBeside(f *Facts) bool {
 		n.owner.counted = counted{true, r.Number, true, r.Gen, r.Next}
 		p.restarted, p.restsTill = false, 0
 	}
-	p.ours = Consent{Stable: r.Next != 0 && f.Shown == r.Next, NoData: f.NoData}
+	p.ours = Consent{Stable: r.Next != 0 && f.Shown == r.Next, NoData: f.NoData, Misses: ^uint32(f.Members | nodes.Of(n.self))}
 	if f.Shown == r.Gen {
 		p.ours.Fresh = f.Fresh
 	}
@@ -229,6 +239,13 @@ func (n *Node) changeSecond(r *Record) bool {
 
 // partnerAgrees reports whether there is no second Primary, or one that knows the newest record (rule 33).
 func (n *Node) partnerAgrees() bool { return n.partner()&^n.pair.agree == 0 || !n.obeys(ruleConsent) }
+
+// costsPartnerItsMajority reports whether the second Primary reaches a majority of the voters now, and would reach
+// no majority of the given ones (rule 33). The two Primaries meet a node that comes back at different times.
+func (n *Node) costsPartnerItsMajority(voters, members nodes.Set) bool {
+	reached := ^(nodes.Set(n.pair.theirs.Misses) | n.Lost(members) | n.Unstored(members))
+	return IsMajority(reached, n.newest.Voters) && !IsMajority(reached, voters)
+}
 
 // generations returns the generation that the record is to name, and one to begin after it. Either may be 0.
 // With two Primaries, a generation has to be stable for each of them that has data (rule 33).

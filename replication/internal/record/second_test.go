@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// The explorer judges only safety. These cases show that one of two Primaries does go on.
+// These cases show which of two Primaries goes on.
 func TestProgressOfTwoPrimaries(t *testing.T) {
 	const restartA = "; the daemon of a is replaced; b notices that a has gone; c notices that a has gone"
 	for _, c := range []struct {
@@ -51,6 +51,32 @@ func TestPartnerInTheHandshake(t *testing.T) {
 		facts.Members = members
 		if rules.Step(&facts); !rules.Elected() {
 			t.Errorf("node %d may not write beside its partner", self)
+		}
+	}
+}
+
+// The record that admits b has counted without the owner's own vote. The owner's next daemon must not leave b behind.
+func TestRestartedOwnerLearnsOfItsPartner(t *testing.T) {
+	w := played(three, "b is to be promoted beside a Primary; b reports to a; a reports to b; a reports to c; settle bc; "+
+		"b reports to a; c reports to a; a reports to b; settle bc; b becomes Primary beside a; the daemon of a is replaced; "+
+		"c notices that a has gone; c loses b; a and c connect; settle ac")
+	if a := &w.nodes[0].rules; a.Newest().Pairing != Together || a.NextTimer() != restAfterRestart {
+		t.Errorf("a says %v, and has a timer at %d", a.ReportTo(2), a.NextTimer())
+	}
+}
+
+// Rule 33: a disk comes back, and meets the owner first. It becomes a voter only when the second Primary reaches it too.
+func TestVotersLeaveTheSecondPrimaryItsMajority(t *testing.T) {
+	w := played(twoAndOne, bothAC+"; "+cutAB+"; "+cutBC+"; a wants to drop the voter b; settle abc")
+	w.nodes[0].spare = 0
+	for _, c := range []struct {
+		step   string
+		voters nodes.Set
+	}{{"a and b connect", nodes.Of(0)}, {"b and c connect", three}} {
+		w.play(c.step)
+		w.quiesce(three)
+		if r := w.nodes[2].rules.Newest(); r.Voters != c.voters {
+			t.Errorf("after %q the second Primary has %v", c.step, r)
 		}
 	}
 }
@@ -124,7 +150,7 @@ func TestReleasedLayouts(t *testing.T) {
 func TestEncodingOfTwoPrimaries(t *testing.T) {
 	w := played(twoAndOne, bothAB)
 	report, vote := w.nodes[1].rules.ReportTo(0), w.nodes[2].stored
-	report.Ended, report.Counts, report.Consent = 5, true, Consent{Stable: true, NoData: true, Fresh: 6}
+	report.Ended, report.Counts, report.Consent = 5, true, Consent{Stable: true, NoData: true, Fresh: 6, Misses: 1 << 31}
 	if got, _, err := DecodeReport(report.Encode(7)); got != report || err != nil {
 		t.Errorf("the report came back as %+v, %v", got, err)
 	}

@@ -101,13 +101,22 @@ func (n *Node) isBoundAgainst(node int) bool {
 	if n.owner.serves {
 		return node != n.self
 	}
-	leader := n.vote.Promised.Owner()
-	return n.vote.Promised != 0 && leader != node && n.peers.serve.Has(leader) && n.obeys(ruleLoyalty)
+	owner := n.loyalOwner()
+	return owner != Nobody && owner != node && n.obeys(ruleLoyalty)
+}
+
+// loyalOwner returns the owner of the term that we have promised if it is connected and Primary, or else Nobody. An
+// owner that has become the second Primary has given up its term, and needs us to follow its partner (rule 8).
+func (n *Node) loyalOwner() int {
+	if owner := n.vote.Promised.Owner(); n.vote.Promised != 0 && (n.peers.serve &^ n.pair.second).Has(owner) {
+		return owner
+	}
+	return Nobody
 }
 
 // Follows reports whether the peer is a Primary that keeps us from promising another node a term (rules 8 and 31).
 func (n *Node) Follows(peer int) bool {
-	return n.vote.Promised != 0 && n.vote.Promised.Owner() == peer && n.peers.serve.Has(peer) || n.loyalSecond() == peer
+	return n.loyalOwner() == peer || n.loyalSecond() == peer
 }
 
 // isLoyalTo reports whether the peer is a Primary that works in the term which we have promised.

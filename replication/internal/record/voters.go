@@ -52,12 +52,11 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 		replaceable,
 		wanted,
 	} {
-		if set == 0 {
-			continue
-		}
-		node := lowest(set)
-		if after := voters ^ nodes.Of(node); IsMajority(present|nodes.Of(node)&^voters, after) {
-			return node, true
+		for ; set != 0; set &= set - 1 {
+			changed := nodes.Of(lowest(set))
+			if after := voters ^ changed; IsMajority(present|changed&^voters, after) && !n.costsPartnerItsMajority(after, f.Members) {
+				return lowest(set), true
+			}
 		}
 	}
 	return 0, false

@@ -176,7 +176,7 @@ func (w *world) lose(i, j int) {
 // restart replaces a daemon. Its peers notice later. If resumes is set, a Primary's applications wait for it.
 func (w *world) restart(i int, resumes bool) {
 	m := &w.nodes[i]
-	without, wasOneOfTwo := m.rules.without, m.rules.Newest().Pairing != Alone
+	without, wasOneOfTwo := m.rules.without, m.rules.Newest().Pairing != Alone || m.resumes
 	*m = machine{stored: m.stored, gen: m.gen, data: m.data, wish: m.wish, shown: m.shown}
 	if m.dirty = true; resumes && m.gen != 0 {
 		m.shown, m.followers = m.gen, nodes.Of(i)

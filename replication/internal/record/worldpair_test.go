@@ -34,13 +34,15 @@ func (w *world) partnerAllowsResync(i, target int) bool {
 // noteParting counts one of two Primaries as replaced as soon as the other could serve requests without it.
 func (w *world) noteParting(i int) {
 	m := &w.nodes[i]
-	other := w.rightful &^ nodes.Of(i)
-	if other == 0 || !w.rightful.Has(i) || m.resumes || !m.rules.Elected() || m.rules.partner() != 0 || m.rules.owner.counted.number != m.rules.newest.Number {
+	other := w.rightful &^ nodes.Of(i) &^ m.rules.partner()
+	// Under rule 30 the two part in the first record of a term, so that record counts if the node is elected.
+	counts := m.rules.obeys(ruleParting) || m.rules.owner.counted.number == m.rules.newest.Number
+	if other == 0 || !w.rightful.Has(i) || m.resumes || !m.rules.Elected() || !counts {
 		return
 	}
 	m.followers.Each(func(j int) {
 		if w.mayServe(j, i) && w.isCurrent(i, w.nodes[j].gen) {
-			w.rightful, w.parted = nodes.Of(i), other
+			w.rightful, w.parted = w.rightful&^other, other
 		}
 	})
 }
