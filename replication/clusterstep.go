@@ -37,6 +37,7 @@ func (c *Core) runClusterRules() {
 			d.place.watchesWrites = d.place.watchesWrites || progress
 			p.tellStanding(&mine, progress)
 			p.traceStability()
+			p.noteIfLeftOut()
 		}
 	}
 	c.reportLostPrimaries()

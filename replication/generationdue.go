@@ -38,6 +38,17 @@ func (d *Device) goesOnInOwnGeneration(s standing.Stamp) bool {
 	return own.gen != 0 && uuid.Same(own.gen, d.ids.Exposed) && own.line == s.Line && !d.recorded()
 }
 
+// noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule 20).
+// A third node may have given it that generation, so none of our own states need have changed.
+func (p *PeerDevice) noteIfLeftOut() {
+	d, pl, w := p.dev, &p.dev.place, p.exchange()
+	answersWrites := pl.leads && !pl.awaitsFollowers && pl.stage == cluster.Idle
+	isLeftOut := p.disk == state.Consistent || p.disk == state.Outdated
+	if answersWrites && isLeftOut && w.hasStanding && uuid.Same(w.heard.Gen, d.ids.Exposed) {
+		d.newUUID = true
+	}
+}
+
 // anyLacks reports whether the writes of a Primary need a generation that no other node has seen.
 func (d *Device) anyLacks() bool {
 	switch {

@@ -80,6 +80,13 @@ func TestLifeWithADiskLeftBehindForAFlush(t *testing.T) {
 	}
 }
 
+// A disk gets the Primary's generation from a third node while it is connecting to that Primary.
+func TestLifeWithAResyncDuringAHandshake(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75143789, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 func TestLivesWithRareOrders(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a client needs an attached disk that is a generation ahead": 93073300,
