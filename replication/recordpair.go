@@ -90,8 +90,8 @@ func (d *Device) blockedPartner() *PeerDevice {
 	return nil
 }
 
-// leaveBlockedPartner ends the connection to such a Primary after a while. It then goes on without us (rule 30), and
-// may begin that generation itself.
+// leaveBlockedPartner ends the connection to such a Primary after a while. That Primary then goes on without us
+// (rule 30), and may begin that generation itself.
 func (d *Device) leaveBlockedPartner() {
 	c, l := d.c, &d.ledger
 	switch p := d.blockedPartner(); {

@@ -207,6 +207,18 @@ func TestScenario_twopc_timeout(t *testing.T) {
 	}, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
 }
 
+// A peer hears no request for longer than twopc-timeout, and stays connected. The promotion is tried again.
+func TestPromotionOutlastsTwoPCTimeout(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.Nodes[nC].deaf = true
+		r := s.Nodes[nA].Command(promotion)
+		s.until("n0 -> n1 P_TWOPC_ABORT", func() {})
+		s.Nodes[nC].listen()
+		s.await("the promotion", r.OK)
+		s.never("conn Connected ->")
+	}, patientPings, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
+}
+
 func TestScenario_uuid_send_receive_race(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nB)

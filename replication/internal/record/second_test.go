@@ -81,6 +81,35 @@ func TestVotersLeaveTheSecondPrimaryItsMajority(t *testing.T) {
 	}
 }
 
+// Rule 33: node 0 owns the term and reaches all five nodes. Node 1 is the second Primary, and misses some of them.
+func TestChoiceOfAVoterBesideASecondPrimary(t *testing.T) {
+	const all nodes.Set = 0b11111
+	for _, c := range []struct {
+		name                   string
+		misses, lost, unstored nodes.Set
+		want                   int
+	}{
+		{name: "the first new disk is added", misses: 0b00100, want: 3},
+		{name: "a new disk that the second needs and misses is passed over", misses: 0b01100, want: 4},
+		{name: "no disk is added while the second misses both", misses: 0b11100, want: Nobody},
+		{name: "the second may miss a disk that it does not need", misses: 0b01000, want: 3},
+		{name: "a lost vote does not count for the second", misses: 0b01000, lost: 0b00100, want: 4},
+		{name: "a vote that cannot be stored does not count either", misses: 0b01000, unstored: 0b00100, want: 4},
+	} {
+		n := Node{vote: Vote{Identity: 1}, newest: Record{Voters: three, Identities: [maxNodes]Identity{1, 2, 3}}}
+		n.peers = peers{heard: all &^ nodes.Of(0), broken: c.unstored, identities: [maxNodes]Identity{0, 2, 3, 4, 5}}
+		c.lost.Each(func(node int) { n.peers.identities[node] = 99 })
+		n.pair.theirs.Misses = uint32(c.misses)
+		got, due := n.voterToChange(&Facts{Wish: Stay, Members: n.peers.heard, Disks: all})
+		if !due {
+			got = Nobody
+		}
+		if got != c.want {
+			t.Errorf("%s: the owner chooses node %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
 // Both Primaries have lost power, and one of them its vote. The other mends the voters as a Secondary.
 func TestFormerPrimaryTendsTheVoters(t *testing.T) {
 	w := played(twoAndOne, bothAB+"; a loses power; b loses its vote; c notices that a has gone; c notices that b has gone; "+

@@ -105,8 +105,9 @@ func (n *Node) isBoundAgainst(node int) bool {
 	return owner != Nobody && owner != node && n.obeys(ruleLoyalty)
 }
 
-// loyalOwner returns the owner of the term that we have promised if it is connected and Primary, or else Nobody. An
-// owner that has become the second Primary has given up its term, and needs us to follow its partner (rule 8).
+// loyalOwner returns the owner of the term that we have promised, if that node is connected and Primary. Otherwise it
+// returns Nobody. It also returns Nobody if the owner has become the second Primary, because that node has given up
+// its term and needs us to follow its partner (rule 8).
 func (n *Node) loyalOwner() int {
 	if owner := n.vote.Promised.Owner(); n.vote.Promised != 0 && (n.peers.serve &^ n.pair.second).Has(owner) {
 		return owner
