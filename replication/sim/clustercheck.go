@@ -28,7 +28,7 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	if s.isPromised(v) && ousted && op.begin > s.ousted[v] {
 		s.failf("node %d had a %v answered that began after another node was promoted\n%s", v.n.ID, op.op, s.Dump())
 	}
-	if s.guarded && !s.isPromised(v) && !ousted && !s.descent.stems(v.shown(), s.descent.truth[v.num]) && s.voterForgot(v) {
+	if s.guarded && !s.isPromised(v) && s.goesOnWithOldData(v, op) && s.voterForgot(v) {
 		panic(faultForgottenVote)
 	}
 	if !op.isWrite() {

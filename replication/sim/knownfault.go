@@ -58,6 +58,16 @@ func (s *saga) noteVoters(v *Volume) {
 	}
 }
 
+// goesOnWithOldData reports whether a Primary answers a request from data that lack an answered write. A replaced
+// Primary may still answer what it had done in time, so for such a node only a write on a branch of its own counts.
+func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
+	newest := s.descent.truth[v.num]
+	if s.ousted[v] != 0 {
+		return op.isWrite() && s.descent.forked(v.shown(), newest)
+	}
+	return !s.descent.stems(v.shown(), newest)
+}
+
 // voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
 // restarted since, and has no attached disk that could remind it of that write's generation.
 func (s *saga) voterForgot(v *Volume) bool {

@@ -222,3 +222,33 @@ func TestWitnessOfDiscardedDataGivesWayToAllDisks(t *testing.T) {
 		s.use(nC, 1, 1)
 	}, clients(nC))
 }
+
+// Without a record, a witness that has forgotten can also give a suspended Primary its quorum back.
+func TestForgottenVoteForAReplacedPrimaryIsRecognised(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93222699, Skewed: true}); l.Fail != nil || l.Cover[faultForgottenVote.String()] != 1 {
+		t.Errorf("the life did not end with the known fault: %v", l.Fail)
+	}
+}
+
+// A record prevents that. The witness is the target of a resync, and it or its source is the new Primary.
+func TestRestartedTargetGivesAReplacedPrimaryNoQuorum(t *testing.T) {
+	for _, successor := range []int{nB, nC} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, allBlocks)
+			s.cut(nA, nB, nC)
+			op := s.hangs(nA)
+			s.do(nB, command{Kind: replication.CmdInvalidate})
+			s.syncs(nC, nB)
+			s.primary(successor)
+			s.write(successor, 1, 1)
+			s.Nodes[nB].Kill(true)
+			s.Nodes[nC].Kill(true)
+			s.start(nB)
+			s.heal(nA, nB)
+			s.Run(30 * Second)
+			s.expect(!op.Done, "the replaced Primary has answered a write")
+			s.do(nA, deposing)
+		}, suspending, slowly)
+	}
+}
