@@ -121,6 +121,10 @@ func (p *PeerDevice) hasLeftToldGeneration() bool {
 	return wasCompared && p.dev.attached() && !uuid.Same(w.told.Current, p.dev.ids.Current())
 }
 
+// waitsAsPrimary reports whether requests wait for quorum, for data, or for a new daemon to become Primary again. The
+// node then counts as suspended in the sense of on-suspended-primary-outdated.
+func (c *Core) waitsAsPrimary() bool { return c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming }
+
 // waitsForDemotion handles a Primary that meets another Primary, or newer data. If the options say so, it
 // breaks the connection so that it is tried again instead of being given up, and returns true. why describes
 // the conflict, and may be empty.
@@ -134,7 +138,6 @@ func (n *Connection) waitsForDemotion(why string) bool {
 	meetsNewerData = meetsNewerData || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
 	outrun := meetsRival || meetsNewerData
 	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData // It is the rival that has to go.
-	isSuspended := c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming
 	hasOutrunPeer := why == uuid.ReasonInconsistentSource.String()
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
@@ -145,7 +148,7 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		// We are Secondary by now, but the peer still judges us as the Primary that we announced.
 	case !c.inUse() || !outrun:
 		return false
-	case c.cfg.Options.ForceSecondary && (isSuspended && !staysByRecord || c.failIO):
+	case c.cfg.Options.ForceSecondary && (c.waitsAsPrimary() && !staysByRecord || c.failIO):
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
 	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect && !c.rivalGivesWay():
 		return false

@@ -94,3 +94,37 @@ func TestLifeWithAnInconsistentDiskAheadOfThePrimary(t *testing.T) {
 		t.Fatal(l.Fail)
 	}
 }
+
+// The daemon of the new Primary is replaced, and finds no data to resume with. So its node calls itself Secondary, but
+// votes as a Primary and keeps the old one from joining. The old Primary has the only attached disk, and must give way.
+func TestReplacedPrimaryGivesWayToOneThatResumes(t *testing.T) {
+	for _, met := range []int{nB, nC} {
+		for _, resumesToo := range []bool{false, true} {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.write(nA, 0, 1)
+				s.cut(nA, nB, nC)
+				s.Run(5 * Second)
+				s.primary(nC)
+				s.do(nB, command{Kind: replication.CmdDetach, Force: true})
+				s.Nodes[nC].KillEngine()
+				s.start(nC)
+				s.Nodes[nC].Reissue()
+				if resumesToo {
+					s.Nodes[nA].KillEngine()
+					s.start(nA)
+					s.Nodes[nA].Reissue()
+				}
+				s.Run(5 * Second)
+				s.refuses(nC, promotion)
+				s.link(nA, met).Heal()
+				s.until("n0 outrun", func() {})
+				s.Try(s.Nodes[nA], deposing)
+				s.heal(nA, nB, nC)
+				s.are(state.UpToDate, nA)
+				s.primary(nC)
+				s.write(nC, 1, 1)
+			}, suspending, forceSecondary, clients(nC))
+		}
+	}
+}
