@@ -213,6 +213,9 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
 		mine, theirs := p.ourStanding(), p.peerStanding()
+		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
+			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 7).
+		}
 		switch survey.Add(&mine, &theirs, p.saysItIsInUse()) {
 		case cluster.Postpone:
 			return cluster.Verdict{Disk: d.disk}

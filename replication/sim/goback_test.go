@@ -64,3 +64,26 @@ func TestPrimaryLosesTheOnlyDiskOfTheNextGeneration(t *testing.T) {
 		})
 	}
 }
+
+// The Primary's daemon dies before it has noted the next generation, and an operator outdates the disks. A third disk
+// stays away, so only the word of the waiting Primary can make one of them UpToDate again (rule 21).
+func TestResumingPrimaryUsesAnOutdatedDiskOfTheNextGeneration(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.write(nD, 0, 1)
+		s.kill(nA)
+		s.Run(Second)
+		write := s.submit(nD, replication.OpWrite, 0)
+		s.until("n1 uuid", func() { s.after(0, s.Nodes[nD].KillEngine) })
+		s.Run(5 * Second)
+		s.cut(nB, nC)
+		s.do(nB, command{Kind: replication.CmdOutdate})
+		s.do(nC, command{Kind: replication.CmdOutdate})
+		s.heal(nB, nC)
+		s.start(nD)
+		s.Nodes[nD].Reissue()
+		s.Run(5 * Second)
+		s.primary(nD)
+		s.ends(write, 0)
+	}, clients(nD), suspending)
+}
