@@ -208,13 +208,13 @@ func (d *Device) takeStamp(s standing.Stamp) {
 	d.setStamp(s)
 }
 
-// verdictAtRest returns the verdict when we know of no Primary.
+// verdictAtRest returns the verdict when we know of no Primary that has data.
 func (d *Device) verdictAtRest() cluster.Verdict {
 	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
 		mine, theirs := p.ourStanding(), p.peerStanding()
 		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
-			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 7).
+			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 21).
 		}
 		switch survey.Add(&mine, &theirs, p.saysItIsInUse()) {
 		case cluster.Postpone:

@@ -210,7 +210,7 @@ func (d *Device) stepRecord() {
 		c.followQuorum()
 		c.markRulesDue()
 	}
-	// A peer need not have joined us for this. Its handshake may be unable to end while we are Primary (rule 28).
+	// A peer's report is enough, because the handshake may be unable to end while we are Primary (rule 28).
 	givesWay := l.verdict.replaced && c.cfg.Options.ForceSecondary && (c.waitsAsPrimary() || c.failIO) && l.rules.Heard() != 0
 	if givesWay && !l.givesWay {
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: -1, Why: "on-suspended-primary-outdated"})

@@ -128,3 +128,24 @@ func TestReplacedPrimaryGivesWayToOneThatResumes(t *testing.T) {
 		}
 	}
 }
+
+// A Primary attaches the last disk again, and its daemon dies at some moment of that. The other disk stays away.
+func TestPrimaryResumesOnTheDiskThatItHasJustAttached(t *testing.T) {
+	for _, lasts := range []int64{0, 1e5, 3e5, 1e6, 3e6, Second} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.kill(nB)
+			s.write(nA, 0, 1)
+			s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+			s.Run(Second)
+			s.vol(nA).Attach(s.Conf.Disk)
+			s.Run(lasts)
+			s.Nodes[nA].KillEngine()
+			s.start(nA)
+			s.Nodes[nA].Reissue()
+			s.Run(10 * Second)
+			s.primary(nA)
+			s.write(nA, 1, 1)
+		}, suspending, clients(nC))
+	}
+}
