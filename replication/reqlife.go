@@ -246,8 +246,9 @@ func (c *Core) complete(r *Request) bool {
 	return true
 }
 
-// isOnLostDisk reports whether our disk had done the write before we gave the disk up.
-func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Failed }
+// isOnLostDisk reports whether our disk had done the write before we gave the disk up. An attach may have begun
+// since, because a disk gets no writes while it is Negotiating.
+func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Negotiating }
 
 // isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then
 // be repeated before it is answered, because the new generation has not left that disk behind (rule 20). This

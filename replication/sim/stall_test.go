@@ -316,3 +316,27 @@ func TestWriteToARemovedVolumeKeepsItsDagtag(t *testing.T) {
 		s.takesSecondVolumeBack(nB, 0)
 	}, majority, twoVolumes, patientPings)
 }
+
+// A growth makes the other disks Inconsistent while an ack for a write is under way. The Primary detaches its disk
+// before it hears of their state. The ack arrives during the next attach. The disk has the write, and must stay good.
+func TestWriteIsAnsweredWhileItsDiskIsAttachedAgain(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.stall(s.Nodes[nC], s.Nodes[nA], wire.Control, Second)
+		write := s.submit(nA, replication.OpWrite, 0)
+		s.Run(100e6)
+		s.Nodes[nB].Command(command{Kind: replication.CmdResize, Size: s.Conf.Sectors + growth})
+		s.until("n0 size", func() { s.Nodes[nA].Command(command{Kind: replication.CmdDetach, Force: true}) })
+		s.Conf.Sectors += growth
+		s.Conf.Disk.DiskSize = s.Conf.Sectors
+		s.Run(100e6)
+		s.stall(s.Nodes[nB], s.Nodes[nA], wire.Data, 3*Second)
+		s.vol(nA).Attach(s.Conf.Disk)
+		s.Run(100e6)
+		s.expect(!write.Done && s.vol(nA).Disk() == state.Negotiating, "the attach has not overtaken the write")
+		s.Run(Second)
+		s.expect(write.Done && s.vol(nA).Disk() == state.Negotiating, "the write was not answered during the attach")
+		s.are(state.UpToDate, nA)
+	}, suspending, roomy, patientPings)
+}
