@@ -69,8 +69,8 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		p.grew = p.grew || grew // A connect transaction that is retried sends the sizes again, and they then look unchanged.
 	}
 	p.noteGrowthWhileAttaching(grew)
-	if change == sizeShrunk {
-		p.repeatOtherHandshakes()
+	if change == sizeShrunk || change == sizeGrew {
+		d.repeatHandshakes(p)
 	}
 	var told nodes.Set
 	primaries := d.selfIfPrimary()
@@ -96,12 +96,13 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 	}
 }
 
-// repeatOtherHandshakes breaks the connections that are still being made, after the volume has shrunk for this peer.
-// The other peers judge us by the size that we told them, and would send bits and blocks past our end.
-func (p *PeerDevice) repeatOtherHandshakes() {
-	for _, q := range p.dev.peerDevices() {
-		if q != nil && q != p && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {
-			q.conn.fail(state.NetworkFailure, "the volume has shrunk during the handshake: connecting anew")
+// repeatHandshakes breaks the connections that are still being made, after our disk has changed its size outside a
+// transaction. Those peers go by the size that we told them, so one side would send bits and blocks past the other's
+// end. except is the peer with which the new size was worked out, or nil.
+func (d *Device) repeatHandshakes(except *PeerDevice) {
+	for _, q := range d.peerDevices() {
+		if q != nil && q != except && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {
+			q.conn.fail(state.NetworkFailure, "the size of the volume has changed during the handshake: connecting anew")
 		}
 	}
 }
@@ -255,6 +256,7 @@ func (d *Device) fitUnusedDisk() {
 		return
 	}
 	d.changeSize(size, false)
+	d.repeatHandshakes(nil)
 	for p := range d.members() {
 		p.sendSizes(false, 0)
 	}

@@ -51,6 +51,13 @@ func TestDemotedPrimaryDoesNotKeepTheCountOfDroppedWrites(t *testing.T) {
 	}
 }
 
+// The Primary has missed a growth, and makes up for it after it has told its old size to a disk that is connecting.
+func TestDiskGrowsDuringAnotherHandshake(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75172536, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 // An Inconsistent disk votes for its connection to the Primary, and shrinks for a third node before the commit arrives.
 func TestDiskShrinksDuringAnotherHandshake(t *testing.T) {
 	if l := LiveCluster(Options{Seed: 75021545, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
