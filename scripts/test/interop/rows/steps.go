@@ -122,6 +122,16 @@ func init() {
 			}
 			return "", err
 		},
+		// cleared is like unmarked, but looks only at the bits of this node.
+		"cleared": func(r *run, n *pair.Node, _ []string) (string, error) {
+			if r.p.Name == pair.Names3[0] {
+				return "", nil
+			}
+			return "", n.Await(settleLimit/4, "has an empty bitmap", func(pair.State) bool {
+				kib, err := n.Marked()
+				return err == nil && kib == 0
+			})
+		},
 		// quorum says whether the node has it.
 		"quorum": func(_ *run, n *pair.Node, _ []string) (string, error) { return n.Quorum() },
 		// run-by kernel|urbd: what runs the node, which is down, from now on.
