@@ -96,9 +96,9 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 	}
 }
 
-// repeatHandshakes breaks the connections that are still being made, after our disk has changed its size outside a
-// transaction. Those peers go by the size that we told them, so one side would send bits and blocks past the other's
-// end. except is the peer with which the new size was worked out, or nil.
+// repeatHandshakes breaks the connections to urbd nodes that are still being made, after our disk has changed its
+// size outside a transaction. Those peers go by the size that we told them, so one side would send bits and blocks
+// past the other's end. except is the peer with which the new size was worked out, or nil.
 func (d *Device) repeatHandshakes(except *PeerDevice) {
 	for _, q := range d.peerDevices() {
 		if q != nil && q != except && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {

@@ -246,8 +246,8 @@ func (c *Core) complete(r *Request) bool {
 	return true
 }
 
-// isOnLostDisk reports whether our disk had done the write before we gave the disk up. An attach may have begun
-// since, because a disk gets no writes while it is Negotiating.
+// isOnLostDisk reports whether our disk had done the write before we gave the disk up. A Negotiating disk
+// gets no writes, so a write that it has done must date from before it was detached.
 func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Negotiating }
 
 // isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then

@@ -230,7 +230,8 @@ func TestForgottenVoteForAReplacedPrimaryIsRecognised(t *testing.T) {
 	}
 }
 
-// A record prevents that. The witness is the target of a resync, and it or its source is the new Primary.
+// The target of a resync forgets the newest generation when it is restarted. Under a record it still gives a
+// replaced Primary no quorum, whether the target or its source was the new Primary.
 func TestRestartedTargetGivesAReplacedPrimaryNoQuorum(t *testing.T) {
 	for _, successor := range []int{nB, nC} {
 		play(t, 3, func(s *stage) {
