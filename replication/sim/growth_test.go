@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are of nodes whose sizes differ, because a disk is new or a resize has not reached all of them.
@@ -71,6 +72,30 @@ func TestPrimaryAttachesALargerDisk(t *testing.T) {
 		s.hasSizeOn(nA, allSectors)
 		s.hasSizeOn(nB, allSectors)
 	}, withSmallDisk(nC))
+}
+
+// A has grown alone by force. The new disk B shrinks to the size of C at each stage of its slow handshake with A.
+// A must not go on with the size that it was told at the start of that handshake.
+func TestNewDiskShrinksDuringAnotherHandshake(t *testing.T) {
+	for delay := int64(100e6); delay < Second; delay += 100e6 {
+		play(t, 4, func(s *stage) {
+			s.use(nA, 0, 3)
+			s.kill(nD)
+			s.cut(nA, nB, nC)
+			s.kill(nB)
+			s.do(nA, command{Kind: replication.CmdResize, Force: true})
+			s.Nodes[nB].provision(0)
+			s.start(nB)
+			s.until("n1 peer-role", func() { s.stall(s.Nodes[nC], s.Nodes[nB], wire.Data, delay) })
+			s.link(nA, nB).Heal()
+			s.link(nA, nB).Min, s.link(nA, nB).Max = 100e6, 110e6
+			s.Run(10 * Second)
+			s.never("conn Connected -> ProtocolError")
+			s.are(state.UpToDate, nB)
+			s.hasSizeOn(nB, 2*allSectors)
+			s.vol(nD).unmade = 0 // The small disk is enlarged, so that it can come back.
+		}, withSmallDisk(nD))
+	}
 }
 
 // The Primary gets the commit of a resize long before C does, and writes to the new space at once.
