@@ -21,9 +21,10 @@ func (s *saga) givesWayByItself(n *Node) bool {
 func (n *Node) saysReplaced() bool { return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) }
 
 // mayDemoteByForce reports whether the operator may give "secondary --force" during a repair. Under a record that is
-// only for a Primary which says that it was replaced, and is not configured to give way by itself.
+// only for a Primary that is not configured to give way by itself. It must also say that it was replaced, unless
+// that knowledge was lost with a majority of the votes.
 func (s *saga) mayDemoteByForce(n *Node) bool {
-	return !s.promised || n.saysReplaced() && !s.givesWayByItself(n)
+	return !s.promised || (n.saysReplaced() || s.isReplacedByLostVoter(n)) && !s.givesWayByItself(n)
 }
 
 // judgeGivingWay fails the life if a Primary under a record gives way by itself, and nobody has replaced it.

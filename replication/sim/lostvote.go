@@ -80,6 +80,12 @@ func (s *saga) forgotUnrecordedPromotion(n *Node) bool {
 	return n == s.lostVote.node && wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
+// isReplacedByLostVoter reports whether a Primary was replaced by a node that has lost a vote which the majority
+// needed. That vote may have had the only record of the promotion, and promise 3 does not cover its loss.
+func (s *saga) isReplacedByLostVoter(n *Node) bool {
+	return s.lostVote.wasNeeded && s.roseAt[s.lostVote.node] > s.roseAt[n]
+}
+
 // noteGenerationWithoutRecord is called when a disk has taken a generation.
 func (s *saga) noteGenerationWithoutRecord(v *Volume) {
 	if v.n == s.lostVote.node && v.n.Core.Primary() && s.missesRecord(v) {

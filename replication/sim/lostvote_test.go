@@ -144,6 +144,64 @@ func TestRecord_LastDiskLosesItsVoteBesideAClient(t *testing.T) {
 	}
 }
 
+// onlyVoterForgetsItsPromotion cuts the Primary A off. The tie-breaker C leaves B in order, which makes B the only
+// voter. B is promoted, writes and loses its vote, so no record says that A was replaced.
+func (s *stage) onlyVoterForgetsItsPromotion() {
+	s.primary(nA)
+	s.write(nA, 0, 1)
+	s.cut(nA, nB, nC)
+	s.Run(5 * Second)
+	s.do(nC, command{Kind: replication.CmdDisconnect, Peer: nB, Stays: true})
+	s.Run(Second)
+	s.primary(nB)
+	s.write(nB, 1, 1)
+	s.restartsWithVote(nB, nil)
+	s.heal(nA, nC)
+	s.Run(10 * Second)
+	s.expect(!s.Nodes[nA].saysReplaced(), "the tie-breaker knows of the promotion")
+}
+
+// The old Primary serves no request. After its demotion the cluster becomes whole, with the write of its successor.
+func TestRecord_OnlyVoterForgetsItsPromotion(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.onlyVoterForgetsItsPromotion()
+		s.cantWrite(nA)
+		s.heal(nB, nC)
+		s.link(nA, nB).Heal()
+		s.Run(30 * Second)
+		s.cantWrite(nA)
+		s.ends(s.submit(nA, replication.OpRead, 1), errIO)
+		s.secondary(nA)
+		s.mend()
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+		s.primary(nA)
+		s.ends(s.submit(nA, replication.OpRead, 1), 0)
+	}, majority, clients(nC))
+}
+
+// Under force-secondary a suspended Primary gives way to its successor's data, although no record tells it to.
+func TestRecord_PrimaryGivesWayToAForgottenPromotion(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.onlyVoterForgetsItsPromotion()
+		held := s.hangs(nA)
+		s.heal(nB, nC)
+		s.link(nA, nB).Heal()
+		s.until("n0 outrun", func() {})
+		s.do(nA, deposing) // The daemon does this when its core says "outrun".
+		s.ends(held, errIO)
+		s.are(state.UpToDate, nA, nB)
+		s.primary(nB)
+		s.ends(s.submit(nB, replication.OpRead, 1), 0)
+	}, suspending, forceSecondary, clients(nC))
+}
+
+// The operator of a life demotes a Primary that cannot know of its replacement.
+func TestLifeWithAForgottenPromotion(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 75198129, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
+
 // Most voters cannot store their votes, so they could not store the end of the record either. If A went on without
 // the record, they would have it back after a restart, and would promote B without A's last write.
 func TestRecord_UnstoredVotesAreNotLost(t *testing.T) {
