@@ -100,7 +100,8 @@ func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }
 // takesUnorderedWrites reports whether the peer knows wire.DPUnordered.
 func (n *Connection) takesUnorderedWrites() bool { return n.peerIsUrbd() }
 
-// storesPledges reports whether the peer has Outdated on stable storage before it agrees to leave so.
+// storesPledges reports whether the peer stores the state Outdated durably before it agrees to disconnect with an
+// Outdated disk.
 func (n *Connection) storesPledges() bool { return n.peerIsUrbd() }
 
 // answersPingsPromptly reports whether we rely on the peer to answer a ping within a second, however busy it is.

@@ -49,8 +49,9 @@ func (d *Device) beginAL(r *Request) bool {
 	return true
 }
 
-// leavesRoomForOtherPrimary reports whether a write of ours may take that many more extents. Our writes hold theirs until
-// the other Primary has done them. If both filled their logs, each would wait for the other.
+// leavesRoomForOtherPrimary reports whether a write of ours may take the given number of further extents. Our writes
+// hold their extents until the other Primary has done them. If both Primaries filled their activity logs with their own
+// writes, each would wait for the other.
 func (d *Device) leavesRoomForOtherPrimary(extents int) bool {
 	return d.al.Used()+extents <= d.al.Slots()/2 || d.ownRequestsDone()
 }

@@ -274,7 +274,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	})
 }
 
-// skipInitialSync tells the peer first, and every other Established peer, to treat its disk as equal to ours.
+// skipInitialSync tells the given peer, and every other Established peer, to treat its disk as equal to ours.
 func (d *Device) skipInitialSync(first *PeerDevice) {
 	var equal []*PeerDevice
 	for _, p := range d.peerDevices() {

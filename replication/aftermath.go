@@ -58,7 +58,8 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		m.wasConn.Role == state.Secondary && m.conn.Role == state.Primary {
 		p.considerResync = true // The peer was forced to become Primary.
 	}
-	// In that case Device.after begins the new generation.
+	// If we are a Primary that has just attached a disk, and a peer that will miss our writes has our generation,
+	// then Device.afterInPair begins the new generation.
 	attached := m.wasDisk == state.Negotiating && n.c.role == state.Primary && d.peerHasOurs()
 	if m.lostData() && !m.mayRefuse(n.c.role) && !attached {
 		p.contactLost()

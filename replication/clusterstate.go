@@ -23,7 +23,7 @@ type membership struct {
 	rulesDue       bool      // Something has changed, so the rules must run again.
 	knownPrimaries nodes.Set // The Primaries with data, as the last committed transaction reported them.
 	reached        nodes.Set // All nodes that have ever taken part in a committed transaction.
-	lastReach      nodes.Set // The nodes that had a part in the last one.
+	lastReach      nodes.Set // The nodes that took part in the last committed transaction.
 	losses         uint32    // Counts the volumes' established connections that have broken.
 	lossesAsked    uint32    // The value of losses when we last asked the cluster who is Primary.
 	lossesAnswered uint32    // The value of losses that the cluster's last answer covers.
@@ -42,7 +42,7 @@ type place struct {
 	knownCurrent       bool           // No absent node can have written without this disk, so it may become UpToDate.
 	writers            nodes.Set      // The peers that write to us, or did so and whose last writes are not yet stable and marked.
 	flushingLostWriter bool           // The last writes of a lost Primary are being flushed.
-	pendingPeerAcks    int            // How many writes are waiting for the word on which other nodes have them.
+	pendingPeerAcks    int            // How many writes wait for the P_PEER_ACK that says which nodes have them.
 	knownUpTo          uint64         // The stamp's position just before those writes.
 	pendingBeforeStamp int            // How many of those writes came before the stamp was replaced.
 	watchesWrites      bool           // A rule waits for writes to advance, so each write runs the rules again.
@@ -53,24 +53,30 @@ type place struct {
 	awaitsFollowers bool          // Requests wait until the peers have said whether they follow us.
 	stage           cluster.Stage // How far we are with beginning a new generation.
 	next            uint64        // The generation that we have announced as our next one while we ask the peers, or 0.
-	own             ownGeneration // The generation that we have begun, while nothing else has happened.
-	askedAt         int64         // When we last asked the peers (Event.Now).
-	marksBeingSaved int           // Counts bitmap writes that must finish before a resync writes its next block.
+	// own is the generation that this node last began as Primary. The node may reuse that generation when it is
+	// promoted again. A change of a connection, a disk or another node's role clears it; see forgetOwnGeneration.
+	own             ownGeneration
+	askedAt         int64 // When we last asked the peers (Event.Now).
+	marksBeingSaved int   // Counts bitmap writes that must finish before a resync writes its next block.
 
 	// After the loss of a second Primary, requests wait until this time at most for our servers to lose that
 	// Primary too. It is 0 when nothing waits.
 	survivorDeadline int64
 
-	aside         bool        // The volume has no quorum because it is being added or removed: see reviewAside.
-	agreedSize    unit.Sector // The size of the last resize that was committed while we had no disk, or 0.
-	sizesTold     bool        // Sizes were told since we last looked whether all disks have room for more.
-	growthRefused int         // How often the cluster has refused to grow since then.
+	aside      bool        // The volume has no quorum because it is being added or removed: see reviewAside.
+	agreedSize unit.Sector // The size of the last resize that was committed while we had no disk, or 0.
+	// sizesTold makes growIfAllHaveRoom check whether all disks have room for a larger volume. It is set by an attach,
+	// whenever the volume's size is determined anew, and when a refused growth is to be tried again.
+	sizesTold bool
+	// growthRefused counts how often in a row the cluster has refused that growth, up to growthTries.
+	growthRefused int
 
 	partOf   uint64 // The generation that the last resync was bringing. It counts while our disk is Inconsistent.
 	rechecks bool   // We were demoted without quorum, and have not compared our disk with a good one since.
 
-	// The peers that we have offered a single pass, and that have not said since that our Primaries write to them.
-	// They count as lacking every write that reaches us: the pass may have undone one that reached them first.
+	// passedTo has the peers to which we have offered a single pass of a resync, and which have not said since that our
+	// Primaries write to them. These peers count as lacking every write that reaches us, because the pass may have
+	// overwritten a write that reached them first.
 	passedTo nodes.Set
 
 	// If our disk fails a write while it sees no other good disk, it stays UpToDate, and our stamp counts that write.
@@ -103,8 +109,10 @@ type peerExchange struct {
 	ruledKin         uuid9.Kin // How our generation relates to the peer's by the decision of a policy or an administrator.
 	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.
 
-	offer        cluster.Offer
-	resyncFailed bool   // A resync from the peer's present disk to ours left blocks out, and ours has not been good since.
+	offer cluster.Offer
+	// resyncFailed is true if a resync from the peer's present disk left blocks out, and our disk has not been UpToDate
+	// since.
+	resyncFailed bool
 	needs        uint64 // The data that the source has sent contain writes up to this position.
 	missed       uint64 // The position of the last write of a third node that we got and the peer did not.
 	stopgap      stopgap

@@ -207,7 +207,7 @@ func (n *Connection) awaitReturn() {
 // afterInCluster handles a change in the state of our own disk.
 func (d *Device) afterInCluster(was, is state.Disk) {
 	if was == state.Attaching && is >= state.Negotiating {
-		d.noteEarlyWrites() // They went to the disk that we had before, or we have refused later ones.
+		d.noteEarlyWrites() // The pending writes went to our previous disk, or we have refused writes that came after them.
 		d.announceAttach()
 	}
 	if was == state.UpToDate && is != was && d.c.role == state.Primary {
@@ -250,7 +250,9 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	}
 	isDemoted := c.cluster.knownPrimaries&c.self() != 0 && !c.inUse() && c.electing == 0
 	if isDemoted && m.Change.Link == twopc.Connects && c.transactionsReachThirdNodes() {
-		c.cluster.losses++ // We have voted as a Primary. All nodes learn that we are none when we ask who is Primary.
+		// We voted as a Primary, but have been demoted since. Counting a loss makes us ask the cluster who is Primary,
+		// and that transaction tells all nodes our role.
+		c.cluster.losses++
 	}
 	c.cluster.reached |= m.Reachable
 	c.noteReach(m.Reachable)
@@ -266,8 +268,8 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	c.markRulesDue()
 }
 
-// noteReach notes which nodes the last change has reached. It has events sent if that changes what
-// outdatedFarAway says.
+// noteReach notes which nodes the last change has reached. That may change the result of outdatedFarAway, so a Primary
+// traces a transition for each absent peer, which makes the shell publish any change.
 func (c *Core) noteReach(reach nodes.Set) {
 	c.cluster.lastReach = reach
 	for _, n := range c.connections() {

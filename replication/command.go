@@ -97,7 +97,7 @@ type Command struct {
 	NoResync    bool
 	Client      bool   // For a new volume or a detach: the volume is meant to have no disk.
 	Asked       bool   // The command answers Effects.Resize.
-	InUse       bool   // with Asked: the backing device has more room, but the block device is in use and can't grow
+	InUse       bool   // With Asked: the backing device has more room, but the block device is in use and cannot grow.
 	Auto        bool   // For primary: an opener of the device wants the promotion, not an administrator.
 	Undo        bool   // For secondary: undo the last promotion, which failed before anybody could open a device.
 	Block       uint32 // The logical block size of the existing block device, in bytes.
@@ -146,7 +146,7 @@ type Attach struct {
 	Conf     DiskConf
 	Pages    []byte      // Page-aligned memory for meta-data writes, at least MetaPages pages. The core owns it until the detach.
 	MaxSize  unit.Sector // The usable size of the device, in sectors.
-	Spare    []uint64    // not needed: a bitmap finds its own memory when it grows
+	Spare    []uint64    // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
 	ReadOnly bool
 	Tally    actlog.Tally // What the activity log on disk has counted.
 }
@@ -162,7 +162,7 @@ type Capacity struct {
 	Layout  md.Layout
 	Ring    actlog.Ring
 	MaxSize unit.Sector // The usable size of the device, in sectors.
-	Spare   []uint64    // not needed, as in Attach
+	Spare   []uint64    // Optional memory for a larger bitmap, like Attach.Spare.
 }
 
 // Resize asks the shell to measure the backing device of a volume, because a peer is resizing the volume. The
@@ -193,6 +193,6 @@ const (
 	// OpenersAdmitted says that nobody has a volume open except those for whom the shell has
 	// given CmdBeginReading, and will give CmdEndReading.
 	OpenersAdmitted
-	// OpenersNone says that nobody has a volume open. It stands for CmdEndReading.
+	// OpenersNone says that nobody has a volume open. This answer also has the effect of CmdEndReading.
 	OpenersNone
 )

@@ -71,9 +71,9 @@ func (p *PeerDevice) seqTimer() int64 {
 	return 0
 }
 
-// endSeqWait deals with the held writes of a lost connection. A Secondary of a cluster does them, because its stamp has
-// counted them and it has no write that they could conflict with. Other nodes discard them: in a pair the peer's marks
-// cover them, and a Primary takes a stamp of its own when it loses the other one.
+// endSeqWait deals with the held writes of a lost connection. A Secondary of a cluster performs the writes, because its
+// stamp has counted them and it has no write that they could conflict with. Other nodes discard the writes: in a pair
+// the peer's marks cover them, and a Primary takes a stamp of its own when it loses the other Primary.
 func (p *PeerDevice) endSeqWait() {
 	c := p.dev.c
 	for _, w := range p.seqWait {
@@ -221,8 +221,8 @@ func (r *Request) bufferIsQueued() (isQueued bool) {
 	return isQueued
 }
 
-// awaitsWinner reports whether the write that this one lost to is still on its way to us. A retry before it
-// arrives would lose again.
+// awaitsWinner reports whether r has lost a conflict to a peer's write that is still on its way to us. If r were
+// retried before that write arrives, r would lose again.
 func (r *Request) awaitsWinner() bool {
 	return r.refusedInSession != 0 && r.refusedBy.usable() && r.refusedBy.session == r.refusedInSession
 }

@@ -210,8 +210,8 @@ func (n *Connection) ackEnd() int64 {
 type consent struct {
 	waiting  []func() // The decisions that wait for the shell.
 	vote     twopc.ID // The last transaction in which our vote had to wait.
-	rounds   int      // How often the shell has been asked for them.
+	rounds   int      // How often the shell has been asked since the newest decision began to wait.
 	outdated bool     // An opener or another request came after the shell was asked.
 	deciding bool     // The shell has answered, and the decisions are being made.
-	open     bool     // While deciding: somebody has a volume open.
+	open     bool     // Somebody has a volume open. This is valid only while deciding is true.
 }

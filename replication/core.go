@@ -77,8 +77,9 @@ type Core struct {
 
 	report report
 
-	// The serial of received epochs with which the next connection of each index begins. A flush for an epoch of the
-	// previous one may still be under way, and is known only by that index and its serial.
+	// unusedEpoch has, for each connection index, the serial number at which the next connection begins to count its
+	// received epochs. Serial numbers must not be reused: a flush for an epoch of the previous connection may still be
+	// under way, and is identified only by the index and the serial number.
 	unusedEpoch [MaxPeers]uint32
 }
 

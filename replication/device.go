@@ -35,7 +35,7 @@ type Device struct {
 	limits  QueueLimits
 	maxSize unit.Sector // The size that the backing device offers (m_size).
 	pinned  unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.
-	stuck   bool        // The shell's answer to the resize that is being voted on had InUse.
+	stuck   bool        // InUse was set in the shell's answer to the resize under vote: the device cannot grow.
 	block   uint32      // The logical block size of the block device, or 0 if it is not known.
 	moving  bool        // The meta data are being moved to another place.
 	wanted  *resizing   // A resize that a command waits for.
@@ -54,50 +54,56 @@ type Device struct {
 	nextLog     logOptions // The values that disk-options last gave those two options.
 	loggedAgain bool       // A Primary has used the activity log since we began to clear PRIMARY_IND.
 
-	size                 unit.Sector      // The present size of the replicated device, or 0 if it is not known.
-	userSize             unit.Sector      // The agreed value of the size option.
-	ids                  generation.Table // The data generations: ours, the peers', and the exposed one.
-	grewFrom             unit.Sector      // The size before the volume last grew.
-	crashed              bool             // The in-memory CRASHED_PRIMARY flag.
-	replayed             bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
-	clearing             bool             // PRIMARY_IND is to be cleared as soon as the bitmap is on disk.
-	bitmapSafe           bool             // The bitmap is on disk at this moment.
-	newUUID              bool             // A new current UUID is due, but has been put off (NEW_CUR_UUID).
-	before               *beforePromotion // The volume's state before a promotion that can still be undone.
-	superHold            int              // How many superblock writes hold back the completion of writes that some replica lacks.
-	unseen               uint64           // A generation in which no application saw data, because its disk was lost while it began.
-	seen                 uint64           // While a new generation is being stored: the generation that applications saw before.
-	wroteWithoutDisk     bool             // Our disk may lack writes that were completed without it, or that a flush vouched for after it had lost its cache.
-	wroteAloneIn         uint64           // The generation in which we answered a write that a pair's peer lacks, until a resync.
-	usedDisk             bool             // We have had a disk since we became Primary.
-	kernelToldOver       *exchange9       // The connection over which we told a kernel a new generation since we lost the disk.
-	handedOnGeneration   uint64           // The generation of the disk that we last gave up, if an UpToDate peer had all its data.
-	lostSource           uint64           // The generation of our disk, if we lost it while it was the source of a pair's resync.
-	lastGoodPeer         uuid.Gen         // The generations of a pair's other disk when we, without a disk, last saw it UpToDate.
-	returnedGeneration   uint64           // The generation of our disk, if it came back without having missed an answered write.
-	negotiated           state.Disk       // The state that a Negotiating disk has according to its meta data.
-	negPeer              state.Disk       // The state of the peer's disk according to those meta data.
-	unflushed            bool             // A resync has written a block, or found one equal, since the last flush.
-	lapses               uint32           // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
-	cached               bool             // An application has written since the data were last flushed for the activity log.
-	quorate              bool             // The volume has quorum.
-	removedBy            nodes.Set        // The peers that have removed the volume, and have not been seen with it since.
-	formerClients        nodes.Set        // The nodes that were meant to have no disk when their connections were removed.
-	copiesWithQuorum     int              // How many good disks it has that quorum with. See noteCopiesWithQuorum.
-	client               bool             // The volume is meant to have no disk.
-	absent               uint32           // The bitmap slots that get bits although no configured peer owns them.
+	size             unit.Sector      // The present size of the replicated device, or 0 if it is not known.
+	userSize         unit.Sector      // The agreed value of the size option.
+	ids              generation.Table // The data generations: ours, the peers', and the exposed one.
+	grewFrom         unit.Sector      // The size before the volume last grew.
+	crashed          bool             // The in-memory CRASHED_PRIMARY flag.
+	replayed         bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
+	clearing         bool             // PRIMARY_IND is to be cleared as soon as the bitmap is on disk.
+	bitmapSafe       bool             // The bitmap is on disk at this moment.
+	newUUID          bool             // A new current UUID is due, but has been put off (NEW_CUR_UUID).
+	before           *beforePromotion // The volume's state before a promotion that can still be undone.
+	superHold        int              // How many superblock writes hold back the completion of writes that some replica lacks.
+	unseen           uint64           // A generation in which no application saw data, because its disk was lost while it began.
+	seen             uint64           // While a new generation is being stored: the generation that applications saw before.
+	wroteWithoutDisk bool             // Our disk may lack writes that were completed without it, or that a flush vouched for after it had lost its cache.
+	wroteAloneIn     uint64           // The generation in which we answered a write that a pair's peer lacks, until a resync.
+	usedDisk         bool             // We have had a disk since we became Primary.
+	// kernelToldOver identifies the connection over which we, as a Primary that has lost its disk, last told a kernel
+	// peer to begin a new generation. It is nil if we have not done so since the loss.
+	kernelToldOver     *exchange9
+	handedOnGeneration uint64     // The generation of the disk that we last gave up, if an UpToDate peer had all its data.
+	lostSource         uint64     // The generation of our disk, if we lost it while it was the source of a pair's resync.
+	lastGoodPeer       uuid.Gen   // The generations of a pair's other disk when we, without a disk, last saw it UpToDate.
+	returnedGeneration uint64     // The generation of our disk, if it came back without having missed an answered write.
+	negotiated         state.Disk // The state that a Negotiating disk has according to its meta data.
+	negPeer            state.Disk // The state of the peer's disk according to those meta data.
+	unflushed          bool       // A resync has written a block, or found one equal, since the last flush.
+	lapses             uint32     // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
+	cached             bool       // An application has written since the data were last flushed for the activity log.
+	quorate            bool       // The volume has quorum.
+	removedBy          nodes.Set  // The peers that have removed the volume, and have not been seen with it since.
+	formerClients      nodes.Set  // The nodes that were meant to have no disk when their connections were removed.
+	// copiesWithQuorum is the number of good disks with which the volume last had quorum. That number goes on
+	// satisfying quorum-minimum-redundancy. It is 0 unless the volume has quorum, a record and that option. See
+	// noteCopiesWithQuorum.
+	copiesWithQuorum     int
+	client               bool   // The volume is meant to have no disk.
+	absent               uint32 // The bitmap slots that get bits although no configured peer owns them.
 	ledger               ledger
-	place                place    // The volume's state in a cluster.
-	pendingInvalidations int      // How many invalidations wait for a generation to reach all disks. They outlast the cluster.
-	leaving              bool     // A detach has been agreed on.
-	removing             bool     // The volume is to be removed. Nobody uses it any more.
-	leftPeers            bool     // The peers are being told of the removal. A peer that connects now does not hear of the volume.
-	answersDue           int64    // Until then the peers may answer the announcement of a volume that was made while they were connected.
-	removed              bool     // The removal has been answered, and the volume waits for the peers' last P_STATE.
-	failing              bool     // The disk is Failed or Detaching, and waits for its I/O to end.
-	flushed              bool     // The failing disk has had its last flush.
-	detach               []uint64 // The commands that wait for the disk to become Diskless.
-	errors               uint32   // How many errors the backing device has had.
+	place                place // The volume's state in a cluster.
+	pendingInvalidations int   // How many invalidations wait for a generation to reach all disks. They outlast the cluster.
+	leaving              bool  // A detach has been agreed on.
+	removing             bool  // The volume is to be removed. Nobody uses it any more.
+	leftPeers            bool  // The peers are being told of the removal. A peer that connects now does not hear of the volume.
+	// answersDue is the time until which we wait for connected peers to answer our announcement of a new volume.
+	answersDue int64
+	removed    bool     // The removal has been answered, and the volume waits for the peers' last P_STATE.
+	failing    bool     // The disk is Failed or Detaching, and waits for its I/O to end.
+	flushed    bool     // The failing disk has had its last flush.
+	detach     []uint64 // The commands that wait for the disk to become Diskless.
+	errors     uint32   // How many errors the backing device has had.
 
 	peers [MaxPeers]*PeerDevice // Indexed by ConnIndex.
 
@@ -125,7 +131,7 @@ type Device struct {
 	alWrites      uint64
 	bmWrites      uint64
 
-	savedShortages uint64 // what bm.Shortages returned at the last saveMarks
+	savedShortages uint64 // The value that bm.Shortages returned at the last call of saveMarks.
 }
 
 // logOptions are the disk options that can change only while nobody writes.
@@ -154,7 +160,8 @@ type metaQueue struct {
 	gen, stableGen uint64 // The current UUID of the superblock being written, and of the one on disk.
 	staged         int    // How many bitmap pages are encoded and wait for a flush.
 
-	excused, stableExcused nodes.Set // The nodes that the same two superblocks excuse from the vote.
+	// These are the nodes excused from the vote by the superblock being written, and by the superblock on disk.
+	excused, stableExcused nodes.Set
 
 	move metaMove
 }
@@ -181,9 +188,9 @@ const (
 	metaErase              // Zeroes over the superblock at the former place of the meta data.
 )
 
-// beforePromotion is what a volume was before a promotion whose block devices may not come. A node that is
-// alone begins a generation, and force makes its disk UpToDate: done on both nodes, for nothing,
-// that would be a split brain.
+// beforePromotion is the state of a volume before a promotion. It is kept so that the promotion can be undone if the
+// block devices cannot be made. A node that is promoted alone begins a generation, and force makes its disk UpToDate.
+// If failed promotions left those changes on both nodes, the result would be a needless split brain.
 type beforePromotion struct {
 	gen     generation.Own
 	exposed uint64

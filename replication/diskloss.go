@@ -351,9 +351,9 @@ func (d *Device) lastFlush() bool {
 	return true
 }
 
-// exposePeer makes a connected peer's generation the one that applications see. The peer may have begun it
-// while we still had a disk. A peer that announced itself as Inconsistent is left out: its resync has ended
-// for us but not for it, so its UUID is not that of its data.
+// exposePeer makes applications see the generation of a connected peer. The peer may have begun that generation while
+// we still had a disk. A peer that announced itself as Inconsistent is left out: we have seen the end of its resync but
+// the peer has not, so the UUID that it announced does not name its data.
 func (d *Device) exposePeer() {
 	if p := d.upToDatePeer(); p != nil && !d.c.primaryChoosesData() {
 		if said, ok := d.ids.Heard(int(p.conn.peer)); ok && said.Flags&uuid.FlagInconsistent == 0 {

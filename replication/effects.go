@@ -26,10 +26,10 @@ type Effects struct {
 	Caches   []CacheNote // The shell must have noted these before it starts any other effect.
 	Trace    []Transition
 
-	// States are those that the resource has passed through since the last Ready, oldest first,
-	// if Config.Report is set. The last one is the present state. No command could have found
-	// the resource in one of the others: the rules had not yet drawn all consequences of them.
-	// All have the statistics of the present. Unlike the other slices, this one is the shell's to keep.
+	// States lists the states that the resource has passed through since the last Ready, oldest first, if Config.Report
+	// is set. The last entry is the present state. No command could have seen an earlier entry, because the rules had
+	// not yet drawn all its consequences. Every entry has the present statistics. The shell may keep this slice, unlike
+	// the other slices of Effects.
 	States []*Status
 }
 
@@ -97,10 +97,10 @@ type DiskIO struct {
 	Sector   unit.Sector
 	Bytes    uint32
 	Buf      BufRef
-	Sum      string // of a read: EvDiskDone.Sum is to be the digest of the data, by this algorithm
-	Zero     bool   // of a read: EvDiskDone.Zero is to say whether all of it is zero
-	MapOnly  bool   // Of a read with Zero: nothing is read. EvDiskDone.Zero is true if the disk's map shows a hole.
-	Clear    bool   // Of a discard: unless MayUnmap is set, space is given back only on a disk that is thin.
+	Sum      string // For a read: the algorithm by which the shell computes the digest in EvDiskDone.Sum.
+	Zero     bool   // For a read: the shell reports in EvDiskDone.Zero whether all the data are zero.
+	MapOnly  bool   // For a read with Zero: nothing is read. EvDiskDone.Zero is true if the disk's map shows a hole.
+	Clear    bool   // For a discard: unless MayUnmap is set, space is given back only on a disk that is thin.
 	ID       IOID
 }
 

@@ -48,7 +48,7 @@ func (c *Core) forgetPeer(cmd *Command) {
 // forgetPeer clears a node's entry in the superblock. It writes the node's bitmap slot first, because a free
 // slot must mark everything that was ever written.
 func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
-	hadMarks := d.c.inUse() // A Primary may set some at any moment.
+	hadMarks := d.c.inUse() // A Primary may set bits in the node's slot at any moment.
 	if slot := d.super.Peers[node].BitmapIndex; slot >= 0 {
 		hadMarks = hadMarks || d.bm.Weight(int(slot)) > 0
 		d.releaseSlot(int(slot))

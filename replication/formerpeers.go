@@ -12,8 +12,8 @@ import (
 type FormerPeers struct {
 	Nodes uint32 // Bit n stands for the node-id n.
 
-	// Dispensable says that the volume has a record, and keeps it if all of them are forgotten. The record
-	// then sees to it that they cannot have a quorum of their own beside ours.
+	// Dispensable says that the volume has a record, and keeps the record if all former peers are forgotten. The record
+	// then prevents those nodes from having a quorum of their own beside ours.
 	Dispensable bool
 }
 

@@ -10,8 +10,8 @@ import (
 // This file decides whether a Primary of a cluster needs a new generation, and when it begins one.
 // newgeneration.go does the beginning.
 
-// ownGeneration names a generation that this node has begun as Primary, for as long as nothing else has
-// happened in the cluster. Its zero value names none.
+// ownGeneration names a generation that this node has begun as Primary. It is valid until a change in the cluster calls
+// forgetOwnGeneration. The zero value names no generation.
 type ownGeneration struct {
 	gen  uint64
 	line uint64 // The line of our stamp. A forced demotion changes it.
@@ -86,9 +86,9 @@ func (d *Device) beginWhileWhole() {
 	}
 }
 
-// storeGenerationOfAdmin writes the generation that an administrator has begun while no peer was connected.
-// No other node has seen it, so it serves as the one that was due. Under quorum it does not, because it has
-// no witnesses.
+// storeGenerationOfAdmin stores the generation that an administrator has begun while no peer was connected. No other
+// node has seen that generation, so a new generation that was due is no longer needed. Under quorum the new generation
+// stays due, because the administrator's generation has no witnesses.
 func (d *Device) storeGenerationOfAdmin(then func()) {
 	c, gen, losses := d.c, d.ids.Exposed, d.c.cluster.losses
 	d.meta.sync(func(ok bool) {

@@ -56,8 +56,8 @@ func (n *Connection) introduce9() {
 	}
 }
 
-// isEndOfIntroduction reports whether a P_STATE of the whole resource is the one that follows those of all volumes. It
-// repeats their role, and an older urbd reads nothing else from it.
+// isEndOfIntroduction reports whether a P_STATE of the whole resource ends the peer's introduction, after the P_STATE
+// packets of all volumes. The packet repeats the peer's role, which is all that an older urbd reads from it.
 func isEndOfIntroduction(w wire.StateWord) bool { return state.Conn(w.Conn()) == state.Connecting }
 
 // eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is
@@ -137,7 +137,8 @@ func (n *Connection) waitsForDemotion(why string) bool {
 	})
 	meetsNewerData = meetsNewerData || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
 	outrun := meetsRival || meetsNewerData
-	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData // It is the rival that has to go.
+	// If the record has not replaced us and the peer has no newer data, the rival Primary has to give way.
+	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData
 	hasOutrunPeer := why == uuid.ReasonInconsistentSource.String()
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {

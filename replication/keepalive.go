@@ -121,14 +121,14 @@ func (n *Connection) ackTimer() int64 {
 // This part finds a dead peer in a second and a half, where DRBD's default time-outs take ten seconds.
 // It only decides when a ping is sent, and how long its answer may take.
 //
-// A peer is dropped for its silence alone. One whose disk is slow still answers pings, and stays.
+// A peer is dropped only for its silence. A peer whose disk is slow still answers pings, and stays connected.
 
 // These times are in nanoseconds.
 const (
-	// A peer that a request waits for is asked after this much silence.
+	// A peer that a request waits for is pinged after this much silence.
 	silenceOfAwaitedPeer = 250e6
 
-	// A Primary that is in use is asked after this much silence.
+	// A Primary that is in use is pinged after this much silence.
 	silenceOfActivePrimary = 500e6
 
 	// A Primary counts as in use for so long after it has sent data or asked for a lease.
@@ -141,7 +141,7 @@ const (
 // vigilance is what a connection remembers in order to watch its peer. It is reset for each session.
 type vigilance struct {
 	leaseAskedAt int64 // When the peer last asked for a lease, which it does while applications read.
-	spared       int64 // In the silence that began at this time, the peer was found to be indispensable.
+	spared       int64 // The start of the last silence in which the peer was indispensable, and so got no early ping.
 	peerLeaves   bool  // The peer has announced an upgrade or a restart.
 }
 

@@ -191,7 +191,9 @@ func (d *Device) unstableDisks() nodes.Set {
 			disks |= p.conn.node()
 		}
 	}
-	if d.disk == state.UpToDate { // Our disk stands for all of them. The next core drops this note if it gets the disk back.
+	// Our UpToDate disk has the writes of all those peers, so only our disk is noted. The next core drops this note if
+	// it gets the disk back.
+	if d.disk == state.UpToDate {
 		disks = d.c.self().If(disks != 0 || d.written != 0 && d.caches() && !d.cache.empty())
 	}
 	return d.unstable.disks | disks

@@ -99,7 +99,7 @@ func (d *Device) saveMarks() {
 		d.savedShortages = d.bm.Shortages()
 	}
 	if d.place.marksBeingSaved > 1 {
-		return // The later of those writes has not begun, so it will have the new bits too.
+		return // Two bitmap writes are pending. The second has not begun, so it will store the new bits too.
 	}
 	d.place.marksBeingSaved++
 	d.meta.writeBitmap(nil)

@@ -294,8 +294,9 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 	}
 }
 
-// showUntilStored has a Primary report gen as what its applications have seen, until its disk has stored the next
-// generation. If the daemon dies before that, the next one would otherwise refuse its own disk as too old.
+// showUntilStored makes a Primary report gen as the generation that its applications have seen, until its disk has
+// stored the next generation. Otherwise, if the daemon died in between, the next daemon would refuse the disk as too
+// old.
 func (d *Device) showUntilStored(gen uint64) {
 	if d.seen != 0 {
 		return

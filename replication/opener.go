@@ -257,8 +257,8 @@ func (p *PeerDevice) dispensable(want access) bool {
 	}
 	n := p.conn
 	if !n.levelIsKnown() {
-		// A reader parts no copies, and a client has none that could be old. Both rely on the nodes that
-		// they have met.
+		// A reader cannot make the copies diverge, and a node without a disk has no copy that could be old. So in both
+		// cases we rely on the nodes that we have met.
 		return (want == toRead || p.dev.bm == nil) && p.dev.c.hasMetCluster()
 	}
 	failOver := n.parting == partedByFault && n.state != state.StandAlone

@@ -172,8 +172,8 @@ type PeerDeviceConf struct {
 	CMinRate     uint32 // KiB/s
 	CMaxRateSet  bool   // The configuration names c-max-rate, so it is a limit even at its default value.
 
-	Client       bool // the peer is meant to have no disk: bitmap no
-	NoTiebreaker bool // and does not break a tie
+	Client       bool // The peer is meant to have no disk ("bitmap no" in the configuration).
+	NoTiebreaker bool // The peer, if it is a client, does not break a tie in the count of quorum.
 
 	ResyncWithoutReplication bool // As a resync target in a cluster, we get no writes while much is left to resync.
 }
@@ -193,10 +193,10 @@ type QueueLimits struct {
 	IOOpt         uint32
 	MaxBIO        uint32 // bytes, a multiple of 512
 	Discard       bool
-	VolatileCache bool // the device wants flushes
+	VolatileCache bool // The device has a volatile cache, and needs flushes.
 	Thin          bool // The shell carries out DiskIO.MapOnly and DiskIO.Clear, so every resync is thin.
 
-	DiscardGranularity uint32 // bytes, 0: unknown, as that of a peer
+	DiscardGranularity uint32 // In bytes. It is 0 if unknown, as it is for a peer's disk.
 	DiscardAlignment   uint32 // bytes
 	MaxDiscard         uint32 // bytes of one request
 	MaxZeroes          uint32 // bytes of one write-zeroes

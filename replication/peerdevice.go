@@ -29,7 +29,7 @@ type PeerDevice struct {
 	pause       resource.Pause
 
 	sent     uuid.Announced // The generations that we last announced to the peer.
-	talk     *exchange9     // What was said in DRBD 9's dialect. Use words to get it.
+	talk     *exchange9     // What the two nodes have exchanged in DRBD 9's dialect. Use the method exchange.
 	peerSize unit.Sector    // The size that the peer's disk offers (p_size), or 0 if unknown.
 	peerMax  uint32         // The peer's largest request, in bytes.
 	peerLim  QueueLimits
@@ -61,16 +61,18 @@ type PeerDevice struct {
 	answered                  bool           // The peer has sent its generations since we connected or announced a disk.
 	// Both disks were equal when the last connection ended, and ours has stayed attached since (RECONNECT).
 	equalAtDisconnect bool
-	need              standing.Need // What we tell the peer of our quorum without it. See noteNeededPeers.
+	need              standing.Need // Tells the peer whether we keep quorum if it leaves. See noteNeededPeers.
 	leaving           bool          // We have agreed that the peer detaches its disk.
-	knowsRemoval      bool          // The peer is being told that we remove the volume. It would take a P_STATE for a new one.
-	detaching         bool          // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
-	cacheInDoubt      bool          // The peer's last P_STATE said that its data may have lost a cache.
-	hasLeftOursBehind bool          // The peer's last P_STATE said that it has stored a generation which our lost disk lacks.
-	toldLeftBehind    bool          // Our last P_STATE said the same of the peer's lost disk.
-	hasCached         bool          // Over this connection, the peer has acknowledged a write of the volume before it was stable.
-	mayHaveLostWrites bool          // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
-	syncUUID          uint64        // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
+	// The peer is being told that we remove the volume. It would mistake a further P_STATE for a new volume.
+	knowsRemoval      bool
+	detaching         bool // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
+	cacheInDoubt      bool // The peer's last P_STATE said that its data may have lost a cache.
+	hasLeftOursBehind bool // The peer's last P_STATE said that it has stored a generation which our lost disk lacks.
+	// Our last P_STATE said that we have stored a generation which the peer's lost disk lacks.
+	toldLeftBehind    bool
+	hasCached         bool   // Over this connection, the peer has acknowledged a write of the volume before it was stable.
+	mayHaveLostWrites bool   // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
+	syncUUID          uint64 // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
 
 	lastMarkedAt uint64 // The position of our stamp when we last set a bit for a write that the peer lacks.
 	// The peer missed a write while it had our current UUID. Equal UUIDs then do not prove equal data, so
@@ -82,15 +84,18 @@ type PeerDevice struct {
 	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
 	isEarlyTarget bool
 
-	offeredAt   int64  // When we last offered an urbd peer of a cluster a resync (Event.Now).
-	timesTarget uint32 // Counts the resyncs from this peer, so that slow I/O of one does not act on the next.
+	offeredAt int64 // When we last offered an urbd peer of a cluster a resync (Event.Now).
+	// timesTarget counts the resyncs from this peer, so that late I/O of an earlier resync does not affect the next.
+	timesTarget uint32
 
 	sightings sightings
-	// We have offered the peer's disk of day 0 all that it lacked, so each bit that we have cleared since is of a
-	// block which it has got. That ends when the peer shows a tally of another disk, or when we attach a disk.
+	// hasOfferedAll is true if the peer's disk is of day 0 and we have offered it every block that it lacked. Each bit
+	// that we have cleared since then stands for a block that the peer has received. The flag is cleared when the peer
+	// shows the tally of another disk, or when we attach a disk.
 	hasOfferedAll bool
 
-	// The peer's last standing as a Primary with data named another Primary too, so we have not taken its count.
+	// ledBesideAnother is true if the peer's last standing as a Primary with data named a second Primary. Our stamp has
+	// then not adopted the peer's count of writes.
 	ledBesideAnother bool
 
 	proposal cluster.Proposal // The generation that the peer, as one of two Primaries, is about to begin.
@@ -205,18 +210,19 @@ type resync struct {
 	pace    syncrate.Controller
 	speed   syncrate.Meter
 
-	automatic bool            // Of a target: the credit of this tick is that of an automatic resync.
-	window    syncrate.Window // Of a target without a configured rate: see resyncpace.go.
-	zeroes    unit.Sector     // Of a target: it grows with answers that are zeroes, and shrinks with data.
-	pieces    []piece         // Of a target: ranges that the source has split, and that are asked for next.
+	automatic bool            // Target: urbd chooses the speed in this tick; see PeerDeviceConf.automatic.
+	window    syncrate.Window // Target: limits the requests in flight of an automatic resync; see resyncpace.go.
+	zeroes    unit.Sector     // Target: grows with answers of zeroes and shrinks with data; see requestSize.
+	pieces    []piece         // Target: the ranges that the source has split, which are requested next.
 }
 
 // withheld is the state of a source that keeps application writes from its target.
 type withheld struct {
-	on, stuck  bool        // Writes are being withheld; the last pass did not halve what was left.
+	// on is true while writes are being withheld. stuck is true if the last pass did not halve the dirty bits.
+	on, stuck  bool
 	served     []span      // The requests that the target has not acknowledged yet.
 	last       unit.Sector // The first sector of the last request.
-	comesAgain unit.Sector // How much the target will ask for again because we split it.
+	comesAgain unit.Sector // How much the target will request again because we have split its requests.
 	pass       uint64      // The bits that were left when this pass began.
 }
 

@@ -49,9 +49,9 @@ type peerReq struct {
 	kind     prKind
 	op       Op
 	used     bool
-	orphan   bool // Its connection has gone.
-	sent     bool // Its answer has been handed to the link.
-	active   bool // Its range is in dev.active, under the handle iv.
+	orphan   bool // The request's connection has ended.
+	sent     bool // The request's answer has been handed to the link.
+	active   bool // The request's range is in dev.active, under the handle iv.
 	csum     bool // It is a resync request of the peer that came with a checksum.
 	thin     bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
 	mapFirst bool // A thin request for which the map of holes is asked before the range is read.

@@ -24,14 +24,17 @@ func (d *Device) lead() {
 	if d.c.role != state.Primary {
 		if pl.leads {
 			leavesWrite := pl.writers != 0 && d.hasWriteThatPeerLacks()
-			lostOther := d.disk == state.UpToDate && d.c.anyUnreachable(pl.writers) // We may have counted and dropped its last writes.
+			// If the other Primary is out of reach, we may have counted its last writes and then dropped them.
+			lostOther := d.disk == state.UpToDate && d.c.anyUnreachable(pl.writers)
 			pl.leads, pl.follows = false, d.disk == state.UpToDate && d.anyMember((*PeerDevice).leadsAlong)
 			if leavesWrite || lostOther {
 				d.lostOneOfTwo(d.c.self())
 			}
 		}
 		if pl.lacksStamp && d.disk >= state.Negotiating {
-			d.stampAttached() // Our stamp would pass for that of the disk from now on.
+			// The disk was attached while we were Primary, so our stamp still names the data that applications saw. A
+			// Secondary's stamp is taken to name the data on its disk, so the disk needs a stamp of its own.
+			d.stampAttached()
 		}
 		pl.survivorDeadline = 0
 		d.closeDoor(false)

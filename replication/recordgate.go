@@ -43,7 +43,7 @@ type recordVerdict struct {
 	minority  bool // The connected nodes are no majority of the voters.
 	replaced  bool // We are Primary, and another node was promoted since.
 	breaksTie bool // Current data are in reach, so a tie-breaker may give back a quorum that was lost.
-	tieWaits  bool // It does not do so yet, because the missing disks may be about to connect too.
+	tieWaits  bool // The tie-breaker must wait, because the missing disks may be about to connect too.
 }
 
 func (d *Device) recordVerdict() recordVerdict {
@@ -164,8 +164,8 @@ func (p *PeerDevice) finishInterruptedGeneration() {
 	d.enterGeneration(next)
 }
 
-// hasDataToServe reports whether a Primary may have shown its data to applications. Only the record of its own term
-// tells whether those are current, because the one in its stored vote may be old.
+// hasDataToServe reports whether a Primary may have shown its data to applications. Only the record of the Primary's
+// own term tells whether the data are current, because the record in its stored vote may be old.
 func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
 		return d.place.leads && d.quorate
@@ -401,7 +401,8 @@ func (c *Core) elect(then func()) {
 	})
 }
 
-// judgeElection returns whether the record allows a promotion. A forced one ends each record in its way.
+// judgeElection returns whether the records allow a promotion. A forced promotion ends each record that would refuse
+// it.
 func (c *Core) judgeElection(m *promotion) state.RV {
 	for _, d := range c.vols {
 		elected := d.quorate && d.ledger.rules.Leads(d.memberSet())

@@ -58,9 +58,9 @@ func (d *Device) isLeftBehind() bool {
 	return r.Pairing == record.Apart && r.Second == d.c.cfg.NodeID && d.recordVerdict().replaced
 }
 
-// leaveOtherPrimarysNodes has a replaced Primary end its connections to the nodes that another Primary uses.
-// Those nodes then deal with its last writes as with those of a Primary that has died. When it has just been
-// left behind it ends all connections, because the other Primary may be waiting for that to choose its data.
+// leaveOtherPrimarysNodes makes a replaced Primary end its connections to the nodes that another Primary uses. Those
+// nodes then treat our last writes like the writes of a Primary that has died. If we have just been left behind, we end
+// all connections, because the other Primary may be waiting for their end before it chooses its data.
 func (d *Device) leaveOtherPrimarysNodes() {
 	l := &d.ledger
 	isNews := !l.leftBehind && d.isLeftBehind()
@@ -105,8 +105,8 @@ func (d *Device) leaveBlockedPartner() {
 	}
 }
 
-// recordAllowsWrite reports whether the Primary may begin a write now. One that has gone on without its partner
-// waits until the partner's last writes have landed on all disks, so that none of them overwrites a later one.
+// recordAllowsWrite reports whether the Primary may begin a write now. A Primary that has gone on without its partner
+// waits until the partner's last writes have reached all disks, so that they cannot overwrite a later write.
 func (d *Device) recordAllowsWrite() bool {
 	rules := &d.ledger.rules
 	if rules.Newest().Pairing == record.Apart && d.anyMember((*PeerDevice).servesAnother) {
@@ -140,7 +140,8 @@ func (d *Device) lostPartner() {
 	}
 }
 
-// This part ends the record for a Primary that it cannot name: a third one, or a second one beside an older urbd.
+// This part ends the record when there is a Primary that the record cannot name: a third Primary, or a second Primary
+// in a cluster with an older urbd.
 
 // primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary
 // that has been replaced is none: without the record it could go on.

@@ -15,14 +15,14 @@ import (
 // This file runs the rules of package record for a volume. It gives them the facts, and carries their
 // reports to the peers and their votes to the shell. recordgate.go has what the rules allow and forbid.
 
-// ledger is what a volume has for its record.
+// ledger is the state that a volume keeps in order to agree on its record with the other nodes.
 type ledger struct {
 	rules record.Node
 
-	fresh      uint64 // The generation that the present attempt to begin one has drawn, or 0.
+	fresh      uint64 // The UUID that was drawn for the generation that we are trying to begin, or 0.
 	unrecorded bool   // We were promoted while we knew of no record.
 	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
-	unserved   bool   // The volume was added to a Primary, and has not had data since that it may serve.
+	unserved   bool   // The volume was added to a Primary, and has not yet had data that applications may see.
 	verdict    recordVerdict
 	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
@@ -41,8 +41,8 @@ type ledger struct {
 // reports is what two nodes have reported of a volume on their present connection.
 type reports struct {
 	sent     record.Report
-	sends    bool   // We have sent one on the data stream.
-	received uint64 // The serial number of the last one that we have taken.
+	sends    bool   // We have sent a report on the data stream, so later reports may use the control stream.
+	received uint64 // The serial number of the last report that we have accepted from the peer.
 }
 
 // plainGen is a current UUID without the bit that tells the role.
@@ -274,7 +274,8 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	if stream == wire.Control && report == r.sent {
 		return
 	}
-	// An older urbd that has no vote takes the record from one report, and its end only from the next.
+	// An older urbd is told that a record with two Primaries has ended. If that urbd has no vote, it adopts the record
+	// from the first report, and notices the end only in the next. So the first report is sent twice.
 	if !r.sends && report.Newest.Pairing == record.Together {
 		d.c.reports++
 		p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)

@@ -26,9 +26,9 @@ type Request struct {
 	inTL        bool
 	active      bool // Its range is in dev.active, under the handle iv.
 	hold        bool // Its completion waits for the superblock or for a new generation.
-	peerHasIt   bool // A peer with an UpToDate disk has done it. A target of a resync does not count.
+	peerHasIt   bool // A peer with an UpToDate disk has done the request. A resync target does not count.
 	ahead       bool // Our disk has the write, but a peer has refused it, so it must be tried again.
-	mustFail    bool // It was tried again without quorum, so no generation or record covers it.
+	mustFail    bool // The request was retried without quorum, so no generation or record covers it.
 	alone       bool // We went on without the peers that it was sent to, or without the cache that held it.
 	failed      bool // This is a read that the local disk could not serve.
 	leftToPeers bool // This is a flush that was left to the peers.
@@ -45,8 +45,8 @@ type Request struct {
 	dagtag uint64
 	ticket actlog.Ticket
 	start  int64
-	// The connection and the session of a peer that refused this write in favour of a write of its own, which has not
-	// arrived yet. The session is 0 otherwise.
+	// These name the connection and the session of a peer that refused this write in favour of its own write.
+	// refusedInSession is 0 unless the peer's winning write has yet to arrive.
 	refusedBy        *Connection
 	refusedInSession uint32
 	buf              BufID // The data of a read that a peer has answered.

@@ -108,7 +108,7 @@ func (d *Device) decideResize() {
 		t.Decide(twopc.Retry)
 		return
 	case votes.Kind == twopc.No && minNonZero(d.offer(), w.cmd.Size) == size:
-		// We ask for no change, so a node that can't make one is not in the way.
+		// The size is to stay as it is, so the refusal of a node that cannot resize does not matter.
 	case votes.Kind != twopc.Yes:
 		w.rv, w.text = state.SSCWFailedByPeer, "a node is in a resync or a verify, or is Primary and would shrink, "+
 			"or its device is in use and its kernel can't resize it (UPDATE_SIZE, Linux 6.16): see the status of each"

@@ -42,8 +42,8 @@ func (p *PeerDevice) startTarget9() {
 }
 
 // takeFirstGeneration gives a disk that was never used the source's bitmap UUID as its generation, so that an
-// interrupted resync can continue where it stopped. The disk has none of that generation's data, and only its own
-// bits tell a third node so. They must therefore be on disk first, which bitsWritten says.
+// interrupted resync can continue where it stopped. The disk has none of that generation's data, and a third node can
+// learn this only from the disk's bitmap. So the bitmap must be stored first; bitsWritten says that it has been.
 func (p *PeerDevice) takeFirstGeneration(bitsWritten bool) {
 	d := p.dev
 	if !bitsWritten || !p.conn.targetLeadsResync() || !p.repl.Syncing() || !p.repl.IsTarget() {

@@ -99,9 +99,9 @@ func (d *Device) hold(r *peerReq) bool {
 		w.credit -= int64(r.sectors())
 		w.begin(d)
 		return false
-	case r.p.conf.namesMinRate(): // It waits for the next tick.
+	case r.p.conf.namesMinRate(): // The request waits for the next tick.
 	case w.watching(d.c.now):
-		if d.serving() <= w.courtesy.Allowed() || d.fitsIntoPause() { // r is one of those served.
+		if d.serving() <= w.courtesy.Allowed() || d.fitsIntoPause() { // The count of serving includes r itself.
 			w.begin(d)
 			return false
 		}

@@ -64,7 +64,7 @@ func (p *PeerDevice) enterTarget() {
 		d.of(s).Move(state.Inconsistent)
 	})
 	p.rs.active, p.rs.entering = false, true
-	p.noteSourcePosition() // An earlier resync may have brought data up to there.
+	p.noteSourcePosition() // An earlier resync may have brought us data up to the source's present position.
 	p.markThirdsAhead()
 	d.countResync()
 	p.timesTarget++
@@ -135,7 +135,8 @@ func (p *PeerDevice) resyncAfterGrow(source bool) {
 // show it as UpToDate: a write that only it has done would be overwritten.
 func (p *PeerDevice) isGoodCopy() bool { return p.disk == state.UpToDate && !p.isEarlyTarget }
 
-// isWorseDisk reports whether our disk, or else the peer's, is in a worse state than the other one.
+// isWorseDisk reports whether our disk is in a worse state than the peer's if ours is true, and whether the peer's disk
+// is in a worse state than ours otherwise.
 func (p *PeerDevice) isWorseDisk(ours bool) bool {
 	if ours {
 		return p.dev.disk < p.disk

@@ -99,8 +99,9 @@ func (p *PeerDevice) chooseKindOfOffer() {
 	}
 }
 
-// noteReturnAfterPass believes P_PEER_ACK about the peer again once all our Primaries write to it. They have then
-// noticed that they had lost it, and count it as lacking their earlier writes themselves.
+// noteReturnAfterPass makes us believe again what P_PEER_ACK says about the peer, once all our Primaries write to the
+// peer. By then the Primaries have noticed that they had lost the peer, and they themselves count it as lacking their
+// earlier writes.
 func (p *PeerDevice) noteReturnAfterPass() {
 	if pl := &p.dev.place; pl.passedTo&p.conn.node() != 0 && pl.writers&^p.peerStanding().Writers == 0 {
 		pl.passedTo &^= p.conn.node()

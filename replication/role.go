@@ -215,7 +215,9 @@ func (c *Core) tellNotPromoted(m *promotion) {
 		d.sendStates()
 	}
 	if m.agreed {
-		c.cluster.losses++ // Nodes that are not our peers learn it when we ask who is Primary.
+		// Counting a loss makes us ask the cluster who is Primary. That transaction tells the nodes that are not our
+		// peers that we were not promoted.
+		c.cluster.losses++
 		c.markRulesDue()
 	}
 }
@@ -482,7 +484,9 @@ func (c *Core) giveUpResuming(cmd *Command) {
 	was := c.resuming
 	c.resuming, c.mayProceed = false, true
 	if was && c.transactionsReachThirdNodes() {
-		c.cluster.losses++ // We have voted as a Primary. All nodes learn that we are none when we ask who is Primary.
+		// We have voted as a Primary. Counting a loss makes us ask the cluster who is Primary, and that transaction
+		// tells all nodes that we are not.
+		c.cluster.losses++
 		c.markRulesDue()
 	}
 	for _, d := range c.vols {
@@ -525,7 +529,7 @@ func (c *Core) becomeSecondary(cmd *Command) {
 		return
 	}
 	for _, d := range c.vols {
-		// Resuming I/O would begin this generation, but the resource might go down without that.
+		// Resuming I/O would begin the postponed generation, but the resource might go down before I/O is resumed.
 		if d.owesGenerationForMarks() {
 			d.dropDueGeneration()
 			d.beginPostponedGeneration()

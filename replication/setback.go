@@ -28,8 +28,10 @@ const tallyLeap = 1 << 36
 
 // ownTally is the tally of our disk.
 type ownTally struct {
-	stored  actlog.Tally // The tally on stable storage.
-	latest  actlog.Tally // The tally of the last transaction that was begun, or what the next one counts on from.
+	stored actlog.Tally // The tally on stable storage.
+	// latest is the tally from which the next transaction counts on. Usually it is the tally of the last transaction
+	// that was begun, but an attach sets it to the disk's stored tally, and leapTally raises it.
+	latest  actlog.Tally
 	writing actlog.Tally // The tally of the transaction in flight.
 
 	// The counts between found and first were left out, so no peer can have seen one of them on this disk. found is
@@ -55,7 +57,8 @@ func (s *sighting) add(o sighting) {
 	}
 }
 
-// sightings is what we and a peer know of each other's tallies. It outlasts connections and disks.
+// sightings holds the last known tallies of our disk and of a peer's disk. They are kept when the connection ends or a
+// disk is detached.
 type sightings struct {
 	ours, theirs sighting
 	sent         tallyBody // The last P_TALLY of this connection.
@@ -185,7 +188,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	d, s := p.dev, &p.sightings
 	theirs, ours := sightingIn(ev.Packet.Bytes), sightingIn(ev.Packet.Bytes[sightingSize:])
 	if !p.introduced {
-		p.sendTally() // The peer has to hear our old sighting before its new one replaces that.
+		p.sendTally() // The peer must hear the tally that we remember of its disk before its new tally replaces that memory.
 	}
 	s.ours.add(ours)
 	if theirs.Disk != 0 && theirs.Disk != s.theirs.Disk {
@@ -195,7 +198,8 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	case d.disk > state.Failed && d.hasLost(ours):
 		d.mendSetBack(p, ours)
 	case theirs.IsBehind(s.theirs.Tally) && n.link.joined:
-		// The peer has attached a disk, and does not know yet. The next handshake tells it.
+		// The peer has attached a disk, and does not know yet that the disk was set back. The next handshake tells the
+		// peer.
 		n.fail(state.NetworkFailure, "the peer's disk was set back to an older image: connecting anew")
 	case theirs.Disk != d.tally.latest.Disk:
 		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
@@ -205,7 +209,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// This part deals with our own disk when it has been found out.
+// This part deals with our own disk once a peer's sighting has shown that the disk was set back.
 
 // hasLost reports whether a peer's sighting of our disk is of a transaction that the disk does not have.
 func (d *Device) hasLost(seen sighting) bool {
@@ -238,8 +242,8 @@ func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
 	d.discardAll(func(bool) {})
 }
 
-// checkTallyAtAttach finds out a disk that is being attached beside a peer that has seen more of it. No peer has
-// heard of that disk yet, so the connections stay.
+// checkTallyAtAttach detects that the disk being attached was set back: a connected peer has seen a transaction that
+// the disk lacks. No peer has heard of the attach yet, so the connections stay.
 func (d *Device) checkTallyAtAttach() {
 	for _, p := range d.peerDevices() {
 		if p == nil || !p.conn.usable() || !d.hasLost(p.sightings.ours) {
@@ -271,8 +275,8 @@ func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1, Why: why})
 }
 
-// leapTally raises our tally above all that the disk may have had. It is called when the meta data on disk admit
-// that any block may differ, so that no peer finds the disk out a second time.
+// leapTally raises our tally above every count that the disk may have had, so that no peer detects the same setback a
+// second time. It is called once the meta data on disk say that any block may differ.
 func (d *Device) leapTally() {
 	t := &d.tally
 	if t.latest.Disk == 0 {

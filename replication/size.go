@@ -126,7 +126,8 @@ func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
 		}
 	}
 	for id := range d.super.Peers {
-		isVoter := d.recorded() && d.ledger.rules.Newest().Voters.Has(id) && d.c.connOf(uint8(id)) != nil // A replaced disk may not have met it.
+		// Configured voters count too, because our disk may be a replacement that has never met the voter's disk.
+		isVoter := d.recorded() && d.ledger.rules.Newest().Voters.Has(id) && d.c.connOf(uint8(id)) != nil
 		if id != int(d.c.cfg.NodeID) && !these.Has(id) && (d.hasMetDiskOf(id) || isVoter) {
 			return id, true
 		}

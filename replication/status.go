@@ -41,7 +41,7 @@ type DeviceStatus struct {
 	Vol         int
 	Disk        state.Disk
 	Size        unit.Sector // The size of the replicated device, or 0 while it is unknown.
-	SizeOption  unit.Sector // DiskConf.DiskSize, as the last resize of any node left it
+	SizeOption  unit.Sector // The value of DiskConf.DiskSize after the last resize by any node.
 	Read        uint64      // sectors
 	Written     uint64      // sectors
 	ALWrites    uint64
@@ -107,12 +107,13 @@ type PeerDeviceStatus struct {
 	Done       float64 // percent
 	Remaining  int64   // The ns until the end at the speed Rate, or -1 if unknown.
 
-	// A Primary that is urbd says whether it keeps its quorum if this node leaves it in order.
+	// SparesUs says that the peer keeps its quorum if this node leaves in order, and NeedsUs says that it does not.
+	// Only a Primary that runs urbd reports this.
 	SparesUs, NeedsUs bool
 	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excused it from quorum.
 	StillCounts bool
 
-	// The core leaves these two to its shell.
+	// The shell fills in the next two fields. The core does not set them.
 	StandsStill int64 // For how many ns the resync or verify has not been seen to move.
 	Degraded    bool  // This node crashed as Primary while the peer was away, and has not met it since.
 }
@@ -341,13 +342,13 @@ type VolumeFacts struct {
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
 type Votes struct {
-	Present int // The connected nodes that have a vote or break a tie, with this node.
-	All     int // The same with the nodes that are away.
+	Present int // The number of connected nodes that have a vote or break a tie, including this node.
+	All     int // The number of all nodes that have a vote or break a tie, whether connected or absent.
 
 	// These two say whether the connected peers would keep quorum without this node. They assume
 	// that the peers have our options, and reach the nodes that we reach.
-	OthersSurviveLoss bool // This node vanishes.
-	OthersSurviveDown bool // This node leaves in order, and its disk becomes Outdated.
+	OthersSurviveLoss bool // The peers keep quorum if this node vanishes.
+	OthersSurviveDown bool // The peers keep quorum if this node leaves in order and its disk becomes Outdated.
 }
 
 // PeerFacts are what explains the state of a volume on one peer.

@@ -79,7 +79,7 @@ func (c *Core) delVolume(cmd *Command) {
 		}, func() {
 			c.when(func() bool { return d.removed && idle() }, func() {
 				c.vols = slices.Delete(c.vols, c.position(d), c.position(d)+1)
-				c.followQuorum() // It may have been the only volume without quorum.
+				c.followQuorum() // The removed volume may have been the only volume without quorum.
 			})
 		})
 	})
@@ -204,7 +204,8 @@ func (c *Core) forget(n *Connection) {
 		d.peers[n.idx] = nil
 		d.ids.Remove(int(n.peer))
 		if d.bm != nil && c.peersConfigured() == 1 && d.super.Peers[n.peer].BitmapIndex >= 0 {
-			d.genPeer = int(n.peer) // The generations that begin without a peer are stored toward this one.
+			// Generations that begin while no peer is configured are stored in the entry of this last peer.
+			d.genPeer = int(n.peer)
 		}
 		d.countAbsent()
 	}

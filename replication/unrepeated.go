@@ -14,8 +14,8 @@ import (
 // list the writes that a peer has missed within our generation, until their Primary has repeated them. A write
 // that has lost a conflict is always repeated.
 
-// mostUnrepeated limits that list. If more writes are missed, the peer counts as lacking one until it gets a resync,
-// or a new generation leaves it behind.
+// mostUnrepeated limits the list of writes that a peer has missed. If the peer misses more, it counts as lacking a
+// write until it gets a resync, or a new generation leaves it behind.
 const mostUnrepeated = 1024
 
 // noteUnrepeated adds a third node's write that the peer has missed. It must be called before the write is marked.

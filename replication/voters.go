@@ -122,7 +122,7 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 	}
 	for _, node := range d.unconfigured() {
 		if d.formerClients.Has(node) {
-			continue // Its entry in the meta data is left from a disk that it once had.
+			continue // The client's entry in the meta data is left over from a disk that it once had.
 		}
 		vote := quorum.Unknown
 		if d.super.Peers[node].Flags&md.PeerOutdated != 0 {
@@ -183,8 +183,8 @@ func (d *Device) excuseAbsentPeers() {
 func (d *Device) noteQuorumless(reached nodes.Set) {
 	known := d.quorate && reached != 0
 	quorumIsHere := known && d.quorateAmong(reached)
-	// A node without quorum stays out of our count while we are the one Primary. If a majority elects it all
-	// the same, the record keeps us from writing beside it.
+	// A node without quorum stays out of our count while we are the only Primary. If a majority elects that node
+	// nevertheless, the record keeps us from writing at the same time.
 	yieldsToUs := d.recorded() && d.c.cluster.knownPrimaries == d.c.self()
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -378,7 +378,7 @@ func (c *Core) endExcusesInReach(reached nodes.Set) {
 	}
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {
-			reached &^= n.node() // It is connecting to us, which is rule 3.
+			reached &^= n.node() // This node is connecting to us directly, so rule 3 applies instead.
 		}
 	}
 	ended := false

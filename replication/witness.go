@@ -112,10 +112,10 @@ func (d *Device) witnessOwnData() {
 	}
 }
 
-// witnessLeavingDisk keeps the generation of a good disk in mind that is let go while nobody writes.
+// witnessLeavingDisk remembers the generation of a good disk that we give up while no node writes.
 func (d *Device) witnessLeavingDisk() {
 	if d.bm == nil || d.c.inUse() || d.place.writers != 0 {
-		return // the Primary says what is settled
+		return // While there is a Primary, the Primary says which generation is settled.
 	}
 	if descent := d.descent(); d.place.witness.ContinuesIn(descent) {
 		d.place.witness.Newest = descent

@@ -20,16 +20,16 @@ import (
 // the volume's minor. Only the goroutine that has the resource's turn changes it.
 type blockDevice struct {
 	id           int
-	registered   bool      // This daemon has added it to the node's registry.
-	live         bool      // This daemon has started it, or taken it over.
-	served       bool      // The current engine has its queue.
-	recovering   bool      // Its recovery has begun, and END_USER_RECOVERY has not been sent yet.
-	stopped      bool      // It has been stopped, and cannot be opened any more.
-	shape        shape     // It is changed under the resource's mu.
-	sealState    sealState // It is changed under the resource's mu.
-	systemdReady bool      // systemd may use it, because the resource has been Primary.
-	udevMayProbe bool      // udev may read its contents, which is allowed only on a Primary.
-	dropped      bool      // It is to be removed without waiting for its users.
+	registered   bool      // This daemon has added the device to the node's registry.
+	live         bool      // This daemon has started the device, or taken it over.
+	served       bool      // The current engine has the device's queue.
+	recovering   bool      // The device's recovery has begun, and END_USER_RECOVERY has not been sent yet.
+	stopped      bool      // The device has been stopped, and cannot be opened any more.
+	shape        shape     // This field is changed under the resource's mu.
+	sealState    sealState // This field is changed under the resource's mu.
+	systemdReady bool      // systemd may use the device, because the resource has been Primary.
+	udevMayProbe bool      // udev may read the device's contents, which is allowed only on a Primary.
+	dropped      bool      // The device is to be removed without waiting for its users.
 }
 
 const recoveryFlags = uapi.FUserRecovery | uapi.FUserRecoveryReissue
@@ -110,7 +110,7 @@ func (r *resource) configureDevice(ctx context.Context, driver frontend.Driver, 
 	return r.writeUdevFile(v) // udev looks for the file as soon as the device appears.
 }
 
-// startDevice does the second step. If it fails, it leaves nothing behind.
+// startDevice makes a prepared device appear to applications. If it fails, it leaves nothing behind.
 func (r *resource) startDevice(ctx context.Context, v *volume) error {
 	err := r.startAndRegister(ctx, v)
 	if err != nil {

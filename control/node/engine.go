@@ -227,8 +227,8 @@ func (r *resource) replaceEngine(why error) {
 	}
 }
 
-// countDeath notes the death of an engine. It returns how long to wait before the next engine starts,
-// and whether there should be none.
+// countDeath notes the death of an engine. It returns how long to wait before the next engine starts, and whether the
+// resource is given up instead.
 func (r *resource) countDeath(now time.Time) (wait time.Duration, givenUp bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,17 +9,20 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file holds events back while a block device gets a size that a peer has brought. Whoever waits for the
-// connection, as wait-connect does, then finds a device of the new size, and not the old one or none.
+// This file holds events back while a block device is adapted to a new size that came from a peer. A program that waits
+// for the connection, as wait-connect does, then finds a device of the new size. Otherwise it might find the old
+// device, or no device.
 
 // longestHold is how long events wait for a block device at most.
 const longestHold = 5 * time.Second
 
 // heldEvents has the reports that listeners have not been told of yet. The publisher's mu guards it.
 type heldEvents struct {
-	reports  []engine.Report
-	timer    *time.Timer // It is nil unless events are being held.
-	commands int         // A command reports its own result only when the devices fit, so nothing is held meanwhile.
+	reports []engine.Report
+	timer   *time.Timer // It is nil unless events are being held.
+	// commands counts the running commands that change the resource. No events are held while a command runs, because a
+	// command reports its result only when the block devices have the right size.
+	commands int
 }
 
 // holdsBack keeps a report for later, and reports whether it has done so. The publisher's mu is held.

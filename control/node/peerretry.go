@@ -74,7 +74,9 @@ func (r *resource) retryRefusedPeer(peer uint8) {
 		defer r.endTurn()
 		r.mu.Lock()
 		x.scheduled[peer] = false
-		stillRefused := x.count[peer] > 0 // If it was let in since, it stands alone for another reason.
+		// A successful Dial resets the count. If the peer has been accepted since the refusal, a StandAlone connection
+		// has another cause, and is not retried.
+		stillRefused := x.count[peer] > 0
 		r.mu.Unlock()
 		if c := r.connectionTo(uint32(peer)); stillRefused && c != nil && c.wanted && r.standsAlone(peer) {
 			r.log.Info().Uint8("peer_node_id", peer).Msg("the peer was refused: it is tried again")

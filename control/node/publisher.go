@@ -18,7 +18,7 @@ import (
 type publisher struct {
 	n    *Node
 	wake chan struct{}
-	jobs chan func() // Functions that run executes between two samples.
+	jobs chan func() // The method run executes these functions between two samples.
 	done chan struct{}
 	quit chan struct{}
 	once sync.Once

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// This file keeps the devices of a resource in step with its states and its users. Each resource has one
-// goroutine that compares what is with what should be, whenever something may have changed.
+// This file keeps the devices of a resource in step with its states and its users. Whenever something may have changed,
+// one goroutine for each resource compares the existing devices with the devices that the resource needs.
 
 // The pause between two failed attempts doubles from the first value to the second. The loop has to poll,
 // because the kernel has no event for the end of most obstacles.

@@ -78,7 +78,7 @@ func explainRefusal(res control.Result) string {
 // accepted them long before, and then only fsync tells the writer. ublk does not say whether a write comes
 // from the page cache, so all of them count.
 
-// refusedWrites is the count of one volume. The resource's mu guards it.
+// refusedWrites counts the refused writes of one volume. The resource's mu guards it.
 type refusedWrites struct {
 	total  uint64
 	logged uint64 // The total that the last warning named.

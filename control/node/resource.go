@@ -40,7 +40,7 @@ type resource struct {
 
 	reconcileDue  chan struct{}       // It wakes reconcileLoop.
 	awaitsClose   atomic.Bool         // The openWatcher is to wake reconcileLoop when no device is open.
-	freezers      []*frontend.Freezer // The turn guards it.
+	freezers      []*frontend.Freezer // Only the goroutine that has the turn may use this field.
 	deviceTrouble string              // The last error that reconcileDevices has logged. The turn guards it.
 
 	journalMu sync.Mutex // It is held while the record is written, renamed or removed.
@@ -101,8 +101,10 @@ type connection struct {
 	net             control.NetConf
 	paths           []control.Path
 	peerDeviceConfs map[uint32]control.PeerDeviceConf // It is indexed by volume.
-	wanted          bool                              // An administrator has asked for it to be connected.
-	absentAt        time.Duration                     // When, since boot, the last daemon ended without this peer; 0 if it was connected.
+	wanted          bool                              // An administrator has asked for this peer to be connected.
+	// absentAt is the time since boot at which the previous daemon ended, if this peer was not connected then. It is 0
+	// if the peer was connected.
+	absentAt time.Duration
 }
 
 func (n *Node) newResource(name string) *resource {

@@ -24,7 +24,7 @@ type role uint8
 const (
 	secondary       role = iota
 	forcedSecondary      // No open succeeds until the users that were thrown out have gone.
-	openedPrimary        // It was promoted by an open, and stays Primary until the last close.
+	openedPrimary        // An open promoted the resource, which stays Primary until the last close.
 	commandedPrimary
 )
 
@@ -79,8 +79,8 @@ func (r *resource) promoteCore(to role, force bool) control.Result {
 	return res
 }
 
-// demoteCore demotes the core, and notes the new role. It gives up the devices of dropped, or with force all of them.
-// The caller holds roleMu.
+// demoteCore demotes the core, and notes the new role. It marks the devices of the volumes in dropped for removal, or
+// the devices of all volumes if the demotion is forced. The caller holds roleMu.
 func (r *resource) demoteCore(cmd *replication.Command, dropped ...*volume) control.Result {
 	res := r.doRoleChange(cmd)
 	if !res.Succeeded() {

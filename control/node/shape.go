@@ -47,8 +47,8 @@ func (r *resource) shapeFor(v *volume, st *replication.DeviceStatus) shape {
 	return shape{st.Size, l.LogicalBlock, l.PhysicalBlock, l.BufBytes(r.n.cfg.MaxIO), l.MaxDiscard}
 }
 
-// suits reports whether a device of this shape can stay where a new one would get the shape want. That its
-// requests are smaller than they could be is no reason to replace it.
+// suits reports whether an existing device of shape s can be kept, given that a new device would get the shape want. A
+// device is not replaced merely because its limits on the size of requests are lower than necessary.
 func (s shape) suits(want shape) bool {
 	return s.Size == want.Size && s.LogicalBlock == want.LogicalBlock && s.PhysicalBlock >= want.PhysicalBlock &&
 		s.MaxIO <= want.MaxIO && s.MaxDiscard <= want.MaxDiscard && (s.MaxDiscard == 0) == (want.MaxDiscard == 0)
@@ -60,7 +60,7 @@ func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
 	if v.dev == nil || r.isPrimary() || r.awaitsThrownOutClients(v) {
 		return nil
 	}
-	if v.dev.dropped { // A forced demotion could not remove it.
+	if v.dev.dropped { // A forced demotion could not remove the device.
 		return r.tearDownDevice(ctx, v)
 	}
 	if !v.dev.served {

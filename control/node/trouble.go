@@ -19,15 +19,15 @@ const briefConnection = 5 * time.Second
 // All but partedAt is forgotten when the connection is up again.
 type trouble struct {
 	why        string // Why the connection is not up.
-	apartSince uint64 // When it ended, in seconds since 1970; 0 if this daemon has not seen that.
-	splitSince uint64 // When a split brain was found. A later reason does not replace that one.
+	apartSince uint64 // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
+	splitSince uint64 // When a split brain was first found. This is kept if why changes later.
 
 	// partedAt is when the nodes last replicated to each other, in seconds since 1970. They have to
 	// connect in order to find a split brain, and such a connection does not count.
 	partedAt    uint64
 	connectedAt time.Time
 
-	stalled map[int]bool // By volume: the log says that the resync stands still.
+	stalled map[int]bool // By volume number: the daemon has logged that the volume's resync stands still.
 }
 
 // noteConnection stores why a connection went down. The reason is kept until the connection is up again.

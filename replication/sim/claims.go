@@ -38,7 +38,7 @@ var claims = []string{
 	"sent P_RS_SPLIT", "a hole found in the map", "a target with old data",
 }
 
-// claims9 is what lives in DRBD 9's dialect claim: what is the dialect's own.
+// claims9 lists what lives in DRBD 9's dialect must cover. It has only the cases that are special to that dialect.
 var claims9 = []string{
 	"handshake rule just-created-both", "handshake rule just-created-self", "handshake rule reconnected", "handshake rule crashed-primary",
 	"handshake rule both-off", "handshake rule bitmap-peer", "handshake rule bitmap-self",
@@ -54,7 +54,8 @@ var boldClaims = []string{
 	"a peer removed and added", "a disk error and a broken network", "fence-peer failed",
 }
 
-// notClaimed are events of requests that are not told of: what is sent again.
+// notClaimed lists the request events that a run need not cover. The core sends requests again without applying the
+// event RESEND, so that event is never counted.
 var notClaimed = []string{"RESEND"}
 
 // Unmet returns what a run claims to test and never hit.

@@ -8,11 +8,11 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// descent knows all generations of a cluster's volumes, and which of them have what was answered.
+// descent records the ancestry of all generations of a cluster's volumes, and which of them have the answered writes.
 type descent struct {
 	parent map[uint64]uint64
-	truth  map[uint16]uint64 // by volume: in which the last write was answered
-	at     map[uint16]uint64 // and when that began
+	truth  map[uint16]uint64 // By volume: the generation in which the last write was answered.
+	at     map[uint16]uint64 // By volume: when that write began.
 }
 
 // gen is the generation of a volume's disk, 0 without one.
@@ -24,14 +24,14 @@ func (v *Volume) gen() uint64 {
 	return d.CurrentUUID &^ uuid.PrimaryBit
 }
 
-// shown is the one that its applications see.
+// shown returns the generation that the volume's applications see.
 func (v *Volume) shown() uint64 {
 	d, _ := v.status()
 	return d.ExposedUUID &^ uuid.PrimaryBit
 }
 
-// begin takes the data of a node for the first. That node may have just begun a generation which is on no disk yet.
-// The first one is then its parent, which the other nodes still have.
+// begin takes the generations of node n as the roots of the ancestry. The node may have just begun a generation which
+// is on no disk yet. The root is then that generation's parent, which the other nodes still have.
 func (d *descent) begin(n *Node) {
 	*d = descent{map[uint64]uint64{}, map[uint16]uint64{}, map[uint16]uint64{}}
 	for _, v := range n.vols {
@@ -68,7 +68,7 @@ func (d *descent) answered(v *Volume, op *operation) {
 	}
 }
 
-// stems tells whether gen is from, or stems from it.
+// stems reports whether the generation gen equals the generation from, or descends from it.
 func (d *descent) stems(gen, from uint64) bool {
 	for ; gen != 0; gen = d.parent[gen] {
 		if gen == from {
@@ -78,12 +78,12 @@ func (d *descent) stems(gen, from uint64) bool {
 	return false
 }
 
-// forked tells whether each of two generations has something of its own.
+// forked reports whether two generations have diverged, so that neither descends from the other.
 func (d *descent) forked(a, b uint64) bool {
 	return a != 0 && b != 0 && !d.stems(a, b) && !d.stems(b, a)
 }
 
-// everForked tells whether some generation was gone on from twice.
+// everForked reports whether any generation has more than one child, which means that the history has diverged.
 func (d *descent) everForked() bool {
 	seen := map[uint64]bool{}
 	for _, p := range d.parent {
@@ -95,10 +95,10 @@ func (d *descent) everForked() bool {
 	return false
 }
 
-// good tells whether a disk is of a generation that has all that was answered.
+// good reports whether the generation of a volume's disk has all answered writes.
 func (d *descent) good(v *Volume) bool { return d.stems(v.gen(), d.truth[v.num]) }
 
-// hasChild tells whether some disk has gone on from a generation.
+// hasChild reports whether any disk has begun a generation whose parent is gen.
 func (d *descent) hasChild(gen uint64) bool {
 	return slices.Contains(slices.Collect(maps.Values(d.parent)), gen)
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file is what full lives have that allow two Primaries: applications write on both
-// nodes, much of it to the same few blocks.
+// This file has the parts of a full life that are special to two Primaries. Applications write on both nodes, often to
+// the same few blocks.
 
-// twoPrimaries makes a tenth of the lives such ones.
+// twoPrimaries allows two Primaries in 15 percent of the lives that use protocol C.
 func (c *PairConfig) twoPrimaries(r *Rand) {
 	if !r.Chance(0.15) || c.Net.Protocol != replication.ProtocolC {
 		return
 	}
 	c.Net.TwoPrimaries = true
 	if c.Net.Fencing == replication.FPResource {
-		c.Net.Fencing = replication.FPStonith // the other cannot fence a Primary
+		c.Net.Fencing = replication.FPStonith // The policy resource-only cannot fence a Primary.
 	}
 	if c.Disk.OnIOError == replication.EPPassOn {
 		c.Disk.OnIOError = replication.EPDetach // nobody could take all data anew
@@ -33,7 +33,7 @@ func (c *PairConfig) twoPrimaries(r *Rand) {
 	c.Net.RRConflict = pick(uuid.ASBDisconnect, uuid.ASBViolently)
 }
 
-// bothPrimary tells whether both nodes are.
+// bothPrimary reports whether both nodes are running and Primary.
 func (s *Story) bothPrimary() bool {
 	for _, n := range s.Nodes {
 		if n.Core == nil || !n.Core.Primary() {
@@ -66,15 +66,15 @@ func (s *Story) secondPrimary() {
 	})
 }
 
-// rivals tells whether a node may have data of its own, which are not to be given up on the
-// way. They may also be on a disk that is detached.
+// rivals reports whether node n may have data that the other node lacks, perhaps on a detached disk. The story must
+// then not give up those data with a command such as invalidate.
 func (s *Story) rivals(n *Node) bool {
 	wasPrimaryApart := func(v *Volume) bool { x := s.truths.vols[v.num]; return x.apart() && x.ruled[n.ID] }
 	return s.truths != nil && (n.vols[0].truth() != s.Other(n).vols[0].truth() || slices.ContainsFunc(n.vols, wasPrimaryApart))
 }
 
-// oneYields has a Primary become Secondary, one of both if both are, where the nodes do not
-// find together: policies may want it to be the target.
+// oneYields demotes one Primary if the nodes are not in sync. A split-brain policy may want that node to be the target
+// of the resync, and the nodes may be unable to connect while it is Primary.
 func (s *Story) oneYields() {
 	if s.truths == nil || s.InSync() {
 		return

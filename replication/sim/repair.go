@@ -153,7 +153,7 @@ func (s *Story) resyncAgain() {
 func (s *Story) settled() bool {
 	for _, n := range s.Nodes {
 		if len(n.replies) > 0 || n.paused > s.now {
-			return false // what a process that stands still was sent, it has yet to write
+			return false // A command is unanswered, or a paused process has yet to write what it was sent.
 		}
 	}
 	if !s.Quiet() || !s.InSync() {
@@ -167,8 +167,8 @@ func (s *Story) settled() bool {
 	return true
 }
 
-// unread tells whether blocks of a volume stay marked since an error was passed on that a
-// read met.
+// unread reports whether a node with on-io-error pass_on still has blocks of the volume marked out of sync. Under that
+// policy a failed read leaves such marks behind.
 func (s *Story) unread(vol uint16) bool {
 	for _, n := range s.Nodes {
 		if v := n.volume(vol); s.diskConf(v).OnIOError == replication.EPPassOn && v.OutOfSync() != 0 {

@@ -7,25 +7,25 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// truths are for lives with two Primaries: nodes that are apart have an oracle each, since
-// both may go on. When they meet, the target of the resync takes that of its source. It may
-// have answered writes alone that are lost then, but only after split brain: if the table of
-// generations sees none, that is a failure.
+// truths has the oracles of a life with two Primaries. While the nodes are apart each has its own oracle, because both
+// may go on writing. When they meet, the target of the resync adopts the oracle of its source. Writes that the target
+// answered alone are then lost. That is allowed only after a split brain: if the table of generations shows no split
+// brain, the life fails.
 type truths struct {
 	w    *World
 	vols map[uint16]*schism
 }
 
-// schism is one volume. Arrays are by node.
+// schism is the state of one volume's oracles. The arrays are indexed by node-id.
 type schism struct {
 	of      [2]*Oracle
-	parted  uint64  // clock of the oracles when they became two
-	met     [2]bool // the node has found the other again
-	equal   [2]bool // and found that nothing is to be synchronised
-	through [2]bool // it had no disk then: its applications see the other's data
-	decided bool    // there was split brain, and somebody solved it
-	ruled   [2]bool // the node was Primary since they parted
-	lives   [2]int  // which life of each it was then
+	parted  uint64  // The clock of the oracles when each node got its own.
+	met     [2]bool // The node has connected to the other node again.
+	equal   [2]bool // The node has found that nothing needs a resync.
+	through [2]bool // The node has no disk, so its applications see the other node's data.
+	decided bool    // There was a split brain, and it has been resolved.
+	ruled   [2]bool // The node has been Primary since the nodes parted.
+	lives   [2]int  // The value of Node.life when the nodes parted.
 	began   [2]bool // the node has begun a generation since they parted
 
 	syncUUID [2]uint64 // the node's current UUID when it last was about to become a resync target
@@ -46,8 +46,8 @@ func newTruths(p *Pair) *truths {
 	return t
 }
 
-// truth returns the oracle that the applications of a volume on a node go by: that of the
-// other node if only that has a disk.
+// truth returns the oracle that judges the applications of this volume. That is the other node's oracle if only the
+// other node has a disk.
 func (v *Volume) truth() *Oracle {
 	t := v.n.w.truths
 	if t == nil {
@@ -60,7 +60,7 @@ func (v *Volume) truth() *Oracle {
 	return x.of[i]
 }
 
-// second returns the oracle of the other node if that is another one, else nil.
+// second returns the oracle that truth does not return, or nil if both nodes share one oracle.
 func (v *Volume) second() *Oracle {
 	if t := v.n.w.truths; t != nil && t.vols[v.num].apart() {
 		x := t.vols[v.num]
@@ -97,7 +97,8 @@ func (v *Volume) ended(op *operation, data []uint64) {
 	second := v.second()
 	if second != nil {
 		x := v.n.w.truths.vols[v.num]
-		// Else the other has it: also one that has just died, if its ack was on its way.
+		// Unless the write was done alone, the other node has it. That holds even for a node that has just died, if its
+		// ack was on its way.
 		op.alone = (!x.met[v.n.ID] && v.Repl() < state.Established || x.through[1-v.n.ID]) && v.Disk() >= state.Inconsistent
 		// A disk that is not UpToDate cannot answer a write alone. The other node's oracle demands that write.
 		op.alone = op.alone && (v.Disk() == state.UpToDate || !op.shared)
@@ -108,7 +109,8 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		v.truth().end(v.n.w, op, data)
 	}
 	if second != nil && op.isWrite() {
-		// Of a node without a disk the second is what that had: it has not got the write.
+		// If this node works through the other node's disk, the second oracle describes the disk that this node has
+		// lost. That disk did not get the write, so the write does not count as successful there.
 		second.endWrite(op, op.Errno == 0 && !v.n.w.truths.vols[v.num].through[v.n.ID])
 	}
 }
@@ -127,7 +129,7 @@ func (v *Volume) diskHas(op *operation) bool {
 // other is the volume on the other node.
 func (v *Volume) other() *Volume { return v.n.w.Nodes[1-v.n.ID].volume(v.num) }
 
-// part is the end of a connection.
+// part notes the end of the connection, and gives each node its own oracle.
 func (t *truths) part() {
 	if t == nil {
 		return
@@ -139,7 +141,7 @@ func (t *truths) part() {
 			o.leave(uint8(1 - i))
 			v := t.w.Nodes[i].volume(vol)
 			v.underWay(func(op *operation) { o.expect(op, false) })
-			if v.Disk() < state.Inconsistent { // the other's disk served them
+			if v.Disk() < state.Inconsistent { // The other node's disk served this node's reads.
 				v.doubtReads()
 			}
 		}
@@ -172,8 +174,8 @@ func (x *schism) split(t *truths) {
 	}
 }
 
-// letGo is a node that loses its disk while it sees good data of the other's: what is written now its
-// disk does not have, should it ever go on with it.
+// letGo notes that a node loses its disk while the other node has good data. The lost disk lacks all later writes, so
+// it gets its own oracle in case the node ever uses that disk again.
 func (t *truths) letGo(v *Volume) {
 	x, i := t.vols[v.num], v.n.ID
 	if x.apart() || v.Repl() < state.Established || v.other().Disk() < state.UpToDate {
@@ -292,7 +294,7 @@ func (t *truths) moved(v *Volume, from, to state.Repl) {
 	}
 }
 
-// served is a node without a disk that sees the other's data from now on.
+// served notes that a node without a disk sees the other node's data from now on.
 func (t *truths) served(v *Volume) {
 	x, i := t.vols[v.num], v.n.ID
 	if x.apart() && !x.through[i] && v.Repl() >= state.Established && v.Disk() < state.Inconsistent {
@@ -331,7 +333,8 @@ func (t *truths) join(v *Volume) {
 	v.doubtReads()
 }
 
-// doubtReads: what a node reads while it gets other data may be either's.
+// doubtReads marks the requests in flight as unsure. While a node changes over to other data, a read may return the old
+// data or the new.
 func (v *Volume) doubtReads() {
 	for i := range v.tags {
 		if t := &v.tags[i]; t.busy {
@@ -340,7 +343,7 @@ func (v *Volume) doubtReads() {
 	}
 }
 
-// decide notes that generations name a split brain: who goes on after it may lose writes.
+// decide notes that the generations show a split brain. A node may lose writes when the split brain is resolved.
 func (t *truths) decide(vol uint16) {
 	if t != nil {
 		t.vols[vol].decided = true
