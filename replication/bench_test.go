@@ -11,11 +11,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// twin is one of two cores that are joined by the shortest possible shell: what
+// twin is one of several cores that are joined by the shortest possible shell: what
 // one wants is done by the next round, without copying or allocating.
 type twin struct {
 	c       *Core
-	peer    *twin
+	peer    *twin // The core at the other end of the first connection.
+	third   *twin // The core at the other end of the second connection, or nil in a pair.
 	events  []Event
 	packets []wire.Packet // the events' packets, in the same order
 	doing   []Event
@@ -37,7 +38,7 @@ func newTwins(tb testing.TB, net NetConf, cache bool) (a, b *twin) {
 		t.c = New(Config{Name: "r0", NodeID: uint8(i), Seed: uint64(i + 1), Depth: 128, Version: 101, Report: true})
 		t.command(Command{Kind: CmdNewVolume})
 		t.command(Command{Kind: CmdNewPeer, Peer: uint8(1 - i), Net: &net})
-		t.attach(tb, 1-i, cache)
+		t.attach(tb, cache, 1-i)
 		t.command(Command{Kind: CmdConnect, Peer: uint8(1 - i)})
 	}
 	for i, t := range twins {
@@ -53,8 +54,8 @@ func newTwins(tb testing.TB, net NetConf, cache bool) (a, b *twin) {
 	return twins[0], twins[1]
 }
 
-func (t *twin) attach(tb testing.TB, peer int, cache bool) {
-	shape := md.DefaultShape(md.Internal, twinBits*unit.BlockSize+1<<20, 1)
+func (t *twin) attach(tb testing.TB, cache bool, peers ...int) {
+	shape := md.DefaultShape(md.Internal, twinBits*unit.BlockSize+1<<20, uint32(len(peers)))
 	sb, err := md.New(md.V09, shape)
 	if err != nil {
 		tb.Fatal(err)
@@ -65,9 +66,11 @@ func (t *twin) attach(tb testing.TB, peer int, cache bool) {
 	}
 	sb.CurrentUUID, sb.EffectiveSize = rigUUID, twinBits*unit.SectorsPerBit
 	sb.Flags |= md.Consistent | md.WasUpToDate
-	sb.Peers[peer].BitmapIndex = 0
+	for slot, peer := range peers {
+		sb.Peers[peer].BitmapIndex = int32(slot)
+	}
 	conf := DefaultDiskConf()
-	t.command(Command{Kind: CmdAttach, Attach: &Attach{Super: sb, Layout: l, Bitmap: bitmap.New(twinBits, 1, nil), Conf: conf,
+	t.command(Command{Kind: CmdAttach, Attach: &Attach{Super: sb, Layout: l, Bitmap: bitmap.New(twinBits, len(peers), nil), Conf: conf,
 		Limits: QueueLimits{LogicalBlock: 512, MaxBIO: 1 << 20, VolatileCache: cache}, Pages: make([]byte, MetaPages*pageSize),
 		MaxSize: twinBits * unit.SectorsPerBit}})
 }
@@ -115,10 +118,17 @@ func (t *twin) round() bool {
 		if o.Packet.DataLen > 0 {
 			ev.Buf = 1
 		}
-		t.peer.add(ev, o.Packet)
-		if o.ID != 0 {
-			t.add(Event{Kind: EvSent, ID: o.ID}, wire.Packet{})
+		to := [...]*twin{t.peer, t.third}[o.Conn]
+		if to.third == t {
+			ev.Conn = 1
 		}
+		to.add(ev, o.Packet)
+		if o.ID != 0 {
+			t.add(Event{Kind: EvSent, Conn: o.Conn, ID: o.ID}, wire.Packet{})
+		}
+	}
+	for range fx.Votes {
+		t.command(Command{Kind: CmdVoteStored})
 	}
 	for i := range fx.Handler {
 		if fx.Handler[i].ID != 0 {
@@ -133,7 +143,7 @@ func (t *twin) round() bool {
 }
 
 func run(a, b *twin) {
-	for a.round() || b.round() {
+	for a.round() || b.round() || a.third != nil && a.third.round() {
 	}
 }
 
@@ -153,11 +163,17 @@ func (t *twin) load(n, depth int, op Op, spread uint64) {
 		}
 		t.round()
 		t.peer.round()
+		if t.third != nil {
+			t.third.round()
+		}
 	}
 	run(t, t.peer)
 	for _, later := range []int64{epochLife, epochRest} { // the last epoch ends, and is reported
 		t.now = max(t.now, 1e9) + later
 		t.peer.now = t.now
+		if t.third != nil {
+			t.third.now = t.now
+		}
 		t.add(Event{Kind: EvTick}, wire.Packet{})
 		run(t, t.peer)
 	}

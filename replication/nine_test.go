@@ -22,7 +22,7 @@ func newNines(t *testing.T) *nines {
 		x.c = New(Config{Name: "r0", NodeID: uint8(i), Seed: uint64(i + 1), Depth: 128})
 		x.command(Command{Kind: CmdNewVolume})
 		x.command(Command{Kind: CmdNewPeer, Peer: uint8(1 - i), Net: &net})
-		x.attach(t, 1-i, false)
+		x.attach(t, false, 1-i)
 		x.command(Command{Kind: CmdConnect, Peer: uint8(1 - i)})
 	}
 	w.run()
