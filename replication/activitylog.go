@@ -193,8 +193,8 @@ func (d *Device) markUnloggedWrites() {
 // a transaction, and all that is inside the log is copied after a crash. docs/large-volumes.md weighs
 // the two.
 
-// AutomaticALExtents is the value of DiskConf.ALGrowsTo where al-extents is not set. It is all that the
-// usual ring of 32 KiB can name. These 25.1 GiB take a resync 51 seconds at 500 MiB/s.
+// AutomaticALExtents is the value of DiskConf.ALGrowsTo where al-extents is not set. It is the most extents that an
+// on-disk activity log of the usual 32 KiB can hold. These 25.1 GiB take a resync 51 seconds at 500 MiB/s.
 const AutomaticALExtents = 7 * actlog.ContextEntries
 
 // minLogSlots is the smallest log. Only tests go below the range of al-extents.
@@ -211,10 +211,10 @@ func (d *Device) logSlots() int {
 	return max(min(int(max(d.conf.ALExtents, byVolume)), d.super.Ring.SlotLimit()), minLogSlots)
 }
 
-// markAhead fills the next transaction of a log that was sized by its volume with the neighbours of
-// its extents. Without that, random writes would take one transaction for each slot until the log is
-// full. It begins after one transaction for each hundred slots, so that a volume which is written to in
-// few places keeps its short resync.
+// markAhead adds neighbouring extents to the next activity-log transaction, before any write needs them. It does so
+// only for a log that was sized automatically. Otherwise random writes would take one transaction for each slot
+// until the log is full. markAhead begins only after the log has had one transaction for each hundred slots, so
+// that a volume which is written to in few places keeps its short resync after a crash.
 func (d *Device) markAhead() {
 	const slotsPerPlainTransaction = 100
 	if slots := d.al.Slots(); slots > int(d.conf.ALExtents) && d.conf.ALGrowsTo != 0 && int(d.al.Durable()) >= slots/slotsPerPlainTransaction {

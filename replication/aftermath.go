@@ -91,8 +91,9 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 }
 
 // isTakenForUpToDate reports whether our attach has ended Outdated beside a peer without a disk. That peer takes a
-// Negotiating disk for UpToDate, and may send writes before a correction could reach it. It would answer them,
-// although only an Outdated disk has them. A new handshake tells it the true state first.
+// Negotiating disk for UpToDate, and may send writes before a correction could reach it. The peer would answer
+// those writes to its applications, although only an Outdated disk has them. A new handshake tells the peer the
+// true state first.
 func (m *peerDeviceChange) isTakenForUpToDate() bool {
 	return m.wasDisk == state.Negotiating && m.disk == state.Outdated && m.is.Repl == state.Established && m.is.Disk < state.Inconsistent
 }

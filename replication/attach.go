@@ -134,8 +134,8 @@ func (d *Device) staysClear() bool {
 // has been told that we have no disk, or another one, and the new disk did not become Negotiating
 // because the connection is not established yet. So nobody would compare it with the peer's disk.
 //
-// In DRBD 8.4's dialect onState does it, when the peer's state comes: a peer that lacks the volume
-// never sends one, and the other volumes keep their connection.
+// In DRBD 8.4's dialect onState reconnects instead, when the peer's P_STATE arrives. A peer that lacks the volume
+// never sends that packet, so the other volumes keep their connection.
 func (d *Device) restartHandshake() {
 	for _, p := range d.peerDevices() {
 		if p == nil || d.c.choosesResyncsByOffer() || !p.conn.usable() || !p.introduced || p.established() || p.late {

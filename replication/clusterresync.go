@@ -121,8 +121,9 @@ func (p *PeerDevice) sendOffer() {
 	}
 }
 
-// resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to it.
-// A peer without tallies does not name its disk. Its bits are then the only sign that the disk is still the same.
+// resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to
+// it. A peer without tallies does not name its disk. The peer's dirty bits are then the only sign that the disk is
+// still the same.
 func (p *PeerDevice) resumesFirstResync() bool {
 	theirs := p.peerStanding()
 	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesTallies() || theirs.Is(standing.Dirty))
@@ -301,8 +302,8 @@ func (d *Device) noteEarlyWrites() {
 	}
 }
 
-// awaitsWordOnEarlyWrite reports whether a Primary has yet to say who has such a write. If the source lacks it, the
-// resync has to undo it.
+// awaitsWordOnEarlyWrite reports whether a write that noteEarlyWrites has flagged still waits for the P_PEER_ACK
+// that says which nodes have it. If our resync source lacks that write, the resync has to undo it.
 func (d *Device) awaitsWordOnEarlyWrite() bool {
 	for w := range d.pendingWrites(nil) {
 		if w.early {
@@ -357,9 +358,9 @@ func (p *PeerDevice) finishTargetInCluster() {
 // resyncRest is the least time between the end of a resync and one that repairs a failed write, in ns.
 const resyncRest = 1e9
 
-// restBeforeResync puts off the resync of a disk that has failed a write just after its last one. A resync by
-// checksums, or a thin one, may succeed without writing the block. The write may then be repeated and fail again,
-// and that would go round without a pause.
+// restBeforeResync puts off the resync of a disk that has failed a write just after its last resync. A resync by
+// checksums, or a thin resync, may succeed without writing the block. The write may then be repeated and fail
+// again, and resyncs and failed writes would alternate without a pause.
 func (d *Device) restBeforeResync() {
 	c, pl := d.c, &d.place
 	if pl.rests || c.now >= pl.restEnds {
@@ -572,7 +573,8 @@ func (p *PeerDevice) reviewWithholding() {
 	}
 }
 
-// doesWithoutWrites reports whether we can do without the peer's writes while it gives us a resync.
+// doesWithoutWrites reports whether we allow the peer to withhold its applications' writes from us while it is our
+// resync source (resync-without-replication).
 func (p *PeerDevice) doesWithoutWrites() bool {
 	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.through)
 }

@@ -281,8 +281,8 @@ func (c *Core) noteReach(reach nodes.Set) {
 	}
 }
 
-// outdatedFarAway reports whether the peer has heard by way of other nodes that we are Primary without it.
-// Its disk is at best Outdated then. This is only shown: no rule of quorum or fencing relies on it.
+// outdatedFarAway reports whether the peer has heard by way of other nodes that we are Primary without it. Its disk
+// is at best Outdated then. The result is only shown to administrators: no rule of quorum or fencing relies on it.
 func (p *PeerDevice) outdatedFarAway() bool {
 	c, m := p.dev.c, &p.dev.c.cluster
 	if !c.transactionsReachThirdNodes() || p.conn.net.Fencing != FPDontCare {

@@ -161,9 +161,10 @@ func (c *Core) onConnDown(ev *Event) {
 	n.reconnectOrStandAlone()
 }
 
-// storeStateAfterLoss writes the superblock when the connection has ended. A Secondary of a cluster whose disk
-// still owes the lost peer something connects again only when that is done. The peer may have dropped us because
-// our disk hangs. We would follow it again at once, and its requests would wait for the same disk once more.
+// storeStateAfterLoss writes the superblock when the connection has ended. A Secondary of a cluster waits for that
+// write before it connects again, if the lost peer still counts as a writer or the state of our disk is not stored
+// yet. The reason is that the peer may have dropped us because our disk hangs. We would otherwise follow the peer
+// again at once, and its requests would wait for the same disk once more.
 func (n *Connection) storeStateAfterLoss(d *Device) {
 	owes := d.place.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
 	if !owes || n.c.inUse() || !n.c.asksBeforeNewGeneration() {

@@ -227,8 +227,9 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 	return survey.Verdict(d.disk)
 }
 
-// saysItIsInUse reports whether the peer is Primary, or is to be one again after a restart, by its own
-// word. The role that we have agreed to is also that of a node whose promotion is going to fail.
+// saysItIsInUse reports whether the peer itself says that it is Primary, or is resuming as Primary after a restart.
+// Connection.role alone does not tell that, because it is also Primary for a peer whose promotion we have agreed to
+// and which is going to fail.
 func (p *PeerDevice) saysItIsInUse() bool {
 	return p.conn.role == state.Primary && (!p.conn.sendsStandings() || state.Role(p.exchange().last.Role()) == state.Primary)
 }

@@ -74,8 +74,9 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 	})
 }
 
-// partFromForgottenPeer drops the bitmap UUID toward the forgotten peer of a pair. That peer may have our generation,
-// from a resync whose end we have missed. If it lacks writes, only a new generation can tell so from now on.
+// partFromForgottenPeer drops the bitmap UUID toward the forgotten peer of a pair. That peer may have our
+// generation, from a resync whose end we have missed. Without the bitmap UUID only a new generation can show that
+// the peer lacks writes, so a generation begins if the peer may lack some.
 func (d *Device) partFromForgottenPeer(hadMarks bool) {
 	if !d.c.beginsGenerationsAtOnce() || d.ids.Toward(-1).Bitmap == 0 {
 		return
@@ -104,7 +105,7 @@ func (d *Device) keepParentWithoutEntry() {
 	}
 }
 
-// keepHistory stores the history of a changed table, and nothing else of it.
+// keepHistory copies only the history UUIDs of t into the volume. The current UUID and the bitmap UUIDs stay.
 func (d *Device) keepHistory(t *uuid9.Table) {
 	d.super.History = t.History
 	d.ids.Take(d.ids.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.ids.Toward(peer).Bitmap })

@@ -22,8 +22,9 @@ func (d *Device) formerPeers() FormerPeers {
 	return FormerPeers{Nodes: uint32(former), Dispensable: d.recorded() && record.IsMajority(^former, voters)}
 }
 
-// dismissedVoters returns the voters that neither we nor any connected peer have in the configuration. A
-// node without meta data cannot be told to forget a voter, so it goes by this instead.
+// dismissedVoters returns the voters that neither we nor any connected peer have in the configuration. A node
+// without meta data cannot be told to forget a voter, so it treats these voters as forgotten. The result is empty
+// on a node with an attached disk.
 func (d *Device) dismissedVoters(f *record.Facts) nodes.Set {
 	if d.attached() {
 		return 0

@@ -190,8 +190,8 @@ func (d *Device) discardAll(then func(ok bool)) {
 	d.markAllBlocks(func(*PeerDevice) bool { return true }, then)
 }
 
-// markAllBlocks marks all of our disk as dirty toward the chosen peers, and toward all former peers. When that is
-// stored, the disk's tally leaps.
+// markAllBlocks marks all of our disk as dirty toward the chosen peers, and toward all former peers. When the marks
+// are stored, it raises the disk's tally (see leapTally).
 func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)) {
 	for node := range d.super.Peers {
 		if rec := &d.super.Peers[node]; rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) == nil {

@@ -189,7 +189,7 @@ func (d *Device) uuidAfterOwnLostDisk() uint64 {
 	return d.c.random()
 }
 
-// promotedAlone follows our promotion in a pair. If we had begun a generation for a Primary that lost its
+// promotedAlone is called after our promotion in a pair. If we had begun a generation for a Primary that lost its
 // disk, and now go on without that node, it gives us another current UUID. That Primary must not take our new
 // writes for its own.
 func (d *Device) promotedAlone() {

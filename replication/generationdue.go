@@ -76,9 +76,10 @@ func (d *Device) feedsAllPeers() bool {
 	return true
 }
 
-// beginWhileWhole begins a generation that is due under a record as soon as the cluster is whole, so that a
-// write to a healthy cluster waits for no record. While a node is missing the generation waits for the first
-// write, because that node stays current for as long as nothing is written.
+// beginWhileWhole begins a due generation of a volume with a record as soon as all peers are connected and their
+// disks get all writes. So a write to a healthy cluster need not wait for a new record. While a node is missing,
+// the generation is put off until the first write, because that node stays current for as long as nothing is
+// written.
 func (d *Device) beginWhileWhole() {
 	pl := &d.place
 	if d.newUUID && d.recorded() && pl.leads && !pl.awaitsFollowers && pl.stage == cluster.Idle && d.feedsAllPeers() {

@@ -145,8 +145,9 @@ type vigilance struct {
 	peerLeaves   bool  // The peer has announced an upgrade or a restart.
 }
 
-// isVigilant reports whether the connection is watched more closely than DRBD does it. Without quorum, or
-// with fencing, a lost connection is dear. Time-outs that an administrator has chosen stay as they are.
+// isVigilant reports whether a silent peer is pinged and dropped sooner than DRBD would do it. That is not done
+// without the option quorum or with a fencing policy, because losing a connection is costly there. Nor is it done
+// if an administrator has chosen the time-outs.
 func (n *Connection) isVigilant() bool {
 	net := &n.net
 	return n.c.countsVotes() && n.answersPingsPromptly() && net.hasDefaultTimeouts() && net.Fencing == FPDontCare && !n.vigilance.peerLeaves

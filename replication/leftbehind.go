@@ -21,7 +21,8 @@ func (d *Device) lacksReport() bool {
 	return d.disk < state.Negotiating && p != nil && p.reportsLeavingBehind() && !p.hasLeftOursBehind
 }
 
-// reportMayCome reports whether there is a point in waiting for that report.
+// reportMayCome reports whether it is worth waiting for the peer to report its new generation: the peer is
+// established with an UpToDate disk, and no forced demotion is failing our requests.
 func (d *Device) reportMayCome() bool {
 	p := d.onlyPeer()
 	return p.established() && p.disk == state.UpToDate && !d.c.failIO
@@ -45,8 +46,8 @@ func (p *PeerDevice) hearLeftBehindFlag(w wire.StateWord) {
 
 // This part has the Primary's peer send the report.
 
-// reportsLeavingBehind reports whether this rule holds between the two nodes. In a cluster the Primary begins
-// the generation itself, and waits until all followers have stored it.
+// reportsLeavingBehind reports whether the two nodes are a pair that uses the report described at the top of this
+// file. In a cluster the Primary begins the generation itself, and waits until all followers have stored it.
 func (p *PeerDevice) reportsLeavingBehind() bool {
 	return p.dev.c.beginsGenerationsAtOnce() && p.conn.tellsOfDisksLeftBehind()
 }
@@ -57,7 +58,8 @@ func (p *PeerDevice) servesDisklessPrimary() bool {
 		state.Repl(p.peerRepl) >= state.Established && p.dev.disk >= state.Inconsistent && p.reportsLeavingBehind()
 }
 
-// isLeftBehind reports whether we serve a Primary without a disk, and have stored any generation that this needs.
+// isLeftBehind reports whether we serve a Primary without a disk, and have stored the new generation that sets our
+// disk apart from its lost disk, if such a generation is needed.
 func (p *PeerDevice) isLeftBehind() bool {
 	d := p.dev
 	return p.servesDisklessPrimary() && d.superHold == 0 && (d.disk != state.UpToDate || !d.peerHasOurs())

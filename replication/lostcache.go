@@ -43,7 +43,7 @@ func (p *PeerDevice) cacheFlag() wire.StateWord {
 	return 0
 }
 
-// hearCacheFlag takes that flag from the peer's P_STATE.
+// hearCacheFlag notes whether the peer's P_STATE says that the peer's data may have lost a cache.
 func (p *PeerDevice) hearCacheFlag(w wire.StateWord) {
 	p.cacheInDoubt = w.Has(wire.StateCacheInDoubt) && p.conn.tellsOfLostCaches()
 }

@@ -106,8 +106,9 @@ func (d *Device) saveMarks() {
 	d.meta.sync(func(bool) { d.place.marksBeingSaved, d.c.mayProceed = d.place.marksBeingSaved-1, true })
 }
 
-// expectRefusals is called when a connected peer has lost its disk. It may have refused the writes that it has not
-// answered yet, and may have the disk back before the refusals arrive. Without a bit that disk would pass for equal.
+// expectRefusals is called when a connected peer has lost its disk. It marks the writes that the peer has not
+// answered yet. The peer may have refused them, and may have the disk back before the refusals arrive. Without
+// dirty bits that disk would pass for equal to ours.
 func (p *PeerDevice) expectRefusals() {
 	if p.conn.usable() && p.markUnanswered() {
 		p.noteMissedWrite(p.dev.place.stamp.At)
@@ -314,8 +315,8 @@ func (p *PeerDevice) coarse() bool {
 	return p.dev.bm != nil && p.slot >= 0 && p.dev.bm.Coarse(p.slot)
 }
 
-// revisitCoarseMarks follows a change of the bits toward the peer. A resync makes another pass if the
-// bitmap was short of memory for that change; before is what Shortages returned ahead of it.
+// revisitCoarseMarks is called after the bits toward the peer have changed. If the bitmap was short of memory for
+// that change, a running resync makes another pass. before is what Shortages returned before the change.
 func (p *PeerDevice) revisitCoarseMarks(before uint64) {
 	if p.dev.bm.Shortages() != before && p.repl.Syncing() {
 		p.rs.again = true

@@ -288,8 +288,8 @@ func (p *PeerDevice) noteWhoGivesWay(role state.Role) {
 }
 
 // expireDiscards ends connect --discard-my-data toward the peers that have not joined since. It is called when our
-// disk has got the data with which the cluster goes on. The administrator has not given up those, and a peer that was
-// away would overwrite them with older ones.
+// disk has got the data with which the cluster goes on. The administrator has not given up these new data, and a
+// peer that was away would overwrite them with older ones.
 func (c *Core) expireDiscards() {
 	for _, n := range c.connections() {
 		if n == nil || !n.discardOnce {
@@ -327,13 +327,15 @@ func (d *Device) endNegotiation() {
 	d.c.request("attach", func(s *resource.State) { d.of(s).Move(min(d.negotiated, state.Consistent)) })
 }
 
-// attachAwaitsStoredDisk reports whether a Primary's whole disk has to stay Negotiating. It is going to become
-// Inconsistent, and a power cut would leave no other disk in its place.
+// attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching has to stay Negotiating
+// until a peer has stored that its own disk is UpToDate. Our disk is going to become Inconsistent, and a power cut
+// before then would leave no good disk.
 func (d *Device) attachAwaitsStoredDisk() bool {
 	return d.disk == state.Negotiating && d.c.role == state.Primary && d.negotiated > state.Inconsistent && d.goodPeersAreUnstored()
 }
 
-// dropUnstoredPeers ends that wait when the peers' answers are overdue.
+// dropUnstoredPeers ends the wait of attachAwaitsStoredDisk. It breaks the connection to each UpToDate peer whose
+// answer is overdue.
 func (d *Device) dropUnstoredPeers() {
 	for p := range d.members() {
 		if due := p.answerDue(max(p.announcedAt, d.place.askedAt)); due > d.c.now {

@@ -190,8 +190,8 @@ func (d *Device) growsByTransaction() bool {
 	return true
 }
 
-// growIfAllHaveRoom proposes a resize if sizes were told since the last time, all disks are connected and
-// UpToDate, and each has room for more.
+// growIfAllHaveRoom proposes a resize if sizes have been announced since it last compared them, all disks are
+// connected and UpToDate, and each has room for more.
 func (d *Device) growIfAllHaveRoom() {
 	if !d.place.sizesTold || d.disk != state.UpToDate || d.bitmapInUse() || d.moving || d.sizing != (sizing9{}) || !d.growsByTransaction() {
 		return
@@ -218,7 +218,8 @@ const (
 	growthPause = 50e6
 )
 
-// growthEnded tries again later if a node has refused, as one does that is in a resync with a third node.
+// growthEnded handles the result of a resize that growIfAllHaveRoom has proposed. If a node has refused, for
+// example because it is in a resync with a third node, the resize is proposed again later.
 func (d *Device) growthEnded(rv state.RV, _ string) {
 	pl := &d.place
 	if rv.OK() || pl.growthRefused == growthTries {

@@ -225,9 +225,9 @@ func (d *Device) neverHadData() bool {
 	return !d.hasData() && d.showsNoGeneration()
 }
 
-// isLeftOver reports whether the volume is being removed, here or in the cluster. The latter holds if it is
-// idle, and a peer has removed it or no connected peer has it. Losing its data does not suspend the resource
-// or call a handler, and its last disk may be detached.
+// isLeftOver reports whether the volume is being removed, here or in the cluster. It counts as being removed in the
+// cluster if it is idle, and a peer has removed it or no connected peer has it. Losing its data does not suspend
+// the resource or call a handler, and its last disk may be detached.
 func (d *Device) isLeftOver() bool {
 	isIdle := d.ublkRequests == 0 && d.inLog == 0
 	return d.removing || isIdle && (d.removedBy != 0 || d.lackedByConnectedPeer() && d.memberSet() == 0)

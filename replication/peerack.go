@@ -45,8 +45,8 @@ func (c *Core) owePeerAck(r *Request) {
 }
 
 // voidOwnWrites is called when the peer's disk has gone out of reach. That disk then counts as lacking all writes
-// for which no P_PEER_ACK has been sent yet. Its node no longer waits for that word, so it may take a resync from a
-// source that those writes have not reached.
+// for which no P_PEER_ACK has been sent yet. The peer no longer waits for those packets, so it may take a resync
+// from a source that those writes have not reached.
 func (p *PeerDevice) voidOwnWrites() {
 	q := &p.dev.c.own
 	for i := q.first; i < len(q.list); i++ {
@@ -255,8 +255,8 @@ func (p *PeerDevice) advancePeerPosition(sectors unit.Sector) {
 	}
 }
 
-// continues reports whether r is the very next write for the data on our disk. That is so for a write that
-// was already on its way when we ceased to follow.
+// continues reports whether r is the very next write for the data on our disk. That is so for a write that was
+// already on its way when we ceased to follow its Primary.
 func (p *PeerDevice) continues(r *peerReq, at uint64) bool {
 	before := p.peerStanding().Stamp
 	before.At = at - 1

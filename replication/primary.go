@@ -146,8 +146,9 @@ func (d *Device) choose() bool {
 	return false
 }
 
-// knowsOfNewerData is for a volume that was added to a Primary, and has shown no data by which to judge a peer's disk. It
-// reports whether that disk may lack the writes of an earlier Primary, by its own word or by the record.
+// knowsOfNewerData reports whether a peer's disk may lack the writes of an earlier Primary: the peer calls the disk
+// Outdated, or the record does not call its generation current. This applies only to a volume that was added to a
+// Primary, whose applications have seen no data that the peer's disk could be compared with.
 func (d *Device) knowsOfNewerData(theirs *standing.Standing) bool {
 	return d.showsNoGeneration() && (theirs.Disk == state.Outdated || !d.isCurrent(theirs.Gen))
 }
@@ -222,8 +223,9 @@ type awaitedVotes struct {
 	since  int64
 }
 
-// noteAwaitedVotes gives the peers their time anew for each record. A record may be proposed long after the peers
-// were asked for their standings, for example when a peer with a hanging disk has been dropped.
+// noteAwaitedVotes restarts the time-out for the peers' votes whenever there is a new record or a further peer is
+// awaited. A record may be proposed long after the peers were asked for their standings, for example when a peer
+// with a hanging disk has been dropped.
 func (d *Device) noteAwaitedVotes() *awaitedVotes {
 	a, rules := &d.place.awaited, &d.ledger.rules
 	newest, peers := rules.Newest().Position, rules.Awaited()

@@ -24,10 +24,11 @@ func (s *resync) start(p *PeerDevice) {
 	}
 }
 
-// awaitLeftovers is for a source that begins while answers of an earlier resync are unacknowledged. The
-// target refused those when it lost its disk, and the refusals travel on the control stream, so they
-// may arrive after its new bitmap. They are no failures of this resync, and all of them come before
-// the answer to a ping. A block that really fails meanwhile is reported by the target at the end.
+// awaitLeftovers keeps a resync source from counting refusals as failures until a ping has been answered. It is
+// called if the resync begins while blocks of an earlier resync are unacknowledged. The target refused those blocks
+// when it lost its disk. The refusals travel on the control stream, so they may arrive after the target's new
+// bitmap. They are not failures of this resync, and all of them come before the answer to the ping. If a block
+// really fails meanwhile, the target reports that at the end.
 func (s *resync) awaitLeftovers(p *PeerDevice) {
 	began := s.started
 	s.leftovers = true

@@ -11,7 +11,8 @@ import (
 
 // This file explains the record to an administrator. No rule depends on it.
 
-// whyNoRecord says why a volume with quorum has only DRBD's promise, or returns "".
+// whyNoRecord says why a volume with the option quorum has no record, and so gives only DRBD's guarantees
+// (PromiseDRBD). It returns "" for any other volume.
 func (d *Device) whyNoRecord() string {
 	if d.promise() != PromiseDRBD {
 		return ""
@@ -35,7 +36,8 @@ func (d *Device) traceLostVote() {
 	l.tracedLostVote = isLost
 }
 
-// explainRefusal says what the record has against a promotion, or returns "".
+// explainRefusal tells an administrator why the record has refused a promotion with the code rv, and what to do. It
+// returns "" if the record is not the reason.
 func (c *Core) explainRefusal(rv state.RV) string {
 	for _, d := range c.vols {
 		if !d.recorded() || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
@@ -71,7 +73,8 @@ func (c *Core) explainRefusal(rv state.RV) string {
 	return ""
 }
 
-// disksOutOfReach returns the nodes that are meant to have a disk, and show us none.
+// disksOutOfReach returns the nodes that are meant to have a disk, but are not connected or have none attached.
+// This node may be among them.
 func (d *Device) disksOutOfReach() []int {
 	var set nodes.Set
 	if !d.client && !d.attached() {

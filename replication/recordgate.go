@@ -235,7 +235,7 @@ func (d *Device) recordHolds(r *Request) bool {
 	return !l.mayWrite && !c.noQuorum && d.hasData()
 }
 
-// pingMembers has peers that are dead found out soon.
+// pingMembers pings each peer that the volume replicates with, so that a dead peer is detected soon.
 func (d *Device) pingMembers() {
 	for p := range d.members() {
 		p.conn.sendPing()
@@ -330,10 +330,11 @@ func (d *Device) quorateWithout(leaving, staying nodes.Set) bool {
 // voteStorePatience is how long a command waits for the voters to store their votes, in nanoseconds.
 const voteStorePatience = 10e9
 
-// dropsVoters reports whether we drop voters, if necessary, before this connection ends by the request w (rule 25).
-// A Primary does. So does the last disk when an administrator separates it from a node without a disk, because
-// DRBD then lets that disk go on alone. It does not if one of the two is going down: after a cluster has been
-// shut down, any majority must be able to start it again.
+// dropsVoters reports whether we take voters out of the record, if necessary, before the request w ends this
+// connection (rule 25). A Primary drops voters. So does the last node with a disk when an administrator separates
+// it from a node without a disk, because DRBD then lets that disk go on alone. That last node drops no voter if
+// either of the two nodes is going down: after a cluster has been shut down, any majority must be able to start it
+// again.
 func (n *Connection) dropsVoters(w twopc.Request) bool {
 	c := n.c
 	notLastDisk := func(p *PeerDevice) bool {
@@ -382,7 +383,8 @@ func (c *Core) joiningPrimary() *Connection {
 	return nil
 }
 
-// elect has a node that the cluster has agreed to promote take a term in each volume (rule 3).
+// elect runs this node's election for a new term in each volume's record, after the cluster has agreed to its
+// promotion (rule 3). It calls then when the elections are won, cannot be won, or have timed out.
 func (c *Core) elect(then func()) {
 	if !c.hasRecord() {
 		then()

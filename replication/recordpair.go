@@ -90,8 +90,8 @@ func (d *Device) blockedPartner() *PeerDevice {
 	return nil
 }
 
-// leaveBlockedPartner ends the connection to such a Primary after a while. That Primary then goes on without us
-// (rule 30), and may begin that generation itself.
+// leaveBlockedPartner ends the connection to the Primary that blockedPartner returns, after blockingPatience. That
+// Primary then goes on without us (rule 30), and may itself begin the generation that it was waiting for.
 func (d *Device) leaveBlockedPartner() {
 	c, l := d.c, &d.ledger
 	switch p := d.blockedPartner(); {
@@ -143,8 +143,9 @@ func (d *Device) lostPartner() {
 // This part ends the record when there is a Primary that the record cannot name: a third Primary, or a second Primary
 // in a cluster with an older urbd.
 
-// primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary
-// that has been replaced is none: without the record it could go on.
+// primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary that
+// has been replaced is never returned, because joining it may end the record, and without the record it could go on
+// writing.
 func (c *Core) primaryToJoin() *Connection {
 	if !c.optionsAllowTwoPrimaries() {
 		return nil
@@ -162,7 +163,7 @@ func every(vols []*Device, holds func(*Device) bool) bool {
 	return !slices.ContainsFunc(vols, func(d *Device) bool { return !holds(d) })
 }
 
-// recordsHaveRoom reports whether each volume that may have a record has one, which could name us as the
+// recordsHaveRoom reports whether every volume that takes part in records has a record that could name us as the
 // second Primary.
 func (c *Core) recordsHaveRoom() bool {
 	return every(c.vols, func(d *Device) bool {
@@ -179,7 +180,8 @@ func (d *Device) namesDemotedPrimary() bool {
 }
 
 // makeRoomForSecondPrimary finds out whether the Primary beside which we are to be promoted is alive, and ends a
-// record that has no room for us. It then tries the promotion again, and reports whether that has to wait.
+// record that has no room for us. It then tries the promotion again, after a round trip to the peers. It returns
+// true if the caller has to leave the promotion to that later try.
 func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 	primary := c.primaryToJoin()
 	if primary == nil || m.joins || c.resuming || !slices.ContainsFunc(c.vols, (*Device).takesPart) {

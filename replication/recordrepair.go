@@ -72,7 +72,8 @@ func (d *Device) reachesMostVoters() bool {
 	return record.IsMajority(d.memberSet()|d.c.self(), d.ledger.rules.Newest().Voters)
 }
 
-// anotherMayWrite reports whether another node is Primary, or was by the last words of some peer.
+// anotherMayWrite reports whether another node is Primary, or may still be according to what the peers have last
+// reported.
 func (d *Device) anotherMayWrite() bool {
 	c := d.c
 	hasWriter := func(p *PeerDevice) bool { return p.peerStanding().Writers&^c.self() != 0 }

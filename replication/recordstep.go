@@ -178,7 +178,8 @@ func (d *Device) recordWish() record.Wish {
 	return record.Follow
 }
 
-// stepRecord applies the rules, and has the rest of the core follow them.
+// stepRecord runs the rules of package record until nothing changes. It then has our vote stored if that is due,
+// and applies the outcome to the volume's quorum, writes and connections.
 func (d *Device) stepRecord() {
 	c, l := d.c, &d.ledger
 	if !d.takesPart() {
@@ -225,7 +226,7 @@ func (d *Device) stepRecord() {
 	}
 }
 
-// forgetLostReports tells the rules of connections that have ended.
+// forgetLostReports makes the record's rules forget the reports that came over connections which have ended.
 func (d *Device) forgetLostReports() {
 	lost := d.ledger.rules.Heard()
 	for _, p := range d.peerDevices() {
@@ -240,7 +241,7 @@ func (d *Device) forgetLostReports() {
 	}
 }
 
-// recordTimer has the rules run when their time has come, and returns their next time.
+// recordTimer makes the cluster's rules run when the record's timer is due. It returns the next deadline, or 0.
 func (d *Device) recordTimer() int64 {
 	if !d.takesPart() {
 		return 0
@@ -262,9 +263,9 @@ func (c *Core) voteStored(cmd *Command) {
 	c.reply(cmd.ID, state.SSSuccess, "")
 }
 
-// sendReport sends our report. One goes on the data stream before each P_STATE, so that a peer knows of
-// the record before it acts on the state. Other changes go on the control stream, where they do not wait
-// behind writes.
+// sendReport sends our report on the record in a P_VOTE. A report goes on the data stream before each P_STATE, so
+// that a peer knows of the record before it acts on the state. Other changes go on the control stream, where they
+// do not wait behind writes.
 func (p *PeerDevice) sendReport(stream wire.Stream) {
 	d, r := p.dev, &p.exchange().reports
 	if !d.takesPart() || !p.conn.keepsRecords() || stream == wire.Control && !r.sends {
@@ -285,7 +286,7 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
 }
 
-// tellRecord sends each connected peer what has changed.
+// tellRecord sends our report on the record to each connected peer that does not have its latest version.
 func (d *Device) tellRecord() {
 	for _, p := range d.peerDevices() {
 		switch {

@@ -116,7 +116,7 @@ func (p *PeerDevice) afterByRegime(m *peerDeviceChange) {
 	}
 }
 
-// afterByRegime does the same for a change in the state of our own disk.
+// afterByRegime hands a change in the state of our own disk to the code for a pair or for a cluster.
 func (d *Device) afterByRegime(was, is state.Disk) {
 	if d.c.cluster.active {
 		d.afterInCluster(was, is)
@@ -239,8 +239,9 @@ func (c *Core) primaryChoosesData() bool { return c.cluster.active }
 // holds writes until all followers have stored it. Other nodes might go on without it otherwise.
 func (c *Core) asksBeforeNewGeneration() bool { return c.cluster.active }
 
-// beginsGenerationsAtOnce is the opposite: a node begins a generation by itself, at the event that cuts the
-// peer off. While I/O is suspended it puts that off until I/O is resumed.
+// beginsGenerationsAtOnce reports whether a node begins a generation by itself, at the event that cuts the peer
+// off. While I/O is suspended, the node puts the generation off until I/O is resumed. This is the opposite of
+// asksBeforeNewGeneration.
 func (c *Core) beginsGenerationsAtOnce() bool { return !c.cluster.active }
 
 // restartsRequests reports whether a request that no disk could finish goes back to the door, and starts

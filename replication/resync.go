@@ -154,8 +154,9 @@ func (p *PeerDevice) nextRun() (first, end unit.Bit, ok bool) {
 	return first, p.rs.pos, ok
 }
 
-// runEnd returns where the request that begins with a dirty block ends: with
-// the run, at the largest size, or at a multiple of it. zero is that of requestSize.
+// runEnd returns the end of the resync request that begins with the dirty block first. The request ends with the
+// run of dirty blocks, or at the next multiple of the largest request size if that comes earlier. zero is passed on
+// to requestSize.
 func (p *PeerDevice) runEnd(first unit.Bit, zero bool) unit.Bit {
 	limit := unit.Bit(max(p.requestSize(zero), unit.BlockSize) / unit.BlockSize)
 	if next := (first/limit + 1) * limit; next-first < limit {

@@ -128,7 +128,8 @@ func (s *resync) finish(p *PeerDevice) {
 	}
 }
 
-// recordsEnd reports whether recordEnd has something to do.
+// recordsEnd reports whether a resync is shown as running until its end is on disk (see recordEnd). That is so on a
+// Primary in DRBD 9's dialect.
 func (p *PeerDevice) recordsEnd() bool {
 	return p.dev.c.role == state.Primary && p.conn.targetLeadsResync()
 }

@@ -253,8 +253,9 @@ func (p *PeerDevice) mostRequests() int {
 	return min(max(int(p.conn.net.MaxBuffers)/(rsRequest/unit.BlockSize), 1), 1024)
 }
 
-// windowOpen reports whether another request may be made now. The source can't measure applications
-// that run on our node or on a third one, so beside those we keep to a gentle pace above c-min-rate.
+// windowOpen reports whether another request may be made now. The source can't measure applications that run on our
+// node or on a third one, so while such applications are active we use the smaller, gentle window once the resync
+// has reached c-min-rate.
 func (p *PeerDevice) windowOpen() bool {
 	s := &p.rs
 	if !s.automatic {
@@ -289,7 +290,7 @@ func (p *PeerDevice) dataRequestSize() uint32 {
 	return rsRequest
 }
 
-// requestEnded tells the window of a request that has come to a good end.
+// requestEnded tells the resync's window how long a successful request has taken.
 func (p *PeerDevice) requestEnded(r *peerReq) { p.rs.window.Done(p.dev.c.now - r.askedAt) }
 
 // awaitTick keeps an automatic resync from asking again at once for what the source has just refused.

@@ -10,12 +10,13 @@ import (
 // do the same under DRBD's promise. Under a record we don't, because the disk would be Inconsistent for a
 // moment, and may be one that the record counts on.
 
-// noteDemotion notes whether the demotion that is being made calls for such a resync.
+// noteDemotion notes whether a resync has to follow this demotion. That is so for an UpToDate disk that has neither
+// quorum nor a record. This file calls that resync a recheck.
 func (d *Device) noteDemotion() {
 	d.place.rechecks = d.promise() == PromiseDRBD && !d.quorate && d.disk == state.UpToDate
 }
 
-// awaitsRecheck reports whether a peer is about to give us that resync.
+// awaitsRecheck reports whether our disk needs a recheck, and an UpToDate peer is about to be its source.
 func (d *Device) awaitsRecheck() bool {
 	return d.place.rechecks && d.anyMember(func(p *PeerDevice) bool {
 		mine, theirs := p.ourStanding(), p.peerStanding()

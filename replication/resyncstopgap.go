@@ -29,7 +29,7 @@ type stopgap struct {
 	passed bool  // The peer has given us a single pass, and still follows a Primary that we don't reach.
 }
 
-// reviewStopgap decides whether we make do with the peer's data.
+// reviewStopgap decides whether we want a resync from the peer although it cannot make our disk UpToDate.
 func (p *PeerDevice) reviewStopgap() {
 	c, s := p.dev.c, &p.exchange().stopgap
 	if disk := p.dev.disk; disk != state.Inconsistent && disk != state.Outdated {
@@ -111,7 +111,7 @@ func (p *PeerDevice) noteReturnAfterPass() {
 // givesSinglePass reports whether we offer or give the peer a single pass.
 func (p *PeerDevice) givesSinglePass() bool { return p.repl.IsSource() && p.exchange().givesPass }
 
-// givesStopgap reports whether we are the source of a peer that has said that it makes do with our data.
+// givesStopgap reports whether we are the resync source of a peer that has said that it accepts us as a stopgap.
 func (p *PeerDevice) givesStopgap() bool {
 	return p.repl.IsSource() && p.exchange().heard.Says(standing.MakesDo)
 }

@@ -48,7 +48,7 @@ func (p *PeerDevice) asksThin(bytes uint32) bool {
 	return bytes == p.thinSize() || p.dev.limits.Thin && p.conn.has(wire.FFThinResync)
 }
 
-// splits reports whether the source answers P_RS_SPLIT where that is due.
+// splits reports whether the nodes have agreed on the features that let a source answer with P_RS_SPLIT.
 func (p *PeerDevice) splits() bool { return p.conn.has(wire.FFThinResync | wire.FFSplit) }
 
 // requestSize is the size of the largest request that we make now, in bytes. zero says that the source
@@ -126,7 +126,8 @@ func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
 	return nil
 }
 
-// worthSplitting reports whether a thin request that has data in the pieces filled is answered by P_RS_SPLIT.
+// worthSplitting reports whether a thin request is answered by P_RS_SPLIT. filled has a bit for each piece of the
+// range that has data.
 func (r *peerReq) worthSplitting(filled uint64) bool {
 	if !r.thin || !r.p.splits() || filled == 0 {
 		return false
@@ -146,8 +147,8 @@ func (c *Core) split(r *peerReq, filled uint64) {
 	c.putPeerReq(r)
 }
 
-// mapRead ends the look into the map of holes. Unless that has found a hole, the range is read. The
-// request holds its range all the while.
+// mapRead continues a resync request after its range was looked up in the disk's map of holes. Unless the range is
+// a hole, it is read next. The request holds its range against writes all the while.
 func (c *Core) mapRead(r *peerReq, ev *Event) {
 	r.p.dev.localDone()
 	r.mapFirst = false
@@ -160,8 +161,9 @@ func (c *Core) mapRead(r *peerReq, ev *Event) {
 	}
 }
 
-// clearing is how the disk makes a range read as zeroes for a resync. It may give space back on
-// any device only where the administrator has asked for that with rs-discard-granularity.
+// clearing sets io to the operation with which the disk makes a range read as zeroes for a resync. That operation
+// may free space regardless of the kind of device only if the administrator has asked for that with
+// rs-discard-granularity.
 func (p *PeerDevice) clearing(io *DiskIO) {
 	d := p.dev
 	io.Op, io.MayUnmap = d.conf.discardBy(OpDiscard, false)

@@ -144,9 +144,8 @@ func (p *PeerDevice) sendSyncUUID(u uint64) {
 	p.sendOn(wire.Data, wire.PSyncUUID).Packet.UUID = u
 }
 
-// stateWord returns our state of the volume toward the peer, in the numbers of the wire. conn is the
-// replication state to show. During the handshake the caller passes the connection's earlier state, which is
-// 8.
+// stateWord returns our state of the volume toward the peer, in the numbers of the wire. conn is the replication
+// state to show. During the handshake the caller passes state.Connecting, which is 8 on the wire.
 func (p *PeerDevice) stateWord(conn uint8) wire.StateWord {
 	d, c := p.dev, p.dev.c
 	w := wire.StateWord(0).WithRole(uint8(p.shownRole())).WithPeer(uint8(p.conn.role)).WithConn(conn).

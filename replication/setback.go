@@ -82,8 +82,9 @@ func sightingIn(b []byte) sighting {
 
 // This part counts, and tells the peers.
 
-// countTransaction gives the next transaction of the activity log its tally. The first one after an attach leaps
-// ahead by a random amount. So a disk that is written after it was set back does not reach its lost counts again.
+// countTransaction gives the next transaction of the activity log its tally. The first transaction after an attach
+// raises the tally by a random amount. So a disk that is written after it was set back does not reach its lost
+// counts again.
 func (d *Device) countTransaction() {
 	t := &d.tally
 	switch {

@@ -83,10 +83,10 @@ func (d *Device) servedSize() (size unit.Sector) {
 	return size
 }
 
-// sizeWithoutTransaction is how far a volume of a cluster may grow by what its peers tell: to the largest size that a
-// node has already. The size of a peer's new disk counts only if our disk is new too and no used disk is in reach,
-// because a node that is away may lack that room. Beside a kernel there is no limit once all disks have told their
-// room, and the result is 0.
+// sizeWithoutTransaction returns how far a volume of a cluster may grow without a resize transaction, on the sizes
+// that its peers announce. The limit is the largest size that a node has already. The size of a peer's new disk
+// counts only if our disk is new too and no used disk is in reach, because a node that is away may lack that room.
+// Beside a kernel there is no limit once all disks have told their room, and the result is 0.
 func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
 	most := d.size

@@ -128,8 +128,9 @@ func (p *PeerDevice) reviewSlot() {
 	d.meta.sync(nil)
 }
 
-// hasMetDiskOf reports whether our disk has ever met a disk on that node. v08 meta data do not say so. In a cluster,
-// used ones are therefore taken to have met the configured peer that has their slot.
+// hasMetDiskOf reports whether our disk has ever met a disk on that node. v08 meta data do not store that. In a
+// cluster, a v08 disk that is not new is therefore assumed to have met the configured peer that has its bitmap
+// slot.
 func (d *Device) hasMetDiskOf(node int) bool {
 	rec := &d.super.Peers[node]
 	if d.super.Version != md.V08 {

@@ -85,7 +85,8 @@ func (c *Core) weakNodesWith(node int) nodes.Set {
 	return ^(c.connectedNodes() | c.self() | nodes.Of(node))
 }
 
-// mayCommit has the last word on our own transaction, to which all nodes have agreed.
+// mayCommit makes the final check of our own transaction after all nodes have agreed to it. The result says whether
+// the transaction is committed, refused or tried again.
 func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 	n := c.connOf(uint8(ch.Target))
 	switch a := c.nine.ownRequest; {
@@ -121,8 +122,8 @@ func (n *Connection) leaveRival() {
 	n.giveUp("Multiple primaries not allowed by config")
 }
 
-// certainPrimaries returns the nodes that either end of a new connection knows to be more than candidates:
-// the ends themselves if they are in use, and the Primaries that write to them.
+// certainPrimaries returns the nodes that either end of a new connection knows to be Primary, and not merely asking
+// for a promotion. These are the two ends themselves if they are in use, and the Primaries that write to them.
 func (n *Connection) certainPrimaries() (all nodes.Set) {
 	if n.c.inUse() {
 		all = n.c.self()

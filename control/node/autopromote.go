@@ -15,8 +15,8 @@ import (
 	"github.com/urbd/urbd/ublk/nbd"
 )
 
-// This file implements auto-promote: it admits applications that use a device of a Secondary.
-// autodemote.go is the way back.
+// This file implements auto-promote: it admits applications that use a device of a Secondary. autodemote.go demotes
+// the resource again after the last close.
 //
 // Nothing here takes the resource's turn. The goroutine that has the turn may be waiting for a page cache
 // to be written out, and those writes may be waiting for this code.
@@ -114,8 +114,9 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 	return errSealed
 }
 
-// isOnlyReadable reports whether the device stays sealed for want of a peer, while programs may read it. That
-// does not hold for mount(8), whose user has not asked for a read-only mount.
+// isOnlyReadable reports whether the device stays sealed because a peer is not connected, while programs may still
+// read it. It returns false if mount(8) has the device open, because mount would fall back to a read-only mount
+// that its user has not asked for.
 func (r *resource) isOnlyReadable(v *volume) bool {
 	users := r.n.tracker()
 	return r.status().MayWrite == state.SSNeedConnection && (users == nil || !users.OpenedBy(int(v.minor), "mount"))

@@ -25,10 +25,12 @@ import (
 // it has refused a read, the next mkfs does not promote the node. The driver's next try begins with
 // blkid again, which then either sees the data or is refused again.
 
-// blindFor is how long a refused read counts. A driver may queue mkfs behind others for minutes.
+// blindFor is how long after a refused read the daemon refuses a mkfs. A storage driver may queue a mkfs behind
+// others for minutes.
 const blindFor = 10 * time.Minute
 
-// blindFormat is what a Secondary remembers in order to refuse such a mkfs. The resource's mu guards it.
+// blindFormat is what a Secondary remembers in order to refuse a mkfs that follows a refused read. The resource's
+// mu guards it.
 type blindFormat struct {
 	refusedRead map[int]time.Time // When a read was last refused, by volume.
 	// refused are the programs that were refused. They stay refused until they have ended, because

@@ -62,8 +62,8 @@ func (r *resource) createDevice(ctx context.Context, v *volume) error {
 	return r.startDevice(ctx, v)
 }
 
-// prepareDevice does the first step for a volume that has no device. If it fails, it leaves nothing
-// behind.
+// prepareDevice adds a device for a volume that has none, but does not yet show it to applications. If it fails, it
+// leaves nothing behind.
 func (r *resource) prepareDevice(ctx context.Context, v *volume) error {
 	driver, err := r.n.ensureDriver(ctx)
 	if err != nil {

@@ -113,8 +113,8 @@ func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error
 	return nil, ctx.Err()
 }
 
-// dialOnce connects by the plan of this moment. stale is true if the attempt was cancelled, as it is
-// when the plan changes.
+// dialOnce makes one attempt to connect, with the current dialPlan. stale is true if the attempt was cancelled, as
+// it is when the plan changes.
 func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams, stale bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -161,7 +161,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	return nil, true, nil
 }
 
-// peers returns what makes the connections of the resource for its engine. When a connection is stopped,
+// peers returns the dialer with which the resource's engine connects to its peers. When a connection is stopped,
 // its queued packets get 500 ms to go out, which is the default of ping-timeout.
 func (r *resource) peers() engine.Peers {
 	return &peerDialer{&bind.TCP{Options: transport.Options{Lock: true}}, r}

@@ -66,7 +66,7 @@ func (n *Node) canResize() bool {
 	return n.driver != nil && n.driver.CanResize()
 }
 
-// tracker returns what knows the users of the block devices, or nil on a node without block devices.
+// tracker returns the Tracker that follows who has the block devices open, or nil on a node without block devices.
 func (n *Node) tracker() *openers.Tracker {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/urbd/urbd/replication/engine"
 )
 
-// currentEngine returns the resource's engine. That is another one after an engine has died.
+// currentEngine returns the resource's engine. The result changes when an engine has died and has been replaced.
 func (r *resource) currentEngine() *engine.Engine {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -177,7 +177,8 @@ func (r *resource) onEngineDied(err error) {
 	r.spawn(func() { r.replaceEngine(err) })
 }
 
-// onDiskError logs what the kernel has answered. The change of the disk's state does not tell that.
+// onDiskError logs the error with which the kernel has failed a request to a disk. The log entry for the change of
+// the disk's state does not name that error.
 func (r *resource) onDiskError(vol uint16, meta bool, err error) {
 	r.log.Warn().Uint16("volume", vol).Bool("meta_data", meta).Err(err).Msg("the lower disk has failed a request")
 }

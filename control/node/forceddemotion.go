@@ -38,8 +38,8 @@ func (r *resource) awaitsThrownOutClients(v *volume) bool {
 	return v.dev != nil && v.dev.dropped && r.keepsSocketClients() && r.n.socketPath(v.minor) != "" && r.n.uses([]*resource{r})[v.minor].Open
 }
 
-// cutThrownOutClients ends the connections that are left, for a command that does not wait for them. The
-// caller has the turn.
+// cutThrownOutClients ends the socket connections that clients have kept after a forced demotion. It is for
+// commands that do not wait until those clients close their sockets. The caller has the turn.
 func (r *resource) cutThrownOutClients(ctx context.Context) {
 	for _, v := range r.volumeList() {
 		if r.awaitsThrownOutClients(v) {
@@ -50,7 +50,8 @@ func (r *resource) cutThrownOutClients(ctx context.Context) {
 	}
 }
 
-// allowOpensAgain lets openers in again if all users that were thrown out have gone. The caller has the turn.
+// allowOpensAgain lets programs open the devices again once all users that a forced demotion threw out have gone.
+// The caller has the turn.
 func (r *resource) allowOpensAgain(ctx context.Context) {
 	forced := r.currentRole() == forcedSecondary
 	if r.isPrimary() || !forced && !r.status().FailIO {

@@ -23,15 +23,15 @@ func (r *resource) logGrowsTo(volume uint32, c *control.DiskConf) uint32 {
 	return extentsPerMinute(r.slowestResync(volume))
 }
 
-// extentsPerMinute returns how many extents a resync copies in a minute at a rate in KiB/s. The result
-// stays between DRBD's default and what the usual ring on disk can name.
+// extentsPerMinute returns how many extents a resync copies in a minute at a rate in KiB/s. The result stays
+// between DRBD's default and the number of extents that an on-disk activity log of the usual size can hold.
 func extentsPerMinute(rate uint64) uint32 {
 	const extentKiB = 4096
 	return uint32(min(max(rate*60/extentKiB, actlog.DefaultSlots), replication.AutomaticALExtents))
 }
 
-// slowestResync returns the lowest rate in KiB/s that the options or the network interfaces allow to a
-// resync with any peer that has a disk. Where nothing is known, it is very high.
+// slowestResync returns the lowest rate in KiB/s that the options or the network interfaces allow to a resync with
+// any peer that has a disk. It returns math.MaxUint32 if no limit is known.
 func (r *resource) slowestResync(volume uint32) uint64 {
 	rate := uint64(math.MaxUint32)
 	var paths []route.Path

@@ -55,8 +55,8 @@ func senderNamespace(ctx context.Context) (netns.ID, error) {
 	return id, nil
 }
 
-// namespaceInterval is the time between two looks at the namespaces that have paths. The kernel tells no
-// process that a namespace is left with nothing but sockets.
+// namespaceInterval is the time between two checks of the namespaces that have paths. The daemon has to poll,
+// because the kernel sends no event when only sockets keep a namespace alive.
 const namespaceInterval = time.Second
 
 // watchNamespaces starts the goroutine that removes the paths of abandoned namespaces, unless it runs or there
@@ -69,7 +69,8 @@ func (n *Node) watchNamespaces() {
 		suspects := map[netns.ID]bool{}
 		for all := n.namespaces.IDs(); len(all) > 0; all = n.namespaces.IDs() {
 			for _, id := range all {
-				// A process that replaces another during our search may be missed, so two looks must agree.
+				// The search through /proc may miss a process that replaces another one meanwhile. So a namespace
+				// is left only when two checks in a row have found it abandoned.
 				abandoned := id.IsAbandoned()
 				if abandoned && suspects[id] {
 					n.leaveNamespace(id)
@@ -87,8 +88,8 @@ func (n *Node) watchNamespaces() {
 	}()
 }
 
-// leaveNamespace ends the connections that have paths in an abandoned namespace, and removes those paths. What
-// fails is tried again at the next look.
+// leaveNamespace ends the connections that have paths in an abandoned namespace, and removes those paths. If a step
+// fails, the next check of watchNamespaces tries it again.
 func (n *Node) leaveNamespace(id netns.ID) {
 	inIt := func(p control.Path) bool { return n.namespaces.Of(p.MyAddr.AddrPort) == id }
 	left := true

@@ -196,7 +196,7 @@ func (n *Node) change(ctx context.Context, name string, f func(*resource) contro
 	return f(r)
 }
 
-// changeVolume is change for a minor.
+// changeVolume is like change, but finds the resource by a minor, and also passes that minor's volume to f.
 func (n *Node) changeVolume(ctx context.Context, minor uint32, f func(*resource, *volume) control.Result) control.Result {
 	unknown := control.Fail(genl.ErrMinorInvalid, "unknown minor")
 	r, _ := n.findMinor(minor)
@@ -212,7 +212,7 @@ func (n *Node) changeVolume(ctx context.Context, minor uint32, f func(*resource,
 	})
 }
 
-// changePeer is change for a connection.
+// changePeer is like change, but also passes the connection to the given peer to f.
 func (n *Node) changePeer(ctx context.Context, p control.Peer, f func(*resource, *connection) control.Result) control.Result {
 	return n.change(ctx, p.Resource, func(r *resource) control.Result {
 		c := r.connectionTo(p.NodeID)

@@ -152,8 +152,9 @@ func (r *resource) reconfigure(ctx context.Context) error {
 	return nil
 }
 
-// keptCache reports whether the data of a volume had lost no cache when the previous engine ended. They have lost
-// none since, because the journal lasts only as long as the machine is up.
+// keptCache reports whether, when the previous engine ended, the data of a volume had lost no writes with a
+// volatile disk cache. No power cut can have emptied the cache since, because the journal lasts only as long as the
+// machine is up.
 func (r *resource) keptCache(v *volume) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -262,7 +262,7 @@ func (r *resource) hasUsers(ctx context.Context) bool {
 
 // adoptDevices takes over the block devices of a Secondary.
 func (r *resource) adoptDevices(ctx context.Context) {
-	r.keepSocketClients(false) // Those that were thrown out lose their connections now.
+	r.keepSocketClients(false) // Clients that a forced demotion threw out lose their connections now.
 	for _, v := range r.volumeList() {
 		if v.dev == nil || v.dev.dropped {
 			continue

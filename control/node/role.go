@@ -115,9 +115,10 @@ func (r *resource) demoteAndEndReading(ctx context.Context, cmd *replication.Com
 	})
 }
 
-// takeRoleFromNotes corrects the journal's role if the last engine was promoted just before it died. That engine may have
-// answered writes already. The resource then counts as promoted by an open. A daemon that kept no votes is too old
-// for this, because it may have left such notes long ago.
+// takeRoleFromNotes corrects the journal's role if the last engine was promoted just before it died. That engine
+// may have answered writes already. The resource then counts as promoted by an open. The role is not corrected if
+// the previous daemon kept no votes, because such an old version may have left notes of a promotion that ended long
+// ago.
 func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
 	if notebook.WasPrimary() && r.currentRole() == secondary && len(r.volumeList()) > 0 && !r.predecessorKeptNoVotes {
 		r.mu.Lock()

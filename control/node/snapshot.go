@@ -58,8 +58,8 @@ func (r *resource) snapshotOf(s *replication.Status, used map[uint32]bool, socke
 	return out
 }
 
-// failsIO returns the state force-io-failures. It ends when the users that a forced demotion threw out
-// have closed their devices, which shows in that all volumes have new devices. Until then drbd-reactor
+// failsIO returns the state force-io-failures. That state ends when the users that a forced demotion threw out have
+// closed their devices. The daemon knows that they have when every volume has a new device. Until then drbd-reactor
 // does not choose this node.
 func (r *resource) failsIO(s *replication.Status) bool {
 	renewed := genl.Role(s.Role) != genl.RolePrimary

@@ -33,8 +33,8 @@ func (r *resource) loadVote(volume uint32) []byte {
 	return vote
 }
 
-// storeVote serves as engine.Config.StoreVote. A vote of an engine that has been replaced is dropped,
-// because the next engine has loaded the vote before it.
+// storeVote serves as engine.Config.StoreVote. A vote of an engine that has been replaced is dropped, because the
+// next engine has already loaded the previous vote.
 func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	r.voteMu.Lock()
 	if r.currentEngine() != e || r.life.Err() != nil {
@@ -53,8 +53,8 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
-// awaitVoteStore waits for a store that began before the resource's life ended. It could otherwise overwrite a later
-// vote of an older urbd that takes over, which does not wait for that store itself.
+// awaitVoteStore waits for a call of storeVote that began before the resource was stopped. An older urbd that takes
+// over does not wait for that call, so the call could otherwise overwrite a later vote of that urbd.
 func (r *resource) awaitVoteStore() {
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()

@@ -63,7 +63,8 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	if err = b.open(p); err != nil {
 		return b, err
 	}
-	// A daemon that has died may have left answered writes in the cache, which no later flush of a peer would reach.
+	// A daemon that has died may have left answered writes in the disk's volatile cache. No later flush of a peer
+	// would cover those writes, so they are flushed now.
 	if !p.ReadOnly && conf.DiskFlushes {
 		if err = b.Data.Sync(); err != nil {
 			return b, &FlushError{err}

@@ -48,7 +48,7 @@ func makeLink(name, disk string) error {
 
 func removeLink(name, disk string) {
 	if leadsTo(name, disk) {
-		_ = os.Remove(name) // udev may have been quicker.
+		_ = os.Remove(name) // udev may have removed the link already.
 	}
 }
 

@@ -101,7 +101,7 @@ func SocketsOf(d Driver) *Sockets {
 	return nil
 }
 
-// TrackerOf returns what knows the users of a driver's block devices, or nil.
+// TrackerOf returns the Tracker that follows who has a driver's block devices open, or nil.
 func TrackerOf(d Driver) *openers.Tracker {
 	if m, ok := d.(*mixed); ok {
 		d = m.kernel

@@ -82,9 +82,9 @@ func (k *kernel) WentLive(id int) (major, minor uint32, err error) {
 	return ublk.KernelNumbers(id)
 }
 
-// tune has a helper process make the settings that last as long as the device. The request timer is set
-// last, so it shows that all are made. For each setting the kernel waits until the requests in flight have
-// ended.
+// tune has a helper process make the settings that last as long as the device. The request timer is set last, so
+// its value tells WentLive whether all settings have been made. For each setting the kernel waits until the
+// requests in flight have ended.
 func (k *kernel) tune(id int) {
 	cmd := exec.Command(k.self, "tune-disk", strconv.Itoa(id), ioTimeout.String())
 	cmd.Stderr = os.Stderr

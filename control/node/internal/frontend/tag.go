@@ -25,7 +25,7 @@ func NewTag() uint64 {
 // the run directory is lost. A network namespace has one daemon at a time, so the mark is made from
 // the namespace.
 var nodeMark = sync.OnceValue(func() uint32 {
-	id, _ := netns.Own() // Every kernel that has ublk can tell.
+	id, _ := netns.Own() // Every kernel that has ublk supports SO_NETNS_COOKIE.
 	return crc32.ChecksumIEEE(fmt.Appendf(nil, "urbd %d", id.Cookie))
 })
 

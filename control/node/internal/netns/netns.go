@@ -68,7 +68,7 @@ func (id ID) Enter() (leave func(), err error) {
 	}
 	why := errNotFound
 	for _, pattern := range places {
-		paths, _ := filepath.Glob(pattern) // The patterns are good.
+		paths, _ := filepath.Glob(pattern) // Glob fails only for a malformed pattern.
 		for _, path := range paths {
 			leave, err := id.enterAt(path)
 			if err == nil {
@@ -88,8 +88,8 @@ var (
 	errOther    = errors.New("another namespace, or none")
 )
 
-// IsAbandoned reports whether the namespace has no process and no name any more. Only sockets and other
-// descriptors may keep it alive then. In doubt the answer is no.
+// IsAbandoned reports whether the namespace has no process and no name any more. Only sockets and other descriptors
+// may keep it alive then. IsAbandoned returns false if it cannot find that out.
 func (id ID) IsAbandoned() bool {
 	leave, err := id.Enter()
 	if err == nil {
@@ -98,7 +98,8 @@ func (id ID) IsAbandoned() bool {
 	if !errors.Is(err, errNotFound) {
 		return false
 	}
-	// A name outside of /run/netns is a mount too. If the mounts cannot be read, the search may have failed as well.
+	// A namespace may have a name outside of /run/netns, and such a name appears among the mounts. If the mounts
+	// cannot be read, the search in Enter may have failed as well, so the namespace does not count as abandoned.
 	mounts, err := os.ReadFile("/proc/1/mountinfo")
 	return err == nil && !bytes.Contains(mounts, fmt.Appendf(nil, " net:[%d] ", id.Inode))
 }
@@ -136,7 +137,7 @@ func enter(ns *os.File) (leave func(), err error) {
 	}
 	return sync.OnceFunc(func() {
 		defer home.Close()
-		// A thread that cannot return stays locked, and so ends with its goroutine.
+		// A thread that cannot return to its original namespace stays locked, and so ends with its goroutine.
 		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
 			runtime.UnlockOSThread()
 		}

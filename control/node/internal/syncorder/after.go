@@ -33,7 +33,8 @@ func (all byMinor) mustWait(x volume) bool {
 	return false // The chain is a circle, which the checks of the options do not allow.
 }
 
-// resyncsOrIsPaused reports whether a resync is under way, or is paused or would be.
+// resyncsOrIsPaused reports whether a resync is under way, or whether an administrator, the peer or resync-after
+// has paused resyncs. A pause counts even if no resync is running.
 func resyncsOrIsPaused(p *genl.PeerDeviceInfo) bool {
 	return isResyncing(p) || p.SuspUser|p.SuspPeer|p.SuspDependency != 0
 }
