@@ -31,6 +31,9 @@ const (
 	roundsCompared = "rounds that ended with a comparison of the disks"
 	strikesDealt   = "faults and commands"
 	imagesRestored = "disks that were set back to an image"
+	votesLost      = "votes that were lost"
+	migrations     = "migrations with two Primaries"
+	handOvers      = "hand-overs of the service during a migration"
 	answeredWrites = "answered writes"
 )
 
@@ -73,6 +76,10 @@ type cluster struct {
 	diskMB   int // The size of the first volume's lower disks.
 	ledger   *ledger
 	round    int
+
+	allowsTwoPrimaries bool
+	migrating          atomic.Bool            // Only the promoter of host acts, and it keeps its node Primary when the service is stopped.
+	host               atomic.Pointer[member] // It is nil while a migration hands the service over.
 
 	preferred atomic.Pointer[member] // Its promoter is the quickest.
 	closed    atomic.Int64           // While it is above 0, no promoter starts the service.
@@ -184,7 +191,7 @@ func (c *cluster) strikeOrWork() {
 // strikeAtRandom deals some strikes that overlap, and waits for their ends.
 func (c *cluster) strikeAtRandom() {
 	r := rand.New(rand.NewPCG(c.seed, uint64(c.round)))
-	switch first := c.newStrike(r.Uint64(), nil); r.IntN(16) {
+	switch first := c.newStrike(r.Uint64(), nil); r.IntN(20) {
 	case 0:
 		// The round has nothing else. Peers that were all restarted would have forgotten what the disk had.
 		first.setBack(r.IntN(2) == 0)
@@ -197,6 +204,11 @@ func (c *cluster) strikeAtRandom() {
 		if r.IntN(3) > 0 {
 			return
 		}
+	case 10, 11:
+		first.loseVote()
+	case 12, 13:
+		c.migrate()
+		return
 	}
 	// Half of the rounds have only three kinds of strikes. A sequence that needs the same kind
 	// several times is far more likely there.

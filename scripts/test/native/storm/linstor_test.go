@@ -60,15 +60,19 @@ func (s setup) options() string {
 // configuration is the resource as LINSTOR writes it for one node: with that node's own disk and
 // connections alone. Only the time limits, the activity log and the speed of a resync are the storm's.
 func (m *member) configuration() string {
+	twoPrimaries := "no"
+	if m.cluster.allowsTwoPrimaries {
+		twoPrimaries = "yes"
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, `global { usage-count no; }
 resource "r0" {
 	options { %s }
 	net {
 		cram-hmac-alg sha1; shared-secret "storm"; verify-alg "crct10dif"; rr-conflict retry-connect;
-		ping-int 1; ping-timeout %d; connect-int 1; timeout 9; ko-count %d;
+		ping-int 1; ping-timeout %d; connect-int 1; timeout 9; ko-count %d; allow-two-primaries %s;
 	}
-`, m.cluster.setup.options(), lab.Scale(1500*time.Millisecond)/(100*time.Millisecond), lab.Scale(5*time.Second)/time.Second)
+`, m.cluster.setup.options(), lab.Scale(1500*time.Millisecond)/(100*time.Millisecond), lab.Scale(5*time.Second)/time.Second, twoPrimaries)
 	for _, other := range m.cluster.members {
 		fmt.Fprintf(&b, "\ton %q {\n", other.name)
 		for volume := range m.cluster.volumes {

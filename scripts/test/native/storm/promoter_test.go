@@ -53,8 +53,15 @@ func (m *member) wantsService() bool {
 // startService runs the service until it ends, and leaves the node Secondary if it can.
 func (m *member) startService(r *rand.Rand) {
 	c := m.cluster
+	m.promoting.Store(true) // A migration first changes the host, and then waits for this flag.
+	defer m.promoting.Store(false)
+	if c.migrating.Load() && c.host.Load() != m {
+		return
+	}
+	m.endedWell.Store(false)
 	defer func() {
-		if m.status().Role == "Primary" && !c.ended.Load() {
+		staysPrimary := c.migrating.Load() && m.endedWell.Load()
+		if m.status().Role == "Primary" && !c.ended.Load() && !staysPrimary {
 			m.try("urbdsetup", "secondary", native.Resource)
 		}
 	}()
@@ -77,6 +84,7 @@ func (m *member) startService(r *rand.Rand) {
 	}
 	all.Wait()
 	a.flush()
+	m.endedWell.Store(!a.failed.Load())
 	_ = volume.Close() // The connection may have ended before.
 	m.application.Store(nil)
 	c.note("%v has ended", a.service)

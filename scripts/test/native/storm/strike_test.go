@@ -278,3 +278,14 @@ func (s *strike) destroyCopy() {
 	m.createMetaData(false)
 	m.powerOn()
 }
+
+// loseVote reboots a node, which then finds its votes missing or torn. The promise allows that for a minority of the
+// voters, so it happens only while all is well.
+func (s *strike) loseVote() {
+	m, damage := s.victim, oneOf(s.r, "rm", "truncate --size 20")
+	s.powerOff(s.r.Uint64(), m)
+	s.note("%s loses its votes by %s", m.name, damage)
+	m.Run("sh", "-c", damage+" /var/lib/urbd/votes/"+native.Resource+"/*")
+	s.count(votesLost)
+	m.powerOn()
+}
