@@ -89,7 +89,7 @@ func (r *resource) explainStall(v *volume, err error, patience time.Duration) er
 }
 
 // writeOut writes out the page cache of the block devices, as far as that is possible. It does nothing
-// while I/O is suspended.
+// while I/O is suspended, unless only quorum is missing, which may come back within forcedStall.
 func (r *resource) writeOut(ctx context.Context) error {
 	if s := r.status(); s.SuspUser || s.SuspNoData || s.SuspFencing {
 		return nil
@@ -124,6 +124,9 @@ func (r *resource) whatIOWaitsFor(v *volume) string {
 	}
 	if s.SuspFencing {
 		why = append(why, "I/O is suspended until the peer is fenced (outdate it there, then resume-io)")
+	}
+	if s.SuspQuorum {
+		why = append(why, "I/O is suspended until this node has quorum (connect its peers; secondary --force gives the data up)")
 	}
 	for _, c := range s.Conns {
 		if c.State >= state.Connected && c.APInFlight > 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 )
 
@@ -59,4 +60,20 @@ func TestDemotionThatCantWrite(t *testing.T) {
 	if err != nil || !bytes.HasPrefix(b, []byte("latelate")) {
 		t.Errorf("%v, on the disk: %q", err, b[:8])
 	}
+}
+
+// A missing quorum is named as the reason why the page cache cannot be written.
+func TestWritingWaitsForQuorum(t *testing.T) {
+	n := loneNode(t)
+	ctx := context.Background()
+	must(t, "primary", n.Primary(ctx, "r", false))
+	opts := control.NewResourceOpts()
+	opts.NodeID, opts.Quorum = n.id, 2
+	must(t, "resource-options", n.ResourceOpts(ctx, "r", opts))
+	must(t, "asking the resource", n.change(ctx, "r", func(r *resource) control.Result {
+		if why := r.whatIOWaitsFor(r.volumeList()[0]); !strings.Contains(why, "until this node has quorum") {
+			t.Errorf("The reason is %q.", why)
+		}
+		return control.OK()
+	}))
 }
