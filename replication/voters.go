@@ -216,12 +216,7 @@ func (d *Device) unconfigured() (ids []int) {
 
 // A node that has left in order with an Outdated disk is excused: it drops out of the count of voters,
 // so that the last node can go on alone. That is safe only while no excused disk can be UpToDate,
-// because the excused nodes may have quorum among themselves. Four rules keep it so.
-//
-//  1. A node has "not UpToDate" on stable storage before it agrees to a disconnect that outdates it.
-//  2. All excuses end as soon as an excused node could meet an UpToDate disk without our noticing.
-//  3. A node's excuse is gone from our meta data before we agree to connect with that node again.
-//  4. An excused disk becomes UpToDate only beside an UpToDate disk, or when the excusing node is back.
+// because the excused nodes may have quorum among themselves. Rules 24a to 24d of docs/protocol.md keep it so.
 
 // pledge is a yes that we have given in a transaction with a peer. We can't know whether the peer has
 // made the change unless the peer itself says so, so the pledge lasts until the peer aborts the
@@ -233,7 +228,7 @@ type pledge struct {
 }
 
 // pledgeOutdated stores that our disks are not UpToDate, and then votes yes on the disconnect from the
-// peer (rule 1). The vote also waits for the peer to echo our standing. The peer then knows of any
+// peer (rule 24a). The vote also waits for the peer to echo our standing. The peer then knows of any
 // disk that has gone before it could store the pledge, and does not excuse that disk. A disk that hangs
 // makes us vote no, well before the transaction would time out.
 func (n *Connection) pledgeOutdated(id twopc.ID) {
@@ -307,7 +302,7 @@ func (p *PeerDevice) keepPledge() {
 }
 
 // staysExcused reports whether our Outdated disk must stay so, whatever a Primary without a disk wants
-// of it (rule 4). That Primary may have been replaced by the node that has excused us.
+// of it (rule 24d). That Primary may have been replaced by the node that has excused us.
 func (d *Device) staysExcused() bool {
 	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
 		return false
@@ -337,7 +332,7 @@ func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	}.Excuses()
 }
 
-// reviewExcuses ends all excuses while a node is away that may have an UpToDate disk (rule 2). If those
+// reviewExcuses ends all excuses while a node is away that may have an UpToDate disk (rule 24b). If those
 // nodes are only known to lack quorum, the excused ones count like them from now on. Under a fencing
 // policy the handler answers for each node that is lost, so the excuses stay.
 func (d *Device) reviewExcuses() {
@@ -370,7 +365,7 @@ func (p *PeerDevice) mayHaveData() bool {
 	return !p.client() && (p.conn.link.met || p.dev.hasMetDiskOf(int(p.conn.peer)))
 }
 
-// endExcusesInReach ends the excuses of nodes that the cluster reaches by way of others (rule 2). Only
+// endExcusesInReach ends the excuses of nodes that the cluster reaches by way of others (rule 24b). Only
 // while we are the one Primary do such nodes stay Outdated, because they know that they miss our writes.
 func (c *Core) endExcusesInReach(reached nodes.Set) {
 	if !c.countsVotes() || c.cluster.knownPrimaries == c.self() {
@@ -378,7 +373,7 @@ func (c *Core) endExcusesInReach(reached nodes.Set) {
 	}
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {
-			reached &^= n.node() // This node is connecting to us directly, so rule 3 applies instead.
+			reached &^= n.node() // This node is connecting to us directly, so rule 24c applies instead.
 		}
 	}
 	ended := false
@@ -419,7 +414,7 @@ func excusedIn(s *md.Superblock) (set nodes.Set) {
 	return set
 }
 
-// excuseIsStored reports whether we would still excuse the peer after a crash (rule 3).
+// excuseIsStored reports whether we would still excuse the peer after a crash (rule 24c).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
 	excused := d.meta.stableExcused | d.meta.excused.If(d.meta.phase == metaSuper)
