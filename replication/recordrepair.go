@@ -32,7 +32,7 @@ func (d *Device) needForRepair() string {
 	switch {
 	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
 	case !d.disksDecide() || !d.reachesMostVoters() || d.anotherMayWrite():
-	case !d.ledger.rules.HasMajority(d.memberSet()) && d.unstoredVotes() == 0:
+	case d.majorityIsLost() && d.unstoredVotes() == 0:
 		return "all disks are connected, but too many voters have lost their vote"
 	case !d.someDiskIsCurrent():
 		return "all disks are connected, and none of them has the data that it names"
@@ -70,6 +70,13 @@ func (d *Device) disksDecide() bool {
 // configuration, and del-peer takes them out of that.
 func (d *Device) reachesMostVoters() bool {
 	return record.IsMajority(d.memberSet()|d.c.self(), d.ledger.rules.Newest().Voters)
+}
+
+// majorityIsLost reports whether the record would lack a majority even if all configured nodes were connected. A voter
+// that is merely away may still have its vote.
+func (d *Device) majorityIsLost() bool {
+	lost := d.lostVotes()
+	return lost != 0 && !record.IsMajority(d.recordFacts().Mesh&^lost, d.ledger.rules.Newest().Voters)
 }
 
 // anotherMayWrite reports whether another node is Primary, or may still be according to what the peers have last

@@ -181,7 +181,7 @@ func (s *saga) recordEnded(n *Node, vol uint16, why string) {
 	s.promised, s.awaitsRecord = false, true
 	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
-	lostVotes := s.lostVote.node != nil && strings.Contains(why, "lost their vote")
+	lostVotes := s.majorityNeedsLostVote(vol) && strings.Contains(why, "lost their vote")
 	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
 	noCurrentDisk := strings.Contains(why, "none of them has the data") && s.gaveUpLastCurrentDisk(vol)
 	switch {

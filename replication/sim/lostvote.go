@@ -34,12 +34,27 @@ func (s *saga) loseVote(n *Node) {
 	s.lostVote.node = n
 	s.kill(n, false)
 	for _, v := range n.vols {
-		vote, err := record.DecodeVote(v.vote.data)
-		if voters := vote.Record.Voters; err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2 {
+		if needsVoter(v.vote.data, n) {
 			s.lostVote.wasNeeded = true
 		}
 		v.vote.data = nil
 	}
+}
+
+// needsVoter reports whether the record in a stored vote has no majority without the node n.
+func needsVoter(stored []byte, n *Node) bool {
+	vote, err := record.DecodeVote(stored)
+	voters := vote.Record.Voters
+	return err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2
+}
+
+// majorityNeedsLostVote reports whether a vote was lost without which some node's record of a volume has no majority.
+func (s *saga) majorityNeedsLostVote(vol uint16) bool {
+	needsIt := func(o *Node) bool {
+		f := &o.vols[vol].vote
+		return needsVoter(f.data, s.lostVote.node) || needsVoter(f.writing, s.lostVote.node)
+	}
+	return s.lostVote.node != nil && (s.lostVote.wasNeeded || slices.ContainsFunc(s.Nodes, needsIt))
 }
 
 // missesRecord reports whether the cluster keeps a record that a volume does not know of.

@@ -51,6 +51,51 @@ func TestRecord_OldDiskLosesItsVote(t *testing.T) {
 	}, majority, clients(nC))
 }
 
+// diskLosesItsVoteWithoutTheTieBreaker leaves both disks connected, with only the vote of A.
+func (s *stage) diskLosesItsVoteWithoutTheTieBreaker(isPrimary bool) {
+	s.use(nA, 0, 1)
+	if isPrimary {
+		s.primary(nA)
+	}
+	s.cut(nC, nA, nB)
+	s.restartsWithVote(nB, nil)
+	s.heal(nA, nB)
+	s.Run(30 * Second)
+}
+
+// A voter that is merely away has not lost its vote. The record stays, and works again when that voter is back.
+func TestRecord_AbsentVoteIsNotLost(t *testing.T) {
+	for _, isPrimary := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.diskLosesItsVoteWithoutTheTieBreaker(isPrimary)
+			s.promises(replication.PromiseRecord, nA, nB)
+			s.quorate()
+			s.refuses(nB, promotion)
+			s.heal(nC, nA, nB)
+			s.quorate(nA, nB, nC)
+			s.use(nA, 1, 1)
+		}, majority, clients(nC))
+	}
+}
+
+// If the absent voter is gone for good, the administrator takes it out of the configuration of both disks.
+func TestRecord_RemovedVoterCountsAsLost(t *testing.T) {
+	for _, isPrimary := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.diskLosesItsVoteWithoutTheTieBreaker(isPrimary)
+			for _, n := range s.Nodes[:2] {
+				s.expect(s.delPeer(n, s.Nodes[nC]), "node %d has not removed the tie-breaker", n.ID)
+			}
+			s.quorate(nA, nB)
+			s.use(nA, 1, 1)
+			s.promises(replication.PromiseRecord, nA, nB)
+			for _, n := range s.Nodes[:2] {
+				s.addPeer(n, s.Nodes[nC])
+			}
+		}, majority, clients(nC))
+	}
+}
+
 // lastDiskLosesItsVote has A leave both peers in order, so that their disks are Outdated. A then loses its vote, is
 // promoted alone, and writes. A drops the other voters as it leaves. It cannot do so if it has lost quorum because
 // it fails to store its vote.

@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "a8e1a973c1f25ae5"
 	lives9Digest  = "b715910d98901d13"
-	clusterDigest = "17ad232eeefa78db"
+	clusterDigest = "f1af2cf9b964df86"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
