@@ -262,7 +262,7 @@ func (d *Device) reasonToEndRecord() string {
 	if l.unrecorded {
 		return "this node was promoted without it"
 	}
-	if !d.wasReplaced() && !l.rules.HasMajority(members) && d.fencingGivesQuorum() {
+	if !d.wasReplaced() && !d.reachesMostVoters() && d.fencingGivesQuorum() {
 		return "the fence-peer handler answers for the voters that are away"
 	}
 	return d.confirmedNeedForRepair()

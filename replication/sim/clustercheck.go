@@ -182,7 +182,8 @@ func (s *saga) recordEnded(n *Node, vol uint16, why string) {
 	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
 	s.Cover[why]++
 	lostVotes := s.majorityNeedsLostVote(vol) && strings.Contains(why, "lost their vote")
-	forgotten := n == s.lostVote.node && strings.Contains(why, "promoted without it")
+	_, roseUnrecorded := s.roseUnrecordedIn[n]
+	forgotten := n == s.lostVote.node && roseUnrecorded && strings.Contains(why, "promoted without it")
 	noCurrentDisk := strings.Contains(why, "none of them has the data") && s.gaveUpLastCurrentDisk(vol)
 	switch {
 	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:

@@ -16,6 +16,7 @@ import (
 type lostVote struct {
 	node        *Node    // It is nil until a node has lost its votes.
 	wasNeeded   bool     // The other voters are no majority.
+	roseAt      int64    // When the node was last promoted before the loss.
 	generations []uint64 // The node has begun these while it knew of no record.
 }
 
@@ -31,7 +32,7 @@ func (s *saga) loseVote(n *Node) {
 	if !s.mayLoseVote(n) {
 		return
 	}
-	s.lostVote.node = n
+	s.lostVote.node, s.lostVote.roseAt = n, s.roseAt[n]
 	s.kill(n, false)
 	for _, v := range n.vols {
 		if needsVoter(v.vote.data, n) {
@@ -95,10 +96,10 @@ func (s *saga) forgotUnrecordedPromotion(n *Node) bool {
 	return n == s.lostVote.node && wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
-// isReplacedByLostVoter reports whether a Primary was replaced by a node that has lost a vote which the majority
-// needed. That vote may have had the only record of the promotion, and promise 3 does not cover its loss.
+// isReplacedByLostVoter reports whether a Primary was replaced by a node that then lost a vote which the majority
+// needed. That vote may have been the only trace of the promotion, and promise 3 does not cover its loss.
 func (s *saga) isReplacedByLostVoter(n *Node) bool {
-	return s.lostVote.wasNeeded && s.roseAt[s.lostVote.node] > s.roseAt[n]
+	return s.lostVote.wasNeeded && s.lostVote.roseAt > s.roseAt[n]
 }
 
 // noteGenerationWithoutRecord is called when a disk has taken a generation.

@@ -276,6 +276,21 @@ func TestRecord_UnstoredVotesAreNotLost(t *testing.T) {
 	}, majority, clients(nC))
 }
 
+// Under a fencing policy, a node that has left in order passes for a fenced one. That must not end the record while
+// most voters are connected, and one of them has merely failed to store its vote.
+func TestRecord_FencingDoesNotReplaceAnUnstoredVote(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.leave(nB, nA, nC)
+		s.vol(nC).vote.broken = true
+		held := s.hangs(nA)
+		s.vol(nC).vote.broken = false
+		s.ends(held, 0)
+		s.promises(replication.PromiseRecord, nA, nC)
+	}, suspending, func(s *stage) { s.Conf.Net.Fencing = replication.FPResource })
+}
+
 // A Primary whose voters cannot store their votes goes on by itself when they can again, under the same record.
 func TestRecord_PrimaryWaitsForUnstoredVotes(t *testing.T) {
 	play(t, 3, func(s *stage) {
