@@ -7,10 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 )
 
-// This file judges the agreement on records by the votes that reach stable storage. It asks no node what
-// it believes, so it finds a broken rule at the step that breaks it, and long before data are lost.
+// This file checks that the nodes agree on records, by looking at the votes that reach stable storage. The checks do
+// not rely on what a node believes. They find a broken rule at the step that breaks it, long before data are lost.
 
-// agreement is what has been stored about the records of all volumes.
+// agreement tracks the records that the nodes have stored, for all volumes.
 type agreement struct {
 	stored  map[recordName]*storedRecord
 	counted map[uint64]*record.Record // By lineage: the highest record that a majority of its voters has stored.
@@ -19,7 +19,8 @@ type agreement struct {
 	burstBegan int64
 }
 
-// No cluster has a reason for so many records in so short a time. More of them go round in a circle.
+// A life fails if more than longestBurst records come to count within burstTime. No cluster needs that many, so the
+// nodes must be proposing records in an endless loop.
 const (
 	longestBurst = 1000
 	burstTime    = 5 * Second
@@ -56,8 +57,9 @@ func (s *saga) judgeVote(v *Volume, data []byte) {
 	}
 }
 
-// judgeRecord checks that a position names one record, and that each record keeps what the counting
-// records before it have said (the record's invariant in docs/protocol.md).
+// judgeRecord checks that all nodes store the same record for a given term and number. It also checks that a new record
+// continues the generations of the highest record that counts (the record's invariant in docs/protocol.md). The second
+// check applies only while the volume is judged by the promise of a record.
 func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	a, r, node := &s.agreement, &vote.Record, int(v.n.ID)
 	if a.stored == nil {
@@ -87,7 +89,7 @@ func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	}
 }
 
-// judgeBurst fails a life in which records follow each other without end. Each of them costs a synchronous write.
+// judgeBurst fails a life in which records follow each other without end. Each record costs a synchronous write.
 func (s *saga) judgeBurst() {
 	a := &s.agreement
 	if s.now > a.burstBegan+burstTime {
@@ -98,7 +100,8 @@ func (s *saga) judgeBurst() {
 	}
 }
 
-// keeps reports whether a later record has the generations of an earlier one, or descendants of them.
+// keeps reports whether a later record has the generations of an earlier record, or descendants of them. The later
+// record may skip the earlier Next if a generation was begun without the record after a lost vote (see bypasses).
 func (s *saga) keeps(later, earlier *record.Record) bool {
 	if later.Gen == earlier.Gen {
 		return earlier.Next == 0 || later.Next == earlier.Next

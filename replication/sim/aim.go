@@ -1,9 +1,9 @@
 package sim
 
-// This file aims the troubles of a cluster's life at the moments in which states change. A handshake, a transaction
-// or a new generation takes about a millisecond, and a trouble after a pause of fixed length seldom meets one.
+// This file times the troubles of a cluster's life so that they happen while states change. A handshake, a transaction
+// or a new generation takes about a millisecond, so a trouble after a fixed pause would seldom interrupt any of them.
 
-// aim is what a life needs to wait for such a moment.
+// aim is the state of an aimed life, in which most troubles wait for a change of state.
 type aim struct {
 	dice    *Rand
 	changes int        // How many states have changed on all nodes so far.
@@ -14,8 +14,9 @@ type aim struct {
 	hasFilledHistory bool // An errand has begun more generations than the meta data remember.
 }
 
-// takeAim makes a life an aimed one. In half of these lives new disks begin without a set bit. In half of them the
-// handlers before a resync take time, which lets troubles fall between the exchange of bitmaps and the resync.
+// takeAim turns a life into an aimed life. In about half of the aimed lives, new disks begin without a set bit.
+// Independently of that, in half of them the handlers before a resync take time, so that troubles can fall between the
+// exchange of bitmaps and the resync.
 func (s *saga) takeAim(seed uint64, calm bool) {
 	s.aim = &aim{dice: &Rand{seed ^ 0xa13ed}, calm: calm}
 	s.chooseErrands()
@@ -38,7 +39,7 @@ func (s *saga) takeAim(seed uint64, calm bool) {
 	}
 }
 
-// note counts a change of a state. A life that is not aimed has no aim, and counts nothing.
+// note counts a change of state on node n. If the life is not aimed, a is nil and note does nothing.
 func (a *aim) note(n *Node) {
 	if a != nil {
 		a.changes++

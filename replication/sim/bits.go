@@ -11,7 +11,7 @@ func (b bits) has(i int) bool { return i/64 < len(b) && b[i/64]>>(i%64)&1 != 0 }
 
 func (b bits) clone() bits { return append(bits(nil), b...) }
 
-// without returns b less o.
+// without returns the blocks that are in b but not in o.
 func (b bits) without(o bits) bits {
 	d := b.clone()
 	for i := range min(len(d), len(o)) {
@@ -29,7 +29,7 @@ func (b bits) empty() bool {
 	return true
 }
 
-// first returns the first member, -1 if there is none.
+// first returns the lowest block in the set, or -1 if the set is empty.
 func (b bits) first() int {
 	for i := range len(b) * 64 {
 		if b.has(i) {

@@ -1,16 +1,16 @@
 package sim
 
-// Most that there may be of something at any moment. What one resource has in flight is
-// limited by its tags, by max-buffers and by the peer requests that a core has; what else
-// waits is a handful of things, whatever happens.
+// These are upper limits on the lengths of queues and pools at any moment. The I/O that a resource has in flight is
+// limited by its tags, by max-buffers and by the core's pool of peer requests. All other queues should stay short under
+// any fault.
 const (
-	mostEvents  = 10000 // of the whole world
-	mostBuffers = 8192  // of a node, for what came from its peer
-	mostBusy    = 4096  // ranges of a volume
-	mostWaiting = 64    // of each kind
+	mostEvents  = 10000 // Scheduled events in the whole world.
+	mostBuffers = 8192  // Buffers that a node holds for data from its peer.
+	mostBusy    = 4096  // Ranges that are being written or resynced.
+	mostWaiting = 64    // Entries in each of a node's other queues.
 )
 
-// bounds checks that nothing piles up.
+// bounds fails the life if a queue or a pool has grown beyond its limit.
 func (s *Story) bounds() {
 	s.atMost("events", -1, len(s.queue), mostEvents)
 	for _, n := range s.Nodes {

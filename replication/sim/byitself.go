@@ -8,11 +8,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file checks the second half of promise 3: a cluster with a record becomes whole by itself. The operator of a
-// repair may take back its own commands, but must not hide a Primary or a connection that waits for help.
+// This file checks the second half of promise 3: a cluster with a record becomes whole by itself. During a repair the
+// simulated operator may take back its own commands. The operator must not help a Primary or a connection that should
+// recover by itself, because that would hide a defect.
 
-// givesWayByItself reports whether the daemon would demote a Primary that its core calls replaced. As in DRBD, it does
-// that only while requests wait. A Primary that fails its requests is left to its applications.
+// givesWayByItself reports whether the daemon would demote the Primary n once the core says that n was replaced. As in
+// DRBD, the daemon does so only under force-secondary and while requests are suspended. A Primary that fails its
+// requests instead is left to its applications, unless its forced demotion has already begun.
 func (s *saga) givesWayByItself(n *Node) bool {
 	now := n.Core.Status()
 	return s.Conf.Res.ForceSecondary && (now.SuspQuorum || now.SuspNoData || now.FailIO || s.resuming[n] && !n.Core.Primary())
@@ -20,9 +22,9 @@ func (s *saga) givesWayByItself(n *Node) bool {
 
 func (n *Node) saysReplaced() bool { return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) }
 
-// mayDemoteByForce reports whether the operator may give "secondary --force" during a repair. Under a record that is
-// only for a Primary that is not configured to give way by itself. It must also say that it was replaced, unless
-// that knowledge was lost with a majority of the votes.
+// mayDemoteByForce reports whether the operator may run "secondary --force" on n during a repair. Under a record the
+// command is allowed only for a Primary that would not give way by itself. The Primary must also say that it was
+// replaced, unless its successor has lost a vote that the majority needed.
 func (s *saga) mayDemoteByForce(n *Node) bool {
 	return !s.promised || (n.saysReplaced() || s.isReplacedByLostVoter(n)) && !s.givesWayByItself(n)
 }
@@ -34,14 +36,15 @@ func (s *saga) judgeGivingWay(n *Node) {
 	}
 }
 
-// judgeGivenUp fails the life if a node under a record gives up a connection, and nobody has asked for that. Only
-// "on-suspended-primary-outdated disconnect" does so, beside a Primary that has been replaced.
+// judgeGivenUp fails the life if a node under a record goes StandAlone although no operator or handler asked for it. A
+// refusal for differing sizes is excused. So is any reason under "on-suspended-primary-outdated disconnect", shortly
+// after noteRival has seen a replaced or a second Primary. Lives with garbled packets are not checked.
 func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	if t.Kind != replication.StConn || state.Conn(t.To) != state.StandAlone || !s.promised || s.garble != nil {
 		return
 	}
 	isAskedFor := t.Why == "disconnect" || strings.Contains(t.Why, "handler returned")
-	followsPeer := t.Why == "the peer has given up the connection" // The peer's own reason is judged there.
+	followsPeer := t.Why == "the peer has given up the connection" // The peer's reason is judged on the peer.
 	if isAskedFor || followsPeer || s.mayBeRefusedForSize(t.Why) {
 		return
 	}
@@ -50,10 +53,11 @@ func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	}
 }
 
-// refusalTakes is the longest time from the vote against a connection to its end.
+// refusalTakes is the longest time from a node's refusal of a connection to the end of that connection.
 const refusalTakes = 10 * Second
 
-// noteRival notes the time while the cluster has a Primary that must give way.
+// noteRival lets nodes give up connections for the next refusalTakes, if a connection changes its state while more than
+// one node is in use or the only Primary must give way. It excuses nothing under force-secondary.
 func (s *saga) noteRival(t *replication.Transition) {
 	if t.Kind != replication.StConn || !s.promised || s.Conf.Res.ForceSecondary {
 		return

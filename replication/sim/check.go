@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// CheckSettled compares two nodes that are in sync and idle: equal replicas
-// that hold what was acknowledged, no dirty bits, nothing left behind.
+// CheckSettled checks a pair that is in sync and idle. The replicas must be equal and hold the acknowledged writes, no
+// bit may be set, and no buffer or unfinished work may be left.
 func (p *Pair) CheckSettled() {
 	for i, va := range p.A.vols {
 		vb := p.B.vols[i]
@@ -38,7 +38,7 @@ func (p *Pair) CheckSettled() {
 	}
 }
 
-// Dump prints the state of all nodes.
+// Dump returns the state of all nodes as text.
 func (w *World) Dump() string {
 	var b strings.Builder
 	for _, n := range w.Nodes {

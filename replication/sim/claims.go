@@ -7,9 +7,9 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// claims is what full lives claim to test, besides each kind of fault and each
-// event of a request: a run of the fixed set of seeds fails if one of them never
-// happened. A claim is the beginning of a name in a Coverage.
+// claims lists the cases that full lives must cover, besides each kind of fault and each event of a request. A run of
+// the fixed seeds fails if one of these cases never happened. A claim is a prefix of a name in a Coverage, except that
+// a "uuid rule" must match in full.
 var claims = []string{
 	"handshake judged by the table",
 	"uuid rule 10", "uuid rule 40", "uuid rule 41", "uuid rule 50", "uuid rule 70",
@@ -48,7 +48,7 @@ var claims9 = []string{
 	"repl WFBitMapT -> SyncTarget", "repl Ahead -> SyncSource", "repl Behind -> SyncTarget",
 }
 
-// boldClaims is what the bold lives of a pair claim at every level, besides each venture.
+// boldClaims lists the cases that the bold lives of a pair must cover at every protocol level, besides each venture.
 var boldClaims = []string{
 	"taken down in order", "handed over under open devices", "an engine died while it resumed", "a disk replaced",
 	"a peer removed and added", "a disk error and a broken network", "fence-peer failed",
@@ -58,7 +58,7 @@ var boldClaims = []string{
 // event RESEND, so that event is never counted.
 var notClaimed = []string{"RESEND"}
 
-// Unmet returns what a run claims to test and never hit.
+// Unmet returns the claimed cases that never happened in a run at protocol level 101.
 func Unmet(c Coverage) []string { return UnmetAt(101, c) }
 
 // UnmetAt is Unmet for lives at a protocol level.

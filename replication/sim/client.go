@@ -5,8 +5,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Submit gives a request of an application to the block device. It returns nil
-// if all tags are in use. then, if not nil, is called at the answer.
+// Submit gives an application's request to the block device. It returns nil if all tags are in use, the node is dead,
+// or the node's old requests still wait for Reissue. The optional callback then runs when the request is answered.
 func (v *Volume) Submit(op replication.Op, sector unit.Sector, n512 int, fua bool, then func(*operation)) *operation {
 	tag := v.freeTag()
 	if tag < 0 || v.n.Core == nil || v.n.exposed != nil {
@@ -32,8 +32,7 @@ func (v *Volume) Submit(op replication.Op, sector unit.Sector, n512 int, fua boo
 	return o
 }
 
-// Reissue gives the requests that an engine took with it into its death to the
-// next one.
+// Reissue gives a new engine the requests that were unanswered when the previous engine died.
 func (n *Node) Reissue() {
 	n.exposed = nil
 	for _, v := range n.vols {
@@ -99,7 +98,8 @@ func (n *Node) complete(c *replication.Completion) {
 	}
 }
 
-// wantsFUA reports whether a random request gets FUA. Zeroes and discards go by their sector, which is random already.
+// wantsFUA reports whether a random request gets FUA. For write-zeroes and discard requests the sector number decides,
+// because it is already random.
 func wantsFUA(op replication.Op, at unit.Sector, rng *Rand) bool {
 	if op == replication.OpWriteZeroes || op == replication.OpDiscard {
 		return at%5 == 0

@@ -9,17 +9,16 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Cluster is some nodes with one resource, which speak DRBD 9's dialect. One of them is Primary
-// at a time.
+// Cluster is a set of nodes that share one resource and speak DRBD 9's dialect. Normally one node is Primary at a time.
 type Cluster struct {
 	*World
 	Conf  PairConfig
-	Apart map[[2]uint8]bool // nodes without a connection between them, the lower id first
+	Apart map[[2]uint8]bool // These pairs of nodes have no configured connection. The lower id comes first.
 
-	clients  nodes.Set      // that are meant to have no disk
-	far      nodes.Set      // These nodes are at another site. Connections between the sites have allow-remote-read no.
-	upper    *Node          // if set, it uses the upper half of a volume, and others the lower
-	resuming map[*Node]bool // its applications wait for a new engine to be Primary
+	clients  nodes.Set      // These nodes are meant to have no disk.
+	far      nodes.Set      // These nodes are at another site. Connections across sites have allow-remote-read no.
+	upper    *Node          // If set, this node uses the upper half of a volume, and the others the lower half.
+	resuming map[*Node]bool // The applications of these nodes wait for a new engine to become Primary.
 
 	discards    bool // Applications also discard blocks.
 	usesOwnSize bool // The nodes may differ in size, and applications use all that their node has.
@@ -51,7 +50,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 	return c
 }
 
-// peersOf are the nodes that a node is configured to connect to.
+// peersOf returns the nodes that n is configured to connect to.
 func (c *Cluster) peersOf(n *Node) (peers []*Node) {
 	for _, o := range c.Nodes {
 		if o != n && !c.Apart[[2]uint8{min(n.ID, o.ID), max(n.ID, o.ID)}] {
@@ -61,7 +60,7 @@ func (c *Cluster) peersOf(n *Node) (peers []*Node) {
 	return peers
 }
 
-// Up is what urbdadm up does.
+// Up configures a node, attaches its disks and starts its connections, as "urbdadm up" does.
 func (c *Cluster) Up(n *Node) {
 	for _, v := range n.vols {
 		n.Command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(v.num), Client: c.client(n), Vote: v.vote.data})
@@ -90,7 +89,7 @@ func (c *Cluster) Restart(n *Node) {
 	c.Up(n)
 }
 
-// Try runs a command to its end.
+// Try gives a command, and runs the simulation until the command ends or 60 seconds have passed.
 func (c *Cluster) Try(n *Node, cmd replication.Command) *Pending {
 	r := n.Command(cmd)
 	c.Until(60*Second, func() bool { return r.Done })
@@ -111,14 +110,14 @@ func (c *Cluster) Wait(d int64, what string, cond func() bool) {
 	}
 }
 
-// Joined tells whether a node replicates with all its peers that live.
+// Joined reports whether n replicates with all its running peers.
 func (c *Cluster) Joined(n *Node) bool {
 	return n.eachPeer(func(_ replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
 		return o.Core == nil || p.Repl >= state.Established
 	})
 }
 
-// lost tells whether a node has lost its connection to another.
+// lost reports whether n is not connected to o, as n sees it.
 func (c *Cluster) lost(n, o *Node) bool {
 	for _, x := range n.Core.Status().Conns {
 		if x.Peer == o.ID {
@@ -128,7 +127,8 @@ func (c *Cluster) lost(n, o *Node) bool {
 	return true
 }
 
-// InSync tells whether all nodes that live call their disks equal.
+// InSync reports whether all running nodes say that they replicate with each other, and that their disks are UpToDate
+// with no block out of sync.
 func (c *Cluster) InSync() bool {
 	for _, n := range c.Nodes {
 		if n.Core != nil && !n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
@@ -141,7 +141,7 @@ func (c *Cluster) InSync() bool {
 	return true
 }
 
-// eachPeer tells whether something holds of each volume toward each peer.
+// eachPeer reports whether holds returns true for every combination of a volume and a peer of n.
 func (n *Node) eachPeer(holds func(replication.DeviceStatus, replication.PeerDeviceStatus, *Node) bool) bool {
 	s := n.Core.Status()
 	for _, x := range s.Conns {
@@ -184,8 +184,8 @@ func (c *Cluster) IO(node *Node, n int) {
 	})
 }
 
-// request submits one at random, nil if there is no tag for it. Only under protocol C is any flushed:
-// elsewhere that says nothing of the peers.
+// request submits a random request, and returns nil if Submit does not take it. Flushes and FUA are used only under
+// protocol C, because under A and B they promise nothing about the peers.
 func (c *Cluster) request(v *Volume) *operation {
 	op, n, flushes := replication.OpWrite, 1<<c.rng.Intn(7), c.Conf.Net.Protocol == replication.ProtocolC
 	switch k := c.rng.Intn(20); {
@@ -218,7 +218,8 @@ func (c *Cluster) request(v *Volume) *operation {
 	return v.Submit(op, at, n, flushes && wantsFUA(op, at, &c.rng), nil)
 }
 
-// CheckSettled compares the nodes that live, which are in sync and idle.
+// CheckSettled checks the running nodes that have disks, once they are in sync and idle. The disks must be equal and
+// satisfy the oracle, and no buffer or unfinished work may be left.
 func (c *Cluster) CheckSettled() {
 	var first *Node
 	for _, n := range c.Nodes {

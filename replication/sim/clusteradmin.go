@@ -7,9 +7,10 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is what operators do with a whole cluster.
+// This file has the actions that operators take on a whole cluster.
 
-// begin brings all nodes up with equal disks, by a first sync or without. The first is Primary then.
+// begin brings all nodes up with equal disks, and promotes the first node. With skipSync, "new-current-uuid
+// --clear-bitmap" takes the place of the initial sync.
 func (c *Cluster) begin(skipSync bool) {
 	c.upAll()
 	first := c.Nodes[0]
@@ -34,7 +35,8 @@ func (c *Cluster) upAll() {
 	c.await("all are connected", func() bool { return !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return !c.Joined(n) }) })
 }
 
-// within is Until for a condition that is dear to test, and lasts.
+// within is like Until, but tests cond only at growing intervals. It suits a condition that is expensive to test and
+// stays true once it holds.
 func (c *Cluster) within(d int64, cond func() bool) bool {
 	for end, step := c.now+d, int64(1e6); c.now < end; step = min(2*step, Second/2) {
 		if c.Run(step); cond() {
@@ -44,7 +46,7 @@ func (c *Cluster) within(d int64, cond func() bool) bool {
 	return false
 }
 
-// await fails if such a condition does not come about.
+// await fails the life unless cond holds within 120 seconds. Like within, it tests cond only at intervals.
 func (c *Cluster) await(what string, cond func() bool) {
 	if !c.within(120*Second, cond) {
 		c.failf("not within 120 s: %s\n%s", what, c.Dump())
@@ -87,7 +89,8 @@ func (c *Cluster) attachAll() {
 	}
 }
 
-// connectAll connects what is StandAlone; loses, if not nil, tells who discards its data.
+// connectAll starts all connections that are StandAlone. If loses is not nil, it says whether n connects to o with
+// --discard-my-data. A connection that needs this flag and is already Connecting is restarted.
 func (c *Cluster) connectAll(loses func(n, o *Node) bool) {
 	for _, n := range c.Nodes {
 		if n.Core == nil {
@@ -113,7 +116,7 @@ func (c *Cluster) replaceEngine(n *Node) {
 	n.Reissue()
 }
 
-// resumeAll has those engines try to be Primary again.
+// resumeAll tries to promote each node whose applications still wait for a new engine.
 func (c *Cluster) resumeAll() {
 	for _, n := range c.Nodes {
 		if c.resuming[n] && !n.rising() {
@@ -123,8 +126,8 @@ func (c *Cluster) resumeAll() {
 	}
 }
 
-// rolesAgree tells whether each node knows the role of each peer, and no command is open: no change
-// is half done.
+// rolesAgree reports whether no change of roles is half done: each node knows the true role of each peer, no command is
+// unanswered, and no new engine waits for its promotion.
 func (c *Cluster) rolesAgree() bool {
 	for _, n := range c.Nodes {
 		for _, x := range n.Core.Status().Conns {
@@ -164,7 +167,7 @@ func (c *Cluster) addPeer(n, o *Node) {
 	}
 }
 
-// delPeer removes one, and tells whether it could.
+// delPeer removes the connection from n to o, and reports whether that succeeded.
 func (c *Cluster) delPeer(n, o *Node) bool {
 	c.Try(n, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID, Force: true})
 	if !c.Try(n, replication.Command{Kind: replication.CmdDelPeer, Peer: o.ID}).OK() {

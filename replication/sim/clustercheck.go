@@ -59,15 +59,16 @@ func (s *saga) answer(v *Volume, op *operation, data []uint64) {
 	}
 }
 
-// mayOvertake reports whether the Primary n may go on in place of the Primary o. Normally the later one goes on. Under
-// quorum without a record, the earlier one may get quorum back if the later one has not answered a write yet.
+// mayOvertake reports whether the Primary n may go on in place of the Primary o. Normally the Primary that was promoted
+// later goes on. Under quorum without a record, the earlier Primary may get quorum back if the later Primary has not
+// answered a write yet.
 func (s *saga) mayOvertake(n, o *Node) bool {
 	return s.rose[o] <= s.rose[n] || s.guarded && !s.promised
 }
 
-// checkGoodDisksHave checks that a write which is being answered under protocol C is on every disk that is
-// UpToDate, both for its own node and for the Primary. Otherwise the write would be lost only if a later resync
-// happened to run in the wrong direction, which few lives would show.
+// checkGoodDisksHave checks a write that is being answered under protocol C. The write's first sector must be on every
+// disk that both its own node and the Primary take for UpToDate. Without this check, a missing write would show only if
+// a later resync happened to run in the wrong direction, which is rare.
 func (s *saga) checkGoodDisksHave(v *Volume, op *operation) {
 	if op.op != replication.OpWrite || s.Conf.Net.Protocol != replication.ProtocolC {
 		return
@@ -102,7 +103,7 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 	}
 }
 
-// transition follows what the cores do.
+// transition records and judges a change of state that the core of node n reports.
 func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
 	s.noteApart(n)
@@ -123,15 +124,15 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.onlyPrimary(n)
 		s.oustOthers(n)
 		if s.Conf.Net.Protocol != replication.ProtocolC && slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && !n.replicates(o) }) {
-			s.oracle.powerCut() // the last Primary may be the only one to have what it answered
+			s.oracle.powerCut() // The previous Primary may have the only copy of answered writes.
 		}
 	case t.Kind == replication.StSize && s.usesOwnSize:
 		s.checkRoomEverywhere(n)
 	case t.Kind == replication.StOutrun:
 		s.giveWay(n, t.Conn < 0)
-	case s.garble != nil: // Connections are meant to break then.
+	case s.garble != nil: // Garbled packets are meant to break connections.
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
-		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // the next try would hide it
+		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // A successful retry would hide the defect.
 	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") &&
@@ -149,11 +150,12 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.noteRestarts(n.volume(uint16(t.Vol)).gen())
 	}
 	if s.Conf.Net.Protocol != replication.ProtocolC && n.losesCopy(t) {
-		s.oracle.powerCut() // What was answered may be nowhere else.
+		s.oracle.powerCut() // The lost disk may have had the only copy of answered writes.
 	}
 }
 
-// losesCopy reports whether a Primary loses its own good disk in a transition, or a peer's while it has none.
+// losesCopy reports whether n is Primary and loses a good disk in the transition t. A peer's disk counts only while n
+// has no good disk of its own.
 func (n *Node) losesCopy(t *replication.Transition) bool {
 	isPeers := t.Kind == replication.StPeerDisk && n.volume(uint16(t.Vol)).Disk() != state.UpToDate
 	return (t.Kind == replication.StDisk || isPeers) && state.Disk(t.From) == state.UpToDate && n.Core.Primary()
@@ -175,11 +177,11 @@ func (s *saga) oustOthers(n *Node) {
 	}
 }
 
-// recordEnded judges the end of a record. In a guarded life only these things excuse it: lost votes, a third Primary,
-// and an operator who has given up the last current disk.
+// recordEnded judges the end of a record. In a guarded life a record may end only because of lost votes, a third
+// Primary, or an operator who has given up the last current disk.
 func (s *saga) recordEnded(n *Node, vol uint16, why string) {
 	s.promised, s.awaitsRecord = false, true
-	s.endDiskErrors() // failDisk has relied on the record. Without one, disks that fail together need an operator.
+	s.endDiskErrors() // failDisk relied on the record. Without a record, disks that fail together need an operator.
 	s.Cover[why]++
 	lostVotes := s.majorityNeedsLostVote(vol) && strings.Contains(why, "lost their vote")
 	_, roseUnrecorded := s.roseUnrecordedIn[n]
@@ -196,18 +198,20 @@ func (s *saga) recordEnded(n *Node, vol uint16, why string) {
 	s.forgetUnprovenOusters()
 }
 
-// forgetUnprovenOusters is called when a record ends. A promotion may be forgotten with the votes. It still ousts a
-// Primary if a write has been answered since.
+// forgetUnprovenOusters is called when a record ends, because the cluster may have forgotten a promotion together with
+// the votes. From now on a Primary counts as replaced only if a write that began after its replacement was answered.
 func (s *saga) forgetUnprovenOusters() {
 	maps.DeleteFunc(s.ousted, func(v *Volume, since uint64) bool { return s.descent.at[v.num] <= since })
 }
 
-// onlyPrimary checks that a node which has been promoted has no peer that another Primary writes to.
+// onlyPrimary checks that the newly promoted node n shares no connected peer with another Primary. The two Primaries of
+// a migration are exempt.
 func (s *saga) onlyPrimary(n *Node) {
 	joined := func(a, b *Node) bool {
 		return a != b && a.Core != nil && b.Core != nil && !s.linkOf(a, b).dead() && a.replicates(b) && b.replicates(a)
 	}
-	// Under allow-two-primaries no transaction keeps a replaced Primary out. It leaves when it hears of the new one.
+	// Under allow-two-primaries no transaction keeps a replaced Primary out. The replaced Primary leaves when it hears
+	// of its successor.
 	isLeaving := func(o *Node) bool {
 		d, _ := o.vols[0].status()
 		return s.Conf.Net.TwoPrimaries && s.promised && d.NoQuorum
@@ -219,7 +223,7 @@ func (s *saga) onlyPrimary(n *Node) {
 	}
 }
 
-// replicates tells whether a node knows the role of another, as it does while they are connected.
+// replicates reports whether n knows the role of o, which is the case while n is connected to o.
 func (n *Node) replicates(o *Node) bool {
 	return slices.ContainsFunc(n.Core.Status().Conns, func(c replication.ConnStatus) bool { return c.Peer == o.ID && c.Role != state.RoleUnknown })
 }

@@ -15,19 +15,19 @@ import (
 type saga struct {
 	*Cluster
 	dice      *Rand
-	errorDice *Rand // It chooses how disks fail. If it is nil, they only run out of space.
+	errorDice *Rand // errorDice chooses how disks fail. If it is nil, disks only run out of space.
 	mix       mix
-	aim       *aim // It is nil unless the life is aimed.
+	aim       *aim // aim is nil unless the life is aimed.
 	descent   descent
 	agreement agreement
 
-	// guarded is true under quorum majority and protocol C with one Primary. Operators then promote whom
-	// and when they like. Elsewhere they look first, as a cluster manager with fencing does.
+	// guarded is true in the lives that rely on quorum majority and protocol C, where operators promote any node at any
+	// time. In other lives they first check that a promotion is safe, as a cluster manager with fencing does.
 	guarded   bool
-	eager     bool               // A guarded life may have a promoter on each node, which tries whenever it sees no Primary.
+	eager     bool               // Each node of this guarded life tries to become Primary when it sees no Primary.
 	rose      map[*Node]uint64   // When the node was promoted, by the oracle's clock.
-	roseAt    map[*Node]int64    // The same, by the world's clock.
-	ousted    map[*Volume]uint64 // When the first write began that a later Primary has answered.
+	roseAt    map[*Node]int64    // When the node was promoted, by the world's clock.
+	ousted    map[*Volume]uint64 // When a promotion or another node's write replaced this Primary (oracle's clock).
 	voted     map[uint16]voters  // By volume: who voted for the generation of the last answered write.
 	restarts  map[uint64]voters  // By generation: the restarts of all nodes before it began.
 	flushedIn map[uint16]uint64  // By volume: the generation in which the last flush was answered.
@@ -45,12 +45,13 @@ type saga struct {
 	// refusalsExcusedUntil is the time until which a connection may end because a replaced Primary was in its way.
 	refusalsExcusedUntil int64
 
-	// roseUnrecordedIn has the nodes that knew of no record at their last promotion, and their life at that time.
+	// roseUnrecordedIn has the nodes that knew of no record at their last promotion. The value is the node's count of
+	// restarts (Node.life) at that time.
 	roseUnrecordedIn map[*Node]int
 
-	preset uint64 // the generation of new disks, 0: none
+	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
-	comparesDisks bool  // Invariant 1 is checked while the life goes on. Stories that damage a disk do without that.
+	comparesDisks bool  // Invariants 1 and 2 are checked during the life. Stories that damage a disk leave this off.
 	hasRaces      bool  // The life consists of races in place of chapters.
 	hasStalls     bool  // Single streams of connections are held up.
 	stalledUntil  int64 // The last of those stalls ends at this time.
@@ -58,10 +59,11 @@ type saga struct {
 
 const (
 	sagaChapters = 4
-	maxDeclined  = 1000 // more is a bitmap that is sent over and over
+	maxDeclined  = 1000 // More declined resync offers than this mean that a bitmap is sent over and over.
 )
 
-// LiveCluster lives the story of a cluster. Of the options Seed, Dense, OnlyFullDisks, Skewed, Aimed and Log count.
+// LiveCluster simulates one random life of a cluster. It ignores the options that are for pairs: Chapters, Looks, Mute,
+// Level, Cautious and KeepsCaches.
 func LiveCluster(o Options) (l Life) {
 	s := newSaga(o)
 	if !o.Dense {
@@ -100,7 +102,8 @@ func (s *saga) awaitRecord() {
 // isPromised reports whether a volume is judged by the promise of a record.
 func (s *saga) isPromised(v *Volume) bool { return s.promised || s.firstVolumePromised && v.num == 0 }
 
-// attempt runs a story and returns what went wrong in it. A known fault ends the story and is counted.
+// attempt runs a story and returns its failure, or nil. A known fault or a situation that is out of scope ends the
+// story without a failure, and is counted in the coverage.
 func (s *saga) attempt(story func()) (fail *Failure) {
 	defer func() {
 		switch r := recover().(type) {
@@ -143,7 +146,7 @@ func (s *saga) live() {
 	}
 }
 
-// chapter has many troubles happen, and then repairs the cluster.
+// chapter tries one piece of planned work, causes many troubles, and then repairs the cluster.
 func (s *saga) chapter() {
 	[]func(*Node){s.replaceDisk, s.grow, s.migrate}[s.dice.Intn(3)](s.anyNode())
 	for range 10 + s.dice.Intn(30) {
@@ -154,7 +157,7 @@ func (s *saga) chapter() {
 	s.resumePromise()
 }
 
-// inhabit makes the saga's cluster, whose cores run with nothing configured, and begins to watch it.
+// inhabit creates the saga's cluster and installs the hooks that judge it. The cores run with nothing configured.
 func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
@@ -241,7 +244,8 @@ func newSaga(o Options) *saga {
 	return s
 }
 
-// equip draws what planned work needs. Two nodes are a cluster by quorum, or by disks of day 0.
+// equip draws the options for planned work, such as replacing a disk, growing a volume or migrating. Two nodes follow
+// the rules of a cluster only with quorum or with disks of day 0, so without quorum they always get such disks.
 func (s *saga) equip(conf *PairConfig, nodes int) {
 	if s.dice.Chance(0.3) || nodes == 2 && conf.Res.Quorum.Nodes == 0 {
 		s.preset, conf.Slots = firstDay, uint32(nodes-s.dice.Intn(2))
@@ -258,7 +262,8 @@ func (s *saga) equip(conf *PairConfig, nodes int) {
 	}
 }
 
-// look has applications work, and one thing happen meanwhile.
+// look is one step of a chapter. Applications submit requests, the disks are checked, and one trouble or promotion
+// happens, followed by a pause.
 func (s *saga) look() {
 	for range s.dice.Intn(4) {
 		s.applications()
@@ -280,7 +285,7 @@ func (s *saga) look() {
 	}
 	pause := s.mix.pauses[s.dice.Intn(len(s.mix.pauses))]
 	if s.aim != nil && s.aim.dice.Chance(0.7) {
-		pause = 0 // The next trouble is to meet the changes that this one causes.
+		pause = 0 // The next trouble should hit the changes of state that this trouble causes.
 	}
 	for range 4 {
 		s.Run(pause / 4)
@@ -310,7 +315,7 @@ func (s *saga) runPromoters() {
 
 func (s *saga) anyNode() *Node { return s.Nodes[s.dice.Intn(len(s.Nodes))] }
 
-// inUse are the nodes that have applications, or are about to.
+// inUse returns the running nodes that are Primary, are being promoted, or whose applications wait for a new engine.
 func (s *saga) inUse() (all []*Node) {
 	for _, n := range s.Nodes {
 		if n.Core != nil && (n.Core.Primary() || n.rising() || s.resuming[n]) {

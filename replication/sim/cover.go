@@ -8,9 +8,9 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// covered checks that each block in which the nodes differ would be found if both engines
-// died now: by a bitmap, by an activity log, or since a full sync is due. What power cuts
-// leave is for crash images.
+// covered checks that each block in which the nodes differ would be found if both engines died now. A bitmap or an
+// activity log must cover the block, unless the next handshake would not rely on the bitmaps (see resyncsAll). Power
+// cuts are checked by CrashImages instead.
 func (s *Story) covered() {
 	for i, a := range s.A.vols {
 		b := s.B.vols[i]
@@ -27,13 +27,13 @@ func (s *Story) covered() {
 	}
 }
 
-// left is what the meta data of a volume say after an attach.
+// left holds the stored superblock of a volume, and the blocks that would be marked after an attach.
 type left struct {
 	super md.Superblock
 	cover bits
 }
 
-// leftOf attaches the meta data as they are now, without changing them.
+// leftOf attaches a copy of the volume's present meta data, and returns what the attach finds.
 func (s *Story) leftOf(v *Volume) left {
 	place := v.place
 	place.Device = newImage(v.metaBase(), v.meta.now.meta)
@@ -53,15 +53,15 @@ func (s *Story) leftOf(v *Volume) left {
 	(&crash{Story: s}).coverOf(v, f, bm, x)
 	l.cover = x.cover
 	if f.Super.Flags&md.ALDisabled != 0 && f.Super.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0 {
-		for i := range bm.Bits() { // a crash under al-updates no leads to a full resync
+		for i := range bm.Bits() { // A crash under "al-updates no" leads to a full resync.
 			l.cover.set(int(i))
 		}
 	}
 	return l
 }
 
-// resyncsAll tells whether the next handshake of two disks does not go by the bitmaps: it
-// begins a full sync, or finds that somebody has to decide.
+// resyncsAll reports whether the next handshake of two disks would not rely on their bitmaps, by the UUID rules of
+// level 101. Such a handshake begins a full sync, or finds a split brain or unrelated data, which an operator resolves.
 func resyncsAll(a, b *md.Superblock) bool {
 	v := uuid.Compare(sideOf(a, 1), sideOf(b, 0), uuid.Link{Version: 101, Features: wire.Features84})
 	return v.Result.IsFull() || v.Result.IsSplitBrain() || v.Result == uuid.Unrelated

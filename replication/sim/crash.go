@@ -11,24 +11,24 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// CrashReport counts what a life with power cuts looked at.
+// CrashReport counts what CrashImages has checked. An image is one state in which a power cut may leave the meta data.
 type CrashReport struct {
-	Moments int // at which both nodes lost power
-	Images  int // of meta data that were attached again
-	Pairs   int // of images whose bits were held against the data
-	Torn    int // images with a block of which not all sectors were written
-	Twice   int // images of a power cut during the attach after a power cut
-	Mixed   int // torn superblocks whose UUIDs are of two versions
-	Revived int // pairs that were brought up and had to become equal
-	Split   int // of them in split brain: nothing is lost, somebody has to decide
+	Moments int // Moments at which a power cut of both nodes was simulated.
+	Images  int // Images that were attached.
+	Pairs   int // Pairs of images whose bits were compared with the differences in the data.
+	Torn    int // Images with a partly written block in the activity log.
+	Twice   int // Images from a second power cut, during the attach after the first.
+	Mixed   int // Torn superblocks whose UUIDs come from two versions.
+	Revived int // Pairs of images that were booted and had to become equal.
+	Split   int // Booted pairs that ended in a split brain, which is left to an operator.
 
-	// Unrelated are those of which a torn superblock has lost the generation that
-	// connects them: its bitmap UUID went to a history that was not written. As
-	// with DRBD, somebody has to decide.
+	// Unrelated counts the booted pairs in which a torn superblock has lost the nodes' common generation. The bitmap
+	// UUID was moved to the history, but the sector with the history was not written. As with DRBD, an operator has to
+	// decide which data to keep.
 	Unrelated int
 }
 
-// Add adds up.
+// Add adds the counts of o to r.
 func (r *CrashReport) Add(o CrashReport) {
 	r.Moments += o.Moments
 	r.Images += o.Images
@@ -46,25 +46,24 @@ func (r CrashReport) String() string {
 		r.Images, r.Torn, r.Mixed, r.Twice, r.Moments, r.Pairs, r.Revived, r.Split, r.Unrelated)
 }
 
-// crash is a life at many moments of which the power fails on both nodes, in
-// every way that the order of their writes allows. The life goes on as if it
-// had not.
+// crash is a pair's life that is checked at many moments for what a power cut of both nodes could leave, in every order
+// of writes that the flushes allow. The checks work on copies, so the life goes on undisturbed.
 type crash struct {
 	*Story
-	rng    Rand // its own: looking changes nothing
+	rng    Rand // The checks have their own generator, so that they do not change the life.
 	report CrashReport
-	want   int             // images
-	chance float64         // of a look after an event, while meta data are under way
-	known  map[uint64]bool // pairs of superblocks that were brought up
+	want   int             // How many images to check.
+	chance float64         // The probability of a check after an event, while meta data are not yet stable.
+	known  map[uint64]bool // Hashes of the pairs of superblocks that have been booted.
 }
 
 const (
-	imagesPerCut  = 40 // of a node, at one moment
-	revivesPerCut = 2  // of pairs, at one moment
+	imagesPerCut  = 40 // The approximate limit on images for one order of a node's writes.
+	revivesPerCut = 2  // The limit on pairs of images that are booted for one moment.
 )
 
-// CrashImages lives the life of a seed until it has looked at want images, at
-// most three chapters. It returns what it found, nil if all is well.
+// CrashImages simulates the life of a seed until it has checked want images, but for at most three chapters. It returns
+// the counts and the first failure, which is nil if all checks passed.
 func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, fail *Failure) {
 	c := &crash{Story: newCrashStory(seed), rng: Rand{seed ^ 0xc4a5}, want: want, known: map[uint64]bool{}}
 	c.chance = []float64{0.03, 0.1, 0.3}[c.rng.Intn(3)]
@@ -94,11 +93,11 @@ func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, f
 	return
 }
 
-// enough ends a life.
+// enough is the panic value that ends a life once enough images have been checked.
 type enough struct{}
 
-// newCrashStory draws a pair: the forms of meta data, more extents than the
-// activity log has slots, and no errors, which the lives of Simulate have.
+// newCrashStory draws a pair with a random format and place of the meta data, and with more extents than al-extents.
+// Its disks have no I/O errors; the lives of Simulate cover those.
 func newCrashStory(seed uint64) *Story {
 	r := Rand{seed ^ 0xc0de}
 	conf := DefaultPair()
@@ -132,7 +131,7 @@ func newCrashStory(seed uint64) *Story {
 	return s
 }
 
-// look is what the world calls after each event.
+// look is called after each event. At random, it checks what a power cut at this moment could leave.
 func (c *crash) look() {
 	if c.report.Images >= c.want {
 		panic(enough{})
@@ -140,7 +139,7 @@ func (c *crash) look() {
 	a, b := c.A.vols[0], c.B.vols[0]
 	chance := c.chance
 	if !a.meta.unsettled() && !b.meta.unsettled() {
-		chance /= 50 // the data alone may differ
+		chance /= 50 // The meta data are stable, so only the data are uncertain.
 	}
 	if !c.rng.Chance(chance) {
 		return
@@ -156,7 +155,7 @@ func (c *crash) look() {
 	}
 }
 
-// survivor is one order of a node's writes and the images of it.
+// survivor holds the data and the images of meta data that a power cut may leave, for one order of a node's writes.
 type survivor struct {
 	v      *Volume
 	meta   cut
@@ -164,8 +163,8 @@ type survivor struct {
 	images []*attached
 }
 
-// survivors returns what may be left of a volume. Where the meta data are on a
-// device of their own, its writes and those of the data have no common order.
+// survivors returns what a power cut may leave of a volume. External meta data are on a separate device, so their
+// writes are not ordered with the writes of data.
 func (c *crash) survivors(v *Volume) []survivor {
 	var all []survivor
 	for _, m := range v.meta.cuts() {
@@ -228,10 +227,10 @@ func certainlyEqual(a, b []uint64) bool {
 	return true
 }
 
-// compare holds the bits of each pair of images against the blocks that may
-// differ. A pair that leaves one uncovered is brought up: a full sync may be
-// due. So is one whose superblocks were not seen together before. At most left
-// pairs are brought up; it returns how many were.
+// compare checks whether the bits of each pair of images cover the blocks that may differ. An uncovered block is not
+// yet a failure, because a full sync may be due, so compare boots that pair to find out. It also boots a pair whose
+// superblocks have not been booted together before. It boots at most left pairs, and returns how many it booted. Pairs
+// beyond that limit are not judged.
 func (c *crash) compare(base bits, a, b *survivor, left int) (revived int) {
 	need := mayDiffer(base, a, b)
 	for _, x := range a.images {

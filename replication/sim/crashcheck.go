@@ -14,25 +14,25 @@ import (
 
 // attached is an image of meta data after an attach.
 type attached struct {
-	meta  []byte // before
-	cover bits   // blocks that a resync would take
-	super uint64 // hash of the superblock
-	mixed bool   // a torn superblock, whose history is of another version than its bitmap UUID
+	meta  []byte // The meta data as they were before the attach.
+	cover bits   // The blocks that a resync would copy.
+	super uint64 // The hash of the superblock.
+	mixed bool   // The superblock is torn: its history and its bitmap UUID come from different versions.
 }
 
-// exact is what an image may say, from its versions as a whole.
+// exact lists the contents that an image may validly have. They come from the untorn versions of each block.
 type exact struct {
-	supers  []md.Superblock // versions of the superblock, oldest first
-	extents [][]unit.Extent // what the activity log names before and after each write of it
+	supers  []md.Superblock // The versions of the superblock, oldest first.
+	extents [][]unit.Extent // The extents in the activity log before and after each write to the log.
 }
 
-// exact returns what images of a cut may say.
+// exact collects the superblocks and activity logs that the images of the cut m may validly have.
 func (c *crash) exact(v *Volume, m *cut) *exact {
 	e := &exact{}
 	l, _ := v.shape.Layout()
 	e.version(v, l, m.meta)
 	whole := bytes.Clone(m.meta)
-	for i := 0; i < len(m.choices); { // block by block, version by version
+	for i := 0; i < len(m.choices); { // Apply each version of one block at a time.
 		block := m.choices[i].off / md.BlockSize
 		end, n := i, 0
 		for ; end < len(m.choices) && m.choices[end].off/md.BlockSize == block; end++ {
@@ -54,7 +54,7 @@ func (c *crash) exact(v *Volume, m *cut) *exact {
 
 func (v *Volume) metaBase() uint64 { return v.meta.base.Bytes() }
 
-// version adds what a state of the meta data says.
+// version adds the superblock and the activity log of one untorn state of the meta data to e.
 func (e *exact) version(v *Volume, l md.Layout, meta []byte) {
 	base := v.metaBase()
 	sb, err := md.Decode(meta[l.Superblock-base:][:md.BlockSize])
@@ -69,8 +69,8 @@ func (e *exact) version(v *Volume, l md.Layout, meta []byte) {
 	e.extents = append(e.extents, r.Extents)
 }
 
-// attach does with an image what an attach does, and checks what comes of it.
-// Now and then the power fails again in the middle of it.
+// attach attaches an image as the daemon would, and checks the result. Sometimes it also simulates a second power cut
+// during the attach, which must not lose any marked block.
 func (c *crash) attach(v *Volume, meta []byte, e *exact) *attached {
 	dev := newImage(v.metaBase(), meta)
 	var again [][]byte
@@ -94,7 +94,7 @@ func (c *crash) attach(v *Volume, meta []byte, e *exact) *attached {
 	return x
 }
 
-// attachTo attaches a device; e is nil if nothing is known of its log.
+// attachTo attaches the meta data on dev. It checks the superblock and the activity log against e, unless e is nil.
 func (c *crash) attachTo(v *Volume, dev *image, e *exact) *attached {
 	x := &attached{}
 	place := v.place
@@ -125,7 +125,8 @@ func (c *crash) attachTo(v *Volume, dev *image, e *exact) *attached {
 	return x
 }
 
-// coverOf notes which blocks the bitmap names toward the peer.
+// coverOf sets x.cover to the blocks that are marked toward the peer. All blocks count as marked if the peer has no
+// bitmap slot or a full sync is due.
 func (c *crash) coverOf(v *Volume, f *mdfile.File, bm *bitmap.Bitmap, x *attached) {
 	x.cover = newBits(int(v.disk.sectors())/unit.SectorsPerBit + 1)
 	peer := c.Other(v.n).ID
@@ -144,9 +145,9 @@ func (c *crash) coverOf(v *Volume, f *mdfile.File, bm *bitmap.Bitmap, x *attache
 	}
 }
 
-// checkSuper: what the superblock says is of one version. Only where its sectors
-// are torn may the older half of the history be of another, as with DRBD: the
-// record of a peer and the current UUID share the first.
+// checkSuper checks that the superblock equals one of the versions that were written. As with DRBD, a torn v09
+// superblock may have the history of another version, and checkSuper then returns true. The current UUID and the peer's
+// entry share the first sector, so they must always come from the same version.
 func (c *crash) checkSuper(sb *md.Superblock, e *exact, bad func(string, ...any)) (mixed bool) {
 	same := func(o *md.Superblock) bool {
 		return sb.CurrentUUID == o.CurrentUUID && sb.Flags == o.Flags && sb.EffectiveSize == o.EffectiveSize &&
@@ -171,8 +172,8 @@ func (c *crash) checkSuper(sb *md.Superblock, e *exact, bad func(string, ...any)
 	return false
 }
 
-// checkLog: the log names the extents of before a transaction, or those after
-// it, and no more of them than it has slots.
+// checkLog checks that the activity log lists either the extents from before a transaction or the extents from after
+// it, and no more extents than the log has slots.
 func (c *crash) checkLog(f *mdfile.File, e *exact, bad func(string, ...any)) {
 	r, err := f.ReplayAL()
 	if err != nil {
@@ -192,10 +193,10 @@ func (c *crash) checkLog(f *mdfile.File, e *exact, bad func(string, ...any)) {
 	bad("the activity log names %v, neither what was there before nor what was written: %v", r.Extents, e.extents)
 }
 
-// revive boots both nodes with what a pair of images, and some of the data that
-// were under way, left of their disks. Everything has to become equal, and
-// nothing that was reported stable may be missing. bare are the blocks that no
-// bit covers.
+// revive boots a new pair from the images x and y, with a random choice of the data that were not yet stable. The disks
+// must become equal, and no write that was reported stable may be missing. A failure is only counted, and not reported,
+// if both nodes found a split brain and neither is Primary, or both found unrelated data after a torn superblock. The
+// set bare has the blocks that may differ and have no bit; it is used only for the trace.
 func (c *crash) revive(a, b *survivor, x, y *attached, bare bits) {
 	c.report.Revived++
 	conf := c.Conf
@@ -236,8 +237,8 @@ func (c *crash) revive(a, b *survivor, x, y *attached, bare bits) {
 	s.repair()
 }
 
-// solvable tells whether one of the nodes is Primary: then it is told which of
-// the two has to give up its changes.
+// solvable reports whether one of the nodes is Primary. The roles then say which node has to give up its changes after
+// a split brain.
 func (p *Pair) solvable() bool { return p.A.Core.Primary() || p.B.Core.Primary() }
 
 // install puts an image and some of the possible data on a disk.
@@ -255,7 +256,7 @@ func (c *crash) install(v *Volume, s *survivor, x *attached) {
 	}
 }
 
-// afterPowerCut returns the oracle of nodes that lost power now.
+// afterPowerCut returns a copy of the oracle as it would be if both nodes lost power now.
 func (o *Oracle) afterPowerCut(volatile bool) *Oracle {
 	n := &Oracle{vols: map[uint16]register{}, common: &common{next: o.next, clock: o.clock + 1}}
 	for vol, r := range o.vols {

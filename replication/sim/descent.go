@@ -15,7 +15,7 @@ type descent struct {
 	at     map[uint16]uint64 // By volume: when that write began.
 }
 
-// gen is the generation of a volume's disk, 0 without one.
+// gen returns the generation of a volume's disk, or 0 if there is no disk or its meta data were just created.
 func (v *Volume) gen() uint64 {
 	d, _ := v.status()
 	if uuid.Same(d.CurrentUUID, uuid.JustCreated) {
@@ -45,7 +45,7 @@ func (d *descent) begin(n *Node) {
 	}
 }
 
-// begun notes the generation that a disk has gone on to.
+// begun records the parent of a disk's present generation, if that generation is new.
 func (d *descent) begun(v *Volume) {
 	gen := v.gen()
 	if _, known := d.parent[gen]; known {

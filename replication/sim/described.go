@@ -12,7 +12,7 @@ import (
 
 // This file names packets and changes of state, for the trace and for the coverage.
 
-// namer makes each name only once in a world, because a life counts millions of things under a few names.
+// namer caches the names for the coverage, because a life counts millions of events under a few names.
 type namer struct {
 	packets     map[wire.Code]string
 	transitions map[transitionKind]string
@@ -53,7 +53,7 @@ func fromTo(t *replication.Transition) string {
 	return from + " -> " + to
 }
 
-// described is a packet that prints itself, if somebody reads the trace.
+// described is a packet with a String method, so that the packet is formatted only if the trace is read.
 type described wire.Packet
 
 func (p *described) String() string {

@@ -41,7 +41,9 @@ func (s *saga) judgeDifferences(v *Volume, others []*Node) {
 
 func (v *Volume) isRunning() bool { return v != nil && v.n.Core != nil && v.attached }
 
-// judgeTwoDisks looks only at consistent disks of one generation. Between others the source may offer more than its bits.
+// judgeTwoDisks fails the life if two disks differ in a sector that neither core knows may differ. It judges only
+// consistent disks of the same generation. Between other disks, a resync source may offer more blocks than it has
+// marked.
 func (s *saga) judgeTwoDisks(v, w *Volume) {
 	a, b := v.disk.now.data, w.disk.now.data
 	for i := nextDifference(a, b, 0); i >= 0; i = nextDifference(a, b, i+1) {
@@ -82,7 +84,8 @@ func (s *saga) judgeCurrentDisks() {
 	}
 }
 
-// isCurrent reports whether a disk's generation is, or descends from, those of the last answered write and flush.
+// isCurrent reports whether a disk's generation equals or descends from both the generation of the last answered write
+// and the generation of the last answered flush.
 func (s *saga) isCurrent(v *Volume) bool {
 	flushed := s.flushedIn[v.num]
 	return s.descent.good(v) && (flushed == 0 || s.descent.stems(v.gen(), flushed))
@@ -109,7 +112,9 @@ func (s *saga) judgeCache(v *Volume) {
 	}
 }
 
-// differsFromAnother saves time. What all disks lack is still missing at the end of the life, unless it is overwritten.
+// differsFromAnother reports whether the data of v differ from those of another disk. To save time, judgeCurrentDisks
+// skips a disk that equals all others. A write that all disks lack is still found at the end of the life, unless it has
+// been overwritten by then.
 func (s *saga) differsFromAnother(v *Volume) bool {
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		w := o.volume(v.num)

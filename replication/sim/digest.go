@@ -6,11 +6,11 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// digest sums up everything that cores asked for, in order: two lives with the same sum
-// are the same life. A change that must not alter behaviour is held to it.
+// digest is a checksum of the effects that the cores asked for, in order. Two lives with the same digest count as the
+// same life, so a change that must not alter behaviour has to keep the digest.
 type digest uint64
 
-// add is a step of FNV-1a by words, with the high bits folded in.
+// add mixes words into the digest. It applies FNV-1a to whole words, and folds the high bits into the low bits.
 func (d *digest) add(words ...uint64) {
 	for _, w := range words {
 		*d = (*d ^ digest(w)) * 0x100000001b3

@@ -7,32 +7,31 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// Disk is a backing device with internal meta data. What was written is in a
-// volatile cache until a flush; a power cut keeps, sector by sector, any of the
-// values that are in the cache or on their way.
+// Disk is a simulated device that holds data, meta data or both. If Volatile is set, writes stay in a cache until a
+// flush. After a power cut each sector holds its stable value, or any value that was cached or in flight.
 type Disk struct {
 	w      *World
-	base   unit.Sector // where the meta data begin
-	now    content     // what a read returns
-	stable content     // what survives
-	cache  []write     // completed, not flushed, oldest first
-	flying []*write    // on their way, oldest first
+	base   unit.Sector // The sector at which the meta data begin.
+	now    content     // The content that a read returns.
+	stable content     // The content that is safe from a power cut.
+	cache  []write     // The writes that are completed but not flushed, oldest first.
+	flying []*write    // The writes and flushes in flight, oldest first.
 
 	Volatile bool
-	Min, Max int64 // ns an I/O takes
+	Min, Max int64 // The shortest and the longest duration of an I/O, in ns.
 	// Probabilities of an error, drawn for each I/O.
 	ReadErrors, WriteErrors, MetaErrors, FlushErrors float64
-	// If forgets is set, a flush that fails loses the cache, and the next flush has nothing left to fail for.
-	// Linux treats the dirty pages of a file like that. The function tells the oracle of the loss.
+	// If forgets is set, a failed flush drops the cache, so the next flush succeeds without the lost data. Linux treats
+	// the dirty pages of a file in the same way. The disk calls forgets to tell the oracle of the loss.
 	forgets func()
 
-	unreadable, unwritable []sectorRange // sectors that fail for good; the first until they are written
-	full                   bool          // no space
-	stuck                  int64         // nothing completes before this time
+	unreadable, unwritable []sectorRange // Bad sectors. Overwriting an unreadable range repairs it.
+	full                   bool          // Writes of data fail for lack of space.
+	stuck                  int64         // No new I/O completes before this time.
 
 	metaLingers int64 // A write of meta data is reported this long after it has reached the disk.
 
-	// If delay is set, it says how much longer a single I/O of data takes. Later ones overtake it.
+	// If delay is set, it returns extra latency for a single operation on data, so later operations may overtake it.
 	delay func(replication.Op) int64
 }
 
@@ -48,7 +47,7 @@ func hits(bad []sectorRange, from unit.Sector, n int) bool {
 	return false
 }
 
-// rewritten ends latent errors.
+// rewritten repairs the unreadable ranges that a write covers completely.
 func (d *Disk) rewritten(from unit.Sector, n int) {
 	keep := d.unreadable[:0]
 	for _, b := range d.unreadable {
@@ -83,25 +82,25 @@ func (d *Disk) ill() bool {
 	return d.ReadErrors+d.WriteErrors+d.MetaErrors+d.FlushErrors > 0 || len(d.unreadable)+len(d.unwritable) > 0 || d.full
 }
 
-// stick has the disk answer nothing for d ns; then it goes on.
+// stick holds back the completion of new I/O until ns nanoseconds from now.
 func (d *Disk) stick(ns int64) { d.stuck = d.w.now + ns }
 
-// slow has I/O take up to most ns for a while.
+// slow raises the disk's longest latency to most nanoseconds, for up to ten seconds.
 func (d *Disk) slow(s *Story, most int64) {
 	was := d.Max
 	if was >= 50e6 {
-		return // slow already
+		return // The disk is already slow.
 	}
 	d.Max = most
 	s.later(10e9, func() { d.Max = was })
 }
 
-// latency is what an I/O that begins now takes.
+// latency draws the duration of an I/O that begins now.
 func (d *Disk) latency() int64 {
 	return max(d.w.rng.Between(d.Min, d.Max), d.stuck-d.w.now)
 }
 
-// latencyOf is what an operation on data takes if it begins now.
+// latencyOf draws the duration of an operation on data that begins now, including any extra delay.
 func (d *Disk) latencyOf(op replication.Op) int64 {
 	if d.delay == nil {
 		return d.latency()
@@ -109,7 +108,7 @@ func (d *Disk) latencyOf(op replication.Op) int64 {
 	return d.latency() + d.delay(op)
 }
 
-// errno is how an operation on data ends.
+// errno draws the result of an operation on data: 0 for success, or an error number.
 func (d *Disk) errno(op replication.Op, from unit.Sector, n int) int32 {
 	fail, bad, full := d.WriteErrors, d.unwritable, d.full
 	switch op {
@@ -131,7 +130,7 @@ func (d *Disk) errno(op replication.Op, from unit.Sector, n int) int32 {
 	return 0
 }
 
-// content is data by sector and meta data by byte.
+// content is what a disk holds: one number for each sector of data, and the real bytes of the meta data.
 type content struct {
 	data []uint64
 	meta []byte
@@ -141,16 +140,16 @@ func (c content) clone() content {
 	return content{append([]uint64(nil), c.data...), append([]byte(nil), c.meta...)}
 }
 
-// write is a write of data or, where meta is set, of meta data; or a flush.
+// write is a write of data if data is set, a write of meta data if meta is set, and otherwise a flush.
 type write struct {
 	sector  unit.Sector
 	data    []uint64
-	off     uint64 // of meta, in bytes from base
+	off     uint64 // The offset of meta, in bytes from Disk.base.
 	meta    []byte
 	durable bool
-	covers  int // of a flush: how many entries of the cache
+	covers  int // How many entries of the cache this operation makes stable if it flushes.
 
-	overtaken bool // The cache was lost while this was on its way. If it is a flush, it fails too.
+	overtaken bool // The cache was lost while this operation was in flight. A flush then fails too.
 }
 
 func newDisk(w *World, data, meta unit.Sector) *Disk {
@@ -194,7 +193,7 @@ func (d *Disk) flush(n int) {
 	}
 }
 
-// begin notes an I/O that is on its way, land that it is over.
+// begin records that an I/O is in flight. The caller calls land when the I/O ends.
 func (d *Disk) begin(x *write) *write {
 	x.covers = len(d.cache)
 	d.flying = append(d.flying, x)
@@ -211,8 +210,8 @@ func (d *Disk) land(x *write) {
 	panic("sim: an I/O landed twice")
 }
 
-// powerCut loses what is not stable. A durable write of meta data that is on its way
-// has flushed what came before it, or has not begun.
+// powerCut loses a random part of the writes that are not stable. A durable write of meta data that is in flight can
+// reach the disk only if it has first flushed the writes that completed before it began.
 func (d *Disk) powerCut() {
 	for _, x := range d.flying {
 		if x.meta != nil && x.durable && d.w.rng.Chance(0.5) {
@@ -230,9 +229,9 @@ func (d *Disk) powerCut() {
 	d.dropCache()
 }
 
-// dropCache loses some or all of the completed writes that are not stable.
+// dropCache empties the cache. None, some or all of the cached sectors become stable, and the rest are lost.
 func (d *Disk) dropCache() {
-	keep := d.w.rng.Intn(3) // nothing, some of it, everything
+	keep := d.w.rng.Intn(3) // 0 keeps nothing, 1 keeps random sectors, and 2 keeps everything.
 	for i := range d.cache {
 		d.tear(&d.cache[i], keep)
 	}
@@ -268,8 +267,8 @@ func (d *Disk) tear(x *write, keep int) {
 	}
 }
 
-// processKilled ends what is on its way: the kernel finishes it, or had not
-// begun.
+// processKilled ends the I/O that a killed daemon had in flight. At random, the kernel either finishes each operation
+// or had never begun it.
 func (d *Disk) processKilled() {
 	for _, x := range d.flying {
 		if d.w.rng.Chance(0.5) {
@@ -283,7 +282,7 @@ func (d *Disk) processKilled() {
 	d.flying = nil
 }
 
-// ReadAt is mdfile.Device; it knows the meta data only.
+// ReadAt implements mdfile.Device. It can read only the meta data.
 func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	at := off - int64(d.base.Bytes())
 	if at < 0 || at+int64(len(p)) > int64(len(d.now.meta)) {
@@ -292,7 +291,7 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	return copy(p, d.now.meta[at:]), nil
 }
 
-// WriteAt is mdfile.Device.
+// WriteAt implements mdfile.Device.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
 	at := off - int64(d.base.Bytes())
 	if at < 0 || at+int64(len(p)) > int64(len(d.now.meta)) {
@@ -302,7 +301,7 @@ func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Sync is mdfile.Device.
+// Sync implements mdfile.Device.
 func (d *Disk) Sync() error {
 	d.flush(len(d.cache))
 	return nil

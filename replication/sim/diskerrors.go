@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has the disks of a cluster's life fail for a while.
+// This file injects temporary disk errors into the life of a cluster.
 
 // diskErrors are the ways in which a disk fails.
 var diskErrors = []struct {
@@ -25,7 +25,8 @@ var diskErrors = []struct {
 	{"meta data fail", func(v *Volume) { v.meta.MetaErrors = 0.5 }},
 }
 
-// varyDiskErrors lets the disks of a life fail in all the ways of diskErrors, and gives some lives "on-io-error pass_on".
+// varyDiskErrors lets the disks of a life fail in all the ways of diskErrors. It also gives some lives "on-io-error
+// pass_on".
 func (s *saga) varyDiskErrors(seed uint64) {
 	s.errorDice = &Rand{seed ^ 0x9a55}
 	if s.errorDice.Chance(0.15) {
@@ -39,9 +40,9 @@ func (s *saga) varyDiskErrors(seed uint64) {
 func (s *saga) failDisk(n *Node) {
 	dice := s.errorDice
 	needsNoTwin := dice != nil && s.promised && s.lostVote.node == nil && !s.passesOn()
-	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk only seems to be a twin.
+	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk will lose its data.
 	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, isDoomed)
-	mayLoseCopy := s.now < s.stalledUntil // The connection may break, and the twin is then the target of a resync.
+	mayLoseCopy := s.now < s.stalledUntil // A stall may break the connection, and make the twin a resync target.
 	if !needsNoTwin && (!hasCopy || mayLoseCopy) {
 		return
 	}
@@ -111,8 +112,8 @@ func (s *saga) detachAfterFailedResync() {
 	}
 }
 
-// verifyAfterReadErrors repeats each verify that may have taken an unreadable block for a difference. Its marks stay
-// until an operator acts. If the blocks do differ, the new verify marks them again, and the life fails.
+// verifyAfterReadErrors repeats each verify that may have taken an unreadable block for a difference, because such
+// marks stay until an operator acts. If the blocks do differ, the new verify marks them again, and the life fails.
 func (s *saga) verifyAfterReadErrors() {
 	for _, n := range s.Nodes {
 		if n.Core == nil {
@@ -130,8 +131,8 @@ func (s *saga) verifyAfterReadErrors() {
 	}
 }
 
-// hasTwin reports whether another node has all the data of a node, and gets what is written to it. A paused
-// node may give up any connection when it goes on, so there is no twin while one is paused.
+// hasTwin reports whether n has a twin: another node that has all the data of n and gets the same writes. A paused node
+// may give up any connection when it resumes, so there is no twin while any node is paused.
 func (s *saga) hasTwin(n *Node) bool {
 	twin := func(o *Node) bool {
 		return o != n && o.Core != nil && s.reachesAll(o) && s.whole(o) && !slices.ContainsFunc(o.vols, (*Volume).bad)

@@ -12,6 +12,6 @@
 // words. Meta data are real bytes, written by the core, read back by
 // replication/md/mdfile as the daemon does.
 //
-// Memory that an effect names is read when the disk or TCP would read it, and
-// made worthless as soon as the core gave it back: a buffer used too long shows.
+// The simulator reads the memory that an effect refers to only when a real disk or TCP would read it, and overwrites
+// that memory as soon as the core has given it back. A buffer that is used too long therefore shows up as wrong data.
 package sim

@@ -21,7 +21,7 @@ func (c *PairConfig) twoPrimaries(r *Rand) {
 		c.Net.Fencing = replication.FPStonith // The policy resource-only cannot fence a Primary.
 	}
 	if c.Disk.OnIOError == replication.EPPassOn {
-		c.Disk.OnIOError = replication.EPDetach // nobody could take all data anew
+		c.Disk.OnIOError = replication.EPDetach // Neither Primary could become the target of a full resync.
 	}
 	if r.Chance(0.5) {
 		return
@@ -43,7 +43,7 @@ func (s *Story) bothPrimary() bool {
 	return true
 }
 
-// eitherPrimary picks a node for a request: any of two Primaries.
+// eitherPrimary picks the node for a request: a random node if both are Primary, and otherwise p.
 func (s *Story) eitherPrimary(p *Node) *Node {
 	if s.truths == nil || !s.bothPrimary() {
 		return p
@@ -51,7 +51,8 @@ func (s *Story) eitherPrimary(p *Node) *Node {
 	return s.Nodes[s.dice.Intn(2)]
 }
 
-// secondPrimary promotes the second node, too, now and then.
+// secondPrimary sometimes promotes the other node too, if two Primaries are allowed and the pair is in sync. It first
+// calls withoutDisk, which acts only in lives with late disks.
 func (s *Story) secondPrimary() {
 	s.withoutDisk()
 	if !s.Conf.Net.TwoPrimaries || !s.dice.Chance(0.3) || s.Primary() == nil || s.bothPrimary() || !s.InSync() {

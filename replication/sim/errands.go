@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file has what the operators of an aimed life do in addition to the troubles of other lives.
+// This file has the errands: operator actions that happen only in aimed lives, in addition to the usual troubles.
 
 // errands are commands and changes of options that must do no harm at any moment.
 var errands = []trouble{
@@ -79,8 +79,8 @@ func (s *saga) undoPromotion(n *Node) {
 	}
 }
 
-// switchOverOften promotes and demotes nodes until more generations have been begun than the meta data remember. It does
-// so once in a life.
+// switchOverOften promotes and demotes nodes until more generations have been begun than the meta data remember.
+// It does so once in a life.
 func (s *saga) switchOverOften(*Node) {
 	if !s.promised || s.aim.hasFilledHistory || len(s.inUse()) > 1 {
 		return
@@ -94,7 +94,7 @@ func (s *saga) switchOverOften(*Node) {
 	}
 }
 
-// setsDisksBack reports whether the life has that trouble.
+// setsDisksBack reports whether the life's mix includes the trouble "disk set back".
 func (s *saga) setsDisksBack() bool {
 	return slices.ContainsFunc(s.mix.troubles, func(i int) bool { return troubles[i].name == "disk set back" })
 }
@@ -115,8 +115,8 @@ func (s *saga) changeResyncOptions(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: peer.ID, Vol: s.dice.Intn(len(n.vols)), PeerDev: &conf})
 }
 
-// changeDiskOptions changes the size of the activity log and the balancing of reads. It also switches the log off,
-// unless the life sets disks back: a disk without a log is not always found out.
+// changeDiskOptions changes the size of the activity log and the balancing of reads. It may also switch the log off,
+// unless the life sets disks back to older images. Without a log, the nodes cannot always detect such a disk.
 func (s *saga) changeDiskOptions(n *Node) {
 	conf := s.Conf.Disk
 	conf.ALExtents, conf.ReadBalancing = []uint32{7, 67, 1237}[s.dice.Intn(3)], uint8(s.dice.Intn(6))

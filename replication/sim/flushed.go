@@ -6,14 +6,15 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// localFlush tells whether the nodes of a life answer a flush as DRBD does: when it is done on
-// the Primary.
+// localFlush reports whether the nodes of a life answer a flush as DRBD does, as soon as the Primary's disk has done
+// it.
 func localFlush(seed uint64) bool { return seed%4 == 3 }
 
 // journal tells whether the applications of a life flush after nearly each write.
 func journal(seed uint64) bool { return seed%10 == 6 }
 
-// logged is the request that such applications make in the place of op.
+// logged returns the operation to submit in place of op. In a life with journalling applications (see journal), writes
+// and flushes mostly alternate. In other lives logged returns op.
 func (v *Volume) logged(op replication.Op, rng *Rand) replication.Op {
 	if !v.n.w.journal || rng.Chance(0.1) {
 		return op
@@ -24,8 +25,9 @@ func (v *Volume) logged(op replication.Op, rng *Rand) replication.Op {
 	return replication.OpFlush
 }
 
-// calm tells whether a volume of a pair is replicated with protocol C, and both disks are good: what
-// is flushed then is to be stable on both.
+// calm reports whether a flush of a pair's volume must make the data stable on both disks. That holds while two
+// UpToDate disks replicate under protocol C. It is not demanded with local flushes, during a migration, or if each node
+// has an oracle of its own.
 func (v *Volume) calm() bool {
 	if len(v.n.w.Nodes) != 2 {
 		return false
@@ -35,15 +37,15 @@ func (v *Volume) calm() bool {
 		v.Repl() == state.Established && o.Repl() == state.Established && v.Disk() == state.UpToDate && o.Disk() == state.UpToDate
 }
 
-// flushedHere checks the other node's disk when a flush is answered: if both lose power now, and
-// this one never comes back, nothing that was flushed may be missing.
+// flushedHere checks the peer's disk when a flush is answered. No flushed write may be missing there if both nodes lose
+// power now and the Primary never comes back. The check is skipped if a state has changed since the flush began.
 func (v *Volume) flushedHere(op *operation) {
 	w := v.n.w
 	if op.changes != w.changes || !v.calm() {
 		return
 	}
 	if w.Cover["a stream stalls"] > 0 && !v.countsOn(v.other().n) {
-		return // The Primary has left the other disk behind, and that news is held up.
+		return // The Primary has left the peer's disk behind, and a stalled stream may keep the peer from knowing.
 	}
 	w.Cover["flushed on both"]++
 	r, disk := w.oracle.vols[v.num], v.other().disk

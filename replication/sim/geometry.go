@@ -12,8 +12,8 @@ import (
 
 // MetaPlace says where the meta data of a volume lie.
 type MetaPlace struct {
-	External bool        // on a device of their own, with a cache of its own
-	Ring     actlog.Ring // zero: one stripe of 32 KiB
+	External bool        // The meta data are on a separate device, which has its own cache.
+	Ring     actlog.Ring // The shape of the activity log. The zero value means one stripe of 32 KiB.
 }
 
 // externalMeta is the size of a device for external meta data.
@@ -34,8 +34,8 @@ func (p MetaPlace) shape(capacity uint64, peers uint32) md.Shape {
 func (n *Node) AddVolumeAt(num uint16, data unit.Sector, v md.Version, peers uint32, at MetaPlace) *Volume {
 	vol := &Volume{n: n, num: num, Limits: replication.QueueLimits{LogicalBlock: 512, PhysicalBlock: 4096, IOMin: 512,
 		MaxBIO: 1 << 20, Discard: true}}
-	// The size of internal meta data depends on the size of the device; look for
-	// the device that has as much room for data.
+	// The size of internal meta data depends on the size of the device, so search for the smallest device that has room
+	// for the requested data.
 	for capacity := data.Bytes() + 64<<10; ; capacity += md.BlockSize {
 		s := at.shape(capacity, peers)
 		l, err := s.Layout()

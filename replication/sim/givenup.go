@@ -25,7 +25,9 @@ type givenUp struct {
 	gen uint64
 }
 
-// gaveUpLastCurrentDisk reports whether such a generation is on no whole disk any more, and has no answered write.
+// gaveUpLastCurrentDisk reports whether the operator has destroyed the last disk of a generation without losing an
+// answered write. No consistent disk of a running node may have that generation or a descendant, and the last write
+// must not have been answered in any of those generations.
 func (s *saga) gaveUpLastCurrentDisk(vol uint16) bool {
 	return slices.ContainsFunc(s.givenUp, func(g givenUp) bool {
 		hasIt := func(n *Node) bool {

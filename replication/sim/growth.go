@@ -15,7 +15,8 @@ import (
 // This file has the errands that resize a volume or its activity log while the cluster is in any state. A volume
 // grows by its option size, or because its backing devices are enlarged one after the other.
 
-// leaveRoomToGrow has the backing devices of a life begin smaller than they can be.
+// leaveRoomToGrow hides the end of each backing device, so that the devices can be enlarged later. It applies only to
+// lives with one small volume and without the option size.
 func (s *saga) leaveRoomToGrow() {
 	if s.Conf.Volumes != 1 || s.Conf.Disk.DiskSize != 0 || s.Conf.Sectors != 2048 {
 		return
@@ -90,7 +91,7 @@ func (s *saga) wantedSize() (size unit.Sector) {
 	return size
 }
 
-// isSmall reports whether a running node lacks some of that size.
+// isSmall reports whether n is running and its volume is still smaller than wantedSize.
 func (s *saga) isSmall(n *Node) bool {
 	if !s.usesOwnSize || n.Core == nil {
 		return false
@@ -99,8 +100,10 @@ func (s *saga) isSmall(n *Node) bool {
 	return d.Size < s.wantedSize()
 }
 
-// mayBeRefusedForSize reports whether a peer may have refused a connection because a resize has not reached all nodes.
-// It also does that if its disk is one of day 0, and larger than our room. The node that is refused does not hear the reason.
+// mayBeRefusedForSize reports whether differing sizes may explain why a connection ended. A peer refuses a connection
+// if a resize has not reached all nodes, or if the peer's disk is of day 0 and larger than this node's backing device.
+// The refused node does not hear the reason, so any refusal by a peer counts in a life in which sizes may differ in
+// those ways. The present sizes are not compared.
 func (s *saga) mayBeRefusedForSize(why string) bool {
 	reasons := []string{"the peer refuses to connect", "The peer's disk size is too small", "The peer's device is smaller"}
 	isRefused := slices.ContainsFunc(reasons, func(r string) bool { return strings.HasPrefix(why, r) })
@@ -114,7 +117,7 @@ func (s *saga) finishGrowth() {
 		s.enlargeLikeOthers(n)
 		if !s.client(n) && slices.ContainsFunc(s.Nodes, s.isSmall) {
 			s.Try(n, replication.Command{Kind: replication.CmdResize, Size: size, Force: size != 0, Capacity: n.vols[0].capacity()})
-			s.Run(Second) // The other nodes refuse a resize until they have heard that this one has ended.
+			s.Run(Second) // The other nodes refuse a new resize until they have heard that this resize has ended.
 		}
 	}
 }

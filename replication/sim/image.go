@@ -8,13 +8,13 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// cut is what a power cut at this moment may leave on a disk, as far as one
-// order of its writes goes: either none of the writes that flush first has
-// begun, or one of them has, and then everything that it flushes is there.
+// cut describes what a power cut at this moment may leave on a disk, for one order of its writes. A durable write of
+// meta data begins with a flush. In a cut, either no such write in flight has got past its flush, or a chosen write
+// has, and all writes that its flush covers are stable.
 type cut struct {
-	meta    []byte                   // what is there for certain
-	choices []choice                 // sectors of it that may hold something else
-	data    map[unit.Sector][]uint64 // what sectors of data may hold that were written to; others hold what is stable
+	meta    []byte                   // The meta data if no uncertain write survives.
+	choices []choice                 // The sectors of meta that may hold another version.
+	data    map[unit.Sector][]uint64 // The possible values of newly written sectors. Others keep their stable value.
 }
 
 // choice is a sector of meta data and the versions that it may hold, the stable
@@ -24,7 +24,7 @@ type choice struct {
 	versions [][]byte
 }
 
-// unsettled tells whether meta data are under way or may be lost.
+// unsettled reports whether a write of meta data is in flight, or is only in the volatile cache.
 func (d *Disk) unsettled() bool {
 	for _, x := range d.flying {
 		if x.meta != nil {
@@ -39,9 +39,8 @@ func (d *Disk) unsettled() bool {
 	return false
 }
 
-// cuts returns the orders that are possible at this moment. A write that is
-// durable flushes first what was completed before it began; whatever else was
-// written since the last flush may be there or not, sector by sector.
+// cuts returns a cut for each order of writes that is possible at this moment. A durable write of meta data first
+// flushes the writes that completed before it began. Each sector of any other unflushed write may survive or be lost.
 func (d *Disk) cuts() []cut {
 	all := []cut{d.cutAt(0, nil)}
 	for _, x := range d.flying {
@@ -52,8 +51,8 @@ func (d *Disk) cuts() []cut {
 	return all
 }
 
-// cutAt returns the order in which the first flushed entries of the cache are
-// stable; last is the write that flushed them.
+// cutAt returns the cut in which the writes d.cache[:flushed] are stable. The argument last is the durable write that
+// flushed them, or nil.
 func (d *Disk) cutAt(flushed int, last *write) cut {
 	c := cut{meta: bytes.Clone(d.stable.meta), data: map[unit.Sector][]uint64{}}
 	versions := map[uint64][][]byte{}
@@ -74,7 +73,8 @@ func (d *Disk) cutAt(flushed int, last *write) cut {
 	return c
 }
 
-// add notes a write. One that is certain replaces what was there before.
+// add records the write x in the cut. If x is certain to survive, it replaces the earlier versions of its sectors.
+// Otherwise it adds one more possible version.
 func (c *cut) add(d *Disk, versions map[uint64][][]byte, x *write, certain bool) {
 	for i, val := range x.data {
 		s := x.sector + unit.Sector(i)
@@ -98,7 +98,7 @@ func (c *cut) add(d *Disk, versions map[uint64][][]byte, x *write, certain bool)
 	}
 }
 
-// choose makes a choice of a sector if there is one.
+// choose adds the sector at off to c.choices if the sector has more than one possible content.
 func (c *cut) choose(off uint64, versions [][]byte) {
 	all := [][]byte{bytes.Clone(c.meta[off:][:unit.SectorSize])}
 	for _, v := range versions {
@@ -124,9 +124,9 @@ func (c *cut) size(limit int) int {
 
 var imageSeed = maphash.MakeSeed()
 
-// images calls f with images of the meta data: all of them if there are no more
-// than limit, else as many, some of which are chosen: nothing of what is
-// uncertain, everything, and all but one sector. seen has those that came before.
+// images calls f with each possible image of the meta data, if there are at most limit of them. Otherwise it picks
+// about limit images: one without any uncertain write, one with all of them, some that lack a single sector, and some
+// at random. It skips the images whose hashes are in seen, and adds the hashes of the others.
 func (c *cut) images(rng *Rand, limit int, seen map[uint64]bool, f func(meta []byte)) {
 	show := func(pick func(i int) int) {
 		for i := range c.choices {
@@ -169,21 +169,21 @@ func flag(on bool) int {
 	return 0
 }
 
-// image is a device with the meta data of an image. What is written to it is
-// noted until it is made stable.
+// image is an in-memory device that holds one image of meta data. It records the writes since the last Sync, so that
+// torn can simulate a power cut.
 type image struct {
-	base   uint64 // where on the device they begin
+	base   uint64 // The byte offset of the meta data on the device.
 	meta   []byte
-	stable []byte  // before what is noted
-	fresh  []write // written since
-	synced func()  // called before what was written is made stable, if set
+	stable []byte  // The meta data as of the last Sync.
+	fresh  []write // The writes since the last Sync.
+	synced func()  // If set, Sync calls this function before the writes become stable.
 }
 
 func newImage(base uint64, meta []byte) *image {
 	return &image{base: base, meta: bytes.Clone(meta), stable: bytes.Clone(meta)}
 }
 
-// ReadAt is mdfile.Device.
+// ReadAt implements mdfile.Device.
 func (m *image) ReadAt(p []byte, off int64) (int, error) {
 	at := uint64(off) - m.base
 	if at > uint64(len(m.meta)) || uint64(len(p)) > uint64(len(m.meta))-at {
@@ -192,7 +192,7 @@ func (m *image) ReadAt(p []byte, off int64) (int, error) {
 	return copy(p, m.meta[at:]), nil
 }
 
-// WriteAt is mdfile.Device.
+// WriteAt implements mdfile.Device.
 func (m *image) WriteAt(p []byte, off int64) (int, error) {
 	at := uint64(off) - m.base
 	if at > uint64(len(m.meta)) || uint64(len(p)) > uint64(len(m.meta))-at {
@@ -202,7 +202,7 @@ func (m *image) WriteAt(p []byte, off int64) (int, error) {
 	return copy(m.meta[at:], p), nil
 }
 
-// Sync is mdfile.Device.
+// Sync implements mdfile.Device.
 func (m *image) Sync() error {
 	if m.synced != nil {
 		m.synced()

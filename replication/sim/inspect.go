@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// inspect tells what the core wants to know of data that were read: a digest
-// (FNV-1a stands for all algorithms), and whether they are zero.
+// inspect fills ev with what the core has asked about the data of a read: their checksum, whether they are all zero,
+// and which pieces are not zero. FNV-1a stands in for all checksum algorithms.
 func inspect(io *replication.DiskIO, data []uint64, ev *replication.Event) {
 	h, zero := uint64(0xcbf29ce484222325), true
 	piece := int(replication.PieceSize(io.Bytes) / 512)

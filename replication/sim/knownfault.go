@@ -2,9 +2,9 @@ package sim
 
 import "slices"
 
-// knownFault is a way to lose or misread data that the protocol does not prevent yet; docs/cluster.md
-// lists them. Lives and the sweep take the steps that lead to these faults, recognise each by its cause,
-// and count it in their Coverage. Any other loss is a failure.
+// knownFault is a way to lose or misread data that a cluster without a record does not prevent. docs/cluster.md lists
+// these faults. Lives and the sweep take the steps that lead to them, recognise each fault by its cause, and count it
+// in their Coverage. Any other loss is a failure.
 type knownFault string
 
 const (
@@ -24,7 +24,8 @@ func (f knownFault) String() string { return knownPrefix + string(f) }
 // voters are the nodes with a disk that a Primary's quorum may rest on, each with its count of restarts.
 type voters map[*Node]int
 
-// votersOf returns them. A Primary without a disk may have its quorum from its peers' peers.
+// votersOf returns the voters that the quorum of the Primary of v may rest on. A Primary without a disk may have its
+// quorum from its peers' peers.
 func (s *saga) votersOf(v *Volume) voters {
 	all := voters{}
 	borrows := !v.attached
@@ -59,7 +60,8 @@ func (s *saga) noteVoters(v *Volume) {
 }
 
 // goesOnWithOldData reports whether a Primary answers a request from data that lack an answered write. A replaced
-// Primary may still answer what it had done in time, so for such a node only a write on a branch of its own counts.
+// Primary may still answer requests that it carried out before its replacement. For such a node, only a write counts,
+// and only in a generation that has forked from the generation of the last answered write.
 func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
 	newest := s.descent.truth[v.num]
 	if s.ousted[v] != 0 {

@@ -5,21 +5,22 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is what full lives have in which a Primary is without its disk: disks open
-// late after a boot, and what happens around a detach happens within milliseconds. A node
-// may be promoted on the data of its peer while its own disk has newer ones, so nodes that
-// are apart have an oracle each.
+// This file has the parts of a full life in which a Primary runs without its disk. Disks open late after a boot, and
+// other faults follow a detach within milliseconds. A node may be promoted on its peer's data while its own disk has
+// newer data, so each node has an oracle of its own while the two are apart.
 
-// lateDisks makes a tenth of the lives such ones.
+// lateDisks draws whether the disks of a life may open late, and if so turns fencing off. It picks 15 percent of the
+// lives with protocol C and a single Primary, which is about a tenth of all lives.
 func (c *PairConfig) lateDisks(r *Rand) bool {
 	if !r.Chance(0.15) || c.Net.Protocol != replication.ProtocolC || c.Net.TwoPrimaries {
 		return false
 	}
-	c.Net.Fencing = replication.FPDontCare // it would keep the older data from being used
+	c.Net.Fencing = replication.FPDontCare // Fencing would keep the older data from being used.
 	return true
 }
 
-// boot is what urbdadm up does, if now and then a disk can't be opened yet.
+// boot brings a node up as "urbdadm up" does. In a life with late disks, half of the boots connect first, and attach
+// the disks up to a minute later.
 func (s *Story) boot(n *Node) {
 	if !s.late || !s.dice.Chance(0.5) {
 		s.Up(n)
@@ -44,7 +45,8 @@ func (s *Story) attachMissing(n *Node) {
 	}
 }
 
-// withoutDisk has a Primary lose its disk, or a node without one become Primary.
+// withoutDisk acts now and then in a life with late disks. It detaches a disk of the Primary and breaks the network
+// just afterwards. If there is no Primary, it tries to promote a node, which may have no disk.
 func (s *Story) withoutDisk() {
 	if !s.late || !s.dice.Chance(0.3) {
 		return
@@ -93,8 +95,9 @@ func (s *Story) promoteByPeer() {
 	n.Command(replication.Command{Kind: replication.CmdPrimary})
 }
 
-// attachApart is what an operator does to have a disk attached that the peer's data keep
-// out: apart from the peer, where the next connection finds split brain.
+// attachApart disconnects each Secondary that is connected and has a detached disk. An operator does this when an
+// attach is refused because of the peer's data. The disk can then be attached, and the next connection finds the split
+// brain.
 func (s *Story) attachApart() {
 	for _, n := range s.Nodes {
 		if n.Core == nil || n.Core.Primary() || n.exposed != nil || s.Other(n).Core == nil {

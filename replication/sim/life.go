@@ -10,15 +10,16 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// Options say which life is lived.
+// Options select the life to simulate. A life is one run from one seed. It consists of chapters, each of which ends
+// with a repair. A chapter consists of steps, called looks, at which a fault or a command may happen.
 type Options struct {
 	Seed     uint64
-	Chapters int    // 0: a full life, of at least FullTime and FullIOs, with all kinds of faults
-	Looks    int    // of a full life: it ends after this one; 0: all
-	Mute     []int  // looks of a full life at which nothing happens
-	Level    uint32 // of the protocol that the nodes speak; 0: 101
-	Cautious bool   // of a pair's full life: it is not a bold one, whatever its seed (see venture.go)
-	Dense    bool   // The life has no thin disks, tiny reserve or growing log, whatever its seed. Older regressions need that.
+	Chapters int    // The number of chapters. 0 means a full life: all faults, at least FullTime and FullIOs.
+	Looks    int    // A full life ends after this many looks. 0 means no limit.
+	Mute     []int  // Nothing happens at these looks of a full life.
+	Level    uint32 // The protocol level that the nodes speak. 0 means 101.
+	Cautious bool   // A pair's full life is never bold, whatever its seed (see venture.go).
+	Dense    bool   // The life has no thin disks, tiny bitmap reserve or growing log. Older regressions need that.
 
 	// In a pair's life with KeepsCaches, a flush that fails does not lose the cache. Older regressions need that.
 	KeepsCaches bool
@@ -44,13 +45,14 @@ type Options struct {
 	Races bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
-	// An aimed life that is calm has no promoters after its faults, and never fills the history. Older regressions need that.
+	// An aimed life with calm has no promoters after its faults, and never fills the history of generations. Older
+	// regressions need that.
 	calm bool
 
-	Log func(string) // every trace line, if set
+	Log func(string) // If Log is set, it is called with every line of the trace.
 }
 
-// A full life lasts at least this long, in ns, and has so many requests.
+// A full life lasts at least FullTime simulated nanoseconds, and has at least FullIOs requests.
 const (
 	FullTime = 600 * Second
 	FullIOs  = 2000
@@ -58,15 +60,15 @@ const (
 
 func (o *Options) full() bool { return o.Chapters == 0 }
 
-// Life is what a story came to.
+// Life is the result of a simulated life.
 type Life struct {
 	Cover Coverage
-	Fail  *Failure // nil: all was well
+	Fail  *Failure // Fail is nil if all checks passed.
 	Looks int
-	Time  int64 // ns
+	Time  int64 // The simulated duration, in ns.
 	IOs   int
 
-	Digest uint64 // of everything that happened: the same life has the same
+	Digest uint64 // A checksum of the cores' effects. Repeating a life gives the same checksum.
 }
 
 // Story is a random life of a pair: what operators, applications, disks and
@@ -74,28 +76,27 @@ type Life struct {
 type Story struct {
 	*Pair
 	Options
-	dice   *Rand        // what is going to happen is drawn from it
-	look   int          // how often it was looked whether something happens
-	muted  map[int]bool // looks
+	dice   *Rand        // The generator that chooses what happens next.
+	look   int          // The number of looks so far (see Options).
+	muted  map[int]bool // The looks at which nothing happens.
 	seen   *replication.Seen
-	load   float64 // chance of a request per look
-	solo   [2]bool // the node may be promoted without asking the other: it has everything
-	errors bool    // disks may fail
-	late   bool    // disks may open late, see late.go
+	load   float64 // The probability that applications submit a request when they have the chance.
+	solo   [2]bool // By node: the node has all the data, so it may be promoted without its peer.
+	errors bool    // Disks may fail.
+	late   bool    // Disks may open late (see late.go).
 
-	bold          bool // see venture.go
-	fencingBroken bool // fence-peer handlers fail
+	bold          bool // The life has the riskier commands and faults of venture.go.
+	fencingBroken bool // The fence-peer handlers fail.
 }
 
-// Simulate lives the story of a seed with a number of chapters of trouble, after
-// each of which everything is repaired and has to become equal again. It returns
-// what it found, nil if all is well.
+// Simulate runs a pair's life from a seed, with the given number of chapters. After each chapter the pair is repaired,
+// and its disks have to become equal. Simulate returns the coverage and the failure, which is nil if all checks passed.
 func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) {
 	l := Live(Options{Seed: seed, Chapters: chapters, Log: log})
 	return l.Cover, l.Fail
 }
 
-// Live lives a story.
+// Live simulates the life of a pair that o selects, and returns the result.
 func Live(o Options) (l Life) {
 	s := newStory(o)
 	if o.Level >= 124 && o.Seed%10 == 9 {
@@ -147,7 +148,7 @@ func (s *Story) goesOn(chapter int) bool {
 	return s.now < FullTime || s.requests < FullIOs
 }
 
-// speak has the nodes agree on a level.
+// speak sets the protocol level of both nodes, and the features that go with that level. Level 0 keeps the default.
 func (c *PairConfig) speak(level uint32) {
 	if level == 0 {
 		return
@@ -200,7 +201,7 @@ func newStory(o Options) *Story {
 	if o.full() {
 		conf.more(&Rand{seed ^ 0xfa17})
 		conf.twoPrimaries(&Rand{seed ^ 0x2b7})
-		late = conf.lateDisks(&Rand{seed ^ 0x17f41}) // a number that leaves the lives in pair_test.go as they are
+		late = conf.lateDisks(&Rand{seed ^ 0x17f41}) // This constant leaves the lives in pair_test.go unchanged.
 	}
 	s := &Story{Pair: NewPair(seed, conf), Options: o, seen: conf.Seen, late: late, bold: o.full() && !o.Cautious && isBold(seed)}
 	if conf.Net.TwoPrimaries || late {

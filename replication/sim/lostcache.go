@@ -11,11 +11,12 @@ import (
 // This file judges how a Primary reports the loss of its peers' caches (rule 34). The oracle demands that a flush
 // fails if an earlier write is gone. The check here demands that flushes don't fail without a cause.
 
-// cacheLost tells the oracle that a disk has lost its volatile cache, and that its data may be the ones that count.
+// cacheLost tells the oracle that a disk has lost its volatile cache. The other nodes may later take over that disk's
+// data, so unflushed writes may be lost everywhere.
 func (w *World) cacheLost() { w.oracle.loseUnflushed(w.reportsLostCaches()) }
 
-// reportsLostCaches reports whether rule 34 is in force: all nodes know each other for urbd, there is only one
-// Primary, and its flushes wait for the peers.
+// reportsLostCaches reports whether rule 34 is in force: each node knows that its peers run urbd, all use protocol C,
+// there is only one Primary, and the Primary's flushes wait for the peers.
 func (w *World) reportsLostCaches() bool {
 	for _, l := range w.links {
 		if l.Features&wire.FFStanding == 0 || l.other.Version != 0 && l.other.Features&wire.FFStanding == 0 {
@@ -30,13 +31,16 @@ func (w *World) reportsLostCaches() bool {
 	return !w.localFlush && !w.oracle.two
 }
 
-// forgetCaches is called when the node's machine goes down. Its notebook ends with it.
+// forgetCaches is called when the node's machine goes down. It drops the notes that say which disks have kept their
+// caches, because those notes do not survive a reboot.
 func (n *Node) forgetCaches() {
 	clear(n.keptCaches)
 	n.w.cacheDoubtedAt = n.w.now
 }
 
-// noteWhetherKept follows the doubt of the first boot. The target of a resync takes that doubt over from its source.
+// noteWhetherKept updates Volume.wasEverKept from a core's cache note. After its first boot a node cannot tell whether
+// its disk has lost a cache, and the target of a resync inherits that doubt from its source. So a note of doubt resets
+// wasEverKept only while another attached disk is still in doubt from the first boot.
 func (n *Node) noteWhetherKept(x replication.CacheNote) {
 	isInFirstDoubt := func(v *Volume) bool { return v.num == x.Vol && v.attached && !v.wasEverKept }
 	hasFirstDoubt := func(o *Node) bool { return o != n && slices.ContainsFunc(o.vols, isInFirstDoubt) }
@@ -55,7 +59,9 @@ func (w *World) hasDiskUnusedSinceBoot(vol uint16) bool {
 	})
 }
 
-// followOwedWrites applies a change of the node's state to what its flushes have to report.
+// followOwedWrites tracks which lost writes the node's flushes have to report. A newly promoted Primary need not report
+// earlier losses, unless it resumes after a change of engine. The life fails if a node reports lost writes although no
+// machine has lost power and no flush has failed in the whole life, and no good disk is in doubt from its first boot.
 func (n *Node) followOwedWrites(t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:
