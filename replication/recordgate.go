@@ -293,7 +293,8 @@ func (c *Core) afterVotesAreStored(then func()) {
 	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
 }
 
-// fencingGivesQuorum reports whether DRBD's count has quorum because a peer has been fenced.
+// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while some peer counts as fenced. It does
+// not check that the quorum depends on that peer.
 func (d *Device) fencingGivesQuorum() bool {
 	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.net.Fencing != FPDontCare }
 	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))

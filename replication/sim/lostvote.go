@@ -49,7 +49,9 @@ func needsVoter(stored []byte, n *Node) bool {
 	return err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2
 }
 
-// majorityNeedsLostVote reports whether a vote was lost without which some node's record of a volume has no majority.
+// majorityNeedsLostVote reports whether a record has no majority without the node that has lost its votes. It looks at
+// the records of this volume that any node has now. It also counts the records of all volumes that were in the lost
+// votes, for the rest of the life.
 func (s *saga) majorityNeedsLostVote(vol uint16) bool {
 	needsIt := func(o *Node) bool {
 		f := &o.vols[vol].vote

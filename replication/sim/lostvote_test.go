@@ -96,6 +96,31 @@ func TestRecord_RemovedVoterCountsAsLost(t *testing.T) {
 	}
 }
 
+// The meta data still name a tie-breaker that once had a disk. Its vote counts as lost when it has been forgotten.
+func TestRecord_ForgottenFormerDiskCountsAsLost(t *testing.T) {
+	for _, isPrimary := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.use(nA, 0, 1)
+			s.do(nC, command{Kind: replication.CmdDetach, Client: true})
+			s.clients |= 1 << nC
+			conf := s.Conf.PeerDev
+			conf.Client = true
+			for _, n := range []int{nA, nB} {
+				s.do(n, command{Kind: replication.CmdPeerDeviceOpts, Peer: nC, PeerDev: &conf})
+			}
+			s.diskLosesItsVoteWithoutTheTieBreaker(isPrimary)
+			s.quorate()
+			s.dismiss(nC, nA, nB)
+			s.quorate(nA, nB)
+			s.use(nA, 1, 1)
+			s.promises(replication.PromiseRecord, nA, nB)
+			for _, n := range s.Nodes[:2] {
+				s.addPeer(n, s.Nodes[nC])
+			}
+		}, majority)
+	}
+}
+
 // lastDiskLosesItsVote has A leave both peers in order, so that their disks are Outdated. A then loses its vote, is
 // promoted alone, and writes. A drops the other voters as it leaves. It cannot do so if it has lost quorum because
 // it fails to store its vote.
@@ -289,6 +314,39 @@ func TestRecord_FencingDoesNotReplaceAnUnstoredVote(t *testing.T) {
 		s.ends(held, 0)
 		s.promises(replication.PromiseRecord, nA, nC)
 	}, suspending, func(s *stage) { s.Conf.Net.Fencing = replication.FPResource })
+}
+
+// The fence-peer handler outdates B, and C has no vote that counts. Most voters are connected, so the record stays,
+// and the write waits until B is back.
+func TestRecord_FenceHandlerDoesNotReplaceAVote(t *testing.T) {
+	for _, isLost := range []bool{false, true} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			isFenced := false
+			s.Nodes[nA].Fence = func() int32 {
+				if isFenced {
+					return 1 // The handler fails to fence C while that node restarts.
+				}
+				isFenced = true
+				s.Nodes[nB].Command(command{Kind: replication.CmdOutdate})
+				return 4
+			}
+			s.vol(nC).vote.broken = !isLost
+			s.cut(nB, nA, nC)
+			s.are(state.Outdated, nB)
+			s.expect(isFenced, "the handler has not run")
+			if isLost {
+				s.restartsWithVote(nC, nil)
+			}
+			held := s.hangs(nA)
+			d, _ := s.vol(nA).status()
+			s.expect(d.Promise == replication.PromiseRecord, "the record has ended")
+			s.heal(nB, nA, nC)
+			s.ends(held, 0)
+			s.vol(nC).vote.broken = false
+		}, suspending, func(s *stage) { s.Conf.Net.Fencing = replication.FPResource })
+	}
 }
 
 // A Primary whose voters cannot store their votes goes on by itself when they can again, under the same record.
