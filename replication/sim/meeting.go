@@ -6,10 +6,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// hear notes what the peer says. Its first P_STATE of a volume ends what both nodes
-// compare as they meet: what comes later, as the news of a disk that it attaches, is
-// for the next handshake, also if the core takes both in one batch. In DRBD 9's dialect
-// it is the first of the attempt to connect that succeeds.
+// hear records a packet from the peer for the handshake oracle. The peer's first P_STATE for a volume completes what
+// the two nodes compare when they connect, so hear saves a copy of the exchange at that point. Later packets, such as
+// the news of an attached disk, belong to the next handshake, even if the core handles them in the same batch. In DRBD
+// 9's dialect the P_STATE that counts is the first one of the connection attempt that succeeds.
 func (p *peer) hear(k *wire.Packet) {
 	p.note(1, k)
 	_, over := p.met[k.Volume]
@@ -18,11 +18,11 @@ func (p *peer) hear(k *wire.Packet) {
 	}
 }
 
-// judgeMeeting has a change judged, the first one of a connection by what was said
-// until then.
+// judgeMeeting checks a state change against the UUID table. The first change of a volume's replication state on a
+// connection is checked against the exchange that hear has saved, and not against later packets.
 func (n *Node) judgeMeeting(t *replication.Transition) {
 	if t.Kind == replication.StRepl && t.Why == "the peer removes the volume" {
-		// A volume that is made anew meets ours with new words, although the connection is the same.
+		// If the peer creates the volume again, the volume gets a new handshake on the same connection.
 		delete(n.peerOf(replication.ConnIndex(t.Conn)).met, uint16(t.Vol))
 	}
 	if t.Kind == replication.StRepl && state.Repl(t.From) == state.Off {
@@ -30,7 +30,8 @@ func (n *Node) judgeMeeting(t *replication.Transition) {
 		if met, ok := p.met[vol]; ok {
 			all := p.talks[vol]
 			met.late = all.late
-			if p.nine() { // our own words may have been sent after it came
+			if p.nine() {
+				// This node may have sent its own UUIDs and state after the peer's P_STATE arrived.
 				met.said9, met.saidState = all.said9, all.saidState
 			}
 			p.talks[vol] = &met

@@ -8,11 +8,13 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is for guarded lives that allow two Primaries. They keep their record also while two nodes are
-// Primary, and the checks have to know which two may write beside each other.
+// This file is for lives that allow two Primaries and are guarded, which means that quorum protects their promotions.
+// The nodes keep their record while two of them are Primary, so the checks have to know which two nodes may write at
+// the same time.
 
-// outOfScope ends a life whose free promotions can no longer be judged, and is counted in its Coverage.
-// Without a record, allow-two-primaries lets such promotions make Primaries that later lose each other.
+// outOfScope is the reason for ending a life early, because its unrestricted promotions can no longer be judged. The
+// life's Coverage counts the reason. Without a record, allow-two-primaries lets such promotions create Primaries that
+// later lose each other.
 type outOfScope string
 
 const (
@@ -22,10 +24,13 @@ const (
 
 // partnership is what is known of a Primary that has worked beside another one since its promotion.
 type partnership struct {
-	other      *Node
-	apartSince uint64 // When it lost the connection to the other, by the oracle's clock, or 0.
-	wasApart   bool   // It has lost that connection at some time.
-	unwanted   bool   // A promoter has made it the second Primary by mistake, and it gets no applications.
+	other *Node
+	// apartSince is the oracle's clock when this Primary lost the connection to its partner, or 0 while they are
+	// connected.
+	apartSince uint64
+	wasApart   bool // wasApart is true if this Primary has ever lost the connection to its partner.
+	// unwanted is true if a promoter made this node the second Primary by mistake. No applications run on such a node.
+	unwanted bool
 }
 
 func (s *saga) mayMigrateUnderRecord() bool { return s.guarded && s.Conf.Net.TwoPrimaries }
@@ -71,15 +76,15 @@ func (s *saga) noteApart(n *Node) {
 	}
 }
 
-// goesOnAlone reports whether a Primary began a request, and has answered it, without its partner. At most
-// one of the two may do that.
+// goesOnAlone reports whether the Primary n was without its partner from the start of the request op until its answer.
+// At most one of two partners may answer such requests.
 func (s *saga) goesOnAlone(n *Node, op *operation) bool {
 	p := s.partners[n]
 	return p.apartSince != 0 && op.begin > p.apartSince
 }
 
-// noteReturn lets a Primary whose daemon was replaced work again, if it was one of two and no promotion has
-// replaced it since. Its partner may have admitted it again.
+// noteReturn allows a Primary whose daemon was replaced to answer requests again, if it was one of two Primaries and no
+// promotion has replaced it since. Its partner may have admitted it again (rule 30), which noteReturn does not check.
 func (s *saga) noteReturn(n *Node) {
 	if s.partners[n] != nil {
 		for _, v := range n.vols {
@@ -91,7 +96,7 @@ func (s *saga) noteReturn(n *Node) {
 // isUnwanted reports whether the node is a second Primary that nobody has asked for.
 func (s *saga) isUnwanted(n *Node) bool { return s.partners[n] != nil && s.partners[n].unwanted }
 
-// demoteUnwanted has a promoter take back the second Primary that it has made.
+// demoteUnwanted demotes n by force if a promoter has made n the second Primary by mistake.
 func (s *saga) demoteUnwanted(n *Node) {
 	if s.isUnwanted(n) && n.Core != nil && n.open() {
 		s.Cover["a promoter made a second Primary"]++
@@ -99,8 +104,8 @@ func (s *saga) demoteUnwanted(n *Node) {
 	}
 }
 
-// troublePartners has something go wrong while two nodes are Primary under a record. One of them may be left
-// behind by that.
+// troublePartners injects a fault while two nodes are Primary under a record. The fault may cause one Primary to go on
+// without the other.
 func (s *saga) troublePartners(from, to *Node) {
 	one, other := from, to
 	if s.dice.Chance(0.5) {
@@ -142,13 +147,15 @@ func (s *saga) endMigration(from *Node) {
 	if from.Core != nil {
 		s.within(30*Second, func() bool { return !from.rising() })
 		s.resuming[from] = false
-		s.Until(30*Second, func() bool { return !from.awaits(replication.CmdSecondary) }) // It may be giving way by itself.
+		// The node may already be demoting itself under force-secondary.
+		s.Until(30*Second, func() bool { return !from.awaits(replication.CmdSecondary) })
 		s.Do(from, replication.Command{Kind: replication.CmdSecondary, Force: !s.Quiet()})
 	}
 }
 
-// endPartedMigration demotes one of two Primaries that have been apart, once all disks are UpToDate. Their stamps cannot
-// show that two disks are equal, so marks may stay until then (rule 27).
+// endPartedMigration demotes one of two Primaries that have been disconnected from each other, once all disks are
+// UpToDate. The stamps of such Primaries cannot show that two disks are equal, so blocks may stay marked until the
+// demotion (rule 27).
 func (s *saga) endPartedMigration() {
 	all := s.inUse()
 	lacksGoodDisk := func(n *Node) bool {

@@ -12,21 +12,21 @@ import (
 type link struct {
 	w    *World
 	a, b *Node
-	cut  bool  // nothing gets through; TCP goes on trying
-	lost *Node // what is sent to this one does not get through
-	flip bool  // a bit of the next payload flips: digests find it
+	cut  bool  // No packet gets through, but TCP keeps retrying.
+	lost *Node // Packets to this node do not get through.
+	flip bool  // A bit of the next payload will flip, and the digest will detect that.
 
-	Shake int64 // ns that the end of the handshake may take
+	Shake int64 // Shake is the longest time until a node learns of a new connection, in ns.
 
-	Min, Max int64 // ns of latency
-	Window   int   // bytes that TCP takes without being read at the other end
+	Min, Max int64 // Min and Max bound the latency, in ns.
+	Window   int   // TCP accepts this many bytes that the receiver has not read.
 	Version  uint32
 	Features uint32
-	Async    bool       // the nodes are configured for protocol A or B
-	eager    bool       // a first attempt to connect is made at once
-	other    wire.Level // if set, now and then spoken in the place of Version: a node is upgraded, or goes back
-	tried    int64      // when that was
-	busy     bool       // a connection is being set up
+	Async    bool       // The nodes are configured for protocol A or B.
+	eager    bool       // The first attempt to connect is made at once.
+	other    wire.Level // If set, some connections swap to this level, as in an upgrade or a downgrade.
+	tried    int64      // This is the time of the last eager attempt to connect.
+	busy     bool       // An attempt to connect is scheduled.
 }
 
 // AddLink connects two nodes' networks.
@@ -45,15 +45,15 @@ func (w *World) linkOf(a, b *Node) *link {
 	panic("sim: nodes without a link")
 }
 
-// endpoint is one end of an established connection: both streams.
+// endpoint is one node's end of an established connection, with its outgoing data and control streams.
 type endpoint struct {
 	l       *link
 	node    *Node
 	peer    *peer
 	other   *endpoint
-	up      bool // EvConnUp was given
-	closed  bool // by this side, or it is dead
-	closing bool // ConnStop: closed as soon as everything was taken
+	up      bool // The core has been given EvConnUp.
+	closed  bool // This node has closed or lost the connection, or has died.
+	closing bool // After ConnStop, the endpoint closes once TCP has accepted all queued messages.
 	level   wire.Level
 	out     [2]stream
 }
@@ -62,24 +62,25 @@ type endpoint struct {
 type stream struct {
 	from, to *endpoint
 	which    wire.Stream
-	held     *message // goes out at its time, or before the next
-	queue    messages // not taken by TCP
-	wire     messages // taken, not delivered
-	taking   bool     // an event is under way that takes the first of queue
-	bytes    int      // taken and not read
-	last     int64    // arrival of the youngest
-	blocked  bool     // the receiver doesn't read
-	coming   bool     // an event is under way that delivers the first of wire
-	life     int      // The sender's life when TCP began to take a message.
+	held     *message // This message waits for its send time, or until another message is sent.
+	queue    messages // TCP has not accepted these messages yet.
+	wire     messages // TCP has accepted these messages, but has not delivered them.
+	taking   bool     // An event is scheduled in which TCP accepts the first message in queue.
+	bytes    int      // TCP has accepted this many bytes that the receiver has not read.
+	last     int64    // This is the arrival time of the newest message. No later one arrives earlier.
+	blocked  bool     // The receiving core cannot take more packets for now.
+	coming   bool     // An event is scheduled that delivers the first message in wire.
+	life     int      // This is the sender's Node.life when TCP began to accept a message.
 
-	onTaken, onArrival func() // The methods taken and arrived are stored here, because each new method value would be allocated.
+	// The methods taken and arrived are stored here, because each new method value would be allocated.
+	onTaken, onArrival func()
 }
 
 type message struct {
 	head []byte
 	data []uint64
 	buf  replication.BufRef
-	n    int // sectors
+	n    int // The payload has this many sectors.
 	id   replication.IOID
 	at   int64
 	fin  bool
@@ -87,7 +88,7 @@ type message struct {
 
 func (m *message) size() int { return len(m.head) + m.n*512 }
 
-// connOp is what the core wants of a connection.
+// connOp carries out the core's request to start, stop or drop a connection.
 func (n *Node) connOp(op replication.ConnOp) {
 	p := n.peerOf(op.Conn)
 	if op.Op == replication.ConnStart {
@@ -112,7 +113,7 @@ func (n *Node) connOp(op replication.ConnOp) {
 	}
 }
 
-// down tells the core of the end of a connection, once nothing is in flight.
+// down gives up the endpoint, and tells the core after a short delay that the connection has ended.
 func (p *peer) down(why replication.Down, text string) {
 	n := p.own
 	p.end = nil
@@ -131,7 +132,8 @@ func (p *peer) down(why replication.Down, text string) {
 	})
 }
 
-// meet connects both nodes if both want it and the network lets them.
+// meet schedules an attempt to connect. The attempt succeeds if both nodes want a connection and the link works.
+// Otherwise it is repeated for as long as either node wants a connection.
 func (l *link) meet() {
 	if l.busy {
 		return
@@ -176,7 +178,7 @@ func (l *link) ends() (pa, pb *peer) {
 	return pa, pb
 }
 
-// establish makes a connection; each side learns of it in its own time.
+// establish makes a connection. Each node learns of the connection after its own random delay.
 func (l *link) establish(pa, pb *peer) {
 	if l.other.Version != 0 && l.w.rng.Chance(0.2) {
 		l.Version, l.Features, l.other = l.other.Version, l.other.Features, wire.Level{Version: l.Version, Features: l.Features}
@@ -249,7 +251,7 @@ func (w *World) freeHead() []byte {
 	return head[:0]
 }
 
-// hold keeps a message for its time, or for the next one.
+// hold delays a message until the time at, or until the next message is sent on the stream.
 func (s *stream) hold(held message, at int64) {
 	m := &held
 	s.held = m
@@ -271,7 +273,7 @@ func (s *stream) release() {
 	s.take()
 }
 
-// take has TCP take the first message of the queue, if there is room.
+// take schedules the moment at which TCP accepts the first queued message, if the window has room.
 func (s *stream) take() {
 	e := s.from
 	if s.taking || e.closed || s.queue.len() == 0 || s.bytes > e.l.Window {
@@ -313,8 +315,8 @@ func (s *stream) fly(m *message) {
 	s.deliver()
 }
 
-// deliver hands the first message on the wire to the other side when its time
-// has come, it reads, and the network lets it through.
+// deliver schedules the arrival of the first message on the wire. The message is handed over at that time only if the
+// receiver reads the stream and the link lets it through.
 func (s *stream) deliver() {
 	if s.coming || s.wire.len() == 0 {
 		return
@@ -328,7 +330,7 @@ func (s *stream) arrived() {
 	s.coming = false
 	e := s.to
 	if e.closed || e.l.cut || e.l.lost == e.node || !e.up || !e.node.reads(s.which) || s.wire.len() == 0 {
-		return // heal, comesUp, or listen, goes on
+		return // Heal, comesUp or listen resumes the delivery.
 	}
 	if s.which == wire.Data && !s.wire.first().fin && !e.node.Core.CanReceive(e.peer.idx) {
 		s.blocked = true
@@ -358,7 +360,7 @@ func (s *stream) arrived() {
 	s.take()
 }
 
-// wakeLinks reads on where reading was paused.
+// wakeLinks resumes each incoming data stream that was blocked, if the core can receive again.
 func (n *Node) wakeLinks() {
 	for _, p := range n.peers {
 		if p.end == nil || p.end.other == nil {
@@ -426,7 +428,7 @@ func decode(b []byte, l wire.Level, s wire.Stream, p *wire.Packet) error {
 	return wire.Decode(h, b[h.Len:], l, p)
 }
 
-// stop closes as soon as everything was taken.
+// stop closes the endpoint as soon as TCP has accepted all queued messages.
 func (e *endpoint) stop() {
 	e.closing = true
 	for i := range e.out {
@@ -436,11 +438,11 @@ func (e *endpoint) stop() {
 	e.boundStop()
 }
 
-// stopTimeout is how long the shell goes on sending after ConnStop.
+// stopTimeout is how long the daemon goes on sending after ConnStop.
 const stopTimeout = 500e6
 
-// boundStop ends a connection that is to be stopped and whose peer takes nothing any more,
-// because it is gone or the link is cut. A peer that is only slow gets its time here.
+// boundStop closes a stopping connection after stopTimeout if the peer cannot receive any more, because the peer's end
+// is closed or the link is cut. The simulator does not apply this timeout to a peer that is only slow.
 func (e *endpoint) boundStop() {
 	if !e.closing || e.closed || !e.other.closed && !e.l.dead() {
 		return
@@ -462,8 +464,8 @@ func (e *endpoint) maybeStopped() {
 	e.peer.down(replication.DownDropped, "stopped")
 }
 
-// close ends this side. What is on the wire still arrives, then the end; with
-// reset it may be lost.
+// close closes this end of the connection. The peer still receives the messages on the wire, and then the end of each
+// stream. If reset is true, those messages may be lost.
 func (e *endpoint) close(reset bool) {
 	if e.closed {
 		return
@@ -481,8 +483,8 @@ func (e *endpoint) close(reset bool) {
 	}
 }
 
-// vanish is the death of this side: with tell its kernel resets the
-// connections, else nobody hears of it.
+// vanish ends this side of the connection abruptly. If tell is true, the node's kernel resets the connection. Otherwise
+// the peer is told nothing.
 func (e *endpoint) vanish(tell bool) {
 	if tell {
 		e.close(true)

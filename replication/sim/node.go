@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	depth      = 16      // tags per volume
+	depth      = 16      // A volume has this many tags, one for each request in flight.
 	errIO      = 5       // EIO
 	errNoSpace = 28      // ENOSPC
-	maxBulk    = 1 << 20 // bytes
+	maxBulk    = 1 << 20 // This size is in bytes.
 )
 
-// Node is a machine: its disks survive, its core doesn't.
+// Node is a simulated machine. Its disks survive when it is killed, but its core does not.
 type Node struct {
 	used unit.Sector // How much of a new disk holds old data: see thin.go.
 
 	w     *World
 	ID    uint8
-	Core  *replication.Core // nil: dead
+	Core  *replication.Core // Core is nil while the node is dead.
 	net   replication.NetConf
-	life  int   // grows with each death: late completions are of the past
-	left  int64 // when it lost the other
+	life  int   // life grows with each death, so that events scheduled before the death can be ignored.
+	left  int64 // left is when the node last lost its connection to the other node of a pair.
 	vols  []*Volume
 	peers []*peer
 
@@ -37,41 +37,47 @@ type Node struct {
 	replies map[uint64]*Pending
 	nextCmd uint64
 	seen    *replication.Seen
-	stale   bool  // Ready is due
-	tickAt  int64 // of the tick in the queue, 0 none
-	idle    int   // Readys at the same time in a row
+	stale   bool  // The core has had an event since the last call of Ready.
+	tickAt  int64 // This is the time of the scheduled tick, or 0 if there is none.
+	idle    int   // Ready has been called this many times at the time idleAt.
 	idleAt  int64
 
-	lostRisingAt int64 // When it last died, or lost its quorum, with a promotion unanswered.
-	promotedAt   int64 // When it was given the oldest promotion that is unanswered, or else the last one.
+	lostRisingAt int64 // lostRisingAt is when the node last died or lost quorum while a promotion was unanswered.
+	// promotedAt is when the node was given its oldest unanswered promotion, or else its last promotion.
+	promotedAt int64
 
-	skew    int64                // what its clock is ahead
-	paused  int64                // nothing happens in it before this time
-	late    []replication.Event  // wait for that
-	deaf    bool                 // it does not read its data streams
-	lastCmd *replication.Command // the last one without a buffer in it
+	skew    int64                // The node's clock is this far ahead of the world's clock.
+	paused  int64                // The process stands still until this time.
+	late    []replication.Event  // These events wait for the end of the pause.
+	deaf    bool                 // The node does not read its data streams.
+	lastCmd *replication.Command // This is the last command that Story.again may repeat.
 
-	fences       int                       // runs of fence-peer
-	fenceLingers int64                     // The fence-peer handler ends this long after it has done its work.
-	Fence        func() int32              // the fence-peer handler; its exit code
-	before       *Rand                     // says how long handlers before a resync take; nil: no time
-	Demoted      func()                    // it is Primary no longer
-	split        bool                      // the split-brain handler ran
-	unrelated    bool                      // a handshake found unrelated data
-	exposed      map[int]replication.Shown // block devices wait for a new engine: what they showed
+	fences       int          // The fence-peer handler has run this many times.
+	fenceLingers int64        // The fence-peer handler ends this long after it has done its work.
+	Fence        func() int32 // Fence plays the fence-peer handler, and returns its exit code.
+	before       *Rand        // before draws the duration of before-resync handlers; nil means 0.
+	Demoted      func()       // Demoted, if set, is called when the node becomes Secondary.
+	split        bool         // The split-brain handler has run.
+	unrelated    bool         // A handshake has found unrelated data.
+	// exposed holds, by volume, what the block devices showed when their engine died. It is nil unless the devices wait
+	// for a new engine.
+	exposed map[int]replication.Shown
 
 	beforeAtLeast       int64 // How long a handler before a resync takes at least.
 	beforeAtMost        int64 // How long a handler before a resync takes at most, or 0 for 20 seconds.
 	refusesResyncsUntil int64 // Until this time, those handlers end with an error.
 
-	shell *Rand // It says how long the daemon takes to answer the core's questions. If it is nil, the core asks none.
+	// shell draws how long the daemon takes to answer the core's questions. If shell is nil, the core asks none.
+	shell *Rand
 
 	lacksVolume bool // A volume has been removed from the running core, and is going to be made anew.
-	wasSetBack  bool // Its disks have been set back to images.
+	wasSetBack  bool // The node's disks have been set back to older images.
 
-	keptCaches    map[uint16]bool // The cache notes of this boot, by volume.
-	resumed       bool            // The applications are those of the previous engine.
-	peerLostCache bool            // The peer of this Primary has lost its power, and the connection does not show that yet.
+	keptCaches map[uint16]bool // The cache notes of this boot, by volume.
+	resumed    bool            // The applications are those of the previous engine.
+	// peerLostCache is true if the peer of this Primary has lost its disk's cache, and the state of the connection has
+	// not changed since.
+	peerLostCache bool
 
 	servesReaders bool // The next core serves reads as a Secondary, after CmdBeginReading.
 }
@@ -79,14 +85,14 @@ type Node struct {
 // peer is a node's end of a link.
 type peer struct {
 	own     *Node
-	node    *Node // the other one
+	node    *Node // node is at the other end of the link.
 	idx     replication.ConnIndex
-	started bool // between ConnStart and EvConnDown
-	ending  bool // EvConnDown is on its way
+	started bool // started is true between ConnStart and EvConnDown.
+	ending  bool // EvConnDown is scheduled.
 	end     *endpoint
-	resolve bool             // RESOLVE_CONFLICTS of the last connection
-	talks   map[uint16]*talk // over it, by volume
-	met     map[uint16]talk  // the same as they met
+	resolve bool             // This node had RESOLVE_CONFLICTS in the last connection.
+	talks   map[uint16]*talk // talks has the latest UUIDs and states of the last connection, by volume.
+	met     map[uint16]talk  // met has a copy of each talk as it was at the handshake.
 }
 
 // Pending is a command that waits for its reply.
@@ -140,7 +146,8 @@ func (n *Node) step(ev *replication.Event) {
 	n.stale = true
 }
 
-// stepLater has the oldest event that waits happen at the end of the pause, which may yet get longer.
+// stepLater schedules the oldest waiting event for the end of the pause. If the pause has been extended by then, the
+// event goes on waiting.
 func (n *Node) stepLater() {
 	life := n.life
 	n.w.atTime(n.paused, func() {
@@ -161,7 +168,8 @@ func (n *Node) Pause(d int64) {
 	if n.Core == nil {
 		return
 	}
-	n.paused = max(n.paused, (n.w.now+d+grain)/grain*grain) // events wait for the end of a pause before this one
+	// A new pause never shortens an earlier pause, because events are waiting for the end of the earlier one.
+	n.paused = max(n.paused, (n.w.now+d+grain)/grain*grain)
 	n.w.atTime(n.paused, n.listen)
 }
 
@@ -182,7 +190,7 @@ func (n *Node) reads(s wire.Stream) bool {
 	return n.w.now >= n.paused && (s == wire.Control || !n.deaf)
 }
 
-// ready carries out what the core wants.
+// ready calls the core's Ready if that is due, carries out the effects, and checks the core's invariants.
 func (n *Node) ready() {
 	if n.Core == nil || !n.stale || n.w.now < n.paused {
 		return
@@ -195,7 +203,9 @@ func (n *Node) ready() {
 		n.w.failf("node %d: the core does not come to rest at one time", n.ID)
 	}
 	effects := n.Core.Ready()
-	broken := n.Core.CheckInvariants() // They hold after Ready, and a handler that takes no time steps the core again.
+	// The invariants hold only right after Ready. They are checked before start, in which a handler that takes no time
+	// steps the core again.
+	broken := n.Core.CheckInvariants()
 	n.start(effects)
 	if broken != nil {
 		n.w.failf("node %d: %v", n.ID, broken)
@@ -203,7 +213,7 @@ func (n *Node) ready() {
 	if n.Core == nil {
 		return
 	}
-	if n.stale { // a handler that took no time
+	if n.stale { // A handler that took no time has stepped the core.
 		n.ready()
 		return
 	}
@@ -226,7 +236,8 @@ func (n *Node) tick(at int64) {
 	})
 }
 
-// start carries out effects, which end later, but for handlers that take no time.
+// start begins to carry out the core's effects. Their completions reach the core later, except for those of handlers
+// that take no time.
 func (n *Node) start(fx *replication.Effects) {
 	n.w.digest.effects(n.w.now, n.ID, fx)
 	for _, x := range fx.Caches {
@@ -256,7 +267,7 @@ func (n *Node) start(fx *replication.Effects) {
 	}
 	life := n.life
 	for _, r := range fx.Reply {
-		if n.life == life { // A story may kill the node when it gets an answer. A dead daemon gives no more.
+		if n.life == life { // A story may kill the node when it gets a reply. A dead daemon sends no further replies.
 			n.reply(r)
 		}
 	}
@@ -287,12 +298,14 @@ func (n *Node) transition(t *replication.Transition) {
 	n.followOwedWrites(t)
 	n.checkSetBack(t)
 	if t.Kind == replication.StConn && n.w.garble == nil && strings.Contains(t.Why, "barrier ack for") {
-		n.w.failf("node %d: %s", n.ID, t.Why) // The next connection would hide it.
+		n.w.failf("node %d: %s", n.ID, t.Why) // A reconnect would hide the wrong barrier ack.
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
 		v.failedAsLastCopy = false
-		v.lostAsSource = v.lostAsSource && state.Disk(t.From) == state.Attaching // No peer has judged such a disk yet.
+		// A disk that becomes UpToDate straight from Attaching keeps the flag, because no peer has compared UUIDs with
+		// it yet.
+		v.lostAsSource = v.lostAsSource && state.Disk(t.From) == state.Attaching
 	}
 	if t.Kind == replication.StRepl && state.Repl(t.From).IsSource() {
 		v := n.volume(uint16(t.Vol))
@@ -302,14 +315,15 @@ func (n *Node) transition(t *replication.Transition) {
 		v := n.volume(uint16(t.Vol))
 		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
 		if n.peerLostCache && state.Disk(t.To) <= state.Failed {
-			n.w.cacheLost() // The disk that lost its cache is the one that counts now.
+			n.w.cacheLost() // The peer's disk, which has lost its cache, is now the only copy.
 		}
 	}
 	if t.Kind == replication.StQuorum && t.To == 0 && n.rising() {
 		n.lostRisingAt = n.w.now
 	}
 	n.peerLostCache = n.peerLostCache && t.Kind != replication.StConn
-	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster { // the table knows what a pair makes of its generations
+	// The UUID tables describe only how a pair compares generations.
+	if len(n.w.Nodes) == 2 && !n.Core.Status().Cluster {
 		n.judgeMeeting(t)
 	}
 	if n.w.moved != nil {
@@ -321,7 +335,7 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	n.unrelated = n.unrelated || t.Why == uuid.ReasonUnrelated.String()
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
-		n.volume(uint16(t.Vol)).detached() // the daemon closes it
+		n.volume(uint16(t.Vol)).detached() // The daemon closes the disk at this point.
 	}
 }
 
@@ -355,7 +369,7 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {
 	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer:
-	case replication.CmdDelVolume: // who gives it again does not make the volume anew
+	case replication.CmdDelVolume: // A repeat would remove the volume without creating it again.
 	default:
 		n.lastCmd = &cmd
 	}
@@ -364,8 +378,8 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 	return p
 }
 
-// open tells whether applications have block devices: who promotes a node makes them when
-// that is answered.
+// open reports whether applications can use the node's block devices. The devices are created only when the promotion
+// has been answered.
 func (n *Node) open() bool { return !n.rising() && n.Core.Primary() }
 
 // rising tells whether a promotion is yet to be answered.
@@ -478,10 +492,10 @@ func (n *Node) freeBuf(id replication.BufID) {
 	delete(n.bufs, id)
 }
 
-// poison is what a buffer holds that was given back.
+// poison is the value that fills a freed buffer, so that a later use of the buffer is detected.
 const poison = 0xdeadbeefdeadbeef
 
-// memory finds what a reference means: n sectors of it.
+// memory returns the first sectors of the buffer that r refers to.
 func (n *Node) memory(r replication.BufRef, sectors int) []uint64 {
 	switch r.Kind {
 	case replication.BufTag:
@@ -625,19 +639,18 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 	n.step(&ev)
 }
 
-// Kill ends the process: its core is gone, its sockets are reset, its I/O may
-// complete or not. Power off loses the cache of the disks as well, and nobody
-// tells the peers.
+// Kill ends the node's process. The core is gone, the sockets are reset, and I/O in flight may or may not complete. If
+// power is true, the machine loses power: the disks also lose their caches, and the peers get no reset.
 func (n *Node) Kill(power bool) {
 	n.die(power, false)
 }
 
-// KillEngine ends the process but not the block devices that it served: their
-// requests wait for the next one (ublk user recovery).
+// KillEngine ends the process, but keeps the block devices that it served. Their requests wait for the next engine, as
+// with ublk's user recovery.
 func (n *Node) KillEngine() { n.die(false, true) }
 
-// reset ends what uses the block devices of an engine that died: the machine is
-// fenced before somebody else takes over.
+// reset cuts the power of a machine whose engine has died, which ends the applications that still use its block
+// devices. An operator fences a machine in this way before another node takes over.
 func (n *Node) reset() {
 	n.w.Cover["fenced before fail-over"]++
 	n.tracef("fenced")

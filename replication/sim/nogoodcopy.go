@@ -12,7 +12,8 @@ import (
 // "on-io-error pass_on" the disk becomes Inconsistent whatever its node believes. The pair then has no good disk,
 // and needs "primary --force". This file recognises those causes, and plays the operator.
 
-// noteFailedWrite records whether the last good disk of a pair becomes Inconsistent for one of those causes.
+// noteFailedWrite records whether a failed write or flush makes the last good disk of a pair Inconsistent, for one of
+// the causes at the top of this file.
 func (v *Volume) noteFailedWrite() {
 	if len(v.n.w.Nodes) != 2 || v.other() == nil {
 		return
@@ -23,7 +24,7 @@ func (v *Volume) noteFailedWrite() {
 	}
 }
 
-// hasNoGoodCopy reports whether both disks are Inconsistent for one of those causes.
+// hasNoGoodCopy reports whether both disks are Inconsistent, and one of them failed as the last good disk.
 func (v *Volume) hasNoGoodCopy() bool {
 	other := v.other()
 	return (v.failedAsLastCopy || other.failedAsLastCopy) && v.Disk() == state.Inconsistent && other.Disk() == state.Inconsistent

@@ -12,41 +12,42 @@ import (
 
 // Oracle knows, for each sector of each volume, which values a read may return.
 //
-// A sector is a register. Of each value that was written to it the oracle knows
-// when the write began and when it was over. A value is out of the game as soon
-// as a write that began after that was acknowledged. Writes that failed, or
-// were in flight when their node died, replace nothing, but may show up until
-// they are replaced themselves.
+// The oracle treats a sector as a register. For each value written to the sector, it knows when the write began and
+// when the write ended. A value may no longer be read once another write has been acknowledged that began after the
+// value's own write had ended. A write that failed, or was in flight when its node died, replaces no value. Its own
+// value may be read until a later write replaces it.
 type Oracle struct {
-	vols  map[uint16]register
-	loose map[uint16]map[unit.Sector]bool // those that a flush may make stable; nil: any
-	owes  bool                            // The last loss of a cache was one that the Primary has to report.
+	vols map[uint16]register
+	// loose has, by volume, the sectors that a flush may make stable. A nil set means that a flush has to look at all
+	// sectors.
+	loose map[uint16]map[unit.Sector]bool
+	owes  bool // The last loss of a cache was one that the Primary has to report.
 	*common
 }
 
 // common is what the oracles of one world share.
 type common struct {
-	next  uint64       // number of the next write
-	clock uint64       // counts beginnings and ends: a clock without ties
-	reads []*operation // in flight, oldest first
-	two   bool         // there may be two Primaries
+	next  uint64       // next is the number of the latest write, and grows with each write.
+	clock uint64       // clock advances when an operation begins or ends, so it has no ties.
+	reads []*operation // These reads are in flight, the oldest first.
+	two   bool         // There may be two Primaries.
 }
 
 // register has the versions of each sector. It ends at the last sector that was written, and has nil for
 // the sectors before it that were not.
 type register [][]version
 
-// version is one value of a sector. The first of a list is the oldest.
+// version is the value that one write gave to a sector. Lists of versions begin with the oldest.
 type version struct {
 	value  uint64
 	begin  uint64
-	end    uint64 // never: in flight
-	acked  bool   // replaces what ended before it began
-	stable bool   // and does so even after a power cut
-	doubt  bool   // a disk that may have acknowledged it already lost its cache since
-	owed   bool   // it was answered and may be lost since, so its Primary's next flush must find it or fail
-	early  bool   // its node began it before it met the other, which may not get it
-	alone  bool   // its node was out of the other's reach when it answered
+	end    uint64 // end has the value never while the write is in flight.
+	acked  bool   // The write was acknowledged, and replaces all versions that ended before it began.
+	stable bool   // The write has to survive a power cut.
+	doubt  bool   // A disk that may already have done the write lost its cache before the answer.
+	owed   bool   // The write was answered but may be lost, so its Primary's next flush must find it or fail.
+	early  bool   // The write began before the nodes connected, so the other node may not get it.
+	alone  bool   // The write was answered without the other node's disk.
 	node   uint8
 }
 
@@ -60,14 +61,14 @@ type operation struct {
 	fua     bool
 	sector  unit.Sector
 	n512    int
-	number  uint64 // of a write
+	number  uint64 // number identifies a write.
 	begin   uint64
 	Done    bool
 	Errno   int32
-	changes uint64 // of states before it began
-	alone   bool   // a write that is answered out of the other node's reach
-	shared  bool   // a write that the other node's oracle expects too
-	unsure  bool   // a read of a node that got other data meanwhile
+	changes uint64 // This is World.changes when the request began.
+	alone   bool   // The write was answered without the other node's disk.
+	shared  bool   // The other node's oracle expects this write too.
+	unsure  bool   // Oracle.end skips this read, as its node changed to other data or was replaced.
 	ousted  uint64 // For a flush, this is when its Primary was replaced, or 0 if it was not.
 	then    func(*operation)
 }
@@ -116,7 +117,8 @@ func (r register) clone() register {
 	return to
 }
 
-// valueOf is what a write leaves in a sector: different for each.
+// valueOf returns the value that op leaves in sector s. The value is different for each write and sector, except that
+// discards and write-zeroes leave 0.
 func (op *operation) valueOf(s unit.Sector) uint64 {
 	if op.op != replication.OpWrite {
 		return 0
@@ -140,7 +142,7 @@ func (o *Oracle) begin(op *operation) {
 	o.expect(op, false)
 }
 
-// expect notes that a write is under way, if that is not known.
+// expect records that a write is in flight, unless the oracle already has it as in flight.
 func (o *Oracle) expect(op *operation, early bool) {
 	r := o.vols[op.vol]
 	if more := int(op.sector) + op.n512 - len(r); more > 0 {
@@ -219,7 +221,7 @@ func (o *Oracle) endWrite(op *operation, acked bool) {
 		s := op.sector + unit.Sector(i)
 		l := r.written(s)
 		if l == nil {
-			continue // that write is the other node's
+			continue // Only the other node's oracle knows of this write.
 		}
 		for k := range l {
 			if l[k].begin == op.begin && l[k].end == never {
@@ -236,8 +238,8 @@ func (o *Oracle) endWrite(op *operation, acked bool) {
 	}
 }
 
-// prune drops what nothing can bring back: what a stable version replaced
-// before the oldest read that is under way began.
+// prune drops the versions that no read can return any more, even after a power cut. These are the versions that a
+// stable version replaced before the oldest read in flight began.
 func (o *Oracle) prune(l []version) []version {
 	before := o.clock + 1
 	if len(o.reads) > 0 {
@@ -252,7 +254,7 @@ func (o *Oracle) prune(l []version) []version {
 	return keep
 }
 
-// replaced tells whether a version for which by holds began after i was over.
+// replaced reports whether any version that satisfies the predicate by began after version i had ended.
 func replaced(l []version, i int, by func(*version) bool) bool {
 	for k := range l {
 		if l[k].begin > l[i].end && by(&l[k]) {
@@ -267,8 +269,9 @@ func candidate(l []version, i int) bool {
 	return !replaced(l, i, func(v *version) bool { return v.acked })
 }
 
-// covers reports whether a flush answers for a write. The write must have ended before the flush began. Each of two
-// Primaries answers only for its own writes, and a replaced Primary does not answer for those of its successor.
+// covers reports whether a flush has to make a write stable. The write must have ended before the flush began. With two
+// Primaries a flush covers only its own node's writes, and the flush of a replaced Primary does not cover the writes of
+// its successor.
 func (o *Oracle) covers(flush *operation, write *version) bool {
 	isSuccessors := flush.ousted != 0 && write.begin >= flush.ousted
 	return write.end < flush.begin && (write.node == flush.node || !o.two && !isSuccessors)
@@ -303,12 +306,12 @@ func (o *Oracle) flushed(op *operation, r register) {
 	}
 }
 
-// powerCut: writes that were acknowledged and not flushed may be lost, also those that
-// are to be answered yet: the disk that lost power may be the one that counts.
+// powerCut allows the loss of writes that were acknowledged but not flushed, and of writes without FUA that are still
+// in flight. The disk that lost power may be the one whose data the nodes keep.
 func (o *Oracle) powerCut() { o.loseUnflushed(false) }
 
-// loseUnflushed is powerCut. If owed is true, a later flush by the Primary of those writes may succeed only if they
-// have survived after all.
+// loseUnflushed allows the loss of unflushed writes, as described at powerCut. If owed is true, a later flush by the
+// Primary of those writes may succeed only if the writes have survived after all.
 func (o *Oracle) loseUnflushed(owed bool) {
 	o.owes = owed
 	for _, r := range o.vols {
@@ -348,7 +351,7 @@ func (o *Oracle) clone() *Oracle {
 	return c
 }
 
-// leave ends what is under way from a node that is out of reach.
+// leave ends, without an acknowledgement, all writes in flight from a node that is now out of reach.
 func (o *Oracle) leave(node uint8) {
 	o.clock++
 	for _, r := range o.vols {
@@ -362,8 +365,9 @@ func (o *Oracle) leave(node uint8) {
 	}
 }
 
-// alone looks for a write that a node began after a time, and answered, alone. What the
-// other's disk has is not lost, whoever knew of it when it was answered.
+// alone looks for a write that node began after the time since and answered without its peer. It returns the sector and
+// its versions, or nil versions if there is no such write. A write does not count if other, the content of the peer's
+// disk, has its value or a later one. Such a write is not lost, whatever the node knew when it answered.
 func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (unit.Sector, []version) {
 	for s, l := range o.vols[vol].all {
 		for i := range l {
@@ -379,8 +383,8 @@ func (o *Oracle) alone(vol uint16, node uint8, since uint64, other []uint64) (un
 	return 0, nil
 }
 
-// checkRead: a read returns what the sector held at some time between its
-// beginning and its end.
+// checkRead fails the life unless a read has returned a value that the sector may have held at some time during the
+// read.
 func (o *Oracle) checkRead(w *World, op *operation, s unit.Sector, got uint64) {
 	if !o.mayRead(op, s, got) {
 		w.failf("read of volume %d sector %d returned %x, which is not what was written last: %s", op.vol, s, got, printVersions(o.vols[op.vol].list(s)))
@@ -398,14 +402,15 @@ func (o *Oracle) mayRead(op *operation, s unit.Sector, got uint64) bool {
 	return false
 }
 
-// check compares a disk that should have everything with what it may hold.
+// check fails the life if data, the content of a disk that should be up to date, lacks an acknowledged write.
 func (o *Oracle) check(w *World, vol uint16, data []uint64, who string) {
 	if s, l, ok := o.lost(vol, data); !ok {
 		w.failf("%s: volume %d sector %d holds %x: an acknowledged write was lost: %s", who, vol, s, data[s], printVersions(l))
 	}
 }
 
-// lost looks for a sector that holds what it may not; ok if there is none.
+// lost looks for a sector of data that holds a value which the oracle does not allow. ok is true if there is none.
+// Sectors that were never written, or that lie beyond the end of data, are not checked.
 func (o *Oracle) lost(vol uint16, data []uint64) (s unit.Sector, l []version, ok bool) {
 	for s, l := range o.vols[vol].all {
 		if int(s) >= len(data) {

@@ -13,23 +13,23 @@ const Second = int64(1e9)
 // PairConfig says what a pair of nodes is configured with.
 type PairConfig struct {
 	Volumes  int
-	Sectors  unit.Sector // of data, of each volume
+	Sectors  unit.Sector // Each volume has this many sectors of data.
 	MD       md.Version
-	Slots    uint32 // bitmap slots
+	Slots    uint32 // The meta data have this many bitmap slots.
 	Meta     MetaPlace
-	Volatile bool // disks have a cache
+	Volatile bool // The disks have a volatile cache.
 	Res      replication.ResOpts
 	Net      replication.NetConf
 	Disk     replication.DiskConf
 	PeerDev  replication.PeerDeviceConf
-	Level    uint32 // of the protocol
+	Level    uint32 // Level is the protocol version.
 	Features uint32
-	Seen     *replication.Seen // counts decisions of the cores
+	Seen     *replication.Seen // Seen counts the decisions of the cores.
 
-	SlowHandlers bool // those before a resync take some seconds
+	SlowHandlers bool // The before-resync handlers take up to 20 seconds.
 }
 
-// DefaultPair is one volume of 16 MiB, protocol C.
+// DefaultPair returns a configuration with one volume of 16 MiB and protocol C.
 func DefaultPair() PairConfig {
 	c := PairConfig{Volumes: 1, Sectors: 32768, MD: md.V09, Slots: 1, Volatile: true, Net: replication.DefaultNetConf(),
 		Disk: replication.DefaultDiskConf(), PeerDev: replication.DefaultPeerDeviceConf(), Level: 101, Features: 0x0f}
@@ -46,7 +46,7 @@ type Pair struct {
 	Link *link
 	Conf PairConfig
 
-	sizes map[uint16]unit.Sector // the option size, where it was changed
+	sizes map[uint16]unit.Sector // sizes has the option "size" of each volume for which it was changed.
 }
 
 // NewPair makes two nodes whose cores run, with nothing configured.

@@ -9,10 +9,11 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file checks that nodes refuse each other only for a reason: the operator of a life
-// mends what a split brain leaves, and would hide one that was none.
+// This file checks that the nodes of a pair refuse each other only for a valid reason. The simulated operator repairs
+// every reported split brain, so a false report would otherwise go unnoticed.
 
-// refused looks at a state change by which a node refuses the other's data.
+// refused fails the life if tr shows that n refuses its peer's data without a valid reason. A reason in any one volume
+// is enough, and nothing is checked while either node is dead.
 func (t *truths) refused(n *Node, tr *replication.Transition) {
 	split := tr.Why == uuid.ReasonSplitBrain.String()
 	if !split && !strings.HasPrefix(tr.Why, "Can only connect to data") {
@@ -20,11 +21,14 @@ func (t *truths) refused(n *Node, tr *replication.Transition) {
 	}
 	for vol, x := range t.vols {
 		if t.w.Nodes[0].Core == nil || t.w.Nodes[1].Core == nil || x.ruled == [2]bool{true, true} || x.wrote(vol, 0) && x.wrote(vol, 1) {
-			return // who is right only an administrator knows
+			// A node is dead, or both nodes may have data of their own, between which only an operator can choose.
+			return
 		}
 		v := n.volume(vol)
 		if !split && (!v.other().complete() || x.began[n.ID] && v.Disk() < state.Inconsistent) {
-			return // it went on alone, and has no disk to tell that nobody was told of a write; as DRBD
+			// The peer has no good disk with all answered writes. Or this node began a generation alone, and has no
+			// disk to prove that it answered no write in that generation. DRBD refuses then too.
+			return
 		}
 		if !split && (v.lostDiskInAResync84() || v.missedItsGeneration84()) {
 			return
@@ -62,14 +66,16 @@ func (v *Volume) missedItsGeneration84() bool {
 		v.n.w.truths.vols[v.num].promotedWithoutDisk[v.n.ID] && uuid.Same(d.ExposedUUID, other.BitmapUUID)
 }
 
-// unfinished tells whether the source of an unfinished resync has died, or has lost its disk. Its meta data
-// then mark the writes that were under way in the same way as writes that it has answered alone.
+// unfinished reports whether v may be the source of an unfinished resync that has died or has lost its disk. The meta
+// data of such a source mark the writes that were in flight in the same way as writes that it answered alone. After a
+// death, any bitmap UUID is taken as the sign of such a resync.
 func (x *schism) unfinished(v *Volume) bool {
 	_, p := v.status()
 	return p.BitmapUUID != 0 && (v.n.life != x.lives[v.n.ID] || x.cutShort[v.n.ID])
 }
 
-// wrote tells whether applications were told of writes that only the oracle of a node knows.
+// wrote reports whether the oracle of node has an acknowledged write, begun after the nodes parted, that the other
+// node's oracle does not have as acknowledged.
 func (x *schism) wrote(vol uint16, node uint8) bool {
 	other := x.of[1-node].vols[vol]
 	for s, l := range x.of[node].vols[vol].all {
@@ -91,7 +97,7 @@ func acknowledged(l []version, begin uint64) bool {
 	return false
 }
 
-// complete tells whether a disk is in use and has what applications were told of.
+// complete reports whether the disk is UpToDate and has every answered write.
 func (v *Volume) complete() bool {
 	if v.Disk() < state.UpToDate {
 		return false

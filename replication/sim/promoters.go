@@ -11,7 +11,7 @@ import (
 // This file has promoters that never pause. As in drbd-reactor, each node tries to be promoted again and again while
 // it is connected to no Primary. Such attempts must not keep a cluster from becoming whole.
 
-// promotersPatience is how long a cluster may take to become whole beside such promoters.
+// promotersPatience is how long a cluster may take to become whole while the promoters keep trying.
 const promotersPatience = 60 * Second
 
 // seesPrimary reports whether a node is connected to a peer that it takes for Primary.
@@ -37,8 +37,8 @@ func (c *Cluster) runEagerPromoters(dice *Rand, promote func(*Node), done func()
 	return false
 }
 
-// healBesidePromoters ends the faults of an aimed life, and lets the promoters go on. The cluster may need an operator,
-// which repair judges. But it must not need the promoters to stop.
+// healBesidePromoters ends the faults of an aimed life while the promoters keep trying. The life fails if the cluster
+// becomes whole only after the promoters have stopped. If the cluster needs an operator, repair judges that later.
 func (s *saga) healBesidePromoters() {
 	if s.aim == nil || s.aim.calm || !s.eager {
 		return

@@ -46,7 +46,7 @@ func (q *events) pop() event {
 // messages is a queue that is first in, first out.
 type messages struct {
 	all  []message
-	gone int // So many at the start of all have been taken out.
+	gone int // This many messages at the start of the slice have already been popped.
 }
 
 func (q *messages) len() int { return len(q.all) - q.gone }

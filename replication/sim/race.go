@@ -23,19 +23,23 @@ var raceTroubles = []string{
 // raceOpenings names the troubles that come before a race. Most of them lead to a resync.
 var raceOpenings = []string{"invalidate", "invalidate", "invalidate", "detach", "link lost at one end", "node killed", "disk replaced", "verify"}
 
-// equipForRaces makes resyncs slow. In half of the lives a connection outlasts the stall of its pings.
+// equipForRaces makes resyncs slow. In half of the lives it also raises ping-timeout, so that a connection survives a
+// stall of its pings.
 func (s *saga) equipForRaces(conf *PairConfig) {
 	conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = uint32(conf.Sectors)>>s.dice.Intn(4), 0
-	conf.Meta.External = s.dice.Chance(0.5) // A write of internal meta data would make up for a missing flush.
+	// Half of the lives have external meta data, because a write of internal meta data flushes the disk and would hide
+	// a missing flush.
+	conf.Meta.External = s.dice.Chance(0.5)
 	if s.dice.Chance(0.5) {
 		conf.Net.PingTimeo = 100
 	}
 }
 
-// race begins and ends with a whole cluster.
+// race plays one race and then repairs the cluster. The cluster is whole before and afterwards.
 func (s *saga) race() {
 	if len(s.inUse()) == 0 || s.dice.Chance(0.3) {
-		s.switchOver(s.Nodes[max(s.anyNode().ID, s.anyNode().ID)]) // The clients are the last nodes.
+		// The higher of two random node-ids favours the clients, which are the last nodes.
+		s.switchOver(s.Nodes[max(s.anyNode().ID, s.anyNode().ID)])
 		s.Run(Second)
 	}
 	slow := s.anyNode().vols[0]
@@ -79,7 +83,7 @@ func (s *saga) cutAllPower() {
 	}
 }
 
-// holdUpOneNode holds up a stream, which is mostly one of the Primary, or else a disk.
+// holdUpOneNode stalls either a stream or a disk for a while. It prefers a stream on which the Primary sends.
 func (s *saga) holdUpOneNode() {
 	from, lasts := s.anyNode(), []int64{Second / 3, 2 * Second, 4 * Second, 8 * Second}[s.dice.Intn(4)]
 	if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.5) {
@@ -108,7 +112,9 @@ func (s *saga) briefTrouble(names []string) {
 	s.cause(&troubles[slices.IndexFunc(troubles, func(t trouble) bool { return t.name == name })], s.anyNode())
 	s.workBriefly()
 	if s.dice.Chance(0.1) {
-		s.Run(9 * Second) // A disk that has no better source takes a stopgap in this time.
+		// In this time a disk without a better source resyncs from a stopgap: a peer whose data are better than its
+		// own, but cannot make it UpToDate.
+		s.Run(9 * Second)
 	}
 	if s.dice.Chance(0.8) {
 		s.endFaults()

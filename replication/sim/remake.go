@@ -4,9 +4,9 @@ import (
 	"github.com/urbd/urbd/replication"
 )
 
-// remake has a Secondary make a volume anew now and then, as adjust does where the minor has
-// changed, while its peer is connected and writes. It has dice of its own: lives without it stay
-// as they were.
+// remake sometimes has a Secondary remove a volume and create it again while the peer is connected and writes. adjust
+// does the same when the minor has changed. remake has its own random generator, so it does not alter the lives in
+// which it does nothing.
 func (s *Story) remake() {
 	own := Rand{s.Seed ^ 0x3e3a}
 	if dice := s.diceOf(1<<42 + s.look); own.Chance(0.1) && dice.Chance(0.15) {
@@ -19,7 +19,7 @@ func (s *Story) remake() {
 	}
 }
 
-// remakeVolume does it, and attaches the disk a while later.
+// remakeVolume detaches and removes a volume, creates the volume again, and attaches its disk after wait ns.
 func (s *Story) remakeVolume(n *Node, v *Volume, wait int64) {
 	life, vol := n.life, int(v.num)
 	n.onSuccess(v.Detach(false), func() {

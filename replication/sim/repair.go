@@ -7,7 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// repair ends all trouble and demands that everything becomes equal.
+// repair ends all faults and plays the operator. The life fails unless the nodes are in sync within 600 seconds.
 func (s *Story) repair() {
 	s.tracef("repair")
 	s.Link.Heal()
@@ -57,7 +57,8 @@ func (s *Story) repair() {
 	s.CheckSettled()
 	if s.Primary() == nil {
 		n := s.Nodes[s.dice.Intn(2)]
-		if o := s.Other(n); o.exposed != nil { // It is about to resume as Primary, and rightly refuses another one.
+		if o := s.Other(n); o.exposed != nil {
+			// The other node is about to resume as Primary, and rightly refuses a second Primary.
 			n = o
 		}
 		s.Do(n, replication.CmdPrimary, false)
@@ -66,8 +67,8 @@ func (s *Story) repair() {
 	s.know()
 }
 
-// giveUpPrimary kills a Primary that lost its disk and has no peer that could serve its
-// requests: it went on meanwhile, or has no good data either.
+// giveUpPrimary kills a Primary that has no good disk and no peer that could serve its requests. That happens if the
+// peer's data have diverged meanwhile, or if the peer has no good data either.
 func (s *Story) giveUpPrimary() {
 	for _, p := range s.Nodes {
 		if p.Core != nil && p.Core.Primary() && slices.ContainsFunc(p.vols, (*Volume).lost) {
@@ -84,8 +85,9 @@ func (v *Volume) seemsToHaveOwnWrites() bool {
 	return v.metaFailed && v.forgotten || v.lostAsSource && v.lostInLife != v.n.life
 }
 
-// invalidateRefusedDisk gives up such a disk after split brain, if the peer has all answered writes of that volume
-// and lacks some of another. --discard-my-data is no choice then, because it holds for all volumes of a connection.
+// invalidateRefusedDisk invalidates, after a split brain, a disk for which seemsToHaveOwnWrites holds. It does so if
+// the peer has all answered writes of that volume, but lacks some of another volume. --discard-my-data cannot be used
+// then, because it applies to all volumes of a connection.
 func (s *Story) invalidateRefusedDisk() {
 	for _, n := range s.Nodes {
 		o := s.Other(n)
@@ -101,8 +103,8 @@ func (s *Story) invalidateRefusedDisk() {
 	}
 }
 
-// freeRefusedDisk ends a Primary whose disk is refused beside the peer, because it seems to have writes of its own.
-// The refusal asks for a Secondary.
+// freeRefusedDisk kills a connected Primary that cannot attach its disk, because the disk seems to have writes of its
+// own. Such a refusal can be resolved only on a Secondary.
 func (s *Story) freeRefusedDisk() {
 	isRefused := func(v *Volume) bool {
 		return v.seemsToHaveOwnWrites() && !v.attached && v.Repl() == state.Established
@@ -121,10 +123,10 @@ func (v *Volume) lost() bool {
 	return d.Disk < state.UpToDate && (p.Repl == state.Off || p.Repl == state.Established && p.Disk < state.UpToDate)
 }
 
-// resyncAgain connects anew where a resync ended without some blocks, or where an
-// error was passed on: nothing else starts another one. A Primary cannot leave the
-// peer that has its data; it attaches its disk anew. Blocks that could not be read
-// stay marked: a Secondary takes all data anew.
+// resyncAgain starts another resync where a resync has left blocks out, or where an I/O error was passed on. The cores
+// do not start one by themselves. A Secondary with an Inconsistent disk disconnects. A Primary cannot leave the peer
+// that has its data, so it detaches its disk instead. nudge then connects or attaches again. Blocks that could not be
+// read stay marked between UpToDate disks, and in that case a Secondary is invalidated.
 func (s *Story) resyncAgain() {
 	for _, n := range s.Nodes {
 		if n.Core == nil || n.exposed != nil {
@@ -178,7 +180,8 @@ func (s *Story) unread(vol uint16) bool {
 	return false
 }
 
-// nudge does what a patient operator does to a node that is not well.
+// nudge takes the routine steps by which an operator brings a node back. Where needed, it restarts the node, resumes
+// I/O and resyncs, attaches disks, and connects.
 func (s *Story) nudge(n *Node) {
 	s.restart(n)
 	st := n.Core.Status()
@@ -198,9 +201,9 @@ func (s *Story) nudge(n *Node) {
 	}
 }
 
-// reconnect connects a node. After split brain the Secondary has to give up its
-// changes, which the simulator only has it do if the Primary has everything, or, of two
-// Secondaries, the other one.
+// reconnect connects n to its peer. After a split brain a Secondary has to connect with --discard-my-data. n does so if
+// the peer is Primary, and may do so if the peer is a Secondary with every answered write. The life fails if an
+// UpToDate disk of the winner lacks an answered write.
 func (s *Story) reconnect(n *Node) {
 	o := s.Other(n)
 	alike := o.Core != nil && !o.Core.Primary() && n.split && o.split && s.complete(o) && (s.truths == nil || s.dice.Chance(0.5))
@@ -220,14 +223,16 @@ func (s *Story) reconnect(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdConnect, Peer: o.ID, Net: &conf})
 }
 
-// complete tells whether a node has everything that applications were told of.
+// complete reports whether all disks of a node have every answered write.
 func (s *Story) complete(n *Node) bool {
 	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return !v.hasAllAnswered() })
 }
 
-// hasAllAnswered reports whether the volume's disk has everything that applications were told of.
+// hasAllAnswered reports whether the volume's disk is consistent and has every answered write.
 func (v *Volume) hasAllAnswered() bool {
-	if v.Disk() < state.Outdated { // Outdated may be by an attempt in which the other volume did not agree
+	// An Outdated disk counts, because it may have been outdated by an attempt to connect that failed for another
+	// volume.
+	if v.Disk() < state.Outdated {
 		return false
 	}
 	_, _, ok := v.truth().lost(v.num, v.disk.now.data)

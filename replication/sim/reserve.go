@@ -6,14 +6,14 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// tinyReserve is the memory of the bitmaps in a life that is short of it. A chunk has a few blocks
-// there, a bitmap has one leaf of its own, and it gets another only by luck. So bitmaps mark
-// coarsely all the time, each node in its own way.
+// tinyReserve supplies the memory of the bitmaps in a life that is short of memory. A chunk covers only a few blocks,
+// each bitmap owns one leaf, and a request for another leaf succeeds only by chance. So the bitmaps mark coarsely all
+// the time, and differently on each node.
 type tinyReserve struct {
 	dice      Rand
-	luck      float64 // the chance to get a leaf
+	luck      float64 // luck is the probability that a request for a leaf succeeds.
 	chunkBits int
-	zeroes    bool // new disks are attached as those with a large bitmap are
+	zeroes    bool // New disks are attached with no bit set, as disks with a large bitmap are.
 }
 
 // stintBitmaps gives a quarter of the lives a tiny reserve.
@@ -34,7 +34,7 @@ func (r *tinyReserve) Take(bool) []uint64 {
 	if !r.dice.Chance(r.luck) {
 		return nil
 	}
-	return make([]uint64, 1+r.chunkBits/64) // all that a bitmap with one leaf in a segment uses
+	return make([]uint64, 1+r.chunkBits/64) // A bitmap with one leaf per segment uses no more than this.
 }
 
 // Give implements bitmap.Memory.

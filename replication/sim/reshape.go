@@ -10,8 +10,8 @@ import (
 	"github.com/urbd/urbd/replication/md"
 )
 
-// This file has the errands that change the shape of a running cluster: its disks, nodes, volumes and quorum.
-// Under a record most of them do not wait for a whole cluster, and the next trouble meets what they have begun.
+// This file has the errands that change the disks, nodes, volumes and quorum of a running cluster. Under a record most
+// errands do not wait for the cluster to become whole, so the next trouble may hit a change that is still in progress.
 
 // toggleDisk makes a client of a node that has a disk, or gives a client a disk. At least two disks stay.
 func (s *saga) toggleDisk(n *Node) {
@@ -61,7 +61,8 @@ func (s *saga) giveDisk(n *Node) {
 	}
 }
 
-// tellWhetherClient brings the options of all running peers of n up to date. The others read them when they start.
+// tellWhetherClient tells all running peers of n, through their options, whether n is a client. Peers that are down get
+// the option when they start.
 func (s *saga) tellWhetherClient(n *Node) {
 	conf := s.Conf.PeerDev
 	conf.Client = s.client(n)
@@ -148,8 +149,8 @@ func (s *saga) addVolume(v *Volume) {
 	})
 }
 
-// renewRecord switches quorum off in a whole cluster, which ends its record, and on again. The next troubles meet the
-// making of a new record. The life has only DRBD's promise until the next repair.
+// renewRecord switches quorum off in a whole cluster, which ends the record, and then on again. The next troubles
+// happen while the new record is being made. The life is judged by DRBD's promise until the next repair.
 func (s *saga) renewRecord(n *Node) {
 	if !s.promised || !s.spare(n) || s.Conf.Net.TwoPrimaries || s.lostVote.node != nil || len(s.inUse()) > 1 {
 		return

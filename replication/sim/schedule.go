@@ -6,7 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// begin makes both nodes equal for the first time.
+// begin brings both nodes up and promotes node A. It either starts the first resync, or skips that resync with
+// new-current-uuid --clear-bitmap.
 func (s *Story) begin() {
 	s.Up(s.A)
 	s.Up(s.B)
@@ -36,8 +37,8 @@ func (s *Story) allRepl(r state.Repl) bool {
 	return true
 }
 
-// trouble is a chapter: a few dozen looks, at each of which something may
-// happen.
+// trouble plays one chapter of a life, which is a few dozen steps called looks. At each look the applications make
+// requests, and a fault or a command may happen.
 func (s *Story) trouble() {
 	for range 20 + s.dice.Intn(60) {
 		s.know()
@@ -49,15 +50,15 @@ func (s *Story) trouble() {
 	}
 }
 
-// know keeps account of who has everything that was acknowledged.
+// know updates s.solo, which says which nodes have every acknowledged write. It does nothing without a Primary.
 func (s *Story) know() {
 	if p := s.Primary(); p != nil {
 		s.ask(p)
 	}
 }
 
-// ask goes by what the Primary sees, also when it has just given up the role: nobody knows
-// better until there is another one.
+// ask sets s.solo from the states that the Primary p sees. p may also have just been demoted, because no node knows
+// better until there is another Primary.
 func (s *Story) ask(p *Node) {
 	mine, peers := s.view(p)
 	i := int(p.ID)
@@ -65,14 +66,15 @@ func (s *Story) ask(p *Node) {
 	s.solo[1-i] = peers && s.Conf.Net.Protocol == replication.ProtocolC
 }
 
-// view tells whether a node sees all of its own disks, and all of its peer's, UpToDate and in touch. A peer that
-// has refused a write does not count as such, so the operator does not fail over to it.
+// view reports whether n sees all its own disks as UpToDate, and whether it sees all its peer's disks as UpToDate and
+// Established. A peer that has refused a write does not count as UpToDate, so the operator does not fail over to it.
 func (s *Story) view(n *Node) (mine, peers bool) {
 	mine, peers = true, true
 	for _, v := range n.vols {
 		d, p := v.status()
 		mine = mine && d.Disk == state.UpToDate
-		hasRefusedWrite := p.OutOfSync != 0 && p.BitmapUUID != 0 // The peer's new disk state is still on its way.
+		// After a refused write, the peer's new disk state may still be on its way.
+		hasRefusedWrite := p.OutOfSync != 0 && p.BitmapUUID != 0
 		peers = peers && p.Disk == state.UpToDate && p.Repl == state.Established && !hasRefusedWrite
 	}
 	return mine, peers
@@ -88,7 +90,7 @@ func (s *Story) Primary() *Node {
 	return nil
 }
 
-// applications use the devices of the Primary.
+// applications submits a few random requests to the block devices of the Primary, or of both Primaries.
 func (s *Story) applications() {
 	p := s.Primary()
 	if p == nil {
@@ -102,12 +104,13 @@ func (s *Story) applications() {
 	}
 }
 
-// randomRequest submits one. Much goes to a few places, so that requests meet.
+// randomRequest submits a random request, and reports whether the volume took it. Many requests go to the first
+// sectors, so that they overlap.
 func (p *Pair) randomRequest(v *Volume, rng *Rand) bool {
 	d, _ := v.status()
 	size := int(d.Size)
 	if size < 4096 {
-		return false // not known yet
+		return false // The size is not known yet.
 	}
 	n := int(rng.Between(1, 64))
 	if rng.Chance(0.05) {
@@ -139,14 +142,14 @@ func (p *Pair) randomRequest(v *Volume, rng *Rand) bool {
 	return v.Submit(op, s, n, wantsFUA(op, s, rng), nil) != nil
 }
 
-// something happens.
+// something causes one random fault, repair or command of an operator.
 func (s *Story) something() {
 	n := s.Nodes[s.dice.Intn(2)]
 	v := n.vols[s.dice.Intn(len(n.vols))]
 	peer := s.Other(n).ID
 	what := s.dice.Intn(22)
 	if what <= 4 {
-		s.mendDisks() // two failures at a time may lose data
+		s.mendDisks() // A disk error together with a second fault may lose data.
 	}
 	switch what {
 	case 0, 1:
@@ -163,7 +166,9 @@ func (s *Story) something() {
 	case 5, 6:
 		s.restart(n)
 	case 7:
-		if n.exposed == nil { // who disconnects a node whose I/O waits decides for its data
+		// A node whose I/O waits for a new engine stays connected, because disconnecting it would be a decision for its
+		// data.
+		if n.exposed == nil {
 			s.Disconnect(n)
 		}
 	case 8, 9:
@@ -244,8 +249,8 @@ func (s *Story) killWith(n *Node, power bool) {
 	n.Kill(power)
 }
 
-// noteLostCache tells the oracle that a node's disk is losing its cache. That excuses nothing while the other
-// node is Primary and has a good disk.
+// noteLostCache tells the oracle that a node's disk is losing its cache. The oracle accepts no loss of writes for that
+// reason while the other node is Primary and has good disks.
 func (s *Story) noteLostCache(n *Node) {
 	o := s.Other(n)
 	if s.truths != nil {
@@ -280,8 +285,8 @@ func (s *Story) restart(n *Node) {
 	s.resume(n, n.life, 0)
 }
 
-// resume makes the node Primary again whose engine died, after a while in which
-// it may meet its peer. If that doesn't work the devices are given up.
+// resume promotes a node again whose engine has died, after a delay in which the node may connect to its peer. After
+// four failed attempts it kills the node, which gives up the block devices.
 func (s *Story) resume(n *Node, life, tries int) {
 	s.after(1200e6, func() {
 		if n.life != life || n.exposed == nil {
@@ -303,7 +308,8 @@ func (s *Story) resume(n *Node, life, tries int) {
 	})
 }
 
-// swap moves the role between nodes that are in sync.
+// swap demotes the Primary, and promotes the other node if the two are in sync. Without a Primary it picks a random
+// node to promote.
 func (s *Story) swap() {
 	p := s.Primary()
 	if p == nil {
@@ -315,16 +321,17 @@ func (s *Story) swap() {
 	}
 	r := p.Command(replication.Command{Kind: replication.CmdSecondary})
 	r.then = append(r.then, func(r *Pending) {
-		// A node whose applications wait for a new engine is promoted again (resume), and so is one that has
-		// got that command meanwhile. Only lives with an oracle for each node can judge a second Primary beside it.
+		// The demoted node will be Primary again if its applications wait for a new engine (see resume), or if it has
+		// been given a promotion meanwhile. Only lives with an oracle for each node can judge a second Primary beside
+		// that node.
 		if r.OK() && s.InSync() && (p.exposed == nil && !p.rising() || s.truths != nil) {
 			s.Other(p).Command(replication.Command{Kind: replication.CmdPrimary})
 		}
 	})
 }
 
-// failOver promotes a node that has everything while the other is dead, or the
-// one that was Primary again.
+// failOver promotes a node that has every answered write, while the other node is dead. The promoted node may be the
+// former Primary.
 func (s *Story) failOver() {
 	n := s.Nodes[s.dice.Intn(2)]
 	o := s.Other(n)
@@ -343,16 +350,16 @@ func (s *Story) failOver() {
 	}
 	if o.exposed != nil {
 		if s.Conf.Volatile {
-			s.lostCache(o) // it may be its data that count in the end
+			s.lostCache(o) // The nodes may end up keeping the data of the fenced node.
 		}
-		o.reset() // its applications still run
+		o.reset() // The dead node's applications are still running, so it has to be fenced.
 	}
 	n.Command(replication.Command{Kind: replication.CmdPrimary})
 	s.know()
 }
 
-// fence is what a fence-peer handler does to a peer: resource-only marks its
-// data outdated on another path, stonith cuts its power.
+// fence plays the fence-peer handler, and returns its exit code. Under resource-only the handler outdates the peer's
+// disks over another network path. Under resource-and-stonith it cuts the peer's power.
 func (s *Story) fence(peer *Node) int32 {
 	const failed, inconsistent, outdated, down, primary, stonith = 1, 3, 4, 5, 6, 7
 	switch {
@@ -379,15 +386,15 @@ func (s *Story) fence(peer *Node) int32 {
 	return exit
 }
 
-// resize lets a volume grow to what the disks have. Who does that has changed the
-// configuration of both nodes before.
+// resize grows a volume to the size of its disks, if the nodes are in sync. The operator changes the configuration of
+// both nodes first.
 func (s *Story) resize(n *Node, v *Volume) {
 	if n.Core != nil && s.diskConf(v).DiskSize != 0 && s.InSync() {
 		s.grow(n, v)
 	}
 }
 
-// grow gives the command for that.
+// grow raises the configured size of a volume and gives the resize command. If that succeeds, it adjusts both nodes.
 func (s *Story) grow(n *Node, v *Volume) {
 	s.sizes[v.num] = s.Conf.Sectors
 	r := n.Command(replication.Command{Kind: replication.CmdResize, Vol: int(v.num), Size: s.Conf.Sectors})
@@ -406,7 +413,7 @@ func (s *Story) adjust(vol uint16) {
 	}
 }
 
-// netOptions changes what can be changed while connected.
+// netOptions gives random values to some net options that may change while the nodes are connected.
 func (s *Story) netOptions(n *Node) {
 	if n.Core == nil {
 		return
@@ -427,7 +434,7 @@ func (s *Story) mendDisks() {
 	}
 }
 
-// breakDisk makes I/O of a disk fail for a while, if the data are elsewhere.
+// breakDisk makes I/O of a disk fail for a while, provided that the peer has the same data.
 func (s *Story) breakDisk(v *Volume) {
 	if s.full() && !s.mayLoseDisk(v) {
 		return

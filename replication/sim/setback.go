@@ -29,7 +29,7 @@ func (n *Node) restore(all images) {
 	}
 }
 
-// checkSetBack fails if a node takes its disk for one that was set back, and it never was.
+// checkSetBack fails the life if a node reports that its disk was set back, although no image was ever restored there.
 func (n *Node) checkSetBack(t *replication.Transition) {
 	if t.Kind == replication.StSetBack && !n.wasSetBack {
 		n.w.failf("node %d says that its disk was set back, but it never was", n.ID)
@@ -58,8 +58,10 @@ func (s *saga) setBack(n *Node) {
 	if s.applications(); !s.within(60*Second, settled) {
 		return
 	}
-	s.Run(Second / 5)                                                        // The peers hear of a transaction within a tenth of a second.
-	if now, _ := n.vols[0].status(); !settled() || now.Size != before.Size { // A client would refuse the smaller image.
+	// The peers hear of an activity log transaction within a tenth of a second.
+	s.Run(Second / 5)
+	// The volume must not have grown meanwhile, because a client would refuse the smaller image.
+	if now, _ := n.vols[0].status(); !settled() || now.Size != before.Size {
 		return
 	}
 	if s.down(n); n.Core != nil {
@@ -67,7 +69,8 @@ func (s *saga) setBack(n *Node) {
 	}
 	s.Cover["image restored"]++
 	defer func(was bool) { s.comparesDisks = was }(s.comparesDisks)
-	s.comparesDisks = false // The image has no bits for what it lacks until it is found out.
+	// No bits mark the blocks that the image lacks until the nodes detect that the disk was set back.
+	s.comparesDisks = false
 	n.restore(old)
 	s.Restart(n)
 	s.await("the restored node is in sync", settled)

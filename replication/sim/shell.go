@@ -13,7 +13,8 @@ func (s *saga) askShell(seed uint64) {
 	}
 }
 
-// answerQuestions says after a moment that nobody has opened a volume unseen, and how much room a disk has.
+// answerQuestions answers the core's questions after a short delay. It says that no volume has an opener that the core
+// does not know of, and how much room a disk has.
 func (n *Node) answerQuestions(fx *replication.Effects) {
 	for _, k := range fx.Knock {
 		n.answerLater(replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: replication.OpenersAdmitted})

@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// Shrink looks for a shorter life that fails as the full life of o does: it
-// leaves out looks, in ever smaller chunks, as long as the failure is of the same
-// kind. It returns the shortest that it found, whose Looks and Mute say which
-// looks are left, and its failure; nil if the life of o does not fail. tell, if
-// not nil, is called with how many looks are left after each success.
+// Shrink looks for a shorter life that fails in the same way as the full life of o. It leaves out looks, which are the
+// steps of a life, in ever smaller chunks for as long as the failure stays of the same kind. It returns the options of
+// the shortest life that it found, in which Looks and Mute say which looks are left, and that life's failure. The
+// failure is nil if the life of o passes. If tell is not nil, it is called after each reduction with the number of
+// looks left.
 func Shrink(o Options, tell func(left int)) (Options, *Failure) {
 	l := Live(o)
 	if l.Fail == nil || !o.full() {
@@ -39,7 +39,7 @@ func Shrink(o Options, tell func(left int)) (Options, *Failure) {
 			}
 		}
 		if chunk == 1 && progress {
-			continue // what is left may do without more
+			continue // Another pass may be able to leave out more looks.
 		}
 		chunk /= 2
 	}
@@ -56,7 +56,7 @@ func withRange(list []int, from, to int) []int {
 	return slices.Compact(list)
 }
 
-// kind is what a failure says, without the numbers in it.
+// kind returns the start of the failure's message without digits, so that similar failures compare equal.
 func (f *Failure) kind() string {
 	line, _, _ := strings.Cut(f.What, "\n")
 	kind := strings.Map(func(r rune) rune {

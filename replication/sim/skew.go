@@ -1,7 +1,8 @@
 package sim
 
-// This file gives a life of a cluster a mix of troubles of its own. Some faults need the same rare trouble several
-// times in a row, or the absence of a common one, and an even mix seldom gets there. The method is known as swarm testing.
+// This file gives each cluster life its own mix of troubles. Some defects show only if the same rare trouble happens
+// several times in a row, or if a common trouble is absent, and an even mix seldom does that. The method is known as
+// swarm testing.
 
 // mix says what a life draws its troubles from, and the pauses after them.
 type mix struct {
@@ -26,7 +27,7 @@ func skewedMix(seed uint64) mix {
 	for i, t := range troubles {
 		weight := []int{0, 0, 0, 0, 1, 1, 1, 8}[dice.Intn(8)]
 		if t.name == "all mended" {
-			weight++ // Without it, a cluster would lie broken for most of its life.
+			weight++ // Without this trouble, a cluster would stay broken for most of its life.
 		}
 		for range weight {
 			m.troubles = append(m.troubles, i)

@@ -47,8 +47,8 @@ func lossesOf(o Options) *losses {
 	return l
 }
 
-// retransmitSometimes holds up the stream if a lossy network loses the packet that is being sent. The delay is that of a
-// fast retransmit or of TCP's shortest time-out, so the connection outlasts it.
+// retransmitSometimes holds up the stream if a lossy network loses the packet that is being sent. The delay is that of
+// a fast retransmit or of TCP's shortest time-out, so the connection survives.
 func (s *stream) retransmitSometimes() {
 	w := s.from.l.w
 	if l := w.losses; l != nil && l.dice.Chance(l.share) {

@@ -13,8 +13,8 @@ import (
 // oldData is what a used disk holds before its first resync. No application writes this value.
 const oldData = 0x01d0da7a01d0da7a
 
-// thinOut draws whether a life is such a one, and prepares conf and the world for it. It has dice of
-// its own, so it leaves the other lives as they are.
+// thinOut draws whether a life uses the daemon's default, thin resyncs, and if so prepares conf and the world. It has
+// its own random generator, so it does not alter the other lives.
 func (w *World) thinOut(seed uint64, conf *PairConfig) {
 	dice := &Rand{seed ^ 0x7419}
 	if !dice.Chance(0.4) {
@@ -56,8 +56,9 @@ func (v *Volume) leaveOldData() {
 	}
 }
 
-// findHole answers a DiskIO with MapOnly. The map misses some of the zeroes, as a real one does. The
-// answer is of the moment at which the look began, so a write that the core let pass would be lost.
+// findHole answers a DiskIO with MapOnly, which asks whether a range is a hole. Like a real allocation map, it misses
+// some ranges of zeroes. The answer describes the disk at the start of the lookup, so a write that the core allowed
+// during the lookup would be lost.
 func (n *Node) findHole(v *Volume, io *replication.DiskIO) (hole bool) {
 	for _, value := range v.disk.now.data[io.Sector:][:io.Bytes/512] {
 		if value != 0 {

@@ -13,7 +13,7 @@ type trouble struct {
 	do   func(s *saga, n *Node)
 }
 
-// troubles are what happens to a node of a cluster, and what is mended.
+// troubles lists the faults, commands and repairs that a cluster life draws from.
 var troubles = []trouble{
 	{"link cut", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Cut() }},
 	{"link reset", func(s *saga, n *Node) { s.linkOf(n, s.other(n)).Reset() }},
@@ -61,8 +61,8 @@ func (s *saga) other(n *Node) *Node {
 	return s.Nodes[(int(n.ID)+1+s.dice.Intn(len(s.Nodes)-1))%len(s.Nodes)]
 }
 
-// Try runs a command to its end and returns at that moment. Cluster.Try returns at the next event, by
-// when the other nodes may have noticed what the next command is to race with.
+// Try runs a command, and returns at the moment of the reply. Cluster.Try returns only at the next event. By then the
+// other nodes may have noticed the command's effect, and the next command could no longer race with it.
 func (s *saga) Try(n *Node, cmd replication.Command) *Pending {
 	r := n.Command(cmd)
 	r.then = append(r.then, func(*Pending) { s.wake() })
@@ -136,20 +136,20 @@ func (s *saga) killEngine(n *Node) {
 	case !slices.Contains(s.inUse(), n):
 		s.handOver(n)
 		s.kill(n, false)
-		if s.dice.Chance(0.7) { // else its peers wait in vain
+		if s.dice.Chance(0.7) { // Otherwise the peers wait in vain for the node's return.
 			s.Restart(n)
 		}
 	}
 }
 
-// handOver has an engine prepare for its end, and gives it the time that a daemon does.
+// handOver tells an engine to prepare for its replacement, and waits for the reply as long as a daemon does.
 func (s *saga) handOver(n *Node) {
 	r := n.Command(replication.Command{Kind: replication.CmdHandOver})
 	s.within(Second, func() bool { return r.Done })
 }
 
-// promote has a node try to become Primary. Without the guard of quorum the operator makes sure that
-// there is no other, and that what was answered is on the node or on one of its peers.
+// promote has a node try to become Primary. In a life that quorum does not guard, the operator makes sure that there is
+// no other Primary, and that the node or one of its peers has every answered write.
 func (s *saga) promote(n *Node) {
 	if n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) {
 		return
@@ -162,7 +162,9 @@ func (s *saga) promote(n *Node) {
 		return
 	}
 	others := len(s.inUse()) > 0
-	if others && (n.vols[0].Disk() != state.Outdated || s.Conf.Net.TwoPrimaries) { // one that knows of a Primary far away is to be refused
+	// While another node is Primary, only an Outdated node tries. Such a node knows of a Primary that it cannot reach,
+	// so its promotion should be refused.
+	if others && (n.vols[0].Disk() != state.Outdated || s.Conf.Net.TwoPrimaries) {
 		return
 	}
 	r := n.Command(replication.Command{Kind: replication.CmdPrimary})
@@ -216,7 +218,8 @@ func (s *saga) pauseResync(n *Node) {
 	s.forAWhile(n, replication.Command{Kind: replication.CmdPauseSync, Peer: peer}, replication.Command{Kind: replication.CmdResumeSync, Peer: peer})
 }
 
-// suspendIO is for lives without fencing: resume-io also ends the wait for a fence-peer handler.
+// suspendIO suspends a node's I/O for a while. It does so only in lives without fencing, because resume-io also ends
+// the wait for a fence-peer handler.
 func (s *saga) suspendIO(n *Node) {
 	if s.Conf.Net.Fencing == replication.FPDontCare {
 		s.forAWhile(n, replication.Command{Kind: replication.CmdSuspendIO}, replication.Command{Kind: replication.CmdResumeIO})
@@ -231,8 +234,9 @@ func (s *saga) invalidate(n *Node) {
 	}
 }
 
-// remakePeer has a node do without a connection for a while. Only attached meta data remember the vote of a
-// peer that is not configured, so an operator who relies on quorum does not do this on other nodes.
+// remakePeer removes a peer from the configuration of n, and adds the peer again after a while. Only attached meta data
+// remember that an unconfigured peer counts for quorum. So an operator who relies on quorum does not do this on a node
+// that lacks a disk.
 func (s *saga) remakePeer(n *Node) {
 	o := s.other(n)
 	forgets := slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Inconsistent })
@@ -245,8 +249,9 @@ func (s *saga) remakePeer(n *Node) {
 	n.Command(replication.Command{Kind: replication.CmdConnect, Peer: o.ID})
 }
 
-// repair mends everything. The cluster then has to become equal by itself, but for what only an
-// operator may decide: which of two Primaries stays, and who gives way after split brain.
+// repair ends all faults, and fails the life unless the cluster gets back in sync. While it is not in sync, the
+// operator attaches disks, connects nodes, and repeats failed resyncs, verifies and resizes. The operator also decides
+// which of two Primaries stays, and which node gives way after a split brain.
 func (s *saga) repair() {
 	s.tracef("repair")
 	s.endFaults()
@@ -293,8 +298,8 @@ func (s *saga) endFaults() {
 	s.restartAll()
 }
 
-// demoteRivals demotes a Primary that others have gone on without, and all Primaries if there are several. Under a
-// record it does only as much of that as the promise leaves to an operator.
+// demoteRivals demotes a Primary that the other nodes have gone on without, and all Primaries if there are several.
+// Under a record it demotes only those Primaries that the promise leaves to an operator (see mayDemoteByForce).
 func (s *saga) demoteRivals() {
 	all := s.inUse()
 	for _, n := range all {
@@ -314,27 +319,30 @@ func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }
 
 // isLeftBehind reports whether a node was one of two Primaries, and has heard that the other has gone on.
 func (s *saga) isLeftBehind(n *Node) bool {
-	wasOneOfTwo := s.partners[n] != nil || !s.guarded && s.Conf.Net.TwoPrimaries // Only guarded lives note partners.
+	// Only guarded lives keep track of partners.
+	wasOneOfTwo := s.partners[n] != nil || !s.guarded && s.Conf.Net.TwoPrimaries
 	return wasOneOfTwo && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }
 
-// isOvertaken reports whether a Primary has heard that another node was promoted after it, and that is true.
+// isOvertaken reports whether the Primary n says that it was replaced, and another node really was promoted after n.
 func (s *saga) isOvertaken(n *Node) bool {
 	roseLater := func(o *Node) bool { return s.roseAt[o] > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, roseLater)
 }
 
-// yieldsToLostCandidate reports whether a Primary counts as replaced by a node that died or was cut off in
-// the middle of its promotion. Nobody can know that this promotion has not taken place (rule 18).
+// yieldsToLostCandidate reports whether the Primary n says that it was replaced, and another node has died or lost
+// quorum in the middle of a promotion since n was promoted. No node can know that such a promotion has not taken place
+// (rule 18).
 func (s *saga) yieldsToLostCandidate(n *Node) bool {
 	lostRising := func(o *Node) bool { return o != n && o.lostRisingAt > s.roseAt[n] }
 	return slices.ContainsFunc(n.Core.Status().Devices, isReplaced) && slices.ContainsFunc(s.Nodes, lostRising)
 }
 
-// passed tells whether some disk has a generation that the applications of a volume know nothing of.
+// passed reports whether a disk has a generation that is neither the one that the applications of v see, nor one of its
+// ancestors. If v should have a disk and shows no generation, any child of the applications' generation counts.
 func (s *saga) passed(v *Volume) bool {
 	if _, known := s.descent.parent[v.found]; known && !v.attached && s.descent.forked(v.found, v.shown()) {
-		return true // its own, which is refused for that
+		return true // The node's own disk has diverged, so its attach is refused.
 	}
 	return slices.ContainsFunc(s.Nodes, func(o *Node) bool {
 		gen := o.vols[v.num].gen()
@@ -354,12 +362,12 @@ func (s *saga) loses(n, o *Node) bool {
 	return forked(n, s.Nodes[winner]) && forked(n, o) && !forked(o, s.Nodes[winner])
 }
 
-// whole tells whether a node has all that was answered, in each volume.
+// whole reports whether each disk of n is consistent and, judged by its generation, has every answered write.
 func (s *saga) whole(n *Node) bool {
 	return !slices.ContainsFunc(n.vols, func(v *Volume) bool { return v.Disk() < state.Outdated || !s.descent.good(v) })
 }
 
-// giveUpVolumes ends split brain volume by volume, where no node can win in all.
+// giveUpVolumes resolves a split brain volume by volume, if no node has the answered writes of all volumes.
 func (s *saga) giveUpVolumes() {
 	if s.Conf.Volumes == 1 || slices.ContainsFunc(s.Nodes, s.whole) {
 		return
@@ -373,7 +381,8 @@ func (s *saga) giveUpVolumes() {
 	}
 }
 
-// giveUp invalidates a volume. Beside peers that have no data for it that is refused, as by DRBD.
+// giveUp invalidates a volume. As in DRBD, the command is refused while the connected peers have no data for the
+// volume. giveUp then disconnects the node and tries again.
 func (s *saga) giveUp(n *Node, v *Volume) {
 	invalidate := replication.Command{Kind: replication.CmdInvalidate, Vol: int(v.num)}
 	if s.Try(n, invalidate); n.Core == nil || v.Disk() <= state.Inconsistent {
@@ -385,7 +394,8 @@ func (s *saga) giveUp(n *Node, v *Volume) {
 	s.Try(n, invalidate)
 }
 
-// giveWay does what the daemon does under force-secondary, a moment after the core has asked for it.
+// giveWay demotes a replaced Primary by force a moment after its core has asked for the demotion, as the daemon does
+// under force-secondary.
 func (s *saga) giveWay(n *Node, byRecord bool) {
 	life, roseAt := n.life, s.roseAt[n]
 	s.after(s.dice.Between(1e5, 5e7), func() {

@@ -19,18 +19,18 @@ type truths struct {
 // schism is the state of one volume's oracles. The arrays are indexed by node-id.
 type schism struct {
 	of      [2]*Oracle
-	parted  uint64  // The clock of the oracles when each node got its own.
+	parted  uint64  // This is the oracles' clock when each node got its own oracle.
 	met     [2]bool // The node has connected to the other node again.
 	equal   [2]bool // The node has found that nothing needs a resync.
 	through [2]bool // The node has no disk, so its applications see the other node's data.
 	decided bool    // There was a split brain, and it has been resolved.
 	ruled   [2]bool // The node has been Primary since the nodes parted.
 	lives   [2]int  // The value of Node.life when the nodes parted.
-	began   [2]bool // the node has begun a generation since they parted
+	began   [2]bool // The node has begun a generation since the nodes parted.
 
-	syncUUID [2]uint64 // the node's current UUID when it last was about to become a resync target
-	defeated [2]uint64 // the node's current UUID when it last lost a split brain
-	cutShort [2]bool   // the node's last resync as a source ended with the loss of its own disk
+	syncUUID [2]uint64 // This is the node's current UUID when it last left WFSyncUUID.
+	defeated [2]uint64 // This is the node's current UUID when it last lost a split brain.
+	cutShort [2]bool   // The node's last resync as a source ended with the loss of its own disk.
 
 	promotedWithoutDisk [2]bool // The node had no disk at its last promotion.
 }
@@ -74,7 +74,8 @@ func (v *Volume) second() *Oracle {
 
 func (x *schism) apart() bool { return x.of[0] != x.of[1] }
 
-// begun notes what an application began, also where the other node may see it.
+// begun tells the volume's oracle that a request has begun. If the nodes have connected again but still have separate
+// oracles, the other node's oracle expects a write too, and a read is not checked.
 func (v *Volume) begun(op *operation) {
 	v.truth().begin(op)
 	o := v.second()
@@ -92,7 +93,7 @@ func (v *Volume) begun(op *operation) {
 	}
 }
 
-// ended notes the answer to an application.
+// ended tells the oracles that a request has been answered.
 func (v *Volume) ended(op *operation, data []uint64) {
 	second := v.second()
 	if second != nil {
@@ -104,7 +105,8 @@ func (v *Volume) ended(op *operation, data []uint64) {
 		op.alone = op.alone && (v.Disk() == state.UpToDate || !op.shared)
 	}
 	if second != nil && op.isWrite() && v.Disk() < state.Inconsistent && !v.diskHas(op) && !v.n.w.truths.vols[v.num].through[v.n.ID] {
-		v.truth().abandon(op) // The other node did the write just before they parted. This node's disk never saw it.
+		// The other node did the write just before the nodes parted. This node's disk never got the write.
+		v.truth().abandon(op)
 	} else {
 		v.truth().end(v.n.w, op, data)
 	}
@@ -187,8 +189,8 @@ func (t *truths) letGo(v *Volume) {
 	x.of[i].leave(1)
 }
 
-// removed is a volume without a disk that is made anew: it has not found the other yet. A Primary forgets with the
-// volume whether it has answered writes on the other's disk alone, as a restarted node does.
+// removed notes that a detached volume is removed and created again, so it has yet to compare its data with the peer's.
+// Like a restarted node, a Primary then forgets whether it has answered writes that only the peer's disk has.
 func (t *truths) removed(v *Volume) {
 	if t == nil {
 		return
@@ -198,7 +200,7 @@ func (t *truths) removed(v *Volume) {
 	x.ruled[1-i] = x.ruled[1-i] || v.n.Core.Primary() && x.through[i]
 }
 
-// lostCache tells the oracles that a node lost power, and the other node by that.
+// lostCache tells the oracles that n has lost its power, and therefore its cache and its connection to the peer.
 func (p *Pair) lostCache(n *Node) {
 	if p.truths == nil {
 		p.oracle.powerCut()
@@ -210,7 +212,7 @@ func (p *Pair) lostCache(n *Node) {
 	}
 }
 
-// transition follows the states of a node.
+// transition updates the oracles after a state change of n.
 func (t *truths) transition(n *Node, tr *replication.Transition) {
 	if t == nil {
 		return
@@ -223,11 +225,13 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 		for vol, x := range t.vols {
 			x.promotedWithoutDisk[n.ID] = state.Role(tr.To) == state.Primary && n.volume(vol).Disk() < state.Inconsistent
 		}
-		if state.Role(tr.To) == state.Primary || n.left == t.w.now { // or it was one when they parted
+		// A node that is demoted at the moment of losing its connection was still Primary when the nodes parted.
+		if state.Role(tr.To) == state.Primary || n.left == t.w.now {
 			for _, x := range t.vols {
 				x.ruled[n.ID] = true
-				// A restarted node does not know what it had answered before. One without a disk puts
-				// the other's data to use, while its own disk may have data of its own.
+				// In two cases the peer counts as having been Primary too. A restarted node does not know which writes
+				// it had answered before. A node without a disk uses the peer's data, while its own detached disk may
+				// have other data.
 				if n.life != x.lives[n.ID] || x.through[n.ID] && x.began[n.ID] {
 					x.ruled[1-n.ID] = true
 				}
@@ -249,13 +253,13 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 		case to == state.Failed || to == state.Detaching:
 			t.letGo(v)
 		case to == state.UpToDate && v.other().Disk() < state.Inconsistent && state.Disk(tr.From) == state.Outdated:
-			t.letGo(v.other()) // it let go before our data were good again
+			t.letGo(v.other()) // The peer lost its disk before this disk became UpToDate again.
 		case to == state.UpToDate && state.Disk(tr.From) == state.Negotiating:
 			if x := t.vols[v.num]; x.through[n.ID] && v.other().Disk() < state.Inconsistent {
-				x.through[n.ID] = false // its own disk is the only one
+				x.through[n.ID] = false // This node's disk is now the only one.
 				v.doubtReads()
 			}
-			if !v.Repl().IsSource() { // else the same change begins a resync
+			if !v.Repl().IsSource() { // On a source, the same state change begins a resync.
 				t.found(v)
 			}
 		}
@@ -274,16 +278,20 @@ func (t *truths) moved(v *Volume, from, to state.Repl) {
 	if !x.apart() {
 		return
 	}
-	attached := from == state.Established && to == state.WFBitMapT // the other has its disk again
-	if from == state.Off && to != state.WFBitMapS || attached {    // a source's writes are marked, not sent
+	// attached is true if a resync begins because the peer has its disk again.
+	attached := from == state.Established && to == state.WFBitMapT
+	// A resync source does not count as connected yet, because it marks its writes and does not send them.
+	if from == state.Off && to != state.WFBitMapS || attached {
 		x.met[i], x.through[i] = true, v.Disk() < state.Inconsistent && v.other().Disk() >= state.Inconsistent
 		v.underWay(func(op *operation) { x.of[1-i].expect(op, true) })
 		v.doubtReads()
 	}
-	if to == state.WFBitMapS && x.through[i] { // its disk is back, and newer than what it had seen
+	if to == state.WFBitMapS && x.through[i] {
+		// The node's disk is back, and is newer than the peer's data that the node has been using.
 		x.through[i] = false
 		v.underWay(func(op *operation) { x.of[i].expect(op, false) })
-		v.other().underWay(func(op *operation) { x.of[i].expect(op, true) }) // The other may have seen the disk first.
+		// The peer may have learnt of the disk before this state change.
+		v.other().underWay(func(op *operation) { x.of[i].expect(op, true) })
 		v.doubtReads()
 	}
 	x.equal[i] = to == state.Established
@@ -304,7 +312,7 @@ func (t *truths) served(v *Volume) {
 	}
 }
 
-// found joins nodes that have nothing to synchronise.
+// found gives both nodes one oracle again if both have a disk, and both have found that no resync is needed.
 func (t *truths) found(v *Volume) {
 	if x := t.vols[v.num]; x.apart() && x.equal == [2]bool{true, true} && v.Disk() >= state.Inconsistent && v.other().Disk() >= state.Inconsistent {
 		t.join(v)
@@ -320,7 +328,8 @@ func (v *Volume) underWay(f func(*operation)) {
 	}
 }
 
-// join gives a node the oracle of the other.
+// join makes the node of v adopt its peer's oracle. The life fails if the node thereby loses a write that it answered
+// alone, unless decide has allowed the loss.
 func (t *truths) join(v *Volume) {
 	x, i := t.vols[v.num], v.n.ID
 	if s, l := x.of[i].alone(v.num, i, x.parted, v.other().disk.now.data); l != nil && !x.decided {
@@ -333,8 +342,8 @@ func (t *truths) join(v *Volume) {
 	v.doubtReads()
 }
 
-// doubtReads marks the requests in flight as unsure. While a node changes over to other data, a read may return the old
-// data or the new.
+// doubtReads marks the requests in flight as unsure, so the oracle does not check what those reads return. While a node
+// changes over to other data, a read may return the old data or the new.
 func (v *Volume) doubtReads() {
 	for i := range v.tags {
 		if t := &v.tags[i]; t.busy {
@@ -343,7 +352,8 @@ func (v *Volume) doubtReads() {
 	}
 }
 
-// decide notes that the generations show a split brain. A node may lose writes when the split brain is resolved.
+// decide notes that the generations show a split brain, or that a node has connected with --discard-my-data. A node may
+// then lose writes that it answered alone.
 func (t *truths) decide(vol uint16) {
 	if t != nil {
 		t.vols[vol].decided = true

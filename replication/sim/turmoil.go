@@ -6,8 +6,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// turmoil is a chapter of a full life. What happens at a look depends on the
-// seed and on the number of the look alone, so that looks can be left out.
+// turmoil plays one chapter of a full life, which is a few dozen steps called looks. The random choices of a look
+// depend only on the seed and on the look's number, so that Shrink can leave looks out.
 func (s *Story) turmoil(chapter int) {
 	s.dice = s.diceOf(1<<40 + chapter)
 	for range 20 + s.dice.Intn(60) {
@@ -41,13 +41,13 @@ func (s *Story) turmoil(chapter int) {
 	s.dice = s.diceOf(1<<41 + chapter)
 }
 
-// diceOf returns the dice of a look or a chapter.
+// diceOf returns the random generator of a look or a chapter.
 func (s *Story) diceOf(n int) *Rand {
 	r := &Rand{s.Seed<<20 ^ uint64(n)}
 	return &Rand{r.Uint64()}
 }
 
-// more adds to a configuration what full lives may have.
+// more adds to a configuration a random choice of the options that only full lives have.
 func (c *PairConfig) more(r *Rand) {
 	c.Seen = &replication.Seen{}
 	if r.Chance(0.2) {
@@ -113,10 +113,10 @@ func Faults() (names []string) {
 	return names
 }
 
-// alone: a failure of the network must not meet one of a disk, that may lose data.
+// alone ends all disk errors before a network fault begins, because the two together may lose data.
 func (s *Story) alone() { s.mendDisks() }
 
-// later has f called within d ns, or never before the repair.
+// later schedules f for a random time between 1 ms and d ns from now.
 func (s *Story) later(d int64, f func()) { s.after(s.dice.Between(1e6, d), f) }
 
 func (s *Story) slowNetwork() {
@@ -125,7 +125,8 @@ func (s *Story) slowNetwork() {
 	s.later(10e9, func() { l.Min, l.Max = 20e3, 300e3 })
 }
 
-// mayLoseDisk tells whether the data of a volume are elsewhere as well.
+// mayLoseDisk reports whether the life may make the disk of v fail. The peer must be in reach, and must have the same
+// data on healthy disks.
 func (s *Story) mayLoseDisk(v *Volume) bool {
 	for _, o := range s.Other(v.n).vols {
 		if o.disk.ill() {
@@ -147,7 +148,7 @@ func (s *Story) spoil(v *Volume, what *[]sectorRange) {
 	*what = append(*what, sectorRange{from, from + 1 + unit.Sector(s.dice.Intn(64))})
 }
 
-// fillUp is a thin disk without space: nothing new can be written for a while.
+// fillUp makes a disk behave for a while like a thin disk that has run out of space.
 func (s *Story) fillUp(v *Volume) {
 	if s.mayLoseDisk(v) {
 		v.disk.full = true
@@ -155,7 +156,7 @@ func (s *Story) fillUp(v *Volume) {
 	}
 }
 
-// blackout cuts the power of both nodes at once: what was flushed is there.
+// blackout cuts the power of both nodes at once. Flushed writes have to survive.
 func (s *Story) blackout() {
 	s.know()
 	s.mendDisks()
@@ -164,7 +165,7 @@ func (s *Story) blackout() {
 		s.lostCache(s.B)
 	}
 	if p := s.Primary(); p != nil {
-		s.solo[s.Other(p).ID] = false // what was flushed here may not have been, there
+		s.solo[s.Other(p).ID] = false // A write that is flushed on the Primary may not be flushed on the peer.
 	}
 	for _, n := range s.Nodes {
 		if n.Core == nil {
@@ -174,8 +175,8 @@ func (s *Story) blackout() {
 	}
 }
 
-// again repeats what each node was told last, unless it is the operator's fault what
-// comes of it: primary --force makes any disk a good one.
+// again repeats each node's last command, unless the repeat could do harm for which only the operator is to blame. For
+// example, it never repeats primary --force, which declares any disk good.
 func (s *Story) again() {
 	for _, n := range s.Nodes {
 		if n.Core != nil && n.exposed == nil && n.lastCmd != nil && s.sane(n, n.lastCmd.Kind) && (n.lastCmd.Kind != replication.CmdPrimary || !n.lastCmd.Force) {
@@ -184,9 +185,9 @@ func (s *Story) again() {
 	}
 }
 
-// sane tells whether a command can be given without looking: not one that makes a second
-// Primary beside one that the node cannot see, or that is about to be one, be it that its
-// applications wait for a new engine, nor one that gives up the only good data.
+// sane reports whether a careful operator could give n a command of this kind now. A promotion is ruled out if the peer
+// is Primary, is being promoted, or has applications that wait for a new engine, because n may be unable to see that.
+// invalidate and outdate are ruled out if they might give up the only good data.
 func (s *Story) sane(n *Node, kind replication.CmdKind) bool {
 	p := s.Primary()
 	switch kind {
@@ -220,7 +221,7 @@ func (s *Story) resOptions(n *Node) {
 	}
 }
 
-// outdate marks a Secondary's data old, which it says no to while connected.
+// outdate tells a Secondary to mark its disk as Outdated. The node refuses the command while it is connected.
 func (s *Story) outdate(n *Node, v *Volume) {
 	if o := s.Primary(); n.Core != nil && o != nil && o != n && s.solo[o.ID] && v.Disk() == state.UpToDate {
 		n.Command(replication.Command{Kind: replication.CmdOutdate, Vol: int(v.num)})

@@ -9,7 +9,8 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file is planned work on a cluster that is whole. What goes wrong next may meet its aftermath.
+// This file has planned maintenance on a cluster that is whole. The next trouble may happen while the cluster is still
+// recovering from the maintenance.
 
 // firstDay is the generation of disks that read as zeroes.
 const firstDay = 0xda70da70da70da70
@@ -50,7 +51,7 @@ func (n *Node) provision(gen uint64) {
 	}
 }
 
-// beginAtFirstDay is begin with disks of day 0.
+// beginAtFirstDay starts the cluster with disks of day 0, which need no first resync.
 func (c *Cluster) beginAtFirstDay() {
 	for _, n := range c.Nodes {
 		n.provision(firstDay)
@@ -70,14 +71,15 @@ func (s *saga) replaceDisk(n *Node) {
 	}
 	n.provision(s.preset)
 	s.Restart(n)
-	// An operator who chooses the Primary by hand also waits until the new disk is known. So does one who has no
-	// record to tell that a disk of day 0, which calls itself UpToDate, lacks data.
+	// An operator who chooses the Primary by hand waits until the peers know of the new disk. The operator also waits
+	// if the disk is of day 0 and there is no record. Such a disk calls itself UpToDate, and only a record shows that
+	// it lacks data.
 	if !s.guarded || s.preset != 0 && !s.promised {
 		s.within(60*Second, func() bool { return s.Joined(n) })
 	}
 }
 
-// growth is by how much a volume grows at a time.
+// growth is the number of sectors by which a volume grows in one step.
 const growth unit.Sector = 256
 
 func (s *saga) grow(n *Node) {
@@ -86,7 +88,8 @@ func (s *saga) grow(n *Node) {
 		return
 	}
 	s.applications()
-	isStalled := s.now < s.stalledUntil // A node may then miss the commit, and gets the size during the repair.
+	// While a stream is stalled, a node may miss the commit of the resize. That node gets the size during the repair.
+	isStalled := s.now < s.stalledUntil
 	resize := s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
 	grown := func(o *Node) bool { d, _ := o.vols[0].status(); return d.Size == to }
 	if grown(n) && !isStalled {
@@ -98,19 +101,23 @@ func (s *saga) grow(n *Node) {
 	}
 }
 
-// migrate moves the applications as a virtual machine moves: for a while two nodes are Primary. A third
-// one may die meanwhile and return, or the one that they leave dies. Under a record more may go wrong.
+// migrate moves the applications to another node as a live migration does, so two nodes are Primary for a while.
+// Meanwhile the old Primary may die, or a third node may die and return. Under a record, troublePartners adds more
+// faults.
 func (s *saga) migrate(to *Node) {
 	all := s.inUse()
 	if !s.Conf.Net.TwoPrimaries || len(all) != 1 || all[0] == to || !s.mayMigrateTo(to, all[0]) || !all[0].open() {
 		return
 	}
-	if s.Run(11 * Second); !s.mayMigrateTo(to, all[0]) { // By now every loss has been noticed.
+	// After 11 seconds the nodes have noticed every lost connection.
+	if s.Run(11 * Second); !s.mayMigrateTo(to, all[0]) {
 		return
 	}
 	isDiskless := func(v *Volume) bool { return !v.attached }
 	if s.migrating = true; slices.ContainsFunc(slices.Concat(to.vols, all[0].vols), isDiskless) {
-		s.upper = to // A node without a disk hears of no conflict.
+		// The Primaries write to separate halves of the volume, because a node without a disk cannot detect conflicting
+		// writes.
+		s.upper = to
 	}
 	s.applications()
 	if s.Try(to, replication.Command{Kind: replication.CmdPrimary}).OK() {
@@ -135,7 +142,8 @@ func (s *saga) bothWork(from, to *Node) {
 			s.kill(third, true)
 		}
 	}
-	for end := s.now + 12*Second; from.Core == nil && s.now < end; s.Run(s.dice.Between(0, 500e6)) { // until all have noticed
+	// If the old Primary has died, the applications go on until all nodes have noticed the death.
+	for end := s.now + 12*Second; from.Core == nil && s.now < end; s.Run(s.dice.Between(0, 500e6)) {
 		s.applications()
 	}
 	if from.Core != nil && third.Core == nil && s.dice.Chance(0.7) {
@@ -149,7 +157,8 @@ func (s *saga) bothWork(from, to *Node) {
 	s.within(30*Second, s.Quiet)
 }
 
-// outdate is a fence-peer handler that reaches on another way all nodes that n has lost.
+// outdate plays a fence-peer handler of n. Over another network path it outdates each running Secondary that n has
+// lost. It always reports success.
 func (s *saga) outdate(n *Node) int32 {
 	const outdated = 4
 	for _, o := range s.Nodes {

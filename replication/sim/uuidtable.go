@@ -7,18 +7,20 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is the oracle of the handshake: DRBD 8.4's table of drbd_uuid_compare,
-// written down once more as data, beside replication/uuid. It is given what both
-// nodes said on the wire, and what a node makes of that has to be what the table says.
+// This file is the oracle of the handshake. It has the rules of DRBD 8.4's drbd_uuid_compare as a table, which is a
+// second implementation beside replication/uuid. The oracle is given the UUIDs and states that both nodes sent, and
+// each node has to decide as the table does.
 
-// talk is what was said of a volume over a connection.
+// talk holds the latest UUIDs and state of a volume that a node has sent (said) and received (heard) on a connection.
 type talk struct {
 	said, heard           wire.UUIDs
 	saidState, heardState wire.StateWord
-	uuids                 [2]bool // said, heard
+	uuids                 [2]bool // UUIDs have been sent (index 0) and received (index 1).
 	states                [2]bool
-	late                  bool           // a node made it anew meanwhile: its words are of two volumes
-	said9, heard9         *wire.UUIDs110 // in DRBD 9's dialect; nil: without a disk
+	// late is true if a node has created the volume again during the connection. The packets may then describe two
+	// different volumes.
+	late          bool
+	said9, heard9 *wire.UUIDs110 // These are the UUIDs in DRBD 9's dialect, or nil without a disk.
 }
 
 // side is one node as the table sees it. Bit 0 of a generation is not compared.
@@ -26,7 +28,7 @@ type side struct {
 	cur, bm, h0, h1   uint64
 	crashed, primary  bool
 	inconsistent      bool
-	discards, decides bool // --discard-my-data, RESOLVE_CONFLICTS
+	discards, decides bool // The node has --discard-my-data, and RESOLVE_CONFLICTS, respectively.
 }
 
 func newSide(u *wire.UUIDs, w wire.StateWord) side {
@@ -39,7 +41,7 @@ func newSide(u *wire.UUIDs, w wire.StateWord) side {
 	}
 }
 
-// What drbd_uuid_compare returns.
+// These are the results of drbd_uuid_compare.
 const (
 	hgEqual      = 0
 	hgSource     = 1
@@ -49,12 +51,12 @@ const (
 	hgUnrelated  = -1000
 )
 
-// syncOffset is what a sync UUID is apart from the one that it replaces.
+// syncOffset is the difference between a sync UUID and the bitmap UUID that it replaces.
 const syncOffset = 0x0001000000000000
 
 const justCreated = 4
 
-// uuidTable has the rules in their order; the first that holds counts.
+// uuidTable lists the rules in order. The first rule that matches decides.
 var uuidTable = []struct {
 	rule   int
 	when   func(a, b *side) bool
@@ -63,8 +65,9 @@ var uuidTable = []struct {
 	{10, func(a, b *side) bool { return a.cur == justCreated && b.cur == justCreated }, hgEqual},
 	{20, func(a, b *side) bool { return a.empty() && b.cur != justCreated }, -hgSourceFull},
 	{30, func(a, b *side) bool { return b.empty() && a.cur != justCreated }, hgSourceFull},
-	{34, func(a, b *side) bool { return a.cur == b.cur && b.bm == 0 && a.bm != 0 }, hgSource},  // and 36
-	{35, func(a, b *side) bool { return a.cur == b.cur && a.bm == 0 && b.bm != 0 }, -hgSource}, // and 37
+	// The next two rows also cover DRBD's rules 36 and 37.
+	{34, func(a, b *side) bool { return a.cur == b.cur && b.bm == 0 && a.bm != 0 }, hgSource},
+	{35, func(a, b *side) bool { return a.cur == b.cur && a.bm == 0 && b.bm != 0 }, -hgSource},
 	{40, func(a, b *side) bool { return a.cur == b.cur && !a.crashed && !b.crashed }, hgEqual},
 	{41, func(a, b *side) bool { return a.cur == b.cur && a.primary && b.primary }, hgSplit},
 	{41, func(a, b *side) bool { return a.cur == b.cur && a.primary }, hgSource},
@@ -79,13 +82,14 @@ var uuidTable = []struct {
 	{70, func(a, b *side) bool { return a.bm == b.cur }, hgSource},
 	{71, func(a, b *side) bool { return a.h0 == b.cur && a.h0+syncOffset == a.bm }, hgSource},
 	{80, func(a, b *side) bool { return b.cur == a.h0 || b.cur == a.h1 }, hgSourceFull},
-	{90, func(a, b *side) bool { return lostDisk(a, b) }, hgSource}, // ours alone
+	{90, func(a, b *side) bool { return lostDisk(a, b) }, hgSource}, // The two lostDisk rules exist only in urbd.
 	{90, func(a, b *side) bool { return lostDisk(b, a) }, -hgSource},
 	{90, func(a, b *side) bool { return a.bm == b.bm && a.bm != 0 }, hgSplitAuto},
 	{100, func(a, b *side) bool { return a.h0 == b.h0 || a.h0 == b.h1 || a.h1 == b.h0 || a.h1 == b.h1 }, hgSplit},
 }
 
-// lostDisk tells whether a was without its disk, and b began a generation for that alone.
+// lostDisk reports whether the generations differ only because a was without its disk, and b began a generation for
+// that reason.
 func lostDisk(a, b *side) bool {
 	u := b.bm
 	return (a.bm == u || a.h0 == u && a.bm == u+syncOffset) && a.cur == lostdisk.Own(u)&^1 && b.cur == lostdisk.Peers(u)&^1
@@ -94,7 +98,7 @@ func lostDisk(a, b *side) bool {
 // empty tells whether a node never had data.
 func (s *side) empty() bool { return s.cur == justCreated || s.cur == 0 }
 
-// compareUUIDs is drbd_uuid_compare, seen from a, and the number of its rule.
+// compareUUIDs returns the result of drbd_uuid_compare on node a, and the number of the rule that decided.
 func compareUUIDs(a, b *side) (hg, rule int) {
 	for i := range uuidTable {
 		if r := &uuidTable[i]; r.when(a, b) {
@@ -104,8 +108,8 @@ func compareUUIDs(a, b *side) (hg, rule int) {
 	return hgUnrelated, 0
 }
 
-// direction is what drbd_sync_handshake makes of a comparison without after-split-brain
-// policies: > 0 if a sends, < 0 if it receives. ok is false if the nodes must part.
+// direction returns the decision of drbd_sync_handshake without after-split-brain policies. hg is positive if a becomes
+// the resync source, and negative if a becomes the target. ok is false if the nodes must disconnect.
 func direction(a, b *side) (hg, rule int, ok bool) {
 	hg, rule = compareUUIDs(a, b)
 	switch {
@@ -128,7 +132,7 @@ func direction(a, b *side) (hg, rule int, ok bool) {
 	return hg, rule, hg <= 0 || !a.inconsistent
 }
 
-// note remembers what was said of a volume; by is 0 for this node, 1 for the peer.
+// note records the UUIDs or the state in a packet. by is 0 if this node sent the packet, and 1 if the peer did.
 func (p *peer) note(by int, k *wire.Packet) {
 	t := p.talks[k.Volume]
 	if t == nil {
@@ -156,7 +160,8 @@ func (p *peer) note(by int, k *wire.Packet) {
 	}
 }
 
-// judge checks what a node made of the handshake of a new connection.
+// judge fails the life if the replication state that a node enters after a handshake contradicts the UUID table. It
+// does not check a handshake after which the node refuses the connection.
 func (n *Node) judge(t *replication.Transition) {
 	to := state.Repl(t.To)
 	from := state.Repl(t.From)
@@ -170,16 +175,16 @@ func (n *Node) judge(t *replication.Transition) {
 		return
 	}
 	if v.Disk() <= state.Failed || k == nil || k.late && from == state.Off || k.uuids != [2]bool{true, true} || k.states != [2]bool{true, true} {
-		return // one of them has no disk, or has none any more
+		return // A node has no disk, or the exchange is incomplete, or the volume was created again.
 	}
 	if k.heardState.Disk() == state.Diskless.To84() {
 		return // The peer has detached since it announced its generations, for example to remove the volume.
 	}
 	a, b := newSide(&k.said, k.saidState), newSide(&k.heard, k.heardState)
 	a.decides, a.primary = p.resolve, a.primary || n.exposed != nil
-	a.inconsistent = v.Disk() == state.Inconsistent // invalidate may have come in between
+	a.inconsistent = v.Disk() == state.Inconsistent // The disk may have been invalidated since the node sent its state.
 	if from != state.Off && !n.w.policies {
-		return // it attaches a disk, or has to take all data anew: nobody was asked whose data count
+		return // The resync follows an attach or an invalidate, so no policy has chosen whose data to keep.
 	}
 	if raw, _ := compareUUIDs(&a, &b); raw == hgSplit || raw == hgSplitAuto || a.discards || b.discards {
 		if n.w.truths.decide(uint16(t.Vol)); n.w.policies {

@@ -8,21 +8,21 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is uuidtable.go for the levels from 118 on: DRBD 9's table, beside
-// replication/internal/uuid9.
+// This file is the oracle of the handshake for protocol levels from 118 on (see uuidtable.go). It has DRBD 9's rules as
+// a table, which is a second implementation beside replication/internal/uuid9.
 
 // side9 is one of two nodes as the table sees it. Bit 0 of a generation is not compared.
 type side9 struct {
-	cur, bm uint64 // bm: toward the other; unsaid if it says nothing
+	cur, bm uint64 // bm is the bitmap UUID toward the peer, or unsaid if the node withholds it.
 	others  []uint64
 	history []uint64
 	flags   uint64
 	primary bool
 	disk    state.Disk
-	decides bool   // RESOLVE_CONFLICTS
-	level   uint32 // of the protocol that both speak
-	async   bool   // protocol A or B
-	spent   bool   // neither has a bit set, at a level at which that ends a resync
+	decides bool   // The node has RESOLVE_CONFLICTS.
+	level   uint32 // Both nodes speak this protocol level.
+	async   bool   // The nodes use protocol A or B.
+	spent   bool   // Neither node has a bit set, which from level 124 on means that a resync has ended.
 }
 
 const unsaid = ^uint64(0) &^ 1
@@ -50,7 +50,7 @@ func (s *side9) crashed() bool        { return s.has(wire.UUIDFlagCrashedPrimary
 func (s *side9) waited() bool         { return s.has(wire.UUIDFlagPrimaryLostQuorum) }
 func (s *side9) empty() bool          { return s.cur == 0 || s.cur == justCreated }
 
-// counts tells whether a node counts changes for the other since generation v.
+// counts reports whether the node's bitmap toward the peer marks the changes since generation v.
 func (s *side9) counts(v uint64) bool { return s.bm == v && v != 0 && v != unsaid }
 
 func (s *side9) countsForOthers(v uint64) bool { return contains(s.others, v) }
@@ -65,7 +65,8 @@ func contains(list []uint64, v uint64) bool {
 	return false
 }
 
-// missedEnd tells whether a still counts for b, which has the same data and counts for nobody.
+// missedEnd reports whether a has missed the end of a resync to b: a still has a bitmap UUID toward b, while b has none
+// toward a. The caller checks that the current UUIDs are equal.
 func missedEnd(a, b *side9) bool {
 	return !a.spent && a.bm != 0 && a.bm != unsaid && a.bm != a.cur && b.bm == 0
 }
@@ -86,10 +87,11 @@ func lostDisk9(a, b *side9) bool {
 	return u != 0 && u == b.bm && a.cur == lostdisk.Own(u)&^1 && lostdisk.IsPeers(b.cur, u)
 }
 
-// hgFailed stands for "if both failed": a Primary is the source, else who the sign names.
+// hgFailed stands for DRBD's results "if both failed". Unless the disk states decide, a sole Primary is the source.
+// Without a Primary, the sign of the result says which node is the source.
 const hgFailed = 10
 
-// uuidTable9 has the rules in their order; the first that holds counts.
+// uuidTable9 lists the rules in order. The first rule that matches decides.
 var uuidTable9 = []struct {
 	name   string
 	when   func(a, b *side9) bool
@@ -98,7 +100,7 @@ var uuidTable9 = []struct {
 	{"just-created-both", func(a, b *side9) bool { return a.empty() && b.empty() }, hgEqual},
 	{"just-created-self", func(a, _ *side9) bool { return a.empty() }, -hgSourceFull},
 	{"just-created-peer", func(_, b *side9) bool { return b.empty() }, hgSourceFull},
-	{"lost-disk", func(a, b *side9) bool { // ours alone
+	{"lost-disk", func(a, b *side9) bool { // This rule exists only in urbd.
 		return a.cur == b.cur && a.counts(b.bm) && a.cur == lostdisk.Peers(a.bm)&^1
 	}, hgSplitAuto},
 	{"sync-source-missed-finish", func(a, b *side9) bool { return a.cur == b.cur && missedEnd(a, b) }, hgSource},
@@ -108,7 +110,7 @@ var uuidTable9 = []struct {
 	{"crashed-primary", func(a, b *side9) bool { return crashedAhead(b, a) }, -hgSource},
 	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && a.waited() && (!b.waited() || a.decides) }, hgFailed},
 	{"lost-quorum", func(a, b *side9) bool { return a.cur == b.cur && b.waited() }, -hgFailed},
-	{"reconnected", reconnected, hgEqual}, // below level 120 it comes after lost-quorum
+	{"reconnected", reconnected, hgEqual}, // Below level 120 this rule comes after lost-quorum.
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && b.crashed() && a.has(wire.UUIDFlagReconnect) }, hgFailed},
 	{"one reconnected", func(a, b *side9) bool { return a.cur == b.cur && a.crashed() && b.has(wire.UUIDFlagReconnect) }, -hgFailed},
 	{"one reconnected", func(a, b *side9) bool {
@@ -123,7 +125,7 @@ var uuidTable9 = []struct {
 	{"bitmap-self-other", func(a, b *side9) bool { return a.countsForOthers(b.cur) }, hgSource},
 	{"history-peer", func(a, b *side9) bool { return b.had(a.cur) && !a.had(b.cur) }, -hgSourceFull},
 	{"history-self", func(a, b *side9) bool { return a.had(b.cur) && !b.had(a.cur) }, hgSourceFull},
-	{"lost-disk", lostDisk9, hgSource}, // ours alone
+	{"lost-disk", lostDisk9, hgSource}, // This rule and the next exist only in urbd.
 	{"lost-disk", func(a, b *side9) bool { return lostDisk9(b, a) }, -hgSource},
 	{"bitmap-both", func(a, b *side9) bool { return a.counts(b.bm) }, hgSplitAuto},
 	{"history-both", func(a, b *side9) bool {
@@ -136,7 +138,7 @@ var uuidTable9 = []struct {
 	}, hgSplit},
 }
 
-// compareUUIDs9 is drbd_uuid_compare of 9, seen from a, and the name of its rule.
+// compareUUIDs9 returns the result of DRBD 9's drbd_uuid_compare on node a, and the name of the rule that decided.
 func compareUUIDs9(a, b *side9) (hg int, rule string) {
 	for i := range uuidTable9 {
 		if r := &uuidTable9[i]; r.when(a, b) {
@@ -146,8 +148,8 @@ func compareUUIDs9(a, b *side9) (hg int, rule string) {
 	return hgUnrelated, "unrelated-data"
 }
 
-// direction9 is what drbd_sync_handshake of 9 makes of a comparison without after-split-brain
-// policies: > 0 if a sends, < 0 if it receives. ok is false if the nodes must part.
+// direction9 returns the decision of DRBD 9's drbd_sync_handshake without after-split-brain policies. hg is positive if
+// a becomes the resync source, and negative if a becomes the target. ok is false if the nodes must disconnect.
 func direction9(a, b *side9) (hg int, rule string, ok bool) {
 	hg, rule = compareUUIDs9(a, b)
 	failed := hg == hgFailed || hg == -hgFailed
@@ -156,7 +158,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 	switch {
 	case hg == hgUnrelated:
 		return hg, rule, false
-	case one, // between ours, whatever the generations
+	case one, // Between urbd nodes, the only Inconsistent disk is the target, whatever the generations say.
 		a.level >= 119 && a.disk != b.disk && failed && (rule != "lost-quorum" || min(a.disk, b.disk) < state.Consistent):
 		hg = hgSource
 		if a.disk < b.disk {
@@ -180,7 +182,7 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 		}
 	}
 	switch {
-	case a.level < 121: // discard-my-data solves a split brain, and turns no resync round
+	case a.level < 121: // At these levels --discard-my-data resolves a split brain, but reverses no resync.
 	case mine && !theirs && hg > 0 && b.disk > state.Inconsistent, theirs && !mine && hg < 0 && a.disk > state.Inconsistent:
 		hg = -hg
 	}
@@ -190,11 +192,11 @@ func direction9(a, b *side9) (hg int, rule string, ok bool) {
 // nine tells whether the nodes speak DRBD 9's dialect.
 func (p *peer) nine() bool { return p.own.w.linkOf(p.own, p.node).Version >= 118 }
 
-// judge9 checks what a node made of the handshake of a new connection.
+// judge9 does the work of judge for DRBD 9's dialect.
 func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	to := state.Repl(t.To)
 	if k.said9 == nil || k.heard9 == nil || k.late && state.Repl(t.From) == state.Off || v.Disk() <= state.Failed {
-		return // one of them has no disk, or has none any more
+		return // A node has no disk, or the volume was created again.
 	}
 	a, b := newSide9(k.said9, k.saidState, p.node.ID), newSide9(k.heard9, k.heardState, n.ID)
 	a.decides, b.decides = p.resolve, !p.resolve
@@ -213,7 +215,9 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	}
 	hg, rule, ok := direction9(&a, &b)
 	good := ok && leadsTo(hg, to)
-	if !good && n.exposed != nil { // applications that wait count as a Primary's, unless the operator gave them up
+	// A node whose applications wait for a new engine counts as Primary, unless the operator has given them up. So the
+	// result for either role is accepted.
+	if !good && n.exposed != nil {
 		a.primary = true
 		hg, rule, ok = direction9(&a, &b)
 		good = ok && leadsTo(hg, to)
@@ -225,7 +229,7 @@ func (n *Node) judge9(t *replication.Transition, p *peer, v *Volume, k *talk) {
 	}
 }
 
-// leadsTo tells whether a node that goes by hg enters a state.
+// leadsTo reports whether the result hg calls for the replication state to.
 func leadsTo(hg int, to state.Repl) bool {
 	return hg > 0 && to == state.WFBitMapS || hg < 0 && to == state.WFBitMapT || hg == 0 && to == state.Established
 }

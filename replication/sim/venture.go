@@ -8,10 +8,10 @@ import (
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file is what the bold half of a pair's full lives adds. Their operators force commands and
-// give them without looking at the state, and their disks fail while something else is broken.
-// Whatever is still guarded here would lose data by the operator's own decision, or because no
-// copy of the data is left; docs/testing.md lists those cases.
+// This file has the extra steps of bold lives, which are half of a pair's full lives. Their operators force commands
+// and give them without looking at the state, and their disks fail while something else is broken. The conditions in
+// this file rule out steps that would lose data by the operator's own decision, or because no copy of the data would be
+// left. docs/testing.md lists those cases.
 
 // ventures are the steps that only bold lives take.
 var ventures = []struct {
@@ -40,7 +40,7 @@ var ventures = []struct {
 // isBold tells whether the full life of a seed is a bold one.
 func isBold(seed uint64) bool { return (&Rand{seed ^ 0xb01d}).Chance(0.5) }
 
-// venture takes one of the ventures now and then. It has dice of its own.
+// venture sometimes takes a random step from ventures, if the life is bold. It has its own random generator.
 func (s *Story) venture() {
 	dice := s.diceOf(1<<43 + s.look)
 	if !s.bold || !dice.Chance(0.15) {
@@ -130,7 +130,7 @@ func (s *Story) upgrade(n *Node, _ *Volume) {
 				s.Cover["handed over under open devices"]++
 				s.know()
 				n.KillEngine()
-			default: // It was demoted meanwhile. No core goes on after a hand-over.
+			default: // The node was demoted meanwhile. Its core still has to end after a hand-over.
 				s.killWith(n, false)
 			}
 			s.later(500e6, func() { s.restart(n) })
@@ -138,7 +138,7 @@ func (s *Story) upgrade(n *Node, _ *Volume) {
 	})
 }
 
-// killTwice kills the engine of a Primary, and the next engine before that has taken over.
+// killTwice kills the engine of a Primary, and then kills the next engine before it has taken over.
 func (s *Story) killTwice(n *Node, _ *Volume) {
 	if !n.open() || n.exposed != nil {
 		return
@@ -181,11 +181,11 @@ func (s *Story) invalidateEqual(n *Node, v *Volume) {
 	}
 	kind := []replication.CmdKind{replication.CmdInvalidate, replication.CmdInvalidatePeer}[s.dice.Intn(2)]
 	n.Command(replication.Command{Kind: kind, Vol: int(v.num), Peer: s.Other(n).ID, KeepBitmap: s.dice.Chance(0.3)})
-	n.lastCmd = nil // given again later, it might hit the only good disk
+	n.lastCmd = nil // A later repeat of the command might hit the only good disk.
 }
 
-// promoteBlindly promotes a node in any state. Where the nodes share one oracle, the operator
-// makes sure that the node sees both disks: it can't know what an absent disk has.
+// promoteBlindly promotes a node in any state. If the nodes share one oracle, the operator first makes sure that the
+// node sees both disks, because the node cannot know what an absent disk holds.
 func (s *Story) promoteBlindly(n *Node, _ *Volume) {
 	if n.exposed != nil || !s.sane(n, replication.CmdPrimary) && s.truths == nil {
 		return
@@ -211,10 +211,10 @@ func (n *Node) isLeftUnawares() bool {
 	return slices.ContainsFunc(n.peers, func(p *peer) bool { return p.end != nil && p.end.other.closed })
 }
 
-// newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk.
-// After a split brain that could bury the generation that both nodes stem from. So could several of them
-// while the peer is away, because a pair's history has two entries. One is enough if the peer has missed the
-// start or the end of a resync, so that its generation is in the history already.
+// newCurrentUUID begins a generation on a Primary, as an operator does before copying its disk. It skips the command
+// where the nodes' common generation could drop out of the history, which has two entries in a pair. That can happen
+// after a split brain, or if the command is given several times while the peer is away. A single command is enough if
+// the peer has missed the start or the end of a resync, because the peer's generation is then in the history already.
 func (s *Story) newCurrentUUID(n *Node, v *Volume) {
 	d, p := v.status()
 	isInHistory := func(o *Volume) bool {
@@ -235,7 +235,7 @@ func (s *Story) breakAnyDisk(n *Node, v *Volume) {
 		return
 	}
 	if s.Conf.Disk.OnIOError == replication.EPPassOn {
-		s.failReads(v) // a failed write would make the only good disk Inconsistent
+		s.failReads(v) // A failed write would make the only good disk Inconsistent.
 	} else {
 		s.startErrors(v)
 	}
@@ -250,8 +250,9 @@ func (s *Story) breakAnyDisk(n *Node, v *Volume) {
 	}
 }
 
-// countsOnInvalidatedDisk tells whether a node takes its peer's disk for good while the operator is giving
-// that disk up. If its own disk then fails a write, it marks that one as Inconsistent too, and no copy is left.
+// countsOnInvalidatedDisk reports whether a node still sees its peer's disk as UpToDate, although that disk is being
+// invalidated or is a resync target. If the node's own disk then failed a write, both disks would become Inconsistent,
+// and no good copy would be left.
 func (v *Volume) countsOnInvalidatedDisk() bool {
 	_, p := v.status()
 	other := v.other()
@@ -293,7 +294,7 @@ func (s *Story) remakePeer(n *Node, _ *Volume) {
 			s.addPeer(n)
 			s.Connect(n)
 		})
-		n.lastCmd = nil // who gives it again does not add the peer again
+		n.lastCmd = nil // A repeat would remove the peer without adding it again.
 	})
 }
 

@@ -15,41 +15,41 @@ import (
 // Volume is a volume on a node: its disk, and the block device that shows it.
 type Volume struct {
 	lostAsSource       bool // The disk was last given up while it was the source of a resync.
-	lostInLife         int  // The life of the node in which that happened.
-	failedAsLastCopy   bool // The disk last became Inconsistent by a failed write or flush, while the other disk was not good.
+	lostInLife         int  // This is Node.life when lostAsSource was set.
+	failedAsLastCopy   bool // A failed write or flush made the disk Inconsistent while the other was not good.
 	passesOn           bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
-	wasEverKept        bool // The disk's data are no longer in the doubt of a first boot.
+	wasEverKept        bool // The core has stopped suspecting that the disk lost its cache at the first boot.
 	awaitsInvalidation bool // The disk has accepted an invalidate, and has not changed its state since.
 	resyncFailed       bool // The last resync to the disk has left blocks out.
 	digestFailed       bool // A block could not be read for its digest.
 	verifyFound        bool // A verify has marked blocks that differ.
-	forgotten          bool // A daemon has ended since then, and has left no note of that for the next one.
+	forgotten          bool // A daemon has ended since metaFailed was set, and left no note for the next one.
 	buriedOne          bool // The last new-current-uuid moved a bitmap UUID into the history.
 
 	n        *Node
 	num      uint16
 	disk     *Disk
-	meta     *Disk // has the meta data: disk itself where they are internal
+	meta     *Disk // meta holds the meta data. It is the same as disk if they are internal.
 	vote     voteFile
 	shape    md.Shape
 	place    mdfile.Place
 	layout   md.Layout // The layout and the ring of the meta data that are attached.
 	ring     actlog.Ring
 	attached bool
-	had      bool        // attached when the core died
-	unmade   unit.Sector // of the disk's end: it is yet to grow by that
-	found    uint64      // the generation that the last attach found on the disk
-	logs     bool        // the last request of a journal was its write
+	had      bool        // The disk was attached when the core died.
+	unmade   unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
+	found    uint64      // The last attach found this generation on the disk.
+	logs     bool        // A journalling application has written, and will flush next.
 	inflight int
-	ios      []replication.DiskIO // in flight on the data
+	ios      []replication.DiskIO // These operations on the data area are in flight.
 	tags     [depth]tag
 	Limits   replication.QueueLimits
 
-	Applied mdfile.Applied // what the last attach replayed
+	Applied mdfile.Applied // Applied is what the last attach replayed from the activity log.
 }
 
-// tag is a slot of the block device.
+// tag is a slot of the block device for one request in flight.
 type tag struct {
 	busy bool
 	op   *operation
@@ -129,7 +129,7 @@ func (v *Volume) flushBeforeAttach() bool {
 	return false
 }
 
-// Detach has the core let go of the disk; it is closed when it says so.
+// Detach tells the core to detach the disk. The disk is closed when the core reports the state Diskless.
 func (v *Volume) Detach(force bool) *Pending {
 	return v.n.Command(replication.Command{Kind: replication.CmdDetach, Vol: int(v.num), Force: force})
 }
@@ -141,7 +141,7 @@ func (v *Volume) detached() {
 	v.attached = false
 }
 
-// die is the end of the process or the machine.
+// die applies the death of the process to the volume's disks, or a power cut if power is true.
 func (v *Volume) die(power bool) {
 	for _, d := range v.disks() {
 		if power {
@@ -154,7 +154,7 @@ func (v *Volume) die(power bool) {
 	v.attached, v.inflight, v.ios = false, 0, nil
 }
 
-// abandon takes the block device away: what is in flight is never answered.
+// abandon removes the block device. The requests in flight are never answered.
 func (v *Volume) abandon() {
 	for i := range v.tags {
 		if t := &v.tags[i]; t.busy {
@@ -176,9 +176,8 @@ func (v *Volume) forget(id replication.IOID) {
 	}
 }
 
-// checkOverlap: two writes to one place at one time have no order, and a write
-// needs its extents in the activity log on disk. What is written by a resync,
-// or came from a peer, needs no log.
+// checkOverlap fails the life if a write overlaps another write in flight, because a disk may do the two in either
+// order.
 func (v *Volume) checkOverlap(io *replication.DiskIO) {
 	if io.Op == replication.OpRead || io.Op == replication.OpFlush {
 		return
@@ -194,7 +193,7 @@ func (v *Volume) checkOverlap(io *replication.DiskIO) {
 	}
 }
 
-// status returns the core's view of this volume, and of it toward the first peer.
+// status returns the core's status of this volume, and of the volume's replication to the first peer.
 func (v *Volume) status() (d replication.DeviceStatus, p replication.PeerDeviceStatus) {
 	s := v.n.Core.Status()
 	for _, x := range s.Devices {

@@ -5,12 +5,12 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is where the nodes of a cluster keep their votes: a file beside the disks, for each volume.
+// This file simulates the storage of votes. A node has one file for each volume, which is not on the volume's disk.
 
-// voteFile is that file.
+// voteFile is the file in which a node stores its vote for one volume.
 type voteFile struct {
 	data    []byte
-	writing []byte // A crash may leave this in the place of data.
+	writing []byte // This vote is being written. After a crash it may have replaced data.
 	broken  bool   // Writes fail.
 	stuck   int64  // No write ends before this time.
 }
@@ -62,7 +62,8 @@ func (v *Volume) interruptVote() {
 	v.vote.writing = nil
 }
 
-// breakVotes has the votes of a node, or sometimes of all nodes, fail to be stored for some seconds, or wait for them.
+// breakVotes makes the writes of the first volume's vote fail or hang for up to five seconds. It hits n, or sometimes
+// all nodes.
 func (s *saga) breakVotes(n *Node) {
 	hit := []*Node{n}
 	if s.dice.Chance(0.25) {

@@ -2,17 +2,17 @@ package sim
 
 import "github.com/urbd/urbd/replication/unit"
 
-// growLog has the volume decide the size of the activity log in half of the lives, as it does where
-// al-extents is not set. In a wide life the log then marks ahead, and it may still be too small.
+// growLog lets the volume's size decide the size of the activity log in half of the lives, as happens if al-extents is
+// not set. In a life that widen has changed, the log then activates extents ahead of the writes, and may still be too
+// small for the volume.
 func growLog(seed uint64, conf *PairConfig) {
 	if r := (Rand{seed ^ 0xa4ead}); r.Chance(0.5) {
 		conf.Disk.ALGrowsTo = uint32(r.Between(8, 12))
 	}
 }
 
-// widen gives two of seven lives a volume with more extents than the activity
-// log has slots, some of them with meta data on a device of their own: only
-// there do extents leave the log.
+// widen gives two in seven lives a volume with more extents than the activity log has slots. Only in those lives are
+// extents evicted from the log. Some of those lives have external meta data.
 func widen(seed uint64, conf *PairConfig) {
 	if seed%7 != 3 && seed%7 != 6 {
 		return

@@ -12,42 +12,43 @@ import (
 // one queue; events at the same time happen in the order of their creation.
 type World struct {
 	rng    Rand
-	now    int64 // ns
+	now    int64 // now is the time in ns.
 	seq    uint64
 	queue  events
 	Nodes  []*Node
 	links  []*link
-	losses *losses // It is nil unless the network loses segments.
+	losses *losses // losses is nil unless the network loses segments.
 	oracle *Oracle
-	truths *truths // instead of it where there may be two Primaries
+	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
 
-	lines []string // the last trace lines, a ring
+	lines []string // lines is a ring buffer of the last trace lines.
 	at    int
-	Log   func(line string) // every trace line, if set
+	Log   func(line string) // Log, if set, is called with every trace line.
 
-	moved          func(*Node, *replication.Transition) // is told of each change of state, if set
-	answering      func(*Volume, *operation, []uint64)  // sees each answer and its data before the oracle, if set
-	voting         func(*Volume, []byte)                // sees each vote before it is on stable storage, if set
-	received       func(*Node, *wire.Packet)            // is told of each packet that a node has taken, if set
-	garble         func([]byte)                         // may change each packet without a payload before it is decoded, if set
-	intercept      func(*stream) bool                   // may keep back the packet that is about to arrive on a stream, if set
-	delayVote      func(*Node, func())                  // decides when the write of a vote ends, and calls the function then, if set
-	probe          func()                               // looks at every moment, if set
-	Events         uint64                               // handled so far
+	// The following functions are optional hooks.
+	moved          func(*Node, *replication.Transition) // moved is called for each state change.
+	answering      func(*Volume, *operation, []uint64)  // answering sees each answer before the oracle does.
+	voting         func(*Volume, []byte)                // voting sees each vote before it is stable.
+	received       func(*Node, *wire.Packet)            // received sees each packet before the core does.
+	garble         func([]byte)                         // garble may alter an encoded packet without a payload.
+	intercept      func(*stream) bool                   // intercept may hold back a stream's next packet.
+	delayVote      func(*Node, func())                  // delayVote ends a vote's write by calling its argument.
+	probe          func()                               // probe is called after every event.
+	Events         uint64                               // Events counts the events handled so far.
 	digest         digest
-	requests       int    // of applications
-	changes        uint64 // of states
+	requests       int    // requests counts the requests of applications.
+	changes        uint64 // changes counts the state changes of all nodes.
 	cacheDoubtedAt int64  // When a machine last lost its power, or a flush last failed.
 	localFlush     bool
 	journal        bool
-	reports        bool // The cores report each state, as in a daemon. That slows a life down, so only some do.
-	migrating      bool // two nodes of a cluster are meant to be Primary: a flush is of its own node's writes
-	quiet          bool // nobody reads the trace
-	policies       bool // after-split-brain policies decide too
+	reports        bool // The cores report each state, as in a daemon. That is slow, so only some lives do it.
+	migrating      bool // Two nodes of a cluster are meant to be Primary. A flush covers its own node's writes.
+	quiet          bool // No trace is recorded.
+	policies       bool // After-split-brain policies may decide a handshake.
 	Cover          Coverage
 	names          namer
 
-	reserve *tinyReserve // the memory of the bitmaps, if they are short of it
+	reserve *tinyReserve // reserve, if set, supplies the memory of the bitmaps.
 
 	// As in the daemon, the memory of an event and of a packet is used again after the core has taken it.
 	event  replication.Event
@@ -82,8 +83,7 @@ func (r *Rand) Between(lo, hi int64) int64 { return lo + int64(r.Uint64()%uint64
 // Chance tells whether something of probability p happens.
 func (r *Rand) Chance(p float64) bool { return float64(r.Uint64()>>11)/(1<<53) < p }
 
-// grain is the resolution of the clock: what falls into one grain may be one
-// batch of an engine.
+// grain is the resolution of the clock, in ns. An engine may handle the events within one grain as one batch.
 const grain = 10_000
 
 // after has f called in d ns.
@@ -101,7 +101,7 @@ func (w *World) Now() int64 { return w.now }
 func (w *World) step(end int64) bool {
 	if len(w.queue) == 0 || w.queue[0].at > w.now || w.rng.Chance(0.3) {
 		for _, n := range w.Nodes {
-			n.ready() // the engines come round
+			n.ready() // Each engine ends its batch of events.
 		}
 	}
 	if len(w.queue) == 0 || w.queue[0].at > end {
@@ -124,7 +124,7 @@ func (w *World) Run(d int64) {
 	}
 }
 
-// Until runs until cond holds, at most d ns; it tells whether it does.
+// Until runs the world until cond holds, but for at most d ns. It reports whether cond holds.
 func (w *World) Until(d int64, cond func() bool) bool {
 	for end := w.now + d; !cond(); {
 		if !w.step(end) {
@@ -137,7 +137,7 @@ func (w *World) Until(d int64, cond func() bool) bool {
 // Failure is what the simulator found.
 type Failure struct {
 	What  string
-	Trace []string // what happened before, oldest first
+	Trace []string // Trace has the lines that led up to the failure, the oldest first.
 }
 
 func (f *Failure) Error() string {
@@ -148,10 +148,10 @@ func (w *World) failf(format string, args ...any) {
 	panic(&Failure{What: fmt.Sprintf(format, args...)})
 }
 
-// tracef notes a line.
+// tracef adds a line to the trace.
 func (w *World) tracef(format string, args ...any) {
 	if w.quiet {
-		return // a failure is lived again, with the trace
+		return // A life that fails is run again with the trace on.
 	}
 	line := fmt.Sprintf("%10.5f ", float64(w.now-1e9)/1e9) + fmt.Sprintf(format, args...)
 	w.lines[w.at%len(w.lines)] = line
