@@ -89,6 +89,13 @@ func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	}
 }
 
+// namesAsPrimary reports whether the highest record that counts lets the node of v work as a Primary.
+func (a *agreement) namesAsPrimary(v *Volume) bool {
+	vote, err := record.DecodeVote(v.vote.data)
+	r := a.counted[vote.Record.Lineage]
+	return err == nil && r != nil && (r.Primary == v.n.ID || r.Pairing == record.Together && r.Second == v.n.ID)
+}
+
 // judgeBurst fails a life in which records follow each other without end. Each record costs a synchronous write.
 func (s *saga) judgeBurst() {
 	a := &s.agreement

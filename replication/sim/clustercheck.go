@@ -66,22 +66,21 @@ func (s *saga) mayOvertake(n, o *Node) bool {
 	return s.rose[o] <= s.rose[n] || s.guarded && !s.promised
 }
 
-// checkGoodDisksHave checks a write that is being answered under protocol C. The write's first sector must be on every
-// disk that both its own node and the Primary take for UpToDate. Without this check, a missing write would show only if
-// a later resync happened to run in the wrong direction, which is rare.
+// checkGoodDisksHave checks a write, discard or write of zeroes that is being answered under protocol C. All its sectors
+// must be on every disk that both its own node and the Primary take for UpToDate. Without this check, a missing write
+// would show only if a later resync happened to run in the wrong direction, which is rare.
 func (s *saga) checkGoodDisksHave(v *Volume, op *operation) {
-	if op.op != replication.OpWrite || s.Conf.Net.Protocol != replication.ProtocolC {
+	if s.Conf.Net.Protocol != replication.ProtocolC {
 		return
 	}
-	versions := s.oracle.vols[v.num].list(op.sector)
 	for _, o := range s.Nodes {
 		theirs := o.vols[v.num]
-		if o.Core == nil || !theirs.attached || int(op.sector) >= len(theirs.disk.now.data) {
+		if o.Core == nil || !theirs.attached {
 			continue
 		}
-		isNoOlder := func(x version) bool { return x.value == theirs.disk.now.data[op.sector] && x.end > op.begin }
-		if !slices.ContainsFunc(versions, isNoOlder) && theirs.Disk() == state.UpToDate && (o == v.n || v.countsOn(o) && o.replicates(v.n)) {
-			s.failf("node %d answers a write to sector %d that the UpToDate disk of node %d lacks\n%s", v.n.ID, op.sector, o.ID, s.Dump())
+		sector, isMissing := s.oracle.missingSector(op, theirs.disk.now.data)
+		if isMissing && theirs.Disk() == state.UpToDate && (o == v.n || v.countsOn(o) && o.replicates(v.n)) {
+			s.failf("node %d answers a %v to sector %d that the UpToDate disk of node %d lacks\n%s", v.n.ID, op.op, sector, o.ID, s.Dump())
 		}
 	}
 }
@@ -108,6 +107,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
 	s.noteApart(n)
 	s.noteRival(t)
+	s.noteUnequalSizes(t)
 	s.judgeGivenUp(n, t)
 	s.judgeDifferencesAfter(n, t)
 	switch {

@@ -44,6 +44,8 @@ type saga struct {
 
 	// refusalsExcusedUntil is the time until which a connection may end because a replaced Primary was in its way.
 	refusalsExcusedUntil int64
+	// sizesExcusedUntil is the time until which a connection may end because the sizes differed.
+	sizesExcusedUntil int64
 
 	// roseUnrecordedIn has the nodes that knew of no record at their last promotion. The value is the node's count of
 	// restarts (Node.life) at that time.

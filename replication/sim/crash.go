@@ -59,7 +59,7 @@ type crash struct {
 
 const (
 	imagesPerCut  = 40 // The approximate limit on images for one order of a node's writes.
-	revivesPerCut = 2  // The limit on pairs of images that are booted for one moment.
+	revivesPerCut = 2  // The limit on covered pairs of images that are booted for one moment.
 )
 
 // CrashImages simulates the life of a seed until it has checked want images, but for at most three chapters. It returns
@@ -228,22 +228,28 @@ func certainlyEqual(a, b []uint64) bool {
 }
 
 // compare checks whether the bits of each pair of images cover the blocks that may differ. An uncovered block is not
-// yet a failure, because a full sync may be due, so compare boots that pair to find out. It also boots a pair whose
-// superblocks have not been booted together before. It boots at most left pairs, and returns how many it booted. Pairs
-// beyond that limit are not judged.
+// yet a failure, because a full sync may be due, so compare boots that pair to find out. The superblocks decide on a
+// full sync, so it boots one such pair for each two superblocks. It also boots up to left pairs that are covered, if
+// their superblocks have not been booted together before, and returns how many of those it booted.
 func (c *crash) compare(base bits, a, b *survivor, left int) (revived int) {
 	need := mayDiffer(base, a, b)
+	bootedUncovered := map[uint64]bool{}
 	for _, x := range a.images {
 		open := need.without(x.cover)
 		for _, y := range b.images {
 			c.report.Pairs++
 			bare := open.without(y.cover)
 			key := x.super ^ y.super<<1
-			if revived < left && (!bare.empty() || !c.known[key]) {
-				c.known[key] = true
+			switch {
+			case !bare.empty() && !bootedUncovered[key]:
+				bootedUncovered[key] = true
+			case revived < left && !c.known[key]:
 				revived++
-				c.revive(a, b, x, y, bare)
+			default:
+				continue
 			}
+			c.known[key] = true
+			c.revive(a, b, x, y, bare)
 		}
 	}
 	return revived

@@ -100,14 +100,22 @@ func (s *saga) isSmall(n *Node) bool {
 	return d.Size < s.wantedSize()
 }
 
+// noteUnequalSizes lets nodes refuse each other's sizes for the next refusalTakes, if a connection changes its state
+// while some running node does not have the size that the operator wants.
+func (s *saga) noteUnequalSizes(t *replication.Transition) {
+	if t.Kind == replication.StConn && slices.ContainsFunc(s.Nodes, s.isSmall) {
+		s.sizesExcusedUntil = s.now + refusalTakes
+	}
+}
+
 // mayBeRefusedForSize reports whether differing sizes may explain why a connection ended. A peer refuses a connection
 // if a resize has not reached all nodes, or if the peer's disk is of day 0 and larger than this node's backing device.
-// The refused node does not hear the reason, so any refusal by a peer counts in a life in which sizes may differ in
-// those ways. The present sizes are not compared.
+// The refused node does not hear the reason, so any refusal by a peer counts shortly after noteUnequalSizes has seen
+// a node that is too small.
 func (s *saga) mayBeRefusedForSize(why string) bool {
 	reasons := []string{"the peer refuses to connect", "The peer's disk size is too small", "The peer's device is smaller"}
 	isRefused := slices.ContainsFunc(reasons, func(r string) bool { return strings.HasPrefix(why, r) })
-	return s.usesOwnSize && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
+	return s.now < s.sizesExcusedUntil && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
 }
 
 // finishGrowth enlarges the remaining backing devices, and repeats a resize that has not reached all nodes.

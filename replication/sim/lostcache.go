@@ -15,6 +15,13 @@ import (
 // data, so unflushed writes may be lost everywhere.
 func (w *World) cacheLost() { w.oracle.loseUnflushed(w.reportsLostCaches()) }
 
+// hasCachedData reports whether a disk of the node has data that a power cut may lose. Cached meta data do not count,
+// because no answered write may depend on them.
+func (n *Node) hasCachedData() bool {
+	isAtRisk := func(x write) bool { return len(x.data) > 0 && !x.durable }
+	return slices.ContainsFunc(n.vols, func(v *Volume) bool { return slices.ContainsFunc(v.disk.cache, isAtRisk) })
+}
+
 // reportsLostCaches reports whether rule 34 is in force: each node knows that its peers run urbd, all use protocol C,
 // there is only one Primary, and the Primary's flushes wait for the peers.
 func (w *World) reportsLostCaches() bool {

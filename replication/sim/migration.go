@@ -84,10 +84,10 @@ func (s *saga) goesOnAlone(n *Node, op *operation) bool {
 }
 
 // noteReturn allows a Primary whose daemon was replaced to answer requests again, if it was one of two Primaries and no
-// promotion has replaced it since. Its partner may have admitted it again (rule 30), which noteReturn does not check.
+// promotion has replaced it since. Under the promise, a record that counts must name it again (rule 30).
 func (s *saga) noteReturn(n *Node) {
-	if s.partners[n] != nil {
-		for _, v := range n.vols {
+	for _, v := range n.vols {
+		if s.partners[n] != nil && (!s.isPromised(v) || s.agreement.namesAsPrimary(v)) {
 			delete(s.ousted, v)
 		}
 	}

@@ -402,6 +402,18 @@ func (o *Oracle) mayRead(op *operation, s unit.Sector, got uint64) bool {
 	return false
 }
 
+// missingSector looks for a sector of the write op in which data, the content of a disk, has an older value.
+func (o *Oracle) missingSector(op *operation, data []uint64) (s unit.Sector, isMissing bool) {
+	r := o.vols[op.vol]
+	for s = op.sector; s < op.sector+unit.Sector(op.n512); s++ {
+		isNoOlder := func(x version) bool { return x.value == data[s] && x.end > op.begin }
+		if int(s) >= len(data) || !slices.ContainsFunc(r.list(s), isNoOlder) {
+			return s, true
+		}
+	}
+	return 0, false
+}
+
 // check fails the life if data, the content of a disk that should be up to date, lacks an acknowledged write.
 func (o *Oracle) check(w *World, vol uint16, data []uint64, who string) {
 	if s, l, ok := o.lost(vol, data); !ok {

@@ -115,7 +115,7 @@ func (s *saga) kill(n *Node, power bool) {
 	if n.Core == nil {
 		return
 	}
-	if power && s.Conf.Volatile || s.Conf.Net.Protocol != replication.ProtocolC {
+	if power && n.hasCachedData() || s.Conf.Net.Protocol != replication.ProtocolC {
 		s.cacheLost()
 	}
 	s.resuming[n] = false
