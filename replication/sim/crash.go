@@ -229,9 +229,9 @@ func certainlyEqual(a, b []uint64) bool {
 
 // compare checks whether the bits of each pair of images cover the blocks that may differ. An uncovered block is not
 // yet a failure, because a full sync may be due, so compare boots that pair to find out. The superblocks decide on a
-// full sync, so it boots one such pair for each two superblocks. It also boots up to left pairs that are covered, if
-// their superblocks have not been booted together before, and returns how many of those it booted.
-func (c *crash) compare(base bits, a, b *survivor, left int) (revived int) {
+// full sync, so it boots one such pair for each two superblocks. It also boots covered pairs whose superblocks have not
+// been booted together before. The budget limits how many of those it boots, and it returns their number.
+func (c *crash) compare(base bits, a, b *survivor, budget int) (revived int) {
 	need := mayDiffer(base, a, b)
 	bootedUncovered := map[uint64]bool{}
 	for _, x := range a.images {
@@ -243,7 +243,7 @@ func (c *crash) compare(base bits, a, b *survivor, left int) (revived int) {
 			switch {
 			case !bare.empty() && !bootedUncovered[key]:
 				bootedUncovered[key] = true
-			case revived < left && !c.known[key]:
+			case revived < budget && !c.known[key]:
 				revived++
 			default:
 				continue

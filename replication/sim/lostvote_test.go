@@ -349,6 +349,39 @@ func TestRecord_FenceHandlerDoesNotReplaceAVote(t *testing.T) {
 	}
 }
 
+// The fence-peer handler outdates both peers, so the Primary ends the record and goes on alone. The peers still have
+// the record and are a majority, but neither may be promoted, not even after a restart.
+func TestRecord_FencingBothPeersEndsIt(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.Nodes[nA].Fence = func() int32 {
+			for _, n := range s.Nodes[nB:] {
+				n.Command(command{Kind: replication.CmdOutdate})
+			}
+			return 4
+		}
+		s.cut(nB, nC) // A connected disk refuses to be outdated.
+		s.cut(nA, nB, nC)
+		s.heal(nB, nC)
+		s.are(state.Outdated, nB, nC)
+		s.write(nA, 1, 1)
+		s.promises(replication.PromiseDRBD, nA)
+		for _, n := range []int{nB, nC} {
+			s.refuses(n, promotion)
+			s.kill(n)
+			s.start(n)
+			s.heal(nB, nC)
+			s.promises(replication.PromiseRecord, nB, nC)
+			s.refuses(n, promotion)
+		}
+		s.mend()
+		s.promises(replication.PromiseRecord, nA, nB, nC)
+		s.secondary(nA)
+		s.use(nB, 2, 1)
+	}, suspending, func(s *stage) { s.Conf.Net.Fencing = replication.FPResource })
+}
+
 // A Primary whose voters cannot store their votes goes on by itself when they can again, under the same record.
 func TestRecord_PrimaryWaitsForUnstoredVotes(t *testing.T) {
 	play(t, 3, func(s *stage) {
