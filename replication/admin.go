@@ -199,15 +199,32 @@ func (d *Device) diskOpts(cmd *Command) {
 	d.c.reply(cmd.ID, state.SSSuccess, "")
 }
 
+// outdate marks the disk as Outdated. A fence handler also relies on the answers "Outdated already" and
+// "Inconsistent", so those wait too until the disk's state is stored.
 func (d *Device) outdate(cmd *Command) {
 	c := d.c
 	rv := c.states().MayOutdate(c.position(d))
 	if rv == state.SSSuccess {
 		c.request("outdate", func(s *resource.State) { d.of(s).Move(state.Outdated) })
-		d.meta.sync(func(bool) { c.reply(cmd.ID, rv, "") })
+	}
+	isUnusable := d.disk == state.Outdated || d.disk == state.Inconsistent
+	if rv == state.SSSuccess || isUnusable && !d.meta.hasStored(stateFlags) {
+		d.meta.sync(c.replyWhenStored(cmd, rv))
 		return
 	}
 	c.reply(cmd.ID, rv, "")
+}
+
+// replyWhenStored returns the callback for the write that stores a command's change of the meta data. The callback
+// answers with rv, or with an error if the write has failed.
+func (c *Core) replyWhenStored(cmd *Command, rv state.RV) func(ok bool) {
+	return func(ok bool) {
+		if !ok {
+			c.reply(cmd.ID, state.SSIsDiskless, "the change could not be stored in the meta data: check the disk, attach it, and repeat the command")
+			return
+		}
+		c.reply(cmd.ID, rv, "")
+	}
 }
 
 // errConnected is ERR_CONNECTED from enum drbd_ret_code. It is not the code of a state change.
@@ -231,7 +248,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	}
 	if c.judgesDisksByRules() && p != nil && cmd.ClearBitmap && d.unused() {
 		d.skipFirstSync(c.random())
-		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+		d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
 	skip := !c.judgesDisksByRules() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
@@ -254,7 +271,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
 	d.keepParentWithoutEntry()
 	if !cmd.ClearBitmap {
-		d.storeGenerationOfAdmin(func() { c.reply(cmd.ID, state.SSSuccess, "") })
+		d.storeGenerationOfAdmin(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
 	for _, q := range d.peerDevices() {
@@ -270,7 +287,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		if skip {
 			d.skipInitialSync(p)
 		}
-		d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+		d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
 	})
 }
 
@@ -323,7 +340,7 @@ func (d *Device) forceResync(cmd *Command) {
 	} else {
 		d.newCurrent(c.random(), d.fullSyncToPeers)
 	}
-	d.meta.sync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+	d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
 }
 
 // holdResyncs pauses all resyncs of the volume for the given reason if cmd.Force is set, and removes that

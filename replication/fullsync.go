@@ -180,7 +180,11 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 		d.newUUID = false // The new generation was put off until I/O is resumed, but without it nothing would be resynced.
 		d.newCurrentUUID(nil)
 	}
-	p.fullSync(func(bool) { c.reply(cmd.ID, state.SSSuccess, "") })
+	if p.slot < 0 {
+		c.reply(cmd.ID, state.SSSuccess, "") // We keep no bitmap for this peer, so there is nothing to store.
+		return
+	}
+	p.fullSync(c.replyWhenStored(cmd, state.SSSuccess))
 }
 
 // discardAll makes our disk Inconsistent, and marks all of it as dirty toward each peer.

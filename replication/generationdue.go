@@ -90,13 +90,13 @@ func (d *Device) beginWhileWhole() {
 // storeGenerationOfAdmin stores the generation that an administrator has begun while no peer was connected. No other
 // node has seen that generation, so a new generation that was due is no longer needed. Under quorum the new generation
 // stays due, because the administrator's generation has no witnesses.
-func (d *Device) storeGenerationOfAdmin(then func()) {
+func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
 	c, gen, losses := d.c, d.ids.Exposed, d.c.cluster.losses
 	d.meta.sync(func(ok bool) {
 		unseen := c.neighbour() == nil && c.cluster.losses == losses && d.ids.Exposed == gen
 		if ok && unseen && c.asksBeforeNewGeneration() && !c.countsVotes() && d.place.leads && d.place.stage == cluster.Idle {
 			d.newUUID = false
 		}
-		then()
+		then(ok)
 	})
 }

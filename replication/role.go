@@ -614,7 +614,8 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 			d.of(s).Move(state.UpToDate)
 		}
 	})
-	left := len(poor)
+	left, allStored := len(poor), true
+	answer := c.replyWhenStored(cmd, state.SSSuccess)
 	for _, d := range poor {
 		if c.asksBeforeNewGeneration() {
 			d.endRecord("primary --force")
@@ -622,10 +623,11 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 		} else {
 			d.newCurrent(c.random(), d.fullSyncToPeers)
 		}
-		d.meta.sync(func(bool) {
+		d.meta.sync(func(ok bool) {
 			left--
+			allStored = allStored && ok
 			if left == 0 {
-				c.reply(cmd.ID, state.SSSuccess, "")
+				answer(allStored)
 			}
 		})
 	}

@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "a8e1a973c1f25ae5"
+	livesDigest   = "15d38d6d5828c382"
 	lives9Digest  = "b715910d98901d13"
-	clusterDigest = "f1af2cf9b964df86"
+	clusterDigest = "2e70235b25e41f86"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
