@@ -102,7 +102,7 @@ var nextSteps = map[genl.RetCode]string{
 	genl.SSNoNetConfig:         "The resource has no connection yet. Set up what the configuration says: urbdadm adjust RESOURCE",
 	genl.SSNoVerifyAlg:         "Add 'net { verify-alg sha256; }' to the resource on both nodes, then run on both: urbdadm adjust RESOURCE",
 	genl.SSNeedConnection:      "The peer is not connected. See why: urbdadm health RESOURCE",
-	genl.SSLowerThanOutdated:   "The disk has no usable data, so it cannot be promoted and need not be outdated. See its state: urbdadm health RESOURCE",
+	genl.SSLowerThanOutdated:   "The disk is Inconsistent or detached. Only a detached disk needs to be outdated, which 'urbdadm outdate RESOURCE' does. See its state: urbdadm health RESOURCE",
 	genl.SSNotSupported:        "A peer cannot take part in this step. See the state of each: urbdadm health RESOURCE",
 	genl.SSInTransientState:    "Another change of state has not ended. See what it waits for with 'urbdadm health RESOURCE', and repeat the command.",
 	genl.SSConcurrentStChg:     "Another node changed the state at the same time. Repeat the command.",

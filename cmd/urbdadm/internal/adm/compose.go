@@ -400,14 +400,15 @@ func (a *app) invalidate(t target) []*call {
 	return out
 }
 
-// outdate tries the server first, with the minor alone: that is what the setup
-// tool takes, though drbdadm 9.22 puts the resource before it. 17 (no UpToDate disk) is its last word; 5 (the
-// data are already older than that) is no failure of the attempt either.
+// outdate asks the daemon first, and changes the meta data directly if that fails. It passes only the minor, which is
+// what the setup tool takes, though drbdadm 9.22 puts the resource before it. Exit code 17 (no UpToDate disk) is final.
+// Exit code 5 means that the disk is Inconsistent or detached. A detached disk still has to be outdated, because a
+// fence handler takes 5 for success.
 func (a *app) outdate(t target) []*call {
 	var out []*call
 	for _, v := range t.disks() {
 		args := append([]string{itoa(v.Minor)}, a.passOn()...)
-		out = append(out, setup(t.res.Name, "outdate", args...).or(meta(t.res.Name, v, nil, "outdate")).unless(5, 17))
+		out = append(out, setup(t.res.Name, "outdate", args...).or(meta(t.res.Name, v, nil, "outdate")).unless(17).keeping(5))
 	}
 	return out
 }

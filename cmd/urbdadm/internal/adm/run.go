@@ -84,10 +84,14 @@ func (a *app) do(c *call) int {
 				other.env = append(other.env, "URBD_DAEMON_REFUSED=1") // urbdmeta then leaves the advice to the daemon.
 			}
 		}
-		if code = a.doAll(c.orElse); code != 0 && answered && c.said.Len() > 0 && !c.hideElse {
+		second := a.doAll(c.orElse)
+		if second != 0 && answered && c.said.Len() > 0 && !c.hideElse {
 			fmt.Fprintf(a.stderr, "The daemon was asked first, and said:\n%s", c.said.String())
 		}
-		return code
+		if second != 0 && slices.Contains(c.kept, code) {
+			return code
+		}
+		return second
 	}
 	if len(c.orElse) > 0 {
 		fmt.Fprint(a.stderr, c.said.String())

@@ -90,3 +90,46 @@ func TestResyncToAFullPoolIsRepeated(t *testing.T) {
 	b.Run("urbdadm", "attach", r0+"/0")
 	bothDisksHold(t, c, 0x11)
 }
+
+// A fence handler takes the exit codes 0 and 5 of outdate for success. It must get neither from a disk that fails to
+// store its new state.
+func TestOutdateOnAFailingDisk(t *testing.T) {
+	c := three(t, native.Options{Faults: true})
+	b := c.Nodes[1]
+	c.Nodes[0].Run("urbdadm", "secondary", r0)
+	b.Run("urbdadm", "disconnect", r0)
+	awaitDisk("UpToDate", b)
+	setDiskFault(t, fault.DiskFault{Write: syscall.EIO}, b)
+	r := b.Fails("urbdadm", "outdate", r0)
+	if r.Status == 5 || !strings.Contains(r.Stderr, "could not be stored") {
+		t.Errorf("outdate ended with %d:\n%s", r.Status, r.Stderr)
+	}
+	awaitDisk("Diskless", b)
+
+	setDiskFault(t, fault.DiskFault{}, b)
+	b.Run("urbdadm", "attach", r0)
+	b.Run("urbdadm", "outdate", r0)
+	b.Run("urbdadm", "detach", r0)
+	b.Run("urbdadm", "attach", r0)
+	awaitDisk("Outdated", b)
+}
+
+// A detached disk is outdated in its meta data. An Inconsistent disk is left alone, with exit code 5.
+func TestOutdateOnADetachedDisk(t *testing.T) {
+	c := three(t, native.Options{})
+	b := c.Nodes[1]
+	c.Nodes[0].Run("urbdadm", "secondary", r0)
+	b.Run("urbdadm", "disconnect", r0)
+	awaitDisk("UpToDate", b)
+	b.Run("urbdadm", "detach", r0)
+	b.Run("urbdadm", "outdate", r0)
+	b.Run("urbdadm", "attach", r0)
+	awaitDisk("Outdated", b)
+	b.Fails("urbdadm", "primary", r0)
+
+	b.Run("urbdadm", "invalidate", r0)
+	r := b.Fails("urbdadm", "outdate", r0)
+	if r.Status != 5 {
+		t.Errorf("outdate of an Inconsistent disk ended with %d:\n%s", r.Status, r.Stderr)
+	}
+}
