@@ -103,7 +103,14 @@ func (s *saga) isSmall(n *Node) bool {
 // noteUnequalSizes lets nodes refuse each other's sizes for the next refusalTakes, if a connection changes its state
 // while some running node does not have the size that the operator wants.
 func (s *saga) noteUnequalSizes(t *replication.Transition) {
-	if t.Kind == replication.StConn && slices.ContainsFunc(s.Nodes, s.isSmall) {
+	differs := func(n *Node) bool {
+		if n.Core == nil {
+			return false
+		}
+		d, _ := n.vols[0].status()
+		return d.Size != s.wantedSize()
+	}
+	if t.Kind == replication.StConn && s.usesOwnSize && slices.ContainsFunc(s.Nodes, differs) {
 		s.sizesExcusedUntil = s.now + refusalTakes
 	}
 }
@@ -111,7 +118,7 @@ func (s *saga) noteUnequalSizes(t *replication.Transition) {
 // mayBeRefusedForSize reports whether differing sizes may explain why a connection ended. A peer refuses a connection
 // if a resize has not reached all nodes, or if the peer's disk is of day 0 and larger than this node's backing device.
 // The refused node does not hear the reason, so any refusal by a peer counts shortly after noteUnequalSizes has seen
-// a node that is too small.
+// a node of another size.
 func (s *saga) mayBeRefusedForSize(why string) bool {
 	reasons := []string{"the peer refuses to connect", "The peer's disk size is too small", "The peer's device is smaller"}
 	isRefused := slices.ContainsFunc(reasons, func(r string) bool { return strings.HasPrefix(why, r) })
