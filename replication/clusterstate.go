@@ -104,7 +104,7 @@ type peerExchange struct {
 	serial      uint32             // Grows when we want a fresh answer. The peer echoes it in its standing.
 	fedFrom     uint64             // If the peer is Primary, the position of its stamp from which we get its writes.
 
-	misfit string // Why the size of the peer's volume keeps us from connecting.
+	misfit misfit // Why the size of the peer's volume keeps us from connecting.
 
 	ruledKin         uuid9.Kin // How our generation relates to the peer's by the decision of a policy or an administrator.
 	losingGeneration uint64    // The generation that lost that decision. The decision holds while the losing node has it.

@@ -101,6 +101,11 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if c.primaryChoosesData() && n.waitsForDemotion(why) {
 		return
 	}
+	temporary := misfit{why: why, mayGrow: true}
+	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().misfit == temporary }) {
+		n.endForMisfit(temporary)
+		return
+	}
 	vote := twopc.Yes
 	n.link.refused = why
 	if why != "" {
@@ -188,7 +193,7 @@ func (c *Core) voteOnPendingConnects() {
 func (p *PeerDevice) conflictReason() string {
 	c, w := p.dev.c, p.exchange().connectState
 	role := state.Role(w.Role())
-	if why := p.exchange().misfit; why != "" {
+	if why := p.exchange().misfit.why; why != "" {
 		return why
 	}
 	if p.dev.isLeftBehind() && (role == state.Primary || p.hasOtherPrimary()) {
@@ -246,8 +251,8 @@ func (n *Connection) joined() {
 			p.late = true // The peer does not have this volume yet.
 			return
 		}
-		if why := p.exchange().misfit; why != "" { // The peer told its sizes anew after our vote.
-			n.giveUp(why)
+		if m := p.exchange().misfit; m.why != "" { // The peer told its sizes anew after our vote.
+			n.endForMisfit(m)
 			return
 		}
 		if said := p.exchange().said; n.comparesDirtyBits() && !(c.choosesResyncsByOffer() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&

@@ -407,7 +407,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
 	if next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore)) && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
-		p.refuseSize(fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size))
+		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
 		return nil
 	}
 	local := d.maxSize
@@ -439,17 +439,6 @@ func (p *PeerDevice) needsMoreThan(size unit.Sector) bool {
 	return sendsBlocks && max(p.peerStanding().Size, p.exchange().agreedSize) > size
 }
 
-// refuseSize gives up a peer whose volume does not fit ours. While connecting is a transaction we vote
-// against it, so that the peer stops trying too.
-func (p *PeerDevice) refuseSize(why string) {
-	n := p.conn
-	if !n.usesTransactions() || n.link.joined {
-		n.giveUp(why)
-		return
-	}
-	p.exchange().misfit, p.peerSize = why, 0 // Its room must not limit the size that we agree on with others.
-}
-
 // sizeWithoutDisk adopts the peer's size on a node that has no disk.
 func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	d := p.dev
@@ -464,7 +453,10 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 		return nil // The peer has no disk either.
 	}
 	if next < d.size && c.role == state.Primary {
-		p.refuseSize(fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size))
+		p.refuseSize(misfit{
+			why:     fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size),
+			mayGrow: c.sizesInvolveThirdNodes() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
+		})
 		return nil
 	}
 	if c.sizesInvolveThirdNodes() && d.size != 0 && (c.inUse() || d.peerServes()) {

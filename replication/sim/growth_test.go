@@ -164,7 +164,6 @@ func TestJoiningNodeDoesNotShrinkTheDiskOfAClient(t *testing.T) {
 		s.hasSizeOn(nB, 2*allSectors)
 		s.Conf.Disk.DiskSize = 2 * allSectors
 		s.do(nC, command{Kind: replication.CmdResize, Size: 2 * allSectors})
-		s.secondary(nD) // A client Primary refuses a disk that has missed a resize.
 	}, roomy, slowly, clients(nD))
 }
 

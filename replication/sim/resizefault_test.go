@@ -229,3 +229,63 @@ func TestCommitOfAResizeComesAfterTheTimeout(t *testing.T) {
 		s.are(state.UpToDate, nA, nB, nC)
 	}, majority, roomy, func(s *stage) { s.Conf.Res.TwoPCTimeout = 50 })
 }
+
+// growsWithoutA grows the volume below the client Primary C. A has the only good disk then, and loses power before it has
+// stored the new size. It comes back with a link to C only.
+func (s *stage) growsWithoutA() {
+	s.primary(nC)
+	s.write(nC, 0, 2)
+	s.Run(Second)
+	s.vol(nA).meta.stick(5 * Second)
+	s.Conf.Disk.DiskSize = 2 * allSectors
+	s.Nodes[nA].Command(resizeTo(2 * allSectors))
+	s.Run(Second / 10)
+	s.hasSizeOn(nC, 2*allSectors)
+	s.Nodes[nA].Kill(true)
+	s.cut(nA, nB)
+	s.Run(5 * Second)
+	s.start(nA)
+}
+
+// A client Primary cannot use a disk that has missed a growth. It must go on trying, because that disk grows as soon
+// as it meets another one.
+func TestClientWaitsForADiskThatHasMissedAGrowth(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.growsWithoutA()
+		clear(s.Cover)
+		held := s.hangs(nC)
+		s.hasSizeOn(nA, allSectors)
+		s.expect(s.Cover["sent P_PROTOCOL"] < 150, "%d handshakes began within a minute", s.Cover["sent P_PROTOCOL"])
+		s.link(nA, nB).Heal()
+		s.ends(held, 0)
+		s.write(nC, 2*allBlocks-2, 2)
+		s.never("-> StandAlone")
+	}, roomy, suspending, clients(nC))
+}
+
+// The same holds if the disk is attached while its node is connected to the client already.
+func TestClientWaitsForASmallDiskThatIsAttached(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.growsWithoutA()
+		s.Run(Second)
+		s.do(nA, command{Kind: replication.CmdDetach, Force: true})
+		s.await("a connection", func() bool { return s.peer(nC, nA).Repl == state.Established })
+		s.vol(nA).Attach(s.Conf.Disk)
+		held := s.hangs(nC)
+		s.link(nA, nB).Heal()
+		s.ends(held, 0)
+		s.are(state.UpToDate, nA, nB)
+		s.never("-> StandAlone")
+	}, roomy, suspending, clients(nC))
+}
+
+// If the small disk cannot reach the other one, the administrator grows it by force.
+func TestClientUsesADiskThatIsGrownByHand(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.growsWithoutA()
+		held := s.hangs(nC)
+		s.do(nA, command{Kind: replication.CmdResize, Size: 2 * allSectors, Force: true})
+		s.ends(held, 0)
+		s.write(nC, 2*allBlocks-2, 2)
+	}, roomy, suspending, clients(nC))
+}

@@ -1,0 +1,39 @@
+package replication
+
+import "github.com/urbd/urbd/replication/state"
+
+// This file refuses a peer whose volume is too small.
+
+// misfit says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
+type misfit struct {
+	why string
+	// mayGrow is true if the peer's disk has the room, and has only missed a resize. It grows when it meets another disk.
+	mayGrow bool
+}
+
+// misfitPause is the time between two attempts to connect to a peer that has yet to grow, in ns. Each attempt is a
+// transaction, and the peer needs one of its own to connect to another disk.
+const misfitPause = 1e9
+
+// refuseSize refuses a peer whose volume does not fit ours. While connecting is a transaction, the refusal waits for
+// our vote, so that a peer which is refused for good stops trying too.
+func (p *PeerDevice) refuseSize(m misfit) {
+	n := p.conn
+	if !n.usesTransactions() || n.link.joined {
+		n.endForMisfit(m)
+		return
+	}
+	p.exchange().misfit, p.peerSize = m, 0 // Its room must not limit the size that we agree on with others.
+}
+
+// endForMisfit ends the connection. It gives the peer up only if that peer cannot grow without an administrator,
+// because the cluster has to become whole by itself (promise 3).
+func (n *Connection) endForMisfit(m misfit) {
+	if !m.mayGrow {
+		n.giveUp(m.why)
+		return
+	}
+	release := n.holdReconnect()
+	n.c.whenOrAt(n.c.now+misfitPause, func() bool { return false }, func() { release(true) })
+	n.fail(state.NetworkFailure, m.why+": connecting anew until it has grown")
+}
