@@ -187,7 +187,7 @@ func (d *Device) misfitReason() string {
 // may be. A peer's data may overwrite the disk's only if they descend from them.
 func (d *Device) splitBrainReason() string {
 	p := d.upToDatePeer()
-	if p == nil || !d.c.inUse() || d.ids.MayExpose(d.ids.Current()) {
+	if p == nil || !d.c.inUse() || d.continuesShownData(d.ids.Current()) {
 		return ""
 	}
 	if kin := p.exchange().said; d.c.choosesResyncsByOffer() && kin != nil && d.descent().KinTo(kin) <= uuid9.Older {
@@ -257,14 +257,20 @@ func (d *Device) refuseAttach(a *Attach) string {
 	if inUse && d.wroteWithoutDisk && d.upToDatePeer() == nil {
 		return "Writes were completed that the disk does not have, and nobody is connected who has them"
 	}
-	hasShownData := d.ids.MayExpose(a.Super.CurrentUUID) || d.isRecordedSuccessor(a.Super.CurrentUUID, exposed)
-	if inUse && exposed != 0 && !hasShownData && d.upToDatePeer() == nil {
+	if inUse && exposed != 0 && !d.continuesShownData(a.Super.CurrentUUID) && d.upToDatePeer() == nil {
 		return fmt.Sprintf("Can only attach to data with current UUID=%016X", exposed)
 	}
 	if shown := d.blockInUse(); shown != 0 && a.Limits.LogicalBlock > shown {
 		return fmt.Sprintf("the backing device has logical blocks of %d bytes, the volume in use has smaller ones", a.Limits.LogicalBlock)
 	}
 	return ""
+}
+
+// continuesShownData reports whether our disk, which is being attached with the generation gen, is no conflict with
+// the data that applications see. That includes the record's Next (rule 28), unless the disk may have missed a write:
+// it would then seem newer than the disks that have that write.
+func (d *Device) continuesShownData(gen uint64) bool {
+	return d.ids.MayExpose(gen) || !d.wroteWithoutDisk && d.isRecordedSuccessor(gen, d.ids.Exposed)
 }
 
 // lacksShownData reports whether applications have seen data that the disk, which is being attached, may lack.

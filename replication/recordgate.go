@@ -315,6 +315,7 @@ func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 		case p == nil:
 		case p.conn.link.leaves > 0 || p.conn.agreedDown && p.established():
 			e.Leaving |= p.conn.node()
+		case !d.hasData(): // We could not go on without the absent nodes anyway, and one of them may have the only good disk.
 		case !p.established() && (p.excused || p.quorumless && d.c.peerAbsentUntil == 0):
 			e.LeftOut |= p.conn.node()
 		}

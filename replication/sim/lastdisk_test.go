@@ -47,3 +47,19 @@ func TestVotersStayWhenTheClusterIsShutDown(t *testing.T) {
 		s.write(lost, 0, 1)
 	})
 }
+
+// The client Primary C loses the only good disk, and then the node with the Inconsistent one. C could not go on without
+// A, so it had no reason to drop A from the voters, and the two are a majority when A is back (rule 25).
+func TestLastGoodDiskStaysAVoter(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 2)
+		s.do(nB, command{Kind: replication.CmdInvalidate})
+		s.syncs(nA, nB)
+		s.kill(nA)
+		held := s.hangs(nC)
+		s.kill(nB)
+		s.start(nA)
+		s.ends(held, 0)
+	}, suspending, slowly, clients(nC))
+}

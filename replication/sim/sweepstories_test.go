@@ -15,12 +15,15 @@ type sweepStory struct {
 	name    string
 	primary bool         // It makes sense only if a node is Primary at the beginning.
 	two     bool         // It needs allow-two-primaries.
+	ownDisk bool         // It makes sense only if the user has a disk.
 	second  bool         // The resource has a second volume.
 	before  func(*scene) // It runs without faults, and may be nil.
 	play    func(*scene)
 }
 
-func (st *sweepStory) fits(l *layout) bool { return !st.primary || !l.idle }
+func (st *sweepStory) fits(l *layout) bool {
+	return (!st.primary || !l.idle) && (!st.ownDisk || l.user < l.disks)
+}
 
 func (st *sweepStory) volumes() int {
 	if st.second {
@@ -62,6 +65,16 @@ var sweepStories = []sweepStory{
 	{name: "peer returns", before: (*scene).leaveAlone, play: thenWrite(func(s *scene) { s.rejoin(s.peer) })},
 	{name: "detach", play: thenWrite(func(s *scene) { s.Try(s.peer, detaching) })},
 	{name: "attach", before: (*scene).detachAndWrite, play: thenWrite(func(s *scene) { s.attach(s.peer) })},
+	{name: "attach the own disk", primary: true, ownDisk: true, play: thenWrite(func(s *scene) {
+		s.Try(s.user, detaching)
+		s.write(s.user)
+		s.attach(s.user)
+	})},
+	{name: "attach the own disk in Next", primary: true, ownDisk: true, before: (*scene).loseOwnDiskInNext, play: thenWrite((*scene).returnWithOwnDisk)},
+	{name: "attach the own disk in Next after a crash", primary: true, ownDisk: true, before: (*scene).loseOwnDiskInNext, play: thenWrite(func(s *scene) {
+		s.crash(s.user)
+		s.returnWithOwnDisk()
+	})},
 	{name: "attach the stale disk", primary: true, before: (*scene).detachAndWrite, play: thenWrite((*scene).swapDisks)},
 	{name: "fail over after a vote without a disk", primary: true, before: (*scene).leaveOneCopy, play: (*scene).failOverFromOneCopy},
 	{name: "resize", play: thenWrite((*scene).resize)},
@@ -146,6 +159,33 @@ func (s *scene) detachAndWrite() {
 	if s.write(s.user); !wasPrimary {
 		s.Do(s.user, demotion)
 	}
+}
+
+// loseOwnDiskInNext has the user store a new generation of which no other node hears. The user then loses its disk.
+func (s *scene) loseOwnDiskInNext() {
+	v := s.user.vols[0]
+	old, moved := v.gen(), s.moved
+	s.moved = func(n *Node, t *replication.Transition) {
+		if n == s.user && t.Kind == replication.StCurrentUUID {
+			s.isolate(n)
+		}
+		if moved != nil {
+			moved(n, t)
+		}
+	}
+	s.linkOf(s.user, s.peer).Reset() // A connection that comes back makes the Primary begin a generation.
+	s.Wait(30*Second, "a new generation", func() bool { return v.gen() != old })
+	s.moved = moved
+	s.Run(Second / 10)
+	s.Do(s.user, command{Kind: replication.CmdDetach, Force: true})
+	s.eachLink(s.user, (*link).Reset)
+}
+
+// returnWithOwnDisk connects the user again, and then attaches its disk.
+func (s *scene) returnWithOwnDisk() {
+	s.eachLink(s.user, (*link).Heal)
+	s.within(2*Second, func() bool { return s.user.Core == nil || s.Joined(s.user) })
+	s.attach(s.user)
 }
 
 // swapDisks detaches the good disks and attaches the stale one.
