@@ -26,8 +26,8 @@ func (p *PeerDevice) refuseSize(m misfit) {
 	p.exchange().misfit, p.peerSize = m, 0 // Its room must not limit the size that we agree on with others.
 }
 
-// endForMisfit ends the connection. It gives the peer up only if that peer cannot grow without an administrator,
-// because the cluster has to become whole by itself (promise 3).
+// endForMisfit ends the connection. An urbd node of a cluster that can grow without an administrator is tried again,
+// because the cluster has to become whole by itself (promise 3). Any other peer is given up.
 func (n *Connection) endForMisfit(m misfit) {
 	if !m.mayGrow {
 		n.giveUp(m.why)
