@@ -39,7 +39,17 @@ func (s *saga) judgeDifferences(v *Volume, others []*Node) {
 	}
 }
 
-func (v *Volume) isRunning() bool { return v != nil && v.n.Core != nil && v.attached }
+// isRunning reports whether a core has the disk in use. A failed flush counts as a power cut of the disk (rule 36),
+// also while a paused core has not heard of it. As after any power cut, the differences may then be only in the
+// activity log, and the next attach turns them into bits.
+func (v *Volume) isRunning() bool {
+	return v != nil && v.n.Core != nil && v.attached && !v.hasLostCacheInPause()
+}
+
+// hasLostCacheInPause reports whether the disk has dropped its cache with an error that still waits for the core.
+func (v *Volume) hasLostCacheInPause() bool {
+	return slices.ContainsFunc(v.n.late, func(ev replication.Event) bool { return ev.Errno != 0 && ev.Now == v.disk.forgotAt })
+}
 
 // judgeTwoDisks fails the life if two disks differ in a sector that neither core knows may differ. It judges only
 // consistent disks of the same generation. Between other disks, a resync source may offer more blocks than it has

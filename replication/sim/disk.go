@@ -23,7 +23,8 @@ type Disk struct {
 	ReadErrors, WriteErrors, MetaErrors, FlushErrors float64
 	// If forgets is set, a failed flush drops the cache, so the next flush succeeds without the lost data. Linux treats
 	// the dirty pages of a file in the same way. The disk calls forgets to tell the oracle of the loss.
-	forgets func()
+	forgets  func()
+	forgotAt int64 // A failed flush last dropped the cache at this time.
 
 	unreadable, unwritable []sectorRange // Bad sectors. Overwriting an unreadable range repairs it.
 	full                   bool          // Writes of data fail for lack of space.
@@ -244,6 +245,7 @@ func (d *Disk) failFlush() {
 	if d.forgets != nil && d.Volatile {
 		d.w.Cover["a failed flush drops the cache"]++
 		d.forgets()
+		d.forgotAt = d.w.now
 		d.dropCache()
 		for _, x := range d.flying {
 			x.covers, x.overtaken = 0, true

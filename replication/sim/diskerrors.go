@@ -40,8 +40,7 @@ func (s *saga) varyDiskErrors(seed uint64) {
 func (s *saga) failDisk(n *Node) {
 	dice := s.errorDice
 	needsNoTwin := dice != nil && s.promised && s.lostVote.node == nil && !s.passesOn()
-	isDoomed := func(o *Node) bool { return o.vols[0].awaitsInvalidation } // Such a disk will lose its data.
-	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, isDoomed)
+	hasCopy := (s.spare(n) || s.guarded && s.hasTwin(n)) && !slices.ContainsFunc(s.Nodes, (*Node).isGivingUpACopy)
 	mayLoseCopy := s.now < s.stalledUntil // A stall may break the connection, and make the twin a resync target.
 	if !needsNoTwin && (!hasCopy || mayLoseCopy) {
 		return
@@ -69,6 +68,12 @@ func (s *saga) failDisk(n *Node) {
 	}
 	s.Until(30*Second, s.Quiet)
 	s.endDiskErrors()
+}
+
+// isGivingUpACopy reports whether the node is working on a command after which some disk may no longer be UpToDate.
+func (n *Node) isGivingUpACopy() bool {
+	kinds := []replication.CmdKind{replication.CmdDisconnect, replication.CmdDetach, replication.CmdOutdate, replication.CmdResize}
+	return n.vols[0].awaitsInvalidation || n.Core != nil && slices.ContainsFunc(kinds, n.awaits)
 }
 
 // endDiskErrors has all disks work again.

@@ -220,3 +220,35 @@ func TestResyncReadWaitsForAWriteThatFails(t *testing.T) {
 		})
 	}
 }
+
+// Under pass_on the last good disk becomes Inconsistent when it fails a write that a resync target has done. The third
+// disk is Outdated. The repair of docs/trouble.md has to bring the cluster back with all answered writes.
+func TestForceRepairsTheLastDiskUnderPassOn(t *testing.T) {
+	for name, record := range map[string]setup{"record": func(*stage) {}, "no record": async} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.do(nC, command{Kind: replication.CmdInvalidate})
+				s.syncs(nA, nC)
+				s.leave(nA, nB)
+				s.write(nA, 0, 2)
+				s.vol(nA).disk.WriteErrors = 1
+				s.submit(nA, replication.OpWrite, 0)
+				s.are(state.Inconsistent, nA)
+				s.vol(nA).disk.endErrors()
+				s.connectAll(nil)
+				s.Run(15 * Second)
+				s.do(nA, command{Kind: replication.CmdSecondary, Force: true})
+				s.refuses(nA, promotion)
+				s.do(nA, command{Kind: replication.CmdPrimary, Force: true})
+				s.are(state.UpToDate, nA, nB, nC)
+			}, suspending, slowly, passingOn, record, func(s *stage) { s.Conf.PeerDev.ResyncWithoutReplication = false })
+		})
+	}
+}
+
+func TestLifeWithADiskErrorDuringADisconnect(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93677005, Skewed: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}

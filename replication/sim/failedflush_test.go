@@ -210,3 +210,52 @@ func TestNextDaemonServesTheDiskThatFailedAFlush(t *testing.T) {
 		})
 	}
 }
+
+// losesCacheInPause has a node's disk lose an answered write of the Primary A while that node's daemon is paused. It
+// returns the flush that the disk has failed.
+func (s *stage) losesCacheInPause(n int, pause int64) *operation {
+	s.primary(nA)
+	s.ends(s.submit(nA, replication.OpWrite, 1), 0)
+	v := s.vol(n)
+	v.disk.cache, v.disk.forgets, v.disk.FlushErrors = nil, s.cacheLost, 1
+	flush := s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)
+	s.Wait(Second, "the flush of the disk", func() bool { return v.inflight > 0 })
+	s.Nodes[n].Pause(pause)
+	s.Wait(Second, "the loss of the cache", v.hasLostCacheInPause)
+	v.disk.endErrors()
+	return flush
+}
+
+// No bit marks the lost write while the daemon is paused. The disks must become equal all the same, and the oracle
+// demands the write if the flush succeeds. The longer pause outlasts the connections.
+func TestFlushFailsWhileTheDaemonIsPaused(t *testing.T) {
+	for _, failed := range []int{nA, nB} {
+		for _, pause := range []int64{Second / 10, 30 * Second} {
+			t.Run(fmt.Sprint(failed, "/", pause), func(t *testing.T) {
+				play(t, 3, func(s *stage) {
+					flush := s.losesCacheInPause(failed, pause)
+					s.are(state.Diskless, failed)
+					s.ends(flush, 0)
+					s.mend()
+				}, suspending, volatileCaches)
+			})
+		}
+	}
+}
+
+// The Secondary's daemon never hears of the failure. Its Primary sends the write again, because nobody has reported it
+// as stable.
+func TestSecondaryDiesBeforeItHearsOfAFailedFlush(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		flush := s.losesCacheInPause(nB, Second)
+		s.Nodes[nB].Kill(false)
+		s.ends(flush, 0)
+		s.mend()
+	}, suspending, volatileCaches)
+}
+
+func TestLifeWithAFailedFlushInAPause(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 93676613, Skewed: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}

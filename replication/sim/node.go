@@ -48,7 +48,7 @@ type Node struct {
 
 	skew    int64                // The node's clock is this far ahead of the world's clock.
 	paused  int64                // The process stands still until this time.
-	late    []replication.Event  // These events wait for the end of the pause.
+	late    []replication.Event  // These events wait for the end of the pause. Their Now is the time of their arrival.
 	deaf    bool                 // The node does not read its data streams.
 	lastCmd *replication.Command // This is the last command that Story.again may repeat.
 
@@ -137,6 +137,7 @@ func (n *Node) tracef(format string, args ...any) {
 func (n *Node) step(ev *replication.Event) {
 	if n.w.now < n.paused {
 		n.late = append(n.late, *ev)
+		n.late[len(n.late)-1].Now = n.w.now
 		n.stepLater()
 		return
 	}
