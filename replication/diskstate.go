@@ -299,7 +299,7 @@ func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	if theirs.Is(standing.Follows) || p.prevails() {
 		return false
 	}
-	if p.dev.witnessedNewer(theirs.Gen) {
+	if p.dev.witnessedNewer(theirs.Gen) || p.dev.isDeadEnd(theirs.Gen) && p.dev.reachesWitnessedData() {
 		return true
 	}
 	for q := range p.dev.members() {

@@ -89,8 +89,9 @@ func (p *PeerDevice) witnessPeer() {
 		}
 		return
 	}
-	isNews := !w.IsNewest(heard.Shown)
+	wasKnown := w.IsNewest(heard.Shown)
 	d.witnessSettled(heard.Shown, p.conn.peer)
+	isNews := !wasKnown && w.IsNewest(heard.Shown) // A generation that we refuse would be news at every standing.
 	if isNews && heard.Disk < state.Inconsistent && d.disk == state.UpToDate && d.c.countsVotes() {
 		w.relaying = true
 		d.askMembers()
@@ -155,13 +156,22 @@ func (d *Device) overtaken() bool {
 	if !pl.leads {
 		return false
 	}
-	isOld := d.witnessedNewer(d.ids.Exposed) || d.isDeadEnd(d.ids.Exposed) && !d.disksDecide()
+	isOld := d.witnessedNewer(d.ids.Exposed) || d.isDeadEnd(d.ids.Exposed) && (!d.disksDecide() || d.reachesWitnessedData())
 	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
 }
 
 // isDeadEnd reports whether we have witnessed that the cluster went on from the parent of gen in another generation.
 // No Primary may use gen then, whether it is a peer or this node. Under a record generations do not fork.
 func (d *Device) isDeadEnd(gen uint64) bool { return !d.recorded() && d.place.witness.IsSibling(gen) }
+
+// reachesWitnessedData reports whether a peer's whole disk has the generation that we have witnessed, or a later one.
+// No administrator has discarded those data then, so a dead end stays one even if all disks are connected (rule 26).
+func (d *Device) reachesWitnessedData() bool {
+	return d.anyMember(func(p *PeerDevice) bool {
+		theirs, said := p.peerStanding(), p.exchange().said
+		return theirs.Whole() && said != nil && d.place.witness.ContinuesIn(said) && !p.givesWay()
+	})
+}
 
 // chooseOwnBranch is called for primary --force. If our disk is at a dead end, the administrator has given up the
 // generation that we have witnessed.
