@@ -196,8 +196,12 @@ func (s *saga) detach(n *Node) {
 }
 
 // spare reports whether the data of a node may be destroyed, because all others have them and can give them back. That
-// is not so while a link is broken, a disk fails, a daemon is paused or a handler refuses resyncs.
+// is not so while a link is broken, a disk fails, a daemon is paused, a handler refuses resyncs or another disk waits
+// for its invalidate.
 func (s *saga) spare(n *Node) bool {
+	if slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o != n && o.vols[0].awaitsInvalidation }) {
+		return false
+	}
 	return n.Core != nil && !s.resuming[n] && s.InSync() && !s.anyDiskFails() && !slices.ContainsFunc(s.links, (*link).dead) &&
 		!slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.Core == nil || max(o.paused, o.refusesResyncsUntil) > s.now })
 }
