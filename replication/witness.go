@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"cmp"
+
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -63,17 +65,25 @@ func (d *Device) witnessSettled(gen uint64, primary uint8) {
 }
 
 // descentOf returns the ancestors of gen as our disk or a peer's disk names them, or nil if no disk
-// within reach is in that generation.
+// within reach is in that generation. It prefers a disk that is not Inconsistent, because a disk in its
+// first resync has the generation of its source without the ancestors.
 func (d *Device) descentOf(gen uint64) *uuid9.Said {
+	var fallback *uuid9.Said
 	if d.attached() && uuid.Same(d.ids.Current(), gen) {
-		return d.descent()
+		if d.disk != state.Inconsistent {
+			return d.descent()
+		}
+		fallback = d.descent()
 	}
 	for p := range d.members() {
 		if w := p.exchange(); w.said != nil && w.claimedDisk >= state.Inconsistent && uuid.Same(w.said.Current, gen) {
-			return w.said
+			if w.claimedDisk != state.Inconsistent {
+				return w.said
+			}
+			fallback = cmp.Or(fallback, w.said)
 		}
 	}
-	return nil
+	return fallback
 }
 
 // witnessPeer notes the settled generation that a peer's standing names. It runs before we echo that

@@ -400,3 +400,33 @@ func TestRecord_PrimaryWaitsForUnstoredVotes(t *testing.T) {
 		s.vol(nA).vote.broken = false
 	}, suspending)
 }
+
+// A has lost its vote, and begins a generation that no record names. A new disk gets that generation at the start of
+// its first resync, but none of its ancestors. Its node, and the tie-breaker, must take the descent from the whole disk.
+func TestRecord_NewDiskAfterAnUnrecordedGeneration(t *testing.T) {
+	for fresh, source := range map[int]int{nA: nB, nB: nA} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.cues["n0 conn"] = s.link(nA, nC).Cut // With some seeds B then stays a voter, and the record outlasts the lost vote.
+			s.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA})
+			s.Run(Second / 100) // A stores that B is excused.
+			s.restartsWithVote(nA, nil)
+			s.use(nA, 1, 1)
+			s.mend()
+			s.cues["the record has ended"] = func() { s.failf("the record has ended") }
+			s.kill(fresh)
+			s.Nodes[fresh].provision(0)
+			s.start(fresh)
+			s.syncs(source, fresh)
+			s.are(state.UpToDate, nA, nB)
+			delete(s.cues, "the record has ended")
+		}, majority, slowly, clients(nC))
+	}
+}
+
+func TestLifeWithANewDiskAfterALostVote(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 95155359, Skewed: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
