@@ -326,7 +326,7 @@ func (a *app) runCommand(cmd *command) int {
 		a.register(targets)
 		return max(code, a.runStaged(cmd, targets))
 	}
-	return max(code, a.runDirect(cmd, targets))
+	return worseExit(code, a.runDirect(cmd, targets))
 }
 
 // verifyFor checks what would go wrong only when cmd is half done: connections that

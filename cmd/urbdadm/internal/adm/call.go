@@ -43,8 +43,10 @@ type call struct {
 	ignore   bool    // go on whatever the exit code
 	orElse   []*call // run these if the call fails
 	final    []int   // exit codes that count without orElse
-	kept     []int   // Exit codes that count if orElse fails too.
 	hideElse bool    // a dry run doesn't show orElse
+
+	// bothFailed chooses the exit code if orElse fails too. If it is nil, the second code counts.
+	bothFailed func(first, second int) int
 }
 
 // setup is a call of urbdsetup.
@@ -99,12 +101,6 @@ func (c *call) or(others ...*call) *call {
 // unless names exit codes with which c's failure is final.
 func (c *call) unless(codes ...int) *call {
 	c.final = codes
-	return c
-}
-
-// keeping names exit codes of c that are the result if the calls of or fail too.
-func (c *call) keeping(codes ...int) *call {
-	c.kept = codes
 	return c
 }
 

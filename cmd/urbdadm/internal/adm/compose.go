@@ -400,19 +400,6 @@ func (a *app) invalidate(t target) []*call {
 	return out
 }
 
-// outdate asks the daemon first, and changes the meta data directly if that fails. It passes only the minor, which is
-// what the setup tool takes, though drbdadm 9.22 puts the resource before it. Exit code 17 (no UpToDate disk) is final.
-// Exit code 5 means that the disk is Inconsistent or detached. A detached disk still has to be outdated, because a
-// fence handler takes 5 for success.
-func (a *app) outdate(t target) []*call {
-	var out []*call
-	for _, v := range t.disks() {
-		args := append([]string{itoa(v.Minor)}, a.passOn()...)
-		out = append(out, setup(t.res.Name, "outdate", args...).or(meta(t.res.Name, v, nil, "outdate")).unless(17).keeping(5))
-	}
-	return out
-}
-
 func (a *app) resize(t target) []*call {
 	var out []*call
 	for _, v := range t.disks() {

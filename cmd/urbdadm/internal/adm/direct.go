@@ -10,7 +10,7 @@ import (
 
 // This file runs a command whose calls follow from the configuration alone, such as disconnect.
 
-// runDirect runs the calls of a command target by target. The highest exit code
+// runDirect runs the calls of a command target by target. The worst exit code
 // counts; one of 20 or more ends the command at once.
 func (a *app) runDirect(cmd *command, targets []target) int {
 	if cmd.name == "resize" && !a.confirmShrinking(targets) {
@@ -25,7 +25,7 @@ func (a *app) runDirect(cmd *command, targets []target) int {
 		if code >= exitExecute {
 			return code
 		}
-		worst = max(worst, code)
+		worst = worseExit(worst, code)
 	}
 	return worst
 }
@@ -63,7 +63,7 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 	for i, c := range calls {
 		code := a.do(c)
 		a.explainDown(cmd, c, code)
-		worst = max(worst, code)
+		worst = worseExit(worst, code)
 		switch {
 		case code == 0:
 		case code >= exitExecute, cmd.name == "attach":

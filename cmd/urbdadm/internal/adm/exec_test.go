@@ -84,7 +84,6 @@ func TestExitCodes(t *testing.T) {
 		{"dstate falls back without a server", `urbdsetup*) exit 20;;`, "dstate r1", 0, "urbdsetup dstate 3\nurbdmeta 3 v09 /dev/b flex-external dstate\n"},
 		{"outdate: 17 is final", `urbdsetup*) exit 17;;`, "outdate r1", 17, "urbdsetup outdate 3\n"},
 		{"outdate of a detached disk", `urbdsetup*) exit 5;;`, "outdate r1", 0, "urbdsetup outdate 3\nurbdmeta 3 v09 /dev/b flex-external outdate\n"},
-		{"outdate: 5 stays", `urbdsetup*) exit 5;; urbdmeta*) exit 20;;`, "outdate r1", 5, "urbdsetup outdate 3\nurbdmeta 3 v09 /dev/b flex-external outdate\n"},
 		{"down of what is not configured", `*"show r9") echo 'resource "r9" { _this_host { node-id 0; } }';;`, "down r9", 0, "urbdsetup show r9\nurbdsetup down r9\n"},
 		{"more of the status", "", "status r0 -v", 0, "urbdsetup status r0 --verbose\n"},
 		{"the status as it changes", "", "status r0 --watch", 0, "urbdsetup status r0 --watch\n"},

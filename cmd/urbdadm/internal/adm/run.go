@@ -88,8 +88,8 @@ func (a *app) do(c *call) int {
 		if second != 0 && answered && c.said.Len() > 0 && !c.hideElse {
 			fmt.Fprintf(a.stderr, "The daemon was asked first, and said:\n%s", c.said.String())
 		}
-		if second != 0 && slices.Contains(c.kept, code) {
-			return code
+		if second != 0 && c.bothFailed != nil {
+			return c.bothFailed(code, second)
 		}
 		return second
 	}

@@ -100,11 +100,15 @@ func TestOutdateOnAFailingDisk(t *testing.T) {
 	b.Run("urbdadm", "disconnect", r0)
 	awaitDisk("UpToDate", b)
 	setDiskFault(t, fault.DiskFault{Write: syscall.EIO}, b)
-	r := b.Fails("urbdadm", "outdate", r0)
-	if r.Status == 5 || !strings.Contains(r.Stderr, "could not be stored") {
-		t.Errorf("outdate ended with %d:\n%s", r.Status, r.Stderr)
+	// The first call usually finds the disk attached, unless a write that follows the disconnect has failed already.
+	// The second call always finds it detached.
+	for _, call := range []string{"first", "second"} {
+		r := b.Fails("urbdadm", "outdate", r0)
+		if r.Status == 5 || !strings.Contains(r.Stderr, "could not be stored") {
+			t.Errorf("the %s outdate ended with %d:\n%s", call, r.Status, r.Stderr)
+		}
+		awaitDisk("Diskless", b)
 	}
-	awaitDisk("Diskless", b)
 
 	setDiskFault(t, fault.DiskFault{}, b)
 	b.Run("urbdadm", "attach", r0)
