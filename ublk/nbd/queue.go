@@ -330,9 +330,7 @@ func (q *Queue) join(all []*client) {
 		}
 		c.left = nil
 	}
-	if slices.ContainsFunc(all, func(c *client) bool { return c.q == q && !c.hasHungUp() }) {
-		q.endThoseWhoHungUp()
-	}
+	q.endPredecessors(all)
 	for _, c := range all { // all have the tags that they had
 		if c.q == q {
 			c.parse()
@@ -341,16 +339,18 @@ func (q *Queue) join(all []*client) {
 	}
 }
 
-// endThoseWhoHungUp drops what dead clients have sent and we have not begun. A new client may be the successor of one
-// of them, and an old write must not replace one of its own.
-func (q *Queue) endThoseWhoHungUp() {
-	for _, c := range q.clients {
-		switch {
-		case c == nil || !c.hasHungUp():
-			continue
-		case c.held > 0 && !c.leaving || c.waits:
+// endPredecessors drops what dead clients have sent and we have not begun, if one of the new clients is alive. That one
+// may be the successor of a dead client, and an old write must not replace one of its own. Each socket is polled only
+// once, because a client that hung up between two polls would count as its own successor.
+func (q *Queue) endPredecessors(joined []*client) {
+	dead := slices.DeleteFunc(slices.Clone(q.clients), func(c *client) bool { return c == nil || !c.hasHungUp() })
+	if !slices.ContainsFunc(joined, func(c *client) bool { return c.q == q && !slices.Contains(dead, c) }) {
+		return
+	}
+	for _, c := range dead {
+		if c.held > 0 && !c.leaving || c.waits {
 			c.end(errHungUp)
-		default:
+		} else {
 			c.end(nil)
 		}
 		c.settle()
