@@ -294,7 +294,8 @@ func (p *PeerDevice) view() state.Disk {
 	})
 }
 
-// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's.
+// behindOthers reports whether we or another peer have, or know of, a newer generation than this peer's. A disk at
+// the dead end of a fork is behind too, as long as a connected disk has the data that we have witnessed (rule 26).
 func (p *PeerDevice) behindOthers(theirs *standing.Standing) bool {
 	if theirs.Is(standing.Follows) || p.prevails() {
 		return false
