@@ -132,9 +132,7 @@ func TestLinkSuspendedAndKoCount(t *testing.T) {
 	if took := time.Since(answers); took < 4500*time.Millisecond {
 		t.Errorf("dropped after %v, timeout x ko-count is 4.5 s", took)
 	}
-	if !strings.Contains(a.Daemon().Log(), "to=Timeout") {
-		t.Error("the connection was not lost by a timeout")
-	}
+	a.Daemon().AwaitLog("to=Timeout")
 	b.Daemon().Signal(syscall.SIGCONT)
 	c.InSync()
 	load.End(t)

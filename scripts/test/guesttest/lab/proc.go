@@ -175,6 +175,19 @@ func (p *Proc) Log() string {
 	return string(text)
 }
 
+// AwaitLog waits until the process has written a text, and returns the whole log. A daemon may show a new state
+// before it has logged the change.
+func (p *Proc) AwaitLog(text string) (log string) {
+	p.node.lab.t.Helper()
+	Eventually(p.node.lab.t, time.Minute, p.node.Name+": the log of "+p.name, func() error {
+		if log = p.Log(); !strings.Contains(log, text) {
+			return fmt.Errorf("it lacks %q", text)
+		}
+		return nil
+	})
+	return log
+}
+
 // tail is the end of the log.
 func (p *Proc) tail() string {
 	lines := strings.Split(strings.TrimRight(p.Log(), "\n"), "\n")

@@ -53,10 +53,7 @@ var broken = regexp.MustCompile(`.*from=Connected .*to=(Timeout|ProtocolError|Ne
 func unbroken(t *testing.T, c *native.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		log := n.Daemon().Log()
-		if !strings.Contains(log, "to=Connected") {
-			t.Fatalf("%s logs no states of connections:\n%s", n.Name, log)
-		}
+		log := n.Daemon().AwaitLog("to=Connected")
 		for _, line := range broken.FindAllString(log, -1) {
 			t.Errorf("%s: %s", n.Name, line)
 		}

@@ -103,7 +103,5 @@ func TestResyncWithoutHandler(t *testing.T) {
 		}
 		return nil
 	})
-	if log := b.daemon.Log(); !strings.Contains(log, "before-resync-target handler returned 127") {
-		t.Errorf("the log does not say why:\n%s", log)
-	}
+	b.daemon.AwaitLog("before-resync-target handler returned 127")
 }
