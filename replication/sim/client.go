@@ -13,6 +13,7 @@ func (v *Volume) Submit(op replication.Op, sector unit.Sector, n512 int, fua boo
 		return nil
 	}
 	o := &operation{vol: v.num, node: v.n.ID, op: op, fua: fua, sector: sector, n512: n512, changes: v.n.w.changes, then: then}
+	o.oneOfTwo = op == replication.OpFlush && v.n.isOneOfTwoPrimaries()
 	v.begun(o)
 	v.n.w.requests++
 	t := &v.tags[tag]

@@ -254,8 +254,11 @@ func TestSecondaryDiesBeforeItHearsOfAFailedFlush(t *testing.T) {
 	}, suspending, volatileCaches)
 }
 
+// In the second life the daemon answers a write that its disk has lost, just before it gets the error of the flush.
 func TestLifeWithAFailedFlushInAPause(t *testing.T) {
-	if l := LiveCluster(Options{Seed: 93676613, Skewed: true}); l.Fail != nil {
-		t.Error(l.Fail.What)
+	for _, seed := range []uint64{93676613, 95305595} {
+		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
+			t.Errorf("seed %d: %s", seed, l.Fail.What)
+		}
 	}
 }

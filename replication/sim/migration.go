@@ -166,3 +166,9 @@ func (s *saga) endPartedMigration() {
 		s.Try(all[0], replication.Command{Kind: replication.CmdSecondary})
 	}
 }
+
+// isOneOfTwoPrimaries reports whether a migration has made another node Primary beside this Primary.
+func (n *Node) isOneOfTwoPrimaries() bool {
+	isOtherPrimary := func(o *Node) bool { return o != n && o.Core != nil && o.Core.Primary() }
+	return n.w.migrating && slices.ContainsFunc(n.w.Nodes, isOtherPrimary)
+}

@@ -71,6 +71,8 @@ type operation struct {
 	unsure  bool   // Oracle.end skips this read, as its node changed to other data or was replaced.
 	ousted  uint64 // For a flush, this is when its Primary was replaced, or 0 if it was not.
 	then    func(*operation)
+
+	oneOfTwo bool // The flush began on one of the two Primaries of a migration.
 }
 
 func (op *operation) isWrite() bool {
@@ -274,7 +276,7 @@ func candidate(l []version, i int) bool {
 // its successor.
 func (o *Oracle) covers(flush *operation, write *version) bool {
 	isSuccessors := flush.ousted != 0 && write.begin >= flush.ousted
-	return write.end < flush.begin && (write.node == flush.node || !o.two && !isSuccessors)
+	return write.end < flush.begin && (write.node == flush.node || !o.two && !flush.oneOfTwo && !isSuccessors)
 }
 
 // flushed marks as stable the answered writes that a flush covers.
