@@ -15,6 +15,7 @@ const (
 	upToDate     = state.UpToDate
 )
 
+// Rule 21 gives a Secondary's disk its state.
 func TestJudgeDisk(t *testing.T) {
 	equal := Primary{HasStamps: true, SameGeneration: true, SameData: true}
 	beside := func(disk state.Disk, p Primary) Secondary { return Secondary{Disk: disk, HasPrimary: true, Primary: p} }
@@ -27,6 +28,7 @@ func TestJudgeDisk(t *testing.T) {
 		{"our applications saw more", Secondary{Disk: upToDate, LacksShownData: true}, Verdict{Disk: outdated}},
 		{"a witness beats an equal Primary", Secondary{Disk: upToDate, Superseded: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
 		{"so does an excuse", Secondary{Disk: outdated, StaysExcused: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
+		{"a disk that awaits a recheck does not follow", Secondary{Disk: upToDate, Rechecks: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},
 		{"equal data begin to follow", beside(outdated, equal), joins},
 		{"a follower keeps its own count", beside(upToDate, Primary{Followed: true, HasStamps: true, SameGeneration: true}), follows},
 		{"a kernel's follower takes the kernel's", beside(upToDate, Primary{Followed: true, SameGeneration: true, SameData: true}), joins},
@@ -55,6 +57,7 @@ func TestJudgeDisk(t *testing.T) {
 	}
 }
 
+// Rule 21 compares the disks while no Primary is known.
 func TestSurvey(t *testing.T) {
 	mine := standing.Standing{Disk: consistent, Gen: 10, Stamp: standing.Stamp{Line: 1, At: 5}, Sure: 5}
 	peer := func(disk state.Disk, gen, at uint64, flags standing.Flags) standing.Standing {
@@ -83,6 +86,7 @@ func TestSurvey(t *testing.T) {
 	}
 }
 
+// Rule 22 gives a peer's disk its state.
 func TestJudgePeerDisk(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -110,6 +114,7 @@ func TestJudgePeerDisk(t *testing.T) {
 	}
 }
 
+// Rule 22 ends a connection whose two nodes cannot agree.
 func TestRivalry(t *testing.T) {
 	for _, c := range []struct {
 		Rivalry

@@ -2,6 +2,7 @@ package cluster
 
 import "testing"
 
+// Rule 20 takes a Primary through the beginning of a generation.
 func TestNextStep(t *testing.T) {
 	type g = NewGeneration
 	for _, c := range []struct {

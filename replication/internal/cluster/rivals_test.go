@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
+// Rule 28 says when a connection between two Primaries is given up.
 func TestRivals(t *testing.T) {
 	one, two := nodes.Of(0), nodes.Of(0, 31)
 	for _, c := range []struct {
