@@ -1,43 +1,81 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
 
-// This file ends a record that can never allow a promotion again, although all disks are connected (rule 15).
+// This file ends a volume's record (rule 15). Package record decides when, and this file gives it the facts.
 
-// confirmedNeedForRepair says why the record has to end, or returns "". What we have heard from a peer may be
-// older than the record: reports overtake standings, and a connection may have broken unnoticed. So we ask all
-// peers for a new standing, and go by their answers.
-func (d *Device) confirmedNeedForRepair() string {
-	l := &d.ledger
-	why, newest := d.needForRepair(), l.rules.Newest().Position
-	isAsked := l.doubts && l.doubted == newest
-	l.doubts, l.doubted = why != "", newest
-	if l.doubts && !isAsked {
-		d.askForStandings()
-	}
-	if d.anyMember((*PeerDevice).silent) {
-		return ""
-	}
-	return why
+// endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
+var endTexts = map[record.Reason]string{
+	record.OlderPeer:       "it names two Primaries, and a peer runs an older urbd",
+	record.PromotedWithout: "this node was promoted without it",
+	record.Fencing:         "the fence-peer handler answers for the voters that are away",
+	record.VotesLost:       "all disks are connected, but too many voters have lost their vote",
+	record.NoCurrentDisk:   "all disks are connected, and none of them has the data that it names",
 }
 
-// needForRepair says why the record seems to be of no more use, or returns "". A vote that cannot be stored is no
-// reason. Its node could not store the end either, and would have the record back after a restart.
-func (d *Device) needForRepair() string {
-	switch {
-	case d.wasReplaced(): // Without the record we would go on as Primary (rule 13).
-	case !d.disksDecide() || !d.reachesMostVoters() || d.anotherMayWrite():
-	case d.majorityIsLost() && d.unstoredVotes() == 0:
-		return "all disks are connected, but too many voters have lost their vote"
-	case !d.someDiskIsCurrent():
-		return "all disks are connected, and none of them has the data that it names"
+// endRecordIfDue ends the record if rule 15 has a reason for that.
+func (d *Device) endRecordIfDue() {
+	l := &d.ledger
+	if !l.rules.InForce() {
+		return
 	}
-	return ""
+	facts := d.recordSurroundings()
+	why, ask := l.ending.Judge(&l.rules, &facts)
+	if ask {
+		d.askForStandings()
+	}
+	switch {
+	case why == record.NoReason:
+	case why.IsRepair() && d.anyMember((*PeerDevice).silent):
+	case why == record.Obstacle:
+		d.endRecord(d.recordObstacle())
+	default:
+		d.endRecord(endTexts[why])
+	}
+}
+
+// recordSurroundings collects what rule 15 needs to know.
+func (d *Device) recordSurroundings() record.Surroundings {
+	c := d.c
+	return record.Surroundings{
+		HasObstacle:     d.recordObstacle() != "",
+		CountsMajority:  c.countsMajority(),
+		InUse:           c.inUse(),
+		Candidate:       c.electing > 0,
+		Replaced:        d.wasReplaced(),
+		Fenced:          d.fencingGivesQuorum(),
+		Members:         d.memberSet(),
+		Mesh:            d.configuredNodes(),
+		AllDisks:        d.disksDecide(),
+		CurrentDisk:     d.someDiskIsCurrent(),
+		AnotherMayWrite: d.anotherMayWrite(),
+	}
+}
+
+// endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
+func (d *Device) endRecord(why string) {
+	if d.ledger.rules.InForce() {
+		d.ledger.rules.End()
+		d.traceRecord("the record has ended: " + why)
+		d.c.followQuorum()
+		d.c.markRulesDue()
+	}
+}
+
+// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has
+// declared half of its voters gone. A configured peer is not gone, even if our options give it no vote.
+func (d *Device) endRecordOfForgottenVoters() {
+	facts := d.recordFacts()
+	if d.recorded() && !record.IsMajority(facts.Mesh|facts.Disks, d.ledger.rules.Newest().Voters) {
+		d.endRecord("forget-peer has removed too many of its voters")
+	}
 }
 
 // endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected and
@@ -50,33 +88,21 @@ func (d *Device) endRecordOfEarlierVolume() {
 	}
 }
 
+// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while some peer counts as fenced. It does
+// not check that the quorum depends on that peer.
+func (d *Device) fencingGivesQuorum() bool {
+	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.net.Fencing != FPDontCare }
+	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
+}
+
 // disksDecide reports whether all disks are there to be compared. A node that only our peers have in their
 // configuration may have a disk too. We know of such nodes only under a record, from the reports of the peers.
 func (d *Device) disksDecide() bool {
 	var unknown nodes.Set
 	if d.recorded() {
-		unknown = d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.c.self()
-	}
-	for _, p := range d.peerDevices() {
-		if p != nil {
-			unknown &^= p.conn.node()
-		}
+		unknown = d.ledger.rules.ConfiguredOn(d.memberSet()) &^ d.configuredNodes()
 	}
 	return unknown == 0 && d.seesAll() && (d.attached() || d.client)
-}
-
-// reachesMostVoters reports whether a majority of the record's voters are connected, whether or not they still have
-// their votes. A minority cannot tell that it knows all disks: a node with new meta data knows only those in its
-// configuration, and del-peer takes them out of that.
-func (d *Device) reachesMostVoters() bool {
-	return record.IsMajority(d.memberSet()|d.c.self(), d.ledger.rules.Newest().Voters)
-}
-
-// majorityIsLost reports whether the record would lack a majority even if all configured nodes were connected. A voter
-// that is merely away may still have its vote.
-func (d *Device) majorityIsLost() bool {
-	lost := d.lostVotes()
-	return lost != 0 && !record.IsMajority(d.recordFacts().Mesh&^lost, d.ledger.rules.Newest().Voters)
 }
 
 // anotherMayWrite reports whether another node is Primary, or may still be according to what the peers have last

@@ -51,7 +51,7 @@ func (d *Device) recordVerdict() recordVerdict {
 		return recordVerdict{}
 	}
 	rules := &d.ledger.rules
-	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced() && !d.ledger.unrecorded,
+	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced() && !d.ledger.ending.Unrecorded(),
 		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
 }
 
@@ -242,62 +242,10 @@ func (d *Device) pingMembers() {
 	}
 }
 
-// reasonToEndRecord says why the record has to end now, or returns "" (rule 15).
-func (d *Device) reasonToEndRecord() string {
-	c, l := d.c, &d.ledger
-	if !l.rules.InForce() {
-		return ""
-	}
-	members := d.memberSet()
-	if why := d.recordObstacle(); why != "" && (members != 0 || c.inUse() || c.electing > 0) {
-		return why // A node that is alone may still be in the middle of being configured.
-	}
-	if !d.recorded() {
-		return ""
-	}
-	if l.rules.MeetsOlderPeer() {
-		return "it names two Primaries, and a peer runs an older urbd"
-	}
-	l.unrecorded = l.unrecorded && c.inUse() && l.rules.Replaced()
-	if l.unrecorded {
-		return "this node was promoted without it"
-	}
-	if !d.wasReplaced() && !d.reachesMostVoters() && d.fencingGivesQuorum() {
-		return "the fence-peer handler answers for the voters that are away"
-	}
-	return d.confirmedNeedForRepair()
-}
-
-// endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
-func (d *Device) endRecord(why string) {
-	if d.ledger.rules.InForce() {
-		d.ledger.rules.End()
-		d.traceRecord("the record has ended: " + why)
-		d.c.followQuorum()
-		d.c.markRulesDue()
-	}
-}
-
-// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has
-// declared half of its voters gone. A configured peer is not gone, even if our options give it no vote.
-func (d *Device) endRecordOfForgottenVoters() {
-	facts := d.recordFacts()
-	if d.recorded() && !record.IsMajority(facts.Mesh|facts.Disks, d.ledger.rules.Newest().Voters) {
-		d.endRecord("forget-peer has removed too many of its voters")
-	}
-}
-
 // afterVotesAreStored calls then when no volume has a vote left to store.
 func (c *Core) afterVotesAreStored(then func()) {
 	storing := func(d *Device) bool { return d.ledger.rules.Storing() }
 	c.whenOrAt(c.now+voteStorePatience, func() bool { return !c.cluster.rulesDue && !slices.ContainsFunc(c.vols, storing) }, then)
-}
-
-// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while some peer counts as fenced. It does
-// not check that the quorum depends on that peer.
-func (d *Device) fencingGivesQuorum() bool {
-	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.net.Fencing != FPDontCare }
-	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
 }
 
 // spareVoters returns the voters that the next records are to drop: those that have been forgotten, and those that a

@@ -17,10 +17,10 @@ import (
 
 // ledger is the state that a volume keeps in order to agree on its record with the other nodes.
 type ledger struct {
-	rules record.Node
+	rules  record.Node
+	ending record.Ending
 
 	fresh      uint64 // The UUID that was drawn for the generation that we are trying to begin, or 0.
-	unrecorded bool   // We were promoted while we knew of no record.
 	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
 	unserved   bool   // The volume was added to a Primary, and has not yet had data that applications may see.
 	verdict    recordVerdict
@@ -30,9 +30,6 @@ type ledger struct {
 
 	traced         Promise // The promise that the log has last named.
 	tracedLostVote bool    // The log has said that our vote is lost.
-
-	doubts  bool            // The record seems to need a repair, and we have asked the peers for their standings.
-	doubted record.Position // The record about which we have asked them.
 
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 	blocksUntil   int64 // Until then we may hold up the other Primary: see leaveBlockedPartner.
@@ -113,10 +110,21 @@ func (d *Device) memberSet() (set nodes.Set) {
 	return set
 }
 
+// configuredNodes returns all nodes in our configuration, this one included.
+func (d *Device) configuredNodes() nodes.Set {
+	set := d.c.self()
+	for _, p := range d.peerDevices() {
+		if p != nil {
+			set |= p.conn.node()
+		}
+	}
+	return set
+}
+
 // recordFacts collects what the rules need to know.
 func (d *Device) recordFacts() record.Facts {
 	c, pl := d.c, &d.place
-	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: c.self(), Members: d.memberSet(),
+	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: d.configuredNodes(), Members: d.memberSet(),
 		NoData: !pl.leads, MayJoin: c.optionsAllowTwoPrimaries()}
 	if d.client {
 		f.TieBreakers = c.self()
@@ -125,15 +133,12 @@ func (d *Device) recordFacts() record.Facts {
 	}
 	for _, p := range d.peerDevices() {
 		switch {
-		case p == nil:
-			continue
-		case p.hasNoVote():
+		case p == nil || p.hasNoVote():
 		case p.client():
 			f.TieBreakers |= p.conn.node()
 		default:
 			f.Disks |= p.conn.node()
 		}
-		f.Mesh |= p.conn.node()
 	}
 	if d.recorded() {
 		unknown := d.ledger.rules.Newest().Voters &^ f.Mesh
@@ -190,9 +195,7 @@ func (d *Device) stepRecord() {
 	d.traceLostVote()
 	// A new daemon may count as replaced only for a moment, by a promotion that is then withdrawn (rule 18).
 	l.added = l.added && c.inUse() && !l.rules.Elected() && (c.resuming || !c.isReplaced())
-	if why := d.reasonToEndRecord(); why != "" {
-		d.endRecord(why)
-	}
+	d.endRecordIfDue()
 	for {
 		before, facts := l.rules, d.recordFacts()
 		l.rules.Step(&facts)

@@ -296,7 +296,7 @@ func (d *Device) reliesOnOldStanding() bool {
 func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 	for _, d := range c.vols {
 		d.saveBeforePromotion()
-		d.ledger.unrecorded = !d.recorded() && (!c.resuming || cmd.Force)
+		d.ledger.ending.NotePromotion(!d.recorded() && (!c.resuming || cmd.Force))
 		if cmd.Force {
 			d.chooseOwnBranch()
 		}

@@ -156,7 +156,8 @@ func TestWhatEachRuleAllows(t *testing.T) {
 	}
 }
 
-// Rules 19 to 28 belong to the layer below the record, and rules 14 to 18 are not for safety.
+// Rules 19 to 28 belong to the layer below the record, and have their tables in package cluster. Rules 14 to 18 are not
+// for safety. end_test.go has the reasons of rule 15.
 func TestEachRuleHasARow(t *testing.T) {
 	for number := ruleCounts; number <= ruleConsent; number++ {
 		rows := forbidding

@@ -307,10 +307,6 @@ func (n *Node) losePair(peer int) {
 	}
 }
 
-// MeetsOlderPeer reports whether the record has two Primaries, and a peer does not know what that means. The
-// caller then ends the record (rule 15).
-func (n *Node) MeetsOlderPeer() bool { return n.newest.Pairing == Together && n.pair.older != 0 }
-
 // Hosts returns the connected Primaries that the record names, and beside which this node could be promoted.
 func (n *Node) Hosts() nodes.Set { return n.newest.Primaries() & n.pair.stay }
 
