@@ -214,6 +214,11 @@ func (p *PeerDevice) forgetIfEqual() {
 	if p.repl != state.Established || w.offer.Received || p.recv.active || p.ov.found > 0 {
 		return
 	}
+	if state.Repl(p.peerRepl) == state.Ahead {
+		// The peer reports writes that it keeps from us, and its standing may be older than those reports. Our bits
+		// alone say what the next resync copies, because it begins without an exchange of bitmaps (rule 23).
+		return
+	}
 	mine, theirs := p.ourStanding(), p.peerStanding()
 	if mine.TwoWrite() && (p.mayLackWrite() || p.dev.c.anyUnreachable(mine.Writers)) {
 		// The bits may stem from a Primary that we or the peer have lost, perhaps unnoticed. Positions cannot
