@@ -100,6 +100,7 @@ func (d *Device) verdict() cluster.Verdict {
 		PrimaryLost:       c.cluster.primaryLost || c.anyUnreachable(pl.writers),
 		PrimaryOutOfReach: c.anyUnreachable(c.cluster.knownPrimaries),
 		Draining:          pl.writers != 0,
+		Unflushed:         c.anyUnreachable(pl.writers),
 	}
 	var leader standing.Standing
 	if p := d.primaryToFollow(); p != nil {

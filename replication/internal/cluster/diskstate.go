@@ -25,6 +25,7 @@ type Secondary struct {
 	PrimaryLost       bool // A Primary's connection broke, and it is not known yet whether it still writes.
 	PrimaryOutOfReach bool // The cluster has a Primary that is not connected to us.
 	Draining          bool // The last writes of a former Primary are not yet stable and marked.
+	Unflushed         bool // That Primary is out of reach, so its last writes may be only in the disk's cache.
 }
 
 // Primary describes how a Secondary's disk relates to a connected Primary.
@@ -61,6 +62,10 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 		v = inDoubt(s.Disk, "this node was Primary without quorum")
 	case s.HasPrimary:
 		v = s.Primary.judge(s.Disk)
+		if v.Follows && !s.Primary.Followed && s.Unflushed {
+			// A Primary's flush waits only for its own writes. It relies on its followers for all earlier ones.
+			v = inDoubt(s.Disk, "the writes of a lost Primary are not flushed yet")
+		}
 	case s.PrimaryLost:
 		v = inDoubt(s.Disk, "the Primary has gone")
 	case s.PrimaryOutOfReach:

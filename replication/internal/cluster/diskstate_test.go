@@ -30,6 +30,8 @@ func TestJudgeDisk(t *testing.T) {
 		{"so does an excuse", Secondary{Disk: outdated, StaysExcused: true, HasPrimary: true, Primary: equal}, Verdict{Disk: outdated}},
 		{"a disk that awaits a recheck does not follow", Secondary{Disk: upToDate, Rechecks: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},
 		{"equal data begin to follow", beside(outdated, equal), joins},
+		{"equal data wait for the flush of a lost Primary", Secondary{Disk: consistent, Unflushed: true, HasPrimary: true, Primary: equal}, Verdict{Disk: consistent}},
+		{"a follower does not wait for it", Secondary{Disk: upToDate, Unflushed: true, HasPrimary: true, Primary: Primary{Followed: true, IsOneOfTwo: true}}, follows},
 		{"a follower keeps its own count", beside(upToDate, Primary{Followed: true, HasStamps: true, SameGeneration: true}), follows},
 		{"a kernel's follower takes the kernel's", beside(upToDate, Primary{Followed: true, SameGeneration: true, SameData: true}), joins},
 		{"two Primaries may be a generation apart", beside(upToDate, Primary{Followed: true, IsOneOfTwo: true}), follows},
