@@ -291,9 +291,11 @@ func (s *scene) judge() {
 		// The applications of the repair write anywhere, which two Primaries must not do if one is a client.
 		s.within(60*Second, func() bool { return !slices.ContainsFunc(s.Nodes, isRising) })
 	}
-	if all := s.inUse(); s.migrating && len(all) > 1 {
-		s.within(Second, s.InSync)
-		s.endMigration(all[0])
+	for range 2 { // A replaced Primary may be left beside two others, so the migration can take two demotions to end.
+		if all := s.inUse(); s.migrating && len(all) > 1 {
+			s.within(Second, s.InSync)
+			s.endMigration(all[0])
+		}
 	}
 	s.repair()
 }
