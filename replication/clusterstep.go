@@ -64,6 +64,7 @@ func (d *Device) runVolumeRules() {
 	d.lead()
 	d.stepRecord()
 	d.goBackToRecordedGeneration()
+	d.returnToConfirmedGeneration()
 	d.witnessOwnData()
 	d.judgeDisk()
 	for p := range d.members() {

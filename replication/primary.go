@@ -181,6 +181,23 @@ func (d *Device) goBackToRecordedGeneration() {
 	}
 }
 
+// returnToConfirmedGeneration undoes a withdrawal when the record has taken the withdrawn generation as its Gen after
+// all. That happens on the word of a second Primary (rule 33). A Primary that stayed in the generation before it would
+// refuse its own disk, which may be the only current one (rule 19).
+func (d *Device) returnToConfirmedGeneration() {
+	c := d.c
+	if d.unseen == 0 || !c.inUse() || !d.recorded() || d.ledger.rules.Newest().Gen != plainGen(d.unseen) {
+		return
+	}
+	isNext := d.unseenIsNext() || isDrawnByOther(d.unseen, d.ids.Exposed, d.configuredNodes(), c.cfg.NodeID)
+	if !isNext || d.wasReplaced() || d.disk == state.UpToDate || d.peerServes() {
+		return
+	}
+	d.ids.Expose(d.unseen)
+	d.unseen, d.place.leads = 0, false
+	c.markRulesDue()
+}
+
 // announceData makes s the stamp of the data that applications see, and holds all requests until every peer has
 // said whether its disk has the same data.
 func (d *Device) announceData(s standing.Stamp) {

@@ -319,3 +319,36 @@ func TestLifeWithAFlushOnTheOtherPrimary(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// A begins a generation, stores it, and detaches its disk. The disk of the second Primary B then fails to store that
+// generation. A withdraws it, because no disk in reach has it, while the record confirms it on B's word. A's disk is now
+// the only current one, so A has to take it back.
+func TestRecordConfirmsAWithdrawnGeneration(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.primary(nB)
+		s.write(nA, 0, 1)
+		s.cut(nC, nA, nB)
+		write := s.submit(nA, replication.OpWrite, 1)
+		s.until("n0 uuid", func() {
+			s.vol(nB).disk.stick(Second / 2)
+			s.vol(nB).disk.MetaErrors = 1
+		})
+		s.Run(Second / 10)
+		s.stall(s.Nodes[nA], s.Nodes[nB], wire.Data, Second) // B still counts on A's disk when its own fails.
+		s.Nodes[nA].Command(command{Kind: replication.CmdDetach, Force: true})
+		s.are(state.Diskless, nA, nB)
+		s.vol(nB).disk.endErrors()
+		s.do(nB, deposing)
+		s.healAll()
+		s.Run(15 * Second)
+		s.attachAll()
+		s.ends(write, 0)
+	}, suspending, twoPrimaries)
+}
+
+func TestLifeWithAWithdrawnGenerationThatIsConfirmed(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 97530692, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
