@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 
@@ -105,14 +106,46 @@ func (d *Device) leaveBlockedPartner() {
 	}
 }
 
-// recordAllowsWrite reports whether the Primary may begin a write now. A Primary that has gone on without its partner
-// waits until the partner's last writes have reached all disks, so that they cannot overwrite a later write.
+// recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
-	rules := &d.ledger.rules
-	if rules.Newest().Pairing == record.Apart && d.anyMember((*PeerDevice).servesAnother) {
-		return false
+	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+}
+
+// owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's
+// last writes. They could overwrite a later write of ours, so our writes wait (rule 30). A disk that is Consistent or
+// Outdated gets none of our writes, and is left behind like one that is not connected.
+func (p *PeerDevice) owesPartnersWrites() bool {
+	getsOurWrites := p.disk != state.Consistent && p.disk != state.Outdated
+	return p.dev.ledger.rules.Newest().Pairing == record.Apart && getsOurWrites && p.servesAnother()
+}
+
+// dropPeersOwingWrites ends the connection to each peer that owes the partner's writes for as long as it might owe an
+// ack. A hanging disk would otherwise hold up this Primary without a limit, because none of our requests is with it.
+func (d *Device) dropPeersOwingWrites() {
+	c, l := d.c, &d.ledger
+	if !c.inUse() || !d.anyMember((*PeerDevice).owesPartnersWrites) {
+		l.owedSince = 0
+		return
 	}
-	return rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+	l.owedSince = cmp.Or(l.owedSince, c.now)
+	for p := range d.members() {
+		if p.owesPartnersWrites() && c.now >= p.answerDue(l.owedSince) {
+			p.conn.fail(state.Timeout, "the peer does not finish the last writes of the other Primary")
+		}
+	}
+}
+
+// owedWritesDue returns the time at which dropPeersOwingWrites drops the next peer, or 0.
+func (d *Device) owedWritesDue() (due int64) {
+	if d.ledger.owedSince == 0 {
+		return 0
+	}
+	for p := range d.members() {
+		if at := p.answerDue(d.ledger.owedSince); p.owesPartnersWrites() && (due == 0 || at < due) {
+			due = at
+		}
+	}
+	return due
 }
 
 // hasDataOfFormerPartner reports whether the peer's disk has gone on with the other of two Primaries, which may have been

@@ -33,6 +33,7 @@ type ledger struct {
 
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 	blocksUntil   int64 // Until then we may hold up the other Primary: see leaveBlockedPartner.
+	owedSince     int64 // Since then a peer has owed the writes of the other Primary: see dropPeersOwingWrites.
 }
 
 // reports is what two nodes have reported of a volume on their present connection.
@@ -222,6 +223,7 @@ func (d *Device) stepRecord() {
 	l.givesWay = givesWay
 	d.leaveOtherPrimarysNodes()
 	d.leaveBlockedPartner()
+	d.dropPeersOwingWrites()
 	if l.traced == PromiseRecord && !l.rules.InForce() {
 		d.traceRecord("a peer has ended the record")
 	} else if l.traced != PromiseRecord && d.recorded() {
@@ -250,6 +252,9 @@ func (d *Device) recordTimer() int64 {
 		return 0
 	}
 	at := d.ledger.rules.NextTimer()
+	if due := d.owedWritesDue(); due != 0 && (at == 0 || due < at) {
+		at = due
+	}
 	if at != 0 && at <= d.c.now {
 		d.c.markRulesDue()
 		return 0
