@@ -193,6 +193,7 @@ func (p *PeerDevice) decline() {
 // offer of the peer's.
 func (p *PeerDevice) hearOfferOrReply() {
 	w := p.exchange()
+	p.metNewDisk = p.dev.isFirstDay(p.dev.ids.Current())
 	means := w.offer.HearBitmap(p.repl, state.Repl(p.peerRepl), p.conn.tradesOffers())
 	if means == cluster.Accepted {
 		p.startSource()
@@ -381,6 +382,9 @@ func (d *Device) restBeforeResync() {
 // inherit gives our disk the source's generations, and the stamp that goes with its data.
 func (p *PeerDevice) inherit() {
 	d, pl := p.dev, &p.dev.place
+	if d.isFirstDay(d.ids.Current()) && !d.isFirstDay(p.exchange().said.Current) {
+		p.markForUnmetDisks()
+	}
 	t := d.generations()
 	t.Inherit(p.exchange().said)
 	d.keepGenerations(t)

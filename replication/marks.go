@@ -82,6 +82,22 @@ func (p *PeerDevice) markThirdsAhead() {
 	}
 }
 
+// markForUnmetDisks is called when a resync from this peer takes our disk out of day 0. The disk may replace one that
+// had writes which the source lacks. A third disk may have those writes too, and has no bit for them toward this node.
+// If it has met our disk at day 0, it has sent us the bits of all its writes. Toward any other disk we mark every block
+// (rule 23). Those bits are dropped without a resync if the two disks turn out to be equal.
+func (p *PeerDevice) markForUnmetDisks() {
+	d := p.dev
+	for _, q := range d.peerDevices() {
+		if q == nil || q == p || q.metNewDisk {
+			continue
+		}
+		if theirs := q.peerStanding(); !q.established() || theirs.Disk < state.Inconsistent || !d.isFirstDay(theirs.Gen) {
+			q.fullSync(func(bool) {})
+		}
+	}
+}
+
 // thirdBitsAreStored reports whether a resync block may be written. A block that became dirty after the resync began
 // must wait until its bits toward third nodes are on disk, unless the activity log covers it.
 func (p *PeerDevice) thirdBitsAreStored(r *peerReq) bool {

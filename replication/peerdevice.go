@@ -93,6 +93,8 @@ type PeerDevice struct {
 	// that we have cleared since then stands for a block that the peer has received. The flag is cleared when the peer
 	// shows the tally of another disk, or when we attach a disk.
 	hasOfferedAll bool
+	// metNewDisk is true if the peer has sent us its bitmap while our disk was of day 0: see markForUnmetDisks.
+	metNewDisk bool
 
 	// ledBesideAnother is true if the peer's last standing as a Primary with data named a second Primary. Our stamp has
 	// then not adopted the peer's count of writes.

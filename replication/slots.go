@@ -17,7 +17,7 @@ func (d *Device) assignSlots() {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
-			p.hasOfferedAll = false
+			p.hasOfferedAll, p.metNewDisk = false, false
 			d.assignSlot(p)
 		}
 	}

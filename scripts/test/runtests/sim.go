@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "15d38d6d5828c382"
 	lives9Digest  = "b715910d98901d13"
-	clusterDigest = "3f70665de999bbaa"
+	clusterDigest = "cbfde0fac482868c"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
