@@ -23,7 +23,11 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 		if d.waiting.head == o { // it failed before all of it was issued
 			d.waiting.pop()
 		}
-		d.ended(o)
+		if o.isListed {
+			d.flushEnded(o)
+		} else {
+			d.ended(o)
+		}
 	}
 	d.pump()
 }

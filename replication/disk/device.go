@@ -59,6 +59,8 @@ type Device struct {
 
 	flusher  *op  // The one operation that may flush the page cache now.
 	flushers fifo // The operations that wait for it.
+
+	flushes []*op // With direct I/O: the flushes of the data device that are under way, oldest first.
 }
 
 // lane is a part of an operation in the kernel.

@@ -50,6 +50,7 @@ type op struct {
 	errno  int32  // the first error
 
 	forsaken bool // it was given up
+	isListed bool // The current phase is a flush in Device.flushes.
 }
 
 // begin starts a phase.

@@ -97,6 +97,7 @@ func (d *Device) issue(o *op) {
 	}
 	o.issued += max(l.n, 1)
 	o.lanes++
+	d.noteFlush(o)
 	d.send(l)
 }
 

@@ -69,14 +69,14 @@ func (s *saga) mayOvertake(n, o *Node) bool {
 // checkGoodDisksHave checks a write, discard or write of zeroes that is being answered under protocol C. All its sectors
 // must be on every disk that both its own node and the Primary take for UpToDate. Without this check, a missing write
 // would show only if a later resync happened to run in the wrong direction, which is rare. A write without FUA may be
-// missing on a disk that has dropped its cache, as long as the error still waits for that disk's paused daemon.
+// missing on a disk that has dropped its cache, as long as the error has not reached that disk's daemon.
 func (s *saga) checkGoodDisksHave(v *Volume, op *operation) {
 	if s.Conf.Net.Protocol != replication.ProtocolC {
 		return
 	}
 	for _, o := range s.Nodes {
 		theirs := o.vols[v.num]
-		if o.Core == nil || !theirs.attached || !op.fua && theirs.hasLostCacheInPause() {
+		if o.Core == nil || !theirs.attached || !op.fua && theirs.hasUnreportedCacheLoss() {
 			continue
 		}
 		sector, isMissing := s.oracle.missingSector(op, theirs.disk.now.data)

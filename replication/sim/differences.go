@@ -40,15 +40,17 @@ func (s *saga) judgeDifferences(v *Volume, others []*Node) {
 }
 
 // isRunning reports whether a core has the disk in use. A failed flush counts as a power cut of the disk (rule 36),
-// also while a paused core has not heard of it. As after any power cut, the differences may then be only in the
+// also while the core has not heard of it. As after any power cut, the differences may then be only in the
 // activity log, and the next attach turns them into bits.
 func (v *Volume) isRunning() bool {
-	return v != nil && v.n.Core != nil && v.attached && !v.hasLostCacheInPause()
+	return v != nil && v.n.Core != nil && v.attached && !v.hasUnreportedCacheLoss()
 }
 
-// hasLostCacheInPause reports whether the disk has dropped its cache with an error that still waits for the core.
-func (v *Volume) hasLostCacheInPause() bool {
-	return slices.ContainsFunc(v.n.late, func(ev replication.Event) bool { return ev.Errno != 0 && ev.Now == v.disk.forgotAt })
+// hasUnreportedCacheLoss reports whether the disk has dropped its cache with an error that has not reached the
+// core yet. The disk may be slow to report the error, or the daemon may be paused.
+func (v *Volume) hasUnreportedCacheLoss() bool {
+	at := v.disk.reportsLossAt
+	return v.n.w.now < at || slices.ContainsFunc(v.n.late, func(ev replication.Event) bool { return ev.Errno != 0 && ev.Now == at })
 }
 
 // judgeTwoDisks fails the life if two disks differ in a sector that neither core knows may differ. It judges only

@@ -23,8 +23,8 @@ type Disk struct {
 	ReadErrors, WriteErrors, MetaErrors, FlushErrors float64
 	// If forgets is set, a failed flush drops the cache, so the next flush succeeds without the lost data. Linux treats
 	// the dirty pages of a file in the same way. The disk calls forgets to tell the oracle of the loss.
-	forgets  func()
-	forgotAt int64 // A failed flush last dropped the cache at this time.
+	forgets       func()
+	reportsLossAt int64 // At this time the disk reports the error of the last flush that has dropped its cache.
 
 	unreadable, unwritable []sectorRange // Bad sectors. Overwriting an unreadable range repairs it.
 	full                   bool          // Writes of data fail for lack of space.
@@ -197,6 +197,9 @@ func (d *Disk) flush(n int) {
 // begin records that an I/O is in flight. The caller calls land when the I/O ends.
 func (d *Disk) begin(x *write) *write {
 	x.covers = len(d.cache)
+	if d.w.now < d.reportsLossAt { // The package disk fails a flush if an earlier one that is still under way fails.
+		x.covers, x.overtaken = 0, true
+	}
 	d.flying = append(d.flying, x)
 	return x
 }
@@ -240,12 +243,13 @@ func (d *Disk) dropCache() {
 }
 
 // failFlush is called when a flush fails, also one that is part of a durable write.
-func (d *Disk) failFlush() {
+// The error is reported reportsAfter nanoseconds later.
+func (d *Disk) failFlush(reportsAfter int64) {
 	d.w.cacheDoubtedAt = d.w.now
 	if d.forgets != nil && d.Volatile {
 		d.w.Cover["a failed flush drops the cache"]++
 		d.forgets()
-		d.forgotAt = d.w.now
+		d.reportsLossAt = d.w.now + reportsAfter
 		d.dropCache()
 		for _, x := range d.flying {
 			x.covers, x.overtaken = 0, true

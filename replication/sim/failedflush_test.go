@@ -221,7 +221,7 @@ func (s *stage) losesCacheInPause(n int, pause int64) *operation {
 	flush := s.vol(nA).Submit(replication.OpFlush, 0, 0, false, nil)
 	s.Wait(Second, "the flush of the disk", func() bool { return v.inflight > 0 })
 	s.Nodes[n].Pause(pause)
-	s.Wait(Second, "the loss of the cache", v.hasLostCacheInPause)
+	s.Wait(Second, "the loss of the cache", v.hasUnreportedCacheLoss)
 	v.disk.endErrors()
 	return flush
 }
@@ -260,5 +260,13 @@ func TestLifeWithAFailedFlushInAPause(t *testing.T) {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true}); l.Fail != nil {
 			t.Errorf("seed %d: %s", seed, l.Fail.What)
 		}
+	}
+}
+
+// A failed write of meta data drops the cache, and the disk reports it late. Meanwhile a write without FUA is answered,
+// and the flush of its epoch must not succeed.
+func TestLifeWithAFailedFlushThatIsReportedLate(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 98900327, Races: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
 	}
 }

@@ -544,7 +544,7 @@ func (n *Node) startMeta(m replication.MetaIO) {
 			errno = errIO
 			n.w.Cover["error of meta data"]++
 			if m.Durable {
-				d.failFlush()
+				d.failFlush(d.metaLingers)
 			}
 		} else {
 			if m.Durable {
@@ -611,7 +611,7 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 		}
 		v.digestFailed = v.digestFailed || io.Sum != ""
 		if io.Op == replication.OpFlush {
-			d.failFlush()
+			d.failFlush(0)
 		}
 	}
 	switch {

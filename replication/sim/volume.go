@@ -124,7 +124,7 @@ func (v *Volume) flushBeforeAttach() bool {
 		return true
 	}
 	v.n.tracef("I/O error: flush of volume %d before its attach", v.num)
-	v.disk.failFlush()
+	v.disk.failFlush(0)
 	v.n.Command(replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.num)})
 	return false
 }
