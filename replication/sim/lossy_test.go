@@ -80,3 +80,10 @@ func TestLivesOfRaces(t *testing.T) {
 		}
 	}
 }
+
+// With reads that take up to a second, the resync of this life needs more time than a repair has.
+func TestRaceWithALongResync(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 98921940, Skewed: true, Races: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/transport/wire"
@@ -55,8 +56,11 @@ func (s *saga) race() {
 	if s.dice.Chance(0.2) {
 		s.cutAllPower()
 	}
+	// The delays last into the repair. They end after a while, because a resync of a large volume would take too long.
+	endDelays := sync.OnceFunc(func() { slow.disk.delay, slow.meta.metaLingers = nil, 0 })
+	s.after(100*Second, endDelays)
 	s.repair()
-	slow.disk.delay, slow.meta.metaLingers = nil, 0
+	endDelays()
 	s.resumePromise()
 }
 
