@@ -140,6 +140,7 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 	return cluster.Primary{Followed: followed, SameGeneration: same,
 		HasStamps:    p.conn.sendsStandings(),
 		IsOneOfTwo:   d.leaders() != p.conn.node(),
+		NamesPartner: leader.Writers&^p.conn.node() != 0 && p.conn.sendsStandings(),
 		DiskIsAhead:  !same && d.descent().Stems(leader.Shown),
 		ByProposal:   d.aheadByProposal(leader.Shown),
 		SameData:     same && d.hasDataOf(p, leader),

@@ -352,3 +352,33 @@ func TestLifeWithAWithdrawnGenerationThatIsConfirmed(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// A begins a generation and is demoted. The client C has followed into that generation, but its vote on the demotion
+// overtakes the standing that says so. A has the only good disk, and has to go on following C.
+func TestDemotedPrimaryIsAheadOfItsPartnersStanding(t *testing.T) {
+	for name, quorum := range map[string]setup{"record": suspending, "no record": func(*stage) {}} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.primary(nA)
+				s.primary(nC)
+				s.write(nC, 0, 1)
+				s.cut(nB, nA, nC)
+				s.write(nC, 1, 1)
+				write := s.submit(nA, replication.OpWrite, 2)
+				s.until("n0 uuid", func() { s.stall(s.Nodes[nC], s.Nodes[nA], wire.Data, Second) })
+				s.ends(write, 0)
+				const doubt = "n0 disk v0 c-1: UpToDate ->"
+				s.cues[doubt] = func() { s.failf("A has ceased to follow, so a write of C could make it Inconsistent") }
+				s.secondary(nA)
+				s.write(nC, 3, 1)
+				delete(s.cues, doubt)
+			}, quorum, twoPrimaries, clients(nC))
+		})
+	}
+}
+
+func TestLifeWithAVoteThatOvertakesAStanding(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 98020359, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}

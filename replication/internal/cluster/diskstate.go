@@ -33,6 +33,7 @@ type Primary struct {
 	Followed       bool // The disk followed a Primary until now.
 	HasStamps      bool // The Primary sends its standing, by which we would hear of a gap in its writes.
 	IsOneOfTwo     bool // Another Primary with data is connected too.
+	NamesPartner   bool // The Primary's last standing names another Primary, which may have been demoted since.
 	SameGeneration bool // The Primary's applications see the disk's generation.
 	DiskIsAhead    bool // The disk's generation descends from the one that they see.
 	ByProposal     bool // The disk's generation is one that a Primary proposed as the next.
@@ -82,8 +83,11 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 func (p *Primary) judge(disk state.Disk) Verdict {
 	follows := Verdict{Disk: state.UpToDate, Why: "the Primary has the same data", Follows: true}
 	missedNothing := p.SameGeneration && p.HasStamps && !p.AwaitsKernel
+	// The partner may have taken the disk to a later generation. Its demotion can overtake the standing in which this
+	// Primary says that it has that generation too.
+	isAheadWithPartner := p.DiskIsAhead && p.NamesPartner
 	switch {
-	case p.Followed && (missedNothing || p.IsOneOfTwo || p.ByProposal):
+	case p.Followed && (missedNothing || p.IsOneOfTwo || p.ByProposal || isAheadWithPartner):
 		return follows
 	case !p.SameGeneration && p.DiskIsAhead:
 		return Verdict{Disk: disk} // The Primary will hear that it is behind.
