@@ -87,3 +87,10 @@ func TestRaceWithALongResync(t *testing.T) {
 		t.Error(l.Fail.What)
 	}
 }
+
+// Without quorum two Primaries fork and answer no write. The third disk is Outdated, in the generation before the fork.
+func TestLifeWithAForkWithoutWrites(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 99005822, Skewed: true, Stalls: true, Lossy: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}

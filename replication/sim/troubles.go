@@ -363,6 +363,14 @@ func (s *saga) loses(n, o *Node) bool {
 	forked := func(a, b *Node) bool {
 		return slices.ContainsFunc(a.vols, func(v *Volume) bool { return s.descent.forked(v.gen(), b.vols[v.num].gen()) })
 	}
+	// If no write was answered on either side of a fork, that node may be from before the fork. It joins no side as long
+	// as neither is UpToDate, so the operator has to choose one.
+	isStuckSide := func(a *Node) bool {
+		return s.whole(a) && a.vols[0].Disk() != state.UpToDate && slices.ContainsFunc(s.Nodes, func(b *Node) bool { return forked(a, b) })
+	}
+	if side := slices.IndexFunc(s.Nodes, isStuckSide); side >= 0 && !forked(n, s.Nodes[winner]) && !forked(o, s.Nodes[winner]) {
+		winner = side
+	}
 	return forked(n, s.Nodes[winner]) && forked(n, o) && !forked(o, s.Nodes[winner])
 }
 
