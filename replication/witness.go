@@ -128,6 +128,9 @@ func (d *Device) witnessLeavingDisk() {
 	if d.bm == nil || d.c.inUse() || d.place.writers != 0 {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
+	if d.disk == state.Failed && !uuid.Same(d.meta.stableGen, d.ids.Current()) {
+		return // No disk may ever have stored this generation, and a witness of it would refuse all current disks.
+	}
 	if descent := d.descent(); d.place.witness.ContinuesIn(descent) {
 		d.place.witness.Newest = descent
 	}

@@ -87,3 +87,11 @@ func TestResumingPrimaryUsesAnOutdatedDiskOfTheNextGeneration(t *testing.T) {
 		s.ends(write, 0)
 	}, clients(nD), suspending)
 }
+
+// The Primary's disk fails to store the next generation. The target of its resync has just inherited that generation,
+// and fails to store it too. Neither node may become a witness of it.
+func TestLifeInWhichNoDiskStoresTheNextGeneration(t *testing.T) {
+	if l := LiveCluster(Options{Seed: 99104377, Skewed: true}); l.Fail != nil {
+		t.Error(l.Fail.What)
+	}
+}
