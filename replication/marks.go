@@ -84,8 +84,9 @@ func (p *PeerDevice) markThirdsAhead() {
 
 // markForUnmetDisks is called when a resync from this peer takes our disk out of day 0. The disk may replace one that
 // had writes which the source lacks. A third disk may have those writes too, and has no bit for them toward this node.
-// If it has met our disk at day 0, it has sent us the bits of all its writes. Toward any other disk we mark every block
-// (rule 23). Those bits are dropped without a resync if the two disks turn out to be equal.
+// If it has met our disk at day 0, it has sent us the bits of all its writes. If it is connected and of day 0 itself, it
+// has no writes. Toward any other disk we mark every block (rule 23). Those bits are dropped without a resync if the two
+// disks turn out to be equal.
 func (p *PeerDevice) markForUnmetDisks() {
 	d := p.dev
 	for _, q := range d.peerDevices() {

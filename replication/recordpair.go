@@ -119,8 +119,8 @@ func (p *PeerDevice) owesPartnersWrites() bool {
 	return p.dev.ledger.rules.Newest().Pairing == record.Apart && getsOurWrites && p.servesAnother()
 }
 
-// dropPeersOwingWrites ends the connection to each peer that owes the partner's writes for as long as it might owe an
-// ack. A hanging disk would otherwise hold up this Primary without a limit, because none of our requests is with it.
+// dropPeersOwingWrites ends the connection to each peer that has owed the partner's writes for longer than timeout times
+// ko-count. A hanging disk would otherwise hold up this Primary without a limit, because none of our requests is with it.
 func (d *Device) dropPeersOwingWrites() {
 	c, l := d.c, &d.ledger
 	if !c.inUse() || !d.anyMember((*PeerDevice).owesPartnersWrites) {

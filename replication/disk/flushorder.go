@@ -6,12 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file has the flushes of a device with direct I/O end in the order in which they began.
+// This file holds back the success of a flush on a device with direct I/O until all earlier flushes have succeeded.
+// A failure is reported at once.
 //
 // A device that fails a flush may drop its cache, and its next flush then succeeds without the data. Each flush runs
-// in a kernel thread of its own, so we may hear of that success before we hear of the failure. A flush therefore
-// succeeds only when all earlier ones have. The flushes still run at the same time, and the kernel may merge them.
-// Without direct I/O they run one at a time: see queue.
+// in a kernel thread of its own, so we may hear of that success before we hear of the failure. The flushes still run
+// at the same time, and the kernel may merge them. Without direct I/O they run one at a time: see queue.
 
 // noteFlush is called when the current phase of o goes to the kernel.
 func (d *Device) noteFlush(o *op) {
