@@ -105,6 +105,7 @@ func (r *resource) redial() {
 func (r *resource) dial(ctx context.Context, peer uint8) (*engine.Streams, error) {
 	r.publish() // The events of the last connection name its path, which is about to be forgotten.
 	r.awaitKeyKeeper(peer)
+	r.pauseBeforeDial(ctx, peer)
 	for ctx.Err() == nil {
 		if s, stale, err := r.dialOnce(ctx, peer); !stale {
 			return s, err

@@ -59,11 +59,12 @@ type resource struct {
 	role             role // The role in the journal. A new engine is given this role again.
 	suspended        bool // suspend-io is in force. It is journalled and restored like the role.
 	stopping         bool
-	engineDeaths     []time.Time         // When engines have died lately.
-	lastStatus       *replication.Status // It is used while the engine does not answer.
-	recovered        chan struct{}       // It is closed when a recovered resource serves its devices; nil if it was not recovered.
-	recoveryWaitsFor string              // Why recovered is not closed yet.
-	troubles         [maxNodes]trouble   // It is indexed by node-id.
+	engineDeaths     []time.Time                // When engines have died lately.
+	lastStatus       *replication.Status        // It is used while the engine does not answer.
+	recovered        chan struct{}              // It is closed when a recovered resource serves its devices; nil if it was not recovered.
+	recoveryWaitsFor string                     // Why recovered is not closed yet.
+	troubles         [maxNodes]trouble          // It is indexed by node-id.
+	handshakes       [maxNodes]failedHandshakes // It is indexed by node-id.
 	peerRetries      peerRetries
 	dialings         [maxNodes]*dialing // It is indexed by node-id; nil if there was no attempt since the last connect.
 	tls              [maxNodes]tlsState // It is indexed by node-id.

@@ -23,6 +23,9 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)
 		}
+		if t.Kind == replication.StConn || t.Kind == replication.StPeerRole {
+			r.countHandshakes(t)
+		}
 		if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
 			r.closeDetachedBackingLater(uint32(t.Vol))
 		}
