@@ -32,6 +32,7 @@ type Core struct {
 	nconn    int                   // All entries from this index on are nil.
 
 	reconnectHolds [MaxPeers + 1]int // By node-id: how many flushes and writes of meta data must end before we connect.
+	connectPauses  int               // How many calls of pauseAsReplacedPrimary keep us from connecting.
 
 	reqs  requestPool
 	preqs peerReqPool

@@ -59,7 +59,7 @@ type exchange9 struct {
 	written      bool // A Primary writes to the peer, according to our last trace.
 	resyncServed bool // A resync from us has ended, and some of its bits may still be set.
 
-	agreedSize unit.Sector // The size of the last resize that was committed. The peer may not have told it yet.
+	agreedSize unit.Sector // The size of the last resize that was committed, or 0 once the peer's standing has told it.
 
 	reports reports
 

@@ -122,6 +122,7 @@ func (c *Core) onConnDown(ev *Event) {
 		return
 	}
 	n.running, n.up, n.chunks, n.pingWait, n.pingSent = false, false, 0, nil, 0
+	isFailedHandshake := n.state != state.Connecting && n.want == state.Connecting && !n.link.joined
 	to, why := n.stateAfterBreak(ev), ev.Why
 	if n.awaitsCloseAfterRefusal() {
 		to, why = state.Disconnecting, n.wantWhy
@@ -157,8 +158,29 @@ func (c *Core) onConnDown(ev *Event) {
 	if c.cfg.Options.Quorum.Nodes != 0 {
 		c.becomeCluster() // The quorum option may have been set while the connection was at level 101.
 	}
+	if isFailedHandshake && c.isReplaced() {
+		c.pauseAsReplacedPrimary()
+	}
 	n.disconnected()
 	n.reconnectOrStandAlone()
+}
+
+// replacedPause is how long a replaced Primary begins no connection after a handshake has failed, in ns.
+const replacedPause = 5e9
+
+// pauseAsReplacedPrimary keeps us from connecting to any peer for a while, or until we are demoted. Each handshake is
+// a transaction of the whole cluster, and ours fail as long as we are Primary. Without a pause they could keep the
+// other nodes from being promoted or demoted (rule 28).
+func (c *Core) pauseAsReplacedPrimary() {
+	c.connectPauses++
+	c.whenOrAt(c.now+replacedPause, func() bool { return !c.isReplaced() }, func() {
+		c.connectPauses--
+		for _, n := range c.connections() {
+			if n != nil {
+				n.reconnect()
+			}
+		}
+	})
 }
 
 // storeStateAfterLoss writes the superblock when the connection has ended. A Secondary of a cluster waits for that
@@ -302,9 +324,10 @@ func (n *Connection) giveUp(why string) {
 
 // reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise
 // an old write could overwrite one that the peer sends next. The attempt also waits for a handler that looks
-// at the data before a resync, and for the holds of holdReconnect.
+// at the data before a resync, for the holds of holdReconnect, and for the pause of a replaced Primary.
 func (n *Connection) reconnect() {
-	if n.state != state.Unconnected || n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.orphans > 0 || n.want != state.Connecting {
+	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0
+	if n.state != state.Unconnected || isHeld || n.orphans > 0 || n.want != state.Connecting {
 		return
 	}
 	n.c.request("try again", func(s *resource.State) { n.of(s).Move(state.Connecting) })

@@ -41,6 +41,9 @@ func (p *PeerDevice) hearStanding() {
 	}
 	was, is := w.heard, *w.next
 	w.heard, w.hasStanding, w.next, p.conn.announcedReturn = is, true, nil, is.Is(standing.Returns)
+	if is.Size == w.agreedSize {
+		w.agreedSize = 0
+	}
 	p.peerHad = is.Size
 	if is.Is(standing.Leads) {
 		p.hearLeader(&was, &is)

@@ -57,7 +57,21 @@ func (q *metaQueue) syncBeforeBitmap() {
 // writeBitmap queues a write of all dirty bitmap pages. then is called when the disk has completed them. They
 // become stable with the next write of the superblock or the activity log.
 func (q *metaQueue) writeBitmap(then func(ok bool)) {
+	if then == nil && q.endsWithBitmapJob() {
+		return // That job has not begun, so it will write these pages too.
+	}
 	q.add(metaJob{metaBitmap, then})
+}
+
+// endsWithBitmapJob reports whether the queue ends with a bitmap job and perhaps a superblock write, and nobody waits
+// for either. Each connection that ends asks for these two, and they must not pile up while the disk is slow.
+func (q *metaQueue) endsWithBitmapJob() bool {
+	for _, j := range slices.Backward(q.jobs) {
+		if j.then != nil || j.kind != metaSuper {
+			return j.then == nil && j.kind == metaBitmap
+		}
+	}
+	return false
 }
 
 // syncData queues a flush of the data device. With external meta data, the flush that comes with a superblock

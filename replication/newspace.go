@@ -264,13 +264,14 @@ func (d *Device) fitUnusedDisk() {
 }
 
 // sizeOfUsedDisks returns the largest size among the peers whose disks are not new, or 0 if there is none. A standing from
-// the handshake does not count, because the peer may have grown since.
+// the handshake does not count, because the peer may have grown since. A resize that was committed counts even if the
+// peer has not told its new size yet.
 func (d *Device) sizeOfUsedDisks() (size unit.Sector) {
 	for p := range d.members() {
 		theirs := &p.exchange().heard
 		isRecent := p.exchange().hasStanding && state.Repl(p.peerRepl) >= state.Established
 		if isRecent && theirs.Disk >= state.Inconsistent && !d.isGenerationOfNewDisks(theirs.Gen) {
-			size = max(size, theirs.Size)
+			size = max(size, theirs.Size, p.exchange().agreedSize)
 		}
 	}
 	return size

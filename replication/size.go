@@ -367,10 +367,11 @@ func (d *Device) resizeOutcome(cmd *Command) (state.RV, string) {
 
 // onSizes takes the peer's P_SIZES. Mirrors receive_sizes of 8.4.
 func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
-	d, s := p.dev, ev.Packet.Sizes
+	d, s := p.dev, p.correctLateSizes(ev.Packet.Sizes)
 	if s.MaxBioSize < unit.SectorSize {
 		return fmt.Errorf("max_bio_size %d", s.MaxBioSize)
 	}
+	roomBefore, optionBefore := p.peerSize, d.conf.DiskSize
 	p.peerSize, p.peerHad, p.hasNewDisk = s.DSize, s.CSize, s.DDSFlags&wire.DDSFNewDisk != 0 && n.tellsOfNewDisks()
 	p.peerMax = min(s.MaxBioSize, wire.MaxBioSize) &^ (unit.SectorSize - 1)
 	block, shown := s.Limits.LogicalBlockSize, d.blockInUse()
@@ -405,9 +406,14 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	d.userSize = user
 	next := d.newSize(user, false)
 	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
-	if next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore)) && (!p.established() || p.disk == state.Diskless) {
+	losesData := next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore))
+	if losesData && (!p.established() || p.disk == state.Diskless) {
 		d.userSize = was
 		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
+		return nil
+	}
+	if losesData && p.shrinksOnlyByTransaction() { // The peer has missed a growth, and completeResize is going to tell it.
+		d.userSize, d.conf.DiskSize, p.peerSize = was, optionBefore, roomBefore
 		return nil
 	}
 	local := d.maxSize

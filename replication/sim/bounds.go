@@ -10,28 +10,37 @@ const (
 	mostWaiting = 64    // Entries in each of a node's other queues.
 )
 
-// bounds fails the life if a queue or a pool has grown beyond its limit.
-func (s *Story) bounds() {
-	s.atMost("events", -1, len(s.queue), mostEvents)
-	for _, n := range s.Nodes {
+// watchBounds has the world check its queues and pools after every 64th event.
+func (w *World) watchBounds() {
+	w.probe = func() {
+		if w.Events%64 == 0 {
+			w.checkBounds()
+		}
+	}
+}
+
+// checkBounds fails the life if a queue or a pool has grown beyond its limit.
+func (w *World) checkBounds() {
+	w.atMost("events", -1, len(w.queue), mostEvents)
+	for _, n := range w.Nodes {
 		if n.Core == nil {
 			continue
 		}
 		b := n.Core.Backlog()
-		s.atMost("buffers", int(n.ID), len(n.bufs), mostBuffers)
-		s.atMost("busy ranges", int(n.ID), b.Busy, mostBusy)
-		s.atMost("commands without an answer", int(n.ID), len(n.replies), mostWaiting)
-		s.atMost("meta-data jobs", int(n.ID), b.Meta, mostWaiting)
-		s.atMost("bitmap pages to be written", int(n.ID), b.Evict, mostWaiting)
-		s.atMost("commands that wait for requests", int(n.ID), b.Waiters, mostWaiting)
-		s.atMost("changes that the peer is to agree to", int(n.ID), b.Changes, mostWaiting)
-		s.atMost("steps that wait for a ping", int(n.ID), b.Pings, mostWaiting)
-		s.atMost("writes that overtook an ack", int(n.ID), b.Early, mostWaiting)
+		w.atMost("buffers", int(n.ID), len(n.bufs), mostBuffers)
+		w.atMost("busy ranges", int(n.ID), b.Busy, mostBusy)
+		w.atMost("commands without an answer", int(n.ID), len(n.replies), mostWaiting)
+		w.atMost("meta-data jobs", int(n.ID), b.Meta, mostWaiting)
+		w.atMost("bitmap pages to be written", int(n.ID), b.Evict, mostWaiting)
+		w.atMost("commands that wait for requests", int(n.ID), b.Waiters, mostWaiting)
+		w.atMost("changes that the peer is to agree to", int(n.ID), b.Changes, mostWaiting)
+		w.atMost("steps that wait for a ping", int(n.ID), b.Pings, mostWaiting)
+		w.atMost("writes that overtook an ack", int(n.ID), b.Early, mostWaiting)
 	}
 }
 
-func (s *Story) atMost(what string, node int, n, most int) {
+func (w *World) atMost(what string, node int, n, most int) {
 	if n > most {
-		s.failf("node %d: %d %s\n%s", node, n, what, s.Dump())
+		w.failf("node %d: %d %s\n%s", node, n, what, w.Dump())
 	}
 }

@@ -149,3 +149,38 @@ func TestPrimaryResumesOnTheDiskThatItHasJustAttached(t *testing.T) {
 		}, suspending, clients(nC))
 	}
 }
+
+// A has been replaced, and stays Primary because its I/O is not suspended. Its handshakes fail one after the other, and
+// must leave the other nodes time for their own transactions.
+func TestReplacedPrimaryDoesNotHoldUpTheOthers(t *testing.T) {
+	const replaced = 6
+	play(t, 7, func(s *stage) {
+		s.primary(replaced)
+		s.isolate(s.Nodes[replaced])
+		s.Run(15 * Second)
+		s.use(nA, 0, 2)
+		for _, l := range s.links {
+			l.eager = true
+		}
+		s.healAll()
+		s.Run(5 * Second)
+		for _, n := range []int{nB, nC, nD, nA} {
+			took := s.takes(func() { s.use(n, 0, 2) })
+			s.expect(took < 5*Second, "the switch-over to node %d took %d s", n, took/Second)
+		}
+		s.do(replaced, demotion)
+		took := s.takes(func() { s.are(state.UpToDate, replaced); s.await("the cluster", s.InSync) })
+		s.expect(took < 4*Second, "the demoted node was in sync after %d s", took/Second)
+	}, majority, forceSecondary)
+}
+
+// The disk of one Primary lacks data, and the other Primary is a client. The operator has to end that migration.
+func TestLifeInWhichAResyncWaitsForADemotion(t *testing.T) {
+	l := LiveCluster(Options{Seed: 99058448, Skewed: true, Stalls: true, Lossy: true})
+	if l.Fail != nil {
+		t.Fatal(l.Fail)
+	}
+	if l.Cover["one of two Primaries is demoted for its resync"] == 0 {
+		t.Error("the life no longer gets into that situation")
+	}
+}

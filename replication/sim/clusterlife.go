@@ -84,6 +84,7 @@ func LiveCluster(o Options) (l Life) {
 	}
 	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
+	s.watchBounds()
 	l.Fail = s.attempt(s.live)
 	l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
 	return l

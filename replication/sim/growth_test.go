@@ -198,3 +198,15 @@ func TestGrowthSpreadsAfterAnEarlierResize(t *testing.T) {
 		s.hasSize(2 * allSectors)
 	}, roomy)
 }
+
+// B's disk is still of day 0 when the volume grows. It hears the commit before C tells its new size.
+func TestNewDiskDoesNotUndoAGrowth(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.leave(nB, nA)
+		s.write(nA, 0, 1)
+		s.resize(nC, 2*allSectors, false)
+		s.hasSizeOn(nB, 2*allSectors)
+	}, provisioned(nA, nB, nC), roomy)
+}
+

@@ -140,3 +140,19 @@ func TestSourceStaysWhileAnInvalidationWaits(t *testing.T) {
 		s.are(state.UpToDate, nB)
 	}, majority, clients(nC))
 }
+
+// A's invalidation waits for its superblock. A growth would make B's disk Inconsistent, because B gets the new space.
+func TestVolumeDoesNotGrowWhileAnInvalidationWaits(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.vol(nA).disk.stick(Second)
+		s.submit(nA, replication.OpWrite, 0)
+		s.until("n0 uuid", func() {})
+		s.Run(Second / 10)
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.refuses(nA, command{Kind: replication.CmdResize, Size: 2 * allSectors})
+		s.Run(5 * Second)
+		s.are(state.UpToDate, nA, nB)
+		s.resize(nA, 2*allSectors, false)
+	}, majority, clients(nC), roomy)
+}

@@ -119,11 +119,7 @@ func Live(o Options) (l Life) {
 	}()
 	s.begin()
 	if s.full() {
-		s.probe = func() {
-			if s.Events%64 == 0 {
-				s.bounds()
-			}
-		}
+		s.watchBounds()
 	}
 	for i := 0; s.goesOn(i); i++ {
 		s.tracef("chapter %d", i+1)

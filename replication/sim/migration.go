@@ -167,6 +167,23 @@ func (s *saga) endPartedMigration() {
 	}
 }
 
+// endMigrationBeforeResync demotes a Primary whose disk lacks data while its partner has no disk. The resync of that
+// disk waits for a demotion, as docs/cluster.md says.
+func (s *saga) endMigrationBeforeResync() {
+	all := s.inUse()
+	if len(all) != 2 || !s.arePartners(all[0], all[1]) || !s.Quiet() {
+		return
+	}
+	for i, n := range all {
+		waitsForResync := func(v *Volume) bool { return v.attached && v.Disk() != state.UpToDate && !all[1-i].vols[v.num].attached }
+		if slices.ContainsFunc(n.vols, waitsForResync) {
+			s.Cover["one of two Primaries is demoted for its resync"]++
+			s.Try(n, replication.Command{Kind: replication.CmdSecondary})
+			return
+		}
+	}
+}
+
 // isOneOfTwoPrimaries reports whether a migration has made another node Primary beside this Primary.
 func (n *Node) isOneOfTwoPrimaries() bool {
 	isOtherPrimary := func(o *Node) bool { return o != n && o.Core != nil && o.Core.Primary() }

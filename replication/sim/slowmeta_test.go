@@ -171,3 +171,19 @@ func TestDiskFailsWhileItsBitmapIsCleared(t *testing.T) {
 		s.do(nA, byForce)
 	}, unused)
 }
+
+// A's connections end faster than its disk writes meta data. The writes that they ask for must not pile up.
+func TestFlappingLinkDoesNotDelayADemotion(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.primary(nA)
+		s.vol(nA).meta.metaLingers = 3 * Second
+		for range 100 {
+			s.link(nA, nB).Reset()
+			s.Run(Second / 2)
+		}
+		took := s.takes(func() { s.secondary(nA) })
+		s.expect(took < 30*Second, "the demotion took %d s", took/Second)
+		s.vol(nA).meta.metaLingers = 0
+	}, majority)
+}

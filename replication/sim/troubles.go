@@ -132,6 +132,11 @@ func (s *saga) killEngine(n *Node) {
 		if s.dice.Chance(0.4) {
 			s.handOver(n)
 		}
+		if n.Core != nil && !n.Core.Primary() { // A demotion has ended meanwhile, and the applications with it.
+			s.kill(n, false)
+			s.Restart(n)
+			return
+		}
 		s.replaceEngine(n)
 	case !slices.Contains(s.inUse(), n):
 		s.handOver(n)
@@ -270,6 +275,7 @@ func (s *saga) repair() {
 		s.demoteRivals()
 		if round == 10 {
 			s.endPartedMigration()
+			s.endMigrationBeforeResync()
 		}
 		s.detachAfterFailedResync()
 		s.verifyAfterReadErrors()

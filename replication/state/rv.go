@@ -1,7 +1,8 @@
 package state
 
-// RV is enum drbd_state_rv, the result of a requested state change. Values of 1 and above mean success. The value is
-// sent as an s32 in P_STATE_CHG_REPLY, and drbdsetup gives it as the reason for its exit.
+// RV is enum drbd_state_rv, the result of a requested state change. The value is sent as an s32 in
+// P_STATE_CHG_REPLY, and drbdsetup gives it as the reason for its exit. As in DRBD, the result of a command may also be
+// one of the errors of enum drbd_ret_code, which are large positive numbers. So only OK tells a success.
 type RV int32
 
 // Results of a state change, DRBD's numbers.
@@ -40,5 +41,8 @@ const (
 	SSHandshakeRetry      RV = -28
 )
 
+// noError is NO_ERROR of enum drbd_ret_code. The errors of that enum follow it.
+const noError RV = 101
+
 // OK tells whether the change was made (or nothing had to be done).
-func (r RV) OK() bool { return r >= SSSuccess }
+func (r RV) OK() bool { return r >= SSSuccess && r <= noError }

@@ -56,3 +56,12 @@ func TestLegalMoves(t *testing.T) {
 		}
 	}
 }
+
+// The core answers some commands with an error of enum drbd_ret_code, such as ERR_RESIZE_RESYNC (130).
+func TestErrorsOfCommandsAreNoSuccess(t *testing.T) {
+	for rv, want := range map[RV]bool{SSNoQuorum: false, SSUnknownError: false, SSSuccess: true, SSCWNoNeed: true, 101: true, 102: false, 130: false} {
+		if rv.OK() != want {
+			t.Errorf("RV(%d).OK() = %v, want %v", rv, rv.OK(), want)
+		}
+	}
+}

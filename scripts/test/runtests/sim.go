@@ -14,9 +14,9 @@ import (
 // them. One that corrects a defect, or makes lives different, puts the new sums here and names the
 // reason in its message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "15d38d6d5828c382"
-	lives9Digest  = "b715910d98901d13"
-	clusterDigest = "cbfde0fac482868c"
+	livesDigest   = "aac39f33c5407d05"
+	lives9Digest  = "479b30df047f13d0"
+	clusterDigest = "710f92a1d961daf6"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
