@@ -408,7 +408,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
 	losesData := next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
-		d.userSize = was
+		d.userSize, d.conf.DiskSize = was, optionBefore
 		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
 		return nil
 	}

@@ -209,4 +209,3 @@ func TestNewDiskDoesNotUndoAGrowth(t *testing.T) {
 		s.hasSizeOn(nB, 2*allSectors)
 	}, provisioned(nA, nB, nC), roomy)
 }
-

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -36,11 +37,12 @@ func TestLateSizesDoNotUndoAGrowth(t *testing.T) {
 	play(t, 3, story, roomy, majority)
 }
 
+// This needs standings, which a pair without quorum does not send. Such a pair goes back to its larger size.
 func TestLateSizesDoNotUndoAShrink(t *testing.T) {
-	play(t, 3, func(s *stage) {
+	play(t, 2, func(s *stage) {
 		s.use(nA, 0, 1)
 		s.resizesPastSizes(allSectors, allSectors/2)
-	}, roomy)
+	}, roomy, majority)
 }
 
 // The Primary C has no disk, and would give up a peer that is too small.
@@ -66,4 +68,21 @@ func TestPeerDoesNotShrinkAPrimary(t *testing.T) {
 		s.hearsSizes(nA, nB, allSectors)
 		s.hasSizeOn(nA, 2*allSectors)
 	}, roomy, majority)
+}
+
+// A disk that is too small is still refused when the peer attaches it long after a growth.
+func TestSmallDiskIsRefusedAfterAGrowth(t *testing.T) {
+	story := func(s *stage) {
+		s.primary(nA)
+		s.resize(nA, 2*allSectors, false)
+		s.are(state.UpToDate, nB)
+		s.do(nB, detaching)
+		s.Run(Second)
+		s.hearsSizes(nA, nB, allSectors)
+		s.expect(!s.Nodes[nA].replicates(s.Nodes[nB]), "A goes on with a disk that is too small")
+		s.hasSizeOn(nA, 2*allSectors)
+		s.Run(5 * Second)
+	}
+	play(t, 2, story, roomy)
+	play(t, 3, story, roomy, majority)
 }

@@ -175,7 +175,9 @@ func (s *saga) endMigrationBeforeResync() {
 		return
 	}
 	for i, n := range all {
-		waitsForResync := func(v *Volume) bool { return v.attached && v.Disk() != state.UpToDate && !all[1-i].vols[v.num].attached }
+		waitsForResync := func(v *Volume) bool {
+			return v.attached && v.Disk() != state.UpToDate && !all[1-i].vols[v.num].attached
+		}
 		if slices.ContainsFunc(n.vols, waitsForResync) {
 			s.Cover["one of two Primaries is demoted for its resync"]++
 			s.Try(n, replication.Command{Kind: replication.CmdSecondary})
