@@ -295,6 +295,7 @@ func (p *PeerDevice) keepPledge() {
 	}
 	if given.outdates && d.c.countsVotes() {
 		d.place.excusedBy |= p.conn.node()
+		d.askForStandings() // The peer may have excused other disks just before ours: see staysExcused.
 	}
 	if given.outdates && d.disk > state.Outdated && d.c.role != state.Primary {
 		d.c.request("agreed to leave Outdated", func(s *resource.State) { d.of(s).Move(state.Outdated) })
@@ -302,12 +303,13 @@ func (p *PeerDevice) keepPledge() {
 }
 
 // staysExcused reports whether our Outdated disk must stay so, whatever a Primary without a disk wants
-// of it (rule 24d). That Primary may have been replaced by the node that has excused us.
+// of it (rule 24d). That Primary may have been replaced by the node that has excused us. A peer's disk counts as
+// UpToDate only if the peer has said so since we were excused, because that disk may have been excused too.
 func (d *Device) staysExcused() bool {
 	if d.disk != state.Outdated || d.place.excusedBy == 0 || d.seesAll() {
 		return false
 	}
-	return !d.anyMember(func(p *PeerDevice) bool { return p.exchange().claimedDisk == state.UpToDate })
+	return !d.anyMember(func(p *PeerDevice) bool { return p.exchange().claimedDisk == state.UpToDate && !p.silent() })
 }
 
 // disksAreOld reports for both ends of a connection whether all their disks lack data.

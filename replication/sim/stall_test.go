@@ -340,3 +340,18 @@ func TestWriteIsAnsweredWhileItsDiskIsAttachedAgain(t *testing.T) {
 		s.are(state.UpToDate, nA)
 	}, suspending, roomy, patientPings)
 }
+
+// The Primary leaves B and then C, and goes on alone. The last standing that C has of B is from before the promotion,
+// and says UpToDate. Protocol A keeps the nodes from making a record, so only rule 24 protects them.
+func TestExcusedDiskDoesNotTrustAnOldStanding(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.stall(s.Nodes[nB], s.Nodes[nC], wire.Data, 5*Second)
+		s.primary(nA)
+		s.leave(nA, nB, nC)
+		s.are(state.Outdated, nB, nC)
+		s.Run(10 * Second)
+		s.are(state.Outdated, nB, nC)
+		s.refuses(nC, promotion)
+		s.write(nA, 1, 1)
+	}, majority, async)
+}

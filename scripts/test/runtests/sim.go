@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "aac39f33c5407d05"
 	lives9Digest  = "479b30df047f13d0"
-	clusterDigest = "710f92a1d961daf6"
+	clusterDigest = "2f4d9eff0fd07195"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
