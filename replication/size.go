@@ -412,7 +412,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
 		return nil
 	}
-	if losesData && p.shrinksOnlyByTransaction() { // The peer has missed a growth, and completeResize is going to tell it.
+	if losesData && p.shrinksOnlyByTransaction() { // The packet is older than a growth, or the peer has missed that growth.
 		d.userSize, d.conf.DiskSize, p.peerSize = was, optionBefore, roomBefore
 		return nil
 	}
