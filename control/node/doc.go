@@ -35,7 +35,7 @@
 //	devices             device.go, shape.go, reconcile.go, udev.go, driver.go, sockets.go
 //	users of devices    users.go, claim.go, seal.go, consent.go, suspend.go
 //	roles               role.go, autopromote.go, autodemote.go, forceddemotion.go, refusedio.go,
-//	                    blindformat.go
+//	                    blindformat.go, rolenotes.go
 //	peers               connection.go, dial.go, peerretry.go, namespaces.go, tls.go, tlskeys.go
 //	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,

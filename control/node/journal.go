@@ -15,12 +15,13 @@ import (
 func (r *resource) record() journal.Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Primary: r.role.primary(), Opened: r.role == openedPrimary, Forced: r.role == forcedSecondary, Suspend: r.suspended,
-		Votes: r.n.keepsVotes()}
+	role := r.journalledRole()
+	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(),
+		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed}
 		if v.dev != nil {
-			x.Shape, x.Dropped = journal.Shape(v.dev.shape), v.dev.dropped
+			x.Shape, x.Dropped = journal.Shape(v.dev.shape), r.isJournalledAsDropped(v)
 		}
 		k.Volumes = append(k.Volumes, x)
 	}

@@ -56,8 +56,9 @@ type resource struct {
 	doubtedCaches    []int                     // The volumes of which the previous engine noted that their data may have lost a cache.
 	volumes          []*volume
 	conns            []*connection
-	role             role // The role in the journal. A new engine is given this role again.
-	suspended        bool // suspend-io is in force. It is journalled and restored like the role.
+	role             role      // A new engine is given this role again.
+	demotion         *demotion // The demotion that the journal has and the core has not answered yet, or nil.
+	suspended        bool      // suspend-io is in force. It is journalled and restored like the role.
 	stopping         bool
 	engineDeaths     []time.Time                // When engines have died lately.
 	lastStatus       *replication.Status        // It is used while the engine does not answer.

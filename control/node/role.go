@@ -11,7 +11,6 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
-	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -82,23 +81,28 @@ func (r *resource) promoteCore(to role, force bool) control.Result {
 // demoteCore demotes the core, and notes the new role. It marks the devices of the volumes in dropped for removal, or
 // the devices of all volumes if the demotion is forced. The caller holds roleMu.
 func (r *resource) demoteCore(cmd *replication.Command, dropped ...*volume) control.Result {
+	d := &demotion{to: secondary, dropped: dropped}
+	if cmd.Force {
+		d = &demotion{to: forcedSecondary, dropped: r.volumeList()}
+	}
+	wasPrimary := r.isPrimary()
+	if wasPrimary {
+		r.journalDemotion(d)
+	}
 	res := r.doRoleChange(cmd)
 	if !res.Succeeded() {
+		if wasPrimary && res.Code != genl.ErrIntr { // An engine that has not answered may have made the demotion.
+			r.journalDemotion(nil)
+		}
 		return res
 	}
 	r.pinSizes(false)
-	if cmd.Force {
-		dropped = r.volumeList()
-	}
-	r.markDropped(dropped...)
+	r.markDropped(d.dropped...)
 	switch {
-	case !r.isPrimary() && cmd.Force:
-		r.commitChange()
-	case !r.isPrimary():
+	case wasPrimary:
+		r.setRole(d.to)
 	case cmd.Force:
-		r.setRole(forcedSecondary)
-	default:
-		r.setRole(secondary)
+		r.commitChange()
 	}
 	return res
 }
@@ -115,25 +119,10 @@ func (r *resource) demoteAndEndReading(ctx context.Context, cmd *replication.Com
 	})
 }
 
-// takeRoleFromNotes corrects the journal's role if the last engine was promoted just before it died. That engine
-// may have answered writes already. The resource then counts as promoted by an open. The role is not corrected if
-// the previous daemon kept no votes, because such an old version may have left notes of a promotion that ended long
-// ago.
-func (r *resource) takeRoleFromNotes(notebook *engine.Notebook) {
-	if notebook.WasPrimary() && r.currentRole() == secondary && len(r.volumeList()) > 0 && !r.predecessorKeptNoVotes {
-		r.mu.Lock()
-		r.role = openedPrimary
-		r.mu.Unlock()
-	}
-	if !r.isPrimary() {
-		notebook.ForgetShown()
-	}
-}
-
 // setRole notes a role, and writes it to the journal.
 func (r *resource) setRole(is role) {
 	r.mu.Lock()
-	r.role = is
+	r.role, r.demotion = is, nil
 	r.mu.Unlock()
 	r.commitChange()
 }

@@ -51,8 +51,8 @@ type shownNote struct {
 // shownSet marks a valid shownNote. Whatever other versions have left in its place does not count.
 const shownSet = 0x6e776f68
 
-// shownEnded marks the last note of a Primary that has been demoted. The journal hears of a demotion only afterwards,
-// so the next engine may still resume from that note. Older versions ignore it.
+// shownEnded marks the last note of a Primary that has been demoted. The next engine resumes from that note only if the
+// demotion could not be written to the journal. Older versions ignore it.
 const shownEnded = 0x64646e65
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
