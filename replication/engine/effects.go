@@ -71,6 +71,7 @@ func (e *Engine) memory(r replication.BufRef, n uint32) []byte {
 func (e *Engine) startMeta(m *replication.MetaIO) {
 	v := e.attached(m.Vol)
 	id := e.ios.get(io{id: m.ID, vol: v, meta: true, begun: e.now})
+	e.watchForStranded()
 	v.disk.WriteMeta(id, m.Off, m.Mem, m.Durable)
 }
 
@@ -104,6 +105,7 @@ func (e *Engine) startAlloc(d *replication.DiskIO) bool {
 func (e *Engine) submit(d *replication.DiskIO, mem []byte, buf uint32) {
 	v := e.attached(d.Vol)
 	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, findsHole: d.MapOnly, bytes: d.Bytes, begun: e.now})
+	e.watchForStranded()
 	off, n := uint64(d.Sector)<<9, uint64(d.Bytes)
 	switch d.Op {
 	case replication.OpRead:

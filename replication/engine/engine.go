@@ -103,6 +103,8 @@ type reactor struct {
 	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.
 	lastCmd  uint64
 
+	strandedCheckAt int64 // When checkForStranded is due, or 0.
+
 	ev        replication.Event   // The event that is given to the core.
 	later     []replication.Event // Events that came while effects were being started.
 	starting  bool

@@ -15,6 +15,9 @@ func (e *Engine) turn() {
 	e.stats.Turns++
 	e.giveBackIdleMemory()
 	e.checkDisks()
+	if e.strandedCheckAt != 0 && e.strandedCheckAt <= e.now {
+		e.checkForStranded()
+	}
 	e.box.drain()
 	e.tick()
 	e.settle()
@@ -71,6 +74,9 @@ func (e *Engine) listIdlers() {
 
 func (e *Engine) timeout() time.Duration {
 	next := e.core.NextTimer()
+	if at := e.strandedCheckAt; at != 0 && (next == 0 || at < next) {
+		next = at
+	}
 	for _, v := range e.vols {
 		for _, at := range [...]int64{v.giveBackAt(), v.hangAt()} {
 			if at != 0 && (next == 0 || at < next) {

@@ -63,10 +63,12 @@ func (r *Ring) LimitWorkers(bounded, unbounded uint32) error {
 	return nil
 }
 
-// DismissIdleWorkers has the kernel's worker threads of the calling thread, which owns
-// the ring, end when they had nothing to do for 5 s. Otherwise the last one stays for good
-// and looks around every 5 s. They end so when they run on a CPU that is not theirs, and of
-// an empty set none is; new ones run where this thread does.
+// DismissIdleWorkers asks the kernel to end all worker threads of this ring's thread when they have been idle for five
+// seconds. The last worker otherwise stays, and wakes every five seconds. The call gives the workers an empty set of
+// CPUs, because an idle worker ends when it runs outside its set. New workers then run where this thread does.
+//
+// The call has no effect on a kernel that takes an empty set for all CPUs, as Linux 6.12.120 does. Before 6.12.115, an
+// operation that is submitted just as the last worker ends waits until another operation needs a worker.
 func (r *Ring) DismissIdleWorkers() error {
 	var none uint64
 	if errno := sysRegister(r.fd, regWorkersCPUs, unsafe.Pointer(&none), uint32(unsafe.Sizeof(none))); errno != 0 {
