@@ -127,16 +127,7 @@ func (d *Device) decideResize() {
 func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector, state.RV, string) {
 	want := minNonZero(d.offer(), cmd.Size)
 	size := minNonZero(want, unit.Sector(votes.Size))
-	measured := votes.Reachable
-	for _, p := range d.peerDevices() {
-		if p == nil {
-			continue
-		}
-		if lacksVolume := p.conn.usable() && p.conn.link.joined && !p.established(); lacksVolume || p.disk < state.Inconsistent {
-			measured &^= nodes.Of(int(p.conn.peer))
-		}
-	}
-	absent, some := d.diskOutside(measured)
+	absent, some := d.diskOutside(votes.Reachable &^ d.unmeasuredPeers())
 	if p := d.onlyPeer(); !d.c.sizesInvolveThirdNodes() && p != nil && !p.client() && !p.established() {
 		absent, some = int(p.conn.peer), true // A pair's meta data need not say that the peer has a disk.
 	}
@@ -155,6 +146,20 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 		return size, state.SSSuccess, stays + ": that is what another node offers"
 	}
 	return size, state.SSSuccess, ""
+}
+
+// unmeasuredPeers returns the peers that have no disk attached, or have removed the volume. Their votes on a resize say
+// nothing about the room on their disks.
+func (d *Device) unmeasuredPeers() (peers nodes.Set) {
+	for _, p := range d.peerDevices() {
+		if p == nil {
+			continue
+		}
+		if lacksVolume := p.conn.usable() && p.conn.link.joined && !p.established(); lacksVolume || p.disk < state.Inconsistent {
+			peers |= p.conn.node()
+		}
+	}
+	return peers
 }
 
 // proposed ends our own resize and answers the administrator.
@@ -215,24 +220,33 @@ func (c *Core) voteOnResize(d *Device) {
 	case d != nil && d.stuck && (asked == 0 || asked > d.size):
 		// An offer of the old size would tell the initiator that our disk is yet to grow.
 		t.Decide(twopc.No)
-	case d != nil && (d.hidesMissingDisk() || d.missesSourceOfNewSpace(t.Tally().Change.Resize.Flags)):
+	case d != nil && (d.disk < state.Inconsistent && d.hidesMissingDisk() || d.missesSourceOfNewSpace(t.Tally().Change.Resize.Flags)):
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, uint64(d.size))
 	case d == nil || d.disk < state.Inconsistent:
 		t.Offer(twopc.Vote{Kind: twopc.Yes}, anyRoom)
 	case d.resizeWaits():
 		t.Decide(twopc.Retry)
 	default:
+		room := d.offer()
+		if d.hidesMissingDisk() {
+			room = min(room, d.size)
+		}
 		d.place.yieldsToResize = d.getsNewSpace()
-		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(d.offer()))
+		t.Offer(twopc.Vote{Kind: twopc.Yes, Primaries: d.selfIfPrimary()}, uint64(room))
 	}
 }
 
-// hidesMissingDisk reports whether the initiator of the running resize cannot see that our disk is missing. It would
-// take our vote for a measurement of that disk, which may have no more room than it had. A forced resize does not care.
+// hidesMissingDisk reports whether a disk is missing, and the initiator of the running resize cannot see that. It would
+// take our vote for a measurement of that disk, which may have no more room than it had. The disk is ours, or that of a
+// node to which we have passed the resize on. Such a node cannot speak for itself if it has removed the volume, because
+// it knows no size then. A forced resize does not care.
 func (d *Device) hidesMissingDisk() bool {
 	t := d.c.transactions()
-	isForced := t.Tally().Change.Resize.Flags&wire.DDSFForced != 0
-	return d.disk < state.Inconsistent && !d.client && d.size != 0 && t.IsRelayed() && !isForced
+	if isForced := t.Tally().Change.Resize.Flags&wire.DDSFForced != 0; isForced || d.size == 0 {
+		return false
+	}
+	_, isMissingBehindUs := d.diskOutside(^(t.Asked() & d.unmeasuredPeers()))
+	return isMissingBehindUs || d.disk < state.Inconsistent && !d.client && t.IsRelayed()
 }
 
 // resizeEnded carries out the result of a resize transaction. Our own resize is tried again after a random

@@ -179,6 +179,24 @@ func TestResizeWaitsForADetachedDiskBehindAnotherNode(t *testing.T) {
 	}, withSmallDisk(nB), clients(nC))
 }
 
+// The node with the small disk has removed the volume, so it knows no size. The resize reaches that node only through C.
+func TestResizeWaitsForARemovedVolumeBehindAnotherNode(t *testing.T) {
+	for name, relay := range map[string]setup{"through a disk": func(*stage) {}, "through a client": clients(nC)} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(s *stage) {
+				s.use(nA, 0, 3)
+				s.do(nB, detaching)
+				s.cut(nA, nB)
+				s.do(nB, command{Kind: replication.CmdDelVolume})
+				s.do(nA, command{Kind: replication.CmdResize})
+				s.Run(Second)
+				s.hasSizeOn(nA, allSectors)
+				s.do(nB, command{Kind: replication.CmdNewVolume, Vote: s.vol(nB).vote.data})
+			}, withSmallDisk(nB), relay, majority)
+		})
+	}
+}
+
 // C has grown alone by force, and then meets only B. A and D follow B, although they have not heard of each other's room
 // since an earlier resize.
 func TestGrowthSpreadsAfterAnEarlierResize(t *testing.T) {

@@ -1,5 +1,7 @@
 package twopc
 
+import "github.com/urbd/urbd/replication/internal/nodes"
+
 // This file has what a transaction needs to change the size of a volume.
 
 // Resize describes a change of a volume's size, if Is is true. Every node reports how much room it has, and
@@ -40,4 +42,12 @@ func (n *Node) Offer(v Vote, room uint64) {
 func (n *Node) IsRelayed() bool {
 	t := n.now
 	return t != nil && t.Initiator != n.Self && !t.parents.Has(t.Initiator)
+}
+
+// Asked returns the nodes that we have asked to vote on the running transaction.
+func (n *Node) Asked() nodes.Set {
+	if n.now == nil {
+		return 0
+	}
+	return n.now.asked
 }
