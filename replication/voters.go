@@ -102,7 +102,17 @@ func (d *Device) quorateBy(votes []quorum.Vote) bool {
 		conf.Redundancy = quorum.Off
 	}
 	record := &d.ledger.verdict
-	return quorum.Have(conf, votes, d.quorate || record.breaksTie && !record.tieWaits && quorum.TieHasCopies(conf, votes))
+	return quorum.Have(conf, votes, d.keepsQuorumInTie() || record.breaksTie && !record.tieWaits && quorum.TieHasCopies(conf, votes))
+}
+
+// keepsQuorumInTie reports whether the volume has a quorum that tie-breakers may keep for it. DRBD's count takes an
+// earlier quorum for proof that the remaining disks are current. That is not so on a Secondary without a disk, which may
+// have its quorum from two disks that were never compared. Such a node needs a good disk in reach that has quorum
+// itself, unless a record says which disks are current (rule 26).
+func (d *Device) keepsQuorumInTie() bool {
+	knowsCurrentData := d.recorded() || d.disk >= state.Inconsistent || d.c.inUse()
+	isQuorateDisk := func(p *PeerDevice) bool { return p.disk == state.UpToDate && p.exchange().quorate }
+	return d.quorate && (knowsCurrentData || d.anyMember(isQuorateDisk))
 }
 
 // votes returns the votes of all nodes if only those of staying are connected. Those of excused have left

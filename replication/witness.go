@@ -19,9 +19,9 @@ import (
 // A witness only reports generations that it has seen to be ancestors of the newest one. What it does
 // not recognise it leaves alone, so a witness that was away for long never outdates a good disk.
 //
-// The knowledge is in memory. A tie-breaker may lose it without harm, because a disk that has lost
-// its tie-breaker does not get quorum back from it. A node with a disk that loses it is the limit that
-// docs/cluster.md describes.
+// The knowledge is in memory. A tie-breaker may lose it without harm. A disk that has lost its
+// tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the tie-breaker itself from
+// using that disk. A node with a disk that loses it is the limit that docs/cluster.md describes.
 
 // witness is what a volume remembers of the generations that were in use.
 type witness struct {

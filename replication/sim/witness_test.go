@@ -253,3 +253,47 @@ func TestRestartedTargetGivesAReplacedPrimaryNoQuorum(t *testing.T) {
 		}, suspending, slowly)
 	}
 }
+
+// majorityWithoutRecord sets quorum majority on nodes that keep no record.
+func majorityWithoutRecord(s *stage) {
+	majority(s)
+	s.prepare = func() { s.withoutRecords() }
+}
+
+// restartsAfterWriteWithoutB has A answer a write by the vote of the tie-breaker C. Then all nodes are killed, so that
+// no witness of that write is left. The link between A and B stays cut.
+func (s *stage) restartsAfterWriteWithoutB() {
+	s.primary(nA)
+	s.write(nA, 0, 1)
+	s.kill(nB)
+	s.expect(s.writeWithFUA(nA).Errno == 0, "the write failed")
+	s.secondary(nA)
+	s.kill(nC)
+	s.kill(nA)
+	s.link(nA, nB).Cut()
+	for _, n := range []int{nA, nB, nC} {
+		s.start(n)
+	}
+	s.Run(10 * Second)
+}
+
+// The client gets its quorum from two disks that have not been compared, and then loses the current one.
+func TestClientBreaksNoTieForADiskThatWasNotCompared(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.restartsAfterWriteWithoutB()
+		s.expect(s.hasQuorum(nC), "the client has no quorum beside both disks")
+		s.kill(nA)
+		s.Run(10 * Second)
+		s.refuses(nC, promotion)
+	}, majorityWithoutRecord, clients(nC))
+}
+
+// A minimum redundancy keeps a client from borrowing the quorum of a disk, so the client has to break the tie itself.
+func TestClientBreaksATieBesideADiskWithQuorum(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.kill(nA)
+		s.Run(10 * Second)
+		s.use(nC, 1, 1)
+	}, majorityWithoutRecord, clients(nC), func(s *stage) { s.Conf.Res.Quorum.Redundancy = 1 })
+}

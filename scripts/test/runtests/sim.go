@@ -16,7 +16,7 @@ import (
 const (
 	livesDigest   = "aac39f33c5407d05"
 	lives9Digest  = "479b30df047f13d0"
-	clusterDigest = "2f4d9eff0fd07195"
+	clusterDigest = "f840efc54688383f"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
