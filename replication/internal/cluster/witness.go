@@ -24,9 +24,10 @@ func (w *Witness) IsSuperseded(gen uint64) bool {
 }
 
 // IsSibling reports whether gen was begun after an ancestor of the newest generation, and led nowhere: the
-// cluster has gone on from that ancestor in another generation.
+// cluster has gone on from that ancestor in another generation. The check value of a generation can fit one of the
+// many ancestors by chance, so a child of the newest generation is never taken for its sibling.
 func (w *Witness) IsSibling(gen uint64) bool {
-	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen)
+	return w.Newest != nil && !w.IsNewest(gen) && w.Newest.NamesParentOf(gen) && !w.Newest.IsParentOf(gen)
 }
 
 // ContinuesIn reports whether descent is the witness's newest generation, or goes on from it.

@@ -42,3 +42,15 @@ func TestWitness(t *testing.T) {
 		t.Error("the witness still goes by a generation that was given up")
 	}
 }
+
+// Node 0 has begun the child after the newest generation. By chance, its check value also fits node 7 and an ancestor.
+func TestChildIsNoSiblingByChance(t *testing.T) {
+	const ancestor, newest, child = 0xC88C7706893C58B2, 0x5349B5F08B2B3CF8, 0xFF0BBA0110771D96
+	if !uuid9.IsChild(child, newest, 0) || !uuid9.IsChild(child, ancestor, 7) {
+		t.Fatal("the check value does not fit both generations")
+	}
+	w := Witness{Newest: (&uuid9.Said{Current: ancestor}).Then(newest)}
+	if w.IsSibling(child) {
+		t.Error("the witness takes the child for a dead end")
+	}
+}

@@ -65,6 +65,9 @@ func (s *Said) hasLostAncestor(v uint64) bool {
 	return isOrphanOfV(s.Current) || s.anyAncestor(isOrphanOfV)
 }
 
+// IsParentOf reports whether some node began gen right after the generation of s.
+func (s *Said) IsParentOf(gen uint64) bool { return isChildByAnyNode(gen, s.Current) }
+
 // NamesParentOf reports whether some node began gen right after an ancestor of s.
 func (s *Said) NamesParentOf(gen uint64) bool {
 	return s.anyAncestor(func(parent uint64) bool { return !same(parent, s.Current) && isChildByAnyNode(gen, parent) })
