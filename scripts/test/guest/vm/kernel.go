@@ -25,9 +25,9 @@ type Package struct {
 
 // Pinned is the kernel that the tests are known to pass on.
 var Pinned = Package{
-	Name:    "linux-image-6.12.122+deb12-amd64",
-	Version: "6.12.122-1~deb12u1",
-	SHA256:  "03073711ed3fe3b020972f9f8ba3b5ddbeeaf99df813f3695552bfe31a49543c",
+	Name:    "linux-image-6.12.117+deb12-amd64",
+	Version: "6.12.117-1~deb12u1",
+	SHA256:  "803d36a7cda13355ae8152122470288b2636f19f1cb58162dd9d8b408af9b1b4",
 }
 
 // Kernel is an unpacked kernel package.
