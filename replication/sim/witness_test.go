@@ -260,8 +260,8 @@ func majorityWithoutRecord(s *stage) {
 	s.prepare = func() { s.withoutRecords() }
 }
 
-// restartsAfterWriteWithoutB has A answer a write by the vote of the tie-breaker C. Then all nodes are killed, so that
-// no witness of that write is left. The link between A and B stays cut.
+// restartsAfterWriteWithoutB has A answer a write by the vote of the tie-breaker C. Then all nodes are killed and
+// started again, so that no witness of that write is left. The link between A and B is cut before they start.
 func (s *stage) restartsAfterWriteWithoutB() {
 	s.primary(nA)
 	s.write(nA, 0, 1)
