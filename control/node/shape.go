@@ -66,6 +66,9 @@ func (r *resource) removeMisfitDevice(ctx context.Context, v *volume) error {
 	if !v.dev.served {
 		return r.deleteStaleDevices(ctx)
 	}
+	if _, err := r.sizedStatus(v); err != nil {
+		return nil // A size that comes from now on must not cost a socket the clients that wait for it.
+	}
 	if err := r.updateSize(ctx, v); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Gate decides whether a client may use the export; its error is what the client is told. It
-// may take its time, until ctx ends. Meanwhile the client is one of Clients.
+// may take its time, until ctx ends. Meanwhile the client is one of Clients, but Claim may turn it away.
 type Gate func(ctx context.Context, who Client) error
 
 // errClosed is what clients hear that come when the export may not be used.
@@ -23,7 +23,9 @@ var errClosed = errors.New("the volume is being demoted or taken away, or has to
 func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Client, error) {
 	who := identify(c)
 	who.ReadOnly = readOnly
-	if !s.note(who) {
+	ctx, turnAway := context.WithCancelCause(ctx)
+	defer turnAway(nil)
+	if !s.note(who, turnAway) {
 		return nil, errClosed
 	}
 	var err error
@@ -34,14 +36,18 @@ func (s *Server) admit(ctx context.Context, c *net.UnixConn, readOnly bool) (*Cl
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delete(s.atGate, who)
 	s.limit(c) // the time was ours
 	if err == nil {
 		s.written = s.written || !readOnly
 		return who, nil
 	}
 	s.forget(who)
-	if s.rests {
+	switch {
+	case s.rests:
 		err = os.ErrDeadlineExceeded
+	case errors.Is(context.Cause(ctx), errClosed):
+		err = errClosed
 	}
 	return nil, err
 }
@@ -70,15 +76,28 @@ func whileConnected(ctx context.Context, c *net.UnixConn) (context.Context, cont
 	return ctx, cancel
 }
 
-func (s *Server) note(who *Client) bool {
+// note adds a client that comes to the gate, and reports whether there is room for it.
+func (s *Server) note(who *Client, turnAway context.CancelCauseFunc) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.claimed || s.listener == nil || len(s.clients) >= maxClients {
 		return false
 	}
 	s.clients = append(s.clients, who)
+	s.atGate[who] = turnAway
 	s.tell()
 	return true
+}
+
+// clearGate ends the wait of the clients at the gate, if there are no others. The gate may have admitted one of them
+// already, and that one stays. s.mu is held.
+func (s *Server) clearGate() {
+	if len(s.atGate) < len(s.clients) {
+		return
+	}
+	for _, turnAway := range s.atGate {
+		turnAway(errClosed)
+	}
 }
 
 // Use tells whether there are clients, and whether one came for writing since there were none.

@@ -33,6 +33,11 @@ type rig struct {
 
 func newRig(t testing.TB, size int, late bool) *rig {
 	t.Helper()
+	return newRigWithGate(t, size, late, nil)
+}
+
+func newRigWithGate(t testing.TB, size int, late bool, gate Gate) *rig {
+	t.Helper()
 	r := &rig{t: t, disk: make([]byte, size), late: late, rand: rand.New(rand.NewPCG(1, 2)), drained: make(chan error, 2)}
 	dir, err := os.MkdirTemp("/tmp", "nbd") // a socket's path is short
 	check(t, err)
@@ -40,7 +45,7 @@ func newRig(t testing.TB, size int, late bool) *rig {
 	r.Server = New(Config{Path: filepath.Join(dir, "7.sock"), Mode: 0o600, UID: os.Getuid(), GID: os.Getgid(), Depth: 16}, Export{
 		Size: uint64(size), Block: testBlock, Preferred: 4096, MaxIO: 64 << 10, MaxDiscard: 1 << 20, MaxZeroes: 256 << 10,
 		Names: []string{"data/0"},
-	}, nil)
+	}, gate)
 	r.serve()
 	check(t, r.Listen())
 	r.Resume()

@@ -50,15 +50,17 @@ type Server struct {
 	open     bool                // the queue takes clients
 	waiting  []*Waiting          // that wait for that
 	claimed  bool
-	written  bool                            // a client came for writing since there were none
-	hands    sync.WaitGroup                  // goroutines of accept and handshakes
-	conns    map[net.Conn]context.CancelFunc // that shake hands; it ends their wait at the gate
-	rests    bool                            // handshakes are left to the next server
+	written  bool                                // a client came for writing since there were none
+	hands    sync.WaitGroup                      // goroutines of accept and handshakes
+	conns    map[net.Conn]context.CancelFunc     // that shake hands; it ends their wait at the gate
+	atGate   map[*Client]context.CancelCauseFunc // These clients wait for the gate's answer. The function ends that wait.
+	rests    bool                                // handshakes are left to the next server
 }
 
 // New makes a server that nobody can connect to yet.
 func New(cfg Config, e Export, gate Gate) *Server {
-	return &Server{cfg: cfg, gate: gate, e: e, changed: make(chan struct{}), conns: map[net.Conn]context.CancelFunc{}}
+	return &Server{cfg: cfg, gate: gate, e: e, changed: make(chan struct{}), conns: map[net.Conn]context.CancelFunc{},
+		atGate: map[*Client]context.CancelCauseFunc{}}
 }
 
 // Notify has f called when clients come or go. It must not wait, nor call the server.
@@ -370,7 +372,8 @@ func (s *Server) Clients() []Client {
 }
 
 // Claim keeps clients out until release. While there are any it waits for them to go,
-// as long as ctx allows, and then returns them.
+// as long as ctx allows, and then returns them. Clients that still wait at the gate do not use the export yet, so they
+// are turned away if there are no others.
 func (s *Server) Claim(ctx context.Context) (release func(), users []Client) {
 	for {
 		s.mu.Lock()
@@ -379,6 +382,7 @@ func (s *Server) Claim(ctx context.Context) (release func(), users []Client) {
 			s.mu.Unlock()
 			return s.unclaim, nil
 		}
+		s.clearGate()
 		changed := s.changed
 		s.mu.Unlock()
 		select {

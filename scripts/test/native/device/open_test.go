@@ -1,6 +1,7 @@
 package device
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -41,5 +42,20 @@ func TestScenario_autopromote(t *testing.T) {
 	took := time.Since(begin)
 	if t.Logf("first write after %v", took); took > pingTimeout+lab.Scale(time.Second) {
 		t.Errorf("ping-timeout is %v", pingTimeout)
+	}
+}
+
+// A writer that only waits for the promotion is no user yet. It keeps neither secondary nor down from succeeding.
+func TestWaitingWriterHoldsNothingOpen(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta"}, DiskMB: diskMB, More: "options { auto-promote-timeout 600; }"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Run("urbdadm", "primary", r0)
+	for _, verb := range []string{"secondary", "down"} {
+		writer := b.Start("writer before "+verb, "qemu-io", "-f", "raw", "-c", "write 0 4k", b.URI(native.Minor(1, 0)))
+		said(t, b, `"open": true`, "urbdsetup", "status", "--json")
+		b.Run("urbdadm", verb, r0)
+		if status := writer.Wait(patience); status == 0 || !strings.Contains(writer.Log(), "being demoted or taken away") {
+			t.Errorf("after %s the writer has exited with %d, and has said: %s", verb, status, writer.Log())
+		}
 	}
 }
