@@ -203,7 +203,7 @@ func (d *Device) announceAttach() {
 		case p.established():
 			p.answered, p.announcedAt = false, d.c.now
 			p.sendSizes(false, 0)
-			p.sendUUIDs(d.discardFlag())
+			p.sendUUIDs(p.discardFlag())
 			p.sendState()
 		case p.late:
 			p.introduce(state.Off)

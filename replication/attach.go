@@ -157,7 +157,7 @@ func (d *Device) attachBesideKernels() {
 	tell := func(rv state.RV) {
 		for p := range d.members() {
 			if rv.OK() && p.conn.needsAttachTransaction() {
-				p.sendUUIDs(d.discardFlag())
+				p.sendUUIDs(p.discardFlag())
 				p.sendState()
 			}
 		}
@@ -194,7 +194,7 @@ func (d *Device) splitBrainReason() string {
 		return ""
 	}
 	in := p.handshakeInput(p.disk, p.conn.role)
-	in.Self.Announced, in.Self.Disk, in.Attaching = p.announced(d.discardFlag()), state.Consistent, true
+	in.Self.Announced, in.Self.Disk, in.Attaching = p.announced(p.discardFlag()), state.Consistent, true
 	if d.super.Flags&md.Consistent == 0 {
 		in.Self.Disk = state.Inconsistent
 	}
@@ -214,7 +214,7 @@ func (p *PeerDevice) predictHandshake(in *uuid.Input) uuid.Outcome {
 		return uuid.Handshake(in)
 	}
 	sent, told := p.sent, p.exchange().told
-	p.buildUUIDs110(p.dev.discardFlag())
+	p.buildUUIDs110(p.discardFlag())
 	out := p.compare9(in)
 	p.sent, p.exchange().told = sent, told
 	return out

@@ -210,7 +210,14 @@ func (d *Device) promotedAlone() {
 // discardFlag returns the flag discard-my-data if our disk's changes do not count, whatever its meta data say.
 // That is so if applications see a peer's data, and that peer had all of the disk's data when we gave the
 // disk up. Only an administrator may discard the data of any other disk.
-func (d *Device) discardFlag() uuid.Flags {
+//
+// The flag lets the receiver's data win even if they are older than ours. So only a peer that has the data which
+// applications see gets it.
+func (p *PeerDevice) discardFlag() uuid.Flags {
+	d := p.dev
+	if p.disk != state.UpToDate {
+		return 0
+	}
 	if d.c.inUse() && d.handedOnGeneration != 0 && uuid.Same(d.handedOnGeneration, d.ids.Current()) && !d.ids.MayExpose(d.handedOnGeneration) {
 		return uuid.FlagDiscardMyData
 	}
