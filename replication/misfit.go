@@ -2,7 +2,7 @@ package replication
 
 import "github.com/urbd/urbd/replication/state"
 
-// This file refuses a peer whose volume is too small.
+// This file deals with a peer whose volume is too small.
 
 // misfit says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
 type misfit struct {
@@ -36,4 +36,12 @@ func (n *Connection) endForMisfit(m misfit) {
 	release := n.holdReconnect()
 	n.c.whenOrAt(n.c.now+misfitPause, func() bool { return false }, func() { release(true) })
 	n.fail(state.NetworkFailure, m.why+": connecting anew until it has grown")
+}
+
+// hasMissedGrowth reports whether we have no disk, and the peer's disk is smaller than our volume. A Primary refuses such
+// a peer in the handshake, but our node may have been promoted since, or may have grown with its servers. A resize counts
+// from its commit on, even if the peer has not told its new size yet.
+func (p *PeerDevice) hasMissedGrowth() bool {
+	d, w := p.dev, p.exchange()
+	return d.disk < state.Negotiating && w.hasStanding && w.heard.Size != 0 && max(w.heard.Size, w.agreedSize) < d.size
 }

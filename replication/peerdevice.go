@@ -282,7 +282,7 @@ func (p *PeerDevice) gen() uuid.Gen { return p.dev.ids.Toward(int(p.conn.peer)) 
 // counts its disk as UpToDate.
 func (p *PeerDevice) wantsData() bool {
 	if p.dev.c.resyncsInvolveThirdNodes() && p.repl == state.Established && p.disk == state.Inconsistent {
-		return true // A third node may be synchronising the peer.
+		return !p.hasMissedGrowth() // A third node may be synchronising the peer, but only if both have one size.
 	}
 	return p.disk == state.UpToDate && p.established() && p.repl != state.Ahead ||
 		p.disk >= state.Inconsistent && p.disk != state.DUnknown &&
