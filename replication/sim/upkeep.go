@@ -88,11 +88,13 @@ func (s *saga) grow(n *Node) {
 		return
 	}
 	s.applications()
-	// While a stream is stalled, a node may miss the commit of the resize. That node gets the size during the repair.
-	isStalled := s.now < s.stalledUntil
+	// A node may miss the commit of the resize while a stream is stalled, or because an earlier disconnect takes
+	// effect first. That node gets the size during the repair.
+	isLeaving := func(o *Node) bool { return o.awaits(replication.CmdDisconnect) }
+	mayBeMissed := s.now < s.stalledUntil || slices.ContainsFunc(s.Nodes, isLeaving)
 	resize := s.Try(n, replication.Command{Kind: replication.CmdResize, Size: to})
 	grown := func(o *Node) bool { d, _ := o.vols[0].status(); return d.Size == to }
-	if grown(n) && !isStalled {
+	if grown(n) && !mayBeMissed {
 		s.Conf.Disk.DiskSize = to
 		s.await("all have grown", func() bool { return !slices.ContainsFunc(s.Nodes, func(o *Node) bool { return !grown(o) }) })
 		s.Conf.Sectors = to
