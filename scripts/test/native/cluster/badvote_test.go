@@ -67,16 +67,22 @@ func TestRecord_RefusalNamesTheDetachedDisk(t *testing.T) {
 func leaveBetaBehind(t *testing.T) (c *native.Cluster, a, b, tieBreaker *native.Node) {
 	c, a, b, tieBreaker = withTieBreaker(t, native.Options{More: majority})
 	promiseIs(t, c, "urbd")
-	if err := promoteAndWrite(c, 0, 0x11); err != nil {
-		t.Fatal(err)
-	}
-	b.Kill()
-	if err := onFirstBlock(c, 0, native.Write, filledBlock(0x22)); err != nil {
-		t.Fatal(err)
-	}
+	writeWithoutBeta(t, c)
 	a.Kill()
 	tieBreaker.Kill()
 	return c, a, b, tieBreaker
+}
+
+// writeWithoutBeta has alpha write 0x11, kills beta's daemon, and has alpha write 0x22.
+func writeWithoutBeta(t *testing.T, c *native.Cluster) {
+	t.Helper()
+	if err := promoteAndWrite(c, 0, 0x11); err != nil {
+		t.Fatal(err)
+	}
+	c.Nodes[1].Kill()
+	if err := onFirstBlock(c, 0, native.Write, filledBlock(0x22)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // startWithoutAlpha boots two nodes, and waits until they are connected.

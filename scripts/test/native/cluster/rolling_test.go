@@ -12,13 +12,13 @@ import (
 )
 
 // This file takes clusters with quorum from a release to this version and back. No story may cost an answered
-// write or a full resync.
+// write or a full resync. If the release keeps a record, no story may end that either.
 
 // thisVersion is the value of Node.Program for the daemon under test.
 const thisVersion = ""
 
 // playRollingUpgrades plays each story in each layout. released is the path of the release's daemon.
-func playRollingUpgrades(t *testing.T, released string) {
+func playRollingUpgrades(t *testing.T, released string, keepsRecord bool) {
 	layouts := []struct {
 		name     string
 		diskless []string
@@ -39,7 +39,12 @@ func playRollingUpgrades(t *testing.T, released string) {
 		for _, story := range stories {
 			t.Run(layout.name+"/"+story.name, func(t *testing.T) {
 				r := newRolling(t, native.Options{Program: released, Diskless: layout.diskless, Dual: story.dual})
+				r.releaseKeepsRecord, r.checkSameRecord = keepsRecord, func() {}
+				if keepsRecord {
+					r.checkSameRecord = watchRecord(t, r.Cluster)
+				}
 				story.play(r)
+				r.checkSameRecord()
 				r.checkNoFullResync()
 			})
 		}
@@ -53,6 +58,9 @@ type rolling struct {
 	programs [2]string // The nodes go to the first of these daemons, and then back to the second.
 	load     native.Load
 	loads    uint64 // The number of loads that were started, which is the seed of the next one.
+
+	releaseKeepsRecord bool
+	checkSameRecord    func() // It does nothing if the release keeps no record.
 }
 
 // The load stays in the first extent of the activity log. Behind it each disk has a block of its own, which
@@ -167,21 +175,23 @@ func (r *rolling) replaceAll(program string, replace func(*native.Node)) {
 		replace(n)
 		r.load.Await(r.t)
 		r.InSync()
+		r.checkSameRecord()
 	}
 	r.endLoad(0)
 }
 
-// awaitRecordUnder waits for the promise of a record if all nodes run this version.
+// awaitRecordUnder waits for the promise of a record if the daemon that all nodes run keeps one.
 func (r *rolling) awaitRecordUnder(program string) {
-	if program == thisVersion {
+	if program == thisVersion || r.releaseKeepsRecord {
 		promiseIs(r.t, r.Cluster, "urbd")
 	}
 }
 
 // twoPrimaries replaces each daemon while the first two nodes are Primary and write. Before the way back, the
-// second one is promoted anew, so that a record names both. If a third node has a disk, that is refused.
+// second one is promoted anew, so that a record names both. If a third node has a disk, that is refused beside a
+// release without a record.
 func (r *rolling) twoPrimaries() {
-	if len(r.WithDisk()) > 2 {
+	if len(r.WithDisk()) > 2 && !r.releaseKeepsRecord {
 		r.refusedBesideTwoPrimaries()
 		return
 	}

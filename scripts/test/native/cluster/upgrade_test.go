@@ -68,15 +68,25 @@ func TestScenario_upgrade(t *testing.T) {
 	}
 }
 
+// withoutRecord is the only release with clusters that keeps no record.
+const withoutRecord = "32a18c2"
+
 // Each later release has clusters and sockets, and so can be Primary here.
 func TestReleases(t *testing.T) {
 	for _, commit := range gotool.Releases[1:] {
 		t.Run(commit, func(t *testing.T) {
 			dir := release(t, commit)
+			released, keepsRecord := filepath.Join(dir, "urbd"), commit != withoutRecord
 			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
-			t.Run("stale votes", func(t *testing.T) { staleVotes(t, filepath.Join(dir, "urbd")) })
-			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, filepath.Join(dir, "urbd")) })
-			playRollingUpgrades(t, filepath.Join(dir, "urbd"))
+			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, released) })
+			if keepsRecord {
+				t.Run("votes/upgrade", func(t *testing.T) { storedVotes(t, released, thisVersion) })
+				t.Run("votes/way back", func(t *testing.T) { storedVotes(t, thisVersion, released) })
+				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, dir) })
+			} else {
+				t.Run("stale votes", func(t *testing.T) { staleVotes(t, released) })
+			}
+			playRollingUpgrades(t, released, keepsRecord)
 		})
 	}
 }
@@ -98,6 +108,30 @@ func verifyAcrossVersions(t *testing.T, released string) {
 				}
 				return nil
 			})
+		}
+	}
+}
+
+// storedVotes has the daemon "to" go by the votes that the daemon "from" has stored. They are all that tells the
+// second disk of the write which it has missed, because all machines are rebooted and the first one stays away.
+func storedVotes(t *testing.T, from, to string) {
+	c, a, b, tieBreaker := withTieBreaker(t, native.Options{Program: from, More: majority})
+	checkSameRecord := watchRecord(t, c)
+	writeWithoutBeta(t, c)
+	a.Kill()
+	tieBreaker.Kill()
+	for _, n := range c.Nodes {
+		n.Program = to
+	}
+	startWithoutAlpha(t, b, tieBreaker)
+	refusesPromotion(t, b, a)
+	reboot(t, a)
+	bothDisksHold(t, c, 0x22)
+	promiseIs(t, c, "urbd")
+	checkSameRecord()
+	for _, n := range c.Nodes {
+		if log := n.Daemon().Log(); strings.Contains(log, "lost its vote") {
+			t.Errorf("%s has not taken over its vote:\n%s", n.Name, log)
 		}
 	}
 }
