@@ -51,6 +51,9 @@ func (s scene) loseGamma() {
 	s.disk.Facts, s.onBeta.Facts.Decisive = genl.DeviceFacts{Votes: 3, VotesPresent: 2}, true
 }
 
+// blank gives alpha a disk as create-md leaves it.
+func (s scene) blank() { s.disk.Info.DiskState, s.disk.Stats.CurrentUUID = genl.Inconsistent, 4 }
+
 // resync has 360 MiB go to beta at 2 MiB/s.
 func (s scene) resync() {
 	s.onBeta.Info = genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent}
@@ -94,6 +97,9 @@ func TestJudge(t *testing.T) {
 			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
 			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
 		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run here: 'urbdadm split-brain r0 --keep beta'"}},
+		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, OwnDiskTooSmall(200*mib, "r0/0", 256*mib)) }, Critical, "no-good-data not-connected",
+			[]string{"The disk here is blank", "200 MiB", "256 MiB", "Grow the disk on this node"}},
+		{"a blank disk beside old data", 2, func(s scene) { s.blank(); s.onBeta.Info.DiskState = genl.Outdated }, Critical, "no-good-data", []string{"blank, and beta has data"}},
 		{"no slot", 2, func(s scene) { lose(s.beta, genl.StandAlone, ""); s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1 }, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
 		{"a limited resync", 2, func(s scene) { s.resync(); s.onBeta.Conf.CMaxRate = 2048 }, Warning, "resync", []string{"about 3 minutes", "limited by c-max-rate, which is 2 MiB/s"}},
 		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.Yielding = true }, Warning, "resync", []string{"c-min-rate"}},

@@ -306,6 +306,11 @@ func (j *judge) noGoodData(v *volume) {
 	switch away := v.awayDisks(); {
 	case slices.ContainsFunc(v.peers, func(p peer) bool { return isTarget(p.Info.ReplState) }):
 		f.Doing, f.Next = "The daemon copies the best data that are in reach.", "Wait for the end of the resync."
+	case v.blank() && len(v.names(peer.hasData)) > 0:
+		f.Next = fmt.Sprintf("The disk here is blank, and %s has data. Run there: urbdadm health %s", list(v.names(peer.hasData), "and"), v.resource)
+	case v.blank() && len(away) > 0:
+		f.Doing = "The disk here is blank. It gets its data when a peer with good data is connected."
+		f.Next = fmt.Sprintf("Bring %s back.", list(away, "or"))
 	case len(away) > 0:
 		f.Doing = "The data here are mended when a peer with good data is connected."
 		f.Next = fmt.Sprintf("Bring %s back. Only if those data are lost for good, run %s on the node with the best data: newer writes are then given up.", list(away, "or"), force)
