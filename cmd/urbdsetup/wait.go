@@ -36,6 +36,8 @@ type waiter struct {
 	kinds     map[genl.CfgContext]uint32 // timeout type of each peer device
 	mentioned map[genl.CfgContext]bool   // StandAlone and waited for: said so
 	live      *terminal.Line             // how far it is
+
+	toldOfSmallDisk map[uint32]bool // by node id
 }
 
 func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
@@ -48,6 +50,7 @@ func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
 		stream: stream{client: t.client, filter: c.id.ResourceName}, t: t, c: c, reached: reached, limits: limits,
 		afterSB: given && after != "no", started: time.Now(),
 		kinds: map[genl.CfgContext]uint32{}, mentioned: map[genl.CfgContext]bool{}, live: terminal.NewLine(t.err),
+		toldOfSmallDisk: map[uint32]bool{},
 	}
 	defer w.live.Set("")
 	if err := w.subscribe(rcvbufDefault); err != nil {
@@ -92,8 +95,11 @@ func waitLimits(t *tool, c *call) ([3]time.Duration, error) {
 func (w *waiter) run() int {
 	for {
 		open, expired, next := w.look()
+		hopeless := w.tellOfSmallDisks()
 		w.live.Set(w.progress())
 		switch {
+		case hopeless && !w.t.underDRBDName(): // drbdsetup goes on waiting, and succeeds if the connection is StandAlone.
+			return exitNotFound
 		case open == 0 && expired > 0:
 			w.t.advise(fmt.Sprintf("The time limit has passed. 'urbdadm health %s' says what is still missing.", w.filter))
 			return exitTimeout

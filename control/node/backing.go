@@ -56,6 +56,10 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	if b.Applied.Bits > 0 {
 		r.log.Info().Uint32("volume", v.number).Int("extents", b.Applied.Extents).Uint64("bits", b.Applied.Bits).Msg("activity log of a crashed Primary applied")
 	}
+	if res := r.checkDiskSize(v, b); !res.Succeeded() {
+		r.closeBacking(v, b)
+		return res
+	}
 	// The attach does not end with the request's context, because only the core's answer says whether the
 	// core has taken the disk.
 	ctx := r.life

@@ -59,6 +59,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 		said := x.Said[uint8(c.PeerNodeID)]
 		c.Facts.LastRole = genl.Role(said.Role)
 		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Reason, &c.Net, &said.Protocol))
+		r.explainSmallDisk(&out, c, said)
 		for j := range c.PeerDevices {
 			c.PeerDevices[j].Facts.PeerChanged = uint64(said.Changed[uint16(c.PeerDevices[j].Volume)])
 		}

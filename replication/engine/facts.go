@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/urbd/urbd/replication"
@@ -33,6 +34,13 @@ type Said struct {
 	Protocol wire.Protocol // Zero if the peer has not sent its settings.
 	Role     state.Role
 	Changed  map[uint16]unit.Sector // By volume: how much the peer has marked as out of sync with us.
+	Volumes  map[uint16]SaidOfVolume
+}
+
+// SaidOfVolume is what a peer said last of one of its volumes.
+type SaidOfVolume struct {
+	Size unit.Sector
+	Disk state.Disk
 }
 
 // explainer is a Core that can explain its state, as replication.Core can.
@@ -56,7 +64,7 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 			}
 		}
 		for _, c := range e.peers {
-			said := Said{Protocol: c.said.protocol, Role: c.said.role, Changed: map[uint16]unit.Sector{}}
+			said := Said{Protocol: c.said.protocol, Role: c.said.role, Changed: map[uint16]unit.Sector{}, Volumes: maps.Clone(c.said.volumes)}
 			for _, v := range e.vols {
 				said.Changed[v.vol] = c.said.changed[v.vol]
 			}
@@ -99,13 +107,32 @@ type said struct {
 	protocol wire.Protocol
 	role     state.Role
 	changed  map[uint16]unit.Sector
+	volumes  map[uint16]SaidOfVolume
+}
+
+// noteVolume keeps the size or the disk state that a packet tells of a volume.
+func (s *said) noteVolume(p *wire.Packet) {
+	told := s.volumes[p.Volume]
+	if p.Code == wire.PState {
+		told.Disk = state.Disk(p.State.Disk())
+	} else {
+		told.Size = p.Sizes.CSize
+	}
+	if s.volumes == nil {
+		s.volumes = map[uint16]SaidOfVolume{}
+	}
+	s.volumes[p.Volume] = told
 }
 
 // noteSaid keeps what a packet of a handshake says about the peer.
 func (c *conn) noteSaid(p *wire.Packet) {
 	var bits uint64
 	switch {
+	case p.Code == wire.PSizes && p.Sizes != nil:
+		c.said.noteVolume(p)
+		return
 	case p.Code == wire.PState:
+		c.said.noteVolume(p)
 		c.said.role = state.Role(p.State.Role())
 		for _, v := range c.e.vols {
 			v.degraded &^= 1 << c.node

@@ -16,6 +16,9 @@ func (a *app) runDirect(cmd *command, targets []target) int {
 	if cmd.name == "resize" && !a.confirmShrinking(targets) {
 		return exitUsage
 	}
+	if cmd.name == "create-md" && !a.newDisksFit(targets) {
+		return exitUsage
+	}
 	if cmd.name == "down" && a.mayWorkSideBySide(targets) {
 		return a.runSideBySide(cmd, targets)
 	}

@@ -37,20 +37,26 @@ func superblockOf(v *config.Volume) (md.Superblock, error) { return readSuperblo
 // readSuperblock reads the superblock of a volume. Unless attached is set, it does not touch a disk that
 // the daemon has: that disk may hang, and would keep us. Tests have their own.
 var readSuperblock = func(v *config.Volume, attached bool) (md.Superblock, error) {
-	place, how := md.FlexExternal, 0
-	switch {
-	case v.MetaDisk == "internal":
-		if place = md.Internal; !attached {
-			how = os.O_EXCL
-		}
-	case v.MetaIndex >= 0:
-		place = md.Placement(v.MetaIndex)
+	place, how := placementOf(v), 0
+	if place == md.Internal && !attached {
+		how = os.O_EXCL
 	}
 	block, err := readPastCache(v.MetaDevice(), how, func(size uint64) (uint64, error) { return md.Locate(place, size) }, md.BlockSize)
 	if err != nil {
 		return md.Superblock{}, err
 	}
 	return md.Decode(block)
+}
+
+// placementOf returns where on their device the meta data of a volume are.
+func placementOf(v *config.Volume) md.Placement {
+	switch {
+	case v.MetaDisk == "internal":
+		return md.Internal
+	case v.MetaIndex >= 0:
+		return md.Placement(v.MetaIndex)
+	}
+	return md.FlexExternal
 }
 
 // readPastCache reads n bytes of a device, at the offset that where makes of its size. The daemon's writes

@@ -98,7 +98,7 @@ func (p *plan) compare() error {
 func (p *plan) commit(s *stages) error {
 	checks := []func() error{p.planSlots}
 	if !p.a.opts.dryRun {
-		checks = []func() error{p.checkMesh, p.checkOptions, p.checkDisks, p.planSlots, p.forgetReplacedPeers, p.checkOpeners, p.checkShrinking, p.checkCopies, p.checkQuorum}
+		checks = []func() error{p.checkMesh, p.checkOptions, p.checkDisks, p.checkDiskSizes, p.planSlots, p.forgetReplacedPeers, p.checkOpeners, p.checkShrinking, p.checkCopies, p.checkQuorum}
 	}
 	for _, check := range checks {
 		if err := check(); err != nil {

@@ -3,7 +3,6 @@ package adm
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -72,13 +71,8 @@ func mayHaveGrown(v *config.Volume) bool {
 	if !ok {
 		return false
 	}
-	f, err := os.Open(v.Disk)
-	if err != nil {
-		return true
-	}
-	defer f.Close()
-	size, err := f.Seek(0, io.SeekEnd)
-	return err != nil || uint64(size) != note.Size
+	size, err := sizeOfDisk(v.Disk)
+	return err != nil || size != note.Size
 }
 
 // planSlots makes sure that each peer with a disk gets a slot in the bitmap of each of our disks. If

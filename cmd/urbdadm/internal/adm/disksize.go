@@ -1,0 +1,107 @@
+package adm
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file refuses a disk that is too small for a volume that is up, before anything is changed.
+
+// checkDiskSizes refuses a plan that attaches such a disk. The daemon would refuse it too, but only after the plan
+// has detached the previous disk.
+func (p *plan) checkDiskSizes() error {
+	if p.before == nil || p.a.opts.command == "adjust-with-progress" {
+		return nil
+	}
+	for _, v := range p.attached() {
+		sb, err := readSuperblock(v, false)
+		if err != nil {
+			continue // The daemon has the last word.
+		}
+		if why := whyTooSmall(p.t, v, sb.Shape(0, 0), uuid.Same(sb.CurrentUUID, uuid.JustCreated)); why != "" {
+			return p.refusalAs(itoa(v.Minor), genl.ErrDiskTooSmall, why, "%s", health.AdviseLargerDisk(p.t.res.Name))
+		}
+	}
+	return nil
+}
+
+// newDisksFit reports whether create-md may go on. If not, it has said why.
+func (a *app) newDisksFit(targets []target) bool {
+	if a.opts.dryRun {
+		return true
+	}
+	for _, t := range targets {
+		for _, v := range t.disks() {
+			if why := whyTooSmall(t, v, a.newShape(t), true); why != "" {
+				fmt.Fprintf(a.stderr, "%s: %s. Nothing was changed.\n%s\n", t.res.Name, why, health.AdviseLargerDisk(t.res.Name))
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// newShape returns the shape of the meta data that create-md makes, without their place. If options change
+// the log or the bitmap, it returns the smallest meta data that there are, and the attach decides a close case.
+func (a *app) newShape(t target) md.Shape {
+	slots, err := strconv.ParseUint(a.option("max-peers"), 10, 5)
+	if err != nil {
+		slots = uint64(diskfulPeers(t))
+	}
+	if newFormat() == "v08" {
+		slots = 1
+	}
+	shape := md.DefaultShape(0, 0, uint32(slots))
+	if a.option("bitmap-block-size") != "" {
+		shape.BytesPerBit = 1 << 20
+	}
+	return shape
+}
+
+// whyTooSmall says why the disks of v cannot hold the running volume with meta data of a shape. It returns "" if they
+// can, or if that is not known.
+func whyTooSmall(t target, v *config.Volume, shape md.Shape, blank bool) string {
+	running, err := examine([]string{t.res.Name})
+	if err != nil || len(running) == 0 {
+		return ""
+	}
+	if d := running[0].Device(uint32(v.VNR)); d == nil || d.Disk != nil && d.Disk.BackingDev == v.Disk {
+		return "" // An attached disk may hang, and would keep us.
+	}
+	needed := health.SizeNeeded(&running[0], uint32(v.VNR), blank)
+	data, dataErr := sizeOfDisk(v.Disk)
+	meta, metaErr := sizeOfDisk(v.MetaDevice())
+	shape.Placement, shape.Capacity = placementOf(v), meta
+	layout, err := shape.Layout()
+	if dataErr != nil || metaErr != nil || err != nil {
+		return "" // The next step says what is wrong with the disk.
+	}
+	disk, room := v.Disk, uint64(min(unit.SectorsOf(data), layout.MaxData))
+	if v.MetaDisk != "internal" && uint64(unit.SectorsOf(data)) >= needed {
+		disk = "the meta disk " + v.MetaDevice()
+	}
+	if room >= needed {
+		return ""
+	}
+	return health.TooSmall(disk, room, fmt.Sprintf("%s/%d", t.res.Name, v.VNR), needed)
+}
+
+// sizeOfDisk returns the bytes of a block device or a file.
+func sizeOfDisk(path string) (uint64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	return uint64(size), err
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file deals with a disk that is too small for its volume.
+
+// checkDiskSize refuses a disk that cannot hold the volume. The core would attach it, and the peers would
+// then end their connections.
+func (r *resource) checkDiskSize(v *volume, b *bind.Backing) control.Result {
+	now := r.snapshotOf(r.status(), nil, nil)
+	room, needed := uint64(b.Attach.MaxSize), health.SizeNeeded(&now, v.number, uuid.Same(b.MD.Super.CurrentUUID, uuid.JustCreated))
+	if room >= needed {
+		return control.OK()
+	}
+	disk := b.Data.Path()
+	if uint64(b.Data.Size())/512 >= needed && b.Meta != b.Data {
+		disk = "the meta disk " + b.Meta.Path()
+	}
+	return control.Fail(genl.ErrDiskTooSmall, "%s. %s", health.TooSmall(disk, room, r.volumeName(v.number), needed), health.AdviseLargerDisk(r.name()))
+}
+
+// volumeName is a volume as an argument of urbdadm.
+func (r *resource) volumeName(number uint32) string { return fmt.Sprintf("%s/%d", r.name(), number) }
+
+// explainSmallDisk corrects the reason of a connection that is down because one of our disks is too small. Only the
+// peer refuses that connection, and it does not tell why. But it has told the size of its volume.
+//
+// Two blank disks agree on the smaller size. So a peer without data counts only when the connection is given up.
+func (r *resource) explainSmallDisk(out *control.Resource, c *control.Connection, said engine.Said) {
+	for _, d := range out.Devices {
+		told := said.Volumes[uint16(d.Volume)]
+		isFinal := c.Info.State == genl.StandAlone || c.Info.State != genl.Connected && told.Disk > state.Inconsistent
+		if room := d.Facts.Room; isFinal && room != 0 && room < uint64(told.Size) {
+			c.Facts.Reason = fitNetlink(health.OwnDiskTooSmall(room, r.volumeName(d.Volume)+" on "+c.Net.Name, uint64(told.Size)))
+			return
+		}
+	}
+}
