@@ -64,7 +64,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 		return err
 	}
 	if f.NArg() > 0 {
-		return fmt.Errorf("unexpected argument %q; --help lists the options", f.Arg(0))
+		return fmt.Errorf("unexpected argument %q. Nothing was done; --help lists the options", f.Arg(0))
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(&collector{errs})
@@ -96,6 +96,9 @@ func printAll(from prometheus.Gatherer, out io.Writer) error {
 func listen(address string) (net.Listener, error) {
 	if !strings.Contains(address, "/") {
 		return net.Listen("tcp", address)
+	}
+	if file, err := os.Lstat(address); err == nil && file.Mode().Type() != os.ModeSocket {
+		return nil, fmt.Errorf("%s exists and is no socket. Nothing was done", address)
 	}
 	if c, err := net.Dial("unix", address); err == nil {
 		_ = c.Close()

@@ -122,6 +122,8 @@ func main() {
 		exit(nbdDevice(args[1:], os.Stdout, os.Stderr))
 	case command == "copy-tools" && len(args) == 2 && !strings.HasPrefix(args[1], "-"):
 		exit(copyTools(args[1]))
+	case command == "copy-tools" && len(args) > 2:
+		exit(fmt.Errorf("copy-tools takes one folder, and %q is another word. Nothing was done", args[2]))
 	case command == "probe":
 		exit(probe(args[1:], os.Stdout, os.Stderr))
 	case command == takeOver, command == "supervise":
@@ -196,7 +198,9 @@ func parse(args []string, out io.Writer) (o options, err error) {
 	}
 	if f.NArg() > 0 {
 		f.Usage()
-		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
+		err := fmt.Errorf("unexpected argument %q. Nothing was done. The commands for resources are those of urbdadm", f.Arg(0))
+		fmt.Fprintln(out, "urbd:", err)
+		return o, err
 	}
 	return o, nil
 }

@@ -30,7 +30,7 @@ func nbdDevice(args []string, out, errs io.Writer) error {
 		return err
 	}
 	if f.NArg() != 2 {
-		return errors.New("nbd-device needs a socket and a device: see urbd nbd-device --help")
+		return errors.New("nbd-device needs a socket and a device. Nothing was done; see urbd nbd-device --help")
 	}
 	device := f.Arg(1)
 	d, err := nbddevice.Connect(f.Arg(0), device)

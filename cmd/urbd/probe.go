@@ -48,7 +48,7 @@ func probe(args []string, out, errs io.Writer) error {
 	question := f.Arg(0)
 	if f.NArg() != 1 || question != "live" && question != "ready" {
 		f.Usage()
-		return errors.New("ask for live or for ready, after the options")
+		return errors.New("ask for live or for ready, after the options. Nothing was done")
 	}
 	a, err := askProbe(*runDir, question, *timeout)
 	switch {

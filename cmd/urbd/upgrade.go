@@ -68,7 +68,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	}
 	if f.NArg() > 1 {
 		f.Usage()
-		return fmt.Errorf("one program is enough, %q is another one", f.Arg(1))
+		return fmt.Errorf("one program is enough, %q is another one. Nothing was done", f.Arg(1))
 	}
 	program, err := os.Executable()
 	if f.NArg() == 1 {

@@ -169,7 +169,31 @@ func (c *call) command(name string) (*command, error) {
 		return nil, fail(exitBadInput, refusal.Because("The --peer-max-bio-size option is only allowed with create-md").
 			Then("Leave --peer-max-bio-size out."))
 	}
-	return cmd, nil
+	if c.underDRBDName() && !cmd.changes { // Scripts for DRBD may rely on words that are ignored.
+		return cmd, nil
+	}
+	return cmd, c.checkSurplus(cmd)
+}
+
+// onlyForCreateMD are options that all other commands would ignore.
+var onlyForCreateMD = []string{"effective-size", "diskful-peers", "bitmap-block-size", "initial-current-uuid",
+	"consistent", "uptodate", "peers-outdated", "rotate-uuids"}
+
+// checkSurplus refuses the arguments and options that cmd would ignore.
+func (c *call) checkSurplus(cmd *command) error {
+	if most := len(strings.Fields(cmd.args)); len(c.args) > most {
+		return fail(exitUsage, refusal.Because("Excess arguments: %s", strings.Join(c.args[most:], " ")).
+			Then("Leave them out: the command is '%s'. A value of an option follows its '=', as in --name=value.", strings.TrimSpace(cmd.name+" "+cmd.args)))
+	}
+	if cmd.name == "create-md" && c.version == md.V08 && len(c.args) == 1 && strings.Trim(c.args[0], "0123456789") != "" {
+		return fail(exitUsage, refusal.Because("Excess arguments: %s", c.args[0]).Then("Leave it out: meta data of version 8 know one peer only."))
+	}
+	for _, name := range onlyForCreateMD {
+		if c.opt.given[name] && cmd.name != "create-md" {
+			return fail(exitBadInput, refusal.Because("The --%s option is only allowed with create-md", name).Then("Leave --%s out.", name))
+		}
+	}
+	return nil
 }
 
 // volumeName matches RESOURCE/VOLUME, which orchestrators write in place of a minor.

@@ -83,7 +83,11 @@ func (e *env) main() int {
 	}
 	code := e.printCause(err)
 	if !e.underDRBDName() {
-		fmt.Fprintln(e.stderr, c.nextStep(err))
+		next := c.nextStep(err)
+		if c.cmd == nil { // The command line was refused.
+			next = "Nothing was done. " + next
+		}
+		fmt.Fprintln(e.stderr, next)
 	}
 	return code
 }

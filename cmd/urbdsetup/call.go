@@ -59,8 +59,8 @@ func parseCall(cmd *command, args []string) (*call, error) {
 			Then("Give the arguments %s.", cmd.argumentText())
 	}
 	if len(c.args) > len(cmd.args) {
-		return nil, refusal.Because("Excess arguments: %s", strings.Join(c.args[len(cmd.args):], " ")).
-			Then("Leave them out. A value of an option follows its '=', as in --name=value.")
+		excess := c.args[len(cmd.args):]
+		return nil, refusal.Because("Excess arguments: %s", strings.Join(excess, " ")).Then("%s", cmd.adviceOnExcess(excess[0]))
 	}
 	for i, arg := range c.args {
 		if err := c.argument(cmd.args[i], arg); err != nil {
@@ -68,6 +68,14 @@ func parseCall(cmd *command, args []string) (*call, error) {
 		}
 	}
 	return c, nil
+}
+
+// adviceOnExcess says what to do about the first argument that is one too many.
+func (c *command) adviceOnExcess(word string) string {
+	if _, err := genl.ParseSize(word, 's'); err == nil && c.name == "resize" {
+		return "A size is an option: write --size=" + word + "."
+	}
+	return "Leave them out. A value of an option follows its '=', as in --name=value."
 }
 
 // compat8: new-resource without a node id, as in the days of drbd 8.
@@ -132,6 +140,10 @@ func (c *call) long(text string, next []string) (int, error) {
 		return 0, err
 	}
 	if full == "set-defaults" {
+		if value != "" && value != "yes" {
+			return 0, refusal.Because("option '--%s' doesn't allow an argument", full).
+				Then("Leave out the '=' and the value, or the whole option.")
+		}
 		c.reset = true
 		return 0, nil
 	}
@@ -222,6 +234,9 @@ func (c *call) flag(f flag, value string, hasValue bool, next []string) (int, er
 		}
 		value, used = next[0], 1
 	}
+	if err := f.check(value); err != nil {
+		return 0, err
+	}
 	if f.name == "overwrite-data-of-peer" {
 		c.fields = append(c.fields, genl.FieldValue{Number: 1, Value: true}) // --force, as it was called once
 	}
@@ -232,8 +247,29 @@ func (c *call) flag(f flag, value string, hasValue bool, next []string) (int, er
 	return used, nil
 }
 
+// check refuses a value that the flag cannot have.
+func (f flag) check(value string) error {
+	switch {
+	case strings.HasSuffix(f.name, "wfc-timeout"):
+		_, err := waitLimit(f.name, value)
+		return err
+	case f.arg == requiredArg && !isNumber(value):
+		return refusal.Because("Option --%s: invalid argument '%s': it is not a number", f.name, value).
+			Then("Write it as --%s=NUMBER.", f.name)
+	case f.name == "color" && !slices.Contains([]string{"", "always", "never", "auto"}, value):
+		return unknownColor(value)
+	case f.arg == optionalArg && f.name != "color" && !slices.Contains([]string{"", "yes", "no"}, value):
+		return refusal.Because("Option --%s: invalid argument '%s': must be yes or no", f.name, value).
+			Then("Write it as --%s.", f.name)
+	}
+	return nil
+}
+
 // argument understands one argument by its name.
 func (c *call) argument(name, text string) (err error) {
+	if isQuestionAboutAll := c.all && c.request == 0; text == "" && !isQuestionAboutAll {
+		return refusal.Because("Missing argument '%s'", name).Then("It is empty. Give the arguments %s.", c.argumentText())
+	}
 	switch name {
 	case "resource":
 		c.id.ResourceName = text

@@ -103,7 +103,7 @@ func (t *tool) command(cmd *command, args []string) int {
 		}
 		fmt.Fprintf(t.err, "%s: %v\n", t.name, err)
 		t.usage(t.err, cmd)
-		t.advise("\n" + refusal.Next(err, "Correct that argument.") + fmt.Sprintf(" '%s help %s' explains the command.", t.name, cmd.name))
+		t.advise("\nNothing was done. " + refusal.Next(err, "Correct that argument.") + fmt.Sprintf(" '%s help %s' explains the command.", t.name, cmd.name))
 		return exitUsage
 	}
 	t.client, err = netlink.Dial()

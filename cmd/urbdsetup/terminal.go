@@ -67,7 +67,11 @@ func newPainter(out io.Writer, c *call) (painter, error) {
 	case when == "auto", !given:
 		return painter(terminal.Is(out)), nil
 	}
-	return false, refusal.Because("unknown --color argument '%s'", when).
+	return false, unknownColor(when)
+}
+
+func unknownColor(when string) error {
+	return refusal.Because("unknown --color argument '%s'", when).
 		Then("Write --color=always, --color=never or --color=auto.")
 }
 

@@ -69,19 +69,16 @@ func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
 // waitLimits reads the three time limits; a degraded cluster never waits longer
 // than a whole one, an outdated peer never longer than a degraded cluster.
 func waitLimits(t *tool, c *call) ([3]time.Duration, error) {
-	const most = 300000
 	var out [3]time.Duration
 	for i, name := range []string{"wfc-timeout", "degr-wfc-timeout", "outdated-wfc-timeout"} {
 		text, given := c.given[name]
 		if !given {
 			text = "0"
 		}
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 0 || n > most {
-			return out, refusal.Because("%s => %s out of range [0..%d]", name, text, most).
-				Then("Give --%s a number of seconds, or 0 to wait without a limit.", name)
+		var err error
+		if out[i], err = waitLimit(name, text); err != nil {
+			return out, err
 		}
-		out[i] = time.Duration(n) * time.Second
 		if i > 0 && out[i-1] > 0 && (out[i] == 0 || out[i] > out[i-1]) {
 			if given {
 				fmt.Fprintf(t.err, "%s implicitly set to %ds\n", name, out[i-1]/time.Second)
@@ -90,6 +87,17 @@ func waitLimits(t *tool, c *call) ([3]time.Duration, error) {
 		}
 	}
 	return out, nil
+}
+
+// waitLimit reads the value of the option with that name.
+func waitLimit(name, text string) (time.Duration, error) {
+	const most = 300000
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 0 || n > most {
+		return 0, refusal.Because("%s => %s out of range [0..%d]", name, text, most).
+			Then("Give --%s a number of seconds, or 0 to wait without a limit.", name)
+	}
+	return time.Duration(n) * time.Second, nil
 }
 
 func (w *waiter) run() int {

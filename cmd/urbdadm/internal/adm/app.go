@@ -62,6 +62,7 @@ func (a *app) usageError(err error, command string) int {
 	}
 	fmt.Fprintf(a.stderr, "%s: %v\n", a.name, err)
 	a.advise(nextStep(err, ""))
+	a.advise(nothingDone)
 	fmt.Fprintf(a.stderr, "try '%s %s'\n", a.name, hint)
 	return exitUsage
 }
@@ -121,14 +122,21 @@ func (a *app) dispatch() int {
 		a.unknown(a.opts.command)
 		return exitUsage
 	}
-	if cmd.name == "help" || cmd.name == "hidden-commands" {
+	if cmd.name == "help" {
 		return cmd.run(a, nil)
 	}
 	if err := a.checkOptions(cmd); err != nil {
 		return a.usageError(err, cmd.name)
 	}
+	if err := a.checkWords(cmd); err != nil {
+		a.usageError(err, cmd.name)
+		return exitExecute // The lower tools end with this code when they refuse an option.
+	}
 	a.warnOfUnusedOptions(cmd)
 	if cmd.noConfig {
+		if code := a.checkOwnWords(cmd); code != 0 {
+			return code
+		}
 		return cmd.run(a, nil)
 	}
 	if code := a.load(cmd); code != 0 {
@@ -302,6 +310,10 @@ func (a *app) checkAddresses(targets []target) (complaint string) {
 // runCommand finds the targets of cmd and runs it.
 func (a *app) runCommand(cmd *command) int {
 	if cmd.scope == scopeNone {
+		if !a.goesOnAfterMistake(cmd) && !a.areConfigured(cmd, a.opts.targets) {
+			a.advise(nothingDone)
+			return exitUsage
+		}
 		if len(a.opts.targets) > 0 {
 			fmt.Fprintln(a.stderr, "This command will ignore resource names!")
 		}
@@ -309,7 +321,16 @@ func (a *app) runCommand(cmd *command) int {
 	}
 	targets, code := a.targets(cmd)
 	a.many = len(targets) >= manyTargets
-	if len(targets) == 0 && code != 0 {
+	if code != 0 && len(targets) == 0 {
+		a.advise(nothingDone)
+		return code
+	}
+	if code != 0 && !a.goesOnAfterMistake(cmd) {
+		fmt.Fprintln(a.stderr, nothingDone) // Also as drbdadm, because DRBD's tool would have gone on.
+		return code
+	}
+	if code := a.checkTargets(cmd, targets); code != 0 {
+		a.advise(nothingDone)
 		return code
 	}
 	if complaint := a.verifyFor(cmd, targets); complaint != "" {
@@ -393,6 +414,9 @@ func (a *app) targets(cmd *command) (out []target, code int) {
 	}
 	args := a.opts.targets
 	if args[0] == "all" {
+		if !a.goesOnAfterMistake(cmd) && !a.areConfigured(cmd, args[1:]) {
+			code = exitUsage
+		}
 		args = args[:1] // what else is named is among them
 	}
 	seen := map[string]bool{}

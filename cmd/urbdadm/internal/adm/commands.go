@@ -158,7 +158,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "dump-superblock", scope: scopeVolume, calls: (*app).dumpSuperblock, extra: join(quiet, values("output-format")), help: "show the superblock of a detached volume, for programs", example: "dump-superblock r0/0"},
 		{name: "forget-peer", scope: scopeConnection, calls: (*app).forgetPeer, extra: quiet, help: "free the bitmap slot of a peer that is gone", example: "forget-peer r0:beta"},
 		{name: "get-gi", scope: scopePeerDevice, calls: generationCalls("get-gi"), extra: quiet, help: "show the data generations, for programs", example: "get-gi r0"},
-		{name: "hidden-commands", scope: scopeNone, run: (*app).hiddenCommands, help: "list the other commands", example: "hidden-commands"},
+		{name: "hidden-commands", scope: scopeNone, noConfig: true, run: (*app).hiddenCommands, help: "list the other commands", example: "hidden-commands"},
 		{name: "invalidate", scope: scopePeerDevice, calls: (*app).invalidate, help: "throw the local data away and resync from a peer", example: "invalidate r0/0",
 			extra: join(force, values("sync-from-peer-node-id"), flags("reset-bitmap"), yes)},
 		{name: "invalidate-remote", scope: scopePeerDevice, calls: perPeerDevice("invalidate-remote"), extra: flags("reset-bitmap"), help: "throw a peer's data away and resync to it", example: "invalidate-remote r0:beta/0"},

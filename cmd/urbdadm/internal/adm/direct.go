@@ -45,9 +45,8 @@ var reversible = []string{"del-minor", "del-path", "del-peer", "detach", "discon
 // interrupted run has done, and a refusal takes back those before it.
 func (a *app) runTarget(cmd *command, t target) (worst int) {
 	a.shellVariable(t)
-	if slices.Contains(needDisk, cmd.name) && len(t.disks()) == 0 && !a.meansAll() {
-		fmt.Fprintf(a.stderr, "The %s command requires a local disk, but the configuration gives none.\nRun it on a node that has a disk for %s.\n", cmd.name, t.name)
-		return exitConfig
+	if a.lacksDisk(cmd, t) {
+		return a.refuseWithoutDisk(cmd, t)
 	}
 	a.askNodeIDs(cmd, t)
 	calls := cmd.calls(a, t)

@@ -20,7 +20,7 @@ import (
 )
 
 func init() {
-	addCommand(command{name: "doctor", noConfig: true, usage: "[RESOURCE...]", run: (*app).doctor, example: "doctor",
+	addCommand(command{name: "doctor", noConfig: true, usage: judgedResources, run: (*app).doctor, example: "doctor",
 		extra: []cmdOption{{name: "json", arg: mayArg, help: "Print the findings as JSON."}},
 		help:  "check this machine, and say how to mend what is wrong; exit code 0 is OK, 1 a warning, 2 critical"})
 }

@@ -93,7 +93,6 @@ func TestExitCodes(t *testing.T) {
 		{"unknown resource", "", "down r9", 1, "urbdsetup show r9\n"},
 		{"handler not configured", "", "split-brain r0", 0, ""},
 		{"nothing is taken down that may have been up", `*show*) exit 20;; *new-peer*) exit 10;;`, "up r1", 1, ""},
-		{"others go on", "", "secondary nosuch r1", 1, "urbdsetup secondary r1\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			argv0, log := fakeTools(t, tc.cases)

@@ -21,7 +21,7 @@ import (
 )
 
 func init() {
-	addCommand(command{name: "health", noConfig: true, usage: "[RESOURCE...]", run: (*app).health, example: "health r0",
+	addCommand(command{name: "health", noConfig: true, usage: judgedResources, run: (*app).health, example: "health r0",
 		extra: []cmdOption{{name: "json", arg: mayArg, help: "Print the judgement as JSON."}},
 		help:  "say what is wrong, what is at risk and what to do; exit code 0 is OK, 1 a warning, 2 critical"})
 }

@@ -67,8 +67,6 @@ func (a *app) initSpec() (*bootstrap.Spec, error) {
 			spec.Port, err = numberWithin(p.value, 1, 65535)
 		case "minor":
 			spec.Minor, err = numberWithin(p.value, 0, 1<<20-1)
-		case "":
-			return nil, failure("unrecognized option '%s': correct it, or leave it out", p.text)
 		}
 		if err != nil {
 			return nil, failure("--%s: %w", p.name, err)

@@ -14,7 +14,7 @@ import (
 )
 
 func init() {
-	addCommand(command{name: "may-stop", noConfig: true, usage: "[RESOURCE...]", run: (*app).mayStop, example: "may-stop --wait",
+	addCommand(command{name: "may-stop", noConfig: true, usage: judgedResources, run: (*app).mayStop, example: "may-stop --wait",
 		extra: []cmdOption{
 			{name: "wait", arg: mayArg, help: "Wait until this node may be stopped."},
 			{name: "json", arg: mayArg, help: "Print the answer as JSON."}},

@@ -56,9 +56,11 @@ func (a *app) adviceOnTarget(cmd *command, arg string) string {
 	const tryAsRoot = "Files that only root can read were left out, so try the command as root."
 	name := resourceOf(arg)
 	res := a.conf.Find(name)
-	switch {
+	switch guess := a.adviceOnSlip(cmd, arg); {
 	case arg == "all" && len(a.all()) > 0:
 		return "" // The refusal says what the command takes.
+	case res == nil && guess != "":
+		return guess
 	case res == nil && os.Geteuid() != 0 && len(a.all()) == 0:
 		return tryAsRoot
 	case res == nil && os.Geteuid() != 0:

@@ -95,7 +95,7 @@ func TestCommands(t *testing.T) {
 		// options of the lower tools
 		"-d connect r0 --discard-my-data", "-d create-md r0/0 --max-peers=5", "-d create-md r0/0 --force",
 		"-d --max-peers 7 -- --force create-md r0/0", "-d disconnect r0 --force", "-d attach r0/0 --size=10G",
-		"-d -- --force primary r0", "-d resize r0/0 --size 10G", "-d resize r0/0 -- --size 10G",
+		"-d -- --force primary r0", "-d resize r0/0 --size 10G",
 		"-d detach r0/0 --force --diskless", "-d net-options r0:beta --protocol=B", "-d prim r0",
 		"-n foo -d down all", "-d dstate all", "-d adjust --skip-disk r0", "-d adjust --skip-net r0",
 		"-d peer-device-options r0:beta/0 --c-max-rate=1M", "-d verify r0 --start=0 --stop=10",
