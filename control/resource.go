@@ -42,6 +42,8 @@ func badResourceName(name string) string {
 		return "resource name is missing"
 	case name == "all":
 		return "resource name 'all' is reserved"
+	case name == "." || name == "..": // Files and folders are named after a resource.
+		return fmt.Sprintf("resource name '%s' means another folder in a path", name)
 	case len(name) > 127:
 		return "resource name is longer than 127 characters"
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,13 +19,9 @@ type Files interface {
 // Disk is the Files of the machine.
 type Disk struct{}
 
-// ReadFile is os.ReadFile, with "-" for standard input.
-func (Disk) ReadFile(name string) ([]byte, error) {
-	if name == stdin {
-		return io.ReadAll(os.Stdin)
-	}
-	return os.ReadFile(name)
-}
+// ReadFile is os.ReadFile, with "-" for standard input. It refuses a device, more than 64 MiB, and a pipe that does not
+// end within seconds.
+func (Disk) ReadFile(name string) ([]byte, error) { return readLimited(name) }
 
 // Glob is filepath.Glob without hidden files, as in a shell: they match only what
 // begins with a dot too.
@@ -46,9 +41,14 @@ func (Disk) Glob(pattern string) ([]string, error) {
 // onDisk marks Disk, and the types that embed it.
 func (Disk) onDisk() {}
 
+func isOnDisk(files Files) bool {
+	_, is := files.(interface{ onDisk() })
+	return is
+}
+
 // realName is the same for all names of a file on disk.
 func realName(files Files, name string) string {
-	if _, is := files.(interface{ onDisk() }); is {
+	if isOnDisk(files) {
 		if real, err := filepath.EvalSymlinks(name); err == nil {
 			return real
 		}
@@ -83,7 +83,7 @@ func Load(files Files, name string, extra, exclude []string) (tree *Tree, err er
 		if f != stdin {
 			f = absolute(f)
 		}
-		src, err := files.ReadFile(f)
+		src, err := p.read(f)
 		if err != nil {
 			return nil, err
 		}

@@ -27,6 +27,10 @@ func (p *parser) resource(t token) {
 
 func checkResourceName(t token) {
 	bad := strings.IndexFunc(t.text, func(c rune) bool { return c <= ' ' || c == 0x7f || c == '/' })
+	if t.text == "." || t.text == ".." {
+		fail(t.pos, refusal.Because("Parse error: '%s' cannot be the name of a resource, because in a path it means another folder.", t.text).
+			Then("Choose another name, such as 'data' or 'r0'."))
+	}
 	if t.text == "" || t.text == "all" || len(t.text) > 127 || bad >= 0 {
 		fail(t.pos, refusal.Because("Parse error: resource name of 1 to 127 characters without blanks and '/', other than 'all', expected,\n\tbut got %s", t.got()).
 			Then("Choose another name, such as 'data' or 'r0'."))
@@ -63,7 +67,7 @@ func (p *parser) template(r *ResourceSection, t token) {
 	name := p.name("file name")
 	p.want(";")
 	r.TemplateFile = absoluteTo(p.lx.file, name.text)
-	src, err := p.files.ReadFile(r.TemplateFile)
+	src, err := p.readNamed(name.pos, r.TemplateFile)
 	if err != nil {
 		fail(name.pos, refusal.Because("Failed to open template file '%s'.\n\t%v", name.text, err).
 			Then("Create %s, or correct the name. A relative name begins at the folder of this file.", r.TemplateFile))

@@ -20,6 +20,7 @@ type parser struct {
 	seen  map[string]bool // real names of what was read, or must not be
 	uses  map[string]Pos  // what may be written once, by description
 	depth int             // of includes
+	bytes int             // of all files that were read
 
 	warned map[*Option]bool // not implemented, and said so
 }
@@ -245,7 +246,7 @@ func (p *parser) includeFile(t token, name string, must bool) {
 		fail(t.pos, refusal.Because("Includes are nested more than %d deep", maxIncludeDepth).
 			Then("Remove the 'include' by which a file includes itself, or include the files from the main file."))
 	}
-	src, err := p.files.ReadFile(name)
+	src, err := p.readNamed(t.pos, name)
 	if err != nil {
 		if must {
 			fail(t.pos, refusal.Because("Failed to open include file '%s'.\n\t%v", t.text, err).

@@ -188,6 +188,11 @@ func syncParents(file string) error {
 
 // Rename gives the votes of a resource to its new name. Votes of an earlier resource of that name are dropped.
 func Rename(varLib, from, to string) error {
+	for _, name := range []string{from, to} {
+		if name == "." || name != filepath.Base(name) || !filepath.IsLocal(name) {
+			return fmt.Errorf("%q is no name of a resource", name)
+		}
+	}
 	if err := os.RemoveAll(Dir(varLib, to)); err != nil {
 		return err
 	}

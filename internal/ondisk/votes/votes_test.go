@@ -161,3 +161,20 @@ func TestNothingIsStoredAfterTheEnd(t *testing.T) {
 	}
 	expect(t, file, "the successor's vote")
 }
+
+// A name that means another folder than the resource's own costs no votes, whoever has let it pass.
+func TestRenameRefusesNamesOfOtherFolders(t *testing.T) {
+	varLib := t.TempDir()
+	file := File(varLib, "r1", 0, 0)
+	if err := Store(t.Context(), file, []byte("a vote")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"", ".", "..", "x/../r1"} {
+		if Rename(varLib, "r0", name) == nil || Rename(varLib, name, "r0") == nil {
+			t.Errorf("%q is taken for a name.", name)
+		}
+		if vote, err := Load(file); vote == nil {
+			t.Fatalf("%q has cost the vote of another resource (%v).", name, err)
+		}
+	}
+}
