@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/md"
@@ -46,6 +47,11 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 		p.Meta = c.MetaDev
 	}
 	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
+	var admission *knowndisks.Admission
+	p.Admit = func(b *bind.Backing) (err error) {
+		admission, err = r.admitDisk(v, c, b)
+		return err
+	}
 	b, err := bind.OpenBacking(p, r.diskConf(v.number, c))
 	if flush := (*bind.FlushError)(nil); errors.As(err, &flush) {
 		r.command(r.life, &replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.number)})
@@ -59,6 +65,9 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	if res := r.checkDiskSize(v, b); !res.Succeeded() {
 		r.closeBacking(v, b)
 		return res
+	}
+	if admission != nil { // The stamp reaches the disk only if the core takes that disk.
+		b.MD.Super.DeviceUUID, b.Attach.Super.DeviceUUID = admission.Stamp, admission.Stamp
 	}
 	// The attach does not end with the request's context, because only the core's answer says whether the
 	// core has taken the disk.
@@ -79,6 +88,7 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	r.mu.Unlock()
 	r.setClient(v, false)
 	r.noteSize(v, b)
+	r.rememberDisk(v, admission)
 	if err := os.WriteFile(r.n.minorFile(v.minor), []byte(r.name()), 0o644); err != nil {
 		r.log.Warn().Err(err).Msg("urbdmeta can't see that the minor is in use")
 	}
@@ -98,6 +108,9 @@ func isBusy(res control.Result) bool {
 
 // openFailed turns an error of an attach into DRBD's code.
 func openFailed(err error) control.Result {
+	if wrong, ok := errors.AsType[*knowndisks.Refusal](err); ok {
+		return refuseWrongDisk(wrong)
+	}
 	var bad *md.Error
 	pick := func(data, meta genl.RetCode) genl.RetCode {
 		var m *bind.MetaError
@@ -185,6 +198,11 @@ func (r *resource) closeDetachedBacking(ctx context.Context, v *volume) {
 	v.backing, v.disk = backing{}, nil
 	r.mu.Unlock()
 	r.releaseBacking(ctx, e, v, b.Backing)
+	for _, d := range s.Devices {
+		if d.Vol == int(v.number) {
+			r.rememberSize(v, d.Size)
+		}
+	}
 }
 
 // releasePatience is how long the daemon waits for the last I/O of a detached disk.
@@ -204,6 +222,9 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 		}
 		if err != nil && !errors.Is(err, engine.ErrStopped) {
 			r.log.Warn().Err(err).Uint32("volume", v.number).Msg("detach")
+		}
+		if err == nil {
+			r.rememberContents(v, b)
 		}
 		r.closeBacking(v, b)
 		close(detached)
@@ -288,6 +309,16 @@ func diskless(s *replication.Status, number uint32) bool {
 
 // closeBackings closes all backing devices. The engine has ended.
 func (r *resource) closeBackings() {
+	for _, v := range r.volumeList() {
+		v.closingMu.Lock() // A forced detach must not close the device meanwhile.
+		r.mu.Lock()
+		b := v.backing.Backing
+		r.mu.Unlock()
+		if b != nil {
+			r.rememberContents(v, b)
+		}
+		v.closingMu.Unlock()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, v := range r.volumes {

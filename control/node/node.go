@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/linkwatch"
 	"github.com/urbd/urbd/control/node/internal/netns"
 	"github.com/urbd/urbd/control/node/internal/syncorder"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/tcp"
@@ -72,6 +73,7 @@ type Node struct {
 	publisher    publisher
 	openWatcher  openWatcher
 	syncOrder    *syncorder.Order
+	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
 
@@ -110,6 +112,9 @@ func New(cfg Config) (*Node, error) {
 	n.openWatcher.closeExpected = make(chan struct{}, 1)
 	n.namespaces.File = n.runPath("namespaces.json")
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
+	if cfg.VarLib != "" {
+		n.knownDisks = knowndisks.Open(cfg.VarLib)
+	}
 	n.publisher.init(n)
 	if n.linkWatcher, err = linkwatch.Start(n.connector.Retry, cfg.Log); err != nil {
 		cfg.Log.Warn().Err(err).Msg("links and addresses are not watched: connections may come back later")

@@ -49,6 +49,7 @@ func (r *resource) rename(to string) error {
 		return errors.Join(err, os.Remove(notes))
 	}
 	_ = os.Remove(oldNotes) // If this fails, the next daemon removes the file.
+	r.renameKnownDisks(k.Name, to)
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()
 	r.renameVotes(k.Name, to)

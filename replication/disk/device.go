@@ -113,6 +113,7 @@ func (d *Device) Read(id uint64, off uint64, mem []byte) {
 func (d *Device) Write(id uint64, off uint64, mem []byte, fua bool) {
 	o := d.start(id, d.data, opWrite, off, uint64(len(mem)))
 	o.mem, o.fua = mem, fua
+	d.data.recent.add(off)
 	d.submit(o)
 }
 

@@ -21,6 +21,7 @@ type File struct {
 	direct bool
 	ro     bool
 	limits Limits
+	recent recentWrites
 
 	noDiscard   atomic.Bool // it doesn't, or what it returns afterwards is not zero
 	noTrimCmd   atomic.Bool // BLOCK_URING_CMD_DISCARD
@@ -82,6 +83,13 @@ func Held(path string) bool {
 	table.Lock()
 	defer table.Unlock()
 	return table.files[keyOf(&st)] != nil
+}
+
+// Share opens the file once more, whatever its path leads to by now. The result has to be closed too.
+func (f *File) Share() (*File, error) {
+	table.Lock()
+	defer table.Unlock()
+	return f.share(f.ro)
 }
 
 func (f *File) share(readOnly bool) (*File, error) {

@@ -45,6 +45,10 @@ type Place struct {
 	// meta data at another place, and move them to the end of the device. If Find is nil, the error is
 	// final.
 	Find func(at mdfile.Place, why error) (*mdfile.File, error)
+
+	// Admit is called when Data, Meta and MD are open, before the activity log is applied. Its error ends
+	// OpenBacking. It may be nil.
+	Admit func(*Backing) error
 }
 
 // OpenBacking opens the devices, flushes the backing device, reads the superblock and checks it, applies the
@@ -79,6 +83,11 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	}
 	if _, err = b.MD.Super.Check(p.Placement, at.Capacity, p.Node); err != nil {
 		return b, err
+	}
+	if p.Admit != nil {
+		if err = p.Admit(b); err != nil {
+			return b, err
+		}
 	}
 	b.MD.Super.DropUnmaintained()
 	if !p.ReadOnly {

@@ -34,7 +34,7 @@ func (a *app) runDirect(cmd *command, targets []target) int {
 }
 
 // needDisk are the commands that mean nothing without a lower disk.
-var needDisk = []string{"apply-al", "attach", "create-md", "disk-options", "dump-md", "dump-superblock", "get-gi", "invalidate",
+var needDisk = []string{"accept-disk", "apply-al", "attach", "create-md", "disk-options", "dump-md", "dump-superblock", "get-gi", "invalidate",
 	"repair-md", "resize", "set-gi", "show-gi", "wipe-md"}
 
 // reversible are the commands whose steps undo can take back.

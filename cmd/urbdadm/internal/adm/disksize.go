@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -45,6 +46,7 @@ func (a *app) newDisksFit(targets []target) bool {
 				fmt.Fprintf(a.stderr, "%s: %s. Nothing was changed.\n%s\n", t.res.Name, why, health.AdviseLargerDisk(t.res.Name))
 				return false
 			}
+			a.warnOfFormerSize(t, v)
 		}
 	}
 	return true
@@ -77,7 +79,26 @@ func whyTooSmall(t target, v *config.Volume, shape md.Shape, blank bool) string 
 	if d := running[0].Device(uint32(v.VNR)); d == nil || d.Disk != nil && d.Disk.BackingDev == v.Disk {
 		return "" // An attached disk may hang, and would keep us.
 	}
-	needed := health.SizeNeeded(&running[0], uint32(v.VNR), blank)
+	return compareSizes(t, v, shape, health.SizeNeeded(&running[0], uint32(v.VNR), blank))
+}
+
+// warnOfFormerSize warns if the disks of v cannot hold the volume as this node has seen it last. That is no reason to refuse,
+// because the resource may be made anew under its old name.
+func (a *app) warnOfFormerSize(t target, v *config.Volume) {
+	if a.underDRBDName() {
+		return
+	}
+	was := knowndisks.Open("/var/lib/urbd").Sectors(knowndisks.Volume{Resource: t.res.Name, NodeID: uint32(t.host.NodeID), Number: uint32(v.VNR)})
+	if why := compareSizes(t, v, a.newShape(t), was); why != "" {
+		fmt.Fprintf(a.stderr, "Warning: %s, as far as this node knows. Unless the resource is made anew on all nodes, its peers will refuse this disk.\n", why)
+	}
+}
+
+// compareSizes says why the disks of v cannot hold so many sectors with meta data of a shape, or returns "".
+func compareSizes(t target, v *config.Volume, shape md.Shape, needed uint64) string {
+	if needed == 0 {
+		return ""
+	}
 	data, dataErr := sizeOfDisk(v.Disk)
 	meta, metaErr := sizeOfDisk(v.MetaDevice())
 	shape.Placement, shape.Capacity = placementOf(v), meta

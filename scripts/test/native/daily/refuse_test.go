@@ -52,6 +52,7 @@ var refusals = []refusal{
 	{alpha, "clear-unknown-flags --force r0", "exit code", nil},
 	{alpha, "-- 1110 --force set-gi r0/0", "exit code", nil},
 	{alpha, "urbdsetup del-resource r0", "r0", nil},
+	{alpha, "accept-disk r0", "take it down first", nil},
 	{alpha, "urbdsetup rename-resource r0 a/b", "r0", nil},
 	{gamma, "secondary r0", "open", nil},
 	{gamma, "create-md r0", "requires a local disk", nil},

@@ -26,6 +26,7 @@ var (
 		{"create-md --force r0", "urbdadm wipe-md --force r0 || true"},
 		{"add-slots --force --max-peers=3 r0", "urbdadm create-md --force r0"},
 		{"clear-unknown-flags --force r0", setUnknownFlag(0) + setUnknownFlag(1)},
+		{"accept-disk r0", ""},
 		{"apply-al r0", ""},
 		{"repair-md r0", ""},
 		{"-- 1110:2220:::1:1 --force set-gi r0/0", "urbdadm create-md --force r0/0"},

@@ -56,7 +56,9 @@ func TestReplacementTooSmall(t *testing.T) {
 			refused(t, b, "urbdadm attach r0", sizes...)
 
 			adm(b, "down r0")
-			adm(b, "create-md --force r0")
+			if text := b.Shell("urbdadm create-md --force r0 2>&1"); !strings.Contains(text, "Warning: /run/small is too small") {
+				t.Errorf("create-md has forgotten the size of the volume:\n%s", text)
+			}
 			adm(b, "up r0")
 			refused(t, b, "urbdadm wait-sync r0", sizes...)
 			awaitConnection(a, b, "StandAlone")

@@ -1,0 +1,253 @@
+package knowndisks
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/md/mdfile"
+)
+
+// A Candidate is a disk that is about to be attached to a volume.
+type Candidate struct {
+	Volume Volume
+	Minor  uint32
+
+	Path, MetaPath string      // They are equal for internal meta data.
+	Data, Meta     Identity    // Those of the two paths.
+	Disk           io.ReaderAt // The data disk.
+	MetaData       *mdfile.File
+
+	// HasDisk reports whether another volume has a disk attached now. That disk is not the candidate.
+	HasDisk func(Volume) bool
+}
+
+func (c *Candidate) external() bool { return c.MetaPath != c.Path }
+
+// isNew reports whether the meta data are as create-md has left them. drbdadm keeps the stamp when it makes new ones.
+func (c *Candidate) isNew() bool {
+	sb := &c.MetaData.Super
+	return sb.EffectiveSize == 0 || sb.Version == md.V09 && sb.NodeID < 0 && sb.CurrentUUID == md.JustCreated
+}
+
+// AcceptedStamp returns the stamp by which an administrator says that the disk at a path is right for a volume.
+// It holds for that volume and path only, and the attach replaces it.
+func AcceptedStamp(resource string, volume uint32, path string) uint64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, "accept-disk\x00%s\x00%d\x00%s", resource, volume, path))
+	return acceptedMark<<48 | binary.BigEndian.Uint64(sum[:])>>16
+}
+
+// acceptedMark is the upper 16 bits of every accepted stamp, and of no stamp that an attach draws.
+const acceptedMark = 0xacce
+
+// Refusal says why a disk is not the one that a volume should have.
+type Refusal struct {
+	Volume Volume
+	Why    string
+	// IsAnothers is true if the disk belongs to another volume, whose data a resync would destroy.
+	IsAnothers bool
+}
+
+func (r *Refusal) Error() string { return r.Why }
+
+// An Admission lets a disk be attached.
+type Admission struct {
+	// Stamp is the device UUID that the attach has to store in the superblock.
+	Stamp uint64
+
+	book     *Book
+	note     note
+	obsolete []*note // Their meta data are now the candidate's.
+	taken    []*note // Their data disk is now the candidate's.
+}
+
+// Admit decides whether a disk may be attached. It changes nothing. An error is a *Refusal, or comes from reading the disk.
+func (b *Book) Admit(c *Candidate) (*Admission, error) {
+	sb := &c.MetaData.Super
+	now := note{volume: c.Volume, Minor: c.Minor, Stamp: sb.DeviceUUID, Path: c.Path, Data: c.Data, Meta: c.Meta,
+		External: c.external(), Sectors: uint64(sb.EffectiveSize)}
+	if index := c.MetaData.Placement; index > 0 { // One meta disk may serve several volumes.
+		now.Meta = c.Meta.part(fmt.Sprint("index ", int(index)))
+	}
+	own := b.read(c.Volume)
+	j := judge{Candidate: c, now: &now, hasNote: own != nil}
+	wasAccepted := now.Stamp>>48 == acceptedMark // That has overwritten the stamp, and may have been meant for another disk.
+	if own != nil && (own.Stamp == now.Stamp || wasAccepted && own.Meta.compare(now.Meta) == same) {
+		j.previous = own
+	}
+	if !j.isAsBefore() {
+		j.others = b.find(func(n *note) bool { return n.volume != c.Volume && (n.Stamp == now.Stamp || j.sharesDisk(n)) })
+		j.findPreviousName()
+	}
+	isAccepted := now.Stamp == AcceptedStamp(c.Volume.Resource, c.Volume.Number, c.Path)
+	if !isAccepted && !c.isNew() {
+		if err := j.check(); err != nil {
+			return nil, err
+		}
+	}
+	a := &Admission{book: b}
+	stampIsShared := a.sortOut(&j)
+	if j.previous != nil && now.External {
+		now.Written = j.previous.Written
+	}
+	// A clone gets a stamp of its own. So do meta data above another data disk: if the note cannot be rewritten,
+	// the old one must not refuse that disk later.
+	hasOtherData := j.previous != nil && now.External && j.previous.Data.compare(now.Data) == different
+	if now.Stamp == 0 || wasAccepted || stampIsShared || hasOtherData {
+		now.Stamp = newStamp()
+	}
+	a.Stamp, a.note = now.Stamp, now
+	return a, nil
+}
+
+func newStamp() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // It never fails.
+	return binary.BigEndian.Uint64(b[:])>>1 | 1
+}
+
+// sortOut finds the notes of other volumes that the attach makes wrong. It returns true if a note remains that has the
+// candidate's stamp.
+func (a *Admission) sortOut(j *judge) (stampIsShared bool) {
+	for _, n := range j.others {
+		isAway := !j.HasDisk(n.volume)
+		meta := n.Meta.compare(j.now.Meta)
+		if isAway && (meta == same || n == j.previous && meta != different) {
+			a.obsolete = append(a.obsolete, n)
+			continue
+		}
+		if isAway && n.Data.compare(j.now.Data) == same {
+			a.taken = append(a.taken, n)
+		}
+		stampIsShared = stampIsShared || n.Stamp == j.now.Stamp
+	}
+	return stampIsShared
+}
+
+// Remember notes that the disk has been attached, with the stamp in its superblock.
+func (a *Admission) Remember() error {
+	var errs []error
+	for _, n := range a.obsolete {
+		errs = append(errs, a.book.remove(n.volume))
+	}
+	for _, n := range a.taken {
+		n.TakenBy = a.note.volume.String()
+		errs = append(errs, a.book.write(*n))
+	}
+	return errors.Join(append(errs, a.book.write(a.note))...)
+}
+
+// judge compares a candidate with the notes.
+type judge struct {
+	*Candidate
+	now      *note   // The note that the candidate would get.
+	hasNote  bool    // The volume has had a disk before, this one or another.
+	previous *note   // The volume's note, also under an earlier name, if it is about the candidate's meta data.
+	others   []*note // The notes of other volumes that have the candidate's stamp or one of its disks.
+}
+
+// isAsBefore reports whether the volume's note describes the candidate, so that no other note matters.
+func (j *judge) isAsBefore() bool {
+	p := j.previous
+	return p != nil && p.TakenBy == "" && p.Data.compare(j.now.Data) != different && p.Meta.compare(j.now.Meta) != different
+}
+
+func (j *judge) sharesDisk(n *note) bool {
+	return n.Data.compare(j.now.Data) == same || n.Meta.compare(j.now.Meta) == same
+}
+
+// findPreviousName recognises a volume that was renamed in the configuration while it was down, or whose node has another
+// id. A volume that is still configured has a minor of its own, so the same minor means that the old name is gone.
+func (j *judge) findPreviousName() {
+	i := slices.IndexFunc(j.others, func(n *note) bool {
+		return n.Stamp == j.now.Stamp && (n.Minor == j.Minor || n.volume.Resource == j.Volume.Resource && n.volume.Number == j.Volume.Number)
+	})
+	if !j.hasNote && i >= 0 {
+		j.previous = j.others[i]
+	}
+}
+
+// check refuses meta data that have been used, if they or the data disk are not the volume's.
+func (j *judge) check() error {
+	if j.previous == nil {
+		return j.checkOwner()
+	}
+	why, err := j.whyOtherData()
+	switch {
+	case err != nil:
+		return fmt.Errorf("compare %s with the disk that %v had: %w", j.Path, j.Volume, err)
+	case why == "":
+		return nil
+	}
+	if err := j.checkOwner(); err != nil { // That reason is more helpful.
+		return err
+	}
+	return &Refusal{Volume: j.Volume, Why: why}
+}
+
+// checkOwner refuses a disk that is known as another volume's. A clone of such a disk is not.
+func (j *judge) checkOwner() error {
+	for _, n := range j.others {
+		if n == j.previous || j.HasDisk(n.volume) {
+			continue
+		}
+		if path := j.diskOf(n); path != "" {
+			return &Refusal{j.Volume, fmt.Sprintf("%s is not the disk of %v: this node knows it as the disk of %v", path, j.Volume, n.volume), true}
+		}
+	}
+	return nil
+}
+
+// diskOf returns the path of the candidate's disk that belongs to the volume of n, or "" if neither does.
+func (j *judge) diskOf(n *note) string {
+	hasStamp, meta := n.Stamp == j.now.Stamp, n.Meta.compare(j.now.Meta)
+	// Without an identity, the disk of the other volume looks like a clone of it. It counts as a clone only for a
+	// new volume, and under another path.
+	mayBeOrigin := meta == unknown && (j.hasNote || n.Path == j.Path)
+	switch {
+	case hasStamp && (meta == same || mayBeOrigin):
+		return j.MetaPath
+	case j.external() && n.TakenBy == "" && n.Data.compare(j.now.Data) == same:
+		return j.Path
+	}
+	return ""
+}
+
+// whyOtherData returns why the data disk is not the one that the meta data describe, or "" if nothing says so.
+func (j *judge) whyOtherData() (string, error) {
+	p := j.previous
+	data := p.Data.compare(j.now.Data)
+	if p.TakenBy != "" && data == same {
+		return fmt.Sprintf("%s was the disk of %v, but %s has used it since", j.Path, j.Volume, p.TakenBy), nil
+	}
+	if !j.external() {
+		return "", nil
+	}
+	hasSamples := p.Contents != nil && p.Contents.Meta == metaStateOf(j.MetaData)
+	found := undecided
+	if hasSamples {
+		var err error
+		if found, err = compareSamples(j.Disk, p.Contents.Samples); err != nil {
+			return "", err
+		}
+	}
+	// If the meta disk is another one too, both have been copied, restored from snapshots or moved together.
+	isCopiedWithMeta := p.Meta.compare(j.now.Meta) == different
+	other := fmt.Sprintf("%s is not the disk that %v had below the meta data on %s", j.Path, j.Volume, j.MetaPath)
+	switch {
+	case found == emptied:
+		return other + ": it is empty where that disk had data", nil
+	case data != different || found == equal || isCopiedWithMeta:
+		return "", nil
+	case found == changed:
+		return other + ": it has other data", nil
+	case hasSamples:
+		return other + ", and that disk had too few data to tell a copy of it from an empty disk", nil
+	}
+	return other + ". A copy cannot be recognised, because that disk was not detached in order, or the meta data have changed since", nil
+}

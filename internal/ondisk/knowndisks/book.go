@@ -1,0 +1,212 @@
+package knowndisks
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/urbd/urbd/replication/md/mdfile"
+)
+
+// Volume names a volume. The node id is part of the name because several daemons of a test may share the folder.
+type Volume struct {
+	Resource       string
+	NodeID, Number uint32
+}
+
+// String returns the volume as an argument of urbdadm.
+func (v Volume) String() string { return fmt.Sprintf("%s/%d", v.Resource, v.Number) }
+
+// note is what is remembered of a volume. A later release may add fields.
+type note struct {
+	volume Volume // It is stored as the name of the file.
+
+	Minor    uint32
+	Stamp    uint64
+	Path     string   // Under this name the data disk was attached.
+	Data     Identity `json:",omitempty"`
+	Meta     Identity `json:",omitempty"` // With internal meta data it equals Data.
+	External bool     `json:",omitempty"`
+	Sectors  uint64   `json:",omitempty"` // The size of the volume at the last attach or detach.
+
+	// TakenBy names the volume that has attached the data disk since, and may have overwritten it.
+	TakenBy string `json:",omitempty"`
+
+	// These two are kept only for external meta data.
+	Written  []uint64  `json:",omitempty"` // The bytes at which the latest writes began, the newest first.
+	Contents *contents `json:",omitempty"` // It is nil while the disk is attached, and so after a crash.
+}
+
+// A Book is the notes of a node. Calls for different volumes may run at the same time.
+type Book struct {
+	dir string
+
+	mu sync.Mutex
+	// all has every note, so that the first attaches of a thousand volumes need not read a million files. It is nil
+	// until a disk comes that is not as its volume's note says.
+	all map[Volume]*note
+}
+
+// Open returns the book in a node's state directory. It reads and makes nothing yet.
+func Open(varLib string) *Book { return &Book{dir: filepath.Join(varLib, "disks")} }
+
+func (b *Book) file(v Volume) string {
+	return filepath.Join(b.dir, fmt.Sprintf("%s.%d.%d", v.Resource, v.NodeID, v.Number))
+}
+
+var fileName = regexp.MustCompile(`(?s)^(.+)\.(\d{1,9})\.(\d{1,9})$`)
+
+// read returns the note of a volume, or nil if there is none or it is damaged.
+func (b *Book) read(v Volume) *note {
+	n := &note{volume: v}
+	if text, err := os.ReadFile(b.file(v)); err != nil || json.Unmarshal(text, n) != nil {
+		return nil
+	}
+	return n
+}
+
+// find returns the notes that fit, as their files have them now.
+func (b *Book) find(fits func(*note) bool) (found []*note) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.all == nil {
+		b.readAll()
+	}
+	for n := range maps.Values(b.all) {
+		if fits(n) {
+			found = append(found, b.read(n.volume))
+		}
+	}
+	return slices.DeleteFunc(found, func(n *note) bool { return n == nil || !fits(n) })
+}
+
+func (b *Book) readAll() {
+	b.all = map[Volume]*note{}
+	entries, _ := os.ReadDir(b.dir) // What cannot be read is not known.
+	for _, e := range entries {
+		if parts := fileName.FindStringSubmatch(e.Name()); parts != nil {
+			node, _ := strconv.Atoi(parts[2]) // Both are digits.
+			number, _ := strconv.Atoi(parts[3])
+			if n := b.read(Volume{parts[1], uint32(node), uint32(number)}); n != nil {
+				b.all[n.volume] = n
+			}
+		}
+	}
+}
+
+// write puts a note on stable storage, whole or not at all. It writes nothing if the note is unchanged, as it is at most attaches.
+func (b *Book) write(n note) error {
+	text, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	file := b.file(n.volume)
+	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	if err := b.makeDir(); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
+		return err
+	}
+	if err := syncPath(file + ".new"); err != nil {
+		return err
+	}
+	if err := os.Rename(file+".new", file); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	if b.all != nil {
+		b.all[n.volume] = &n
+	}
+	b.mu.Unlock()
+	return syncPath(b.dir)
+}
+
+func (b *Book) makeDir() error {
+	if _, err := os.Stat(b.dir); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(b.dir, 0o755); err != nil {
+		return err
+	}
+	return errors.Join(syncPath(filepath.Dir(b.dir)), syncPath(filepath.Dir(filepath.Dir(b.dir))))
+}
+
+// syncPath makes a file or a folder stable.
+func syncPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// remove deletes the note of a volume. The next write makes that stable.
+func (b *Book) remove(v Volume) error {
+	if err := os.Remove(b.file(v)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Rename gives the notes of a resource to its new name. Notes of an earlier resource of that name are dropped.
+func (b *Book) Rename(from, to string) error {
+	var errs []error
+	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == to }) {
+		errs = append(errs, b.remove(n.volume))
+	}
+	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == from }) {
+		renamed := *n
+		renamed.volume.Resource = to
+		errs = append(errs, b.remove(n.volume), b.write(renamed))
+	}
+	return errors.Join(errs...)
+}
+
+// Sectors returns the size that a volume had when this node saw it last, or 0 if that is not known.
+func (b *Book) Sectors(v Volume) uint64 {
+	if n := b.read(v); n != nil {
+		return n.Sectors
+	}
+	return 0
+}
+
+// NoteSectors remembers the size of a volume that has a note.
+func (b *Book) NoteSectors(v Volume, sectors uint64) error {
+	n := b.read(v)
+	if n == nil || sectors == 0 {
+		return nil
+	}
+	n.Sectors = sectors
+	return b.write(*n)
+}
+
+// Sample reads a data disk that gets no more writes, and its external meta data. written has the bytes at which the latest
+// writes began, the newest first. The result, store, notes what was read. It is nil if these are not the disks of the volume.
+//
+// The two steps are apart so that the caller can give up on a disk that hangs.
+func (b *Book) Sample(v Volume, data io.ReaderAt, meta mdfile.Place, written []uint64) (store func() error, err error) {
+	f, err := mdfile.Open(meta)
+	n := b.read(v)
+	if err != nil || n == nil || n.Stamp != f.Super.DeviceUUID {
+		return nil, err
+	}
+	n.Written = latestPlaces(written, n.Written)
+	n.Contents = &contents{Meta: metaStateOf(f)}
+	if n.Contents.Samples, err = takeSamples(data, f.Super.EffectiveSize.Bytes(), n.Written); err != nil {
+		return nil, err
+	}
+	return func() error { return b.write(*n) }, nil
+}
