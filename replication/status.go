@@ -353,6 +353,8 @@ type Votes struct {
 
 // PeerFacts are what explains the state of a volume on one peer.
 type PeerFacts struct {
+	WantsRecord bool // The peer's options allow a record.
+
 	Node     uint8
 	Room     unit.Sector // What the peer last offered for the volume; 0 if that is unknown.
 	NoSlot   bool        // The peer needs a bitmap slot, and none is left.
@@ -399,6 +401,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 		return f
 	}
 	f.Room, f.InState = p.peerSize, now-p.since
+	f.WantsRecord = n.keepsRecords() && p.exchange().reports.received != 0 && d.ledger.rules.IsWantedBy(int(n.peer))
 	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
 	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
 	f.VoteLost = d.lostVotes()&n.node() != 0
