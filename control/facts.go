@@ -8,6 +8,11 @@ type examiner interface {
 	Examine(name string) []Resource
 }
 
+// folderExaminer is a Backend that can judge the folder of its votes while it has no resource.
+type folderExaminer interface {
+	ExamineVoteFolder() genl.ResourceFacts
+}
+
 // facts answers CmdGetFacts with the messages of all five dumps of objects, each with its facts.
 // They come from one snapshot, so they agree with each other and each engine is asked once.
 func (c *Control) facts(d *dumper, name string) error {
@@ -21,6 +26,10 @@ func (c *Control) facts(d *dumper, name string) error {
 	}
 	Sort(tree)
 	d.withFacts = true
+	if backend, ok := c.backend.(folderExaminer); ok && name == "" && len(tree) == 0 {
+		facts := backend.ExamineVoteFolder()
+		return d.sendWith(d.message(genl.NoMinor, genl.Named("")), &facts)
+	}
 	for i := range tree {
 		for _, d.cmd = range []genl.Command{genl.CmdGetResources, genl.CmdGetDevices, genl.CmdGetConnections, genl.CmdGetPaths, genl.CmdGetPeerDevices} {
 			if err := d.resource(&tree[i]); err != nil {

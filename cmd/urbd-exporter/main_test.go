@@ -26,7 +26,7 @@ func sample() control.Resource {
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},
 		Devices: []control.Device{{Volume: 0, Minor: 10, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},
-			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30, RefusedWrites: 2}}},
+			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30, RefusedWrites: 2, Promise: "none"}}},
 		Connections: []control.Connection{{PeerNodeID: 1, Net: netConf, Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
 			Stats: genl.ConnectionStatistics{CertificateExpires: 1800000000, TLSWarning: "soon"},
 			PeerDevices: []control.PeerDevice{{Volume: 0, Minor: 10, Info: genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent},
@@ -77,6 +77,8 @@ func TestMetrics(t *testing.T) {
 		`urbd_request_duration_seconds_count{minor="10",name="r0",operation="flush",volume="0"} 0`,
 		`urbd_tls_certificate_expiry_timestamp_seconds{conn_name="beta",name="r0",peer_node_id="1"} 1.8e+09`,
 		`urbd_device_refused_writes_total{minor="10",name="r0",volume="0"} 2`,
+		`urbd_device_promise{minor="10",name="r0",volume="0"} 0`,
+		`urbd_device_promise_wanted{minor="10",name="r0",volume="0"} 0`,
 		`urbd_resource_health{name="r0"} 1`,
 		`urbd_resource_finding{kind="certificate",name="r0"} 1`,
 		`urbd_tls_warning{conn_name="beta",name="r0",peer_node_id="1"} 1`,

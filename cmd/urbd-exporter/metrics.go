@@ -90,6 +90,9 @@ var (
 	goodCopies   = gauge("urbd_resource_good_copies", "How many UpToDate disks this node reaches, of the volume that has the fewest", ofResource)
 	requestWaits = gauge("urbd_device_oldest_request_seconds", "For how long the oldest request of an application has waited", ofDevice)
 
+	promise       = gauge("urbd_device_promise", "Whether the volume has a record, and so has urbd's promise", ofDevice)
+	promiseWanted = gauge("urbd_device_promise_wanted", "Whether the options of this node or of a connected peer ask for urbd's promise", ofDevice)
+
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
@@ -182,6 +185,10 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.flag(client, info.IntentionalDiskless, about...)
 	s.flag(diskless, info.DiskState == genl.Diskless && !info.IntentionalDiskless, about...)
 	s.flag(quorum, info.HasQuorum, about...)
+	if stats.Promise != "" { // A daemon of an older release does not say.
+		s.flag(promise, health.HasPromise(d), about...)
+		s.flag(promiseWanted, health.IsPromiseWanted(r, d), about...)
+	}
 	s.flag(open, info.IsOpen, about...)
 	s.flag(alSuspended, stats.ALSuspended, about...)
 	s.put(size, float64(stats.Size)*sector, about...)

@@ -11,6 +11,15 @@ type ResourceFacts struct {
 	Unresponsive bool `nla:"2,unresponsive"`
 	// Recovering says why I/O has not gone on since the daemon was restarted; it is empty if I/O has.
 	Recovering string `nla:"3,recovering,max=512"`
+
+	// VoteFolder is where the node keeps its votes. It is empty if the daemon has not looked at that folder.
+	// VotesUnwritable and VotesVolatile say why no new vote can be stored there, and why none outlasts a reboot.
+	// A daemon without resources sends these three in a message of the command CmdGetFacts.
+	VoteFolder      string `nla:"4,vote_folder,max=512"`
+	VotesUnwritable string `nla:"5,votes_unwritable,max=512"`
+	VotesVolatile   string `nla:"6,votes_volatile,max=512"`
+	// VotesGone says that the votes which were stored for the resource are no longer in the folder.
+	VotesGone bool `nla:"7,votes_gone"`
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -60,6 +69,7 @@ type PeerDeviceFacts struct {
 	SilentMs      uint64 `nla:"1,silent_ms"`       // For how long the peer has owed answers and given none.
 	StandsStillMs uint64 `nla:"2,stands_still_ms"` // For how long a resync or verify has not moved.
 	InStateMs     uint64 `nla:"3,in_state_ms"`     // For how long the replication state has been the same.
+	WantsRecord   bool   `nla:"16,wants_record"`   // The peer's options allow a record.
 	PeerChanged   uint64 `nla:"4,peer_changed"`    // What the peer last announced as out of sync with us.
 	Room          uint64 `nla:"5,room"`            // What the peer last offered for the volume; 0 if unknown.
 	NoSlot        bool   `nla:"6,no_slot"`         // Our meta data have no bitmap slot left for the peer.

@@ -23,7 +23,13 @@ func (n *Node) Examine(name string) []control.Resource {
 	} else if r := n.find(name); r != nil {
 		all = append(all, r)
 	}
-	return n.snapshotsWith(all, (*resource).examine)
+	if len(all) == 0 || !n.keepsVotes() {
+		return n.snapshotsWith(all, (*resource).examine)
+	}
+	look := n.lookAtVotes() // It runs while the engines are asked.
+	examined := n.snapshotsWith(all, (*resource).examine)
+	n.addVoteFacts(look, examined)
+	return examined
 }
 
 func (r *resource) examine(used map[uint32]bool) control.Resource {
@@ -83,6 +89,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 	for _, p := range v.Peers {
 		if c := r.Connection(uint32(p.Node)); c != nil {
 			f := &c.PeerDevice(d.Volume).Facts
+			f.WantsRecord = p.WantsRecord
 			f.SilentMs, f.InStateMs, f.Room = milliseconds(p.Silent), milliseconds(p.InState), uint64(p.Room)
 			f.NoSlot, f.Decisive, f.Yielding = p.NoSlot, p.Decisive, p.Yielding
 			f.VoteUnstored, f.VoteLost = p.VoteUnstored, p.VoteLost

@@ -76,6 +76,7 @@ type Node struct {
 	knownDisks   *knowndisks.Book // It is nil if Config.VarLib is empty.
 	certificates certs.Cache
 	namespaces   netns.Table
+	folderLooks  folderLooks
 
 	watchesNamespaces atomic.Bool // The goroutine of watchNamespaces runs.
 	readiness         readiness

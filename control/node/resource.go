@@ -73,8 +73,9 @@ type resource struct {
 	refusedIO   refusedIO
 	sealChanged chan struct{} // It is closed and replaced when the sealState of a device changes.
 
-	voteMu    sync.Mutex // It is held while a vote is loaded or stored, and guards voteFails.
-	voteFails bool
+	voteMu      sync.Mutex // It is held while a vote is loaded or stored, and guards the next two fields.
+	voteFails   bool
+	hasVoteFile bool // A vote has been loaded or stored.
 
 	// predecessorKeptNoVotes says that the resource was taken over from a daemon that kept no votes, and
 	// has not been rebuilt yet.

@@ -26,6 +26,7 @@ func (r *resource) loadVote(volume uint32) []byte {
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()
 	vote, err := votes.Load(r.voteFile(volume))
+	r.hasVoteFile = r.hasVoteFile || vote != nil
 	if err != nil {
 		r.log.Error().Err(err).Uint32("volume", volume).
 			Msg("the stored vote cannot be used. This node votes again as soon as most of the other voters have admitted it; connect it to them")
@@ -44,6 +45,7 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	err := votes.Store(r.life, r.voteFile(uint32(x.Vol)), x.Data)
 	isNews := r.voteFails != (err != nil)
 	r.voteFails = err != nil
+	r.hasVoteFile = r.hasVoteFile || err == nil
 	r.voteMu.Unlock()
 	if isNews && err != nil && r.life.Err() == nil {
 		r.log.Error().Err(err).Int("volume", x.Vol).

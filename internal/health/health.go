@@ -64,6 +64,10 @@ const (
 	ResyncStalled Kind = "resync-stalled"
 	BlocksDiffer  Kind = "blocks-differ"
 	Certificate   Kind = "certificate"
+
+	NoPromise       Kind = "no-promise"
+	VotesUnwritable Kind = "votes-unwritable"
+	VotesVolatile   Kind = "votes-volatile"
 )
 
 // A Finding is one thing that is wrong. Its texts are full sentences.
@@ -98,6 +102,8 @@ type Context struct {
 	Node string // The name of this node.
 	// PeerDisk returns the path of a peer's disk, or "" if it is not known. It may be nil.
 	PeerDisk func(resource, peer string, volume uint32) string
+	// IsPromiseConfigured reports whether the configuration file asks for the promise. It may be nil.
+	IsPromiseConfigured func(resource string) bool
 }
 
 // judge collects the findings of one resource.
@@ -118,10 +124,12 @@ func Judge(r *control.Resource, in Context) Report {
 	for i := range r.Devices {
 		v := volumeOf(r, &r.Devices[i])
 		j.volume(v)
+		j.promise(v)
 		if good := len(v.goodPeers()) + count(v.good()); i == 0 || good < j.report.GoodCopies {
 			j.report.GoodCopies, j.report.Copies = good, v.copies()
 		}
 	}
+	j.voteFolder()
 	slices.SortStableFunc(j.report.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })
 	if len(j.report.Findings) > 0 {
 		j.report.Level = j.report.Findings[0].Level

@@ -38,8 +38,17 @@ groups:
           summary: "{{ $labels.instance }} reaches only one good copy of {{ $labels.name }}."
           description: "If that disk fails, data may be lost. Run there: urbdadm health {{ $labels.name }}"
 
+      - alert: UrbdNoPromise
+        expr: urbd_device_promise == 0 and urbd_device_promise_wanted == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} lacks the promise that its options ask for."
+          description: "After several failures, a node may be promoted that lacks answered writes. Run there: urbdadm health {{ $labels.name }}"
+
       - alert: UrbdResourceNeedsAttention
-        expr: urbd_resource_finding{kind!="resync"} == 1
+        expr: urbd_resource_finding{kind!="resync",kind!="no-promise"} == 1
         for: 10m
         labels:
           severity: warning

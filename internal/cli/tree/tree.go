@@ -14,6 +14,7 @@ import (
 // Tree is what the daemon has, put together from its dumps.
 type Tree struct {
 	Resources []control.Resource
+	ofNode    genl.ResourceFacts       // What a daemon without resources has said of the folder of its votes.
 	raw       map[rawKey]*genl.Message // the message of each object, to tell "not sent" from zero
 }
 
@@ -60,6 +61,7 @@ func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
 	adders := map[genl.Command]func(*genl.Message, genl.CfgContext) error{
 		genl.CmdGetResources: tr.addResource, genl.CmdGetDevices: tr.addDevice, genl.CmdGetConnections: tr.addConnection,
 		genl.CmdGetPaths: tr.addPath, genl.CmdGetPeerDevices: tr.addPeerDevice,
+		genl.CmdGetFacts: func(m *genl.Message, _ genl.CfgContext) error { return Get(m, &tr.ofNode) },
 	}
 	err := tr.dump(client, genl.CmdGetFacts, name, func(m *genl.Message, id genl.CfgContext) error {
 		if add := adders[m.Command]; add != nil {
@@ -75,6 +77,14 @@ func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
 	}
 	tr.sort()
 	return tr, nil
+}
+
+// VoteFolder returns facts that have what LoadFacts has learned of the folder of the node's votes.
+func (t *Tree) VoteFolder() genl.ResourceFacts {
+	if len(t.Resources) > 0 {
+		return t.Resources[0].Facts
+	}
+	return t.ofNode
 }
 
 func (t *Tree) sort() {

@@ -31,7 +31,8 @@ type Options struct {
 	Logs     string   // folder for logs that are to be kept
 	Faults   bool     // disks and network can fail: Disk.Fault and Node.Wire
 
-	NoTimeouts bool // The configuration names no time-outs, so the daemons use their own.
+	NoTimeouts   bool // The configuration names no time-outs, so the daemons use their own.
+	LastingVotes bool // /var/lib/urbd is on the machine's disk, and not in memory.
 
 	Diskless    []string // those of Nodes that have no disks
 	Connections string   // sections that take the place of the full mesh
@@ -56,11 +57,18 @@ func New(t testing.TB, o Options) *Cluster {
 		o.Nodes = []string{"alpha", "beta"}
 	}
 	o.Volumes = cmp.Or(o.Volumes, 1)
+	lasting := ""
+	if o.LastingVotes { // The folder is made before the lab, so that it is removed after the daemons have ended.
+		lasting = lastingDir(t)
+	}
 	c := &Cluster{t: t, o: o, Lab: lab.New(t, lab.Options{Nodes: o.Nodes, Disks: o.Volumes + o.Spare, DiskMB: o.DiskMB, Flakey: o.Faults, Wire: o.Faults, Logs: o.Logs, Config: o.config()})}
 	for _, n := range c.Lab.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{Node: n, Program: o.Program, t: t, news: make(chan struct{}), heard: objects{}})
 	}
 	c.Each(func(n *Node) {
+		if o.LastingVotes {
+			n.mountLastingVotes(lasting)
+		}
 		n.Boot()
 		if !slices.Contains(o.Diskless, n.Name) {
 			n.Run("urbdadm", "create-md", "--force", "all")

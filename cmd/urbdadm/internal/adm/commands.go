@@ -95,11 +95,20 @@ func (c *command) options() []cmdOption {
 			all = append(all, cmdOption{o.Name, kind, o.About(), words})
 		}
 	}
-	for _, o := range c.extra {
+	for _, o := range c.ownOptions() {
 		o.help = cmp.Or(o.help, manual.FlagHelp(c.name, o.name))
 		all = append(all, o)
 	}
 	return all
+}
+
+// ownOptions returns the options of c that no configuration has. Each command that may ask a question takes --yes,
+// which is for urbdadm itself and is not passed on.
+func (c *command) ownOptions() []cmdOption {
+	if harmfulCommands[c.name] == nil {
+		return c.extra
+	}
+	return append(slices.Clip(c.extra), cmdOption{name: "yes", arg: noArg})
 }
 
 func findCommand(name string) *command {
@@ -129,7 +138,6 @@ func init() { // breaks the cycle from commands to help to commands
 	peerDevice := []config.Group{config.GroupPeerDevice}
 	force := flags("force")
 	quiet := flags("force", "quiet")
-	yes := []cmdOption{{name: "yes", arg: noArg}} // It is for urbdadm itself, and is not passed on.
 	adjusts := flags("skip-disk", "skip-net", "tentative", "discard-my-data")
 	startup := []config.Group{config.GroupStartup}
 	earlier := commands // from files whose init has run before this one
@@ -147,10 +155,10 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "cstate", scope: scopeConnection, calls: perLink("cstate"), help: "show the connection states", example: "cstate r0:beta"},
 		{name: "del-path", scope: scopeConnection, calls: pathCalls("del-path"), help: "remove the paths of a connection", example: "del-path r0:beta"},
 		{name: "del-peer", scope: scopeConnection, calls: perLink("del-peer"), extra: force, help: "remove a connection", example: "del-peer r0:beta"},
-		{name: "detach", scope: scopeVolume, calls: perMinor("detach"), extra: join(flags("force", "diskless"), yes), help: "detach the lower disk", example: "detach r0/0"},
-		{name: "disconnect", scope: scopeConnection, calls: perLink("disconnect"), extra: join(force, yes), help: "disconnect from the peer", example: "disconnect r0:beta"},
+		{name: "detach", scope: scopeVolume, calls: perMinor("detach"), extra: flags("force", "diskless"), help: "detach the lower disk", example: "detach r0/0"},
+		{name: "disconnect", scope: scopeConnection, calls: perLink("disconnect"), extra: force, help: "disconnect from the peer", example: "disconnect r0:beta"},
 		{name: "disk-options", scope: scopeVolume, calls: (*app).diskOptions, groups: disk, extra: flags("bitmap"), help: "set disk options", example: "disk-options r0 --al-extents=6007"},
-		{name: "down", scope: scopeResource, calls: (*app).downCalls, extra: yes, help: "stop and remove", example: "down r0"},
+		{name: "down", scope: scopeResource, calls: (*app).downCalls, help: "stop and remove", example: "down r0"},
 		{name: "dstate", scope: scopeVolume, calls: (*app).dstateCalls, extra: quiet, help: "show the disk states", example: "dstate r0"},
 		{name: "dump", scope: scopeAny, part: true, run: (*app).dump, help: "show the configuration as it is understood", example: "dump r0"},
 		{name: "dump-md", scope: scopeVolume, calls: metaCalls("dump-md"), extra: quiet, help: "show the meta data of a detached volume", example: "dump-md r0/0"},
@@ -160,7 +168,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "get-gi", scope: scopePeerDevice, calls: generationCalls("get-gi"), extra: quiet, help: "show the data generations, for programs", example: "get-gi r0"},
 		{name: "hidden-commands", scope: scopeNone, noConfig: true, run: (*app).hiddenCommands, help: "list the other commands", example: "hidden-commands"},
 		{name: "invalidate", scope: scopePeerDevice, calls: (*app).invalidate, help: "throw the local data away and resync from a peer", example: "invalidate r0/0",
-			extra: join(force, values("sync-from-peer-node-id"), flags("reset-bitmap"), yes)},
+			extra: join(force, values("sync-from-peer-node-id"), flags("reset-bitmap"))},
 		{name: "invalidate-remote", scope: scopePeerDevice, calls: perPeerDevice("invalidate-remote"), extra: flags("reset-bitmap"), help: "throw a peer's data away and resync to it", example: "invalidate-remote r0:beta/0"},
 		{name: "net-options", scope: scopeConnection, calls: (*app).netOptions, groups: net, help: "set net options", example: "net-options r0 --ping-int=5"},
 		{name: "new-path", scope: scopeConnection, calls: pathCalls("new-path"), help: "add the paths of a connection", example: "new-path r0:beta"},
@@ -170,7 +178,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "peer-device-options", scope: scopePeerDevice, calls: (*app).peerDeviceOptions, groups: peerDevice, help: "set resync options", example: "peer-device-options r0 --c-max-rate=100M"},
 		{name: "primary", scope: scopeResource, calls: perResource("primary"), extra: force, help: "become Primary: the devices can be used here", example: "primary r0"},
 		{name: "resize", scope: scopeVolume, calls: (*app).resize, help: "take over the new size of the lower disks", example: "resize r0/0",
-			extra: join(values("size"), flags("assume-peer-has-space", "assume-clean"), values("al-stripes", "al-stripe-size-kB"), yes)},
+			extra: join(values("size"), flags("assume-peer-has-space", "assume-clean"), values("al-stripes", "al-stripe-size-kB"))},
 		{name: "resource-options", scope: scopeResource, calls: (*app).resourceOptions, groups: resource, help: "set resource options", example: "resource-options r0"},
 		{name: "resume-sync", scope: scopePeerDevice, calls: perPeerDevice("resume-sync"), help: "go on with a resync", example: "resume-sync r0"},
 		{name: "role", scope: scopeConnection, calls: (*app).roleCalls, help: "show the role, or that of a peer", example: "role r0"},

@@ -38,13 +38,17 @@ func (a *app) doctor([]target) int {
 			volumes += len(t.volumes())
 		}
 	}
-	running, err := examine(nil)
+	daemon, err := tree.Examine("")
+	if err != nil {
+		daemon = &tree.Tree{}
+	}
+	running := daemon.Resources
 	if errors.Is(err, tree.ErrSilent) { // The checks are also meant for a machine where no daemon runs yet.
 		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The daemon runs, but does not answer.", Remedy: "See: urbdadm health"})
 	}
 	disks, unreadable := lowerDisks(targets)
 	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes), m.Udev()}, configuration, socketFileFindings(), unreadable,
-		[]machine.Finding{m.LVM(disks)}, portFindings(targets, running), certificateFindings(targets, running))
+		[]machine.Finding{m.LVM(disks)}, voteFindings(daemon.VoteFolder(), running), portFindings(targets, running), certificateFindings(targets, running))
 
 	level := health.OK
 	for _, f := range findings {

@@ -21,7 +21,7 @@ func TestExampleConfiguration(t *testing.T) {
 	}
 	t.Setenv("__DRBD_NODE__", "south")
 	out, stderr, code := ours("-c", conf, "-d", "up", "all")
-	for _, want := range []string{"new-resource demo 1\n", "attach 1 /dev/vg0/demo /dev/vg0/demo internal\n", "ipv4:10.77.0.2:7789 ipv4:10.77.0.1:7789\n", "connect demo 0\n"} {
+	for _, want := range []string{"new-resource demo 1 --auto-promote=no\n", "attach 1 /dev/vg0/demo /dev/vg0/demo internal\n", "ipv4:10.77.0.2:7789 ipv4:10.77.0.1:7789\n", "connect demo 0\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("up does not run %s", want)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/internal/health"
 )
 
-// harmfulCommands says, for each command that may stop I/O or take away the only good copy, what it
-// would cost for one target.
+// harmfulCommands says, for each command that may stop I/O, take away the only good copy, make a split brain or end
+// the promise, what it would cost for one target.
 var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []health.Harm{
 	"down":       func(_ *app, _ target, r *control.Resource) []health.Harm { return health.HarmOfDown(r) },
 	"detach":     eachVolume(func(_ *app, r *control.Resource, v uint32) []health.Harm { return health.HarmOfLosingDisk(r, v, true) }),
@@ -22,12 +22,30 @@ var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []h
 		return health.HarmOfResize(r, v, a.sizeOption())
 	}),
 	"disconnect": func(a *app, t target, r *control.Resource) []health.Harm {
-		var ids []uint32
-		for _, k := range t.links() {
-			ids = append(ids, uint32(k.peer.NodeID))
-		}
-		return health.HarmOfDisconnect(r, ids, a.has("force"))
+		return health.HarmOfDisconnect(r, t.peerIDs(), a.has("force"))
 	},
+	"primary": func(a *app, _ target, r *control.Resource) []health.Harm {
+		return health.HarmOfPromotion(r, a.has("force"))
+	},
+	"forget-peer": func(_ *app, t target, r *control.Resource) []health.Harm {
+		return health.HarmOfForgetting(r, t.peerIDs())
+	},
+	"adjust":               (*app).harmOfAdjust,
+	"adjust-with-progress": (*app).harmOfAdjust,
+	"up":                   (*app).harmOfAdjust,
+	"resource-options":     (*app).harmOfResourceOptions,
+	"net-options":          (*app).harmOfNetOptions,
+	"new-peer":             (*app).harmOfNetOptions,
+	"connect":              (*app).harmOfConnect,
+	"split-brain":          (*app).harmOfRepair,
+	"new-current-uuid":     (*app).harmOfNewGeneration,
+}
+
+func (t target) peerIDs() (ids []uint32) {
+	for _, k := range t.links() {
+		ids = append(ids, uint32(k.peer.NodeID))
+	}
+	return ids
 }
 
 func eachVolume(harms func(*app, *control.Resource, uint32) []health.Harm) func(*app, target, *control.Resource) []health.Harm {
@@ -52,27 +70,11 @@ func (a *app) sizeOption() uint64 {
 // confirmHarm warns on a terminal if cmd would do harm, and reports whether cmd is to run. It asks
 // only a person who has typed urbdadm at a shell: a script that is asked would hang.
 func (a *app) confirmHarm(cmd *command, targets []target) bool {
-	harmsOf := harmfulCommands[cmd.name]
-	if harmsOf == nil || a.opts.dryRun || !terminal.Is(a.stderr) {
+	harmful := a.warnOfVolatileFolder(cmd)
+	if a.opts.dryRun || !terminal.Is(a.stderr) {
 		return true
 	}
-	var names []string
-	for _, t := range targets {
-		names = append(names, t.res.Name)
-	}
-	running, err := examine(slices.Compact(names))
-	if err != nil {
-		return true // The command itself says what is wrong with the daemon.
-	}
-	harmful := false
-	for _, t := range targets {
-		if r := control.FindResource(running, t.res.Name); r != nil {
-			for _, h := range harmsOf(a, t, r) {
-				labelled(a.stderr, "warning", h.String())
-				harmful = true
-			}
-		}
-	}
+	harmful = a.warnOfHarm(cmd, targets) || harmful
 	if !harmful || a.has("yes") || a.underDRBDName() || !terminal.Typed(a.stdin) {
 		return true
 	}
@@ -83,4 +85,29 @@ func (a *app) confirmHarm(cmd *command, targets []target) bool {
 	}
 	fmt.Fprintln(a.stderr, "Nothing was changed. --yes skips this question.")
 	return false
+}
+
+// warnOfHarm prints what cmd would cost, and reports whether that is anything.
+func (a *app) warnOfHarm(cmd *command, targets []target) (harmful bool) {
+	harmsOf := harmfulCommands[cmd.name]
+	if harmsOf == nil {
+		return false
+	}
+	var names []string
+	for _, t := range targets {
+		names = append(names, t.res.Name)
+	}
+	running, err := examine(slices.Compact(names))
+	if err != nil {
+		return false // The command itself says what is wrong with the daemon.
+	}
+	for _, t := range targets {
+		if r := control.FindResource(running, t.res.Name); r != nil {
+			for _, h := range harmsOf(a, t, r) {
+				labelled(a.stderr, "warning", h.String())
+				harmful = true
+			}
+		}
+	}
+	return harmful
 }

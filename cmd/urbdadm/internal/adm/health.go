@@ -128,6 +128,7 @@ func (a *app) judge(names []string) healthAnswer {
 		}
 	}
 	in := health.Context{Node: a.node, PeerDisk: func(resource, peer string, volume uint32) string { return peerDisk(configured[resource], peer, volume) }}
+	in.IsPromiseConfigured = func(resource string) bool { return configuresPromise(configured[resource]) }
 	up := map[string]bool{}
 	for i := range running {
 		r := &running[i]

@@ -21,11 +21,13 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/machine"
 	"github.com/urbd/urbd/replication/md"
 )
 
 const (
-	savedBlocksDir = "/var/lib/urbd/split-brain"
+	varLib         = "/var/lib/urbd"
+	savedBlocksDir = varLib + "/split-brain"
 
 	// inHandlerEnv is set for the split-brain handler, whose program may run
 	// "urbdadm split-brain" to describe the situation. That must not run the handler again.
@@ -114,6 +116,24 @@ func (a *app) report(err error) int {
 
 func interruptible() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+}
+
+// warnOfVolatileFolder warns if a repair would save its blocks where a reboot takes them away, and reports whether it
+// has. Scripts get this warning too.
+func (a *app) warnOfVolatileFolder(cmd *command) bool {
+	if cmd.name != "split-brain" || a.option("keep") == "" {
+		return false
+	}
+	dir, err := filepath.Abs(cmp.Or(a.option("save-to"), savedBlocksDir))
+	if err != nil {
+		return false // The repair says what is wrong.
+	}
+	why := machine.WhyVolatile(dir)
+	if why != "" {
+		labelled(a.stderr, "warning", fmt.Sprintf("The blocks that are saved in %s do not outlast a reboot, because %s. "+
+			"They are the only copy of this node's changes. Name a folder on a local disk with --save-to, or copy the files there afterwards.", dir, why))
+	}
+	return why != ""
 }
 
 func (a *app) repairSplitBrain(t target) error {

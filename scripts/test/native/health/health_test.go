@@ -181,7 +181,7 @@ func TestVerifyAndSize(t *testing.T) {
 }
 
 func TestQuorum(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16, More: "options { quorum majority; }"})
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	write(t, a, 0, 1)
 	says(t, a, "health r0", 0, "3 of 3 votes, and keeps it if any one peer is lost")

@@ -14,7 +14,7 @@ import (
 // write is not on its way to the peer whose disk hangs, and health names that peer all the same.
 func TestDiskHangsBeforeTheFirstWrite(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, Faults: true,
-		Net: "verify-alg sha256;", More: "options { quorum majority; }"})
+		Net: "verify-alg sha256;", More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	defer b.Disk(0).Fault().Set(fault.DiskFault{})
 	says(t, a, "verify r0:gamma", 11, "gamma is configured without a disk")
@@ -37,7 +37,7 @@ func TestDiskHangsBeforeTheFirstWrite(t *testing.T) {
 
 // The commands that health and the manual name bring a Primary back that another node has replaced.
 func TestReplacedPrimary(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: "options { quorum majority; }"})
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
 	a, b := c.Nodes[0], c.Nodes[1]
 	write(t, a, 0, 1)
 	a.Cut()
@@ -60,7 +60,7 @@ func TestReplacedPrimary(t *testing.T) {
 // No node is promoted while most voters cannot store their votes. The refusal and health name those nodes, and the
 // cluster goes on by itself when one of the folders has been repaired.
 func TestVotesCannotBeStored(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: "options { quorum majority; }"})
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	write(t, a, 0, 1)
 	a.Run("urbdadm", "secondary", r0)
@@ -72,7 +72,7 @@ func TestVotesCannotBeStored(t *testing.T) {
 	g.Run("umount", "/var/lib/urbd")
 	says(t, a, "primary r0", 0)
 	write(t, a, 0, 1)
-	says(t, b, "health r0", 0, "cannot be stored on this node")
+	says(t, b, "health r0", 1, "cannot be stored on this node", "its file system is read-only")
 }
 
 // Refusals of urbdmeta get a next step, and a daemon that is frozen does not hang its monitoring.

@@ -22,16 +22,14 @@ const healthWithin = 5 * time.Second
 func healthSays(n *native.Node, healthy bool, because func(*native.Status) bool) error {
 	for begin := time.Now(); because(n.Status()); time.Sleep(100 * time.Millisecond) {
 		late := time.Since(begin) > lab.Scale(healthWithin)
-		o, err := n.Exec(time.Minute, "", "urbdadm", "health")
+		isHealthy, text, err := n.IsHealthy()
 		switch {
 		case err != nil:
-			return fmt.Errorf("%s: health: %w", n.Name, err)
-		case o.Status > 2 || !strings.HasPrefix(o.Stdout, [...]string{"OK: ", "WARNING: ", "CRITICAL: "}[o.Status]):
-			return fmt.Errorf("%s: health ends with %d:\n%s%s", n.Name, o.Status, o.Stdout, o.Stderr)
-		case (o.Status == 0) == healthy:
+			return err
+		case isHealthy == healthy:
 			return nil
 		case late && because(n.Status()):
-			return fmt.Errorf("%s: for %v the events have said %v, and health says:\n%s", n.Name, healthWithin, n.Status(), o.Stdout)
+			return fmt.Errorf("%s: for %v the events have said %v, and health says:\n%s", n.Name, healthWithin, n.Status(), text)
 		}
 	}
 	return nil

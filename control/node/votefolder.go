@@ -1,0 +1,103 @@
+package node
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/ondisk/votes"
+)
+
+// This file looks at the folder of the votes for "health" and "doctor". The daemon has to do that, because those
+// commands may run in another mount namespace.
+
+// folderPatience is how long a look at the folder may take. Its file system may hang.
+const folderPatience = 3 * time.Second
+
+// folderLooks lets one look at the folder run at a time, so that a folder that hangs costs one thread.
+type folderLooks struct {
+	mu      sync.Mutex
+	running *folderLook
+}
+
+// folderLook is one look at the folder. The fields below done are valid when it is closed.
+type folderLook struct {
+	deadline time.Time
+	done     chan struct{}
+
+	unwritable, volatile string
+	gone                 map[string]bool // The resources whose stored votes are no longer there.
+}
+
+// lookAtVotes begins a look at the folder, or returns the one that is under way.
+func (n *Node) lookAtVotes() *folderLook {
+	looks := &n.folderLooks
+	looks.mu.Lock()
+	defer looks.mu.Unlock()
+	if looks.running != nil {
+		return looks.running
+	}
+	look := &folderLook{deadline: time.Now().Add(folderPatience), done: make(chan struct{}), gone: map[string]bool{}}
+	looks.running = look
+	go func() {
+		folder := votes.Dir(n.cfg.VarLib, "")
+		look.unwritable, look.volatile = machine.WhyUnwritable(folder), machine.WhyVolatile(folder)
+		for _, r := range n.resourceList() {
+			look.gone[r.name()] = r.hasLostVoteFiles()
+		}
+		looks.mu.Lock()
+		looks.running = nil
+		looks.mu.Unlock()
+		close(look.done)
+	}()
+	return look
+}
+
+// hasLostVoteFiles reports whether the resource has had a stored vote, and its folder is now missing or empty.
+func (r *resource) hasLostVoteFiles() bool {
+	if !r.voteMu.TryLock() {
+		return false // A vote is being stored, or the resource is being renamed.
+	}
+	had, dir := r.hasVoteFile, votes.Dir(r.n.cfg.VarLib, r.name())
+	r.voteMu.Unlock()
+	if !had {
+		return false
+	}
+	files, err := os.ReadDir(dir)
+	isEmpty := errors.Is(err, fs.ErrNotExist) || err == nil && len(files) == 0
+	return isEmpty && dir == votes.Dir(r.n.cfg.VarLib, r.name()) // It may have been renamed meanwhile.
+}
+
+// addVoteFacts adds what a look at the folder finds to resources that are being examined.
+func (n *Node) addVoteFacts(look *folderLook, all []control.Resource) {
+	limit := time.NewTimer(time.Until(look.deadline))
+	defer limit.Stop()
+	select {
+	case <-look.done:
+	case <-limit.C:
+	}
+	for i := range all {
+		f := &all[i].Facts
+		f.VoteFolder = fitNetlink(n.cfg.VarLib)
+		select {
+		case <-look.done:
+			f.VotesUnwritable, f.VotesVolatile, f.VotesGone = fitNetlink(look.unwritable), fitNetlink(look.volatile), look.gone[all[i].Name]
+		default:
+			f.VotesUnwritable = "its file system does not answer"
+		}
+	}
+}
+
+// ExamineVoteFolder returns the facts about the folder of the votes, for a node that has no resource to carry them.
+func (n *Node) ExamineVoteFolder() genl.ResourceFacts {
+	none := []control.Resource{{Facts: genl.ResourceFacts{Examined: true}}}
+	if n.keepsVotes() {
+		n.addVoteFacts(n.lookAtVotes(), none)
+	}
+	return none[0].Facts
+}

@@ -1,0 +1,107 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file judges whether a resource has urbd's promise, and whether its votes are safe.
+
+// promiseOfRecord is DeviceStatistics.Promise of a volume that has a record.
+const promiseOfRecord = "urbd"
+
+// HasPromise reports whether a volume has a record.
+func HasPromise(d *control.Device) bool { return d.Stats.Promise == promiseOfRecord }
+
+// IsPromiseWanted reports whether the options of this node, or those of a connected peer, ask for the promise.
+func IsPromiseWanted(r *control.Resource, d *control.Device) bool {
+	return asksForPromise(r) || len(volumeOf(r, d).names(peer.wantsRecord)) > 0
+}
+
+// asksForPromise reports whether this node's options ask for the promise. A node without peers keeps no record.
+func asksForPromise(r *control.Resource) bool {
+	lacksC := func(c control.Connection) bool { return c.Net.WireProtocol != genl.ProtocolC }
+	return r.Opts.Quorum == genl.QuorumMajority && len(r.Connections) > 0 && !slices.ContainsFunc(r.Connections, lacksC)
+}
+
+func (p peer) wantsRecord() bool { return p.connected() && p.Facts.WantsRecord }
+
+const withoutPromise = "Only DRBD's promise holds: after several failures in a row, a node may be promoted that lacks answered writes."
+
+func (j *judge) promise(v *volume) {
+	if HasPromise(v.Device) || v.Stats.Promise == "" { // A daemon of an older release does not say.
+		return
+	}
+	f := v.finding(NoPromise, Warning, "")
+	f.Risk = withoutPromise
+	why := cmp.Or(v.Stats.NoRecord, "quorum is off")
+	switch wanting := v.names(peer.wantsRecord); {
+	case asksForPromise(j.r):
+		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that its options ask for, because %s", v.target(), why))
+		f.Doing = "The daemon makes a record, and so gives the promise, as soon as nothing stands in its way."
+		f.Next = j.stepTowardPromise(v)
+	case len(wanting) > 0:
+		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that the options of %s ask for, because on this node %s", v.target(), list(wanting, "and"), why))
+		f.Next = fmt.Sprintf("Give all nodes 'quorum majority' and protocol C, or all of them the options of this node. Then run on each: urbdadm adjust %s", v.resource)
+	case j.IsPromiseConfigured != nil && j.IsPromiseConfigured(v.resource) && len(v.peers) > 0:
+		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that its configuration asks for, because it runs with other options: %s", v.target(), why))
+		f.Next = "Put the configuration into effect: urbdadm adjust " + v.resource
+	default:
+		return
+	}
+	j.add(f)
+}
+
+// stepTowardPromise says what to do on a node whose own options ask for the promise.
+func (j *judge) stepTowardPromise(v *volume) string {
+	away := v.names(func(p peer) bool { return !p.connected() })
+	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() })
+	switch primaries := len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary); {
+	case j.r.Facts.VotesUnwritable != "":
+		return fmt.Sprintf("Make %s writable on this node.", j.r.Facts.VoteFolder)
+	case strings.Contains(v.Stats.NoRecord, "flushes do not wait"):
+		return "Start the daemon without URBD_LOCAL_FLUSH."
+	case len(unwilling) > 0:
+		return fmt.Sprintf("Check that %[1]s can keep a record: that needs a current urbd, 'quorum majority' and protocol C. Run on %[1]s: urbdadm health %s", list(unwilling, "and"), v.resource)
+	case len(away) > 0:
+		return fmt.Sprintf("Bring %s back: a first record needs all nodes.", list(away, "and"))
+	case primaries > 1:
+		return "Demote all Primaries but one: urbdadm secondary " + v.resource
+	}
+	return fmt.Sprintf("Remove that cause. All nodes need the same nodes in their configuration, connections to each other, and room for their votes. Run on each: urbdadm health %s", v.resource)
+}
+
+// voteFolder judges the place of the votes, if the resource has any use for them.
+func (j *judge) voteFolder() {
+	if asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool { return HasPromise(&d) }) {
+		j.report.Findings = append(j.report.Findings, OfVoteFolder(j.r.Name, j.r.Facts)...)
+	}
+}
+
+// OfVoteFolder lists what is wrong with the place where this node keeps its votes.
+func OfVoteFolder(resource string, facts genl.ResourceFacts) (all []Finding) {
+	const afterLoss = "If most nodes lose their votes, nobody knows which disk was written last, and an old disk may be promoted."
+	folder := facts.VoteFolder
+	if why := facts.VotesUnwritable; why != "" {
+		all = append(all, Finding{Kind: VotesUnwritable, Level: Warning, Reason: fmt.Sprintf("This node cannot store new votes in %s, because %s.", folder, why),
+			Doing: "The daemon tries every second to store a vote that is due.",
+			Risk:  "A node that fails to store its vote does not count for quorum, and a new resource does not get the promise.",
+			Next:  fmt.Sprintf("Make %[1]s writable, with room to spare. 'findmnt -T %[1]s' and 'df %[1]s' show its file system.", folder)})
+	}
+	if why := facts.VotesVolatile; why != "" {
+		all = append(all, Finding{Kind: VotesVolatile, Level: Warning, Reason: fmt.Sprintf("The votes in %s do not outlast a reboot, because %s.", folder, why),
+			Doing: doingNothing, Risk: afterLoss,
+			Next: fmt.Sprintf("On one node at a time: take the resources down, move %s with its files to a local disk, and bring them up. In a container, mount the folder from the host.", folder)})
+	}
+	if facts.VotesGone {
+		all = append(all, Finding{Kind: VotesVolatile, Level: Warning, Reason: fmt.Sprintf("The votes of %s are missing from %s: they were deleted, or a mount hides them.", resource, folder),
+			Doing: "The daemon has the votes in memory, and stores them again when they change.", Risk: afterLoss,
+			Next: fmt.Sprintf("Remove a mount that hides the votes. Never restore them from a copy. For new ones, run while all nodes are connected: urbdadm down %[1]s; urbdadm up %[1]s", resource)})
+	}
+	return all
+}

@@ -1,0 +1,63 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		change     func(scene)
+		configured bool
+		says       string // It is empty if all is well.
+	}{
+		{"it holds", func(s scene) { s.disk.Stats.Promise = "urbd" }, true, ""},
+		{"an older daemon does not say", func(s scene) { s.disk.Stats.Promise = "" }, true, ""},
+		{"the daemon's reason is passed on", func(s scene) {}, false, "its options ask for, because of a reason."},
+		{"a link with protocol A", func(s scene) { s.gamma.Net.WireProtocol = genl.ProtocolA }, false, ""},
+		{"a single node", func(s scene) { s.Connections = nil }, true, ""},
+		{"only a peer wants it", func(s scene) { s.Opts.Quorum, s.onBeta.Facts.WantsRecord = 2, true }, false, "the options of beta ask for"},
+		{"only the file wants it", func(s scene) { s.Opts.Quorum = 2 }, true, "its configuration asks for"},
+		{"nobody wants it, so votes do not matter", func(s scene) { s.Opts.Quorum, s.Facts.VotesVolatile = 2, "it lies on tmpfs" }, false, ""},
+	} {
+		s := newScene(3)
+		s.disk.Stats.Promise, s.disk.Stats.NoRecord = "drbd", "of a reason"
+		c.change(s)
+		report := Judge(s.Resource, Context{IsPromiseConfigured: func(string) bool { return c.configured }})
+		if text := fmt.Sprint(report.Findings); (report.Level == OK) != (c.says == "") || !strings.Contains(text, c.says) {
+			t.Errorf("%s: %v, %s", c.name, report.Level, text)
+		}
+	}
+}
+
+func TestHarmOfPromotion(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(scene)
+		force  bool
+		warns  bool
+	}{
+		{"no quorum", func(s scene) {}, false, true},
+		{"a quorum that both sides have", func(s scene) { s.Opts.Quorum = 1 }, false, true},
+		{"a quorum of two", func(s scene) { s.Opts.Quorum = 2 }, false, false},
+		{"a majority", func(s scene) { s.Opts.Quorum = genl.QuorumMajority }, false, false},
+		{"forced against the majority", func(s scene) { s.Opts.Quorum, s.disk.Info.HasQuorum = genl.QuorumMajority, false }, true, true},
+		{"it is refused anyway", func(s scene) { s.disk.Info.DiskState = genl.Outdated }, false, false},
+		{"forced with an Outdated disk", func(s scene) { s.disk.Info.DiskState = genl.Outdated }, true, true},
+		{"the peer is a client", func(s scene) { s.onBeta.Conf.Bitmap = false }, false, false},
+		{"its role is not known", func(s scene) { s.beta.Facts.LastRole = genl.RoleUnknown }, false, true},
+		{"it has left Outdated", func(s scene) { s.beta.Facts.LastRole, s.onBeta.Stats.Flags = genl.RoleUnknown, genl.MDFPeerOutdated }, false, false},
+	} {
+		s := newScene(2)
+		lose(s.beta, genl.Connecting, "i/o timeout")
+		s.beta.Facts.LastRole = genl.RolePrimary
+		c.change(s)
+		if harms := HarmOfPromotion(s.Resource, c.force); (len(harms) > 0) != c.warns {
+			t.Errorf("%s: %v", c.name, harms)
+		}
+	}
+}
