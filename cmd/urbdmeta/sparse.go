@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
@@ -14,11 +15,7 @@ import (
 
 // Seek is that of the file, with io.EOF if SEEK_DATA finds no data.
 func (d *device) Seek(offset int64, whence int) (int64, error) {
-	at, err := d.File.Seek(offset, whence)
-	if errors.Is(err, unix.ENXIO) {
-		err = io.EOF
-	}
-	return at, err
+	return disk.Seek(int(d.Fd()), offset, whence)
 }
 
 // Seek is that of the device, if that has one.

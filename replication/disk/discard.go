@@ -17,6 +17,7 @@ import (
 //
 // So whole granules are discarded, and read: from the first byte that is not zero
 // on, zeroes are written. The parts of granules at both ends are zeroed in any case.
+// A mirror with a member that cannot discard gets zeroes alone, because the read may go to another member.
 //
 // In a thin pool that does not zero new chunks, the zeroes last only until the next write
 // to their chunk. We accept that, as DRBD does, because written zeroes would fill the pool.

@@ -147,6 +147,9 @@ func (f *File) inspect() error {
 		if err == nil {
 			f.limits.MemAlign, _ = f.alignment()
 		}
+		if dir, err := sysfsDir(st.Rdev); err == nil && f.limits.Discard {
+			f.noDiscard.Store(stackOf(dir, askMapper).dropsDiscards)
+		}
 	case unix.S_IFREG:
 		if err = unix.Flock(f.fd, unix.LOCK_EX|unix.LOCK_NB); err == unix.EWOULDBLOCK {
 			err = fmt.Errorf("%w: another program holds it", unix.EBUSY)

@@ -64,7 +64,7 @@ func (d *Device) FindHole(id uint64, off, n uint64) {
 // Clear makes n bytes from off read as zeroes, and leaves a thin device thin and a full device full.
 // With discard it gives the space back on any device that can do so, as Discard does. The exception is
 // a thin pool that is known not to zero new chunks: an application may have written these zeroes, and they
-// would not last there.
+// would not last there. A device with several copies, such as a mirror, is told to write zeroes and may unmap them.
 func (d *Device) Clear(id uint64, off, n uint64, discard bool) {
 	o := d.start(id, d.data, opSurvey, off, n)
 	o.discard = discard
@@ -139,7 +139,7 @@ func (d *Device) afterSurvey(o *op, hole bool) {
 	o.begin(mainPart)
 	mayUnmap := o.discard && !known.showsOldData || known.sparse
 	whole := f.limits.granules(o.all)
-	discards := mayUnmap && f.block && f.limits.Discard && !f.noDiscard.Load() && whole.from != whole.end
+	discards := mayUnmap && (known.zeroesStay || known.readProves) && f.block && f.limits.Discard && !f.noDiscard.Load() && whole.from != whole.end
 	switch {
 	case hole:
 		o.code = opNop

@@ -27,6 +27,10 @@ type provisioning struct {
 
 	showsOldData bool // It is known to lie in a thin pool that does not zero new chunks.
 
+	// readProves is true if a discarded range that reads as zeroes once has no other data, as far as the
+	// layers of this machine tell. It is false for a mirror, for example.
+	readProves bool
+
 	loop loopFile // The file behind a loop device. The path is empty for all other devices.
 }
 
@@ -46,35 +50,31 @@ func provisioningOf(fd int) provisioning {
 	if st.Mode&unix.S_IFMT == unix.S_IFREG {
 		return fileProvisioning(fd)
 	}
-	dir, err := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
+	dir, err := sysfsDir(st.Rdev)
 	if err != nil {
 		return provisioning{}
 	}
+	var p provisioning
 	switch name := filepath.Base(dir); {
 	case strings.HasPrefix(name, "loop"):
-		return loopProvisioning(fd, dir)
+		p = loopProvisioning(fd, dir)
 	case strings.HasPrefix(name, "dm-"):
-		return thinProvisioning(st.Rdev, askMapper)
+		p = thinProvisioning(st.Rdev, askMapper)
 	case strings.HasPrefix(name, "zd"):
 		// A discard does not take its reservation from a ZFS volume that has one.
-		return provisioning{zeroesStay: true, sparse: true}
+		p = provisioning{zeroesStay: true, sparse: true}
 	}
-	return provisioning{}
+	p.readProves = p.zeroesStay || !stackOf(dir, askMapper).hidesCopies
+	return p
 }
-
-// mapsHoles lists the file systems whose answer to SEEK_DATA we rely on. ZFS is missing because
-// some of its releases report holes where data were just written.
-var mapsHoles = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
 
 func fileProvisioning(fd int) provisioning {
 	var st unix.Stat_t
-	var fs unix.Statfs_t
 	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return provisioning{}
 	}
 	full := st.Blocks*sectorSize >= st.Size-st.Size/128 // Internal meta data may have been zeroed by a hole.
-	hasMap := unix.Fstatfs(fd, &fs) == nil && slices.Contains(mapsHoles, uint32(fs.Type))
-	return provisioning{zeroesStay: true, sparse: !full, full: full, hasMap: hasMap}
+	return provisioning{zeroesStay: true, sparse: !full, full: full, hasMap: hasHoleMap(fd)}
 }
 
 // loopProvisioning examines the file behind a loop device. dir is the device's folder in sysfs.
