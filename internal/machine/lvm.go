@@ -16,6 +16,7 @@ import (
 // A LowerDisk is a disk below a volume.
 type LowerDisk struct {
 	Names          []string // The path that the configuration gives, and what it links to.
+	Aliases        []string // The other names that a physical volume has below /dev. LVM goes by them too.
 	PhysicalVolume bool     // Its data begin with the label of LVM.
 }
 
@@ -38,8 +39,34 @@ func LookAtDisk(path string) (LowerDisk, error) {
 	if _, err := f.ReadAt(page, 0); err != nil {
 		return disk, err
 	}
-	disk.PhysicalVolume = hasLVMLabel(page)
+	if disk.PhysicalVolume = hasLVMLabel(page); disk.PhysicalVolume {
+		disk.Aliases = slices.DeleteFunc(namesOf(path, "/dev"), func(name string) bool { return slices.Contains(disk.Names, name) })
+	}
 	return disk, nil
+}
+
+// namesOf returns the nodes and links below a folder that lead to the same device as path. Like LVM, it leaves out
+// hidden files and other file systems, such as /dev/shm.
+func namesOf(path, folder string) (names []string) {
+	var device, root unix.Stat_t
+	if unix.Stat(path, &device) != nil || unix.Stat(folder, &root) != nil || device.Rdev == 0 {
+		return nil
+	}
+	_ = filepath.WalkDir(folder, func(name string, e fs.DirEntry, err error) error { // What cannot be read has no name to give.
+		var st unix.Stat_t
+		if err != nil || unix.Stat(name, &st) != nil {
+			return nil
+		}
+		isHidden := strings.HasPrefix(e.Name(), ".")
+		if e.IsDir() && (isHidden || st.Dev != root.Dev) {
+			return fs.SkipDir
+		}
+		if !isHidden && st.Rdev == device.Rdev && st.Mode&unix.S_IFMT == device.Mode&unix.S_IFMT {
+			names = append(names, name)
+		}
+		return nil
+	})
+	return names
 }
 
 // hasLVMLabel looks at the first four sectors of a disk, where LVM may put its label.
@@ -60,9 +87,16 @@ func (m Machine) LVM(disks []LowerDisk) Finding {
 	}
 	conf := lvmComment.ReplaceAllString(m.read("etc/lvm/lvm.conf")+"\n"+m.read("etc/lvm/lvmlocal.conf"), "")
 	var seen, patterns []string
+	needsAliases := false
 	for _, d := range disks {
-		if d.PhysicalVolume && m.lvmSees(conf, d.Names) {
-			seen, patterns = append(seen, d.Names[0]), append(patterns, `"r|^`+d.Names[0]+`$|"`)
+		if !d.PhysicalVolume || !m.lvmSees(conf, d) {
+			continue
+		}
+		seen, patterns = append(seen, d.Names[0]), append(patterns, lvmRejection(d.Names[0]))
+		for _, name := range slices.Concat(d.Names[1:], d.Aliases) {
+			if lvmVerdict(lvmFilters(conf)["global_filter"], name) == "a" {
+				patterns, needsAliases = append(patterns, lvmRejection(name)), true
+			}
 		}
 	}
 	if len(seen) == 0 {
@@ -70,6 +104,9 @@ func (m Machine) LVM(disks []LowerDisk) Finding {
 	}
 	f := Finding{Check: "lvm", Problem: "LVM sees the physical volume on " + strings.Join(seen, ", ") + " directly. It may activate it there: urbd then cannot attach the disk, and writes are not replicated.",
 		Remedy: "In the section devices of /etc/lvm/lvm.conf, put this first in global_filter, and rebuild the initramfs: " + strings.Join(patterns, ", ")}
+	if needsAliases {
+		f.Remedy += `. LVM sees a disk if the filter accepts any one of its names, and some names change at a boot. So it is better to remove a pattern such as "a|.*|" too: LVM accepts what no pattern matches.`
+	}
 	if m.usesDevicesFile(conf) {
 		f.Remedy = "Take each of these disks out of LVM's devices file: lvmdevices --deldev " + seen[0]
 	}
@@ -77,6 +114,7 @@ func (m Machine) LVM(disks []LowerDisk) Finding {
 }
 
 var (
+	lvmSpecial = regexp.MustCompile(`[^\w/:.,=@#-]`) // These characters would have a meaning in a pattern, or in the file.
 	lvmComment = regexp.MustCompile(`(?m)#[^"\n]*$|^\s*#.*$`)
 	lvmFilter  = regexp.MustCompile(`\b(global_filter|filter)\s*=\s*(\[(?:\s*"[^"]*"\s*,?)*\s*\]|"[^"]*")`)
 	lvmPattern = regexp.MustCompile(`"([ar])[^"]([^"]*)[^"]"`)
@@ -89,37 +127,54 @@ func (m Machine) usesDevicesFile(conf string) bool {
 	return m.has(lvmDevicesFile) && !regexp.MustCompile(`\buse_devicesfile\s*=\s*0`).MatchString(conf)
 }
 
-func (m Machine) lvmSees(conf string, names []string) bool {
-	uuid, _ := fs.ReadFile(m.Root, "sys/class/block/"+filepath.Base(names[len(names)-1])+"/dm/uuid")
-	if bytes.HasPrefix(uuid, []byte("LVM-")) && !regexp.MustCompile(`\bscan_lvs\s*=\s*1`).MatchString(conf) {
+// lvmRejection returns the pattern that rejects one name.
+func lvmRejection(name string) string { return `"r|^` + lvmSpecial.ReplaceAllString(name, ".") + `$|"` }
+
+func (m Machine) lvmSees(conf string, d LowerDisk) bool {
+	sysfs := "sys/class/block/" + filepath.Base(d.Names[len(d.Names)-1]) + "/"
+	if strings.HasPrefix(m.read(sysfs+"dm/uuid"), "LVM-") && !regexp.MustCompile(`\bscan_lvs\s*=\s*1`).MatchString(conf) {
 		return false // LVM does not look into its own logical volumes.
 	}
-	if m.usesDevicesFile(conf) {
-		listed := strings.Fields(m.read(lvmDevicesFile))
-		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(listed, "DEVNAME="+name) })
+	names := slices.Concat(d.Names, d.Aliases)
+	if m.usesDevicesFile(conf) { // DEVNAME is only the name that the disk had last. LVM finds the disk by IDNAME.
+		for _, id := range []string{"wwid", "device/wwid", "serial", "dm/uuid", "loop/backing_file"} {
+			if name := m.read(sysfs + id); name != "" {
+				names = append(names, name)
+			}
+		}
+		return slices.ContainsFunc(strings.Fields(m.read(lvmDevicesFile)), func(field string) bool {
+			key, name, _ := strings.Cut(field, "=")
+			return (key == "DEVNAME" || key == "IDNAME") && slices.Contains(names, name)
+		})
 	}
+	filters := lvmFilters(conf)
+	return lvmAccepts(filters["global_filter"], names) && lvmAccepts(filters["filter"], names)
+}
+
+// lvmFilters returns the values of the settings filter and global_filter.
+func lvmFilters(conf string) map[string]string {
 	filters := map[string]string{}
 	for _, setting := range lvmFilter.FindAllStringSubmatch(conf, -1) {
 		filters[setting[1]] = setting[2]
 	}
-	return lvmAccepts(filters["global_filter"], names) && lvmAccepts(filters["filter"], names)
+	return filters
 }
 
-// lvmAccepts applies a filter as lvm.conf(5) describes it. For each name of a device the first pattern
-// that matches counts. One name that is accepted is enough, and a device that nothing matches is accepted.
+// lvmAccepts applies a filter as lvm.conf(5) describes it. One name of a device that is accepted is enough, and a device
+// that nothing matches is accepted.
 func lvmAccepts(filter string, names []string) bool {
-	rejected := false
-	for _, name := range names {
-		for _, pattern := range lvmPattern.FindAllStringSubmatch(filter, -1) {
-			if matches, _ := regexp.MatchString(pattern[2], name); !matches {
-				continue
-			}
-			if pattern[1] == "a" {
-				return true
-			}
-			rejected = true
-			break
+	some := func(verdict string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return lvmVerdict(filter, name) == verdict })
+	}
+	return some("a") || !some("r")
+}
+
+// lvmVerdict returns the "a" or "r" of the first pattern that matches a name, or "" if none does.
+func lvmVerdict(filter, name string) string {
+	for _, pattern := range lvmPattern.FindAllStringSubmatch(filter, -1) {
+		if matches, _ := regexp.MatchString(pattern[2], name); matches {
+			return pattern[1]
 		}
 	}
-	return !rejected
+	return ""
 }

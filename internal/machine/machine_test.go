@@ -1,6 +1,9 @@
 package machine
 
 import (
+	"errors"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -83,6 +86,28 @@ func TestLVM(t *testing.T) {
 	want(t, "a logical volume", with("", conf, "", "sys/class/block/sdb/dm/uuid", "LVM-abc").LVM(disks), "")
 	want(t, "listed", with("", conf, "", lvmDevicesFile, "IDTYPE=devname DEVNAME=/dev/sdb PVID=1").LVM(disks), "lvmdevices --deldev")
 	want(t, "not listed", with("", conf, "", lvmDevicesFile, "IDTYPE=devname DEVNAME=/dev/sdb1 PVID=1").LVM(disks), "")
+}
+
+// LVM goes by every name of a disk, also by those that the configuration does not use.
+func TestLVM_Aliases(t *testing.T) {
+	const conf = "etc/lvm/lvm.conf"
+	disks := []LowerDisk{{Names: []string{"/dev/sdb"}, Aliases: []string{"/dev/disk/by-id/x+y"}, PhysicalVolume: true}}
+	for filter, remedy := range map[string]string{
+		`"r|^/dev/sdb$|", "a|.*|"`:                             `"r|^/dev/disk/by-id/x.y$|"`,
+		`"r|^/dev/sdb$|", "r|^/dev/disk/by-id/x.y$|", "a|.*|"`: "",
+		`"a|/by-id/|", "r|.*|"`:                                `"r|^/dev/disk/by-id/x.y$|"`,
+		`"r|/by-id/x|"`:                                        "",
+	} {
+		want(t, filter, with("", conf, "global_filter = ["+filter+"]").LVM(disks), remedy)
+	}
+	want(t, "listed by its WWID", with("", conf, "", "sys/class/block/sdb/device/wwid", "naa.1", lvmDevicesFile, "IDTYPE=sys_wwid IDNAME=naa.1 DEVNAME=/dev/sdc").LVM(disks), "lvmdevices --deldev")
+
+	dev := t.TempDir()
+	err := errors.Join(os.MkdirAll(dev+"/disk/by-id", 0o755), os.Symlink("/dev/null", dev+"/sdb"), os.Symlink("../../sdb", dev+"/disk/by-id/x"),
+		os.Symlink("/dev/zero", dev+"/sdc"), os.Symlink("sdb", dev+"/.hidden"), os.Symlink("gone", dev+"/dangling"))
+	if names := namesOf(dev+"/sdb", dev); err != nil || !slices.Equal(names, []string{dev + "/disk/by-id/x", dev + "/sdb"}) {
+		t.Errorf("the names are %v: %v", names, err)
+	}
 }
 
 func TestLookAtDisk(t *testing.T) {
