@@ -13,7 +13,9 @@ import (
 type Signature struct {
 	Name  string // as drbdmeta calls it
 	Bytes uint64 // size of its data area, 0 not known
-	Known bool   // it is more than "some data"
+	// Sector is the largest sector, in bytes, of a disk on which it can be used. It is 0 if that is not known.
+	Sector uint32
+	Known  bool // it is more than "some data"
 }
 
 // looked is how much of the start of a device is looked at, in bytes.
@@ -54,17 +56,18 @@ func ext(b []byte) (Signature, bool) {
 	if le.Uint32(b[at+92:])&hasJournal != 0 {
 		name = "ext3 filesystem"
 	}
-	return Signature{Name: name, Bytes: blocks << (10 + le.Uint32(b[at+24:])&15)}, true
+	block := uint32(1) << (10 + le.Uint32(b[at+24:])&15)
+	return Signature{Name: name, Bytes: blocks * uint64(block), Sector: block}, true
 }
 
 func xfs(b []byte) (Signature, bool) {
 	be := binary.BigEndian
-	return Signature{Name: "xfs filesystem", Bytes: be.Uint64(b[8:]) * uint64(be.Uint32(b[4:]))}, string(b[:4]) == "XFSB"
+	return Signature{Name: "xfs filesystem", Bytes: be.Uint64(b[8:]) * uint64(be.Uint32(b[4:])), Sector: uint32(be.Uint16(b[102:]))}, string(b[:4]) == "XFSB"
 }
 
 func btrfs(b []byte) (Signature, bool) {
 	const at = 64 << 10
-	return Signature{Name: "btrfs filesystem", Bytes: binary.LittleEndian.Uint64(b[at+0x70:])}, string(b[at+0x40:at+0x48]) == "_BHRfS_M"
+	return Signature{Name: "btrfs filesystem", Bytes: binary.LittleEndian.Uint64(b[at+0x70:]), Sector: binary.LittleEndian.Uint32(b[at+0x90:])}, string(b[at+0x40:at+0x48]) == "_BHRfS_M"
 }
 
 func reiser(b []byte) (Signature, bool) {
@@ -72,7 +75,7 @@ func reiser(b []byte) (Signature, bool) {
 	le := binary.LittleEndian
 	size := uint64(le.Uint32(b[at:])) * uint64(le.Uint16(b[at+44:]))
 	magic := string(b[at+52 : at+61])
-	return Signature{Name: "reiser filesystem", Bytes: size}, magic[:8] == "ReIsErFs" || magic == "ReIsEr2Fs"
+	return Signature{Name: "reiser filesystem", Bytes: size, Sector: uint32(le.Uint16(b[at+44:]))}, magic[:8] == "ReIsErFs" || magic == "ReIsEr2Fs"
 }
 
 func jfs(b []byte) (Signature, bool) {
@@ -84,7 +87,7 @@ func jfs(b []byte) (Signature, bool) {
 func swap(b []byte) (Signature, bool) {
 	m := string(b[4086:4096])
 	size := (uint64(binary.LittleEndian.Uint32(b[1028:])) + 1) * 4096
-	return Signature{Name: "swap space signature", Bytes: size}, m == "SWAP-SPACE" || m == "SWAPSPACE2"
+	return Signature{Name: "swap space signature", Bytes: size, Sector: 4096}, m == "SWAP-SPACE" || m == "SWAPSPACE2"
 }
 
 func lvm(b []byte) (Signature, bool) {

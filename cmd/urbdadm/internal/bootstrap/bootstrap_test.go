@@ -91,6 +91,9 @@ func TestCheckDisks(t *testing.T) {
 	holds := func(m *member, size uint64) { m.Disk.Content, m.Disk.ContentSize = "data", size }
 	keep := func(m *member, size uint64) { holds(m, size); m.node.Keep = true }
 	external := func(m *member, size uint64) { m.node.MetaDisk, m.MetaDisk = "/dev/sdc", &diskFacts{Size: size} }
+	sectors := func(a, b *member, content uint32) {
+		a.Disk.Sector, b.Disk.Sector, b.Disk.ContentSector = 4096, 512, content
+	}
 	const full, room = 1024 * mib, 1024*mib - 132<<10
 	for _, c := range []struct {
 		name   string
@@ -109,6 +112,11 @@ func TestCheckDisks(t *testing.T) {
 		{"meta disks on both", func(_ *plan, a, b *member) { keep(b, 0); external(a, 132<<10); external(b, mib) }, ""},
 		{"a small meta disk", func(_ *plan, a, _ *member) { external(a, 128<<10) }, "needs 132 KiB"},
 		{"a meta disk with data", func(_ *plan, a, b *member) { keep(b, mib); external(a, mib); a.MetaDisk.Content = "data" }, "the meta disk /dev/sdc holds"},
+		{"larger sectors than the data allow", func(_ *plan, a, b *member) { keep(b, mib); sectors(a, b, 512) }, "a: /dev/sdb has sectors of 4096 bytes"},
+		{"larger sectors, and data that do not say", func(_ *plan, a, b *member) { keep(b, mib); sectors(a, b, 0) }, "at most 512 bytes"},
+		{"larger sectors that the data allow", func(_ *plan, a, b *member) { keep(b, mib); sectors(a, b, 4096) }, ""},
+		{"larger sectors below the data", func(_ *plan, a, b *member) { keep(a, mib); sectors(a, b, 0) }, ""},
+		{"larger sectors, and no data", func(_ *plan, a, b *member) { sectors(a, b, 0) }, ""},
 		{"mounted", func(_ *plan, a, _ *member) { a.Disk.Busy, a.node.Overwrite = true, true }, "is in use"},
 		{"another resource", func(_ *plan, a, _ *member) { a.Disk.HasMeta, a.node.Overwrite = true, true }, "another resource"},
 		{"tiny", func(_ *plan, a, _ *member) { a.Disk.Size = 8 << 10 }, "no room for data"},

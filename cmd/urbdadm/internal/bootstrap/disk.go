@@ -17,8 +17,9 @@ import (
 // blockDevice is a disk that is open.
 type blockDevice struct {
 	*os.File
-	size uint64
-	busy bool // Somebody else has claimed it, and it is open for reading only.
+	size   uint64
+	sector int  // The bytes of a logical block.
+	busy   bool // Somebody else has claimed it, and it is open for reading only.
 }
 
 // openDisk claims a block device. If somebody else has, it is opened for reading.
@@ -41,6 +42,9 @@ func openDisk(path string, mode int) (*blockDevice, error) {
 		return nil, err
 	}
 	end, err := d.Seek(0, io.SeekEnd)
+	if err == nil {
+		d.sector, err = unix.IoctlGetInt(int(d.Fd()), unix.BLKSSZGET)
+	}
 	if err == nil { // The daemon writes past the page cache.
 		err = unix.Fadvise(int(d.Fd()), 0, 0, unix.FADV_DONTNEED)
 	}
@@ -74,7 +78,7 @@ func examine(dev mdfile.Device, size uint64, own *md.Shape, ignoreOwn bool) (*di
 		return nil, err
 	}
 	if found.Known {
-		facts.Content, facts.ContentSize = contentName(found), found.Bytes
+		facts.Content, facts.ContentSize, facts.ContentSector = contentName(found), found.Bytes, found.Sector
 		return facts, nil
 	}
 	from, to := uint64(0), size&^(md.BlockSize-1)

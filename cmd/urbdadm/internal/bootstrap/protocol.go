@@ -67,11 +67,13 @@ type survey struct {
 
 // diskFacts is what a block device holds.
 type diskFacts struct {
-	Size uint64 // bytes
-	Busy bool   // It is mounted, or somebody else has claimed it.
+	Size   uint64 // bytes
+	Sector uint32 // bytes of a logical block; 0 from a release that does not tell
+	Busy   bool   // It is mounted, or somebody else has claimed it.
 
-	Content     string // what its data are called; empty if none were found
-	ContentSize uint64 // bytes from its start that the data take; 0 if that is not known
+	Content       string // what its data are called; empty if none were found
+	ContentSize   uint64 // bytes from its start that the data take; 0 if that is not known
+	ContentSector uint32 // the largest sector on which the data can be used; 0 if that is not known
 
 	HasMeta  bool   // It has DRBD's meta data, valid or not.
 	Stamp    uint64 // their device UUID

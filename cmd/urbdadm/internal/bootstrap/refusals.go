@@ -18,7 +18,7 @@ func (p *plan) checkDisks() error {
 		if m.Disk == nil || p.inUse(m) {
 			continue
 		}
-		if err := cmp.Or(p.checkFree(m), p.checkContent(m), p.checkRoom(m)); err != nil {
+		if err := cmp.Or(p.checkFree(m), p.checkContent(m), p.checkRoom(m), p.checkSector(m)); err != nil {
 			all = append(all, fmt.Errorf("%s: %w", m.node.Host, err))
 		}
 	}
@@ -95,6 +95,22 @@ func (p *plan) checkRoom(m *member) error {
 		return fmt.Errorf("the meta data would overwrite the end of the %s on %s: %d KiB are missing.\nMake the disk that much larger, or shrink the data to %d KiB, or %s",
 			m.Disk.Content, n.Disk, missing, usable>>10, external)
 	}
+}
+
+// checkSector refuses a disk whose sectors are too large for the data that shall stay. The volume gets the largest sector
+// of all its disks. Data that do not say what they need, such as a partition table, need the sectors that they have now.
+func (p *plan) checkSector(m *member) error {
+	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
+	if at < 0 {
+		return nil
+	}
+	keeper := p.members[at]
+	most := max(keeper.Disk.Sector, keeper.Disk.ContentSector)
+	if keeper.Disk.Sector == 0 || m.Disk.Sector <= most {
+		return nil
+	}
+	return fmt.Errorf("%s has sectors of %d bytes, and the volume would get them too. But the %s on %s are made for sectors of at most %d bytes, and could not be used any more.\n"+
+		"Choose a disk with such sectors ('lsblk -o NAME,LOG-SEC' shows them), or make an empty volume and copy the files to it", m.node.Disk, m.Disk.Sector, keeper.Disk.Content, keeper.Name, most)
 }
 
 // usable returns the bytes that the disk of m has for data.

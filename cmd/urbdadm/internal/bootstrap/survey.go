@@ -243,7 +243,7 @@ func (a *agent) examineDisks(d nodeDisks, configured bool) (data, meta *diskFact
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dev.Name(), err)
 		}
-		facts.Busy = dev.busy
+		facts.Busy, facts.Sector = dev.busy, uint32(dev.sector)
 		return facts, nil
 	}
 	if data, err = look(d.data); err == nil {

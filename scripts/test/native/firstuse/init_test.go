@@ -26,6 +26,21 @@ func expectUntouched(t *testing.T, c *native.Cluster, disks [][]byte) {
 	}
 }
 
+// The volume would get the sectors of alpha's disk, on which these file systems cannot be mounted.
+func TestInit_LargerSectors(t *testing.T) {
+	c := freshMachines(t, "alpha", "beta")
+	alpha, beta := c.Nodes[0], c.Nodes[1]
+	alpha.Run("losetup", "--sector-size", "4096", alpha.Disk(0).Path)
+	const line = "demo alpha:/dev/sdb beta:/dev/sdb --keep-data beta --yes"
+	const xfs = `{ printf 'XFSB\0\0\20\0\0\0\0\0\0\0\20\0'; head -c 86 /dev/zero; printf '\2\0'; } >/dev/sdb` // mkfs.xfs wants 300 MiB.
+	for _, format := range []string{xfs, "mkfs.ext4 -qF -b 1024 /dev/sdb 16M"} {
+		beta.Shell(format + "; sync /dev/sdb")
+		expectText(t, alpha.Fails(initCommand(line)...).Stderr, "alpha: /dev/sdb has sectors of 4096 bytes", "Nothing was changed")
+	}
+	beta.Shell("mkfs.ext4 -qF -b 4096 /dev/sdb 16M; sync /dev/sdb")
+	alpha.Run(initCommand(line)...)
+}
+
 // A pair gets a file system that exists. Every refusal on the way changes nothing.
 func TestInit_ExistingData(t *testing.T) {
 	c := freshMachines(t, "alpha", "beta")
