@@ -298,7 +298,9 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 func (d *Device) tellRecord() {
 	for _, p := range d.peerDevices() {
 		switch {
-		case p == nil || !p.conn.usable() || !d.takesPart():
+		case p == nil || !p.conn.usable():
+		case !d.takesPart():
+			p.withdrawWish()
 		case p.exchange().reports.sends:
 			p.sendReport(wire.Control)
 		case p.established():

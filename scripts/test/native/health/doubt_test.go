@@ -197,3 +197,21 @@ func TestRepairWarnsOfAFolderInMemory(t *testing.T) {
 	says(t, a, "split-brain r0 --keep beta --save-to /run/not/made", 1, "do not outlast a reboot") // A script is warned too.
 	runsUnasked(t, a, "split-brain r0 --keep beta")
 }
+
+// The nodes give the option up one after the other, before they have made their first record.
+func TestPromiseThatWasNeverMadeIsGivenUp(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16, More: majority, LastingVotes: true, Down: true})
+	a := c.Nodes[0]
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
+	for _, n := range c.Nodes {
+		n.Await("connections", (*native.Status).Met)
+	}
+	c.Configure(func(o *native.Options) { o.More = "" })
+	a.Run("urbdadm", "adjust", r0)
+	says(t, a, "health", 2, "the options of beta and gamma ask for")
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "adjust", r0) })
+	a.Run("urbdadm", "new-current-uuid", "--clear-bitmap", r0+"/0")
+	for _, n := range c.Nodes {
+		says(t, n, "health", 0)
+	}
+}
