@@ -70,6 +70,8 @@ type Superblock struct {
 
 	Peers   [MaxNodes]Peer
 	History [HistoryUUIDs]uint64 // The newest entry comes first. An unused entry is 0.
+
+	Findings Findings
 }
 
 // freshALExtents is what drbdmeta puts into new meta data.
