@@ -123,6 +123,9 @@ func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }
 // tellsOfDisksLeftBehind reports whether the peer sets wire.StateLeftBehind, and waits for it.
 func (n *Connection) tellsOfDisksLeftBehind() bool { return n.has(wire.FFLeftBehind) }
 
+// keepsFindings reports whether the peer keeps what a verify finds out of its bitmap, and knows P_FOUND and P_RS_KEPT.
+func (n *Connection) keepsFindings() bool { return n.has(wire.FFFindings) }
+
 // A kernel has these needs and habits.
 
 // decidesResyncsItself reports whether the peer compares generations at certain moments, and expects us to reach

@@ -174,6 +174,7 @@ func (c *Core) connect(cmd *Command) {
 	if cmd.Net != nil {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
 	}
+	n.choosePrimarysVersions(cmd)
 	c.outgrowPair()
 	n.want = state.Connecting
 	c.request("connect", func(s *resource.State) { n.of(s).Move(state.Unconnected) })
@@ -264,10 +265,12 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		// No disk may take a generation that the record has not agreed on (rule 5). A Primary begins one as soon as it
 		// has quorum, and every promotion begins one.
 		d.newUUID = d.newUUID || d.place.leads
+		d.chooseOurVersionsForNextResync()
 		d.awaitsNewGeneration()
 		c.reply(cmd.ID, state.SSSuccess, "")
 		return
 	}
+	d.chooseOurVersions(cmd.ClearBitmap)
 	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
 	d.keepParentWithoutEntry()
 	if !cmd.ClearBitmap {

@@ -42,6 +42,9 @@ func (ch *change) toward(dev, conn int) *peerDeviceChange {
 }
 
 func (p *PeerDevice) after(m *peerDeviceChange) {
+	if !p.isInSync() {
+		p.dev.findings.Parted(int(p.conn.peer))
+	}
 	p.afterByRegime(m)
 	n := p.conn
 	p.afterRepl(m.was.Repl, m.is.Repl)
@@ -67,6 +70,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 	if p.owesSizes && p.disk < state.Inconsistent {
 		d.peerResized(p)
 	}
+	p.expireChoice()
 	p.followLostSource(m)
 	p.noteLastGoodPeer(m)
 	if m.was.Disk == state.UpToDate && m.is.Disk.HasData() && m.is.Disk < state.UpToDate {

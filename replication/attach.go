@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/twopc"
@@ -289,6 +290,8 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
 	d.evict = d.evict[:0]
 	d.tally = ownTally{stored: a.Tally, latest: a.Tally, found: a.Tally.Count}
+	d.findings = findings.Load(a.Super.Findings[:])
+	d.findings.Truncate(a.Super.EffectiveSize)
 	d.meta.attach(a.Pages)
 	d.meta.stable, d.meta.stableGen = a.Super.Flags, a.Super.CurrentUUID
 	d.newLog()

@@ -42,6 +42,7 @@ func (p *PeerDevice) markUnanswered() (found bool) {
 // Mirrors drbd_send_bitmap.
 func (p *PeerDevice) sendBitmap(then func()) {
 	d, l := p.dev, p.conn.level()
+	p.markChosenFindings()
 	p.send = bitmapSender{active: true, codec: wire.NewBitmapSender(d.bits(), p.conn.net.UseRLE, l),
 		mem: make([]byte, chunksInFlight*wire.MaxPacket), then: then}
 	p.pumpBitmap()

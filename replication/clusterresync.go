@@ -94,7 +94,7 @@ func (p *PeerDevice) moveTo(to state.Repl, why string) {
 // block that the peer may lack.
 func (p *PeerDevice) sendOffer() {
 	d, w := p.dev, p.exchange()
-	w.kernel.Resync, p.ov.found = kernelpeer.NoResync, 0
+	w.kernel.Resync, p.ov.marked = kernelpeer.NoResync, false
 	p.voidPending()
 	p.rs.marked = false
 	if p.conn.sendsStandings() {
@@ -145,7 +145,7 @@ func (d *Device) seekSource() {
 		}
 		switch w.offer.Answer(p.repl, d.disk, p.conn.tradesOffers()) {
 		case cluster.Accept:
-			w.offer.Replied, p.ov.found = true, 0
+			w.offer.Replied, p.ov.marked = true, false
 			p.sendBitmap(p.startTarget9)
 		case cluster.Decline:
 			p.decline()
@@ -212,7 +212,7 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	w := p.exchange()
-	if p.repl != state.Established || w.offer.Received || p.recv.active || p.ov.found > 0 {
+	if p.repl != state.Established || w.offer.Received || p.recv.active || p.ov.marked {
 		return
 	}
 	if state.Repl(p.peerRepl) == state.Ahead {

@@ -72,6 +72,7 @@ func (d *Device) runVolumeRules() {
 		p.judgePeer()
 		p.noteLeftBehind()
 		p.forgetIfEqual()
+		p.expireChoice()
 		p.reviewWithholding()
 	}
 	d.followServers()

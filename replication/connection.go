@@ -46,7 +46,8 @@ type Connection struct {
 	agreedDown      bool // A disconnect has been agreed on, so late packets are ignored.
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
 
-	parting parting // How the last connection has ended.
+	parting        parting // How the last connection has ended.
+	disconnectedAs roles   // The roles at the disconnect command that has made the connection StandAlone, or zero.
 
 	lastRecv int64 // When the last packet came on the control stream (Event.Now).
 	lastData int64 // When the last packet came on the data stream.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -120,6 +121,7 @@ type Device struct {
 	cacheKept bool
 	unstable  unstableWrites
 	tally     ownTally
+	findings  findings.List // What verifies have found on the attached disk.
 
 	lastRead ConnIndex // The peer that we last read from.
 	readAway bool      // For round-robin reading: the last read went to a peer.

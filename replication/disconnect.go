@@ -65,7 +65,11 @@ func (c *Core) disconnect(cmd *Command) {
 
 // askDisconnect asks the peer to agree to the disconnect, and acts on the answer.
 func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
+	before := roles{c.role, n.role}
 	c.agree(n, nil, w, func(rv state.RV) {
+		if rv.OK() && cmd.Stays {
+			n.disconnectedAs = before
+		}
 		_, peerIsOld := n.disksAreOld()
 		switch {
 		case rv.OK() || !n.usable():

@@ -94,6 +94,9 @@ func (d *Device) admit(r *Request) bool {
 		if d.awaitsLogFlags() || !d.roomForWrite(r) {
 			return false
 		}
+		if d.findings.IsWatching() && !d.endFindingsForWrite(r.sector, r.end()) {
+			return false
+		}
 		r.iv = d.active.Add(r.sector, r.end(), interval.Write, r.idx)
 		r.active = true
 		if d.needsAL() {

@@ -3,6 +3,8 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/findings"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
@@ -59,6 +61,8 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 			return
 		}
 		d.keepAncestorOf(node)
+		d.findings.Equal(0, findings.End, int(node))
+		d.findings.Release(0, findings.End, nodes.Of(int(node)))
 		d.super.Peers[node] = md.Peer{BitmapIndex: -1}
 		if d.genPeer == int(node) {
 			d.genPeer = -1

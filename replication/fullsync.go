@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/md"
@@ -33,6 +35,7 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	}
 	switch ours := c.choosesResyncsByOffer() && p.conn.sendsStandings(); {
 	case ours && source:
+		p.choose(true)
 	case ours && d.aheadOfFollowers():
 		d.pendingInvalidations++
 		c.when(func() bool { return !d.aheadOfFollowers() }, func() {
@@ -42,6 +45,7 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 			}
 		})
 	case ours && byBitmap:
+		p.giveUpFindings(^nodes.Set(0)) // Any peer may become the source.
 		p.markThirdsAhead()
 		c.request("invalidate", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	case ours:
@@ -104,7 +108,7 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		return
 	}
 	w := twopc.Request{Want: twopc.WantFullSyncTarget, ByBitmap: cmd.KeepBitmap && p.conn.invalidatesByBitmap()}
-	if p.conn.isUrbdPair() && p.weight() == 0 {
+	if found, _ := p.foundBlocks(); p.conn.isUrbdPair() && p.weight()+found == 0 {
 		w.ByBitmap = false // With no bits set we do a full sync, as at level 101.
 	}
 	if source {
@@ -114,6 +118,7 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		if rv.OK() {
 			rv = p.mayFullSync(source)
 			if rv.OK() {
+				p.choose(source)
 				p.startInvalidated(source, w.ByBitmap)
 			} else if p.established() && p.conn.usable() {
 				p.sendState() // The peer has agreed, and may believe that our disk is being overwritten.
@@ -236,7 +241,8 @@ func (p *PeerDevice) fullSync(then func(ok bool)) {
 	rec := &d.super.Peers[p.conn.peer]
 	rec.Flags |= md.PeerFullSync
 	d.bm.SetAll(p.slot)
-	p.rs.again = p.rs.again || p.repl.Syncing() // A running resync has passed some of these blocks.
+	d.findings.Release(0, findings.End, p.conn.node()) // One of the disks may not be the one that was verified.
+	p.rs.again = p.rs.again || p.repl.Syncing()        // A running resync has passed some of these blocks.
 	d.meta.sync(nil)
 	d.meta.writeBitmap(func(ok bool) {
 		if !ok || d.bm == nil {

@@ -224,6 +224,7 @@ func (q *metaQueue) writeSuper() {
 	if d.cache.failed {
 		d.super.Flags |= q.stable & md.PrimaryInd // Only the activity log knows where the lost writes were.
 	}
+	d.fillSuperWithFindings()
 	p, super := q.page(pageSuper), d.super
 	if q.move.stage != notMoving {
 		super.VoidBitmap()
@@ -427,6 +428,7 @@ func (q *metaQueue) step() {
 	case metaSuper:
 		if !q.bad {
 			q.stable, q.stableGen, q.stableExcused = q.flags, q.gen, q.excused
+			d.findings.EndStore()
 			d.c.markRulesDue()
 			d.c.mayProceed = true // The writes of a diskless Primary may have waited for this superblock.
 		}

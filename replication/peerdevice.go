@@ -258,6 +258,8 @@ type verify struct {
 	next      uint32
 	skipped   uint64      // Sectors that could not be compared.
 	found     uint64      // Blocks that differ.
+	marked    bool        // The bitmap has some of those blocks, and no resync has been offered since.
+	told      int         // How many ranges the third nodes have been told of.
 	run, end  unit.Sector // The last run of differences, which is not reported yet.
 	from      unit.Sector // Where the next verify begins by default (ov_start_sector).
 }

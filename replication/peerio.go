@@ -89,6 +89,9 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
 		return false
 	}
+	if d.findings.IsWatching() && r.op != OpRead && !d.endFindingsForWrite(r.sector, r.end()) {
+		return false
+	}
 	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.resyncsInvolveThirdNodes() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
 		return false
 	}

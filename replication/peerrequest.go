@@ -54,6 +54,7 @@ type peerReq struct {
 	active   bool // The request's range is in dev.active, under the handle iv.
 	csum     bool // It is a resync request of the peer that came with a checksum.
 	thin     bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
+	kept     bool // It is a resync request for a block that the target keeps; see findings.go.
 	mapFirst bool // A thin request for which the map of holes is asked before the range is read.
 	held     bool // It is a resync request that waits in favour of the applications; see pace.
 	stale    bool // The resync or verify that it belongs to has ended, so its answer is dropped.

@@ -193,6 +193,7 @@ func (p *PeerDevice) reportDifference(from, n unit.Sector) {
 		return
 	}
 	if o.end > 0 {
+		p.tellThirdsOfFinding(o.run, o.end)
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutOfSync, Vol: int(p.dev.vol), Conn: int(p.conn.idx),
 			Why: fmt.Sprintf("Out of sync: start=%d, size=%d (sectors)", o.run, o.end-o.run)})
 	}

@@ -125,6 +125,10 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = handlers[code]
 	} else if code == wire.PRSSplit && ev.Stream == wire.Control {
 		handler = (*Core).onRSSplit
+	} else if code == wire.PFound && n.keepsFindings() {
+		handler = (*Core).onFound
+	} else if code == wire.PRSKept && n.keepsFindings() {
+		handler = (*Core).onRSKept
 	}
 	if handler == nil {
 		n.fail(state.ProtocolError, fmt.Sprintf("unexpected packet %v", code))
@@ -295,6 +299,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	r := c.takePeerReq(p, kind)
 	r.op, r.sector, r.bytes, r.id = OpRead, k.Sector, k.Size, k.BlockID
 	r.thin = k.Code == wire.PRSThinReq
+	r.kept = kind == prRSRead && k.BlockID == idOfKept
 	if k.Code == wire.PCSumRSRequest && n.net.CsumsAlg != "" {
 		r.csum = true
 		c.preqs.keep(r, k.Digest)

@@ -166,7 +166,7 @@ func (p *PeerDevice) runEnd(first unit.Bit, zero bool) unit.Bit {
 	for end < first+limit && end < p.dev.bm.Bits() && p.dev.bm.Test(p.slot, end) {
 		end++
 	}
-	return end
+	return p.endBeforeKept(first, end)
 }
 
 // takeRequest finds the request of ours that a packet of the source answers.
@@ -357,6 +357,7 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	p.dev.unflushed = true // The block that we have read may be in our disk's cache only.
+	p.endFindings(r.sector, r.end())
 	p.setInSync(r.sector, r.sectors())
 	p.tellInSync(r.sector)
 	p.requestEnded(r)

@@ -197,6 +197,12 @@ func (p *PeerDevice) thinSize() uint32 {
 
 // sendRequest asks the source for a range. With checksums, it first reads the range from our own disk.
 func (p *PeerDevice) sendRequest(r *peerReq) {
+	r.kept = p.keeps(r.sector, r.end(), false)
+	if r.kept {
+		k := &p.sendOn(wire.Data, wire.PRSDataRequest).Packet
+		k.Sector, k.Size, k.BlockID = r.sector, r.bytes, idOfKept
+		return
+	}
 	if p.rs.csums {
 		r.kind, r.op = prCSum, OpRead
 		p.dev.c.startPeerReq(r)
@@ -250,8 +256,16 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 	if c.usesStamps() && p.conn.sendsStandings() && !r.orphan && p.conn.usable() {
 		p.tell(!p.dev.place.leads) // The target must know which stamp the answer's data belong to.
 	}
+	isAnswered := !r.orphan && p.conn.usable()
+	if isAnswered && r.kept && p.keeps(r.sector, r.end(), true) {
+		c.answerAsKept(r)
+		return
+	}
+	if isAnswered && !r.worthSplitting(ev.Filled) {
+		p.endFindings(r.sector, r.end())
+	}
 	switch {
-	case r.orphan || !p.conn.usable():
+	case !isAnswered:
 	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && p.repl.Syncing() && !p.rs.missedWrite && !p.mayNotHaveCounted(r):
 		c.alreadyInSync(r)
 		return

@@ -159,6 +159,7 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 		d.meta.forgetPages()
 		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), !noResync)
 		d.markOldLastBlock(s, noResync)
+		d.findings.Truncate(s)
 		d.writeSize(s)
 	}
 	d.setSize(s)

@@ -94,7 +94,7 @@ type PeerDeviceStatus struct {
 	Received   uint64
 	Pending    uint64
 	Unacked    uint64
-	OutOfSync  uint64 // sectors
+	OutOfSync  uint64 // The sectors that a resync owes, and OnlyFound.
 	RSTotal    uint64 // bits at the start of the resync
 	RSLeft     uint64
 	RSFailed   uint64
@@ -110,6 +110,11 @@ type PeerDeviceStatus struct {
 	// SparesUs says that the peer keeps its quorum if this node leaves in order, and NeedsUs says that it does not.
 	// Only a Primary that runs urbd reports this.
 	SparesUs, NeedsUs bool
+	// Found are the sectors in which a verify has found the disks to differ. OnlyFound is the part of them that no
+	// resync owes, and is 0 while a resync runs. FoundIsExposed says that the resync after a crash may copy some.
+	Found, OnlyFound uint64
+	FoundIsExposed   bool
+
 	// StillCounts says that a Primary shows the absent disk as Outdated, but has not excused it from quorum.
 	StillCounts bool
 
@@ -278,6 +283,7 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	s := PeerDeviceStatus{Vol: int(p.dev.vol), BitmapUUID: p.gen().Bitmap, Sent: p.sentSect, Received: p.recvSect,
 		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
 	s.show(p.object())
+	p.findingsStatus(&s)
 	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {
 		need := p.exchange().heard.Need
 		s.SparesUs, s.NeedsUs = need == standing.Spared, need == standing.Needed
@@ -307,6 +313,18 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 
 // Level returns the agreed protocol level of the connection, in the form that the codec needs.
 func (s *ConnStatus) Level() wire.Level { return wire.Level{Version: s.Version, Features: s.Features} }
+
+// findingsStatus adds what verifies have found. During a resync OutOfSync stands for the work that is left, so it
+// does not count them then.
+func (p *PeerDevice) findingsStatus(s *PeerDeviceStatus) {
+	all, unmarked := p.foundBlocks()
+	s.Found = all * unit.SectorsPerBit
+	s.FoundIsExposed = all > 0 && p.hasExposedFindings()
+	if s.Repl <= state.Established || s.Repl.Verifying() {
+		s.OnlyFound = unmarked * unit.SectorsPerBit
+		s.OutOfSync += s.OnlyFound
+	}
+}
 
 // verifyStatus fills in the figures of a verify.
 func (p *PeerDevice) verifyStatus(s *PeerDeviceStatus) {

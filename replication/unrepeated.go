@@ -80,7 +80,7 @@ func (p *PeerDevice) mayLackWrite() bool {
 // the other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
 func (d *Device) hasWriteThatPeerLacks() bool {
 	return d.disk == state.UpToDate && slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && p.ov.found == 0)
+		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && !p.ov.marked)
 	})
 }
 

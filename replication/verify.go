@@ -250,7 +250,7 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 		result = wire.IDOutOfSync
 		p.differs(r.sector, r.sectors())
 	} else {
-		p.endRunAt(r.sector)
+		p.agrees(r)
 	}
 	p.sendVerified(r, result)
 	p.verified(r)
@@ -265,7 +265,11 @@ func (c *Core) verifySkipped(r *peerReq) {
 		return
 	}
 	p.ov.skipped += uint64(r.sectors())
-	p.sendVerified(r, wire.IDInSync)
+	result := uint64(wire.IDInSync)
+	if p.conn.keepsFindings() {
+		result = wire.IDSkipped
+	}
+	p.sendVerified(r, result)
 	p.verified(r)
 }
 
@@ -297,20 +301,34 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 	case wire.IDSkipped:
 		p.ov.skipped += uint64(r.sectors())
 	default:
-		p.endRunAt(r.sector)
+		p.agrees(r)
 	}
 	p.verified(r)
 	return nil
 }
 
-// differs marks a block that is not the same on both nodes.
+// agrees handles a block that is the same on both nodes. Other programs than this one report a block that they have
+// skipped as equal, so only the word of a peer that keeps findings ends one.
+func (p *PeerDevice) agrees(r *peerReq) {
+	if p.repl == state.VerifyS || p.conn.keepsFindings() {
+		p.endFindings(r.sector, r.end())
+	}
+	p.endRunAt(r.sector)
+}
+
+// differs records a block that is not the same on both nodes.
 func (p *PeerDevice) differs(from, n unit.Sector) {
 	p.ov.found++
-	p.setOutOfSync(from, n)
+	if p.conn.keepsFindings() {
+		p.noteFinding(from, from+n)
+	} else {
+		p.ov.marked = true
+		p.setOutOfSync(from, n)
+	}
 	p.reportDifference(from, n)
 }
 
-// mustClaimVerified reports whether we have to make ourselves the source of blocks that a verify has found.
+// mustClaimVerified reports whether we have to make ourselves the source of blocks that a verify has marked in the bitmap.
 // That is so when a handshake of two Secondaries finds equal generations and bits on both nodes, because no
 // node would then synchronise these blocks. One of the nodes claims them and becomes the source. A Primary
 // needs no claim, because it begins a generation when the connection ends. DRBD 8.4 leaves such bits set,

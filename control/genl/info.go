@@ -121,7 +121,16 @@ type PeerDeviceStatistics struct {
 	// StillCounts says that this node is Primary and shows the absent disk as Outdated, but still counts it as a
 	// missing vote. It is urbd's own.
 	StillCounts bool `nla:"65,peer_dev_still_counts,omitzero"`
+	// Found is how many sectors a verify has found to differ. OnlyFound is how many sectors of OutOfSync are there for
+	// that reason alone, so that no resync owes them. FoundIsExposed says that the resync after a crash may copy some
+	// of Found. These are urbd's own too.
+	Found          uint64 `nla:"66,peer_dev_found,omitzero"`
+	OnlyFound      uint64 `nla:"67,peer_dev_only_found,omitzero"`
+	FoundIsExposed bool   `nla:"68,peer_dev_found_is_exposed,omitzero"`
 }
+
+// Owed returns how many sectors the next resync copies.
+func (s *PeerDeviceStatistics) Owed() uint64 { return s.OutOfSync - min(s.OutOfSync, s.OnlyFound) }
 
 // The values of PeerDeviceStatistics.QuorumWithoutUs.
 const (

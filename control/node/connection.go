@@ -61,7 +61,7 @@ func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) c
 			return control.Fail(genl.ErrInvalidRequest, "the network namespace of the path: %v", err)
 		}
 		r.mu.Lock()
-		c.paths = append(c.paths, path)
+		c.paths, c.changed = append(c.paths, path), true
 		r.redial()
 		r.mu.Unlock()
 		r.keepPorts()
@@ -79,6 +79,7 @@ func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) c
 		inUse := !alone && r.dialings[c.peer].dependsOn(path)
 		if i := slices.Index(c.paths, path); i >= 0 && !inUse {
 			c.paths = slices.Concat(c.paths[:i], c.paths[i+1:]) // The journal may be reading the old slice.
+			c.changed = true
 			r.redial()
 		}
 		r.mu.Unlock()
@@ -106,7 +107,7 @@ func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectPar
 	}
 	net := netConf(&c.net)
 	net.DiscardMyData, net.Tentative = p.DiscardMyData, p.Tentative
-	res := r.command(ctx, &replication.Command{Kind: replication.CmdConnect, Peer: uint8(c.peer), Net: net})
+	res := r.command(ctx, &replication.Command{Kind: replication.CmdConnect, Peer: uint8(c.peer), Net: net, Changed: c.changed})
 	if res.Succeeded() {
 		r.mu.Lock()
 		c.wanted = !p.Tentative
@@ -125,7 +126,7 @@ func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) contr
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !purpose.IsDown(ctx)})
 		if res.Succeeded() || res.Code == genl.SSAlreadyStandalone {
 			r.mu.Lock()
-			c.wanted = false
+			c.wanted, c.changed = false, c.changed && !res.Succeeded()
 			r.mu.Unlock()
 			r.keepPorts()
 			r.commitChange()
@@ -143,7 +144,7 @@ func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) c
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNetOpts, Peer: uint8(p.NodeID), Net: netConf(&o)})
 		if res.Succeeded() {
 			r.mu.Lock()
-			c.net = o
+			c.net, c.changed = o, c.changed || c.net != o
 			r.redial()
 			r.mu.Unlock()
 		}

@@ -23,8 +23,8 @@ func (p *Pair) CheckSettled() {
 		}
 		va.truth().check(p.World, va.num, a, "both nodes")
 		for _, v := range []*Volume{va, vb} {
-			if n := v.OutOfSync(); n != 0 {
-				p.failf("node %d: volume %d has %d sectors out of sync\n%s", v.n.ID, i, n, p.Dump())
+			if _, peer := v.status(); p.unexplained(peer) != 0 {
+				p.failf("node %d: volume %d has %d sectors out of sync\n%s", v.n.ID, i, peer.OutOfSync, p.Dump())
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func NewCluster(seed uint64, n int, conf PairConfig) *Cluster {
 		for _, o := range c.Nodes[:i] {
 			l := c.AddLink(o, node)
 			l.eager = seed%3 == 0
-			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord|wire.FFTally|wire.FFLeftBehind
+			l.Version, l.Features = 124, wire.Features84|wire.FF2PCV2|wire.FFStanding|wire.FFRecord|wire.FFTally|wire.FFLeftBehind|wire.FFFindings
 		}
 		for k := range conf.Volumes {
 			v := node.AddVolumeAt(uint16(k), conf.Sectors, conf.MD, conf.Slots, conf.Meta)
@@ -133,7 +133,7 @@ func (c *Cluster) InSync() bool {
 	for _, n := range c.Nodes {
 		if n.Core != nil && !n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
 			return o.Core == nil || (d.Disk == state.UpToDate || c.client(n)) && (p.Disk == state.UpToDate || c.client(o)) &&
-				p.Repl == state.Established && (p.OutOfSync == 0 || c.client(o))
+				p.Repl == state.Established && (c.unexplained(p) == 0 || c.client(o))
 		}) {
 			return false
 		}

@@ -70,6 +70,7 @@ func LiveCluster(o Options) (l Life) {
 	s := newSaga(o)
 	if !o.Dense {
 		s.thinOut(o.Seed, &s.Conf)
+		s.allowFalseAlarms(o.Seed)
 		s.stintBitmaps(o.Seed)
 		growLog(o.Seed, &s.Conf)
 	}

@@ -126,7 +126,7 @@ func (s *saga) verifyAfterReadErrors() {
 		}
 		n.eachPeer(func(d replication.DeviceStatus, p replication.PeerDeviceStatus, o *Node) bool {
 			v, theirs := n.volume(uint16(d.Vol)), o.volume(uint16(d.Vol))
-			isMarked := p.OutOfSync > 0 && p.Repl == state.Established && min(d.Disk, p.Disk) == state.UpToDate
+			isMarked := s.unexplained(p) > 0 && p.Repl == state.Established && min(d.Disk, p.Disk) == state.UpToDate
 			if isMarked && v.verifyFound && (v.digestFailed || theirs.digestFailed) {
 				s.Cover["verified again after a read error"]++
 				n.Command(replication.Command{Kind: replication.CmdVerify, Peer: o.ID, Vol: d.Vol, Stop: replication.VerifyFrom})

@@ -100,7 +100,7 @@ func Simulate(seed uint64, chapters int, log func(string)) (Coverage, *Failure) 
 func Live(o Options) (l Life) {
 	s := newStory(o)
 	if o.Level >= 124 && o.Seed%10 == 9 {
-		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & wire.Features84}
+		s.Link.other = wire.Level{Version: 101, Features: s.Link.Features & (wire.Features84 | wire.FFFindings)}
 	}
 	s.World.Log = o.Log
 	s.World.losses = lossesOf(o)
@@ -205,6 +205,7 @@ func newStory(o Options) *Story {
 	}
 	if o.full() && !o.Dense {
 		s.thinOut(seed, &s.Conf)
+		s.allowFalseAlarms(seed)
 	}
 	s.dice = &s.rng
 	if !o.Dense {

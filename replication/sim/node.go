@@ -610,6 +610,7 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 			v.noteFailedWrite()
 		}
 		v.digestFailed = v.digestFailed || io.Sum != ""
+		n.w.findsEqualBlocks = n.w.findsEqualBlocks || io.Sum != ""
 		if io.Op == replication.OpFlush {
 			d.failFlush(0)
 		}
@@ -623,6 +624,7 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 			copy(n.memory(io.Buf, sectors), data)
 		}
 		inspect(io, data, &ev)
+		n.raiseFalseAlarm(io, &ev)
 	case io.Op == replication.OpFlush:
 		if ev.Errno == 0 {
 			d.flush(x.covers)

@@ -173,7 +173,8 @@ func (s *Story) settled() bool {
 // policy a failed read leaves such marks behind.
 func (s *Story) unread(vol uint16) bool {
 	for _, n := range s.Nodes {
-		if v := n.volume(vol); s.diskConf(v).OnIOError == replication.EPPassOn && v.OutOfSync() != 0 {
+		v := n.volume(vol)
+		if _, p := v.status(); s.diskConf(v).OnIOError == replication.EPPassOn && s.unexplained(p) != 0 {
 			return true
 		}
 	}

@@ -74,7 +74,7 @@ func (s *Story) view(n *Node) (mine, peers bool) {
 		d, p := v.status()
 		mine = mine && d.Disk == state.UpToDate
 		// After a refused write, the peer's new disk state may still be on its way.
-		hasRefusedWrite := p.OutOfSync != 0 && p.BitmapUUID != 0
+		hasRefusedWrite := p.OutOfSync > p.OnlyFound && p.BitmapUUID != 0
 		peers = peers && p.Disk == state.UpToDate && p.Repl == state.Established && !hasRefusedWrite
 	}
 	return mine, peers

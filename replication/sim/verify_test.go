@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // featurePair is a connected pair in sync, A Primary.
@@ -66,7 +67,8 @@ func (p *Pair) verify(n *Node, start, stop unit.Sector) {
 }
 
 func (p *Pair) reconnect() {
-	p.Do(p.A, replication.CmdDisconnect, false)
+	r := p.A.Command(command{Kind: replication.CmdDisconnect, Peer: p.B.ID, Stays: true})
+	p.Wait(10*Second, "the disconnect", func() bool { return r.Done })
 	p.Connect(p.A)
 	p.Wait(60*Second, "resync", p.InSync)
 	p.Run(Second)
@@ -201,11 +203,11 @@ func (p *Pair) mend() {
 	})
 }
 
-// What a verify of two Secondaries finds is synchronised after a disconnect and connect, from
-// one of them.
+// Beside a peer that keeps no findings, what a verify of two Secondaries finds is synchronised after a disconnect and
+// connect, from one of them.
 func TestVerifySecondaries(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
-		p := featurePair(seed, nil)
+		p := featurePair(seed, func(c *PairConfig) { c.Features = wire.Features84 })
 		run(t, p.World, func() {
 			p.bringUp()
 			p.Do(p.A, replication.CmdSecondary, false)

@@ -21,6 +21,9 @@ type World struct {
 	oracle *Oracle
 	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
 
+	raisesFalseAlarms bool // Some equal blocks have different digests; see falsealarm.go.
+	findsEqualBlocks  bool // A digest has been wrong, so a verify may have found blocks that are equal.
+
 	lines []string // lines is a ring buffer of the last trace lines.
 	at    int
 	Log   func(line string) // Log, if set, is called with every trace line.

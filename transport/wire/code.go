@@ -100,6 +100,10 @@ const (
 	// PRSSplit is urbd's own, with FFSplit. It cancels a P_RS_THIN_REQ whose range is to be asked for in
 	// parts. Packet.BlockID has a bit for each piece of the range, which is set if the piece has data.
 	PRSSplit Code = 0x7510
+	// PFound is urbd's own, with FFFindings: a verify between the sender and a third node has found that the range differs.
+	PFound Code = 0x7511
+	// PRSKept is too. It answers a resync request without data, because both nodes keep their versions of the block.
+	PRSKept Code = 0x7512
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

@@ -44,6 +44,10 @@ const (
 	// FFLeftBehind is urbd's own: the sender sets StateLeftBehind, so a Primary may wait for that flag.
 	FFLeftBehind = 1 << 23
 
+	// FFFindings is urbd's own, at any level: the sender keeps what a verify has found out of its bitmap, and knows
+	// P_FOUND and P_RS_KEPT.
+	FFFindings = 1 << 20
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

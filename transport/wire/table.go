@@ -256,6 +256,8 @@ var (
 	tally     = Row{"P_TALLY", Data, ScopeVolume, layoutTally, 118, 0, FFTally, false}
 	absence   = Row{"P_ABSENCE", Control, ScopeConnection, layoutEmpty, 118, 0, FFStanding, true}
 	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, FFSplit, true}
+	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
+	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
 	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
 )
 
@@ -278,6 +280,10 @@ func rowOf(c Code) *Row {
 		return &absence
 	case PRSSplit:
 		return &rsSplit
+	case PFound:
+		return &found
+	case PRSKept:
+		return &rsKept
 	case PNewSocket:
 		return &newSocket
 	case PInitialMeta:
