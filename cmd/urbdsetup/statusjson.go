@@ -166,6 +166,9 @@ func jsonPeerDevice(w io.Writer, d *control.Device, pd *control.PeerDevice) {
 	if s.QuorumWithoutUs != "" {
 		fields(w, 10, true, "quorum-without-this-node", s.QuorumWithoutUs)
 	}
+	if s.Found != 0 {
+		fields(w, 10, true, "found-by-verify", s.Found/2)
+	}
 	if s.StillCounts {
 		fields(w, 10, true, "still-counts-for-quorum", true)
 	}

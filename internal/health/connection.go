@@ -83,7 +83,7 @@ func inSplitBrain(r *control.Resource, c *control.Connection) bool {
 // as a Primary with nothing to keep it from writing. That is how most split brains show first: the
 // nodes refuse each other for their roles, before they compare their data.
 func WroteBesidePrimary(r *control.Resource, c *control.Connection) bool {
-	wrote := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap && p.Stats.OutOfSync > 0 })
+	wrote := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap && p.Stats.Owed() > 0 })
 	return c.Info.State != genl.Connected && strings.Contains(c.Facts.Reason, TwoPrimariesReason) && wrote && unguarded(r, c)
 }
 
@@ -96,7 +96,7 @@ func unguarded(r *control.Resource, c *control.Connection) bool {
 func (j *judge) twoWriters(c *control.Connection) {
 	name, ours := c.Net.Name, uint64(0)
 	for i := range c.PeerDevices {
-		ours += c.PeerDevices[i].Stats.OutOfSync
+		ours += c.PeerDevices[i].Stats.Owed()
 	}
 	text := fmt.Sprintf("%s and %s were both Primary when they met again.", j.Node, name)
 	if c.Facts.ApartSince != 0 {
@@ -138,7 +138,7 @@ func (j *judge) riskWithout(c *control.Connection) string {
 	for i := range j.r.Devices {
 		v := volumeOf(j.r, &j.r.Devices[i])
 		if pd := c.PeerDevice(v.Volume); pd != nil && !(peer{c, pd}).client() {
-			missed += pd.Stats.OutOfSync
+			missed += pd.Stats.Owed()
 			if worst == nil || len(v.goodPeers())+count(v.good()) < len(worst.goodPeers())+count(worst.good()) {
 				worst = v
 			}
@@ -168,7 +168,7 @@ func (j *judge) splitBrain(c *control.Connection) {
 	}
 	var ours, theirs uint64
 	for i := range c.PeerDevices {
-		ours, theirs = ours+c.PeerDevices[i].Stats.OutOfSync, theirs+c.PeerDevices[i].Facts.PeerChanged
+		ours, theirs = ours+c.PeerDevices[i].Stats.Owed(), theirs+c.PeerDevices[i].Facts.PeerChanged
 	}
 	text += fmt.Sprintf(" Here %s have changed, and this node is %v.", Amount(ours), j.r.Info.Role)
 	if role := c.Facts.LastRole; role != genl.RoleUnknown {

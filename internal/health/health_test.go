@@ -111,6 +111,12 @@ func TestJudge(t *testing.T) {
 		{"a verify is no fault", 2, func(s scene) { s.onBeta.Info.ReplState = genl.VerifyS }, OK, "", []string{"The verify of r0/0 with beta"}},
 		{"a verify is no resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.VerifyS }, Warning, "old-data", nil},
 		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
+		{"a finding that is kept", 2, func(s scene) { s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8} }, Warning, "blocks-differ",
+			[]string{"found that 4 KiB of r0/0 differ on beta", "a reboot or a crash", "urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
+		{"a finding while the peer is away", 2, func(s scene) {
+			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
+			s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8, FoundIsExposed: true}
+		}, Warning, "not-connected blocks-differ", []string{"after a crash may overwrite some", "Wait until beta is connected"}},
 		{"the Primary is not overwritten", 2, func(s scene) { s.onBeta.Stats.OutOfSync, s.beta.Info.Role = 8, genl.RolePrimary }, Warning, "blocks-differ", []string{"urbdadm invalidate r0:beta/0"}},
 		{"a short wait", 2, func(s scene) { s.disk.Facts.RequestWaitsMs = 2900 }, OK, "", nil},
 		{"a write waits for the peer", 2, func(s scene) { s.disk.Facts.RequestWaitsMs, s.onBeta.Facts.SilentMs = 12000, 12000 }, Critical, "io-waits", []string{"waited 12 s for beta's disk /dev/sdb", "42 s"}},

@@ -119,6 +119,9 @@ func (j *judge) volume(v *volume) {
 		if p.connected() {
 			j.peerVolume(v, p)
 		}
+		if p.Stats.Found != 0 {
+			j.add(v.foundByVerify(p))
+		}
 	}
 	j.size(v)
 	if v.copies() == 1 {
@@ -350,27 +353,12 @@ func (j *judge) peerVolume(v *volume, p peer) {
 		f.Reason = fmt.Sprintf("The data of %s on %s are %v.", v.target(), p.name(), disk)
 		f.Doing = "This node does not resync the peer. Another node may do so."
 		f.Next = fmt.Sprintf("Run on %s: urbdadm health %s", p.name(), v.resource)
-	case p.Stats.OutOfSync != 0 && v.good():
-		f = j.blocksDiffer(v, p)
+	case p.Stats.Owed() != 0 && v.good():
+		f = v.markedAsDifferent(p)
 	default:
 		return
 	}
 	j.add(f)
-}
-
-func (j *judge) blocksDiffer(v *volume, p peer) Finding {
-	f := v.finding(BlocksDiffer, Warning, p.name())
-	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify leaves them. Both disks count as UpToDate.", Amount(p.Stats.OutOfSync), v.target(), p.name())
-	f.Doing = "The daemon cannot know which side is right, and repairs nothing by itself."
-	f.Risk = "Applications may read other data after a failover."
-	f.Next = fmt.Sprintf("To overwrite these blocks on %s with those of this node: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), v.targetOn(p))
-	if p.primary() {
-		f.Next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary: urbdadm invalidate %s --reset-bitmap=no", p.name(), v.targetOn(p))
-	}
-	if p.Info.ReplState.Verifying() {
-		f.Next = "Wait for the end of the verify. " + f.Next
-	}
-	return f
 }
 
 // size says why a volume is smaller than its disk here.

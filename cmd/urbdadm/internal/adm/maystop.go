@@ -81,6 +81,7 @@ func (a *app) judgeStop(names []string) (stopAnswer, error) {
 	for i := range running {
 		r := &running[i]
 		answer.Harms = append(answer.Harms, health.MayStop(r)...)
+		answer.Notes = append(answer.Notes, health.NotesOnDifferences(r)...)
 		if r.Info.Role == genl.RolePrimary && slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
 			answer.Notes = append(answer.Notes, r.Name+" is in use on this node. Its applications stop with the node, unless you move them first.")
 		}

@@ -248,7 +248,7 @@ func resyncBegun(now *control.Resource, c *control.Connection, volume int) bool 
 
 func resyncEnded(now *control.Resource, p *control.PeerDevice) bool {
 	d := now.Device(p.Volume)
-	return p.Info.ReplState == genl.Established && p.Stats.OutOfSync == 0 && d != nil && d.Info.DiskState != genl.Inconsistent
+	return p.Info.ReplState == genl.Established && p.Stats.Owed() == 0 && d != nil && d.Info.DiskState != genl.Inconsistent
 }
 
 func (r *Repair) awaitResync(ctx context.Context) error {

@@ -94,7 +94,7 @@ func reportChoice(w io.Writer, resource, self, peer string) {
 // changed returns the bytes that this node and the peer have changed, in all volumes.
 func changed(c *control.Connection) (own, peers uint64) {
 	for _, p := range c.PeerDevices {
-		own += p.Stats.OutOfSync * unit.SectorSize
+		own += p.Stats.Owed() * unit.SectorSize
 		peers += p.Facts.PeerChanged * unit.SectorSize
 	}
 	return own, peers

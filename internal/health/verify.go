@@ -1,0 +1,73 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file explains the blocks in which a verify has found two disks to differ.
+
+// foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
+// is away.
+func (v *volume) foundByVerify(p peer) Finding {
+	f := v.finding(BlocksDiffer, Warning, p.name())
+	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s.", Amount(p.Stats.Found), v.target(), p.name())
+	f.Doing = "The daemon cannot know which side is right, and repairs nothing by itself. " + whatKeepsBothVersions(p)
+	f.Risk = "Applications may read other data after a failover."
+	f.Next = v.stepsToChoose(p)
+	return f
+}
+
+func whatKeepsBothVersions(p peer) string {
+	if p.Stats.FoundIsExposed {
+		return "Both versions outlast a broken link and an orderly reboot. The resync after a crash may overwrite some with either side's."
+	}
+	return "Both versions outlast a broken link, a reboot or a crash, until a block is written or a whole disk is copied."
+}
+
+// markedAsDifferent is the finding for bits in the bitmap between two good disks. A verify sets such bits if one of the
+// nodes runs kernel DRBD or an older urbd.
+func (v *volume) markedAsDifferent(p peer) Finding {
+	f := v.finding(BlocksDiffer, Warning, p.name())
+	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify with kernel DRBD or an older urbd leaves them. Both disks count as UpToDate.",
+		Amount(p.Stats.Owed()), v.target(), p.name())
+	f.Doing = "The daemon cannot know which side is right. The next resync copies these blocks in its own direction, also after a broken link or a reboot."
+	f.Risk = "Applications may read other data after a failover, and the right version may be overwritten."
+	f.Next = v.stepsToChoose(p)
+	return f
+}
+
+// stepsToChoose names the command that makes the two disks equal.
+func (v *volume) stepsToChoose(p peer) string {
+	next := fmt.Sprintf("To overwrite these blocks on %s with those of this node: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), v.targetOn(p))
+	if p.primary() {
+		next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary: urbdadm invalidate %s --reset-bitmap=no", p.name(), v.targetOn(p))
+	}
+	switch {
+	case p.Info.ReplState.Verifying():
+		return "Wait for the end of the verify. " + next
+	case !p.good() || !v.good():
+		return fmt.Sprintf("Wait until %s is connected and both disks are UpToDate. %s", p.name(), next)
+	}
+	return next
+}
+
+// NotesOnDifferences says, for each peer whose disk differs from this node's, what stopping this node does to those blocks.
+func NotesOnDifferences(r *control.Resource) (notes []string) {
+	for i := range r.Devices {
+		v := volumeOf(r, &r.Devices[i])
+		for _, p := range v.peers {
+			if p.Stats.Found != 0 {
+				notes = append(notes, fmt.Sprintf("A verify has found that %s of %s differ on %s. %s While this node is stopped, its version is out of reach. See: urbdadm health %s",
+					Amount(p.Stats.Found), v.target(), p.name(), whatKeepsBothVersions(p), r.Name))
+			}
+			if p.Stats.Owed() != 0 && p.Info.ReplState == genl.Established && p.good() && v.good() {
+				notes = append(notes, fmt.Sprintf("%s of %s are marked as different on %s. The resync after a stop may overwrite either version, so choose one first. See: urbdadm health %s",
+					Amount(p.Stats.Owed()), v.target(), p.name(), r.Name))
+			}
+		}
+	}
+	return notes
+}

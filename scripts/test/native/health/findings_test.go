@@ -1,0 +1,63 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// The Primary's disk is damaged in an extent of its activity log. No reboot or crash copies the damage or overwrites it,
+// and a command of the administrator repairs it.
+func TestVerifyFindingOutlastsReboots(t *testing.T) {
+	const (
+		found  = "A verify has found that 8 KiB of r0/0 differ on "
+		digest = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=5 count=2 iflag=direct status=none | sha256sum"
+	)
+	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16, Net: "verify-alg sha256;", More: "options { quorum majority; }"})
+	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	write(t, a, 0, 1)
+	a.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
+	versions := map[*native.Node]string{}
+	c.Each(func(n *native.Node) { versions[n] = n.Shell(digest) })
+	a.Run("urbdadm", "verify", r0+":beta")
+	a.Run("urbdadm", "wait-sync", r0)
+	says(t, b, "may-stop", 0, found+"alpha", "Both versions outlast a broken link, a reboot or a crash")
+	stands := func(after string) {
+		t.Helper()
+		for _, n := range c.Nodes {
+			n.Shell("urbdadm wait-connect r0; urbdadm wait-sync r0")
+		}
+		says(t, g, "health", 0)
+		says(t, a, "health", 1, found+"beta")
+		says(t, b, "health", 1, found+"alpha")
+		for n, was := range versions {
+			if n.Shell(digest) != was {
+				t.Fatalf("the blocks on %s were overwritten after %s", n.Name, after)
+			}
+		}
+	}
+	for _, n := range []*native.Node{b, g} {
+		n.Run("urbdadm", "down", r0)
+		says(t, a, "health", 1, found+"beta")
+		client := dial(t, a, 0)
+		if err := client.Do(native.Write, native.FUA, 0, make([]byte, 4096)); err != nil {
+			t.Fatal(err)
+		}
+		client.Close()
+		n.Run("urbdadm", "up", r0)
+		stands("the reboot of " + n.Name)
+	}
+	a.Kill()
+	lab.Eventually(t, patience, "the promotion of beta", func() error { _, err := b.Try("urbdadm", "primary", r0); return err })
+	a.Shell("rm -rf /run/urbd/*")
+	a.Boot()
+	lab.Eventually(t, patience, "the disk that the dead daemon had", func() error { _, err := a.Try("urbdadm", "adjust", r0); return err })
+	stands("the crash of the Primary")
+
+	a.Shell("urbdadm invalidate r0:beta/0 --reset-bitmap=no")
+	c.Each(func(n *native.Node) { says(t, n, "health", 0) })
+	if a.Shell(digest) != versions[b] {
+		t.Error("alpha does not have the chosen version")
+	}
+}
