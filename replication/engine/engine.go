@@ -57,7 +57,7 @@ type Config struct {
 	DiskError func(vol uint16, meta bool, err error)
 
 	Notebook   *Notebook     // If nil, no notebook is kept.
-	Now        func() int64  // A monotonic clock in ns. The default is the system's.
+	Now        func() int64  // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
 	MaxBuffers uint32        // The payload memory, in pages of 4 KiB. The default is 2048.
 	Reserves   int           // How many connections get 1 MiB of their own. The default is 1.
 	Mailbox    int           // How many commands may wait. The default is 64.
@@ -123,7 +123,7 @@ var ErrStopped = errors.New("engine: stopped")
 // Start makes an engine, and returns when the engine is running.
 func Start(cfg Config) (*Engine, error) {
 	if cfg.Now == nil {
-		cfg.Now = monotonic
+		cfg.Now = newBootClock(systemClocks).now
 	}
 	if cfg.MaxBuffers == 0 {
 		cfg.MaxBuffers = 2048

@@ -15,10 +15,6 @@ import (
 
 // This file starts the engine's thread, and closes what the thread owned after it has ended.
 
-var epoch = time.Now()
-
-func monotonic() int64 { return int64(time.Since(epoch)) + 1 }
-
 // launch starts the engine's goroutine, and waits until it runs or has failed to set itself up. Another
 // goroutine closes what the engine owned, but only after the engine's thread is gone.
 //
