@@ -9,7 +9,11 @@
 //	bytes 8 and 9     the version of this format, 1
 //	bytes 10 and 11   the length of the vote
 //	from byte 12      the vote, and then zeroes
+//	bytes 492 to 507  the annex, or zeroes
 //	bytes 508 to 511  the CRC-32C of all bytes before them
+//
+// The annex is what a vote remembers of its node's disk. Callers get it as the last 16 bytes of a vote of more than 195
+// bytes. The length in the file leaves it out, so 7250e22c reads the vote without it, and drops it with its next store.
 package votes
 
 import (
@@ -22,6 +26,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,6 +37,10 @@ const (
 	size    = 512
 	dataAt  = 12
 	sumAt   = size - 4
+
+	longestWithoutAnnex = 195
+	annexSize           = 16
+	annexAt             = sumAt - annexSize
 )
 
 // castagnoli returns the table of CRC-32C. It is built at its first use, so that no command pays for it at its start.
@@ -88,8 +97,11 @@ func decode(b []byte) ([]byte, error) {
 		return nil, errors.New("is damaged: its checksum is wrong")
 	}
 	end := dataAt + int(binary.BigEndian.Uint16(b[10:]))
-	if end > sumAt {
+	if end > annexAt {
 		return nil, errors.New("is damaged: its vote is longer than the file")
+	}
+	if annex := b[annexAt:sumAt]; [annexSize]byte(annex) != [annexSize]byte{} {
+		return slices.Concat(b[dataAt:end], annex), nil
 	}
 	return b[dataAt:end], nil
 }
@@ -102,6 +114,10 @@ func Store(ctx context.Context, file string, vote []byte) error {
 		panic("votes: a vote does not fit into a sector")
 	}
 	b := make([]byte, size)
+	if end := len(vote) - annexSize; len(vote) > longestWithoutAnnex {
+		copy(b[annexAt:], vote[end:])
+		vote = vote[:end]
+	}
 	copy(b, magic)
 	binary.BigEndian.PutUint16(b[8:], version)
 	binary.BigEndian.PutUint16(b[10:], uint16(len(vote)))

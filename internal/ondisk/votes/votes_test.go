@@ -178,3 +178,19 @@ func TestRenameRefusesNamesOfOtherFolders(t *testing.T) {
 		}
 	}
 }
+
+// 7250e22c takes a vote that is longer than 195 bytes for a lost one, so the annex must lie beyond the stated length.
+func TestAnnexIsHiddenFromOlderReaders(t *testing.T) {
+	for _, length := range []int{193, 195} {
+		vote := strings.Repeat("v", length) + "sixteen of annex"
+		file := stored(t, t.TempDir(), vote)
+		expect(t, file, vote)
+		b, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if stated := int(b[10])<<8 | int(b[11]); stated != length {
+			t.Errorf("a vote of %d bytes and its annex have the stated length %d", length, stated)
+		}
+	}
+}
