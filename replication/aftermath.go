@@ -48,7 +48,9 @@ func (p *PeerDevice) after(m *peerDeviceChange) {
 	p.afterByRegime(m)
 	n := p.conn
 	p.afterRepl(m.was.Repl, m.is.Repl)
-	n.metSinceFence = n.metSinceFence || m.was.Repl < state.Established && m.is.Repl >= state.Established
+	if m.was.Repl < state.Established && m.is.Repl >= state.Established {
+		n.metSinceFence, n.isFenced = true, false
+	}
 	if m.wasConn.State == state.Connected && m.conn.State < state.Connected && n.c.role == state.Primary &&
 		n.net.Fencing != FPDontCare && m.is.Disk > state.Outdated {
 		n.fence()

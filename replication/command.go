@@ -119,6 +119,7 @@ type Command struct {
 	Vote       []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
 	CacheKept  bool   // For CmdNewVolume: the volume's last CacheNote of this boot.
 	Unrecorded bool   // For CmdResumePrimary: the previous engine kept no votes.
+	KeepRecord bool   // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
 	Unstored   bool   // For CmdVoteStored: the vote could not be stored.
 
 	Openers Openers // For CmdOpeners.

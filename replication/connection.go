@@ -72,6 +72,7 @@ type Connection struct {
 	granted       bool            // The peer has agreed to our promotion, and already counts us as Primary.
 	leaving       []uint64        // The commands that wait for the end of the connection.
 	fencing       bool            // The fence-peer handler is running.
+	isFenced      bool            // The fence-peer handler has succeeded, and no volume has been connected since.
 	metSinceFence bool            // A volume has been connected since that handler began.
 	fenceThen     []func(ok bool) // The callers that wait for that handler.
 

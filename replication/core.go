@@ -43,7 +43,7 @@ type Core struct {
 	cluster membership
 
 	electing int      // How many promotions wait for their terms.
-	joining  []uint64 // The commands that promote us beside another Primary. No record is kept meanwhile.
+	joining  []uint64 // The commands that promote us beside another Primary. No first record is made meanwhile.
 	reports  uint64   // The serial number of the last P_VOTE.
 
 	// Until this time, requests wait instead of failing, because a peer's engine is being replaced. It is 0

@@ -151,11 +151,6 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 // superseded reports whether a peer has a newer generation than ours, or is the witness of one. A peer that
 // merely got our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
-	// A Primary may have left us behind before we notice that its connection has broken (rule 7).
-	showsCurrent := func(p *PeerDevice) bool { return p.leads() && d.isCurrent(p.peerStanding().Shown) }
-	if !d.isCurrent(d.ids.Current()) && d.anyMember(showsCurrent) {
-		return true
-	}
 	if d.witnessedNewer(d.ids.Current()) {
 		return true
 	}
@@ -225,8 +220,22 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 			d.takeStamp(theirs.Stamp)
 		}
 	}
+	survey.Current = survey.Current && (d.disk > state.Outdated || d.recordKnowsAllWrites())
 	d.place.knownCurrent = survey.Current
 	return survey.Verdict(d.disk)
+}
+
+// recordKnowsAllWrites reports whether a disk that the record calls current is proven to lack nothing. That takes the
+// word of most voters. Under a fencing policy it also takes the last Primary or a good disk, because that Primary may
+// have ended the record alone. Without a record there is no such proof, and the disks in sight decide.
+func (d *Device) recordKnowsAllWrites() bool {
+	if !d.recorded() {
+		return true
+	}
+	rules := &d.ledger.rules
+	fences := func(p *PeerDevice) bool { return p.conn.net.Fencing != FPDontCare }
+	mayHaveEnded := d.anyMember(fences) && rules.Newest().Primaries()&^d.memberSet()&^d.c.self() != 0
+	return rules.HasMajority(d.memberSet()) && (!mayHaveEnded || d.upToDatePeer() != nil || d.c.resuming)
 }
 
 // saysItIsInUse reports whether the peer itself says that it is Primary, or is resuming as Primary after a restart.

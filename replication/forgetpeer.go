@@ -40,7 +40,9 @@ func (c *Core) forgetPeer(cmd *Command) {
 	}
 	c.when(func() bool { return waits == 0 }, func() {
 		for _, d := range c.vols {
-			d.endRecordOfForgottenVoters()
+			if !cmd.KeepRecord {
+				d.endRecordOfForgottenVoters()
+			}
 		}
 		c.request("forget-peer", func(*resource.State) {}) // We may have quorum again without that node.
 		c.afterVotesAreStored(func() { c.reply(cmd.ID, code, text) })

@@ -18,8 +18,8 @@ type FormerPeers struct {
 }
 
 func (d *Device) formerPeers() FormerPeers {
-	former, voters := nodes.Of(d.unconfigured()...), d.ledger.rules.Newest().Voters
-	return FormerPeers{Nodes: uint32(former), Dispensable: d.recorded() && record.IsMajority(^former, voters)}
+	return FormerPeers{Nodes: uint32(nodes.Of(d.unconfigured()...)),
+		Dispensable: d.recorded() && d.ledger.rules.CouldCount(d.configuredNodes(), d.memberSet())}
 }
 
 // dismissedVoters returns the voters that neither we nor any connected peer have in the configuration. A node

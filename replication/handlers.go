@@ -103,6 +103,7 @@ func (n *Connection) outdatePeer(exit int32) {
 	if to == state.DUnknown {
 		return
 	}
+	n.isFenced = true
 	n.c.request("fence-peer", func(s *resource.State) {
 		n.eachPeerDevice(func(p *PeerDevice) {
 			if p.disk > to || p.disk == state.DUnknown {

@@ -13,11 +13,9 @@ import (
 
 // endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
 var endTexts = map[record.Reason]string{
-	record.OlderPeer:       "it names two Primaries, and a peer runs an older urbd",
-	record.PromotedWithout: "this node was promoted without it",
-	record.Fencing:         "the fence-peer handler answers for the voters that are away",
-	record.VotesLost:       "all disks are connected, but too many voters have lost their vote",
-	record.NoCurrentDisk:   "all disks are connected, and none of them has the data that it names",
+	record.OlderPeer: "it names two Primaries, and a peer runs an older urbd",
+	record.Fencing:   "the fence-peer handler answers for the voters that are away",
+	record.SetBack:   "all its disks are connected, and all were set back alike or have new meta data",
 }
 
 // endRecordIfDue ends the record if rule 15 has a reason for that.
@@ -36,8 +34,14 @@ func (d *Device) endRecordIfDue() {
 	case why.IsRepair() && d.anyMember((*PeerDevice).silent):
 	case why == record.Obstacle:
 		d.endRecord(d.recordObstacle())
+	case why == record.LeftOver:
+		l.rules.DropLeftOverVote()
+		d.noteEndOfRecord("the vote is dropped, because the other nodes keep another record")
 	default:
 		d.endRecord(endTexts[why])
+	}
+	if why.IsRepair() && !l.rules.InForce() {
+		d.askForStandings() // A peer may have a record of another lineage, which we have ignored so far.
 	}
 }
 
@@ -52,7 +56,7 @@ func (d *Device) recordSurroundings() record.Surroundings {
 		Replaced:        d.wasReplaced(),
 		Fenced:          d.fencingGivesQuorum(),
 		Members:         d.memberSet(),
-		Mesh:            d.configuredNodes(),
+		Disks:           d.configuredDisks(),
 		AllDisks:        d.disksDecide(),
 		CurrentDisk:     d.someDiskIsCurrent(),
 		AnotherMayWrite: d.anotherMayWrite(),
@@ -63,24 +67,45 @@ func (d *Device) recordSurroundings() record.Surroundings {
 func (d *Device) endRecord(why string) {
 	if d.ledger.rules.InForce() {
 		d.ledger.rules.End()
-		d.traceRecord("the record has ended: " + why)
-		d.c.followQuorum()
-		d.c.markRulesDue()
+		d.noteEndOfRecord("the record has ended: " + why)
 	}
 }
 
-// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has
-// declared half of its voters gone. A configured peer is not gone, even if our options give it no vote.
+func (d *Device) noteEndOfRecord(text string) {
+	d.traceRecord(text)
+	d.c.followQuorum()
+	d.c.markRulesDue()
+}
+
+// endRecordOfForgottenVoters ends a record that can never count again, because an administrator has declared too many
+// of its voters gone. A configured peer is not gone, even if our options give it no vote.
 func (d *Device) endRecordOfForgottenVoters() {
 	facts := d.recordFacts()
-	if d.recorded() && !record.IsMajority(facts.Mesh|facts.Disks, d.ledger.rules.Newest().Voters) {
+	if d.recorded() && !d.ledger.rules.CouldCount(facts.Mesh|facts.Disks, facts.Members) {
 		d.endRecord("forget-peer has removed too many of its voters")
 	}
 }
 
+// hasLostTooManyVotes reports whether the record would lack a majority even if all its voters were connected.
+func (d *Device) hasLostTooManyVotes() bool {
+	return d.recorded() && !d.ledger.rules.CouldCount(^nodes.Set(0), d.memberSet())
+}
+
+// endRecordsOfLostVotes carries out primary --force on a node that is Primary already, and has no quorum because too
+// many votes are lost. It reports whether a record has ended.
+func (c *Core) endRecordsOfLostVotes() (ended bool) {
+	for _, d := range c.vols {
+		if d.hasLostTooManyVotes() && !c.isReplaced() {
+			d.endRecord("primary --force")
+			ended = true
+		}
+	}
+	return ended
+}
+
 // endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected and
 // none was ever used, a record can only be left over from an earlier volume with this number. No repair ends that record
-// if most of its voters have left the cluster since.
+// if some of its disks have left the cluster since.
 func (d *Device) endRecordOfEarlierVolume() {
 	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerStanding().Gen, uuid.JustCreated) }
 	if d.recorded() && d.unused() && d.disksDecide() && !d.anyMember(isUsed) && !d.wasReplaced() {
@@ -88,10 +113,10 @@ func (d *Device) endRecordOfEarlierVolume() {
 	}
 }
 
-// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while some peer counts as fenced. It does
-// not check that the quorum depends on that peer.
+// fencingGivesQuorum reports whether DRBD's count gives a node in use quorum while the fence-peer handler answers for
+// some peer. It does not check that the quorum depends on that peer.
 func (d *Device) fencingGivesQuorum() bool {
-	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.net.Fencing != FPDontCare }
+	fenced := func(p *PeerDevice) bool { return p != nil && p.excused && p.conn.isFenced }
 	return slices.ContainsFunc(d.peerDevices(), fenced) && d.c.inUse() && d.quorateAmong(^nodes.Set(0))
 }
 

@@ -1,26 +1,40 @@
 package replication
 
 import (
-	"cmp"
 	"fmt"
 	"math/bits"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file explains the record to an administrator. No rule depends on it.
 
 // whyNoRecord says why a volume with the option quorum has no record, and so gives only DRBD's guarantees
-// (PromiseDRBD). It returns "" for any other volume.
+// (PromiseDRBD). It returns "" for any other volume. It names one node at most, because netlink limits it to 128 bytes.
 func (d *Device) whyNoRecord() string {
 	if d.promise() != PromiseDRBD {
 		return ""
 	}
-	if bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1 {
-		return "two nodes are Primary"
+	if why := d.recordObstacle(); why != "" {
+		return why
 	}
-	return cmp.Or(d.recordObstacle(), "a first record needs all nodes connected to each other, each with a place for its vote")
+	switch h := d.ledger.rules.Hindrances(d.configuredNodes(), d.memberSet()); {
+	case bits.OnesCount64(uint64(d.c.cluster.knownPrimaries)) > 1:
+		return "two nodes are Primary"
+	case h.Unstored != 0:
+		return fmt.Sprintf("node-id %d cannot store its vote in /var/lib/urbd", listOf(h.Unstored)[0])
+	case h.Unfit != 0:
+		return fmt.Sprintf("node-id %d lacks quorum majority or protocol C, or has a peer that keeps no record", listOf(h.Unfit)[0])
+	case h.Unlike != 0:
+		return fmt.Sprintf("node-id %d has other nodes in its configuration", listOf(h.Unlike)[0])
+	case h.Absent != 0:
+		return fmt.Sprintf("a first record needs all nodes, and node-id %d is not connected", listOf(h.Absent)[0])
+	}
+	return "a first record needs all nodes connected to each other, and either a Primary or equal UpToDate disks"
 }
 
 // traceLostVote says once in the log that this node has lost its vote. A missing file looks like that of a node which
@@ -40,37 +54,109 @@ func (d *Device) traceLostVote() {
 // returns "" if the record is not the reason.
 func (c *Core) explainRefusal(rv state.RV) string {
 	for _, d := range c.vols {
-		if !d.recorded() || rv != state.SSNoQuorum && rv != state.SSNoUpToDateDisk {
-			continue
-		}
-		rules := &d.ledger.rules
-		r := rules.Newest()
-		switch v := d.recordVerdict(); {
-		case v.replaced && d.isLeftBehind():
-			return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", r.Primary)
-		case v.replaced:
-			return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", r.Primary)
-		case !v.breaksTie && d.knowsOfUnconfiguredDisk() && len(d.disksOutOfReach()) == 0:
-			return fmt.Sprintf("No disk in reach has all writes to volume %d. The disk that has them is on a node that is not configured here. "+
-				"Add that node again. 'primary --force' would lose every write since this disk was left out.", d.vol)
-		case !v.breaksTie:
-			return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
-				"'primary --force' would lose every write since the disks in reach were left out.", d.vol, d.disksOutOfReach())
-		case v.minority && d.unstoredVotes() != 0:
-			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, but the node-ids %v cannot store their votes. "+
-				"Make /var/lib/urbd writable there; their logs have the error.", d.vol, listOf(r.Voters), listOf(d.unstoredVotes()))
-		case v.minority && d.lostVotes() != 0:
-			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, and has those of %v. The node-ids %v are in reach, but have lost their votes. "+
-				"Connect all nodes, and attach their disks. 'primary --force' would lose whatever the others have written without this node.",
-				d.vol, listOf(r.Voters), listOf(rules.Present(d.memberSet())), listOf(d.lostVotes()))
-		case v.minority:
-			return fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v, and has those of %v. Connect the others. "+
-				"'primary --force' would lose whatever they have written without this node.", d.vol, listOf(r.Voters), listOf(rules.Present(d.memberSet())))
-		case d.quorate && rv == state.SSNoQuorum:
-			return fmt.Sprintf("The voters of volume %d have not stored their votes in time, or follow another Primary. Try again.", d.vol)
+		if d.recorded() && (rv == state.SSNoQuorum || rv == state.SSNoUpToDateDisk) {
+			if text := d.explainRefusal(rv); text != "" {
+				return text
+			}
 		}
 	}
 	return ""
+}
+
+func (d *Device) explainRefusal(rv state.RV) string {
+	primary := d.ledger.rules.Newest().Primary
+	switch v := d.recordVerdict(); {
+	case v.replaced && d.isLeftBehind():
+		return fmt.Sprintf("The other Primary, with node-id %d, has gone on without this one. Run 'secondary --force' here.", primary)
+	case v.replaced:
+		return fmt.Sprintf("The node with node-id %d has been promoted since this one was Primary. Run 'secondary --force' here.", primary)
+	case !v.breaksTie:
+		return d.explainOldDisks()
+	case v.minority:
+		return d.explainMinority()
+	case d.quorate && rv == state.SSNoQuorum:
+		return fmt.Sprintf("The voters of volume %d have not stored their votes in time, or follow another Primary. Try again.", d.vol)
+	}
+	return ""
+}
+
+// explainOldDisks explains a refusal for want of a disk that is known to have every answered write.
+func (d *Device) explainOldDisks() string {
+	switch away := d.disksOutOfReach(); {
+	case len(away) > 0:
+		return fmt.Sprintf("No disk in reach has all writes to volume %d. Connect a disk that has them; the disks of the node-ids %v are not in reach. "+
+			"'primary --force' would lose every write since the disks in reach were left out.", d.vol, away)
+	case d.knowsOfUnconfiguredDisk():
+		return fmt.Sprintf("No disk in reach has all writes to volume %d. The disk that has them is on a node that is not configured here. "+
+			"Add that node again. 'primary --force' would lose every write since this disk was left out.", d.vol)
+	case d.someDiskIsCurrent() && d.ledger.verdict.minority:
+		return d.explainMinority()
+	case d.someDiskIsCurrent():
+		return fmt.Sprintf("The disks of volume %d are Outdated, and nothing shows that they have all writes. Connect the other nodes. "+
+			"'primary --force' would lose whatever was written since these disks were left out.", d.vol)
+	}
+	return fmt.Sprintf("No configured disk has all writes to volume %d. The disk that has them was taken out of the configuration, replaced, "+
+		"invalidated or set back. If it still exists, configure it again and attach it. "+
+		"'primary --force' would go on with an older disk, and lose every write that this disk lacks.", d.vol)
+}
+
+// explainMinority explains a refusal for want of votes.
+func (d *Device) explainMinority() string {
+	rules := &d.ledger.rules
+	voters := rules.Newest().Voters
+	needs := fmt.Sprintf("Volume %d needs the votes of most of the node-ids %v", d.vol, listOf(voters))
+	has := fmt.Sprintf("%s, and has those of %v.", needs, listOf(rules.Present(d.memberSet())))
+	switch {
+	case rules.DoubtsVote():
+		return fmt.Sprintf("This node's vote for volume %d is older than its disk, as if /var/lib/urbd had been restored. Another node may be Primary. "+
+			"Connect the other nodes. 'primary --force' would lose whatever they have written without this node.", d.vol)
+	case d.unstoredVotes() != 0:
+		return fmt.Sprintf("%s, but the node-ids %v cannot store their votes. Make /var/lib/urbd writable there; their logs have the error.",
+			needs, listOf(d.unstoredVotes()))
+	case d.hasLostTooManyVotes():
+		return fmt.Sprintf("%s The node-ids %v have lost their votes, so nobody knows which disk was written last. Connect all nodes, attach the disks "+
+			"that they have had, and run 'primary --force' on the node with the newest disk; that is node-id %d at present. "+
+			"It loses the writes that are only on a disk which is away or was replaced.", has, listOf(d.lostVotes()), d.nodeWithNewestDisk())
+	case !rules.CouldCount(d.configuredNodes(), d.memberSet()):
+		return fmt.Sprintf("%s The node-ids %v are not configured here. Add them again. If they are gone for good, run 'forget-peer' for them, "+
+			"which gives up whatever they have written without this node.", has, listOf(voters&^d.configuredNodes()))
+	case d.lostVotes() != 0:
+		return fmt.Sprintf("%s The node-ids %v are in reach, but have lost their votes. Connect all nodes, and attach their disks. "+
+			"'primary --force' would lose whatever the others have written without this node.", has, listOf(d.lostVotes()))
+	}
+	return has + " Connect the others. 'primary --force' would lose whatever they have written without this node."
+}
+
+// explainLackOfRoom explains why this node is not promoted beside the Primary: see makeRoomForSecondPrimary.
+func (c *Core) explainLackOfRoom() string {
+	const forcing = " 'primary --force' would end the record, and give up the promise that one writer is left when the Primaries lose each other."
+	for _, d := range c.vols {
+		switch {
+		case d.takesPart() && !d.recorded():
+			return fmt.Sprintf("Volume %d has no record yet, and a record cannot be made beside two Primaries. Connect all nodes, and try again.", d.vol) + forcing
+		case d.recorded() && d.ledger.rules.Newest().Pairing == record.Together:
+			return fmt.Sprintf("The node-ids %v are Primary, and a record names two at most. Demote one of them.", listOf(d.ledger.rules.Newest().Primaries())) + forcing
+		}
+	}
+	return "A peer runs an urbd whose records name only one Primary. Upgrade that peer." + forcing
+}
+
+// nodeWithNewestDisk returns the node-id of the connected whole disk that has the latest generation and the best state.
+func (d *Device) nodeWithNewestDisk() uint8 {
+	node, disk, descent := d.c.cfg.NodeID, d.disk, &uuid9.Said{}
+	if disk >= state.Outdated {
+		descent = d.descent()
+	}
+	for p := range d.members() {
+		theirs, said := p.peerStanding(), p.exchange().said
+		if !theirs.Whole() || said == nil {
+			continue
+		}
+		if disk < state.Outdated || said.Stems(descent.Current) || uuid.Same(said.Current, descent.Current) && theirs.Disk > disk {
+			node, disk, descent = p.conn.peer, theirs.Disk, said
+		}
+	}
+	return node
 }
 
 // disksOutOfReach returns the nodes that are meant to have a disk, but are not connected or have none attached.

@@ -51,7 +51,7 @@ func (d *Device) recordVerdict() recordVerdict {
 		return recordVerdict{}
 	}
 	rules := &d.ledger.rules
-	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced() && !d.ledger.ending.Unrecorded(),
+	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced(),
 		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
 }
 

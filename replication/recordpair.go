@@ -173,8 +173,8 @@ func (d *Device) lostPartner() {
 	}
 }
 
-// This part ends the record when there is a Primary that the record cannot name: a third Primary, or a second Primary
-// in a cluster with an older urbd.
+// This part is about a Primary that the record cannot name: a third Primary, or a second Primary in a cluster with an
+// older urbd. Only primary --force makes such a Primary, and it ends the record.
 
 // primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary that
 // has been replaced is never returned, because joining it may end the record, and without the record it could go on
@@ -212,9 +212,9 @@ func (d *Device) namesDemotedPrimary() bool {
 	})
 }
 
-// makeRoomForSecondPrimary finds out whether the Primary beside which we are to be promoted is alive, and ends a
-// record that has no room for us. It then tries the promotion again, after a round trip to the peers. It returns
-// true if the caller has to leave the promotion to that later try.
+// makeRoomForSecondPrimary finds out whether the Primary beside which we are to be promoted is alive. If a record has no
+// room for us, the promotion is refused, or it ends the record if it is forced. The promotion is then tried again, after
+// a round trip to the peers. The result is true if the caller has to leave the promotion to this function.
 func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 	primary := c.primaryToJoin()
 	if primary == nil || m.joins || c.resuming || !slices.ContainsFunc(c.vols, (*Device).takesPart) {
@@ -226,6 +226,13 @@ func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 		if c.primaryToJoin() != primary || c.noQuorum || c.recordsHaveRoom() {
 			c.tryPromotion(m)
 			return
+		}
+		if c.hasRecord() && !m.cmd.Force {
+			c.reply(m.cmd.ID, state.SSTwoPrimaries, c.explainLackOfRoom())
+			return
+		}
+		for _, d := range c.vols {
+			d.endRecord("primary --force has made a Primary that it cannot name")
 		}
 		c.joining = append(c.joining, m.cmd.ID)
 		c.markRulesDue()

@@ -82,8 +82,6 @@ func (d *Device) recordObstacle() string {
 		return "this node has no place to store its vote"
 	case c.cfg.LocalFlush:
 		return "flushes do not wait for the peers"
-	case len(c.joining) > 0:
-		return "a second Primary is being promoted that a record cannot name"
 	}
 	for _, p := range d.peerDevices() {
 		switch {
@@ -122,11 +120,48 @@ func (d *Device) configuredNodes() nodes.Set {
 	return set
 }
 
+// configuredDisks returns those of them that are meant to have a disk.
+func (d *Device) configuredDisks() nodes.Set {
+	set := d.c.self().If(!d.client)
+	for _, p := range d.peerDevices() {
+		if p != nil && !p.client() {
+			set |= p.conn.node()
+		}
+	}
+	return set
+}
+
+// diskFacts describes our disk to the rules.
+func (d *Device) diskFacts() record.DiskFacts {
+	if !d.attached() {
+		return record.DiskFacts{}
+	}
+	rules := &d.ledger.rules
+	f := record.DiskFacts{Gen: plainGen(d.meta.stableGen), Alike: d.c.self(), Apart: d.meta.stableExcused, Unconfigured: nodes.Of(d.unconfigured()...)}
+	for node := range d.super.Peers {
+		isBehind := d.super.Peers[node].BitmapIndex >= 0 && d.bitmapUUID(node) != 0 && uuid.Same(f.Gen, d.super.CurrentUUID)
+		f.Apart |= nodes.Of(node).If(isBehind)
+	}
+	if !rules.InForce() || rules.Newest().Names(f.Gen) {
+		return f
+	}
+	descent := d.descent()
+	f.IsNew = d.hasNewDisk() || !descent.HasAncestors()
+	f.StemsFromRecord = uuid.Same(f.Gen, descent.Current) && descent.Stems(rules.Newest().Gen)
+	f.StemsFromVote = rules.Remembered().Gen != 0 && descent.Stems(rules.Remembered().Gen)
+	for p := range d.members() {
+		if theirs := p.peerStanding(); theirs.Disk >= state.Inconsistent && uuid.Same(theirs.Gen, f.Gen) {
+			f.Alike |= p.conn.node()
+		}
+	}
+	return f
+}
+
 // recordFacts collects what the rules need to know.
 func (d *Device) recordFacts() record.Facts {
 	c, pl := d.c, &d.place
-	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "", Mesh: d.configuredNodes(), Members: d.memberSet(),
-		NoData: !pl.leads, MayJoin: c.optionsAllowTwoPrimaries()}
+	f := record.Facts{Now: c.now, Wish: d.recordWish(), Fits: d.recordObstacle() == "" && len(c.joining) == 0,
+		Mesh: d.configuredNodes(), Members: d.memberSet(), NoData: !pl.leads, MayJoin: c.optionsAllowTwoPrimaries(), Disk: d.diskFacts()}
 	if d.client {
 		f.TieBreakers = c.self()
 	} else {

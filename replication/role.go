@@ -32,7 +32,11 @@ type promotion struct {
 // promote makes this node Primary if every connected peer agrees. Mirrors drbd_set_role(R_PRIMARY).
 func (c *Core) promote(cmd *Command) {
 	if c.role == state.Primary {
-		if !c.raiseDisks(cmd) {
+		switch {
+		case c.raiseDisks(cmd):
+		case cmd.Force && c.endRecordsOfLostVotes():
+			c.afterVotesAreStored(func() { c.reply(cmd.ID, state.SSSuccess, "") })
+		default:
 			c.reply(cmd.ID, state.SSNothingToDo, "")
 		}
 		return
@@ -296,7 +300,6 @@ func (d *Device) reliesOnOldStanding() bool {
 func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 	for _, d := range c.vols {
 		d.saveBeforePromotion()
-		d.ledger.ending.NotePromotion(!d.recorded() && (!c.resuming || cmd.Force))
 		if cmd.Force {
 			d.chooseOwnBranch()
 		}

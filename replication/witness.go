@@ -149,17 +149,18 @@ func (p *PeerDevice) supersededGeneration() uint64 {
 	return 0
 }
 
-// witnessedNewer reports whether we or a peer know that the cluster has gone on from gen. Where all
-// disks are there to be compared, the disks decide: an administrator may have discarded the newer data.
+// witnessedNewer reports whether we or a peer know that the cluster has gone on from gen. The record's word always
+// holds (rule 7). That of a witness does not hold where all disks are there to be compared, because an administrator
+// may have discarded the newer data.
 func (d *Device) witnessedNewer(gen uint64) bool {
+	if !d.isCurrent(gen) {
+		return true
+	}
 	says := func(p *PeerDevice) bool {
 		superseded := p.exchange().heard.Superseded
 		return superseded != 0 && uuid.Same(superseded, gen) && !p.givesWay()
 	}
-	if !d.place.witness.IsSuperseded(gen) && !d.anyMember(says) && d.isCurrent(gen) {
-		return false
-	}
-	return !d.disksDecide()
+	return (d.place.witness.IsSuperseded(gen) || d.anyMember(says)) && !d.disksDecide()
 }
 
 // overtaken reports whether we are a Primary whose data a witness knows to be old. Such a Primary has

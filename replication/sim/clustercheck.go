@@ -138,7 +138,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") &&
 		s.isPromised(n.volume(uint16(t.Vol))):
-		s.recordEnded(n, uint16(t.Vol), t.Why)
+		s.recordEnded(n, t.Why)
 	case t.Kind == replication.StDisk:
 		n.volume(uint16(t.Vol)).awaitsInvalidation = false
 	case t.Kind == replication.StOutOfSync:
@@ -178,20 +178,14 @@ func (s *saga) oustOthers(n *Node) {
 	}
 }
 
-// recordEnded judges the end of a record. In a guarded life a record may end only because of lost votes, a third
-// Primary, or an operator who has given up the last current disk.
-func (s *saga) recordEnded(n *Node, vol uint16, why string) {
+// recordEnded judges the end of a record. In a guarded life a record ends only by the operator's primary --force. The
+// oracle goes on demanding every answered write.
+func (s *saga) recordEnded(n *Node, why string) {
 	s.promised, s.awaitsRecord = false, true
 	s.endDiskErrors() // failDisk relied on the record. Without a record, disks that fail together need an operator.
 	s.Cover[why]++
-	lostVotes := s.majorityNeedsLostVote(vol) && strings.Contains(why, "lost their vote")
-	_, roseUnrecorded := s.roseUnrecordedIn[n]
-	forgotten := n == s.lostVote.node && roseUnrecorded && strings.Contains(why, "promoted without it")
-	noCurrentDisk := strings.Contains(why, "none of them has the data") && s.gaveUpLastCurrentDisk(vol)
 	switch {
-	case strings.Contains(why, "second Primary") && s.mayMigrateUnderRecord() && len(s.inUse()) > 2:
-		panic(unplannedThirdPrimary)
-	case !lostVotes && !forgotten && !noCurrentDisk:
+	case n != s.forced || !strings.HasSuffix(why, "primary --force"):
 		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)

@@ -38,6 +38,7 @@ type saga struct {
 	awaitsRecord bool // A record has ended, and the next repair must lead to a new one.
 	lostVote     lostVote
 	givenUp      []givenUp
+	forced       *Node // The operator is running primary --force on this node.
 
 	// firstVolumePromised says that volume 0 keeps its record, although another volume has none.
 	firstVolumePromised bool
@@ -46,10 +47,6 @@ type saga struct {
 	refusalsExcusedUntil int64
 	// sizesExcusedUntil is the time until which a connection may end because the sizes differed.
 	sizesExcusedUntil int64
-
-	// roseUnrecordedIn has the nodes that knew of no record at their last promotion. The value is the node's count of
-	// restarts (Node.life) at that time.
-	roseUnrecordedIn map[*Node]int
 
 	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
@@ -166,7 +163,7 @@ func (s *saga) inhabit(seed uint64, n int, conf PairConfig) {
 	s.Cluster = NewCluster(seed, n, conf)
 	s.Conf.Sectors = cmp.Or(conf.Disk.DiskSize, conf.Sectors)
 	s.rose, s.ousted, s.voted = map[*Node]uint64{}, map[*Volume]uint64{}, map[uint16]voters{}
-	s.restarts, s.roseAt, s.roseUnrecordedIn = map[uint64]voters{}, map[*Node]int64{}, map[*Node]int{}
+	s.restarts, s.roseAt = map[uint64]voters{}, map[*Node]int64{}
 	s.partners, s.flushedIn = map[*Node]*partnership{}, map[uint16]uint64{}
 	s.moved, s.answering, s.voting = s.transition, s.answer, s.judgeVote
 	for _, node := range s.Nodes {

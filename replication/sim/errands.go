@@ -70,7 +70,7 @@ func (s *saga) changeNetOptions(n *Node) {
 
 // undoPromotion takes a promotion back at once, as the daemon does if it cannot make the block devices.
 func (s *saga) undoPromotion(n *Node) {
-	if !s.guarded || n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) || s.mightBeThirdPrimary(n) {
+	if !s.guarded || n.Core == nil || n.lacksVolume || slices.Contains(s.inUse(), n) {
 		return
 	}
 	if s.Try(n, replication.Command{Kind: replication.CmdPrimary}).OK() {

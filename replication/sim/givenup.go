@@ -8,7 +8,7 @@ import (
 
 // An operator gives up a disk when all disks are UpToDate. That disk may still be the only one to have stored a
 // generation which is being begun. If the record names that generation and the other disks then lose their power,
-// no current disk is left. The record ends for a repair, as docs/protocol.md says, and no answered write is lost.
+// no current disk is left. No answered write is lost, but the nodes cannot know that, and wait for primary --force.
 
 // noteGivenUp remembers the generations of the disks that an operator is about to destroy.
 func (s *saga) noteGivenUp(n *Node) {

@@ -14,10 +14,13 @@ import (
 
 // lostVote is what a life knows about the loss.
 type lostVote struct {
-	node        *Node    // It is nil until a node has lost its votes.
-	wasNeeded   bool     // The other voters are no majority.
-	roseAt      int64    // When the node was last promoted before the loss.
-	generations []uint64 // The node has begun these while it knew of no record.
+	node        *Node             // It is nil until a node has lost its votes.
+	wasNeeded   bool              // The other voters are no majority.
+	roseAt      int64             // When the node was last promoted before the loss.
+	identities  []record.Identity // Those of the lost votes, by volume.
+	generations []uint64          // The node has begun these while it knew of no record.
+
+	roseUnrecorded bool // The node knew of no record at its last promotion.
 }
 
 // mayLoseVote reports whether the promise allows a node to lose its votes now. It allows that for a minority, so it
@@ -38,6 +41,8 @@ func (s *saga) loseVote(n *Node) {
 		if needsVoter(v.vote.data, n) {
 			s.lostVote.wasNeeded = true
 		}
+		vote, _ := record.DecodeVote(v.vote.data) // A volume that has never voted has no identity.
+		s.lostVote.identities = append(s.lostVote.identities, vote.Identity)
 		v.vote.data = nil
 	}
 }
@@ -49,15 +54,14 @@ func needsVoter(stored []byte, n *Node) bool {
 	return err == nil && voters.Has(int(n.ID)) && mathbits.OnesCount32(uint32(voters)) <= 2
 }
 
-// majorityNeedsLostVote reports whether a record has no majority without the node that has lost its votes. It looks at
-// the records of this volume that any node has now. It also counts the records of all volumes that were in the lost
-// votes, for the rest of the life.
+// majorityNeedsLostVote reports whether some node's record of a volume has no majority without the lost vote.
 func (s *saga) majorityNeedsLostVote(vol uint16) bool {
-	needsIt := func(o *Node) bool {
-		f := &o.vols[vol].vote
-		return needsVoter(f.data, s.lostVote.node) || needsVoter(f.writing, s.lostVote.node)
+	needsIt := func(stored []byte) bool {
+		vote, _ := record.DecodeVote(stored)
+		return needsVoter(stored, s.lostVote.node) && vote.Record.Identities[s.lostVote.node.ID] == s.lostVote.identities[vol]
 	}
-	return s.lostVote.node != nil && (s.lostVote.wasNeeded || slices.ContainsFunc(s.Nodes, needsIt))
+	hasIt := func(o *Node) bool { return needsIt(o.vols[vol].vote.data) || needsIt(o.vols[vol].vote.writing) }
+	return s.lostVote.node != nil && slices.ContainsFunc(s.Nodes, hasIt)
 }
 
 // missesRecord reports whether the cluster keeps a record that a volume does not know of.
@@ -83,19 +87,18 @@ func (s *saga) judgePromotionWithoutRecord(n *Node) {
 
 // noteWhetherRecorded is called when a node is promoted.
 func (s *saga) noteWhetherRecorded(n *Node) {
-	delete(s.roseUnrecordedIn, n)
-	for _, v := range n.vols {
-		if d, _ := v.status(); d.Promise != replication.PromiseRecord {
-			s.roseUnrecordedIn[n] = n.life
-		}
+	if n == s.lostVote.node {
+		s.lostVote.roseUnrecorded = slices.ContainsFunc(n.vols, func(v *Volume) bool {
+			d, _ := v.status()
+			return d.Promise != replication.PromiseRecord
+		})
 	}
 }
 
-// forgotUnrecordedPromotion reports whether the node that has lost its vote counts as replaced, because only an
-// earlier daemon knew that it was promoted without the record.
-func (s *saga) forgotUnrecordedPromotion(n *Node) bool {
-	life, wasUnrecorded := s.roseUnrecordedIn[n]
-	return n == s.lostVote.node && wasUnrecorded && life != n.life && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
+// roseWithoutRecord reports whether the node that has lost its vote counts as replaced, because it was promoted before
+// it met the record, and the record names another Primary.
+func (s *saga) roseWithoutRecord(n *Node) bool {
+	return n == s.lostVote.node && s.lostVote.roseUnrecorded && n.saysReplaced()
 }
 
 // isReplacedByLostVoter reports whether a Primary was replaced by a node that then lost a vote which the majority

@@ -78,14 +78,19 @@ func TestRecord_AbsentVoteIsNotLost(t *testing.T) {
 	}
 }
 
-// If the absent voter is gone for good, the administrator takes it out of the configuration of both disks.
-func TestRecord_RemovedVoterCountsAsLost(t *testing.T) {
+// If the absent voter is gone for good, the administrator takes it out of the configuration, and runs forget-peer.
+func TestRecord_ForgottenVoterCountsAsLost(t *testing.T) {
 	for _, isPrimary := range []bool{false, true} {
 		play(t, 3, func(s *stage) {
 			s.diskLosesItsVoteWithoutTheTieBreaker(isPrimary)
 			for _, n := range s.Nodes[:2] {
 				s.expect(s.delPeer(n, s.Nodes[nC]), "node %d has not removed the tie-breaker", n.ID)
 			}
+			s.quorate()
+			if !isPrimary {
+				s.refusesWith(nB, "run 'forget-peer'")
+			}
+			s.do(nA, command{Kind: replication.CmdForgetPeer, Peer: nC})
 			s.quorate(nA, nB)
 			s.use(nA, 1, 1)
 			s.promises(replication.PromiseRecord, nA, nB)
@@ -148,17 +153,14 @@ func (s *stage) lastDiskLosesItsVote(dropsVoters bool) {
 	s.refuses(nC, promotion)
 }
 
-// The last disk goes on without its vote. Its writes reach the others, and the cluster has a record afterwards.
+// The last disk goes on without its vote. Its writes reach the others, and the cluster has a record afterwards. If it
+// was the only voter, nobody can tell that it still has the disk that it had, so an administrator has to say so.
 func TestRecord_LastDiskLosesItsVote(t *testing.T) {
-	const majorityLost = "too many voters have lost their vote"
-	for name, c := range map[string]struct {
-		dropsVoters, isDemoted bool
-		recordEndsFor          string // It is empty if the record goes on.
-	}{
-		"the only voter stays Primary":      {true, false, majorityLost},
-		"the only voter is demoted":         {true, true, majorityLost},
-		"one of three voters stays Primary": {false, false, ""},
-		"one of three voters is demoted":    {false, true, ""},
+	for name, c := range map[string]struct{ dropsVoters, isDemoted bool }{
+		"the only voter stays Primary":      {true, false},
+		"the only voter is demoted":         {true, true},
+		"one of three voters stays Primary": {false, false},
+		"one of three voters is demoted":    {false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, 3, func(s *stage) {
@@ -166,15 +168,13 @@ func TestRecord_LastDiskLosesItsVote(t *testing.T) {
 				if c.isDemoted {
 					s.secondary(nA)
 				}
-				ended := false
-				s.cues["the record has ended"] = func() { ended = true }
-				if c.recordEndsFor != "" {
-					s.cues[c.recordEndsFor] = func() {}
+				s.keepsRecordDuring(s.mend)
+				if c.dropsVoters {
+					s.quorate()
+					s.cues["the record has ended: primary --force"] = func() {}
+					s.do(nA, byForce)
 				}
-				s.mend()
 				s.promises(replication.PromiseRecord, nA, nB, nC)
-				s.expect(ended == (c.recordEndsFor != ""), "the record has ended: %v", ended)
-				delete(s.cues, "the record has ended")
 				s.secondary(nA)
 				s.kill(nA)
 				s.Run(5 * Second)
@@ -200,8 +200,6 @@ func TestRecord_LastDiskLosesItsVoteBesideAClient(t *testing.T) {
 				s.write(nA, 2, 1)
 				if isDemoted {
 					s.secondary(nA)
-				} else {
-					s.cues["this node was promoted without it"] = func() {}
 				}
 				held := s.hangs(nC)
 				s.link(nA, nC).Heal()
@@ -209,6 +207,8 @@ func TestRecord_LastDiskLosesItsVoteBesideAClient(t *testing.T) {
 				s.expect(!held.Done, "the client has answered a write after another node had written")
 				s.do(nC, command{Kind: replication.CmdSecondary, Force: true})
 				s.ends(held, errIO)
+				s.never("record 2 -> ")
+				s.do(nA, deposing)
 			}, suspending, clients(nC))
 		})
 	}
@@ -231,7 +231,7 @@ func (s *stage) onlyVoterForgetsItsPromotion() {
 	s.expect(!s.Nodes[nA].saysReplaced(), "the tie-breaker knows of the promotion")
 }
 
-// The old Primary serves no request. After its demotion the cluster becomes whole, with the write of its successor.
+// The old Primary serves no request. After its demotion, the refusal names the node that has to be forced.
 func TestRecord_OnlyVoterForgetsItsPromotion(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.onlyVoterForgetsItsPromotion()
@@ -242,7 +242,11 @@ func TestRecord_OnlyVoterForgetsItsPromotion(t *testing.T) {
 		s.cantWrite(nA)
 		s.ends(s.submit(nA, replication.OpRead, 1), errIO)
 		s.secondary(nA)
+		s.heal(nA, nB)
+		s.refusesWith(nA, "that is node-id 1 at present")
+		s.do(nB, byForce)
 		s.mend()
+		s.secondary(nB)
 		s.promises(replication.PromiseRecord, nA, nB, nC)
 		s.primary(nA)
 		s.ends(s.submit(nA, replication.OpRead, 1), 0)
@@ -259,8 +263,9 @@ func TestRecord_PrimaryGivesWayToAForgottenPromotion(t *testing.T) {
 		s.until("n0 outrun", func() {})
 		s.do(nA, deposing) // The daemon does this when its core says "outrun".
 		s.ends(held, errIO)
+		s.Run(30 * Second)
+		s.do(nB, byForce)
 		s.are(state.UpToDate, nA, nB)
-		s.primary(nB)
 		s.ends(s.submit(nB, replication.OpRead, 1), 0)
 	}, suspending, forceSecondary, clients(nC))
 }

@@ -18,7 +18,6 @@ import (
 type outOfScope string
 
 const (
-	unplannedThirdPrimary     outOfScope = "a life ended early: a promoter made a third Primary"
 	twoPrimariesWithoutRecord outOfScope = "a life ended early: two Primaries are allowed, and the record was lost"
 )
 
@@ -34,13 +33,6 @@ type partnership struct {
 }
 
 func (s *saga) mayMigrateUnderRecord() bool { return s.guarded && s.Conf.Net.TwoPrimaries }
-
-// mightBeThirdPrimary reports whether a promotion of n could join two Primaries, which would end the record.
-func (s *saga) mightBeThirdPrimary(n *Node) bool {
-	others := slices.DeleteFunc(s.inUse(), func(o *Node) bool { return o == n })
-	inReach := func(o *Node) bool { return !s.linkOf(n, o).dead() }
-	return s.mayMigrateUnderRecord() && len(others) > 1 && slices.ContainsFunc(others, inReach)
-}
 
 // arePartners reports whether one of two Primaries was promoted beside the other.
 func (s *saga) arePartners(a, b *Node) bool {

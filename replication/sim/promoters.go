@@ -52,7 +52,7 @@ func (s *saga) healBesidePromoters() {
 		return
 	}
 	before := s.Dump()
-	if s.within(30*Second, s.InSync) && (hasPrimary() || s.within(11*Second, s.idle) && !slices.ContainsFunc(s.Nodes, s.awaitsForcedDemotion)) {
+	if s.within(30*Second, s.InSync) && !s.needsForce() && (hasPrimary() || s.within(11*Second, s.idle) && !slices.ContainsFunc(s.Nodes, s.awaitsForcedDemotion)) {
 		s.failf("the cluster became whole only when the promoters had stopped\n%s", before)
 	}
 }

@@ -145,7 +145,7 @@ func TestRecord_VotersComeBackWithoutAPrimary(t *testing.T) {
 	}, majority)
 }
 
-// The record ends for three Primaries, and beside an older node. A new one is made when the reason has gone.
+// The record ends for a third Primary that is forced, and beside an older node. A new one is made when the reason has gone.
 func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
@@ -163,7 +163,10 @@ func TestRecord_EndsAndBeginsAgain(t *testing.T) {
 				s.write(nB, 1, 1)
 				s.write(nA, 2, 1)
 				s.promises(replication.PromiseRecord, nA, nB, nC)
-				s.primary(nC)
+				s.refusesWith(nC, "a record names two at most")
+				s.refuses(nC, command{Kind: replication.CmdPrimary, Auto: true})
+				s.never("record 2 -> ")
+				s.do(nC, byForce)
 				s.write(nC, 3, 1)
 				s.promises(replication.PromiseDRBD, nA, nB, nC)
 				s.secondary(nC)

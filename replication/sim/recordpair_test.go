@@ -118,7 +118,7 @@ func TestRecord_TwoPrimariesMeetAgain(t *testing.T) {
 	}, suspending, twoPrimaries)
 }
 
-// A peer's records name only one Primary. The record ends, whether the second Primary comes before or after that peer.
+// A peer's records name only one Primary. The record ends when that peer comes, and a later second Primary needs force.
 func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
 	for _, isLate := range []bool{false, true} {
 		play(t, 3, func(s *stage) {
@@ -141,7 +141,8 @@ func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
 			s.are(state.UpToDate, nC)
 			if !isLate {
 				s.promises(replication.PromiseRecord, nA, nB, nC)
-				s.primary(nB)
+				s.refusesWith(nB, "Upgrade that peer")
+				s.do(nB, byForce)
 			}
 			s.write(nA, 1, 1)
 			s.write(nB, 2, 1)

@@ -60,6 +60,16 @@ func async(s *stage) { s.Conf.Net.Protocol = replication.ProtocolA }
 // disks have to become equal and hold what was answered, without split brain.
 func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 	t.Helper()
+	playUnmended(t, n, func(s *stage) {
+		story(s)
+		s.expect(len(s.cues) == 0, "never in the trace: %v", s.cues)
+		s.mend()
+	}, setups...)
+}
+
+// playUnmended is play for a story after which the cluster cannot become whole, because it destroys data.
+func playUnmended(t *testing.T, n int, story func(*stage), setups ...setup) {
+	t.Helper()
 	first := max(*clusterSeed, 1)
 	seed, hadFailed := first, t.Failed()
 	defer func() {
@@ -84,7 +94,6 @@ func play(t *testing.T, n int, story func(*stage), setups ...setup) {
 			s.open()
 			story(s)
 			s.expect(len(s.cues) == 0, "never in the trace: %v", s.cues)
-			s.mend()
 		})
 	}
 }

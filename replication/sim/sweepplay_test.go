@@ -241,7 +241,7 @@ const patience = 3 * Second
 
 // tryPromotion promotes the node if the cluster allows it, as a promoter would.
 func (s *scene) tryPromotion(n *Node) {
-	if n.Core == nil || n.Core.Primary() || n.rising() || !s.resuming[n] && s.mightBeThirdPrimary(n) {
+	if n.Core == nil || n.Core.Primary() || n.rising() {
 		return
 	}
 	r := n.Command(promotion)

@@ -160,10 +160,8 @@ func (s *saga) promote(n *Node) {
 		return
 	}
 	if s.guarded {
-		if !s.mightBeThirdPrimary(n) {
-			r := n.Command(replication.Command{Kind: replication.CmdPrimary, Auto: s.aim != nil && s.aim.dice.Chance(0.3)})
-			r.then = append(r.then, func(*Pending) { s.after(1, func() { s.demoteUnwanted(n) }) })
-		}
+		r := n.Command(replication.Command{Kind: replication.CmdPrimary, Auto: s.aim != nil && s.aim.dice.Chance(0.3)})
+		r.then = append(r.then, func(*Pending) { s.after(1, func() { s.demoteUnwanted(n) }) })
 		return
 	}
 	others := len(s.inUse()) > 0
@@ -264,7 +262,7 @@ func (s *saga) remakePeer(n *Node) {
 func (s *saga) repair() {
 	s.tracef("repair")
 	s.endFaults()
-	awaitsOperator := func() bool { return slices.ContainsFunc(s.inUse(), s.isLeftBehind) }
+	awaitsOperator := func() bool { return slices.ContainsFunc(s.inUse(), s.isLeftBehind) || s.needsForce() }
 	settled := func() bool {
 		return s.Quiet() && s.InSync() && s.rolesAgree() && !awaitsOperator() && !slices.ContainsFunc(s.Nodes, s.isSmall)
 	}
@@ -276,6 +274,9 @@ func (s *saga) repair() {
 		if round == 10 {
 			s.endPartedMigration()
 			s.endMigrationBeforeResync()
+		}
+		if round >= 3 && s.needsForce() {
+			s.promoteByForce()
 		}
 		s.detachAfterFailedResync()
 		s.verifyAfterReadErrors()
@@ -322,7 +323,7 @@ func (s *saga) demoteRivals() {
 
 // mustGiveWay reports whether the simulator knows a reason why a Primary may not go on.
 func (s *saga) mustGiveWay(n *Node) bool {
-	return s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.forgotUnrecordedPromotion(n)
+	return s.ousted[n.vols[0]] != 0 || s.isOvertaken(n) || s.yieldsToLostCandidate(n) || s.isLeftBehind(n) || s.roseWithoutRecord(n)
 }
 
 func isReplaced(d replication.DeviceStatus) bool { return d.Replaced }

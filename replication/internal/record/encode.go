@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
 // This file has the bytes of reports and votes. All numbers are big-endian. Both begin with the fields that
@@ -92,8 +94,8 @@ type packet struct {
 	flags         uint8 // The lowest bit says that the sender knows of two Primaries, and Report.flags follow.
 }
 
-func (r *Report) flags() [6]*bool {
-	return [...]*bool{&r.Stays, &r.Joins, &r.IsSecond, &r.Counts, &r.Consent.Stable, &r.Consent.NoData}
+func (r *Report) flags() [7]*bool {
+	return [...]*bool{&r.Stays, &r.Joins, &r.IsSecond, &r.Counts, &r.Consent.Stable, &r.Consent.NoData, &r.StartsOver}
 }
 
 func (r *Report) code(c *coder, p *packet) {
@@ -153,11 +155,22 @@ func DecodeReport(b []byte) (r Report, serial uint64, err error) {
 }
 
 // A vote has the first size while its record has one Primary, so an older urbd can read it. It has the
-// second while the record names two, and an older urbd then counts it as lost.
+// second while the record names two, and an older urbd then counts it as lost. Vote.Disk follows unless it is
+// zero. The file of a vote keeps those bytes where an older urbd does not look (internal/ondisk/votes).
 const (
 	voteSize         = 193
 	voteSizeWithPair = voteSize + 2
+	diskSize         = 16
 )
+
+func (d *Disk) code(c *coder) {
+	c.u64(&d.Gen)
+	for _, set := range [...]*nodes.Set{&d.Among, &d.Apart} {
+		bits := uint32(*set)
+		c.u32(&bits)
+		*set = nodes.Set(bits)
+	}
+}
 
 func (v *Vote) code(c *coder) {
 	c.u32((*uint32)(&v.Identity))
@@ -175,14 +188,22 @@ func (v *Vote) Encode() []byte {
 	if v.Record.Pairing != Alone {
 		size = voteSizeWithPair
 	}
-	b := make([]byte, size)
-	v.code(&coder{left: b})
+	b := make([]byte, size+diskSize)
+	v.code(&coder{left: b[:size]})
+	if v.Disk == (Disk{}) {
+		return b[:size]
+	}
+	v.Disk.code(&coder{left: b[size:]})
 	return b
 }
 
 // DecodeVote reads them. It returns the zero Vote with any error.
 func DecodeVote(b []byte) (Vote, error) {
 	var v Vote
+	if size := len(b) - diskSize; size == voteSize || size == voteSizeWithPair {
+		v.Disk.code(&coder{left: b[size:], reads: true})
+		b = b[:size]
+	}
 	if len(b) != voteSize && len(b) != voteSizeWithPair {
 		return Vote{}, fmt.Errorf("it has %d bytes, and needs %d or %d", len(b), voteSize, voteSizeWithPair)
 	}

@@ -2,21 +2,21 @@ package record
 
 import "github.com/urbd/urbd/replication/internal/nodes"
 
-// This file decides when a node ends a record without being told to (rule 15). The commands that end a record, and
-// the peers that report its end, lead to Node.End directly.
+// This file decides when a node ends a record without a command (rule 15). Each reason is something that an
+// administrator has done. The commands that end a record,
+// and the peers that report its end, lead to Node.End directly.
 
 // Reason says why a record ends.
 type Reason uint8
 
 // Reasons.
 const (
-	NoReason        Reason = iota // The record stays.
-	Obstacle                      // The options or a peer allow no record.
-	OlderPeer                     // The record has two Primaries, and a peer does not know what that means.
-	PromotedWithout               // This node was promoted while it knew of no record, and the record names another Primary.
-	Fencing                       // The Primary goes on with a minority of the voters, because a peer is fenced.
-	VotesLost                     // The record could never count again, because too many voters have lost their vote.
-	NoCurrentDisk                 // The record could never allow a promotion again, because no disk has its data.
+	NoReason  Reason = iota // The record stays.
+	Obstacle                // The options or a peer allow no record.
+	OlderPeer               // The record has two Primaries, and a peer does not know what that means.
+	Fencing                 // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
+	SetBack                 // All disks were set back alike, or have new meta data.
+	LeftOver                // Only our vote has this record. It is dropped, and nobody is told of an end.
 )
 
 // Surroundings are what rule 15 needs to know about the rest of the node.
@@ -27,10 +27,10 @@ type Surroundings struct {
 	InUse     bool // This node is Primary, or was so until its daemon was replaced.
 	Candidate bool // This node is being promoted.
 	Replaced  bool // This node is in use, and another node was promoted later (rule 13).
-	Fenced    bool // This node is in use, a peer counts as fenced, and DRBD's count gives quorum.
+	Fenced    bool // This node is in use, its fence-peer handler has succeeded, and DRBD's count gives quorum.
 
 	Members nodes.Set // The peers that replicate with us.
-	Mesh    nodes.Set // All configured nodes, this one included.
+	Disks   nodes.Set // The configured nodes that are meant to have a disk. This node may be among them.
 
 	AllDisks        bool // All disks that any connected node knows of are connected.
 	CurrentDisk     bool // One of the connected disks is current, even if it is Outdated.
@@ -39,22 +39,14 @@ type Surroundings struct {
 
 // Ending is the state that a node keeps for rule 15. It is kept in memory only.
 type Ending struct {
-	unrecorded bool // We were promoted while we knew of no record.
-
 	doubts  bool     // The record seems to need a repair, and we have asked the peers for their standings.
 	doubted Position // The record about which we have asked them.
 }
 
-// NotePromotion notes a promotion of this node. unrecorded says that no record has allowed that promotion.
-func (e *Ending) NotePromotion(unrecorded bool) { e.unrecorded = unrecorded }
-
-// Unrecorded reports whether this node was promoted without the record. It then does not count as replaced.
-func (e *Ending) Unrecorded() bool { return e.unrecorded }
-
 // IsRepair reports whether the reason rests on the standings of the peers. Those may be older than the record, because
 // reports overtake standings, and a connection may have broken unnoticed. The caller therefore ends the record for
 // such a reason only if all peers have answered its last question.
-func (r Reason) IsRepair() bool { return r == VotesLost || r == NoCurrentDisk }
+func (r Reason) IsRepair() bool { return r == SetBack || r == LeftOver }
 
 // Judge returns the reason for which the record of n has to end. If ask is true, the caller must first ask all peers
 // for a new standing. That happens once for each record that seems to need a repair.
@@ -69,11 +61,6 @@ func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 		return NoReason, false
 	case n.meetsOlderPeer():
 		return OlderPeer, false
-	}
-	e.unrecorded = e.unrecorded && s.InUse && n.Replaced()
-	switch {
-	case e.unrecorded:
-		return PromotedWithout, false
 	case s.Fenced && !s.Replaced && !n.reachesMostVoters(s.Members):
 		return Fencing, false
 	}
@@ -83,16 +70,19 @@ func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 	return why, e.doubts && !wasAsked
 }
 
-// needForRepair says why the record seems to be of no more use. A vote that cannot be stored is no reason. Its node
-// could not store the end either, and would have the record back after a restart.
+// needForRepair says why the record has nothing left to protect. Lost votes are no reason, and neither is the lack of
+// a current disk: the last writes may be on a disk that is merely out of sight.
 func (n *Node) needForRepair(s *Surroundings) Reason {
+	foreign, otherDisks := n.ofOtherLineages(s.Members), s.Disks&^nodes.Of(n.self)
 	switch {
 	case s.Replaced: // Without the record we would go on as Primary (rule 13).
-	case !s.AllDisks || !n.reachesMostVoters(s.Members) || s.AnotherMayWrite:
-	case n.majorityIsLost(s) && n.Unstored(s.Members) == 0:
-		return VotesLost
-	case !s.CurrentDisk:
-		return NoCurrentDisk
+	case !s.InUse && IsMajority(foreign, n.newest.Voters):
+		return LeftOver
+	case !s.AllDisks || s.CurrentDisk || s.AnotherMayWrite:
+	case !s.InUse && otherDisks != 0 && otherDisks&^foreign == 0:
+		return LeftOver
+	case n.reachesMostVoters(s.Members) && n.allStartOver(s.Disks):
+		return SetBack
 	}
 	return NoReason
 }
@@ -104,11 +94,24 @@ func (n *Node) reachesMostVoters(members nodes.Set) bool {
 	return IsMajority(members|nodes.Of(n.self), n.newest.Voters)
 }
 
-// majorityIsLost reports whether the record would lack a majority even if all configured nodes were connected. A voter
-// that is merely away may still have its vote.
-func (n *Node) majorityIsLost(s *Surroundings) bool {
-	lost := n.Lost(s.Members)
-	return lost != 0 && !IsMajority(s.Mesh&^lost, n.newest.Voters)
+// allStartOver reports whether each of the given nodes says that its disk was set back like all others.
+func (n *Node) allStartOver(disks nodes.Set) bool {
+	return disks != 0 && disks&^with(n.peers.startOver, n.self, n.disk.startsOver) == 0
+}
+
+// ofOtherLineages returns those of the given peers whose record is neither of our lineage nor known to have ended.
+func (n *Node) ofOtherLineages(peers nodes.Set) (foreign nodes.Set) {
+	peers.Each(func(peer int) {
+		theirs := n.peers.lineages[peer]
+		foreign = with(foreign, peer, theirs != 0 && theirs != n.newest.Lineage && theirs != n.vote.Ended)
+	})
+	return foreign
+}
+
+// CouldCount reports whether the record would have a majority if all of the given nodes were connected. members are the
+// connected peers. A voter that is merely away may still have its vote.
+func (n *Node) CouldCount(among, members nodes.Set) bool {
+	return IsMajority(among&^n.Lost(members), n.newest.Voters)
 }
 
 // meetsOlderPeer reports whether the record has two Primaries, and a peer does not know what that means.

@@ -20,7 +20,7 @@ type endChange func(*endCase)
 
 func newEndCase(changes ...endChange) *endCase {
 	c := &endCase{node: newWorld(three, 0, 0).nodes[0].rules, Surroundings: Surroundings{
-		CountsMajority: true, InUse: true, Members: nodes.Of(1, 2), Mesh: three, AllDisks: true, CurrentDisk: true}}
+		CountsMajority: true, InUse: true, Members: nodes.Of(1, 2), Disks: three, AllDisks: true, CurrentDisk: true}}
 	for _, change := range changes {
 		change(c)
 	}
@@ -29,26 +29,33 @@ func newEndCase(changes ...endChange) *endCase {
 
 func (c *endCase) judge() (why Reason, ask bool) { return c.ending.Judge(&c.node, &c.Surroundings) }
 
-func noRecord(c *endCase)        { c.node.End() }
-func obstacle(c *endCase)        { c.HasObstacle = true }
-func otherQuorum(c *endCase)     { c.HasObstacle, c.CountsMajority = true, false }
-func secondary(c *endCase)       { c.InUse = false }
-func candidate(c *endCase)       { c.InUse, c.Candidate = false, true }
-func noPeers(c *endCase)         { c.Members = 0 }
-func onlyB(c *endCase)           { c.Members = nodes.Of(1) }
-func cIsRemoved(c *endCase)      { c.Members, c.Mesh = nodes.Of(1), nodes.Of(0, 1) }
-func twoPrimaries(c *endCase)    { c.node.newest.Pairing, c.node.newest.Second = Together, 1 }
-func cIsOlder(c *endCase)        { c.node.pair.older = nodes.Of(2) }
-func unrecorded(c *endCase)      { c.ending.NotePromotion(true) }
-func bWasPromoted(c *endCase)    { c.node.newest.Primary, c.Replaced = 1, c.InUse }
-func fenced(c *endCase)          { c.Fenced = true }
-func bLostItsVote(c *endCase)    { c.node.peers.identities[1]++ }
-func cLostItsVote(c *endCase)    { c.node.peers.identities[2]++ }
-func weCannotStore(c *endCase)   { c.node.store.broken = true }
-func peersCannot(c *endCase)     { c.node.peers.broken = nodes.Of(1, 2) }
-func noCurrentDisk(c *endCase)   { c.CurrentDisk = false }
-func aDiskIsAway(c *endCase)     { c.AllDisks = false }
-func anotherMayWrite(c *endCase) { c.AnotherMayWrite = true }
+func noRecord(c *endCase)          { c.node.End() }
+func obstacle(c *endCase)          { c.HasObstacle = true }
+func otherQuorum(c *endCase)       { c.HasObstacle, c.CountsMajority = true, false }
+func secondary(c *endCase)         { c.InUse = false }
+func candidate(c *endCase)         { c.InUse, c.Candidate = false, true }
+func noPeers(c *endCase)           { c.Members = 0 }
+func onlyB(c *endCase)             { c.Members = nodes.Of(1) }
+func twoPrimaries(c *endCase)      { c.node.newest.Pairing, c.node.newest.Second = Together, 1 }
+func cIsOlder(c *endCase)          { c.node.pair.older = nodes.Of(2) }
+func bWasPromoted(c *endCase)      { c.node.newest.Primary, c.Replaced = 1, c.InUse }
+func fenced(c *endCase)            { c.Fenced = true }
+func bLostItsVote(c *endCase)      { c.node.peers.identities[1]++ }
+func cLostItsVote(c *endCase)      { c.node.peers.identities[2]++ }
+func aWasSetBack(c *endCase)       { c.node.disk.startsOver = true }
+func peersWereSetBack(c *endCase)  { c.node.peers.startOver = nodes.Of(1, 2) }
+func bHasAnotherRecord(c *endCase) { c.node.peers.lineages[1]++ }
+func cHasAnotherRecord(c *endCase) { c.node.peers.lineages[2]++ }
+func cIsAClient(c *endCase)        { c.Disks = nodes.Of(0, 1) }
+func noCurrentDisk(c *endCase)     { c.CurrentDisk = false }
+func aDiskIsAway(c *endCase)       { c.AllDisks = false }
+func anotherMayWrite(c *endCase)   { c.AnotherMayWrite = true }
+
+func allWereSetBack(c *endCase) {
+	noCurrentDisk(c)
+	aWasSetBack(c)
+	peersWereSetBack(c)
+}
 
 func TestWhenARecordEnds(t *testing.T) {
 	type changes = []endChange
@@ -70,9 +77,6 @@ func TestWhenARecordEnds(t *testing.T) {
 		{"one Primary meets an older urbd", changes{cIsOlder}, NoReason},
 		{"two Primaries meet no older urbd", changes{twoPrimaries}, NoReason},
 
-		{"a node was promoted without the record, which names another", changes{unrecorded, bWasPromoted}, PromotedWithout},
-		{"a node was promoted without the record, which names it", changes{unrecorded}, NoReason},
-		{"a node was promoted without the record, and has been demoted", changes{unrecorded, secondary, bWasPromoted}, NoReason},
 		{"a Primary was replaced under the record", changes{bWasPromoted}, NoReason},
 
 		{"a Primary has fenced its peers", changes{fenced, noPeers}, Fencing},
@@ -81,18 +85,21 @@ func TestWhenARecordEnds(t *testing.T) {
 		{"a replaced Primary has fenced its peers", changes{fenced, noPeers, bWasPromoted}, NoReason},
 		{"a Primary has lost its peers, and has not fenced them", changes{noPeers}, NoReason},
 
-		{"two of three votes are lost", changes{bLostItsVote, cLostItsVote}, VotesLost},
-		{"one of three votes is lost", changes{bLostItsVote}, NoReason},
-		{"one vote is lost, and another voter is away", changes{bLostItsVote, onlyB}, NoReason},
-		{"one vote is lost, and another voter is no longer configured", changes{bLostItsVote, cIsRemoved}, VotesLost},
-		{"two votes are lost, and the third cannot be stored", changes{bLostItsVote, cLostItsVote, weCannotStore}, NoReason},
-		{"two votes cannot be stored", changes{peersCannot}, NoReason},
+		{"two of three votes are lost", changes{bLostItsVote, cLostItsVote}, NoReason},
+		{"no disk is current", changes{noCurrentDisk}, NoReason},
 
-		{"no disk is current", changes{noCurrentDisk}, NoCurrentDisk},
-		{"no connected disk is current, and a disk is away", changes{noCurrentDisk, aDiskIsAway}, NoReason},
-		{"no connected disk is current, and most voters are away", changes{noCurrentDisk, noPeers}, NoReason},
-		{"no disk is current, and another node may write", changes{noCurrentDisk, anotherMayWrite}, NoReason},
-		{"no disk is current beside a replaced Primary", changes{noCurrentDisk, bWasPromoted}, NoReason},
+		{"all disks were set back", changes{allWereSetBack}, SetBack},
+		{"only our disk was set back", changes{noCurrentDisk, aWasSetBack}, NoReason},
+		{"only the other disks were set back", changes{noCurrentDisk, peersWereSetBack}, NoReason},
+		{"the connected disks were set back, and a disk is away", changes{allWereSetBack, aDiskIsAway}, NoReason},
+		{"all disks were set back, and most voters are away", changes{allWereSetBack, noPeers}, NoReason},
+		{"all disks were set back, and another node may write", changes{allWereSetBack, anotherMayWrite}, NoReason},
+		{"all disks were set back beside a replaced Primary", changes{allWereSetBack, bWasPromoted}, NoReason},
+
+		{"most voters have another record", changes{secondary, bHasAnotherRecord, cHasAnotherRecord}, LeftOver},
+		{"most voters have another record than a Primary", changes{bHasAnotherRecord, cHasAnotherRecord}, NoReason},
+		{"one voter has another record", changes{secondary, bHasAnotherRecord, cIsAClient}, NoReason},
+		{"the other disk has another record, and no disk is current", changes{secondary, bHasAnotherRecord, cIsAClient, noCurrentDisk}, LeftOver},
 	} {
 		why, ask := newEndCase(row.changes...).judge()
 		if why != row.want || ask != row.want.IsRepair() {
@@ -109,7 +116,7 @@ func TestPeersAreAskedOnceForEachRecord(t *testing.T) {
 		change endChange
 		want   bool
 	}{
-		{"no disk seems current", noCurrentDisk, true},
+		{"all disks seem to be set back", allWereSetBack, true},
 		{"nothing has changed", func(*endCase) {}, false},
 		{"a later record has arrived", func(c *endCase) { c.node.newest.Number++ }, true},
 		{"a peer has answered with a current disk", func(c *endCase) { c.CurrentDisk = true }, false},
@@ -119,15 +126,5 @@ func TestPeersAreAskedOnceForEachRecord(t *testing.T) {
 		if _, ask := c.judge(); ask != step.want {
 			t.Errorf("%s: ask is %v", step.what, ask)
 		}
-	}
-}
-
-// Once the record has accepted a Primary that was promoted without it, that Primary can be replaced like any other.
-func TestUnrecordedPromotionCountsOnlyUntilTheRecordIsMet(t *testing.T) {
-	c := newEndCase(unrecorded)
-	c.judge()
-	bWasPromoted(c)
-	if why, _ := c.judge(); why != NoReason || c.ending.Unrecorded() {
-		t.Errorf("the reason is %d, and Unrecorded is %v", why, c.ending.Unrecorded())
 	}
 }

@@ -27,6 +27,9 @@ func (w *world) terms() (most Term) {
 // firstWorld plays the beginning of a case.
 func (s *search) firstWorld(without rule) *world {
 	w := newWorld(s.disks, s.primary, without)
+	if s.withAdmin {
+		w.admitAdmin()
+	}
 	for _, line := range s.begin {
 		w.prepare(line)
 	}
@@ -82,7 +85,7 @@ func (s *search) explore(without rule) (states int, found *finding) {
 }
 
 func TestExplore(t *testing.T) {
-	for _, s := range searches {
+	for _, s := range slices.Concat(searches, adminSearches) {
 		if !s.large || *large {
 			s.expectNoFinding(t)
 		}

@@ -14,3 +14,28 @@ func (n *Node) ConfiguredOn(peers nodes.Set) (set nodes.Set) {
 	}
 	return set
 }
+
+// Hindrances are the nodes that keep a first record from being made (rule 14). A node is in the first set that fits.
+type Hindrances struct {
+	Absent   nodes.Set // They are not connected.
+	Unfit    nodes.Set // Their options, or one of their other peers, allow no record.
+	Unlike   nodes.Set // They have other nodes in their configuration than we have.
+	Unstored nodes.Set // They fail to store their vote. This node may be among them.
+}
+
+// Hindrances returns what stands in the way of a first record. members are the connected peers, and mesh all
+// configured nodes.
+func (n *Node) Hindrances(mesh, members nodes.Set) Hindrances {
+	h := Hindrances{Absent: mesh &^ members &^ nodes.Of(n.self), Unstored: with(0, n.self, n.store.broken)}
+	members.Each(func(peer int) {
+		switch theirs := nodes.Set(n.peers.meshes[peer]); {
+		case theirs == 0:
+			h.Unfit |= nodes.Of(peer)
+		case theirs != mesh:
+			h.Unlike |= nodes.Of(peer)
+		case n.peers.broken.Has(peer):
+			h.Unstored |= nodes.Of(peer)
+		}
+	})
+	return h
+}

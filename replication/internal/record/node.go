@@ -18,6 +18,7 @@ type Node struct {
 	owner owner
 	lease lease
 	pair  pair
+	disk  ownDisk
 
 	fits bool      // Facts.Fits of the last step.
 	mesh nodes.Set // Facts.Mesh of the last step.
@@ -31,6 +32,8 @@ type peers struct {
 	serve      nodes.Set // They are Primary, or about to be.
 	free       nodes.Set // They would promise us a term.
 	broken     nodes.Set // They cannot store their vote.
+	startOver  nodes.Set // Their disk was set back like all others.
+	lineages   [maxNodes]uint64
 	identities [maxNodes]Identity
 	claims     [maxNodes]Term
 	asks       [maxNodes]uint32
@@ -67,6 +70,8 @@ type Facts struct {
 	Disks       nodes.Set // The nodes that are meant to have a disk.
 	TieBreakers nodes.Set // The other nodes that may vote.
 	Spare       nodes.Set // The nodes that are not to be voters any more.
+
+	Disk DiskFacts
 }
 
 // rule is the number of a safety rule in docs/protocol.md.
@@ -92,6 +97,8 @@ const (
 	ruleSecondLoyalty rule = 31
 	ruleSecondLease   rule = 32
 	ruleConsent       rule = 33
+
+	ruleOldVote rule = 37
 )
 
 func (n *Node) obeys(r rule) bool { return n.without != r }
@@ -120,6 +127,7 @@ func (n *Node) Step(f *Facts) {
 	n.fits, n.mesh = f.Fits, f.Mesh
 	n.pair.wish, n.pair.mayJoin, n.pair.unmet = f.Wish, f.MayJoin, n.peers.heard&^f.Members
 	n.endLease(f.Now)
+	n.followDisk(f)
 	n.followWish(f)
 	n.answerClaims()
 	n.followWish(f) // We may have promised a higher term than our own.
@@ -156,7 +164,7 @@ func (n *Node) End() {
 }
 
 func (n *Node) dropLineage() {
-	n.vote.Record = Record{}
+	n.vote.Record, n.vote.Disk = Record{}, Disk{}
 	n.setNewest(&Record{})
 	n.stopBeside()
 }
@@ -189,9 +197,9 @@ func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 // carry reports whether the given nodes are a majority of a record's voters.
 func (n *Node) carry(r *Record, set nodes.Set) bool { return IsMajority(n.votesIn(r, set), r.Voters) }
 
-// working returns this node and the given peers, without those that cannot store their vote.
+// working returns this node and the given peers, without those whose vote cannot be relied on.
 func (n *Node) working(members nodes.Set) nodes.Set {
-	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken)
+	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken && !n.DoubtsVote())
 }
 
 // HasMajority reports whether this node and the given peers are a majority of the newest record's voters.

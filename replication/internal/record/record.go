@@ -93,6 +93,7 @@ type Vote struct {
 	Promised Term   // The node accepts no record of a lower term.
 	Ended    uint64 // The last lineage that the node knows to have ended.
 	Record   Record // The last record that it has accepted.
+	Disk     Disk   // What it remembers of its disk under that record's lineage.
 }
 
 func count(set nodes.Set) int { return bits.OnesCount64(uint64(set)) }

@@ -22,6 +22,8 @@ type Report struct {
 	Free   bool // The sender would promise the receiver a new term.
 	Broken bool // The sender cannot store its vote.
 
+	StartsOver bool // The sender's disk was set back, and all disks that it remembers are attached in its generation.
+
 	Ask   uint32 // The number of the lease that the sender asks for, or 0.
 	Grant uint32 // The number of the receiver's lease that the sender has granted, or 0.
 
@@ -45,7 +47,7 @@ func (r Report) String() string {
 func (n *Node) ReportTo(peer int) Report {
 	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, Kept: n.store.stable.promised, Has: n.store.stable.position,
 		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
-		Free: n.mayPromise(peer), Broken: n.store.broken, Ask: n.lease.ask,
+		Free: n.mayPromise(peer), Broken: n.store.broken, StartsOver: n.disk.startsOver, Ask: n.lease.ask,
 		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0}
 	if g := n.grantOf(peer); r.Loyal && g != nil {
 		r.Grant = g.number
@@ -65,6 +67,7 @@ func (n *Node) Hear(peer int, r *Report) {
 	p.heard |= nodes.Of(peer)
 	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = r.Identity, r.Claims, r.Ask, uint32(r.Mesh)
 	p.serve, p.free, p.broken = with(p.serve, peer, r.Serves), with(p.free, peer, r.Free), with(p.broken, peer, r.Broken)
+	p.startOver, p.lineages[peer] = with(p.startOver, peer, r.StartsOver), r.Newest.Lineage
 	n.highest = max(n.highest, r.Promised, r.Newest.Term)
 	n.learn(r)
 	n.hearPair(peer, r)
@@ -86,9 +89,8 @@ func (n *Node) learn(r *Report) {
 	case n.InForce() && r.Ended == n.newest.Lineage:
 		n.End()
 	case n.InForce() && theirs.Exists() && theirs.Lineage != n.newest.Lineage && theirs.Lineage != n.vote.Ended:
-		if r.Serves && !n.serves() { // Our vote is left over from an earlier resource of this name.
-			n.dropLineage()
-			n.takeNewIdentity()
+		if r.Serves && (r.Stays || r.IsOlder) && !n.serves() { // A mere candidate may have the left-over vote itself.
+			n.DropLeftOverVote()
 		}
 	}
 	isOurs := !n.InForce() || theirs.Lineage == n.newest.Lineage
@@ -98,13 +100,19 @@ func (n *Node) learn(r *Report) {
 	}
 }
 
+// DropLeftOverVote forgets a vote that is left over from an earlier resource of this name. It counts as lost.
+func (n *Node) DropLeftOverVote() {
+	n.dropLineage()
+	n.takeNewIdentity()
+}
+
 // Lose forgets what a peer has reported, because the connection to it has ended.
 func (n *Node) Lose(peer int) {
 	p, o, others := &n.peers, &n.owner, ^nodes.Of(peer)
-	for _, set := range [...]*nodes.Set{&p.heard, &p.serve, &p.free, &p.broken, &o.promised, &o.accepted, &o.loyal, &n.lease.grants} {
+	for _, set := range [...]*nodes.Set{&p.heard, &p.serve, &p.free, &p.broken, &p.startOver, &o.promised, &o.accepted, &o.loyal, &n.lease.grants} {
 		*set &= others
 	}
-	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer] = 0, 0, 0, 0
+	p.identities[peer], p.claims[peer], p.asks[peer], p.meshes[peer], p.lineages[peer] = 0, 0, 0, 0, 0
 	n.losePair(peer)
 }
 

@@ -67,6 +67,7 @@ func TestLeftOverVote(t *testing.T) {
 func TestEncoding(t *testing.T) {
 	w := played(twoAndOne, leased)
 	report, vote := w.nodes[0].rules.ReportTo(2), w.nodes[2].stored
+	report.StartsOver, vote.Disk = true, Disk{Gen: 1 << 60, Among: 1<<31 | 1, Apart: 2}
 	if got, serial, err := DecodeReport(report.Encode(7)); got != report || serial != 7 || err != nil {
 		t.Errorf("the report came back as %v, %d, %v", got, serial, err)
 	}

@@ -160,7 +160,7 @@ func olderBytes(t *testing.T, v any) []byte {
 func TestReleasedLayouts(t *testing.T) {
 	r := Record{Lineage: 3, Position: Position{4, 5}, Primary: 1, Gen: 6, Next: 8, Voters: three, Identities: [maxNodes]Identity{9, 11, 13}}
 	old := olderRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
-	vote, stored := Vote{9, 14, 15, r}, olderBytes(t, olderVote{9, 14, 15, old})
+	vote, stored := Vote{9, 14, 15, r, Disk{}}, olderBytes(t, olderVote{9, 14, 15, old})
 	if got, err := DecodeVote(stored); got != vote || err != nil || !bytes.Equal(vote.Encode(), stored) {
 		t.Errorf("an older vote is read as %v, %v, and written as %x", got, err, vote.Encode())
 	}

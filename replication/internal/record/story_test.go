@@ -56,7 +56,7 @@ func (f *finding) compareWithFile(t *testing.T, name string) {
 	}
 }
 
-// prepare makes one step of a case's beginning. A beginning may have two steps that the search does not try.
+// prepare makes one step of a case's beginning. A beginning may have steps that the search does not try.
 // The record cannot tell a detached disk from one that is connected and does not follow the Primary, and
 // the search may use such a disk at any time. So an attach changes nothing here.
 func (w *world) prepare(line string) {
@@ -70,6 +70,14 @@ func (w *world) prepare(line string) {
 			}
 		}
 	case " attaches its disk":
+	case " wants its voters back":
+		w.nodes[i].spare = 0
+		w.settle(i)
+	case " has its vote copied":
+		w.admin.copiedVote = w.nodes[i].stored
+	case " finds the copy of its vote":
+		w.nodes[i].stored = w.admin.copiedVote
+		w.restart(i, false)
 	default:
 		w.play(line)
 	}

@@ -8,9 +8,12 @@ type summary struct {
 	promised Term
 	ended    uint64
 	position Position
+	disk     Disk
 }
 
-func (v *Vote) summary() summary { return summary{v.Identity, v.Promised, v.Ended, v.Record.Position} }
+func (v *Vote) summary() summary {
+	return summary{v.Identity, v.Promised, v.Ended, v.Record.Position, v.Disk}
+}
 
 // store is the state of the node's stable storage. One write is under way at a time.
 type store struct {
@@ -87,9 +90,9 @@ func (n *Node) promise(t Term) {
 	n.lease.toOwner.number, n.lease.toSecond = 0, grant{}
 }
 
-// mayPromise reports whether the given node could have a new term from us (rules 8, 11, 31 and 32).
+// mayPromise reports whether the given node could have a new term from us (rules 8, 11, 31, 32 and 37).
 func (n *Node) mayPromise(node int) bool {
-	if n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
+	if n.DoubtsVote() || n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
 		return false
 	}
 	leased := n.lease.toOwner.until != 0 && n.vote.Promised.Owner() != node

@@ -49,6 +49,7 @@ type machine struct {
 // budget is how often each thing may still happen.
 type budget struct {
 	promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8
+	ends, setBacks, removals                                                                          uint8
 	seconds, demotions                                                                                uint8
 }
 
@@ -70,6 +71,7 @@ type world struct {
 	rightful nodes.Set // The Primaries that have not been replaced.
 	parted   nodes.Set // The Primary that the other of two has gone on without.
 	disks    nodes.Set
+	admin    admin
 }
 
 // step is one thing that happens, for the story.
@@ -90,6 +92,13 @@ func (s step) String() string {
 
 // violation is a broken promise. The world panics with it.
 type violation string
+
+// breaks reports a broken promise, unless an administrator has ended the record.
+func (w *world) breaks(what string) {
+	if w.admin.ended == 0 {
+		panic(violation(what))
+	}
+}
 
 func (w *world) descends(gen, from uint64) bool {
 	for gen = w.parent[gen]; gen != 0; gen = w.parent[gen] {
@@ -114,6 +123,7 @@ func (w *world) facts(i int) Facts {
 	if !f.NoData && stable && w.isCurrent(i, m.shown) {
 		f.Shown = m.shown
 	}
+	w.addDiskFacts(i, &f)
 	return f
 }
 
@@ -133,6 +143,7 @@ func (w *world) settle(i int) {
 		m.next = *vote
 	}
 	w.noteParting(i)
+	w.noteNewLineage(i)
 }
 
 func (w *world) hear(from, to int) {
@@ -208,7 +219,7 @@ func (w *world) passTime() {
 func (w *world) promote(i, j int) {
 	m := &w.nodes[i]
 	if w.answered&^w.nodes[j].data != 0 {
-		panic(violation("a node is promoted on a disk that lacks an answered write"))
+		w.breaks("a node is promoted on a disk that lacks an answered write")
 	}
 	m.wish, m.shown, m.followers, m.dirty = Stay, w.nodes[j].gen, nodes.Of(j), true
 	if m.resumes {
@@ -225,7 +236,7 @@ func (w *world) advance(i, j int) {
 	gen := w.nodes[i].shown
 	for other := range w.gens + 1 {
 		if w.begun&(1<<other) != 0 && other != gen && w.parent[other] == w.parent[gen] {
-			panic(violation("two generations are begun after the same one, which is split brain"))
+			w.breaks("two generations are begun after the same one, which is split brain")
 		}
 	}
 	w.nodes[j].gen = gen
@@ -239,14 +250,14 @@ func (w *world) advance(i, j int) {
 func (w *world) answer(i int) {
 	m := &w.nodes[i]
 	if m.late {
-		panic(violation("a write succeeds that was issued to a replaced Primary"))
+		w.breaks("a write succeeds that was issued to a replaced Primary")
 	}
 	w.answered |= m.write
 	m.write, m.acks = 0, 0
 	(w.rightful &^ nodes.Of(i)).Each(func(other int) {
 		w.nodes[other].followers.Each(func(j int) {
 			if !w.nodes[other].resumes && w.answered&^w.nodes[j].data != 0 {
-				panic(violation("a write is answered that the new Primary does not have"))
+				w.breaks("a write is answered that the new Primary does not have")
 			}
 		})
 	})
@@ -256,7 +267,7 @@ func (w *world) answer(i int) {
 func (w *world) checkReads() {
 	for i := range w.nodes {
 		if m := &w.nodes[i]; !w.rightful.Has(i) && m.wish == Stay && !m.resumes && m.rules.MayRead(0) {
-			panic(violation("a replaced Primary would answer a read"))
+			w.breaks("a replaced Primary would answer a read")
 		}
 	}
 }
@@ -271,6 +282,7 @@ func (w *world) successors(try func(s step, do func(*world))) {
 	for i := range size {
 		w.nodeSteps(i, try)
 		w.pairSteps(i, try)
+		w.adminSteps(i, try)
 		if w.nodes[i].wish == Stay && !w.nodes[i].resumes {
 			w.primarySteps(i, try)
 		}

@@ -96,15 +96,16 @@ func (s *Said) KinOfDisks(o *Said, ours, theirs state.Disk) Kin {
 	switch kin := s.KinTo(o); {
 	case kin != Forked:
 		return kin
-	case ours == state.Inconsistent && theirs > ours && !s.hasAncestors():
+	case ours == state.Inconsistent && theirs > ours && !s.HasAncestors():
 		return Older
-	case theirs == state.Inconsistent && ours > theirs && !o.hasAncestors():
+	case theirs == state.Inconsistent && ours > theirs && !o.HasAncestors():
 		return Newer
 	}
 	return Forked
 }
 
-func (s *Said) hasAncestors() bool { return s.anyAncestor(func(uint64) bool { return true }) }
+// HasAncestors reports whether s names any generation before its current one.
+func (s *Said) HasAncestors() bool { return s.anyAncestor(func(uint64) bool { return true }) }
 
 // Related reports whether s and o have a common ancestor.
 func (s *Said) Related(o *Said) bool {

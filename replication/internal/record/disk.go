@@ -1,0 +1,94 @@
+package record
+
+import "github.com/urbd/urbd/replication/internal/nodes"
+
+// This file holds a node's vote against its own disk. The two lie on different storage, so either can be set back
+// without the other (rules 15 and 37).
+
+// Disk is what a vote remembers of its node's disk. The zero Disk stands for a disk that the vote has never seen.
+type Disk struct {
+	Gen   uint64    // The disk has had this generation on stable storage.
+	Among nodes.Set // The nodes that were meant to have a disk at that time, and those whose disk may still be needed.
+	Apart nodes.Set // DiskFacts.Apart while this node was the only voter. It is empty at other times.
+}
+
+// DiskFacts describe the disk that is attached now.
+type DiskFacts struct {
+	Gen uint64 // Its generation on stable storage, or 0 if no disk is attached.
+
+	IsNew           bool // That generation has no ancestor.
+	StemsFromRecord bool // It descends from the Gen of the newest record.
+	StemsFromVote   bool // It descends from the Gen of Node.Remembered.
+
+	Alike nodes.Set // The connected nodes whose disk has that generation, this one included.
+	Apart nodes.Set // The nodes that the meta data call Outdated, or behind that generation.
+
+	Unconfigured nodes.Set // The nodes that have a disk by the meta data, and are not configured.
+}
+
+// ownDisk is what the rules have found out about the attached disk. It ends with the detach.
+type ownDisk struct {
+	attachedIn uint64 // The generation with which the disk was attached.
+	hasMet     bool   // The disk had met a node by then from which the vote believes it to be apart.
+
+	// startsOver is true if the disk was set back, and all disks that the vote remembers are attached in the same
+	// generation. Nothing of what the record names is left on this node then, by an administrator's hand.
+	startsOver bool
+
+	// outranVote is true if the disk has lived on after the newest record, and some node has not
+	// reported. The vote may be an old copy then.
+	outranVote bool
+}
+
+// Remembered returns what the vote remembers of the node's disk.
+func (n *Node) Remembered() Disk { return n.vote.Disk }
+
+// followDisk compares the attached disk with the vote, and has the vote remember a disk that was not set back.
+func (n *Node) followDisk(f *Facts) {
+	d, own := &f.Disk, &n.disk
+	if d.Gen == 0 || own.attachedIn == 0 {
+		*own = ownDisk{attachedIn: d.Gen, hasMet: d.Gen != 0 && n.vote.Disk.Apart&^d.Apart != 0}
+	}
+	own.startsOver, own.outranVote = false, false
+	if d.Gen == 0 || !n.InForce() {
+		return
+	}
+	self := nodes.Of(n.self)
+	isSure := (f.Mesh|d.Unconfigured)&^n.peers.heard&^self == 0 || n.Elected()
+	own.hasMet = own.hasMet && !isSure && n.newest.Voters == self
+	own.outranVote = own.hasMet || !isSure && d.StemsFromRecord && !n.newest.Names(d.Gen)
+	switch {
+	case n.diskWasSetBack(d) && n.vote.Disk.Gen == 0:
+		own.startsOver = IsMajority(d.Alike, n.newest.Voters) // At most one voter is a tie-breaker.
+	case n.diskWasSetBack(d):
+		own.startsOver = n.vote.Disk.Among&^d.Alike == 0
+	case own.hasMet: // The doubt has to outlast a restart.
+	case d.Gen != n.newest.Next: // The record that takes Next as its Gen is stored anyway, so this costs no write.
+		among := f.Disks
+		if !n.IsCurrent(d.Gen, d.StemsFromRecord) || !n.HasMajority(f.Members) {
+			among |= n.vote.Disk.Among // A disk that was taken away may be the only one with the last writes.
+		}
+		n.vote.Disk = Disk{Gen: d.Gen, Among: among, Apart: d.Apart.If(n.newest.Voters == self)}
+	}
+}
+
+// diskWasSetBack reports whether the disk lacks a generation that it has had. A disk that is merely old was not set
+// back, and neither was one that has been synchronised since its attach. If the vote has never seen the disk, only new
+// meta data count.
+func (n *Node) diskWasSetBack(d *DiskFacts) bool {
+	switch had := n.vote.Disk.Gen; {
+	case d.Gen != n.disk.attachedIn || n.newest.Names(d.Gen) || d.StemsFromRecord:
+		return false
+	case had == 0:
+		return d.IsNew
+	default:
+		return d.Gen != had && !d.StemsFromVote
+	}
+}
+
+// DoubtsVote reports whether this node is the only voter of a record that is older than its disk (rule 37). The
+// other nodes may have gone on long ago. Where there are more voters the rule has nothing to do,
+// because an election then hears the record from another voter anyway (rule 3).
+func (n *Node) DoubtsVote() bool {
+	return n.disk.outranVote && n.newest.Voters == nodes.Of(n.self) && n.obeys(ruleOldVote)
+}
