@@ -18,6 +18,9 @@ func (d *Device) admitOnSecondary(r *Request) bool {
 	case r.op == OpFlush: // Nothing has been written, so there is nothing to flush.
 		c.finish(r)
 	case r.op == OpRead && c.reading && c.mayRead().OK():
+		if !d.confirmRead(r) {
+			return false
+		}
 		c.submit(r)
 	default:
 		d.frozen++

@@ -20,6 +20,8 @@ type ledger struct {
 	rules  record.Node
 	ending record.Ending
 
+	inquiry inquiry
+
 	fresh      uint64 // The UUID that was drawn for the generation that we are trying to begin, or 0.
 	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
 	unserved   bool   // The volume was added to a Primary, and has not yet had data that applications may see.
@@ -243,6 +245,7 @@ func (d *Device) stepRecord() {
 	if vote, due := l.rules.ToStore(c.now); due {
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
+	d.collectAnswersForReaders()
 	l.mayWrite = d.recordAllowsWrite()
 	l.unserved = l.unserved && c.inUse() && !d.hasDataToServe()
 	if verdict := d.recordVerdict(); verdict != l.verdict {

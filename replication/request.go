@@ -45,6 +45,8 @@ type Request struct {
 	dagtag uint64
 	ticket actlog.Ticket
 	start  int64
+	// question is the question to the voters that a read on a Secondary waits for, or 0; see recordread.go.
+	question uint64
 	// These name the connection and the session of a peer that refused this write in favour of its own write.
 	// refusedInSession is 0 unless the peer's winning write has yet to arrive.
 	refusedBy        *Connection

@@ -17,6 +17,10 @@ func (s *saga) askShell(seed uint64) {
 // does not know of, and how much room a disk has.
 func (n *Node) answerQuestions(fx *replication.Effects) {
 	for _, k := range fx.Knock {
+		if !k.Promotion { // The core cannot serve a request on a Secondary, and no life promotes a node for that.
+			n.w.after(0, func() { n.Command(replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol, Refused: &k}) })
+			continue
+		}
 		n.answerLater(replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: replication.OpenersAdmitted})
 	}
 	for _, r := range fx.Resize {
