@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/urbd/urbd/control/genl"
@@ -122,5 +123,15 @@ func (q *request) forgetPeer() Result {
 	if q.res.Connection(uint32(p.PeerNodeID)) != nil {
 		return Code(genl.ErrNetConfigured)
 	}
-	return q.backend.ForgetPeer(q.ctx, Peer{q.res.Name, uint32(p.PeerNodeID)})
+	peer := Peer{q.res.Name, uint32(p.PeerNodeID)}
+	if backend, ok := q.backend.(recordKeeper); ok && p.KeepRecord {
+		return backend.ForgetPeerKeepingRecord(q.ctx, peer)
+	}
+	return q.backend.ForgetPeer(q.ctx, peer)
+}
+
+// recordKeeper is a Backend whose volumes may have a record.
+type recordKeeper interface {
+	// ForgetPeerKeepingRecord is ForgetPeer, but never ends a record.
+	ForgetPeerKeepingRecord(ctx context.Context, p Peer) Result
 }

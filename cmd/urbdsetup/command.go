@@ -47,7 +47,8 @@ var (
 	showFlags = []flag{{"show-defaults", 'D', noArg}, {"json", 'j', noArg}}
 	waitFlags = []flag{{"wfc-timeout", 't', requiredArg}, {"degr-wfc-timeout", 'd', requiredArg},
 		{"outdated-wfc-timeout", 'o', requiredArg}, {"wait-after-sb", 'w', optionalArg}}
-	peerOld = []flag{{"overwrite-data-of-peer", 'o', noArg}}
+	forgetFlags = []flag{{"keep-record", 0, noArg}}
+	peerOld     = []flag{{"overwrite-data-of-peer", 'o', noArg}}
 )
 
 // Names of arguments, as usage and xml-help print them.
@@ -164,7 +165,7 @@ func init() {
 		{name: "del-minor", summary: "Remove a replicated device.", args: minorArg, run: change, request: genl.CmdDelMinor},
 		{name: "del-resource", summary: "Remove a resource.", args: resourceArg, run: change, request: genl.CmdDelResource},
 		{name: "forget-peer", summary: "Completely remove any reference to a unconnected peer from meta-data.",
-			args: peerArgs, run: change, request: genl.CmdForgetPeer},
+			args: peerArgs, run: change, request: genl.CmdForgetPeer, flags: forgetFlags},
 		{name: "rename-resource", summary: "Rename a resource.", args: renameResArgs, run: change, request: genl.CmdRenameResource},
 		{name: "udev", summary: "Show the names that udev gives a device.", args: minorArg, run: udev, hidden: true},
 	}

@@ -122,6 +122,10 @@ type InvalidateParms struct {
 // ForgetPeerParms is struct forget_peer_parms.
 type ForgetPeerParms struct {
 	PeerNodeID int32 `nla:"1,forget_peer_node_id"`
+
+	// KeepRecord is urbd's own. The record stays even if it has too few voters left. adjust sets it, because no
+	// administrator has asked for its forget-peer.
+	KeepRecord bool `nla:"64,forget_keep_record,omitzero"`
 }
 
 // PathParms is struct path_parms: the two ends of a path.

@@ -49,8 +49,17 @@ func (n *Node) DelPeer(ctx context.Context, p control.Peer) control.Result {
 
 // ForgetPeer implements control.Backend.
 func (n *Node) ForgetPeer(ctx context.Context, p control.Peer) control.Result {
+	return n.forgetPeer(ctx, p, false)
+}
+
+// ForgetPeerKeepingRecord is ForgetPeer, but never ends a record.
+func (n *Node) ForgetPeerKeepingRecord(ctx context.Context, p control.Peer) control.Result {
+	return n.forgetPeer(ctx, p, true)
+}
+
+func (n *Node) forgetPeer(ctx context.Context, p control.Peer, keepRecord bool) control.Result {
 	return n.change(ctx, p.Resource, func(r *resource) control.Result {
-		return r.command(ctx, &replication.Command{Kind: replication.CmdForgetPeer, Peer: uint8(p.NodeID)})
+		return r.command(ctx, &replication.Command{Kind: replication.CmdForgetPeer, Peer: uint8(p.NodeID), KeepRecord: keepRecord})
 	})
 }
 

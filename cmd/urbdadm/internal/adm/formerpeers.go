@@ -13,6 +13,12 @@ import (
 // This file ends up and adjust: it takes the vote away from nodes that have left the configuration. Such a
 // node would count as missing for ever, and a cluster of three could then not afford to lose another one.
 
+// forgetUnasked returns the forget-peer that up and adjust run by themselves. Only one that an administrator has typed
+// may end a record.
+func forgetUnasked(res string, id int) *call {
+	return setup(res, "forget-peer", res, itoa(id), "--keep-record")
+}
+
 // dismissFormerPeers forgets the former peers of resources whose plans have been carried out, where that is
 // safe. Otherwise it tells the administrator. It returns the exit code.
 func (a *app) dismissFormerPeers(done []*plan) (code int) {
@@ -32,7 +38,7 @@ func (a *app) dismissFormerPeers(done []*plan) (code int) {
 			forgotten = dispensable(r, p.t.res.Hosts)
 			for rest := forgotten; rest != 0; rest &= rest - 1 {
 				id := bits.TrailingZeros32(rest)
-				if a.do(setup(r.Name, "forget-peer", r.Name, itoa(id))) != 0 {
+				if a.do(forgetUnasked(r.Name, id)) != 0 {
 					code = exitUsage
 					continue
 				}

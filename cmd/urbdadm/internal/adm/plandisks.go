@@ -166,7 +166,7 @@ func (p *plan) forget(id int, v *config.Volume, detached bool) error {
 	case detached:
 		p.add(stageNetPrepDown, meta(res, v, nil, "apply-al").tolerant(), meta(res, v, []string{"--node-id=" + itoa(id)}, "forget-peer"))
 	case !p.onPeer("forget-peer", id):
-		c := setup(res, "forget-peer", res, itoa(id))
+		c := forgetUnasked(res, id)
 		c.ignore = len(p.attached()) > 0 // It fails for each volume without a disk, and does the others.
 		p.add(stageNetPrepDown, c)
 	}
