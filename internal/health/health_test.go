@@ -139,6 +139,13 @@ func TestJudge(t *testing.T) {
 			s.loseGamma()
 			s.disk.Info.HasQuorum, s.onBeta.Facts.VoteLost = false, true
 		}, Critical, "no-quorum not-connected", []string{"its vote has been lost on beta", "survives a reboot on beta"}},
+		{"most votes are lost", 3, func(s scene) {
+			s.disk.Info.HasQuorum, s.disk.Facts.VoteLost, s.onBeta.Facts.VoteLost = false, true, true
+		}, Critical, "no-quorum", []string{"Nobody knows which disk was written last", "urbdadm primary --force r0"}},
+		{"the last current disk was taken away", 2, func(s scene) {
+			s.disk.Stats.Promise, s.disk.Stats.CurrentUUID = "urbd", 0x1230
+			s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Outdated, genl.Outdated
+		}, Critical, "no-good-data", []string{"configure it again and attach it"}},
 		{"a Secondary is cut off", 3, func(s scene) {
 			s.loseGamma()
 			lose(s.beta, genl.Connecting, "")

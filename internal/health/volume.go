@@ -246,6 +246,11 @@ func (j *judge) quorum(v *volume) {
 	if lost != "" {
 		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote has been lost on %s.", v.target(), lost)
 		f.Next = "Connect all nodes, and attach their disks: a lost vote is then replaced. Check that /var/lib/urbd survives a reboot on " + lost + "."
+		if len(v.names(func(p peer) bool { return !p.connected() })) == 0 {
+			f.Risk = "Nobody knows which disk was written last. Writes are lost if they are only on a disk that was replaced or is not attached."
+			f.Next = fmt.Sprintf("If this lasts, attach the disks that the nodes have had. Then run 'urbdadm primary --force %s' on the Primary. "+
+				"Without one, 'urbdadm primary %[1]s' names the node to run it on. Check that /var/lib/urbd survives a reboot on %s.", v.resource, lost)
+		}
 	}
 	if unstored != "" {
 		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote cannot be stored on %s.", v.target(), unstored)
@@ -319,6 +324,10 @@ func (j *judge) noGoodData(v *volume) {
 		f.Next = fmt.Sprintf("Bring %s back. Only if those data are lost for good, run %s on the node with the best data: newer writes are then given up.", list(away, "or"), force)
 	case v.Info.DiskState == genl.Diskless && !v.client():
 		f.Next = "Attach the disk that has the data: urbdadm attach " + v.target()
+	case HasPromise(v.Device) && (!v.blank() || len(v.names(peer.hasData)) > 0):
+		f.Doing = "The daemon promotes no node, because no configured disk is known to have the last writes."
+		f.Next = fmt.Sprintf("If the disk with the last writes still exists, configure it again and attach it. Only if it is lost for good, "+
+			"run %s on the node with the best data: newer writes are then given up.", force)
 	default:
 		f.Next = "If the disks are new, run " + force + " on the node whose data shall stay. The other disks are then overwritten."
 	}
