@@ -268,7 +268,7 @@ func (f flag) check(value string) error {
 // argument understands one argument by its name.
 func (c *call) argument(name, text string) (err error) {
 	if isQuestionAboutAll := c.all && c.request == 0; text == "" && !isQuestionAboutAll {
-		return refusal.Because("Missing argument '%s'", name).Then("It is empty. Give the arguments %s.", c.argumentText())
+		return refusal.Because("Missing argument '%s'", name).Then("A name or a number cannot be empty. Give the arguments %s.", c.argumentText())
 	}
 	switch name {
 	case "resource":
