@@ -82,7 +82,7 @@ func TestVolumeWithoutQuorumIsSetAside(t *testing.T) {
 		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), errIO)
 		s.never("handler quorum-lost")
 		for _, n := range []int{nB, nC} {
-			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1})
+			s.do(n, command{Kind: replication.CmdNewVolume, Vol: 1, Vote: s.Nodes[n].vols[1].vote.data})
 		}
 		s.mend()
 		s.ends(s.Nodes[nA].vols[1].Submit(replication.OpWrite, 0, 8, false, nil), 0)
