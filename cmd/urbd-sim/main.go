@@ -35,6 +35,7 @@ var (
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
+	kernels  = flag.Bool("kernels", false, "with -cluster: the nodes take each other for kernel DRBD")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
 	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
@@ -88,7 +89,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Far: *far, Stalls: *stalls, Races: *races,
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races,
 		Lossy: *lossy}
 	if *full || *shrink {
 		o.Chapters = 0
@@ -234,6 +235,9 @@ func again(o sim.Options) string {
 		}
 		if o.Stalls {
 			s += " -stalls"
+		}
+		if o.Kernels {
+			s += " -kernels"
 		}
 		if o.V08 {
 			s += " -v08"

@@ -236,6 +236,11 @@ func newSaga(o Options) *saga {
 	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far && !o.Races {
 		s.withoutRecords()
 	}
+	if o.Kernels {
+		for _, l := range s.links {
+			l.Features = wire.Features84 | wire.FF2PCV2
+		}
+	}
 	for id := n - 1; id >= 2 && (o.V08 || dice.Chance(0.45)); id-- {
 		s.clients |= 1 << id
 	}

@@ -8,6 +8,9 @@ import (
 
 // digest is a checksum of the effects that the cores asked for, in order. Two lives with the same digest count as the
 // same life, so a change that must not alter behaviour has to keep the digest.
+//
+// It covers every effect, and the bytes of every packet. It leaves out the texts for people, and the values of IOIDs,
+// which mean nothing outside the core.
 type digest uint64
 
 // add mixes words into the digest. It applies FNV-1a to whole words, and folds the high bits into the low bits.
@@ -18,35 +21,100 @@ func (d *digest) add(words ...uint64) {
 	}
 }
 
+func (d *digest) bytes(b []byte) {
+	d.add(uint64(len(b)))
+	for ; len(b) >= 8; b = b[8:] {
+		d.add(binary.LittleEndian.Uint64(b))
+	}
+	for _, c := range b {
+		d.add(uint64(c))
+	}
+}
+
+func (d *digest) name(s string) {
+	d.add(uint64(len(s)))
+	for i := range len(s) {
+		d.add(uint64(s[i]))
+	}
+}
+
+// flags packs booleans into one word.
+func flags(all ...bool) (word uint64) {
+	for i, isSet := range all {
+		if isSet {
+			word |= 1 << i
+		}
+	}
+	return word
+}
+
+func bufWord(b replication.BufRef) uint64 {
+	return uint64(b.Kind)<<48 | uint64(b.Vol)<<32 | uint64(b.Index)
+}
+
+// effects adds what a core has asked for. Node.send adds the bytes of each packet, because they depend on the level of
+// its connection.
 func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
+	begin := func(kind uint64) { d.add(kind, uint64(now), uint64(node)) }
 	for i := range fx.Meta {
 		m := &fx.Meta[i]
-		d.add(1, uint64(now), uint64(node), uint64(m.Vol), m.Off, uint64(len(m.Mem)))
-		for mem := m.Mem; len(mem) >= 8; mem = mem[8:] {
-			d.add(binary.NativeEndian.Uint64(mem))
-		}
+		begin(1)
+		d.add(uint64(m.Vol), m.Off, flags(m.Durable, m.ID != 0))
+		d.bytes(m.Mem)
 	}
 	for i := range fx.Disk {
 		io := &fx.Disk[i]
-		d.add(2, uint64(now), uint64(node), uint64(io.Vol), uint64(io.Op), uint64(io.Sector), uint64(io.Bytes))
+		begin(2)
+		d.add(uint64(io.Vol), uint64(io.Op), uint64(io.Sector), uint64(io.Bytes), bufWord(io.Buf),
+			flags(io.FUA, io.MayUnmap, io.Zero, io.MapOnly, io.Clear, io.ID != 0))
+		d.name(io.Sum)
 	}
 	for i := range fx.Send {
-		p := &fx.Send[i].Packet
-		d.add(3, uint64(now), uint64(node), uint64(p.Code), uint64(p.Volume), uint64(p.Sector), uint64(p.Size),
-			uint64(p.Seq), uint64(p.Flags), uint64(p.Barrier), uint64(p.SetSize), p.UUID)
+		o := &fx.Send[i]
+		begin(3)
+		d.add(uint64(o.Conn), uint64(o.Stream), uint64(o.Packet.Code), bufWord(o.Buf), uint64(o.At), flags(o.Idle, o.ID != 0))
 	}
-	for i := range fx.Complete {
-		c := &fx.Complete[i]
-		d.add(4, uint64(now), uint64(node), uint64(c.Vol), uint64(c.Tag), uint64(c.Errno))
+	for _, c := range fx.Complete {
+		begin(4)
+		d.add(uint64(c.Vol), uint64(c.Tag), uint64(c.Errno), bufWord(c.Buf))
 	}
 	for i := range fx.Trace {
 		t := &fx.Trace[i]
-		if repeatsPeer(t) {
-			continue
-		}
-		d.add(5, uint64(now), uint64(node), uint64(t.Kind), uint64(t.Vol+1), uint64(t.Conn+1), uint64(t.From), uint64(t.To))
+		begin(5)
+		d.add(uint64(t.Kind), uint64(t.Vol), uint64(t.Conn), uint64(t.From), uint64(t.To))
 	}
-	for i := range fx.Reply {
-		d.add(6, uint64(now), uint64(node), uint64(fx.Reply[i].Code))
+	for _, r := range fx.Reply {
+		begin(6)
+		d.add(r.ID, uint64(r.Code))
+	}
+	for _, id := range fx.Free {
+		begin(7)
+		d.add(uint64(id))
+	}
+	for _, op := range fx.Conn {
+		begin(8)
+		d.add(uint64(op.Op), uint64(op.Conn))
+	}
+	for _, h := range fx.Handler {
+		begin(9)
+		d.add(uint64(h.Vol), uint64(h.Conn), uint64(h.State), flags(h.ID != 0))
+		d.name(h.Name)
+	}
+	for _, r := range fx.Resize {
+		begin(10)
+		d.add(uint64(r.Vol))
+	}
+	for _, k := range fx.Knock {
+		begin(11)
+		d.add(uint64(k.Vol), uint64(k.Peer), flags(k.Write, k.Promotion))
+	}
+	for _, v := range fx.Votes {
+		begin(12)
+		d.add(uint64(v.Vol))
+		d.bytes(v.Data)
+	}
+	for _, c := range fx.Caches {
+		begin(13)
+		d.add(uint64(c.Vol), flags(c.Kept))
 	}
 }

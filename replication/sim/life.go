@@ -38,6 +38,8 @@ type Options struct {
 	// Far puts one disk of a cluster at another site: all its connections have allow-remote-read no. The nodes
 	// always keep a record, because DRBD's count gives each site a quorum of its own.
 	Far bool
+	// Kernels has the nodes of a cluster offer only DRBD's features, so that they take each other for kernels.
+	Kernels bool
 	// Stalls has single streams of a cluster's connections held up for as long as five seconds.
 	Stalls bool
 

@@ -225,6 +225,7 @@ func (n *Node) send(o *replication.Outbound) {
 	}
 	e := p.end
 	m := message{head: o.Packet.Append(n.w.freeHead(), e.level), n: int(o.Packet.DataLen / 512), buf: o.Buf, id: o.ID}
+	n.w.digest.bytes(m.head)
 	if !n.w.quiet {
 		n.tracef("-> n%d %s", p.node.ID, (*described)(&o.Packet))
 	}

@@ -8,15 +8,16 @@ import (
 	"strings"
 )
 
-// livesDigest is the sum of everything that happens in the fixed lives of the simulator at level
-// 101, lives9Digest that of those at level 124, DRBD 9's, clusterDigest that of clusters.
-// A change that is to keep behaviour keeps
-// them. One that corrects a defect, or makes lives different, puts the new sums here and names the
-// reason in its message; urbd-sim -digests tells which lives differ.
+// A digest is the sum of everything that happens in a series of fixed lives. A change that is to keep behaviour keeps
+// all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
+// message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "aac39f33c5407d05"
-	lives9Digest  = "479b30df047f13d0"
-	clusterDigest = "f840efc54688383f"
+	livesDigest   = "c0be0af19045a3e5"
+	lives9Digest  = "19376af880fb129c"
+	clusterDigest = "00a20d0f9b7c4a09"
+	aimedDigest   = "9d44e1c89c2a1be0"
+	v08Digest     = "1c25a3b13a59e642"
+	kernelsDigest = "d0edb53df728b19e"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
@@ -25,6 +26,9 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim", "-full -claims -seeds 300", livesDigest},
 	{"sim at level 124", "-full -claims -level 124 -seeds 150", lives9Digest},
 	{"sim of clusters", "-cluster -seeds 300", clusterDigest},
+	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4 -seeds 60", aimedDigest},
+	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
+	{"sim of clusters of kernels", "-cluster -kernels -nodes 2-4 -from 29 -seeds 19", kernelsDigest},
 }
 
 // simulate lives full lives, a seed as a test. They have to come across everything that
