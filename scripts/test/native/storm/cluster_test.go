@@ -179,11 +179,14 @@ func (c *cluster) play(breakThings func()) bool {
 	return !c.t.Failed()
 }
 
-// strikeOrWork makes one round in four a round of planned work.
+// strikeOrWork makes one round in four a round of planned work, and gives another one to a mistake.
 func (c *cluster) strikeOrWork() {
-	if rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(4) == 0 {
+	switch rand.New(rand.NewPCG(uint64(c.round), c.seed)).IntN(4) {
+	case 0:
 		c.workAsPlanned()
-	} else {
+	case 1:
+		c.makeMistake()
+	default:
 		c.strikeAtRandom()
 	}
 }

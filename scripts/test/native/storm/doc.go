@@ -11,15 +11,17 @@
 // In a pair the storm says which node is Primary (storm, break, planned and mend_test.go). In a
 // cluster of three to five nodes a promoter on each node decides for itself:
 //
-//	cluster_test.go   the rounds, the comparison of the disks, and the verdict
-//	linstor_test.go   layouts, configuration and meta data, as LINSTOR makes them
-//	member_test.go    a node, and what its events have said
-//	strike_test.go    faults, and the commands of operators
-//	sequence_test.go  strikes of several steps
-//	work_test.go      the rounds of planned work, and their judge
-//	jobs_test.go      the kinds of planned work
-//	image_test.go     copies of lower disks
-//	promoter_test.go  the promoter, and the service that it starts
-//	ledger_test.go    every write, and the judge of every read
-//	heal_test.go      the wait for a whole cluster
+//	cluster_test.go    the rounds, the comparison of the disks, and the verdict
+//	linstor_test.go    layouts, configuration and meta data, as LINSTOR makes them
+//	member_test.go     a node, and what its events have said
+//	strike_test.go     faults, and the commands of operators
+//	sequence_test.go   strikes of several steps
+//	work_test.go       the rounds of planned work, and their judge
+//	jobs_test.go       the kinds of planned work
+//	mistake_test.go    the mistakes of an administrator
+//	wrongdisk_test.go  those of them that are about lower disks
+//	image_test.go      copies of lower disks
+//	promoter_test.go   the promoter, and the service that it starts
+//	ledger_test.go     every write, and the judge of every read
+//	heal_test.go       the wait for a whole cluster
 package storm

@@ -21,7 +21,8 @@ const perPair = time.Minute
 
 // TestStorm is a short storm of pairs that is always the same, or what make storm asks for: then
 // pairs and clusters get half of the time each, unless URBD_STORM_ONLY names one of the two.
-// With "planned" the clusters see only planned work, and with "migrations" only live migrations.
+// With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
+// the mistakes of an administrator.
 // With "known" it plays the steps that are known to lose data where the nodes keep no record.
 func TestStorm(t *testing.T) {
 	text := os.Getenv("URBD_STORM")
@@ -43,13 +44,15 @@ func TestStorm(t *testing.T) {
 		stormClusters(t, seed, d, (*cluster).workAsPlanned)
 	case "migrations":
 		stormClusters(t, seed, d, (*cluster).migrate)
+	case "mistakes":
+		stormClusters(t, seed, d, (*cluster).makeMistake)
 	case "known":
 		playStories(t)
 	case "":
 		t.Run("pairs", func(t *testing.T) { stormPairs(t, seed, d/2) })
 		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d/2, (*cluster).strikeOrWork) })
 	default:
-		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations or known", only)
+		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes or known", only)
 	}
 }
 
