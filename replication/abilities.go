@@ -92,7 +92,7 @@ func (n *Connection) tellsOfLostCaches() bool { return n.peerIsUrbd() }
 func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
 
 // tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk. An older urbd ignores that flag.
-func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.sizesInvolveThirdNodes() }
+func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.isCluster() }
 
 // echoesVerifyIDs reports whether the peer's refusal of a verify request carries that request's block id at every level.
 func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }

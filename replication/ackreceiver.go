@@ -36,7 +36,7 @@ func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	c.mod(r, p, ackEvents[k.Code])
 	// A conflicting write of another Primary may be waiting for this ack (conflict.go).
-	c.mayProceed = c.mayProceed || len(c.waiters) > 0 && c.writesReachThirdNodes()
+	c.mayProceed = c.mayProceed || len(c.waiters) > 0 && c.isCluster()
 	return nil
 }
 
@@ -57,7 +57,7 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 		p.setOutOfSync(k.Sector, unit.SectorsOf(uint64(k.Size)))
 		return nil
 	}
-	if c.asksBeforeNewGeneration() {
+	if c.isCluster() {
 		p.dev.newUUID = true // The peer's new disk state comes on the other stream, perhaps later.
 	} else if c.role == state.Primary && p.disk == state.UpToDate {
 		// The peer has lost its disk. That news comes on the other stream, and may never arrive. If we
@@ -120,7 +120,7 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 	if count+others != size {
 		return fmt.Errorf("barrier ack for %d writes of epoch %d, %d were sent", size, number, count+others)
 	}
-	if !c.tracksWhoHasWrites() {
+	if !c.isCluster() {
 		c.ackPeer9(n, first, count)
 	}
 	c.ackEpoch(n, number, first)

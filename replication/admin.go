@@ -247,12 +247,12 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		d.forceResync(cmd)
 		return
 	}
-	if c.judgesDisksByRules() && p != nil && cmd.ClearBitmap && d.unused() {
+	if c.isCluster() && p != nil && cmd.ClearBitmap && d.unused() {
 		d.skipFirstSync(c.random())
 		d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
-	skip := !c.judgesDisksByRules() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
+	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
 	if !skip {
 		for _, q := range d.peerDevices() {
 			if q != nil && q.conn.usable() {
@@ -266,7 +266,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		// has quorum, and every promotion begins one.
 		d.newUUID = d.newUUID || d.place.leads
 		d.chooseOurVersionsForNextResync()
-		d.awaitsNewGeneration()
+		d.beginGenerationIfDue()
 		c.reply(cmd.ID, state.SSSuccess, "")
 		return
 	}
@@ -338,7 +338,7 @@ func (p *PeerDevice) predatesSkip(w wire.StateWord) bool {
 func (d *Device) forceResync(cmd *Command) {
 	c := d.c
 	c.request("force-resync", func(s *resource.State) { d.of(s).Move(state.UpToDate) })
-	if c.asksBeforeNewGeneration() {
+	if c.isCluster() {
 		d.beginForcedGeneration()
 	} else {
 		d.newCurrent(c.random(), d.fullSyncToPeers)

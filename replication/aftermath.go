@@ -23,7 +23,7 @@ func (c *Core) after(ch *change) {
 			}
 		}
 		d.after(ch.old.Volumes[k].Disk, ch.is.Volumes[k].Disk)
-		if ch.old.Role != state.Primary && ch.is.Role == state.Primary && c.beginsGenerationsAtOnce() {
+		if ch.old.Role != state.Primary && ch.is.Role == state.Primary && !c.isCluster() {
 			d.promotedAlone()
 		}
 	}
@@ -136,7 +136,7 @@ func (m *peerDeviceChange) mayRefuse(role state.Role) bool {
 
 // afterRepl begins or ends the bookkeeping of a resync or a verify when the replication state changes.
 func (p *PeerDevice) afterRepl(was, is state.Repl) {
-	if was != is && !p.dev.c.onlyTargetEndsResync() {
+	if was != is && !p.dev.c.isCluster() {
 		p.finishLeft(was, is)
 	}
 	if was.Syncing() && !is.Syncing() || was == state.WFSyncUUID && is < state.WFSyncUUID {
@@ -148,7 +148,7 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 	if was != is && is.Syncing() {
 		p.resyncMoved(was, is)
 	}
-	if was == state.StartingSyncS && is <= state.Established && !p.dev.c.choosesResyncsByOffer() {
+	if was == state.StartingSyncS && is <= state.Established && !p.dev.c.isCluster() {
 		p.fullSyncLost()
 	}
 	if was != is && is == state.Ahead {

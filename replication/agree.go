@@ -158,7 +158,7 @@ func (c *Core) peerPromotes(n *Connection, p *PeerDevice, raises bool) state.RV 
 	}
 	c.request("peer promotes", func(s *resource.State) {
 		n.of(s).Role = state.Primary
-		if raises && !c.judgesDisksByRules() {
+		if raises && !c.isCluster() {
 			p.of(s).Disk = state.UpToDate
 		}
 	})
@@ -182,7 +182,7 @@ func (c *Core) peerDisconnects(n *Connection, w twopc.Request) state.RV {
 	n.agreedDown, n.link.peerPledged = true, w.OutdatesSelf
 	c.request("peer disconnects", func(s *resource.State) {
 		n.eachPeerDevice(func(p *PeerDevice) {
-			if w.OutdatesSelf && (p.disk > state.Inconsistent || p.disk == state.Inconsistent && !c.excusesAbsentNodes()) {
+			if w.OutdatesSelf && (p.disk > state.Inconsistent || p.disk == state.Inconsistent && !c.isCluster()) {
 				p.of(s).Disk = state.Outdated
 			}
 			if w.OutdatesPeer && p.dev.disk > state.Outdated {

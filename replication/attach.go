@@ -78,13 +78,13 @@ func (d *Device) adoptDisk(cmd *Command) {
 	d.applyFullSync()
 	d.checkTallyAtAttach()
 	d.negotiated, d.negPeer = d.diskByFlags()
-	if !c.inUse() && !c.usesStamps() && (d.wroteWithoutDisk || d.isBehindPeer()) {
+	if !c.inUse() && !c.isCluster() && (d.wroteWithoutDisk || d.isBehindPeer()) {
 		// We know that newer data exist. The disk is Outdated at once, because the handshake may never come.
 		d.negotiated = min(d.negotiated, state.Outdated)
 	}
 	d.meta.dirty, d.client = true, false
 	c.considerCluster()
-	if c.usesStamps() {
+	if c.isCluster() {
 		d.attachedInCluster()
 	}
 	c.request("attach", d.leaveAttaching)
@@ -139,7 +139,7 @@ func (d *Device) staysClear() bool {
 // never sends that packet, so the other volumes keep their connection.
 func (d *Device) restartHandshake() {
 	for _, p := range d.peerDevices() {
-		if p == nil || d.c.choosesResyncsByOffer() || !p.conn.usable() || !p.introduced || p.established() || p.late {
+		if p == nil || d.c.isCluster() || !p.conn.usable() || !p.introduced || p.established() || p.late {
 			continue
 		}
 		p.attachedSince = true
@@ -191,7 +191,7 @@ func (d *Device) splitBrainReason() string {
 	if p == nil || !d.c.inUse() || d.continuesShownData(d.ids.Current()) {
 		return ""
 	}
-	if kin := p.exchange().said; d.c.choosesResyncsByOffer() && kin != nil && d.descent().KinTo(kin) <= uuid9.Older {
+	if kin := p.exchange().said; d.c.isCluster() && kin != nil && d.descent().KinTo(kin) <= uuid9.Older {
 		return ""
 	}
 	in := p.handshakeInput(p.disk, p.conn.role)
@@ -232,7 +232,7 @@ func (d *Device) leaveAttaching(s *resource.State) {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.state < state.Connected {
 			p.of(s).Disk = d.negPeer
-			if d.c.excusesAbsentNodes() && p.excused {
+			if d.c.isCluster() && p.excused {
 				p.of(s).Disk = state.Outdated
 			}
 		}
@@ -242,7 +242,7 @@ func (d *Device) leaveAttaching(s *resource.State) {
 // forgetUnseen takes back a generation that may have reached the disk just as the disk failed. The peers that
 // went on know only the generation before it.
 func (d *Device) forgetUnseen(s *md.Superblock) {
-	if d.unseen == 0 || !d.c.beginsGenerationsAtOnce() || !uuid.Same(s.CurrentUUID, d.unseen) {
+	if d.unseen == 0 || d.c.isCluster() || !uuid.Same(s.CurrentUUID, d.unseen) {
 		return
 	}
 	for i := range s.Peers {

@@ -90,7 +90,7 @@ func (c *Core) chunkSent(conn ConnIndex) {
 // onBitmap merges a packet of the peer's bitmap into ours. Mirrors receive_bitmap.
 func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 	d := p.dev
-	if d.bm == nil || p.slot < 0 || d.disk <= state.Failed && c.choosesResyncsByOffer() {
+	if d.bm == nil || p.slot < 0 || d.disk <= state.Failed && c.isCluster() {
 		return nil // The loss of our disk has ended the exchange, and this may be the rest of a bitmap.
 	}
 	if !p.recv.active {

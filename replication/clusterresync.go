@@ -294,7 +294,7 @@ func (p *PeerDevice) caughtUp() bool {
 // noteSourcePosition notes that our disk may have the content of all writes that the source has counted so far. The
 // resync does not end before our own stamp counts them too.
 func (p *PeerDevice) noteSourcePosition() {
-	if p.dev.c.usesStamps() {
+	if p.dev.c.isCluster() {
 		p.exchange().needs = p.exchange().heard.Stamp.At
 	}
 }

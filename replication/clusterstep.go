@@ -251,7 +251,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 		c.cluster.knownPrimaries = 0 // The Primaries have no data to write to.
 	}
 	isDemoted := c.cluster.knownPrimaries&c.self() != 0 && !c.inUse() && c.electing == 0
-	if isDemoted && m.Change.Link == twopc.Connects && c.transactionsReachThirdNodes() {
+	if isDemoted && m.Change.Link == twopc.Connects && c.isCluster() {
 		// We voted as a Primary, but have been demoted since. Counting a loss makes us ask the cluster who is Primary,
 		// and that transaction tells all nodes our role.
 		c.cluster.losses++
@@ -287,7 +287,7 @@ func (c *Core) noteReach(reach nodes.Set) {
 // is at best Outdated then. The result is only shown to administrators: no rule of quorum or fencing relies on it.
 func (p *PeerDevice) outdatedFarAway() bool {
 	c, m := p.dev.c, &p.dev.c.cluster
-	if !c.transactionsReachThirdNodes() || p.conn.net.Fencing != FPDontCare {
+	if !c.isCluster() || p.conn.net.Fencing != FPDontCare {
 		return false // Under a fencing policy, Outdated means that the handler has said so.
 	}
 	informed := m.knownPrimaries == c.self() && m.lastReach&p.conn.node() != 0 && m.lossesAnswered == m.losses

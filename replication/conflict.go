@@ -77,7 +77,7 @@ func (p *PeerDevice) seqTimer() int64 {
 func (p *PeerDevice) endSeqWait() {
 	c := p.dev.c
 	for _, w := range p.seqWait {
-		if r := c.preqs.reqs[w.idx]; c.usesStamps() && c.role != state.Primary {
+		if r := c.preqs.reqs[w.idx]; c.isCluster() && c.role != state.Primary {
 			c.startPeerReq(r)
 		} else {
 			c.putPeerReq(r)
@@ -108,7 +108,7 @@ func (c *Core) decide(r *peerReq) {
 		c.putPeerReq(r)
 	case !found:
 		c.startPeerReq(r)
-	case covered && r.flags&wire.DPFUA == 0 && !c.writesReachThirdNodes():
+	case covered && r.flags&wire.DPFUA == 0 && !c.isCluster():
 		c.turnDown(r, wire.PSuperseded)
 	// The peer must also retry if its write is more durable than ours (FUA), or if a third node may have done
 	// the two writes in the other order.
@@ -263,7 +263,7 @@ func (r *Request) failsForQuorum() bool { return r.dev.c.failsWithoutQuorum() &&
 // markUnrepeated sets the bits of a write that lost a conflict and fails before it was tried again.
 func (r *Request) markUnrepeated() {
 	d := r.dev
-	if p := d.onlyPeer(); p != nil && !d.c.tracksWhoHasWrites() && d.attached() {
+	if p := d.onlyPeer(); p != nil && !d.c.isCluster() && d.attached() {
 		p.setOutOfSync(r.sector, r.sectors())
 		d.countAsCrashed()
 	}

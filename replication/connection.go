@@ -99,8 +99,8 @@ type sendEpoch struct {
 	cachedAt uint32 // The last epoch with such a write.
 }
 
-// mayCache notes that the peer has done a write of this epoch, but has not reported it as stable.
-func (e *sendEpoch) mayCache(epoch uint32) {
+// noteCached notes that the peer has done a write of this epoch, but has not reported it as stable.
+func (e *sendEpoch) noteCached(epoch uint32) {
 	if !e.cached || int32(epoch-e.cachedAt) > 0 {
 		e.cached, e.cachedAt = true, epoch
 	}

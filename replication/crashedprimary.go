@@ -45,7 +45,7 @@ func (p *PeerDevice) yieldsToCrashedPrimary() bool {
 	d, n := p.dev, p.conn
 	peerDisk, err := p.peerDiskOf(p.exchange().connectState.Disk())
 	said, known := d.ids.Heard(int(n.peer))
-	if err != nil || !known || d.c.choosesResyncsByOffer() || p.established() || n.net.Protocol == ProtocolC || min(d.disk, peerDisk) < state.Consistent {
+	if err != nil || !known || d.c.isCluster() || p.established() || n.net.Protocol == ProtocolC || min(d.disk, peerDisk) < state.Consistent {
 		return false
 	}
 	peerMayHaveMore := said.Flags&uuid.FlagCrashedPrimary != 0 && said.Bitmap == 0 && uuid.Same(said.Current, d.ids.Current())

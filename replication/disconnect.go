@@ -193,7 +193,7 @@ func (c *Core) pauseAsReplacedPrimary() {
 // again at once, and its requests would wait for the same disk once more.
 func (n *Connection) storeStateAfterLoss(d *Device) {
 	owes := d.place.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
-	if !owes || n.c.inUse() || !n.c.asksBeforeNewGeneration() {
+	if !owes || n.c.inUse() || !n.c.isCluster() {
 		d.meta.sync(nil)
 		return
 	}

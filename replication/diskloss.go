@@ -355,7 +355,7 @@ func (d *Device) lastFlush() bool {
 // we still had a disk. A peer that announced itself as Inconsistent is left out: we have seen the end of its resync but
 // the peer has not, so the UUID that it announced does not name its data.
 func (d *Device) exposePeer() {
-	if p := d.upToDatePeer(); p != nil && !d.c.primaryChoosesData() {
+	if p := d.upToDatePeer(); p != nil && !d.c.isCluster() {
 		if said, ok := d.ids.Heard(int(p.conn.peer)); ok && said.Flags&uuid.FlagInconsistent == 0 {
 			d.ids.Expose(said.Current)
 		}

@@ -25,7 +25,7 @@ func (c *Core) foldEpoch() {
 		return
 	}
 	before := e.writes
-	if !c.tracksWhoHasWrites() && len(c.waiters) == 0 {
+	if !c.isCluster() && len(c.waiters) == 0 {
 		c.tl.walk(func(r *Request) bool {
 			if p := r.dev.onlyPeer(); p != nil && p.mayFold(r) {
 				p.fold(r) // This frees r or a request that the walk has already passed.

@@ -84,7 +84,7 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 // generation, from a resync whose end we have missed. Without the bitmap UUID only a new generation can show that
 // the peer lacks writes, so a generation begins if the peer may lack some.
 func (d *Device) partFromForgottenPeer(hadMarks bool) {
-	if !d.c.beginsGenerationsAtOnce() || d.ids.Toward(-1).Bitmap == 0 {
+	if d.c.isCluster() || d.ids.Toward(-1).Bitmap == 0 {
 		return
 	}
 	d.ids.DropBitmap(-1)

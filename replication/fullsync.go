@@ -33,7 +33,7 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	if !source {
 		p.exchange().resyncFailed = false // The administrator wants it to be tried again.
 	}
-	switch ours := c.choosesResyncsByOffer() && p.conn.sendsStandings(); {
+	switch ours := c.isCluster() && p.conn.sendsStandings(); {
 	case ours && source:
 		p.choose(true)
 	case ours && d.aheadOfFollowers():
@@ -141,12 +141,12 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 func (d *Device) invalidate(cmd *Command) {
 	c := d.c
 	p := d.connectedPeer()
-	if c.resyncsInvolveThirdNodes() {
+	if c.isCluster() {
 		p = cmp.Or(d.directLeader(), d.upToDatePeer(), p)
 	}
-	if n := c.connOf(cmd.Peer); cmd.FromPeer && c.resyncsInvolveThirdNodes() && n != nil {
+	if n := c.connOf(cmd.Peer); cmd.FromPeer && c.isCluster() && n != nil {
 		p = d.peers[n.idx]
-	} else if cmd.FromPeer && c.resyncsInvolveThirdNodes() {
+	} else if cmd.FromPeer && c.isCluster() {
 		c.reply(cmd.ID, state.SSUnknownError, fmt.Sprintf("no connection to node %d", cmd.Peer))
 		return
 	}
@@ -181,7 +181,7 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 		return
 	}
 	c.request("invalidate-remote", func(s *resource.State) { p.of(s).Disk = state.Inconsistent })
-	if d := p.dev; d.newUUID && c.beginsGenerationsAtOnce() && d.disk == state.UpToDate && d.peerHasOurs() {
+	if d := p.dev; d.newUUID && !c.isCluster() && d.disk == state.UpToDate && d.peerHasOurs() {
 		d.newUUID = false // The new generation was put off until I/O is resumed, but without it nothing would be resynced.
 		d.newCurrentUUID(nil)
 	}

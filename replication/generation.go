@@ -91,7 +91,7 @@ func (d *Device) beginPostponedGeneration() {
 // before that disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent
 // to a disk that is attached again, so it must not pass for equal.
 func (p *PeerDevice) beginGenerationIfLeftBehind() {
-	if d := p.dev; d.newUUID && d.c.beginsGenerationsAtOnce() && p.established() && !p.disk.HasData() && p.weight() > 0 {
+	if d := p.dev; d.newUUID && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
 		d.beginPostponedGeneration()
 	}
 }
@@ -100,7 +100,7 @@ func (p *PeerDevice) beginGenerationIfLeftBehind() {
 // generation if the peer has not got the write. That peer may have this generation all the same, from a resync
 // whose end we have missed.
 func (d *Device) noteWriteWithoutPeer(r *Request) {
-	if p := d.onlyPeer(); d.c.beginsGenerationsAtOnce() && (p == nil || r.net[p.conn.idx]&netOK == 0) {
+	if p := d.onlyPeer(); !d.c.isCluster() && (p == nil || r.net[p.conn.idx]&netOK == 0) {
 		d.wroteAloneIn = d.ids.Exposed
 	}
 }
@@ -227,7 +227,7 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 // claimBitmap gives the volume a bitmap UUID toward a peer of our own generation that has dirty bits, such as
 // those of new space. If the connection breaks before they are resynced, the next handshake then finds them.
 func (p *PeerDevice) claimBitmap() {
-	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.choosesResyncsByOffer() {
+	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.isCluster() {
 		d.ids.Claim(int(p.conn.peer), d.c.random())
 		d.meta.sync(nil)
 	}

@@ -83,7 +83,7 @@ func (d *Device) feedsAllPeers() bool {
 func (d *Device) beginWhileWhole() {
 	pl := &d.place
 	if d.newUUID && d.recorded() && pl.leads && !pl.awaitsFollowers && pl.stage == cluster.Idle && d.feedsAllPeers() {
-		d.awaitsNewGeneration()
+		d.beginGenerationIfDue()
 	}
 }
 
@@ -94,7 +94,7 @@ func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
 	c, gen, losses := d.c, d.ids.Exposed, d.c.cluster.losses
 	d.meta.sync(func(ok bool) {
 		unseen := c.neighbour() == nil && c.cluster.losses == losses && d.ids.Exposed == gen
-		if ok && unseen && c.asksBeforeNewGeneration() && !c.countsVotes() && d.place.leads && d.place.stage == cluster.Idle {
+		if ok && unseen && c.isCluster() && !c.countsVotes() && d.place.leads && d.place.stage == cluster.Idle {
 			d.newUUID = false
 		}
 		then(ok)

@@ -174,7 +174,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 func (p *PeerDevice) handshakeInput(real state.Disk, role state.Role) uuid.Input {
 	d, n := p.dev, p.conn
 	conflict := uuid.Policy(n.net.RRConflict)
-	if d.c.resuming && n.allowsTwoPrimaries() && (role == state.Primary || d.c.primaryChoosesData() && p.hasDataOfOtherPrimary()) {
+	if d.c.resuming && n.allowsTwoPrimaries() && (role == state.Primary || d.c.isCluster() && p.hasDataOfOtherPrimary()) {
 		conflict = uuid.ASBViolently // Our applications are waiting, and the other Primary's have gone on in the meantime.
 	}
 	return uuid.Input{

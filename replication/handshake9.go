@@ -42,7 +42,7 @@ func (n *Connection) beginConnectTransaction() {
 // introduce9 sends the peer everything that it needs to compare our volumes with its own.
 func (n *Connection) introduce9() {
 	n.told = n.c.role
-	if n.c.resuming && n.c.transactionsReachThirdNodes() {
+	if n.c.resuming && n.c.isCluster() {
 		n.told = state.Primary // A node that is resuming as Primary counts as Primary in the transaction.
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
@@ -83,7 +83,7 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if n.anyPeerDevice((*PeerDevice).yieldsToCrashedPrimary) {
 		return
 	}
-	if n.anyPeerDevice((*PeerDevice).prefersCurrentData) {
+	if n.anyPeerDevice((*PeerDevice).switchToCurrentData) {
 		n.fail(state.NetworkFailure, "our disk has turned out to be old: connecting anew")
 		return
 	}
@@ -94,11 +94,11 @@ func (c *Core) voteOnConnect(n *Connection) {
 			why = r
 		}
 	})
-	if why != "" && c.primaryChoosesData() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
+	if why != "" && c.isCluster() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
 		n.fail(state.NetworkFailure, "our generation has changed during the handshake: connecting anew")
 		return
 	}
-	if c.primaryChoosesData() && n.waitsForDemotion(why) {
+	if c.isCluster() && n.waitsForDemotion(why) {
 		return
 	}
 	temporary := misfit{why: why, mayGrow: true}
@@ -206,7 +206,7 @@ func (p *PeerDevice) conflictReason() string {
 	if err != nil {
 		return err.Error()
 	}
-	if c.primaryChoosesData() && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.isPastExposed() {
+	if c.isCluster() && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.isPastExposed() {
 		return fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.ids.Exposed)
 	}
 	if p.exchange().said == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
@@ -255,7 +255,7 @@ func (n *Connection) joined() {
 			n.endForMisfit(m)
 			return
 		}
-		if said := p.exchange().said; n.comparesDirtyBits() && !(c.choosesResyncsByOffer() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
+		if said := p.exchange().said; n.comparesDirtyBits() && !(c.isCluster() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
 			p.sent.DirtyBits == 0 && p.exchange().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
 			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
 			return
@@ -266,7 +266,7 @@ func (n *Connection) joined() {
 	})
 	n.peerDiscard = false // The flag is valid for this handshake only. Otherwise it would reverse a later resync.
 	n.tellRole()
-	if c.choosesResyncsByOffer() && n.usable() {
+	if c.isCluster() && n.usable() {
 		n.discardOnce, n.refused = false, false
 	}
 }
@@ -291,15 +291,15 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 	if !p.established() {
 		l.Missed(&p.exchange().told, p.exchange().said)
 	}
-	if !n.c.judgesDisksByRules() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
+	if !n.c.isCluster() && in.Attaching && in.Self.Disk > state.Inconsistent && p.established() {
 		in.Self.Disk = state.Consistent // The peer counts our disk as Consistent, and we must conclude the same.
 	}
 	out, v := uuid9.Handshake(l, &p.exchange().told, p.exchange().said, in)
 	out.OverChanges = n.isUrbdPair() && v.Rule != "lost-disk" && uuid9.OverChanges(&out, in)
-	if n.c.resyncsInvolveThirdNodes() && out.Reason == uuid.ReasonInconsistentSource {
+	if n.c.isCluster() && out.Reason == uuid.ReasonInconsistentSource {
 		out.Action = uuid.BecomeSource // The source begins once it has got its missing data from a third node.
 	}
-	if n.c.resyncsInvolveThirdNodes() && (v.Rule == "sync-source-missed-finish" && in.Self.Disk != state.UpToDate ||
+	if n.c.isCluster() && (v.Rule == "sync-source-missed-finish" && in.Self.Disk != state.UpToDate ||
 		v.Rule == "sync-target-peer-missed-finish" && in.Peer.Disk != state.UpToDate) {
 		return uuid.Outcome{} // The node that keeps the bitmap for the other must first get all data from a third node.
 	}

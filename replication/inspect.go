@@ -59,7 +59,7 @@ func (c *Core) CheckInvariants() error {
 	}
 	for _, d := range c.vols {
 		err := d.ledger.rules.Check()
-		if err == nil && c.judgesDisksByRules() {
+		if err == nil && c.isCluster() {
 			err = d.checkClusterRules()
 		}
 		if err != nil {
@@ -131,7 +131,7 @@ func (c *Core) DumpState() string {
 			if p != nil {
 				fmt.Fprintf(&b, "    rs active %v finishing %v pos %d again %v reqs %d failed %d credit %d out %d\n", p.rs.active, p.rs.finishing, p.rs.pos,
 					p.rs.again, len(p.rs.reqs), p.rs.failed, p.rs.credit, p.rs.sectOut)
-				if c.usesStamps() && p.established() {
+				if c.isCluster() && p.established() {
 					w := p.exchange()
 					fmt.Fprintf(&b, "      to %d: %v\n      from it: %v\n      marked %d doubts %v offered %v course %d\n", p.conn.peer, p.ourStanding(), p.peerStanding(), p.lastMarkedAt, p.dirtyInSameGeneration, w.offer.Received, w.kernel.Resync)
 				}

@@ -255,7 +255,7 @@ func (d *Device) pingKernels() {
 // its extent. A kernel keeps its bits toward third nodes for an extent until the source says which nodes have
 // the same data there. A kernel source says so when its target reports the extent.
 func (p *PeerDevice) tellInSync(at unit.Sector) {
-	if p.dev.c.resyncsInvolveThirdNodes() && p.repl.Syncing() && at < p.dev.size {
+	if p.dev.c.isCluster() && p.repl.Syncing() && at < p.dev.size {
 		p.tellExtent(unit.ExtentOf(at))
 	}
 }

@@ -49,7 +49,7 @@ func (p *PeerDevice) hearLeftBehindFlag(w wire.StateWord) {
 // reportsLeavingBehind reports whether the two nodes are a pair that uses the report described at the top of this
 // file. In a cluster the Primary begins the generation itself, and waits until all followers have stored it.
 func (p *PeerDevice) reportsLeavingBehind() bool {
-	return p.dev.c.beginsGenerationsAtOnce() && p.conn.tellsOfDisksLeftBehind()
+	return !p.dev.c.isCluster() && p.conn.tellsOfDisksLeftBehind()
 }
 
 // servesDisklessPrimary reports whether the peer is a Primary without a disk that has accepted our data.
@@ -67,7 +67,7 @@ func (p *PeerDevice) isLeftBehind() bool {
 
 // reportLeftBehind sends the reports that are due.
 func (c *Core) reportLeftBehind() {
-	if !c.beginsGenerationsAtOnce() {
+	if c.isCluster() {
 		return
 	}
 	for _, d := range c.vols {

@@ -70,7 +70,7 @@ func (p *PeerDevice) markThirds(from, n unit.Sector) (newly uint64) {
 // markThirdsAhead marks toward all other nodes every block that a resync from this peer is going to bring.
 // These bits must be on disk before the resync writes anything.
 func (p *PeerDevice) markThirdsAhead() {
-	if d := p.dev; !d.c.resyncsInvolveThirdNodes() && d.absent == 0 || p.slot < 0 {
+	if d := p.dev; !d.c.isCluster() && d.absent == 0 || p.slot < 0 {
 		return
 	}
 	slot := slotBits{p.dev.bm, p.slot}

@@ -253,7 +253,7 @@ func (p *PeerDevice) source() bool { return p.dev.source() == p }
 func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Outcome {
 	w := p.exchange()
 	in := p.handshakeInput(disk, role)
-	if !p.conn.sendsStandings() || !p.dev.c.choosesResyncsByOffer() {
+	if !p.conn.sendsStandings() || !p.dev.c.isCluster() {
 		return p.compare9(&in)
 	}
 	in.Peer.Announced, _ = p.dev.ids.Heard(int(p.conn.peer))

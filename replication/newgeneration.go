@@ -15,9 +15,9 @@ import (
 // it begins a new generation, and waits until all followers have that generation on disk.
 // cluster.NewGeneration decides each step.
 
-// awaitsNewGeneration reports whether a write has to wait for a new generation, and starts one if it is due. A new
-// generation is due when a node that will not get the write may have the present one.
-func (d *Device) awaitsNewGeneration() bool {
+// beginGenerationIfDue starts a new generation if one is due, and reports whether a generation is being begun, by this
+// call or an earlier one. A new generation is due when a node that will not get the next write may have the present one.
+func (d *Device) beginGenerationIfDue() (isUnderWay bool) {
 	c := d.c
 	if d.place.stage == cluster.Idle && d.newUUID && c.role == state.Primary && d.mayGoOnAlone() {
 		d.place.stage = cluster.Wanted
@@ -114,7 +114,7 @@ func (p *PeerDevice) holdsUp() bool {
 // refusal travels on the control stream and may overtake the state that says so. The request therefore
 // waits for a new generation, and the peer counts as lacking data until it has said where it stands.
 func (p *PeerDevice) refused(r *Request) {
-	if d := p.dev; d.c.asksBeforeNewGeneration() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsStandings() {
+	if d := p.dev; d.c.isCluster() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsStandings() {
 		d.newUUID = true
 		p.exchange().serial++
 		d.c.markRulesDue()

@@ -24,7 +24,7 @@ func (d *Device) syncNewSpace(primaries, from, to nodes.Set) {
 		from, to = primaries, 0
 	}
 	for _, p := range d.peerDevices() {
-		if p == nil || p.slot < 0 || d.c.choosesResyncsByOffer() && (p.conn.sendsStandings() || d.source() != nil) {
+		if p == nil || p.slot < 0 || d.c.isCluster() && (p.conn.sendsStandings() || d.source() != nil) {
 			continue
 		}
 		switch peer, ready := int(p.conn.peer), p.repl == state.Established && p.disk.HasData() && d.disk.HasData(); {
@@ -78,7 +78,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		if q == nil || change == sizeUnchanged || !q.established() || !q.conn.usable() {
 			continue
 		}
-		if q.repl == state.WFBitMapS && d.c.choosesResyncsByOffer() && q.conn.sendsStandings() {
+		if q.repl == state.WFBitMapS && d.c.isCluster() && q.conn.sendsStandings() {
 			// The peer may have changed its size before our bitmap arrived, and would wait for the rest of it.
 			q.conn.fail(state.NetworkFailure, "the size changed during an exchange of bitmaps: connecting anew")
 			continue
@@ -110,7 +110,7 @@ func (d *Device) repeatHandshakes(except *PeerDevice) {
 // grewInCluster has the urbd nodes of a cluster synchronise new space as they do any other difference. Of the disks
 // that a Primary writes to, one stays UpToDate: the Primary's own, or else the one with the lowest node-id.
 func (d *Device) grewInCluster() {
-	if !d.c.choosesResyncsByOffer() || d.disk <= state.Inconsistent || d.place.leads {
+	if !d.c.isCluster() || d.disk <= state.Inconsistent || d.place.leads {
 		return
 	}
 	if !d.place.follows {
@@ -164,7 +164,7 @@ func (d *Device) resizeWaits() bool {
 // a change. The sizes differ if the initiator of a resize was lost after we got its commit and before the
 // peer did.
 func (d *Device) completeResize() {
-	if !d.c.sizesInvolveThirdNodes() || !d.attached() {
+	if !d.c.isCluster() || !d.attached() {
 		return
 	}
 	for p := range d.members() {

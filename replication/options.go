@@ -62,7 +62,7 @@ type ResOpts struct {
 	ForceSecondary bool   // on-suspended-primary-outdated is force-secondary: see StOutrun.
 	TwoPCTimeout   uint32 // twopc-timeout, in 0.1 s. 0 means the default.
 	TwoPCRetry     uint32 // twopc-retry-timeout, in 0.1 s. 0 means the default.
-	PeerAckDelay   uint32 // peer-ack-delay, in ms. Only a value above the default has an effect: see holdsPeerAcks.
+	PeerAckDelay   uint32 // peer-ack-delay, in ms. Only a value above the default has an effect: see putOffPeerAcks.
 	PeerAckWindow  uint32 // peer-ack-window, in sectors.
 }
 

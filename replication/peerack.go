@@ -25,7 +25,7 @@ type ownWrites struct {
 	first int
 	next  int // The index of the write that is likely to finish next.
 
-	heldUpTo  uint64 // The dagtag of our last write when holdsPeerAcks last looked.
+	heldUpTo  uint64 // The dagtag of our last write when putOffPeerAcks last looked.
 	heldUntil int64  // When peer-ack-delay has passed since that write.
 }
 
@@ -39,7 +39,7 @@ type ownWrite struct {
 
 // owePeerAck notes a write for which the peers of a cluster must get a P_PEER_ACK.
 func (c *Core) owePeerAck(r *Request) {
-	if c.tracksWhoHasWrites() {
+	if c.isCluster() {
 		c.own.list = append(c.own.list, ownWrite{dagtag: r.dagtag, vol: r.dev.vol})
 	}
 }
@@ -79,11 +79,11 @@ func (c *Core) noteWhoHasWrite(r *Request) {
 	}
 }
 
-// holdsPeerAcks reports whether the P_PEER_ACK for the finished writes is put off. A cluster sends it at once
+// putOffPeerAcks puts the P_PEER_ACK for the finished writes off, and reports whether it did. A cluster sends it at once
 // unless an administrator has raised peer-ack-delay. The packet then waits until nothing has been written for
 // that long, or until peer-ack-window is full. It never waits if a demotion, a resync or a second Primary
 // depends on it.
-func (c *Core) holdsPeerAcks() bool {
+func (c *Core) putOffPeerAcks() bool {
 	q, opts := &c.own, &c.cfg.Options
 	delay := int64(opts.PeerAckDelay) * 1e6
 	if delay <= peerAckDelay || q.first == len(q.list) || c.role != state.Primary || c.demoting {
@@ -248,7 +248,7 @@ func (p *PeerDevice) namedSecondWriter() bool {
 // advancePeerPosition advances our copy of the peer's dagtag and stamp by one write, whether or not we can do that write.
 func (p *PeerDevice) advancePeerPosition(sectors unit.Sector) {
 	p.conn.got.dagtag += uint64(sectors)
-	if p.dev.c.usesStamps() {
+	if p.dev.c.isCluster() {
 		s := &p.exchange().heard
 		s.Stamp.At++
 		s.Sure++
@@ -396,7 +396,7 @@ func (n *Connection) sendLateAck() {
 // lateAckTimer sends the delayed P_PEER_ACK when it is due. If the resource has become a cluster it sends the
 // packet at once, so that it precedes the cluster's own acks. It returns the next deadline, or 0.
 func (n *Connection) lateAckTimer() int64 {
-	if due := n.link.ack.due; due != 0 && (n.c.now >= due || n.c.tracksWhoHasWrites()) {
+	if due := n.link.ack.due; due != 0 && (n.c.now >= due || n.c.isCluster()) {
 		n.sendLateAck()
 	}
 	return n.link.ack.due

@@ -283,7 +283,7 @@ func (p *PeerDevice) gen() uuid.Gen { return p.dev.ids.Toward(int(p.conn.peer)) 
 // are also sent in StartingSyncS: the peer of a full sync may not have heard our consent yet, and still
 // counts its disk as UpToDate.
 func (p *PeerDevice) wantsData() bool {
-	if p.dev.c.resyncsInvolveThirdNodes() && p.repl == state.Established && p.disk == state.Inconsistent {
+	if p.dev.c.isCluster() && p.repl == state.Established && p.disk == state.Inconsistent {
 		return !p.hasMissedGrowth() // A third node may be synchronising the peer, but only if both have one size.
 	}
 	return p.disk == state.UpToDate && p.established() && p.repl != state.Ahead ||

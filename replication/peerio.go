@@ -92,7 +92,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if d.findings.IsWatching() && r.op != OpRead && !d.endFindingsForWrite(r.sector, r.end()) {
 		return false
 	}
-	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.resyncsInvolveThirdNodes() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
+	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.isCluster() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
 		return false
 	}
 	d.local++
@@ -153,7 +153,7 @@ func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 	}
 	if errno != 0 {
 		// If a Primary without a disk has written this, our disk has the only copy.
-		d.ioError(r.op != OpRead && (r.p.disk >= state.Inconsistent || c.writesReachThirdNodes() && d.peerServes()))
+		d.ioError(r.op != OpRead && (r.p.disk >= state.Inconsistent || c.isCluster() && d.peerServes()))
 		if r.kind != prOVRead && r.kind != prOVCompare { // A verify reports the failure by a digest of zeroes.
 			c.peerReqFailed(r)
 			return

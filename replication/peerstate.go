@@ -70,7 +70,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if conn == state.Ahead && (p.dev.disk != state.Negotiating || p.answered) {
 		next = state.Behind
 	}
-	if p.wantsHandshake(w, real, conn) {
+	if p.decideOnHandshake(w, real, conn) {
 		if raw, _ := state.DiskFrom84(w.Disk()); raw == state.Negotiating && p.established() {
 			p.sent = p.announced(0)              // The peer is about to be told exactly this.
 			p.rs.answers.overtake(0, p.dev.size) // Late acks are about the disk that the peer had before.
@@ -142,7 +142,7 @@ func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 	if p.slot >= 0 || !p.dev.attached() || disk < state.Negotiating {
 		return false
 	}
-	if d := p.dev; d.c.clientsMayGetDisks() && p.conn.sendsStandings() && d.super.Version == md.V09 {
+	if d := p.dev; d.c.isCluster() && p.conn.sendsStandings() && d.super.Version == md.V09 {
 		if d.allotSlot(p, true); p.slot >= 0 {
 			d.countAbsent()
 			d.meta.sync(nil)
@@ -187,8 +187,8 @@ func (p *PeerDevice) endOfResync(w wire.StateWord, real state.Disk, conn state.R
 	return false
 }
 
-// wantsHandshake tells whether generations have to be compared now.
-func (p *PeerDevice) wantsHandshake(w wire.StateWord, real state.Disk, conn state.Repl) bool {
+// decideOnHandshake reports whether generations have to be compared now. That uses up considerResync.
+func (p *PeerDevice) decideOnHandshake(w wire.StateWord, real state.Disk, conn state.Repl) bool {
 	d := p.dev
 	if _, known := d.ids.Heard(int(p.conn.peer)); !known || real < state.Negotiating || d.disk < state.Negotiating {
 		return false

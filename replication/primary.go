@@ -53,7 +53,7 @@ func (d *Device) lead() {
 		ahead := d.crashed && pl.stamp.Rank == standing.Foremost
 		d.announceData(pl.stamp)
 		if ahead {
-			d.awaitsNewGeneration() // Writes that were answered before the crash may be on no other disk.
+			d.beginGenerationIfDue() // Writes that were answered before the crash may be on no other disk.
 		}
 	}
 	if pl.awaitsFollowers && d.anyMember((*PeerDevice).silent) {
@@ -62,7 +62,7 @@ func (d *Device) lead() {
 	for p := range d.members() {
 		p.judgePeer()
 	}
-	if d.awaitsServerChoice() {
+	if d.continueServerChoice() {
 		return
 	}
 	if d.disk == state.UpToDate || pl.leads && d.peerServes() || !d.choose() && (pl.leads || !d.anyMember((*PeerDevice).aboutToServe)) {

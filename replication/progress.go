@@ -16,10 +16,10 @@ func (s *resync) start(p *PeerDevice) {
 	s.renew(p.weight(), p.dev.c.now)
 	s.active, s.entering = true, entering
 	s.csums = p.repl.IsTarget() && p.usesCSums()
-	if p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings() {
+	if p.dev.c.isCluster() && p.conn.sendsStandings() {
 		s.answers.overtake(0, p.dev.size) // The acks of an earlier resync say nothing about the bits of this one.
 	}
-	if p.repl.IsSource() && s.inFlight > 0 && !p.dev.c.onlyTargetEndsResync() && p.conn.usable() {
+	if p.repl.IsSource() && s.inFlight > 0 && !p.dev.c.isCluster() && p.conn.usable() {
 		s.awaitLeftovers(p)
 	}
 }
@@ -63,7 +63,7 @@ func (p *PeerDevice) usesCSums() bool {
 func (p *PeerDevice) resyncMoved(from, to state.Repl) {
 	s, now := &p.rs, p.dev.c.now
 	if !from.Syncing() {
-		markedSinceOffer := s.marked && from == state.WFBitMapS && p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings()
+		markedSinceOffer := s.marked && from == state.WFBitMapS && p.dev.c.isCluster() && p.conn.sendsStandings()
 		s.start(p)
 		s.marked = markedSinceOffer // The target may have stored its bitmap before it heard of those bits.
 	}
@@ -83,7 +83,7 @@ func (p *PeerDevice) resyncMoved(from, to state.Repl) {
 func (p *PeerDevice) stopResync() {
 	p.rs.stop()
 	for _, idx := range p.rs.reqs {
-		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest || r.kind == prRSWrite || p.dev.c.resyncsInvolveThirdNodes() {
+		if r := p.dev.c.preqs.reqs[idx]; r.kind == prRequest || r.kind == prRSWrite || p.dev.c.isCluster() {
 			r.stale = true
 		}
 	}
@@ -119,7 +119,7 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 // announcesVerify reports whether we tell the peer when we enter and leave a verify. In a cluster each node judges
 // the other's disk by itself, so one may leave the verify for a reason that the other does not see.
 func (p *PeerDevice) announcesVerify() bool {
-	return p.dev.c.judgesDisksByRules() && p.conn.usable() && p.conn.sendsStandings()
+	return p.dev.c.isCluster() && p.conn.usable() && p.conn.sendsStandings()
 }
 
 // verifyFrom starts the bookkeeping of a verify. Mirrors set_ov_position.

@@ -41,7 +41,7 @@ func (c *Core) awaitData(r *Request) bool {
 	switch {
 	case c.failIO || !c.inUse():
 		return false
-	case c.restartsRequests() && (c.suspended() || r.dev.place.awaitsFollowers):
+	case c.isCluster() && (c.suspended() || r.dev.place.awaitsFollowers):
 	case c.waitsForData() && r.dev.lacksData():
 		c.request("no data accessible", func(s *resource.State) { s.Susp |= SuspNoData })
 	default:
@@ -67,7 +67,7 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	if d.disk == state.UpToDate {
 		return true
 	}
-	if d.disk != state.Inconsistent || d.bm == nil || d.c.role != state.Primary && d.c.resyncsInvolveThirdNodes() {
+	if d.disk != state.Inconsistent || d.bm == nil || d.c.role != state.Primary && d.c.isCluster() {
 		return false
 	}
 	first, to := unit.Outward(from, end-from)
@@ -76,7 +76,7 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 		if p != nil && p.conn.role == state.Primary && d.c.role == state.Primary {
 			return false
 		}
-		if p != nil && p.slot >= 0 && (!d.c.resyncsInvolveThirdNodes() || p.repl.IsTarget()) && d.bm.Count(p.slot, first, to) > 0 {
+		if p != nil && p.slot >= 0 && (!d.c.isCluster() || p.repl.IsTarget()) && d.bm.Count(p.slot, first, to) > 0 {
 			return false
 		}
 		syncs = syncs || p != nil && p.repl.Syncing() && p.repl.IsTarget() && p.disk == state.UpToDate

@@ -235,7 +235,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 		r.flags &^= wire.DPMaySetInSync
 		r.wantAL = d.hasLog()
 	}
-	if c.tracksWhoHasWrites() {
+	if c.isCluster() {
 		p.notePeerWrite(r)
 		r.wantAL = d.hasLog()
 	} else {
@@ -276,7 +276,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	if k.Code != wire.PDataRequest {
 		kind, refusal = prRSRead, wire.PNegRSDReply
 	}
-	if c.resyncsInvolveThirdNodes() && kind == prRSRead {
+	if c.isCluster() && kind == prRSRead {
 		refusal = wire.PRSCancel // The target will find another source.
 	}
 	servesOldData := d.disk == state.Outdated && kind == prRSRead && p.givesStopgap()
@@ -341,7 +341,7 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	}
 	sourceKeepsBit := p.conn.role != state.Primary && p.conn.sendsStandings() // Any other source clears it at our ack.
 	p.rs.unsaved = p.rs.unsaved || p.conn.targetLeadsResync() && !sourceKeepsBit
-	if c.resyncsInvolveThirdNodes() {
+	if c.isCluster() {
 		p.repeatResyncRequests(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
 	}
 	return nil

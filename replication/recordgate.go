@@ -173,10 +173,10 @@ func (d *Device) hasDataToServe() bool {
 	return d.place.leads && d.ledger.rules.Elected() && d.isCurrent(d.ids.Exposed)
 }
 
-// prefersCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
+// switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
 // the current data. Rule 7 has kept that disk from the applications, so they do not notice the change. It reports
 // whether it has done so.
-func (p *PeerDevice) prefersCurrentData() bool {
+func (p *PeerDevice) switchToCurrentData() bool {
 	d, theirs := p.dev, p.peerStanding()
 	if !d.ledger.unserved || d.disk < state.Inconsistent || d.isCurrent(d.ids.Exposed) || !p.isPastExposed() {
 		return false
@@ -195,7 +195,7 @@ func (p *PeerDevice) prefersCurrentData() bool {
 func (d *Device) takeUpSuccessor() {
 	if d.recorded() && d.place.stage == cluster.Idle && d.place.leads && !d.place.awaitsFollowers && d.successor() != 0 {
 		d.newUUID = true
-		if !d.awaitsNewGeneration() && d.needsDiskInSuccessor() {
+		if !d.beginGenerationIfDue() && d.needsDiskInSuccessor() {
 			d.superHold++
 			d.enterGeneration(d.successor())
 		}
@@ -214,9 +214,9 @@ func (d *Device) needsDiskInSuccessor() bool {
 	return (d.disk == state.UpToDate || d.peerServes()) && d.anyMember(hasNext)
 }
 
-// recordHolds reports whether a request of a Primary has to wait for the record, or for a lease. A request
-// that is going to fail for want of quorum or data does not wait.
-func (d *Device) recordHolds(r *Request) bool {
+// consultRecord renews the lease for a read if that is due, and reports whether a request of a Primary has to wait for the
+// record or for a lease. A request that is going to fail for want of quorum or data does not wait.
+func (d *Device) consultRecord(r *Request) (waits bool) {
 	c, l := d.c, &d.ledger
 	if !d.recorded() {
 		return false

@@ -11,13 +11,36 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file is the only one that knows whether a resource follows the rules of a pair or those of a cluster.
-// It has three parts: the changes from one regime to the other, the events that each regime handles in a
-// way of its own, and the reasons for which shared code differs.
+// This file changes a resource between the rules of a pair and those of a cluster, and hands events to the code of the
+// present regime. Shared code that differs between the two asks isCluster.
 //
 // A pair decides when its two nodes meet, as DRBD does. A resource is a cluster if it has more than two
 // nodes, quorum, or disks of day 0. There nothing is decided by a meeting: each node tells its peers where it
-// stands, and after every change it looks at all of them and does what is due.
+// stands, and after every change it looks at all of them and does what is due. These are the differences:
+//
+//   - Writes. In a cluster a write may go to third nodes, which may do two writes in another order, and share the
+//     writer's epochs. Each node learns who has a write: a Secondary keeps it in its activity log until P_PEER_ACK, and
+//     marks it if the Primary is lost first. In a pair the Primary alone keeps track of what differs.
+//   - Requests. In a cluster a request that no disk could finish goes back to the door, and starts again with the peers
+//     that are there then. A pair keeps it in the transfer log for its only peer.
+//   - Generations. A pair begins one at the event that cuts the peer off, or when I/O is resumed. In a cluster the
+//     Primary asks its peers first, and holds writes until all followers have stored it, because other nodes might go on
+//     without it. Its rules choose the generation that applications see. The bitmap UUID toward a node is kept up to
+//     date also while that node is not configured.
+//   - Disk states. In a cluster they follow from the standings of all nodes, so they may change some time after their
+//     cause, and no node takes a peer's disk state on trust. Stamps tell disks of one generation apart. A pair has only
+//     generations and the flags of the handshake for that.
+//   - Resyncs. In a cluster a resync is offered whenever the standings call for one, and only its target ends it. A disk
+//     may get its resync from one node and its writes from another, so a peer need not know our bits toward it, and a
+//     resync block may be older than a write. A pair chooses only in the sync handshake. It gives every difference a
+//     bitmap UUID, connects anew if something has changed that the handshake did not see, and either node may leave a
+//     resync.
+//   - Transactions. In a cluster they reach nodes that are not our peers, and tell those who is Primary. A pair can repair
+//     a failed transaction by connecting anew.
+//   - Absent nodes. A cluster remembers a node that left Outdated as excused, apart from the state of its disk. Only a
+//     pledge on stable storage makes that safe.
+//   - Sizes and clients. In a cluster a volume's size depends on more nodes than the one that we have just heard from. A
+//     peer may show a disk before our configuration gives it one, because nodes are adjusted in any order.
 
 // considerCluster makes the resource a cluster if it has something that the rules of a pair cannot handle: a
 // third node, quorum, or disks of day 0.
@@ -187,11 +210,11 @@ func (s *resync) progress(p *PeerDevice) {
 	}
 }
 
-// generationDue reports whether the answer to a write that a peer lacks has to wait for a new generation, and
-// starts that generation if it is due.
-func (d *Device) generationDue() bool {
+// beginGenerationForLackedWrite starts the generation that a write which a peer lacks may need, and reports whether the
+// answer to that write has to wait for it.
+func (d *Device) beginGenerationForLackedWrite() (waits bool) {
 	if d.c.cluster.active {
-		return d.awaitsNewGeneration() || d.superHold > 0
+		return d.beginGenerationIfDue() || d.superHold > 0
 	}
 	d.beginPostponedGeneration()
 	return d.superHold > 0
@@ -208,78 +231,8 @@ func (c *Core) countsMajority() bool {
 	return c.cluster.active && c.cfg.Options.Quorum.Nodes == QuorumMajority
 }
 
-// The functions from here on name the reasons for which shared code differs. The write path calls some of
-// them, so they must stay small enough to be inlined.
-
-// isCluster reports the regime itself, for code that shows it or passes it on.
+// isCluster reports whether the resource follows the rules of a cluster. The top of this file says what follows from that.
 func (c *Core) isCluster() bool { return c.cluster.active }
-
-// writesReachThirdNodes reports whether a write may go to more nodes than the two ends of one connection.
-// Those nodes may do two writes in another order, and share the epochs of the writer.
-func (c *Core) writesReachThirdNodes() bool { return c.cluster.active }
-
-// tracksWhoHasWrites reports whether each node learns for each write which other nodes have it. A Secondary
-// then keeps the write in its activity log until P_PEER_ACK, and marks it if the Primary is lost first. In a
-// pair the Primary alone keeps track of what differs.
-func (c *Core) tracksWhoHasWrites() bool { return c.cluster.active }
-
-// usesStamps reports whether stamps tell disks of one generation apart. A pair has only generations and
-// the flags of the handshake for that.
-func (c *Core) usesStamps() bool { return c.cluster.active }
-
-// judgesDisksByRules reports whether disk states follow from the standings of all nodes. They may then change
-// some time after the event that caused it, and no node takes a peer's disk state on trust.
-func (c *Core) judgesDisksByRules() bool { return c.cluster.active }
-
-// primaryChoosesData reports whether the Primary's rules decide which generation applications see. In a
-// pair that is simply the generation of the only good disk.
-func (c *Core) primaryChoosesData() bool { return c.cluster.active }
-
-// asksBeforeNewGeneration reports whether a Primary asks its peers before it begins a generation, and
-// holds writes until all followers have stored it. Other nodes might go on without it otherwise.
-func (c *Core) asksBeforeNewGeneration() bool { return c.cluster.active }
-
-// beginsGenerationsAtOnce reports whether a node begins a generation by itself, at the event that cuts the peer
-// off. While I/O is suspended, the node puts the generation off until I/O is resumed. This is the opposite of
-// asksBeforeNewGeneration.
-func (c *Core) beginsGenerationsAtOnce() bool { return !c.cluster.active }
-
-// restartsRequests reports whether a request that no disk could finish goes back to the door, and starts
-// again with the peers that are there then. A pair keeps it in the transfer log for its only peer.
-func (c *Core) restartsRequests() bool { return c.cluster.active }
-
-// choosesResyncsByOffer reports whether a resync may be offered whenever the standings call for one. A pair
-// chooses only in the sync handshake. It must therefore give every difference a bitmap UUID, and connect anew
-// if something has changed that the handshake did not see.
-func (c *Core) choosesResyncsByOffer() bool { return c.cluster.active }
-
-// resyncsInvolveThirdNodes reports whether a disk may get its resync from one node and its writes from
-// another. Bits toward a peer then need not be known to that peer, and a resync block may be older than a write.
-func (c *Core) resyncsInvolveThirdNodes() bool { return c.cluster.active }
-
-// onlyTargetEndsResync reports whether a resync lasts until its target ends it. In a pair either node may
-// leave a resync, so the other has to cope with what is left of it.
-func (c *Core) onlyTargetEndsResync() bool { return c.cluster.active }
-
-// excusesAbsentNodes reports whether a node that left Outdated is remembered as excused, apart from the
-// state of its disk. Only a pledge on stable storage makes that safe: see pledge.
-func (c *Core) excusesAbsentNodes() bool { return c.cluster.active }
-
-// transactionsReachThirdNodes reports whether nodes that are not our peers take part in transactions, and
-// learn from them who is Primary. A pair can repair a failed transaction by connecting anew.
-func (c *Core) transactionsReachThirdNodes() bool { return c.cluster.active }
-
-// sizesInvolveThirdNodes reports whether a volume's size depends on nodes other than the peer that
-// we have just heard from.
-func (c *Core) sizesInvolveThirdNodes() bool { return c.cluster.active }
-
-// keepsTrackOfFormerPeers reports whether a node's bitmap UUID is kept up to date while that node is not
-// configured.
-func (c *Core) keepsTrackOfFormerPeers() bool { return c.cluster.active }
-
-// clientsMayGetDisks reports whether a peer may show a disk before our configuration gives it one. The nodes of a
-// cluster are adjusted one after the other, in any order.
-func (c *Core) clientsMayGetDisks() bool { return c.cluster.active }
 
 // isUrbdPair reports whether two urbd nodes form a pair. They then behave at every protocol level as they do
 // at level 101, wherever DRBD 9 would do something else.

@@ -89,12 +89,12 @@ func (p *PeerDevice) missed(r *Request) {
 		p.rs.answers.overtake(r.sector, r.end())
 		p.rs.missedWrite = true
 	}
-	if d := p.dev; d.c.usesStamps() && r.isWrite() {
+	if d := p.dev; d.c.isCluster() && r.isWrite() {
 		p.noteMissedWrite(d.place.stamp.At)
 		// If the write was already answered, the peer may have lost an answered write. Normally a new
 		// generation records that. If none may begin, as after secondary --force, our disk has to win within
 		// this generation, like that of a crashed Primary.
-		if r.done && !d.awaitsNewGeneration() && d.newUUID && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
+		if r.done && !d.beginGenerationIfDue() && d.newUUID && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
 			d.crashed = true
 		}
 	}
@@ -118,7 +118,7 @@ func (p *PeerDevice) count(r *Request, was, is rq) {
 		p.pending--
 		p.conn.gotAck()
 		if is.inFlight() && is&ackedStable == 0 {
-			p.conn.out.mayCache(r.epoch)
+			p.conn.out.noteCached(r.epoch)
 			p.hasCached = true
 		}
 	}
@@ -201,7 +201,7 @@ func (c *Core) complete(r *Request) bool {
 	if !ok && r.op == OpRead {
 		return c.retryRead(r)
 	}
-	if c.asksBeforeNewGeneration() && r.op != OpRead && (!ok || !all && d.newUUID && !d.mayGoOnAlone()) {
+	if c.isCluster() && r.op != OpRead && (!ok || !all && d.newUUID && !d.mayGoOnAlone()) {
 		ok = false
 		if !c.failIO && (c.suspended() || d.place.awaitsFollowers) {
 			c.backToDoor(r) // The write is sent again later, to the peers that are there then.
@@ -214,14 +214,14 @@ func (c *Core) complete(r *Request) bool {
 			return false
 		}
 	}
-	if !ok && c.mayStartAnew(r) {
+	if !ok && c.tryStartAnew(r) {
 		return false
 	}
-	if ok && !all && r.op != OpRead && d.generationDue() {
+	if ok && !all && r.op != OpRead && d.beginGenerationForLackedWrite() {
 		r.hold = true
 		return false
 	}
-	if ok && !all && r.isWrite() && c.writesReachThirdNodes() && r.isLackedByGoodDisk() {
+	if ok && !all && r.isWrite() && c.isCluster() && r.isLackedByGoodDisk() {
 		if ok = false; !c.failIO {
 			c.backToDoor(r)
 			return false
@@ -258,9 +258,9 @@ func (r *Request) isLackedByGoodDisk() bool {
 	return r.dev.disk == state.UpToDate && r.local&localOK == 0 || r.dev.anyMember(lacks)
 }
 
-// mayStartAnew gives a write or flush that no disk could do another chance. The request waits for data, or
+// tryStartAnew gives a write or flush that no disk could do another chance. The request waits for data, or
 // starts again if a disk can do it now. The result is false if the request has failed.
-func (c *Core) mayStartAnew(r *Request) bool {
+func (c *Core) tryStartAnew(r *Request) bool {
 	d := r.dev
 	switch {
 	case c.failIO:
@@ -269,7 +269,7 @@ func (c *Core) mayStartAnew(r *Request) bool {
 		return c.awaitData(r)
 	case r.frozen && d.hasData():
 		c.backToDoor(r)
-	case r.alone && c.restartsRequests() && d.hasData():
+	case r.alone && c.isCluster() && d.hasData():
 		c.backToDoor(r) // We have gone over to data that lack the request, although no disk has refused it.
 	case r.op == OpFlush && d.disk < state.UpToDate && d.upToDatePeer() != nil:
 		c.backToDoor(r) // Our disk failed the flush, so the peer's disk counts now.
@@ -372,12 +372,12 @@ func (c *Core) backToDoor(r *Request) {
 	if c.owesBarrierAck(r) && c.reqs.left() > 0 {
 		r.keepNoMore()
 		r = c.successor(r)
-		if c.restartsRequests() {
+		if c.isCluster() {
 			c.nextEpoch() // The epoch must end now, because no answer to a write may ever come to end it.
 		}
 	}
 	for i, p := range d.peerDevices() {
-		if p != nil && c.restartsRequests() && r.net[i].inFlight() && !p.conn.usable() {
+		if p != nil && c.isCluster() && r.net[i].inFlight() && !p.conn.usable() {
 			p.missed(r) // The connection is ending, and connectionLost will no longer find the write in the transfer log.
 		}
 	}

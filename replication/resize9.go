@@ -128,7 +128,7 @@ func (d *Device) sizeFromVotes(cmd *Command, votes *twopc.Message) (unit.Sector,
 	want := minNonZero(d.offer(), cmd.Size)
 	size := minNonZero(want, unit.Sector(votes.Size))
 	absent, some := d.diskOutside(votes.Reachable &^ d.unmeasuredPeers())
-	if p := d.onlyPeer(); !d.c.sizesInvolveThirdNodes() && p != nil && !p.client() && !p.established() {
+	if p := d.onlyPeer(); !d.c.isCluster() && p != nil && !p.client() && !p.established() {
 		absent, some = int(p.conn.peer), true // A pair's meta data need not say that the peer has a disk.
 	}
 	stays := fmt.Sprintf("the volume stays at %d sectors", d.size)

@@ -22,7 +22,7 @@ const rsRequest = 128 << 10
 func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	p.rs.sectOut -= uint64(r.sectors())
 	p.rs.again = true
-	bitMayBeUnstored := p.dev.c.choosesResyncsByOffer() && p.conn.sendsStandings() && (p.rs.logged || p.rs.unsaved || p.dev.place.marksBeingSaved > 0)
+	bitMayBeUnstored := p.dev.c.isCluster() && p.conn.sendsStandings() && (p.rs.logged || p.rs.unsaved || p.dev.place.marksBeingSaved > 0)
 	switch {
 	case ack && p.repl > state.Established && !bitMayBeUnstored:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
@@ -284,7 +284,7 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 		p.dev.pace.acked(p.dev)
 	}
 	if overtaken := p.rs.answers.take(sector); ok && !overtaken {
-		p.isEqual(sector, n)
+		p.takeEqualRange(sector, n)
 	} else if !ok && !p.rs.leftovers {
 		p.rs.failed += uint64(unit.BitsFor(sector+n) - unit.BitOf(sector))
 	}
@@ -292,15 +292,15 @@ func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 	p.rs.progress(p)
 }
 
-// isEqual clears the bits of a range that the target reports as equal to ours. Blocks that our disk failed
+// takeEqualRange clears the bits of a range that the target reports as equal to ours. Blocks that our disk failed
 // to write stay marked, because what we read from them may be older than a write that the target has got
 // meanwhile.
-func (p *PeerDevice) isEqual(sector, n unit.Sector) {
+func (p *PeerDevice) takeEqualRange(sector, n unit.Sector) {
 	unchanged := p.rs.takeUnchanged(sector, sector+n)
 	if p.repl.IsTarget() {
 		return // The news is from an earlier resync. By now our bits name the blocks that we need ourselves.
 	}
-	if p.dev.c.resyncsInvolveThirdNodes() && (p.rs.marked && !unchanged || !p.repl.Syncing()) {
+	if p.dev.c.isCluster() && (p.rs.marked && !unchanged || !p.repl.Syncing()) {
 		return // The target's bits show what it lacks. Ours are cleared when the disks are known to be equal.
 	}
 	p.setInSync(sector, n)

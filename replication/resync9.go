@@ -53,20 +53,20 @@ func (p *PeerDevice) takeFirstGeneration(bitsWritten bool) {
 	if said == nil || !uuid.Same(d.ids.Current(), uuid.JustCreated) {
 		return
 	}
-	if d.c.primaryChoosesData() {
+	if d.c.isCluster() {
 		defer d.ids.Expose(d.ids.Exposed) // Applications see a peer's data, so the exposed generation stays.
 	}
 	if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
 		d.ids.SetCurrent(since, d.c.role == state.Primary)
-	} else if d.c.primaryChoosesData() {
+	} else if d.c.isCluster() {
 		d.ids.SetCurrent(said.Current, d.c.role == state.Primary)
 	}
 }
 
-// mayBegin9 notes that a full sync with us as the target may begin as soon as all bits are set, because no
+// expectFullSync9 notes that a full sync with us as the target may begin as soon as all bits are set, because no
 // P_SYNC_UUID will come. It also forgets the source's last replication state, which may belong to the
 // previous resync; the source has yet to say that this one has begun.
-func (p *PeerDevice) mayBegin9(target bool) {
+func (p *PeerDevice) expectFullSync9(target bool) {
 	if target {
 		p.syncUUID, p.peerRepl = uuid.JustCreated, uint8(state.Established)
 	}

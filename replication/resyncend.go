@@ -34,7 +34,7 @@ func (s *resync) endInPairIfDone(p *PeerDevice) {
 // wait for all acks that are on their way.
 func (p *PeerDevice) targetEnded(disk state.Disk) {
 	s := &p.rs
-	if disk == state.UpToDate && s.asked && !p.dev.c.onlyTargetEndsResync() {
+	if disk == state.UpToDate && s.asked && !p.dev.c.isCluster() {
 		// The target has every block, so what we counted as failed belonged to an earlier resync.
 		// If we took its disk for Inconsistent, we would send it no writes while it is UpToDate.
 		s.failed = 0

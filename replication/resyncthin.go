@@ -253,7 +253,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		return
 	}
 	p := r.p
-	if c.usesStamps() && p.conn.sendsStandings() && !r.orphan && p.conn.usable() {
+	if c.isCluster() && p.conn.sendsStandings() && !r.orphan && p.conn.usable() {
 		p.tell(!p.dev.place.leads) // The target must know which stamp the answer's data belong to.
 	}
 	isAnswered := !r.orphan && p.conn.usable()
@@ -296,7 +296,7 @@ func (c *Core) alreadyInSync(r *peerReq) {
 	if p.dev.pace.watching(c.now) {
 		p.dev.pace.acked(p.dev)
 	}
-	p.isEqual(r.sector, r.sectors())
+	p.takeEqualRange(r.sector, r.sectors())
 	p.rs.same += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
 	p.sendAck(wire.PRSIsInSync, r.sector, r.bytes, r.id)
 	c.putPeerReq(r)

@@ -14,7 +14,7 @@ import (
 
 // replOrWaitingResync returns the replication state, or the paused state of a resync that waits for its turn.
 func (p *PeerDevice) replOrWaitingResync() state.Repl {
-	if p.repl != state.Established || !p.dev.c.choosesResyncsByOffer() {
+	if p.repl != state.Established || !p.dev.c.isCluster() {
 		return p.repl
 	}
 	switch w := p.exchange(); {

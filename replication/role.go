@@ -45,12 +45,12 @@ func (c *Core) promote(cmd *Command) {
 }
 
 func (c *Core) tryPromotion(m *promotion) {
-	if c.judgesDisksByRules() && !m.waited {
+	if c.isCluster() && !m.waited {
 		m.waited = true
 		c.whenOrAt(c.now+twopc.Patience, c.knowsDisks, func() { c.tryPromotion(m) })
 		return
 	}
-	rv := c.mayPromote(m)
+	rv := c.checkPromotion(m)
 	if rv == state.SSNoUpToDateDisk && c.fenceForPromotion(m) {
 		return
 	}
@@ -126,7 +126,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 		return false
 	}
 	m.again = true
-	if c.transactionsReachThirdNodes() { // Make the other nodes check on the Primary now, and not only after we have given it up.
+	if c.isCluster() { // Make the other nodes check on the Primary now, and not only after we have given it up.
 		c.cluster.losses++
 		c.markRulesDue()
 	}
@@ -137,7 +137,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 			until = max(until, n.pingDeadline(c.now)+1e8)
 		}
 	}
-	c.whenOrAt(until, func() bool { return m.rv.OK() && c.mayPromote(m) != state.SSTwoPrimaries }, func() {
+	c.whenOrAt(until, func() bool { return m.rv.OK() && c.checkPromotion(m) != state.SSTwoPrimaries }, func() {
 		m.rv, m.waited = state.SSSuccess, false
 		c.tryPromotion(m)
 	})
@@ -163,7 +163,7 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 	}
 	m.agreed = m.agreed || m.rv.OK()
 	decide := func() { c.decideAfterOrphans(m) }
-	if m.rv.OK() && c.mayPromote(m).OK() {
+	if m.rv.OK() && c.checkPromotion(m).OK() {
 		c.elect(decide)
 		return
 	}
@@ -177,7 +177,7 @@ func (c *Core) decideAfterOrphans(m *promotion) {
 	waits := !c.orphansDone()
 	c.when(c.orphansDone, func() {
 		isStale := waits || c.establishedPeers()&^m.asked != 0
-		if isStale && m.rv.OK() && c.role != state.Primary && c.mayPromote(m).OK() {
+		if isStale && m.rv.OK() && c.role != state.Primary && c.checkPromotion(m).OK() {
 			c.askForPromotion(m)
 			return
 		}
@@ -193,7 +193,7 @@ func (c *Core) decidePromotion(m *promotion) {
 	}
 	rv := m.rv
 	if rv.OK() {
-		rv = c.mayPromote(m) // Something may have changed while the peers were asked.
+		rv = c.checkPromotion(m) // Something may have changed while the peers were asked.
 	}
 	if rv.OK() && c.role != state.Primary {
 		rv = c.judgeElection(m)
@@ -250,8 +250,8 @@ func (c *Core) fenceForPromotion(m *promotion) bool {
 	return false
 }
 
-// mayPromote checks a promotion and notes which disks it makes UpToDate.
-func (c *Core) mayPromote(m *promotion) state.RV {
+// checkPromotion checks a promotion and notes which disks it makes UpToDate.
+func (c *Core) checkPromotion(m *promotion) state.RV {
 	raises, rv := c.states().MayPromote(m.cmd.Force, m.fenced)
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
@@ -279,7 +279,7 @@ func (c *Core) mayPromote(m *promotion) state.RV {
 // A Primary that resumes has only new connections.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c
-	if !c.judgesDisksByRules() || c.resuming || d.disk == state.UpToDate {
+	if !c.isCluster() || c.resuming || d.disk == state.UpToDate {
 		return false
 	}
 	if d.disk > state.Inconsistent && d.goodPeersAreUnstored() {
@@ -334,15 +334,15 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 		}
 	}
 	for _, d := range c.vols {
-		if c.asksBeforeNewGeneration() {
+		if c.isCluster() {
 			d.promotedInCluster(cmd.Force && raised[d])
 		}
 		if d.disk < state.Inconsistent {
 			d.tellPromoted(false)
 			continue
 		}
-		forced := cmd.Force && raised[d] && c.beginsGenerationsAtOnce()
-		if c.beginsGenerationsAtOnce() && d.promotionBegins(forced) {
+		forced := cmd.Force && raised[d] && !c.isCluster() // In a cluster, promotedInCluster has begun the generation.
+		if !c.isCluster() && d.promotionBegins(forced) {
 			next := d.c.random()
 			if !forced {
 				next = d.uuidAfterOwnLostDisk()
@@ -430,7 +430,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 		}
 		// Our disk has all data that applications saw if it has their generation, or one that we began after it.
 		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
-		if c.usesStamps() {
+		if c.isCluster() {
 			d.stampAttached()
 			ours = uuid.Same(shown.UUID, d.ids.Current()) || d.succeeds(d.ids.Current(), shown.UUID, c.cfg.NodeID) ||
 				d.followedPeerFrom(shown.UUID)
@@ -486,7 +486,7 @@ func (c *Core) giveUpResuming(cmd *Command) {
 	c.failIO = c.failIO || c.resuming && cmd.Force
 	was := c.resuming
 	c.resuming, c.mayProceed = false, true
-	if was && c.transactionsReachThirdNodes() {
+	if was && c.isCluster() {
 		// We have voted as a Primary. Counting a loss makes us ask the cluster who is Primary, and that transaction
 		// tells all nodes that we are not.
 		c.cluster.losses++
@@ -505,7 +505,7 @@ func (c *Core) giveUpResuming(cmd *Command) {
 // node may be the next Primary.
 func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	for _, d := range c.vols {
-		if d.attached() && (d.place.writers != 0 || isDemotion && c.writesReachThirdNodes()) {
+		if d.attached() && (d.place.writers != 0 || isDemotion && c.isCluster()) {
 			d.meta.syncData(nil) // The flushes of another Primary, now or later, do not cover our writes.
 		}
 	}
@@ -620,7 +620,7 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 	left, allStored := len(poor), true
 	answer := c.replyWhenStored(cmd, state.SSSuccess)
 	for _, d := range poor {
-		if c.asksBeforeNewGeneration() {
+		if c.isCluster() {
 			d.endRecord("primary --force")
 			d.promotedInCluster(true)
 		} else {

@@ -30,11 +30,11 @@ func (p *PeerDevice) sendReadRequest(r *Request) {
 func (p *PeerDevice) sendOutOfSync(r *Request) {
 	// In a cluster the peer may lack a bit that we have. Ours may stem from a resync with a third node, and the peer
 	// clears its own when a third node writes that block. Nor does it have the bits that coarse marking has added.
-	shared := !p.dev.c.resyncsInvolveThirdNodes() && !p.coarse()
+	shared := !p.dev.c.isCluster() && !p.coarse()
 	if p.setOutOfSync(r.sector, r.sectors()) == 0 && shared {
 		return // The peer learns of these bits from the exchange of bitmaps.
 	}
-	if !p.dev.c.writesReachThirdNodes() { // In a cluster the epoch goes on for the other peers, and this peer may get more writes of it.
+	if !p.dev.c.isCluster() { // In a cluster the epoch goes on for the other peers, and this peer may get more writes of it.
 		p.conn.enterEpoch(r.epoch, false)
 	}
 	o := p.sendOn(wire.Data, wire.POutOfSync)
@@ -81,7 +81,7 @@ func (p *PeerDevice) sendSizes(ask bool, dds uint16) {
 		if lim.MaxBIO > 0 {
 			s.MaxBioSize = min(s.MaxBioSize, lim.MaxBIO)
 		}
-	} else if d.c.sizesInvolveThirdNodes() {
+	} else if d.c.isCluster() {
 		s.USize = 0 // The size is an option of the disk, and the volume may have grown since our disk went.
 	}
 	if d.hasNewDisk() && p.conn.tellsOfNewDisks() {
@@ -170,7 +170,7 @@ func (p *PeerDevice) sendStateAs(conn uint8) {
 	}
 	p.sendTally()
 	w := p.word(conn)
-	if p.dev.c.judgesDisksByRules() {
+	if p.dev.c.isCluster() {
 		p.exchange().word = w
 		if p.conn.sendsStandings() {
 			p.sendStanding()

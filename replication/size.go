@@ -52,13 +52,13 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 		s = max(mine, peer)
 	}
 	hasAgreedSize := la != 0 || d.source() != nil // A resync may begin before a new disk has stored its size.
-	if hasAgreedSize && !assume && d.c.sizesInvolveThirdNodes() {
+	if hasAgreedSize && !assume && d.c.isCluster() {
 		s = minNonZero(s, d.sizeWithoutTransaction())
 	}
 	if user != 0 && user <= s {
 		s = user
 	}
-	if served := d.servedSize(); served != 0 && d.c.inUse() && d.disk != state.UpToDate && d.c.sizesInvolveThirdNodes() {
+	if served := d.servedSize(); served != 0 && d.c.inUse() && d.disk != state.UpToDate && d.c.isCluster() {
 		s = min(s, max(served, d.size)) // Applications must get no space that the good disks do not have.
 	}
 	return s
@@ -407,7 +407,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	d.userSize = user
 	next := d.newSize(user, false)
 	needsMore := func(q *PeerDevice) bool { return q.needsMoreThan(next) }
-	losesData := next < d.size && (d.disk >= state.Outdated || c.sizesInvolveThirdNodes() && d.anyMember(needsMore))
+	losesData := next < d.size && (d.disk >= state.Outdated || c.isCluster() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
 		d.userSize, d.conf.DiskSize = was, optionBefore
 		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
@@ -462,11 +462,11 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	if next < d.size && c.role == state.Primary {
 		p.refuseSize(misfit{
 			why:     fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size),
-			mayGrow: c.sizesInvolveThirdNodes() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
+			mayGrow: c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
 		})
 		return nil
 	}
-	if c.sizesInvolveThirdNodes() && d.size != 0 && (c.inUse() || d.peerServes()) {
+	if c.isCluster() && d.size != 0 && (c.inUse() || d.peerServes()) {
 		c.markRulesDue() // The peer's disk may not be a good one, so followServers decides.
 	} else if next != 0 {
 		d.setSize(next)

@@ -136,7 +136,7 @@ func (d *Device) hasMetDiskOf(node int) bool {
 	if d.super.Version != md.V08 {
 		return rec.Flags&md.PeerDeviceSeen != 0
 	}
-	return d.c.judgesDisksByRules() && rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) != nil &&
+	return d.c.isCluster() && rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) != nil &&
 		!d.isGenerationOfNewDisks(d.super.CurrentUUID)
 }
 

@@ -217,7 +217,7 @@ func (p *PeerDevice) object() history.Object {
 	case p.outdatedFarAway():
 		disk = state.Outdated
 	}
-	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.usesStamps() || p.peerStanding().Writers == 0))
+	stable := p.established() && (p.conn.role == state.Primary || c.role != state.Primary && (!c.isCluster() || p.peerStanding().Writers == 0))
 	o := history.Object{Vol: int32(p.dev.vol), Peer: int8(p.conn.peer)}
 	o.Is[history.Repl], o.Is[history.Disk], o.Is[history.Pause] = uint8(repl), uint8(disk), uint8(p.pause)
 	o.Is[history.Client], o.Is[history.Stable] = bit(p.client()), bit(stable)

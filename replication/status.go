@@ -250,7 +250,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 			is.UUID = 0
 		}
 	}
-	if c.beginsGenerationsAtOnce() {
+	if !c.isCluster() {
 		is.Unseen, is.WroteAlone = d.unseen, d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, is.UUID)
 	}
 	return d.vol, is, true

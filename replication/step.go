@@ -109,7 +109,7 @@ func (c *Core) Ready() *Effects {
 		d.nameGeneration()
 	}
 	c.closeEpochs()
-	if !c.holdsPeerAcks() {
+	if !c.putOffPeerAcks() {
 		c.sendPeerAcks()
 	}
 	c.reportStates()

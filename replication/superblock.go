@@ -23,13 +23,13 @@ func (d *Device) updateFlags() {
 	f |= flagIf(d.crashed, md.CrashedPrimary) | flagIf(d.disk > state.Inconsistent, md.Consistent) |
 		flagIf(d.disk > state.Outdated && !d.c.pledgedOutdated(), md.WasUpToDate) | flagIf(!d.conf.ALUpdates || d.moving, md.ALDisabled)
 	primary := d.c.role == state.Primary && !d.c.hasHandedOver
-	if d.c.tracksWhoHasWrites() { // In a cluster, a Secondary that gets writes sets PRIMARY_IND too.
+	if d.c.isCluster() { // In a cluster, a Secondary that gets writes sets PRIMARY_IND too.
 		f |= flagIf(primary, md.CrashedPrimary)
 		primary = primary || d.place.writers != 0
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
-			primary = primary || (p.disk < state.Inconsistent || d.c.tracksWhoHasWrites()) && p.conn.role == state.Primary
+			primary = primary || (p.disk < state.Inconsistent || d.c.isCluster()) && p.conn.role == state.Primary
 			p.updateFlags()
 		}
 	}
@@ -83,7 +83,7 @@ func (p *PeerDevice) updateFlags() {
 	rec := &p.dev.super.Peers[p.conn.peer]
 	f := rec.Flags &^ (md.PeerConnected | md.PeerOutdated | md.PeerFencing)
 	outdated := p.disk >= state.Inconsistent && p.disk <= state.Outdated
-	if p.dev.c.excusesAbsentNodes() {
+	if p.dev.c.isCluster() {
 		outdated = p.excused && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
 	}
 	f |= flagIf(p.established(), md.PeerConnected) | flagIf(outdated, md.PeerOutdated)

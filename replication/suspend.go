@@ -55,7 +55,7 @@ func (c *Core) failFrozen() {
 		return true
 	})
 	for _, d := range c.vols {
-		if d.newUUID && c.beginsGenerationsAtOnce() {
+		if d.newUUID && !c.isCluster() {
 			d.dropDueGeneration()
 		}
 	}
@@ -74,7 +74,7 @@ func (c *Core) failFrozen() {
 func (d *Device) countAsCrashed() {
 	d.crashed = true
 	for _, p := range d.peerDevices() {
-		if p != nil && !d.c.usesStamps() {
+		if p != nil && !d.c.isCluster() {
 			p.equalAtDisconnect = false
 		}
 	}
@@ -116,7 +116,7 @@ func (d *Device) secureMarksOfRemovedPeer(n *Connection) {
 func (c *Core) frozenAreKnown() bool {
 	for _, n := range c.connections() {
 		if n != nil && n.running && (n.state.Lost() || n.state == state.Disconnecting) {
-			return c.restartsRequests() || !c.suspended()
+			return c.isCluster() || !c.suspended()
 		}
 	}
 	return true
@@ -132,7 +132,7 @@ func (c *Core) frozenAreKnown() bool {
 //
 // Mirrors tl_clear and tl_mark_for_resend_by_connection.
 func (c *Core) connectionLost(n *Connection) {
-	frozen := c.suspended() && !c.restartsRequests() // In a cluster a request starts again instead; see complete.
+	frozen := c.suspended() && !c.isCluster() // In a cluster a request starts again instead; see complete.
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	c.tl.walk(func(r *Request) bool {
 		s := &r.net[n.idx]
@@ -194,7 +194,7 @@ func (r *Request) eachKept(f func(*PeerDevice)) {
 // writes, so no new generation is needed.
 func (c *Core) forgetNewUUIDs() {
 	for _, d := range c.vols {
-		d.newUUID = d.newUUID && (d.lacking() != 0 || !c.beginsGenerationsAtOnce())
+		d.newUUID = d.newUUID && (d.lacking() != 0 || c.isCluster())
 	}
 }
 
@@ -235,7 +235,7 @@ func (p *PeerDevice) wasRestarted() bool {
 func (c *Core) resumeFrozen() {
 	c.forgetNewUUIDs()
 	for _, d := range c.vols {
-		if d.newUUID && c.beginsGenerationsAtOnce() {
+		if d.newUUID && !c.isCluster() {
 			d.newUUID = false
 			if d.bm != nil && d.peerHasOurs() && d.disk >= state.UpToDate {
 				d.newCurrentUUID(nil)

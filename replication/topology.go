@@ -151,7 +151,7 @@ func (d *Device) addPeer(n *Connection) {
 	}
 	d.peers[n.idx], d.genPeer = p, -1
 	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
-	if d.bm != nil && d.c.keepsTrackOfFormerPeers() {
+	if d.bm != nil && d.c.isCluster() {
 		d.ids.Take(d.ids.Current(), d.ids.History(), func(peer int) uint64 {
 			if peer == int(n.peer) {
 				return d.bitmapUUID(peer)

@@ -35,7 +35,7 @@ func (a *agreement) ask9() {
 			ch.Volume = a.p.dev.vol
 		}
 		vote := twopc.Yes
-		pledges := a.w.OutdatesSelf && c.excusesAbsentNodes()
+		pledges := a.w.OutdatesSelf && c.isCluster()
 		if a.w.Want == twopc.WantSecondary || pledges {
 			vote = twopc.Later
 		}
@@ -79,7 +79,7 @@ func (c *Core) leaveTransactions(conn ConnIndex) {
 // weakNodesWith returns the nodes that will miss our writes as Primary once the given node is connected too. In
 // a cluster it returns the empty set if no volume has data to write to.
 func (c *Core) weakNodesWith(node int) nodes.Set {
-	if c.primaryChoosesData() && !slices.ContainsFunc(c.vols, (*Device).hasData) {
+	if c.isCluster() && !slices.ContainsFunc(c.vols, (*Device).hasData) {
 		return 0
 	}
 	return ^(c.connectedNodes() | c.self() | nodes.Of(node))
@@ -211,7 +211,7 @@ func (c *Core) sendTransactionMessage(to int, m *twopc.Message) {
 	if m.Kind != twopc.Prepare || m.Change.Resize.Is {
 		return
 	}
-	if c.transactionsReachThirdNodes() {
+	if c.isCluster() {
 		n.ping() // All nodes wait for this peer's vote, so we must find out soon if it is dead.
 	}
 	if n == c.nine.connecting {
@@ -261,7 +261,7 @@ func (c *Core) ownTransactionEnded(o *twopc.Out) {
 		meets.joined()
 	case o.Kind == twopc.Commit:
 		if a.p != nil {
-			a.p.mayBegin9(a.w.Want == twopc.WantFullSyncTarget)
+			a.p.expectFullSync9(a.w.Want == twopc.WantFullSyncTarget)
 		}
 		left := a.w.Want == twopc.WantDisconnect && a.n.partInOrder()
 		a.n.answered(state.SSSuccess)
@@ -297,11 +297,11 @@ func (c *Core) transactionTimer() int64 {
 		initiator := c.connOf(uint8(t.Tally().Initiator))
 		isOurs := t.Tally().Initiator == t.Self
 		if c.transactions().Tick(c.now) {
-			if !isOurs && c.transactionsReachThirdNodes() {
+			if !isOurs && c.isCluster() {
 				c.cluster.losses++ // We may have missed a commit. Asking who is Primary also completes a resize.
 				c.markRulesDue()
 			}
-			if initiator != nil && initiator.usable() && !c.transactionsReachThirdNodes() { // The peer may still make the change without us.
+			if initiator != nil && initiator.usable() && !c.isCluster() { // The peer may still make the change without us.
 				initiator.fail(state.Timeout, "the peer did not tell how its change has ended: connecting anew")
 			}
 			c.out.Trace = append(c.out.Trace, Transition{Kind: StTimedOut, Vol: -1, Conn: -1, Why: "twopc-timeout"})

@@ -57,7 +57,7 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 			p.peerRepl = uint8(state.Established) // The peer's states from now on belong to this resync.
 		}
 	})
-	if v.Kind == twopc.Yes && w.OutdatesPeer && c.excusesAbsentNodes() {
+	if v.Kind == twopc.Yes && w.OutdatesPeer && c.isCluster() {
 		v.Kind = twopc.Later
 		n.pledgeOutdated(m.ID)
 	} else if v.Kind == twopc.Yes && w.Want == twopc.WantDisconnect && n.dropsVoters(w) {
@@ -95,7 +95,7 @@ func (c *Core) concerns(n *Connection, m *twopc.Message) bool {
 	if n == nil || m.Change.Target != twopc.NoNode && m.Change.Target != int(c.cfg.NodeID) {
 		return false
 	}
-	return n.usable() && (n.link.joined || m.Change.Link == twopc.Connects) || !c.transactionsReachThirdNodes()
+	return n.usable() && (n.link.joined || m.Change.Link == twopc.Connects) || !c.isCluster()
 }
 
 // forChangedVolumes calls f for the connection's peer device of the given volume, or for all of them if volume is
@@ -153,11 +153,11 @@ func (c *Core) applyCommittedChange(m *twopc.Message) {
 		}
 		c.forChangedVolumes(n, m.Change.Volume, func(p *PeerDevice) {
 			said := p.peerRepl
-			p.mayBegin9(w.Want == twopc.WantFullSyncSource)
+			p.expectFullSync9(w.Want == twopc.WantFullSyncSource)
 			if n.decidesResyncsItself() {
 				p.peerRepl = said // A kernel may announce the start of the resync before its commit.
 			}
-			if rv := p.grant(w); !rv.OK() && (w.Want == twopc.WantFullSyncSource || w.Want == twopc.WantFullSyncTarget) && !c.choosesResyncsByOffer() {
+			if rv := p.grant(w); !rv.OK() && (w.Want == twopc.WantFullSyncSource || w.Want == twopc.WantFullSyncTarget) && !c.isCluster() {
 				n.fail(state.NetworkFailure, "a resync that was agreed on can't begin here: connecting anew")
 			}
 		})

@@ -65,7 +65,7 @@ func (d *Device) unseenIsNext() bool {
 // applications have seen answered.
 func (p *PeerDevice) exposeNewerGeneration() {
 	d, c := p.dev, p.dev.c
-	if !c.primaryChoosesData() || !p.conn.allowsTwoPrimaries() || !c.resuming && (d.place.leads || d.disk == state.UpToDate) {
+	if !c.isCluster() || !p.conn.allowsTwoPrimaries() || !c.resuming && (d.place.leads || d.disk == state.UpToDate) {
 		return
 	}
 	others, said := p.peerStanding().Writers&^c.self(), p.exchange().said
@@ -97,7 +97,7 @@ func (d *Device) beginAgain() {
 	if d.anyMember(func(p *PeerDevice) bool {
 		return p.conn.role == state.Primary && uuid.Same(p.peerStanding().Shown, d.unseen)
 	}) {
-		d.awaitsNewGeneration()
+		d.beginGenerationIfDue()
 	}
 }
 
@@ -181,9 +181,9 @@ func (d *Device) awaitServers(first bool) {
 	d.closeDoor(true)
 }
 
-// awaitsServerChoice continues the wait for the servers, and chooses among them when the wait is over. It is called
+// continueServerChoice continues the wait for the servers, and chooses among them when the wait is over. It is called
 // when all peers have answered, and reports whether requests still have to wait.
-func (d *Device) awaitsServerChoice() (waits bool) {
+func (d *Device) continueServerChoice() (waits bool) {
 	pl := &d.place
 	by, stray := pl.survivorDeadline, d.strayFollower()
 	pl.survivorDeadline = 0

@@ -93,7 +93,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 func (p *PeerDevice) sendExposed() {
 	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
 	k.UUID, k.Nodes = p.dev.ids.Exposed, ^uint64(0)
-	if p.dev.c.asksBeforeNewGeneration() {
+	if p.dev.c.isCluster() {
 		k.Nodes = uint64(p.dev.weak())
 	}
 }
@@ -121,7 +121,7 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 	if n.tellsOfUncountedBits() && u.DirtyBits == 0 && p.weight() > 0 {
 		u.Flags |= uint64(uuid9.BitsUntold)
 	}
-	if d.c.resuming && d.crashed && !d.c.choosesResyncsByOffer() { // The peer has yet to hear that we are Primary.
+	if d.c.resuming && d.crashed && !d.c.isCluster() { // The peer has yet to hear that we are Primary.
 		u.Flags |= wire.UUIDFlagPrimaryLostQuorum
 	}
 	if p.equalAtDisconnect {
@@ -132,7 +132,7 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 	} else {
 		u.NodeMask = 1 << n.peer
 	}
-	if d.c.judgesDisksByRules() {
+	if d.c.isCluster() {
 		p.clusterFlags(u)
 	}
 	if t.Primary && !p.established() {
@@ -244,7 +244,7 @@ func (d *Device) nameGeneration() {
 		return
 	}
 	p := d.upToDatePeer()
-	if p == nil || !d.c.beginsGenerationsAtOnce() || !p.conn.needsGenerationNamed() || !p.conn.usable() {
+	if p == nil || d.c.isCluster() || !p.conn.needsGenerationNamed() || !p.conn.usable() {
 		return
 	}
 	w := p.exchange()

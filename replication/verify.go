@@ -165,7 +165,7 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 
 // verifyRead sends the digest of our block. Mirrors w_e_end_ov_req.
 func (c *Core) verifyRead(r *peerReq, sum []byte) {
-	if c.usesStamps() && !r.orphan && r.p.conn.usable() && r.p.dev.place.writers != 0 {
+	if c.isCluster() && !r.orphan && r.p.conn.usable() && r.p.dev.place.writers != 0 {
 		r.p.tell(true) // The peer needs the position of our stamp; see mayDiffer.
 	}
 	p := r.p

@@ -9,7 +9,7 @@ import (
 
 // submit starts a request on the local disk, on peers, or on both. Mirrors drbd_send_and_submit.
 func (c *Core) submit(r *Request) {
-	if c.asksBeforeNewGeneration() && r.op != OpRead && !c.mayWriteInCluster(r) {
+	if c.isCluster() && r.op != OpRead && !c.admitWriteInCluster(r) {
 		return
 	}
 	switch r.op {
@@ -22,14 +22,14 @@ func (c *Core) submit(r *Request) {
 	}
 }
 
-// mayWriteInCluster reports whether a write or flush in a cluster may start. If it returns false, it has failed the
+// admitWriteInCluster reports whether a write or flush in a cluster may start. If it returns false, it has failed the
 // request or made it wait.
-func (c *Core) mayWriteInCluster(r *Request) bool {
+func (c *Core) admitWriteInCluster(r *Request) bool {
 	switch d := r.dev; {
 	case c.failIO && !r.mustEndFirst() || r.failsForQuorum():
 		r.errno = errIO
 		c.finish(r)
-	case d.place.awaitsFollowers || d.awaitsNewGeneration() || d.recordHolds(r):
+	case d.place.awaitsFollowers || d.beginGenerationIfDue() || d.consultRecord(r):
 		c.backToDoor(r)
 	case !d.hasData():
 		c.noData(r)
