@@ -83,11 +83,7 @@ func (c *Core) onNegDReply(n *Connection, p *PeerDevice, ev *Event) error {
 
 // onBarrierAck handles the peer's report that an epoch is stable. Mirrors got_BarrierAck.
 func (c *Core) onBarrierAck(n *Connection, _ *PeerDevice, ev *Event) error {
-	number := swap32(ev.Packet.Barrier)
-	if number == n.conflictEpoch {
-		n.conflictAt = 0
-	}
-	return c.releaseEpoch(n, number, ev.Packet.SetSize)
+	return c.releaseEpoch(n, swap32(ev.Packet.Barrier), ev.Packet.SetSize)
 }
 
 // releaseEpoch applies a barrier ack, which says that the oldest unreported epoch is stable on the peer. It
@@ -131,7 +127,7 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 // That includes the flushes that wait for no later epoch.
 func (c *Core) ackEpoch(n *Connection, number uint32, first int32) {
 	n.oldest.some = false
-	n.out.stable(number)
+	n.session.EpochStable(number)
 	for i := first; i >= 0; {
 		r := c.tl.at(i)
 		i = r.next

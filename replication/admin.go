@@ -145,7 +145,7 @@ func (c *Core) netOpts(cmd *Command) {
 	isTentative := n.net.Tentative // That is a flag of connect, and not an option.
 	n.net = *cmd.Net
 	n.net.Tentative = isTentative
-	if n.usable() && n.gotProtocol {
+	if n.usable() && n.session.KnowsProtocol() {
 		n.sendProtocol(wire.PProtocolUpdate)
 		n.eachPeerDevice(func(p *PeerDevice) { p.sendSyncParam() })
 	}

@@ -179,7 +179,8 @@ func (c *Core) peerDisconnects(n *Connection, w twopc.Request) state.RV {
 	if rv := c.states().PeerMayDisconnect(int(n.idx), w.OutdatesSelf, w.OutdatesPeer); !rv.OK() {
 		return rv
 	}
-	n.agreedDown, n.link.peerPledged = true, w.OutdatesSelf
+	n.session.AgreeToEnd()
+	n.link.peerPledged = w.OutdatesSelf
 	c.request("peer disconnects", func(s *resource.State) {
 		n.eachPeerDevice(func(p *PeerDevice) {
 			if w.OutdatesSelf && (p.disk > state.Inconsistent || p.disk == state.Inconsistent && !c.isCluster()) {

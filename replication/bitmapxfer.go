@@ -141,7 +141,7 @@ func (p *PeerDevice) bitmapTimer() int64 {
 	if p.send.active || n.held > 0 { // We are still sending, or one of our own handlers is running.
 		return now + bitmapPatience
 	}
-	end := max(p.since, n.lastData, p.readsOn) + bitmapPatience
+	end := max(p.since, n.session.LastData(), p.readsOn) + bitmapPatience
 	if now < end {
 		return end
 	}

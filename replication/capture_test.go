@@ -243,7 +243,7 @@ func (r *replay) sends(k captured) {
 	}
 	switch {
 	case r.self == 'b':
-	case k.Code == wire.PUUIDs && r.links == 1 && !r.n().up:
+	case k.Code == wire.PUUIDs && r.links == 1 && r.n().session.HasEnded():
 		return // the generation of a Primary that is left alone: the peer, about to close, ignores it
 	case k.Code == wire.PUUIDs && k.UUIDs.Flags&8 != 0:
 		r.command(Command{Kind: CmdNewCurrentUUID, ClearBitmap: true})
@@ -306,7 +306,7 @@ func (r *replay) receives(k captured) {
 			}
 		}
 	}
-	if !r.n().up && r.up && p.Code != wire.PConnStChgReq && p.Code != wire.PConnStChgReply && p.Code != wire.PUUIDs {
+	if r.n().session.HasEnded() && r.up && p.Code != wire.PConnStChgReq && p.Code != wire.PConnStChgReply && p.Code != wire.PUUIDs {
 		r.t.Fatalf("at %.3f s the kernel's %v ended the connection", float64(k.at)/1e9, p.Code)
 	}
 }

@@ -198,8 +198,8 @@ func (n *Connection) awaitReturn() {
 	if c := n.c; n.announcedReturn {
 		n.announcedReturn = false
 		c.returningPrimaries++
-		session := n.session
-		c.whenOrAt(c.now+int64(n.net.PingInt)*1e9, func() bool { return n.session != session && n.link.joined }, func() {
+		lost := n.session
+		c.whenOrAt(c.now+int64(n.net.PingInt)*1e9, func() bool { return n.session != lost && n.link.joined }, func() {
 			c.returningPrimaries--
 			c.markRulesDue()
 		})

@@ -174,9 +174,7 @@ func (c *Core) onConflictAck(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil || !r.isWrite() || r.dev != p.dev || !r.sentTo(n) {
 		return fmt.Errorf("no write of sector %d waits for it", k.Sector)
 	}
-	if n.conflictAt == 0 {
-		n.conflictAt, n.conflictEpoch = c.now, r.epoch
-	}
+	n.session.ConflictReported(c.now, r.epoch)
 	r.net[n.idx] = r.net[n.idx]&^netQueued | netSent
 	if k.Code == wire.PSuperseded {
 		c.mod(r, p, conflictResolved)
@@ -185,7 +183,7 @@ func (c *Core) onConflictAck(n *Connection, p *PeerDevice, ev *Event) error {
 	if r.epoch == c.epoch.number {
 		c.startEpoch() // No answer will end this epoch, and the retry may have to wait for long.
 	}
-	r.refusedBy, r.refusedInSession = n, n.session
+	r.wasRefused, r.winnerComesIn = true, n.session
 	c.mod(r, p, postponeWrite)
 	c.retryPostponed(r)
 	return nil
@@ -203,7 +201,7 @@ func (c *Core) retryPostponed(r *Request) {
 	if r.dev.disk >= state.Inconsistent && !r.dev.active.Overlaps(r.sector, r.end(), interval.PeerWrite) {
 		// Only with a disk do we wait for the winner. Without one we may have refused it before this answer
 		// came.
-		again.refusedBy, again.refusedInSession = r.refusedBy, r.refusedInSession
+		again.wasRefused, again.winnerComesIn = r.wasRefused, r.winnerComesIn
 	}
 	r.dev.door.push(c, again)
 	c.mayProceed = true
@@ -214,7 +212,7 @@ func (c *Core) retryPostponed(r *Request) {
 // packet refers to the tag's buffer, so the tag must not be answered yet.
 func (r *Request) bufferIsQueued() (isQueued bool) {
 	r.dev.c.tl.walk(func(old *Request) bool {
-		isQueued = old.dev == r.dev && old.tag == r.tag && old.refusedBy != nil &&
+		isQueued = old.dev == r.dev && old.tag == r.tag && old.wasRefused &&
 			slices.ContainsFunc(old.net[:], func(s rq) bool { return s&netQueued != 0 })
 		return !isQueued
 	})
@@ -224,15 +222,15 @@ func (r *Request) bufferIsQueued() (isQueued bool) {
 // awaitsWinner reports whether r has lost a conflict to a peer's write that is still on its way to us. If r were
 // retried before that write arrives, r would lose again.
 func (r *Request) awaitsWinner() bool {
-	return r.refusedInSession != 0 && r.refusedBy.usable() && r.refusedBy.session == r.refusedInSession
+	return r.winnerComesIn != nil && !r.winnerComesIn.HasEnded()
 }
 
 // winnerCame notes that a peer's write to the range has arrived. Our writes that lost to it may be retried
 // after it.
 func (d *Device) winnerCame(from, end unit.Sector) {
 	for i := d.door.head; i >= 0; i = d.c.reqs.reqs[i].link {
-		if r := d.c.reqs.reqs[i]; r.refusedInSession != 0 && r.sector < end && from < r.end() {
-			r.refusedInSession, d.c.mayProceed = 0, true
+		if r := d.c.reqs.reqs[i]; r.winnerComesIn != nil && r.sector < end && from < r.end() {
+			r.winnerComesIn, d.c.mayProceed = nil, true
 		}
 	}
 }
@@ -277,14 +275,13 @@ func (c *Core) repeatsWrite() bool {
 // conflictTimer drops a peer that does not report an epoch with a conflict as stable, which DRBD 8.4 forgets
 // to do. It returns the next deadline, or 0.
 func (n *Connection) conflictTimer() int64 {
-	if n.conflictAt == 0 || !n.usable() || n.net.Timeout == 0 {
+	if n.net.Timeout == 0 {
 		return 0
 	}
-	end := n.conflictAt + int64(n.net.Timeout)*1e8*int64(max(n.net.KoCount, 1))
+	end := n.session.ConflictSince() + int64(n.net.Timeout)*1e8*int64(max(n.net.KoCount, 1))
 	if n.c.now < end {
 		return end
 	}
-	n.conflictAt = 0
 	n.fail(state.Timeout, "The peer does not finish an epoch with concurrent writes")
 	return 0
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -23,49 +24,29 @@ type Connection struct {
 	told              state.Role // The role that we told the peer when we connected. The peer's handshake uses it.
 	version           uint32
 	features          uint32
-	resolve           bool   // This end has RESOLVE_CONFLICTS.
-	running           bool   // The shell is working on the connection: from ConnStart until EvConnDown.
-	wasOnlyConnection bool   // This was the only connection when it was started.
-	up                bool   // EvConnUp has come, so packets may be sent.
-	session           uint32 // Counts how often the connection has come up.
-	reportedSession   uint32 // The last session for whose end the disconnected handler was run.
+	resolve           bool // This end has RESOLVE_CONFLICTS.
+	running           bool // The shell is working on the connection: from ConnStart until EvConnDown.
+	wasOnlyConnection bool // This was the only connection when it was started.
 
-	link      link9
-	consent   consent
-	vigilance vigilance
+	// session is that of the present connection, or of the last one. Work that must end with a connection holds its
+	// session, and asks whether that has ended.
+	session *session.Session
 
-	out sendEpoch  // The epochs that we send.
-	in  recvEpochs // The epochs that we receive.
+	link    link9
+	consent consent
 
-	gotProtocol  bool
-	peerDiscard  bool // The peer's conn_flags say discard-my-data.
-	peerTentativ bool
+	// in has the epochs that we receive. Their numbering outlasts a session, so that a late flush cannot count for an epoch
+	// of the next one.
+	in recvEpochs
 
 	refused         bool // The peer's data conflicted with ours while we were resuming as Primary.
 	discardOnce     bool // connect --discard-my-data is in force until a handshake has succeeded.
-	agreedDown      bool // A disconnect has been agreed on, so late packets are ignored.
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
 
 	parting        parting // How the last connection has ended.
 	disconnectedAs roles   // The roles at the disconnect command that has made the connection StandAlone, or zero.
 
-	lastRecv int64 // When the last packet came on the control stream (Event.Now).
-	lastData int64 // When the last packet came on the data stream.
-	// When the oldest unanswered ping went or goes out. It is 0 if there is none, or if another packet has
-	// come since.
-	pingSent   int64
-	pingDue    int64  // When the newest ping goes out.
-	heard      int    // How many packets have come on the control stream since we gave that ping to the shell.
-	follows    bool   // The peer sent the last ping, so it leads the exchange of pings.
-	ackWaiters int    // How many requests wait for the peer. The ack time-out uses it.
-	ackSince   int64  // Since when the oldest of them may have waited.
-	pings      uint64 // How many pings we have sent on this connection.
-	pingOwed   bool   // Another ping is to be sent when the last one is answered.
-	pingAcks   uint64 // How many pings have been answered.
-	pingWait   []pingWaiter
-
-	conflictAt    int64  // When the peer reported a conflict in an epoch that it has not yet reported as stable, or 0.
-	conflictEpoch uint32 // The epoch of that conflict.
+	ackWaiters int // How many requests wait for the peer. Those that are kept while I/O is suspended outlast a session.
 
 	oldest        oldest          // The oldest write for which the peer owes a barrier ack.
 	wish          *agreement      // Our request for a state change that the peer has to answer.
@@ -83,33 +64,6 @@ type Connection struct {
 	chunks   int // How many packets of a bitmap are in flight.
 	orphans  int // How many peer requests of an ended connection are not done yet.
 	requests int // How many peer requests the connection has.
-}
-
-// sendEpoch is the state of the epoch that a connection is sending. Mirrors drbd_connection.send.
-type sendEpoch struct {
-	seenWrite bool
-	number    uint32
-	writes    uint32
-	until     int64 // Until when the epoch's barrier is delayed. It is 0 if the barrier is not due yet, or was sent.
-
-	flushPending      bool   // We have answered a flush that the peer has not done yet.
-	flushPendingEpoch uint32 // The last epoch before that flush.
-
-	cached   bool   // The peer has done a write that may still be in its disk's cache.
-	cachedAt uint32 // The last epoch with such a write.
-}
-
-// noteCached notes that the peer has done a write of this epoch, but has not reported it as stable.
-func (e *sendEpoch) noteCached(epoch uint32) {
-	if !e.cached || int32(epoch-e.cachedAt) > 0 {
-		e.cached, e.cachedAt = true, epoch
-	}
-}
-
-// stable notes the ack of an epoch's barrier.
-func (e *sendEpoch) stable(epoch uint32) {
-	e.flushPending = e.flushPending && int32(epoch-e.flushPendingEpoch) < 0
-	e.cached = e.cached && int32(epoch-e.cachedAt) < 0
 }
 
 // recvEpochs is a ring of the unfinished epochs that a connection has received, oldest first. The last one is
@@ -140,14 +94,8 @@ type oldest struct {
 	idx  int32 // The index of the oldest such write, or -1 if it is not known.
 }
 
-// pingWaiter waits for the answer to a ping.
-type pingWaiter struct {
-	ping uint64
-	then func()
-}
-
 // usable reports whether packets may be sent.
-func (n *Connection) usable() bool { return n.up && n.state == state.Connected }
+func (n *Connection) usable() bool { return !n.session.HasEnded() && n.state == state.Connected }
 
 // eachPeerDevice calls f for each peer device of the connection, in the order of the volumes.
 func (n *Connection) eachPeerDevice(f func(*PeerDevice)) {
@@ -184,7 +132,7 @@ func (n *Connection) send(s wire.Stream) *Outbound {
 // timeout.
 func (n *Connection) waitAck() {
 	if n.ackWaiters == 0 {
-		n.ackSince = n.c.now
+		n.session.RequestsMoved(n.c.now)
 		n.c.wake(n.ackEnd())
 	}
 	n.ackWaiters++
@@ -195,7 +143,7 @@ func (n *Connection) gotAck() {
 		panic("replication: more acks than requests")
 	}
 	n.ackWaiters--
-	n.ackSince = n.c.now // An ack is progress, so the time-out starts again.
+	n.session.RequestsMoved(n.c.now)
 }
 
 // ackEnd returns when the oldest request has waited too long. It returns 0, for never, if timeout or ko-count
@@ -204,7 +152,7 @@ func (n *Connection) ackEnd() int64 {
 	if n.net.Timeout == 0 || n.net.KoCount == 0 {
 		return 0
 	}
-	return n.ackSince + int64(n.net.Timeout)*1e8*int64(n.net.KoCount)
+	return n.session.WaitingSince() + int64(n.net.Timeout)*1e8*int64(n.net.KoCount)
 }
 
 // consent is the state of our answer to a peer that wants to become Primary, while the shell finds

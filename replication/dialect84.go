@@ -89,7 +89,7 @@ func (c *Core) onStateChgReq(n *Connection, p *PeerDevice, ev *Event) error {
 	session := n.session
 	n.askOpeners(func() {
 		switch {
-		case n.session != session || !n.usable(): // The request has ended with its connection.
+		case session.HasEnded(): // The request has ended with its connection.
 		case c.device(p.dev.vol) == p.dev:
 			p.answerWish84(w)
 		default: // The volume was deleted in the meantime.
@@ -127,6 +127,7 @@ func (c *Core) onConnStChgReq(n *Connection, _ *PeerDevice, ev *Event) error {
 	}
 	if rv.OK() {
 		// The peer closes the streams, and we ignore whatever arrives until then.
+		n.session.End()
 		c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 		c.out.Conn = append(c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	}

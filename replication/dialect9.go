@@ -163,7 +163,7 @@ func (c *Core) onPacket9(n *Connection, ev *Event) bool {
 		return true // The packet is about a volume that is not configured here.
 	}
 	err := error(nil)
-	if ev.Stream == wire.Data && !n.gotProtocol {
+	if ev.Stream == wire.Data && !n.session.KnowsProtocol() {
 		err = errors.New("it came before P_PROTOCOL")
 	} else {
 		err = take(c, n, p, ev)

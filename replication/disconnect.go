@@ -74,7 +74,9 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 		switch {
 		case rv.OK() || !n.usable():
 			n.leaving = append(n.leaving, cmd.ID)
-			n.agreedDown = n.agreedDown || rv.OK()
+			if rv.OK() {
+				n.session.AgreeToEnd()
+			}
 			n.link.peerPledged = n.link.peerPledged || rv.OK() && w.OutdatesPeer
 			if (w.OutdatesPeer || w.OutdatesSelf) && rv.OK() {
 				c.request("disconnect", func(s *resource.State) {
@@ -125,7 +127,8 @@ func (c *Core) onConnDown(ev *Event) {
 	if n == nil {
 		return
 	}
-	n.running, n.up, n.chunks, n.pingWait, n.pingSent = false, false, 0, nil, 0
+	n.session.End()
+	n.running, n.chunks = false, 0
 	isFailedHandshake := n.state != state.Connecting && n.want == state.Connecting && !n.link.joined
 	to, why := n.stateAfterBreak(ev), ev.Why
 	if n.awaitsCloseAfterRefusal() {
@@ -133,7 +136,6 @@ func (c *Core) onConnDown(ev *Event) {
 	}
 	c.request(why, func(s *resource.State) { n.of(s).Move(to) })
 	n.eachPeerDevice(func(p *PeerDevice) { p.endSeqWait() })
-	n.conflictAt = 0
 	c.orphanPeerReqs(n)
 	n.flushReceived()
 	n.in.reset()
@@ -279,8 +281,7 @@ func (n *Connection) reconnectOrStandAlone() {
 // disconnected runs the handler of that name once for each connection that was up and has ended. It runs
 // before the connection is tried again, while its state still shows why it ended.
 func (n *Connection) disconnected() {
-	if n.reportedSession != n.session {
-		n.reportedSession = n.session
+	if n.session.ReportEnd() {
 		n.c.out.Handler = append(n.c.out.Handler, n.handler("disconnected"))
 	}
 }
@@ -301,8 +302,8 @@ func (n *Connection) fail(to state.Conn, why string) {
 	if !n.running || n.state == state.Disconnecting || n.state.Lost() {
 		return
 	}
+	n.session.End()
 	n.c.request(why, func(s *resource.State) { n.of(s).Move(to) })
-	n.up = false
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnDrop, n.idx, why})
 }
 
@@ -317,9 +318,9 @@ func (n *Connection) giveUp(why string) {
 	if n.state == state.Disconnecting {
 		return
 	}
+	n.session.End()
 	n.c.request(why, func(s *resource.State) { n.of(s).Move(state.Disconnecting) })
 	if n.running {
-		n.up = false
 		n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, why})
 		return
 	}

@@ -41,34 +41,16 @@ func (c *Core) countInEpoch(r *Request) {
 	}
 }
 
-// enterEpoch notes that the next packet belongs to the given epoch. If that is a new epoch and the previous one
-// had writes, it sends a barrier first. Only a write goes back to an earlier epoch, when it is sent again. Any
-// other packet of an earlier epoch would cut the present one in two. Mirrors re_init_if_first_write and maybe_send_barrier.
-func (n *Connection) enterEpoch(number uint32, write bool) {
-	e := &n.out
-	if !e.seenWrite {
-		if !write {
-			return
-		}
-		*e = sendEpoch{seenWrite: true, number: number}
-	} else if ahead := int32(number - e.number); ahead > 0 || ahead < 0 && write {
-		n.barrier()
-		e.number = number
-	}
-	if write {
-		e.writes++
+// enterEpoch notes that the next packet belongs to the given epoch, and first sends the barrier of the epoch before.
+func (n *Connection) enterEpoch(number uint32, isWrite bool) {
+	if b := n.session.Enter(number, isWrite); b.IsDue {
+		n.sendBarrier(b.Epoch)
 	}
 }
 
-// barrier sends the P_BARRIER that ends the epoch being sent, if that epoch had writes.
-func (n *Connection) barrier() {
-	n.out.until = 0
-	if n.out.writes == 0 {
-		return
-	}
-	n.out.writes = 0
+func (n *Connection) sendBarrier(epoch uint32) {
 	p := n.send(wire.Data)
-	p.Packet = wire.Packet{Code: wire.PBarrier, Barrier: swap32(n.out.number)}
+	p.Packet = wire.Packet{Code: wire.PBarrier, Barrier: swap32(epoch)}
 }
 
 // swap32 reverses the bytes of a barrier's number. A kernel on a little-endian machine sends the number in
@@ -103,28 +85,19 @@ func (c *Core) closeEpochs() {
 	rest := !c.barriersAreUrgent()
 	c.epoch.urgent = false
 	for _, n := range c.connections() {
-		if n == nil || !n.out.seenWrite || n.out.number == c.epoch.number || !n.usable() {
+		if n == nil || !n.session.Lags(c.epoch.number) || !n.usable() {
 			continue
 		}
-		if rest && n.out.writes > 0 && !n.net.TwoPrimaries && n.delaysBarrier() {
-			continue
+		if rest && n.session.OwesBarrier(c.epoch.number) && !n.net.TwoPrimaries {
+			if until := n.session.DelayBarrier(c.now + epochRest); c.now < until {
+				c.wake(until)
+				continue
+			}
 		}
-		n.barrier()
-		n.out.number = c.epoch.number
+		if b := n.session.CatchUp(c.epoch.number); b.IsDue {
+			n.sendBarrier(b.Epoch)
+		}
 	}
-}
-
-// delaysBarrier reports whether the connection's barrier may be delayed further, and sets the timer for it.
-func (n *Connection) delaysBarrier() bool {
-	c := n.c
-	if n.out.until == 0 {
-		n.out.until = c.now + epochRest
-	}
-	if c.now >= n.out.until {
-		return false
-	}
-	c.wake(n.out.until)
-	return true
 }
 
 // flushEpoch closes the current epoch for an application's flush that does not wait for the peers.
@@ -133,12 +106,10 @@ func (c *Core) flushEpoch() {
 	end := c.now + flushRest
 	for _, n := range c.connections() {
 		if n != nil && n.oldest.some {
-			n.out.flushPending, n.out.flushPendingEpoch = true, n.out.number
+			n.session.FlushAnswered()
 		}
-		if n != nil && n.out.writes > 0 && n.out.number != c.epoch.number {
-			if n.out.until == 0 || n.out.until > end {
-				n.out.until = end
-			}
+		if n != nil && n.session.OwesBarrier(c.epoch.number) {
+			n.session.HurryBarrier(end)
 		}
 	}
 }
@@ -169,7 +140,7 @@ func (c *Core) epochPerAnswer() bool {
 // unordered reports whether the peer may do the next write before earlier epochs are stable. It may if it has
 // done every flush that we have answered to applications.
 func (n *Connection) unordered() bool {
-	return n.c.epoch.until != 0 && !n.out.flushPending && n.takesUnorderedWrites()
+	return n.c.epoch.until != 0 && !n.session.OwesFlush() && n.takesUnorderedWrites()
 }
 
 // endEpochForRoom ends the current epoch because its writes hold something that other requests wait for: extents

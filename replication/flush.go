@@ -98,7 +98,7 @@ func (c *Core) submitFlushRemote(r *Request) {
 func (c *Core) flushRemote(r *Request) bool {
 	waits := false
 	for i, n := range c.connections() {
-		if n == nil || !n.usable() || n.acksStable() && !n.out.cached || !c.tl.unstable(n) {
+		if n == nil || !n.usable() || n.acksStable() && !n.session.MayCacheWrites() || !c.tl.unstable(n) {
 			continue
 		}
 		r.net[i] = netPending | expBarrAck

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
@@ -88,26 +87,17 @@ const absencePatience = 20e9
 // them have received it. The caller must wait for that, because a Primary could otherwise see the data stream
 // end first.
 func (c *Core) announceAbsence() (heard func() bool) {
-	unheard := map[*Connection]uint32{} // The value is the session in which we sent the packet.
+	var trips []func() bool
 	for _, n := range c.connections() {
 		if n == nil || !n.usable() || !n.announcesAbsence() {
 			continue
 		}
 		n.send(wire.Control).Packet.Code = wire.PAbsence
 		if n.role == state.Primary {
-			unheard[n] = n.session
-			n.afterPing(func() {
-				delete(unheard, n)
-				c.mayProceed = true
-			})
+			trips = append(trips, n.roundTrip())
 		}
 	}
-	return func() bool {
-		return !slices.ContainsFunc(c.connections(), func(n *Connection) bool {
-			session, ok := unheard[n]
-			return ok && n.usable() && n.session == session
-		})
-	}
+	return allOf(trips)
 }
 
 // onAbsence handles a peer's announcement that its engine is about to be replaced.
@@ -115,7 +105,7 @@ func (c *Core) onAbsence(n *Connection, _ *PeerDevice, _ *Event) error {
 	if !n.announcesAbsence() {
 		return errors.New("it was not agreed on")
 	}
-	n.vigilance.peerLeaves = true
+	n.session.AbsenceAnnounced()
 	if !c.failsWithoutQuorum() { // If requests already fail for lack of quorum, the peer's return would change nothing.
 		c.peerAbsentUntil = c.now + absencePatience
 	}

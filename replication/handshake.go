@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/lostdisk"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
@@ -20,12 +21,7 @@ func (c *Core) onConnUp(ev *Event) {
 		return // We have already told the shell to drop the connection.
 	}
 	n.version, n.features, n.resolve, n.told = ev.Version, ev.Features, ev.Resolve, c.role
-	n.up, n.gotProtocol, n.agreedDown, n.peerDiscard = true, false, false, false
-	n.session++
-	n.lastRecv, n.lastData, n.pingSent, n.pingDue, n.pings, n.pingAcks = c.now, c.now, 0, 0, 0, 0
-	n.pingOwed = false
-	n.heard, n.follows, n.vigilance = 0, false, vigilance{}
-	n.out, n.ackSince = sendEpoch{}, c.now
+	n.session = session.Begin(c.now)
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) { p.connected() })
 	if n.refusesThirdNode84() {
@@ -123,7 +119,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		// No split-brain policy applies, because applications see the other disk's data, which must stay.
 		in.Policies = uuid.Policies{RRConflict: in.Policies.RRConflict}
 	}
-	if n.peerDiscard {
+	if n.session.PeerDiscards() {
 		said, _ := d.ids.Heard(int(n.peer))
 		said.Flags |= uuid.FlagDiscardMyData
 		d.ids.Hear(int(n.peer), said)
@@ -183,7 +179,7 @@ func (p *PeerDevice) handshakeInput(real state.Disk, role state.Role) uuid.Input
 		Link: uuid.Link{Version: n.version, Features: n.features, ResolveConflicts: n.resolve},
 		Policies: uuid.Policies{AfterSB0Pri: uuid.Policy(n.net.AfterSB0P), AfterSB1Pri: uuid.Policy(n.net.AfterSB1P),
 			AfterSB2Pri: uuid.Policy(n.net.AfterSB2P), AlwaysASBP: n.net.AlwaysASBP, RRConflict: conflict},
-		DryRun: n.net.Tentative || n.peerTentativ, Attaching: d.disk == state.Negotiating,
+		DryRun: n.net.Tentative || n.session.IsDryRun(), Attaching: d.disk == state.Negotiating,
 	}
 }
 
@@ -277,9 +273,7 @@ func (c *Core) onProtocol(n *Connection, _ *PeerDevice, ev *Event) error {
 	case q.IntegrityAlg != n.net.IntegrityAlg:
 		return differs("data-integrity-alg")
 	}
-	n.peerDiscard = q.ConnFlags&wire.CFDiscardMyData != 0
-	n.peerTentativ = q.ConnFlags&wire.CFDryRun != 0
-	n.gotProtocol = true
+	n.session.ProtocolAccepted(q.ConnFlags&wire.CFDiscardMyData != 0, q.ConnFlags&wire.CFDryRun != 0)
 	return nil
 }
 

@@ -26,7 +26,7 @@ func (n *Connection) connect9() {
 // beginConnectTransaction begins the connect transaction as soon as no other transaction is running.
 func (n *Connection) beginConnectTransaction() {
 	c, session := n.c, n.session
-	gone := func() bool { return !n.usable() || n.session != session || n.link.joined }
+	gone := func() bool { return session.HasEnded() || n.link.joined }
 	c.when(func() bool { return gone() || c.nine.free() }, func() {
 		if gone() {
 			return
@@ -169,14 +169,8 @@ func (n *Connection) waitsForDemotion(why string) bool {
 // failAfterPeer ends a connection when the peer has had the time to read what we have told it. A peer that
 // has begun the transaction judges after us, and may be the Primary that has to give way.
 func (n *Connection) failAfterPeer(why string) {
-	session := n.session
 	n.link.failing = true
-	over := func() bool { return !n.usable() || n.session != session }
-	n.c.whenOrAt(n.c.now+n.pingTimeout(), over, func() {
-		if !over() {
-			n.fail(state.NetworkFailure, why)
-		}
-	})
+	n.afterInSession(n.pingTimeout(), func() { n.fail(state.NetworkFailure, why) })
 }
 
 // voteOnPendingConnects casts our vote on a connection whose peer had sent all its states before the transaction began
@@ -227,15 +221,9 @@ func (n *Connection) refuse9() {
 	if why == "" {
 		why = "the peer refuses to connect"
 	}
-	c, session := n.c, n.session
 	n.send(wire.Data).Packet.Code = wire.PDisconnect
 	n.want, n.wantWhy = state.StandAlone, why
-	over := func() bool { return !n.usable() || n.session != session }
-	c.whenOrAt(c.now+n.pingTimeout(), over, func() {
-		if !over() {
-			n.giveUp(why)
-		}
-	})
+	n.afterInSession(n.pingTimeout(), func() { n.giveUp(why) })
 }
 
 // joined completes a connection whose transaction has been committed. The states that the peer sent during
@@ -264,7 +252,7 @@ func (n *Connection) joined() {
 			n.fail(state.ProtocolError, err.Error())
 		}
 	})
-	n.peerDiscard = false // The flag is valid for this handshake only. Otherwise it would reverse a later resync.
+	n.session.HandshakeEnded()
 	n.tellRole()
 	if c.isCluster() && n.usable() {
 		n.discardOnce, n.refused = false, false

@@ -57,6 +57,11 @@ func (c *Core) CheckInvariants() error {
 	if told := c.report.history.Last(); told != nil && !c.report.due && !slices.Equal(told, c.view()) {
 		return fmt.Errorf("the states are %v, but those last reported are %v", c.view(), told)
 	}
+	for _, n := range c.connections() {
+		if n != nil && !n.session.HasEnded() && n.state != state.Connected {
+			return fmt.Errorf("the connection to node %d is %v, and its session has not ended", n.peer, n.state)
+		}
+	}
 	for _, d := range c.vols {
 		err := d.ledger.rules.Check()
 		if err == nil && c.isCluster() {
@@ -140,7 +145,7 @@ func (c *Core) DumpState() string {
 	}
 	for _, n := range c.connections() {
 		if n != nil {
-			fmt.Fprintf(&b, "  conn %d: running %v up %v want %v ackWaiters %d orphans %d epochs in %d chunks %d\n", n.idx, n.running, n.up, n.want,
+			fmt.Fprintf(&b, "  conn %d: running %v up %v want %v ackWaiters %d orphans %d epochs in %d chunks %d\n", n.idx, n.running, n.usable(), n.want,
 				n.ackWaiters, n.orphans, n.in.count, n.chunks)
 		}
 	}
@@ -175,7 +180,7 @@ func (c *Core) Backlog() Backlog {
 	}
 	for _, n := range c.connections() {
 		if n != nil {
-			b.Pings = max(b.Pings, len(n.pingWait))
+			b.Pings = max(b.Pings, n.session.Waiters())
 		}
 	}
 	return b

@@ -1,107 +1,128 @@
 package replication
 
 import (
-	"errors"
-
+	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file keeps idle connections alive, as DRBD's ack receiver does when nothing arrives.
-//
-// One ping and its answer show both ends that the other is there, so only one end needs to ping. That end
-// leads: as soon as it has the answer to one ping it hands the next to the shell, which sends it at the right
-// time by itself. The other end follows: it waits a little longer than ping-int for the leader's ping. So
-// each end wakes once per ping interval, when a packet arrives. An end that gets a ping follows. An end that
-// gets an answer, and nothing else since its ping, leads.
+// This file sends the pings of a connection, and drops a peer whose time is up, as DRBD's ack receiver does. Package
+// session decides when.
 
 func (c *Core) onPing(n *Connection, _ *PeerDevice, _ *Event) error {
-	n.follows = true
+	n.session.Pinged()
 	n.send(wire.Control).Packet.Code = wire.PPingAck
 	return nil
 }
 
 // onPingAck handles the answer to a ping, and calls those who waited for the round trip.
 func (c *Core) onPingAck(n *Connection, _ *PeerDevice, _ *Event) error {
-	if n.pingAcks == n.pings {
-		return errors.New("nothing was asked")
+	s := n.session
+	pingAgain, err := s.PingAnswered()
+	if err != nil {
+		return err
 	}
-	n.pingAcks++
-	if n.pingOwed {
+	if pingAgain {
 		n.sendPing()
 	}
 	c.mayProceed = c.mayProceed || c.readersAwaitingPing > 0
-	for len(n.pingWait) > 0 && n.pingWait[0].ping <= n.pingAcks {
-		w := n.pingWait[0]
-		n.pingWait = n.pingWait[1:]
-		w.then()
+	for then := s.NextWaiter(); then != nil; then = s.NextWaiter() {
+		then()
 	}
-	if n.usable() && !n.mergesPings() && n.pingAcks == n.pings && n.heard == 1 && c.now >= n.pingDue-n.pingTimeout() {
-		n.follows = false
-		n.sendPingAt(n.lastRecv + n.pingInterval())
+	if n.mergesPings() {
+		return nil
+	}
+	if at := s.Lead(c.now, n.pace()); at != 0 {
+		n.sendPingAt(at)
 	}
 	return nil
 }
 
 // ping asks the peer for a sign of life now, unless an unanswered ping has already gone out.
 func (n *Connection) ping() {
-	if n.usable() && (n.pingSent == 0 || n.pingSent > n.c.now) {
+	if n.usable() && !n.session.IsPinging(n.c.now) {
 		n.sendPing()
 	}
+}
+
+// sendPing begins a round trip now, or as soon as a peer that merges pings has answered the last one.
+func (n *Connection) sendPing() {
+	if n.session.Ping(n.c.now, n.mergesPings()) {
+		n.sendPingAt(n.c.now)
+	}
+}
+
+// sendPingAt hands the shell a ping for the given time of Event.Now. The ping goes earlier if another packet is sent on
+// the control stream before then.
+func (n *Connection) sendPingAt(at int64) {
+	o := n.send(wire.Control)
+	o.Packet.Code = wire.PPing
+	if at > n.c.now {
+		o.At = at
+	}
+}
+
+// afterPing calls f after a round trip on the control stream that begins now. If the connection is lost
+// first, f is never called.
+func (n *Connection) afterPing(f func()) {
+	n.sendPing()
+	n.session.Await(f)
+}
+
+// roundTrip pings the peer. The result reports whether the answer has come, or the session has ended.
+func (n *Connection) roundTrip() (isOver func() bool) {
+	s, isAnswered := n.session, false
+	n.afterPing(func() { isAnswered, n.c.mayProceed = true, true })
+	return func() bool { return isAnswered || s.HasEnded() }
+}
+
+// afterRoundTrips calls then when each usable connection has had a round trip, or has ended.
+func (c *Core) afterRoundTrips(then func()) {
+	var trips []func() bool
+	for _, n := range c.connections() {
+		if n != nil && n.usable() {
+			trips = append(trips, n.roundTrip())
+		}
+	}
+	c.when(allOf(trips), then)
 }
 
 func (n *Connection) pingInterval() int64 { return int64(n.net.PingInt) * 1e9 }
 
 func (n *Connection) pingTimeout() int64 { return int64(n.net.PingTimeo) * 1e8 }
 
-// pingDeadline returns when a silent peer is dropped that was sent a ping at the given time.
-func (n *Connection) pingDeadline(sent int64) int64 {
-	last := max(n.lastRecv, n.lastData)
-	end := max(sent, last) + n.pingTimeout()
-	if end < last+silenceOfDeadPeer && n.isVigilant() {
-		return last + silenceOfDeadPeer
-	}
-	return end
+func (n *Connection) pace() session.Pace {
+	return session.Pace{Interval: n.pingInterval(), Timeout: n.pingTimeout(), Resolves: n.resolve}
 }
 
-// pingTimers sends a ping when one is due, and breaks the connection if its answer is late. Packets on the
-// data stream also count as a sign of life. It returns the next deadline, or 0.
+// pingDeadline returns when a silent peer is dropped that is sent a ping now.
+func (n *Connection) pingDeadline() int64 {
+	return n.session.Deadline(n.c.now, n.pace(), n.isVigilant())
+}
+
+// pingTimers sends a ping when one is due, and breaks the connection if its answer is late. It returns the next deadline,
+// or 0.
 func (n *Connection) pingTimers() int64 {
-	c := n.c
+	c, s := n.c, n.session
 	if !n.usable() {
 		return 0
 	}
-	last := max(n.lastRecv, n.lastData)
-	if (n.pingSent == 0 || n.pingSent > c.now) && n.isVigilant() {
-		c.wake(n.suspicionTimer(last))
+	pace, isVigilant := n.pace(), n.isVigilant()
+	if isVigilant && !s.IsPinging(c.now) {
+		c.wake(n.suspicionTimer())
 	}
-	if n.pingSent != 0 {
-		if end := n.pingDeadline(n.pingSent); c.now < end {
+	if end := s.AnswerDue(pace, isVigilant); end != 0 {
+		if c.now < end {
 			return end
 		}
 		n.fail(state.NetworkFailure, "PingAck did not arrive in time.")
 		return 0
 	}
-	due := last + n.pingInterval() + n.leeway()
-	if c.now < due {
+	if due := s.PingDue(pace); c.now < due {
 		return due
 	}
 	n.ping()
-	return c.now + n.pingTimeout()
-}
-
-// leeway returns how much later than ping-int this end pings if the other end has not. The two ends never
-// have the same leeway, because only one has RESOLVE_CONFLICTS. Otherwise they would keep pinging at the same
-// moment, and each would wake for both pings.
-func (n *Connection) leeway() int64 {
-	quarter := max(n.pingTimeout()/4, 1)
-	switch {
-	case !n.resolve:
-		return 2 * quarter
-	case n.follows:
-		return quarter
-	}
-	return 0
+	return c.now + pace.Timeout
 }
 
 // ackTimer drops a peer that has let requests wait for timeout times ko-count. It returns the next deadline,
@@ -118,65 +139,29 @@ func (n *Connection) ackTimer() int64 {
 	return 0
 }
 
-// This part finds a dead peer in a second and a half, where DRBD's default time-outs take ten seconds.
-// It only decides when a ping is sent, and how long its answer may take.
-//
-// A peer is dropped only for its silence. A peer whose disk is slow still answers pings, and stays connected.
-
-// These times are in nanoseconds.
-const (
-	// A peer that a request waits for is pinged after this much silence.
-	silenceOfAwaitedPeer = 250e6
-
-	// A Primary that is in use is pinged after this much silence.
-	silenceOfActivePrimary = 500e6
-
-	// A Primary counts as in use for so long after it has sent data or asked for a lease.
-	primaryStaysActive = 10e9
-
-	// No peer is dropped before it has been silent for so long. That leaves it a second or more to answer.
-	silenceOfDeadPeer = 1500e6
-)
-
-// vigilance is what a connection remembers in order to watch its peer. It is reset for each session.
-type vigilance struct {
-	leaseAskedAt int64 // When the peer last asked for a lease, which it does while applications read.
-	spared       int64 // The start of the last silence in which the peer was indispensable, and so got no early ping.
-	peerLeaves   bool  // The peer has announced an upgrade or a restart.
-}
-
 // isVigilant reports whether a silent peer is pinged and dropped sooner than DRBD would do it. That is not done
 // without the option quorum or with a fencing policy, because losing a connection is costly there. Nor is it done
 // if an administrator has chosen the time-outs.
 func (n *Connection) isVigilant() bool {
 	net := &n.net
-	return n.c.countsVotes() && n.answersPingsPromptly() && net.hasDefaultTimeouts() && net.Fencing == FPDontCare && !n.vigilance.peerLeaves
+	return n.c.countsVotes() && n.answersPingsPromptly() && net.hasDefaultTimeouts() && net.Fencing == FPDontCare && !n.session.ExpectsAbsence()
 }
 
 func (k *NetConf) hasDefaultTimeouts() bool {
 	return k.PingInt == defaultPingInt && k.PingTimeo == defaultPingTimeo && k.Timeout == defaultTimeout && k.KoCount == defaultKoCount
 }
 
-// suspicionTimer pings a peer that has been silent since the given time although it is needed. It returns
-// when it wants to look again, or 0.
-func (n *Connection) suspicionTimer(silentSince int64) int64 {
-	var due int64
-	switch {
-	case n.ackWaiters > 0:
-		due = max(silentSince, n.ackSince) + silenceOfAwaitedPeer
-	case n.role == state.Primary && n.c.now < max(n.lastData, n.vigilance.leaseAskedAt)+primaryStaysActive:
-		due = silentSince + silenceOfActivePrimary
-	default:
-		return 0
-	}
-	switch {
-	case n.c.now < due:
+// suspicionTimer pings a peer that is silent although it is needed. It returns when it wants to look again, or 0.
+func (n *Connection) suspicionTimer() int64 {
+	s := n.session
+	switch due := s.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary); {
+	case due == 0 || n.c.now < due:
 		return due
-	case n.vigilance.spared == silentSince:
+	case s.IsSpared():
 	case n.isDispensable():
 		n.ping()
 	default:
-		n.vigilance.spared = silentSince
+		s.Spare()
 	}
 	return 0
 }

@@ -187,7 +187,7 @@ func (d *Device) unstableDisks() nodes.Set {
 	var disks nodes.Set
 	for _, p := range d.peerDevices() {
 		// The connection's epochs cover all volumes, also those that have never been written to.
-		if p != nil && p.hasCached && p.conn.out.cached && p.conn.usable() {
+		if p != nil && p.hasCached && p.conn.session.MayCacheWrites() && p.conn.usable() {
 			disks |= p.conn.node()
 		}
 	}

@@ -127,7 +127,7 @@ func (p *PeerDevice) onMemberState(word wire.StateWord) error {
 	switch {
 	case !ok || claim == state.DUnknown || role > state.Secondary:
 		return fmt.Errorf("role %d, disk state %d", word.Role(), word.Disk())
-	case n.agreedDown, p.refuseUnexpectedDisk(claim):
+	case n.session.IsEndAgreed(), p.refuseUnexpectedDisk(claim):
 		return nil
 	case role == state.Primary && d.c.inUse() && !n.net.TwoPrimaries:
 		n.leaveRival()

@@ -214,7 +214,7 @@ func (m *mischief) link() {
 	case n.state == state.Connecting && n.running:
 		m.note("up")
 		m.up(wire.UUIDs{Current: m.uuid(), Bitmap: m.uuid()}, rigSectors, wire.Packet{Code: wire.PState, State: m.word()})
-	case n.up && m.n(12) == 0:
+	case !n.session.HasEnded() && m.n(12) == 0:
 		m.note("down")
 		m.step(Event{Kind: EvConnDown, Down: Down(m.n(4)), Why: "broke"})
 	}

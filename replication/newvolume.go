@@ -85,7 +85,7 @@ func (p *PeerDevice) acceptStateAfterSizes() {
 	if p.unsized == 0 || p.established() {
 		return
 	}
-	over := func() bool { return p.unsized == 0 || p.established() || !n.usable() || n.session != session }
+	over := func() bool { return p.unsized == 0 || p.established() || session.HasEnded() }
 	c.whenOrAt(c.now+stateAfterSizesTimeout, over, func() {
 		if over() {
 			return

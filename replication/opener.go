@@ -57,7 +57,7 @@ func (c *Core) beginReading(cmd *Command) {
 	for _, n := range c.connections() {
 		if n != nil && n.usable() && n.role == state.Primary && !c.inUse() {
 			n.ping()
-			until = max(until, n.pingDeadline(c.now)+1e8)
+			until = max(until, n.pingDeadline()+1e8)
 		}
 	}
 	c.readersAwaitingPing++
@@ -81,7 +81,7 @@ func (c *Core) beginReading(cmd *Command) {
 // primariesAnswered reports whether no connected Primary owes us the answer to a ping.
 func (c *Core) primariesAnswered() bool {
 	for _, n := range c.connections() {
-		if n != nil && n.usable() && n.role == state.Primary && n.pingSent != 0 && n.pingSent <= c.now {
+		if n != nil && n.usable() && n.role == state.Primary && n.session.IsPinging(c.now) {
 			return false
 		}
 	}

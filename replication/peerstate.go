@@ -17,7 +17,7 @@ import (
 // onState takes the peer's P_STATE. Mirrors receive_state of 8.4.
 func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	w := ev.Packet.State
-	if n.agreedDown {
+	if n.session.IsEndAgreed() {
 		return nil
 	}
 	p.hearCacheFlag(w)
@@ -294,7 +294,7 @@ func (p *PeerDevice) enterSync(w wire.StateWord, role state.Role, real state.Dis
 	}
 	session := p.conn.session
 	p.fullSync(func(ok bool) {
-		if ok && p.conn.usable() && p.conn.session == session {
+		if ok && !session.HasEnded() {
 			p.startBitmap()
 		}
 	})

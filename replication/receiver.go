@@ -110,10 +110,10 @@ func (c *Core) handlePacket(ev *Event) {
 	}
 	handlers := &dataHandlers
 	if ev.Stream == wire.Control {
-		handlers, n.lastRecv, n.pingSent = &controlHandlers, c.now, 0
-		n.heard++
+		handlers = &controlHandlers
+		n.session.HeardOnControl(c.now)
 	} else {
-		n.lastData = c.now
+		n.session.HeardOnData(c.now)
 	}
 	code := ev.Packet.Code
 	if c.onPacket9(n, ev) {
@@ -146,7 +146,7 @@ func (c *Core) handlePacket(ev *Event) {
 			return
 		}
 	}
-	if !n.gotProtocol && ev.Stream == wire.Data && code != wire.PProtocol {
+	if !n.session.KnowsProtocol() && ev.Stream == wire.Data && code != wire.PProtocol {
 		n.fail(state.ProtocolError, fmt.Sprintf("packet %v before P_PROTOCOL", code))
 		return
 	}

@@ -261,7 +261,7 @@ func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	for _, p := range d.peerDevices() {
 		switch {
 		case p == nil:
-		case p.conn.link.leaves > 0 || p.conn.agreedDown && p.established():
+		case p.conn.link.leaves > 0 || p.conn.session.IsEndAgreed() && p.established():
 			e.Leaving |= p.conn.node()
 		case !d.hasData(): // We could not go on without the absent nodes anyway, and one of them may have the only good disk.
 		case !p.established() && (p.excused || p.quorumless && d.c.peerAbsentUntil == 0):
@@ -300,14 +300,13 @@ func (n *Connection) prepareLeave(w twopc.Request, then func()) {
 		then()
 		return
 	}
-	session := n.session
+	gone := n.session.HasEnded
 	n.link.leaves++
 	c.markRulesDue()
 	busy := func(d *Device) bool {
 		facts := d.recordFacts()
 		return d.recorded() && d.quorate && !d.ledger.rules.Settled(&facts)
 	}
-	gone := func() bool { return !n.usable() || n.session != session }
 	ready := func() bool { return gone() || c.role != role || !slices.ContainsFunc(c.vols, busy) }
 	c.soon(c.now+voteStorePatience, ready, func() {
 		then()

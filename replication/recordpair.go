@@ -222,7 +222,7 @@ func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 	}
 	m.joins, m.waited = true, false
 	// A Primary may have died unnoticed. The promotion is then a fail-over, and needs the record most.
-	c.afterPingsOf(c.connections(), func() {
+	c.afterRoundTrips(func() {
 		if c.primaryToJoin() != primary || c.noQuorum || c.recordsHaveRoom() {
 			c.tryPromotion(m)
 			return
@@ -237,7 +237,7 @@ func (c *Core) makeRoomForSecondPrimary(m *promotion) (waits bool) {
 		c.joining = append(c.joining, m.cmd.ID)
 		c.markRulesDue()
 		c.soon(0, func() bool { return !c.cluster.rulesDue }, func() {
-			c.afterPingsOf(c.connections(), func() { c.tryPromotion(m) })
+			c.afterRoundTrips(func() { c.tryPromotion(m) })
 		})
 	})
 	return true
@@ -249,23 +249,4 @@ func (c *Core) endJoining(command uint64) {
 		c.joining = slices.Delete(c.joining, i, i+1)
 		c.markRulesDue()
 	}
-}
-
-// afterPingsOf calls then when each of the connections has had a round trip, or has ended.
-func (c *Core) afterPingsOf(conns []*Connection, then func()) {
-	unanswered := map[*Connection]uint32{} // The values are the sessions in which the pings were sent.
-	for _, n := range conns {
-		if n != nil && n.usable() {
-			unanswered[n] = n.session
-			n.afterPing(func() {
-				delete(unanswered, n)
-				c.mayProceed = true
-			})
-		}
-	}
-	isAwaited := func(n *Connection) bool {
-		session, asked := unanswered[n]
-		return asked && n.usable() && n.session == session
-	}
-	c.when(func() bool { return !slices.ContainsFunc(c.connections(), isAwaited) }, then)
 }

@@ -360,7 +360,7 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 		d.ledger.rules.Hear(int(n.peer), &report)
 		c.becomeCluster()
 		if report.Ask != 0 {
-			n.vigilance.leaseAskedAt = c.now
+			n.session.LeaseAsked(c.now)
 		}
 	}
 	return err

@@ -33,7 +33,7 @@ func (c *Core) mod(r *Request, p *PeerDevice, ev reqEvent) {
 	if ev == negAcked && r.op == OpRead {
 		*s |= netDone
 	}
-	if r.refusedBy != nil {
+	if r.wasRefused {
 		c.mayProceed = true // Its retry may wait for this packet to leave the send queue.
 	}
 	c.completeIfDone(r)
@@ -118,7 +118,7 @@ func (p *PeerDevice) count(r *Request, was, is rq) {
 		p.pending--
 		p.conn.gotAck()
 		if is.inFlight() && is&ackedStable == 0 {
-			p.conn.out.noteCached(r.epoch)
+			p.conn.session.WriteDone(r.epoch)
 			p.hasCached = true
 		}
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/session"
 	"strings"
 
 	"github.com/urbd/urbd/replication/actlog"
@@ -34,6 +35,7 @@ type Request struct {
 	leftToPeers bool // This is a flush that was left to the peers.
 	frozen      bool // The request was kept while I/O was suspended.
 	lacked      bool // A peer that has since been removed did not get the write.
+	wasRefused  bool // A peer has refused the write in favour of its own.
 	tries       uint8
 
 	local rq
@@ -47,13 +49,12 @@ type Request struct {
 	start  int64
 	// question is the question to the voters that a read on a Secondary waits for, or 0; see recordread.go.
 	question uint64
-	// These name the connection and the session of a peer that refused this write in favour of its own write.
-	// refusedInSession is 0 unless the peer's winning write has yet to arrive.
-	refusedBy        *Connection
-	refusedInSession uint32
-	buf              BufID // The data of a read that a peer has answered.
-	errno            int32
-	folded           *folded // Earlier writes that this request stands for, or nil; see fold.go.
+	// winnerComesIn is the session with a peer that has refused this write in favour of its own. It is nil unless that
+	// winning write has yet to arrive.
+	winnerComesIn *session.Session
+	buf           BufID // The data of a read that a peer has answered.
+	errno         int32
+	folded        *folded // Earlier writes that this request stands for, or nil; see fold.go.
 
 	prev, next int32 // The neighbours in the transfer log.
 	link       int32 // The next request in door or alWait. A request is in only one of them.

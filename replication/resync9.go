@@ -209,8 +209,7 @@ func verifyFound(k *wire.Packet) uint64 {
 // onFlushRequests answers a P_FLUSH_REQUESTS once all peers have been told who has our writes so far. Mirrors
 // receive_flush_requests.
 func (c *Core) onFlushRequests(n *Connection, _ *PeerDevice, ev *Event) error {
-	seq, upTo, session := ev.Packet.FlushSeq, c.nine.dagtag, n.session
-	gone := func() bool { return !n.usable() || n.session != session }
+	seq, upTo, gone := ev.Packet.FlushSeq, c.nine.dagtag, n.session.HasEnded
 	c.startEpoch()
 	c.when(func() bool { return gone() || c.writesDoneUpTo(upTo) }, func() {
 		if gone() {

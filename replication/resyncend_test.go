@@ -23,7 +23,7 @@ func TestResyncEndsBehindItsOwnPing(t *testing.T) {
 		t.Fatal("nothing is asked for")
 	}
 	r.step(Event{Kind: EvTick})
-	before, earlier := r.count(wire.PPing), int(r.n().pings-r.n().pingAcks)
+	before, earlier := r.count(wire.PPing), r.n().session.Unanswered()
 	if earlier == 0 {
 		t.Fatal("no ping is out")
 	}
@@ -162,7 +162,7 @@ func TestSourceWaitsForALateAck(t *testing.T) {
 	r.source(1)
 	r.data(wire.Packet{Code: wire.PRSDataRequest, BlockID: wire.IDSyncer, Size: 4096})
 	r.data(peerState(state.Secondary, state.UpToDate, uint8(state.Established)))
-	if r.n().pingAcks != r.n().pings {
+	if r.n().session.Unanswered() != 0 {
 		t.Fatal("the rig has not answered the source's ping")
 	}
 	if r.p().repl != state.SyncSource || r.d().disk != state.UpToDate {

@@ -101,7 +101,7 @@ func (p *PeerDevice) beforeResync(name string, then func()) {
 		c.mayProceed = true
 		n.reconnect()
 		switch {
-		case !n.usable() || n.session != session || p.replChanges != moves:
+		case session.HasEnded() || p.replChanges != moves:
 		case exit != 0 && !(name == "before-resync-source" && exit == oldTools):
 			n.giveUp(fmt.Sprintf("%s handler returned %d, dropping connection", name, exit))
 		default:

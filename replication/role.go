@@ -134,7 +134,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {
 			n.ping()
-			until = max(until, n.pingDeadline(c.now)+1e8)
+			until = max(until, n.pingDeadline()+1e8)
 		}
 	}
 	c.whenOrAt(until, func() bool { return m.rv.OK() && c.checkPromotion(m) != state.SSTwoPrimaries }, func() {

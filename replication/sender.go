@@ -199,41 +199,6 @@ func (p *PeerDevice) sendAck(code wire.Code, sector unit.Sector, size uint32, id
 	k.Sector, k.Size, k.BlockID, k.Seq = sector, size, id, p.nextSeq()
 }
 
-func (n *Connection) sendPing() {
-	n.pingOwed = n.mergesPings() && n.pingAcks < n.pings
-	if !n.pingOwed {
-		n.sendPingAt(n.c.now)
-	} else if n.pingSent == 0 {
-		n.pingSent = n.c.now
-	}
-}
-
-// sendPingAt sends a ping at the given time of Event.Now. The ping goes earlier if another packet is sent on
-// the control stream before then. A further ping never puts off the time-out of an unanswered one.
-func (n *Connection) sendPingAt(at int64) {
-	n.pings++
-	if n.pingSent == 0 || at < n.pingSent {
-		n.pingSent = at
-	}
-	n.pingDue, n.heard = at, 0
-	o := n.send(wire.Control)
-	o.Packet.Code = wire.PPing
-	if at > n.c.now {
-		o.At = at
-	}
-}
-
-// afterPing calls f after a round trip on the control stream that begins now. If the connection is lost
-// first, f is never called.
-func (n *Connection) afterPing(f func()) {
-	n.sendPing()
-	ping := n.pings
-	if n.pingOwed {
-		ping++
-	}
-	n.pingWait = append(n.pingWait, pingWaiter{ping, f})
-}
-
 // sendStates tells every connected peer the state of this volume.
 func (d *Device) sendStates() {
 	for _, p := range d.peerDevices() {

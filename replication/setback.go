@@ -224,7 +224,7 @@ func (d *Device) hasLost(seen sighting) bool {
 // mendSetBack restores the invariant that each block in which two disks differ has a bit. All connections of a
 // Secondary begin anew, because what was decided over them does not hold. A Primary keeps those that work.
 func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
-	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: witness.conn.peerDiscard, OtherGeneration: d.hasLeftGenerationOf(seen),
+	disk := cluster.SetBack{InUse: d.c.inUse(), PeerDiscards: witness.conn.session.PeerDiscards(), OtherGeneration: d.hasLeftGenerationOf(seen),
 		HasGoodPrimary: d.directLeader() != nil}
 	keepsState := disk.KeepsState()
 	if !keepsState {

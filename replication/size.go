@@ -259,7 +259,7 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 	p.claimsGrowth = true
 	session := n.session
 	n.c.agree(n, p, twopc.Request{Want: twopc.WantFullSyncSource, ByBitmap: true}, func(rv state.RV) {
-		if !n.usable() || n.session != session {
+		if session.HasEnded() {
 			return
 		}
 		p.claimsGrowth = false

@@ -425,7 +425,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 	f.VoteLost = d.lostVotes()&n.node() != 0
 	f.Yielding = p.rs.active && d.pace.held > 0
 	if n.ackWaiters > 0 {
-		f.Silent = now - n.ackSince
+		f.Silent = now - n.session.WaitingSince()
 	}
 	if p.owesAnswer() {
 		f.Silent = max(f.Silent, now-d.place.askedAt)

@@ -225,7 +225,7 @@ func (c *Core) timers() {
 			if n.link.ack.due != 0 {
 				c.wake(n.lateAckTimer())
 			}
-			if n.conflictAt != 0 {
+			if n.session.ConflictSince() != 0 {
 				c.wake(n.conflictTimer())
 			}
 		}

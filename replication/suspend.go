@@ -201,7 +201,7 @@ func (c *Core) forgetNewUUIDs() {
 func (c *Core) resendOne(r *Request, p *PeerDevice) {
 	s := &r.net[p.conn.idx]
 	*s &^= completionSusp
-	p.conn.ackSince = c.now
+	p.conn.session.RequestsMoved(c.now)
 	switch {
 	case r.isWrite() && r.local&(localPending|localOK) == 0 && p.dev.disk >= state.Inconsistent:
 		// Our disk was attached after the write began, so the write has to go there too.

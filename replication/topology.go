@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -138,7 +139,7 @@ func (c *Core) newPeer(cmd *Command) {
 }
 
 func newConnection(c *Core, idx ConnIndex, peer uint8, net NetConf) *Connection {
-	n := &Connection{c: c, idx: idx, peer: peer, net: net, state: state.StandAlone, role: state.RoleUnknown}
+	n := &Connection{c: c, idx: idx, peer: peer, net: net, state: state.StandAlone, role: state.RoleUnknown, session: session.None()}
 	n.in.init(n)
 	return n
 }

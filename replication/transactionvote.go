@@ -168,6 +168,7 @@ func (c *Core) applyCommittedChange(m *twopc.Message) {
 // arrives until then.
 func (n *Connection) peerLeftInOrder() {
 	primary := n.partInOrder()
+	n.session.End()
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
 	n.c.leftPrimary(primary)

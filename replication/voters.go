@@ -146,7 +146,7 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 // leavesExcused reports whether the peer's connection is about to end by an agreement that outdates its disk.
 // The peer counts as gone already. As a disk that is present and Outdated it would raise the minimum redundancy.
 func (p *PeerDevice) leavesExcused() bool {
-	return p.established() && p.conn.agreedDown && p.conn.link.peerPledged && p.disk >= state.Inconsistent
+	return p.established() && p.conn.session.IsEndAgreed() && p.conn.link.peerPledged && p.disk >= state.Inconsistent
 }
 
 // vote returns how the peer would count toward quorum. there says whether it is taken to be connected.
@@ -338,7 +338,7 @@ func (n *Connection) anyPeerDevice(holds func(*PeerDevice) bool) (found bool) {
 // leftOutdated reports whether a peer whose connection has just ended is excused.
 func (p *PeerDevice) leftOutdated(m *peerDeviceChange) bool {
 	c, n := p.dev.c, p.conn
-	return cluster.Departure{InOrder: n.agreedDown, Disk: m.was.Disk, Pledged: n.link.peerPledged,
+	return cluster.Departure{InOrder: n.session.IsEndAgreed(), Disk: m.was.Disk, Pledged: n.link.peerPledged,
 		NeedsPledge: n.storesPledges() && c.countsVotes(),
 		LeftPrimary: c.role == state.Primary && m.wasConn.Role != state.Primary,
 	}.Excuses()

@@ -1,6 +1,10 @@
 package replication
 
-import "github.com/urbd/urbd/replication/internal/cluster"
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/internal/cluster"
+)
 
 // This file lets a command wait for a condition, and has the common conditions.
 
@@ -14,6 +18,21 @@ func (c *Core) whenOrAt(until int64, ready func() bool, then func()) {
 		return
 	}
 	c.waiters = append(c.waiters, waiter{ready, then, until})
+}
+
+// allOf returns a condition that holds when each of the given ones does.
+func allOf(conditions []func() bool) func() bool {
+	return func() bool { return !slices.ContainsFunc(conditions, func(holds func() bool) bool { return !holds() }) }
+}
+
+// afterInSession calls then after the given time, unless the present session has ended before.
+func (n *Connection) afterInSession(delay int64, then func()) {
+	session := n.session
+	n.c.whenOrAt(n.c.now+delay, session.HasEnded, func() {
+		if !session.HasEnded() {
+			then()
+		}
+	})
 }
 
 // soon is like whenOrAt, but never calls then before it returns.

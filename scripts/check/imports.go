@@ -28,6 +28,7 @@ var rules = []rule{
 	{dir: "replication/bitmap", allow: pureParts, pure: true},
 	{dir: "replication/actlog", allow: pureParts, pure: true},
 	{dir: "replication/md", allow: pureParts, pure: true},
+	{dir: "replication/internal/session", pure: true},
 	{dir: "replication/internal/twopc", allow: []string{"replication/internal/nodes", "replication/state", "transport/wire"}, pure: true},
 	{dir: "replication/internal/kernelpeer", allow: append([]string{"transport/wire"}, standingParts...), pure: true},
 	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},

@@ -1,0 +1,170 @@
+package session
+
+import "errors"
+
+// This file keeps an idle connection alive, and lets callers wait for a round trip.
+//
+// One ping and its answer show both ends that the other is there, so only one end needs to ping. That end
+// leads: as soon as it has the answer to one ping it hands the next to the shell, which sends it at the right
+// time by itself. The other end follows: it waits a little longer than ping-int for the leader's ping. So
+// each end wakes once per ping interval, when a packet arrives. An end that gets a ping follows. An end that
+// gets an answer, and nothing else since its ping, leads.
+
+type pings struct {
+	lastControl, lastData int64 // When the last packet came on each stream.
+
+	sent, answered uint64
+	isOwed         bool // Another ping is to be sent when the last one is answered.
+	waiters        []waiter
+
+	// oldestAt is when the oldest unanswered ping went or goes out. It is 0 if there is none, or if another packet has
+	// come on the control stream since.
+	oldestAt int64
+	newestAt int64 // When the newest ping goes out.
+	heard    int   // How many packets have come on the control stream since the shell got that ping.
+	follows  bool  // The peer has sent the last ping.
+}
+
+type waiter struct {
+	ping uint64
+	then func()
+}
+
+// Pace has the options for pings, which an administrator may change during a session.
+type Pace struct {
+	Interval, Timeout int64 // ping-int and ping-timeout.
+
+	Resolves bool // This end has RESOLVE_CONFLICTS. Only one end has, so the two never ping at the same moment.
+}
+
+// HeardOnControl notes a packet on the control stream.
+func (s *Session) HeardOnControl(now int64) {
+	s.mustLast()
+	s.pings.lastControl, s.pings.oldestAt = now, 0
+	s.pings.heard++
+}
+
+// HeardOnData notes a packet on the data stream.
+func (s *Session) HeardOnData(now int64) {
+	s.mustLast()
+	s.pings.lastData = now
+}
+
+// LastData returns when the last packet came on the data stream, or when the session began.
+func (s *Session) LastData() int64 { return s.pings.lastData }
+
+func (s *Session) silentSince() int64 { return max(s.pings.lastControl, s.pings.lastData) }
+
+// Pinged notes a ping of the peer, which leads from now on.
+func (s *Session) Pinged() { s.pings.follows = true }
+
+// Ping asks for a round trip that begins now, and reports whether the caller has to send a P_PING. A peer that merges
+// may answer several pings with one ack, so it gets one at a time. PingAnswered then asks for the next.
+func (s *Session) Ping(now int64, merges bool) (send bool) {
+	p := &s.pings
+	p.isOwed = merges && p.answered < p.sent
+	if !p.isOwed {
+		p.sendAt(now)
+	} else if p.oldestAt == 0 {
+		p.oldestAt = now
+	}
+	return !p.isOwed
+}
+
+func (p *pings) sendAt(at int64) {
+	p.sent++
+	if p.oldestAt == 0 || at < p.oldestAt {
+		p.oldestAt = at
+	}
+	p.newestAt, p.heard = at, 0
+}
+
+// Await has NextWaiter return then when the round trip of the last Ping is over. If the session ends first, it never does.
+func (s *Session) Await(then func()) {
+	p := &s.pings
+	ping := p.sent
+	if p.isOwed {
+		ping++
+	}
+	if ping <= p.answered {
+		panic("session: a caller waits for a ping that has been answered")
+	}
+	if s.lasts {
+		p.waiters = append(p.waiters, waiter{ping, then})
+	}
+}
+
+// Waiters returns how many callers wait for a round trip.
+func (s *Session) Waiters() int { return len(s.pings.waiters) }
+
+// Unanswered returns how many pings have been sent and not answered.
+func (s *Session) Unanswered() int { return int(s.pings.sent - s.pings.answered) }
+
+// PingAnswered takes a P_PING_ACK. If pingAgain is true, the caller has to call Ping. It then runs the waiters, and calls
+// Lead.
+func (s *Session) PingAnswered() (pingAgain bool, err error) {
+	s.mustLast()
+	p := &s.pings
+	if p.answered == p.sent {
+		return false, errors.New("nothing was asked")
+	}
+	p.answered++
+	return p.isOwed, nil
+}
+
+// NextWaiter takes out and returns the oldest waiter whose round trip is over, or nil.
+func (s *Session) NextWaiter() (then func()) {
+	p := &s.pings
+	if len(p.waiters) == 0 || p.waiters[0].ping > p.answered {
+		return nil
+	}
+	then, p.waiters = p.waiters[0].then, p.waiters[1:]
+	return then
+}
+
+// Lead makes this end the leader if the answer to its last ping is all that it has heard since. It returns the time for
+// which the caller has to hand the next P_PING to the shell, or 0.
+func (s *Session) Lead(now int64, pace Pace) (pingAt int64) {
+	p := &s.pings
+	if !s.lasts || p.answered != p.sent || p.heard != 1 || now < p.newestAt-pace.Timeout {
+		return 0
+	}
+	p.follows = false
+	p.sendAt(p.lastControl + pace.Interval)
+	return p.newestAt
+}
+
+// IsPinging reports whether a ping has gone out by now, and the peer has said nothing on the control stream since.
+func (s *Session) IsPinging(now int64) bool { return s.pings.oldestAt != 0 && s.pings.oldestAt <= now }
+
+// AnswerDue returns when the peer is to be dropped for an unanswered ping, or 0 if there is none.
+func (s *Session) AnswerDue(pace Pace, isVigilant bool) int64 {
+	if s.pings.oldestAt == 0 || !s.lasts {
+		return 0
+	}
+	return s.Deadline(s.pings.oldestAt, pace, isVigilant)
+}
+
+// Deadline returns when a silent peer is dropped that was sent a ping at the given time. A packet on the data stream also
+// counts as a sign of life. A vigilant node pings early, and so waits for a silence of SilenceOfDeadPeer at least.
+func (s *Session) Deadline(sent int64, pace Pace, isVigilant bool) int64 {
+	last := s.silentSince()
+	end := max(sent, last) + pace.Timeout
+	if isVigilant {
+		return max(end, last+SilenceOfDeadPeer)
+	}
+	return end
+}
+
+// PingDue returns when this end pings an idle peer. It is a little later than ping-int unless this end leads, so that a
+// ping of the other end comes first.
+func (s *Session) PingDue(pace Pace) int64 {
+	due, quarter := s.silentSince()+pace.Interval, max(pace.Timeout/4, 1)
+	switch {
+	case !pace.Resolves:
+		return due + 2*quarter
+	case s.pings.follows:
+		return due + quarter
+	}
+	return due
+}

@@ -1,0 +1,77 @@
+package session
+
+// This file watches a peer that somebody waits for. It finds a dead one in a second and a half, where DRBD's default
+// time-outs take ten seconds. A peer whose disk is slow still answers pings, and is dropped only by timeout and ko-count.
+
+// These times are in nanoseconds.
+const (
+	// A peer that a request waits for is pinged after this much silence.
+	silenceOfAwaitedPeer = 250e6
+
+	// A Primary that is in use is pinged after this much silence.
+	silenceOfActivePrimary = 500e6
+
+	// A Primary counts as in use for so long after it has sent data or asked for a lease.
+	primaryStaysActive = 10e9
+
+	// SilenceOfDeadPeer is how long a peer is silent at least before a vigilant node drops it. That leaves it a second or
+	// more to answer.
+	SilenceOfDeadPeer = 1500e6
+)
+
+type watch struct {
+	progressAt int64 // Since when the oldest request that waits for the peer may have waited.
+
+	leaseAskedAt int64 // When the peer last asked for a lease, which it does while applications read.
+	sparedSince  int64 // The start of the last silence in which the peer was indispensable, and so got no early ping.
+	peerLeaves   bool
+
+	conflictAt    int64 // When the peer reported a conflict in an epoch that it has not yet reported as stable, or 0.
+	conflictEpoch uint32
+}
+
+// RequestsMoved notes that the peer has answered a request, or that requests have begun to wait for it. Either starts the
+// time-out for its answers anew.
+func (s *Session) RequestsMoved(now int64) { s.watch.progressAt = now }
+
+// WaitingSince returns since when the requests that wait for the peer have seen no progress.
+func (s *Session) WaitingSince() int64 { return s.watch.progressAt }
+
+// LeaseAsked notes that the peer has asked for a lease.
+func (s *Session) LeaseAsked(now int64) { s.watch.leaseAskedAt = now }
+
+// AbsenceAnnounced notes that the peer's daemon is about to be replaced.
+func (s *Session) AbsenceAnnounced() { s.watch.peerLeaves = true }
+
+// ExpectsAbsence reports whether the peer has announced that. Its silence is then no sign of its death.
+func (s *Session) ExpectsAbsence() bool { return s.watch.peerLeaves }
+
+// SuspicionDue returns when a vigilant node pings its peer early, or 0 if nothing depends on that peer. isAwaited says that
+// a request waits for the peer.
+func (s *Session) SuspicionDue(now int64, isAwaited, isPrimary bool) int64 {
+	switch {
+	case isAwaited:
+		return max(s.silentSince(), s.watch.progressAt) + silenceOfAwaitedPeer
+	case isPrimary && now < max(s.pings.lastData, s.watch.leaseAskedAt)+primaryStaysActive:
+		return s.silentSince() + silenceOfActivePrimary
+	}
+	return 0
+}
+
+// Spare notes that quorum needs the peer, so nothing would be gained by an early ping. That holds until its next packet.
+func (s *Session) Spare() { s.watch.sparedSince = s.silentSince() }
+
+// IsSpared reports whether Spare was called during the peer's present silence.
+func (s *Session) IsSpared() bool { return s.watch.sparedSince == s.silentSince() }
+
+// ConflictReported notes that the peer has refused a write of the given epoch in favour of its own. DRBD 8.4 may forget to
+// report such an epoch as stable, so the first such epoch gets a time-out.
+func (s *Session) ConflictReported(now int64, epoch uint32) {
+	s.mustLast()
+	if s.watch.conflictAt == 0 {
+		s.watch.conflictAt, s.watch.conflictEpoch = now, epoch
+	}
+}
+
+// ConflictSince returns since when that epoch has waited for its barrier ack, or 0.
+func (s *Session) ConflictSince() int64 { return s.watch.conflictAt }
