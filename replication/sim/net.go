@@ -333,6 +333,10 @@ func (s *stream) arrived() {
 	if e.closed || e.l.cut || e.l.lost == e.node || !e.up || !e.node.reads(s.which) || s.wire.len() == 0 {
 		return // Heal, comesUp or listen resumes the delivery.
 	}
+	if e.node.awaitsConnUp(e.peer.idx) {
+		s.deliver() // A pause ends at this very moment, and the core has to hear of the connection first.
+		return
+	}
 	if s.which == wire.Data && !s.wire.first().fin && !e.node.Core.CanReceive(e.peer.idx) {
 		s.blocked = true
 		e.node.w.Cover["data stream paused"]++

@@ -164,6 +164,16 @@ func (n *Node) stepLater() {
 	})
 }
 
+// awaitsConnUp reports whether the news that a connection is up still waits for the end of a pause.
+func (n *Node) awaitsConnUp(conn replication.ConnIndex) bool {
+	for i := range n.late {
+		if ev := &n.late[i]; ev.Kind == replication.EvConnUp && ev.Conn == conn {
+			return true
+		}
+	}
+	return false
+}
+
 // Pause has the process stand still for d ns.
 func (n *Node) Pause(d int64) {
 	if n.Core == nil {
