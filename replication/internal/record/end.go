@@ -3,8 +3,7 @@ package record
 import "github.com/urbd/urbd/replication/internal/nodes"
 
 // This file decides when a node ends a record without a command (rule 15). Each reason is something that an
-// administrator has done. The commands that end a record,
-// and the peers that report its end, lead to Node.End directly.
+// administrator has done. The commands that end a record, and the peers that report its end, lead to Node.End directly.
 
 // Reason says why a record ends.
 type Reason uint8

@@ -109,6 +109,12 @@ func TestOldData_OpenBesideTwoPrimaries(t *testing.T) {
 // Alpha's votes are set back to the time when it was the only voter, as by a snapshot of its system disk. Its data
 // disk is untouched. It starts cut off from beta, which is Primary by now.
 func TestOldData_VoteIsOlderThanItsDisk(t *testing.T) {
+	t.Run("followed", func(t *testing.T) { playOldVote(t, true) })
+	t.Run("only met", func(t *testing.T) { playOldVote(t, false) })
+}
+
+// playOldVote has alpha follow beta into a later generation, or only meet it again, before its vote is set back.
+func playOldVote(t *testing.T, followsBeta bool) {
 	c, a, b, tieBreaker := withTieBreaker(t, native.Options{More: quickRefusal})
 	checkSameRecord := watchRecord(t, c)
 	a.Run("urbdadm", "primary", r0)
@@ -120,8 +126,10 @@ func TestOldData_VoteIsOlderThanItsDisk(t *testing.T) {
 	b.Run("urbdadm", "up", r0)
 	c.InSync()
 	a.Run("urbdadm", "secondary", r0)
-	if err := promoteAndWrite(c, 1, 0x22); err != nil { // This gives both disks a later generation.
-		t.Fatal(err)
+	if followsBeta {
+		if err := promoteAndWrite(c, 1, 0x22); err != nil { // This gives both disks a later generation.
+			t.Fatal(err)
+		}
 	}
 
 	a.Kill()
@@ -129,7 +137,7 @@ func TestOldData_VoteIsOlderThanItsDisk(t *testing.T) {
 	setLinks(t, a, netlink.RouteAdd, b, tieBreaker)
 	a.Shell("cp -a /var/lib/urbd/snapshot/. " + native.VotesDir)
 	reboot(t, a)
-	if err := onFirstBlock(c, 1, native.Write, filledBlock(0x33)); err != nil {
+	if err := promoteAndWrite(c, 1, 0x33); err != nil {
 		t.Fatal(err)
 	}
 	lab.Stays(t, 1500*time.Millisecond, "alpha is not promoted", func() error { // Any node waits for a second after its start.
