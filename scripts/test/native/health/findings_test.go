@@ -14,7 +14,7 @@ func TestVerifyFindingOutlastsReboots(t *testing.T) {
 		found  = "A verify has found that 8 KiB of r0/0 differ on "
 		digest = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=5 count=2 iflag=direct status=none | sha256sum"
 	)
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 16, Net: "verify-alg sha256;", More: "options { quorum majority; }"})
+	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16, Net: "verify-alg sha256;", More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	write(t, a, 0, 1)
 	a.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
