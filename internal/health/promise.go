@@ -101,7 +101,7 @@ func OfVoteFolder(resource string, facts genl.ResourceFacts) (all []Finding) {
 	if facts.VotesGone {
 		all = append(all, Finding{Kind: VotesVolatile, Level: Warning, Reason: fmt.Sprintf("The votes of %s are missing from %s: they were deleted, or a mount hides them.", resource, folder),
 			Doing: "The daemon has the votes in memory, and stores them again when they change.", Risk: afterLoss,
-			Next: fmt.Sprintf("Remove a mount that hides the votes. Never restore them from a copy. For new ones, run while all nodes are connected: urbdadm down %[1]s; urbdadm up %[1]s", resource)})
+			Next: "Remove a mount that hides the votes. Never restore them from a copy. If they were deleted, promote a node anew before this one is restarted: that stores them again."})
 	}
 	return all
 }

@@ -177,7 +177,10 @@ func TestVotesAreJudgedAsTheDaemonSeesThem(t *testing.T) {
 	}
 	says(t, a, "health", 0)
 	a.Run("rm", "-r", "/var/lib/urbd/votes")
-	says(t, a, "health", 1, "The votes of r0 are missing")
+	says(t, a, "health", 1, "The votes of r0 are missing", "promote a node anew")
+	a.Run("urbdadm", "primary", r0)
+	says(t, a, "health", 0)
+	a.Run("urbdadm", "secondary", r0)
 
 	// A daemon without resources is asked too.
 	a.Run("urbdadm", "down", r0)
