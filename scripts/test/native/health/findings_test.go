@@ -12,12 +12,13 @@ import (
 func TestVerifyFindingOutlastsReboots(t *testing.T) {
 	const (
 		found  = "A verify has found that 8 KiB of r0/0 differ on "
-		digest = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=5 count=2 iflag=direct status=none | sha256sum"
+		digest = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=300 count=2 iflag=direct status=none | sha256sum"
 	)
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16, Net: "verify-alg sha256;", More: majority, LastingVotes: true})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	write(t, a, 0, 1)
-	a.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
+	// These blocks lie in the extent of that write, but not below it: the peers may not know yet that all have it.
+	a.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=300 count=2 oflag=direct")
 	versions := map[*native.Node]string{}
 	c.Each(func(n *native.Node) { versions[n] = n.Shell(digest) })
 	a.Run("urbdadm", "verify", r0+":beta")
