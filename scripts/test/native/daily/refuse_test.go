@@ -125,7 +125,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	for _, n := range []*native.Node{a, client} {
 		n.Await("beta's resync", func(s *native.Status) bool { return s.Peers["beta"].Volumes["1"].Disk == "Inconsistent" })
 	}
-	a.Await("the pause", func(s *native.Status) bool { return s.Peers["beta"].Volumes["1"].Replication == "PausedSyncS" })
+	// A resync that waits for its turn is shown as PausedSyncS too, before WFBitMapS. Only one that has begun is logged.
+	a.Daemon().AwaitLog("to=PausedSyncS")
 	for _, r := range refusalsBesideResync {
 		try(r)
 	}
