@@ -192,7 +192,7 @@ utils-tests: build ## drbd-utils' own command tests (SOURCE=its tree)
 	@scripts/deps clitest jq
 	@scripts/test/utils-tests '$(SOURCE)'
 
-# --- faults and chance: docs/testing.md
+# --- faults and chance: docs/internals/testing.md
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for a while (TIME=30s RUN=regexp)

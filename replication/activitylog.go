@@ -190,7 +190,7 @@ func (d *Device) markUnloggedWrites() {
 }
 
 // This part sizes the activity log where nobody has set al-extents. A write outside the log waits for
-// a transaction, and all that is inside the log is copied after a crash. docs/large-volumes.md weighs
+// a transaction, and all that is inside the log is copied after a crash. docs/internals/large-volumes.md weighs
 // the two.
 
 // AutomaticALExtents is the value of DiskConf.ALGrowsTo where al-extents is not set. It is the most extents that an

@@ -30,5 +30,5 @@
 //     (recordstep.go).
 //
 // regime.go alone knows whether a resource is a pair or a cluster, and abilities.go what a peer can do.
-// docs/protocol.md has a glossary, and the rules and invariants of a cluster.
+// docs/internals/protocol.md has a glossary, and the rules and invariants of a cluster.
 package replication

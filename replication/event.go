@@ -33,7 +33,7 @@ const (
 	OpRead Op = iota
 	OpWrite
 	OpFlush
-	OpDiscard     // The range reads as zeroes afterwards, and its space is freed. docs/resync.md has the limits.
+	OpDiscard     // The range reads as zeroes afterwards, and its space is freed. docs/internals/resync.md has the limits.
 	OpWriteZeroes // The range's space may be freed if MayUnmap is set.
 )
 

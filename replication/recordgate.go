@@ -13,7 +13,7 @@ import (
 )
 
 // This file is what the record allows a volume: promotions, quorum, reads, writes and new generations.
-// The record only ever adds conditions to those of DRBD. docs/protocol.md has the rules.
+// The record only ever adds conditions to those of DRBD. docs/internals/protocol.md has the rules.
 
 // Promise says which guarantees a volume has.
 type Promise uint8

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file is allow-two-primaries under a record (rules 29 to 33 in docs/protocol.md). The option alone
+// This file is allow-two-primaries under a record (rules 29 to 33 in docs/internals/protocol.md). The option alone
 // allows nothing then: two Primaries meet only if the record names both.
 
 // hasRecord reports whether some volume goes by a record.

@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file finds out a disk that was set back to an older image (rule 35 of docs/protocol.md). Such a disk lacks
+// This file finds out a disk that was set back to an older image (rule 35 of docs/internals/protocol.md). Such a disk lacks
 // writes for which it has no bit and no extent in its activity log, and it may still have the present generation.
 //
 // No write reaches a new extent without a transaction of the activity log. So each disk keeps a tally of its

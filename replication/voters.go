@@ -226,7 +226,7 @@ func (d *Device) unconfigured() (ids []int) {
 
 // A node that has left in order with an Outdated disk is excused: it drops out of the count of voters,
 // so that the last node can go on alone. That is safe only while no excused disk can be UpToDate,
-// because the excused nodes may have quorum among themselves. Rules 24a to 24d of docs/protocol.md keep it so.
+// because the excused nodes may have quorum among themselves. Rules 24a to 24d of docs/internals/protocol.md keep it so.
 
 // pledge is a yes that we have given in a transaction with a peer. We can't know whether the peer has
 // made the change unless the peer itself says so, so the pledge lasts until the peer aborts the

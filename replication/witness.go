@@ -21,7 +21,7 @@ import (
 //
 // The knowledge is in memory. A tie-breaker may lose it without harm. A disk that has lost its
 // tie-breaker does not get quorum back from it, and keepsQuorumInTie keeps the tie-breaker itself from
-// using that disk. A node with a disk that loses it is the limit that docs/cluster.md describes.
+// using that disk. A node with a disk that loses it is the limit that docs/internals/cluster.md describes.
 
 // witness is what a volume remembers of the generations that were in use.
 type witness struct {

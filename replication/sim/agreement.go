@@ -58,7 +58,7 @@ func (s *saga) judgeVote(v *Volume, data []byte) {
 }
 
 // judgeRecord checks that all nodes store the same record for a given term and number. It also checks that a new record
-// continues the generations of the highest record that counts (the record's invariant in docs/protocol.md). The second
+// continues the generations of the highest record that counts (the record's invariant in docs/internals/protocol.md). The second
 // check applies only while the volume is judged by the promise of a record.
 func (s *saga) judgeRecord(v *Volume, vote *record.Vote) {
 	a, r, node := &s.agreement, &vote.Record, int(v.n.ID)

@@ -2,7 +2,7 @@ package sim
 
 import "slices"
 
-// knownFault is a way to lose or misread data that a cluster without a record does not prevent. docs/cluster.md lists
+// knownFault is a way to lose or misread data that a cluster without a record does not prevent. docs/internals/cluster.md lists
 // these faults. Lives and the sweep take the steps that lead to them, recognise each fault by its cause, and count it
 // in their Coverage. Any other loss is a failure.
 type knownFault string

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has a node lose its votes, and judges what that node does before it meets the record again.
-// "A lost vote" in docs/protocol.md says what it may do.
+// "A lost vote" in docs/internals/protocol.md says what it may do.
 
 // lostVote is what a life knows about the loss.
 type lostVote struct {

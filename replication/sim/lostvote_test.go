@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// These tests are of a node that has lost its vote: see "A lost vote" in docs/protocol.md.
+// These tests are of a node that has lost its vote: see "A lost vote" in docs/internals/protocol.md.
 
 // restartsWithVote restarts a node, which finds the given bytes in the place of its vote.
 func (s *stage) restartsWithVote(n int, data []byte) {

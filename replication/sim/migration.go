@@ -160,7 +160,7 @@ func (s *saga) endPartedMigration() {
 }
 
 // endMigrationBeforeResync demotes a Primary whose disk lacks data while its partner has no disk. The resync of that
-// disk waits for a demotion, as docs/cluster.md says.
+// disk waits for a demotion, as docs/internals/cluster.md says.
 func (s *saga) endMigrationBeforeResync() {
 	all := s.inUse()
 	if len(all) != 2 || !s.arePartners(all[0], all[1]) || !s.Quiet() {

@@ -58,7 +58,7 @@ func (v *Volume) lostDiskInAResync84() bool {
 }
 
 // missedItsGeneration84 tells whether a node was promoted without a disk in DRBD 8.4's dialect, and was cut off before
-// it heard of the generation that its peer began for that. "Pairs" in docs/protocol-cases.md names this limit.
+// it heard of the generation that its peer began for that. "Pairs" in docs/internals/protocol-cases.md names this limit.
 func (v *Volume) missedItsGeneration84() bool {
 	d, _ := v.status()
 	_, other := v.other().status()

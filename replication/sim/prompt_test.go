@@ -142,7 +142,7 @@ func (s *stage) becomesWholeBy(deadline int64) {
 	}
 }
 
-// awaitsDemotion reports whether two Primaries have met one of the limits that docs/cluster.md states. Either bits are
+// awaitsDemotion reports whether two Primaries have met one of the limits that docs/internals/cluster.md states. Either bits are
 // left between good disks, or the disk of one Primary lacks data while the other Primary is a client.
 func (s *stage) awaitsDemotion() bool {
 	primaries := s.primaries()

@@ -10,7 +10,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// These tests are of what the record promises, and of how a record begins and ends: see docs/protocol.md.
+// These tests are of what the record promises, and of how a record begins and ends: see docs/internals/protocol.md.
 
 // promises waits until the given nodes report a promise.
 func (s *stage) promises(want replication.Promise, ids ...int) {

@@ -14,7 +14,7 @@ import (
 )
 
 // This file reads the stories that the explorer of package record writes, and has the real cores play them.
-// docs/testing.md describes the format.
+// docs/internals/testing.md describes the format.
 
 var (
 	storyFile  = stdflag.String("story", "", "play the story in this `file` alone")

@@ -11,7 +11,7 @@ import (
 // This file has the extra steps of bold lives, which are half of a pair's full lives. Their operators force commands
 // and give them without looking at the state, and their disks fail while something else is broken. The conditions in
 // this file rule out steps that would lose data by the operator's own decision, or because no copy of the data would be
-// left. docs/testing.md lists those cases.
+// left. docs/internals/testing.md lists those cases.
 
 // ventures are the steps that only bold lives take.
 var ventures = []struct {

@@ -7,7 +7,7 @@ import (
 )
 
 // This file has the five ways in which clusters without a record have lost data or had two writers. Each
-// comes back when one rule is taken out. docs/protocol.md has the same list.
+// comes back when one rule is taken out. docs/internals/protocol.md has the same list.
 
 // writesAlone returns the steps by which a Primary begins a generation on one disk, and has a write answered there.
 func writesAlone(primary, disk, voters string) string {

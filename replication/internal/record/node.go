@@ -74,7 +74,7 @@ type Facts struct {
 	Disk DiskFacts
 }
 
-// rule is the number of a safety rule in docs/protocol.md.
+// rule is the number of a safety rule in docs/internals/protocol.md.
 type rule uint8
 
 const (

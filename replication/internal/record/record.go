@@ -1,5 +1,5 @@
 // Package record decides who may be the Primary of a volume, and in which data generation it may answer
-// writes. The nodes agree on that in a record, by the rules of Paxos. docs/protocol.md explains the rules,
+// writes. The nodes agree on that in a record, by the rules of Paxos. docs/internals/protocol.md explains the rules,
 // and the code cites them by their numbers.
 //
 // The package is pure. A Node is a comparable value, and is changed only by its methods. The caller

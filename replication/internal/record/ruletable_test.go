@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has a row for what each rule of docs/protocol.md says. The explorer shows that a promise breaks
+// This file has a row for what each rule of docs/internals/protocol.md says. The explorer shows that a promise breaks
 // without a safety rule. These rows show what the rule itself does, in the shortest story that has it act.
 
 // ruleRow is one statement of a rule. All nodes are connected at first, and one is Primary.

@@ -9,7 +9,7 @@ import (
 )
 
 // This file is the small world in which the explorer runs the real rules. It stands in for the rest of the
-// core with what docs/protocol.md lists under "What the record relies on".
+// core with what docs/internals/protocol.md lists under "What the record relies on".
 //
 // Every write has FUA. A resync is one atomic copy. Any step may be delayed for ever, which covers lost
 // packets, cut links and paused daemons. Time stands still, except for steps of a whole lease.
