@@ -221,7 +221,8 @@ func newSaga(o Options) *saga {
 		conf.Net.CsumsAlg = "sha1"
 	}
 	s.equip(&conf, n)
-	conf.Net.TwoPrimaries = conf.Net.TwoPrimaries || s.guarded && (&Rand{seed ^ 0x2b}).Chance(0.2)
+	// Only a record makes it safe to promote any node at any time while two Primaries are allowed. Kernels keep none.
+	conf.Net.TwoPrimaries = conf.Net.TwoPrimaries || s.guarded && !o.Kernels && (&Rand{seed ^ 0x2b}).Chance(0.2)
 	conf.Res.ForceSecondary = s.guarded && (&Rand{seed ^ 0xf05ec}).Chance(0.5)
 	if o.Races {
 		s.equipForRaces(&conf)
@@ -237,9 +238,7 @@ func newSaga(o Options) *saga {
 		s.withoutRecords()
 	}
 	if o.Kernels {
-		for _, l := range s.links {
-			l.Features = wire.Features84 | wire.FF2PCV2
-		}
+		s.takeEachOtherForKernels()
 	}
 	for id := n - 1; id >= 2 && (o.V08 || dice.Chance(0.45)); id-- {
 		s.clients |= 1 << id

@@ -8,16 +8,18 @@ import (
 )
 
 // This file is the operator who ends a record with primary --force. A life allows that only where the simulator itself
-// knows that the record can never allow a promotion again.
+// knows that the record can never allow a promotion again, or that kernels have no good disk left.
 
-// needsForce reports whether some volume has lost a vote that its majority needs, or its last current disk.
+// needsForce reports whether some volume has lost a vote that its majority needs, or its last current disk, or its last
+// good disk among kernels.
 func (s *saga) needsForce() bool {
 	return slices.ContainsFunc(s.Nodes[0].vols, func(v *Volume) bool {
 		isUsable := func(n *Node) bool {
 			d, _ := n.vols[v.num].status()
 			return d.Promise != replication.PromiseRecord || !d.NoQuorum && d.Disk == state.UpToDate
 		}
-		return (s.majorityNeedsLostVote(v.num) || s.gaveUpLastCurrentDisk(v.num)) && !slices.ContainsFunc(s.Nodes, isUsable)
+		isRecordStuck := (s.majorityNeedsLostVote(v.num) || s.gaveUpLastCurrentDisk(v.num)) && !slices.ContainsFunc(s.Nodes, isUsable)
+		return isRecordStuck || s.kernelsLackGoodDisk(v.num)
 	})
 }
 

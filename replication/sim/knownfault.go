@@ -25,13 +25,13 @@ func (f knownFault) String() string { return knownPrefix + string(f) }
 type voters map[*Node]int
 
 // votersOf returns the voters that the quorum of the Primary of v may rest on. A Primary without a disk may have its
-// quorum from its peers' peers.
+// quorum from its peers' peers. Among kernels a tie-breaker is listed too, because it cannot be a witness.
 func (s *saga) votersOf(v *Volume) voters {
 	all := voters{}
 	borrows := !v.attached
 	for _, o := range s.Nodes {
 		through := func(server *Node) bool { return server.Core != nil && v.n.replicates(server) && server.replicates(o) }
-		if !s.client(o) && (o == v.n || v.n.replicates(o) || borrows && slices.ContainsFunc(s.Nodes, through)) {
+		if (!s.client(o) || s.areKernels()) && (o == v.n || v.n.replicates(o) || borrows && slices.ContainsFunc(s.Nodes, through)) {
 			all[o] = o.life
 		}
 	}
@@ -71,11 +71,12 @@ func (s *saga) goesOnWithOldData(v *Volume, op *operation) bool {
 }
 
 // voterForgot reports whether a Primary has a voter that also voted for the last answered write, has been
-// restarted since, and has no attached disk that could remind it of that write's generation.
+// restarted since, and has no attached disk that could remind it of that write's generation. Among kernels no restart
+// is needed, because their packets cannot tell a Primary what a voter remembers.
 func (s *saga) voterForgot(v *Volume) bool {
 	for o := range s.votersOf(v) {
 		life, voted := s.voted[v.num][o]
-		if voted && life != o.life && (o.Core == nil || !s.descent.good(o.vols[v.num])) {
+		if voted && (life != o.life || s.areKernels()) && (o.Core == nil || !s.descent.good(o.vols[v.num])) {
 			return true
 		}
 	}

@@ -37,8 +37,9 @@ func (n *Node) checkSetBack(t *replication.Transition) {
 }
 
 // setBack copies the disks of a node, which is down or is running, lets the node go on, and later restores the copy.
+// Nodes that take each other for kernels are spared, because they compare no tallies and could not notice it.
 func (s *saga) setBack(n *Node) {
-	if !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
+	if s.areKernels() || !s.spare(n) || slices.Contains(s.inUse(), n) || s.client(n) {
 		return
 	}
 	settled := func() bool { return s.Quiet() && s.spare(n) && s.idle() }

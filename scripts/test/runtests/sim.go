@@ -17,7 +17,7 @@ const (
 	clusterDigest = "00a20d0f9b7c4a09"
 	aimedDigest   = "9d44e1c89c2a1be0"
 	v08Digest     = "1c25a3b13a59e642"
-	kernelsDigest = "d0edb53df728b19e"
+	kernelsDigest = "ed0c2002f5b1de9a"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on

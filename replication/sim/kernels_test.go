@@ -1,0 +1,23 @@
+package sim
+
+import "testing"
+
+// Each of these lives meets something that urbd does not promise beside a kernel, and has to pass all the same.
+func TestKernelLivesAreJudgedByDRBDsPromise(t *testing.T) {
+	for _, c := range []struct {
+		seed  uint64
+		meets string
+	}{
+		{498, faultForgottenVote.String()}, // The voter has detached its disk.
+		{793, faultForgottenVote.String()}, // The voter is a tie-breaker.
+		{452, "the operator ends a record by force"},
+		{507, "fault disk set back"},
+	} {
+		l := LiveCluster(Options{Seed: c.seed, Kernels: true})
+		if l.Fail != nil {
+			t.Errorf("seed %d: %s", c.seed, l.Fail.What)
+		} else if l.Cover[c.meets] == 0 {
+			t.Errorf("seed %d no longer meets %q; choose a life that does", c.seed, c.meets)
+		}
+	}
+}
