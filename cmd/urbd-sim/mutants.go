@@ -50,13 +50,13 @@ var sound = map[string]bool{}
 func hunt() int {
 	start := time.Now()
 	total, hidden := 0, 0
-	fmt.Printf("%-24s %8s %8s  %s\n", "defect", "seed", "time", "what it breaks")
+	fmt.Printf("%-26s %8s %8s  %s\n", "defect", "seed", "time", "what it breaks")
 	for _, d := range defects.All {
 		if !strings.Contains(d.Name, *mutant) {
 			continue
 		}
 		if d.Lacks != "" {
-			fmt.Printf("%-24s %8s %8s  %s\n%-24s          needs %s\n", d.Name, "-", "-", d.What, "", d.Lacks)
+			fmt.Printf("%-26s %8s %8s  %s\n%-26s          needs %s\n", d.Name, "-", "-", d.What, "", d.Lacks)
 			continue
 		}
 		total++
@@ -65,10 +65,10 @@ func hunt() int {
 		took := time.Since(began).Round(10 * time.Millisecond)
 		if fail == nil {
 			hidden++
-			fmt.Printf("%-24s %8s %8v  %s\n", d.Name, "HIDDEN", took, d.What)
+			fmt.Printf("%-26s %8s %8v  %s\n", d.Name, "HIDDEN", took, d.What)
 			continue
 		}
-		fmt.Printf("%-24s %8s %8v  %s\n%-24s          %.130s\n", d.Name, where, took, d.What, "", firstLine(fail.What))
+		fmt.Printf("%-26s %8s %8v  %s\n%-26s          %.130s\n", d.Name, where, took, d.What, "", firstLine(fail.What))
 	}
 	fmt.Printf("%d of %d defects found, at most %d seeds each, %v\n", total-hidden, total, *seeds, time.Since(start).Round(time.Second))
 	if hidden > *misses {

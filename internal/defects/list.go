@@ -38,8 +38,6 @@ var All = []Defect{
 	{"resync-write-unlocked", "the target writes what a resync brought over what the Primary writes",
 		"a write of protocol A on its way to the disk when the answer for its block comes: the lock of the source orders nearly all"},
 	{"resync-ack-early", "a block of a resync is acknowledged before it is written", ""},
-	{"resync-skips-back", "a block that becomes dirty behind the position of a resync is left out",
-		"bits that are set while a resync is past them: only a congested Primary causes that, and no life is congested"},
 	{"resync-flush-skipped", "blocks are clean in the bitmap on disk before their data are stable", ""},
 	{"target-unmarked", "a target is written to before its meta data say Inconsistent", ""},
 	{"dirty-read", "a target serves reads of blocks that are not synchronised yet", ""},
@@ -49,6 +47,7 @@ var All = []Defect{
 		"a Primary that loses its only disk while it has no peer"},
 
 	// These are sought in clusters: two-phase commit, quorum, generations, bits.
+	{"cluster-resync-skips-back", "a block that becomes dirty behind the position of a resync is left out", ""},
 	{"cluster-commit-unsent", "a commit is not sent to the highest node-id", ""},
 	{"cluster-abort-made", "a change that was dropped is made all the same", ""},
 	{"cluster-retry-forgotten", "a transaction that met another is not tried again", ""},
