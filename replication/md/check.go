@@ -78,7 +78,7 @@ func (sb *Superblock) CheckShrink(size, configured unit.Sector) error {
 // it cannot replay itself.
 func (sb *Superblock) CheckClean() error {
 	if sb.Unclean() {
-		return &Error{Unclean, fmt.Sprintf("apply the activity log first: flags %#08x", uint32(sb.Flags))}
+		return &Error{Problem: Unclean, Detail: fmt.Sprintf("apply the activity log first: flags %#08x", uint32(sb.Flags))}
 	}
 	return nil
 }

@@ -21,6 +21,9 @@ const (
 type Error struct {
 	Problem Problem
 	Detail  string
+
+	// Unsettled goes with UnknownFeature. The flags are known, and the disk would be accepted if it were in sync.
+	Unsettled bool
 }
 
 // texts holds the message for each problem, in the words of DRBD's tools where those fit. DRBD also prints "No valid
@@ -48,6 +51,11 @@ const (
 
 // Error returns DRBD's message for the problem and what was found.
 func (e *Error) Error() string {
+	if e.Unsettled {
+		return "These meta data of DRBD 9.2.20, 9.3.4 or later cannot be taken over yet: " + e.Detail + ".\n" +
+			"Bring the resource up with that DRBD, connect all nodes, and wait until 'drbdsetup status --statistics' shows out-of-sync:0 for each peer with a disk.\n" +
+			"Then demote the Primary, run 'drbdadm down RESOURCE' on this node, and after that 'urbdadm up RESOURCE'."
+	}
 	if e.Detail == "" {
 		return texts[e.Problem]
 	}
@@ -72,5 +80,9 @@ func (e *Error) Code() int {
 }
 
 func refuse(p Problem, format string, args ...any) error {
-	return &Error{p, fmt.Sprintf(format, args...)}
+	return &Error{Problem: p, Detail: fmt.Sprintf(format, args...)}
+}
+
+func refuseUnsettled(format string, args ...any) error {
+	return &Error{Problem: UnknownFeature, Detail: fmt.Sprintf(format, args...), Unsettled: true}
 }

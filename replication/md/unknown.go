@@ -23,24 +23,26 @@ type flagField struct {
 	name         string // as in DRBD's struct meta_data_on_disk_9
 	offset, size int    // bytes
 	known        uint64
+	provenance   uint64 // These flags are accepted on a condition, and are never written. See HasProvenance.
 }
 
 var (
-	flagFields08 = []flagField{{"flags", offFlags, 4, uint64(knownFlags)}}
+	flagFields08 = []flagField{{"flags", offFlags, 4, uint64(knownFlags), 0}}
 	flagFields09 = listFlagFields09()
 )
 
 func listFlagFields09() []flagField {
 	fields := []flagField{
-		{"features", 0x18, 8, 0}, // reserved until DRBD 9.3.3
-		{"reserved_u64[0]", 0x20, 8, 0},
-		{"reserved_u64[1]", 0x28, 8, 0},
-		{"flags", offFlags, 4, uint64(knownFlags)},
-		{"reserved_u32[0]", 0x68, 4, 0},
-		{"reserved_u32[1]", 0x6c, 4, 0},
+		{"features", offFeatures, 8, 0, provenanceFeatures}, // reserved until DRBD 9.3.3
+		{"reserved_u64[0]", 0x20, 8, 0, 0},
+		{"reserved_u64[1]", 0x28, 8, 0, 0},
+		{"flags", offFlags, 4, uint64(knownFlags), 0},
+		{"reserved_u32[0]", 0x68, 4, 0, 0},
+		{"reserved_u32[1]", 0x6c, 4, 0, 0},
+		{"cbt_bookmark.id", off9Bookmark, 8, 0, 0},
 	}
 	for n := range MaxNodes {
-		fields = append(fields, flagField{peerFlagsName(n), off9Peers + n*peerBytes + offPeerFlags, 4, uint64(knownPeerFlags)})
+		fields = append(fields, flagField{peerFlagsName(n), off9Peers + n*peerBytes + offPeerFlags, 4, uint64(knownPeerFlags), uint64(provenancePeerFlags)})
 	}
 	return fields
 }
@@ -89,7 +91,7 @@ func (u unknownFlags) err() error {
 func checkBlockFlags(block []byte) error {
 	var found unknownFlags
 	for _, f := range flagFieldsOf(block) {
-		found.check(f.name, f.get(block), f.known)
+		found.check(f.name, f.get(block), f.known|f.provenance)
 	}
 	return found.err()
 }
@@ -106,7 +108,7 @@ func (sb *Superblock) CheckFlags() error {
 }
 
 // ClearUnknown removes from a superblock of BlockSize bytes all flags for which Decode
-// refuses it with UnknownFeature.
+// or CheckSettled refuses it with UnknownFeature.
 func ClearUnknown(block []byte) {
 	for _, f := range flagFieldsOf(block) {
 		f.put(block, f.get(block)&f.known)

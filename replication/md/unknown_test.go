@@ -26,12 +26,13 @@ func TestUnknownFlagsAreRefused(t *testing.T) {
 		bits    byte
 		want    string
 	}{
-		{V09, 0x1f, 0x03, "field features is 0x3,"},
+		{V09, 0x1f, 0x07, "field features is 0x7, of which 0x4 is unknown"},
+		{V09, 0x577, 0x01, "field cbt_bookmark.id is 0x1,"},
 		{V09, 0x18, 0x80, "field features is 0x8000000000000000,"},
 		{V09, 0x27, 0x01, "field reserved_u64[0] is 0x1,"},
 		{V09, 0x6f, 0x02, "field reserved_u32[1] is 0x2,"},
 		{V09, 0x3a, 0x08, "field flags is 0x880, of which 0x800 is unknown"},
-		{V09, 0x70 + 31*32 + 19, 0x20, "field peers[31].flags is 0x20,"},
+		{V09, 0x70 + 31*32 + 19, 0x80, "field peers[31].flags is 0x80,"},
 		{V08, 0x38, 0x01, "field flags is 0x1000080, of which 0x1000000 is unknown"},
 	} {
 		good := freshBlock(t, c.version, func(*Superblock) {})

@@ -113,7 +113,7 @@ func ringOf(stripes, stripeSize uint32) actlog.Ring {
 func (p *Peer) decode(b []byte) {
 	p.BitmapUUID = be.Uint64(b[offPeerUUID:])
 	p.BitmapDagtag = be.Uint64(b[offPeerDagtag:])
-	p.Flags = PeerFlags(be.Uint32(b[offPeerFlags:])) &^ HaveBitmap
+	p.Flags = PeerFlags(be.Uint32(b[offPeerFlags:])) &^ (HaveBitmap | provenancePeerFlags)
 	p.BitmapIndex = getInt32(b[offPeerIndex:])
 }
 

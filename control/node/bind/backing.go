@@ -91,6 +91,9 @@ func OpenBacking(p Place, conf replication.DiskConf) (b *Backing, err error) {
 	}
 	b.MD.Super.DropUnmaintained()
 	if !p.ReadOnly {
+		if err = b.MD.DropProvenance(); err != nil {
+			return b, fmt.Errorf("take over the meta data on %s from DRBD: %w", b.Meta.Path(), err)
+		}
 		if b.Applied, err = b.MD.ApplyAL(); err != nil {
 			return b, fmt.Errorf("apply the activity log of %s: %w", b.Meta.Path(), err)
 		}

@@ -34,7 +34,7 @@ type File struct {
 
 // Open reads the superblock at p and checks that it belongs there.
 //
-// Errors of md.Decode and md.CheckPlace are returned as they are; anything else
+// Errors of md.Decode, md.CheckPlace and md.CheckSettled are returned as they are; anything else
 // is an I/O error.
 func Open(p Place) (*File, error) { return openWith(p, func([]byte) {}) }
 
@@ -57,8 +57,13 @@ func openWith(p Place, edit func(block []byte)) (*File, error) {
 	if f.Super, err = md.Decode(block); err != nil {
 		return nil, err
 	}
-	f.Layout, err = f.Super.CheckPlace(p.Placement, p.Capacity)
-	return f, err
+	if f.Layout, err = f.Super.CheckPlace(p.Placement, p.Capacity); err != nil || !md.HasProvenance(block) {
+		return f, err
+	}
+	if err := f.checkSettled(); err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 // Create writes fresh meta data: the activity log, an empty bitmap, and last,

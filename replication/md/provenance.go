@@ -1,0 +1,52 @@
+package md
+
+import "slices"
+
+// DRBD 9.2.20 and 9.3.4 note for each bitmap slot where its set bits come from. Two feature flags say that
+// these notes are kept, and two flags in each peer record are the notes:
+//
+//   - MDF_PEER_DIVERGENCE_BITMAP: the slot has all writes since its bitmap UUID, and no resync has cleared any.
+//   - MDF_PEER_BITMAP_AUTHORITATIVE: the bits stand for blocks that the peer lacks, so they decide the direction
+//     of a resync between disks with equal current UUIDs.
+//
+// Both are statements about set bits. urbd does not keep them, so it takes such a disk only if no peer's slot has a
+// set bit, and none would get one at the attach. It then clears the feature flags, as an older DRBD does, and by
+// that tells a later DRBD not to trust the notes.
+
+const (
+	offFeatures        = 0x18
+	provenanceFeatures = 1<<0 | 1<<1 // DRBD_MDFF_DIVERGENCE_BITMAP, DRBD_MDFF_BITMAP_AUTHORITATIVE
+
+	provenancePeerFlags PeerFlags = 1<<5 | 1<<6
+
+	// With a third feature, DRBD_MDFF_CBT, a spare slot tracks changed blocks for backups. Its bookmark follows
+	// the history UUIDs. urbd would give that slot to a new peer, so it refuses the feature and the bookmark.
+	off9Bookmark = off9History + 8*HistoryUUIDs
+)
+
+// HasProvenance reports whether a superblock of BlockSize bytes has flags by which DRBD 9.2.20 and 9.3.4 say where
+// the bits of the bitmap come from. Decode leaves those flags out, and Encode does not write them.
+func HasProvenance(block []byte) bool {
+	return slices.ContainsFunc(flagFieldsOf(block), func(f flagField) bool { return f.get(block)&f.provenance != 0 })
+}
+
+// CheckSettled refuses meta data for which HasProvenance is true, unless their node was stopped in order and owes no
+// block to a peer. marked returns the number of set bits in a slot. Spare slots may have any: no resync clears
+// those, so they mean the same to every version. An error is an *Error with the problem UnknownFeature.
+func (sb *Superblock) CheckSettled(marked func(slot int) uint64) error {
+	if sb.Flags&(PrimaryInd|CrashedPrimary) != 0 {
+		return refuseUnsettled("the node was not stopped in order, or has not had its resync after a crash")
+	}
+	for node, peer := range sb.Peers {
+		if peer.BitmapIndex < 0 {
+			continue
+		}
+		if peer.Flags&PeerFullSync != 0 {
+			return refuseUnsettled("a full resync with node-id %d is due", node)
+		}
+		if bits := marked(int(peer.BitmapIndex)); bits != 0 {
+			return refuseUnsettled("%d KiB are marked as out of sync with node-id %d", bits*4, node)
+		}
+	}
+	return nil
+}
