@@ -9,15 +9,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/urbd/urbd/internal/cli/build"
@@ -79,7 +76,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("%w; --listen names another address", err)
 	}
-	return serve(ctx, l, registry)
+	return serve(ctx, l, registry, defaultLimits)
 }
 
 func printAll(from prometheus.Gatherer, out io.Writer) error {
@@ -106,16 +103,4 @@ func listen(address string) (net.Listener, error) {
 		_ = os.Remove(address)
 	}
 	return net.Listen("unix", address)
-}
-
-// serve answers until ctx ends.
-func serve(ctx context.Context, l net.Listener, from prometheus.Gatherer) error {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(from, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
 }

@@ -136,7 +136,7 @@ func TestServe(t *testing.T) {
 		t.Fatal(err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- serve(ctx, l, registry) }()
+	go func() { ended <- serve(ctx, l, registry, defaultLimits) }()
 	answer, err := client.Get("http://urbd/metrics")
 	if err != nil {
 		t.Fatal(err)
