@@ -31,6 +31,9 @@ type token struct {
 	kind tokenKind
 	text string
 	pos  Pos
+
+	within         opened // The innermost section that is open before the token. Its keyword is "" at the top level.
+	commentedBrace int    // See the same field of lexer.
 }
 
 // is reports whether t is the punctuation character or the bare word s.
@@ -68,6 +71,10 @@ type lexer struct {
 
 	keyword string // of the current statement
 	open    []opened
+
+	// commentedBrace is the line of a comment that has swallowed the end of a section, or 0. Such a comment has
+	// a '}' that closes no '{' of a comment, and commentDepth counts those.
+	commentedBrace, commentDepth int
 }
 
 // opened is a brace that is not closed yet, with the statement before it.
@@ -120,6 +127,14 @@ func (l *lexer) space() {
 
 func (l *lexer) comment() {
 	for !l.eof() && l.src[l.off] != '\n' {
+		switch c := l.src[l.off]; {
+		case c == '{':
+			l.commentDepth++
+		case c == '}' && l.commentDepth > 0:
+			l.commentDepth--
+		case c == '}' && len(l.open) > 0:
+			l.commentedBrace = l.line
+		}
 		l.advance()
 	}
 }
@@ -127,12 +142,17 @@ func (l *lexer) comment() {
 // next returns the next token and steps over it.
 func (l *lexer) next() token {
 	t := l.scan()
+	if len(l.open) > 0 {
+		t.within, t.commentedBrace = l.open[len(l.open)-1], l.commentedBrace
+	}
 	switch {
 	case t.is("{"):
 		l.open = append(slices.Clip(l.open), opened{l.keyword, t.pos}) // peek has a copy
 		l.keyword = ""
 	case t.is("}") && len(l.open) > 0:
-		l.open = l.open[:len(l.open)-1]
+		if l.open = l.open[:len(l.open)-1]; len(l.open) == 0 {
+			l.commentedBrace = 0 // All sections have found their ends, so the comment has done no harm.
+		}
 		l.keyword = ""
 	case t.is(";"):
 		l.keyword = ""
@@ -155,18 +175,18 @@ func (l *lexer) scan() token {
 	l.space()
 	pos := l.pos()
 	if l.eof() {
-		return token{tokEOF, l.unclosed(), pos}
+		return token{kind: tokEOF, text: l.unclosed(), pos: pos}
 	}
 	switch c := l.src[l.off]; {
 	case isWordByte(c):
-		return token{tokWord, l.word(pos), pos}
+		return token{kind: tokWord, text: l.word(pos), pos: pos}
 	case c == '"':
-		return token{tokString, l.quoted(pos), pos}
+		return token{kind: tokString, text: l.quoted(pos), pos: pos}
 	case strings.IndexByte("{};:[]", c) >= 0:
 		l.off++
-		return token{tokPunct, string(c), pos}
+		return token{kind: tokPunct, text: string(c), pos: pos}
 	default:
-		return token{tokBad, l.stranger(), pos}
+		return token{kind: tokBad, text: l.stranger(), pos: pos}
 	}
 }
 

@@ -14,12 +14,39 @@ import (
 // unknownWord fails at a word that is none of the keywords of its place. If we can say what to write
 // instead, that advice replaces the long list of keywords. kind is what the message calls them then.
 func unknownWord(t token, kind string, keywords []string) {
+	if isOutOfItsSection(t, keywords) {
+		fail(t.pos, refusal.Because("Parse error: '%s' expected,\n\tbut got %s\n\tThe section '%s' that begins in line %d is still open.",
+			kind, t.got(), t.within.keyword, t.within.pos.Line).Then("%s", adviseOnOpenSection(t)))
+	}
 	advice := adviseOn(t, keywords)
 	if advice == "" {
 		expected(t, keywords...)
 	}
 	fail(t.pos, refusal.Because("Parse error: '%s' expected,\n\tbut got %s\n\t%s", kind, t.got(), advice).
 		Then("Correct the word. 'man urbd.conf' lists the sections and their options."))
+}
+
+// sectionKeywords are the words that begin a section of a resource, or of the file.
+var sectionKeywords = []string{"resource", "common", "global", "on", "floating", "volume", "connection", "connection-mesh",
+	"options", "net", "disk", "startup", "handlers"}
+
+// isOutOfItsSection reports whether the unexpected word t probably follows a section that lacks its '}'.
+func isOutOfItsSection(t token, keywords []string) bool {
+	if t.kind != tokWord || t.within.keyword == "" {
+		return false
+	}
+	isTypo := spelling.Nearest(t.text, keywords) != ""
+	return slices.Contains(sectionKeywords, t.text) || t.commentedBrace != 0 && !isTypo
+}
+
+func adviseOnOpenSection(t token) string {
+	switch {
+	case t.commentedBrace != 0:
+		return fmt.Sprintf("The '}' in line %d is part of a comment, which lasts from '#' to the end of the line. Move it before the '#'.", t.commentedBrace)
+	case t.kind == tokEOF:
+		return "Add the '}' that closes the section."
+	}
+	return fmt.Sprintf("Add the '}' that closes it, or move '%s' out of it.", t.text)
 }
 
 func adviseOn(t token, keywords []string) string {
@@ -61,7 +88,7 @@ func adviseOnAddress(text string) string {
 func adviseOnExpected(t token, what []string) string {
 	switch {
 	case t.kind == tokEOF && slices.Contains(what, "}"):
-		return "Add the '}' that closes the section."
+		return adviseOnOpenSection(t)
 	case t.kind == tokEOF:
 		return "Complete the last statement: the file ends in the middle of it."
 	case t.kind == tokBad:

@@ -56,6 +56,23 @@ func TestSyntaxErrorsHaveANextStep(t *testing.T) {
 	}
 }
 
+func TestOpenSectionIsNamed(t *testing.T) {
+	const inComment = "The '}' in line 2 is part of a comment"
+	for text, want := range map[string][2]string{
+		"resource r {\n net { protocol C; # safe }\n on a { node-id 0; }\n}":       {"section 'net' that begins in line 2 is still open", inComment},
+		"resource r {\n on a { node-id 0; # first }\n on b { node-id 1; }\n}":      {"section 'on' that begins in line 2 is still open", inComment},
+		"resource r {\n net { protocol C; # safe }\n device minor 1;\n}":           {"section 'net' that begins in line 2 is still open", inComment},
+		"resource r {\n net { protocol C; # safe }\n}":                             {"section 'resource' in line 1 is not closed", inComment},
+		"resource r {\n net { protocol C;\n on a { node-id 0; }\n}":                {"section 'net' that begins in line 2 is still open", "Add the '}' that closes it"},
+		"resource r {\n# disk {\n# }\n net { protocol C;\n on a { node-id 0; }\n}": {"section 'net' that begins in line 4 is still open", "Add the '}' that closes it"},
+		"resource r {\n # }\n net { protocl C; }\n}":                               {"Did you mean 'protocol'?", "Correct the word."},
+	} {
+		if _, err := resolveText(text); err == nil || !strings.Contains(err.Error(), want[0]) || !strings.Contains(refusal.Next(err, ""), want[1]) {
+			t.Errorf("%q: %v is followed by %q, want %q", text, err, refusal.Next(err, ""), want)
+		}
+	}
+}
+
 func TestStatementsWithoutEffectAreWarnedOf(t *testing.T) {
 	const third = `on c { node-id 2; address 10.0.0.3:1; %s }`
 	const mesh = ` connection-mesh { hosts a b c; }`

@@ -120,7 +120,7 @@ func (p *parser) address() Address {
 		a.Addr, pos = p.lx.bracketed()
 	} else if addr, port, ok := p.lx.bareIPv6(); ok {
 		a.Addr = addr
-		a.Port = parsePort(token{tokWord, port, pos})
+		a.Port = parsePort(token{kind: tokWord, text: port, pos: pos})
 	} else {
 		a.Addr = p.name("address").text
 	}
