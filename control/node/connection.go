@@ -22,6 +22,7 @@ func (n *Node) NewPeer(ctx context.Context, p control.Peer, c control.NetConf) c
 		if !res.Succeeded() {
 			return res
 		}
+		r.notePeerName(p.NodeID, c.Name)
 		r.mu.Lock()
 		r.conns = append(r.conns, &connection{peer: p.NodeID, net: c, peerDeviceConfs: map[uint32]control.PeerDeviceConf{}})
 		r.redial()
@@ -152,6 +153,7 @@ func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) c
 		}
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNetOpts, Peer: uint8(p.NodeID), Net: netConf(&o)})
 		if res.Succeeded() {
+			r.notePeerName(p.NodeID, o.Name)
 			r.mu.Lock()
 			c.net, c.changed = o, c.changed || c.net != o
 			r.redial()

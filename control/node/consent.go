@@ -55,6 +55,6 @@ func (r *resource) logRefusedPeer(peer uint8, why error) {
 	news := r.refusedIO.lastPeerPromotion.isNews(why.Error())
 	r.mu.Unlock()
 	if news {
-		r.log.Info().Uint8("peer_node_id", peer).Str("why", why.Error()).Msg("the peer's promotion is refused: a volume is open here")
+		r.log.Info().EmbedObject(r.peerFields(uint32(peer))).Str("why", why.Error()).Msg("the peer's promotion is refused: a volume is open here")
 	}
 }

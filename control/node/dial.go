@@ -197,7 +197,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
 		Trouble: func(err error) { r.noteWhyNotConnected(peer, err.Error()) },
-		Log:     r.log.With().Uint8("peer_node_id", peer).Logger(),
+		Log:     r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),
 	}
 }
 

@@ -53,6 +53,7 @@ func (r *resource) load(k journal.Record) {
 		r.volumes = append(r.volumes, nv)
 	}
 	for _, c := range k.Conns {
+		r.notePeerName(c.Peer, c.Net.Name)
 		if c.PDs == nil {
 			c.PDs = map[uint32]control.PeerDeviceConf{}
 		}
@@ -60,7 +61,7 @@ func (r *resource) load(k journal.Record) {
 			c.Paths = c.TLSPaths
 		} else if c.Net.TLS { // A version without TLS has accepted the option, and ignored it.
 			c.Net.TLS = false
-			r.log.Error().Uint32("peer_node_id", c.Peer).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
+			r.log.Error().EmbedObject(r.peerFields(c.Peer)).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
 		}
 		r.conns = append(r.conns, &connection{c.Peer, c.Net, c.Paths, c.PDs, c.Connect, c.Absent, false})
 	}

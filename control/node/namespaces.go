@@ -114,7 +114,7 @@ func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
 		if len(rest) == len(c.paths) {
 			continue
 		}
-		r.log.Warn().Uint32("peer_node_id", c.peer).Msg("the network namespace of a path has been deleted, so the path is removed: run urbdadm adjust in the new one")
+		r.log.Warn().EmbedObject(r.peerFields(c.peer)).Msg("the network namespace of a path has been deleted, so the path is removed: run urbdadm adjust in the new one")
 		if len(rest) == 0 {
 			res := r.command(r.life, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(c.peer), Force: true})
 			if !res.Succeeded() && res.Code != genl.SSAlreadyStandalone {

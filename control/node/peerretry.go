@@ -79,7 +79,7 @@ func (r *resource) retryRefusedPeer(peer uint8) {
 		stillRefused := x.count[peer] > 0
 		r.mu.Unlock()
 		if c := r.connectionTo(uint32(peer)); stillRefused && c != nil && c.wanted && r.standsAlone(peer) {
-			r.log.Info().Uint8("peer_node_id", peer).Msg("the peer was refused: it is tried again")
+			r.log.Info().EmbedObject(r.peerFields(uint32(peer))).Msg("the peer was refused: it is tried again")
 			r.connect(r.life, c, genl.ConnectParms{})
 		}
 	})

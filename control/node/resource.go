@@ -29,6 +29,8 @@ type resource struct {
 	log         zerolog.Logger
 	currentName atomic.Value // It holds a string; see name.
 
+	peerNames [maxNodes]atomic.Pointer[string] // It is indexed by node-id; see notePeerName.
+
 	turn    chan struct{}   // It holds an element while a goroutine has the turn.
 	life    context.Context // It ends when the resource is stopped.
 	endLife context.CancelFunc

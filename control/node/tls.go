@@ -122,7 +122,7 @@ func (r *resource) reviewCertificates() {
 		s.expires, s.warning = expiry.At, warning
 		r.mu.Unlock()
 		if warning != "" && r.n.certificates.WarningDue(warning, now) {
-			r.log.Warn().Uint32("peer_node_id", c.peer).Msg("TLS: " + warning)
+			r.log.Warn().EmbedObject(r.peerFields(c.peer)).Msg("TLS: " + warning)
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (k *keyKeeper) renew(ctx context.Context) {
 			cancel()
 			k.engine.Post(k.renewal.Offer(sockets.Data, sockets.Control))
 			k.warn("")
-			k.r.log.Info().Uint8("peer_node_id", k.peer).Msg("TLS: the connection goes on with new keys")
+			k.r.log.Info().EmbedObject(k.r.peerFields(uint32(k.peer))).Msg("TLS: the connection goes on with new keys")
 			return
 		}
 		<-try.Done()

@@ -59,7 +59,7 @@ func (r *resource) logTransition(t replication.Transition) {
 		ev = ev.Int("volume", t.Vol)
 	}
 	if peer, ok := r.nodeOf(t.Conn); ok {
-		ev = ev.Uint8("peer_node_id", peer)
+		ev = ev.EmbedObject(r.peerFields(uint32(peer)))
 	}
 	if from, to := t.Names(); from != "" {
 		ev = ev.Str("from", from).Str("to", to)
