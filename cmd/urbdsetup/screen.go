@@ -85,7 +85,11 @@ func (s *screen) resource(r *control.Resource, wrong []health.Finding) []string 
 	w.words(0, s.paint.colour("1", r.Name), " "+s.paint.role(r.Info.Role))
 	for i := range r.Devices {
 		d := &r.Devices[i]
-		w.words(0, fmt.Sprintf("  %d:", d.Volume)+s.paint.disk(d.Info.DiskState))
+		if isClient(d.Info.DiskState, d.Info.IntentionalDiskless) {
+			w.words(0, fmt.Sprintf("  %d:%v", d.Volume, genl.Diskless), clientWord(r))
+		} else {
+			w.words(0, fmt.Sprintf("  %d:", d.Volume)+s.paint.disk(d.Info.DiskState))
+		}
 		if d.Info.IsOpen {
 			w.words(0, "(in use)")
 		}
@@ -120,7 +124,11 @@ func (s *screen) connection(w *wrapper, r *control.Resource, c *control.Connecti
 	w.words(4, " "+s.paint.peerRole(c.Info.Role))
 	for i := range c.PeerDevices {
 		pd := &c.PeerDevices[i]
-		w.words(4, fmt.Sprintf("  %d:", pd.Volume)+s.paint.peerDisk(pd.Info.DiskState))
+		if isClient(pd.Info.DiskState, pd.Info.PeerIntentionalDiskless) {
+			w.words(4, fmt.Sprintf("  %d:%v", pd.Volume, genl.Diskless), clientWord(r))
+		} else {
+			w.words(4, fmt.Sprintf("  %d:", pd.Volume)+s.paint.peerDisk(pd.Info.DiskState))
+		}
 	}
 	w.newline()
 	for i := range c.PeerDevices {

@@ -52,6 +52,7 @@ type statusPrinter struct {
 	verbose    int
 	statistics bool
 	tty        bool
+	client     string // What a node that is meant to have no disk is called in the resource that is being printed.
 }
 
 func newStatusPrinter(out io.Writer, c *call) (*statusPrinter, error) {
@@ -64,6 +65,7 @@ func newStatusPrinter(out io.Writer, c *call) (*statusPrinter, error) {
 
 func (p *statusPrinter) resource(r *control.Resource) {
 	w, info := p.w, &r.Info
+	p.client = clientWord(r)
 	w.words(0, r.Name)
 	if p.verbose > 0 {
 		w.words(4, fmt.Sprintf("node-id:%d", r.Opts.NodeID))
@@ -100,7 +102,11 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 		}
 	}
 	info := &d.Info
-	w.words(indent, "disk:"+p.paint.disk(info.DiskState))
+	if p.tty && isClient(info.DiskState, info.IntentionalDiskless) {
+		w.words(indent, "disk:"+info.DiskState.String(), p.client)
+	} else {
+		w.words(indent, "disk:"+p.paint.disk(info.DiskState))
+	}
 	if info.DiskState == genl.Diskless && (p.verbose > 0 || !p.tty) {
 		w.words(indent, "client:"+yesNo(info.IntentionalDiskless))
 	}
@@ -190,7 +196,11 @@ func (p *statusPrinter) peerDevice(d *control.Device, pd *control.PeerDevice, si
 
 func (p *statusPrinter) peerDisk(indent int, d *control.Device, pd *control.PeerDevice) {
 	w, info := p.w, &pd.Info
-	w.words(indent, "peer-disk:"+p.paint.peerDisk(info.DiskState))
+	if p.tty && isClient(info.DiskState, info.PeerIntentionalDiskless) {
+		w.words(indent, "peer-disk:"+info.DiskState.String(), p.client)
+	} else {
+		w.words(indent, "peer-disk:"+p.paint.peerDisk(info.DiskState))
+	}
 	if info.DiskState == genl.Diskless && (p.verbose > 0 || !p.tty) {
 		w.words(8, "peer-client:"+yesNo(info.PeerIntentionalDiskless))
 	}
@@ -204,4 +214,15 @@ func (p *statusPrinter) peerDisk(indent int, d *control.Device, pd *control.Peer
 		w.newline()
 		w.words(8, peerDeviceStatistics(&pd.Stats, p.verbose)...)
 	}
+}
+
+// isClient reports whether a node has no disk on purpose. That is no fault, so a terminal does not show it in red.
+func isClient(disk genl.Disk, isIntended bool) bool { return disk == genl.Diskless && isIntended }
+
+// clientWord is what a terminal says behind the Diskless of such a node. With quorum, the node has a vote.
+func clientWord(r *control.Resource) string {
+	if r.Opts.Quorum == genl.QuorumOff {
+		return "(client)"
+	}
+	return "(tie-breaker)"
 }

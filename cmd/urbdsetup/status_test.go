@@ -7,6 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal/terminaltest"
 )
 
@@ -49,5 +50,35 @@ func TestStatusOfRefusedWrites(t *testing.T) {
 	serve(t, r)
 	if text := ok(t, "status", "--json"); !strings.Contains(text, `"refused-writes": 2,`) {
 		t.Error(text)
+	}
+}
+
+// On a terminal, only a disk that is missed is red.
+func TestStatusOfTieBreaker(t *testing.T) {
+	for _, c := range []struct {
+		quorum     int32
+		isIntended bool
+		want       string
+	}{
+		{genl.QuorumMajority, true, "peer-disk:Diskless (tie-breaker)"},
+		{genl.QuorumOff, true, "peer-disk:Diskless (client)"},
+		{genl.QuorumMajority, false, "peer-disk:\x1b[31mDiskless"},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			r := sample()
+			r.Opts.Quorum = c.quorum
+			r.Connections[0].PeerDevices[0].Info = genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.Diskless, PeerIntentionalDiskless: c.isIntended}
+			serve(t, r)
+			person, program := terminaltest.New(t)
+			shown := terminaltest.Read(person, "peer-disk", func() {})
+			code := (&tool{name: "urbdsetup", in: program, out: program, err: program}).main([]string{"status"})
+			fmt.Fprint(program, terminaltest.End)
+			if text := <-shown; code != 0 || !strings.Contains(text, c.want) {
+				t.Errorf("on a terminal: %d, %q", code, text)
+			}
+			if text := ok(t, "status"); strings.Contains(text, "(") {
+				t.Errorf("into a pipe:\n%s", text)
+			}
+		})
 	}
 }

@@ -38,6 +38,7 @@ type waiter struct {
 	live      *terminal.Line             // how far it is
 
 	toldOfSmallDisk map[uint32]bool // by node id
+	told            map[string]bool // The lines of tellOnce.
 }
 
 func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
@@ -50,7 +51,7 @@ func wait(t *tool, c *call, reached func(genl.Repl) bool) int {
 		stream: stream{client: t.client, filter: c.id.ResourceName}, t: t, c: c, reached: reached, limits: limits,
 		afterSB: given && after != "no", started: time.Now(),
 		kinds: map[genl.CfgContext]uint32{}, mentioned: map[genl.CfgContext]bool{}, live: terminal.NewLine(t.err),
-		toldOfSmallDisk: map[uint32]bool{},
+		toldOfSmallDisk: map[uint32]bool{}, told: map[string]bool{},
 	}
 	defer w.live.Set("")
 	if err := w.subscribe(rcvbufDefault); err != nil {
@@ -112,7 +113,11 @@ func (w *waiter) run() int {
 			w.t.advise(fmt.Sprintf("The time limit has passed. 'urbdadm health %s' says what is still missing.", w.filter))
 			return exitTimeout
 		case open == 0:
+			w.tellWhatWasLeftOut()
 			return exitOK
+		}
+		if silence := w.tellWhatIsAwaited(); silence > 0 && (next == 0 || silence < next) {
+			next = silence
 		}
 		d, err := w.next(next)
 		for err == nil && d.transient {
