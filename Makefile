@@ -14,7 +14,10 @@ RUN ?= .
 TIME ?= 30s
 IMAGES ?= 100000
 MUTANT_SEEDS ?= 2000
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+# A build is called by its tag, or else by its release and its commit, as in 0.4+g1a2b3c4d.
+RELEASE := $(shell sed -n 's/^const Current = "\(.*\)"$$/\1/p' internal/cli/build/build.go)
+COMMIT = $(shell git describe --always --abbrev=8 --exclude='*' --dirty=.dirty 2>/dev/null)
+VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --dirty 2>/dev/null)),$(RELEASE)$(addprefix +g,$(COMMIT)))
 BIN := bin
 PREFIX ?= /usr/local
 SBINDIR ?= $(PREFIX)/sbin
@@ -48,18 +51,21 @@ UNITS := urbd-exporter.service urbd.service urbd@.service urbd-device@.service u
 RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 
+# The manual keeps the folders of the tree, so that its links lead somewhere.
+MANUAL := README.md CHANGELOG.md ARCHITECTURE.md $(wildcard docs/*.md docs/internals/*.md)
+
 # What is installed, by name, so that it can be removed.
 INSTALLED = $(addprefix $(SBINDIR)/,$(PROGRAMS)) $(addprefix $(LIBDIR)/systemd/system/,$(UNITS)) \
 	$(addprefix $(LIBDIR)/udev/rules.d/,$(RULES)) $(LIBDIR)/modules-load.d/urbd.conf \
 	$(addprefix $(SHAREDIR)/man/man8/,$(PROGRAMS:=.8)) $(SHAREDIR)/man/man5/urbd.conf.5 \
 	$(addprefix $(SHAREDIR)/bash-completion/completions/,$(TOOLS)) \
-	$(addprefix $(SHAREDIR)/doc/urbd/,LICENSE NOTICES urbd.conf grafana.json prometheus-alerts.yml)
+	$(addprefix $(SHAREDIR)/doc/urbd/,LICENSE NOTICES urbd.conf grafana.json prometheus-alerts.yml $(MANUAL))
 
 # The pages and notices are made by programs of this machine, whatever it builds for.
 HOST := GOOS= GOARCH= go
 
 .PHONY: install
-install: build ## programs, units, man pages below PREFIX (DRBD_NAMES=1)
+install: build ## programs, units, manual below PREFIX (DRBD_NAMES=1)
 	install -d $(addprefix "$(DESTDIR)",$(sort $(dir $(INSTALLED))))
 	install -m 755 $(addprefix $(BIN)/,$(PROGRAMS)) "$(DESTDIR)$(SBINDIR)/"
 	for u in $(UNITS); do \
@@ -83,6 +89,7 @@ install: build ## programs, units, man pages below PREFIX (DRBD_NAMES=1)
 		echo "complete -o nospace -o default -C '$$p help --complete' $$p" >"$(DESTDIR)$(SHAREDIR)/bash-completion/completions/$$p"; \
 	done
 	install -m 644 LICENSE scripts/dist/urbd.conf scripts/dist/grafana.json scripts/dist/prometheus-alerts.yml "$(DESTDIR)$(SHAREDIR)/doc/urbd/"
+	for page in $(MANUAL); do install -m 644 $$page "$(DESTDIR)$(SHAREDIR)/doc/urbd/$$page"; done
 	$(HOST) run ./scripts/dist/notices >"$(DESTDIR)$(SHAREDIR)/doc/urbd/NOTICES"
 	for p in $(DRBD); do ln -sf "urbd$${p#drbd}" "$(DESTDIR)$(SBINDIR)/$$p"; done
 
@@ -94,7 +101,9 @@ uninstall: ## remove what install put there; configuration and data stay
 			rm -f "$(DESTDIR)$(SBINDIR)/$$p" "$(DESTDIR)$(SHAREDIR)/bash-completion/completions/$$p"; \
 		fi; \
 	done
-	rmdir --ignore-fail-on-non-empty "$(DESTDIR)$(SHAREDIR)/doc/urbd"
+	for d in "$(DESTDIR)$(SHAREDIR)/doc/urbd"{/docs/internals,/docs,}; do \
+		if [ -d "$$d" ]; then rmdir --ignore-fail-on-non-empty "$$d"; fi; \
+	done
 
 .PHONY: packages
 packages: ## deb and rpm for amd64 and arm64, in out/packages

@@ -174,7 +174,7 @@ func TestPortStays(t *testing.T) {
 		}
 		administered(t)
 		var old, heir int
-		if _, err := fmt.Sscanf(a.Text, "urbd devel (pid %d) handed over to urbd devel (pid %d)", &old, &heir); err != nil {
+		if _, err := fmt.Sscanf(a.Text, "urbd %s (pid %d) handed over to urbd %s (pid %d)", new(string), &old, new(string), &heir); err != nil {
 			t.Fatal(a.Text, err)
 		}
 		if _, err := d.Process.Wait(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
@@ -97,6 +98,7 @@ func startAs(d *daemon, cmd *exec.Cmd) (*successor, error) {
 	if err := s.line.hear(&s.hello, readyPatience); err != nil {
 		return nil, s.notReady(err)
 	}
+	s.hello.Version = build.Name(s.hello.Version)
 	if err := s.fits(); err != nil {
 		return nil, errors.Join(err, s.end())
 	}

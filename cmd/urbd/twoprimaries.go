@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// Each replacement of a daemon is followed by a resync. The release 32a18c2 can leave an answered write out of
+// Each replacement of a daemon is followed by a resync. Release 0.2 can leave an answered write out of
 // a resync if two Primaries write, and one of them is neither its source nor its target. This file refuses an
 // upgrade from or to such a version while that could happen.
 

@@ -7,8 +7,8 @@ import (
 	"os/exec"
 )
 
-// Releases are the commits that releases came from, the oldest first. This tree has to take
-// over from each of them, and hand back to it.
+// Releases are the commits that releases came from, the oldest first. docs/internals/releases.md has their names.
+// This tree has to take over from each of them, and hand back to it.
 var Releases = []string{"de80b0e", "32a18c2", "7250e22c"}
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.

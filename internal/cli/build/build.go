@@ -7,24 +7,46 @@ import (
 	"strings"
 )
 
-// Version returns given, what the Makefile passed to the linker, or else the version
-// that the go command recorded: go install knows no other.
+// Current is the name of the release that this tree is, or is going to be. The Makefile reads this line.
+const Current = "0.4"
+
+// earlier has the names of the releases whose programs call themselves by their commit.
+var earlier = map[string]string{"de80b0e": "0.1", "32a18c2": "0.2", "7250e22": "0.3"}
+
+// Version returns given, which is what the Makefile has passed to the linker. go install passes nothing. The
+// version is then the tag that the go command has recorded, or else Current and the commit.
 func Version(given string) string {
-	info, ok := debug.ReadBuildInfo()
-	if given != "" && given != "devel" || !ok {
+	if given != "" && given != "devel" {
 		return given
+	}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return Current
 	}
 	return versionOf(info)
 }
 
 func versionOf(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
+	if v := info.Main.Version; strings.HasPrefix(v, "v") && !pseudo.MatchString(v) {
+		return v[1:]
 	}
 	if revision, _ := revisionOf(info); revision != "" {
-		return revision
+		return Current + "+g" + revision[:min(len(revision), 8)]
 	}
-	return "devel"
+	return Current
+}
+
+// Name returns the name of the release that another program has given as its version. Releases before 0.4 give their
+// commit. Any other version is returned as it is.
+func Name(version string) string {
+	commit := version
+	if m := pseudo.FindStringSubmatch(version); m != nil {
+		commit = m[2]
+	}
+	if name := earlier[commit[:min(len(commit), 7)]]; name != "" && !strings.HasSuffix(version, "dirty") {
+		return name
+	}
+	return version
 }
 
 // Revision returns the commit, and when it was made; "" where nobody recorded it.

@@ -13,12 +13,12 @@ func TestVersions(t *testing.T) {
 		settings              []debug.BuildSetting
 		version, revision, at string
 	}{
-		{"go install of a commit", "v0.0.0-20261221110000-de80b0e01234", nil, "v0.0.0-20261221110000-de80b0e01234", "de80b0e01234", "20261221110000"},
-		{"after a tag", "v1.2.4-0.20261221110000-de80b0e01234", nil, "v1.2.4-0.20261221110000-de80b0e01234", "de80b0e01234", "20261221110000"},
-		{"go install of a tag", "v1.2.3", nil, "v1.2.3", "v1.2.3", ""},
-		{"go build in a checkout", "v0.0.0-20261221110000-de80b0e01234+dirty", vcs, "v0.0.0-20261221110000-de80b0e01234+dirty", hash, "2026-12-21T11:00:00Z"},
-		{"without a stamp of the module", "(devel)", vcs, hash, hash, "2026-12-21T11:00:00Z"},
-		{"without anything", "", nil, "devel", "", ""},
+		{"go install of a commit", "v0.0.0-20261221110000-de80b0e01234", nil, Current + "+gde80b0e0", "de80b0e01234", "20261221110000"},
+		{"after a tag", "v1.2.4-0.20261221110000-de80b0e01234", nil, Current + "+gde80b0e0", "de80b0e01234", "20261221110000"},
+		{"go install of a tag", "v1.2.3", nil, "1.2.3", "v1.2.3", ""},
+		{"go build in a checkout", "v0.0.0-20261221110000-de80b0e01234+dirty", vcs, Current + "+gde80b0e0", hash, "2026-12-21T11:00:00Z"},
+		{"without a stamp of the module", "(devel)", vcs, Current + "+gde80b0e0", hash, "2026-12-21T11:00:00Z"},
+		{"without anything", "", nil, Current, "", ""},
 	} {
 		info := &debug.BuildInfo{Main: debug.Module{Version: c.module}, Settings: c.settings}
 		revision, at := revisionOf(info)
@@ -28,5 +28,16 @@ func TestVersions(t *testing.T) {
 	}
 	if v := Version("v7"); v != "v7" {
 		t.Errorf("the linker's word: %s", v)
+	}
+}
+
+func TestEarlierReleasesHaveNames(t *testing.T) {
+	for version, want := range map[string]string{
+		"de80b0e": "0.1", "32a18c2a": "0.2", "7250e22c": "0.3", "v0.0.0-20261221110000-7250e22c1234": "0.3",
+		"7250e22c-dirty": "7250e22c-dirty", "0.4+g12345678": "0.4+g12345678", "next": "next", "": "",
+	} {
+		if got := Name(version); got != want {
+			t.Errorf("%q is called %q, want %q", version, got, want)
+		}
 	}
 }

@@ -13,7 +13,7 @@
 //	bytes 508 to 511  the CRC-32C of all bytes before them
 //
 // The annex is what a vote remembers of its node's disk. Callers get it as the last 16 bytes of a vote of more than 195
-// bytes. The length in the file leaves it out, so 7250e22c reads the vote without it, and drops it with its next store.
+// bytes. The length in the file leaves it out, so 0.3 reads the vote without it, and drops it with its next store.
 package votes
 
 import (

@@ -31,9 +31,9 @@ func TestPackages(t *testing.T) {
 	}
 	build := exec.Command("./build", out, runtime.GOARCH)
 	// The man pages and notices are tested elsewhere: making them takes a while.
-	build.Env = append(os.Environ(), "VERSION=v1.2.0-3-gabcdef0", "BIN="+bin, "MAKE=make -o build HOST=true")
-	if text, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, text)
+	build.Env = append(os.Environ(), "VERSION=0.4+gabcdef01", "BIN="+bin, "MAKE=make -o build HOST=true")
+	if text, err := build.CombinedOutput(); err != nil || !strings.Contains(string(text), "Packing the rpm of urbd-drbd") {
+		t.Fatalf("build has failed, or has not told its steps: %v\n%s", err, text)
 	}
 	for _, format := range []string{"deb", "rpm"} {
 		t.Run(format, func(t *testing.T) {

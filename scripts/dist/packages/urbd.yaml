@@ -12,8 +12,8 @@ homepage: https://github.com/urbd/urbd
 license: Apache-2.0
 description: |
   Replicated block devices without a kernel module
-  urbd keeps block devices equal on two machines. Its configuration, commands,
-  meta data and packets are DRBD's.
+  urbd keeps block devices equal on two or more machines. Its configuration,
+  commands, meta data and packets are DRBD's.
 recommends:
   - kmod
 contents:
