@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/cli/spelling"
 	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/internal/proc/umh"
@@ -197,12 +198,26 @@ func parse(args []string, out io.Writer) (o options, err error) {
 		return o, err
 	}
 	if f.NArg() > 0 {
-		f.Usage()
-		err := fmt.Errorf("unexpected argument %q. Nothing was done. The commands for resources are those of urbdadm", f.Arg(0))
-		fmt.Fprintln(out, "urbd:", err)
+		err := fmt.Errorf("%q is no command of the daemon. Nothing was done", f.Arg(0))
+		fmt.Fprintf(out, "urbd: %v.\n%s\n", err, adviseOnWords(f.Args()))
 		return o, err
 	}
 	return o, nil
+}
+
+// adviseOnWords says what somebody meant who has given the daemon words that it does not take.
+func adviseOnWords(words []string) string {
+	const seeHelp = "'urbd --help' lists the commands and options of the daemon."
+	if words[0] == "help" {
+		return seeHelp
+	}
+	if words[0] == "version" {
+		return "You probably mean: urbd --version"
+	}
+	if meant := spelling.Nearest(words[0], []string{"upgrade", "supervise", "probe", "copy-tools", "nbd-device"}); meant != "" {
+		return fmt.Sprintf("You probably mean 'urbd %s'. %s", meant, seeHelp)
+	}
+	return "You probably mean urbdadm, which has the commands for resources: urbdadm " + strings.Join(words, " ")
 }
 
 func newLog(o options) (zerolog.Logger, error) {

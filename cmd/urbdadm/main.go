@@ -9,6 +9,10 @@ import (
 	"github.com/urbd/urbd/cmd/urbdadm/internal/adm"
 )
 
+// version is the version of urbd that --version prints; the build sets it.
+var version = "devel"
+
 func main() {
+	adm.Version = version
 	os.Exit(adm.Main(os.Args))
 }

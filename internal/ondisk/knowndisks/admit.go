@@ -70,7 +70,7 @@ type Admission struct {
 func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	sb := &c.MetaData.Super
 	now := note{volume: c.Volume, Minor: c.Minor, Stamp: sb.DeviceUUID, Path: c.Path, Data: c.Data, Meta: c.Meta,
-		External: c.external(), Sectors: uint64(sb.EffectiveSize)}
+		External: c.external(), Sectors: uint64(sb.EffectiveSize), Slots: sb.MaxPeers}
 	if index := c.MetaData.Placement; index > 0 { // One meta disk may serve several volumes.
 		now.Meta = c.Meta.part(fmt.Sprint("index ", int(index)))
 	}

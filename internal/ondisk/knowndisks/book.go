@@ -38,6 +38,7 @@ type note struct {
 	Meta     Identity `json:",omitempty"` // With internal meta data it equals Data.
 	External bool     `json:",omitempty"`
 	Sectors  uint64   `json:",omitempty"` // The size of the volume at the last attach or detach.
+	Slots    uint32   `json:",omitempty"` // The bitmap slots of the meta data at the last attach.
 
 	// TakenBy names the volume that has attached the data disk since, and may have overwritten it.
 	TakenBy string `json:",omitempty"`
@@ -179,6 +180,14 @@ func (b *Book) Rename(from, to string) error {
 func (b *Book) Sectors(v Volume) uint64 {
 	if n := b.read(v); n != nil {
 		return n.Sectors
+	}
+	return 0
+}
+
+// Slots returns the number of bitmap slots that a volume's last disk had on this node, or 0 if that is not known.
+func (b *Book) Slots(v Volume) uint32 {
+	if n := b.read(v); n != nil {
+		return n.Slots
 	}
 	return 0
 }

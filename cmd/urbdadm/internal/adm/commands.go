@@ -144,7 +144,7 @@ func init() { // breaks the cycle from commands to help to commands
 	commands = []command{
 		{name: "adjust", scope: scopePeerDevice, queue: queueAdjust, help: "bring what runs in line with the configuration",
 			example: "adjust r0", extra: adjusts},
-		{name: "adjust-with-progress", scope: scopePeerDevice, queue: queueAdjust, help: "the same, showing each step", example: "adjust-with-progress all"},
+		{name: "adjust-with-progress", scope: scopePeerDevice, queue: queueAdjust, help: "adjust at boot: show each step, and take none back", example: "adjust-with-progress all"},
 		{name: "apply-al", scope: scopeVolume, calls: metaCalls("apply-al"), extra: quiet, help: "apply the activity log of a detached volume", example: "apply-al r0"},
 		{name: "attach", scope: scopeVolume, calls: (*app).attachCalls, groups: disk, extra: flags("bitmap"), help: "attach the lower disk", example: "attach r0/0"},
 		{name: "connect", scope: scopeConnection, calls: (*app).connectCalls, extra: flags("tentative", "discard-my-data"), help: "start to look for the peer", example: "connect r0 --discard-my-data"},
@@ -186,7 +186,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "show-gi", scope: scopePeerDevice, calls: generationCalls("show-gi"), extra: quiet, help: "show the data generations, with a legend", example: "show-gi r0"},
 		{name: "status", scope: scopeAny, run: (*app).status, extra: flags("statistics", "color", "json", "watch"), help: "show the status, with --watch as it changes", example: "status r0"},
 		{name: "up", scope: scopeResource, queue: queueUp, help: "create, attach and connect", example: "up r0"},
-		{name: "verify", scope: scopePeerDevice, calls: perPeerDevice("verify"), extra: values("start", "stop"), help: "compare the data of two nodes", example: "verify r0"},
+		{name: "verify", scope: scopePeerDevice, calls: perPeerDevice("verify"), extra: values("start", "stop"), help: "compare the data of two nodes", example: "verify r0:beta"},
 		{name: "wait-con-int", scope: scopeNone, run: (*app).waitConnectAll, help: "wait for all connections", example: "wait-con-int"},
 		{name: "wait-connect", scope: scopePeerDevice, calls: waitCalls("wait-connect"), groups: startup, help: "wait for the connections", example: "wait-connect r0 --wfc-timeout=30"},
 		{name: "wait-sync", scope: scopePeerDevice, calls: waitCalls("wait-sync"), groups: startup, help: "wait for the end of a resync", example: "wait-sync r0"},

@@ -298,7 +298,7 @@ func (a *app) createMD(t target) []*call {
 			}
 		}
 		if peers == "" {
-			peers = itoa(diskfulPeers(t))
+			peers = itoa(a.defaultSlots(t, v))
 		}
 		if a.option("effective-size") != "" && a.option("diskful-peers") == "" {
 			args = append(args, withDisk(t, v.VNR)...)

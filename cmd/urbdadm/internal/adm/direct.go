@@ -77,6 +77,9 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 			return code
 		}
 	}
+	if cmd.name == "suspend-io" && worst == 0 {
+		a.warnOfChangingDisks(t)
+	}
 	return worst
 }
 

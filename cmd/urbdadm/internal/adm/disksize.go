@@ -88,10 +88,34 @@ func (a *app) warnOfFormerSize(t target, v *config.Volume) {
 	if a.underDRBDName() {
 		return
 	}
-	was := knowndisks.Open("/var/lib/urbd").Sectors(knowndisks.Volume{Resource: t.res.Name, NodeID: uint32(t.host.NodeID), Number: uint32(v.VNR)})
+	was := knowndisks.Open(varLib).Sectors(knownAs(t, v))
 	if why := compareSizes(t, v, a.newShape(t), was); why != "" {
 		fmt.Fprintf(a.stderr, "Warning: %s, as far as this node knows. Unless the resource is made anew on all nodes, its peers will refuse this disk.\n", why)
 	}
+}
+
+func knownAs(t target, v *config.Volume) knowndisks.Volume {
+	return knowndisks.Volume{Resource: t.res.Name, NodeID: uint32(t.host.NodeID), Number: uint32(v.VNR)}
+}
+
+// defaultSlots returns how many bitmap slots create-md makes without --max-peers. DRBD's answer is one for each peer
+// with a disk. A disk that replaces another one also gets that one's spare slots, if it has the room: the next node
+// would otherwise be refused.
+func (a *app) defaultSlots(t target, v *config.Volume) int {
+	needed := diskfulPeers(t)
+	if a.underDRBDName() {
+		return needed
+	}
+	book := knowndisks.Open(varLib)
+	before := book.Slots(knownAs(t, v))
+	if int(before) <= needed {
+		return needed
+	}
+	shape := md.DefaultShape(0, 0, before)
+	if compareSizes(t, v, shape, book.Sectors(knownAs(t, v))) != "" || whyTooSmall(t, v, shape, true) != "" {
+		return needed
+	}
+	return int(before)
 }
 
 // compareSizes says why the disks of v cannot hold so many sectors with meta data of a shape, or returns "".

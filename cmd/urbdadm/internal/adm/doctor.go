@@ -118,35 +118,6 @@ func socketFileFindings() (findings []machine.Finding) {
 	return findings
 }
 
-// diskPatience is how long a lower disk may take for one read.
-const diskPatience = 5 * time.Second
-
-func lowerDisks(targets []target) (disks []machine.LowerDisk, unreadable []machine.Finding) {
-	type look struct {
-		disk machine.LowerDisk
-		err  error
-	}
-	for _, t := range targets {
-		for _, v := range t.disks() {
-			done := make(chan look, 1)
-			go func() {
-				disk, err := machine.LookAtDisk(v.Disk)
-				done <- look{disk, err}
-			}()
-			seen := look{err: fmt.Errorf("%s does not answer within %v", v.Disk, diskPatience)}
-			select {
-			case seen = <-done:
-			case <-time.After(diskPatience):
-			}
-			if disks = append(disks, seen.disk); seen.err != nil {
-				unreadable = append(unreadable, machine.Finding{Check: "disks", Fatal: true, Problem: fmt.Sprintf("The disk of %s/%d cannot be read: %v.", t.res.Name, v.VNR, seen.err),
-					Remedy: "Compare 'disk' in the configuration with what 'lsblk' lists, and look for errors with 'dmesg'."})
-			}
-		}
-	}
-	return disks, unreadable
-}
-
 // connected reports whether the daemon has a connection of a resource up.
 func connected(r *control.Resource, k link) bool {
 	if r == nil {

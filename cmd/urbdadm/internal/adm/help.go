@@ -8,7 +8,11 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/spelling"
+	"github.com/urbd/urbd/internal/health"
 )
+
+// Version is the version that the build has given to the program.
+var Version = "devel"
 
 // apiVersion is that of DRBD 9's netlink family.
 const apiVersion = 2
@@ -47,29 +51,30 @@ func (a *app) unknown(word string) {
 	fmt.Fprintf(a.stderr, "'%s --help' lists the commands\n", a.name)
 }
 
-// firstCommands are those that somebody who is new to urbd needs first.
-var firstCommands = []struct{ name, purpose string }{
-	{"doctor", "Check whether this machine can run urbd."},
-	{"init", "Set up a new resource on all its nodes."},
-	{"health", "Say what is wrong, what is at risk, and what to do."},
-	{"primary", "Use the volumes on this node; 'secondary' gives them up."},
-	{"may-stop", "Say whether this node can be stopped or rebooted now."},
-	{"split-brain", "Show a split brain, or repair it."},
-}
-
 func (a *app) helpAll() {
 	fmt.Fprintf(a.stdout, "\nUSAGE: %s COMMAND [OPTION...] {all|RESOURCE...}\n", a.name)
-	a.helpGeneral()
-	fmt.Fprintf(a.stdout, "\nCOMMANDS:\n")
-	a.columns(classMain)
-	if !a.underDRBDName() {
-		fmt.Fprintf(a.stdout, "\nWHERE TO BEGIN:\n")
-		for _, c := range firstCommands {
-			fmt.Fprintf(a.stdout, "  %-14s%s\n", c.name, c.purpose)
+	if a.underDRBDName() { // Scripts that were written for DRBD may read this form.
+		a.helpGeneral()
+		fmt.Fprintf(a.stdout, "\nCOMMANDS:\n")
+		a.columns(classMain)
+	} else {
+		for _, t := range tasks {
+			a.helpTable(t.title, t.commands)
 		}
+		a.helpGeneral()
 	}
-	fmt.Fprintf(a.stdout, "\nEXAMPLES:\n  %s create-md r0\n  %s up r0\n  %s primary --force r0\n", a.name, a.name, a.name)
+	fmt.Fprintf(a.stdout, "\nEXAMPLES:\n")
+	for _, name := range []string{"init", "health", "primary"} {
+		fmt.Fprintf(a.stdout, "  %s %s\n", a.name, findCommand(name).example)
+	}
 	fmt.Fprintf(a.stdout, "\n'%s help COMMAND' explains a command.\n", a.name)
+}
+
+func (a *app) helpTable(title string, rows []summary) {
+	fmt.Fprintf(a.stdout, "\n%s:\n", strings.ToUpper(title))
+	for _, row := range rows {
+		fmt.Fprintf(a.stdout, "  %-22s%s\n", row.name, row.text)
+	}
 }
 
 func (a *app) helpGeneral() {
@@ -93,14 +98,24 @@ func (a *app) helpCommand(c *command) int {
 	}
 	fmt.Fprintf(a.stdout, "\nUSAGE: %s %s [OPTION...]%s\n", a.name, c.name, targets)
 	fmt.Fprintf(a.stdout, "\n%s: %s.\n", c.name, c.help)
-	fmt.Fprintf(a.stdout, "\nEXAMPLE:\n  %s %s\n", a.name, c.example)
-	a.helpGeneral()
+	if text := details[c.name]; text != "" {
+		fmt.Fprintf(a.stdout, "\n%s\n", strings.Join(health.Wrap(text, 79), "\n"))
+	}
+	if arguments := scopeArguments[c.scope]; arguments != nil && c.usage == "" {
+		a.helpTable("Arguments", arguments)
+	}
 	if opts := c.options(); len(opts) > 0 {
 		fmt.Fprintf(a.stdout, "\nOPTIONS FOR %s:\n", c.name)
 		for _, o := range opts {
 			text := "--" + o.name + [...]string{"", "=...", "[=...]"}[o.arg]
 			fmt.Fprintln(a.stdout, strings.TrimRight(fmt.Sprintf("  %-33s%s", text, o.help), " "))
 		}
+	}
+	fmt.Fprintf(a.stdout, "\nEXAMPLE:\n  %s %s\n", a.name, c.example)
+	if a.underDRBDName() {
+		a.helpGeneral()
+	} else {
+		fmt.Fprintf(a.stdout, "\n'%s --help' lists the options of all commands, such as --dry-run.\n", a.name)
 	}
 	fmt.Fprintln(a.stdout)
 	return 0
@@ -149,6 +164,7 @@ func (a *app) printVersion() int {
 	fmt.Fprintf(a.stdout, "DRBD_KERNEL_VERSION=%s\n", build.Module())
 	fmt.Fprintf(a.stdout, "DRBDADM_VERSION_CODE=%s\n", build.Utils.Code())
 	fmt.Fprintf(a.stdout, "DRBDADM_VERSION=%s\n", build.Utils)
+	fmt.Fprintf(a.stdout, "URBD_VERSION=%s\n", line([]string{build.Version(Version)}))
 	return 0
 }
 

@@ -51,6 +51,9 @@ func (a *app) manual() *manual.Program {
 
 func (c *command) manual() manual.Command {
 	out := manual.Command{Name: c.name, Help: c.help + ".", Hidden: !c.isMain()}
+	if text := details[c.name]; text != "" {
+		out.Help += " " + text
+	}
 	if c.scope != scopeNone {
 		out.Arguments = "{all|RESOURCE...}"
 	}

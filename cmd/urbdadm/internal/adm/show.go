@@ -199,11 +199,15 @@ func (a *app) status(targets []target) int {
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the lower tool ends by it, and leaves the terminal in order
 	}
 	if len(targets) == 0 {
-		return a.do(setup("", "status", opts...))
+		return a.statusOfAll(opts)
 	}
 	code := 0
 	for _, t := range targets {
-		code = max(code, a.do(setup(t.res.Name, "status", append([]string{t.res.Name}, opts...)...)))
+		own := a.do(setup(t.res.Name, "status", append([]string{t.res.Name}, opts...)...))
+		if own == exitConfig && a.remarksOnStatus() && !a.serverKnows(t.res.Name) {
+			a.tellNotUp(t.res.Name)
+		}
+		code = max(code, own)
 	}
 	return code
 }

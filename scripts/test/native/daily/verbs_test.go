@@ -11,7 +11,7 @@ import (
 )
 
 // harmless matches the verbs that change nothing.
-var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|doctor|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
+var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|doctor|look-at-disk|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
 	`events2|proc-drbd|hexdump-superblock|verify-dump|read-dev-uuid|split-brain-image)$`)
 
 // handlers matches the verbs that only run a program of the administrator.
@@ -38,7 +38,7 @@ func TestEveryVerbIsRefusedAndRepeated(t *testing.T) {
 		repeatedVerbs = append(repeatedVerbs, command(n, r.line)...)
 	}
 	for help, pattern := range map[string]string{
-		"urbdadm help; urbdadm hidden-commands": `(?m)^ ([a-z]\S*) +(\S*) *$`,
+		"urbdadm help; urbdadm hidden-commands": `(?m)^ ([a-z]\S*) +(\S*) *$|^  ([a-z]\S*)  +[A-Z]`,
 		"urbdsetup help":                        `(?m)^    (\S+) - `,
 		"urbdmeta --help":                       `(?m)^  ([a-z]\S*) .*   `,
 	} {

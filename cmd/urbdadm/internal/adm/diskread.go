@@ -1,0 +1,107 @@
+package adm
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/machine"
+)
+
+// A read of a hung disk cannot be interrupted, and the process that has issued it cannot end, not even by SIGKILL.
+// So doctor leaves each read to a child. That child stays until the disk answers, and doctor does not wait for it.
+
+func init() {
+	addCommand(command{name: "look-at-disk", class: classExpert, scope: scopeNone, noConfig: true, run: (*app).lookAtDisk, usage: "DEVICE",
+		help: "read the start of a lower disk for doctor, which runs this command", example: "look-at-disk /dev/sdb"})
+}
+
+// diskPatience is how long a lower disk may take for one read.
+const diskPatience = 5 * time.Second
+
+// diskLook is what the child prints.
+type diskLook struct {
+	Disk  machine.LowerDisk
+	Error string
+}
+
+func (a *app) lookAtDisk([]target) int {
+	if len(a.opts.targets) != 1 || a.opts.targets[0] == "" || a.opts.targets[0][0] != '/' {
+		return a.usageError(failure("look-at-disk takes one device: give its whole path"), "look-at-disk")
+	}
+	disk, err := machine.LookAtDisk(a.opts.targets[0])
+	look := diskLook{Disk: disk}
+	if err != nil {
+		look.Error = err.Error()
+	}
+	a.printJSON(look)
+	return 0
+}
+
+// lookAtDiskInChild is machine.LookAtDisk that gives up after diskPatience.
+func lookAtDiskInChild(path string) (machine.LowerDisk, error) {
+	unread := machine.LowerDisk{Names: []string{path}}
+	whole, err := filepath.Abs(path)
+	if err != nil {
+		return unread, err
+	}
+	// The child gets none of our streams, because whoever reads those would wait for its end.
+	var out bytes.Buffer
+	child := exec.Command("/proc/self/exe", "look-at-disk", whole)
+	child.Args[0], child.Stdout = "urbdadm", &out
+	if err := child.Start(); err != nil {
+		return unread, fmt.Errorf("starting a process to read %s: %w", path, err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- child.Wait() }()
+	select {
+	case err = <-ended:
+	case <-time.After(diskPatience):
+		_ = child.Process.Kill() // It may have ended just now.
+		return unread, fmt.Errorf("%s does not answer within %v", path, diskPatience)
+	}
+	var look diskLook
+	if err = errors.Join(err, json.Unmarshal(out.Bytes(), &look)); err != nil {
+		return unread, fmt.Errorf("the process that was to read %s: %w", path, err)
+	}
+	if look.Error != "" {
+		return look.Disk, errors.New(look.Error)
+	}
+	return look.Disk, nil
+}
+
+// lowerDisks reads the disks of all targets. It reads several at once, so that the disks of one hung controller do
+// not each take their own diskPatience.
+func lowerDisks(targets []target) (disks []machine.LowerDisk, unreadable []machine.Finding) {
+	const atOnce = 16
+	var volumes, paths []string
+	for _, t := range targets {
+		for _, v := range t.disks() {
+			volumes, paths = append(volumes, fmt.Sprintf("%s/%d", t.res.Name, v.VNR)), append(paths, v.Disk)
+		}
+	}
+	disks = make([]machine.LowerDisk, len(paths))
+	errs := make([]error, len(paths))
+	var wg sync.WaitGroup
+	places := make(chan struct{}, atOnce)
+	for i, path := range paths {
+		places <- struct{}{}
+		wg.Go(func() {
+			disks[i], errs[i] = lookAtDiskInChild(path)
+			<-places
+		})
+	}
+	wg.Wait()
+	for i, err := range errs {
+		if err != nil {
+			unreadable = append(unreadable, machine.Finding{Check: "disks", Fatal: true, Problem: fmt.Sprintf("The disk of %s cannot be read: %v.", volumes[i], err),
+				Remedy: "Compare 'disk' in the configuration with what 'lsblk' lists, and look for errors with 'dmesg'."})
+		}
+	}
+	return disks, unreadable
+}
