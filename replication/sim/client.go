@@ -86,6 +86,9 @@ func (n *Node) complete(c *replication.Completion) {
 	if o.op == replication.OpFlush && o.Errno == 0 {
 		v.flushedHere(o)
 	}
+	if o.op == replication.OpWrite && o.Errno == 0 {
+		v.endDoubts(o)
+	}
 	if n.w.answering != nil {
 		n.w.answering(v, o, t.mem)
 	}

@@ -106,6 +106,7 @@ func (s *saga) countStaleRead(op *operation, data []uint64) {
 // transition records and judges a change of state that the core of node n reports.
 func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
+	n.releaseKeeper(t)
 	s.noteApart(n)
 	s.noteRival(t)
 	s.noteUnequalSizes(t)

@@ -16,6 +16,7 @@ type Disk struct {
 	stable content     // The content that is safe from a power cut.
 	cache  []write     // The writes that are completed but not flushed, oldest first.
 	flying []*write    // The writes and flushes in flight, oldest first.
+	trust  trust
 
 	Volatile bool
 	Min, Max int64 // The shortest and the longest duration of an I/O, in ns.
@@ -245,7 +246,8 @@ func (d *Disk) dropCache() {
 // failFlush is called when a flush fails, also one that is part of a durable write.
 // The error is reported reportsAfter nanoseconds later.
 func (d *Disk) failFlush(reportsAfter int64) {
-	d.w.cacheDoubtedAt = d.w.now
+	d.doubt()
+	d.trust.hasFailed = true
 	if d.forgets != nil && d.Volatile {
 		d.w.Cover["a failed flush drops the cache"]++
 		d.forgets()

@@ -58,7 +58,7 @@ func (s *saga) failDisk(n *Node) {
 	for _, o := range failing {
 		how.begin(o.vols[vol])
 		if dice != nil {
-			o.vols[vol].disk.forgets = s.cacheLost
+			o.vols[vol].disk.forgets = o.vols[vol].loseCacheByFlush
 		}
 	}
 	s.applications()

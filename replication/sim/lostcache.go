@@ -1,9 +1,8 @@
 package sim
 
 import (
-	"slices"
-
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -15,11 +14,46 @@ import (
 // data, so unflushed writes may be lost everywhere.
 func (w *World) cacheLost() { w.oracle.loseUnflushed(w.reportsLostCaches()) }
 
-// hasCachedData reports whether a disk of the node has data that a power cut may lose. Cached meta data do not count,
-// because no answered write may depend on them.
-func (n *Node) hasCachedData() bool {
-	isAtRisk := func(x write) bool { return len(x.data) > 0 && !x.durable }
-	return slices.ContainsFunc(n.vols, func(v *Volume) bool { return slices.ContainsFunc(v.disk.cache, isAtRisk) })
+// loseCache tells the oracle that the disk of v is about to lose its volatile cache. That excuses only the unflushed
+// writes to the sectors which are in that cache. Cached meta data do not count, because no answered write may depend on
+// them. The Primaries in keepers have to go on reading those writes.
+func (v *Volume) loseCache(keepers nodes.Set) {
+	w := v.n.w
+	w.oracle.release(v.num, v.n.ID)
+	for _, x := range v.disk.cache {
+		if len(x.data) > 0 && !x.durable {
+			w.oracle.loseSectors(v.num, x.sector, len(x.data), w.reportsLostCaches(), keepers)
+		}
+	}
+}
+
+// loseCacheByFlush is loseCache for a flush that fails. No Primary is held to its own data then, because it may read
+// from that disk until the error is reported (rule 36).
+func (v *Volume) loseCacheByFlush() {
+	for _, n := range v.n.w.Nodes {
+		v.n.w.oracle.release(v.num, n.ID)
+	}
+	v.loseCache(0)
+}
+
+// otherPrimariesWithData returns the other nodes that are Primary, and have an UpToDate disk for the volume.
+func (v *Volume) otherPrimariesWithData() (all nodes.Set) {
+	for _, n := range v.n.w.Nodes {
+		if o := n.volume(v.num); o != v && n.Core != nil && n.Core.Primary() && o.isRunning() && o.Disk() == state.UpToDate {
+			all |= nodes.Of(int(n.ID))
+		}
+	}
+	return all
+}
+
+// releaseKeeper ends the duty of a Primary to read the writes that another disk has lost with its cache. That duty
+// lasts until the node's role or the state of its disk changes. A node that has died gets here by its next attach.
+func (n *Node) releaseKeeper(t *replication.Transition) {
+	for _, v := range n.vols {
+		if t.Kind == replication.StRole || t.Kind == replication.StDisk && uint16(t.Vol) == v.num {
+			n.w.oracle.release(v.num, n.ID)
+		}
+	}
 }
 
 // reportsLostCaches reports whether rule 34 is in force: each node knows that its peers run urbd, all use protocol C,
@@ -42,38 +76,19 @@ func (w *World) reportsLostCaches() bool {
 // caches, because those notes do not survive a reboot.
 func (n *Node) forgetCaches() {
 	clear(n.keptCaches)
-	n.w.cacheDoubtedAt = n.w.now
-}
-
-// noteWhetherKept updates Volume.wasEverKept from a core's cache note. After its first boot a node cannot tell whether
-// its disk has lost a cache, and the target of a resync inherits that doubt from its source. So a note of doubt resets
-// wasEverKept only while another attached disk is still in doubt from the first boot.
-func (n *Node) noteWhetherKept(x replication.CacheNote) {
-	isInFirstDoubt := func(v *Volume) bool { return v.num == x.Vol && v.attached && !v.wasEverKept }
-	hasFirstDoubt := func(o *Node) bool { return o != n && slices.ContainsFunc(o.vols, isInFirstDoubt) }
-	if x.Kept || slices.ContainsFunc(n.w.Nodes, hasFirstDoubt) {
-		n.volume(x.Vol).wasEverKept = x.Kept
+	for _, v := range n.vols {
+		v.disk.doubt()
 	}
 }
 
-// hasDiskUnusedSinceBoot reports whether the data of a good disk of the volume have been in doubt since the life began.
-// Its node cannot tell that first boot from a power cut, and the doubt lasts until the disk is used (rule 34). This
-// function takes the core's word for that, so it would not notice a core that never ends the doubt.
-func (w *World) hasDiskUnusedSinceBoot(vol uint16) bool {
-	return slices.ContainsFunc(w.Nodes, func(n *Node) bool {
-		v := n.volume(vol)
-		return !v.wasEverKept && n.Core != nil && v.Disk() == state.UpToDate
-	})
-}
-
 // followOwedWrites tracks which lost writes the node's flushes have to report. A newly promoted Primary need not report
-// earlier losses, unless it resumes after a change of engine. The life fails if a node reports lost writes although no
-// machine has lost power and no flush has failed in the whole life, and no good disk is in doubt from its first boot.
+// earlier losses, unless it resumes after a change of engine. The life fails if a node reports lost writes although none
+// of the disks with which it goes on is in doubt.
 func (n *Node) followOwedWrites(t *replication.Transition) {
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && !n.resumed:
 		n.w.oracle.forgive(n.ID)
-	case t.Kind == replication.StWritesLost && n.w.cacheDoubtedAt == 0 && !n.w.hasDiskUnusedSinceBoot(uint16(t.Vol)):
-		n.w.failf("node %d fails its flushes, although no machine has lost its power and no disk has failed a flush", n.ID)
+	case t.Kind == replication.StWritesLost && !n.volume(uint16(t.Vol)).reliesOnDoubtedDisk():
+		n.w.failf("node %d fails the flushes of volume %d, although none of its good disks can have lost a cache\n%s", n.ID, t.Vol, n.w.Dump())
 	}
 }

@@ -336,7 +336,7 @@ func TestFlushFailsAfterOwnCacheIsLost(t *testing.T) {
 		scene.write()
 		v.disk.FlushErrors = 1
 		s.cacheLost()
-		s.cacheDoubtedAt = s.now
+		v.disk.doubt()
 		s.await("the detach", v.Detach(true).OK)
 		v.disk.cache, v.disk.FlushErrors = nil, 0
 		v.disk.powerCut()

@@ -253,7 +253,6 @@ func (n *Node) start(fx *replication.Effects) {
 	n.w.digest.effects(n.w.now, n.ID, fx)
 	for _, x := range fx.Caches {
 		n.keptCaches[x.Vol] = x.Kept
-		n.noteWhetherKept(x)
 	}
 	for i := range fx.Trace {
 		n.transition(&fx.Trace[i])
@@ -306,6 +305,7 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	n.w.Cover[n.w.names.transition(t)]++
 	n.w.changes++
+	n.inheritDoubt(t)
 	n.followOwedWrites(t)
 	n.checkSetBack(t)
 	if t.Kind == replication.StConn && n.w.garble == nil && strings.Contains(t.Why, "barrier ack for") {
@@ -437,6 +437,7 @@ func (n *Node) handler(h replication.Handler) {
 	n.tracef("handler %s", h.Name)
 	n.w.Cover["handler "+h.Name]++
 	n.split = n.split || h.Name == "split-brain"
+	n.w.truths.splitReported(n, h)
 	if h.ID == 0 {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -49,6 +50,9 @@ type version struct {
 	early  bool   // The write began before the nodes connected, so the other node may not get it.
 	alone  bool   // The write was answered without the other node's disk.
 	node   uint8
+
+	// keepers are the Primaries that have to read the write, although another disk may have lost it with its cache.
+	keepers nodes.Set
 }
 
 const never = ^uint64(0)
@@ -319,10 +323,39 @@ func (o *Oracle) loseUnflushed(owed bool) {
 	for _, r := range o.vols {
 		for _, l := range r {
 			for k := range l {
-				l[k].owed = owed && (l[k].owed || l[k].acked && !l[k].stable)
-				l[k].acked = l[k].acked && l[k].stable
-				l[k].doubt = l[k].end == never
+				l[k].mayBeLost(owed)
 			}
+		}
+	}
+}
+
+// loseSectors is loseUnflushed for the n sectors of a volume that a write in a lost cache covers. The Primaries in
+// keepers still have those data on their own disks, so their reads have to go on finding the answered writes.
+func (o *Oracle) loseSectors(vol uint16, from unit.Sector, n int, owed bool, keepers nodes.Set) {
+	o.owes = owed
+	for s := from; s < from+unit.Sector(n); s++ {
+		l := o.vols[vol].written(s)
+		for k := range l {
+			if l[k].acked && !l[k].stable {
+				l[k].keepers = keepers
+			}
+			l[k].mayBeLost(owed)
+		}
+	}
+}
+
+// mayBeLost notes that a cache is gone which may have held the version.
+func (v *version) mayBeLost(owed bool) {
+	v.owed = owed && (v.owed || v.acked && !v.stable)
+	v.acked = v.acked && v.stable
+	v.doubt = v.end == never
+}
+
+// release notes that a node may from now on read other data of a volume than those of its own disk.
+func (o *Oracle) release(vol uint16, node uint8) {
+	for _, l := range o.vols[vol] {
+		for k := range l {
+			l[k].keepers &^= nodes.Of(int(node))
 		}
 	}
 }
@@ -396,8 +429,9 @@ func (o *Oracle) checkRead(w *World, op *operation, s unit.Sector, got uint64) {
 // mayRead reports whether a read may return a value for a sector.
 func (o *Oracle) mayRead(op *operation, s unit.Sector, got uint64) bool {
 	l := o.vols[op.vol].list(s)
+	mustBeSeen := func(v *version) bool { return (v.acked || v.keepers.Has(int(op.node))) && v.end < op.begin }
 	for i := range l {
-		if l[i].value == got && !replaced(l, i, func(v *version) bool { return v.acked && v.end < op.begin }) {
+		if l[i].value == got && !replaced(l, i, mustBeSeen) {
 			return true
 		}
 	}

@@ -12,32 +12,48 @@ import (
 // This file checks that the nodes of a pair refuse each other only for a valid reason. The simulated operator repairs
 // every reported split brain, so a false report would otherwise go unnoticed.
 
-// refused fails the life if tr shows that n refuses its peer's data without a valid reason. A reason in any one volume
-// is enough, and nothing is checked while either node is dead.
+// refused fails the life if tr shows that n refuses its peer's data without a valid reason. The transition names no
+// volume, so a reason in any volume is enough here. splitReported asks for a reason in the volume concerned.
 func (t *truths) refused(n *Node, tr *replication.Transition) {
 	split := tr.Why == uuid.ReasonSplitBrain.String()
 	if !split && !strings.HasPrefix(tr.Why, "Can only connect to data") {
 		return
 	}
 	for vol, x := range t.vols {
-		if t.w.Nodes[0].Core == nil || t.w.Nodes[1].Core == nil || x.ruled == [2]bool{true, true} || x.wrote(vol, 0) && x.wrote(vol, 1) {
-			// A node is dead, or both nodes may have data of their own, between which only an operator can choose.
-			return
-		}
-		v := n.volume(vol)
-		if !split && (!v.other().complete() || x.began[n.ID] && v.Disk() < state.Inconsistent) {
-			// The peer has no good disk with all answered writes. Or this node began a generation alone, and has no
-			// disk to prove that it answered no write in that generation. DRBD refuses then too.
-			return
-		}
-		if !split && (v.lostDiskInAResync84() || v.missedItsGeneration84()) {
-			return
-		}
-		if split && (x.unfinished(v) || x.unfinished(v.other()) || x.forgotItsDefeat(v) || x.forgotItsDefeat(v.other())) {
+		if v := n.volume(vol); split && x.mayBeSplit(v) || !split && x.mayLackShownData(v) {
 			return
 		}
 	}
 	t.w.failf("node %d refuses the other's data, though only one node was Primary: %s\n%s", n.ID, tr.Why, t.w.Dump())
+}
+
+// splitReported fails the life if n runs the handler split-brain for a volume that has no reason for it.
+func (t *truths) splitReported(n *Node, h replication.Handler) {
+	if t == nil || h.Name != "split-brain" {
+		return
+	}
+	if vol := uint16(h.Vol); !t.vols[vol].mayBeSplit(n.volume(vol)) {
+		t.w.failf("node %d reports split brain in volume %d, though only one node was Primary\n%s", n.ID, vol, t.w.Dump())
+	}
+}
+
+// mayBothHaveOwnData reports whether only an operator can choose between the data of the nodes. It also returns true
+// while a node is dead, because the other reasons cannot be checked then.
+func (x *schism) mayBothHaveOwnData(v *Volume) bool {
+	return v.n.Core == nil || v.other().n.Core == nil || x.ruled == [2]bool{true, true} || x.wrote(v.num, 0) && x.wrote(v.num, 1)
+}
+
+// mayBeSplit reports whether the nodes have a reason to find a split brain in the volume.
+func (x *schism) mayBeSplit(v *Volume) bool {
+	return x.mayBothHaveOwnData(v) || x.unfinished(v) || x.unfinished(v.other()) || x.forgotItsDefeat(v) || x.forgotItsDefeat(v.other())
+}
+
+// mayLackShownData reports whether the node of v has a reason to doubt that its peer has what applications saw. The
+// peer may have no good disk with all answered writes. Or the node began a generation alone, and has no disk to prove
+// that it answered no write in that generation. DRBD refuses then too.
+func (x *schism) mayLackShownData(v *Volume) bool {
+	return x.mayBothHaveOwnData(v) || !v.other().complete() || x.began[v.n.ID] && v.Disk() < state.Inconsistent ||
+		v.lostDiskInAResync84() || v.missedItsGeneration84()
 }
 
 // forgotItsDefeat tells whether a disk still has the generation with which it lost the last split brain. It was
@@ -66,12 +82,19 @@ func (v *Volume) missedItsGeneration84() bool {
 		v.n.w.truths.vols[v.num].promotedWithoutDisk[v.n.ID] && uuid.Same(d.ExposedUUID, other.BitmapUUID)
 }
 
-// unfinished reports whether v may be the source of an unfinished resync that has died or has lost its disk. The meta
-// data of such a source mark the writes that were in flight in the same way as writes that it answered alone. After a
-// death, any bitmap UUID is taken as the sign of such a resync.
+// unfinished reports whether v is the source of an unfinished resync, and has died or has lost its disk. The meta
+// data of such a source mark the writes that were in flight in the same way as writes that it answered alone.
 func (x *schism) unfinished(v *Volume) bool {
 	_, p := v.status()
-	return p.BitmapUUID != 0 && (v.n.life != x.lives[v.n.ID] || x.cutShort[v.n.ID])
+	return p.BitmapUUID != 0 && x.sourcing[v.n.ID] && (v.n.life != x.lives[v.n.ID] || x.cutShort[v.n.ID])
+}
+
+// noteGoodPeer is called when the node of v sees its peer's disk become UpToDate. A resync from v has succeeded if the
+// node has dropped its bitmap UUID by then.
+func (x *schism) noteGoodPeer(v *Volume) {
+	if _, p := v.status(); p.BitmapUUID == 0 && v.Disk() == state.UpToDate {
+		x.sourcing[v.n.ID] = false
+	}
 }
 
 // wrote reports whether the oracle of node has an acknowledged write, begun after the nodes parted, that the other

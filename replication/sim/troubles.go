@@ -115,8 +115,12 @@ func (s *saga) kill(n *Node, power bool) {
 	if n.Core == nil {
 		return
 	}
-	if power && n.hasCachedData() || s.Conf.Net.Protocol != replication.ProtocolC {
+	if s.Conf.Net.Protocol != replication.ProtocolC {
 		s.cacheLost()
+	} else if power {
+		for _, v := range n.vols {
+			v.loseCache(v.otherPrimariesWithData())
+		}
 	}
 	s.resuming[n] = false
 	n.Kill(power)

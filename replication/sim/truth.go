@@ -30,6 +30,7 @@ type schism struct {
 
 	syncUUID [2]uint64 // This is the node's current UUID when it last left WFSyncUUID.
 	defeated [2]uint64 // This is the node's current UUID when it last lost a split brain.
+	sourcing [2]bool   // The node's last resync was one as a source, and the node has not seen it succeed.
 	cutShort [2]bool   // The node's last resync as a source ended with the loss of its own disk.
 
 	promotedWithoutDisk [2]bool // The node had no disk at its last promotion.
@@ -245,6 +246,9 @@ func (t *truths) transition(n *Node, tr *replication.Transition) {
 	case replication.StRepl:
 		t.moved(n.volume(uint16(tr.Vol)), state.Repl(tr.From), state.Repl(tr.To))
 	case replication.StPeerDisk:
+		if v := n.volume(uint16(tr.Vol)); state.Disk(tr.To) == state.UpToDate {
+			t.vols[v.num].noteGoodPeer(v)
+		}
 		if state.Disk(tr.To) == state.UpToDate && state.Disk(tr.From) < state.Inconsistent {
 			t.served(n.volume(uint16(tr.Vol)))
 		}
@@ -274,6 +278,9 @@ func (t *truths) moved(v *Volume, from, to state.Repl) {
 	}
 	if from.IsSource() {
 		x.cutShort[i] = v.Disk() <= state.Failed
+	}
+	if to.IsSource() || to.IsTarget() {
+		x.sourcing[i] = to.IsSource()
 	}
 	if !x.apart() {
 		return

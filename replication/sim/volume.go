@@ -19,7 +19,6 @@ type Volume struct {
 	failedAsLastCopy   bool // A failed write or flush made the disk Inconsistent while the other was not good.
 	passesOn           bool // The disk was last attached with "on-io-error pass_on".
 	metaFailed         bool // The disk last ceased to be UpToDate because its meta data could not be written.
-	wasEverKept        bool // The core has stopped suspecting that the disk lost its cache at the first boot.
 	awaitsInvalidation bool // The disk has accepted an invalidate, and has not changed its state since.
 	resyncFailed       bool // The last resync to the disk has left blocks out.
 	digestFailed       bool // A block could not be read for its digest.
@@ -72,6 +71,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	if conf.DiskFlushes && v.disk.Volatile && !v.flushBeforeAttach() {
 		return &Pending{Done: true, Code: state.SSUnknownError, Text: "the flush has failed"}
 	}
+	v.disk.trust.hasFailed = false
 	v.passesOn = conf.OnIOError == replication.EPPassOn
 	f, err := mdfile.Open(v.place)
 	if err == nil {

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file knows which disks may have lost a cache that no Primary has judged yet (rule 34). Only such a disk gives a
+// Primary a reason to fail its flushes. The simulator works that out by itself, and does not ask the cores.
+
+// trust is what is known of a disk's cache. A new disk is in doubt, because a node cannot tell its first boot from a
+// power cut.
+type trust struct {
+	isTrusted bool
+	doubtedAt uint64 // This is the oracle's clock when the disk last came into doubt.
+	hasFailed bool   // A flush has failed since the last attach, so the doubt cannot end.
+}
+
+// doubt notes that the data of the disk may lack writes that were in a cache.
+func (d *Disk) doubt() { d.trust.isTrusted, d.trust.doubtedAt = false, d.w.oracle.clock }
+
+// endDoubts is called when a write succeeds. It ends the doubt of each UpToDate disk that has that write, because the
+// Primary has gone on with the data of such a disk.
+func (v *Volume) endDoubts(op *operation) {
+	for _, n := range v.n.w.Nodes {
+		for _, o := range n.vols {
+			t := &o.disk.trust
+			if o.num == v.num && !t.isTrusted && !t.hasFailed && op.begin > t.doubtedAt && o.attached && o.diskHas(op) {
+				t.isTrusted = o.Disk() == state.UpToDate
+			}
+		}
+	}
+}
+
+// inheritDoubt has the target of a resync take over the doubt of its source.
+func (n *Node) inheritDoubt(t *replication.Transition) {
+	if t.Kind != replication.StRepl || !state.Repl(t.From).IsTarget() && !state.Repl(t.To).IsTarget() {
+		return
+	}
+	source := n.peerOf(replication.ConnIndex(t.Conn)).node
+	if vol := uint16(t.Vol); !source.volume(vol).disk.trust.isTrusted {
+		n.volume(vol).disk.doubt()
+	}
+}
+
+// reliesOnDoubtedDisk reports whether a disk is in doubt that the node of v takes for UpToDate.
+func (v *Volume) reliesOnDoubtedDisk() bool {
+	return slices.ContainsFunc(v.n.w.Nodes, func(o *Node) bool {
+		isGood := o == v.n && v.Disk() == state.UpToDate || o != v.n && v.countsOn(o)
+		return isGood && !o.volume(v.num).disk.trust.isTrusted
+	})
+}
