@@ -61,6 +61,11 @@ Environment:
                       sleeps, on a CPU that nobody else needs (250; 0: never)
   URBD_USERMODE_HELPER=disabled|PATH
                       no handlers are run, or PATH runs them instead of urbdadm
+  URBD_BLOCK_DEVICES_ONLY=1
+                      wait for the ublk driver, and do not serve volumes as
+                      NBD sockets without it
+  URBD_UDEV_RULES_DIR=DIR
+                      copy the udev rule 59-urbd.rules into DIR at the start
   URBD_ALLOW_UNSAFE_KERNEL=1
                       add ublk devices on a kernel that is known to crash then
   URBD_ABANDON_DEVICES=1

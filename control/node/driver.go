@@ -45,6 +45,8 @@ func (n *Node) openDriver(ctx context.Context) (frontend.Driver, error) {
 		return d, err
 	case !errors.Is(err, ublk.ErrNoDriver):
 		return nil, err
+	case n.cfg.BlockDevicesOnly: // reconcileDevices tries again, and so finds a driver that is loaded later.
+		return nil, err
 	}
 	n.cfg.Log.Warn().Err(err).Str("sockets", n.runPath("nbd")).Msg("no block devices on this machine: volumes are served by NBD")
 	return n.openSockets(ctx)

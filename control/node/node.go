@@ -43,6 +43,9 @@ type Config struct {
 	// LocalFlush answers a flush as soon as the Primary's own disk has done it, as DRBD does.
 	LocalFlush bool
 
+	// BlockDevicesOnly leaves volumes without a device while the machine has no ublk driver. They would be NBD sockets otherwise.
+	BlockDevicesOnly bool
+
 	// MaxResyncs is how many volumes may synchronise at once; 0 means all.
 	MaxResyncs int
 

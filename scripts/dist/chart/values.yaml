@@ -9,6 +9,10 @@ imagePullSecrets: []
 # it, together with /run/urbd. "" copies nothing.
 toolsDir: /var/lib/urbd/bin
 
+# The folder of each node into which the daemon copies its udev rule. The rule keeps the node's LVM from
+# activating a volume group on a Secondary. "" copies nothing.
+udevRulesDir: /run/udev/rules.d
+
 # "disabled" runs no handlers, as usermode_helper=disabled of DRBD's module. The image has no shell,
 # and the configuration is in another pod. Otherwise this is the path of a program in the container.
 usermodeHelper: disabled
@@ -26,6 +30,8 @@ metrics:
 # The daemon gets no limits: one that is throttled or killed for memory stops all I/O of its node.
 requests: {cpu: 100m, memory: 128Mi}
 
+# RollingUpdate replaces the daemon on one node after the other. With OnDelete you delete each pod yourself.
+updateStrategy: RollingUpdate
 # How long a new pod has to be ready before the next node's pod is replaced.
 minReadySeconds: 10
 

@@ -7,6 +7,11 @@ app.kubernetes.io/name: urbd
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "urbd.exporterSelector" -}}
+app.kubernetes.io/name: urbd-exporter
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{- define "urbd.labels" -}}
 {{ include "urbd.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}

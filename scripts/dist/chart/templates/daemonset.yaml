@@ -11,8 +11,10 @@ spec:
       {{- include "urbd.selector" . | nindent 6 }}
   # One node at a time. A node never has two daemons.
   updateStrategy:
-    type: RollingUpdate
+    type: {{ .Values.updateStrategy | default "RollingUpdate" }}
+    {{- if ne (toString .Values.updateStrategy) "OnDelete" }}
     rollingUpdate: {maxUnavailable: 1, maxSurge: 0}
+    {{- end }}
   minReadySeconds: {{ .Values.minReadySeconds }}
   template:
     metadata:
@@ -20,10 +22,6 @@ spec:
         {{- include "urbd.labels" . | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: urbd
-        {{- if .Values.metrics.enabled }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ .Values.metrics.port | quote }}
-        {{- end }}
     spec:
       # The peers connect to the node's address.
       hostNetwork: true
@@ -51,6 +49,11 @@ spec:
           command: [/usr/sbin/urbd, supervise, --log-level, {{ .Values.logLevel | quote }}]
           env:
             - {name: URBD_USERMODE_HELPER, value: {{ .Values.usermodeHelper | quote }}}
+            # On a node without ublk the pod is ready, so that it stops no update, and its volumes wait for the driver.
+            - {name: URBD_BLOCK_DEVICES_ONLY, value: "1"}
+            {{- if .Values.udevRulesDir }}
+            - {name: URBD_UDEV_RULES_DIR, value: /udev-rules}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -74,29 +77,12 @@ spec:
             - {name: dev, mountPath: /dev}
             - {name: run, mountPath: /run/urbd}
             - {name: lib, mountPath: /var/lib/urbd}
-            - {name: driver, mountPath: /run/ublk-control}
+            {{- if .Values.udevRulesDir }}
+            - {name: udev-rules, mountPath: /udev-rules}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-        {{- if .Values.metrics.enabled }}
-        - name: exporter
-          {{- include "urbd.image" . | nindent 10 }}
-          command: [/usr/sbin/urbd-exporter, --listen, "[$(HOST_IP)]:{{ .Values.metrics.port }}"]
-          env:
-            - name: HOST_IP
-              valueFrom:
-                fieldRef: {fieldPath: status.hostIP}
-          ports:
-            - {name: metrics, containerPort: {{ .Values.metrics.port }}}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65534
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources:
-            {{- toYaml .Values.metrics.resources | nindent 12 }}
-        {{- end }}
       volumes:
         - name: dev
           hostPath: {path: /dev, type: Directory}
@@ -105,10 +91,10 @@ spec:
           hostPath: {path: /run/urbd, type: DirectoryOrCreate}
         - name: lib
           hostPath: {path: /var/lib/urbd, type: DirectoryOrCreate}
-        # This keeps the pod from starting until the node has loaded the module ublk_drv. The daemon
-        # would serve NBD sockets in place of block devices.
-        - name: driver
-          hostPath: {path: /dev/ublk-control, type: CharDevice}
+        {{- if .Values.udevRulesDir }}
+        - name: udev-rules
+          hostPath: {path: {{ .Values.udevRulesDir | quote }}, type: DirectoryOrCreate}
+        {{- end }}
         {{- if .Values.toolsDir }}
         - name: tools
           hostPath: {path: {{ .Values.toolsDir | quote }}, type: DirectoryOrCreate}

@@ -11,7 +11,7 @@ spec:
   # The metrics of a node that is not ready matter most.
   publishNotReadyAddresses: true
   selector:
-    {{- include "urbd.selector" . | nindent 4 }}
+    {{- include "urbd.exporterSelector" . | nindent 4 }}
   ports:
     - {name: metrics, port: {{ .Values.metrics.port }}, targetPort: metrics}
 {{- end }}

@@ -288,6 +288,19 @@ func TestHandlersDisabled(t *testing.T) {
 	says(t, events, "helper", 0)
 }
 
+// The chart's pod is ready on a node without ublk, and serves no socket in place of a block device.
+func TestBlockDevicesOnly(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: []string{"alpha"}, DiskMB: 8, Down: true, Program: daemonBelow(t, "env", "URBD_BLOCK_DEVICES_ONLY=1")})
+	a := c.Nodes[0]
+	succeeds(t, a, "urbd", "probe", "ready")
+	a.Run("urbdadm", "up", r0)
+	if o := a.Fails("urbdadm", "primary", "--force", r0); !strings.Contains(o.Stderr, "modprobe ublk_drv") {
+		t.Errorf("primary says %q", o.Stderr)
+	}
+	succeeds(t, a, "urbd", "probe", "ready")
+	a.Fails("test", "-e", fmt.Sprintf("/run/urbd/nbd/%d.sock", native.Minor(0, 0)))
+}
+
 // The copied tools work under DRBD's names, also when they are copied again while one of them runs.
 func TestCopyTools(t *testing.T) {
 	a := native.New(t, native.Options{Nodes: []string{"alpha"}}).Nodes[0]

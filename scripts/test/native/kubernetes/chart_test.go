@@ -23,7 +23,7 @@ func TestChart(t *testing.T) {
 	n.Run("kubectl", "create", "namespace", "storage")
 	n.Run("kubectl", "-n", "storage", "create", "serviceaccount", "default") // A controller would make it.
 	other := filepath.Join(t.TempDir(), "values.yaml")
-	if err := os.WriteFile(other, []byte(`{toolsDir: "", metrics: {enabled: false}, image: {tag: 123}, imagePullSecrets: [{name: s}],
+	if err := os.WriteFile(other, []byte(`{toolsDir: "", udevRulesDir: "", updateStrategy: OnDelete, metrics: {enabled: false}, image: {tag: 123}, imagePullSecrets: [{name: s}],
   extraEnv: [{name: URBD_POLL_US, value: "0"}], extraVolumes: [{name: tls, secret: {secretName: tls}}],
   extraVolumeMounts: [{name: tls, mountPath: /etc/tls}]}`), 0o644); err != nil {
 		t.Fatal(err)
@@ -38,6 +38,19 @@ func TestChart(t *testing.T) {
 	}
 	if got := get(".spec.updateStrategy.rollingUpdate"); got != `{"maxSurge":0,"maxUnavailable":1}` {
 		t.Errorf("it is updated by %s", got)
+	}
+	// Neither a port that is taken nor a node without ublk may leave the daemon's pod unready.
+	if got := get(".spec.template.spec.containers[*].name") + get(".spec.template.spec.containers[*].ports"); got != "urbd" {
+		t.Errorf("the containers and ports of the daemon's pod are %s", got)
+	}
+	if got := get(".spec.template.spec.volumes[*].hostPath.path"); got != "/dev /run/urbd /var/lib/urbd /run/udev/rules.d /var/lib/urbd/bin" {
+		t.Errorf("the daemon's pod needs these paths of its node: %s", got)
+	}
+	metrics := func(kind, path string) string {
+		return n.Run("kubectl", "-n", "storage", "get", kind, "urbd-metrics", "-o", "jsonpath={"+path+"}")
+	}
+	if labels := metrics("daemonset", ".spec.template.metadata.labels"); labels != metrics("service", ".spec.selector") || labels == get(".spec.selector.matchLabels") {
+		t.Errorf("the exporter's pods have the labels %s", labels)
 	}
 	// Admission judges pods, and not the templates that they are made from.
 	pod := `{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},"spec":` + get(".spec.template.spec") + "}"
