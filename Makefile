@@ -160,7 +160,7 @@ OUT ?= out/bench
 QUICK_RUN := ram/C/|ram/A/randwrite-4k-QD32|virtio/C/(randwrite-4k-QD(1|32)$$|randread|fsync)
 
 .PHONY: bench
-bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/performance.md)
+bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/internals/performance.md)
 	@go run ./scripts/bench -run '$(if $(QUICK),$(QUICK_RUN),$(RUN))' -rounds '$(ROUNDS)' -accel '$(ACCEL)' -cpus '$(CPUS)' -out '$(OUT)' \
 		-time '$(if $(filter file,$(origin TIME)),$(if $(QUICK),400ms,700ms),$(TIME))'
 

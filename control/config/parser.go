@@ -209,7 +209,7 @@ func (p *parser) require(r requirement) {
 	have := build.Module()
 	if !r.met(slices.Compare(have[:], asked[:])) {
 		fail(t.pos, refusal.Because("This configuration is for a DRBD module of version %s %s.\n\turbd stands for version %v.", r.sign, t.text, have).
-			Then("Check that docs/internals/compatibility.md lists what this configuration needs, and then remove the line."))
+			Then("Check that docs/moving-from-drbd.md allows for what this configuration needs, and then remove the line."))
 	}
 }
 

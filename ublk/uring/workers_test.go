@@ -63,7 +63,7 @@ func TestDismissIdleWorkers(t *testing.T) {
 			t.Fatal("no worker after a flush")
 		}
 		if keepsLastWorker(release) {
-			t.Skipf("Linux %s cannot end its last idle worker (see docs/performance.md)", release)
+			t.Skipf("Linux %s cannot end its last idle worker (see docs/internals/performance.md)", release)
 		}
 		for end := time.Now().Add(time.Minute); workers(t) > 0; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(end) {

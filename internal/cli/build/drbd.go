@@ -15,7 +15,7 @@ var Utils = Release{9, 34, 0}
 
 // Module is the release of DRBD's kernel module that urbd stands for, or the one in the variable
 // that drbdadm heeds, too. Before raising it, see to what programs conclude from it:
-// docs/ecosystem.md has the list.
+// docs/internals/compatibility.md has the list.
 func Module() Release {
 	if r, ok := ParseRelease(os.Getenv("DRBD_DRIVER_VERSION_OVERRIDE")); ok {
 		return r

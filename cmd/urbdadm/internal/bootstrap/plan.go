@@ -176,7 +176,7 @@ func (p *plan) show(w io.Writer) {
 	if len(p.members) == 2 {
 		fmt.Fprintln(w, "Two nodes have no quorum, so a node becomes Primary only by 'urbdadm primary'.")
 	} else {
-		fmt.Fprintf(w, "A node can write only while %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
+		fmt.Fprintf(w, "After a failure, writes go on only where %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
 	}
 }
 

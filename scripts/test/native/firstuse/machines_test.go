@@ -59,7 +59,7 @@ func startSSH(t *testing.T, c *native.Cluster) {
 			"/etc/ssh/authorized":      public,
 			"/etc/ssh/ssh_known_hosts": "* " + public,
 			"/etc/ssh/ssh_config":      "IdentityFile /etc/ssh/key\nBatchMode yes\nKexAlgorithms curve25519-sha256\n",
-			"/etc/ssh/sshd_config": "HostKey /etc/ssh/key\nAuthorizedKeysFile /etc/ssh/authorized\nStrictModes no\nPidFile none\n" +
+			"/etc/ssh/sshd_config": "HostKey /etc/ssh/key\nAuthorizedKeysFile /etc/ssh/authorized\nStrictModes no\nPidFile none\nSubsystem sftp internal-sftp\n" +
 				"ListenAddress " + n.Addr + "\nSetEnv PATH=/run/bin:" + filepath.SplitList(os.Getenv("PATH"))[0] + ":/usr/bin:/bin\n",
 			"/run/home/.ssh/rc": "echo Welcome, and mind the gap\n", // Login scripts print such lines.
 			"/run/sshd/.empty":  "",

@@ -6,7 +6,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// A pair whose meta data have one slot gets a third disk, as docs/existing-data.md describes it.
+// A pair whose meta data have one slot gets a third disk, as docs/routine.md describes it.
 func TestAddSlots_ThirdDisk(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 32, Down: true})
 	alpha, beta, gamma := c.Nodes[0], c.Nodes[1], c.Nodes[2]
