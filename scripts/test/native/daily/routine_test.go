@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// The steps of docs/routine.md, one after the other, while an application writes and sees no error.
+// Changes like those of docs/routine.md, one after the other, while an application writes and sees no error.
 func TestRoutine(t *testing.T) {
 	mesh := func(hosts string) string { return "connection-mesh { hosts " + hosts + "; }" }
 	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma", "delta"}, DiskMB: diskMB, Down: true, Spare: 1, Disk: fastResync,
