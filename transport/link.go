@@ -125,6 +125,12 @@ func New(r *uring.Ring, b Buffers, ev Events, o Options) *Link {
 	return l
 }
 
+// Sockets returns the descriptors on which the streams are sent, for questions to the kernel. They stay the Link's,
+// and are good until the ring's thread does anything else. ok is false unless both streams run.
+func (l *Link) Sockets() (data, control int, ok bool) {
+	return l.send[0].fd, l.send[1].fd, l.phase == up
+}
+
 // index returns where a stream has its place in the arrays.
 func index(s wire.Stream) int {
 	if s != wire.Data && s != wire.Control {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/internal/machine"
 )
 
@@ -22,7 +23,8 @@ import (
 type daemon struct {
 	o    options
 	log  zerolog.Logger
-	self string // path of the program
+	book *logbook.Book // what log has said of trouble
+	self string        // path of the program
 
 	crashed bool      // the one before did, by itself
 	port    *os.File  // the admin socket; nil before the first term
@@ -33,7 +35,8 @@ type daemon struct {
 
 // newDaemon prepares the process, which may mean to run the program once more.
 func newDaemon(o options) (*daemon, error) {
-	log, err := newLog(o)
+	book := &logbook.Book{}
+	log, err := newLog(o, book)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +60,7 @@ func newDaemon(o options) (*daemon, error) {
 	}
 	self, err := os.Executable()
 	offerUdevRule(self, log)
-	return &daemon{o: o, log: log, self: self, varLib: "/var/lib/urbd", crashed: reportCrashes(o.runDir, log)}, err
+	return &daemon{o: o, log: log, book: book, self: self, varLib: "/var/lib/urbd", crashed: reportCrashes(o.runDir, log)}, err
 }
 
 // run is the life of the daemon. from, if there is one, serves the resources now.
@@ -84,7 +87,7 @@ func run(o options, from *predecessor) error {
 // serve is one term of service: it takes over what is there, and ends when ctx does
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
-	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: d.varLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Crashed: d.crashed,
+	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: d.varLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
 		LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/internal/cli/spelling"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/internal/openers"
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/internal/proc/umh"
@@ -225,7 +226,7 @@ func adviseOnWords(words []string) string {
 	return "You probably mean urbdadm, which has the commands for resources: urbdadm " + strings.Join(words, " ")
 }
 
-func newLog(o options) (zerolog.Logger, error) {
+func newLog(o options, book *logbook.Book) (zerolog.Logger, error) {
 	lvl, err := zerolog.ParseLevel(o.logLevel)
 	if err != nil {
 		return zerolog.Nop(), err
@@ -239,6 +240,10 @@ func newLog(o options) (zerolog.Logger, error) {
 		return zerolog.Nop(), fmt.Errorf("log format %q is neither json nor console", o.logFormat)
 	}
 	zerolog.TimeFieldFormat = zerolog.TimeFormatUnixMs
+	if book != nil { // The book gets the warnings even if the log is to have none.
+		w = zerolog.MultiLevelWriter(&zerolog.FilteredLevelWriter{Writer: zerolog.LevelWriterAdapter{Writer: w}, Level: lvl}, book)
+		lvl = min(lvl, zerolog.WarnLevel)
+	}
 	return zerolog.New(w).Level(lvl).With().Timestamp().Logger(), nil
 }
 

@@ -102,7 +102,7 @@ func (s *supervisor) run() (code int, err error) {
 
 // prepare makes this process the parent of all orphans, and opens the socket for notices.
 func (s *supervisor) prepare() (socket *net.UnixConn, err error) {
-	if s.log, err = newLog(s.o); err != nil {
+	if s.log, err = newLog(s.o, nil); err != nil {
 		return nil, err
 	}
 	if s.program, err = os.Executable(); err != nil {

@@ -20,6 +20,13 @@ type ResourceFacts struct {
 	VotesVolatile   string `nla:"6,votes_volatile,max=512"`
 	// VotesGone says that the votes which were stored for the resource are no longer in the folder.
 	VotesGone bool `nla:"7,votes_gone"`
+
+	// KeepsHistory says that the daemon tells of errors and slowness that are over. An older release does not.
+	KeepsHistory bool `nla:"8,keeps_history"`
+	// Logged has the warnings and errors that the daemon has logged, as one JSON object on each line.
+	Logged string `nla:"9,logged,max=4096"`
+	// MayPromote says that this node is Primary, or could become it as far as it knows without asking its peers.
+	MayPromote bool `nla:"10,may_promote"`
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -54,6 +61,10 @@ type DeviceFacts struct {
 	VoteUnstored bool `nla:"15,vote_unstored"`
 	// VoteLost says that this node does not count for quorum, because it has lost its vote.
 	VoteLost bool `nla:"16,vote_lost"`
+
+	// SlowRequests counts the requests that the disk has lately taken a second or more for, one after the other.
+	SlowRequests  uint32 `nla:"17,slow_requests"`
+	SlowRequestMs uint64 `nla:"18,slow_request_ms"` // The duration of the last one.
 }
 
 // ConnectionFacts explain why a connection is not up.
@@ -62,6 +73,24 @@ type ConnectionFacts struct {
 	ApartSince      uint64 `nla:"2,apart_since"`       // 0 if this daemon has not seen the connection end.
 	SplitBrainSince uint64 `nla:"3,split_brain_since"` // When a split brain was found; 0 if none stands.
 	LastRole        Role   `nla:"4,last_role"`         // What the peer said last.
+
+	// SlowAnswers counts the writes that the peer has lately taken a second or more for, one after the other.
+	SlowAnswers  uint32 `nla:"5,slow_answers"`
+	SlowAnswerMs uint64 `nla:"6,slow_answer_ms"` // The duration of the last one.
+
+	// TCPIsKnown says that the next five fields are filled in. They are about the data stream, unless they say otherwise.
+	TCPIsKnown     bool   `nla:"7,tcp_is_known"`
+	DataRepeats    uint32 `nla:"8,data_repeats"`    // How often in a row TCP has sent a packet again that is still not acknowledged.
+	ControlRepeats uint32 `nla:"9,control_repeats"` // The same for the control stream, whose packets are small.
+	Retransmitted  uint32 `nla:"10,retransmitted"`  // The packets that were sent again since the answers became slow.
+	RoundTripMs    uint64 `nla:"11,round_trip_ms"`
+	MTU            uint32 `nla:"12,mtu"`
+
+	// Breaks counts how often the connection has lately ended with a time-out or an error, and LastBreak is the last reason.
+	Breaks    uint32 `nla:"13,breaks"`
+	LastBreak string `nla:"14,last_break,max=512"`
+	// SecretIsUntried says that shared-secret or cram-hmac-alg has been changed since the peer was authenticated.
+	SecretIsUntried bool `nla:"15,secret_is_untried"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.
@@ -77,6 +106,9 @@ type PeerDeviceFacts struct {
 	Yielding      bool   `nla:"8,yielding"`        // The resync is held back in favour of applications.
 	VoteUnstored  bool   `nla:"9,vote_unstored"`   // The peer fails to store its vote, and does not count for quorum.
 	VoteLost      bool   `nla:"10,vote_lost"`      // The peer has lost its vote, and does not count for quorum.
+
+	// CutVerifyBegun is when the last verify with the peer began, if it did not reach its end; otherwise it is 0.
+	CutVerifyBegun uint64 `nla:"11,cut_verify_begun"`
 }
 
 func (*ResourceFacts) nest() Nest   { return NestResourceFacts }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/uuid"
@@ -23,12 +24,17 @@ func (n *Node) Examine(name string) []control.Resource {
 	} else if r := n.find(name); r != nil {
 		all = append(all, r)
 	}
-	if len(all) == 0 || !n.keepsVotes() {
-		return n.snapshotsWith(all, (*resource).examine)
+	var look *folderLook
+	if len(all) > 0 && n.keepsVotes() {
+		look = n.lookAtVotes() // It runs while the engines are asked.
 	}
-	look := n.lookAtVotes() // It runs while the engines are asked.
 	examined := n.snapshotsWith(all, (*resource).examine)
-	n.addVoteFacts(look, examined)
+	if look != nil {
+		n.addVoteFacts(look, examined)
+	}
+	for i := range examined { // A single resource carries the notes about the node.
+		examined[i].Facts.Logged = logbook.Encode(n.cfg.Logbook.Entries(examined[i].Name, i == 0, time.Now()))
+	}
 	return examined
 }
 
@@ -43,7 +49,8 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.journalExposed(s)
 	r.reviewCertificates()
 	out := r.snapshotOf(s, used, r.socketPaths())
-	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil}
+	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, MayPromote: x != nil && s.MayWrite.OK()}
+	r.addCutVerifies(&out)
 	if back, why := r.recoveryState(); back != nil {
 		select {
 		case <-back:
@@ -65,12 +72,33 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 		said := x.Said[uint8(c.PeerNodeID)]
 		c.Facts.LastRole = genl.Role(said.Role)
 		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Reason, &c.Net, &said.Protocol))
+		addLinkFacts(&c.Facts, x.Links[uint8(c.PeerNodeID)])
+		c.Facts.SecretIsUntried = c.Info.State == genl.Connected && r.hasNewSecret(c)
 		r.explainSmallDisk(&out, c, said)
 		for j := range c.PeerDevices {
 			c.PeerDevices[j].Facts.PeerChanged = uint64(said.Changed[uint16(c.PeerDevices[j].Volume)])
 		}
 	}
 	return out
+}
+
+func addLinkFacts(f *genl.ConnectionFacts, link engine.ExaminedLink) {
+	f.SlowAnswers, f.SlowAnswerMs = uint32(link.SlowAnswers.Times), milliseconds(link.SlowAnswers.Took)
+	tcp := &link.Network
+	f.TCPIsKnown, f.DataRepeats, f.ControlRepeats = tcp.IsKnown, uint32(tcp.Data.Repeats), uint32(tcp.Control.Repeats)
+	f.Retransmitted, f.RoundTripMs, f.MTU = tcp.RetransmittedWhileSlow, milliseconds(tcp.Data.RoundTrip), tcp.Data.MTU
+}
+
+// hasNewSecret reports whether the next connection to a peer would be authenticated in another way than the last one was.
+func (r *resource) hasNewSecret(c *control.Connection) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	d := r.dialings[c.PeerNodeID%maxNodes]
+	if !d.succeeded() {
+		return false
+	}
+	then := &d.plan.net
+	return then.CRAMHMACAlg != c.Net.CRAMHMACAlg || then.CRAMHMACAlg != "" && then.SharedSecret != c.Net.SharedSecret
 }
 
 func milliseconds[T ~int64](ns T) uint64 { return uint64(max(time.Duration(ns).Milliseconds(), 0)) }
@@ -85,7 +113,7 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		VotesPresent: uint32(v.Votes.Present), Votes: uint32(v.Votes.All),
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
 		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,
-		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost}
+		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost, SlowRequests: uint32(v.SlowDisk.Times), SlowRequestMs: milliseconds(v.SlowDisk.Took)}
 	for _, p := range v.Peers {
 		if c := r.Connection(uint32(p.Node)); c != nil {
 			f := &c.PeerDevice(d.Volume).Facts

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/replication"
@@ -44,8 +45,25 @@ func (h *handlers) Run(k replication.Handler) int {
 		ev = ev.Str("output", end.Output)
 	}
 	ev.Msg("handler ended")
+	r.judgeHandler(k.Name, end.Exit)
 	r.announceHandler(genl.NotifyResponse, k.Name, v, c, end.Exit<<8)
 	return end.Exit
+}
+
+// judgeHandler logs an error if a handler could not be run, or if fence-peer has not fenced. Other exit codes are a
+// handler's way to say no.
+func (r *resource) judgeHandler(name string, exit int) {
+	const (
+		notExecutable           = 126  // As a shell has it.
+		firstFenced, lastFenced = 3, 7 // The answers of fence-peer that DRBD defines.
+	)
+	isFencing := name == "fence-peer"
+	switch {
+	case exit >= notExecutable, isFencing && (exit < firstFenced || exit > lastFenced):
+		r.log.Error().Str("why", fmt.Sprintf("%s has ended with the exit code %d", name, exit)).Msg("a handler has failed")
+	case isFencing:
+		r.n.cfg.Logbook.Forget(r.name(), logbook.Handler)
+	}
 }
 
 // handlerEnv returns the environment of a handler. v is nil if the event is not about a volume, and c

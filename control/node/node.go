@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/linkwatch"
 	"github.com/urbd/urbd/control/node/internal/netns"
 	"github.com/urbd/urbd/control/node/internal/syncorder"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/replication/unit"
@@ -39,6 +40,7 @@ type Config struct {
 	Major   uint32        // The block major in the node's registry; 0 means any free one.
 	Grace   time.Duration // How long a Primary waits for its peers after a restart; 0 means 1 s.
 	Log     zerolog.Logger
+	Logbook *logbook.Book // It gets the lines of Log. If it is nil, health is told of none.
 
 	// LocalFlush answers a flush as soon as the Primary's own disk has done it, as DRBD does.
 	LocalFlush bool

@@ -72,6 +72,7 @@ type resource struct {
 	dialings         [maxNodes]*dialing // It is indexed by node-id; nil if there was no attempt since the last connect.
 	tls              [maxNodes]tlsState // It is indexed by node-id.
 
+	verifies    unfinishedVerifies
 	refusedIO   refusedIO
 	sealChanged chan struct{} // It is closed and replaced when the sealState of a device changes.
 
@@ -119,6 +120,8 @@ func (n *Node) newResource(name string) *resource {
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.reconcileDue, r.sealChanged = make(chan struct{}, 1), make(chan struct{})
 	r.life, r.endLife = context.WithCancel(context.Background())
+	n.cfg.Logbook.ForgetResource(name)
+	r.loadVerifies()
 	r.spawn(r.reconcileLoop)
 	return r
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -28,6 +29,12 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		}
 		if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
 			r.closeDetachedBackingLater(uint32(t.Vol))
+		}
+		if t.Kind == replication.StDisk && state.Disk(t.From) == state.Diskless { // Whoever attaches a disk has seen to its errors.
+			r.n.cfg.Logbook.Forget(r.name(), logbook.DiskError)
+		}
+		if t.Kind == replication.StRepl {
+			r.noteVerify(t)
 		}
 		if t.Kind == replication.StOutrun {
 			r.spawn(func() { r.demoteOutdatedPrimary(t.Conn < 0) })

@@ -2,11 +2,13 @@ package node
 
 import (
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -16,7 +18,7 @@ import (
 const briefConnection = 5 * time.Second
 
 // trouble is what the daemon remembers of a connection that is down, in order to tell the administrator.
-// All but partedAt is forgotten when the connection is up again.
+// All but partedAt and breaks is forgotten when the connection is up again.
 type trouble struct {
 	why        string // Why the connection is not up.
 	apartSince uint64 // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
@@ -27,7 +29,30 @@ type trouble struct {
 	partedAt    uint64
 	connectedAt time.Time
 
+	breaks breaks
+
 	stalled map[int]bool // By volume number: the daemon has logged that the volume's resync stands still.
+}
+
+// breaks counts how often a connection has ended with a time-out or an error, with no long gap in between. A peer
+// that leaves or whose daemon ends closes the connection, and that does not count.
+type breaks struct {
+	count uint32
+	last  time.Time
+	why   string
+}
+
+func isBreak(to state.Conn, why string) bool {
+	isOnPurpose := strings.Contains(why, "connecting anew")
+	wasClosed := strings.Contains(why, syscall.ECONNRESET.Error()) || strings.Contains(why, syscall.EPIPE.Error())
+	return (to == state.Timeout || to == state.NetworkFailure || to == state.ProtocolError) && !isOnPurpose && !wasClosed
+}
+
+func (b breaks) lately(now time.Time) breaks {
+	if now.Sub(b.last) >= logbook.Lately {
+		return breaks{}
+	}
+	return b
 }
 
 // noteConnection stores why a connection went down. The reason is kept until the connection is up again.
@@ -47,6 +72,9 @@ func (kept *trouble) note(from, to state.Conn, why string, at time.Time) {
 	twoPrimaries := strings.Contains(why, health.TwoPrimariesReason)
 	if from == state.Connected {
 		kept.apartSince = now
+		if isBreak(to, why) {
+			kept.breaks = breaks{kept.breaks.lately(at).count + 1, at, why}
+		}
 		peerMayHaveRefused := kept.partedAt != 0 && to.Lost() && at.Sub(kept.connectedAt) < briefConnection
 		if !split && !twoPrimaries && !peerMayHaveRefused {
 			kept.partedAt = now
@@ -54,7 +82,7 @@ func (kept *trouble) note(from, to state.Conn, why string, at time.Time) {
 	}
 	switch {
 	case to == state.Connected:
-		*kept = trouble{partedAt: kept.partedAt, connectedAt: at}
+		*kept = trouble{partedAt: kept.partedAt, connectedAt: at, breaks: kept.breaks}
 	case from == state.Disconnecting: // The transition before this one had the reason.
 	case why != "" && (to.Lost() || to == state.Disconnecting || to == state.StandAlone):
 		kept.why = why
@@ -78,6 +106,8 @@ func (r *resource) noteWhyNotConnected(peer uint8, why string) {
 func (r *resource) addTrouble(c *control.Connection) {
 	kept := &r.troubles[c.PeerNodeID%maxNodes]
 	c.Facts = genl.ConnectionFacts{Reason: fitNetlink(kept.why), ApartSince: kept.apartSince, SplitBrainSince: kept.splitSince}
+	broken := kept.breaks.lately(time.Now())
+	c.Facts.Breaks, c.Facts.LastBreak = broken.count, fitNetlink(broken.why)
 	c.Stats.Why = c.Facts.Reason
 	if next := health.NextStepFor(kept.why, r.name(), c); next != "" {
 		c.Stats.Why = fitNetlink(strings.TrimRight(kept.why, "!. ") + ". " + next)

@@ -31,6 +31,8 @@ type conn struct {
 
 	sent *sent // When recent writes were sent. It is nil before the first one.
 	said said
+
+	watch linkWatch
 }
 
 // addConn makes the engine's conn for the core's connection to a node.
@@ -139,6 +141,7 @@ func (c *conn) up(s *Streams) {
 		return
 	}
 	c.link = link
+	c.watch.retransmittedBefore = 0
 	c.e.listIdlers()
 	c.paused, c.hungry, c.asleep = false, false, false
 	ev := c.e.event(replication.EvConnUp)
@@ -157,6 +160,7 @@ func (c *conn) end(op replication.ConnOpKind, why string) {
 	case op == replication.ConnStop:
 		c.link.Stop(why)
 	default:
+		c.noteStuckData()
 		c.link.Drop(why)
 	}
 }

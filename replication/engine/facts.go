@@ -18,7 +18,14 @@ import (
 type Examination struct {
 	Status  *replication.Status
 	Volumes []ExaminedVolume
-	Said    map[uint8]Said // by node-id
+	Said    map[uint8]Said         // by node-id
+	Links   map[uint8]ExaminedLink // by node-id
+}
+
+// An ExaminedLink says how fast a peer answers, and how the network to it fares.
+type ExaminedLink struct {
+	SlowAnswers Slowness
+	Network     Network
 }
 
 // An ExaminedVolume has the facts that the core knows, and those that only the engine knows.
@@ -26,6 +33,7 @@ type ExaminedVolume struct {
 	replication.VolumeFacts
 	RequestWaits time.Duration // The age of the oldest request of an application that has no answer.
 	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
+	SlowDisk     Slowness
 }
 
 // Said is what a peer said of itself last. The core forgets it when it refuses the connection,
@@ -51,7 +59,7 @@ type explainer interface {
 // Examine is Status with the facts that explain it.
 func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 	return call(ctx, e, func(reply chan<- *Examination) {
-		x := &Examination{Status: e.status(), Said: map[uint8]Said{}}
+		x := &Examination{Status: e.status(), Said: map[uint8]Said{}, Links: map[uint8]ExaminedLink{}}
 		var facts []replication.VolumeFacts
 		if core, ok := e.core.(explainer); ok {
 			facts = core.Facts(e.now)
@@ -59,7 +67,7 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 		for _, f := range facts {
 			for _, v := range e.vols {
 				if int(v.vol) == f.Vol {
-					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits()})
+					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits(), v.times.disk.lately(e.now)})
 				}
 			}
 		}
@@ -69,6 +77,7 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 				said.Changed[v.vol] = c.said.changed[v.vol]
 			}
 			x.Said[c.node] = said
+			x.Links[c.node] = ExaminedLink{c.watch.answers.lately(e.now), c.network()}
 		}
 		reply <- x
 	})

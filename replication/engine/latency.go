@@ -47,6 +47,7 @@ type times struct {
 	begun                  []begun // by tag
 	reads, writes, flushes latency.Times
 	acks                   [replication.MaxPeers]*ackTimes // by connection
+	disk                   slowness
 }
 
 // begun describes a request in flight. at is 0 if the request is not measured.
@@ -130,6 +131,9 @@ func (c *conn) hears(p *wire.Packet) {
 			}
 			t.Add(c.e.now - s.at)
 		}
+	}
+	if c.e.now-s.at >= slowAfter {
+		c.noteSlowAnswer(s.at)
 	}
 	s.at = 0
 }

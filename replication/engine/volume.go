@@ -152,6 +152,9 @@ func (v *volume) tell(x *io, errno int32) {
 		v.reported = errno
 		go e.cfg.DiskError(v.vol, x.meta, syscall.Errno(errno))
 	}
+	if e.now-x.begun >= slowAfter && !x.findsHole {
+		v.times.disk.add(x.begun, e.now)
+	}
 	ev := e.event(kind)
 	ev.Vol, ev.ID, ev.Errno, ev.Buf = v.vol, x.id, errno, x.buf
 	if x.sum != "" || x.zero {

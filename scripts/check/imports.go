@@ -34,7 +34,7 @@ var rules = []rule{
 	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
 	{dir: "replication", allow: append([]string{"transport/wire"}, pureParts...), pure: true},
 
-	{dir: "replication/engine", allow: append([]string{"replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
+	{dir: "replication/engine", allow: append([]string{"internal/net/tcpstate", "replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
 	{dir: "replication/sim", allow: []string{"replication/...", "transport/wire"}},
 	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/net/ktls", "internal/net/lanes", "internal/net/route", "replication/unit", "ublk/uring", unix, zerolog}},
@@ -52,7 +52,8 @@ var rules = []rule{
 	{dir: "internal/ondisk/votes", allow: []string{unix}},
 	{dir: "internal/ondisk/knowndisks", allow: []string{"replication/actlog", "replication/md/...", unix}},
 	{dir: "internal/net/lanes", allow: []string{"internal/net/route", unix}},
-	{dir: "internal/health", allow: []string{"control", "control/genl"}},
+	{dir: "internal/net/tcpstate", allow: []string{unix}},
+	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/logbook", "replication/forecast"}},
 	{dir: "internal/machine", allow: []string{"ublk/uring", unix}},
 	{dir: "internal/net/linkspeed", allow: []string{"github.com/vishvananda/netlink", unix}},
 	{dir: "internal/net/keyring", allow: []string{unix}},

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/ondisk/verifies"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file remembers the verifies that did not reach their end, for "health".
+
+// unfinishedVerifies are the verifies of a resource that run, or were cut short.
+type unfinishedVerifies struct {
+	mu       sync.Mutex
+	running  []verifies.Verify
+	cutShort []verifies.Verify
+
+	// fileMu is held while the file is read or written. Its file system may hang, so only goroutines that
+	// nobody waits for take it.
+	fileMu sync.Mutex
+	file   string // Where the notes were last, which is not their place after a rename.
+}
+
+// loadVerifies takes the verifies that an earlier life of the resource has left as cut short.
+func (r *resource) loadVerifies() {
+	if !r.n.keepsVotes() {
+		return
+	}
+	u := &r.verifies
+	u.fileMu.Lock()
+	u.file = verifies.File(r.n.cfg.VarLib, r.name())
+	go func() {
+		defer u.fileMu.Unlock()
+		left, err := verifies.Load(u.file)
+		if err != nil {
+			r.log.Warn().Err(err).Msg("it is not known whether a verify was cut short")
+		}
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.cutShort = append(u.cutShort, left...)
+	}()
+}
+
+// noteVerify follows a change of a replication state.
+func (r *resource) noteVerify(t replication.Transition) {
+	from, to := state.Repl(t.From), state.Repl(t.To)
+	isVerify := func(s state.Repl) bool { return s == state.VerifyS || s == state.VerifyT }
+	if isVerify(from) == isVerify(to) {
+		return
+	}
+	peer, ok := r.nodeOf(t.Conn)
+	if !ok {
+		return
+	}
+	this := verifies.Verify{Volume: uint32(t.Vol), Peer: uint32(peer), Begun: time.Now().Unix()}
+	isThis := func(v verifies.Verify) bool { return v.Volume == this.Volume && v.Peer == this.Peer }
+	u := &r.verifies
+	u.mu.Lock()
+	u.cutShort = slices.DeleteFunc(u.cutShort, isThis)
+	if i := slices.IndexFunc(u.running, isThis); i >= 0 {
+		this = u.running[i]
+		u.running = slices.Delete(u.running, i, i+1)
+	}
+	switch {
+	case isVerify(to):
+		u.running = append(u.running, this)
+	case to != state.Established:
+		u.cutShort = append(u.cutShort, this)
+	}
+	u.mu.Unlock()
+	if r.n.keepsVotes() {
+		go r.storeVerifies()
+	}
+}
+
+func (r *resource) storeVerifies() {
+	u := &r.verifies
+	u.fileMu.Lock()
+	defer u.fileMu.Unlock()
+	u.mu.Lock()
+	all := slices.Concat(u.running, u.cutShort)
+	u.mu.Unlock()
+	file := verifies.File(r.n.cfg.VarLib, r.name())
+	err := verifies.Store(file, all)
+	if err == nil && file != u.file {
+		err, u.file = verifies.Store(u.file, nil), file
+	}
+	if err != nil {
+		r.log.Warn().Err(err).Msg("after a reboot it will not be known whether a verify was cut short")
+	}
+}
+
+func (r *resource) addCutVerifies(out *control.Resource) {
+	u := &r.verifies
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, v := range u.cutShort {
+		if c := out.Connection(v.Peer); c != nil && c.PeerDevice(v.Volume) != nil {
+			c.PeerDevice(v.Volume).Facts.CutVerifyBegun = uint64(v.Begun)
+		}
+	}
+}
