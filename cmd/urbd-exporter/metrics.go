@@ -169,12 +169,8 @@ func (s sender) health(report health.Report) {
 	s.put(healthLevel, float64(report.Level), report.Name)
 	s.put(copies, float64(report.Copies), report.Name)
 	s.put(goodCopies, float64(report.GoodCopies), report.Name)
-	seen := map[health.Kind]bool{}
-	for _, f := range report.Findings { // The worst of each kind comes first.
-		if !seen[f.Kind] {
-			seen[f.Kind] = true
-			s.put(finding, float64(f.Level), report.Name, string(f.Kind))
-		}
+	for kind, level := range report.Symptoms {
+		s.put(finding, float64(level), report.Name, string(kind))
 	}
 }
 

@@ -10,64 +10,79 @@ import (
 	"github.com/urbd/urbd/control/genl"
 )
 
-// SplitBrainReason is a part of the reason of every connection that a split brain has ended.
-const SplitBrainReason = "Split-Brain"
-
-// TwoPrimariesReason is a part of the reason of a connection that was refused because the peer was
-// Primary while this node was in use, too.
-const TwoPrimariesReason = "Multiple primaries"
-
-// nextSteps says what an administrator can do about a connection that is down, by words of the
-// reason. The first entry that fits counts.
-var nextSteps = []struct{ has, do string }{
-	{SplitBrainReason, "Choose whose changes are given up, and run on that node: urbdadm split-brain RESOURCE --keep NODE, where NODE is the other one. By hand, that is disconnect, secondary and connect --discard-my-data there, and connect on the other node"},
-	{"Unrelated data", "The two disks never were one volume. Check on both nodes which disk is in use: urbdadm sh-ll-dev RESOURCE"},
-	{"Can only connect to data with current UUID", "The data in use here are newer than those of PEER. Attach the disk that has them, or give them up: urbdadm secondary RESOURCE; urbdadm connect RESOURCE:PEER"},
-	{TwoPrimariesReason, "Demote one of the two nodes with 'urbdadm secondary RESOURCE', then run on both: urbdadm connect RESOURCE"},
-	{"I shall become SyncTarget, but I am primary", "PEER has newer data. Demote this node, then connect: urbdadm secondary RESOURCE; urbdadm connect RESOURCE:PEER"},
-	{"incompatible discard-my-data", "Only one of the two nodes may give up its data. Connect the other one without --discard-my-data"},
-	{"incompatible DRBD dialects", "The two nodes have no protocol version in common. Upgrade the older one"},
-	{"incompatible ", "Make the net section the same on both nodes, then run on both: urbdadm adjust RESOURCE"},
-	{"Different ", "Make the net section the same on both nodes, then run on both: urbdadm adjust RESOURCE"},
-	{"TLS handshake", "Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts. Check that on both: urbdadm doctor"},
-	{"uthentication", "Make shared-secret and cram-hmac-alg the same on both nodes, then run on both: urbdadm adjust RESOURCE"},
-	{ownDiskTooSmall, "Grow the disk on this node, or replace it by a larger one. Then run on both nodes: urbdadm adjust RESOURCE"},
-	{tooSmallReason, "Give PEER a disk as large as the volume, then run: urbdadm connect RESOURCE:PEER"},
-	{"is smaller", "Give PEER a disk as large as the volume, then run: urbdadm connect RESOURCE:PEER"},
-	{"connection refused", "Nobody listens there: the resource is down or StandAlone on PEER, or the port differs. Run on PEER: urbdadm health RESOURCE"},
-	{"no route to host", "Check that PEER is running, and check the network and the addresses: urbdadm doctor RESOURCE"},
-	{"network is unreachable", "Check the network and the addresses in the configuration: urbdadm doctor RESOURCE"},
-	{"i/o timeout", "PEER does not answer: it is off, or a firewall is in between. Try its port: urbdadm doctor RESOURCE"},
-	{"address already in use", "Another program has the port. Find it: ss -ltnp"},
-	{"cannot assign requested address", "This host does not have the address that the configuration gives it. Compare: ip address; urbdadm sh-ip RESOURCE"},
-}
-
-// NextStepFor says what to do about the reason why a connection is down, or "" if that is not known.
-func NextStepFor(reason, resource string, c *control.Connection) string {
-	for _, s := range nextSteps {
-		if strings.Contains(reason, s.has) {
-			return strings.NewReplacer("RESOURCE", resource, "PEER", cmp.Or(c.Net.Name, "the peer")).Replace(s.do)
+func (j *judge) connections() {
+	var absent []*control.Connection
+	for i := range j.r.Connections {
+		c := &j.r.Connections[i]
+		j.nextConnection(c)
+		j.link(c)
+		switch {
+		case c.Info.State == genl.Connected:
+			j.paths(c)
+		case inSplitBrain(j.r, c):
+			j.splitBrain(c)
+		case WroteBesidePrimary(j.r, c):
+			j.twoWriters(c)
+		case slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Facts.NoSlot }):
+			j.noSlot(c)
+		case j.isOldPrimary(c):
+			j.oldPrimary(c)
+		default:
+			absent = append(absent, c)
 		}
 	}
-	return ""
+	// Peers that need the same step share a finding. Those that only this node keeps away come first.
+	slices.SortStableFunc(absent, func(a, b *control.Connection) int { return count(isStandAlone(b)) - count(isStandAlone(a)) })
+	for len(absent) > 0 {
+		first := absent[0]
+		differs := func(c *control.Connection) bool {
+			return isStandAlone(c) != isStandAlone(first) || j.remedy(c).do != j.remedy(first).do
+		}
+		j.notConnected(slices.DeleteFunc(slices.Clone(absent), differs))
+		absent = slices.DeleteFunc(absent, func(c *control.Connection) bool { return !differs(c) })
+	}
 }
 
-func (j *judge) connection(c *control.Connection) {
+func isStandAlone(c *control.Connection) bool { return c.Info.State == genl.StandAlone }
+
+func reasonOf(c *control.Connection) string { return cmp.Or(c.Facts.Reason, c.Stats.Why) }
+
+// nextConnection judges what would keep the next connection to a peer from being made.
+func (j *judge) nextConnection(c *control.Connection) {
 	name := c.Net.Name
 	if text := c.Stats.TLSWarning; text != "" {
-		j.add(Finding{Kind: Certificate, Level: Warning, Peer: name, Reason: sentence("TLS to " + name + ": " + text), Doing: doingNothing,
-			Risk: "Without valid certificates the next connection to " + name + " fails.", Next: "Renew the certificate, then check it: urbdadm doctor " + j.r.Name})
+		f := Finding{Kind: Certificate, Level: Warning, Peer: name, Reason: sentence("TLS to " + name + ": " + text), Doing: doingNothing,
+			Risk: "Without valid certificates the next connection to " + name + " fails."}
+		f.Advise("Renew the certificate, then check it.", j.adm("doctor", j.r.Name))
+		j.add(f)
+	}
+	if c.Facts.SecretIsUntried {
+		f := Finding{Kind: SecretUntried, Level: Warning, Peer: name, Doing: "The daemon checks the secret only when it connects.",
+			Reason: "shared-secret or cram-hmac-alg has been changed since " + name + " was connected, and it is not known whether " + name + " has the same.",
+			Risk:   "If the two differ, the nodes refuse each other after the next broken link or reboot. This finding ends with the next connection."}
+		f.Advise("Make the same change on all nodes, and have them compared.", j.adm("health", "--all-nodes", j.r.Name))
+		j.add(f)
+	}
+}
+
+// paths judges a connection that is meant to use all its paths at once.
+func (j *judge) paths(c *control.Connection) {
+	var idle []string
+	for _, p := range c.Paths {
+		if !p.Established {
+			idle = append(idle, p.PeerAddr.AddrPort.String())
+		}
 	}
 	switch {
-	case c.Info.State == genl.Connected:
-	case inSplitBrain(j.r, c):
-		j.splitBrain(c)
-	case WroteBesidePrimary(j.r, c):
-		j.twoWriters(c)
-	case slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Facts.NoSlot }):
-		j.noSlot(c)
+	case len(idle) == 0:
+	case !c.Net.LoadBalancePaths:
+		j.note("Of the paths to %s, that to %s stands by. It is tried only when the connection breaks.", c.Net.Name, list(idle, "and that to"))
 	default:
-		j.notConnected(c)
+		f := Finding{Kind: PathDown, Level: Warning, Peer: c.Net.Name, Doing: "The daemon uses the other paths.",
+			Reason: fmt.Sprintf("The connection to %s is to use all its paths, and does not reach %s.", c.Net.Name, list(idle, "or")),
+			Risk:   "The connection is slower, and has fewer paths to fall back on, than you have configured."}
+		f.Advise("Check that network. load-balance-paths also needs the same option on the peer, and 'tls no'.", j.adm("doctor", j.r.Name))
+		j.add(f)
 	}
 }
 
@@ -103,43 +118,90 @@ func (j *judge) twoWriters(c *control.Connection) {
 		text += " They have been apart since " + date(c.Facts.ApartSince) + "."
 	}
 	text += fmt.Sprintf(" Here %s have changed. If %s has written too, that is a split brain.", Amount(ours), name)
-	j.add(Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
-		Risk: "The changes of one side must be given up, and every further write there adds to that loss.",
-		Next: fmt.Sprintf("Run 'urbdadm split-brain %s' on both nodes. It shows what each has written, and the command that repairs it.", j.r.Name)})
+	f := Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
+		Risk: "The changes of one side must be given up, and every further write there adds to that loss."}
+	f.Advise("This command shows what a node has written, and names the repair.", j.adm("split-brain", j.r.Name), Adm(name, "split-brain", j.r.Name))
+	j.add(f)
 }
 
-func (j *judge) notConnected(c *control.Connection) {
-	name, reason := c.Net.Name, cmp.Or(c.Facts.Reason, c.Stats.Why)
-	f := Finding{Kind: NotConnected, Level: Warning, Peer: name, Reason: name + " is not connected",
-		Doing: "The daemon keeps trying to connect.", Risk: j.riskWithout(c), Next: NextStepFor(reason, j.r.Name, c)}
-	if c.Facts.ApartSince != 0 {
-		f.Reason = name + " has not been connected since " + date(c.Facts.ApartSince)
+// remedy returns what to do about a connection that is down.
+func (j *judge) remedy(c *control.Connection) remedy {
+	r, isKnown := remedyFor(reasonOf(c))
+	isPrimary := j.r.Info.Role == genl.RolePrimary
+	hasWritten := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Stats.Owed() > 0 })
+	tracksWrites := j.allVolumes((*volume).good) && !slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !p.Conf.Bitmap })
+	switch isAboutRoles := r.has == TwoPrimariesReason || slices.Equal(r.commands, giveWay); {
+	case isAboutRoles && !isPrimary:
+		return remedy{do: "This node is not Primary any more, so the nodes can connect.", commands: adjustBoth}
+	case r.has == TwoPrimariesReason && tracksWrites && !hasWritten:
+		return remedy{do: "This node has written nothing since it parted from PEER, so it can give way. Stop its applications first.", commands: giveWay}
+	case r.has == TwoPrimariesReason:
+		return remedy{do: "Both nodes were Primary. See whether PEER can give way, and connect again.", commands: slices.Concat(askPeer, adjustBoth[:1])}
+	case isStandAlone(c) && (!isKnown || slices.Equal(r.commands, askPeer)):
+		return remedy{commands: []string{"HERE urbdadm connect RESOURCE:PEER"}}
 	}
-	switch reason {
-	case "":
-	case "disconnect":
-		f.Reason += ": the command 'disconnect' ended the connection"
-	default:
-		f.Reason += ": " + reason
+	return r
+}
+
+// notConnected is the finding of some peers that are away, and need the same step.
+func (j *judge) notConnected(absent []*control.Connection) {
+	first := absent[0]
+	f := Finding{Kind: NotConnected, Level: Warning, Peer: first.Net.Name, Doing: "The daemon keeps trying to connect.", Risk: j.riskWithout(first)}
+	var names, reasons []string
+	for _, c := range absent {
+		names, reasons = append(names, c.Net.Name), append(reasons, whyAbsent(c))
 	}
-	f.Reason = sentence(f.Reason)
-	if c.Info.State == genl.StandAlone {
+	if len(names) > 1 {
+		f.Peers = names
+	}
+	f.Reason = strings.Join(reasons, " ")
+	text, commands := j.remedy(first).fill(j.r.Name, j.Node, names)
+	f.causes = []cause{replacement, ofKind(BadNetwork).about(names...)}
+	if isStandAlone(first) {
 		f.Doing = "The connection is StandAlone: the daemon does not try to connect."
-		f.Next = cmp.Or(f.Next, fmt.Sprintf("Connect: urbdadm connect %s:%s", j.r.Name, name))
+	} else if e, found := j.stranger(first.Facts.ApartSince); found {
+		f.Reason += " " + turnedAway(e)
+		text = fmt.Sprintf("If %s is an address of %s, make the addresses in the configuration the same on both nodes. %s", e.From, list(names, "or"), text)
 	}
-	f.Next = cmp.Or(f.Next, fmt.Sprintf("Check that %[1]s is running, and run on %[1]s: urbdadm health %s", name, j.r.Name))
+	if j.isHeldByDisk(first) {
+		f.causes = append(f.causes, ofKind(IOWaits).here())
+	}
+	f.Advise(text, commands...)
+	if i := slices.IndexFunc(absent, func(c *control.Connection) bool { return c.Facts.LastRole == genl.RolePrimary }); i >= 0 && !isStandAlone(first) {
+		j.addLostPrimary(&f, names[i])
+	}
 	j.add(f)
+}
+
+// isHeldByDisk reports whether a connection is not tried again, because a disk here has not finished what came over the last one.
+func (j *judge) isHeldByDisk(c *control.Connection) bool {
+	hangs := func(v *volume) bool { return milliseconds(v.Facts.DiskWaitsMs) >= RequestPatience }
+	return c.Info.State > genl.StandAlone && c.Info.State < genl.Connecting && slices.ContainsFunc(j.volumes, hangs)
+}
+
+func whyAbsent(c *control.Connection) string {
+	text := c.Net.Name + " is not connected"
+	if c.Facts.ApartSince != 0 {
+		text = c.Net.Name + " has not been connected since " + date(c.Facts.ApartSince)
+	}
+	switch reason := reasonOf(c); reason {
+	case "":
+	case disconnectReason:
+		text += ": the command 'disconnect' ended the connection"
+	default:
+		text += ": " + reason
+	}
+	return sentence(text)
 }
 
 // riskWithout says what the absence of a peer puts at risk.
 func (j *judge) riskWithout(c *control.Connection) string {
 	var worst *volume
 	missed := uint64(0)
-	for i := range j.r.Devices {
-		v := volumeOf(j.r, &j.r.Devices[i])
+	for _, v := range j.volumes {
 		if pd := c.PeerDevice(v.Volume); pd != nil && !(peer{c, pd}).client() {
 			missed += pd.Stats.Owed()
-			if worst == nil || len(v.goodPeers())+count(v.good()) < len(worst.goodPeers())+count(worst.good()) {
+			if worst == nil || v.goodCopies() < worst.goodCopies() {
 				worst = v
 			}
 		}
@@ -148,8 +210,12 @@ func (j *judge) riskWithout(c *control.Connection) string {
 		return c.Net.Name + " has no disk, so no copy is missing. It cannot use this node's data, nor break a tie for it."
 	}
 	risk := worst.risk()
-	if missed != 0 {
+	switch { // The bitmap says where two disks differ, and not which of them is behind.
+	case missed == 0:
+	case worst.good():
 		risk += fmt.Sprintf(" %s lacks %s so far.", c.Net.Name, Amount(missed))
+	case worst.Info.DiskState == genl.Inconsistent:
+		risk += fmt.Sprintf(" This node lacks %s.", Amount(missed))
 	}
 	if unguarded(j.r, c) {
 		risk += " Without quorum or fencing, writing on both sides leads to a split brain."
@@ -175,8 +241,9 @@ func (j *judge) splitBrain(c *control.Connection) {
 		text += fmt.Sprintf(" When they last spoke, %s had changed %s and was %v.", name, Amount(theirs), role)
 	}
 	j.add(Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
-		Risk: "The changes of one side must be given up. Until then, each side has only one copy of its changes.",
-		Next: fmt.Sprintf("To give up the changes of %[1]s, run here: 'urbdadm split-brain %[3]s --keep %[2]s'. To give up those of %[2]s, run there: 'urbdadm split-brain %[3]s --keep %[1]s'.", j.Node, name, j.r.Name)})
+		Commands: []Command{}, // Only an administrator can choose whose changes are given up.
+		Risk:     "The changes of one side must be given up. Until then, each side has only one copy of its changes.",
+		Next:     fmt.Sprintf("To give up the changes of %[1]s, run on %[1]s: 'urbdadm split-brain %[3]s --keep %[2]s'. To give up those of %[2]s, run on %[2]s: 'urbdadm split-brain %[3]s --keep %[1]s'.", j.Node, name, j.r.Name)})
 }
 
 func (j *judge) noSlot(c *control.Connection) {
@@ -188,8 +255,8 @@ func (j *judge) noSlot(c *control.Connection) {
 		}
 		needed = max(needed, slots)
 	}
-	j.add(Finding{Kind: NoBitmapSlot, Level: Warning, Peer: c.Net.Name, Doing: doingNothing, Risk: j.riskWithout(c),
+	j.add(Finding{Kind: NoBitmapSlot, Level: Warning, Peer: c.Net.Name, Doing: doingNothing, Risk: j.riskWithout(c), Commands: []Command{},
 		Reason: fmt.Sprintf("%s cannot be connected: the meta data need a bitmap slot for each peer with a disk, and none is free.", c.Net.Name),
-		Next: fmt.Sprintf("Free the slot of a node that is gone for good with 'urbdadm forget-peer %[1]s:NODE', or add one: urbdadm down %[1]s; urbdadm add-slots %[1]s --max-peers=%d; urbdadm up %[1]s",
-			j.r.Name, needed)})
+		Next: fmt.Sprintf("On %[3]s, free the slot of a node that is gone for good with 'urbdadm forget-peer %[1]s:NODE', or add one: urbdadm down %[1]s; urbdadm add-slots %[1]s --max-peers=%[2]d; urbdadm up %[1]s",
+			j.r.Name, needed, j.Node)})
 }

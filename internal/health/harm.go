@@ -123,6 +123,9 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	if len(away) > 0 {
 		h.Until = fmt.Sprintf("That lasts until %s connected again.", are(away))
 	}
+	if survivesDown && !v.Facts.OthersSurviveDown { // The Primary knows more than this node, and tells only of a node that leaves in order.
+		h.Reason = fmt.Sprintf("This node cannot tell whether %s would keep quorum for %s if this node just vanished.", list(primaries, "and"), v.target())
+	}
 	if survivesDown {
 		h.Until = fmt.Sprintf("The others keep quorum if this node leaves in order first: urbdadm down %s", r.Name)
 	}

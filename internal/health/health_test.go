@@ -87,30 +87,68 @@ func TestJudge(t *testing.T) {
 		}, Critical, "split-brain", []string{"were both Primary", "Here 3 MiB", "urbdadm split-brain r0"}},
 		{"two Primaries meet, and this one has not written", 2, func(s scene) {
 			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
-		}, Warning, "not-connected", []string{"Demote one of the two nodes"}},
+			s.Info.Role = genl.RolePrimary
+		}, Warning, "not-connected", []string{"has written nothing", "Run on alpha: urbdadm secondary r0"}},
+		{"two Primaries have met, and this one has given way", 2, func(s scene) { lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config") },
+			Warning, "not-connected", []string{"not Primary any more", "Run on alpha: urbdadm adjust r0. Then on beta: urbdadm adjust r0"}},
 		{"two Primaries meet under quorum", 3, func(s scene) {
 			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
-			s.onBeta.Stats.OutOfSync = 3 * mib
-		}, Warning, "not-connected", []string{"Demote one of the two nodes"}},
+			s.onBeta.Stats.OutOfSync, s.Info.Role = 3*mib, genl.RolePrimary
+		}, Warning, "replaced-primary", []string{"Run on beta: urbdadm secondary --force r0"}},
+		{"the link is cut on the target of a resync", 2, func(s scene) {
+			lose(s.beta, genl.Connecting, "")
+			s.disk.Info.DiskState, s.onBeta.Stats.OutOfSync = genl.Inconsistent, 3*mib
+		}, Critical, "not-connected", []string{"The disk here is Inconsistent"}},
+		{"the target of a resync reaches a third node", 3, func(s scene) {
+			s.loseGamma()
+			s.disk.Info.DiskState, s.onGamma.Stats.OutOfSync = genl.Inconsistent, 3*mib
+		}, Warning, "not-connected", []string{"This node lacks 3 MiB"}},
+		{"only an old disk is in reach", 3, func(s scene) {
+			s.loseGamma()
+			s.disk.Info.DiskState, s.disk.Info.HasQuorum, s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.Outdated, false, genl.Diskless, false
+		}, Critical, "not-connected", []string{"because only old data are in reach"}},
+		{"the last node goes on alone", 3, func(s scene) {
+			s.loseGamma()
+			lose(s.beta, genl.Connecting, "i/o timeout")
+			s.disk.Facts.VotesPresent, s.onBeta.Facts.Decisive = 1, false
+		}, Warning, "not-connected", []string{"the absent nodes cannot go on without this one"}},
+		{"the Primary of a pair is gone", 2, func(s scene) { lose(s.beta, genl.Connecting, ""); s.beta.Facts.LastRole = genl.RolePrimary },
+			Warning, "no-primary", []string{"Taking over is not safe while beta may still write"}},
+		{"a whole cluster depends on one node", 3, func(s scene) { s.onBeta.Facts.Decisive = true }, Warning, "no-fail-over", []string{"would lose quorum with beta"}},
+		{"the options make it depend on each", 3, func(s scene) { s.onBeta.Facts.Decisive, s.Opts.Quorum = true, genl.QuorumAll }, OK, "", []string{"losing beta stops I/O"}},
+		{"votes could not be stored", 3, func(s scene) { s.Facts.VotesUnwritable = "it is read-only" }, Warning, "votes-unwritable", []string{"could not store its vote for a fail-over"}},
+		{"two other disks may be small", 3, func(s scene) {
+			s.disk.Facts.Room, s.onBeta.Facts.Room, s.onGamma.Facts.Room = 600*mib, 512*mib, 512*mib
+		},
+			OK, "", []string{"At least one other disk has not grown"}},
+		{"the network loses packets", 2, func(s scene) {
+			s.beta.Facts = genl.ConnectionFacts{SlowAnswers: 3, SlowAnswerMs: 1500, Retransmitted: 40}
+		},
+			Warning, "bad-network", []string{"TCP has repeated 40"}},
+		{"a link keeps breaking", 2, func(s scene) { s.beta.Facts.Breaks, s.beta.Facts.LastBreak = 3, "no ping" }, Warning, "unstable-link", []string{"broken 3 times"}},
+		{"one of two balanced paths is down", 2, func(s scene) {
+			s.beta.Net.LoadBalancePaths, s.beta.Paths = true, []control.PathState{{Established: true}, {}}
+		}, Warning, "path-down", nil},
+		{"an error was logged", 2, func(s scene) { s.Facts.Logged = `{"text":"journal: no space","count":2,"counts":true}` }, Warning, "logged-error", []string{"no space", "2 times"}},
 		{"a split brain stays the reason", 2, func(s scene) {
 			lose(s.beta, genl.Connecting, "connection refused")
 			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
 			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
-		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run here: 'urbdadm split-brain r0 --keep beta'"}},
-		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, OwnDiskTooSmall(200*mib, "r0/0", 256*mib)) }, Critical, "no-good-data not-connected",
+		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run on alpha: 'urbdadm split-brain r0 --keep beta'"}},
+		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, OwnDiskTooSmall(200*mib, "r0/0", 256*mib)) }, Critical, "not-connected",
 			[]string{"The disk here is blank", "200 MiB", "256 MiB", "Grow the disk on this node"}},
-		{"a blank disk beside old data", 2, func(s scene) { s.blank(); s.onBeta.Info.DiskState = genl.Outdated }, Critical, "no-good-data", []string{"blank, and beta has data"}},
+		{"a blank disk beside old data", 2, func(s scene) { s.blank(); s.onBeta.Info.DiskState = genl.Outdated }, Critical, "no-good-data", []string{"is blank", "beta has data"}},
 		{"no slot", 2, func(s scene) { lose(s.beta, genl.StandAlone, ""); s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1 }, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
 		{"a limited resync", 2, func(s scene) { s.resync(); s.onBeta.Conf.CMaxRate = 2048 }, Warning, "resync", []string{"about 3 minutes", "limited by c-max-rate, which is 2 MiB/s"}},
 		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.Yielding = true }, Warning, "resync", []string{"c-min-rate"}},
-		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: beta's disk /dev/sdb does not answer"}},
-		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits resync-stalled",
-			[]string{"this node's disk /dev/sda does not answer", "Do not detach"}},
+		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: it waits for beta's disk /dev/sdb"}},
+		{"a resync waits for our disk", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs, s.disk.Facts.DiskWaitsMs = 15000, 15000 }, Critical, "io-waits",
+			[]string{"for this node's disk /dev/sda", "Do not detach"}},
 		{"a paused resync", 2, func(s scene) { s.resync(); s.onBeta.Info.ReplState, s.onBeta.Info.SuspUser = genl.PausedSyncS, 1 }, Warning, "resync-paused", []string{"urbdadm resume-sync r0:beta/0"}},
 		{"being mended", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, Warning, "resync", []string{"beta has the only good copy"}},
 		{"a verify is no fault", 2, func(s scene) { s.onBeta.Info.ReplState = genl.VerifyS }, OK, "", []string{"The verify of r0/0 with beta"}},
 		{"a verify is no resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.VerifyS }, Warning, "old-data", nil},
-		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
+		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node, run on alpha: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
 		{"a finding that is kept", 2, func(s scene) { s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8} }, Warning, "blocks-differ",
 			[]string{"found that 4 KiB of r0/0 differ on beta", "a reboot or a crash", "urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
 		{"a finding while the peer is away", 2, func(s scene) {
@@ -127,18 +165,18 @@ func TestJudge(t *testing.T) {
 		{"no vote to spare", 3, scene.loseGamma, Warning, "not-connected", []string{"2 of 3 votes and none to spare: losing beta stops I/O"}},
 		{"no quorum", 3, func(s scene) {
 			s.loseGamma()
-			lose(s.beta, genl.Connecting, "")
+			lose(s.beta, genl.Connecting, "i/o timeout")
 			s.disk.Info.HasQuorum, s.disk.Facts.VotesPresent = false, 1
-		}, Critical, "no-quorum not-connected not-connected", []string{"1 of 3 votes", "Bring beta or gamma back"}},
-		{"a vote is not stored", 3, func(s scene) { s.onBeta.Facts.VoteUnstored = true }, OK, "", []string{"cannot be stored on beta, and does not count"}},
+		}, Critical, "not-connected", []string{"1 of 3 votes", "beta and gamma may be off"}},
+		{"a vote is not stored", 3, func(s scene) { s.onBeta.Facts.VoteUnstored = true }, Warning, "votes-unwritable", []string{"cannot be stored on beta, and does not count"}},
 		{"most votes are not stored", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteUnstored, s.onBeta.Facts.VoteUnstored = false, true, true
-		}, Critical, "no-quorum", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd writable"}},
+		}, Critical, "votes-unwritable", []string{"cannot be stored on this node and beta", "Make /var/lib/urbd writable"}},
 		{"a vote is lost", 3, func(s scene) { s.disk.Facts.VoteLost = true }, OK, "", []string{"has been lost on this node, and does not count"}},
 		{"a vote is lost and a node is away", 3, func(s scene) {
 			s.loseGamma()
 			s.disk.Info.HasQuorum, s.onBeta.Facts.VoteLost = false, true
-		}, Critical, "no-quorum not-connected", []string{"its vote has been lost on beta", "survives a reboot on beta"}},
+		}, Critical, "not-connected", []string{"its vote has been lost on beta", "survives a reboot on beta"}},
 		{"most votes are lost", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.disk.Facts.VoteLost, s.onBeta.Facts.VoteLost = false, true, true
 		}, Critical, "no-quorum", []string{"Nobody knows which disk was written last", "urbdadm primary --force r0"}},
@@ -148,21 +186,21 @@ func TestJudge(t *testing.T) {
 		}, Critical, "no-good-data", []string{"configure it again and attach it"}},
 		{"a Secondary is cut off", 3, func(s scene) {
 			s.loseGamma()
-			lose(s.beta, genl.Connecting, "")
+			lose(s.beta, genl.StandAlone, "disconnect")
 			s.disk.Info.HasQuorum, s.Info.SuspQuorum = false, true
-		}, Critical, "no-quorum not-connected not-connected", []string{"may fall behind"}},
+		}, Critical, "not-connected not-connected", []string{"may fall behind", "Run on alpha: urbdadm connect r0:beta"}},
 		{"a Primary is cut off", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.Info.SuspQuorum, s.Info.Role = false, true, genl.RolePrimary
-		}, Critical, "suspended no-quorum", []string{"urbdadm secondary --force r0"}},
+		}, Critical, "no-quorum", []string{"Consequences:[suspended]"}},
 		{"a Primary was replaced", 3, func(s scene) {
 			s.disk.Info.HasQuorum, s.Info.SuspQuorum, s.Info.Role, s.disk.Facts.Replaced = false, true, genl.RolePrimary, true
-		}, Critical, "suspended no-quorum", []string{"promoted in this one's place", "promoted in its place", "does not help"}},
+		}, Critical, "replaced-primary", []string{"promoted in its place", "Run on alpha: urbdadm secondary --force r0"}},
 		{"the servers have lost their caches", 2, func(s scene) { s.Info.Role, s.disk.Facts.WritesLost = genl.RolePrimary, true },
 			Critical, "writes-lost", []string{"fails every flush", "urbdadm secondary r0"}},
 		{"no disk", 2, func(s scene) { s.disk.Info.DiskState = genl.Diskless }, Warning, "no-disk", []string{"urbdadm attach r0/0"}},
-		{"the peer has no disk", 2, func(s scene) { s.onBeta.Info.DiskState = genl.Diskless }, Warning, "peer-no-disk", []string{"only good copy", "run on beta: urbdadm attach r0/0"}},
+		{"the peer has no disk", 2, func(s scene) { s.onBeta.Info.DiskState = genl.Diskless }, Warning, "peer-no-disk", []string{"only good copy", "Run on beta: urbdadm attach r0/0"}},
 		{"two new disks", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Inconsistent, genl.Inconsistent }, Critical, "no-good-data", []string{"If the disks are new, run 'urbdadm primary --force r0'"}},
-		{"old data", 2, func(s scene) { s.disk.Info.DiskState = genl.Outdated; lose(s.beta, genl.Connecting, "") }, Critical, "no-good-data not-connected", []string{"Bring beta back"}},
+		{"old data", 2, func(s scene) { s.disk.Info.DiskState = genl.Outdated; lose(s.beta, genl.Connecting, "") }, Critical, "not-connected", []string{"The disk here is Outdated", "Run on beta: urbdadm health r0"}},
 		{"a disk has not grown", 2, func(s scene) { s.disk.Facts.Room, s.onBeta.Facts.Room = 600*mib, 512*mib }, OK, "", []string{"room for 600 MiB", "beta's disk /dev/sdb last offered 512 MiB: grow it"}},
 		{"the thread hangs", 2, func(s scene) { s.Facts.Unresponsive = true }, Critical, "unresponsive", nil},
 	} {
@@ -192,7 +230,12 @@ func TestHealthyOnlyWithAllCopies(t *testing.T) {
 				s.beta.Info.State, s.disk.Info.DiskState, s.onBeta.Info = conn, ours, genl.PeerDeviceInfo{ReplState: repl, DiskState: theirs}
 				report := s.judge()
 				well := conn == genl.Connected && ours == genl.UpToDate && theirs == genl.UpToDate && (repl == genl.Established || repl.Verifying())
-				incomplete := slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Reason == "" || f.Doing == "" || f.Risk == "" || f.Next == "" })
+				incomplete := slices.ContainsFunc(report.Findings, func(f Finding) bool {
+					return f.Reason == "" || f.Doing == "" || f.Risk == "" || f.Next == "" || f.Commands == nil
+				})
+				if failed := slices.ContainsFunc(report.Checks, func(c Check) bool { return c.Result == Failed }); failed == well {
+					t.Fatalf("%v %v %v/%v: the checks disagree: %+v", conn, repl, ours, theirs, report)
+				}
 				if well != (report.Level == OK) || incomplete {
 					t.Fatalf("%v %v %v/%v: %+v", conn, repl, ours, theirs, report)
 				}
@@ -245,7 +288,7 @@ func TestHarms(t *testing.T) {
 		{"the peer is away", 2, func(s scene) { lose(s.beta, genl.Connecting, "") }, HarmOfDown, "until beta is connected"},
 		{"the disk of a client", 2, func(s scene) { betaWrites(s); s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.Diskless, false }, MayStop, "I/O on beta would stop"},
 		{"the deciding vote", 3, func(s scene) { betaWrites(s); s.loseGamma() }, HarmOfDown, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until gamma is connected"},
-		{"a Primary that reaches more nodes", 3, sparedByBeta, MayStop, "leaves in order first: urbdadm down r0"},
+		{"a Primary that reaches more nodes", 3, sparedByBeta, MayStop, "cannot tell whether beta would keep quorum for r0/0 if this node just vanished. The others keep quorum if this node leaves in order first: urbdadm down r0"},
 		{"a Primary that reaches more nodes, in order", 3, sparedByBeta, HarmOfDown, ""},
 		{"a node without quorum that the Primary needs", 3, withoutQuorum(genl.QuorumLost), MayStop, "beta would lose quorum"},
 		{"the same node, in order", 3, withoutQuorum(genl.QuorumLost), HarmOfDown, "beta would lose quorum"},

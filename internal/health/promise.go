@@ -44,42 +44,52 @@ func (j *judge) promise(v *volume) {
 	case asksForPromise(j.r):
 		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that its options ask for, because %s", v.target(), why))
 		f.Doing = "The daemon makes a record, and so gives the promise, as soon as nothing stands in its way."
-		f.Next = j.stepTowardPromise(v)
+		j.adviseTowardPromise(v, &f)
 	case len(wanting) > 0:
 		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that the options of %s ask for, because on this node %s", v.target(), list(wanting, "and"), why))
-		f.Next = fmt.Sprintf("Give all nodes 'quorum majority' and protocol C, or all of them the options of this node. Then run on each: urbdadm adjust %s", v.resource)
+		f.Advise("Give all nodes 'quorum majority' and protocol C, or all of them the options of this node, and adjust each one that you have changed.", j.adm("adjust", v.resource))
 	case j.IsPromiseConfigured != nil && j.IsPromiseConfigured(v.resource) && len(v.peers) > 0:
 		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that its configuration asks for, because it runs with other options: %s", v.target(), why))
-		f.Next = "Put the configuration into effect: urbdadm adjust " + v.resource
+		f.Advise("Put the configuration into effect.", j.adm("adjust", v.resource))
 	default:
 		return
 	}
+	f.causes, f.effect = append(f.causes, ofKind(ConfigDiffers)), f.Reason
 	j.add(f)
 }
 
-// stepTowardPromise says what to do on a node whose own options ask for the promise.
-func (j *judge) stepTowardPromise(v *volume) string {
-	away := v.names(func(p peer) bool { return !p.connected() })
+// adviseTowardPromise says what to do on a node whose own options ask for the promise.
+func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
 	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() })
+	f.causes = []cause{ofKind(VotesUnwritable)}
 	switch primaries := len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary); {
-	case j.r.Facts.VotesUnwritable != "":
-		return fmt.Sprintf("Make %s writable on this node.", j.r.Facts.VoteFolder)
 	case strings.Contains(v.Stats.NoRecord, "flushes do not wait"):
-		return "Start the daemon without URBD_LOCAL_FLUSH."
+		f.Advise("Start the daemon on " + j.Node + " without URBD_LOCAL_FLUSH.")
 	case len(unwilling) > 0:
-		return fmt.Sprintf("Check that %[1]s can keep a record: that needs a current urbd, 'quorum majority' and protocol C. Run on %[1]s: urbdadm health %s", list(unwilling, "and"), v.resource)
-	case len(away) > 0:
-		return fmt.Sprintf("Bring %s back: a first record needs all nodes.", list(away, "and"))
+		f.Advise(fmt.Sprintf("Check that %s can keep a record: that needs a current urbd, 'quorum majority' and protocol C.", list(unwilling, "and")), j.askOn(unwilling[0]))
+	case len(v.away()) > 0:
+		f.Advise(fmt.Sprintf("Bring %s back: a first record needs all nodes.", list(v.away(), "and")))
+		f.causes = append(f.causes, absence)
 	case primaries > 1:
-		return "Demote all Primaries but one: urbdadm secondary " + v.resource
+		f.Advise("On all Primaries but one, run: urbdadm secondary " + v.resource)
+	default:
+		f.Advise("All nodes need the same nodes in their configuration, connections to each other, and room for their votes.", j.adm("health", "--all-nodes", v.resource))
 	}
-	return fmt.Sprintf("Remove that cause. All nodes need the same nodes in their configuration, connections to each other, and room for their votes. Run on each: urbdadm health %s", v.resource)
 }
 
-// voteFolder judges the place of the votes, if the resource has any use for them.
+// needsVotes reports whether the resource has any use for votes.
+func (j *judge) needsVotes() bool {
+	return asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool { return HasPromise(&d) })
+}
+
+// voteFolder judges the place of the votes.
 func (j *judge) voteFolder() {
-	if asksForPromise(j.r) || slices.ContainsFunc(j.r.Devices, func(d control.Device) bool { return HasPromise(&d) }) {
-		j.report.Findings = append(j.report.Findings, OfVoteFolder(j.r.Name, j.r.Facts)...)
+	if !j.needsVotes() {
+		return
+	}
+	for _, f := range OfVoteFolder(j.r.Name, j.r.Facts) {
+		f.Advise("On " + j.Node + ": " + f.Next)
+		j.add(f)
 	}
 }
 
@@ -96,7 +106,7 @@ func OfVoteFolder(resource string, facts genl.ResourceFacts) (all []Finding) {
 	if why := facts.VotesVolatile; why != "" {
 		all = append(all, Finding{Kind: VotesVolatile, Level: Warning, Reason: fmt.Sprintf("The votes in %s do not outlast a reboot, because %s.", folder, why),
 			Doing: doingNothing, Risk: afterLoss,
-			Next: fmt.Sprintf("On one node at a time: take the resources down, move %s with its files to a local disk, and bring them up. In a container, mount the folder from the host.", folder)})
+			Next: fmt.Sprintf("Take the resources down, move %s with its files to a local disk, and bring them up, on one node at a time. In a container, mount the folder from the host.", folder)})
 	}
 	if facts.VotesGone {
 		all = append(all, Finding{Kind: VotesVolatile, Level: Warning, Reason: fmt.Sprintf("The votes of %s are missing from %s: they were deleted, or a mount hides them.", resource, folder),

@@ -61,19 +61,21 @@ func (j *judge) resync(v *volume, p peer) {
 		what = fmt.Sprintf("The resync of %s from %s to this node", v.target(), p.name())
 	}
 	f.Reason = fmt.Sprintf("%s has %s to go.", what, Amount(p.left()))
-	f.Next, f.Mending = nextNothing, true
+	f.Mending = true
+	f.Advise(nextNothing)
 	switch {
 	case repl == genl.Ahead || repl == genl.Behind:
 		f.Reason = fmt.Sprintf("The link to %s is too slow for the writes to %s, so they are not replicated for now (on-congestion pull-ahead).", p.name(), v.target())
 		f.Doing = "The daemon notes the changed blocks, and starts a resync when the link is free."
 	case p.paused():
 		f.Kind, f.Reason = ResyncPaused, fmt.Sprintf("%s is paused with %s to go.", what, Amount(p.left()))
-		explainPause(v, p, &f)
+		j.explainPause(v, p, &f)
 	case p.standsStill() >= ResyncPatience:
 		f.Kind, f.Mending = ResyncStalled, false
 		f.Reason = fmt.Sprintf("%s has made no progress for %s: %s.", what, span(p.standsStill()), j.stallCause(v, p))
 		f.Doing = "The daemon waits, and goes on when it gets an answer."
-		f.Next = fmt.Sprintf("Look for errors with dmesg on both nodes, and run on %s: urbdadm health %s", p.name(), v.resource)
+		f.Advise("", j.askOn(p.name()))
+		f.causes = []cause{ofKind(IOWaits).here().of(v), ofKind(BadNetwork, IOWaits).about(p.name()), ofKind(BadHandler, DiskErrors)}
 	case repl.Verifying():
 		j.note("%s %s", f.Reason, speed(p))
 		return
@@ -93,16 +95,16 @@ func speed(p peer) string {
 	return fmt.Sprintf("It runs at %s/s, and ends in about %s.", Amount(p.rate()), span(p.remaining()))
 }
 
-func explainPause(v *volume, p peer, f *Finding) {
+func (j *judge) explainPause(v *volume, p peer, f *Finding) {
 	switch {
 	case p.Info.SuspUser != 0:
 		f.Doing, f.Mending = "An administrator has paused it on this node.", false
-		f.Next = "Let it go on: urbdadm resume-sync " + v.targetOn(p)
+		f.Advise("Let it go on.", j.adm("resume-sync", v.targetOn(p)))
 	case p.Info.SuspMaxParallel != 0:
 		f.Doing = "It waits until this node runs fewer resyncs (max_parallel_resyncs)."
 	case p.Info.SuspPeer != 0:
 		f.Doing, f.Mending = "It is paused on "+p.name()+".", false
-		f.Next = fmt.Sprintf("See why, on %s: urbdadm health %s", p.name(), v.resource)
+		f.Advise("See why.", j.askOn(p.name()))
 	default:
 		f.Doing = "It waits for another resync: that of the resource which resync-after names, or one with another peer."
 	}
@@ -116,8 +118,10 @@ func (j *judge) stallCause(v *volume, p peer) string {
 		return "it has not begun, and may wait for the handler before-resync-source or before-resync-target"
 	case p.Stats.ResyncFailed != 0:
 		return Amount(p.Stats.ResyncFailed) + " could not be read or written"
+	case isTarget(p.Info.ReplState): // Only the sender's TCP knows whether the data are on their way.
+		return "no data come from " + p.name()
 	}
-	return j.peerDisk(v, p) + " does not answer, or the network to it carries no data"
+	return "it waits for " + j.suspect(v, p)
 }
 
 // explainLimit adds what limits the speed of a resync that runs.
@@ -137,7 +141,7 @@ func explainLimit(v *volume, p peer, f *Finding) {
 		f.Next += fmt.Sprintf(" For more speed, raise %s in the disk section on both nodes, then run on both: urbdadm adjust %s", option, v.resource)
 	case p.Facts.Yielding:
 		f.Doing += fmt.Sprintf(" It gives way to the applications on this node, down to c-min-rate, which is %s/s.", Amount(2*uint64(p.Conf.CMinRate)))
-		f.Next += " For more speed at the cost of the applications, raise c-min-rate, then run: urbdadm adjust " + v.resource
+		f.Next += " For more speed at the cost of the applications, raise c-min-rate, then run here: urbdadm adjust " + v.resource
 	case limit == 0:
 		f.Doing += fmt.Sprintf(" No option of this node limits it: the disks, the network, or applications or options on %s set the pace.", p.name())
 	default:

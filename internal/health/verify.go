@@ -11,12 +11,12 @@ import (
 
 // foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
 // is away.
-func (v *volume) foundByVerify(p peer) Finding {
+func (j *judge) foundByVerify(v *volume, p peer) Finding {
 	f := v.finding(BlocksDiffer, Warning, p.name())
 	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s.", Amount(p.Stats.Found), v.target(), p.name())
 	f.Doing = "The daemon cannot know which side is right, and repairs nothing by itself. " + whatKeepsBothVersions(p)
 	f.Risk = "Applications may read other data after a failover."
-	f.Next = v.stepsToChoose(p)
+	f.Advise(j.stepsToChoose(v, p))
 	return f
 }
 
@@ -29,21 +29,21 @@ func whatKeepsBothVersions(p peer) string {
 
 // markedAsDifferent is the finding for bits in the bitmap between two good disks. A verify sets such bits if one of the
 // nodes runs kernel DRBD or an older urbd.
-func (v *volume) markedAsDifferent(p peer) Finding {
+func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
 	f := v.finding(BlocksDiffer, Warning, p.name())
 	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify with kernel DRBD or an older urbd leaves them. Both disks count as UpToDate.",
 		Amount(p.Stats.Owed()), v.target(), p.name())
 	f.Doing = "The daemon cannot know which side is right. The next resync copies these blocks in its own direction, also after a broken link or a reboot."
 	f.Risk = "Applications may read other data after a failover, and the right version may be overwritten."
-	f.Next = v.stepsToChoose(p)
+	f.Advise(j.stepsToChoose(v, p))
 	return f
 }
 
-// stepsToChoose names the command that makes the two disks equal.
-func (v *volume) stepsToChoose(p peer) string {
-	next := fmt.Sprintf("To overwrite these blocks on %s with those of this node: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), v.targetOn(p))
+// stepsToChoose names the command that makes the two disks equal. Only an administrator can decide to run it.
+func (j *judge) stepsToChoose(v *volume, p peer) string {
+	next := fmt.Sprintf("To overwrite these blocks on %s with those of this node, run on %s: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), j.Node, v.targetOn(p))
 	if p.primary() {
-		next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary: urbdadm invalidate %s --reset-bitmap=no", p.name(), v.targetOn(p))
+		next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary, run on %s: urbdadm invalidate %s --reset-bitmap=no", p.name(), j.Node, v.targetOn(p))
 	}
 	switch {
 	case p.Info.ReplState.Verifying():
@@ -52,6 +52,18 @@ func (v *volume) stepsToChoose(p peer) string {
 		return fmt.Sprintf("Wait until %s is connected and both disks are UpToDate. %s", p.name(), next)
 	}
 	return next
+}
+
+func (j *judge) cutVerify(v *volume, p peer) {
+	if p.Facts.CutVerifyBegun == 0 || p.Info.ReplState.Verifying() || p.client() || v.client() {
+		return
+	}
+	f := v.finding(VerifyCutShort, Warning, p.name())
+	f.Reason = fmt.Sprintf("The verify of %s with %s that began at %s was cut short.", v.target(), p.name(), date(p.Facts.CutVerifyBegun))
+	f.Doing, f.Risk = "The daemon does not take a verify up again.", "A part of the volume was not compared."
+	f.causes = []cause{absence.about(p.name()), ofKind(NoDisk, OldData, NoGoodData).of(v), ofKind(PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled).about(p.name()).of(v)}
+	f.Advise("", j.adm("verify", "--start=0", v.targetOn(p)))
+	j.add(f)
 }
 
 // NotesOnDifferences says, for each peer whose disk differs from this node's, what stopping this node does to those blocks.

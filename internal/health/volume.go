@@ -43,6 +43,11 @@ func (p peer) good() bool {
 	return p.connected() && p.Info.DiskState == genl.UpToDate && repl >= genl.Established && repl != genl.Ahead && !isSource(repl)
 }
 
+// followsPrimary reports whether the peer is connected to a Primary, which this node may not reach.
+func (p peer) followsPrimary() bool {
+	return p.connected() && p.Stats.UUIDFlags&genl.UUIDFlagStable == 0
+}
+
 // hangs reports whether the peer has owed an answer for so long that its disk may be dead.
 func (p peer) hangs() bool { return milliseconds(p.Facts.SilentMs) >= RequestPatience }
 
@@ -60,7 +65,12 @@ func (v *volume) targetOn(p peer) string {
 	return fmt.Sprintf("%s:%s/%d", v.resource, p.name(), v.Volume)
 }
 
-func (v *volume) good() bool { return v.Info.DiskState == genl.UpToDate }
+// good reports whether the disk on this node has all writes. A Primary that was replaced still calls its disk UpToDate.
+func (v *volume) good() bool { return v.Info.DiskState == genl.UpToDate && !v.Facts.Replaced }
+
+func (v *volume) goodCopies() int { return len(v.goodPeers()) + count(v.good()) }
+
+func (v *volume) reachesGoodData() bool { return v.goodCopies() > 0 }
 
 func (v *volume) client() bool {
 	return v.Info.IntentionalDiskless && v.Info.DiskState == genl.Diskless
@@ -112,6 +122,7 @@ func (v *volume) finding(kind Kind, level Level, peer string) Finding {
 func (j *judge) volume(v *volume) {
 	j.lostWrites(v)
 	j.waitingIO(v)
+	j.slowDisk(v)
 	j.quorum(v)
 	j.ownDisk(v)
 	j.noGoodData(v)
@@ -120,8 +131,9 @@ func (j *judge) volume(v *volume) {
 			j.peerVolume(v, p)
 		}
 		if p.Stats.Found != 0 {
-			j.add(v.foundByVerify(p))
+			j.add(j.foundByVerify(v, p))
 		}
+		j.cutVerify(v, p)
 	}
 	j.size(v)
 	if v.copies() == 1 {
@@ -166,102 +178,50 @@ func (j *judge) waitingIO(v *volume) {
 		if v.Disk != nil && v.Disk.DiskTimeout != 0 {
 			f.Doing = fmt.Sprintf("The daemon gives the disk up after %s (disk-timeout).", span(milliseconds(100*uint64(v.Disk.DiskTimeout))))
 		}
-		f.Next = "Do not detach the disk: no other good copy is in reach. Look for its errors: dmesg"
-		if len(v.goodPeers()) > 0 {
-			f.Next = "Look for errors of the disk with dmesg. To go on without it: urbdadm detach --force " + v.target()
-		}
+		j.adviseOnHungDisk(v, &f)
 	case silent >= 0:
 		p := v.peers[silent]
 		f.Peer = p.name()
-		f.Reason = fmt.Sprintf("A request to %s has waited %s for %s, or for the network to it.", v.target(), span(request), j.peerDisk(v, p))
+		f.Reason = fmt.Sprintf("A request to %s has waited %s for %s.", v.target(), span(request), j.suspect(v, p))
+		f.causes = []cause{ofKind(BadNetwork).about(p.name())}
 		f.Doing = "The daemon waits for the peer without a limit, because ko-count is 0."
 		if limit := 100 * uint64(p.conn.Net.Timeout) * uint64(p.conn.Net.KOCount); limit != 0 {
 			f.Doing = fmt.Sprintf("The daemon drops %s when it has not answered for %s (timeout times ko-count).", p.name(), span(milliseconds(limit)))
 		}
-		f.Next = fmt.Sprintf("Run 'urbdadm health %s' on %s.", v.resource, p.name())
-		if others := len(v.goodPeers()) - count(p.good()) + count(v.good()); others > 0 && !p.Facts.Decisive {
-			f.Next += fmt.Sprintf(" To go on without it now: urbdadm disconnect --force %s:%s", v.resource, p.name())
+		if v.goodCopies() > count(p.good()) && !p.Facts.Decisive {
+			f.Doing += fmt.Sprintf(" 'urbdadm disconnect --force %s:%s' here does that at once.", v.resource, p.name())
 		}
+		f.Advise("", j.askOn(p.name()))
 	default:
 		f.Reason = fmt.Sprintf("A request to %s has waited %s, although no disk and no peer is silent. One of them may be overloaded, or a change of state may be under way.", v.target(), span(request))
 		f.Doing = "The daemon keeps the request until it can be carried out."
-		f.Next = "See which requests are pending: urbdadm status --verbose --statistics " + v.resource
+		f.Advise("See which requests are pending.", j.adm("status", "--verbose", "--statistics", v.resource))
+		f.causes = []cause{replacement, ofKind(BadNetwork), ofKind(SlowDisk, SlowPeer).of(v), ofKind(NoQuorum, NoGoodData).of(v)}
 	}
 	j.add(f)
 }
 
-const repairVoteFolder = "Make /var/lib/urbd writable there. The log has the error: journalctl -u urbd"
-
-// nodesWithUnstoredVote names the voters that fail to store their vote.
-func (v *volume) nodesWithUnstoredVote() []string {
-	names := v.names(func(p peer) bool { return p.Facts.VoteUnstored })
-	if v.Facts.VoteUnstored {
-		return append([]string{"this node"}, names...)
+// suspect names what a silent peer may wait for. TCP tells whether the network has done its part.
+func (j *judge) suspect(v *volume, p peer) string {
+	if f := &p.conn.Facts; f.TCPIsKnown && f.DataRepeats == 0 && f.ControlRepeats == 0 {
+		return j.peerDisk(v, p)
 	}
-	return names
+	return j.peerDisk(v, p) + ", or for the network to it"
 }
 
-// nodesWithLostVote names the voters in reach that have lost their vote, and have not been admitted again.
-func (v *volume) nodesWithLostVote() []string {
-	names := v.names(func(p peer) bool { return p.Facts.VoteLost })
-	if v.Facts.VoteLost {
-		return append([]string{"this node"}, names...)
+// adviseOnHungDisk says whether to let go of a disk that does not answer. That changes nothing on the disk.
+func (j *judge) adviseOnHungDisk(v *volume, f *Finding) {
+	detach := j.adm("detach", "--force", v.target())
+	held := v.names(func(p peer) bool { return !p.client() && j.isHeldByDisk(p.conn) })
+	switch {
+	case len(v.goodPeers()) > 0:
+		f.Advise("Look for errors of the disk with dmesg, and go on without it.", detach)
+	case len(held) > 0 && j.r.Info.Role != genl.RolePrimary: // The disk of a Primary may have writes that no other has.
+		f.Doing += fmt.Sprintf(" It cannot connect to %s before the disk has answered.", list(held, "or"))
+		f.Advise("Look for errors of the disk with dmesg, and let go of it, so that this node can connect.", detach)
+	default:
+		f.Advise("Do not detach the disk: no other good copy is in reach. Look for its errors.", j.dmesg())
 	}
-	return names
-}
-
-func (j *judge) quorum(v *volume) {
-	votes := fmt.Sprintf("%d of %d votes", v.Facts.VotesPresent, v.Facts.Votes)
-	unstored := list(v.nodesWithUnstoredVote(), "and")
-	lost := list(v.nodesWithLostVote(), "and")
-	if v.Info.HasQuorum {
-		if lost != "" {
-			j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), lost)
-		}
-		if unstored != "" {
-			j.note("The vote for %s cannot be stored on %s, and does not count for quorum. %s", v.target(), unstored, repairVoteFolder)
-		}
-		switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
-		case v.Facts.Votes == 0:
-		case len(decisive) > 0:
-			j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), votes, list(decisive, "or"))
-		case v.Facts.VotesPresent > 1:
-			j.note("%s has quorum with %s, and keeps it if any one peer is lost.", v.target(), votes)
-		default:
-			j.note("%s has quorum with %s, because the other nodes have left in order.", v.target(), votes)
-		}
-		return
-	}
-	f := v.finding(NoQuorum, Critical, "")
-	f.Reason = v.target() + " has no quorum on this node."
-	if v.Facts.Votes != 0 {
-		f.Reason = fmt.Sprintf("%s has no quorum on this node: %s are present.", v.target(), votes)
-	}
-	f.Doing = "The daemon lets nobody write here, because other nodes may have gone on without this one."
-	f.Risk = "The volume cannot be used on this node. Nothing that was written is lost."
-	f.Next = "Too few of the connected nodes have current data. Wait for the resync, and check each peer: urbdadm health " + v.resource
-	if away := v.names(func(p peer) bool { return !p.connected() }); len(away) > 0 {
-		f.Next = fmt.Sprintf("Bring %s back.", list(away, "or"))
-	}
-	if lost != "" {
-		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote has been lost on %s.", v.target(), lost)
-		f.Next = "Connect all nodes, and attach their disks: a lost vote is then replaced. Check that /var/lib/urbd survives a reboot on " + lost + "."
-		if len(v.names(func(p peer) bool { return !p.connected() })) == 0 {
-			f.Risk = "Nobody knows which disk was written last. Writes are lost if they are only on a disk that was replaced or is not attached."
-			f.Next = fmt.Sprintf("If this lasts, attach the disks that the nodes have had. Then run 'urbdadm primary --force %s' on the Primary. "+
-				"Without one, 'urbdadm primary %[1]s' names the node to run it on. Check that /var/lib/urbd survives a reboot on %s.", v.resource, lost)
-		}
-	}
-	if unstored != "" {
-		f.Reason = fmt.Sprintf("%s has no quorum on this node, and its vote cannot be stored on %s.", v.target(), unstored)
-		f.Doing = "The daemon lets nobody write here, and tries every second to store the votes."
-		f.Next = repairVoteFolder
-	}
-	if v.Facts.Replaced {
-		f.Reason = v.target() + " has no quorum on this node, because another node has been promoted in its place."
-		f.Next = stepsOfReplacedPrimary(v.resource)
-	}
-	j.add(f)
 }
 
 func (j *judge) lostWrites(v *volume) {
@@ -272,7 +232,7 @@ func (j *judge) lostWrites(v *volume) {
 	f.Reason = "All disks of " + v.target() + " went away with writes that were not yet flushed, and may have lost their caches since."
 	f.Doing = "The daemon fails every flush, so that no program takes those writes for safe."
 	f.Risk = "The last writes before that may be missing, as after a power cut of this node. Nothing that was flushed is lost."
-	f.Next = fmt.Sprintf("Stop the programs, unmount the volume, and run 'urbdadm secondary %s'. Check the file system before you use it again.", v.resource)
+	f.Advise("Stop the programs and unmount the volume. Check the file system before you use it again.", j.adm("secondary", v.resource))
 	j.add(f)
 }
 
@@ -283,20 +243,22 @@ func (j *judge) ownDisk(v *volume) {
 		return
 	case state == genl.Diskless && v.Stats.LowerBlocked:
 		f.Reason = "The disk of " + v.target() + " hung and was given up."
-		f.Next = "Attach another disk, or the same one when its old I/O has ended: urbdadm attach " + v.target()
+		f.Advise("Attach another disk, or the same one when its old I/O has ended.", j.adm("attach", v.target()))
 	case state == genl.Diskless || state == genl.Failed:
 		f.Reason = v.target() + " has no disk on this node: it has failed, was detached, or could not be attached."
-		f.Next = fmt.Sprintf("Look for errors of the disk with dmesg. A new disk needs 'urbdadm create-md %[1]s' first. Then: urbdadm attach %[1]s", v.target())
+		f.Advise(fmt.Sprintf("Look for errors of the disk with dmesg. A new disk needs 'urbdadm create-md %s' first.", v.target()), j.adm("attach", v.target()))
 	case state < genl.Inconsistent:
 		f.Reason = fmt.Sprintf("The disk of %s is %v.", v.target(), state)
-		f.Doing, f.Next, f.Mending = "The daemon attaches or detaches the disk.", nextNothing, true
+		f.Doing, f.Mending = "The daemon attaches or detaches the disk.", true
+		f.Advise(nextNothing)
 	case len(v.goodPeers()) == 0 || slices.ContainsFunc(v.peers, func(p peer) bool { return isTarget(p.Info.ReplState) }):
 		return // The lack of good data, or the resync, is the finding.
 	default:
 		f.Kind = OldData
 		f.Reason = fmt.Sprintf("The data of %s on this node are %v, and no resync runs.", v.target(), state)
 		f.Doing = "The daemon starts a resync when a good peer can be its source. A peer that follows a Primary out of our reach cannot make this disk UpToDate."
-		f.Next = "Connect the Primary. If the disk has had I/O errors, which dmesg shows, replace it."
+		f.Advise("If the disk has had I/O errors, replace it.", j.dmesg())
+		f.causes, f.effect = []cause{replacement, absence, ofKind(ReplacedPrimary)}, fmt.Sprintf("The data of %s on this node stay %v until then.", v.target(), state)
 	}
 	if state := v.Info.DiskState; f.Kind == NoDisk && !f.Mending && len(v.goodPeers()) > 0 && state == genl.Diskless {
 		f.Doing = "The daemon reads and writes the volume through " + list(v.goodPeers(), "and") + "."
@@ -305,31 +267,33 @@ func (j *judge) ownDisk(v *volume) {
 }
 
 func (j *judge) noGoodData(v *volume) {
-	if v.good() || len(v.goodPeers()) > 0 {
+	if v.reachesGoodData() {
 		return
 	}
 	f := v.finding(NoGoodData, Critical, "")
 	f.Reason = fmt.Sprintf("No node in reach is known to have current data of %s. The disk here is %v.", v.target(), v.Info.DiskState)
-	force := "'urbdadm primary --force " + v.resource + "'"
-	switch away := v.awayDisks(); {
-	case slices.ContainsFunc(v.peers, func(p peer) bool { return isTarget(p.Info.ReplState) }):
-		f.Doing, f.Next = "The daemon copies the best data that are in reach.", "Wait for the end of the resync."
-	case v.blank() && len(v.names(peer.hasData)) > 0:
-		f.Next = fmt.Sprintf("The disk here is blank, and %s has data. Run there: urbdadm health %s", list(v.names(peer.hasData), "and"), v.resource)
-	case v.blank() && len(away) > 0:
-		f.Doing = "The disk here is blank. It gets its data when a peer with good data is connected."
-		f.Next = fmt.Sprintf("Bring %s back.", list(away, "or"))
-	case len(away) > 0:
-		f.Doing = "The data here are mended when a peer with good data is connected."
-		f.Next = fmt.Sprintf("Bring %s back. Only if those data are lost for good, run %s on the node with the best data: newer writes are then given up.", list(away, "or"), force)
-	case v.Info.DiskState == genl.Diskless && !v.client():
-		f.Next = "Attach the disk that has the data: urbdadm attach " + v.target()
-	case HasPromise(v.Device) && (!v.blank() || len(v.names(peer.hasData)) > 0):
+	if v.blank() {
+		f.Reason = fmt.Sprintf("No node in reach is known to have current data of %s. The disk here is blank.", v.target())
+	}
+	f.effect = f.Reason
+	f.causes = []cause{replacement, ofKind(Resync, ResyncPaused, ResyncStalled).of(v), ofKind(NoDisk).of(v), absence.about(v.awayDisks()...), ofKind(PeerNoDisk).of(v)}
+	lastResort := fmt.Sprintf("Only if the disk with the last writes is lost for good, run 'urbdadm primary --force %s' on the node with the best data: newer writes are then given up.", v.resource)
+	switch withData := v.names(peer.hasData); {
+	case v.blank() && len(withData) > 0:
+		f.Advise(fmt.Sprintf("%s has data.", withData[0]), j.askOn(withData[0]))
+	case len(v.awayDisks()) > 0:
+		f.Advise(fmt.Sprintf("Bring %s back.", list(v.awayDisks(), "or")))
+		if !v.blank() && v.Info.DiskState > genl.Inconsistent && !slices.ContainsFunc(v.peers, peer.followsPrimary) {
+			f.Risk += " " + lastResort
+		}
+	case len(v.away()) > 0 && len(withData) > 0: // A Primary without a disk keeps the disks from knowing that they are current.
+		f.Advise(fmt.Sprintf("Bring %s back.", list(v.away(), "or")))
+		f.causes = append(f.causes, absence)
+	case HasPromise(v.Device) && (!v.blank() || len(withData) > 0):
 		f.Doing = "The daemon promotes no node, because no configured disk is known to have the last writes."
-		f.Next = fmt.Sprintf("If the disk with the last writes still exists, configure it again and attach it. Only if it is lost for good, "+
-			"run %s on the node with the best data: newer writes are then given up.", force)
+		f.Advise("If the disk with the last writes still exists, configure it again and attach it. " + lastResort)
 	default:
-		f.Next = "If the disks are new, run " + force + " on the node whose data shall stay. The other disks are then overwritten."
+		f.Advise("If the disks are new, run 'urbdadm primary --force " + v.resource + "' on the node whose data shall stay. The other disks are then overwritten.")
 	}
 	j.add(f)
 }
@@ -348,33 +312,35 @@ func (j *judge) peerVolume(v *volume, p peer) {
 		f.Kind = NotConnected
 		f.Reason = fmt.Sprintf("%s is connected, but does not replicate %s.", p.name(), v.target())
 		f.Doing = "The daemon waits for the peer to announce the volume."
-		f.Next = fmt.Sprintf("If this lasts, check that the configuration of %[1]s has the volume, and run on %[1]s: urbdadm adjust %s", p.name(), v.resource)
+		f.Advise("If this lasts, check that the configuration of "+p.name()+" has the volume.", Adm(p.name(), "adjust", v.resource))
 	case p.client():
 		return
 	case disk < genl.Inconsistent:
 		f.Kind = PeerNoDisk
 		f.Reason = fmt.Sprintf("%s has no working disk for %s: it is %v there.", p.name(), v.target(), disk)
 		f.Doing = "The daemon notes which blocks the peer misses."
-		f.Next = fmt.Sprintf("Check or replace %s. A new disk needs 'urbdadm create-md %[3]s' first. Then run on %[2]s: urbdadm attach %[3]s", j.peerDisk(v, p), p.name(), v.target())
+		f.Advise(fmt.Sprintf("Check or replace %s. A new disk needs 'urbdadm create-md %s' first.", j.peerDisk(v, p), v.target()), Adm(p.name(), "attach", v.target()))
 	case disk != genl.UpToDate && !v.good() && len(v.goodPeers()) == 0:
 		return // The lack of good data is the finding.
 	case disk != genl.UpToDate:
 		f.Reason = fmt.Sprintf("The data of %s on %s are %v.", v.target(), p.name(), disk)
 		f.Doing = "This node does not resync the peer. Another node may do so."
-		f.Next = fmt.Sprintf("Run on %s: urbdadm health %s", p.name(), v.resource)
+		f.Advise("", j.askOn(p.name()))
 	case p.Stats.Owed() != 0 && v.good():
-		f = v.markedAsDifferent(p)
+		f = j.markedAsDifferent(v, p)
 	default:
 		return
 	}
 	j.add(f)
 }
 
+// NoticeableRoom is 4 MiB, in sectors. Disks of the same nominal size differ by less.
+const NoticeableRoom = 4 << 11
+
 // size says why a volume is smaller than its disk here.
 func (j *judge) size(v *volume) {
-	const noticeable = 4 << 11 // 4 MiB: disks of the same nominal size differ by less.
 	size, room := v.Stats.Size, v.Facts.Room
-	if size == 0 || room < size+noticeable {
+	if size == 0 || room < size+NoticeableRoom {
 		return
 	}
 	text := fmt.Sprintf("%s has %s, although the disk %s here has room for %s.", v.target(), Amount(size), v.Info.BackingDevPath, Amount(room))
@@ -382,14 +348,17 @@ func (j *judge) size(v *volume) {
 		j.note("%s The option 'size' limits it.", text)
 		return
 	}
-	for _, p := range v.peers {
-		switch {
-		case p.client():
-		case p.Facts.Room == 0:
-			text += fmt.Sprintf(" The size of %s is not known, and the volume grows only while it is connected.", j.peerDisk(v, p))
-		case p.Facts.Room < size+noticeable:
-			text += fmt.Sprintf(" %s last offered %s: grow it.", j.peerDisk(v, p), Amount(p.Facts.Room))
-		}
+	// After a resize all peers offer the size that was agreed on, so one of several small offers does not prove a small disk.
+	if unknown := v.names(func(p peer) bool { return !p.client() && p.Facts.Room == 0 }); len(unknown) > 0 {
+		text += fmt.Sprintf(" The volume grows only while %s connected.", are(unknown))
+	}
+	small := slices.DeleteFunc(slices.Clone(v.peers), func(p peer) bool { return p.client() || p.Facts.Room == 0 || p.Facts.Room >= size+NoticeableRoom })
+	switch len(small) {
+	case 0:
+	case 1:
+		text += fmt.Sprintf(" %s last offered %s: grow it.", j.peerDisk(v, small[0]), Amount(small[0].Facts.Room))
+	default:
+		text += " At least one other disk has not grown, and 'urbdadm health --all-nodes " + v.resource + "' names it."
 	}
 	j.note("%s To use the room: urbdadm resize %s", text, v.target())
 }

@@ -1,13 +1,11 @@
 package native
 
 import (
-	"encoding/json"
-	"fmt"
 	"os"
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/machine"
 )
 
@@ -38,25 +36,19 @@ func (n *Node) mountLastingVotes(dir string) {
 	n.Run("mount", "--bind", own, "/var/lib/urbd")
 }
 
-// IsHealthy runs "urbdadm health", and reports whether it finds nothing but that the votes are kept in memory. text is
-// what the command has printed.
+// IsHealthy runs "urbdadm health", and reports whether it finds nothing but that the votes are kept in memory, and
+// errors of the last minutes that are over. text is what the command has printed.
 func (n *Node) IsHealthy() (healthy bool, text string, err error) {
-	o, err := n.Exec(time.Minute, "", "urbdadm", "health", "--json")
-	if err != nil {
-		return false, "", fmt.Errorf("%s: health: %w", n.Name, err)
+	report, text, err := n.Health()
+	healthy = err == nil && len(report.Problems) == 0
+	for _, r := range report.Resources {
+		healthy = healthy && !slices.ContainsFunc(r.Findings, func(f health.Finding) bool { return f.Kind != health.VotesVolatile && !isOver(f) })
 	}
-	type finding struct{ Kind string }
-	var answer struct {
-		Level     string
-		Problems  []string
-		Resources []struct{ Findings []finding }
-	}
-	if err := json.Unmarshal([]byte(o.Stdout), &answer); err != nil || o.Status != slices.Index([]string{"ok", "warning", "critical"}, answer.Level) {
-		return false, "", fmt.Errorf("%s: health ends with %d:\n%s%s", n.Name, o.Status, o.Stdout, o.Stderr)
-	}
-	healthy = len(answer.Problems) == 0
-	for _, r := range answer.Resources {
-		healthy = healthy && !slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Kind != "votes-volatile" })
-	}
-	return healthy, o.Stdout, nil
+	return healthy, text, err
+}
+
+// isOver reports whether a finding tells only of the past.
+func isOver(f health.Finding) bool {
+	ofPast := []health.Kind{health.UnstableLink, health.DiskErrors, health.SlowDisk, health.SlowPeer, health.LoggedError}
+	return f.Lately && !slices.ContainsFunc(f.Consequences, func(k health.Kind) bool { return !slices.Contains(ofPast, k) })
 }

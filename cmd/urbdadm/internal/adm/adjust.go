@@ -125,6 +125,11 @@ func (d *differ) resource() {
 // same reports whether the options wanted are those that have holds, defaults
 // included. Options that the server doesn't know are left out of the question.
 func same(wanted config.List, have *config.Settings, g config.Group) bool {
+	return len(differingOptions(wanted, have, g)) == 0
+}
+
+// differingOptions names the options that keep wanted and have from being the same.
+func differingOptions(wanted config.List, have *config.Settings, g config.Group) (names []string) {
 	if have == nil {
 		have = &config.Settings{}
 	}
@@ -135,10 +140,10 @@ func same(wanted config.List, have *config.Settings, g config.Group) bool {
 		want, _ := wanted.Get(o)
 		is, _ := config.List(have.List).Get(o)
 		if !o.Same(want, is) {
-			return false
+			names = append(names, o.Name)
 		}
 	}
-	return true
+	return names
 }
 
 // known drops the options that the server doesn't know.

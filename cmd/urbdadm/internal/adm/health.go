@@ -5,16 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/allnodes"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/ublk"
@@ -22,25 +22,27 @@ import (
 
 func init() {
 	addCommand(command{name: "health", noConfig: true, usage: judgedResources, run: (*app).health, example: "health r0",
-		extra: []cmdOption{{name: "json", arg: mayArg, help: "Print the judgement as JSON."}},
-		help:  "say what is wrong, what is at risk and what to do; exit code 0 is OK, 1 a warning, 2 critical"})
-}
-
-// healthAnswer is all that "health" says. It is also its JSON.
-type healthAnswer struct {
-	Level   health.Level `json:"level"`
-	Summary string       `json:"summary"`
-	// Problems are those of the node, not of a resource.
-	Problems  []string        `json:"problems"`
-	Resources []health.Report `json:"resources"`
+		extra: []cmdOption{
+			{name: "all-nodes", arg: noArg, help: "Ask all nodes through ssh, and compare the settings that must be equal."},
+			{name: "watch", arg: noArg, help: "With --all-nodes, ask again every two seconds."},
+			{name: "json", arg: mayArg, help: "Print the judgement as JSON."},
+			{name: "settings", arg: needArg, help: "Add to the JSON the settings that --all-nodes compares. A secret is shown as its digest with this SALT."}},
+		help: "say what is wrong, what is at risk and what to do; exit code 0 is OK, 1 a warning, 2 critical"})
 }
 
 func (a *app) health([]target) int {
-	answer := a.judge(a.namedResources())
+	if a.has("all-nodes") {
+		return a.healthOfAllNodes(a.namedResources())
+	}
+	if a.has("watch") {
+		a.usageError(failure("--watch needs --all-nodes: add it, or watch this node with 'urbdadm status --watch'"), "health")
+		return exitNotKnown
+	}
+	answer := a.judge(a.namedResources(), a.lastOption("settings"))
 	if a.has("json") {
 		a.printJSON(answer)
 	} else {
-		a.printHealth(answer, len(a.opts.targets) > 0)
+		a.printHealth(answer, len(a.opts.targets) > 0 || a.opts.verbose > 0)
 	}
 	return int(answer.Level)
 }
@@ -105,52 +107,120 @@ func examine(names []string) ([]control.Resource, error) {
 	return slices.DeleteFunc(t.Resources, func(r control.Resource) bool { return len(names) > 0 && !slices.Contains(names, r.Name) }), nil
 }
 
-func (a *app) judge(names []string) healthAnswer {
-	answer := healthAnswer{Problems: []string{}, Resources: []health.Report{}}
+// judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
+func (a *app) judge(names []string, salt string) health.NodeReport {
 	loaded := make(chan error)
 	go func() { loaded <- a.loadIfConfigured() }() // With many resources both take their time.
-	running, daemonErr := examine(names)
-	switch err := <-loaded; {
-	case errors.Is(err, os.ErrPermission): // Everybody may ask, and only root may read the secrets.
-	case err != nil:
-		answer.Level = health.Warning
-		answer.Problems = append(answer.Problems, fmt.Sprintf("The configuration cannot be used, so no resource would come up at the next boot: %v. 'urbdadm sh-nop' says how to correct it.", err))
-	}
+	resources, daemonErr := examine(names)
+	confErr := <-loaded
+	answer := health.NodeReport{Node: a.node, Problems: []string{}, Commands: []health.Command{}, Resources: []health.Report{}}
+	a.judgeConfiguration(&answer, confErr, len(resources))
 	if daemonErr != nil {
-		answer.Level, answer.Summary = health.Critical, "The daemon does not answer."
-		answer.Problems = append(answer.Problems, daemonProblem(daemonErr))
+		var start []health.Command
+		if !errors.Is(daemonErr, tree.ErrSilent) {
+			start = append(start, health.Command{Node: a.node, Args: []string{"systemctl", "start", "urbd"}})
+		}
+		answer.AddProblem(health.Critical, daemonProblem(daemonErr), start...)
+		answer.Summary = "The daemon does not answer."
 		return answer
 	}
-	configured := map[string]target{}
-	if a.conf != nil {
-		for _, t := range a.all() {
-			configured[t.name] = t
-		}
-	}
-	in := health.Context{Node: a.node, PeerDisk: func(resource, peer string, volume uint32) string { return peerDisk(configured[resource], peer, volume) }}
-	in.IsPromiseConfigured = func(resource string) bool { return configuresPromise(configured[resource]) }
-	up := map[string]bool{}
-	for i := range running {
-		r := &running[i]
+	compare := a.comparer(resources, confErr)
+	for i := range resources {
+		r, t := &resources[i], a.configured(resources[i].Name)
+		in := health.Context{Node: a.node, File: compare(r.Name),
+			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
+			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		report := health.Judge(r, in)
-		if len(names) > 0 {
-			report.Notes = slices.Concat(holderNotes(r), report.Notes, a.configNotes(configured[r.Name]))
+		if len(names) > 0 || a.opts.verbose > 0 {
+			report.Notes = append([]string{}, slices.Concat(holderNotes(r), report.Notes, a.configNotes(t))...) // JSON has a list, never null.
 		}
-		report.Notes = append([]string{}, report.Notes...) // JSON has a list, never null.
-		answer.Resources, up[r.Name] = append(answer.Resources, report), true
-	}
-	for _, name := range names {
-		if !up[name] {
-			answer.Resources = append(answer.Resources, a.notUp(name, configured))
+		answer.Resources = append(answer.Resources, report)
+		if salt != "" {
+			a.addSettings(&answer, r, t, salt)
 		}
 	}
-	for name := range configured {
-		if len(names) == 0 && !up[name] {
-			answer.Resources = append(answer.Resources, health.Down(name, health.Warning))
-		}
+	answer.Resources = append(answer.Resources, a.notUp(names, resources)...)
+	answer.SumUp()
+	if len(answer.Problems) > 0 {
+		answer.Summary = "The configuration is wrong. " + answer.Summary
 	}
-	answer.sumUp()
 	return answer
+}
+
+// judgeConfiguration adds what is wrong with the configuration as a whole. up is the number of resources that run.
+func (a *app) judgeConfiguration(answer *health.NodeReport, err error, up int) {
+	isOurs := func(r *config.Resource) bool { return a.hostOf(r) != nil }
+	switch {
+	case errors.Is(err, os.ErrPermission) && up > 0: // Each resource says that it was not compared.
+	case errors.Is(err, os.ErrPermission):
+		answer.AddProblem(health.Warning, fmt.Sprintf("It is not known whether a resource should be up: %v. Ask again as root.", err))
+	case err != nil:
+		answer.AddProblem(health.Warning, fmt.Sprintf("The configuration cannot be used, so no resource would come up at the next boot: %v. 'urbdadm sh-nop' says how to correct it.", err))
+	case up == 0 && a.conf != nil && len(a.conf.List) > 0 && !slices.ContainsFunc(a.conf.List, isOurs):
+		answer.AddProblem(health.Warning, fmt.Sprintf("No resource of the configuration has a host named %s, so this node holds no copy. "+
+			"If the host was renamed, give it its name back, or correct 'on' in the configuration of all nodes. Then run here: urbdadm up all", a.node))
+	}
+}
+
+// configured returns a resource as the configuration gives it to this node. Its res is nil if it does not.
+func (a *app) configured(name string) target {
+	if a.conf != nil {
+		if res := a.conf.Find(name); res != nil && a.hostOf(res) != nil {
+			return target{local: local{res, a.hostOf(res), a.node}, name: name}
+		}
+	}
+	return target{}
+}
+
+// comparer returns a function that holds a running resource against the configuration. The function returns nil on a
+// node that has none, or one that is wrong as a whole.
+func (a *app) comparer(resources []control.Resource, confErr error) func(name string) *health.Comparison {
+	unknown := func(err error) func(string) *health.Comparison {
+		return func(string) *health.Comparison { return &health.Comparison{WhyUnknown: err.Error()} }
+	}
+	switch {
+	case errors.Is(confErr, os.ErrPermission):
+		return unknown(confErr)
+	case a.conf == nil || len(resources) == 0:
+		return func(string) *health.Comparison { return nil }
+	case slices.ContainsFunc(resources, func(r control.Resource) bool { return r.Facts.Unresponsive }):
+		return unknown(errors.New("a thread of the daemon does not answer. Name one resource, or ask again later"))
+	}
+	which := "all"
+	if len(resources) == 1 {
+		which = resources[0].Name
+	}
+	shown, err := a.runningResources(which)
+	if err != nil {
+		return unknown(err)
+	}
+	return func(name string) *health.Comparison {
+		switch t := a.configured(name); {
+		case shown[name] == nil:
+			return &health.Comparison{WhyUnknown: "it has gone down meanwhile"}
+		case t.res == nil:
+			return &health.Comparison{IsAbsent: true}
+		default:
+			return a.compareWithFile(t, shown[name])
+		}
+	}
+}
+
+func (a *app) addSettings(answer *health.NodeReport, r *control.Resource, t target, salt string) {
+	own, nodes := a.node, []string(nil)
+	if t.res != nil {
+		own = t.host.Name
+		for _, h := range t.res.Hosts {
+			nodes = append(nodes, h.Name)
+		}
+	}
+	if os.Geteuid() != 0 { // The daemon has not told us the secrets.
+		salt = ""
+	}
+	if answer.Settings == nil {
+		answer.Settings = map[string]map[string]string{}
+	}
+	answer.Settings[r.Name] = allnodes.Settings(r, own, nodes, salt)
 }
 
 // daemonProblem explains why the daemon could not be asked, and what to do.
@@ -163,42 +233,54 @@ func daemonProblem(err error) string {
 		"Start it with 'systemctl start urbd'. If that fails, see 'journalctl -u urbd' and 'urbdadm doctor'.", err)
 }
 
-// notUp is the report of a resource that was asked for by name and is not up.
-func (a *app) notUp(name string, configured map[string]target) health.Report {
-	report := health.Down(name, health.Critical)
-	if _, known := configured[name]; !known && a.conf != nil {
-		report.Findings[0].Reason = fmt.Sprintf("Neither the daemon nor the configuration of this node has a resource %s.", name)
-		report.Findings[0].Next = "Check the name: urbdadm sh-resources"
+// notUp returns the reports of the named resources that are not up. Without names it goes by the configuration.
+func (a *app) notUp(names []string, resources []control.Resource) (reports []health.Report) {
+	isUp := map[string]bool{}
+	for i := range resources {
+		isUp[resources[i].Name] = true
 	}
+	level := health.Critical
+	if len(names) == 0 && a.conf != nil {
+		level = health.Warning
+		for _, res := range a.conf.List {
+			if h := a.hostOf(res); h != nil && (h.Lower != nil) == a.opts.stacked || h == nil && a.renamedFrom(res) != "" {
+				names = append(names, res.Name)
+			}
+		}
+	}
+	for _, name := range names {
+		if !isUp[name] {
+			reports = append(reports, a.down(name, level))
+		}
+	}
+	return reports
+}
+
+func (a *app) down(name string, level health.Level) health.Report {
+	report := health.Down(a.node, name, level)
+	if a.conf == nil || a.configured(name).res != nil {
+		return report
+	}
+	f := &report.Findings[0]
+	if res := a.conf.Find(name); res != nil && a.renamedFrom(res) != "" {
+		f.Reason = fmt.Sprintf("This host is named %s, and the configuration of %s gives its address to %s.", a.node, name, a.renamedFrom(res))
+		f.Advise("Give this host its name back, or correct 'on' in the configuration of all nodes.", health.Adm(a.node, "up", name))
+		return report
+	}
+	f.Reason = fmt.Sprintf("Neither the daemon nor the configuration of this node has a resource %s.", name)
+	f.Advise("Check the name.", health.Adm(a.node, "sh-resources"))
 	return report
 }
 
-func (answer *healthAnswer) sumUp() {
-	slices.SortFunc(answer.Resources, func(a, b health.Report) int {
-		return cmp.Or(cmp.Compare(b.Level, a.Level), cmp.Compare(a.Name, b.Name))
-	})
-	troubled := 0
-	for _, r := range answer.Resources {
-		if r.Level != health.OK {
-			troubled++
+// renamedFrom returns the name of a host of the resource that has an address of this machine, or "".
+func (a *app) renamedFrom(res *config.Resource) string {
+	for _, h := range res.Hosts {
+		// Every machine has the loopback address, behind which a proxy may listen.
+		if ip := net.ParseIP(h.Address.Addr); ip != nil && !ip.IsLoopback() && a.isLocal(h.Address) {
+			return h.Name
 		}
-		answer.Level = max(answer.Level, r.Level)
 	}
-	switch all := answer.Resources; {
-	case len(all) == 0:
-		answer.Summary = "No resource is up or configured on this node."
-	case len(all) == 1 && troubled == 0:
-		answer.Summary = all[0].Name + " is healthy."
-	case troubled == 0:
-		answer.Summary = fmt.Sprintf("All %d resources are healthy.", len(all))
-	case troubled == 1:
-		answer.Summary = all[0].Name + " needs attention."
-	default:
-		answer.Summary = fmt.Sprintf("%d of %d resources need attention.", troubled, len(all))
-	}
-	if len(answer.Problems) > 0 {
-		answer.Summary = "The configuration is wrong. " + answer.Summary
-	}
+	return ""
 }
 
 // peerDisk returns the path that the configuration gives the disk of a peer, or "".
@@ -268,43 +350,4 @@ func blockDeviceHolders(minor uint32) string {
 	case <-time.After(holderPatience):
 		return ""
 	}
-}
-
-// printHealth prints the answer for people. Its first line is what a monitoring system shows.
-func (a *app) printHealth(answer healthAnswer, healthyToo bool) {
-	fmt.Fprintf(a.stdout, "%v: %s\n", answer.Level, answer.Summary)
-	for _, text := range answer.Problems {
-		fmt.Fprintln(a.stdout)
-		labelled(a.stdout, "reason", text)
-	}
-	for _, r := range answer.Resources {
-		if r.Level == health.OK && !healthyToo {
-			continue
-		}
-		fmt.Fprintf(a.stdout, "\n%s: %v\n", r.Name, r.Level)
-		labelled(a.stdout, "state", r.State)
-		for i, f := range r.Findings {
-			if i > 0 {
-				fmt.Fprintln(a.stdout)
-			}
-			labelled(a.stdout, "reason", f.Reason)
-			labelled(a.stdout, "doing", f.Doing)
-			labelled(a.stdout, "risk", f.Risk)
-			labelled(a.stdout, "next", f.Next)
-		}
-		for _, text := range r.Notes {
-			labelled(a.stdout, "note", text)
-		}
-	}
-}
-
-// labelled prints a text behind a label. On a terminal it is broken between words; a pipe gets one line.
-func labelled(out io.Writer, label, text string) {
-	const margin = 10
-	lines := []string{strings.Join(strings.Fields(text), " ")}
-	if terminal.Is(out) {
-		width, _ := terminal.Size(out)
-		lines = health.Wrap(text, width-margin-1)
-	}
-	fmt.Fprintf(out, "%*s: %s\n", margin-2, label, strings.Join(lines, "\n"+strings.Repeat(" ", margin)))
 }

@@ -34,6 +34,7 @@ type Line struct {
 	Delay           time.Duration // of every packet
 	Jitter          time.Duration // more delay, at most: packets overtake each other
 	MBit            int           // per second, 0 for unlimited
+	MTU             int           // larger packets are lost without a word, 0 for no limit
 	Twin            bool          // IPv6 has as many of its own, as over a second cable
 }
 
@@ -139,7 +140,8 @@ func (d *direction) pass(b []byte) (copies int, delay time.Duration) {
 	if d.Line == (Line{}) {
 		return 1, 0
 	}
-	if d.rand.Float64()*100 < d.Loss {
+	const ethernetHeader = 14
+	if d.rand.Float64()*100 < d.Loss || d.MTU > 0 && len(b)-ethernetHeader > d.MTU {
 		return 0, 0
 	}
 	copies = 1

@@ -106,7 +106,7 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	a.Run("urbdadm", "net-options", "--ko-count=200", r0) // The peer is not to be given up.
 	write(t, a, 0, 1)
 	client := dial(t, a, 0)
-	says(t, a, "health r0", 0, "r0/0 is in use by health.test (pid ")
+	says(t, a, "health r0", 1, "configured for: ko-count", "r0/0 is in use by health.test (pid ")
 
 	b.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	done := make(chan error, 1)
@@ -125,6 +125,7 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
+	a.Run("urbdadm", "adjust", r0)
 	says(t, a, "health", 0)
 	says(t, b, "health", 0)
 }
@@ -134,9 +135,7 @@ func TestResync(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	defer b.Disk(0).Fault().Set(fault.DiskFault{})
 	rate := func(limit string) {
-		c.Each(func(n *native.Node) {
-			n.Run("urbdadm", "peer-device-options", "--c-max-rate="+limit, "--resync-rate="+limit, r0)
-		})
+		c.Adjust(func(o *native.Options) { o.Disk = fmt.Sprintf("c-max-rate %s; resync-rate %[1]s;", limit) })
 	}
 	rate("500k")
 	b.Run("urbdadm", "invalidate", r0)
@@ -170,7 +169,7 @@ func TestVerifyAndSize(t *testing.T) {
 	a.Run("urbdadm", "verify", r0)
 	a.Run("urbdadm", "wait-sync", r0)
 	const repair = "urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"
-	says(t, a, "health", 1, "8 KiB of r0/0", "next: To overwrite these blocks on beta with those of this node: "+repair)
+	says(t, a, "health", 1, "8 KiB of r0/0", "next: To overwrite these blocks on beta with those of this node, run on alpha: "+repair)
 	a.Shell(repair)
 	says(t, a, "health", 0)
 	lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)

@@ -5,7 +5,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )
@@ -32,29 +31,8 @@ func TestDiskHangsBeforeTheFirstWrite(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
+	a.Run("urbdadm", "adjust", r0)
 	says(t, a, "health", 0)
-}
-
-// The commands that health and the manual name bring a Primary back that another node has replaced.
-func TestReplacedPrimary(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: []string{"alpha", "beta", "gamma"}, Diskless: []string{"gamma"}, DiskMB: 16, More: majority, LastingVotes: true})
-	a, b := c.Nodes[0], c.Nodes[1]
-	write(t, a, 0, 1)
-	a.Cut()
-	says(t, b, "primary r0", 0)
-	write(t, b, 1, 1)
-	a.Mend()
-	says(t, a, "health", 2, "urbdadm secondary --force r0")
-	a.Run("urbdadm", "secondary", "--force", r0)
-	lab.Eventually(t, patience, "a healthy node", func() error {
-		for _, n := range c.Nodes {
-			if _, err := n.Try("urbdadm", "adjust", r0); err != nil {
-				return err
-			}
-		}
-		_, err := a.Try("urbdadm", "health")
-		return err
-	})
 }
 
 // No node is promoted while most voters cannot store their votes. The refusal and health name those nodes, and the

@@ -1,0 +1,60 @@
+package allnodes
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/health"
+)
+
+// patience is how long a node may take. Its own health waits 9 seconds for a daemon that is frozen.
+const patience = 25 * time.Second
+
+// AskThroughSSH is an Asker. The node digests its secrets with salt, so they can be compared and are not sent. All
+// nodes are asked at once, and so ssh may not ask for a password.
+func AskThroughSSH(ctx context.Context, node string, resources []string, salt string) (*health.NodeReport, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	command := `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm "$@"' sh health --json --settings=` + salt
+	for _, name := range resources {
+		command += " '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	ssh := exec.CommandContext(ctx, "ssh", "-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "--", node, command)
+	var out, errs bytes.Buffer
+	ssh.Stdout, ssh.Stderr, ssh.WaitDelay = &out, &errs, time.Second
+	err := ssh.Run() // The exit code of health is its level, so only a missing report is a failure.
+	if report := findReport(out.String()); report != nil {
+		return report, nil
+	}
+	const sshFailed, notFound = 255, 127
+	said, _, _ := strings.Cut(strings.TrimSpace(errs.String()), "\n")
+	said = strings.TrimRight(said, ".\r")
+	switch exit, _ := errors.AsType[*exec.ExitError](err); {
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("it has not answered within %v. Check that it is running", patience)
+	case errors.Is(err, exec.ErrNotFound):
+		return nil, errors.New("the program ssh was not found here. Install it")
+	case exit != nil && exit.ExitCode() == sshFailed:
+		return nil, fmt.Errorf("%s. Check that it is running. 'ssh %s true' has to work from here, as root and without a password", cmp.Or(said, "ssh has failed"), node)
+	case exit != nil && exit.ExitCode() == notFound:
+		return nil, errors.New("urbdadm was not found there. Install urbd on every node")
+	}
+	return nil, fmt.Errorf("urbdadm has given no report there (%s). Install the same release of urbd on every node", cmp.Or(said, fmt.Sprint(err)))
+}
+
+// findReport skips what a node's login scripts have printed. It returns nil if no report follows.
+func findReport(text string) *health.NodeReport {
+	_, rest, found := strings.Cut(text, "{\n  \"node\":")
+	var report health.NodeReport
+	if !found || json.NewDecoder(strings.NewReader(`{"node":`+rest)).Decode(&report) != nil {
+		return nil
+	}
+	return &report
+}

@@ -1,0 +1,74 @@
+package health
+
+import "slices"
+
+// This file lists what has to hold for a resource to be OK.
+
+// Result says how a check has ended.
+type Result string
+
+// The results of a check.
+const (
+	Passed  Result = "ok"
+	Failed  Result = "failed"
+	Unknown Result = "unknown" // The check could not be made.
+)
+
+// A Check is one of the statements that OK stands for.
+type Check struct {
+	Name   string `json:"name"`
+	Result Result `json:"result"`
+	Text   string `json:"text"` // What holds if the check has passed.
+}
+
+// A checkRule makes a check. The check fails with a finding of one of the kinds.
+type checkRule struct {
+	name, text string
+	kinds      []Kind
+	isBlind    func(*judge) bool // It may be nil.
+	isMoot     func(*judge) bool // The resource has no use for the check. It may be nil.
+}
+
+func lacksFacts(j *judge) bool   { return !j.r.Facts.Examined || j.r.Facts.Unresponsive }
+func lacksHistory(j *judge) bool { return lacksFacts(j) || !j.r.Facts.KeepsHistory }
+
+var checkRules = []checkRule{
+	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isBlind: lacksFacts,
+		kinds: []Kind{NotUp, Unresponsive, Suspended, IOFails, WritesLost, IOWaits, ReplacedPrimary, NoPrimary}},
+	{name: "nodes", text: "Every peer is connected, over all paths that are meant to be in use.",
+		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown}},
+	{name: "disks", text: "Every disk is attached and UpToDate.",
+		kinds: []Kind{NoGoodData, NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled}},
+	{name: "verify", text: "No verify has found a difference, or was cut short.", isBlind: lacksHistory,
+		kinds: []Kind{BlocksDiffer, VerifyCutShort}},
+	{name: "configuration", text: "What runs is what the configuration says, so a reboot brings the same back.",
+		isBlind: func(j *judge) bool { return j.File == nil || j.File.WhyUnknown != "" },
+		kinds:   []Kind{ConfigDiffers}},
+	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksHistory,
+		kinds: []Kind{SecretUntried, Certificate, SettingsDiffer}},
+	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isBlind: lacksFacts,
+		isMoot: func(j *judge) bool { return !j.needsVotes() },
+		kinds:  []Kind{NoPromise, VotesUnwritable, VotesVolatile}},
+	{name: "fail-over", text: "Quorum outlasts each loss of one node that the options allow for, and the handlers can be run.", isBlind: lacksFacts,
+		kinds: []Kind{NoQuorum, NoFailOver, BadHandler}},
+	{name: "speed", text: "No disk and no link has been slow in the last minute.", isBlind: lacksHistory,
+		kinds: []Kind{SlowDisk, SlowPeer, BadNetwork}},
+	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isBlind: lacksHistory,
+		kinds: []Kind{DiskErrors, UnstableLink, LoggedError}},
+}
+
+func (j *judge) checks() (all []Check) {
+	for _, rule := range checkRules {
+		check := Check{Name: rule.name, Result: Passed, Text: rule.text}
+		switch {
+		case slices.ContainsFunc(rule.kinds, func(k Kind) bool { return j.report.Symptoms[k] != OK }):
+			check.Result = Failed
+		case rule.isMoot != nil && rule.isMoot(j):
+			continue
+		case rule.isBlind != nil && rule.isBlind(j):
+			check.Result = Unknown
+		}
+		all = append(all, check)
+	}
+	return all
+}

@@ -1,0 +1,138 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/logbook"
+)
+
+// This file judges disks and links by how they have fared lately, and passes on what the daemon has logged.
+
+const (
+	oftenSlow    = 3 // So many slow requests, one after the other, are no accident.
+	oftenBroken  = 3 // The same for broken connections.
+	stuckRepeats = 2 // TCP has sent a packet again so often: it was not just one that got lost.
+	deadRepeats  = 4 // That takes 3 seconds, and is a finding even if nothing waits.
+)
+
+const riskOfSlowness = "Applications are as slow as the slowest disk or link. Nothing that was written is lost."
+
+func (j *judge) slowDisk(v *volume) {
+	if v.Facts.SlowRequests < oftenSlow || v.Info.DiskState < genl.Inconsistent {
+		return
+	}
+	f := v.finding(SlowDisk, Warning, "")
+	f.Reason = fmt.Sprintf("This node's disk %s is slow: %d requests of %s in a row have taken a second or more, the last one %s.",
+		v.Info.BackingDevPath, v.Facts.SlowRequests, v.target(), span(milliseconds(v.Facts.SlowRequestMs)))
+	f.Doing, f.Risk, f.Lately = "The daemon waits for the disk.", riskOfSlowness, true
+	f.causes = []cause{ofKind(IOWaits).here().of(v)}
+	f.Advise("Look for errors of the disk, and for other programs that load it.", j.dmesg())
+	j.add(f)
+}
+
+// link judges the way to a peer, and how fast the peer answers.
+func (j *judge) link(c *control.Connection) {
+	name, facts := c.Net.Name, &c.Facts
+	isSlow := facts.SlowAnswers >= oftenSlow && c.Info.State == genl.Connected
+	took := milliseconds(facts.SlowAnswerMs)
+	f := Finding{Kind: BadNetwork, Level: Warning, Peer: name, Doing: "The daemon waits for TCP, and drops the peer if that takes too long.", Risk: riskOfSlowness}
+	step := fmt.Sprintf("Check the cables, switches and interfaces between %s and %s.", j.Node, name)
+	interfaces := Command{j.Node, []string{"ip", "-s", "link"}}
+	switch isStuck := facts.DataRepeats >= deadRepeats || facts.DataRepeats >= stuckRepeats && j.waitsFor(c); {
+	case isStuck && facts.ControlRepeats == 0:
+		f.Reason = fmt.Sprintf("The network to %s loses large packets: TCP has repeated one %d times, while small ones arrive.", name, facts.DataRepeats)
+		step = fmt.Sprintf("The MTU here is %d. Give all switches and interfaces between %s and %s an MTU that they all can carry.", facts.MTU, j.Node, name)
+	case isStuck:
+		f.Reason = fmt.Sprintf("Nothing arrives at %s, which is off or cut off: TCP has repeated a packet %d times.", name, facts.DataRepeats)
+	case isSlow && facts.Retransmitted >= 2*facts.SlowAnswers:
+		f.Reason, f.Lately = fmt.Sprintf("The network to %s loses packets: TCP has repeated %d, and a write has taken %s.", name, facts.Retransmitted, span(took)), true
+	case isSlow && 2*facts.RoundTripMs >= facts.SlowAnswerMs:
+		f.Reason, f.Lately = fmt.Sprintf("The network to %s is slow: a packet takes %d ms there and back.", name, facts.RoundTripMs), true
+	case isSlow:
+		j.slowPeer(c)
+	}
+	if f.Reason != "" {
+		f.Advise(step, interfaces)
+		j.add(f)
+	}
+	if facts.Breaks >= oftenBroken {
+		f := Finding{Kind: UnstableLink, Level: Warning, Peer: name, Lately: true, Doing: "The daemon connects again each time.",
+			Reason: sentence(fmt.Sprintf("The connection to %s has lately broken %d times, last because: %s", name, facts.Breaks, facts.LastBreak)),
+			Risk:   "Each break holds up I/O, and leaves a copy behind until its resync has ended.",
+			causes: []cause{ofKind(BadNetwork, SlowPeer).about(name), absence.about(name), ofKind(IOWaits, SlowDisk)}}
+		f.Advise(fmt.Sprintf("Check the network, and whether %s is overloaded.", name), interfaces, j.askOn(name))
+		j.add(f)
+	}
+}
+
+// waitsFor reports whether a request or a resync waits for a peer, or has waited until the peer was dropped.
+func (j *judge) waitsFor(c *control.Connection) bool {
+	for i := range c.PeerDevices {
+		if p := (peer{c, &c.PeerDevices[i]}); p.hangs() || p.standsStill() >= ResyncPatience {
+			return true
+		}
+	}
+	return c.Info.State != genl.Connected
+}
+
+func (j *judge) slowPeer(c *control.Connection) {
+	name := c.Net.Name
+	f := Finding{Kind: SlowPeer, Level: Warning, Peer: name, Lately: true, Doing: "The daemon waits for the peer.", Risk: riskOfSlowness,
+		causes: []cause{ofKind(IOWaits).about(name)}}
+	f.Reason = fmt.Sprintf("%s is slow: %d writes in a row have waited a second or more for it, the last one %s.", name, c.Facts.SlowAnswers, span(milliseconds(c.Facts.SlowAnswerMs)))
+	if c.Facts.TCPIsKnown {
+		f.Reason += " TCP loses nothing on the way, so the cause is likely its disk."
+	}
+	f.Advise("", j.askOn(name))
+	j.add(f)
+}
+
+// logged turns the daemon's warnings and errors into findings, and lists those that are none.
+func (j *judge) logged() {
+	for _, e := range j.log {
+		text := fmt.Sprintf("At %s the daemon has logged: %s", date(uint64(e.Last)), sentence(e.Text))
+		if e.Topic == logbook.Stranger {
+			text = turnedAway(e)
+		}
+		if e.Count > 1 {
+			text += fmt.Sprintf(" That has happened %d times.", e.Count)
+		}
+		if !e.Counts {
+			j.report.Logged = append(j.report.Logged, text)
+			continue
+		}
+		f := Finding{Kind: LoggedError, Level: Warning, Reason: text, Lately: true, Risk: "The error may come again.",
+			Doing: "The daemon goes on. If the error is not repeated, this finding ends at " + date(uint64(e.Last)+uint64(logbook.Lately/time.Second)) + "."}
+		look := j.journal()
+		switch e.Topic {
+		case logbook.DiskError:
+			f.Kind, f.Risk, look = DiskErrors, "A disk that has failed once often fails again.", j.dmesg()
+			f.causes, f.effect = []cause{ofKind(NoDisk), ofKind(OldData)}, text
+		case logbook.Handler:
+			f.Kind, f.Risk = BadHandler, "A handler that has failed has not agreed: no peer is fenced, and no resync that waits for it begins."
+			f.causes = []cause{func(other *Finding) bool { return other.Kind == BadHandler && !other.Lately }}
+		case logbook.StateFile:
+			f.causes = []cause{ofKind(VotesUnwritable)}
+		}
+		f.Advise(cmp.Or(e.Next, "Read what the log says around that time."), look)
+		j.add(f)
+	}
+}
+
+func turnedAway(e logbook.Entry) string {
+	return fmt.Sprintf("At %s a connection from %s was turned away, because no path has that address.", date(uint64(e.Last)), e.From)
+}
+
+// stranger returns the entry of an address that a listener has turned away since a date.
+func (j *judge) stranger(since uint64) (e logbook.Entry, found bool) {
+	for _, e := range j.log {
+		if e.Topic == logbook.Stranger && uint64(e.Last) >= since {
+			return e, true
+		}
+	}
+	return e, false
+}

@@ -1,0 +1,185 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/forecast"
+)
+
+// This file explains a volume's quorum. It counts no votes itself: the daemon's core says what holds and what a loss
+// would do, and package forecast says what the options allow for.
+
+// nodesWithUnstoredVote names the voters that fail to store their vote.
+func (v *volume) nodesWithUnstoredVote() []string {
+	names := v.names(func(p peer) bool { return p.Facts.VoteUnstored })
+	if v.Facts.VoteUnstored {
+		return append([]string{thisNode}, names...)
+	}
+	return names
+}
+
+// nodesWithLostVote names the voters in reach that have lost their vote, and have not been admitted again.
+func (v *volume) nodesWithLostVote() []string {
+	names := v.names(func(p peer) bool { return p.Facts.VoteLost })
+	if v.Facts.VoteLost {
+		return append([]string{thisNode}, names...)
+	}
+	return names
+}
+
+func (v *volume) away() []string { return v.names(func(p peer) bool { return !p.connected() }) }
+
+func (v *volume) votes() string {
+	return fmt.Sprintf("%d of %d votes", v.Facts.VotesPresent, v.Facts.Votes)
+}
+
+func (j *judge) quorum(v *volume) {
+	j.unstoredVotes(v)
+	if v.Info.HasQuorum {
+		j.spareVotes(v)
+	} else {
+		j.noQuorum(v)
+	}
+}
+
+func (j *judge) unstoredVotes(v *volume) {
+	names := v.nodesWithUnstoredVote()
+	if len(names) == 0 {
+		return
+	}
+	f := v.finding(VotesUnwritable, Warning, "")
+	f.Reason = fmt.Sprintf("The vote for %s cannot be stored on %s, and does not count for quorum.", v.target(), list(names, "and"))
+	f.Doing, f.Risk = "The daemon tries every second to store the votes.", "Quorum has fewer votes to spare than you have configured."
+	node := j.Node
+	if f.Peers = v.names(func(p peer) bool { return p.Facts.VoteUnstored }); !v.Facts.VoteUnstored {
+		f.Peer, node = f.Peers[0], f.Peers[0]
+	} else if len(f.Peers) == 0 {
+		f.causes, f.effect = []cause{func(other *Finding) bool { return other.Kind == VotesUnwritable && other.Volume == nil }}, f.Reason
+	}
+	f.Advise("Make /var/lib/urbd writable there. The log has the error.", Command{node, j.journal().Args})
+	j.add(f)
+}
+
+// spareVotes says what the loss of one more node would do to a volume that has quorum.
+func (j *judge) spareVotes(v *volume) {
+	lost := v.nodesWithLostVote()
+	if len(lost) > 0 {
+		j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), list(lost, "and"))
+	}
+	switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
+	case v.Facts.Votes == 0:
+		return
+	case len(decisive) > 0:
+		j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), v.votes(), list(decisive, "or"))
+	case j.r.Facts.VotesUnwritable != "": // The core learns of that only when it has a vote to store.
+		j.note("%s has quorum with %s. This node could not store its vote for a fail-over.", v.target(), v.votes())
+	case v.Facts.VotesPresent > 1:
+		j.note("%s has quorum with %s, and keeps it if any one peer is lost.", v.target(), v.votes())
+	default:
+		j.note("%s has quorum with %s, because the absent nodes cannot go on without this one.", v.target(), v.votes())
+	}
+	if fatal := j.unplannedFatalLosses(v); len(fatal) > 0 {
+		f := v.finding(NoFailOver, Warning, "")
+		f.Reason = fmt.Sprintf("%s would lose quorum with %s, although its options allow for the loss of one node.", v.target(), list(fatal, "or"))
+		f.Doing, f.Risk = "The daemon admits the votes of connected nodes as soon as it can.", "The loss of that one node would stop I/O."
+		f.Advise("If this lasts, compare the nodes.", j.adm("health", "--all-nodes", v.resource))
+		if former := v.Facts.FormerPeers; former != 0 {
+			f.Reason += " Its meta data count a node that is not configured here."
+			f.Advise(fmt.Sprintf("Configure that node again. If it is gone for good, run on every node: urbdadm forget-peer %s", v.resource))
+		}
+		f.causes = []cause{ofKind(VotesUnwritable), ofKind(NoDisk, PeerNoDisk, OldData, PeerOldData, Resync, ResyncPaused, ResyncStalled).of(v), ofKind(ConfigDiffers, NoPromise)}
+		j.add(f)
+	}
+}
+
+// unplannedFatalLosses names the nodes of a whole cluster that quorum depends on, although by the options it should not.
+func (j *judge) unplannedFatalLosses(v *volume) (names []string) {
+	if len(v.away()) > 0 || int(v.Facts.Votes) <= len(v.peers) { // The options may keep a peer out of the count.
+		return nil
+	}
+	isClient := []bool{v.client()}
+	for _, p := range v.peers {
+		isClient = append(isClient, p.client())
+	}
+	shouldSurvive := func(lost int) bool {
+		var nodes []forecast.Node
+		for i, client := range isClient {
+			nodes = append(nodes, plannedVote(client, i == lost))
+		}
+		return forecast.KeepsQuorum(nodes, quorumRule(j.r.Opts.Quorum), quorumRule(j.r.Opts.QuorumMinRedundancy))
+	}
+	if len(v.peers) > 0 && !v.Facts.OthersSurviveLoss && shouldSurvive(0) {
+		names = append(names, thisNode)
+	}
+	for i, p := range v.peers {
+		if p.Facts.Decisive && shouldSurvive(i+1) {
+			names = append(names, p.name())
+		}
+	}
+	return names
+}
+
+func plannedVote(isClient, isLost bool) forecast.Node {
+	switch {
+	case isClient && isLost:
+		return forecast.AbsentClient
+	case isClient:
+		return forecast.Client
+	case isLost:
+		return forecast.Lost
+	}
+	return forecast.UpToDate
+}
+
+// quorumRule translates the value of the option quorum or quorum-minimum-redundancy.
+func quorumRule(option int32) forecast.Rule {
+	switch option {
+	case genl.QuorumMajority:
+		return forecast.Majority
+	case genl.QuorumAll:
+		return forecast.All
+	}
+	return forecast.Rule(option)
+}
+
+func (j *judge) noQuorum(v *volume) {
+	f := v.finding(NoQuorum, Critical, "")
+	f.Doing = "The daemon lets nobody write here, because other nodes may have gone on without this one."
+	f.Risk = "The volume cannot be used on this node. Nothing that was written is lost."
+	var others []Command
+	for _, name := range v.names(peer.connected) {
+		others = append(others, j.askOn(name))
+	}
+	f.Advise("See what the peers lack.", others...)
+	f.causes = []cause{replacement, ofKind(VotesUnwritable).of(v), absence.about(v.away()...), ofKind(ReplacedPrimary),
+		ofKind(NoGoodData, NoDisk, PeerNoDisk, Resync, ResyncPaused, ResyncStalled, OldData, PeerOldData).of(v)}
+	if len(v.nodesWithUnstoredVote()) == 0 {
+		f.causes = slices.Delete(f.causes, 1, 2)
+	}
+	lacks := v.target() + " has no quorum on this node"
+	hasMostVotes := 2*v.Facts.VotesPresent > v.Facts.Votes
+	switch lost := list(v.nodesWithLostVote(), "and"); {
+	case lost != "" && len(v.away()) == 0:
+		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s.", lacks, lost)
+		f.Risk = "Nobody knows which disk was written last. Writes are lost if they are only on a disk that was replaced or is not attached."
+		f.Advise(fmt.Sprintf("If this lasts, attach the disks that the nodes have had. Then run 'urbdadm primary --force %s' on the Primary. "+
+			"Without one, 'urbdadm primary %[1]s' names the node to run it on. Check that /var/lib/urbd survives a reboot on %s.", v.resource, lost))
+		f.causes = []cause{replacement, ofKind(NoDisk, PeerNoDisk).of(v)}
+	case lost != "":
+		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s. Check that /var/lib/urbd survives a reboot on %[2]s.", lacks, lost)
+	case v.Facts.Votes == 0, len(v.nodesWithUnstoredVote()) > 0:
+		f.Reason = lacks + "."
+	case hasMostVotes && !v.reachesGoodData():
+		f.Reason = lacks + ", because only old data are in reach."
+	case hasMostVotes && j.r.Opts.Quorum == genl.QuorumMajority && j.r.Opts.QuorumMinRedundancy != genl.QuorumOff:
+		f.Reason = lacks + ": most votes are present, but too few disks are known to be current (quorum-minimum-redundancy)."
+	case hasMostVotes && j.r.Opts.Quorum == genl.QuorumMajority:
+		f.Reason = lacks + ": most votes are present, but no disk in reach is known to have the last writes."
+	default:
+		f.Reason = fmt.Sprintf("%s: %s are present.", lacks, v.votes())
+	}
+	f.effect = f.Reason
+	j.add(f)
+}
