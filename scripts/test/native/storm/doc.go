@@ -20,6 +20,7 @@
 //	jobs_test.go       the kinds of planned work
 //	mistake_test.go    the mistakes of an administrator
 //	wrongdisk_test.go  those of them that are about lower disks
+//	advice_test.go     an operator who knows only health, and the test of its OK
 //	image_test.go      copies of lower disks
 //	promoter_test.go   the promoter, and the service that it starts
 //	ledger_test.go     every write, and the judge of every read

@@ -22,7 +22,7 @@ const perPair = time.Minute
 // TestStorm is a short storm of pairs that is always the same, or what make storm asks for: then
 // pairs and clusters get half of the time each, unless URBD_STORM_ONLY names one of the two.
 // With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
-// the mistakes of an administrator.
+// the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
 // With "known" it plays the steps that are known to lose data where the nodes keep no record.
 func TestStorm(t *testing.T) {
 	text := os.Getenv("URBD_STORM")
@@ -46,13 +46,15 @@ func TestStorm(t *testing.T) {
 		stormClusters(t, seed, d, (*cluster).migrate)
 	case "mistakes":
 		stormClusters(t, seed, d, (*cluster).makeMistake)
+	case "advice":
+		stormClusters(t, seed, d, (*cluster).neglectAndAdvise)
 	case "known":
 		playStories(t)
 	case "":
 		t.Run("pairs", func(t *testing.T) { stormPairs(t, seed, d/2) })
 		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d/2, (*cluster).strikeOrWork) })
 	default:
-		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes or known", only)
+		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, advice or known", only)
 	}
 }
 
