@@ -12,6 +12,19 @@ groups:
           summary: "The daemon urbd on {{ $labels.instance }} does not answer."
           description: "Nothing is replicated, and I/O of its volumes waits. Run there: systemctl status urbd"
 
+      # The job's name is yours, so a target counts as urbd's if it has had urbd_up. The second half is for a target
+      # that has left the service discovery, as a pod does.
+      - alert: UrbdExporterGone
+        expr: |
+          (up == 0 and on (job, instance) last_over_time(urbd_up[7d]))
+          or on (job, instance) (last_over_time(urbd_up[1h]) unless on (job, instance) up)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "urbd-exporter on {{ $labels.instance }} does not answer."
+          description: "The node may be down, and no other alert of it can fire. Run on another node: urbdadm health --all-nodes"
+
       - alert: UrbdSplitBrain
         expr: urbd_resource_finding{kind="split-brain"} > 0
         labels:

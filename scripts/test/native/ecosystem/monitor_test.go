@@ -85,10 +85,12 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// Prometheus' own checker accepts the alert rules that the package ships.
+// Prometheus' own checker accepts the alert rules that the package ships, and they fire when they should.
 func TestAlertRules(t *testing.T) {
-	out, err := exec.Command("promtool", "check", "rules", inTree(t, "scripts/dist/prometheus-alerts.yml")).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "SUCCESS") {
-		t.Fatalf("promtool, of the package prometheus: %v\n%s", err, out)
+	for verb, file := range map[string]string{"check": "prometheus-alerts.yml", "test": "prometheus-alerts.test.yml"} {
+		out, err := exec.Command("promtool", verb, "rules", inTree(t, "scripts/dist/"+file)).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "SUCCESS") {
+			t.Errorf("promtool, of the package prometheus: %s: %v\n%s", verb, err, out)
+		}
 	}
 }
