@@ -48,6 +48,11 @@ func TestEcosystem_InitUnderSystemd(t *testing.T) {
 	}
 	m.run("bash", "-euc", "mkfs.ext4 -q /dev/drbd1; mkdir -p /mnt; mount /dev/drbd1 /mnt; echo hello >/mnt/hello")
 	m.run(adm, "wait-sync", "demo")
+	// An emulated machine may have been slow under mkfs, and health says so for a minute.
+	lab.Eventually(t, 2*time.Minute, "a healthy resource", func() error {
+		_, err := m.node.Try(append(m.enter, adm, "health", "demo")...)
+		return err
+	})
 	if text := m.run(adm, "health", "demo"); !strings.Contains(text, "demo/0 is in use by") {
 		t.Errorf("health names no user of the mounted volume:\n%s", text)
 	}
