@@ -288,7 +288,7 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.forgetWritesInLostCache()
 	d.failing, d.errors, d.cache.failed = false, 0, false
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
-	d.evict = d.evict[:0]
+	d.evict, d.unflushed, d.cached = d.evict[:0], false, false
 	d.tally = ownTally{stored: a.Tally, latest: a.Tally, found: a.Tally.Count}
 	d.findings = findings.Load(a.Super.Findings[:])
 	d.findings.Truncate(a.Super.EffectiveSize)

@@ -34,3 +34,26 @@ func TestDetachingTargetFlushesBeforeItStoresClearedBits(t *testing.T) {
 		t.Errorf("the disk is %v after its flushes, want Diskless", r.d().disk)
 	}
 }
+
+// A disk is lost in a resync. The blocks that it had not flushed are no reason to flush the next disk.
+func TestNextDiskOwesNoFlushOfTheLast(t *testing.T) {
+	r := newRig(t)
+	r.volatile = true
+	r.target(64)
+	r.ticks()
+	ask := *r.last(wire.PRSDataRequest)
+	r.data(wire.Packet{Code: wire.PRSDataReply, Sector: ask.Sector, BlockID: wire.IDSyncer, DataLen: ask.Size})
+	r.d().metaError()
+	if r.step(Event{Kind: EvTick}); r.d().disk != state.Diskless {
+		t.Fatalf("the disk is %v, want Diskless", r.d().disk)
+	}
+	r.command(Command{Kind: CmdDisconnect, Peer: rigPeer, Force: true})
+	r.step(Event{Kind: EvConnDown})
+	r.attach()
+	r.p().setOutOfSync(0, 8)
+	r.holdDisk = func(io DiskIO) bool { return io.Op == OpFlush }
+	before := r.d().status().BMWrites
+	if r.command(Command{Kind: CmdDetach, Force: true}); r.d().status().BMWrites == before {
+		t.Error("the bitmap waits for a flush")
+	}
+}

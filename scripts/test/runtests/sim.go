@@ -12,9 +12,9 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "c0be0af19045a3e5"
+	livesDigest   = "f87fe8b0f5d44748"
 	lives9Digest  = "19376af880fb129c"
-	clusterDigest = "00a20d0f9b7c4a09"
+	clusterDigest = "96aff8bc7a71f26f"
 	aimedDigest   = "9d44e1c89c2a1be0"
 	v08Digest     = "1c25a3b13a59e642"
 	kernelsDigest = "ed0c2002f5b1de9a"
