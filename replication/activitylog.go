@@ -2,17 +2,18 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file has the activity log's part in a write: which extents the write needs, when it waits for a
-// transaction, and how the log is replaced while no write uses it. metaqueue.go writes the transactions to
+// transaction, and how the log is replaced while no write uses it. The store writes the transactions to
 // the disk.
 
 // hasLog reports whether writes go to a local disk. Its meta data must then account for them after a crash,
 // by the activity log or, under al-updates no, by a full resync.
-func (d *Device) hasLog() bool { return d.al != nil && d.disk >= state.Inconsistent }
+func (d *Device) hasLog() bool { return d.store.IsOpen() && d.disk >= state.Inconsistent }
 
 func (d *Device) needsAL() bool { return d.hasLog() && d.conf.ALUpdates }
 
@@ -20,7 +21,7 @@ func (d *Device) needsAL() bool { return d.hasLog() && d.conf.ALUpdates }
 // not yet ask for a full resync after a crash. With the log in use, the transaction waits for the superblock
 // instead.
 func (d *Device) awaitsLogFlags() bool {
-	return !d.conf.ALUpdates && d.hasLog() && !d.meta.logFlagsAreStored()
+	return !d.conf.ALUpdates && d.hasLog() && !d.store.HasStoredLogFlags()
 }
 
 // beginAL takes references on the extents of a write, and submits the write or queues it for its transaction.
@@ -29,7 +30,7 @@ func (d *Device) beginAL(r *Request) bool {
 	first, last := unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1)
 	st, ticket := actlog.Full, actlog.Ticket(0)
 	if d.place.writers == 0 || d.leavesRoomForOtherPrimary(int(last-first)+1) {
-		st, ticket = d.al.Begin(first, last)
+		st, ticket = d.store.BeginWrite(first, last)
 	}
 	switch st {
 	case actlog.Hot:
@@ -38,12 +39,10 @@ func (d *Device) beginAL(r *Request) bool {
 	case actlog.Cold:
 		r.inAL, r.ticket = true, ticket
 		d.alWait.push(d.c, r)
-		d.meta.al = true
 	case actlog.Full:
 		d.active.Remove(r.iv)
 		r.active = false
 		d.c.endEpochForRoom()
-		d.meta.al = d.meta.al || d.al.Pending() > 0
 		return false
 	}
 	return true
@@ -53,12 +52,12 @@ func (d *Device) beginAL(r *Request) bool {
 // hold their extents until the other Primary has done them. If both Primaries filled their activity logs with their own
 // writes, each would wait for the other.
 func (d *Device) leavesRoomForOtherPrimary(extents int) bool {
-	return d.al.Used()+extents <= d.al.Slots()/2 || d.ownRequestsDone()
+	return d.store.ExtentsHeld()+extents <= d.store.LogSlots()/2 || d.ownRequestsDone()
 }
 
 // alCommitted submits the requests whose extents have now reached the log on disk.
 func (d *Device) alCommitted() {
-	durable := d.al.Durable()
+	durable := d.store.Logged()
 	d.alWait.filter(d.c, func(r *Request) bool {
 		if r.ticket > durable {
 			return true
@@ -73,45 +72,33 @@ func (d *Device) alCommitted() {
 // Below protocol level 110, a Secondary does this only for the writes of a diskless Primary.
 func (d *Device) peerAL(r *peerReq) bool {
 	if r.inAL {
-		return r.ticket <= d.al.Durable()
+		return r.ticket <= d.store.Logged()
 	}
 	if d.logClosedToPeers() {
 		d.freeLog() // Earlier writes would otherwise keep their extents until the epoch of this write has ended.
 		return false
 	}
-	if !d.meta.logFlagsAreStored() { // The superblock on disk does not yet make an attach after a crash read the log.
+	if !d.store.HasStoredLogFlags() { // The superblock on disk does not yet make an attach after a crash read the log.
 		return false
 	}
 	if !d.conf.ALUpdates {
 		return true
 	}
-	st, ticket := d.al.Begin(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
+	st, ticket := d.store.BeginWrite(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
 	if st == actlog.Full {
 		d.freeLog()
-		d.meta.al = d.meta.al || d.al.Pending() > 0
 		return false
 	}
 	r.inAL, r.ticket = true, ticket
 	if st == actlog.Cold {
-		d.meta.al = true
 		return false
 	}
 	return true
 }
 
-// newLog gives the volume an activity log without extents.
-func (d *Device) newLog() {
-	slots := d.logSlots()
-	d.al = actlog.New(slots, d.super.Ring)
-	d.super.ALExtents = uint32(slots)
-	if d.meta.pages != nil {
-		d.meta.dirty = true
-	}
-}
-
 // logIdle reports whether no request holds an extent. Without a disk it is always true.
 func (d *Device) logIdle() bool {
-	return d.bm == nil || d.ownRequestsDone() && d.al.Idle()
+	return !d.store.IsOpen() || d.ownRequestsDone() && d.store.IsLogIdle()
 }
 
 // ownRequestsDone reports whether no request of this node's applications is past the door.
@@ -121,46 +108,35 @@ func (d *Device) ownRequestsDone() bool { return d.inLog == 0 && d.alWait.empty(
 // being replaced. They go on until our own requests are done: another Primary may be replacing
 // its log at the same time, and each node would wait for the other to take its writes.
 func (d *Device) logClosedToPeers() bool {
-	return (d.moving || d.changingLog) && d.ownRequestsDone()
+	return d.store.IsLogChanging() && d.ownRequestsDone()
 }
 
-func (c *DiskConf) logOptions() logOptions { return logOptions{c.ALExtents, c.ALGrowsTo, c.ALUpdates} }
-
-func (c *DiskConf) setLogOptions(o logOptions) {
-	c.ALExtents, c.ALGrowsTo, c.ALUpdates = o.extents, o.growsTo, o.updates
+func (c *DiskConf) logOptions() store.LogOptions {
+	return store.LogOptions{Extents: c.ALExtents, GrowsTo: c.ALGrowsTo, Updates: c.ALUpdates}
 }
 
-// changeLog replaces the activity log by an empty one with other options. Mirrors
-// drbd_check_al_size.
-//
-// After a crash the old log would have stood for bits that are in memory only, and for data in a
-// volatile cache; under al-updates no, a full resync would have. So the bitmap is written and the
-// data are flushed first, and no write of ours or of a peer's may start between that and the
-// change. The first transaction of the new log, or the superblock, makes the bitmap stable. That
-// transaction goes on counting where the old log ends, which would otherwise be taken for the
-// newer one.
-func (d *Device) changeLog(to logOptions) {
-	d.nextLog = to
-	if d.changingLog || to == d.conf.logOptions() {
+func (c *DiskConf) setLogOptions(o store.LogOptions) {
+	c.ALExtents, c.ALGrowsTo, c.ALUpdates = o.Extents, o.GrowsTo, o.Updates
+}
+
+// changeLog replaces the activity log by an empty one with other options. No write of ours or of a peer's starts
+// meanwhile.
+func (d *Device) changeLog(to store.LogOptions) {
+	s := d.store
+	if !s.WantLog(to, d.conf.logOptions()) {
 		return
 	}
-	d.changingLog = true
 	d.freeze(d.logIdle, func(thaw func()) {
 		if !d.conf.ALUpdates {
 			d.markUnloggedWrites()
 		}
-		d.meta.writeBitmap(nil)
-		d.meta.syncData(func(ok bool) {
-			d.changingLog = false
+		s.SaveLog(func(ok bool, wanted store.LogOptions) {
 			thaw()
-			if !ok || d.bm == nil || d.disk <= state.Failed {
-				return
+			if ok && d.disk > state.Failed {
+				d.conf.setLogOptions(wanted)
+				s.ReplaceLog(d.logExtents())
+				d.updateFlags()
 			}
-			number := d.al.Number()
-			d.conf.setLogOptions(d.nextLog)
-			d.newLog()
-			d.al.ContinueAt(number)
-			d.updateFlags()
 		})
 	})
 }
@@ -197,27 +173,24 @@ func (d *Device) markUnloggedWrites() {
 // on-disk activity log of the usual 32 KiB can hold. These 25.1 GiB take a resync 51 seconds at 500 MiB/s.
 const AutomaticALExtents = 7 * actlog.ContextEntries
 
-// minLogSlots is the smallest log. Only tests go below the range of al-extents.
-const minLogSlots = 7
-
 // extentsOf returns how many extents a volume of that size has.
 func extentsOf(size unit.Sector) unit.Extent {
 	return unit.ExtentOf(size + unit.SectorsPerExtent - 1)
 }
 
-// logSlots returns the size of a new activity log.
-func (d *Device) logSlots() int {
-	byVolume := min(uint32(extentsOf(d.maxSize)), d.conf.ALGrowsTo)
-	return max(min(int(max(d.conf.ALExtents, byVolume)), d.super.Ring.SlotLimit()), minLogSlots)
+// logExtents returns how many extents a new activity log should have.
+func (d *Device) logExtents() uint32 {
+	return max(d.conf.ALExtents, min(uint32(extentsOf(d.maxSize)), d.conf.ALGrowsTo))
 }
 
-// markAhead adds neighbouring extents to the next activity-log transaction, before any write needs them. It does so
-// only for a log that was sized automatically. Otherwise random writes would take one transaction for each slot
-// until the log is full. markAhead begins only after the log has had one transaction for each hundred slots, so
+// logAheadTo returns the end of the extents that the next transaction may add before any write needs them, or 0. Only a
+// log that was sized automatically gets such extents. Otherwise random writes would take one transaction for each slot
+// until the log is full. That begins only after the log has had one transaction for each hundred slots, so
 // that a volume which is written to in few places keeps its short resync after a crash.
-func (d *Device) markAhead() {
+func (d *Device) logAheadTo() unit.Extent {
 	const slotsPerPlainTransaction = 100
-	if slots := d.al.Slots(); slots > int(d.conf.ALExtents) && d.conf.ALGrowsTo != 0 && int(d.al.Durable()) >= slots/slotsPerPlainTransaction {
-		d.al.MarkAhead(extentsOf(d.size))
+	if slots := d.store.LogSlots(); slots > int(d.conf.ALExtents) && d.conf.ALGrowsTo != 0 && int(d.store.Logged()) >= slots/slotsPerPlainTransaction {
+		return extentsOf(d.size)
 	}
+	return 0
 }

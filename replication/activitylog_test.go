@@ -17,17 +17,17 @@ func TestResizeLog(t *testing.T) {
 	conf.ALExtents = 67
 	r.command(Command{Kind: CmdDiskOpts, Disk: &conf})
 	r.request(OpWrite, 1, 64, 4096)
-	if al := int(r.d().super.ALExtents); al != int(r.disk.ALExtents) {
+	if al := r.d().store.LogSlots(); al != int(r.disk.ALExtents) {
 		t.Fatalf("%d slots while a write is in flight", al)
 	}
 	r.ackWrite()
-	number := r.d().al.Number()
+	number := r.logged
 	r.control(wire.Packet{Code: wire.PBarrierAck, Barrier: r.barrierOf(), SetSize: 1})
 	r.ackWrite()
 	if r.errnoOf(0) != 0 || r.errnoOf(1) != 0 {
 		t.Error("a write failed")
 	}
-	if d := r.d(); d.super.ALExtents != 67 || d.frozen != 0 || d.al.Number() != number+1 {
-		t.Errorf("%d slots, %d times frozen, transaction %d after %d", d.super.ALExtents, d.frozen, d.al.Number(), number)
+	if d := r.d(); d.store.LogSlots() != 67 || d.frozen != 0 || r.logged != number+1 {
+		t.Errorf("%d slots, %d times frozen, transaction %d after %d", d.store.LogSlots(), d.frozen, r.logged, number)
 	}
 }

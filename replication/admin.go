@@ -82,8 +82,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 	case CmdFlushFailed:
 		d.flushFailedBeforeAttach(cmd)
 	case CmdDetach:
-		if cmd.Attach != nil && d.bm != nil {
-			d.meta.pages = cmd.Attach.Pages
+		if cmd.Attach != nil && d.store.IsOpen() {
+			d.store.ReplacePages(cmd.Attach.Pages)
 		}
 		d.detachDisk(cmd)
 	case CmdInvalidate:
@@ -166,7 +166,7 @@ func (c *Core) connect(cmd *Command) {
 		return
 	}
 	for _, d := range c.vols {
-		if p := d.peers[n.idx]; d.bm != nil && p.slot < 0 && !p.conf.Client {
+		if p := d.peers[n.idx]; d.store.IsOpen() && p.slot < 0 && !p.conf.Client {
 			c.reply(cmd.ID, state.SSUnknownError, d.misfitReason())
 			return
 		}
@@ -192,7 +192,7 @@ func (c *Core) resumeIO(cmd *Command) {
 func (d *Device) diskOpts(cmd *Command) {
 	inUse := d.conf.logOptions()
 	d.conf = *cmd.Disk
-	if d.al != nil {
+	if d.store.IsOpen() {
 		d.conf.setLogOptions(inUse)
 		d.changeLog(cmd.Disk.logOptions())
 	}
@@ -209,8 +209,8 @@ func (d *Device) outdate(cmd *Command) {
 		c.request("outdate", func(s *resource.State) { d.of(s).Move(state.Outdated) })
 	}
 	isUnusable := d.disk == state.Outdated || d.disk == state.Inconsistent
-	if rv == state.SSSuccess || isUnusable && !d.meta.hasStored(stateFlags) {
-		d.meta.sync(c.replyWhenStored(cmd, rv))
+	if rv == state.SSSuccess || isUnusable && !d.store.HasStoredState() {
+		d.store.Sync(c.replyWhenStored(cmd, rv))
 		return
 	}
 	c.reply(cmd.ID, rv, "")
@@ -249,7 +249,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	}
 	if c.isCluster() && p != nil && cmd.ClearBitmap && d.unused() {
 		d.skipFirstSync(c.random())
-		d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
+		d.store.Sync(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
 	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
@@ -279,10 +279,10 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	}
 	for _, q := range d.peerDevices() {
 		if q != nil && q.slot >= 0 {
-			d.bm.ClearAll(q.slot)
+			d.store.UnmarkAll(q.slot)
 		}
 	}
-	d.meta.writeBitmap(func(ok bool) {
+	d.store.WriteBitmap(func(ok bool) {
 		if !ok || d.disk < state.Inconsistent {
 			c.reply(cmd.ID, state.SSNoLocalDisk, "the disk was lost while its bitmap was cleared: attach it, and repeat the command")
 			return
@@ -290,7 +290,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		if skip {
 			d.skipInitialSync(p)
 		}
-		d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
+		d.store.Sync(c.replyWhenStored(cmd, state.SSSuccess))
 	})
 }
 
@@ -309,7 +309,7 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 	if len(equal) == 0 {
 		return
 	}
-	d.meta.dirty = true
+	d.store.GenerationsChanged()
 	d.c.request("cleared bitmap UUID", func(s *resource.State) {
 		d.of(s).Move(state.UpToDate)
 		for _, p := range equal {
@@ -343,7 +343,7 @@ func (d *Device) forceResync(cmd *Command) {
 	} else {
 		d.newCurrent(c.random(), d.fullSyncToPeers)
 	}
-	d.meta.sync(c.replyWhenStored(cmd, state.SSSuccess))
+	d.store.Sync(c.replyWhenStored(cmd, state.SSSuccess))
 }
 
 // holdResyncs pauses all resyncs of the volume for the given reason if cmd.Force is set, and removes that

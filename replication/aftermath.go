@@ -43,7 +43,7 @@ func (ch *change) toward(dev, conn int) *peerDeviceChange {
 
 func (p *PeerDevice) after(m *peerDeviceChange) {
 	if !p.isInSync() {
-		p.dev.findings.Parted(int(p.conn.peer))
+		p.dev.store.Findings().Parted(int(p.conn.peer))
 	}
 	p.afterByRegime(m)
 	n := p.conn
@@ -82,7 +82,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		p.beginGenerationForDisklessPrimary(true)
 	}
 	if m.wasConn.Role == state.Primary && m.conn.Role == state.Secondary && d.attached() {
-		d.meta.writeBitmap(nil) // The peer was demoted.
+		d.store.WriteBitmap(nil) // The peer was demoted.
 	}
 	if (m.was.Pause^m.is.Pause)&^resource.PausePeer != 0 && n.usable() && p.established() {
 		p.sendState()

@@ -11,10 +11,9 @@ import (
 // all slots of the activity log taken by extents that nobody uses.
 func apart(t *testing.T) *rig {
 	r := newRig(t)
-	r.volatile = true
+	r.volatile, r.metaApart = true, true
 	r.pair()
 	r.promote()
-	r.d().layout.Superblock, r.d().layout.AL = 0, pageSize
 	for i := range uint16(7) {
 		r.request(OpWrite, i, unit.Extent(i).Sector(), 4096)
 		ack := *r.last(wire.PData)
@@ -58,7 +57,7 @@ func TestFailedFlushEvictsNothing(t *testing.T) {
 	r.endDisk(flush, errIO)
 	r.step(Event{Kind: EvTick})
 	for _, m := range r.metas {
-		if m.Off >= r.d().layout.AL && m.Off < r.d().layout.AL+r.d().layout.ALBytes {
+		if m.Off >= r.d().store.Layout().AL && m.Off < r.d().store.Layout().AL+r.d().store.Layout().ALBytes {
 			t.Fatal("the activity log forgot an extent that could not be flushed")
 		}
 	}

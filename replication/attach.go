@@ -3,9 +3,9 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
@@ -52,7 +52,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		return
 	}
 	d.adoptMetaData(a)
-	first := d.beginFirstDay()
+	first := d.store.BeginFirstDay(d.configuredNodes())
 	d.assignSlots()
 	d.takeGenerations()
 	text := d.misfitReason()
@@ -60,15 +60,15 @@ func (d *Device) adoptDisk(cmd *Command) {
 		text = d.splitBrainReason()
 	}
 	if text != "" {
-		d.bm, d.al = nil, nil
+		d.store.Close()
 		d.ids.Detach()
 		d.exposePeer()
 		refuse(text)
 		return
 	}
 	size := d.newSize(d.userSize, false) // It depends on the size that applications see so far.
-	d.size, d.place.sizesTold = d.super.EffectiveSize, true
-	if d.changeSize(size, first || d.staysClear()) == sizeGrew {
+	d.size, d.place.sizesTold = d.store.Size(), true
+	if d.changeSize(size, first || d.store.MayStayClear()) == sizeGrew {
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				p.grew = true
@@ -82,7 +82,8 @@ func (d *Device) adoptDisk(cmd *Command) {
 		// We know that newer data exist. The disk is Outdated at once, because the handshake may never come.
 		d.negotiated = min(d.negotiated, state.Outdated)
 	}
-	d.meta.dirty, d.client = true, false
+	d.client = false
+	d.store.GenerationsChanged()
 	c.considerCluster()
 	if c.isCluster() {
 		d.attachedInCluster()
@@ -90,7 +91,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 	c.request("attach", d.leaveAttaching)
 	d.restartHandshake()
 	d.attachBesideKernels()
-	d.meta.sync(func(ok bool) {
+	d.store.Sync(func(ok bool) {
 		if !ok { // The shell must not close the disk before its I/O has ended, so the reply waits for Diskless.
 			c.when(func() bool { return d.disk == state.Diskless }, func() {
 				c.reply(cmd.ID, state.SSUnknownError, "the meta data could not be written")
@@ -122,13 +123,6 @@ func (p *PeerDevice) noteLastGoodPeer(m *peerDeviceChange) {
 	} else if said, ok := d.ids.Heard(int(p.conn.peer)); ok && m.was.Disk == state.UpToDate && m.is.Disk != state.UpToDate {
 		d.lastGoodPeer = said.Gen
 	}
-}
-
-// staysClear reports whether the bitmap of a new disk begins without a set bit. DRBD sets them all at
-// the first attach, which means writing gigabytes for a large volume. No data depend on those bits:
-// the first resync of a disk that was just created is a full one, and sets all bits itself.
-func (d *Device) staysClear() bool {
-	return d.super.EffectiveSize == 0 && uuid.Same(d.super.CurrentUUID, uuid.JustCreated) && d.bm.GrowsIntoZeroes()
 }
 
 // restartHandshake connects anew if a disk was attached in the middle of a pair's handshake. The peer
@@ -196,7 +190,7 @@ func (d *Device) splitBrainReason() string {
 	}
 	in := p.handshakeInput(p.disk, p.conn.role)
 	in.Self.Announced, in.Self.Disk, in.Attaching = p.announced(p.discardFlag()), state.Consistent, true
-	if d.super.Flags&md.Consistent == 0 {
+	if d.store.Flags()&md.Consistent == 0 {
 		in.Self.Disk = state.Inconsistent
 	}
 	in.Peer.Announced, _ = d.ids.Heard(int(p.conn.peer))
@@ -281,35 +275,28 @@ func (d *Device) lacksShownData() bool {
 
 // adoptMetaData adopts the disk and the meta data that the shell has handed over.
 func (d *Device) adoptMetaData(a *Attach) {
-	d.super, d.layout, d.bm = a.Super, a.Layout, a.Bitmap
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
-	d.spare, d.savedShortages = a.Spare, 0
 	d.userSize = a.Conf.DiskSize
 	d.forgetWritesInLostCache()
-	d.failing, d.errors, d.cache.failed = false, 0, false
+	d.failing, d.errors, d.cache.failed, d.tallyNews = false, 0, false, tallyNews{}
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
-	d.evict, d.unflushed, d.cached = d.evict[:0], false, false
-	d.tally = ownTally{stored: a.Tally, latest: a.Tally, found: a.Tally.Count}
-	d.findings = findings.Load(a.Super.Findings[:])
-	d.findings.Truncate(a.Super.EffectiveSize)
-	d.meta.attach(a.Pages)
-	d.meta.stable, d.meta.stableGen = a.Super.Flags, a.Super.CurrentUUID
-	d.newLog()
+	d.store = store.Open(&store.Disk{Super: a.Super, Layout: a.Layout, Bitmap: a.Bitmap, Tally: a.Tally, Pages: a.Pages, Spare: a.Spare,
+		LogExtents: d.logExtents()}, d.store.Counts())
 }
 
 // takeGenerations loads the UUIDs from the meta data.
 func (d *Device) takeGenerations() {
-	s := &d.super
+	s := d.store.Table()
 	shown := d.ids.Exposed
 	d.returnedGeneration = 0
-	if shown != 0 && d.ids.MayExpose(s.CurrentUUID) && !d.wroteWithoutDisk {
-		d.returnedGeneration = s.CurrentUUID
+	if shown != 0 && d.ids.MayExpose(s.Current) && !d.wroteWithoutDisk {
+		d.returnedGeneration = s.Current
 	}
-	d.ids.Attach(s.CurrentUUID, [2]uint64{s.History[0], s.History[1]}, d.bitmapUUID, d.c.role == state.Primary)
+	d.ids.Attach(s.Current, [2]uint64{s.History[0], s.History[1]}, d.bitmapUUID, d.c.role == state.Primary)
 	if shown != 0 && (d.c.inUse() || d.wroteWithoutDisk && d.connectedPeer() != nil) {
 		d.ids.Expose(shown) // Applications keep their generation until the handshake or a resync has made the disk equal.
 	}
-	inUse := s.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0
+	inUse := d.store.Flags()&(md.PrimaryInd|md.CrashedPrimary) != 0
 	d.replayed = inUse && d.c.role == state.Primary && d.c.susp&SuspNoData != 0
 	d.crashed = inUse && !d.replayed
 }
@@ -317,7 +304,7 @@ func (d *Device) takeGenerations() {
 // crashedWithoutLog reports whether the activity log was off when a Primary crashed or lost this disk. An attach
 // then marks all blocks, and the superblock has to keep its flags until those bits are stored.
 func (d *Device) crashedWithoutLog() bool {
-	return (d.crashed || d.replayed) && d.super.Flags&md.ALDisabled != 0
+	return (d.crashed || d.replayed) && d.store.Flags()&md.ALDisabled != 0
 }
 
 // applyFullSync marks the whole volume dirty where the bitmap cannot be trusted: after an interrupted full
@@ -325,13 +312,13 @@ func (d *Device) crashedWithoutLog() bool {
 func (d *Device) applyFullSync() {
 	unlogged := d.crashedWithoutLog()
 	if unlogged && d.markAbsent(0, d.size) > 0 {
-		d.meta.writeBitmap(nil)
+		d.store.WriteBitmap(nil)
 	}
 	for _, p := range d.peerDevices() {
 		if p == nil || p.slot < 0 {
 			continue
 		}
-		if d.super.Peers[p.conn.peer].Flags&md.PeerFullSync != 0 || unlogged {
+		if d.store.OwesFullSync(int(p.conn.peer)) || unlogged {
 			p.fullSync(func(bool) {})
 		}
 	}
@@ -340,13 +327,13 @@ func (d *Device) applyFullSync() {
 // diskByFlags returns the states of our disk and of the peer's according to the meta data. The meta data
 // cannot show that a peer was fenced while we had no disk, so that is taken from the peer's present state.
 func (d *Device) diskByFlags() (mine, peers state.Disk) {
-	f := d.super.Flags
+	f := d.store.Flags()
 	peers = state.DUnknown
 	outdated, fencing := false, false
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			fenced := p.conn.state < state.Connected && p.disk >= state.Inconsistent && p.disk <= state.Outdated
-			outdated = outdated || fenced || d.super.Peers[p.conn.peer].Flags&md.PeerOutdated != 0
+			outdated = outdated || fenced || d.store.Excuses(int(p.conn.peer))
 			fencing = fencing || p.conn.net.Fencing != FPDontCare
 		}
 	}
@@ -386,16 +373,15 @@ func (d *Device) stampAttached() {
 
 // attachedInCluster sets up the cluster state of a volume from the meta data of a newly attached disk.
 func (d *Device) attachedInCluster() {
-	written := d.super.Flags&md.PrimaryInd != 0
-	d.crashed, d.place.knownCurrent, d.negPeer = d.super.Flags&md.CrashedPrimary != 0, true, state.DUnknown
+	written := d.store.Flags()&md.PrimaryInd != 0
+	d.crashed, d.place.knownCurrent, d.negPeer = d.store.Flags()&md.CrashedPrimary != 0, true, state.DUnknown
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			p.dirtyInSameGeneration = written && p.gen().Bitmap == 0
-			p.excused = !p.established() && (p.excused || d.super.Peers[p.conn.peer].Flags&md.PeerOutdated != 0)
+			p.excused = !p.established() && (p.excused || d.store.Excuses(int(p.conn.peer)))
 			d.place.knownCurrent = d.place.knownCurrent && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
 		}
 	}
-	d.meta.stableExcused = excusedIn(&d.super)
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			p.updateFlags() // Nothing else updates these flags while the disk is Negotiating.

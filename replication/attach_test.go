@@ -47,7 +47,7 @@ func TestAttachAppliesOwnLog(t *testing.T) {
 	r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
 	r.super = func(sb *md.Superblock) { sb.Flags |= md.PrimaryInd }
 	r.attach()
-	r.d().bm.Set(0, 0, 1024)
+	r.bm.Set(0, 0, 1024)
 	for range 2 {
 		r.up(wire.UUIDs{Current: rigUUID}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 	}
@@ -66,7 +66,7 @@ func TestAttachBothAppliesOwnLog(t *testing.T) {
 	r.data(peerState(state.Secondary, state.Diskless, uint8(state.Established)))
 	r.super = func(sb *md.Superblock) { sb.Flags |= md.PrimaryInd }
 	r.attach()
-	r.d().bm.Set(0, 0, 1024)
+	r.bm.Set(0, 0, 1024)
 	own := wire.UUIDs{Current: r.gen().Current}
 	r.data(wire.Packet{Code: wire.PUUIDs, UUIDs: &own})
 	r.data(peerState(state.Secondary, state.Negotiating, uint8(state.Established)))
@@ -128,7 +128,7 @@ func TestNoLocalReadBeforeBitmap(t *testing.T) {
 	r.super = func(sb *md.Superblock) { sb.Flags &^= md.Consistent }
 	r.start(ResOpts{})
 	r.attach()
-	r.d().bm.Set(0, 8, 16)
+	r.bm.Set(0, 8, 16)
 	r.connect(wire.UUIDs{Current: rigUUID + 0x100, Bitmap: rigUUID}, rigSectors, peerState(state.Primary, state.UpToDate, 8))
 	if r.p().repl != state.WFBitMapT || r.d().disk != state.Inconsistent || r.d().mayReadLocal(0, 8) {
 		t.Fatalf("%v, %v, may read %v", r.p().repl, r.d().disk, r.d().mayReadLocal(0, 8))
@@ -267,7 +267,7 @@ func TestPeersLogCounts(t *testing.T) {
 	r.data(peerState(state.Primary, state.Diskless, uint8(state.Established)))
 	early := false
 	r.holdDisk = func(io DiskIO) bool {
-		early = early || io.Op == OpWrite && r.d().meta.stable&md.PrimaryInd == 0
+		early = early || io.Op == OpWrite && r.storedFlags()&md.PrimaryInd == 0
 		return false
 	}
 	r.data(wire.Packet{Code: wire.PData, Sector: 0, DataLen: 4096, Seq: 1, Flags: wire.DPSendWriteAck, BlockID: 7})

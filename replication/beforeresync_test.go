@@ -63,7 +63,7 @@ func TestBeforeResync_TargetLosesConnection(t *testing.T) {
 	r := newRig(t)
 	r.holdBefore = true
 	r.toTarget(1)
-	if u := r.d().super.CurrentUUID; u != sync {
+	if u := r.d().store.Generation(); u != sync {
 		t.Errorf("generation %X on disk while the handler runs", u)
 	}
 	id := r.handlers[len(r.handlers)-1].ID

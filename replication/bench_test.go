@@ -204,7 +204,7 @@ func TestWriteAllocatesNothing(t *testing.T) {
 // either.
 func TestColdWriteAllocatesNothing(t *testing.T) {
 	a, _ := newTwins(t, DefaultNetConf(), true)
-	a.c.vols[0].newLog()
+	a.c.vols[0].store.ReplaceLog(a.c.vols[0].logExtents())
 	a.load(20000, 32, OpWrite, twinBits)
 	if n := testing.AllocsPerRun(10, func() { a.load(1000, 32, OpWrite, twinBits) }); n >= 1 {
 		t.Errorf("%v allocations for 1000 writes", n)

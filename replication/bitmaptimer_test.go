@@ -21,7 +21,7 @@ func TestBitmapExchangeStops(t *testing.T) {
 			peer = wire.UUIDs{Current: rigUUID}
 		}
 		r.attach()
-		r.d().bm.Set(0, 0, 5)
+		r.bm.Set(0, 0, 5)
 		r.connect(peer, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 		if want == state.WFSyncUUID {
 			r.bitmap()

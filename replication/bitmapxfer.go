@@ -54,7 +54,7 @@ func (p *PeerDevice) pumpBitmap() {
 	for i := 0; s.active && n.chunks < chunksInFlight; i++ {
 		mem := s.mem[i*wire.MaxPacket:][:0:wire.MaxPacket]
 		var k wire.Packet
-		if !s.codec.Next(&k, slotBits{p.dev.bm, p.slot}, mem[:0:n.level().BitmapChunk()]) {
+		if !s.codec.Next(&k, p.marks(), mem[:0:n.level().BitmapChunk()]) {
 			then := s.then
 			*s = bitmapSender{}
 			n.c.markRulesDue()
@@ -81,7 +81,7 @@ func (c *Core) chunkSent(conn ConnIndex) {
 		return // The buffers of a batch are reused only when the whole batch has been sent.
 	}
 	n.eachPeerDevice(func(p *PeerDevice) {
-		if p.send.active && n.usable() && p.dev.bm != nil {
+		if p.send.active && n.usable() && p.dev.store.IsOpen() {
 			p.pumpBitmap()
 		}
 	})
@@ -90,13 +90,13 @@ func (c *Core) chunkSent(conn ConnIndex) {
 // onBitmap merges a packet of the peer's bitmap into ours. Mirrors receive_bitmap.
 func (c *Core) onBitmap(n *Connection, p *PeerDevice, ev *Event) error {
 	d := p.dev
-	if d.bm == nil || p.slot < 0 || d.disk <= state.Failed && c.isCluster() {
+	if !d.store.IsOpen() || p.slot < 0 || d.disk <= state.Failed && c.isCluster() {
 		return nil // The loss of our disk has ended the exchange, and this may be the rest of a bitmap.
 	}
 	if !p.recv.active {
 		p.recv = bitmapReceiver{active: true, codec: wire.NewBitmapReceiver(d.bits(), n.level())}
 	}
-	done, err := p.recv.codec.Take(ev.Packet, slotBits{d.bm, p.slot})
+	done, err := p.recv.codec.Take(ev.Packet, slotBits{d.store, p.slot})
 	if err != nil {
 		return err
 	}

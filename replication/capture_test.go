@@ -363,8 +363,8 @@ func (r *replay) end() {
 			r.t.Errorf("%d packets on the %v stream, the kernel sent %d", len(sent), s, want)
 		}
 	}
-	if len(r.want) < 15 || r.p().repl != state.Established || r.d().disk != state.UpToDate || r.p().disk != state.UpToDate || r.d().bm.Weight(0) != 0 {
-		r.t.Errorf("after %d packets: %v, disk %v, peer's %v, %d bits dirty", len(r.want), r.p().repl, r.d().disk, r.p().disk, r.d().bm.Weight(0))
+	if len(r.want) < 15 || r.p().repl != state.Established || r.d().disk != state.UpToDate || r.p().disk != state.UpToDate || r.p().weight() != 0 {
+		r.t.Errorf("after %d packets: %v, disk %v, peer's %v, %d bits dirty", len(r.want), r.p().repl, r.d().disk, r.p().disk, r.p().weight())
 	}
 }
 

@@ -100,15 +100,14 @@ func (p *PeerDevice) sendOffer() {
 	if p.conn.sendsStandings() {
 		p.offeredAt = d.c.now
 	}
-	written := d.everWritten()
 	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
-		HasSpareSlot: written >= 0, Resumes: p.resumesFirstResync()}
+		HasSpareSlot: d.store.KnowsWrittenBlocks(), Resumes: p.resumesFirstResync()}
 	p.hasOfferedAll = target.IsFirstDay
 	switch target.Lacks(d.ids.Current(), p.gen().Bitmap) {
 	case cluster.MarkedBlocks:
 		p.startBitmap()
 	case cluster.WrittenBlocks:
-		d.addSlot(written, p.slot)
+		d.store.MarkWrittenBlocks(p.slot)
 		p.startBitmap()
 	case cluster.AllBlocks:
 		moves := p.replChanges
@@ -330,8 +329,8 @@ func (p *PeerDevice) endResyncIfCaughtUp() {
 	}
 	s.finishing = true
 	moves, got := p.replChanges, s.written
-	d.meta.writeBitmap(nil)
-	d.meta.syncData(func(ok bool) {
+	d.store.WriteBitmap(nil)
+	d.store.FlushData(func(ok bool) {
 		s.finishing = false
 		if ok && p.replChanges == moves && s.written == got && p.caughtUp() {
 			p.finishTargetInCluster()

@@ -25,7 +25,7 @@ func (r *rig) starve(bits unit.Bit) {
 	for page := range b.Pages() {
 		b.MarkClean(page)
 	}
-	r.d().bm = b
+	*r.bm = *b
 }
 
 // A write between two coarsely marked blocks finds its bit set. The peer does not have that bit.
@@ -90,7 +90,7 @@ func TestCoarseMarksAreSavedBeforeAResyncWrites(t *testing.T) {
 		t.Fatal("the block may be written while its bit is in memory only")
 	}
 	r.step(Event{Kind: EvTick})
-	if d.bm.DirtySet(0) || !r.p().thirdBitsAreStored(block) {
+	if r.bm.DirtySet(0) || !r.p().thirdBitsAreStored(block) {
 		t.Error("the bit was not saved, or the block still waits")
 	}
 }

@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -154,9 +155,7 @@ type Attach struct {
 }
 
 // MetaPages is how many 4 KiB pages Attach.Pages needs.
-const MetaPages = 2 + bitmapPagesInFlight
-
-const bitmapPagesInFlight = 16
+const MetaPages = store.Pages
 
 // Capacity is what an attached backing device offers now, after it has grown or when its meta data are to get
 // another activity log.

@@ -42,8 +42,8 @@ func (p *PeerDevice) mayPullAhead() bool {
 }
 
 func (p *PeerDevice) congested() bool {
-	net, al := &p.conn.net, p.dev.al
-	return net.CongFill != 0 && p.inFlight >= net.CongFill || al != nil && al.Used() >= int(net.CongExtents)
+	net, s := &p.conn.net, p.dev.store
+	return net.CongFill != 0 && p.inFlight >= net.CongFill || s.IsOpen() && s.ExtentsHeld() >= int(net.CongExtents)
 }
 
 // servesNoResync reports whether the peer's resync requests have to wait. If a resync block were on its way

@@ -54,7 +54,7 @@ func (p *PeerDevice) yieldsToCrashedPrimary() bool {
 		return false
 	}
 	d.ids.DropBitmap(int(n.peer))
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 	n.fail(state.NetworkFailure, "the peer has crashed as Primary and is to be the source: connecting anew")
 	return true
 }

@@ -3,14 +3,11 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/actlog"
-	"github.com/urbd/urbd/replication/bitmap"
-	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/internal/twopc"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -27,33 +24,21 @@ type Device struct {
 	conf DiskConf
 	mark uint8 // The volume's bit in a received epoch's set of written volumes. With more than 64 volumes, some share a bit.
 
-	// These describe the attached disk. bm and al are nil without one.
-	super   md.Superblock
-	layout  md.Layout
-	bm      *bitmap.Bitmap
-	spare   []uint64 // Memory for a larger bitmap.
-	al      *actlog.Log
+	// These describe the attached disk.
+	store   *store.Store // Its meta data. Without a disk the store is closed, and never nil.
 	limits  QueueLimits
 	maxSize unit.Sector // The size that the backing device offers (m_size).
 	pinned  unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.
 	stuck   bool        // InUse was set in the shell's answer to the resize under vote: the device cannot grow.
 	block   uint32      // The logical block size of the block device, or 0 if it is not known.
-	moving  bool        // The meta data are being moved to another place.
 	wanted  *resizing   // A resize that a command waits for.
 	sizing  sizing9
 	dropped twopc.Resize // The last resize by transaction, if it was aborted on this node.
 
 	growingCopies nodes.Set // The peers that are Inconsistent, or about to be, only because the volume grows.
-	meta          metaQueue
-	alBlock       uint64   // The block of the on-disk ring that the transaction in flight goes to.
-	evict         []int32  // The bitmap pages that must be written before that transaction.
-	genPeer       int      // While no peer is configured, the node whose entry in the superblock has the bitmap UUID; else -1.
-	foldTarget    *Request // The request that represents the folded writes of the open epoch, or is going to.
-	local         uint32   // How many data I/Os are in flight on the backing device.
-
-	changingLog bool       // al-extents or al-updates is about to change.
-	nextLog     logOptions // The values that disk-options last gave those two options.
-	loggedAgain bool       // A Primary has used the activity log since we began to clear PRIMARY_IND.
+	genPeer       int       // While no peer is configured, the node whose entry in the superblock has the bitmap UUID; else -1.
+	foldTarget    *Request  // The request that represents the folded writes of the open epoch, or is going to.
+	local         uint32    // How many data I/Os are in flight on the backing device.
 
 	size             unit.Sector      // The present size of the replicated device, or 0 if it is not known.
 	userSize         unit.Sector      // The agreed value of the size option.
@@ -61,8 +46,6 @@ type Device struct {
 	grewFrom         unit.Sector      // The size before the volume last grew.
 	crashed          bool             // The in-memory CRASHED_PRIMARY flag.
 	replayed         bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
-	clearing         bool             // PRIMARY_IND is to be cleared as soon as the bitmap is on disk.
-	bitmapSafe       bool             // The bitmap is on disk at this moment.
 	newUUID          bool             // A new current UUID is due, but has been put off (NEW_CUR_UUID).
 	before           *beforePromotion // The volume's state before a promotion that can still be undone.
 	superHold        int              // How many superblock writes hold back the completion of writes that some replica lacks.
@@ -80,9 +63,7 @@ type Device struct {
 	returnedGeneration uint64     // The generation of our disk, if it came back without having missed an answered write.
 	negotiated         state.Disk // The state that a Negotiating disk has according to its meta data.
 	negPeer            state.Disk // The state of the peer's disk according to those meta data.
-	unflushed          bool       // A resync has written a block, or found one equal, since the last flush.
 	lapses             uint32     // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
-	cached             bool       // An application has written since the data were last flushed for the activity log.
 	quorate            bool       // The volume has quorum.
 	removedBy          nodes.Set  // The peers that have removed the volume, and have not been seen with it since.
 	formerClients      nodes.Set  // The nodes that were meant to have no disk when their connections were removed.
@@ -120,8 +101,7 @@ type Device struct {
 	// after a boot, and a resync passes it on. See lostcache.go.
 	cacheKept bool
 	unstable  unstableWrites
-	tally     ownTally
-	findings  findings.List // What verifies have found on the attached disk.
+	tallyNews tallyNews
 
 	lastRead ConnIndex // The peer that we last read from.
 	readAway bool      // For round-robin reading: the last read went to a peer.
@@ -130,65 +110,8 @@ type Device struct {
 	inLog         int    // How many requests are in the transfer log.
 	frozen        int    // While this is not 0, new requests wait, for example because the disk is about to change.
 	read, written uint64 // In sectors.
-	alWrites      uint64
-	bmWrites      uint64
 
-	savedShortages uint64 // The value that bm.Shortages returned at the last call of saveMarks.
 }
-
-// logOptions are the disk options that can change only while nobody writes.
-type logOptions struct {
-	extents uint32 // al-extents
-	growsTo uint32 // DiskConf.ALGrowsTo
-	updates bool   // al-updates
-}
-
-// metaQueue serialises the meta-data I/O of a volume, as DRBD's single meta-data buffer does. An activity-log
-// transaction allocates nothing.
-type metaQueue struct {
-	dev            *Device
-	pages          []byte
-	jobs           []metaJob
-	phase          metaPhase
-	cur            metaJob
-	left           int      // How many I/Os of this phase are in flight.
-	bad            bool     // An I/O of this job has failed.
-	al             bool     // An activity-log transaction is wanted.
-	dirty          bool     // The superblock in memory differs from the one on disk.
-	flags          md.Flags // The flags of the superblock that is being written.
-	stable         md.Flags // The flags of the superblock on disk.
-	next           int      // The next bitmap page, or block of a fresh activity log, to write.
-	inUse          [bitmapPagesInFlight]int32
-	gen, stableGen uint64 // The current UUID of the superblock being written, and of the one on disk.
-	staged         int    // How many bitmap pages are encoded and wait for a flush.
-
-	// These are the nodes excused from the vote by the superblock being written, and by the superblock on disk.
-	excused, stableExcused nodes.Set
-
-	move metaMove
-}
-
-// metaJob is one piece of meta-data work. The jobs of a volume run one after the other, and activity-log
-// transactions go before them.
-type metaJob struct {
-	kind metaPhase
-	then func(ok bool) // Called when the job has ended. It may be nil.
-}
-
-// metaPhase is what a meta-data job is waiting for.
-type metaPhase uint8
-
-const (
-	metaIdle     metaPhase = iota
-	metaALPages            // The bitmap pages of the extents that leave the activity log.
-	metaALBlock            // The block of the transaction itself.
-	metaSuper              // The superblock.
-	metaBitmap             // A batch of bitmap pages.
-	metaDataSync           // A flush of the data device.
-	metaTurn               // No I/O: the job's callback runs while the meta-data device is idle.
-	metaALInit             // A fresh activity log.
-	metaErase              // Zeroes over the superblock at the former place of the meta data.
-)
 
 // beforePromotion is the state of a volume before a promotion. It is kept so that the promotion can be undone if the
 // block devices cannot be made. A node that is promoted alone begins a generation, and force makes its disk UpToDate.
@@ -225,7 +148,7 @@ type resizing struct {
 func (d *Device) peerDevices() []*PeerDevice { return d.peers[:d.c.nconn] }
 
 // attached reports whether the volume has meta data that can be used.
-func (d *Device) attached() bool { return d.bm != nil && d.disk >= state.Negotiating }
+func (d *Device) attached() bool { return d.store.IsOpen() && d.disk >= state.Negotiating }
 
 // bits returns how many bits the volume's bitmap has.
 func (d *Device) bits() unit.Bit { return unit.BitsFor(d.size) }

@@ -157,7 +157,7 @@ func (c *Core) onConnDown(ev *Event) {
 	for _, d := range c.vols {
 		d.ids.Forget(int(n.peer))
 		if d.attached() {
-			d.meta.writeBitmap(nil)
+			d.store.WriteBitmap(nil)
 			n.storeStateAfterLoss(d)
 		}
 	}
@@ -196,10 +196,10 @@ func (c *Core) pauseAsReplacedPrimary() {
 func (n *Connection) storeStateAfterLoss(d *Device) {
 	owes := d.place.writers.Has(int(n.peer)) || !d.stateIsOnDisk()
 	if !owes || n.c.inUse() || !n.c.isCluster() {
-		d.meta.sync(nil)
+		d.store.Sync(nil)
 		return
 	}
-	d.meta.sync(n.holdReconnect())
+	d.store.Sync(n.holdReconnect())
 }
 
 // flushReceived makes the last writes of a lost peer stable before we connect to it again. The peer no longer waits
@@ -214,7 +214,7 @@ func (n *Connection) flushReceived() {
 			continue
 		}
 		release := n.holdReconnect()
-		n.c.when(func() bool { return n.orphans == 0 }, func() { d.meta.syncData(release) })
+		n.c.when(func() bool { return n.orphans == 0 }, func() { d.store.FlushData(release) })
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -27,7 +26,9 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	switch {
 	case errno == 0:
-		d.cached = d.cached || r.isWrite()
+		if r.isWrite() {
+			d.store.DataWritten()
+		}
 		c.modLocal(r, completedOK)
 	case r.op == OpRead:
 		c.modLocal(r, readCompletedWithError)
@@ -128,7 +129,7 @@ func (d *Device) ioError(lacks bool) {
 		return
 	}
 	if e.MarksInconsistent() {
-		d.super.Flags &^= md.Consistent | md.WasUpToDate
+		d.store.LacksData()
 		d.syncHeld(func(bool) {})
 	}
 	d.c.request("local I/O error", func(s *resource.State) { d.of(s).Move(state.Failed) })
@@ -254,10 +255,10 @@ func (d *Device) startDetach(cmd *Command) {
 
 // storeAndDetach writes the bitmap and the superblock, and then begins to detach.
 func (d *Device) storeAndDetach(cmd *Command, thaw func()) {
-	if d.bm != nil {
-		d.meta.writeBitmap(nil)
+	if d.store.IsOpen() {
+		d.store.WriteBitmap(nil)
 	}
-	d.meta.sync(func(bool) {
+	d.store.Sync(func(bool) {
 		defer thaw()
 		d.leaving = false
 		if d.disk > state.Failed && d.diskIsNeeded(cmd) { // The peer has lost its disk in the meantime.
@@ -302,12 +303,12 @@ func (d *Device) submitAfterLog(r *Request) {
 
 // finishFailing makes a failed disk Diskless once its last I/O has completed.
 func (d *Device) finishFailing() {
-	superblock := d.superHold > 0 && len(d.meta.jobs) > 0 // Requests are waiting for a superblock write.
-	if !d.failing || d.local > 0 || d.meta.phase != metaIdle || superblock || d.lastFlush() {
+	superblock := d.superHold > 0 && d.store.Jobs() > 0 // Requests are waiting for a superblock write.
+	if !d.failing || d.local > 0 || d.store.IsWriting() || superblock || d.lastFlush() {
 		return
 	}
 	d.failing = false
-	d.meta.abandon()
+	d.store.FailJobs()
 	c := d.c
 	// Requests that wait for their extents or their barrier acks hold references on the activity log, which
 	// goes away now.
@@ -323,7 +324,7 @@ func (d *Device) finishFailing() {
 		}
 	}
 	c.request("disk is gone", func(s *resource.State) { d.of(s).Move(state.Diskless) })
-	d.bm, d.al = nil, nil
+	d.store.Close()
 	d.ids.Detach()
 	d.exposePeer()
 	d.sendStates()

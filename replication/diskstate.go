@@ -53,7 +53,7 @@ func (d *Device) followWriters() {
 		rested(true)
 		return
 	}
-	d.meta.syncData(rested)
+	d.store.FlushData(rested)
 }
 
 // restsFrom reports whether all writes that came from the given nodes are done and no longer pending.
@@ -258,7 +258,7 @@ func (d *Device) seesAll() bool {
 // knowsOfUnconfiguredDisk reports whether a node that is not configured has a disk. v08 meta data do not remember such
 // a node. But there has to be one if the record names data that the only configured disk lacks.
 func (d *Device) knowsOfUnconfiguredDisk() bool {
-	if d.super.Version != md.V08 {
+	if d.store.Version() != md.V08 {
 		return len(d.unconfigured()) > 0
 	}
 	hasDisk := func(p *PeerDevice) bool { return p != nil && !p.client() }

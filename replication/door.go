@@ -94,7 +94,7 @@ func (d *Device) admit(r *Request) bool {
 		if d.awaitsLogFlags() || !d.roomForWrite(r) {
 			return false
 		}
-		if d.findings.IsWatching() && !d.endFindingsForWrite(r.sector, r.end()) {
+		if d.store.Findings().IsWatching() && !d.endFindingsForWrite(r.sector, r.end()) {
 			return false
 		}
 		r.iv = d.active.Add(r.sector, r.end(), interval.Write, r.idx)

@@ -170,7 +170,7 @@ func TestKeptWriteGoesToADiskAttachedSince(t *testing.T) {
 	if r.p().repl != state.WFBitMapT {
 		t.Fatalf("replication %v, disk %v", r.p().repl, r.d().disk)
 	}
-	r.d().bm.Set(0, 100, 200)
+	r.bm.Set(0, 100, 200)
 	r.bitmap()
 	r.data(wire.Packet{Code: wire.PSyncUUID, UUID: 0x2222222222222220})
 	r.step(Event{Kind: EvConnDown, Down: DownNetwork})

@@ -19,8 +19,8 @@ import (
 // noteFinding records a block that differs from the peer's.
 func (p *PeerDevice) noteFinding(from, end unit.Sector) {
 	d := p.dev
-	if d.bm != nil {
-		d.findings.Add(from, end, p.conn.node(), d.peersWithAllWrites(from, end, p))
+	if d.store.IsOpen() {
+		d.store.Findings().Add(from, end, p.conn.node(), d.peersWithAllWrites(from, end, p))
 		d.storeNewFindings()
 	}
 }
@@ -37,7 +37,7 @@ func (d *Device) peersWithAllWrites(from, end unit.Sector, verifier *PeerDevice)
 			continue
 		}
 		mayBeOnItsWay := q.contested(from, end) || q != verifier && d.c.inUse() && q.conn.net.Protocol != ProtocolC
-		isOwed := d.bm.Count(q.slot, unit.BitOf(from), unit.BitsFor(end)) > 0
+		isOwed := q.marks().Count(unit.BitOf(from), unit.BitsFor(end)) > 0
 		set |= q.conn.node().If(!mayBeOnItsWay && !isOwed)
 	}
 	return set
@@ -50,30 +50,21 @@ func (p *PeerDevice) isInSync() bool {
 
 // storeNewFindings has the superblock written, after the flush that newly kept blocks need.
 func (d *Device) storeNewFindings() {
-	if !d.findings.BeginFlush() {
-		d.meta.sync(nil)
+	if !d.store.Findings().BeginFlush() {
+		d.store.Sync(nil)
 		return
 	}
-	d.meta.syncData(func(ok bool) {
-		d.findings.EndFlush(ok)
+	d.store.FlushData(func(ok bool) {
+		d.store.Findings().EndFlush(ok)
 		if ok {
 			d.storeNewFindings()
 		}
 	})
 }
 
-// fillSuperWithFindings puts the findings into the superblock that is about to be written. If they have changed, the
-// tally grows (rule 35). An image from before could otherwise keep a block that has been written since, in an extent
-// that needed no transaction, and nobody would see that the disk was set back.
-func (d *Device) fillSuperWithFindings() {
-	was := d.super.Findings
-	d.findings.BeginStore(d.super.Findings.Room(d.super.Version))
-	d.tally.due = d.tally.due || d.super.Findings != was && d.tally.latest.Disk != 0
-}
-
 func (d *Device) storeFindingsIf(changed bool) {
 	if changed {
-		d.meta.sync(nil)
+		d.store.Sync(nil)
 	}
 }
 
@@ -100,11 +91,11 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 // onFound keeps a range in which two other disks differ.
 func (c *Core) onFound(_ *Connection, p *PeerDevice, ev *Event) error {
 	k, d := ev.Packet, p.dev
-	if d.bm == nil || d.inDevice(k.Sector, k.Size, wire.MaxTrimSize) != nil {
+	if !d.store.IsOpen() || d.inDevice(k.Sector, k.Size, wire.MaxTrimSize) != nil {
 		return nil // The packet may have crossed a detach or a resize.
 	}
 	end := k.Sector + unit.SectorsOf(uint64(k.Size))
-	d.findings.Add(k.Sector, end, 0, d.peersWithAllWrites(k.Sector, end, nil))
+	d.store.Findings().Add(k.Sector, end, 0, d.peersWithAllWrites(k.Sector, end, nil))
 	d.storeNewFindings()
 	return nil
 }
@@ -115,25 +106,25 @@ func (d *Device) endFindingsForWrite(from, end unit.Sector) bool {
 	if d.disk < state.Inconsistent {
 		return true
 	}
-	mayBegin, changed := d.findings.Write(from, end)
+	mayBegin, changed := d.store.Findings().Write(from, end)
 	d.storeFindingsIf(changed)
 	return mayBegin
 }
 
 // endFindings ends the findings with the peer in a range, because the two disks are equal there or are being made so.
 func (p *PeerDevice) endFindings(from, end unit.Sector) {
-	p.dev.storeFindingsIf(p.dev.findings.Equal(from, end, int(p.conn.peer)))
+	p.dev.storeFindingsIf(p.dev.store.Findings().Equal(from, end, int(p.conn.peer)))
 }
 
 // foundBlocks returns how many blocks differ from the peer's, and how many of them no resync owes.
 func (p *PeerDevice) foundBlocks() (all, unmarked uint64) {
 	d := p.dev
-	if !d.findings.IsWatching() || d.bm == nil || p.slot < 0 {
+	if !d.store.Findings().IsWatching() || !d.store.IsOpen() || p.slot < 0 {
 		return 0, 0
 	}
-	for first, end := range d.findings.Found(int(p.conn.peer)) {
+	for first, end := range d.store.Findings().Found(int(p.conn.peer)) {
 		all += uint64(end - first)
-		unmarked += uint64(end-first) - d.bm.Count(p.slot, first, end)
+		unmarked += uint64(end-first) - p.marks().Count(first, end)
 	}
 	return all, unmarked
 }
@@ -151,7 +142,7 @@ func (p *PeerDevice) hasExposedFindings() bool {
 		}
 		disks |= q.conn.node()
 	}
-	return !p.dev.conf.ALUpdates || p.dev.findings.IsExposed(int(p.conn.peer), disks)
+	return !p.dev.conf.ALUpdates || p.dev.store.Findings().IsExposed(int(p.conn.peer), disks)
 }
 
 // This part leaves kept blocks out of a resync. The target asks for such a block with the id idOfKept. If the source
@@ -162,14 +153,14 @@ const idOfKept = wire.IDSyncer - 2
 
 // keeps reports whether a range is to stay as it is in a resync with the peer.
 func (p *PeerDevice) keeps(from, end unit.Sector, asSource bool) bool {
-	list, peer := &p.dev.findings, int(p.conn.peer)
+	list, peer := p.dev.store.Findings(), int(p.conn.peer)
 	return list.IsWatching() && p.conn.keepsFindings() && !list.IsChosen(peer, asSource) && list.Keeps(from, end, peer)
 }
 
 // endBeforeKept shortens a resync request so that a kept block is asked for by itself. The source may keep only
 // some of the blocks that we keep.
 func (p *PeerDevice) endBeforeKept(first, end unit.Bit) unit.Bit {
-	list, peer := &p.dev.findings, int(p.conn.peer)
+	list, peer := p.dev.store.Findings(), int(p.conn.peer)
 	if !list.IsWatching() || !p.conn.keepsFindings() || list.IsChosen(peer, false) {
 		return end
 	}
@@ -207,7 +198,7 @@ func (c *Core) onRSKept(_ *Connection, p *PeerDevice, ev *Event) error {
 
 // choose has the next resync with the peer copy the findings, if it has this direction.
 func (p *PeerDevice) choose(asSource bool) {
-	p.dev.findings.Choose(int(p.conn.peer), asSource, !p.isInSync())
+	p.dev.store.Findings().Choose(int(p.conn.peer), asSource, !p.isInSync())
 }
 
 // markFindings makes a resync owe the blocks that differ from the peer's.
@@ -215,16 +206,16 @@ func (p *PeerDevice) markFindings() {
 	if all, _ := p.foundBlocks(); all == 0 {
 		return
 	}
-	for first, end := range p.dev.findings.Found(int(p.conn.peer)) {
-		p.dev.bm.MakeRoom()
+	for first, end := range p.dev.store.Findings().Found(int(p.conn.peer)) {
+		p.dev.store.MakeRoom()
 		p.setOutOfSync(first.Sector(), (end - first).Sector())
 	}
-	p.dev.meta.writeBitmap(nil)
+	p.dev.store.WriteBitmap(nil)
 }
 
 // markChosenFindings is called before our bitmap is sent. It adds the findings if the resync has the chosen direction.
 func (p *PeerDevice) markChosenFindings() {
-	if p.awaitsBitmap() && p.dev.findings.IsChosen(int(p.conn.peer), p.repl == state.WFBitMapS) {
+	if p.awaitsBitmap() && p.dev.store.Findings().IsChosen(int(p.conn.peer), p.repl == state.WFBitMapS) {
 		p.markFindings()
 	}
 }
@@ -234,11 +225,11 @@ func (p *PeerDevice) markChosenFindings() {
 func (p *PeerDevice) giveUpFindings(toward nodes.Set) {
 	p.markFindings()
 	var found []span
-	for first, end := range p.dev.findings.Found(int(p.conn.peer)) {
+	for first, end := range p.dev.store.Findings().Found(int(p.conn.peer)) {
 		found = append(found, span{first.Sector(), end.Sector()})
 	}
 	for _, s := range found {
-		p.dev.findings.Release(s.from, s.end, toward)
+		p.dev.store.Findings().Release(s.from, s.end, toward)
 	}
 }
 
@@ -283,6 +274,6 @@ type roles struct{ ours, peers state.Role }
 // expireChoice ends the choice of a direction when the disks are in sync again, so that no later resync uses it.
 func (p *PeerDevice) expireChoice() {
 	if p.isInSync() {
-		p.dev.findings.InSync(int(p.conn.peer))
+		p.dev.store.Findings().InSync(int(p.conn.peer))
 	}
 }

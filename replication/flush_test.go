@@ -11,7 +11,7 @@ import (
 func (r *rig) primaryTarget() {
 	r.start(ResOpts{})
 	r.attach()
-	r.d().bm.Set(0, 0, 8)
+	r.bm.Set(0, 0, 8)
 	r.connect(wire.UUIDs{Current: rigUUID + 0x100, Bitmap: rigUUID}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 	r.bitmap()
 	r.data(wire.Packet{Code: wire.PSyncUUID, UUID: 0x2222222222222220})

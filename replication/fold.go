@@ -45,7 +45,7 @@ func (p *PeerDevice) mayFold(r *Request) bool {
 	return r.done && r.op == OpWrite && r.epoch == d.c.epoch.number && r.inAL && r.local&localOK != 0 &&
 		r.net[p.conn.idx]&^ackedStable == netSent|netOK|expWriteAck|expBarrAck && p.conn.isUrbdPair() && p.conn.net.MaxEpochSize > foldEvery &&
 		p.repl == state.Established && p.disk == state.UpToDate && d.disk == state.UpToDate &&
-		d.mustFlush() && d.al.Used() <= d.al.Slots()/2
+		d.mustFlush() && d.store.ExtentsHeld() <= d.store.LogSlots()/2
 }
 
 // fold merges a write with the request that represents the folded writes of its epoch. The younger of the two
@@ -69,7 +69,7 @@ func (p *PeerDevice) fold(r *Request) {
 	older.folded, younger.folded, d.foldTarget = nil, f, younger
 	for e := unit.ExtentOf(older.sector); e <= unit.ExtentOf(older.end()-1); e++ {
 		if !f.blocks.Add(e, older.sector, older.sectors()) {
-			d.al.End(e, e)
+			d.store.EndWrite(e, e)
 		}
 	}
 	older.inAL = false
@@ -117,9 +117,9 @@ func (c *Core) endFolded(r *Request) {
 	if r.folded == nil {
 		return
 	}
-	if r.inAL && d.al != nil {
+	if r.inAL && d.store.IsOpen() {
 		for e := range r.folded.blocks.Extents() {
-			d.al.End(e, e)
+			d.store.EndWrite(e, e)
 		}
 	}
 	c.reqs.putFolded(r.folded)

@@ -3,8 +3,6 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/findings"
-	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/md"
@@ -23,10 +21,10 @@ func (c *Core) forgetPeer(cmd *Command) {
 	waits, code, text := 0, state.SSSuccess, ""
 	for _, d := range c.vols {
 		switch {
-		case d.client && d.bm == nil:
-		case d.bm == nil:
+		case d.client && !d.store.IsOpen():
+		case !d.store.IsOpen():
 			code, text = state.SSIsDiskless, fmt.Sprintf("volume %d has no disk attached: attach it, or use urbdmeta forget-peer", d.vol)
-		case d.super.Version != md.V09:
+		case d.store.Version() != md.V09:
 			code, text = state.SSNotSupported, fmt.Sprintf("volume %d has v08 meta data, which name no peers", d.vol)
 		default:
 			waits++
@@ -53,19 +51,17 @@ func (c *Core) forgetPeer(cmd *Command) {
 // slot must mark everything that was ever written.
 func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 	hadMarks := d.c.inUse() // A Primary may set bits in the node's slot at any moment.
-	if slot := d.super.Peers[node].BitmapIndex; slot >= 0 {
-		hadMarks = hadMarks || d.bm.Weight(int(slot)) > 0
-		d.releaseSlot(int(slot))
+	if slot := d.store.Peer(int(node)).BitmapIndex; slot >= 0 {
+		hadMarks = hadMarks || d.store.Marks(int(slot)).Weight() > 0
 	}
-	d.meta.writeBitmap(func(ok bool) {
+	d.store.PrepareToForget(int(node))
+	d.store.WriteBitmap(func(ok bool) {
 		if !ok || d.c.connOf(node) != nil {
 			then(false)
 			return
 		}
 		d.keepAncestorOf(node)
-		d.findings.Equal(0, findings.End, int(node))
-		d.findings.Release(0, findings.End, nodes.Of(int(node)))
-		d.super.Peers[node] = md.Peer{BitmapIndex: -1}
+		d.store.Forget(int(node))
 		if d.genPeer == int(node) {
 			d.genPeer = -1
 			d.partFromForgottenPeer(hadMarks)
@@ -76,7 +72,7 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 			}
 		}
 		d.countAbsent()
-		d.meta.sync(then)
+		d.store.Sync(then)
 	})
 }
 
@@ -113,6 +109,6 @@ func (d *Device) keepParentWithoutEntry() {
 
 // keepHistory copies only the history UUIDs of t into the volume. The current UUID and the bitmap UUIDs stay.
 func (d *Device) keepHistory(t *uuid9.Table) {
-	d.super.History = t.History
+	d.store.KeepAncestors(t)
 	d.ids.Take(d.ids.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.ids.Toward(peer).Bitmap })
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
@@ -200,25 +199,23 @@ func (d *Device) discardAll(then func(ok bool)) {
 }
 
 // markAllBlocks marks all of our disk as dirty toward the chosen peers, and toward all former peers. When the marks
-// are stored, it raises the disk's tally (see leapTally).
+// are stored, it raises the disk's tally.
 func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)) {
-	for node := range d.super.Peers {
-		if rec := &d.super.Peers[node]; rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) == nil {
-			rec.Flags |= md.PeerFullSync // The bits are set when the node is configured again.
+	s := d.store
+	for node := range md.MaxNodes {
+		if s.Peer(node).BitmapIndex >= 0 && d.c.connOf(uint8(node)) == nil {
+			s.OweFullSyncLater(node)
 		}
 	}
 	left, all := 1, true
-	d.tally.leaping = true
+	s.BeginLeap()
 	done := func(ok bool) {
 		all = all && ok
 		left--
 		if left > 0 {
 			return
 		}
-		d.tally.leaping = false
-		if all {
-			d.leapTally()
-		}
+		s.EndLeap(all, d.talliesSeen())
 		then(all)
 	}
 	for _, p := range d.peerDevices() {
@@ -227,29 +224,15 @@ func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)
 			p.fullSync(done)
 		}
 	}
-	d.meta.sync(done)
+	d.store.Sync(done)
 }
 
-// fullSync marks everything as dirty toward the peer, and writes the bitmap. A flag in the superblock is set
-// meanwhile, so that the next attach repeats this after a crash. Mirrors drbd_bmio_set_n_write.
+// fullSync marks everything as dirty toward the peer, and calls then when that is stable.
 func (p *PeerDevice) fullSync(then func(ok bool)) {
-	d := p.dev
 	if p.slot < 0 {
 		then(false)
 		return
 	}
-	rec := &d.super.Peers[p.conn.peer]
-	rec.Flags |= md.PeerFullSync
-	d.bm.SetAll(p.slot)
-	d.findings.Release(0, findings.End, p.conn.node()) // One of the disks may not be the one that was verified.
-	p.rs.again = p.rs.again || p.repl.Syncing()        // A running resync has passed some of these blocks.
-	d.meta.sync(nil)
-	d.meta.writeBitmap(func(ok bool) {
-		if !ok || d.bm == nil {
-			then(false)
-			return
-		}
-		rec.Flags &^= md.PeerFullSync
-		d.meta.sync(then)
-	})
+	p.rs.again = p.rs.again || p.repl.Syncing() // A running resync has passed some of these blocks.
+	p.dev.store.OweFullSync(int(p.conn.peer), p.slot, then)
 }

@@ -18,7 +18,7 @@ func (d *Device) newCurrent(next uint64, then func()) { d.newCurrentFor(d.lackin
 // newCurrentFor begins the generation next, which the nodes in lacking do not get. then, if not nil, is
 // called once the generation is stable.
 func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
-	if d.bm == nil {
+	if !d.store.IsOpen() {
 		return // Only a disk can have a generation.
 	}
 	d.newUUID = false
@@ -44,7 +44,7 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 // syncHeld writes the superblock. Until that is done, no write is completed that some replica lacks.
 func (d *Device) syncHeld(then func(ok bool)) {
 	d.superHold++
-	d.meta.sync(func(ok bool) {
+	d.store.Sync(func(ok bool) {
 		d.superHold--
 		if d.superHold == 0 {
 			d.seen = 0
@@ -81,7 +81,7 @@ func (d *Device) forgetAcks() {
 // a write which was in flight when I/O was suspended is still answered, and a peer that returns before I/O
 // is resumed must not pass for equal.
 func (d *Device) beginPostponedGeneration() {
-	if d.newUUID && d.bm != nil && d.peerHasOurs() && d.disk >= state.UpToDate {
+	if d.newUUID && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newUUID = false
 		d.newCurrentUUID(d.tellUUIDs)
 	}
@@ -138,7 +138,7 @@ func (p *PeerDevice) contactLost() {
 	lacking := d.lacking() | nodes.Of(int(p.conn.peer))
 	hasOurs := d.ids.Any(lacking, d.ids.HasOurs)
 	switch {
-	case !primary || d.bm == nil || d.disk < state.UpToDate:
+	case !primary || !d.store.IsOpen() || d.disk < state.UpToDate:
 	case d.c.suspended():
 		d.newUUID = d.newUUID || hasOurs
 		if p.established() && !p.disk.HasData() {
@@ -200,7 +200,7 @@ func (d *Device) promotedAlone() {
 	}
 	begun := func(g *uuid.Gen) bool { return lostdisk.IsPeers(g.Current, g.Bitmap) }
 	p := d.connectedPeer()
-	if d.bm == nil || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.ids.Any(d.lacking(), begun) {
+	if !d.store.IsOpen() || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.ids.Any(d.lacking(), begun) {
 		return
 	}
 	d.ids.SetCurrent(d.c.random(), true)
@@ -229,7 +229,7 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 func (p *PeerDevice) claimBitmap() {
 	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.isCluster() {
 		d.ids.Claim(int(p.conn.peer), d.c.random())
-		d.meta.sync(nil)
+		d.store.Sync(nil)
 	}
 }
 
@@ -252,8 +252,8 @@ func (c *Core) claimMissed() {
 // fullSyncLost preserves a full sync of the peer that never began, by giving its bits a bitmap UUID. The next
 // handshake then finds them.
 func (p *PeerDevice) fullSyncLost() {
-	if d := p.dev; d.bm != nil && !d.newUUID && p.gen().Bitmap == 0 {
+	if d := p.dev; d.store.IsOpen() && !d.newUUID && p.gen().Bitmap == 0 {
 		d.ids.StartSource(int(p.conn.peer), d.c.random())
-		d.meta.dirty = true
+		d.store.GenerationsChanged()
 	}
 }

@@ -92,7 +92,7 @@ func (d *Device) beginWhileWhole() {
 // stays due, because the administrator's generation has no witnesses.
 func (d *Device) storeGenerationOfAdmin(then func(ok bool)) {
 	c, gen, losses := d.c, d.ids.Exposed, d.c.cluster.losses
-	d.meta.sync(func(ok bool) {
+	d.store.Sync(func(ok bool) {
 		unseen := c.neighbour() == nil && c.cluster.losses == losses && d.ids.Exposed == gen
 		if ok && unseen && c.isCluster() && !c.countsVotes() && d.place.leads && d.place.stage == cluster.Idle {
 			d.newUUID = false

@@ -68,7 +68,7 @@ func (d *Device) owesGenerationForMarks() bool {
 // metaIdle reports whether the meta data on all disks match those in memory.
 func (c *Core) metaIdle() bool {
 	for _, d := range c.vols {
-		if d.bm != nil && (d.clearing || d.meta.dirty || d.meta.phase != metaIdle || len(d.meta.jobs) > 0) {
+		if !d.store.IsSettled() {
 			return false
 		}
 	}

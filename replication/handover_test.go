@@ -15,7 +15,7 @@ func TestHandOver(t *testing.T) {
 	r.pair()
 	r.promote()
 	r.request(OpWrite, 0, 0, 4096)
-	if r.d().meta.stable&md.PrimaryInd == 0 {
+	if r.storedFlags()&md.PrimaryInd == 0 {
 		t.Fatal("a Primary without PRIMARY_IND")
 	}
 	id := r.command(Command{Kind: CmdHandOver})
@@ -36,14 +36,14 @@ func TestHandOver(t *testing.T) {
 		r.endMeta(m)
 		r.step(Event{Kind: EvTick})
 	}
-	if r.replies[id] != state.SSSuccess || r.d().meta.stable&(md.PrimaryInd|md.CrashedPrimary) != 0 {
-		t.Errorf("%v, flags %#x", r.replies[id], r.d().meta.stable)
+	if r.replies[id] != state.SSSuccess || r.storedFlags()&(md.PrimaryInd|md.CrashedPrimary) != 0 {
+		t.Errorf("%v, flags %#x", r.replies[id], r.storedFlags())
 	}
 	if r.completed(1) || r.completed(2) || r.c.role != state.Primary {
 		t.Error("requests are answered after the hand-over, or the role changed")
 	}
 	r.step(Event{Kind: EvConnDown, Down: DownDropped, Why: "test"})
-	if r.completed(1) || r.completed(2) || len(r.metas) > 0 && r.d().super.Flags&md.PrimaryInd != 0 {
+	if r.completed(1) || r.completed(2) || len(r.metas) > 0 && r.d().store.Flags()&md.PrimaryInd != 0 {
 		t.Error("the loss of the connection lets requests in, or undoes it")
 	}
 	if id := r.command(Command{Kind: CmdSecondary}); r.replies[id] != state.SSInTransientState {
@@ -63,7 +63,7 @@ func TestHandOverOfSuspended(t *testing.T) {
 		t.Fatal("answered with a write in flight")
 	}
 	r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
-	if r.replies[id] != state.SSInTransientState || r.d().super.Flags&md.PrimaryInd == 0 {
-		t.Errorf("%v, flags %#x", r.replies[id], r.d().super.Flags)
+	if r.replies[id] != state.SSInTransientState || r.d().store.Flags()&md.PrimaryInd == 0 {
+		t.Errorf("%v, flags %#x", r.replies[id], r.d().store.Flags())
 	}
 }

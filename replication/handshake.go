@@ -95,12 +95,12 @@ func (c *Core) skipInitialSync(p *PeerDevice) {
 	d := p.dev
 	for _, q := range d.peerDevices() {
 		if q != nil && q.slot >= 0 {
-			d.bm.ClearAll(q.slot)
+			d.store.UnmarkAll(q.slot)
 		}
 	}
-	d.meta.writeBitmap(nil)
+	d.store.WriteBitmap(nil)
 	d.ids.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
-	d.meta.dirty = true
+	d.store.GenerationsChanged()
 	c.request("skipped initial sync", func(s *resource.State) {
 		d.of(s).Move(state.UpToDate)
 		p.of(s).Disk = state.UpToDate
@@ -138,7 +138,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		out = p.compare(&in)
 	}
 	if p.gen() != was {
-		d.meta.dirty = true
+		d.store.GenerationsChanged()
 	}
 	if out.OverChanges && out.Solved == uuid.SolvedNot && (out.Action == uuid.BecomeSource || out.Action == uuid.BecomeTarget) {
 		// DRBD would go on, and lose what the target wrote alone after it had missed the end of a resync.

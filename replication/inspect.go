@@ -39,7 +39,7 @@ func (c *Core) CheckIdle() error {
 		if d.ledger.rules.Storing() || d.ledger.rules.Awaited() != 0 {
 			bad("volume %d: votes are being stored", d.vol)
 		}
-		if d.al != nil && !d.al.Idle() {
+		if !d.store.IsLogIdle() {
 			bad("volume %d: the activity log is in use", d.vol)
 		}
 	}
@@ -108,11 +108,11 @@ func (d *Device) checkClusterRules() error {
 // it is not known yet whether both disks have its last write. It is for tests.
 func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) bool {
 	d, n := c.device(vol), c.connOf(peer)
-	if d == nil || d.bm == nil || n == nil || at >= d.size {
+	if d == nil || !d.store.IsOpen() || n == nil || at >= d.size {
 		return true
 	}
 	p := d.peers[n.idx]
-	if p == nil || p.slot < 0 || d.bm.Test(p.slot, unit.BitOf(at)) || d.contested(at, at+1, nil) {
+	if p == nil || p.slot < 0 || p.marks().Has(unit.BitOf(at)) || d.contested(at, at+1, nil) {
 		return true
 	}
 	return slices.ContainsFunc(c.reqs.reqs, func(r *Request) bool {
@@ -127,8 +127,8 @@ func (c *Core) DumpState() string {
 	fmt.Fprintf(&b, "  transfer log %d, free requests %d/%d, peer requests %d/%d, epoch %d+%d\n", c.tl.n, c.reqs.left(), c.reqs.most,
 		len(c.preqs.free), len(c.preqs.reqs), c.epoch.number, c.epoch.writes)
 	for _, d := range c.vols {
-		fmt.Fprintf(&b, "  volume %d: meta phase %d jobs %d left %d al %v, door %d alWait %d hold %d failing %v busy %d\n", d.vol, d.meta.phase,
-			len(d.meta.jobs), d.meta.left, d.meta.al, d.door.n, d.alWait.n, d.superHold, d.failing, d.active.Len())
+		fmt.Fprintf(&b, "  volume %d: %v, door %d alWait %d hold %d failing %v busy %d\n", d.vol, d.store,
+			d.door.n, d.alWait.n, d.superHold, d.failing, d.active.Len())
 		if d.takesPart() {
 			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.place.stage, d.ledger.verdict, d.ledger.rules.ReportTo(int(c.cfg.NodeID)))
 		}
@@ -171,7 +171,7 @@ type Backlog struct {
 func (c *Core) Backlog() Backlog {
 	b := Backlog{Waiters: len(c.waiters), Changes: len(c.wishes)}
 	for _, d := range c.vols {
-		b.Meta, b.Evict, b.Busy = max(b.Meta, len(d.meta.jobs)), max(b.Evict, len(d.evict)), max(b.Busy, d.active.Len())
+		b.Meta, b.Evict, b.Busy = max(b.Meta, d.store.Jobs()), max(b.Evict, d.store.PagesToEvict()), max(b.Busy, d.active.Len())
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				b.Early = max(b.Early, len(p.seqWait))

@@ -148,8 +148,8 @@ func TestErrorIsRecorded(t *testing.T) {
 				t.Errorf("%v: %v, answered too early: %v", op, r.d().disk, r.completed(tag))
 			}
 			r.release()
-			if e := r.errnoOf(tag); e != 0 || r.d().meta.stable&md.Consistent != 0 {
-				t.Errorf("%v: errno %d, flags on disk %x", op, e, r.d().meta.stable)
+			if e := r.errnoOf(tag); e != 0 || r.storedFlags()&md.Consistent != 0 {
+				t.Errorf("%v: errno %d, flags on disk %x", op, e, r.storedFlags())
 			}
 		}
 	}

@@ -267,11 +267,11 @@ const maxReportedExtents = 16
 // reportRemainingExtents clears and reports the extents that are still marked after a resync from us. The caller knows that
 // the target has all data. Bits can be left because the end of a resync may overtake its last acks.
 func (p *PeerDevice) reportRemainingExtents() {
-	bm, w := p.dev.bm, p.exchange()
+	s, w := p.dev.store, p.exchange()
 	for i, at := 0, unit.Bit(0); w.resyncServed && i < maxReportedExtents && p.weight() > 0; i++ {
-		at, _ = bm.FindNext(p.slot, at)
+		at = p.marks().NextSet(at)
 		e := unit.ExtentOf(at.Sector())
-		bm.Clear(p.slot, at, min(unit.BitOf((e+1).Sector()), bm.Bits()))
+		s.Unmark(p.slot, at, min(unit.BitOf((e+1).Sector()), s.Bits()))
 		p.tellExtent(e)
 	}
 	w.resyncServed = false
@@ -304,7 +304,7 @@ func (p *PeerDevice) tellExtent(e unit.Extent) {
 // clean reports whether we keep a bitmap for the peer and it has no bit set in the range.
 func (p *PeerDevice) clean(from, n unit.Sector) bool {
 	first, end := unit.Outward(from, n)
-	return p.slot >= 0 && p.dev.bm != nil && p.dev.bm.Count(p.slot, first, end) == 0
+	return p.slot >= 0 && p.dev.store.IsOpen() && p.marks().Count(first, end) == 0
 }
 
 // bitmapIsComplete reports whether our bitmap marks every block in which the peer's disk differs from ours.

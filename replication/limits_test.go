@@ -101,7 +101,7 @@ func TestWrite_PeerCannotTakeIt(t *testing.T) {
 			if len(r.done) != 1 || r.done[0].Errno != 0 || r.n().usable() {
 				t.Errorf("completed %v, connection %v", r.done, r.n().state)
 			}
-			if dirty := r.d().bm.Weight(0); dirty*4096 != uint64(c.bytes) {
+			if dirty := r.bm.Weight(0); dirty*4096 != uint64(c.bytes) {
 				t.Errorf("%d bits are dirty", dirty)
 			}
 		})

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -25,8 +27,9 @@ func TestLogSlots(t *testing.T) {
 		{"al-extents holds up to the ring's limit", 1024 * gib, actlog.DefaultRing, 65534, 0, 6433},
 	} {
 		d := &Device{maxSize: c.size, conf: DiskConf{ALExtents: c.extents, ALGrowsTo: c.growsTo}}
-		if d.super.Ring = c.ring; d.logSlots() != c.want {
-			t.Errorf("%s: %d slots, want %d", c.name, d.logSlots(), c.want)
+		disk := store.Disk{Super: md.Superblock{Ring: c.ring}, Pages: make([]byte, MetaPages*pageSize), LogExtents: d.logExtents()}
+		if slots := store.Open(&disk, store.Counts{}).LogSlots(); slots != c.want {
+			t.Errorf("%s: %d slots, want %d", c.name, slots, c.want)
 		}
 	}
 }

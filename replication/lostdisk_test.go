@@ -47,8 +47,8 @@ func TestGenerationBesideLostDisk(t *testing.T) {
 	if id := r.command(Command{Kind: CmdPrimary}); r.replies[id] != state.SSSuccess {
 		t.Fatalf("primary: %v", r.replies[id])
 	}
-	if g := r.gen(); g.Current|1 == lostdisk.Peers(rigUUID)|1 || g.Bitmap|1 != rigUUID|1 || r.d().super.CurrentUUID != g.Current {
-		t.Errorf("promoted alone: %v, on disk %016X", g, r.d().super.CurrentUUID)
+	if g := r.gen(); g.Current|1 == lostdisk.Peers(rigUUID)|1 || g.Bitmap|1 != rigUUID|1 || r.d().store.Generation() != g.Current {
+		t.Errorf("promoted alone: %v, on disk %016X", g, r.d().store.Generation())
 	}
 }
 

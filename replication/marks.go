@@ -4,8 +4,9 @@ import (
 	"iter"
 	"math/bits"
 
-	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -22,11 +23,11 @@ import (
 func (d *Device) countAbsent() {
 	var taken, free uint32
 	d.absent = 0
-	if d.bm == nil {
+	if !d.store.IsOpen() {
 		return
 	}
-	for i := range d.super.Peers {
-		switch r := &d.super.Peers[i]; {
+	for i := range md.MaxNodes {
+		switch r := d.store.Peer(i); {
 		case i == int(d.c.cfg.NodeID):
 		case r.BitmapIndex >= 0:
 			taken |= 1 << r.BitmapIndex
@@ -34,7 +35,7 @@ func (d *Device) countAbsent() {
 			free = ^uint32(0)
 		}
 	}
-	d.absent = (taken | free) & (1<<d.bm.Slots() - 1)
+	d.absent = (taken | free) & (1<<d.store.Slots() - 1)
 	for _, p := range d.peerDevices() {
 		if p != nil && p.slot >= 0 {
 			d.absent &^= 1 << p.slot
@@ -45,12 +46,12 @@ func (d *Device) countAbsent() {
 // markAbsent marks a range in the slots that belong to no configured peer. It returns how many bits were
 // newly set.
 func (d *Device) markAbsent(from, n unit.Sector) (newly uint64) {
-	if d.absent == 0 || d.bm == nil || n == 0 || from >= d.size {
+	if d.absent == 0 || !d.store.IsOpen() || n == 0 || from >= d.size {
 		return 0
 	}
 	first, end := unit.Outward(from, min(n, d.size-from))
 	for slots := d.absent; slots != 0; slots &= slots - 1 {
-		newly += d.bm.Set(bits.TrailingZeros32(slots), first, end)
+		newly += d.store.Mark(bits.TrailingZeros32(slots), first, end)
 	}
 	return newly
 }
@@ -73,12 +74,9 @@ func (p *PeerDevice) markThirdsAhead() {
 	if d := p.dev; !d.c.isCluster() && d.absent == 0 || p.slot < 0 {
 		return
 	}
-	slot := slotBits{p.dev.bm, p.slot}
-	for first := slot.NextSet(0); first < slot.b.Bits(); {
-		end := slot.NextClear(first)
-		slot.b.MakeRoom()
+	for first, end := range p.marks().Runs() {
+		p.dev.store.MakeRoom()
 		p.markThirds(first.Sector(), (end - first).Sector())
-		first = slot.NextSet(end)
 	}
 }
 
@@ -103,7 +101,7 @@ func (p *PeerDevice) markForUnmetDisks() {
 // must wait until its bits toward third nodes are on disk, unless the activity log covers it.
 func (p *PeerDevice) thirdBitsAreStored(r *peerReq) bool {
 	d := p.dev
-	unsaved := p.markThirds(r.sector, r.sectors()) > 0 || d.coarseMarksUnsaved(r.sector, r.sectors())
+	unsaved := p.markThirds(r.sector, r.sectors()) > 0 || d.store.HasUnsavedCoarseMarks(unit.Outward(r.sector, r.sectors()))
 	if unsaved && !(r.inAL && d.place.writers != 0) {
 		d.saveMarks()
 	}
@@ -112,15 +110,13 @@ func (p *PeerDevice) thirdBitsAreStored(r *peerReq) bool {
 
 // saveMarks writes the bitmap, and holds back the writes of a resync until it is stable.
 func (d *Device) saveMarks() {
-	if d.bm != nil {
-		d.savedShortages = d.bm.Shortages()
-	}
+	d.store.CoarseMarksQueued()
 	if d.place.marksBeingSaved > 1 {
 		return // Two bitmap writes are pending. The second has not begun, so it will store the new bits too.
 	}
 	d.place.marksBeingSaved++
-	d.meta.writeBitmap(nil)
-	d.meta.sync(func(bool) { d.place.marksBeingSaved, d.c.mayProceed = d.place.marksBeingSaved-1, true })
+	d.store.WriteBitmap(nil)
+	d.store.Sync(func(bool) { d.place.marksBeingSaved, d.c.mayProceed = d.place.marksBeingSaved-1, true })
 }
 
 // expectRefusals is called when a connected peer has lost its disk. It marks the writes that the peer has not
@@ -226,10 +222,10 @@ func (p *PeerDevice) forgetBits() {
 	t := d.generations()
 	t.Equal(int(p.conn.peer))
 	d.keepGenerations(t)
-	d.bm.ClearAll(p.slot)
+	d.store.UnmarkAll(p.slot)
 	p.dirtyInSameGeneration = false
-	d.meta.writeBitmap(nil)
-	d.meta.sync(nil)
+	d.store.WriteBitmap(nil)
+	d.store.Sync(nil)
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSyncDone, Vol: int(d.vol), Conn: int(p.conn.idx), Why: "the peer has the same data"})
 }
 
@@ -243,7 +239,7 @@ func (d *Device) freeLog() {
 		}
 		for i := n.got.first; i < len(n.got.list); i++ {
 			w := &n.got.list[i]
-			if w.dev != d || w.al != d.al {
+			if w.dev != d || w.heldIn != d.store {
 				continue
 			}
 			d.peers[n.idx].markThirds(w.from, w.n)
@@ -260,35 +256,24 @@ func (d *Device) freeLog() {
 
 // endAL releases the activity-log extents of a peer's write.
 func (w *gotWrite) endAL() {
-	if w.al != nil && w.al == w.dev.al {
-		w.al.End(unit.ExtentOf(w.from), unit.ExtentOf(w.from+w.n-1))
-		w.al, w.dev.c.mayProceed = nil, true
+	if w.heldIn != nil && w.heldIn.IsOpen() {
+		w.heldIn.EndWrite(unit.ExtentOf(w.from), unit.ExtentOf(w.from+w.n-1))
+		w.heldIn, w.dev.c.mayProceed = nil, true
 	}
 }
 
-// slotBits presents one slot of a bitmap as runs of set and clear bits.
+// marks returns the bits toward the peer. The volume must have a disk, and the peer a slot.
+func (p *PeerDevice) marks() store.Marks { return p.dev.store.Marks(p.slot) }
+
+// slotBits sets the bits of a bitmap that a peer sends.
 type slotBits struct {
-	b    *bitmap.Bitmap
-	slot int
-}
-
-func (s slotBits) NextSet(from unit.Bit) unit.Bit {
-	if i, ok := s.b.FindNext(s.slot, from); ok {
-		return i
-	}
-	return s.b.Bits()
-}
-
-func (s slotBits) NextClear(from unit.Bit) unit.Bit {
-	if i, ok := s.b.FindNextClear(s.slot, from); ok {
-		return i
-	}
-	return s.b.Bits()
+	store *store.Store
+	slot  int
 }
 
 func (s slotBits) SetBits(from, end unit.Bit) {
-	s.b.Set(s.slot, from, min(end, s.b.Bits()))
-	s.b.MakeRoom() // Further runs follow, faster than the reserve is refilled.
+	s.store.Mark(s.slot, from, min(end, s.store.Bits()))
+	s.store.MakeRoom()
 }
 
 // mayDiffer reports whether a third node's write to a block under verify may have reached only one of the two
@@ -304,7 +289,7 @@ func (p *PeerDevice) mayDiffer(r *peerReq) bool {
 func (p *PeerDevice) awaitsMissedWrite(at unit.Sector) bool {
 	d, w := p.dev, p.exchange()
 	isBehind := w.hasStanding && w.heard.Stamp.Line == d.place.stamp.Line && w.heard.Stamp.At < min(p.lastMarkedAt, d.place.stamp.At)
-	return isBehind && d.bm != nil && p.slot >= 0 && d.bm.Test(p.slot, unit.BitOf(at))
+	return isBehind && d.store.IsOpen() && p.slot >= 0 && p.marks().Has(unit.BitOf(at))
 }
 
 // rewritten flags the outstanding requests that compare checksums of a range. It is called for a third node's write
@@ -329,13 +314,13 @@ func (p *PeerDevice) rewritten(from, end unit.Sector) {
 
 // coarse reports whether the bits toward the peer may include some that nobody asked for.
 func (p *PeerDevice) coarse() bool {
-	return p.dev.bm != nil && p.slot >= 0 && p.dev.bm.Coarse(p.slot)
+	return p.dev.store.IsOpen() && p.slot >= 0 && p.marks().IsCoarse()
 }
 
 // revisitCoarseMarks is called after the bits toward the peer have changed. If the bitmap was short of memory for
 // that change, a running resync makes another pass. before is what Shortages returned before the change.
 func (p *PeerDevice) revisitCoarseMarks(before uint64) {
-	if p.dev.bm.Shortages() != before && p.repl.Syncing() {
+	if p.dev.store.Shortages() != before && p.repl.Syncing() {
 		p.rs.again = true
 	}
 }
@@ -345,21 +330,6 @@ func (p *PeerDevice) revisitCoarseMarks(before uint64) {
 // own disk has failed a write, all bits stay: they then make that disk Inconsistent.
 func (p *PeerDevice) dropCoarseMarks() {
 	if p.coarse() && p.rs.said == state.UpToDate && p.dev.disk == state.UpToDate && p.rs.lacks.end == 0 {
-		p.dev.bm.ClearAll(p.slot)
+		p.dev.store.UnmarkAll(p.slot)
 	}
-}
-
-// coarseMarksUnsaved reports whether bits of a range may have been set by coarse marking, and not be
-// on their way to the disk yet.
-func (d *Device) coarseMarksUnsaved(from, n unit.Sector) bool {
-	if d.bm == nil || d.bm.Shortages() == d.savedShortages {
-		return false
-	}
-	first, end := d.bm.PagesOf(unit.Outward(from, n))
-	for page := first; page < end; page++ {
-		if d.bm.DirtySet(page) || d.bm.Writing(page) {
-			return true
-		}
-	}
-	return false
 }

@@ -106,11 +106,12 @@ func (d *Device) unused() bool {
 // with theirs.
 func (d *Device) skipFirstSync(gen uint64) {
 	d.ids.SetCurrent(gen, d.c.role == state.Primary)
-	for slot := range d.bm.Slots() {
-		d.bm.ClearAll(slot)
+	for slot := range d.store.Slots() {
+		d.store.UnmarkAll(slot)
 	}
-	d.meta.writeBitmap(nil)
-	d.meta.dirty, d.place.knownCurrent = true, true
+	d.store.WriteBitmap(nil)
+	d.store.GenerationsChanged()
+	d.place.knownCurrent = true
 	for p := range d.members() {
 		if said := p.exchange().said; said != nil && uuid.Same(said.Current, uuid.JustCreated) {
 			p.sendUUIDs(uuid.FlagSkipInitialSync)
@@ -181,7 +182,7 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 		if p.repl.Syncing() {
 			p.report("source")
 			p.exchange().resyncServed = true
-			p.dev.meta.writeBitmap(nil)
+			p.dev.store.WriteBitmap(nil)
 		}
 		return state.Established
 	case is == state.Ahead && p.dev.disk >= state.Inconsistent && state.ReplMayChange(p.repl, state.Behind):

@@ -22,7 +22,7 @@ func TestDetachingTargetFlushesBeforeItStoresClearedBits(t *testing.T) {
 	for len(r.metas) > 0 {
 		m := r.metas[0]
 		r.metas = r.metas[1:]
-		if m.Off == r.d().layout.Bitmap {
+		if m.Off == r.d().store.Layout().Bitmap {
 			t.Error("the bitmap is written before any flush has ended")
 		}
 		r.step(Event{Kind: EvMetaDone, ID: m.ID})

@@ -238,7 +238,7 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 		}
 	}
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 }
 
 // beginForcedGeneration begins a new generation on a disk that an administrator has declared UpToDate.
@@ -302,7 +302,7 @@ func (d *Device) showUntilStored(gen uint64) {
 		return
 	}
 	d.seen = gen
-	d.meta.sync(func(bool) {
+	d.store.Sync(func(bool) {
 		if d.seen == gen && d.place.stage != cluster.Storing {
 			d.seen = 0
 		}

@@ -193,7 +193,7 @@ func (d *Device) growsByTransaction() bool {
 // growIfAllHaveRoom proposes a resize if sizes have been announced since it last compared them, all disks are
 // connected and UpToDate, and each has room for more.
 func (d *Device) growIfAllHaveRoom() {
-	if !d.place.sizesTold || d.disk != state.UpToDate || d.bitmapInUse() || d.moving || d.sizing != (sizing9{}) || !d.growsByTransaction() {
+	if !d.place.sizesTold || d.disk != state.UpToDate || d.bitmapInUse() || d.store.IsMoving() || d.sizing != (sizing9{}) || !d.growsByTransaction() {
 		return
 	}
 	room := minNonZero(d.offer(), d.userSize)
@@ -249,7 +249,7 @@ func (d *Device) followServers() {
 // fitUnusedDisk shrinks a disk that never had data to the size of the peers that have some. Their size may
 // be limited by a node that we do not reach, and only disks of one size can be synchronised.
 func (d *Device) fitUnusedDisk() {
-	if !d.hasNewDisk() || d.disk < state.Inconsistent || d.disk == state.UpToDate || d.source() != nil || d.c.inUse() || d.moving || d.beingResized() {
+	if !d.hasNewDisk() || d.disk < state.Inconsistent || d.disk == state.UpToDate || d.source() != nil || d.c.inUse() || d.store.IsMoving() || d.beingResized() {
 		return
 	}
 	size := d.sizeOfUsedDisks()

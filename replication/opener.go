@@ -254,7 +254,7 @@ func (p *PeerDevice) dispensable(want access) bool {
 		return false
 	case p.disk <= state.Outdated:
 		return true
-	case p.dev.bm != nil && (p.slot < 0 || p.gen().Bitmap != 0):
+	case p.dev.store.IsOpen() && (p.slot < 0 || p.gen().Bitmap != 0):
 		// The peer has no disk, or we have gone on without it before.
 		return true
 	}
@@ -262,7 +262,7 @@ func (p *PeerDevice) dispensable(want access) bool {
 	if !n.levelIsKnown() {
 		// A reader cannot make the copies diverge, and a node without a disk has no copy that could be old. So in both
 		// cases we rely on the nodes that we have met.
-		return (want == toRead || p.dev.bm == nil) && p.dev.c.hasMetCluster()
+		return (want == toRead || !p.dev.store.IsOpen()) && p.dev.c.hasMetCluster()
 	}
 	failOver := n.parting == partedByFault && n.state != state.StandAlone
 	return n.expectsAutoPromote() && (failOver || n.parting == partedFromSecondary)

@@ -3,9 +3,9 @@ package replication
 import (
 	"slices"
 
-	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -198,8 +198,8 @@ type gotWrite struct {
 	dev    *Device
 	from   unit.Sector
 	n      unit.Sector
-	al     *actlog.Log // The activity log that holds the write's extents, or nil.
-	early  bool        // A resync may have to undo this write, so it clears no bit; see noteEarlyWrites.
+	heldIn *store.Store // The store whose activity log holds the write's extents, or nil.
+	early  bool         // A resync may have to undo this write, so it clears no bit; see noteEarlyWrites.
 
 	beforeStamp bool // Our stamp has been replaced since the write came; see setStamp.
 }
@@ -285,7 +285,7 @@ func (n *Connection) notePeerWriteDone(r *peerReq, ok bool) {
 		n.got.list = slices.Delete(n.got.list, n.got.first+i, n.got.first+i+1)
 		r.p.noteGapInWrites()
 	case r.inAL:
-		q[i].al, r.inAL = r.p.dev.al, false
+		q[i].heldIn, r.inAL = r.p.dev.store, false
 	}
 }
 

@@ -299,22 +299,22 @@ func (p *PeerDevice) wantsOutOfSync() bool {
 
 // weight returns the number of dirty bits toward the peer (drbd_bm_total_weight).
 func (p *PeerDevice) weight() uint64 {
-	if p.dev.bm == nil || p.slot < 0 {
+	if !p.dev.store.IsOpen() || p.slot < 0 {
 		return 0
 	}
-	return p.dev.bm.Weight(p.slot)
+	return p.marks().Weight()
 }
 
 // setOutOfSync marks a range dirty toward the peer, and returns how many bits were newly set. The change is
 // only in memory; after a crash the activity log makes up for it. Mirrors drbd_set_out_of_sync.
 func (p *PeerDevice) setOutOfSync(from, n unit.Sector) uint64 {
 	d := p.dev
-	if d.bm == nil || p.slot < 0 || n == 0 || from >= d.size {
+	if !d.store.IsOpen() || p.slot < 0 || n == 0 || from >= d.size {
 		return 0
 	}
-	defer p.revisitCoarseMarks(d.bm.Shortages())
+	defer p.revisitCoarseMarks(d.store.Shortages())
 	first, end := unit.Outward(from, min(n, d.size-from))
-	newly := d.bm.Set(p.slot, first, end)
+	newly := d.store.Mark(p.slot, first, end)
 	if newly > 0 && p.repl.Syncing() && first < p.rs.pos {
 		p.rs.again = true
 	}
@@ -325,15 +325,15 @@ func (p *PeerDevice) setOutOfSync(from, n unit.Sector) uint64 {
 // many were dirty. Mirrors drbd_set_in_sync.
 func (p *PeerDevice) setInSync(from, n unit.Sector) uint64 {
 	d := p.dev
-	if d.bm == nil || p.slot < 0 || n == 0 || from >= d.size {
+	if !d.store.IsOpen() || p.slot < 0 || n == 0 || from >= d.size {
 		return 0
 	}
 	first, end := unit.Inward(from, min(n, d.size-from), d.size)
 	if first >= end {
 		return 0
 	}
-	defer p.revisitCoarseMarks(d.bm.Shortages())
-	return d.bm.Clear(p.slot, first, end)
+	defer p.revisitCoarseMarks(d.store.Shortages())
+	return d.store.Unmark(p.slot, first, end)
 }
 
 // lacksAll reports whether our disk, in the given state, was about to be overwritten as a whole.

@@ -89,7 +89,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
 		return false
 	}
-	if d.findings.IsWatching() && r.op != OpRead && !d.endFindingsForWrite(r.sector, r.end()) {
+	if d.store.Findings().IsWatching() && r.op != OpRead && !d.endFindingsForWrite(r.sector, r.end()) {
 		return false
 	}
 	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.isCluster() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
@@ -141,7 +141,7 @@ func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 		d.read += uint64(r.sectors())
 	} else {
 		d.written += uint64(r.sectors())
-		d.cached = true
+		d.store.DataWritten()
 		d.cache.dirtied()
 	}
 	errno := ev.Errno

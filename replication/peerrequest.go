@@ -153,9 +153,7 @@ func (c *Core) releasePeerReq(r *peerReq) {
 	}
 	if r.inAL {
 		r.inAL = false
-		if d.al != nil {
-			d.al.End(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
-		}
+		d.store.EndWrite(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
 		c.mayProceed = true
 	}
 }

@@ -214,7 +214,7 @@ func TestGenerationPerPeer(t *testing.T) {
 				if k <= i {
 					want = since[k]
 				}
-				if got := r.d().super.Peers[p.conn.peer].BitmapUUID; got != want || p.gen().Bitmap != want {
+				if got := r.d().store.Peer(int(p.conn.peer)).BitmapUUID; got != want || p.gen().Bitmap != want {
 					t.Errorf("%d peers, %d gone: peer %d lacks what came after %x, want %x", n, i+1, k, got, want)
 				}
 			}
@@ -228,7 +228,7 @@ func TestGenerationPerPeer(t *testing.T) {
 				t.Errorf("%d peers: peer %d is back: %v", n, i, p.repl)
 			}
 			for tag := i; tag < n; tag++ {
-				if !r.d().bm.Test(p.slot, unit.BitOf(unit.Sector(tag)*64)) {
+				if !r.bm.Test(p.slot, unit.BitOf(unit.Sector(tag)*64)) {
 					t.Errorf("%d peers: peer %d is not to get write %d", n, i, tag)
 				}
 			}

@@ -142,10 +142,10 @@ func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 	if p.slot >= 0 || !p.dev.attached() || disk < state.Negotiating {
 		return false
 	}
-	if d := p.dev; d.c.isCluster() && p.conn.sendsStandings() && d.super.Version == md.V09 {
+	if d := p.dev; d.c.isCluster() && p.conn.sendsStandings() && d.store.Version() == md.V09 {
 		if d.allotSlot(p, true); p.slot >= 0 {
 			d.countAbsent()
-			d.meta.sync(nil)
+			d.store.Sync(nil)
 			return false
 		}
 	}

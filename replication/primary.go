@@ -100,7 +100,7 @@ func (d *Device) leaveUnusedGeneration() {
 	default:
 		return
 	}
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 	for p := range d.members() {
 		p.sendUUIDs(0)
 	}

@@ -67,7 +67,7 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 	if d.disk == state.UpToDate {
 		return true
 	}
-	if d.disk != state.Inconsistent || d.bm == nil || d.c.role != state.Primary && d.c.isCluster() {
+	if d.disk != state.Inconsistent || !d.store.IsOpen() || d.c.role != state.Primary && d.c.isCluster() {
 		return false
 	}
 	first, to := unit.Outward(from, end-from)
@@ -76,7 +76,7 @@ func (d *Device) mayReadLocal(from, end unit.Sector) bool {
 		if p != nil && p.conn.role == state.Primary && d.c.role == state.Primary {
 			return false
 		}
-		if p != nil && p.slot >= 0 && (!d.c.isCluster() || p.repl.IsTarget()) && d.bm.Count(p.slot, first, to) > 0 {
+		if p != nil && p.slot >= 0 && (!d.c.isCluster() || p.repl.IsTarget()) && p.marks().Count(first, to) > 0 {
 			return false
 		}
 		syncs = syncs || p != nil && p.repl.Syncing() && p.repl.IsTarget() && p.disk == state.UpToDate
@@ -180,7 +180,7 @@ func (d *Device) balanced(r *Request) *PeerDevice {
 		remote = r.sector>>(6+how-rb32KStriping)&1 != 0
 	}
 	first, end := unit.Outward(r.sector, r.sectors())
-	if !remote || p.slot >= 0 && d.bm.Count(p.slot, first, end) > 0 { // The peer may have failed a write there.
+	if !remote || p.slot >= 0 && p.marks().Count(first, end) > 0 { // The peer may have failed a write there.
 		return nil
 	}
 	return p

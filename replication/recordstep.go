@@ -7,6 +7,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
@@ -139,9 +140,10 @@ func (d *Device) diskFacts() record.DiskFacts {
 		return record.DiskFacts{}
 	}
 	rules := &d.ledger.rules
-	f := record.DiskFacts{Gen: plainGen(d.meta.stableGen), Alike: d.c.self(), Apart: d.meta.stableExcused, Unconfigured: nodes.Of(d.unconfigured()...)}
-	for node := range d.super.Peers {
-		isBehind := d.super.Peers[node].BitmapIndex >= 0 && d.bitmapUUID(node) != 0 && uuid.Same(f.Gen, d.super.CurrentUUID)
+	_, gen, excused := d.store.LastStored()
+	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excused, Unconfigured: nodes.Of(d.unconfigured()...)}
+	for node := range md.MaxNodes {
+		isBehind := d.store.Peer(node).BitmapIndex >= 0 && d.bitmapUUID(node) != 0 && uuid.Same(f.Gen, d.store.Generation())
 		f.Apart |= nodes.Of(node).If(isBehind)
 	}
 	if !rules.InForce() || rules.Newest().Names(f.Gen) {

@@ -46,7 +46,7 @@ import (
 // third node, quorum, or disks of day 0.
 func (c *Core) considerCluster() {
 	needs := func(d *Device) bool {
-		first, _ := d.firstDay()
+		first, _ := d.store.FirstDay()
 		return first != 0 || c.peersConfigured()+len(d.unconfigured()) > 1
 	}
 	if c.peersConfigured() > 1 || c.cfg.Options.Quorum.Nodes != 0 || slices.ContainsFunc(c.vols, needs) {

@@ -357,9 +357,7 @@ func (c *Core) release(r *Request) {
 func (c *Core) endAL(r *Request) {
 	if r.inAL {
 		r.inAL = false
-		if d := r.dev; d.al != nil {
-			d.al.End(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
-		}
+		r.dev.store.EndWrite(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
 		c.mayProceed = true
 	}
 }

@@ -51,9 +51,10 @@ func (d *Device) resize(cmd *Command) {
 		}
 	}
 	k := cmd.Capacity
-	if k == nil || k.Layout == d.layout {
+	if k == nil || k.Layout == d.store.Layout() {
 		if k != nil {
-			d.maxSize, d.spare = k.MaxSize, k.Spare
+			d.maxSize = k.MaxSize
+			d.store.DeviceMeasured(k.Spare)
 		}
 		d.resized(cmd, d.determineSize(dds&wire.DDSFForced != 0, dds&wire.DDSFNoResync != 0))
 		return
@@ -108,8 +109,9 @@ func (d *Device) takeCapacity(cmd *Command, then func()) {
 		then()
 	case k.MaxSize < d.size:
 		d.c.reply(cmd.ID, errImplicitShrink, fmt.Sprintf("%d sectors are in use, the backing device offers %d", d.size, k.MaxSize))
-	case k.Layout == d.layout:
-		d.maxSize, d.spare = k.MaxSize, k.Spare
+	case k.Layout == d.store.Layout():
+		d.maxSize = k.MaxSize
+		d.store.DeviceMeasured(k.Spare)
 		then()
 	default:
 		d.moveMeta(k, func() unit.Sector { return d.size }, 0, func(ok bool, _ sizeChange) {
@@ -126,9 +128,9 @@ func (d *Device) takeCapacity(cmd *Command, then func()) {
 func (d *Device) mayResize(cmd *Command) (state.RV, string) {
 	k, p := cmd.Capacity, d.connectedPeer()
 	switch {
-	case d.bm == nil || d.disk < state.Inconsistent:
+	case !d.store.IsOpen() || d.disk < state.Inconsistent:
 		return state.SSNoLocalDisk, ""
-	case d.moving:
+	case d.store.IsMoving():
 		return state.SSInTransientState, "the meta data are being moved"
 	case d.c.suspended() && d.inLog > 0:
 		return state.SSInTransientState, "I/O is suspended, and there are requests under way"

@@ -183,14 +183,16 @@ func (c *Core) tryResize(m *twopc.Message) twopc.Vote {
 	if d != nil {
 		d.stuck = false
 	}
-	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.bitmapInUse() && !d.moving && d.sizing == (sizing9{}) {
+	if d != nil && c.cfg.AskSize && d.disk >= state.Inconsistent && !d.bitmapInUse() && !d.store.IsMoving() && d.sizing == (sizing9{}) {
 		d.sizing.measuring = true
 		c.out.Resize = append(c.out.Resize, Resize{int(d.vol)})
 	}
 	over := func() bool { return c.nine.twoPC.Tally().ID != id }
 	// We must not vote from within this call, because the transaction does not wait for our vote yet.
 	c.waiters = append(c.waiters, waiter{
-		ready: func() bool { return over() || d == nil || d.bm == nil || !d.sizing.measuring && !d.moving },
+		ready: func() bool {
+			return over() || d == nil || !d.store.IsOpen() || !d.sizing.measuring && !d.store.IsMoving()
+		},
 		then: func() {
 			if !over() {
 				c.voteOnResize(d)
@@ -277,7 +279,7 @@ func (c *Core) resizeEnded(o *twopc.Out) {
 func (d *Device) commitSize(o *twopc.Out) {
 	size, asked := unit.Sector(o.Size), o.Change.Resize
 	disk := d.disk >= state.Negotiating
-	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.moving) {
+	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.store.IsMoving()) {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.conn.usable() {
 				p.conn.fail(state.ProtocolError, fmt.Sprintf("volume %d can't follow node %d from %d to %d sectors", d.vol, o.Initiator, d.size, size))
@@ -317,7 +319,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
 	d := p.dev
 	err := d.inDevice(sector, bytes, limit)
-	if err == nil || p.peerHad <= d.size || p.peerHad > d.offer() || !d.attached() || d.moving || d.bitmapInUse() || d.sizing != (sizing9{}) {
+	if err == nil || p.peerHad <= d.size || p.peerHad > d.offer() || !d.attached() || d.store.IsMoving() || d.bitmapInUse() || d.sizing != (sizing9{}) {
 		return err
 	}
 	resize := d.dropped
@@ -336,7 +338,7 @@ func (p *PeerDevice) inVolume(sector unit.Sector, bytes, limit uint32) error {
 // disk may be the only node that got the commit. That Primary cannot use a server that is smaller than its
 // device, so we grow to its size.
 func (d *Device) followClientSize() {
-	if !d.dropped.Is || !d.attached() || d.moving || d.bitmapInUse() {
+	if !d.dropped.Is || !d.attached() || d.store.IsMoving() || d.bitmapInUse() {
 		return
 	}
 	for p := range d.members() {

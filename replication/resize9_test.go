@@ -32,7 +32,7 @@ func TestResizeVoteWaitsForMove(t *testing.T) {
 	}
 	r.data(wire.Packet{Code: wire.PTwoPCCommit, TwoPC: &wire.TwoPC{TID: 7, Target: wire.NoNode, Body: [2]uint64{0, uint64(size)}}})
 	r.release()
-	if d := r.d(); d.size != size || d.super.EffectiveSize != size || r.p().weight() != 0 || r.replies[id] != state.SSSuccess {
-		t.Errorf("%d sectors, %d on disk, %d bits, answer %v", d.size, d.super.EffectiveSize, r.p().weight(), r.replies[id])
+	if d := r.d(); d.size != size || d.store.Size() != size || r.p().weight() != 0 || r.replies[id] != state.SSSuccess {
+		t.Errorf("%d sectors, %d on disk, %d bits, answer %v", d.size, d.store.Size(), r.p().weight(), r.replies[id])
 	}
 }

@@ -16,12 +16,12 @@ import (
 // many sectors.
 func (r *rig) capacityOf(size unit.Sector) *Capacity {
 	bytes := uint64(size)*512 + 1<<20
-	sb := r.d().super
-	l, err := sb.Shape(md.Internal, bytes).Layout()
+	shape := md.DefaultShape(md.Internal, bytes, uint32(max(r.peers, 1)))
+	l, err := shape.Layout()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return &Capacity{Layout: l, Ring: sb.Ring, MaxSize: size}
+	return &Capacity{Layout: l, Ring: shape.Ring, MaxSize: size}
 }
 
 func (r *rig) sizes(d, c unit.Sector, dds uint16) {
@@ -52,9 +52,9 @@ func TestMetaDataMove(t *testing.T) {
 	r.start(ResOpts{})
 	r.attach()
 	r.step(Event{Kind: EvTick})
-	r.d().bm.Set(0, 5, 9)
+	r.bm.Set(0, 5, 9)
 	k := r.capacityOf(2 * rigSectors)
-	old := r.d().layout.Superblock
+	old := r.d().store.Layout().Superblock
 	r.holdMeta = true
 	id := r.command(Command{Kind: CmdResize, Capacity: k, Force: true})
 	var kinds string
@@ -95,8 +95,8 @@ func TestMetaDataMove(t *testing.T) {
 	if !regexp.MustCompile("^M0M*a{8}bS+$").MatchString(kinds) {
 		t.Errorf("order of writes %q", kinds)
 	}
-	if r.replies[id] != state.SSSuccess || r.d().size != 2*rigSectors || r.d().moving {
-		t.Errorf("%v, %d sectors, moving %v", r.replies[id], r.d().size, r.d().moving)
+	if r.replies[id] != state.SSSuccess || r.d().size != 2*rigSectors || r.d().store.IsMoving() {
+		t.Errorf("%v, %d sectors, moving %v", r.replies[id], r.d().size, r.d().store.IsMoving())
 	}
 	if w := r.p().weight(); w != 4+rigBits {
 		t.Errorf("%d bits set, want those from before and the new ones", w)
@@ -111,9 +111,9 @@ func TestMoveBeginsWithTheSuperblock(t *testing.T) {
 	r.pair()
 	k := r.capacityOf(2 * rigSectors)
 	r.holdMeta, r.holdDisk = true, func(DiskIO) bool { return true }
-	r.d().meta.sync(nil)
+	r.d().store.Sync(nil)
 	r.command(Command{Kind: CmdResize, Capacity: k})
-	r.d().meta.writeBitmap(nil)
+	r.d().store.WriteBitmap(nil)
 	failed := 0
 	for len(r.metas) > 0 {
 		m := r.metas[0]
@@ -122,7 +122,7 @@ func TestMoveBeginsWithTheSuperblock(t *testing.T) {
 		if m.Off == k.Layout.Superblock {
 			ev.Errno = errNoSpace
 			failed++
-		} else if r.d().layout == k.Layout {
+		} else if r.d().store.Layout() == k.Layout {
 			t.Errorf("a write at byte %d, although no superblock names the new place", m.Off)
 		}
 		r.step(ev)
@@ -195,8 +195,8 @@ func TestMoveFails(t *testing.T) {
 	r.pair()
 	r.failMeta = true
 	id := r.command(Command{Kind: CmdResize, Capacity: r.capacityOf(2 * rigSectors)})
-	if r.replies[id] != state.SSUnknownError || r.d().disk != state.Diskless || r.d().moving || r.d().frozen != 0 {
-		t.Errorf("%v, disk %v, moving %v", r.replies[id], r.d().disk, r.d().moving)
+	if r.replies[id] != state.SSUnknownError || r.d().disk != state.Diskless || r.d().store.IsMoving() || r.d().frozen != 0 {
+		t.Errorf("%v, disk %v, moving %v", r.replies[id], r.d().disk, r.d().store.IsMoving())
 	}
 	if r.d().size != rigSectors {
 		t.Errorf("%d sectors", r.d().size)
@@ -282,7 +282,7 @@ func TestResizeRefused(t *testing.T) {
 		{Command{Vol: 1}, state.SSUnknownError},
 	} {
 		x.cmd.Kind = CmdResize
-		if id := r.command(x.cmd); r.replies[id] != x.want || r.d().size != rigSectors || r.d().layout != r.capacityOf(rigSectors).Layout {
+		if id := r.command(x.cmd); r.replies[id] != x.want || r.d().size != rigSectors || r.d().store.Layout() != r.capacityOf(rigSectors).Layout {
 			t.Errorf("%+v: %v, want %v", x.cmd, r.replies[id], x.want)
 		}
 	}

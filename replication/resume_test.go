@@ -32,7 +32,7 @@ func TestResumeStartsWhatWaited(t *testing.T) {
 	r.connect(wire.UUIDs{Current: rigUUID}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 	r.holdMeta = true
 	r.holdDisk = func(io DiskIO) bool {
-		if io.Op == OpWrite && r.d().meta.stable&md.PrimaryInd == 0 {
+		if io.Op == OpWrite && r.storedFlags()&md.PrimaryInd == 0 {
 			t.Error("a write before PRIMARY_IND is on the disk")
 		}
 		return false

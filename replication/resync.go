@@ -147,11 +147,12 @@ func (p *PeerDevice) nextRun() (first, end unit.Bit, ok bool) {
 	if ok {
 		return first, end, true
 	}
-	first, ok = p.dev.bm.FindNext(p.slot, p.rs.pos)
-	if ok {
-		p.rs.pos = p.runEnd(first, false)
+	first = p.marks().NextSet(p.rs.pos)
+	if first == p.dev.store.Bits() {
+		return 0, 0, false
 	}
-	return first, p.rs.pos, ok
+	p.rs.pos = p.runEnd(first, false)
+	return first, p.rs.pos, true
 }
 
 // runEnd returns the end of the resync request that begins with the dirty block first. The request ends with the
@@ -163,7 +164,7 @@ func (p *PeerDevice) runEnd(first unit.Bit, zero bool) unit.Bit {
 		limit = next - first
 	}
 	end := first + 1
-	for end < first+limit && end < p.dev.bm.Bits() && p.dev.bm.Test(p.slot, end) {
+	for end < first+limit && end < p.dev.store.Bits() && p.marks().Has(end) {
 		end++
 	}
 	return p.endBeforeKept(first, end)
@@ -250,7 +251,7 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	}
 	p.unacked--
 	if ok {
-		p.dev.unflushed = true
+		p.dev.store.BlockResynced()
 		p.requestEnded(r)
 		p.rs.written++
 		if r.stale {
@@ -356,7 +357,7 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 		p.dropStale(r, false)
 		return nil
 	}
-	p.dev.unflushed = true // The block that we have read may be in our disk's cache only.
+	p.dev.store.BlockResynced() // The block that we have read may be in our disk's cache only.
 	p.endFindings(r.sector, r.end())
 	p.setInSync(r.sector, r.sectors())
 	p.tellInSync(r.sector)

@@ -35,10 +35,10 @@ func TestLateResyncAckKeepsTheMarkOfALaterWrite(t *testing.T) {
 			if !r.completed(0) || !r.n().usable() {
 				t.Fatalf("the write is answered: %v, the connection is %v", r.completed(0), r.n().state)
 			}
-			if !r.d().bm.Test(r.p().slot, 0) {
+			if !r.bm.Test(r.p().slot, 0) {
 				t.Error("the block that the target has missed is not marked")
 			}
-			if r.d().bm.Test(r.p().slot, 1) {
+			if r.bm.Test(r.p().slot, 1) {
 				t.Error("a block that nobody wrote is still marked")
 			}
 		})

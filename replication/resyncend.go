@@ -98,10 +98,10 @@ func (s *resync) finish(p *PeerDevice) {
 		return
 	}
 	d, c := p.dev, p.dev.c
-	d.meta.writeBitmap(nil) // The cleared bitmap must be on disk before the superblock drops the bitmap UUID.
+	d.store.WriteBitmap(nil) // The cleared bitmap must be on disk before the superblock drops the bitmap UUID.
 	if s.failed == 0 && s.said != state.Inconsistent && !p.conn.targetLeadsResync() {
 		d.ids.FinishSource(int(p.conn.peer))
-		d.meta.dirty = true
+		d.store.GenerationsChanged()
 	}
 	p.report("source")
 	failed, lacks := s.failed > 0 || s.said == state.Inconsistent, p.weight() > s.failed
@@ -142,7 +142,7 @@ func (p *PeerDevice) recordEnd() {
 	if !p.rs.recording {
 		return
 	}
-	p.dev.meta.whenIdle(func(bool) {
+	p.dev.store.WhenIdle(func(bool) {
 		p.rs.recording = false
 		c := p.dev.c
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx), Why: "its end is on disk"})
@@ -177,8 +177,8 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 	source, _ := d.ids.Heard(int(p.conn.peer))
 	p.report("target")
 	s.ending = failed == 0
-	d.meta.writeBitmap(nil)
-	d.meta.syncData(func(ok bool) {
+	d.store.WriteBitmap(nil)
+	d.store.FlushData(func(ok bool) {
 		s.ending = false
 		failed += uint64(d.lapses - lapses) // Applications have gone on writing during the flush.
 		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.timesTarget == this
@@ -201,7 +201,7 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 		if failed == 0 {
 			d.setCacheKept(!p.cacheInDoubt)
 		}
-		d.meta.dirty = true
+		d.store.GenerationsChanged()
 		c.request("resync finished", func(s *resource.State) {
 			if there {
 				p.of(s).Move(state.Established)
@@ -213,7 +213,7 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 		if !there && d.disk == state.UpToDate && c.role == state.Primary && d.lacking() != 0 && d.peerHasOurs() {
 			d.newCurrent(c.random(), d.tellUUIDs) // The source has gone, and lacks what is written from now on.
 		}
-		d.meta.sync(func(ok bool) {
+		d.store.Sync(func(ok bool) {
 			if ok && p.conn.usable() && p.established() {
 				p.tellEnd9()
 				p.sendState()

@@ -83,15 +83,15 @@ func TestInSyncBeforeReconnect(t *testing.T) {
 		r.target(64)
 		r.promote()
 		r.holdDisk = func(io DiskIO) bool { return io.Op == OpWrite }
-		r.d().bm.Set(0, 1000, 1001)
+		r.bm.Set(0, 1000, 1001)
 		r.request(OpWrite, 0, 8000, 4096)
 		r.ackTo(wire.PRSWriteAck, 8000)
 		if lost {
 			r.step(Event{Kind: EvConnDown, Down: DownNetwork, Why: "test"})
 		}
-		before := r.d().bm.Weight(0)
+		before := r.bm.Weight(0)
 		r.release()
-		if cleared := before - r.d().bm.Weight(0); !r.completed(0) || cleared == 0 != lost {
+		if cleared := before - r.bm.Weight(0); !r.completed(0) || cleared == 0 != lost {
 			t.Errorf("connection lost %v: answered %v, %d bits cleared", lost, r.completed(0), cleared)
 		}
 	}

@@ -22,7 +22,7 @@ func (p *PeerDevice) enterSource() {
 	}
 	d, c, n := p.dev, p.dev.c, p.conn
 	u, moves := d.ids.StartSource(int(n.peer), c.random()), p.replChanges
-	d.meta.sync(func(ok bool) {
+	d.store.Sync(func(ok bool) {
 		if !ok || !n.usable() || p.replChanges != moves || min(d.disk, p.disk) < state.Inconsistent {
 			return // Either node may have lost its disk meanwhile.
 		}
@@ -47,7 +47,7 @@ func (p *PeerDevice) startTarget(sync uint64) {
 	}
 	d := p.dev
 	d.ids.StartTarget(int(p.conn.peer), sync, d.c.role == state.Primary)
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 	p.beforeResync("before-resync-target", func() {
 		if d.disk >= state.Inconsistent { // Our disk may have failed meanwhile.
 			p.enterTarget()
@@ -66,12 +66,12 @@ func (p *PeerDevice) enterTarget() {
 	p.rs.active, p.rs.entering = false, true
 	p.noteSourcePosition() // An earlier resync may have brought us data up to the source's present position.
 	p.markThirdsAhead()
-	d.countResync()
+	d.store.BecomesTarget()
 	p.timesTarget++
 	this := p.timesTarget
 	// Our bits must be on disk, because the source clears its own as we write.
-	d.meta.writeBitmap(func(ok bool) { p.takeFirstGeneration(ok && p.timesTarget == this) })
-	d.meta.sync(func(ok bool) {
+	d.store.WriteBitmap(func(ok bool) { p.takeFirstGeneration(ok && p.timesTarget == this) })
+	d.store.Sync(func(ok bool) {
 		if p.timesTarget != this {
 			return // A later resync has begun, and waits for its own bits.
 		}
@@ -116,8 +116,8 @@ func (p *PeerDevice) beforeResync(name string, then func()) {
 // This resync begins without an exchange of bitmaps. So a target that may have missed writes to the old
 // space takes all blocks.
 func (p *PeerDevice) resyncAfterGrow(source bool) {
-	if d := p.dev; p.isWorseDisk(!source) && d.bm != nil && p.slot >= 0 {
-		d.bm.SetAll(p.slot)
+	if d := p.dev; p.isWorseDisk(!source) && d.store.IsOpen() && p.slot >= 0 {
+		d.store.MarkAll(p.slot)
 	}
 	if source {
 		p.claimBitmap()

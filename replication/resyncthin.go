@@ -83,9 +83,9 @@ func (s *resync) noteAnswer(n unit.Sector, zero bool) {
 func (p *PeerDevice) nextPiece() (first, end unit.Bit, ok bool) {
 	for s := &p.rs; len(s.pieces) > 0; s.pieces = s.pieces[1:] {
 		x := &s.pieces[0]
-		last := min(unit.BitsFor(x.end), p.dev.bm.Bits())
+		last := min(unit.BitsFor(x.end), p.dev.store.Bits())
 		for first = unit.BitsFor(x.from); first < last; first++ {
-			if p.dev.bm.Test(p.slot, first) {
+			if p.marks().Has(first) {
 				end = min(p.runEnd(first, x.zero), last)
 				x.from = end.Sector()
 				return first, end, true

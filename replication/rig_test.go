@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -58,6 +59,18 @@ type rig struct {
 	peers    int       // how many, if not one
 	on       ConnIndex // the peer that speaks
 	kinds    map[uint64]CmdKind
+
+	metaApart bool           // The meta data of the next attach are on a device of their own.
+	bm        *bitmap.Bitmap // The bitmap of the last attach.
+	logged    uint32         // The number of the last transaction that was written.
+}
+
+const pageSize = 4096
+
+// storedFlags returns the flags of the superblock on disk.
+func (r *rig) storedFlags() md.Flags {
+	flags, _, _ := r.d().store.LastStored()
+	return flags
 }
 
 func newRig(t *testing.T) *rig {
@@ -91,7 +104,11 @@ func (r *rig) attach() uint64 {
 	if r.super != nil {
 		r.super(&sb)
 	}
-	return r.command(Command{Kind: CmdAttach, Vol: r.vol, Attach: &Attach{Super: sb, Layout: l, Bitmap: bitmap.New(rigBits, slots, nil),
+	if r.metaApart {
+		l.Superblock, l.AL = 0, pageSize
+	}
+	r.bm = bitmap.New(rigBits, slots, nil)
+	return r.command(Command{Kind: CmdAttach, Vol: r.vol, Attach: &Attach{Super: sb, Layout: l, Bitmap: r.bm,
 		Limits: QueueLimits{LogicalBlock: 512, MaxBIO: 1 << 20, Discard: true, VolatileCache: r.volatile}, Conf: r.disk,
 		Pages: make([]byte, MetaPages*pageSize), MaxSize: rigSectors}})
 }
@@ -118,6 +135,9 @@ func (r *rig) step(ev Event) {
 
 func (r *rig) carryOut(fx *Effects) {
 	for _, m := range fx.Meta {
+		if l := r.c.device(m.Vol).store.Layout(); m.Off >= l.AL && m.Off < l.AL+l.ALBytes {
+			r.logged = binary.BigEndian.Uint32(m.Mem[4:])
+		}
 		if r.holdMeta {
 			r.metas = append(r.metas, m)
 			continue
@@ -335,7 +355,7 @@ func (r *rig) toTarget(bits unit.Bit) {
 	r.start(ResOpts{})
 	r.attach()
 	r.step(Event{Kind: EvTick})
-	r.d().bm.Set(0, 0, bits)
+	r.bm.Set(0, 0, bits)
 	r.connect(wire.UUIDs{Current: rigUUID + 0x100, Bitmap: rigUUID}, rigSectors, peerState(state.Primary, state.UpToDate, 8))
 	if r.p().repl != state.WFBitMapT {
 		r.t.Fatalf("no target: %v, %v %q", r.p().repl, r.n().state, r.n().wantWhy)
@@ -357,7 +377,7 @@ func (r *rig) toSource(bits unit.Bit) {
 	r.start(ResOpts{})
 	r.super = func(sb *md.Superblock) { sb.CurrentUUID = rigUUID + 0x100; sb.Peers[rigPeer].BitmapUUID = rigUUID }
 	r.attach()
-	r.d().bm.Set(0, 0, bits)
+	r.bm.Set(0, 0, bits)
 	r.connect(wire.UUIDs{Current: rigUUID}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 	if r.p().repl != state.WFBitMapS {
 		r.t.Fatalf("no source: %v, %v %q", r.p().repl, r.n().state, r.n().wantWhy)

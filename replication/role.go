@@ -350,7 +350,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			d.newCurrent(next, d.tellDiskless)
 		}
 		d.ids.MarkRole(true)
-		d.meta.dirty = true
+		d.store.GenerationsChanged()
 		left++
 		d.syncHeld(done) // A resumed Primary may have writes waiting already.
 		d.tellPromoted(forced)
@@ -506,7 +506,7 @@ func (c *Core) giveUpResuming(cmd *Command) {
 func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	for _, d := range c.vols {
 		if d.attached() && (d.place.writers != 0 || isDemotion && c.isCluster()) {
-			d.meta.syncData(nil) // The flushes of another Primary, now or later, do not cover our writes.
+			d.store.FlushData(nil) // The flushes of another Primary, now or later, do not cover our writes.
 		}
 	}
 	left := 1
@@ -519,7 +519,7 @@ func (c *Core) writeBitmaps(isDemotion bool, then func()) {
 	for _, d := range c.vols {
 		if d.attached() {
 			left++
-			d.meta.writeBitmap(done)
+			d.store.WriteBitmap(done)
 		}
 	}
 	done(true)
@@ -560,7 +560,7 @@ func (c *Core) becomeSecondary(cmd *Command) {
 	for _, d := range c.vols {
 		if d.attached() {
 			left++
-			d.meta.sync(done)
+			d.store.Sync(done)
 		}
 		d.sendStates()
 	}
@@ -596,7 +596,7 @@ func (d *Device) undoPromotion(s *resource.State) {
 	d.ids.MarkRole(false)
 	d.ids.Expose(b.exposed)
 	d.of(s).Move(b.disk)
-	d.meta.dirty = true
+	d.store.GenerationsChanged()
 }
 
 // raiseDisks carries out primary --force on a node that is Primary already. If a volume was created since
@@ -626,7 +626,7 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 		} else {
 			d.newCurrent(c.random(), d.fullSyncToPeers)
 		}
-		d.meta.sync(func(ok bool) {
+		d.store.Sync(func(ok bool) {
 			left--
 			allStored = allStored && ok
 			if left == 0 {

@@ -83,8 +83,8 @@ func TestPromotionUndone(t *testing.T) {
 		c.then(r)
 		id := r.command(Command{Kind: CmdSecondary, Undo: true})
 		r.step(Event{Kind: EvTick})
-		same := sameGen(r.gen(), was) && r.d().disk == state.Inconsistent && r.d().super.CurrentUUID == was.Current &&
-			r.d().meta.stable&md.Consistent == 0
+		same := sameGen(r.gen(), was) && r.d().disk == state.Inconsistent && r.d().store.Generation() == was.Current &&
+			r.storedFlags()&md.Consistent == 0
 		if r.replies[id] != state.SSSuccess || same != c.undone {
 			t.Errorf("%s: %v, %v, generation %v, was %v", name, r.replies[id], r.d().disk, r.gen(), was)
 		}

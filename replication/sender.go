@@ -130,7 +130,7 @@ func (p *PeerDevice) sendUUIDs(extra uuid.Flags) {
 		return
 	}
 	d := p.dev
-	if d.bm == nil || d.disk < state.Negotiating || !p.conn.usable() {
+	if !d.store.IsOpen() || d.disk < state.Negotiating || !p.conn.usable() {
 		return
 	}
 	a := p.announced(extra)

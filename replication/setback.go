@@ -8,7 +8,6 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/cluster"
-	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
@@ -23,25 +22,10 @@ import (
 // tallyInterval is the least time between two tallies that writes make a node send, in ns.
 const tallyInterval = 100e6
 
-// tallyLeap is more transactions than a disk stores between an attach and a detach.
-const tallyLeap = 1 << 36
-
-// ownTally is the tally of our disk.
-type ownTally struct {
-	stored actlog.Tally // The tally on stable storage.
-	// latest is the tally from which the next transaction counts on. Usually it is the tally of the last transaction
-	// that was begun, but an attach sets it to the disk's stored tally, and leapTally raises it.
-	latest  actlog.Tally
-	writing actlog.Tally // The tally of the transaction in flight.
-
-	// The counts between found and first were left out, so no peer can have seen one of them on this disk. found is
-	// the count at the attach. first is that of the first transaction since then, or 0.
-	found, first uint64
-
-	due     bool  // A transaction is needed only to store the tally.
-	leaping bool  // The disk is being marked as dirty all over. Peers are told no tally until leapTally has raised the count.
-	toldAt  int64 // When a transaction last made us tell the peers.
-	tellAt  int64 // When the peers are to be told next, or 0.
+// tallyNews times the tallies that transactions make us send.
+type tallyNews struct {
+	toldAt int64 // When a transaction last made us tell the peers.
+	dueAt  int64 // When the peers are to be told next, or 0.
 }
 
 // sighting is a tally that a node has told, with the generation that its disk had then.
@@ -80,79 +64,35 @@ func sightingIn(b []byte) sighting {
 	return sighting{actlog.Tally{Disk: be.Uint64(b), Count: be.Uint64(b[8:])}, be.Uint64(b[16:])}
 }
 
-// This part counts, and tells the peers.
+// This part tells the peers.
 
-// countTransaction gives the next transaction of the activity log its tally. The first transaction after an attach
-// raises the tally by a random amount. So a disk that is written after it was set back does not reach its lost
-// counts again.
-func (d *Device) countTransaction() {
-	t := &d.tally
-	switch {
-	case t.latest.Disk == 0:
-	case t.first == 0:
-		t.latest.Count += tallyLeap + d.c.random()%tallyLeap
-		t.first = t.latest.Count
-	default:
-		t.latest.Count++
-	}
-	t.writing, t.due = t.latest, false
-	d.al.SetTally(t.writing)
-}
-
-// countReuseOfLog asks for a transaction when PRIMARY_IND is set, so that the tally grows (rule 35).
-//
-// The activity log may still have extents from an earlier Primary, and writes to them need no transaction. An image
-// that was taken between the two Primaries lacks PRIMARY_IND, so its attach would not resync those extents. Without
-// this transaction the image would have the present tally too, and nobody would see that it lacks writes.
-// A log that has had no transaction since the attach has no extents, and needs none.
-func (d *Device) countReuseOfLog() {
-	d.tally.due = d.tally.due || d.tally.first != 0
-}
-
-// countResync asks for a transaction when our disk becomes the target of a resync, so that the tally grows (rule 35).
-// The source clears its bits as we write, although our generation stays until the end. An image from before the
-// resync would have that generation too, and would not get those blocks again.
-func (d *Device) countResync() {
-	d.tally.due = d.tally.due || d.tally.latest.Disk != 0
-}
-
-// mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
-// clean must have none, because the next attach would not make it anew, and would number from 0 again.
-func (d *Device) mayStoreTally() bool { return !d.moving && d.super.Flags&md.ALClean == 0 }
-
-// transactionStored sets the timer that tells the peers the new tally. It is due at once if they have not been told
-// for tallyInterval.
-func (d *Device) transactionStored() {
-	t := &d.tally
-	t.stored = t.writing
-	if t.stored.Disk != 0 && t.tellAt == 0 {
-		t.tellAt = max(d.c.now, t.toldAt+tallyInterval)
+// tellTallySoon sets the timer that tells the peers the tally of a transaction that has become stable. It is due at
+// once if they have not been told for tallyInterval.
+func (d *Device) tellTallySoon() {
+	if t := &d.tallyNews; d.store.HasStoredTally() && t.dueAt == 0 {
+		t.dueAt = max(d.c.now, t.toldAt+tallyInterval)
 	}
 }
 
 // tallyTimer tells the peers our tally when that is due. It returns the next deadline, or 0.
 func (d *Device) tallyTimer() int64 {
-	if t := &d.tally; d.c.now >= t.tellAt {
-		t.toldAt, t.tellAt = d.c.now, 0
+	if t := &d.tallyNews; d.c.now >= t.dueAt {
+		t.toldAt, t.dueAt = d.c.now, 0
 		for _, p := range d.peerDevices() {
 			if p != nil && p.conn.usable() && p.established() && !p.knowsRemoval {
 				p.sendTally()
 			}
 		}
 	}
-	return d.tally.tellAt
+	return d.tallyNews.dueAt
 }
 
 // ownSighting returns what we tell peers of our disk. It is zero if there is nothing to tell.
 func (d *Device) ownSighting() sighting {
-	t := &d.tally
-	switch {
-	case d.bm == nil || d.disk <= state.Failed || t.leaping || t.stored.Count < t.found:
-		return sighting{}
-	case t.stored.Disk == 0: // The disk has stored no count yet. Its new name tells the peers that it is another disk.
-		return sighting{actlog.Tally{Disk: t.latest.Disk}, d.ids.Current()}
+	if tally, ok := d.store.Tally(); ok && d.disk > state.Failed {
+		return sighting{tally, d.ids.Current()}
 	}
-	return sighting{t.stored, d.ids.Current()}
+	return sighting{}
 }
 
 // sendTally sends a P_TALLY if the peer knows that packet and it has news. A disk that has no tally begins one.
@@ -161,8 +101,8 @@ func (p *PeerDevice) sendTally() {
 		return
 	}
 	d, s := p.dev, &p.sightings
-	if d.bm != nil && d.tally.latest.Disk == 0 {
-		d.tally.latest.Disk, d.tally.due = d.c.random()|1, true
+	if d.store.IsOpen() && d.store.Name() == 0 {
+		d.store.BeginTally(d.c.random())
 	}
 	var body tallyBody
 	own := d.ownSighting()
@@ -196,13 +136,13 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 		p.hasOfferedAll = false
 	}
 	switch {
-	case d.disk > state.Failed && d.hasLost(ours):
+	case d.disk > state.Failed && d.store.HasLost(ours.Tally):
 		d.mendSetBack(p, ours)
 	case theirs.IsBehind(s.theirs.Tally) && n.link.joined:
 		// The peer has attached a disk, and does not know yet that the disk was set back. The next handshake tells the
 		// peer.
 		n.fail(state.NetworkFailure, "the peer's disk was set back to an older image: connecting anew")
-	case theirs.Disk != d.tally.latest.Disk:
+	case theirs.Disk != d.store.Name():
 		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
 		// would have a lower count than before, and would pass for a disk that was set back.
 		s.theirs.add(theirs)
@@ -211,15 +151,6 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 }
 
 // This part deals with our own disk once a peer's sighting has shown that the disk was set back.
-
-// hasLost reports whether a peer's sighting of our disk is of a transaction that the disk does not have.
-func (d *Device) hasLost(seen sighting) bool {
-	t := &d.tally
-	if d.bm == nil || t.leaping || seen.Disk != t.latest.Disk {
-		return false
-	}
-	return cluster.Counts{Found: t.found, First: t.first, Latest: t.latest.Count}.Lack(seen.Count)
-}
 
 // mendSetBack restores the invariant that each block in which two disks differ has a bit. All connections of a
 // Secondary begin anew, because what was decided over them does not hold. A Primary keeps those that work.
@@ -247,12 +178,12 @@ func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
 // the disk lacks. No peer has heard of the attach yet, so the connections stay.
 func (d *Device) checkTallyAtAttach() {
 	for _, p := range d.peerDevices() {
-		if p == nil || !p.conn.usable() || !d.hasLost(p.sightings.ours) {
+		if p == nil || !p.conn.usable() || !d.store.HasLost(p.sightings.ours.Tally) {
 			continue
 		}
 		keepsState := d.hasLeftGenerationOf(p.sightings.ours)
 		if !keepsState {
-			d.super.Flags &^= md.Consistent | md.WasUpToDate
+			d.store.LacksData()
 		}
 		d.traceSetBack(p, keepsState)
 		d.markAllBlocks(func(*PeerDevice) bool { return true }, func(bool) {})
@@ -276,18 +207,12 @@ func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1, Why: why})
 }
 
-// leapTally raises our tally above every count that the disk may have had, so that no peer detects the same setback a
-// second time. It is called once the meta data on disk say that any block may differ.
-func (d *Device) leapTally() {
-	t := &d.tally
-	if t.latest.Disk == 0 {
-		return
-	}
+// talliesSeen returns the tallies that the peers have last seen on our disk.
+func (d *Device) talliesSeen() (seen []actlog.Tally) {
 	for _, p := range d.peerDevices() {
-		if p != nil && t.latest.IsBehind(p.sightings.ours.Tally) {
-			t.latest = p.sightings.ours.Tally
+		if p != nil {
+			seen = append(seen, p.sightings.ours.Tally)
 		}
 	}
-	t.latest.Count += tallyLeap
-	t.found, t.first, t.due = t.latest.Count, 0, true
+	return seen
 }

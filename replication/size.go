@@ -3,9 +3,10 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -67,10 +68,10 @@ func (d *Device) newSize(user unit.Sector, assume bool) unit.Sector {
 // lastAgreedSize returns the size that the disk had last, or 0 if it has stored none yet. The bitmap takes a new
 // size first. The superblock lags behind it after a plain resize, and the volume does while the meta data move.
 func (d *Device) lastAgreedSize() unit.Sector {
-	if d.disk > state.Attaching && d.super.EffectiveSize != 0 && d.bm != nil && d.bm.Bits() == unit.BitsFor(d.size) {
+	if d.disk > state.Attaching && d.store.Size() != 0 && d.store.IsOpen() && d.store.Bits() == unit.BitsFor(d.size) {
 		return d.size
 	}
-	return d.super.EffectiveSize
+	return d.store.Size()
 }
 
 // servedSize returns the size that all good disks of the peers have, or 0 if none is in reach.
@@ -91,7 +92,7 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 	var told nodes.Set
 	most := d.size
 	if d.disk <= state.Attaching { // After the attach, the superblock may still have the size from before a shrink.
-		most = max(most, d.super.EffectiveSize)
+		most = max(most, d.store.Size())
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.state == state.Connected && p.peerSize != 0 {
@@ -110,7 +111,7 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 // hasNewDisk reports whether our disk still has the generation with which it was created. A disk of day 0 keeps that
 // generation until its first resync has ended.
 func (d *Device) hasNewDisk() bool {
-	return d.bm != nil && d.isGenerationOfNewDisks(d.ids.Current())
+	return d.store.IsOpen() && d.isGenerationOfNewDisks(d.ids.Current())
 }
 
 // isGenerationOfNewDisks reports whether gen is one with which disks are created.
@@ -125,7 +126,7 @@ func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
 			these |= p.conn.node()
 		}
 	}
-	for id := range d.super.Peers {
+	for id := range md.MaxNodes {
 		// Configured voters count too, because our disk may be a replacement that has never met the voter's disk.
 		isVoter := d.recorded() && d.ledger.rules.Newest().Voters.Has(id) && d.c.connOf(uint8(id)) != nil
 		if id != int(d.c.cfg.NodeID) && !these.Has(id) && (d.hasMetDiskOf(id) || isVoter) {
@@ -151,16 +152,12 @@ func (d *Device) determineSize(assume, noResync bool) sizeChange {
 
 // changeSize does the work of determineSize for a size that is already known.
 func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
-	if s == d.size && d.bm != nil && d.bm.Bits() == unit.BitsFor(s) {
+	if s == d.size && d.store.IsOpen() && d.store.Bits() == unit.BitsFor(s) {
 		return sizeUnchanged
 	}
 	from := d.size
-	if d.bm != nil {
-		d.meta.forgetPages()
-		d.bm.Resize(unit.BitsFor(s), d.spareFor(unit.BitsFor(s)), !noResync)
-		d.markOldLastBlock(s, noResync)
-		d.findings.Truncate(s)
-		d.writeSize(s)
+	if d.store.IsOpen() {
+		d.writeSize(store.Resize{From: from, To: s, IsClean: noResync})
 	}
 	d.setSize(s)
 	switch {
@@ -174,50 +171,19 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 	return sizeUnchanged
 }
 
-// markOldLastBlock marks the block in which the volume ends, if a growth to the given size adds sectors to that block.
-func (d *Device) markOldLastBlock(to unit.Sector, noResync bool) {
-	if noResync || to <= d.size || d.size%unit.SectorsPerBit == 0 {
-		return
-	}
-	for slot := range d.bm.Slots() {
-		d.bm.MakeRoom()
-		d.bm.Set(slot, unit.BitOf(d.size), unit.BitsFor(d.size))
-	}
-}
-
-// spareFor returns memory for a bitmap of the given number of bits. It returns nil if the memory that the
-// shell supplied is too small or already used. As a rule a bitmap grows only once, at the first attach.
-func (d *Device) spareFor(bits unit.Bit) []uint64 {
-	n := bitmap.WordsFor(bits, d.bm.Slots())
-	if n == 0 || n > len(d.spare) {
-		return nil
-	}
-	words := d.spare[:n]
-	d.spare = nil
-	return words
-}
-
 // writeSize writes the bitmap, and then the superblock with the new size that needs this bitmap. If the volume grows,
-// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume. If it
-// shrinks, the size is stored first, because the bitmap's last page loses bits that the old size needs. After a crash
-// without an activity log the old superblock has to stay until the bits are stored, so the bitmap goes first then.
-func (d *Device) writeSize(s unit.Sector) {
-	grows := d.size != 0 && s > d.size
+// writes wait meanwhile. After a crash an answered one could otherwise lie past the end of the volume.
+func (d *Device) writeSize(r store.Resize) {
+	grows := r.From != 0 && r.To > r.From
 	if grows {
 		d.superHold++
-	} else if s < min(d.size, d.super.EffectiveSize) && !d.crashedWithoutLog() {
-		d.super.EffectiveSize = s
-		d.meta.syncBeforeBitmap()
 	}
-	d.meta.writeBitmap(func(ok bool) {
-		if ok = ok && d.bm != nil; ok {
-			d.super.EffectiveSize = s
-		}
+	d.store.Resize(r, d.crashedWithoutLog(), func(ok bool) {
 		if grows {
 			d.superHold--
 			d.syncHeld(func(bool) {})
 		} else if ok {
-			d.meta.sync(nil)
+			d.store.Sync(nil)
 		}
 	})
 }
@@ -283,7 +249,7 @@ func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 		return false
 	}
 	d.ids.DropBitmap(int(p.conn.peer))
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 	return true
 }
 
@@ -312,7 +278,7 @@ func (p *PeerDevice) onlyNewSpace() bool {
 // hasNoBitsInOldSpace reports whether the volume has grown, and has no bits toward the peer below its former size.
 func (p *PeerDevice) hasNoBitsInOldSpace() bool {
 	d := p.dev
-	return d.grewFrom > 0 && d.grewFrom < d.size && p.slot >= 0 && d.bm.Count(p.slot, 0, unit.BitOf(d.grewFrom)) == 0
+	return d.grewFrom > 0 && d.grewFrom < d.size && p.slot >= 0 && p.marks().Count(0, unit.BitOf(d.grewFrom)) == 0
 }
 
 // peerResized notes that p has answered our resize or has gone. When no peer is left to wait for, it answers
@@ -471,7 +437,7 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	} else if next != 0 {
 		d.setSize(next)
 	}
-	needsFlush := d.bm != nil && d.limits.VolatileCache // A disk that we are giving up keeps its cache until it has gone.
+	needsFlush := d.store.IsOpen() && d.limits.VolatileCache // A disk that we are giving up keeps its cache until it has gone.
 	d.limits = limitsOf(s)
 	d.limits.VolatileCache = needsFlush
 	return nil

@@ -12,8 +12,8 @@ import (
 func (d *Device) assignSlots() {
 	self := int(d.c.cfg.NodeID)
 	d.genPeer = -1
-	if d.super.Version == md.V08 && d.super.Peers[self].BitmapIndex >= 0 {
-		d.super.Assign(self, self^1) // The entry names no node, and any node-id but our own will do.
+	if d.store.Version() == md.V08 && d.store.Peer(self).BitmapIndex >= 0 {
+		d.store.PassOnlyEntry(self, self^1) // The entry names no node, and any node-id but our own will do.
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
@@ -21,15 +21,15 @@ func (d *Device) assignSlots() {
 			d.assignSlot(p)
 		}
 	}
-	d.super.NodeID = int32(self)
+	d.store.SlotsAssigned(self)
 	d.countAbsent()
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			return
 		}
 	}
-	for i := range d.super.Peers {
-		if d.super.Peers[i].BitmapIndex >= 0 && d.genPeer < 0 {
+	for i := range md.MaxNodes {
+		if d.store.Peer(i).BitmapIndex >= 0 && d.genPeer < 0 {
 			d.genPeer = i // No peer is configured yet, so keep the bitmap UUID that is there.
 		}
 	}
@@ -43,29 +43,27 @@ func (d *Device) assignSlot(p *PeerDevice) { d.allotSlot(p, false) }
 // allotSlot is assignSlot. With showsDisk, a peer gets a slot even if it is meant to have no disk.
 func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 	node := int(p.conn.peer)
-	if d.super.Version == md.V08 {
+	if d.store.Version() == md.V08 {
 		p.takeOnlyEntry()
 	}
-	had := d.super.Peers[node].BitmapIndex >= 0
+	had := d.store.Peer(node).BitmapIndex >= 0
 	if p.slotless() && !had && !showsDisk {
 		p.slot = -1
 		return
 	}
-	slot, ok := d.super.AllocateSlot(node)
-	if !ok || slot >= d.bm.Slots() {
-		p.slot = -1
+	p.slot = d.store.AllotSlot(node)
+	if p.slot < 0 {
 		return
 	}
-	p.slot = slot
 	if d.disk > state.Attaching {
 		p.lastMarkedAt = d.place.stamp.At // The bits that the slot has may be for any write that our stamp counts.
 	}
-	switch first, _ := d.firstDay(); {
-	case had && d.super.Peers[node].Flags&md.PeerFullSync != 0 && d.disk != state.Attaching:
+	switch first, _ := d.store.FirstDay(); {
+	case had && d.store.OwesFullSync(node) && d.disk != state.Attaching:
 		p.fullSync(func(bool) {}) // The attach has done this only for the peers that were configured then.
-	case had || d.super.EffectiveSize == 0:
+	case had || d.store.Size() == 0:
 	case first != 0:
-		d.super.Peers[node].BitmapUUID, d.super.Peers[node].BitmapDagtag = first, 0
+		d.store.CountFromFirstDay(node)
 		d.ids.SetBitmap(node, first)
 	default:
 		// The superblock with the new slot is stored before the slot's bits. So it has the flag PeerFullSync, which
@@ -82,21 +80,21 @@ func (p *PeerDevice) takeOnlyEntry() {
 	}
 	d := p.dev
 	for _, holder := range d.peerDevices() {
-		if holder != nil && d.super.Peers[holder.conn.peer].BitmapIndex >= 0 {
+		if holder != nil && d.store.Peer(int(holder.conn.peer)).BitmapIndex >= 0 {
 			if !holder.slotless() {
 				return
 			}
 			holder.slot = -1
 		}
 	}
-	d.super.Assign(int(d.c.cfg.NodeID), int(p.conn.peer))
+	d.store.PassOnlyEntry(int(d.c.cfg.NodeID), int(p.conn.peer))
 	d.ids.Take(d.ids.Current(), d.ids.History(), d.bitmapUUID)
 }
 
 // passOnOnlyEntry offers the entry of v08 meta data to the peers that wait for a slot. Its holder may have been
 // removed, or may have become a client.
 func (d *Device) passOnOnlyEntry() {
-	if d.bm == nil || d.super.Version != md.V08 {
+	if !d.store.IsOpen() || d.store.Version() != md.V08 {
 		return
 	}
 	d.fillSuper()
@@ -112,12 +110,13 @@ func (d *Device) passOnOnlyEntry() {
 // to a peer that is now meant to have a disk.
 func (p *PeerDevice) reviewSlot() {
 	d := p.dev
-	switch rec := &d.super.Peers[p.conn.peer]; {
-	case d.bm == nil || d.super.Version != md.V09:
+	switch rec := d.store.Peer(int(p.conn.peer)); {
+	case !d.store.IsOpen() || d.store.Version() != md.V09:
 		d.passOnOnlyEntry()
 		return
 	case p.slotless() && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
-		rec.BitmapIndex, p.slot = -1, -1
+		p.slot = -1
+		d.store.TakeBackSlot(int(p.conn.peer))
 		d.ids.DropBitmap(int(p.conn.peer))
 	case !p.conf.Client && p.slot < 0:
 		d.assignSlot(p)
@@ -125,19 +124,19 @@ func (p *PeerDevice) reviewSlot() {
 		return
 	}
 	d.countAbsent()
-	d.meta.sync(nil)
+	d.store.Sync(nil)
 }
 
 // hasMetDiskOf reports whether our disk has ever met a disk on that node. v08 meta data do not store that. In a
 // cluster, a v08 disk that is not new is therefore assumed to have met the configured peer that has its bitmap
 // slot.
 func (d *Device) hasMetDiskOf(node int) bool {
-	rec := &d.super.Peers[node]
-	if d.super.Version != md.V08 {
+	rec := d.store.Peer(node)
+	if d.store.Version() != md.V08 {
 		return rec.Flags&md.PeerDeviceSeen != 0
 	}
 	return d.c.isCluster() && rec.BitmapIndex >= 0 && d.c.connOf(uint8(node)) != nil &&
-		!d.isGenerationOfNewDisks(d.super.CurrentUUID)
+		!d.isGenerationOfNewDisks(d.store.Generation())
 }
 
 // slotless reports whether the peer should have no slot, so that the slots are left to peers with a disk.
@@ -152,5 +151,5 @@ func (d *Device) bitmapUUID(node int) uint64 {
 	if node < 0 {
 		return 0
 	}
-	return d.super.Peers[node].BitmapUUID
+	return d.store.Peer(node).BitmapUUID
 }

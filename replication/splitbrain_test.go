@@ -17,7 +17,7 @@ func TestCallPriLost(t *testing.T) {
 	r.super = func(sb *md.Superblock) { sb.CurrentUUID = rigUUID + 0x100; sb.Peers[rigPeer].BitmapUUID = rigUUID }
 	r.start(ResOpts{})
 	r.attach()
-	r.d().bm.Set(0, 0, 5)
+	r.bm.Set(0, 0, 5)
 	if id := r.command(Command{Kind: CmdPrimary}); r.replies[id] != state.SSSuccess {
 		t.Fatalf("primary: %v", r.replies[id])
 	}
@@ -47,7 +47,7 @@ func TestOverChanges(t *testing.T) {
 		}
 		r.start(ResOpts{})
 		r.attach()
-		r.d().bm.Set(0, 0, 5)
+		r.bm.Set(0, 0, 5)
 		r.connect(wire.UUIDs{Current: rigUUID + 0x100, Bitmap: rigUUID, DirtyBits: 7, Flags: flags}, rigSectors, peerState(state.Secondary, state.UpToDate, 8))
 		if r.p().repl != want || r.ran("split-brain") != (want == state.Off) {
 			t.Errorf("flags %x: %v, want %v; %v", flags, r.p().repl, want, r.handlers)
@@ -62,7 +62,7 @@ func TestOverChangesInvalidated(t *testing.T) {
 		r.super = func(sb *md.Superblock) { sb.CurrentUUID, sb.Peers[rigPeer].BitmapUUID = rigUUID+0x100, rigUUID }
 		r.start(ResOpts{})
 		r.attach()
-		r.d().bm.Set(0, 0, 5)
+		r.bm.Set(0, 0, 5)
 		r.connect(wire.UUIDs{Current: rigUUID + 0x200, Bitmap: rigUUID + 0x100, DirtyBits: 7}, rigSectors, peerState(state.Secondary, disk, 8))
 		if r.p().repl != want || r.ran("split-brain") != (want == state.Off) {
 			t.Errorf("%v: %v, want %v; %v", disk, r.p().repl, want, r.handlers)
@@ -80,7 +80,7 @@ func TestResumedAndPolicies(t *testing.T) {
 		r.super = func(sb *md.Superblock) { sb.CurrentUUID = rigUUID + 0x100; sb.Peers[rigPeer].BitmapUUID = rigUUID }
 		r.start(ResOpts{})
 		r.attach()
-		r.d().bm.Set(0, 0, 5)
+		r.bm.Set(0, 0, 5)
 		if resumed {
 			r.command(Command{Kind: CmdResumePrimary, Exposed: map[int]Shown{0: {UUID: rigUUID + 0x100}}})
 		}

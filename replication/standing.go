@@ -156,8 +156,7 @@ func (p *PeerDevice) kinOf(ours *uuid9.Said) uuid9.Kin {
 // stateIsOnDisk reports whether the generation and the state of our disk are on stable storage, so that an attach
 // after a crash would find them.
 func (d *Device) stateIsOnDisk() bool {
-	q, gen := &d.meta, d.ids.Current()
-	return d.bm == nil || q.hasStored(stateFlags) && uuid.Same(q.stableGen, gen) && (q.phase != metaSuper || uuid.Same(q.gen, gen))
+	return !d.store.IsOpen() || d.store.HasStoredState() && d.store.HasStoredGeneration(d.ids.Current())
 }
 
 // tell sends our standing and state to the peer if they have changed. A new position of the writes counts as

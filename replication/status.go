@@ -227,9 +227,9 @@ func (s *PeerDeviceStatus) show(o history.Object) {
 
 func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
-		ALWrites: d.alWrites, BMWrites: d.bmWrites, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
-		CurrentUUID: d.ids.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.shown(), Flags: uint32(d.super.Flags),
-		History: d.ids.History(), Limits: d.shownLimits(), MetaLayout: d.layout}
+		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
+		CurrentUUID: d.ids.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.shown(), Flags: uint32(d.store.Flags()),
+		History: d.ids.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout()}
 	s.show(d.object())
 	return s
 }
@@ -291,8 +291,8 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	if c := p.dev.c; c.role == state.Primary && c.countsVotes() {
 		s.StillCounts = s.Disk == state.Outdated && !p.established() && !p.excused
 	}
-	if p.dev.bm != nil {
-		s.Flags = uint32(p.dev.super.Peers[p.conn.peer].Flags)
+	if p.dev.store.IsOpen() {
+		s.Flags = uint32(p.dev.store.Peer(int(p.conn.peer)).Flags)
 	}
 	if p.repl.Verifying() {
 		p.verifyStatus(&s)
@@ -391,10 +391,10 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 	for _, d := range c.vols {
 		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
 			VoteUnstored: d.unstoredVotes()&c.self() != 0, VoteLost: d.lostVotes()&c.self() != 0}
-		if d.bm != nil {
-			f.Room, f.Slots = d.maxSize, d.bm.Slots()
+		if d.store.IsOpen() {
+			f.Room, f.Slots = d.maxSize, d.store.Slots()
 			for slot := range f.Slots {
-				if !d.super.SlotTaken(slot) {
+				if !d.store.IsSlotTaken(slot) {
 					f.FreeSlots++
 				}
 			}
@@ -414,7 +414,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 
 func (p *PeerDevice) facts(now int64) PeerFacts {
 	d, n := p.dev, p.conn
-	f := PeerFacts{Node: n.peer, NoSlot: d.bm != nil && p.slot < 0 && !p.conf.Client}
+	f := PeerFacts{Node: n.peer, NoSlot: d.store.IsOpen() && p.slot < 0 && !p.conf.Client}
 	if !p.established() {
 		return f
 	}

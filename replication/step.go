@@ -161,9 +161,7 @@ func (c *Core) onDiskDone(ev *Event) {
 	case idLastFlush:
 		c.device(uint16(id.index())).lastFlushDone(ev.Errno)
 	case idMeta:
-		d := c.device(uint16(id.index()))
-		d.localDone()
-		d.meta.ended(d.flushResult(ev.Errno))
+		c.device(uint16(id.index())).metaFlushDone(ev.Errno)
 	default:
 		panic("replication: an I/O of an unknown kind ended")
 	}
@@ -236,7 +234,7 @@ func (c *Core) timers() {
 		}
 		d.answerTimer()
 		c.wake(d.recordTimer())
-		if d.tally.tellAt != 0 {
+		if d.tallyNews.dueAt != 0 {
 			c.wake(d.tallyTimer())
 		}
 		for _, p := range d.peerDevices() {

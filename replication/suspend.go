@@ -237,7 +237,7 @@ func (c *Core) resumeFrozen() {
 	for _, d := range c.vols {
 		if d.newUUID && !c.isCluster() {
 			d.newUUID = false
-			if d.bm != nil && d.peerHasOurs() && d.disk >= state.UpToDate {
+			if d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 				d.newCurrentUUID(nil)
 			}
 		}

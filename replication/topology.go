@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/session"
+	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -33,13 +34,11 @@ func (c *Core) newVolume(cmd *Command) {
 }
 
 func newDevice(c *Core, vol uint16) *Device {
-	d := &Device{c: c, vol: vol, disk: state.Diskless, genPeer: -1}
+	d := &Device{c: c, vol: vol, disk: state.Diskless, store: store.None(), genPeer: -1}
 	d.conf = DefaultDiskConf()
 	d.active.Init(1024)
-	d.evict = make([]int32, 0, 1024)
 	d.door.init()
 	d.alWait.init()
-	d.meta.dev = d
 	for _, n := range c.connections() {
 		if n != nil {
 			d.addPeer(n)
@@ -147,12 +146,12 @@ func newConnection(c *Core, idx ConnIndex, peer uint8, net NetConf) *Connection 
 func (d *Device) addPeer(n *Connection) {
 	p := &PeerDevice{dev: d, conn: n, conf: DefaultPeerDeviceConf(), slot: -1, repl: state.Off, disk: state.DUnknown}
 	p.rs.init()
-	if d.bm != nil {
+	if d.store.IsOpen() {
 		d.fillSuper()
 	}
 	d.peers[n.idx], d.genPeer = p, -1
 	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
-	if d.bm != nil && d.c.isCluster() {
+	if d.store.IsOpen() && d.c.isCluster() {
 		d.ids.Take(d.ids.Current(), d.ids.History(), func(peer int) uint64 {
 			if peer == int(n.peer) {
 				return d.bitmapUUID(peer)
@@ -160,7 +159,7 @@ func (d *Device) addPeer(n *Connection) {
 			return d.ids.Toward(peer).Bitmap
 		})
 	}
-	if d.bm != nil {
+	if d.store.IsOpen() {
 		d.assignSlot(p)
 		d.countAbsent()
 	}
@@ -195,7 +194,7 @@ func (c *Core) delPeer(cmd *Command) {
 // forget removes a connection from the resource and from all volumes.
 func (c *Core) forget(n *Connection) {
 	for _, d := range c.vols {
-		if d.bm != nil {
+		if d.store.IsOpen() {
 			d.fillSuper() // The peer's entry in the superblock stays.
 		}
 		d.formerClients &^= n.node()
@@ -204,7 +203,7 @@ func (c *Core) forget(n *Connection) {
 		}
 		d.peers[n.idx] = nil
 		d.ids.Remove(int(n.peer))
-		if d.bm != nil && c.peersConfigured() == 1 && d.super.Peers[n.peer].BitmapIndex >= 0 {
+		if d.store.IsOpen() && c.peersConfigured() == 1 && d.store.Peer(int(n.peer)).BitmapIndex >= 0 {
 			// Generations that begin while no peer is configured are stored in the entry of this last peer.
 			d.genPeer = int(n.peer)
 		}

@@ -20,13 +20,9 @@ import (
 
 // generations returns a copy of all generations of the volume as one table.
 func (d *Device) generations() *uuid9.Table {
-	t := &uuid9.Table{Self: int(d.c.cfg.NodeID), Slots: int(d.super.MaxPeers), Current: d.ids.Current(), Exposed: d.ids.Exposed,
-		Primary: d.c.role == state.Primary, History: d.super.History}
+	t := d.store.Table()
+	t.Self, t.Current, t.Exposed, t.Primary = int(d.c.cfg.NodeID), d.ids.Current(), d.ids.Exposed, d.c.role == state.Primary
 	t.History[0], t.History[1] = d.ids.History()[0], d.ids.History()[1]
-	for i := range t.Peers {
-		r := &d.super.Peers[i]
-		t.Peers[i] = uuid9.Record{Bitmap: r.BitmapUUID, Dagtag: r.BitmapDagtag, Slot: int(r.BitmapIndex)}
-	}
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			t.Peers[p.conn.peer].Bitmap = p.gen().Bitmap
@@ -38,10 +34,7 @@ func (d *Device) generations() *uuid9.Table {
 // keepGenerations stores a changed table back into Device.ids and the superblock. The caller must have the
 // superblock written.
 func (d *Device) keepGenerations(t *uuid9.Table) {
-	for i := range t.Peers {
-		d.super.Peers[i].BitmapUUID, d.super.Peers[i].BitmapDagtag = t.Peers[i].Bitmap, t.Peers[i].Dagtag
-	}
-	d.super.History = t.History
+	d.store.KeepTable(t)
 	if d.ids.Current() != t.Current {
 		d.ids.Expose(t.Exposed)
 	}
@@ -51,7 +44,6 @@ func (d *Device) keepGenerations(t *uuid9.Table) {
 		}
 		return t.Peers[peer].Bitmap
 	})
-	d.meta.dirty = true
 }
 
 // cluster returns what the rules of uuid9 need to know about the other nodes.
@@ -77,7 +69,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 	if !n.usable() {
 		return
 	}
-	if d.bm == nil || d.disk < state.Negotiating {
+	if !d.store.IsOpen() || d.disk < state.Negotiating {
 		p.sendExposed()
 		return
 	}
@@ -110,7 +102,7 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 			u.Bitmap[i] = r.Bitmap
 		}
 	}
-	if first, i := d.firstDay(); first != 0 {
+	if first, i := d.store.FirstDay(); first != 0 {
 		u.BitmapMask, u.Bitmap[i] = u.BitmapMask|1<<i, first
 		u.Flags |= wire.UUIDFlagHasUnalloc | uint64(i)<<wire.UUIDUnallocShift
 	}
@@ -150,7 +142,7 @@ func (d *Device) hearOfOthers(p *PeerDevice) {
 	t.Hear(int(p.conn.peer), p.exchange().said)
 	d.keepGenerations(t)
 	if d.ids.Own != was {
-		d.meta.sync(nil)
+		d.store.Sync(nil)
 	}
 }
 
@@ -161,7 +153,7 @@ func (d *Device) rememberAncestors(said *uuid9.Said) {
 		return
 	}
 	if t := d.generations(); t.Remember(said) {
-		d.super.History = t.History
+		d.store.KeepAncestors(t)
 	}
 }
 

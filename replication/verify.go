@@ -395,5 +395,5 @@ func (p *PeerDevice) finishVerify() {
 		c.runHandler("out-of-sync", p.dev, p)
 	}
 	c.request("verify finished", func(s *resource.State) { p.of(s).Move(state.Established) })
-	p.dev.meta.writeBitmap(nil)
+	p.dev.store.WriteBitmap(nil)
 }

@@ -42,7 +42,7 @@ func TestVerifyS(t *testing.T) {
 	if k := r.last(wire.POVResult); k.BlockID != wire.IDOutOfSync || k.Sector != 8 || k.Seq != 2 {
 		t.Fatalf("result %+v", k)
 	}
-	if n := r.p().weight(); n != 1 || !r.d().bm.Test(r.p().slot, 1) {
+	if n := r.p().weight(); n != 1 || !r.bm.Test(r.p().slot, 1) {
 		t.Errorf("%d bits dirty", n)
 	}
 	st := r.p().status()

@@ -135,7 +135,7 @@ func (d *Device) votes(staying, excused nodes.Set) []quorum.Vote {
 			continue // The client's entry in the meta data is left over from a disk that it once had.
 		}
 		vote := quorum.Unknown
-		if d.super.Peers[node].Flags&md.PeerOutdated != 0 {
+		if d.store.Excuses(node) {
 			vote = quorum.Outdated
 		}
 		all = append(all, vote)
@@ -182,8 +182,7 @@ func (d *Device) excuseAbsentPeers() {
 		}
 	}
 	for _, node := range d.unconfigured() {
-		d.super.Peers[node].Flags |= md.PeerOutdated
-		d.meta.dirty = true
+		d.store.Excuse(node)
 	}
 }
 
@@ -211,11 +210,11 @@ func (p *PeerDevice) client() bool {
 
 // unconfigured are the nodes that have a disk by our meta data, and no connection.
 func (d *Device) unconfigured() (ids []int) {
-	if d.bm == nil {
+	if !d.store.IsOpen() {
 		return nil
 	}
-	for i := range d.super.Peers {
-		if r := &d.super.Peers[i]; r.Flags&md.PeerDeviceSeen != 0 && r.BitmapIndex >= 0 && i != int(d.c.cfg.NodeID) && d.c.connOf(uint8(i)) == nil {
+	for i := range md.MaxNodes {
+		if r := d.store.Peer(i); r.Flags&md.PeerDeviceSeen != 0 && r.BitmapIndex >= 0 && i != int(d.c.cfg.NodeID) && d.c.connOf(uint8(i)) == nil {
 			ids = append(ids, i)
 		}
 	}
@@ -355,7 +354,7 @@ func (d *Device) reviewExcuses() {
 		}
 	}
 	for _, node := range d.unconfigured() {
-		if d.super.Peers[node].Flags&md.PeerOutdated == 0 {
+		if !d.store.Excuses(node) {
 			away, quorumless = true, false
 		}
 	}
@@ -405,9 +404,9 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 		}
 	}
 	for _, node := range d.unconfigured() {
-		if record := &d.super.Peers[node]; set.Has(node) && record.Flags&md.PeerOutdated != 0 {
-			record.Flags &^= md.PeerOutdated
-			d.meta.dirty, ended = true, true
+		if set.Has(node) && d.store.Excuses(node) {
+			d.store.EndExcuse(node)
+			ended = true
 		}
 	}
 	if ended {
@@ -416,19 +415,8 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 	return ended
 }
 
-// excusedIn returns the nodes that a superblock excuses.
-func excusedIn(s *md.Superblock) (set nodes.Set) {
-	for node := range s.Peers {
-		if s.Peers[node].Flags&md.PeerOutdated != 0 {
-			set |= nodes.Of(node)
-		}
-	}
-	return set
-}
-
 // excuseIsStored reports whether we would still excuse the peer after a crash (rule 24c).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
-	excused := d.meta.stableExcused | d.meta.excused.If(d.meta.phase == metaSuper)
-	return d.c.countsVotes() && d.attached() && excused&p.conn.node() != 0
+	return d.c.countsVotes() && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0
 }

@@ -125,10 +125,10 @@ func (d *Device) witnessOwnData() {
 
 // witnessLeavingDisk remembers the generation of a good disk that we give up while no node writes.
 func (d *Device) witnessLeavingDisk() {
-	if d.bm == nil || d.c.inUse() || d.place.writers != 0 {
+	if !d.store.IsOpen() || d.c.inUse() || d.place.writers != 0 {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
-	if d.disk == state.Failed && !uuid.Same(d.meta.stableGen, d.ids.Current()) {
+	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.ids.Current()) {
 		return // No disk may ever have stored this generation, and a witness of it would refuse all current disks.
 	}
 	if descent := d.descent(); d.place.witness.ContinuesIn(descent) {

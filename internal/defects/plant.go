@@ -12,16 +12,38 @@ import (
 //go:embed planted.diff
 var planted string
 
-// The core and the simulator's program get a file each that the tree does not have.
+// Each package with a defect gets a file that the tree does not have, and so does the simulator's program.
 const (
-	coreFile = `package replication
+	packageFile = `package %s
 
 var defect string
 
 func planted(name string) bool { return defect == name }
 
-// Plant plants the defect of that name, "" for none, into all cores of this process.
 func Plant(name string) { defect = name }
+`
+	coreHook = `package replication
+
+import "github.com/urbd/urbd/replication/%s"
+
+func init() { plantInOwners = append(plantInOwners, %s.Plant) }
+`
+	coreFile = `package replication
+
+var (
+	defect        string
+	plantInOwners []func(string)
+)
+
+func planted(name string) bool { return defect == name }
+
+// Plant plants the defect of that name, "" for none, into all cores of this process.
+func Plant(name string) {
+	defect = name
+	for _, plant := range plantInOwners {
+		plant(name)
+	}
+}
 `
 	simFile = `package main
 
@@ -93,7 +115,12 @@ func Overlay(top, to string) (string, error) {
 		}
 	}
 	for name, text := range texts {
-		write("replication", name, text)
+		dir := filepath.Dir(name)
+		write(filepath.Join("replication", dir), filepath.Base(name), text)
+		if owner := filepath.Base(dir); dir != "." {
+			write(filepath.Join("replication", dir), "planted.go", fmt.Sprintf(packageFile, owner))
+			write("replication", "planted"+owner+".go", fmt.Sprintf(coreHook, dir, owner))
+		}
 	}
 	write("replication", "planted.go", coreFile)
 	write("cmd/urbd-sim", "planted.go", simFile)

@@ -1,0 +1,144 @@
+package store
+
+import (
+	"iter"
+
+	"github.com/urbd/urbd/replication/bitmap"
+	"github.com/urbd/urbd/replication/internal/findings"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file reads and changes the bitmap. A change is in memory only, until WriteBitmap or until its extent leaves the
+// activity log.
+
+// Marks shows the bits of one slot. It cannot change them.
+type Marks struct {
+	bm   *bitmap.Bitmap
+	slot int
+}
+
+// Marks returns the bits of a slot of an open Store.
+func (s *Store) Marks(slot int) Marks { return Marks{s.bm, slot} }
+
+// Bits returns how many bits each slot has.
+func (s *Store) Bits() unit.Bit { return s.bm.Bits() }
+
+// Weight returns how many bits are set.
+func (m Marks) Weight() uint64 { return m.bm.Weight(m.slot) }
+
+// Count returns how many bits of a range are set.
+func (m Marks) Count(first, end unit.Bit) uint64 { return m.bm.Count(m.slot, first, end) }
+
+// Has reports whether a bit is set.
+func (m Marks) Has(bit unit.Bit) bool { return m.bm.Test(m.slot, bit) }
+
+// NextSet returns the first set bit from a bit on, or the number of bits if there is none.
+func (m Marks) NextSet(from unit.Bit) unit.Bit {
+	if i, ok := m.bm.FindNext(m.slot, from); ok {
+		return i
+	}
+	return m.bm.Bits()
+}
+
+// NextClear returns the first clear bit from a bit on, or the number of bits if there is none.
+func (m Marks) NextClear(from unit.Bit) unit.Bit {
+	if i, ok := m.bm.FindNextClear(m.slot, from); ok {
+		return i
+	}
+	return m.bm.Bits()
+}
+
+// Runs returns the runs of set bits, in ascending order.
+func (m Marks) Runs() iter.Seq2[unit.Bit, unit.Bit] {
+	return func(yield func(first, end unit.Bit) bool) {
+		for first := m.NextSet(0); first < m.bm.Bits(); {
+			end := m.NextClear(first)
+			if !yield(first, end) {
+				return
+			}
+			first = m.NextSet(end)
+		}
+	}
+}
+
+// IsCoarse reports whether the bitmap has run out of memory, so that the slot may have bits that nobody asked for.
+func (m Marks) IsCoarse() bool { return m.bm.Coarse(m.slot) }
+
+// Mark sets a range of bits, and returns how many of them were clear.
+func (s *Store) Mark(slot int, first, end unit.Bit) (newly uint64) {
+	s.mustBeOpen()
+	return s.bm.Set(slot, first, end)
+}
+
+// Unmark clears a range of bits, and returns how many of them were set.
+func (s *Store) Unmark(slot int, first, end unit.Bit) (cleared uint64) {
+	s.mustBeOpen()
+	return s.bm.Clear(slot, first, end)
+}
+
+// MarkAll sets all bits of a slot.
+func (s *Store) MarkAll(slot int) {
+	s.mustBeOpen()
+	s.bm.SetAll(slot)
+}
+
+// UnmarkAll clears all bits of a slot.
+func (s *Store) UnmarkAll(slot int) {
+	s.mustBeOpen()
+	s.bm.ClearAll(slot)
+}
+
+// MakeRoom gets memory for further bits. A caller needs it between runs that follow each other faster than the
+// bitmap's reserve is refilled.
+func (s *Store) MakeRoom() { s.bm.MakeRoom() }
+
+// OweFullSync sets all bits of a node's slot, and calls then when they are stable. A flag in the superblock is set
+// meanwhile, so that the next attach repeats this after a crash. Mirrors drbd_bmio_set_n_write.
+func (s *Store) OweFullSync(node, slot int, then func(ok bool)) {
+	s.MarkAll(slot)
+	s.OweFullSyncLater(node)
+	s.findings.Release(0, findings.End, nodes.Of(node)) // One of the disks may not be the one that was verified.
+	s.Sync(nil)
+	s.WriteBitmap(func(ok bool) {
+		if !ok {
+			then(false)
+			return
+		}
+		s.super.Peers[node].Flags &^= md.PeerFullSync
+		s.Sync(then)
+	})
+}
+
+// OweFullSyncLater sets only that flag, for a node that is not configured. It gets its bits when it is.
+func (s *Store) OweFullSyncLater(node int) {
+	s.changePeerFlags(node, s.super.Peers[node].Flags|md.PeerFullSync)
+}
+
+// OwesFullSync reports whether that flag is set.
+func (s *Store) OwesFullSync(node int) bool { return s.super.Peers[node].Flags&md.PeerFullSync != 0 }
+
+// Shortages counts the changes for which the bitmap had no memory, and marked coarsely.
+func (s *Store) Shortages() uint64 { return s.bm.Shortages() }
+
+// CoarseMarksQueued notes that a write of the bitmap is queued which has not begun, so it will have all present bits.
+func (s *Store) CoarseMarksQueued() {
+	if s.IsOpen() {
+		s.savedShortages = s.bm.Shortages()
+	}
+}
+
+// HasUnsavedCoarseMarks reports whether bits of a range may have been set by coarse marking, and not be on their way to
+// the disk yet.
+func (s *Store) HasUnsavedCoarseMarks(first, end unit.Bit) bool {
+	if !s.IsOpen() || s.bm.Shortages() == s.savedShortages {
+		return false
+	}
+	for page, last := s.bm.PagesOf(first, end); page < last; page++ {
+		if s.bm.DirtySet(page) || s.bm.Writing(page) {
+			return true
+		}
+	}
+	return false
+}

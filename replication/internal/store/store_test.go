@@ -1,0 +1,219 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+func TestTransactionFollowsTheFlagsThatMakeAnAttachReadIt(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.Mark(0, 0, 1)
+	r.WriteBitmap(nil)
+	r.follow(true)
+	_, ticket := r.BeginWrite(0, 0)
+	r.expect("super log bitmap super")
+	if r.Logged() != ticket || r.supers[0].Flags&md.PrimaryInd == 0 {
+		t.Errorf("ticket %d of %d, flags %#x", r.Logged(), ticket, r.supers[0].Flags)
+	}
+}
+
+func TestTransactionInterruptsTheBitmap(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.fillLog()
+	r.Mark(0, minLogSlots*unit.BitsPerExtent*8, r.Bits())
+	ended := 0
+	r.WriteBitmap(func(bool) { ended++ })
+	r.start()
+	r.BeginWrite(100, 100)
+	r.expect("bitmap log bitmap")
+	if ended != 1 {
+		t.Errorf("the job has ended %d times", ended)
+	}
+}
+
+func TestEvictedExtentIsSavedFirst(t *testing.T) {
+	for place, order := range map[md.Placement]string{md.Internal: "bitmap log", md.FlexExternal: "flush bitmap log"} {
+		r := newRig(t, place)
+		r.fillLog()
+		r.Mark(0, 0, 1)
+		r.DataWritten()
+		r.BeginWrite(100, 100)
+		r.expect(order)
+	}
+}
+
+func TestClearedBitFollowsItsBlock(t *testing.T) {
+	for fail, order := range map[string]string{"": "flush bitmap", "flush": "flush"} {
+		r := newRig(t, md.Internal)
+		r.fail = fail
+		r.Mark(0, 0, 2)
+		r.BlockResynced()
+		r.Unmark(0, 0, 1)
+		r.WriteBitmap(func(ok bool) {
+			if ok != (fail == "") {
+				t.Errorf("with a failing %q the job ends with %v", fail, ok)
+			}
+		})
+		r.expect(order)
+	}
+}
+
+func TestPrimaryIndOutlastsTheBitsThatItStandsFor(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.fillLog()
+	r.Mark(0, 0, 1)
+	r.follow(false)
+	r.start()
+	r.follow(true) // A Primary comes and goes while the page is written.
+	r.Mark(0, 1, 2)
+	r.follow(false)
+	r.complete()
+	if r.Flags()&md.PrimaryInd == 0 || r.IsSettled() {
+		t.Fatal("the flag is cleared although a bit is in memory only")
+	}
+	r.expect("bitmap super")
+	if flags, _, _ := r.LastStored(); flags&md.PrimaryInd != 0 || r.Counts().BitmapPages != 2 || !r.IsSettled() {
+		t.Errorf("flags %#x after %d pages", flags, r.Counts().BitmapPages)
+	}
+}
+
+func TestFullSyncIsFlaggedUntilItsBitsAreWritten(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.OweFullSync(peer, 0, func(bool) {})
+	r.expect("super bitmap super")
+	if before, after := r.supers[0].Peers[peer].Flags, r.supers[1].Peers[peer].Flags; before != md.PeerFullSync || after != 0 {
+		t.Errorf("flags %#x, and then %#x", before, after)
+	}
+}
+
+func TestOnlyInconsistentIsWrittenAfterAFailedFlush(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.fillLog()
+	r.dev.FlushFailed = true
+	var results []bool
+	note := func(ok bool) { results = append(results, ok) }
+	r.Mark(0, 0, 1)
+	r.WriteBitmap(note)
+	r.Sync(note)
+	r.expect("")
+	r.LacksData()
+	r.Sync(note)
+	r.expect("super")
+	if flags := r.supers[len(r.supers)-1].Flags; !slices.Equal(results, []bool{false, false, true}) || flags != md.PrimaryInd {
+		t.Errorf("results %v, flags %#x", results, flags)
+	}
+}
+
+func (r *rig) moveToTwiceTheSize(then func(ok bool)) {
+	layout, _ := md.DefaultShape(md.Internal, 2*testBytes, 1).Layout()
+	r.BeginMove()
+	r.SwitchPlace(Place{Layout: layout, Ring: actlog.DefaultRing}, Resize{From: r.Size(), To: 2 * r.Size()})
+	r.FillPlace(then)
+}
+
+func TestMoveVouchesOnlyForAWholeBitmap(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.moveToTwiceTheSize(func(bool) { r.Sync(nil) })
+	r.expect("super erase log bitmap super")
+	void := r.supers[1]
+	void.VoidBitmap()
+	if r.supers[0] != void || r.supers[1] == void || r.IsMoving() {
+		t.Errorf("flags %#x, and then %#x", r.supers[0].Flags, r.supers[1].Flags)
+	}
+}
+
+func TestFailedMoveLeavesTheOldMetaDataAlone(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.fail = "super"
+	succeeded := true
+	r.moveToTwiceTheSize(func(ok bool) { succeeded = ok })
+	r.expect("super")
+	if succeeded {
+		t.Error("the move has not failed")
+	}
+}
+
+func TestShrinkStoresTheSizeFirst(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.MarkAll(0)
+	r.Resize(Resize{From: r.Size(), To: r.Size() / 2}, false, func(bool) {})
+	r.expect("super bitmap")
+}
+
+func TestJobsEndWithTheStore(t *testing.T) {
+	r := newRig(t, md.Internal)
+	var results []bool
+	note := func(ok bool) { results = append(results, ok) }
+	r.Sync(func(ok bool) { note(ok); r.WriteBitmap(note) })
+	r.FlushData(note)
+	r.Close()
+	r.WhenIdle(note)
+	r.expect("")
+	if !slices.Equal(results, make([]bool, 4)) || r.Size() == 0 {
+		t.Errorf("results %v, size %d", results, r.Size())
+	}
+}
+
+func TestCrashMayFindEitherSuperblock(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.gens.Current = 2 * testGen
+	r.Excuse(peer)
+	r.SyncIfChanged()
+	if !r.HasStoredGeneration(testGen) || r.MayHaveExcused() != 0 {
+		t.Error("a superblock counts that has not begun")
+	}
+	r.start()
+	if r.HasStoredGeneration(testGen) || r.HasStoredGeneration(2*testGen) || !r.MayHaveExcused().Has(peer) {
+		t.Error("only one of the two superblocks counts")
+	}
+	r.complete()
+	if !r.HasStoredGeneration(2 * testGen) {
+		t.Error("the stable superblock does not count")
+	}
+}
+
+func TestTallyShowsALostTransaction(t *testing.T) {
+	r := newRig(t, md.Internal)
+	r.BeginTally(6)
+	r.expect("log")
+	told, _ := r.Tally()
+	later := actlog.Tally{Disk: told.Disk, Count: told.Count + 1}
+	if r.HasLost(told) || !r.HasLost(later) {
+		t.Fatalf("the tally is %+v", told)
+	}
+	r.BeginLeap()
+	r.EndLeap(true, []actlog.Tally{later})
+	if _, ok := r.Tally(); ok || r.HasLost(later) {
+		t.Error("a tally is told before it is stored, or the setback is found twice")
+	}
+}
+
+func TestBrokenInvariantsPanic(t *testing.T) {
+	writing := func(r *rig) { r.Sync(nil); r.start() }
+	for name, breakIt := range map[string]func(r *rig){
+		"two jobs at once":         func(r *rig) { writing(r); r.Sync(nil); r.StartSuperblock(r.dev, &r.gens) },
+		"a job before its turn":    func(r *rig) { r.WriteBitmap(nil); r.Sync(nil); r.StartSuperblock(r.dev, &r.gens) },
+		"a transaction too early":  func(r *rig) { r.follow(true); r.BeginWrite(0, 0); r.StartTransaction(r.dev, 0, 0) },
+		"a completion without I/O": func(r *rig) { r.WriteDone(r.dev, pageBitmap, true) },
+		"a close under I/O":        func(r *rig) { writing(r); r.Close() },
+		"a move under I/O":         func(r *rig) { writing(r); r.moveToTwiceTheSize(nil) },
+		"a new log under a write":  func(r *rig) { r.BeginWrite(0, 0); r.ReplaceLog(20) },
+		"a bit without a disk":     func(r *rig) { r.Close(); r.Mark(0, 0, 1) },
+		"an extent without a disk": func(r *rig) { r.Close(); r.BeginWrite(0, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if text := fmt.Sprint(recover()); !strings.HasPrefix(text, "store: ") {
+					t.Errorf("panic: %s", text)
+				}
+			}()
+			breakIt(newRig(t, md.Internal))
+		})
+	}
+}

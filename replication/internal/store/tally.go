@@ -1,0 +1,114 @@
+package store
+
+import (
+	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/md"
+)
+
+// This file keeps the disk's tally of its transactions, by which peers find out a disk that was set back to an older
+// image (rule 35 of the protocol).
+
+// tallyLeap is more transactions than a disk stores between an attach and a detach.
+const tallyLeap = 1 << 36
+
+type tally struct {
+	stored actlog.Tally // The tally on stable storage.
+	// latest is the tally from which the next transaction counts on. Usually it is the tally of the last transaction
+	// that was begun, but an attach sets it to the disk's stored tally, and a leap raises it.
+	latest  actlog.Tally
+	storing actlog.Tally // The tally of the transaction in flight.
+
+	// The counts between found and first were left out, so no peer can have seen one of them on this disk. found is
+	// the count at the attach. first is that of the first transaction since then, or 0.
+	found, first uint64
+
+	due     bool // A transaction is needed only to store the tally.
+	leaping bool // The disk is being marked as dirty all over. Peers are told no tally until the count has leapt.
+}
+
+// NeedsRandom reports whether the next transaction raises the tally by a random amount. The first one after an attach
+// does, so that a disk that is written after it was set back does not reach its lost counts again.
+func (s *Store) NeedsRandom() bool { return s.tally.latest.Disk != 0 && s.tally.first == 0 }
+
+// count returns the tally of the next transaction.
+func (t *tally) count(random uint64) actlog.Tally {
+	switch {
+	case t.latest.Disk == 0:
+	case t.first == 0:
+		t.latest.Count += tallyLeap + random%tallyLeap
+		t.first = t.latest.Count
+	default:
+		t.latest.Count++
+	}
+	t.storing, t.due = t.latest, false
+	return t.storing
+}
+
+// countReuseOfLog asks for a transaction when PRIMARY_IND is set, so that the tally grows.
+//
+// The activity log may still have extents from an earlier Primary, and writes to them need no transaction. An image
+// that was taken between the two Primaries lacks PRIMARY_IND, so its attach would not resync those extents. Without
+// this transaction the image would have the present tally too, and nobody would see that it lacks writes.
+// A log that has had no transaction since the attach has no extents, and needs none.
+func (t *tally) countReuseOfLog() { t.due = t.due || t.first != 0 }
+
+// BecomesTarget asks for a transaction when the disk becomes the target of a resync, so that the tally grows.
+// The source clears its bits as we write, although our generation stays until the end. An image from before the
+// resync would have that generation too, and would not get those blocks again.
+func (s *Store) BecomesTarget() { s.tally.due = s.tally.due || s.tally.latest.Disk != 0 }
+
+// mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
+// clean must have none, because the next attach would not make it anew, and would number from 0 again.
+func (s *Store) mayStoreTally() bool { return !s.move.isWanted && s.super.Flags&md.ALClean == 0 }
+
+// Name returns the name that the disk has in its tally, or 0 if it keeps no tally.
+func (s *Store) Name() uint64 { return s.tally.latest.Disk }
+
+// BeginTally begins the tally of a disk that has none, under a random name.
+func (s *Store) BeginTally(random uint64) { s.tally.latest.Disk, s.tally.due = random|1, true }
+
+// HasStoredTally reports whether a transaction with a tally is stable.
+func (s *Store) HasStoredTally() bool { return s.tally.stored.Disk != 0 }
+
+// Tally returns the tally that peers may be told. ok is false if there is none.
+func (s *Store) Tally() (told actlog.Tally, ok bool) {
+	switch t := &s.tally; {
+	case !s.IsOpen() || t.leaping || t.stored.Count < t.found:
+		return actlog.Tally{}, false
+	case t.stored.Disk == 0: // The disk has stored no count yet. Its new name tells the peers that it is another disk.
+		return actlog.Tally{Disk: t.latest.Disk}, true
+	default:
+		return t.stored, true
+	}
+}
+
+// HasLost reports whether a tally that a peer has seen is of a transaction that this disk had, and does not have.
+func (s *Store) HasLost(seen actlog.Tally) bool {
+	t := &s.tally
+	if !s.IsOpen() || t.leaping || seen.Disk != t.latest.Disk {
+		return false
+	}
+	return cluster.Counts{Found: t.found, First: t.first, Latest: t.latest.Count}.Lack(seen.Count)
+}
+
+// BeginLeap notes that the whole disk is being marked as dirty. It has no tally to tell until EndLeap.
+func (s *Store) BeginLeap() { s.tally.leaping = true }
+
+// EndLeap raises the tally above every count that the disk may have had, so that no peer detects the same setback a
+// second time. isMarked says that the meta data on disk now say that any block may differ; otherwise the tally
+// stays. seen are the tallies that peers have seen.
+func (s *Store) EndLeap(isMarked bool, seen []actlog.Tally) {
+	t := &s.tally
+	t.leaping = false
+	if !isMarked || t.latest.Disk == 0 {
+		return
+	}
+	for _, other := range seen {
+		if t.latest.IsBehind(other) {
+			t.latest = other
+		}
+	}
+	t.latest.Count += tallyLeap
+	t.found, t.first, t.due = t.latest.Count, 0, true
+}
