@@ -252,7 +252,7 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 		d.store.Sync(c.replyWhenStored(cmd, state.SSSuccess))
 		return
 	}
-	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.ids.Current() == uuid.JustCreated && cmd.ClearBitmap
+	skip := !c.isCluster() && p != nil && p.repl == state.Established && d.lineage.Current() == uuid.JustCreated && cmd.ClearBitmap
 	if !skip {
 		for _, q := range d.peerDevices() {
 			if q != nil && q.conn.usable() {
@@ -264,14 +264,16 @@ func (d *Device) adminNewCurrent(cmd *Command) {
 	if d.recorded() && !cmd.ClearBitmap {
 		// No disk may take a generation that the record has not agreed on (rule 5). A Primary begins one as soon as it
 		// has quorum, and every promotion begins one.
-		d.newUUID = d.newUUID || d.place.leads
+		if d.place.leads {
+			d.lineage.AdminAsked()
+		}
 		d.chooseOurVersionsForNextResync()
 		d.beginGenerationIfDue()
 		c.reply(cmd.ID, state.SSSuccess, "")
 		return
 	}
 	d.chooseOurVersions(cmd.ClearBitmap)
-	d.ids.AdminNewCurrent(c.random(), c.role == state.Primary)
+	d.lineage.AdminNewCurrent(c.random(), c.role == state.Primary)
 	d.keepParentWithoutEntry()
 	if !cmd.ClearBitmap {
 		d.storeGenerationOfAdmin(c.replyWhenStored(cmd, state.SSSuccess))
@@ -300,8 +302,8 @@ func (d *Device) skipInitialSync(first *PeerDevice) {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() && (p == first || p.repl == state.Established) {
 			p.sendUUIDs(uuid.FlagSkipInitialSync)
-			d.ids.DropBitmap(int(p.conn.peer))
-			d.ids.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // The peer adopts our generation without saying so.
+			d.lineage.DropBitmap(int(p.conn.peer))
+			d.lineage.Hear(int(p.conn.peer), uuid.Announced{Gen: p.gen()}) // The peer adopts our generation without saying so.
 			equal = append(equal, p)
 			p.toldToSkip = true
 		}

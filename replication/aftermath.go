@@ -111,15 +111,11 @@ func (p *PeerDevice) followLostSource(m *peerDeviceChange) {
 	d := p.dev
 	switch {
 	case m.disk > state.Failed:
-		d.lostSource = 0
+		d.lineage.DiskReturning()
 	case m.wasDisk == state.UpToDate && m.was.Repl.IsSource():
-		d.lostSource = d.ids.Current()
-	case d.lostSource != 0 && m.is.Disk == state.UpToDate && m.conn.Role != state.Primary:
-		said, _ := d.ids.Heard(int(p.conn.peer))
-		if m.was.Disk == state.Inconsistent || uuid.Same(said.Current, d.lostSource) {
-			d.handedOnGeneration = d.lostSource
-		}
-		d.lostSource = 0
+		d.lineage.SourceLost()
+	case m.is.Disk == state.UpToDate && m.conn.Role != state.Primary:
+		d.lineage.PeerIsUpToDate(int(p.conn.peer), m.was.Disk == state.Inconsistent)
 	}
 }
 
@@ -143,7 +139,7 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 		p.stopResync()
 	}
 	if !was.Syncing() && is.Syncing() || was.Syncing() && is == state.Established && p.disk == state.UpToDate {
-		p.dev.wroteAloneIn = 0 // The target knows what it lacks, or has everything.
+		p.dev.lineage.PeerIsResynced()
 	}
 	if was != is && is.Syncing() {
 		p.resyncMoved(was, is)
@@ -162,10 +158,7 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 // after handles a change in the state of our own disk.
 func (d *Device) after(was, is state.Disk) {
 	if was != is && (is == state.Failed || is == state.Detaching) {
-		d.handedOnGeneration, d.returnedGeneration = 0, 0
-		if was > state.Negotiating && d.upToDatePeer() != nil {
-			d.handedOnGeneration = d.ids.Current()
-		}
+		d.lineage.GiveUpDisk(was > state.Negotiating && d.upToDatePeer() != nil)
 		d.startFailing()
 	}
 	d.afterByRegime(was, is)
@@ -184,13 +177,13 @@ func (d *Device) afterInPair(was, is state.Disk) {
 		d.sendStates() // A state that was sent for another reason may have shown the disk as Attaching.
 	}
 	if was == state.Negotiating && is >= state.Inconsistent && !d.c.inUse() {
-		d.ids.Expose(d.ids.Current()) // A peer has compared the disk with the data that applications saw last.
+		d.lineage.Expose(d.lineage.Current()) // A peer has compared the disk with the data that applications saw last.
 	}
 	if was == state.UpToDate && is == state.Inconsistent && d.errors > 0 {
 		d.sendStates()
 	}
 	if d.disk == state.UpToDate && is == state.UpToDate && was != is {
-		d.wroteWithoutDisk = false
+		d.lineage.DiskIsUpToDate()
 	}
 	if d.crashed && d.disk == state.UpToDate {
 		for _, p := range d.peerDevices() {

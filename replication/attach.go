@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/store"
@@ -61,7 +62,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 	}
 	if text != "" {
 		d.store.Close()
-		d.ids.Detach()
+		d.lineage.Detach()
 		d.exposePeer()
 		refuse(text)
 		return
@@ -78,7 +79,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 	d.applyFullSync()
 	d.checkTallyAtAttach()
 	d.negotiated, d.negPeer = d.diskByFlags()
-	if !c.inUse() && !c.isCluster() && (d.wroteWithoutDisk || d.isBehindPeer()) {
+	if !c.inUse() && !c.isCluster() && (d.lineage.LacksWrites() || d.isBehindPeer()) {
 		// We know that newer data exist. The disk is Outdated at once, because the handshake may never come.
 		d.negotiated = min(d.negotiated, state.Outdated)
 	}
@@ -105,10 +106,10 @@ func (d *Device) adoptDisk(cmd *Command) {
 // isBehindPeer reports whether a peer with good data has said that it has gone on from the generation of our disk.
 // That peer may have lost its disk or its connection since, or may have been removed.
 func (d *Device) isBehindPeer() bool {
-	ours, said := d.ids.Toward(-1), d.lastGoodPeer
+	ours, said := d.lineage.Toward(-1), d.lineage.LastGoodPeer()
 	if p := d.onlyPeer(); p != nil {
 		ours = p.gen()
-		if heard, ok := d.ids.Heard(int(p.conn.peer)); ok && p == d.upToDatePeer() {
+		if heard, ok := d.lineage.Heard(int(p.conn.peer)); ok && p == d.upToDatePeer() {
 			said = heard.Gen
 		}
 	}
@@ -119,9 +120,9 @@ func (d *Device) isBehindPeer() bool {
 func (p *PeerDevice) noteLastGoodPeer(m *peerDeviceChange) {
 	d := p.dev
 	if m.disk >= state.Inconsistent {
-		d.lastGoodPeer = uuid.Gen{}
-	} else if said, ok := d.ids.Heard(int(p.conn.peer)); ok && m.was.Disk == state.UpToDate && m.is.Disk != state.UpToDate {
-		d.lastGoodPeer = said.Gen
+		d.lineage.DiskInUse()
+	} else if m.was.Disk == state.UpToDate && m.is.Disk != state.UpToDate {
+		d.lineage.GoodPeerLost(int(p.conn.peer))
 	}
 }
 
@@ -182,7 +183,7 @@ func (d *Device) misfitReason() string {
 // may be. A peer's data may overwrite the disk's only if they descend from them.
 func (d *Device) splitBrainReason() string {
 	p := d.upToDatePeer()
-	if p == nil || !d.c.inUse() || d.continuesShownData(d.ids.Current()) {
+	if p == nil || !d.c.inUse() || d.continuesShownData(d.lineage.Current()) {
 		return ""
 	}
 	if kin := p.exchange().said; d.c.isCluster() && kin != nil && d.descent().KinTo(kin) <= uuid9.Older {
@@ -193,7 +194,7 @@ func (d *Device) splitBrainReason() string {
 	if d.store.Flags()&md.Consistent == 0 {
 		in.Self.Disk = state.Inconsistent
 	}
-	in.Peer.Announced, _ = d.ids.Heard(int(p.conn.peer))
+	in.Peer.Announced, _ = d.lineage.Heard(int(p.conn.peer))
 	out := p.predictHandshake(&in)
 	if out.Action == uuid.BecomeTarget && (!out.OverChanges || out.Solved != uuid.SolvedNot) {
 		return ""
@@ -236,7 +237,7 @@ func (d *Device) leaveAttaching(s *resource.State) {
 // forgetUnseen takes back a generation that may have reached the disk just as the disk failed. The peers that
 // went on know only the generation before it.
 func (d *Device) forgetUnseen(s *md.Superblock) {
-	if d.unseen == 0 || d.c.isCluster() || !uuid.Same(s.CurrentUUID, d.unseen) {
+	if d.lineage.Unseen() == 0 || d.c.isCluster() || !uuid.Same(s.CurrentUUID, d.lineage.Unseen()) {
 		return
 	}
 	for i := range s.Peers {
@@ -248,8 +249,8 @@ func (d *Device) forgetUnseen(s *md.Superblock) {
 
 // refuseAttach returns the reason why a disk cannot be attached, or "" if it can.
 func (d *Device) refuseAttach(a *Attach) string {
-	exposed, inUse := d.ids.Exposed, d.c.inUse()
-	if inUse && d.wroteWithoutDisk && d.upToDatePeer() == nil {
+	exposed, inUse := d.lineage.Exposed(), d.c.inUse()
+	if inUse && d.lineage.LacksWrites() && d.upToDatePeer() == nil {
 		return "Writes were completed that the disk does not have, and nobody is connected who has them"
 	}
 	if inUse && exposed != 0 && !d.continuesShownData(a.Super.CurrentUUID) && d.upToDatePeer() == nil {
@@ -265,12 +266,12 @@ func (d *Device) refuseAttach(a *Attach) string {
 // the data that applications see. That includes the record's Next (rule 28), unless the disk may have missed a write:
 // it would then seem newer than the disks that have that write.
 func (d *Device) continuesShownData(gen uint64) bool {
-	return d.ids.MayExpose(gen) || !d.wroteWithoutDisk && d.isRecordedSuccessor(gen, d.ids.Exposed)
+	return d.lineage.MayExpose(gen) || !d.lineage.LacksWrites() && d.isRecordedSuccessor(gen, d.lineage.Exposed())
 }
 
 // lacksShownData reports whether applications have seen data that the disk, which is being attached, may lack.
 func (d *Device) lacksShownData() bool {
-	return d.c.inUse() && (d.wroteWithoutDisk || d.ids.Exposed != 0 && !d.ids.MayExpose(d.ids.Current()))
+	return d.c.inUse() && (d.lineage.LacksWrites() || d.lineage.Exposed() != 0 && !d.lineage.MayExpose(d.lineage.Current()))
 }
 
 // adoptMetaData adopts the disk and the meta data that the shell has handed over.
@@ -287,15 +288,8 @@ func (d *Device) adoptMetaData(a *Attach) {
 // takeGenerations loads the UUIDs from the meta data.
 func (d *Device) takeGenerations() {
 	s := d.store.Table()
-	shown := d.ids.Exposed
-	d.returnedGeneration = 0
-	if shown != 0 && d.ids.MayExpose(s.Current) && !d.wroteWithoutDisk {
-		d.returnedGeneration = s.Current
-	}
-	d.ids.Attach(s.Current, [2]uint64{s.History[0], s.History[1]}, d.bitmapUUID, d.c.role == state.Primary)
-	if shown != 0 && (d.c.inUse() || d.wroteWithoutDisk && d.connectedPeer() != nil) {
-		d.ids.Expose(shown) // Applications keep their generation until the handshake or a resync has made the disk equal.
-	}
+	disk := lineage.Disk{Current: s.Current, History: [2]uint64{s.History[0], s.History[1]}, Bitmap: d.bitmapUUID}
+	d.lineage.Attach(disk, d.c.role == state.Primary, d.c.inUse() || d.lineage.LacksWrites() && d.connectedPeer() != nil)
 	inUse := d.store.Flags()&(md.PrimaryInd|md.CrashedPrimary) != 0
 	d.replayed = inUse && d.c.role == state.Primary && d.c.susp&SuspNoData != 0
 	d.crashed = inUse && !d.replayed

@@ -103,7 +103,7 @@ func (p *PeerDevice) sendOffer() {
 	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
 		HasSpareSlot: d.store.KnowsWrittenBlocks(), Resumes: p.resumesFirstResync()}
 	p.hasOfferedAll = target.IsFirstDay
-	switch target.Lacks(d.ids.Current(), p.gen().Bitmap) {
+	switch target.Lacks(d.lineage.Current(), p.gen().Bitmap) {
 	case cluster.MarkedBlocks:
 		p.startBitmap()
 	case cluster.WrittenBlocks:
@@ -192,7 +192,7 @@ func (p *PeerDevice) decline() {
 // offer of the peer's.
 func (p *PeerDevice) hearOfferOrReply() {
 	w := p.exchange()
-	p.metNewDisk = p.dev.isFirstDay(p.dev.ids.Current())
+	p.metNewDisk = p.dev.isFirstDay(p.dev.lineage.Current())
 	means := w.offer.HearBitmap(p.repl, state.Repl(p.peerRepl), p.conn.tradesOffers())
 	if means == cluster.Accepted {
 		p.startSource()
@@ -287,7 +287,7 @@ func (p *PeerDevice) caughtUp() bool {
 			return false
 		}
 	}
-	return !d.place.leads || d.ids.MayExpose(source.Gen) && d.place.stage == cluster.Idle && !d.place.awaitsFollowers
+	return !d.place.leads || d.lineage.MayExpose(source.Gen) && !d.lineage.IsBeginning() && !d.place.awaitsFollowers
 }
 
 // noteSourcePosition notes that our disk may have the content of all writes that the source has counted so far. The
@@ -381,7 +381,7 @@ func (d *Device) restBeforeResync() {
 // inherit gives our disk the source's generations, and the stamp that goes with its data.
 func (p *PeerDevice) inherit() {
 	d, pl := p.dev, &p.dev.place
-	if d.isFirstDay(d.ids.Current()) && !d.isFirstDay(p.exchange().said.Current) {
+	if d.isFirstDay(d.lineage.Current()) && !d.isFirstDay(p.exchange().said.Current) {
 		p.markForUnmetDisks()
 	}
 	t := d.generations()
@@ -403,7 +403,7 @@ func (p *PeerDevice) inherit() {
 		}
 		q.exchange().kernel.AfterResync(q == p)
 	}
-	if pl.follows || d.recorded() && d.isCurrent(d.ids.Current()) || p.exchange().ruledKin == uuid9.Older {
+	if pl.follows || d.recorded() && d.isCurrent(d.lineage.Current()) || p.exchange().ruledKin == uuid9.Older {
 		d.c.expireDiscards()
 	}
 	d.setCacheKept(!p.cacheInDoubt)

@@ -50,12 +50,7 @@ type place struct {
 	// begin a generation.
 	yieldsToResize bool
 
-	awaitsFollowers bool          // Requests wait until the peers have said whether they follow us.
-	stage           cluster.Stage // How far we are with beginning a new generation.
-	next            uint64        // The generation that we have announced as our next one while we ask the peers, or 0.
-	// own is the generation that this node last began as Primary. The node may reuse that generation when it is
-	// promoted again. A change of a connection, a disk or another node's role clears it; see forgetOwnGeneration.
-	own             ownGeneration
+	awaitsFollowers bool  // Requests wait until the peers have said whether they follow us.
 	askedAt         int64 // When we last asked the peers (Event.Now).
 	marksBeingSaved int   // Counts bitmap writes that must finish before a resync writes its next block.
 
@@ -225,12 +220,12 @@ func (d *Device) peerServes() bool {
 
 // hasAnsweredWrites reports whether generation gen contains every write that our applications were told is done.
 func (d *Device) hasAnsweredWrites(gen uint64) bool {
-	return d.showsNoGeneration() || d.ids.MayExpose(gen) || d.succeeds(gen, d.ids.Exposed, d.c.cfg.NodeID)
+	return d.showsNoGeneration() || d.lineage.MayExpose(gen) || d.succeeds(gen, d.lineage.Exposed(), d.c.cfg.NodeID)
 }
 
 // showsNoGeneration reports whether applications have seen nothing yet, or only a disk that has never had data.
 func (d *Device) showsNoGeneration() bool {
-	return d.ids.Exposed == 0 || d.ids.MayExpose(uuid.JustCreated)
+	return d.lineage.Exposed() == 0 || d.lineage.MayExpose(uuid.JustCreated)
 }
 
 // succeeds reports whether the given Primary may have begun gen right after parent.
@@ -242,9 +237,9 @@ func (d *Device) succeeds(gen, parent uint64, primary uint8) bool {
 // otherwise.
 func (d *Device) shownOrOwn() uint64 {
 	if d.place.leads {
-		return d.ids.Exposed
+		return d.lineage.Exposed()
 	}
-	return d.ids.Current()
+	return d.lineage.Current()
 }
 
 // anyMember reports whether holds is true for at least one peer that the volume replicates with.

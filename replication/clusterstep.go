@@ -120,10 +120,10 @@ func (p *PeerDevice) hasBitmapUUIDTowardUs() bool {
 func (p *PeerDevice) afterInCluster(m *peerDeviceChange) {
 	d, c := p.dev, p.dev.c
 	if m.was.Repl != m.is.Repl || m.was.Disk != m.is.Disk || m.wasConn.Role != m.conn.Role || m.wasDisk != m.disk {
-		d.forgetOwnGeneration()
+		d.lineage.ClusterChanged()
 	}
 	if c.role == state.Primary && m.leftOut() {
-		d.newUUID, d.place.next = true, 0
+		d.lineage.PeerLeftOut()
 	}
 	if m.wasConn.State == state.Connected && m.conn.State < state.Connected {
 		p.keepPledge()
@@ -213,7 +213,7 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 		d.announceAttach()
 	}
 	if was == state.UpToDate && is != was && d.c.role == state.Primary {
-		d.newUUID = true
+		d.lineage.OwnDiskLost()
 	}
 	if was == state.UpToDate && is <= state.Failed {
 		d.witnessLeavingDisk()
@@ -225,7 +225,8 @@ func (d *Device) afterInCluster(was, is state.Disk) {
 		d.place.partOf = 0
 	}
 	if is == state.UpToDate && was != is {
-		d.wroteWithoutDisk, d.place.excusedBy = false, 0
+		d.lineage.DiskIsUpToDate()
+		d.place.excusedBy = 0
 		for p := range d.members() {
 			p.exchange().resyncFailed = false // An UpToDate disk lacks no block, so that failure no longer matters.
 		}
@@ -261,7 +262,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	c.endExcusesInReach(m.Reachable)
 	for _, d := range c.vols {
 		if m.Initiator != int(c.cfg.NodeID) || c.anyUnreachable(m.Reachable) {
-			d.forgetOwnGeneration()
+			d.lineage.ClusterChanged()
 		}
 		d.followClientSize()
 		d.completeResize()

@@ -3,14 +3,13 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/replication/internal/generation"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/replication/uuid"
 )
 
 // This file defines Device, the state of one volume, and the types of its parts.
@@ -40,33 +39,23 @@ type Device struct {
 	foldTarget    *Request  // The request that represents the folded writes of the open epoch, or is going to.
 	local         uint32    // How many data I/Os are in flight on the backing device.
 
-	size             unit.Sector      // The present size of the replicated device, or 0 if it is not known.
-	userSize         unit.Sector      // The agreed value of the size option.
-	ids              generation.Table // The data generations: ours, the peers', and the exposed one.
-	grewFrom         unit.Sector      // The size before the volume last grew.
-	crashed          bool             // The in-memory CRASHED_PRIMARY flag.
-	replayed         bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
-	newUUID          bool             // A new current UUID is due, but has been put off (NEW_CUR_UUID).
-	before           *beforePromotion // The volume's state before a promotion that can still be undone.
-	superHold        int              // How many superblock writes hold back the completion of writes that some replica lacks.
-	unseen           uint64           // A generation in which no application saw data, because its disk was lost while it began.
-	seen             uint64           // While a new generation is being stored: the generation that applications saw before.
-	wroteWithoutDisk bool             // Our disk may lack writes that were completed without it, or that a flush vouched for after it had lost its cache.
-	wroteAloneIn     uint64           // The generation in which we answered a write that a pair's peer lacks, until a resync.
-	usedDisk         bool             // We have had a disk since we became Primary.
+	size     unit.Sector      // The present size of the replicated device, or 0 if it is not known.
+	userSize unit.Sector      // The agreed value of the size option.
+	lineage  lineage.Lineage  // The data generations: ours, the peers', and the one that applications see.
+	grewFrom unit.Sector      // The size before the volume last grew.
+	crashed  bool             // The in-memory CRASHED_PRIMARY flag.
+	replayed bool             // The bits come from the activity log of a Primary that lost its disk but did not crash.
+	before   *beforePromotion // The volume's state before a promotion that can still be undone.
+	usedDisk bool             // We have had a disk since we became Primary.
 	// kernelToldOver identifies the connection over which we, as a Primary that has lost its disk, last told a kernel
 	// peer to begin a new generation. It is nil if we have not done so since the loss.
-	kernelToldOver     *exchange9
-	handedOnGeneration uint64     // The generation of the disk that we last gave up, if an UpToDate peer had all its data.
-	lostSource         uint64     // The generation of our disk, if we lost it while it was the source of a pair's resync.
-	lastGoodPeer       uuid.Gen   // The generations of a pair's other disk when we, without a disk, last saw it UpToDate.
-	returnedGeneration uint64     // The generation of our disk, if it came back without having missed an answered write.
-	negotiated         state.Disk // The state that a Negotiating disk has according to its meta data.
-	negPeer            state.Disk // The state of the peer's disk according to those meta data.
-	lapses             uint32     // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
-	quorate            bool       // The volume has quorum.
-	removedBy          nodes.Set  // The peers that have removed the volume, and have not been seen with it since.
-	formerClients      nodes.Set  // The nodes that were meant to have no disk when their connections were removed.
+	kernelToldOver *exchange9
+	negotiated     state.Disk // The state that a Negotiating disk has according to its meta data.
+	negPeer        state.Disk // The state of the peer's disk according to those meta data.
+	lapses         uint32     // Counts the writes that a peer may have, and that our disk has failed while it stayed in use.
+	quorate        bool       // The volume has quorum.
+	removedBy      nodes.Set  // The peers that have removed the volume, and have not been seen with it since.
+	formerClients  nodes.Set  // The nodes that were meant to have no disk when their connections were removed.
 	// copiesWithQuorum is the number of good disks with which the volume last had quorum. That number goes on
 	// satisfying quorum-minimum-redundancy. It is 0 unless the volume has quorum, a record and that option. See
 	// noteCopiesWithQuorum.
@@ -117,8 +106,7 @@ type Device struct {
 // block devices cannot be made. A node that is promoted alone begins a generation, and force makes its disk UpToDate.
 // If failed promotions left those changes on both nodes, the result would be a needless split brain.
 type beforePromotion struct {
-	gen     generation.Own
-	exposed uint64
+	gens    lineage.Saved
 	disk    state.Disk
 	written uint64
 }

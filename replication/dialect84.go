@@ -53,7 +53,7 @@ func (c *Core) onSyncUUID(n *Connection, p *PeerDevice, ev *Event) error {
 	if d.disk < state.Inconsistent {
 		return nil
 	}
-	if _, known := d.ids.Heard(int(n.peer)); !known {
+	if _, known := d.lineage.Heard(int(n.peer)); !known {
 		return errors.New("no P_UUIDS came before it")
 	}
 	p.startTarget(ev.Packet.UUID)

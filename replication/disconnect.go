@@ -155,7 +155,7 @@ func (c *Core) onConnDown(ev *Event) {
 		n.answered(state.SSUnknownError)
 	}
 	for _, d := range c.vols {
-		d.ids.Forget(int(n.peer))
+		d.lineage.Forget(int(n.peer))
 		if d.attached() {
 			d.store.WriteBitmap(nil)
 			n.storeStateAfterLoss(d)

@@ -294,7 +294,7 @@ func (d *Device) startFailing() {
 // submitAfterLog submits a request that has waited for the activity log. If a new request would have to wait now,
 // for example because a peer was lost meanwhile, the request goes back to the door instead.
 func (d *Device) submitAfterLog(r *Request) {
-	if d.c.suspended() || d.superHold > 0 {
+	if d.c.suspended() || d.lineage.HoldsWrites() {
 		d.c.backToDoor(r)
 		return
 	}
@@ -303,7 +303,7 @@ func (d *Device) submitAfterLog(r *Request) {
 
 // finishFailing makes a failed disk Diskless once its last I/O has completed.
 func (d *Device) finishFailing() {
-	superblock := d.superHold > 0 && d.store.Jobs() > 0 // Requests are waiting for a superblock write.
+	superblock := d.lineage.HoldsWrites() && d.store.Jobs() > 0 // Requests are waiting for a superblock write.
 	if !d.failing || d.local > 0 || d.store.IsWriting() || superblock || d.lastFlush() {
 		return
 	}
@@ -325,7 +325,7 @@ func (d *Device) finishFailing() {
 	}
 	c.request("disk is gone", func(s *resource.State) { d.of(s).Move(state.Diskless) })
 	d.store.Close()
-	d.ids.Detach()
+	d.lineage.Detach()
 	d.exposePeer()
 	d.sendStates()
 	for _, id := range d.detach {
@@ -357,8 +357,8 @@ func (d *Device) lastFlush() bool {
 // the peer has not, so the UUID that it announced does not name its data.
 func (d *Device) exposePeer() {
 	if p := d.upToDatePeer(); p != nil && !d.c.isCluster() {
-		if said, ok := d.ids.Heard(int(p.conn.peer)); ok && said.Flags&uuid.FlagInconsistent == 0 {
-			d.ids.Expose(said.Current)
+		if said, ok := d.lineage.Heard(int(p.conn.peer)); ok && said.Flags&uuid.FlagInconsistent == 0 {
+			d.lineage.Expose(said.Current)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (d *Device) verdict() cluster.Verdict {
 	followed := pl.follows
 	pl.follows = false
 	facts := cluster.Secondary{Disk: d.disk,
-		LacksShownData:    c.resuming && !d.hasAnsweredWrites(d.ids.Current()),
+		LacksShownData:    c.resuming && !d.hasAnsweredWrites(d.lineage.Current()),
 		Superseded:        d.superseded() || d.isQueuedForNewerData(),
 		Rechecks:          d.awaitsRecheck(),
 		StaysExcused:      d.staysExcused(),
@@ -136,7 +136,7 @@ func (d *Device) primaryToFollow() *PeerDevice {
 // asOurPrimary describes how our disk relates to the peer, which is a Primary with the standing leader.
 func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) cluster.Primary {
 	d := p.dev
-	same := uuid.Same(leader.Shown, d.ids.Current())
+	same := uuid.Same(leader.Shown, d.lineage.Current())
 	return cluster.Primary{Followed: followed, SameGeneration: same,
 		HasStamps:    p.conn.sendsStandings(),
 		IsOneOfTwo:   d.leaders() != p.conn.node(),
@@ -151,12 +151,12 @@ func (p *PeerDevice) asOurPrimary(leader *standing.Standing, followed bool) clus
 // superseded reports whether a peer has a newer generation than ours, or is the witness of one. A peer that
 // merely got our own Primary's new generation before us does not count.
 func (d *Device) superseded() bool {
-	if d.witnessedNewer(d.ids.Current()) {
+	if d.witnessedNewer(d.lineage.Current()) {
 		return true
 	}
 	for p := range d.members() {
 		theirs := p.peerStanding()
-		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.ids.Current()) {
+		if theirs.Disk == state.Inconsistent && d.isRecordedSuccessor(theirs.Gen, d.lineage.Current()) {
 			continue // Our disk is current, and may be the last whole one; see leaveUnusedGeneration.
 		}
 		if kin, _ := p.kin(); kin == uuid9.Older && !(p.sharesWriter(&theirs) && (theirs.Is(standing.Follows) || d.isNext(theirs.Gen))) {
@@ -168,7 +168,7 @@ func (d *Device) superseded() bool {
 
 // isNext reports whether one of our Primaries may have begun gen right after our generation.
 func (d *Device) isNext(gen uint64) bool {
-	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.ids.Current(), p.conn.peer) })
+	return d.anyMember(func(p *PeerDevice) bool { return p.leads() && d.succeeds(gen, d.lineage.Current(), p.conn.peer) })
 }
 
 // hasDataOf reports whether our disk has the data that a Primary of our generation shows to its applications.
@@ -262,7 +262,7 @@ func (d *Device) knowsOfUnconfiguredDisk() bool {
 		return len(d.unconfigured()) > 0
 	}
 	hasDisk := func(p *PeerDevice) bool { return p != nil && !p.client() }
-	return d.attached() && d.recorded() && !d.hasNewDisk() && !d.isCurrent(d.ids.Current()) &&
+	return d.attached() && d.recorded() && !d.hasNewDisk() && !d.isCurrent(d.lineage.Current()) &&
 		!slices.ContainsFunc(d.peerDevices(), hasDisk)
 }
 
@@ -301,7 +301,7 @@ func (p *PeerDevice) view() state.Disk {
 		Behind:            !d.c.inUse() && theirs.Disk == state.UpToDate && p.behindOthers(&theirs),
 		Choosing:          d.place.awaitsFollowers && !d.place.leads,
 		HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen),
-		HasShown:          uuid.Same(theirs.Gen, d.ids.Exposed),
+		HasShown:          uuid.Same(theirs.Gen, d.lineage.Exposed()),
 	})
 }
 

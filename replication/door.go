@@ -69,7 +69,7 @@ func (d *Device) admit(r *Request) bool {
 		return false
 	}
 	failIO, demoting := c.failIO && !r.mustEndFirst(), c.demoting && !r.mustEndFirst()
-	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.place.awaitsFollowers || d.disk == state.Negotiating || d.superHold > 0 && r.op != OpRead) {
+	if !failIO && (c.resuming || c.suspended() || demoting || d.frozen > 0 || d.place.awaitsFollowers || d.disk == state.Negotiating || d.lineage.HoldsWrites() && r.op != OpRead) {
 		return false
 	}
 	if c.role != state.Primary || failIO || r.failsForQuorum() || r.end() > d.size {

@@ -80,10 +80,10 @@ func (d *Device) forgetPeer(node uint8, then func(ok bool)) {
 // generation, from a resync whose end we have missed. Without the bitmap UUID only a new generation can show that
 // the peer lacks writes, so a generation begins if the peer may lack some.
 func (d *Device) partFromForgottenPeer(hadMarks bool) {
-	if d.c.isCluster() || d.ids.Toward(-1).Bitmap == 0 {
+	if d.c.isCluster() || d.lineage.Toward(-1).Bitmap == 0 {
 		return
 	}
-	d.ids.DropBitmap(-1)
+	d.lineage.DropBitmap(-1)
 	if (hadMarks || d.c.inUse()) && d.disk >= state.Outdated {
 		d.newCurrentUUID(nil)
 	}
@@ -102,7 +102,7 @@ func (d *Device) keepAncestorOf(node uint8) {
 func (d *Device) keepParentWithoutEntry() {
 	if d.c.peersConfigured() == 0 && d.genPeer < 0 {
 		t := d.generations()
-		t.KeepAncestor(d.ids.Toward(-1).Bitmap)
+		t.KeepAncestor(d.lineage.Toward(-1).Bitmap)
 		d.keepHistory(t)
 	}
 }
@@ -110,5 +110,5 @@ func (d *Device) keepParentWithoutEntry() {
 // keepHistory copies only the history UUIDs of t into the volume. The current UUID and the bitmap UUIDs stay.
 func (d *Device) keepHistory(t *uuid9.Table) {
 	d.store.KeepAncestors(t)
-	d.ids.Take(d.ids.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.ids.Toward(peer).Bitmap })
+	d.lineage.Take(d.lineage.Current(), [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 { return d.lineage.Toward(peer).Bitmap })
 }

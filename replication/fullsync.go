@@ -180,9 +180,8 @@ func (p *PeerDevice) invalidatePeer(cmd *Command) {
 		return
 	}
 	c.request("invalidate-remote", func(s *resource.State) { p.of(s).Disk = state.Inconsistent })
-	if d := p.dev; d.newUUID && !c.isCluster() && d.disk == state.UpToDate && d.peerHasOurs() {
-		d.newUUID = false // The new generation was put off until I/O is resumed, but without it nothing would be resynced.
-		d.newCurrentUUID(nil)
+	if d := p.dev; d.lineage.IsDue() && !c.isCluster() && d.disk == state.UpToDate && d.peerHasOurs() {
+		d.newCurrentUUID(nil) // It was put off until I/O is resumed, but without it nothing would be resynced.
 	}
 	if p.slot < 0 {
 		c.reply(cmd.ID, state.SSSuccess, "") // We keep no bitmap for this peer, so there is nothing to store.

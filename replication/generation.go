@@ -21,19 +21,13 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 	if !d.store.IsOpen() {
 		return // Only a disk can have a generation.
 	}
-	d.newUUID = false
-	was := d.ids.Exposed
-	if d.seen == 0 {
-		d.seen = was
-	}
-	d.ids.Begin(lacking, next, d.c.role == state.Primary)
+	before := d.lineage.BeginAlone(lacking, next, d.c.role == state.Primary)
 	d.forgetAcks()
 	d.keepParentWithoutEntry()
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})
 	d.syncHeld(func(ok bool) {
 		if !ok {
-			d.ids.Expose(was) // No application has seen any data of the new generation.
-			d.unseen = next
+			d.lineage.StoringFailed(before, next)
 		}
 		if ok && then != nil {
 			then()
@@ -43,12 +37,14 @@ func (d *Device) newCurrentFor(lacking nodes.Set, next uint64, then func()) {
 
 // syncHeld writes the superblock. Until that is done, no write is completed that some replica lacks.
 func (d *Device) syncHeld(then func(ok bool)) {
-	d.superHold++
+	d.lineage.BeginStoring()
+	d.syncAndRelease(then)
+}
+
+// syncAndRelease writes the superblock for which Lineage.BeginStoring has held the writes.
+func (d *Device) syncAndRelease(then func(ok bool)) {
 	d.store.Sync(func(ok bool) {
-		d.superHold--
-		if d.superHold == 0 {
-			d.seen = 0
-		}
+		d.lineage.EndStoring()
 		then(ok)
 		d.c.releaseHeld()
 	})
@@ -57,7 +53,7 @@ func (d *Device) syncHeld(then func(ok bool)) {
 // releaseHeld completes the requests that were waiting for the superblock.
 func (c *Core) releaseHeld() {
 	c.tl.walk(func(r *Request) bool {
-		if r.hold && r.dev.superHold == 0 {
+		if r.hold && !r.dev.lineage.HoldsWrites() {
 			r.hold = false
 			c.completeIfDone(r)
 		}
@@ -81,8 +77,7 @@ func (d *Device) forgetAcks() {
 // a write which was in flight when I/O was suspended is still answered, and a peer that returns before I/O
 // is resumed must not pass for equal.
 func (d *Device) beginPostponedGeneration() {
-	if d.newUUID && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
-		d.newUUID = false
+	if d.lineage.IsDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
 		d.newCurrentUUID(d.tellUUIDs)
 	}
 }
@@ -91,17 +86,15 @@ func (d *Device) beginPostponedGeneration() {
 // before that disk did all our writes. Under protocol A they may have been answered long ago. Nothing is resent
 // to a disk that is attached again, so it must not pass for equal.
 func (p *PeerDevice) beginGenerationIfLeftBehind() {
-	if d := p.dev; d.newUUID && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
+	if d := p.dev; d.lineage.IsDue() && !d.c.isCluster() && p.established() && !p.disk.HasData() && p.weight() > 0 {
 		d.beginPostponedGeneration()
 	}
 }
 
-// noteWriteWithoutPeer is called when a write succeeds that no good disk of a peer has. In a pair it notes the
-// generation if the peer has not got the write. That peer may have this generation all the same, from a resync
-// whose end we have missed.
+// noteWriteWithoutPeer is called when a write succeeds that no good disk of a peer has.
 func (d *Device) noteWriteWithoutPeer(r *Request) {
 	if p := d.onlyPeer(); !d.c.isCluster() && (p == nil || r.net[p.conn.idx]&netOK == 0) {
-		d.wroteAloneIn = d.ids.Exposed
+		d.lineage.PeerMissedWrite()
 	}
 }
 
@@ -125,7 +118,7 @@ func (d *Device) lacking() nodes.Set {
 
 // peerHasOurs reports whether a peer that will miss our next writes has our generation. If so, a new
 // generation has to begin before those writes.
-func (d *Device) peerHasOurs() bool { return d.ids.Any(d.lacking(), d.ids.HasOurs) }
+func (d *Device) peerHasOurs() bool { return d.lineage.Any(d.lacking(), d.lineage.HasOurs) }
 
 // contactLost begins a new generation because the peer's data are out of reach. While I/O is suspended, it
 // only notes that one is due.
@@ -136,11 +129,13 @@ func (p *PeerDevice) contactLost() {
 		primary = primary || q != nil && q.conn.role == state.Primary
 	}
 	lacking := d.lacking() | nodes.Of(int(p.conn.peer))
-	hasOurs := d.ids.Any(lacking, d.ids.HasOurs)
+	hasOurs := d.lineage.Any(lacking, d.lineage.HasOurs)
 	switch {
 	case !primary || !d.store.IsOpen() || d.disk < state.UpToDate:
 	case d.c.suspended():
-		d.newUUID = d.newUUID || hasOurs
+		if hasOurs {
+			d.lineage.PeerLostWhileSuspended()
+		}
 		if p.established() && !p.disk.HasData() {
 			p.markUnanswered() // The disk may be back before its refusals arrive.
 		}
@@ -161,7 +156,7 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 		next := d.uuidForPeersLostDisk()
 		if promoted { // The peer had no disk before its promotion either.
 			if next = d.c.random(); n.knowsDrawnGenerations() {
-				next = lostdisk.Drawn(d.ids.Current(), next)
+				next = lostdisk.Drawn(d.lineage.Current(), next)
 			}
 		}
 		d.newCurrent(next, func() { p.sendUUIDs(0) })
@@ -173,7 +168,7 @@ func (p *PeerDevice) beginGenerationForDisklessPrimary(promoted bool) {
 func (d *Device) uuidForPeersLostDisk() uint64 {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.established() && p.conn.role == state.Primary && p.disk < state.Inconsistent && d.c.role != state.Primary {
-			return lostdisk.Peers(d.ids.Current())
+			return lostdisk.Peers(d.lineage.Current())
 		}
 	}
 	return d.c.random()
@@ -183,8 +178,8 @@ func (d *Device) uuidForPeersLostDisk() uint64 {
 // has missed nothing, it is the UUID that beats the one which the peer began when we lost the disk. Otherwise
 // it is random.
 func (d *Device) uuidAfterOwnLostDisk() uint64 {
-	if d.returnedGeneration != 0 && uuid.Same(d.returnedGeneration, d.ids.Current()) {
-		return lostdisk.Own(d.returnedGeneration)
+	if next, ok := d.lineage.AfterReturn(); ok {
+		return next
 	}
 	return d.c.random()
 }
@@ -200,10 +195,10 @@ func (d *Device) promotedAlone() {
 	}
 	begun := func(g *uuid.Gen) bool { return lostdisk.IsPeers(g.Current, g.Bitmap) }
 	p := d.connectedPeer()
-	if !d.store.IsOpen() || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.ids.Any(d.lacking(), begun) {
+	if !d.store.IsOpen() || p != nil && (p.disk >= state.Inconsistent || p.conn.role == state.Primary) || !d.lineage.Any(d.lacking(), begun) {
 		return
 	}
-	d.ids.SetCurrent(d.c.random(), true)
+	d.lineage.Adopt(d.c.random(), true)
 	d.syncHeld(func(bool) { d.tellUUIDs() })
 }
 
@@ -218,7 +213,7 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 	if p.disk != state.UpToDate {
 		return 0
 	}
-	if d.c.inUse() && d.handedOnGeneration != 0 && uuid.Same(d.handedOnGeneration, d.ids.Current()) && !d.ids.MayExpose(d.handedOnGeneration) {
+	if d.c.inUse() && d.lineage.IsHandedOnAndPassed() {
 		return uuid.FlagDiscardMyData
 	}
 	return 0
@@ -228,7 +223,7 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 // those of new space. If the connection breaks before they are resynced, the next handshake then finds them.
 func (p *PeerDevice) claimBitmap() {
 	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.isCluster() {
-		d.ids.Claim(int(p.conn.peer), d.c.random())
+		d.lineage.Claim(int(p.conn.peer), d.c.random())
 		d.store.Sync(nil)
 	}
 }
@@ -252,8 +247,8 @@ func (c *Core) claimMissed() {
 // fullSyncLost preserves a full sync of the peer that never began, by giving its bits a bitmap UUID. The next
 // handshake then finds them.
 func (p *PeerDevice) fullSyncLost() {
-	if d := p.dev; d.store.IsOpen() && !d.newUUID && p.gen().Bitmap == 0 {
-		d.ids.StartSource(int(p.conn.peer), d.c.random())
+	if d := p.dev; d.store.IsOpen() && !d.lineage.IsDue() && p.gen().Bitmap == 0 {
+		d.lineage.StartSource(int(p.conn.peer), d.c.random())
 		d.store.GenerationsChanged()
 	}
 }

@@ -62,7 +62,7 @@ func (c *Core) handedOver(cmd *Command, heard func() bool) {
 // peer may lack writes that were answered.
 func (d *Device) owesGenerationForMarks() bool {
 	p := d.onlyPeer()
-	return d.newUUID && !d.c.isCluster() && p != nil && p.weight() > 0
+	return d.lineage.IsDue() && !d.c.isCluster() && p != nil && p.weight() > 0
 }
 
 // metaIdle reports whether the meta data on all disks match those in memory.

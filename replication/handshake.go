@@ -46,7 +46,7 @@ func (c *Core) onConnUp(ev *Event) {
 // connected resets the state of the peer device that lasts as long as one connection.
 func (p *PeerDevice) connected() {
 	p.seq, p.peerSeq, p.peerRepl, p.syncUUID, p.unsized = 0, 0, 0, 0, 0
-	p.dev.ids.Forget(int(p.conn.peer))
+	p.dev.lineage.Forget(int(p.conn.peer))
 	p.dev.before = nil // The peer is about to hear our generation, so a promotion can no longer be undone.
 	p.peerSize, p.peerMax, p.hasCached = 0, 0, false
 	p.sightings.sent = tallyBody{}
@@ -58,11 +58,11 @@ func (p *PeerDevice) connected() {
 // hear records the generations that the peer has announced.
 func (p *PeerDevice) hear(said uuid.Announced) {
 	d, n, c := p.dev, p.conn, p.dev.c
-	d.ids.Hear(int(n.peer), said)
+	d.lineage.Hear(int(n.peer), said)
 	p.answered = true
 	fresh := !p.established() || !p.disk.HasData() // The peer is connecting, or is attaching a disk.
 	if fresh && d.disk < state.Negotiating && c.inUse() && !d.peerHasExposedData(&said) {
-		n.giveUp(fmt.Sprintf("Can only connect to data with current UUID=%016X", d.ids.Exposed))
+		n.giveUp(fmt.Sprintf("Can only connect to data with current UUID=%016X", d.lineage.Exposed()))
 		return
 	}
 	link := uuid.Link{Version: n.version, Features: n.features, ResolveConflicts: n.resolve}
@@ -73,7 +73,7 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 		return
 	}
 	if said.Flags&uuid.FlagInconsistent == 0 {
-		d.ids.Expose(said.Current)
+		d.lineage.Expose(said.Current)
 	}
 }
 
@@ -82,11 +82,11 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 // peer begins such a generation when it hears that our disk is gone, and we may have missed that. If a
 // kernel's generation has changes, we cannot tell it from one that the kernel began for its own writes.
 func (d *Device) peerHasExposedData(said *uuid.Announced) bool {
-	if d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, d.ids.Exposed) {
+	if d.lineage.HasWrittenAloneIn(d.lineage.Exposed()) {
 		return said.Flags&uuid.FlagInconsistent != 0 // The peer lacks a write, whatever generation it has.
 	}
-	return d.ids.Exposed == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.ids.MayExpose(said.Current) ||
-		uuid.Same(said.Bitmap, d.ids.Exposed) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.ids.Exposed))
+	return d.lineage.Exposed() == 0 || said.Flags&uuid.FlagInconsistent != 0 || d.lineage.MayExpose(said.Current) ||
+		uuid.Same(said.Bitmap, d.lineage.Exposed()) && (said.DirtyBits == 0 || lostdisk.IsPeers(said.Current, d.lineage.Exposed()))
 }
 
 // skipInitialSync adopts the peer's generation without a resync, because both disks are new and the
@@ -99,7 +99,7 @@ func (c *Core) skipInitialSync(p *PeerDevice) {
 		}
 	}
 	d.store.WriteBitmap(nil)
-	d.ids.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
+	d.lineage.AcceptSkipSync(int(p.conn.peer), c.role == state.Primary)
 	d.store.GenerationsChanged()
 	c.request("skipped initial sync", func(s *resource.State) {
 		d.of(s).Move(state.UpToDate)
@@ -120,9 +120,9 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		in.Policies = uuid.Policies{RRConflict: in.Policies.RRConflict}
 	}
 	if n.session.PeerDiscards() {
-		said, _ := d.ids.Heard(int(n.peer))
+		said, _ := d.lineage.Heard(int(n.peer))
 		said.Flags |= uuid.FlagDiscardMyData
-		d.ids.Hear(int(n.peer), said)
+		d.lineage.Hear(int(n.peer), said)
 	}
 	was := p.gen()
 	if !p.established() && !sameGen(was, p.sent.Gen) {

@@ -123,7 +123,7 @@ func (c *Core) voteOnConnect(n *Connection) {
 func (p *PeerDevice) hasLeftToldGeneration() bool {
 	w := p.exchange()
 	wasCompared := w.told.Current != 0 || w.said != nil && p.conn.sendsStandings()
-	return wasCompared && p.dev.attached() && !uuid.Same(w.told.Current, p.dev.ids.Current())
+	return wasCompared && p.dev.attached() && !uuid.Same(w.told.Current, p.dev.lineage.Current())
 }
 
 // waitsAsPrimary reports whether requests wait for quorum, for data, or for a new daemon to become Primary again. The
@@ -201,7 +201,7 @@ func (p *PeerDevice) conflictReason() string {
 		return err.Error()
 	}
 	if c.isCluster() && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.isPastExposed() {
-		return fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.ids.Exposed)
+		return fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.lineage.Exposed())
 	}
 	if p.exchange().said == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
 		return ""
@@ -264,7 +264,7 @@ func (p *PeerDevice) compare(in *uuid.Input) uuid.Outcome {
 	if p.conn.comparesAllGenerations() {
 		return p.compare9(in)
 	}
-	return p.dev.ids.Handshake(int(p.conn.peer), in)
+	return p.dev.lineage.Handshake(int(p.conn.peer), in)
 }
 
 // compare9 runs the sync handshake of a volume by the rules of DRBD 9.
@@ -274,7 +274,7 @@ func (p *PeerDevice) compare9(in *uuid.Input) uuid.Outcome {
 		return uuid.Outcome{}
 	}
 	l := p.link9()
-	said, _ := p.dev.ids.Heard(l.Peer)
+	said, _ := p.dev.lineage.Heard(l.Peer)
 	in.Peer.Announced = said
 	if !p.established() {
 		l.Missed(&p.exchange().told, p.exchange().said)
@@ -306,7 +306,7 @@ func (p *PeerDevice) dropBitsIfEqual() {
 	d := p.dev
 	said := p.exchange().said
 	if p.repl != state.Established || said == nil || p.claimsGrowth || min(d.disk, p.disk) < state.Outdated || p.disk == state.DUnknown ||
-		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.ids.Current(), said.Current) {
+		p.gen().Bitmap == 0 && (p.weight() == 0 || p.bothMarked()) || !p.conn.usable() || !uuid.Same(d.lineage.Current(), said.Current) {
 		return
 	}
 	p.forgetBits()

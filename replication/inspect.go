@@ -33,8 +33,8 @@ func (c *Core) CheckIdle() error {
 		if n := d.active.Len(); n != 0 {
 			bad("volume %d: %d busy ranges", d.vol, n)
 		}
-		if d.local != 0 || d.ublkRequests != 0 || d.superHold != 0 {
-			bad("volume %d: %d local, %d upper, %d superblocks awaited", d.vol, d.local, d.ublkRequests, d.superHold)
+		if d.local != 0 || d.ublkRequests != 0 || d.lineage.HoldsWrites() {
+			bad("volume %d: %d local, %d upper, writes held: %v", d.vol, d.local, d.ublkRequests, d.lineage.HoldsWrites())
 		}
 		if d.ledger.rules.Storing() || d.ledger.rules.Awaited() != 0 {
 			bad("volume %d: votes are being stored", d.vol)
@@ -79,8 +79,8 @@ func (d *Device) checkClusterRules() error {
 	c, pl := d.c, &d.place
 	var room [6]cluster.Member // It keeps the members of most clusters off the heap.
 	v := cluster.Volume{Primary: c.role == state.Primary, Disk: d.disk, Members: room[:0],
-		Leads: pl.leads, DiskIsShown: uuid.Same(d.ids.Current(), d.ids.Exposed), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
-		Stage: pl.stage, HoldsWrites: d.superHold > 0, GenerationDue: d.newUUID, HasProposed: pl.next != 0,
+		Leads: pl.leads, DiskIsShown: uuid.Same(d.lineage.Current(), d.lineage.Exposed()), Announcing: pl.awaitsFollowers, Survives: pl.survivorDeadline != 0,
+		Stage: d.lineage.Stage(), HoldsWrites: d.lineage.HoldsWrites(), GenerationDue: d.lineage.IsDue(), HasProposed: d.lineage.Proposed() != 0,
 		Follows: pl.follows, Writers: pl.writers,
 		Quorate: d.quorate && c.countsVotes(), Overtaken: pl.witness.overtaken, Minority: d.ledger.verdict.minority,
 	}
@@ -95,7 +95,7 @@ func (d *Device) checkClusterRules() error {
 			follows := theirs.Is(standing.Follows) && theirs.Writers&c.self() != 0
 			v.Members = append(v.Members, cluster.Member{Node: int(p.conn.peer), Repl: p.repl, Claimed: theirs.Disk, Judged: p.disk,
 				Leads: p.conn.role == state.Primary && theirs.Is(standing.Leads), Strays: theirs.Echo == w.serial && !follows,
-				IsShown: uuid.Same(theirs.Gen, d.ids.Exposed), Excused: p.excused})
+				IsShown: uuid.Same(theirs.Gen, d.lineage.Exposed()), Excused: p.excused})
 		} else if p.established() {
 			return nil // The rules give way to the decisions of a peer that sends no standing.
 		}
@@ -127,10 +127,10 @@ func (c *Core) DumpState() string {
 	fmt.Fprintf(&b, "  transfer log %d, free requests %d/%d, peer requests %d/%d, epoch %d+%d\n", c.tl.n, c.reqs.left(), c.reqs.most,
 		len(c.preqs.free), len(c.preqs.reqs), c.epoch.number, c.epoch.writes)
 	for _, d := range c.vols {
-		fmt.Fprintf(&b, "  volume %d: %v, door %d alWait %d hold %d failing %v busy %d\n", d.vol, d.store,
-			d.door.n, d.alWait.n, d.superHold, d.failing, d.active.Len())
+		fmt.Fprintf(&b, "  volume %d: %v, door %d alWait %d hold %v failing %v busy %d\n", d.vol, d.store,
+			d.door.n, d.alWait.n, d.lineage.HoldsWrites(), d.failing, d.active.Len())
 		if d.takesPart() {
-			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.place.stage, d.ledger.verdict, d.ledger.rules.ReportTo(int(c.cfg.NodeID)))
+			fmt.Fprintf(&b, "    turn %d %+v: %v\n", d.lineage.Stage(), d.ledger.verdict, d.ledger.rules.ReportTo(int(c.cfg.NodeID)))
 		}
 		for _, p := range d.peerDevices() {
 			if p != nil {

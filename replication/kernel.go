@@ -89,7 +89,7 @@ func (p *PeerDevice) followDiskless() {
 		return
 	}
 	if was := w.heard.Shown; was == 0 || uuid.Same(was, uuid.JustCreated) || d.descent().Stems(was) {
-		w.heard.Shown = d.ids.Current()
+		w.heard.Shown = d.lineage.Current()
 	}
 }
 
@@ -144,7 +144,7 @@ func (c *Core) onPeerDagtag(n *Connection, _ *PeerDevice, ev *Event) error {
 // reconcile compares how far we and a kernel peer of our generation got in the writes of a Primary that both have lost.
 func (p *PeerDevice) reconcile(ourDagtag, itsDagtag uint64) {
 	d, w := p.dev, p.exchange()
-	if p.repl != state.Established || min(d.disk, w.claimedDisk) < state.Consistent || w.said == nil || !uuid.Same(w.said.Current, d.ids.Current()) {
+	if p.repl != state.Established || min(d.disk, w.claimedDisk) < state.Consistent || w.said == nil || !uuid.Same(w.said.Current, d.lineage.Current()) {
 		return
 	}
 	equal := w.kernel.Reconcile(ourDagtag, itsDagtag)
@@ -312,5 +312,5 @@ func (p *PeerDevice) bitmapIsComplete() bool {
 	if p.repl != state.Established {
 		return p.repl == state.SyncSource || p.repl == state.PausedSyncS
 	}
-	return p.disk == state.UpToDate && !p.dirtyInSameGeneration && p.exchange().kernel.Resync == kernelpeer.NoResync && uuid.Same(p.peerStanding().Gen, p.dev.ids.Current())
+	return p.disk == state.UpToDate && !p.dirtyInSameGeneration && p.exchange().kernel.Resync == kernelpeer.NoResync && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
 }

@@ -62,7 +62,7 @@ func (p *PeerDevice) servesDisklessPrimary() bool {
 // disk apart from its lost disk, if such a generation is needed.
 func (p *PeerDevice) isLeftBehind() bool {
 	d := p.dev
-	return p.servesDisklessPrimary() && d.superHold == 0 && (d.disk != state.UpToDate || !d.peerHasOurs())
+	return p.servesDisklessPrimary() && !d.lineage.HoldsWrites() && (d.disk != state.UpToDate || !d.peerHasOurs())
 }
 
 // reportLeftBehind sends the reports that are due.

@@ -174,7 +174,7 @@ func (d *Device) loseWrites() {
 // counts as lacking them, as if they had been completed without it.
 func (d *Device) confirmFlush(r *Request) bool {
 	if !d.unstable.lost && d.disk != state.UpToDate && d.mayHaveLostOwnWrites() {
-		d.wroteWithoutDisk = true
+		d.lineage.DiskMissedWrite()
 	}
 	if r.start > d.unstable.since {
 		d.unstable.disks = 0

@@ -281,7 +281,7 @@ func (s slotBits) SetBits(from, end unit.Bit) {
 // that has ended during the request counts even if that node is no longer Primary.
 func (p *PeerDevice) mayDiffer(r *peerReq) bool {
 	pl, w := &p.dev.place, p.exchange()
-	apart := w.hasStanding && (w.heard.Stamp.At > pl.stamp.At || !uuid.Same(w.heard.Gen, p.dev.ids.Current()))
+	apart := w.hasStanding && (w.heard.Stamp.At > pl.stamp.At || !uuid.Same(w.heard.Gen, p.dev.lineage.Current()))
 	return r.rewritten || p.contested(r.sector, r.end()) || pl.writers&^p.conn.node() != 0 && apart || p.awaitsMissedWrite(r.sector)
 }
 

@@ -80,7 +80,7 @@ func (p *PeerDevice) hearLeader(was, is *standing.Standing) {
 // next P_STATE.
 func (p *PeerDevice) hearGenerations(u *wire.UUIDs110, said *uuid9.Said, as84 uuid.Announced) {
 	d, w := p.dev, p.exchange()
-	d.ids.Hear(int(p.conn.peer), as84)
+	d.lineage.Hear(int(p.conn.peer), as84)
 	if p.conn.sendsStandings() {
 		w.nextSaid = said
 	} else {
@@ -99,13 +99,13 @@ func (p *PeerDevice) hearGenerations(u *wire.UUIDs110, said *uuid9.Said, as84 uu
 
 // unused reports whether our disk has never had data and is not about to get any.
 func (d *Device) unused() bool {
-	return d.disk == state.Inconsistent && uuid.Same(d.ids.Current(), uuid.JustCreated) && d.source() == nil
+	return d.disk == state.Inconsistent && uuid.Same(d.lineage.Current(), uuid.JustCreated) && d.source() == nil
 }
 
 // skipFirstSync declares an unused disk UpToDate in generation gen, without a resync. The peers do the same
 // with theirs.
 func (d *Device) skipFirstSync(gen uint64) {
-	d.ids.SetCurrent(gen, d.c.role == state.Primary)
+	d.lineage.Adopt(gen, d.c.role == state.Primary)
 	for slot := range d.store.Slots() {
 		d.store.UnmarkAll(slot)
 	}
@@ -213,8 +213,8 @@ func (p *PeerDevice) takeState(word wire.StateWord, role state.Role, next state.
 func (p *PeerDevice) answerFirstState(word wire.StateWord) {
 	d, w := p.dev, p.exchange()
 	w.kernel.NoteStability(d.stable() && d.disk >= state.Outdated)
-	if d.c.role == state.Primary && d.ids.MayExpose(p.peerStanding().Gen) {
-		d.newUUID = true
+	if d.c.role == state.Primary && d.lineage.MayExpose(p.peerStanding().Gen) {
+		d.lineage.PeerJoinedWithOurData()
 	}
 	p.tellAgain(word)
 	if isNew(word) || p.repl == state.WFBitMapS || p.conn.decidesResyncsItself() {
@@ -257,7 +257,7 @@ func (p *PeerDevice) handshakeOutcome(disk state.Disk, role state.Role) uuid.Out
 	if !p.conn.sendsStandings() || !p.dev.c.isCluster() {
 		return p.compare9(&in)
 	}
-	in.Peer.Announced, _ = p.dev.ids.Heard(int(p.conn.peer))
+	in.Peer.Announced, _ = p.dev.lineage.Heard(int(p.conn.peer))
 	link, theirs := p.link9(), p.peerStanding()
 	link.PeerShowsOther = !uuid.Same(theirs.Shown, theirs.Gen)
 	return uuid9.Meet(link, &w.told, w.said, &in)

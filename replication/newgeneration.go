@@ -3,8 +3,8 @@ package replication
 import (
 	"cmp"
 
-	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
@@ -13,79 +13,68 @@ import (
 
 // This file begins the generations of a cluster. Before a Primary answers a write that some node does not get,
 // it begins a new generation, and waits until all followers have that generation on disk.
-// cluster.NewGeneration decides each step.
+// Lineage.NextStep decides each step.
 
 // beginGenerationIfDue starts a new generation if one is due, and reports whether a generation is being begun, by this
 // call or an earlier one. A new generation is due when a node that will not get the next write may have the present one.
 func (d *Device) beginGenerationIfDue() (isUnderWay bool) {
 	c := d.c
-	if d.place.stage == cluster.Idle && d.newUUID && c.role == state.Primary && d.mayGoOnAlone() {
-		d.place.stage = cluster.Wanted
-		d.superHold++
+	if !d.lineage.IsBeginning() && d.lineage.IsDue() && c.role == state.Primary && d.mayGoOnAlone() {
+		d.lineage.Want()
 		c.markRulesDue()
 	}
-	return d.place.stage != cluster.Idle
+	return d.lineage.IsBeginning()
 }
 
 // continueNewGeneration takes the beginning of a new generation to its next stage, if it is ready for that.
 func (d *Device) continueNewGeneration() {
-	pl := &d.place
-	if pl.stage == cluster.Idle {
+	l := &d.lineage
+	if !l.IsBeginning() {
 		return
 	}
 	facts := d.newGenerationFacts()
-	switch facts.Next() {
-	case cluster.Ask:
-		pl.stage, pl.next, d.ledger.fresh = cluster.Asking, 0, 0
+	switch step := l.NextStep(&facts); step {
+	case lineage.Wait:
+	case lineage.Ask:
+		var proposal uint64
 		if d.hasSecondPrimary() {
-			pl.next = d.nextGeneration()
+			proposal = d.nextGeneration()
 		}
+		l.Ask(proposal)
 		d.askMembers()
 		d.pingKernels()
-	case cluster.Draw:
-		d.ledger.fresh = pl.next
-		if !d.mayBeNext(pl.next) {
-			d.ledger.fresh = d.nextGeneration()
-		}
+	case lineage.Draw:
+		l.Draw(d.proposedOrNext())
 		d.c.markRulesDue()
-	case cluster.Begin:
+	case lineage.Begin:
 		d.beginGeneration()
-	case cluster.AskWitnesses:
-		d.witnessSettled(d.ids.Exposed, d.c.cfg.NodeID)
-		pl.stage, d.seen = cluster.Witnessing, 0
+	case lineage.AskWitnesses:
+		d.witnessSettled(l.Exposed(), d.c.cfg.NodeID)
+		l.AskWitnesses()
 		d.askMembers()
-	case cluster.Cancel:
-		d.newUUID = false
-		d.endNewGeneration()
-	case cluster.Withdraw:
-		d.withdrawGeneration(d.seen)
-		d.endNewGeneration()
-	case cluster.Repeat:
-		d.newUUID = true
-		d.endNewGeneration()
-	case cluster.Finish:
-		d.noteOwnGeneration()
-		d.endNewGeneration()
-	case cluster.GiveUp:
-		d.endNewGeneration()
+	default:
+		l.End(step, d.place.stamp.Line)
+		d.c.releaseHeld()
+		d.c.markRulesDue()
 	}
 }
 
-// withdrawGeneration takes applications back to the generation before the exposed one, in which no write was answered.
-// The exposed one may be on a disk that is away, so it is begun again before the next write.
-func (d *Device) withdrawGeneration(before uint64) {
-	d.unseen, d.newUUID = d.ids.Exposed, true
-	d.ids.Expose(before)
+// proposedOrNext returns the generation that we have proposed if it can still be our next one, and otherwise another.
+func (d *Device) proposedOrNext() uint64 {
+	if proposed := d.lineage.Proposed(); d.mayBeNext(proposed) {
+		return proposed
+	}
+	return d.nextGeneration()
 }
 
 // newGenerationFacts collects what decides the next step toward a new generation.
-func (d *Device) newGenerationFacts() cluster.NewGeneration {
+func (d *Device) newGenerationFacts() lineage.Cluster {
 	pl := &d.place
-	return cluster.NewGeneration{Stage: pl.stage, Leads: pl.leads, MayGoOn: d.mayGoOnAlone(),
+	return lineage.Cluster{Leads: pl.leads, MayGoOn: d.mayGoOnAlone(),
 		AnyLacks:        d.anyLacks(),
-		MustPropose:     d.hasSecondPrimary() && !d.mayBeNext(pl.next),
+		MustPropose:     d.hasSecondPrimary() && !d.mayBeNext(d.lineage.Proposed()),
 		AwaitsRecord:    d.awaitsSuccessor(),
-		HasDrawn:        d.mayBeNext(d.ledger.fresh),
+		HasDrawn:        d.mayBeNext(d.lineage.Drawn()),
 		AwaitsAnswers:   pl.awaitsFollowers || d.anyMember((*PeerDevice).holdsUp),
 		Stable:          d.generationIsStable(),
 		OnGoodDisk:      d.disk == state.UpToDate || d.peerServes(),
@@ -115,7 +104,7 @@ func (p *PeerDevice) holdsUp() bool {
 // waits for a new generation, and the peer counts as lacking data until it has said where it stands.
 func (p *PeerDevice) refused(r *Request) {
 	if d := p.dev; d.c.isCluster() && r.op != OpRead && p.disk == state.UpToDate && p.conn.sendsStandings() {
-		d.newUUID = true
+		d.lineage.PeerFailedWrite()
 		p.exchange().serial++
 		d.c.markRulesDue()
 	}
@@ -124,7 +113,7 @@ func (p *PeerDevice) refused(r *Request) {
 // lags reports whether a peer that follows us has yet to store our generation.
 func (p *PeerDevice) lags() bool {
 	theirs := p.peerStanding()
-	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.ids.MayExpose(theirs.Gen))
+	return p.disk == state.UpToDate && !(theirs.Is(standing.Firm) && p.dev.lineage.MayExpose(theirs.Gen))
 }
 
 // goodPeersAreUnstored reports whether some peers' disks are UpToDate, but none of them would have that state and its
@@ -139,41 +128,31 @@ func (d *Device) goodPeersAreUnstored() bool {
 // aheadOfFollowers reports whether our disk may be the only good one after a power cut, because a peer has yet to
 // store a new generation or the end of its resync.
 func (d *Device) aheadOfFollowers() bool {
-	return d.place.stage == cluster.Storing || d.goodPeersAreUnstored() || d.anyMember(func(p *PeerDevice) bool {
+	return d.lineage.Stage() == lineage.Storing || d.goodPeersAreUnstored() || d.anyMember(func(p *PeerDevice) bool {
 		s := &p.exchange().heard
 		kin, _ := p.kin()
 		return s.Is(standing.Follows) && (kin == uuid9.Newer || !s.Is(standing.Firm))
 	})
 }
 
-// endNewGeneration ends the beginning of a generation, and releases the requests that waited for it.
-func (d *Device) endNewGeneration() {
-	d.place.stage, d.place.next, d.seen = cluster.Idle, 0, 0
-	d.superHold--
-	d.c.releaseHeld()
-	d.c.markRulesDue()
-}
-
 // beginGeneration begins a new generation for us and all followers. If an earlier attempt may have reached a
 // peer that has been lost since, it begins that same generation again, and notes that another one is due. So
 // each generation descends from the one before it.
 func (d *Device) beginGeneration() {
-	next := d.place.next
+	var next uint64
 	if d.recorded() {
 		next = d.successor()
-	} else if !d.mayBeNext(next) {
-		next = d.nextGeneration()
+	} else {
+		next = d.proposedOrNext()
 	}
-	d.newUUID = d.leftOver() != 0 || d.recorded() && next != d.ledger.fresh
-	d.enterGeneration(next)
+	d.lineage.Begin(next, d.leftOver() != 0 || d.recorded() && next != d.lineage.Drawn())
+	d.storeGeneration(next)
 }
 
-// enterGeneration takes our disk to the generation next, and tells the followers to store it too.
-func (d *Device) enterGeneration(next uint64) {
+// storeGeneration takes our disk to the generation that has just begun, and tells the followers to store it too.
+func (d *Device) storeGeneration(next uint64) {
 	c := d.c
-	d.place.next = 0
-	d.place.stage, d.place.askedAt, d.seen, d.unseen = cluster.Storing, c.now, d.ids.Exposed, 0
-	d.ids.Expose(next)
+	d.place.askedAt = c.now
 	if d.disk == state.UpToDate {
 		d.advance(next, nil)
 	}
@@ -207,7 +186,7 @@ func (d *Device) forgetAcksLeftBehind() {
 // is none.
 func (d *Device) leftOver() uint64 {
 	if d.unseenIsNext() {
-		return d.unseen
+		return d.lineage.Unseen()
 	}
 	return d.generationToFinish()
 }
@@ -215,7 +194,7 @@ func (d *Device) leftOver() uint64 {
 // nextGeneration returns the generation to begin: one that is left over from an earlier attempt, or else a
 // new one.
 func (d *Device) nextGeneration() uint64 {
-	return cmp.Or(d.leftOver(), uuid9.Child(d.ids.Exposed, int(d.c.cfg.NodeID), d.c.random()))
+	return cmp.Or(d.leftOver(), uuid9.Child(d.lineage.Exposed(), int(d.c.cfg.NodeID), d.c.random()))
 }
 
 // mayBeNext reports whether gen can still be our next generation.
@@ -223,7 +202,7 @@ func (d *Device) mayBeNext(gen uint64) bool {
 	if left := d.leftOver(); left != 0 {
 		return gen == left
 	}
-	return gen != 0 && uuid9.IsChild(gen, d.ids.Exposed, int(d.c.cfg.NodeID))
+	return gen != 0 && uuid9.IsChild(gen, d.lineage.Exposed(), int(d.c.cfg.NodeID))
 }
 
 // advance moves our disk on to the generation next. leader, if not nil, has the generations of the Primary
@@ -280,11 +259,7 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 		leader = nil
 	}
 	d.place.askedAt = d.c.now // Our followers have yet to store the generation, so their time-out starts again.
-	if d.place.stage == cluster.Storing && d.disk != state.UpToDate {
-		d.seen = next // The peers' disks had our own new generation before this one began, so we can no longer fall back.
-	}
-	was := d.ids.Exposed
-	d.ids.Expose(next)
+	was := d.lineage.Follow(next, d.disk == state.UpToDate)
 	if d.disk == state.UpToDate {
 		d.advance(next, leader)
 		if d.place.leads {
@@ -295,16 +270,9 @@ func (p *PeerDevice) followGeneration(next uint64, onDisk bool) {
 }
 
 // showUntilStored makes a Primary report gen as the generation that its applications have seen, until its disk has
-// stored the next generation. Otherwise, if the daemon died in between, the next daemon would refuse the disk as too
-// old.
+// stored the next generation.
 func (d *Device) showUntilStored(gen uint64) {
-	if d.seen != 0 {
-		return
+	if d.lineage.ShowUntilStored(gen) {
+		d.store.Sync(func(bool) { d.lineage.SuccessorStored(gen) })
 	}
-	d.seen = gen
-	d.store.Sync(func(bool) {
-		if d.seen == gen && d.place.stage != cluster.Storing {
-			d.seen = 0
-		}
-	})
 }

@@ -103,7 +103,7 @@ func TestNines(t *testing.T) {
 		w.run()
 	}
 	w.are("after a full sync", state.Established, state.UpToDate)
-	if a, b := w.a.c.vols[0].ids.Toward(1), w.b.c.vols[0].ids.Toward(0); a.Current != b.Current || a.Bitmap != 0 || b.Bitmap != 0 {
+	if a, b := w.a.c.vols[0].lineage.Toward(1), w.b.c.vols[0].lineage.Toward(0); a.Current != b.Current || a.Bitmap != 0 || b.Bitmap != 0 {
 		t.Errorf("generations %v and %v", a, b)
 	}
 }

@@ -277,7 +277,7 @@ func (p *PeerDevice) established() bool { return p.repl >= state.Established }
 func (p *PeerDevice) at() (vol, conn int) { return p.dev.c.position(p.dev), int(p.conn.idx) }
 
 // gen returns our generations toward the peer.
-func (p *PeerDevice) gen() uuid.Gen { return p.dev.ids.Toward(int(p.conn.peer)) }
+func (p *PeerDevice) gen() uuid.Gen { return p.dev.lineage.Toward(int(p.conn.peer)) }
 
 // wantsData reports whether writes are sent to the peer. Mirrors drbd_should_do_remote, except that writes
 // are also sent in StartingSyncS: the peer of a full sync may not have heard our consent yet, and still

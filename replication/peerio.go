@@ -83,7 +83,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		c.peerReqFailed(r)
 		return true
 	}
-	if r.kind == prWrite && (r.p.rs.entering || d.superHold > 0 || !r.orphan && r.flags&wire.DPUnordered == 0 && !r.p.conn.in.mayWrite(d, r.epoch)) {
+	if r.kind == prWrite && (r.p.rs.entering || d.lineage.HoldsWrites() || !r.orphan && r.flags&wire.DPUnordered == 0 && !r.p.conn.in.mayWrite(d, r.epoch)) {
 		return false
 	}
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
@@ -226,7 +226,9 @@ func (c *Core) refuse(r *peerReq, code wire.Code) {
 // refuseWrite tells the peer that our disk has not done its write. If our disk is gone and the peer's is
 // good, the peer's data are newer than ours from now on.
 func (p *PeerDevice) refuseWrite(sector unit.Sector, bytes uint32, id uint64) {
-	p.dev.wroteWithoutDisk = p.dev.wroteWithoutDisk || p.dev.disk < state.Inconsistent && p.disk == state.UpToDate
+	if p.dev.disk < state.Inconsistent && p.disk == state.UpToDate {
+		p.dev.lineage.DiskMissedWrite()
+	}
 	p.sendAck(wire.PNegAck, sector, bytes, id)
 }
 

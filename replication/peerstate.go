@@ -161,7 +161,7 @@ func (p *PeerDevice) peerDiskOf(raw uint8) (state.Disk, error) {
 		return 0, fmt.Errorf("disk state %d", raw)
 	}
 	if disk == state.Negotiating {
-		said, _ := p.dev.ids.Heard(int(p.conn.peer))
+		said, _ := p.dev.lineage.Heard(int(p.conn.peer))
 		disk = uuid.NegotiatingDisk(said.Flags)
 	}
 	return disk, nil
@@ -190,7 +190,7 @@ func (p *PeerDevice) endOfResync(w wire.StateWord, real state.Disk, conn state.R
 // decideOnHandshake reports whether generations have to be compared now. That uses up considerResync.
 func (p *PeerDevice) decideOnHandshake(w wire.StateWord, real state.Disk, conn state.Repl) bool {
 	d := p.dev
-	if _, known := d.ids.Heard(int(p.conn.peer)); !known || real < state.Negotiating || d.disk < state.Negotiating {
+	if _, known := d.lineage.Heard(int(p.conn.peer)); !known || real < state.Negotiating || d.disk < state.Negotiating {
 		return false
 	}
 	raw, _ := state.DiskFrom84(w.Disk())
@@ -218,7 +218,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 		return
 	}
 	missed := next == state.Established && p.weight() > 0 // We were Ahead.
-	if wasReport && d.newUUID && (real == state.Consistent || p.mayHaveLostWrites || missed) {
+	if wasReport && d.lineage.IsDue() && (real == state.Consistent || p.mayHaveLostWrites || missed) {
 		c.abortResend(n)
 		return
 	}
@@ -275,10 +275,9 @@ func (c *Core) abortResend(n *Connection) {
 		return true
 	})
 	for _, d := range c.vols {
-		if d.newUUID && d.peerHasOurs() {
+		if d.lineage.TakeDue() && d.peerHasOurs() {
 			d.newCurrentUUID(nil)
 		}
-		d.newUUID = false
 	}
 	n.fail(state.ProtocolError, "the peer may lack data since I/O was suspended")
 }

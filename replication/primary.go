@@ -2,6 +2,7 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
@@ -40,7 +41,7 @@ func (d *Device) lead() {
 		d.closeDoor(false)
 		d.leaveUnusedGeneration()
 		if p := d.upToDatePeer(); !d.c.resuming && p != nil && d.disk != state.UpToDate {
-			d.ids.Expose(p.peerStanding().Gen)
+			d.lineage.Expose(p.peerStanding().Gen)
 		}
 		return
 	}
@@ -49,7 +50,7 @@ func (d *Device) lead() {
 	pl.lacksStamp = d.disk == state.Negotiating // Any other disk has its stamp by now, or needs a resync.
 	d.followOtherPrimary()
 	if d.disk == state.UpToDate && !pl.leads {
-		d.ids.Expose(d.ids.Current())
+		d.lineage.Expose(d.lineage.Current())
 		ahead := d.crashed && pl.stamp.Rank == standing.Foremost
 		d.announceData(pl.stamp)
 		if ahead {
@@ -76,7 +77,7 @@ func (d *Device) judgeOwnDisk() {
 	if d.disk != state.Outdated && d.disk != state.Consistent {
 		return
 	}
-	if d.peerServes() || d.wroteWithoutDisk || !d.hasAnsweredWrites(d.ids.Current()) {
+	if d.peerServes() || d.lineage.LacksWrites() || !d.hasAnsweredWrites(d.lineage.Current()) {
 		d.c.request("applications see a peer's data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 		return
 	}
@@ -92,10 +93,10 @@ func (d *Device) leaveUnusedGeneration() {
 		return
 	}
 	switch gen := d.ledger.rules.Newest().Gen; {
-	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.ids.Current()):
-		d.ids.SetCurrent(d.ids.Exposed, true)
-	case !d.c.inUse() && d.isRecordedSuccessor(d.ids.Current(), gen) && d.wholeDisksRestIn(gen):
-		d.ids.SetCurrent(gen, false)
+	case d.c.role == state.Primary && d.successor() != 0 && uuid.Same(d.successor(), d.lineage.Current()):
+		d.lineage.Adopt(d.lineage.Exposed(), true)
+	case !d.c.inUse() && d.isRecordedSuccessor(d.lineage.Current(), gen) && d.wholeDisksRestIn(gen):
+		d.lineage.Adopt(gen, false)
 		d.c.markRulesDue()
 	default:
 		return
@@ -127,19 +128,19 @@ func (d *Device) choose() bool {
 		theirs := p.peerStanding()
 		choice.Consider(&cluster.Candidate{Standing: theirs,
 			HasAnsweredWrites: d.hasAnsweredWrites(theirs.Gen) && !d.knowsOfNewerData(&theirs),
-			IsShown:           d.ids.MayExpose(theirs.Gen),
+			IsShown:           d.lineage.MayExpose(theirs.Gen),
 			IsOurTarget:       p.repl.IsSource(),
 			HasOtherPrimary:   d.c.anyUnreachable(theirs.Writers),
 			Forks:             d.forksFromOtherPrimary(theirs.Gen),
 		})
 	}
 	pl := &d.place
-	switch choice.Outcome(pl.leads, pl.stamp, pl.stage) {
+	switch choice.Outcome(pl.leads, pl.stamp, d.lineage.Stage()) {
 	case cluster.NoData:
 		pl.leads = false
 	case cluster.AnnounceBest:
 		d.forgetAcks() // The acks may be from a peer that is gone, and that had more data.
-		d.ids.Expose(choice.Best.Standing.Gen)
+		d.lineage.Expose(choice.Best.Standing.Gen)
 		d.announceData(choice.Best.Standing.Stamp)
 		return true
 	}
@@ -167,16 +168,16 @@ func (d *Device) goBackToRecordedGeneration() {
 	}
 	hasExposed := func(p *PeerDevice) bool {
 		theirs := p.peerStanding()
-		return theirs.Whole() && d.ids.MayExpose(theirs.Gen)
+		return theirs.Whole() && d.lineage.MayExpose(theirs.Gen)
 	}
-	exposure := cluster.Exposure{Stage: d.place.stage,
-		IsNext:      d.ids.MayExpose(next),
+	exposure := cluster.Exposure{Stage: d.lineage.Stage(),
+		IsNext:      d.lineage.MayExpose(next),
 		HasData:     d.place.leads || d.leaders() != 0,
-		IsInReach:   d.disk >= state.Outdated && d.ids.MayExpose(d.ids.Current()) || d.anyMember(hasExposed),
+		IsInReach:   d.disk >= state.Outdated && d.lineage.MayExpose(d.lineage.Current()) || d.anyMember(hasExposed),
 		IsWitnessed: d.witnessedNewer(gen),
 	}
 	if exposure.GoesBack() {
-		d.withdrawGeneration(gen | uuid.PrimaryBit)
+		d.lineage.Withdraw(gen | uuid.PrimaryBit)
 		d.c.markRulesDue()
 	}
 }
@@ -186,15 +187,15 @@ func (d *Device) goBackToRecordedGeneration() {
 // refuse its own disk, which may be the only current one (rule 19).
 func (d *Device) returnToConfirmedGeneration() {
 	c := d.c
-	if d.unseen == 0 || !c.inUse() || !d.recorded() || d.ledger.rules.Newest().Gen != plainGen(d.unseen) {
+	if d.lineage.Unseen() == 0 || !c.inUse() || !d.recorded() || d.ledger.rules.Newest().Gen != plainGen(d.lineage.Unseen()) {
 		return
 	}
-	isNext := d.unseenIsNext() || isDrawnByOther(d.unseen, d.ids.Exposed, d.configuredNodes(), c.cfg.NodeID)
+	isNext := d.unseenIsNext() || isDrawnByOther(d.lineage.Unseen(), d.lineage.Exposed(), d.configuredNodes(), c.cfg.NodeID)
 	if !isNext || d.wasReplaced() || d.disk == state.UpToDate || d.peerServes() {
 		return
 	}
-	d.ids.Expose(d.unseen)
-	d.unseen, d.place.leads = 0, false
+	d.lineage.UndoWithdrawal()
+	d.place.leads = false
 	c.markRulesDue()
 }
 
@@ -202,7 +203,7 @@ func (d *Device) returnToConfirmedGeneration() {
 // said whether its disk has the same data.
 func (d *Device) announceData(s standing.Stamp) {
 	s.Rank = standing.Counted
-	d.newUUID = d.newUUID || !d.goesOnInOwnGeneration(s)
+	d.lineage.DataAnnounced(s.Line, d.recorded())
 	d.setStamp(s)
 	d.place.leads, d.place.knownCurrent = true, true
 	d.askMembers()
@@ -258,7 +259,7 @@ func (d *Device) answerTimer() {
 	if d.attachAwaitsStoredDisk() {
 		d.dropUnstoredPeers()
 	}
-	begins := d.place.stage > cluster.Wanted // In the earlier stages no peer has been asked.
+	begins := d.lineage.Stage() > lineage.Wanted // In the earlier stages no peer has been asked.
 	if !d.place.awaitsFollowers && !begins {
 		return
 	}
@@ -269,7 +270,7 @@ func (d *Device) answerTimer() {
 	}
 	votes := d.noteAwaitedVotes()
 	for p := range d.members() {
-		owesStanding := p.silent() || begins && p.lags() || d.place.stage == cluster.Witnessing && p.isNoWitnessYet()
+		owesStanding := p.silent() || begins && p.lags() || d.lineage.Stage() == lineage.Witnessing && p.isNoWitnessYet()
 		owesVote := begins && votes.peers&p.conn.node() != 0
 		switch due, voteDue := p.answerDue(d.place.askedAt), p.answerDue(votes.since); {
 		case due > d.c.now:

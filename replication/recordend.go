@@ -144,6 +144,6 @@ func (d *Device) someDiskIsCurrent() bool {
 		theirs := p.peerStanding()
 		return theirs.Whole() && d.isCurrent(theirs.Gen)
 	}
-	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.ids.Current())
+	ours := d.disk >= state.Negotiating && d.disk != state.Inconsistent && d.isCurrent(d.lineage.Current())
 	return ours || d.anyMember(holds)
 }

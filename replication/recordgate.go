@@ -104,7 +104,7 @@ func (d *Device) isCurrent(gen uint64) bool {
 
 // reachesCurrentData reports whether our disk or a peer's has every answered write.
 func (d *Device) reachesCurrentData() bool {
-	return d.disk >= state.Consistent && d.isCurrent(d.ids.Current()) || d.anyMember((*PeerDevice).hasCurrentData)
+	return d.disk >= state.Consistent && d.isCurrent(d.lineage.Current()) || d.anyMember((*PeerDevice).hasCurrentData)
 }
 
 func (p *PeerDevice) hasCurrentData() bool {
@@ -121,8 +121,8 @@ func (d *Device) isRecordedSuccessor(gen, parent uint64) bool {
 
 // successor returns the generation that the record allows us to begin now, or 0.
 func (d *Device) successor() uint64 {
-	gen := d.ledger.rules.Successor(plainGen(d.ids.Exposed))
-	if gen != 0 && !isDrawnByOther(gen, d.ids.Exposed, d.leaders(), d.c.cfg.NodeID) {
+	gen := d.ledger.rules.Successor(plainGen(d.lineage.Exposed()))
+	if gen != 0 && !isDrawnByOther(gen, d.lineage.Exposed(), d.leaders(), d.c.cfg.NodeID) {
 		return gen | 1
 	}
 	return 0
@@ -135,7 +135,7 @@ func (d *Device) awaitsSuccessor() bool {
 
 // awaitsConfirmation reports whether a new generation has to wait until a record names it (rule 6).
 func (d *Device) awaitsConfirmation() bool {
-	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.ledger.rules.Confirms(plainGen(d.ids.Exposed))
+	return d.recorded() && d.place.leads && d.mayGoOnAlone() && !d.ledger.rules.Confirms(plainGen(d.lineage.Exposed()))
 }
 
 // finishInterruptedGeneration takes a Primary's good disk to the record's Next, if a connecting peer is there already.
@@ -143,25 +143,23 @@ func (d *Device) awaitsConfirmation() bool {
 // takeUpSuccessor, because it may need that very peer for its quorum.
 func (p *PeerDevice) finishInterruptedGeneration() {
 	d, c, said := p.dev, p.dev.c, p.exchange().said
-	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.ids.MayExpose(d.ids.Current()) {
+	if !c.inUse() || said == nil || d.disk != state.UpToDate || d.wasReplaced() || !d.lineage.MayExpose(d.lineage.Current()) {
 		return
 	}
-	gen, next := d.ids.Current(), said.Current|1
+	gen, next := d.lineage.Current(), said.Current|1
 	if !d.isRecordedSuccessor(next, gen) || isDrawnByOther(next, gen, d.ledger.rules.Newest().Primaries(), c.cfg.NodeID) {
 		return
 	}
-	d.newUUID = true // Another disk may have Next too, and would miss the next write (rule 5).
+	d.lineage.SuccessorRecorded()
 	if !d.place.leads {
-		d.ids.Expose(next)
+		d.lineage.Expose(next)
 		d.advance(next, nil)
 		d.showUntilStored(gen)
 		c.markRulesDue()
 		return
 	}
-	if d.place.stage == cluster.Idle {
-		d.superHold++
-	}
-	d.enterGeneration(next)
+	d.lineage.EnterSuccessor(next)
+	d.storeGeneration(next)
 }
 
 // hasDataToServe reports whether a Primary may have shown its data to applications. Only the record of the Primary's
@@ -170,7 +168,7 @@ func (d *Device) hasDataToServe() bool {
 	if !d.recorded() {
 		return d.place.leads && d.quorate
 	}
-	return d.place.leads && d.ledger.rules.Elected() && d.isCurrent(d.ids.Exposed)
+	return d.place.leads && d.ledger.rules.Elected() && d.isCurrent(d.lineage.Exposed())
 }
 
 // switchToCurrentData gives up an old disk that was attached to a new volume of a Primary, if a connecting peer has
@@ -178,14 +176,14 @@ func (d *Device) hasDataToServe() bool {
 // whether it has done so.
 func (p *PeerDevice) switchToCurrentData() bool {
 	d, theirs := p.dev, p.peerStanding()
-	if !d.ledger.unserved || d.disk < state.Inconsistent || d.isCurrent(d.ids.Exposed) || !p.isPastExposed() {
+	if !d.ledger.unserved || d.disk < state.Inconsistent || d.isCurrent(d.lineage.Exposed()) || !p.isPastExposed() {
 		return false
 	}
 	if !theirs.Whole() || !d.isCurrent(theirs.Gen) || d.c.isReplaced() {
 		return false
 	}
 	d.place.leads = false
-	d.ids.Expose(theirs.Gen)
+	d.lineage.Expose(theirs.Gen)
 	d.c.request("a peer has the current data", func(s *resource.State) { d.of(s).Move(state.Inconsistent) })
 	return true
 }
@@ -193,11 +191,12 @@ func (p *PeerDevice) switchToCurrentData() bool {
 // takeUpSuccessor begins a generation that an earlier attempt has left in the record, without waiting for a
 // write. Some disk may be in that generation, and would seem newer than ours.
 func (d *Device) takeUpSuccessor() {
-	if d.recorded() && d.place.stage == cluster.Idle && d.place.leads && !d.place.awaitsFollowers && d.successor() != 0 {
-		d.newUUID = true
+	if d.recorded() && !d.lineage.IsBeginning() && d.place.leads && !d.place.awaitsFollowers && d.successor() != 0 {
+		d.lineage.SuccessorRecorded()
 		if !d.beginGenerationIfDue() && d.needsDiskInSuccessor() {
-			d.superHold++
-			d.enterGeneration(d.successor())
+			next := d.successor()
+			d.lineage.EnterSuccessor(next)
+			d.storeGeneration(next)
 		}
 	}
 }
@@ -210,7 +209,7 @@ func (d *Device) needsDiskInSuccessor() bool {
 	if d.quorate || c.role != state.Primary || c.cfg.Options.Quorum.Redundancy == 0 || d.wasReplaced() || d.ledger.verdict.minority {
 		return false
 	}
-	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerStanding().Gen, d.ids.Exposed) }
+	hasNext := func(p *PeerDevice) bool { return d.isRecordedSuccessor(p.peerStanding().Gen, d.lineage.Exposed()) }
 	return (d.disk == state.UpToDate || d.peerServes()) && d.anyMember(hasNext)
 }
 
@@ -226,7 +225,7 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 			c.markRulesDue()
 			d.pingMembers()
 		}
-		hasOldData := l.unserved && !d.isCurrent(d.ids.Exposed) // No promotion has checked this volume for rule 7.
+		hasOldData := l.unserved && !d.isCurrent(d.lineage.Exposed()) // No promotion has checked this volume for rule 7.
 		return (hasOldData || !l.rules.MayRead(r.start)) && !c.noQuorum && d.hasData()
 	}
 	if c.cluster.rulesDue {
@@ -253,7 +252,7 @@ func (c *Core) afterVotesAreStored(then func()) {
 func (d *Device) spareVoters(f *record.Facts) nodes.Set {
 	voters := d.ledger.rules.Newest().Voters
 	forgotten := voters&^(f.Disks|f.TieBreakers) | d.dismissedVoters(f)
-	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.ids.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
+	partsByCommand := f.Wish == record.Tend && d.isCurrent(d.lineage.Current()) && d.anyMember(func(p *PeerDevice) bool { return p.conn.link.leaves > 0 })
 	if f.Wish != record.Stay && !partsByCommand {
 		return forgotten
 	}

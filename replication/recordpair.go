@@ -80,7 +80,7 @@ const blockingPatience = 5e9
 // begin for want of a majority. Otherwise it returns nil.
 func (d *Device) blockedPartner() *PeerDevice {
 	r := d.ledger.rules.Newest()
-	if !d.ledger.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.ids.Exposed, int(d.c.cfg.NodeID)) {
+	if !d.ledger.verdict.minority || !d.place.leads || r.Next == 0 || !uuid9.IsChild(r.Next, d.lineage.Exposed(), int(d.c.cfg.NodeID)) {
 		return nil
 	}
 	for p := range d.members() {
@@ -108,7 +108,7 @@ func (d *Device) leaveBlockedPartner() {
 
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
-	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.ids.Exposed), d.memberSet())
+	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.lineage.Exposed()), d.memberSet())
 }
 
 // owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's
@@ -155,7 +155,7 @@ func (p *PeerDevice) hasDataOfFormerPartner() bool {
 	if !d.recorded() || d.wasReplaced() || !rules.IsCurrent(plainGen(theirs.Gen), false) {
 		return false
 	}
-	return p.isPastExposed() || theirs.Whole() && isDrawnByOther(theirs.Gen, d.ids.Exposed, rules.Newest().Primaries(), d.c.cfg.NodeID)
+	return p.isPastExposed() || theirs.Whole() && isDrawnByOther(theirs.Gen, d.lineage.Exposed(), rules.Newest().Primaries(), d.c.cfg.NodeID)
 }
 
 // isDrawnByOther reports whether one of the given Primaries other than primary has drawn gen to follow parent.
@@ -169,7 +169,7 @@ func isDrawnByOther(gen, parent uint64, primaries nodes.Set, primary uint8) (dra
 // even if that node has no disk, because it may meanwhile take other disks to one that we have drawn.
 func (d *Device) lostPartner() {
 	if d.recorded() && d.c.role == state.Primary {
-		d.newUUID = true
+		d.lineage.PartnerLost()
 	}
 }
 

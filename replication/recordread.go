@@ -32,8 +32,8 @@ func (d *Device) confirmRead(r *Request) bool {
 		q.asked++
 		d.askForReaders()
 	}
-	isOld := d.disk == state.UpToDate && !d.isCurrent(d.ids.Current()) // Its resync is about to begin.
-	return isAnswered && !isOld && !d.c.cluster.rulesDue               // The rules may be about to make our data Outdated.
+	isOld := d.disk == state.UpToDate && !d.isCurrent(d.lineage.Current()) // Its resync is about to begin.
+	return isAnswered && !isOld && !d.c.cluster.rulesDue                   // The rules may be about to make our data Outdated.
 }
 
 func (d *Device) askForReaders() {

@@ -3,7 +3,7 @@ package replication
 import (
 	"errors"
 
-	"github.com/urbd/urbd/replication/internal/cluster"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/standing"
@@ -23,9 +23,8 @@ type ledger struct {
 
 	inquiry inquiry
 
-	fresh      uint64 // The UUID that was drawn for the generation that we are trying to begin, or 0.
-	added      bool   // The volume was added to a Primary, which has not been elected for it yet.
-	unserved   bool   // The volume was added to a Primary, and has not yet had data that applications may see.
+	added      bool // The volume was added to a Primary, which has not been elected for it yet.
+	unserved   bool // The volume was added to a Primary, and has not yet had data that applications may see.
 	verdict    recordVerdict
 	mayWrite   bool // The result of recordAllowsWrite when the cluster was last settled.
 	givesWay   bool // We have been replaced, and have asked the shell to demote us.
@@ -188,14 +187,14 @@ func (d *Device) recordFacts() record.Facts {
 		f.Disks |= unknown
 		f.Spare = d.spareVoters(&f)
 	}
-	if pl.leads && !pl.awaitsFollowers && d.hasData() && d.generationIsStable() && d.isCurrent(d.ids.Exposed) && pl.stage != cluster.Storing {
-		f.Shown = plainGen(d.ids.Exposed)
+	if pl.leads && !pl.awaitsFollowers && d.hasData() && d.generationIsStable() && d.isCurrent(d.lineage.Exposed()) && d.lineage.Stage() != lineage.Storing {
+		f.Shown = plainGen(d.lineage.Exposed())
 	}
 	if f.Wish == record.Tend && !d.recorded() && d.allDisksAreEqual() {
-		f.Shown = plainGen(d.ids.Current())
+		f.Shown = plainGen(d.lineage.Current())
 	}
-	if pl.stage == cluster.Asking && d.mayBeNext(d.ledger.fresh) {
-		f.Fresh = plainGen(d.ledger.fresh)
+	if d.lineage.Stage() == lineage.Asking && d.mayBeNext(d.lineage.Drawn()) {
+		f.Fresh = plainGen(d.lineage.Drawn())
 	}
 	return f
 }
@@ -204,7 +203,7 @@ func (d *Device) recordFacts() record.Facts {
 func (d *Device) allDisksAreEqual() bool {
 	differs := func(p *PeerDevice) bool {
 		theirs := p.peerStanding()
-		return !p.client() && (p.disk != state.UpToDate || !theirs.Is(standing.Firm) || !uuid.Same(theirs.Gen, d.ids.Current()))
+		return !p.client() && (p.disk != state.UpToDate || !theirs.Is(standing.Firm) || !uuid.Same(theirs.Gen, d.lineage.Current()))
 	}
 	return d.disk == state.UpToDate && d.stateIsOnDisk() && d.seesAll() && !d.anyMember(differs)
 }

@@ -3,7 +3,6 @@ package replication
 import (
 	"slices"
 
-	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
@@ -107,14 +106,14 @@ func (c *Core) becomePair() bool {
 		return true
 	}
 	if slices.ContainsFunc(c.vols, func(d *Device) bool {
-		return d.place.stage != cluster.Idle || d.place.flushingLostWriter || d.place.marksBeingSaved > 0
+		return d.lineage.IsBeginning() || d.place.flushingLostWriter || d.place.marksBeingSaved > 0
 	}) {
 		return false
 	}
 	c.cluster = membership{}
 	for _, d := range c.vols {
 		d.place = place{}
-		d.newUUID = false
+		d.lineage.BecamePair()
 		if c.role == state.Primary && d.disk == state.UpToDate && d.peerHasOurs() {
 			d.newCurrentUUID(nil)
 		}
@@ -214,10 +213,10 @@ func (s *resync) progress(p *PeerDevice) {
 // answer to that write has to wait for it.
 func (d *Device) beginGenerationForLackedWrite() (waits bool) {
 	if d.c.cluster.active {
-		return d.beginGenerationIfDue() || d.superHold > 0
+		return d.beginGenerationIfDue() || d.lineage.HoldsWrites()
 	}
 	d.beginPostponedGeneration()
-	return d.superHold > 0
+	return d.lineage.HoldsWrites()
 }
 
 // markRulesDue makes the cluster's rules run again before Ready returns. It does nothing in a pair.

@@ -94,7 +94,7 @@ func (p *PeerDevice) missed(r *Request) {
 		// If the write was already answered, the peer may have lost an answered write. Normally a new
 		// generation records that. If none may begin, as after secondary --force, our disk has to win within
 		// this generation, like that of a crashed Primary.
-		if r.done && !d.beginGenerationIfDue() && d.newUUID && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
+		if r.done && !d.beginGenerationIfDue() && d.lineage.IsDue() && p.conn.net.Protocol != ProtocolC && d.disk == state.UpToDate {
 			d.crashed = true
 		}
 	}
@@ -201,7 +201,7 @@ func (c *Core) complete(r *Request) bool {
 	if !ok && r.op == OpRead {
 		return c.retryRead(r)
 	}
-	if c.isCluster() && r.op != OpRead && (!ok || !all && d.newUUID && !d.mayGoOnAlone()) {
+	if c.isCluster() && r.op != OpRead && (!ok || !all && d.lineage.IsDue() && !d.mayGoOnAlone()) {
 		ok = false
 		if !c.failIO && (c.suspended() || d.place.awaitsFollowers) {
 			c.backToDoor(r) // The write is sent again later, to the peers that are there then.
@@ -231,7 +231,7 @@ func (c *Core) complete(r *Request) bool {
 		r.errno = errIO
 	}
 	if ok && r.isWrite() && !mine && !r.isOnLostDisk() {
-		d.wroteWithoutDisk = true
+		d.lineage.DiskMissedWrite()
 	}
 	if r.isWrite() {
 		if ok && !r.peerHasIt {

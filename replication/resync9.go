@@ -50,16 +50,16 @@ func (p *PeerDevice) takeFirstGeneration(bitsWritten bool) {
 		return
 	}
 	said := p.exchange().said
-	if said == nil || !uuid.Same(d.ids.Current(), uuid.JustCreated) {
+	if said == nil || !uuid.Same(d.lineage.Current(), uuid.JustCreated) {
 		return
 	}
 	if d.c.isCluster() {
-		defer d.ids.Expose(d.ids.Exposed) // Applications see a peer's data, so the exposed generation stays.
+		defer d.lineage.Expose(d.lineage.Exposed()) // Applications see a peer's data, so the exposed generation stays.
 	}
 	if since := said.Toward(int(d.c.cfg.NodeID)).Bitmap; since != 0 {
-		d.ids.SetCurrent(since, d.c.role == state.Primary)
+		d.lineage.Adopt(since, d.c.role == state.Primary)
 	} else if d.c.isCluster() {
-		d.ids.SetCurrent(said.Current, d.c.role == state.Primary)
+		d.lineage.Adopt(said.Current, d.c.role == state.Primary)
 	}
 }
 

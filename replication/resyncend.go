@@ -100,7 +100,7 @@ func (s *resync) finish(p *PeerDevice) {
 	d, c := p.dev, p.dev.c
 	d.store.WriteBitmap(nil) // The cleared bitmap must be on disk before the superblock drops the bitmap UUID.
 	if s.failed == 0 && s.said != state.Inconsistent && !p.conn.targetLeadsResync() {
-		d.ids.FinishSource(int(p.conn.peer))
+		d.lineage.FinishSource(int(p.conn.peer))
 		d.store.GenerationsChanged()
 	}
 	p.report("source")
@@ -174,7 +174,7 @@ func (p *PeerDevice) finishLeft(was, is state.Repl) {
 func (p *PeerDevice) finishTargetAt(left uint32) {
 	d, c, s := p.dev, p.dev.c, &p.rs
 	failed, this, lapses := s.failed, p.timesTarget, d.lapses
-	source, _ := d.ids.Heard(int(p.conn.peer))
+	source, _ := d.lineage.Heard(int(p.conn.peer))
 	p.report("target")
 	s.ending = failed == 0
 	d.store.WriteBitmap(nil)
@@ -194,9 +194,9 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 		case there && p.conn.targetLeadsResync():
 			p.finishTarget9()
 		case there:
-			d.ids.FinishTarget(int(p.conn.peer), c.role == state.Primary)
+			d.lineage.FinishTarget(int(p.conn.peer), c.role == state.Primary)
 		default:
-			d.ids.FinishTargetAlone(int(p.conn.peer), source.Gen, c.role == state.Primary)
+			d.lineage.FinishTargetAlone(int(p.conn.peer), source.Gen, c.role == state.Primary)
 		}
 		if failed == 0 {
 			d.setCacheKept(!p.cacheInDoubt)

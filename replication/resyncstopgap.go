@@ -68,7 +68,7 @@ func (p *PeerDevice) asStopgap(theirs *standing.Standing) cluster.Stopgap {
 }
 
 // recordCountsOnUs reports whether the volume has a record by which our disk is current.
-func (d *Device) recordCountsOnUs() bool { return d.recorded() && d.isCurrent(d.ids.Current()) }
+func (d *Device) recordCountsOnUs() bool { return d.recorded() && d.isCurrent(d.lineage.Current()) }
 
 // hasHadPass reports whether a connected peer has given us a single pass, and the Primary is still out of reach.
 func (d *Device) hasHadPass() bool {

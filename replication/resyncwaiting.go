@@ -57,7 +57,7 @@ func (p *PeerDevice) queuedGeneration() uint64 {
 // to pass on to us.
 func (p *PeerDevice) queuesUs() bool {
 	queued := p.exchange().heard.Queued
-	return queued != 0 && p.dev.attached() && uuid.Same(queued, p.dev.ids.Current())
+	return queued != 0 && p.dev.attached() && uuid.Same(queued, p.dev.lineage.Current())
 }
 
 // isQueuedForNewerData reports whether a peer's resync shows that our disk is Outdated. A Primary and a record

@@ -282,7 +282,7 @@ func (r *rig) up(u wire.UUIDs, size unit.Sector, st wire.Packet) {
 }
 
 // gen is our generations toward the peer.
-func (r *rig) gen() uuid.Gen { return r.d().ids.Toward(rigPeer) }
+func (r *rig) gen() uuid.Gen { return r.d().lineage.Toward(rigPeer) }
 
 func (r *rig) d() *Device     { return r.c.vols[0] }
 func (r *rig) p() *PeerDevice { return r.d().peers[0] }

@@ -349,7 +349,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			}
 			d.newCurrent(next, d.tellDiskless)
 		}
-		d.ids.MarkRole(true)
+		d.lineage.MarkRole(true)
 		d.store.GenerationsChanged()
 		left++
 		d.syncHeld(done) // A resumed Primary may have writes waiting already.
@@ -362,7 +362,7 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 // our writes.
 func (d *Device) promotionBegins(forced bool) bool {
 	wants := func(there bool, disk state.Disk, g uuid.Gen) bool {
-		if d.ids.HasOurs(&g) {
+		if d.lineage.HasOurs(&g) {
 			g.Bitmap = 0
 		}
 		return uuid.PromotionWantsNewCurrent(there, disk, g.Bitmap, forced)
@@ -376,7 +376,7 @@ func (d *Device) promotionBegins(forced bool) bool {
 			}
 		}
 	}
-	return !some && wants(false, state.DUnknown, d.ids.Toward(-1))
+	return !some && wants(false, state.DUnknown, d.lineage.Toward(-1))
 }
 
 // tellDiskless announces our generation to a peer without a disk. Once that peer is Primary, it accepts only
@@ -414,7 +414,7 @@ func (c *Core) resumePrimary(cmd *Command) {
 			d.endRecord("the daemon before this one was Primary without it")
 		}
 		shown, isNoted := cmd.Exposed[int(d.vol)]
-		d.wroteWithoutDisk, d.unseen = shown.Strayed, shown.Unseen
+		d.lineage.Resume(shown.Unseen, shown.Strayed, flagIf(shown.WroteAlone, shown.UUID))
 		d.ledger.added, d.ledger.unserved = shown.Added, isNoted && shown.UUID == 0
 		d.unstable = unstableWrites{disks: nodes.Set(shown.Unstable), since: c.now, lost: shown.WritesLost}
 		if d.cache.failed { // The writes that the previous engine had answered may have been in that cache.
@@ -425,23 +425,20 @@ func (c *Core) resumePrimary(cmd *Command) {
 		if shown.UUID == 0 {
 			continue
 		}
-		if shown.WroteAlone {
-			d.wroteAloneIn = shown.UUID
-		}
 		// Our disk has all data that applications saw if it has their generation, or one that we began after it.
-		ours := d.ids.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
+		ours := d.lineage.Any(^nodes.Set(0), func(g *uuid.Gen) bool { return uuid.Same(shown.UUID, g.Current) || uuid.Same(shown.UUID, g.Bitmap) })
 		if c.isCluster() {
 			d.stampAttached()
-			ours = uuid.Same(shown.UUID, d.ids.Current()) || d.succeeds(d.ids.Current(), shown.UUID, c.cfg.NodeID) ||
+			ours = uuid.Same(shown.UUID, d.lineage.Current()) || d.succeeds(d.lineage.Current(), shown.UUID, c.cfg.NodeID) ||
 				d.followedPeerFrom(shown.UUID)
 			if d.disk == state.Inconsistent {
-				d.ids.Expose(shown.UUID)
+				d.lineage.Expose(shown.UUID)
 				continue
 			}
 		}
 		older := !ours || shown.Strayed && d.disk > state.Inconsistent
 		if d.disk < state.Inconsistent || older { // Applications saw a peer's data.
-			d.ids.Expose(shown.UUID)
+			d.lineage.Expose(shown.UUID)
 		}
 		if d.disk >= state.Inconsistent && older {
 			c.request("other data than applications saw", func(s *resource.State) { d.of(s).Move(state.Failed) })
@@ -537,7 +534,7 @@ func (c *Core) becomeSecondary(cmd *Command) {
 			d.dropDueGeneration()
 			d.beginPostponedGeneration()
 		}
-		d.ids.MarkRole(false)
+		d.lineage.MarkRole(false)
 		d.noteDemotion()
 	}
 	c.claimMissed()
@@ -577,7 +574,7 @@ func (d *Device) saveBeforePromotion() {
 		}
 	}
 	if d.disk >= state.Inconsistent {
-		d.before = &beforePromotion{d.ids.Own, d.ids.Exposed, d.disk, d.written}
+		d.before = &beforePromotion{d.lineage.Save(), d.disk, d.written}
 	}
 }
 
@@ -589,12 +586,10 @@ func (d *Device) undoPromotion(s *resource.State) {
 	if b == nil || d.written != b.written || d.disk != state.UpToDate {
 		return
 	}
-	if d.recorded() && d.ledger.rules.IsCurrent(plainGen(d.ids.Current()), false) && !d.ids.MayExpose(b.exposed) {
+	if d.recorded() && d.ledger.rules.IsCurrent(plainGen(d.lineage.Current()), false) && !d.lineage.MayExpose(b.gens.Exposed()) {
 		return
 	}
-	d.ids.Back(b.gen)
-	d.ids.MarkRole(false)
-	d.ids.Expose(b.exposed)
+	d.lineage.UndoPromotion(b.gens)
 	d.of(s).Move(b.disk)
 	d.store.GenerationsChanged()
 }

@@ -90,7 +90,7 @@ func (d *Device) tallyTimer() int64 {
 // ownSighting returns what we tell peers of our disk. It is zero if there is nothing to tell.
 func (d *Device) ownSighting() sighting {
 	if tally, ok := d.store.Tally(); ok && d.disk > state.Failed {
-		return sighting{tally, d.ids.Current()}
+		return sighting{tally, d.lineage.Current()}
 	}
 	return sighting{}
 }
@@ -194,7 +194,7 @@ func (d *Device) checkTallyAtAttach() {
 // generations then show which disk is behind. Ours may also be the newer one, if it has been promoted since it
 // was set back.
 func (d *Device) hasLeftGenerationOf(seen sighting) bool {
-	return !uuid.Same(d.ids.Current(), seen.gen)
+	return !uuid.Same(d.lineage.Current(), seen.gen)
 }
 
 func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {

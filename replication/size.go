@@ -111,7 +111,7 @@ func (d *Device) sizeWithoutTransaction() unit.Sector {
 // hasNewDisk reports whether our disk still has the generation with which it was created. A disk of day 0 keeps that
 // generation until its first resync has ended.
 func (d *Device) hasNewDisk() bool {
-	return d.store.IsOpen() && d.isGenerationOfNewDisks(d.ids.Current())
+	return d.store.IsOpen() && d.isGenerationOfNewDisks(d.lineage.Current())
 }
 
 // isGenerationOfNewDisks reports whether gen is one with which disks are created.
@@ -176,12 +176,11 @@ func (d *Device) changeSize(s unit.Sector, noResync bool) sizeChange {
 func (d *Device) writeSize(r store.Resize) {
 	grows := r.From != 0 && r.To > r.From
 	if grows {
-		d.superHold++
+		d.lineage.BeginStoring()
 	}
 	d.store.Resize(r, d.crashedWithoutLog(), func(ok bool) {
 		if grows {
-			d.superHold--
-			d.syncHeld(func(bool) {})
+			d.syncAndRelease(func(bool) {})
 		} else if ok {
 			d.store.Sync(nil)
 		}
@@ -201,7 +200,7 @@ func (d *Device) setSize(s unit.Sector) {
 // mustClaim reports whether we have to claim new space. That is so if we grew during a handshake that found
 // equal generations, because then no node would synchronise the new space.
 func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
-	said, _ := p.dev.ids.Heard(int(p.conn.peer))
+	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
 	return p.grew && min(p.dev.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 &&
 		said.Bitmap == 0 && p.claimsNewSpace(peerRole)
 }
@@ -243,12 +242,12 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 // then the roles and RESOLVE_CONFLICTS decide which of the two gives way.
 func (p *PeerDevice) yieldClaim(peerRole state.Role) bool {
 	d := p.dev
-	said, _ := d.ids.Heard(int(p.conn.peer))
+	said, _ := d.lineage.Heard(int(p.conn.peer))
 	first := said.DirtyBits > 0 || peerRole == state.Primary || !p.conn.resolve
-	if d.c.inUse() || !first || !p.onlyNewSpace() || said.Bitmap == 0 || !uuid.Same(d.ids.Current(), said.Current) {
+	if d.c.inUse() || !first || !p.onlyNewSpace() || said.Bitmap == 0 || !uuid.Same(d.lineage.Current(), said.Current) {
 		return false
 	}
-	d.ids.DropBitmap(int(p.conn.peer))
+	d.lineage.DropBitmap(int(p.conn.peer))
 	d.store.Sync(nil)
 	return true
 }
@@ -272,7 +271,7 @@ func (p *PeerDevice) claimsNewSpace(peerRole state.Role) bool {
 // peer that went on as Primary.
 func (p *PeerDevice) onlyNewSpace() bool {
 	g := p.gen()
-	return p.dev.ids.Claimed(&g) && p.hasNoBitsInOldSpace()
+	return p.dev.lineage.Claimed(&g) && p.hasNoBitsInOldSpace()
 }
 
 // hasNoBitsInOldSpace reports whether the volume has grown, and has no bits toward the peer below its former size.

@@ -64,7 +64,7 @@ func (d *Device) allotSlot(p *PeerDevice, showsDisk bool) {
 	case had || d.store.Size() == 0:
 	case first != 0:
 		d.store.CountFromFirstDay(node)
-		d.ids.SetBitmap(node, first)
+		d.lineage.CountBitsSince(node, first)
 	default:
 		// The superblock with the new slot is stored before the slot's bits. So it has the flag PeerFullSync, which
 		// makes the next attach set those bits if the node crashes in between.
@@ -88,7 +88,7 @@ func (p *PeerDevice) takeOnlyEntry() {
 		}
 	}
 	d.store.PassOnlyEntry(int(d.c.cfg.NodeID), int(p.conn.peer))
-	d.ids.Take(d.ids.Current(), d.ids.History(), d.bitmapUUID)
+	d.lineage.Take(d.lineage.Current(), d.lineage.History(), d.bitmapUUID)
 }
 
 // passOnOnlyEntry offers the entry of v08 meta data to the peers that wait for a slot. Its holder may have been
@@ -117,7 +117,7 @@ func (p *PeerDevice) reviewSlot() {
 	case p.slotless() && p.slot >= 0 && rec.Flags&md.PeerDeviceSeen == 0:
 		p.slot = -1
 		d.store.TakeBackSlot(int(p.conn.peer))
-		d.ids.DropBitmap(int(p.conn.peer))
+		d.lineage.DropBitmap(int(p.conn.peer))
 	case !p.conf.Client && p.slot < 0:
 		d.assignSlot(p)
 	default:

@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
@@ -17,8 +18,8 @@ import (
 // ourStanding returns our present standing toward the peer. The package standing explains its fields and flags.
 func (p *PeerDevice) ourStanding() standing.Standing {
 	d, w, pl := p.dev, p.exchange(), &p.dev.place
-	s := standing.Standing{Disk: d.disk, Gen: d.ids.Current(), Shown: d.ids.Exposed, Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
-		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: pl.next, Superseded: p.supersededGeneration()}
+	s := standing.Standing{Disk: d.disk, Gen: d.lineage.Current(), Shown: d.lineage.Exposed(), Size: d.size, Stamp: pl.stamp, Sure: pl.stamp.At,
+		Writers: pl.writers, Serial: w.serial, Echo: w.heard.Serial, Next: d.lineage.Proposed(), Superseded: p.supersededGeneration()}
 	if d.c.role != state.Primary {
 		s.Next = d.proposedByLostPrimary()
 	}
@@ -57,7 +58,7 @@ func (d *Device) standingFlags(hasDirectLeader bool) standing.Flags {
 		standing.Direct.If(good && pl.leads || hasDirectLeader) |
 		standing.Vouched.If(pl.knownCurrent && d.disk > state.Outdated) |
 		standing.Firm.If(d.stateIsOnDisk()) |
-		standing.Turns.If(pl.stage == cluster.Asking) |
+		standing.Turns.If(d.lineage.Stage() == lineage.Asking) |
 		standing.Lone.If(d.c.peersConfigured() == 1 && !d.knowsOfUnconfiguredDisk()) |
 		standing.Returns.If(pl.leads && d.c.hasHandedOver) |
 		standing.Settled.If(pl.witness.IsNewest(d.shownOrOwn())) |
@@ -121,7 +122,7 @@ func (d *Device) directLeader() *PeerDevice {
 // isPastExposed reports whether the peer's disk has moved on from the generation that applications see here.
 func (p *PeerDevice) isPastExposed() bool {
 	d, said := p.dev, p.exchange().said
-	return d.c.inUse() && said != nil && !d.hasAnsweredWrites(said.Current) && said.Stems(d.ids.Exposed)
+	return d.c.inUse() && said != nil && !d.hasAnsweredWrites(said.Current) && said.Stems(d.lineage.Exposed())
 }
 
 // descent returns our generation and its ancestors.
@@ -133,9 +134,9 @@ func (p *PeerDevice) kin() (kin uuid9.Kin, ok bool) {
 	switch {
 	case !d.attached() || w.said == nil || w.claimedDisk < state.Negotiating:
 		return uuid9.Same, false
-	case uuid.Same(d.ids.Current(), w.said.Current):
+	case uuid.Same(d.lineage.Current(), w.said.Current):
 		return uuid9.Same, true
-	case w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, d.ids.Current()), w.ruledKin == uuid9.Newer && uuid.Same(w.losingGeneration, w.said.Current):
+	case w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, d.lineage.Current()), w.ruledKin == uuid9.Newer && uuid.Same(w.losingGeneration, w.said.Current):
 		return w.ruledKin, true
 	}
 	if !p.descentIsNews() {
@@ -156,7 +157,7 @@ func (p *PeerDevice) kinOf(ours *uuid9.Said) uuid9.Kin {
 // stateIsOnDisk reports whether the generation and the state of our disk are on stable storage, so that an attach
 // after a crash would find them.
 func (d *Device) stateIsOnDisk() bool {
-	return !d.store.IsOpen() || d.store.HasStoredState() && d.store.HasStoredGeneration(d.ids.Current())
+	return !d.store.IsOpen() || d.store.HasStoredState() && d.store.HasStoredGeneration(d.lineage.Current())
 }
 
 // tell sends our standing and state to the peer if they have changed. A new position of the writes counts as
@@ -188,7 +189,7 @@ func (p *PeerDevice) tellStanding(s *standing.Standing, progress bool) {
 // ancestor. The others are left out, because two peers could reorder them for each other without end.
 func (p *PeerDevice) descentIsNews() bool {
 	told := &p.exchange().told
-	if p.conn.sendsStandings() && [2]uint64(told.History[:2]) != p.dev.ids.History() {
+	if p.conn.sendsStandings() && [2]uint64(told.History[:2]) != p.dev.lineage.History() {
 		return true
 	}
 	for _, q := range p.dev.peerDevices() {
@@ -196,7 +197,7 @@ func (p *PeerDevice) descentIsNews() bool {
 			return true
 		}
 	}
-	return !uuid.Same(told.Current, p.dev.ids.Current())
+	return !uuid.Same(told.Current, p.dev.lineage.Current())
 }
 
 // sendStanding sends what must precede each P_STATE to an urbd peer: our generations if they have changed,

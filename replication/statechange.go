@@ -66,12 +66,12 @@ func (c *Core) state(s *resource.State) {
 	}
 	for _, d := range c.vols {
 		v := resource.Volume{Disk: d.disk, Alone: d.negotiated, PeerAlone: d.negPeer, Leaving: d.leaving, Removing: d.removing, LeftOver: d.isLeftOver()}
-		if d.ids.Exposed != d.ids.Current() {
+		if d.lineage.Exposed() != d.lineage.Current() {
 			v.Alone = state.Failed // Without a peer, the meta data decide only if they have the exposed generation.
 		}
 		for i, p := range d.peerDevices() {
 			if p != nil {
-				_, heard := d.ids.Heard(int(p.conn.peer))
+				_, heard := d.lineage.Heard(int(p.conn.peer))
 				v.Peers[i] = resource.PeerDevice{Repl: p.repl, Disk: p.disk, Pause: p.pause, Known: true, Dirty: p.weight() > 0,
 					Leaving: p.leaving, Heard: heard, OwesSizes: p.owesSizes, Resizes: p.asked.is}
 			}

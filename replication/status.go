@@ -1,8 +1,8 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/history"
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/quorum"
 	"github.com/urbd/urbd/replication/internal/record"
@@ -11,7 +11,6 @@ import (
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -228,8 +227,8 @@ func (s *PeerDeviceStatus) show(o history.Object) {
 func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
-		CurrentUUID: d.ids.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.shown(), Flags: uint32(d.store.Flags()),
-		History: d.ids.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout()}
+		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
+		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout()}
 	s.show(d.object())
 	return s
 }
@@ -243,7 +242,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		return 0, Shown{}, false
 	}
 	d := c.vols[i]
-	is = Shown{UUID: d.shown(), Strayed: d.wroteWithoutDisk, Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
+	is = Shown{UUID: d.lineage.Shown(), Strayed: d.lineage.LacksWrites(), Unstable: uint32(d.unstableDisks()), WritesLost: d.unstable.lost}
 	if (d.ledger.added || d.ledger.unserved) && d.recorded() {
 		is.Added = d.ledger.added
 		if d.ledger.unserved {
@@ -251,18 +250,9 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 		}
 	}
 	if !c.isCluster() {
-		is.Unseen, is.WroteAlone = d.unseen, d.wroteAloneIn != 0 && uuid.Same(d.wroteAloneIn, is.UUID)
+		is.Unseen, is.WroteAlone = d.lineage.Unseen(), d.lineage.HasWrittenAloneIn(is.UUID)
 	}
 	return d.vol, is, true
-}
-
-// shown returns the generation that applications have seen. They see nothing of a new generation until it is
-// on disk.
-func (d *Device) shown() uint64 {
-	if d.seen != 0 {
-		return d.seen
-	}
-	return d.ids.Exposed
 }
 
 func (n *Connection) status() ConnStatus {
@@ -440,10 +430,10 @@ func (p *PeerDevice) owesAnswer() bool {
 	if d.memberSet()&p.conn.node() == 0 {
 		return false
 	}
-	if d.place.stage <= cluster.Wanted { // No generation is being begun.
+	if d.lineage.Stage() <= lineage.Wanted { // No generation is being begun.
 		return d.place.awaitsFollowers && p.silent()
 	}
-	return p.silent() || p.lags() || d.place.stage == cluster.Witnessing && p.isNoWitnessYet() || d.ledger.rules.Awaited()&p.conn.node() != 0
+	return p.silent() || p.lags() || d.lineage.Stage() == lineage.Witnessing && p.isNoWitnessYet() || d.ledger.rules.Awaited()&p.conn.node() != 0
 }
 
 func (d *Device) countVotes() Votes {

@@ -56,14 +56,14 @@ func (p *PeerDevice) updateFlags() {
 
 // storedGenerations returns the generations of the volume that go into the superblock.
 func (d *Device) storedGenerations() store.Generations {
-	g := store.Generations{Current: d.ids.Current(), History: d.ids.History()}
+	g := store.Generations{Current: d.lineage.Current(), History: d.lineage.History()}
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			g.Nodes, g.Bitmaps[p.conn.peer] = g.Nodes|p.conn.node(), p.gen().Bitmap
 		}
 	}
 	if d.genPeer >= 0 {
-		g.Nodes, g.Bitmaps[d.genPeer] = g.Nodes|nodes.Of(d.genPeer), d.ids.Toward(-1).Bitmap
+		g.Nodes, g.Bitmaps[d.genPeer] = g.Nodes|nodes.Of(d.genPeer), d.lineage.Toward(-1).Bitmap
 	}
 	return g
 }

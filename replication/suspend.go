@@ -55,7 +55,7 @@ func (c *Core) failFrozen() {
 		return true
 	})
 	for _, d := range c.vols {
-		if d.newUUID && !c.isCluster() {
+		if d.lineage.IsDue() && !c.isCluster() {
 			d.dropDueGeneration()
 		}
 	}
@@ -85,15 +85,18 @@ func (d *Device) countAsCrashed() {
 // not reported stable. Under protocol C the peer has them, unless it has lost power. Under A and B
 // it may never have got them, and the generation has to begin after all.
 func (d *Device) dropDueGeneration() {
-	d.newUUID = false
+	staysDue := false
 	for _, p := range d.peerDevices() {
 		switch {
 		case p == nil || p.weight() == 0:
 		case p.conn.net.Protocol == ProtocolC:
 			d.countAsCrashed()
 		default:
-			d.newUUID = true
+			staysDue = true
 		}
+	}
+	if !staysDue {
+		d.lineage.PrimaryGaveUp()
 	}
 }
 
@@ -194,7 +197,9 @@ func (r *Request) eachKept(f func(*PeerDevice)) {
 // writes, so no new generation is needed.
 func (c *Core) forgetNewUUIDs() {
 	for _, d := range c.vols {
-		d.newUUID = d.newUUID && (d.lacking() != 0 || c.isCluster())
+		if d.lacking() == 0 && !c.isCluster() {
+			d.lineage.PeersReturned()
+		}
 	}
 }
 
@@ -226,7 +231,7 @@ func (c *Core) resendOne(r *Request, p *PeerDevice) {
 // wasRestarted reports whether the peer says that it has crashed. It may then have lost writes that it had
 // not reported stable, which matters if we have no disk ourselves.
 func (p *PeerDevice) wasRestarted() bool {
-	said, ok := p.dev.ids.Heard(int(p.conn.peer))
+	said, ok := p.dev.lineage.Heard(int(p.conn.peer))
 	return ok && said.Flags&uuid.FlagCrashedPrimary != 0
 }
 
@@ -235,11 +240,8 @@ func (p *PeerDevice) wasRestarted() bool {
 func (c *Core) resumeFrozen() {
 	c.forgetNewUUIDs()
 	for _, d := range c.vols {
-		if d.newUUID && !c.isCluster() {
-			d.newUUID = false
-			if d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
-				d.newCurrentUUID(nil)
-			}
+		if !c.isCluster() && d.lineage.TakeDue() && d.store.IsOpen() && d.peerHasOurs() && d.disk >= state.UpToDate {
+			d.newCurrentUUID(nil)
 		}
 	}
 	c.tl.walk(func(r *Request) bool {

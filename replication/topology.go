@@ -150,13 +150,13 @@ func (d *Device) addPeer(n *Connection) {
 		d.fillSuper()
 	}
 	d.peers[n.idx], d.genPeer = p, -1
-	d.ids.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
+	d.lineage.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
 	if d.store.IsOpen() && d.c.isCluster() {
-		d.ids.Take(d.ids.Current(), d.ids.History(), func(peer int) uint64 {
+		d.lineage.Take(d.lineage.Current(), d.lineage.History(), func(peer int) uint64 {
 			if peer == int(n.peer) {
 				return d.bitmapUUID(peer)
 			}
-			return d.ids.Toward(peer).Bitmap
+			return d.lineage.Toward(peer).Bitmap
 		})
 	}
 	if d.store.IsOpen() {
@@ -202,7 +202,7 @@ func (c *Core) forget(n *Connection) {
 			d.formerClients |= n.node()
 		}
 		d.peers[n.idx] = nil
-		d.ids.Remove(int(n.peer))
+		d.lineage.Remove(int(n.peer))
 		if d.store.IsOpen() && c.peersConfigured() == 1 && d.store.Peer(int(n.peer)).BitmapIndex >= 0 {
 			// Generations that begin while no peer is configured are stored in the entry of this last peer.
 			d.genPeer = int(n.peer)

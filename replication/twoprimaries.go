@@ -29,7 +29,7 @@ func (d *Device) followOtherPrimary() {
 	}
 	for p := range d.members() {
 		if shown := p.peerStanding().Shown; p.leads() && (d.place.awaitsFollowers || p.goesOnFromOurs(shown)) {
-			d.ids.Expose(shown)
+			d.lineage.Expose(shown)
 		}
 	}
 }
@@ -38,13 +38,13 @@ func (d *Device) followOtherPrimary() {
 // one that we withdrew.
 func (p *PeerDevice) goesOnFromOurs(gen uint64) bool {
 	d, peer := p.dev, int(p.conn.peer)
-	return uuid9.IsChild(gen, d.ids.Exposed, peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.unseen, peer)
+	return uuid9.IsChild(gen, d.lineage.Exposed(), peer) || d.withdrewGeneration() && uuid9.IsChild(gen, d.lineage.Unseen(), peer)
 }
 
 // followedPeerFrom reports whether our disk has a generation that another Primary began right after gen.
 func (d *Device) followedPeerFrom(gen uint64) bool {
 	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && uuid9.IsChild(d.ids.Current(), gen, int(p.conn.peer))
+		return p != nil && uuid9.IsChild(d.lineage.Current(), gen, int(p.conn.peer))
 	})
 }
 
@@ -57,7 +57,7 @@ func (d *Device) withdrewGeneration() bool {
 // unseenIsNext reports whether the withdrawn generation, in which applications saw nothing, is the successor
 // of the exposed one.
 func (d *Device) unseenIsNext() bool {
-	return uuid9.IsChild(d.unseen, d.ids.Exposed, int(d.c.cfg.NodeID))
+	return uuid9.IsChild(d.lineage.Unseen(), d.lineage.Exposed(), int(d.c.cfg.NodeID))
 }
 
 // exposeNewerGeneration exposes the peer's generation to applications that wait for data, if the other Primary has written
@@ -74,8 +74,8 @@ func (p *PeerDevice) exposeNewerGeneration() {
 	}
 	// The record's next generation is exposed at once too. Otherwise the peer's disk would seem Outdated for a
 	// moment when the record moves on, and that would end a resync from it.
-	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.ids.Exposed) {
-		d.ids.Expose(said.Current)
+	if p.isPastExposed() || c.resuming && said != nil && d.isRecordedSuccessor(said.Current, d.lineage.Exposed()) {
+		d.lineage.Expose(said.Current)
 	}
 }
 
@@ -83,7 +83,7 @@ func (p *PeerDevice) exposeNewerGeneration() {
 // exposeNewerGeneration has chosen those data over our own.
 func (p *PeerDevice) hasDataOfOtherPrimary() bool {
 	d, theirs := p.dev, p.peerStanding()
-	isChosen := d.recorded() && d.ids.MayExpose(theirs.Gen) && !d.ids.MayExpose(d.ids.Current())
+	isChosen := d.recorded() && d.lineage.MayExpose(theirs.Gen) && !d.lineage.MayExpose(d.lineage.Current())
 	return theirs.Writers&^d.c.self() != 0 || isChosen
 }
 
@@ -95,7 +95,7 @@ func (d *Device) beginAgain() {
 		return
 	}
 	if d.anyMember(func(p *PeerDevice) bool {
-		return p.conn.role == state.Primary && uuid.Same(p.peerStanding().Shown, d.unseen)
+		return p.conn.role == state.Primary && uuid.Same(p.peerStanding().Shown, d.lineage.Unseen())
 	}) {
 		d.beginGenerationIfDue()
 	}
@@ -302,6 +302,6 @@ func (d *Device) generationToFinish() uint64 {
 // aheadByProposal reports whether our disk has a generation that a Primary proposed as the successor of gen.
 func (d *Device) aheadByProposal(gen uint64) bool {
 	return slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && p.proposal.Led(gen, d.ids.Current())
+		return p != nil && p.proposal.Led(gen, d.lineage.Current())
 	})
 }

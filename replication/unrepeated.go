@@ -36,7 +36,7 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 // missed a write. Usually we keep no bitmap UUID toward such a peer. Beside two Primaries we may still keep one,
 // because the peer can follow one of them into a generation before the other says who has its write.
 func (p *PeerDevice) hasOurGeneration() bool {
-	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerStanding().Gen, p.dev.ids.Current())
+	return p.gen().Bitmap == 0 || p.followsBesideTwoPrimaries() && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
 }
 
 // followsBesideTwoPrimaries reports whether two Primaries write to us, and the peer has a good disk. One of them may

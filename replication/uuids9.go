@@ -14,15 +14,15 @@ import (
 // This file sends and receives the generations in DRBD 9's dialect, and converts ours to and from the table
 // that DRBD 9's rules work on.
 
-// The generations of a volume are stored in the same way for both dialects. Device.ids has our own and those
+// The generations of a volume are stored in the same way for both dialects. Device.lineage has our own and those
 // toward the configured peers, and the superblock has the rest. DRBD 9's rules need all of them together, as
 // a uuid9.Table.
 
 // generations returns a copy of all generations of the volume as one table.
 func (d *Device) generations() *uuid9.Table {
 	t := d.store.Table()
-	t.Self, t.Current, t.Exposed, t.Primary = int(d.c.cfg.NodeID), d.ids.Current(), d.ids.Exposed, d.c.role == state.Primary
-	t.History[0], t.History[1] = d.ids.History()[0], d.ids.History()[1]
+	t.Self, t.Current, t.Exposed, t.Primary = int(d.c.cfg.NodeID), d.lineage.Current(), d.lineage.Exposed(), d.c.role == state.Primary
+	t.History[0], t.History[1] = d.lineage.History()[0], d.lineage.History()[1]
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			t.Peers[p.conn.peer].Bitmap = p.gen().Bitmap
@@ -31,14 +31,14 @@ func (d *Device) generations() *uuid9.Table {
 	return t
 }
 
-// keepGenerations stores a changed table back into Device.ids and the superblock. The caller must have the
+// keepGenerations stores a changed table back into Device.lineage and the superblock. The caller must have the
 // superblock written.
 func (d *Device) keepGenerations(t *uuid9.Table) {
 	d.store.KeepTable(t)
-	if d.ids.Current() != t.Current {
-		d.ids.Expose(t.Exposed)
+	if d.lineage.Current() != t.Current {
+		d.lineage.Expose(t.Exposed)
 	}
-	d.ids.Take(t.Current, [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 {
+	d.lineage.Take(t.Current, [2]uint64{t.History[0], t.History[1]}, func(peer int) uint64 {
 		if peer < 0 {
 			return d.bitmapUUID(peer)
 		}
@@ -84,7 +84,7 @@ func (p *PeerDevice) sendUUIDs110(extra uuid.Flags) {
 // sendExposed sends the generation that applications see.
 func (p *PeerDevice) sendExposed() {
 	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
-	k.UUID, k.Nodes = p.dev.ids.Exposed, ^uint64(0)
+	k.UUID, k.Nodes = p.dev.lineage.Exposed(), ^uint64(0)
 	if p.dev.c.isCluster() {
 		k.Nodes = uint64(p.dev.weak())
 	}
@@ -137,11 +137,11 @@ func (p *PeerDevice) buildUUIDs110(extra uuid.Flags) *wire.UUIDs110 {
 // hearOfOthers updates our bitmap UUIDs from the peer's. If the peer has our data and keeps no bitmap UUID
 // toward a node, we need none toward that node either.
 func (d *Device) hearOfOthers(p *PeerDevice) {
-	was := d.ids.Own
+	was := d.lineage.Save()
 	t := d.generations()
 	t.Hear(int(p.conn.peer), p.exchange().said)
 	d.keepGenerations(t)
-	if d.ids.Own != was {
+	if d.lineage.Save() != was {
 		d.store.Sync(nil)
 	}
 }
@@ -201,7 +201,7 @@ func (c *Core) onCurrentUUID(_ *Connection, p *PeerDevice, ev *Event) error {
 func (p *PeerDevice) hearExposedInPair(gen uint64, weak nodes.Set) {
 	d, n := p.dev, p.conn
 	p.exchange().said, p.exchange().heard.Shown = nil, gen
-	isNew := !uuid.Same(gen, d.ids.Current()) && !uuid.Same(gen, p.gen().Bitmap)
+	isNew := !uuid.Same(gen, d.lineage.Current()) && !uuid.Same(gen, p.gen().Bitmap)
 	if p.established() && n.role == state.Primary && d.disk == state.UpToDate && isNew {
 		d.followGeneration(p, gen, uint64(weak|n.node()))
 	}
@@ -250,7 +250,7 @@ func (d *Device) nameGeneration() {
 		return
 	}
 	k := &p.sendOn(wire.Data, wire.PCurrentUUID).Packet
-	k.UUID, k.Nodes = lostdisk.Peers(d.ids.Exposed)|1, ^uint64(p.conn.node())
+	k.UUID, k.Nodes = lostdisk.Peers(d.lineage.Exposed())|1, ^uint64(p.conn.node())
 	if !d.usedDisk {
 		k.UUID = d.c.random() | 1 // Any disk that we attach later must count as older.
 	}

@@ -335,7 +335,7 @@ func (p *PeerDevice) differs(from, n unit.Sector) {
 // and DRBD 9 drops them.
 func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk) bool {
 	d := p.dev
-	said, _ := d.ids.Heard(int(p.conn.peer))
+	said, _ := d.lineage.Heard(int(p.conn.peer))
 	marked := said.DirtyBits > 0
 	if p.conn.comparesAllGenerations() {
 		marked = p.exchange().said != nil && p.bothMarked()
@@ -346,7 +346,7 @@ func (p *PeerDevice) mustClaimVerified(peerRole state.Role, peerDisk state.Disk)
 
 // bothMarked reports whether the peer has bits too, as it has after a verify. Two urbd nodes keep such bits.
 func (p *PeerDevice) bothMarked() bool {
-	heard, _ := p.dev.ids.Heard(int(p.conn.peer))
+	heard, _ := p.dev.lineage.Heard(int(p.conn.peer))
 	return p.conn.tellsOfUncountedBits() && (heard.DirtyBits > 0 || p.exchange().said.Flags&uuid9.BitsUntold != 0)
 }
 

@@ -1,10 +1,6 @@
 package replication
 
-import (
-	"slices"
-
-	"github.com/urbd/urbd/replication/internal/cluster"
-)
+import "slices"
 
 // This file lets a command wait for a condition, and has the common conditions.
 
@@ -79,7 +75,7 @@ func (c *Core) orphansDone() bool {
 // requests do count, because a connected peer still answers while I/O is suspended.
 func (c *Core) logEmpty() bool {
 	for _, d := range c.vols {
-		if d.place.stage != cluster.Idle {
+		if d.lineage.IsBeginning() {
 			return false
 		}
 	}

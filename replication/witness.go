@@ -44,7 +44,7 @@ func (p *PeerDevice) givesWay() bool {
 // prevails reports whether our generation is to be overwritten with the peer's, whatever their descent.
 func (p *PeerDevice) prevails() bool {
 	w := p.exchange()
-	return w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, p.dev.ids.Current())
+	return w.ruledKin == uuid9.Older && uuid.Same(w.losingGeneration, p.dev.lineage.Current())
 }
 
 // witnessSettled notes the settled generation that the Primary with the given node-id uses.
@@ -69,7 +69,7 @@ func (d *Device) witnessSettled(gen uint64, primary uint8) {
 // first resync has the generation of its source without the ancestors.
 func (d *Device) descentOf(gen uint64) *uuid9.Said {
 	var fallback *uuid9.Said
-	if d.attached() && uuid.Same(d.ids.Current(), gen) {
+	if d.attached() && uuid.Same(d.lineage.Current(), gen) {
 		if d.disk != state.Inconsistent {
 			return d.descent()
 		}
@@ -118,8 +118,8 @@ func (d *Device) witnessOwnData() {
 	if pl.witness.overtaken != d.overtaken() {
 		d.c.followQuorum()
 	}
-	if pl.leads && !pl.awaitsFollowers && !pl.witness.IsNewest(d.ids.Exposed) && d.mayGoOnAlone() && d.generationIsStable() {
-		d.witnessSettled(d.ids.Exposed, d.c.cfg.NodeID)
+	if pl.leads && !pl.awaitsFollowers && !pl.witness.IsNewest(d.lineage.Exposed()) && d.mayGoOnAlone() && d.generationIsStable() {
+		d.witnessSettled(d.lineage.Exposed(), d.c.cfg.NodeID)
 	}
 }
 
@@ -128,7 +128,7 @@ func (d *Device) witnessLeavingDisk() {
 	if !d.store.IsOpen() || d.c.inUse() || d.place.writers != 0 {
 		return // While there is a Primary, the Primary says which generation is settled.
 	}
-	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.ids.Current()) {
+	if _, stored, _ := d.store.LastStored(); d.disk == state.Failed && !uuid.Same(stored, d.lineage.Current()) {
 		return // No disk may ever have stored this generation, and a witness of it would refuse all current disks.
 	}
 	if descent := d.descent(); d.place.witness.ContinuesIn(descent) {
@@ -170,7 +170,7 @@ func (d *Device) overtaken() bool {
 	if !pl.leads {
 		return false
 	}
-	isOld := d.witnessedNewer(d.ids.Exposed) || d.isDeadEnd(d.ids.Exposed) && (!d.disksDecide() || d.reachesWitnessedData())
+	isOld := d.witnessedNewer(d.lineage.Exposed()) || d.isDeadEnd(d.lineage.Exposed()) && (!d.disksDecide() || d.reachesWitnessedData())
 	return isOld && !d.hasSecondPrimary() && pl.survivorDeadline == 0
 }
 
@@ -190,7 +190,7 @@ func (d *Device) reachesWitnessedData() bool {
 // chooseOwnBranch is called for primary --force. If our disk is at a dead end, the administrator has given up the
 // generation that we have witnessed.
 func (d *Device) chooseOwnBranch() {
-	if d.attached() && d.isDeadEnd(d.ids.Current()) {
+	if d.attached() && d.isDeadEnd(d.lineage.Current()) {
 		d.place.witness.Newest = nil
 	}
 }

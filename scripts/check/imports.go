@@ -29,10 +29,11 @@ var rules = []rule{
 	{dir: "replication/actlog", allow: pureParts, pure: true},
 	{dir: "replication/md", allow: pureParts, pure: true},
 	{dir: "replication/internal/session", pure: true},
+	{dir: "replication/internal/lineage", allow: append([]string{"replication/internal/lostdisk", "replication/internal/nodes"}, pureParts...), pure: true},
 	{dir: "replication/internal/store", allow: append([]string{"replication/internal/cluster", "replication/internal/findings", "replication/internal/nodes", "replication/internal/uuid9"}, pureParts...), pure: true},
 	{dir: "replication/internal/twopc", allow: []string{"replication/internal/nodes", "replication/state", "transport/wire"}, pure: true},
 	{dir: "replication/internal/kernelpeer", allow: append([]string{"transport/wire"}, standingParts...), pure: true},
-	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
+	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/lineage", "replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
 	{dir: "replication", allow: append([]string{"transport/wire"}, pureParts...), pure: true},
 
 	{dir: "replication/engine", allow: append([]string{"internal/net/tcpstate", "replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -21,7 +22,7 @@ type Volume struct {
 	Announcing  bool // Requests wait until the peers have said whether they follow.
 	Survives    bool // Requests wait until the servers have lost a second Primary too.
 
-	Stage         Stage
+	Stage         lineage.Stage
 	HoldsWrites   bool // No write is answered that some disk lacks.
 	GenerationDue bool // The next write begins a generation.
 	HasProposed   bool // The node has told a second Primary which generation it will begin.
@@ -83,9 +84,9 @@ func (v *Volume) brokenInvariant() string {
 		return "applications see another generation than that of the Primary's good disk (rule 19)"
 	case v.Primary && (v.Disk == state.Consistent || v.Disk == state.Outdated):
 		return "a Primary has not decided whether its own disk has its data (rule 19)"
-	case v.Stage != Idle && !v.HoldsWrites:
+	case v.Stage != lineage.Idle && !v.HoldsWrites:
 		return "writes are answered while a generation is being begun (rule 20)"
-	case v.Stage == Wanted:
+	case v.Stage == lineage.Wanted:
 		return "a generation is wanted, and the peers have not been asked (rule 20)"
 	case v.Follows && !good:
 		return "a disk follows a Primary, and is not UpToDate (rule 21)"
@@ -99,7 +100,7 @@ func (v *Volume) brokenInvariant() string {
 		return "the volume has quorum without a majority of the voters (rule 25)"
 	case v.Quorate && v.Overtaken:
 		return "a Primary has quorum although a witness knows newer data (rule 26)"
-	case v.HasProposed && v.Stage != Asking:
+	case v.HasProposed && v.Stage != lineage.Asking:
 		return "a generation is proposed, and the peers are not being asked about it (rule 27)"
 	case v.Survives && !v.Announcing:
 		return "requests go on while the loss of a second Primary is not settled (rule 27)"
@@ -108,7 +109,7 @@ func (v *Volume) brokenInvariant() string {
 }
 
 func (v *Volume) brokenToward(m *Member) string {
-	answersWrites := v.Leads && !v.Announcing && v.Stage == Idle && !v.GenerationDue
+	answersWrites := v.Leads && !v.Announcing && v.Stage == lineage.Idle && !v.GenerationDue
 	isLeftOut := m.Judged == state.Consistent || m.Judged == state.Outdated
 	switch {
 	case answersWrites && isLeftOut && m.IsShown:

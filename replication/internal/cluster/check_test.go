@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -34,9 +35,9 @@ func TestCheck(t *testing.T) {
 		{soundPrimary, func(v *Volume, _ *Member) { v.Leads, v.Disk = false, state.Diskless }, ""},
 		{soundPrimary, func(v *Volume, _ *Member) { v.DiskIsShown = false }, "see another generation"},
 		{soundPrimary, func(v *Volume, _ *Member) { v.Disk = state.Outdated }, "has not decided"},
-		{soundPrimary, func(v *Volume, _ *Member) { v.Stage = Storing }, "writes are answered while"},
-		{soundPrimary, func(v *Volume, _ *Member) { v.Stage, v.HoldsWrites = Storing, true }, ""},
-		{soundPrimary, func(v *Volume, _ *Member) { v.Stage, v.HoldsWrites = Wanted, true }, "have not been asked"},
+		{soundPrimary, func(v *Volume, _ *Member) { v.Stage = lineage.Storing }, "writes are answered while"},
+		{soundPrimary, func(v *Volume, _ *Member) { v.Stage, v.HoldsWrites = lineage.Storing, true }, ""},
+		{soundPrimary, func(v *Volume, _ *Member) { v.Stage, v.HoldsWrites = lineage.Wanted, true }, "have not been asked"},
 		{soundPrimary, func(_ *Volume, m *Member) { m.Judged = state.Consistent }, "toward node 1: a disk of the Primary's generation is left out"},
 		{soundPrimary, func(v *Volume, m *Member) { m.Judged, v.GenerationDue = state.Consistent, true }, ""},
 		{soundPrimary, func(_ *Volume, m *Member) { m.Judged, m.IsShown = state.Outdated, false }, ""},

@@ -1,6 +1,5 @@
 // Package cluster has the decisions of the protocol's lower layer: the state of a disk, the data that a Primary
-// uses, the beginning of a generation, resyncs, votes, lost caches and disks that were set back. Package record has
-// the upper layer.
+// uses, resyncs, votes, lost caches and disks that were set back. Package record has the upper layer.
 //
 //	the core ──facts──► a rule ──action──► the core carries it out, and asks the next rule
 //

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -52,12 +53,12 @@ const (
 
 // Outcome returns what follows from the search. leads says whether the Primary has announced data, and stamp names
 // them. It does not change its data while their generation is being stored.
-func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage Stage) Outcome {
+func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage lineage.Stage) Outcome {
 	announced := leads && c.Best.IsShown && stamp.Same(c.Best.Standing.Stamp)
 	switch {
 	case !c.found:
 		return NoData
-	case announced || stage == Storing:
+	case announced || stage == lineage.Storing:
 		return KeepData
 	}
 	return AnnounceBest
@@ -65,7 +66,7 @@ func (c *Choice) Outcome(leads bool, stamp standing.Stamp, stage Stage) Outcome 
 
 // Exposure describes the generation that a Primary's applications see.
 type Exposure struct {
-	Stage       Stage
+	Stage       lineage.Stage
 	IsNext      bool // The Primary's last record counts, and names this generation only as Next.
 	HasData     bool // This Primary or a second one has announced data.
 	IsInReach   bool // A consistent disk in reach has this generation.
@@ -77,5 +78,5 @@ type Exposure struct {
 // that insisted on it would refuse current disks forever. While it is storing a generation of its own,
 // NewGeneration.Next decides this.
 func (e Exposure) GoesBack() bool {
-	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsWitnessed && e.Stage != Storing
+	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsWitnessed && e.Stage != lineage.Storing
 }

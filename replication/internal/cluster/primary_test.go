@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/standing"
 )
 
@@ -21,17 +22,17 @@ func TestChoice(t *testing.T) {
 		name  string
 		disks []Candidate
 		leads bool // We have announced the position 5.
-		stage Stage
+		stage lineage.Stage
 		want  Outcome
 		at    uint64
 	}{
-		{"no disk is fit", unfit, true, Idle, NoData, 0},
-		{"the highest stamp", []Candidate{disk(shown, 4), disk(shown, 6), disk(shown, 5)}, true, Idle, AnnounceBest, 6},
-		{"the successor comes last", []Candidate{disk(shown, 6), disk(successor, 5)}, true, Idle, AnnounceBest, 5},
-		{"the successor comes first", []Candidate{disk(successor, 1), disk(shown, 6)}, true, Idle, AnnounceBest, 1},
-		{"the data that we have announced", []Candidate{disk(shown, 5)}, true, Idle, KeepData, 5},
-		{"the same data after we had none", []Candidate{disk(shown, 5)}, false, Idle, AnnounceBest, 5},
-		{"a generation is being stored", []Candidate{disk(shown, 6)}, true, Storing, KeepData, 6},
+		{"no disk is fit", unfit, true, lineage.Idle, NoData, 0},
+		{"the highest stamp", []Candidate{disk(shown, 4), disk(shown, 6), disk(shown, 5)}, true, lineage.Idle, AnnounceBest, 6},
+		{"the successor comes last", []Candidate{disk(shown, 6), disk(successor, 5)}, true, lineage.Idle, AnnounceBest, 5},
+		{"the successor comes first", []Candidate{disk(successor, 1), disk(shown, 6)}, true, lineage.Idle, AnnounceBest, 1},
+		{"the data that we have announced", []Candidate{disk(shown, 5)}, true, lineage.Idle, KeepData, 5},
+		{"the same data after we had none", []Candidate{disk(shown, 5)}, false, lineage.Idle, AnnounceBest, 5},
+		{"a generation is being stored", []Candidate{disk(shown, 6)}, true, lineage.Storing, KeepData, 6},
 	} {
 		var choice Choice
 		for _, d := range c.disks {
@@ -51,12 +52,12 @@ func TestExposureGoesBack(t *testing.T) {
 		want bool
 	}{
 		{"no disk in reach has the next generation", Exposure{IsNext: true}, true},
-		{"a write waits for a generation", Exposure{IsNext: true, Stage: Asking}, true},
+		{"a write waits for a generation", Exposure{IsNext: true, Stage: lineage.Asking}, true},
 		{"writes may have been answered in the generation", Exposure{}, false},
 		{"a Primary uses the generation", Exposure{IsNext: true, HasData: true}, false},
 		{"a disk in reach has it", Exposure{IsNext: true, IsInReach: true}, false},
 		{"the older disks are Outdated", Exposure{IsNext: true, IsWitnessed: true}, false},
-		{"the Primary is storing it", Exposure{IsNext: true, Stage: Storing}, false},
+		{"the Primary is storing it", Exposure{IsNext: true, Stage: lineage.Storing}, false},
 	} {
 		if got := c.is.GoesBack(); got != c.want {
 			t.Errorf("%s: GoesBack is %v, want %v", c.name, got, c.want)

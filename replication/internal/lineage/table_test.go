@@ -1,4 +1,4 @@
-package generation
+package lineage
 
 import (
 	"math/rand/v2"
@@ -16,12 +16,12 @@ func TestOnePeerIsAPair(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		random := func() uint64 { return rng.Uint64() | 1<<40 }
 		var one uuid.Pair
-		var all Table
+		var all table
 		if seed%2 == 0 {
 			all.Add(peer, 0)
 		}
-		own := []uuid.Gen{{}}
-		kept := []Own{all.Own}
+		gens := []uuid.Gen{{}}
+		kept := []own{all.own}
 		for step := range 30 {
 			v, primary := random(), rng.IntN(2) == 0
 			heard := uuid.Announced{Gen: uuid.Gen{Current: v, Bitmap: random() * uint64(rng.IntN(2))}, DirtyBits: uint64(rng.IntN(2))}
@@ -31,7 +31,7 @@ func TestOnePeerIsAPair(t *testing.T) {
 			case 0:
 				g := uuid.Gen{Current: v, Bitmap: random() * uint64(rng.IntN(2)), History: [2]uint64{random()}}
 				one.Attach(g, primary)
-				all.Attach(g.Current, g.History, func(int) uint64 { return g.Bitmap }, primary)
+				all.attach(g.Current, g.History, func(int) uint64 { return g.Bitmap }, primary)
 			case 1:
 				one.Detach()
 				all.Detach()
@@ -43,7 +43,7 @@ func TestOnePeerIsAPair(t *testing.T) {
 				all.Forget(peer)
 			case 4:
 				one.NewCurrent(v, primary)
-				all.Begin(0, v, primary)
+				all.begin(0, v, primary)
 			case 5:
 				one.AdminNewCurrent(v, primary)
 				all.AdminNewCurrent(v, primary)
@@ -52,7 +52,7 @@ func TestOnePeerIsAPair(t *testing.T) {
 				all.DropBitmap(peer)
 			case 7:
 				one.Self.SetBitmap(v)
-				all.SetBitmap(peer, v)
+				all.CountBitsSince(peer, v)
 			case 8:
 				if a, b := one.StartSource(peer, v), all.StartSource(peer, v); a != b {
 					t.Fatalf("seed %d, step %d: the sync UUID is %x, want %x", seed, step, b, a)
@@ -69,11 +69,11 @@ func TestOnePeerIsAPair(t *testing.T) {
 				all.Remove(peer)
 				all.Add(peer, v)
 			case 13:
-				own, kept = append(own, one.Self), append(kept, all.Own)
+				gens, kept = append(gens, one.Self), append(kept, all.own)
 			case 14:
-				i := rng.IntN(len(own))
-				one.Self = own[i]
-				all.Back(kept[i])
+				i := rng.IntN(len(gens))
+				one.Self = gens[i]
+				all.back(kept[i])
 			case 15:
 				one.MarkRole(primary)
 				all.MarkRole(primary)
@@ -101,8 +101,8 @@ func TestOnePeerIsAPair(t *testing.T) {
 			}
 			was, _ := one.Heard(peer)
 			is, _ := all.Heard(peer)
-			if all.Toward(peer) != one.Self || all.Exposed != one.Exposed || is != was {
-				t.Fatalf("seed %d, step %d, operation %d: %v exposes %x, want %v, %x", seed, step, op, all.Toward(peer), all.Exposed, one.Self, one.Exposed)
+			if all.Toward(peer) != one.Self || all.exposed != one.Exposed || is != was {
+				t.Fatalf("seed %d, step %d, operation %d: %v exposes %x, want %v, %x", seed, step, op, all.Toward(peer), all.exposed, one.Self, one.Exposed)
 			}
 		}
 	}
@@ -111,13 +111,13 @@ func TestOnePeerIsAPair(t *testing.T) {
 // Peers that are lost one after the other lack what came after another generation each; who lacks
 // an older one goes on doing so.
 func TestSeveralPeers(t *testing.T) {
-	var g Table
+	var g table
 	for n := range 4 {
 		g.Add(n, 0)
 	}
-	g.Attach(0x100, [2]uint64{}, func(int) uint64 { return 0 }, false)
-	g.Begin(nodes.Of(1), 0x200, false)
-	g.Begin(nodes.Of(1, 2), 0x300, false)
+	g.attach(0x100, [2]uint64{}, func(int) uint64 { return 0 }, false)
+	g.begin(nodes.Of(1), 0x200, false)
+	g.begin(nodes.Of(1, 2), 0x300, false)
 	for n, want := range []uint64{0, 0x100, 0x200, 0} {
 		if is := g.Toward(n); is.Bitmap != want || is.Current != 0x300 {
 			t.Errorf("toward %d: %v, want bitmap UUID %x", n, is, want)

@@ -1,10 +1,10 @@
-package cluster
+package lineage
 
 import "testing"
 
 // Rule 20 takes a Primary through the beginning of a generation.
 func TestNextStep(t *testing.T) {
-	type g = NewGeneration
+	type g = Cluster
 	for _, c := range []struct {
 		name   string
 		stage  Stage
@@ -31,9 +31,9 @@ func TestNextStep(t *testing.T) {
 		{"a lost Primary has left the next generation in the record", Witnessing, func(f *g) { f.AwaitsWitnesses, f.HasSuccessor = true, true }, Repeat},
 		{"all are witnesses", Witnessing, func(*g) {}, Finish},
 	} {
-		f := g{Stage: c.stage, Leads: true, MayGoOn: true, AnyLacks: true, Stable: true, OnGoodDisk: true}
+		l, f := Lineage{stage: c.stage}, g{Leads: true, MayGoOn: true, AnyLacks: true, Stable: true, OnGoodDisk: true}
 		c.change(&f)
-		if got := f.Next(); got != c.want {
+		if got := l.NextStep(&f); got != c.want {
 			t.Errorf("%s: step %d, want %d", c.name, got, c.want)
 		}
 	}

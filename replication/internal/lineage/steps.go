@@ -1,6 +1,6 @@
-package cluster
+package lineage
 
-// This file takes a Primary through the beginning of a new generation. Writes wait from the first stage to the last.
+// This file decides the steps by which a Primary of a cluster begins a generation. begin.go takes them.
 
 // Stage is how far the beginning of a new generation has got.
 type Stage uint8
@@ -14,9 +14,8 @@ const (
 	Witnessing       // The generation is stable, but the peers that do not follow us have yet to witness it.
 )
 
-// NewGeneration describes a Primary that is beginning a generation.
-type NewGeneration struct {
-	Stage   Stage
+// Cluster describes the surroundings of a Primary that is beginning a generation.
+type Cluster struct {
 	Leads   bool // The Primary has announced data.
 	MayGoOn bool // It has quorum and data, and its I/O is not suspended.
 
@@ -52,12 +51,12 @@ const (
 	Finish            // Writes may be answered in the generation.
 )
 
-// Next returns the next step (rule 20). The Primary first asks whether the remaining peers are really there. If they
+// NextStep returns the next step (rule 20). The Primary first asks whether the remaining peers are really there. If they
 // are gone too, other nodes may go on without it, and its generation would be a split brain.
-func (g *NewGeneration) Next() Step {
-	switch g.Stage {
+func (l *Lineage) NextStep(g *Cluster) Step {
+	switch l.stage {
 	case Wanted, Asking:
-		return g.beforeBeginning()
+		return g.beforeBeginning(l.stage)
 	case Storing:
 		return g.whileStoring()
 	case Witnessing:
@@ -66,11 +65,11 @@ func (g *NewGeneration) Next() Step {
 	return Wait
 }
 
-func (g *NewGeneration) beforeBeginning() Step {
+func (g *Cluster) beforeBeginning(stage Stage) Step {
 	switch {
 	case !g.AnyLacks:
 		return Cancel
-	case g.Stage == Wanted || g.MustPropose:
+	case stage == Wanted || g.MustPropose:
 		return Ask
 	case g.AwaitsRecord && !g.HasDrawn:
 		return Draw
@@ -82,7 +81,7 @@ func (g *NewGeneration) beforeBeginning() Step {
 	return Begin
 }
 
-func (g *NewGeneration) whileStoring() Step {
+func (g *Cluster) whileStoring() Step {
 	switch {
 	case !g.Stable:
 		return Wait
@@ -96,7 +95,7 @@ func (g *NewGeneration) whileStoring() Step {
 	return Finish
 }
 
-func (g *NewGeneration) whileWitnessing() Step {
+func (g *Cluster) whileWitnessing() Step {
 	switch {
 	case g.HasSuccessor:
 		return Repeat // No record is going to allow writes in this generation.
