@@ -136,7 +136,7 @@ func (p *PeerDevice) afterRepl(was, is state.Repl) {
 		p.finishLeft(was, is)
 	}
 	if was.Syncing() && !is.Syncing() || was == state.WFSyncUUID && is < state.WFSyncUUID {
-		p.stopResync()
+		p.rs.End() // The target's open requests are still answered, but those answers no longer count.
 	}
 	if !was.Syncing() && is.Syncing() || was.Syncing() && is == state.Established && p.disk == state.UpToDate {
 		p.dev.lineage.PeerIsResynced()

@@ -30,8 +30,8 @@ func TestCSumTarget(t *testing.T) {
 		t.Fatalf("request %+v", a)
 	}
 	r.control(wire.Packet{Code: wire.PRSIsInSync, Sector: a.Sector, Size: a.Size, BlockID: 0x60d338, Seq: 1})
-	if r.p().weight() != 1 || r.p().rs.same != 32 {
-		t.Errorf("%d bits dirty, %d same", r.p().weight(), r.p().rs.same)
+	if r.p().weight() != 1 || r.p().status().RSSame != 32 {
+		t.Errorf("%d bits dirty, %d same", r.p().weight(), r.p().status().RSSame)
 	}
 	r.ticks()
 	b := r.last(wire.PCSumRSRequest)

@@ -1,15 +1,12 @@
 package replication
 
 import (
-	"slices"
-
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -94,11 +91,13 @@ func (p *PeerDevice) moveTo(to state.Repl, why string) {
 // block that the peer may lack.
 func (p *PeerDevice) sendOffer() {
 	d, w := p.dev, p.exchange()
-	w.kernel.Resync, p.ov.marked = kernelpeer.NoResync, false
+	w.kernel.Resync = kernelpeer.NoResync
+	p.ov.ResyncOffered()
 	p.voidPending()
-	p.rs.marked = false
 	if p.conn.sendsStandings() {
-		p.offeredAt = d.c.now
+		p.rs.OfferedAt(d.c.now)
+	} else {
+		p.rs.Offered()
 	}
 	target := cluster.Target{Said: w.said, TradesOffers: p.conn.tradesOffers(), IsFirstDay: d.isFirstDay(w.said.Current),
 		HasSpareSlot: d.store.KnowsWrittenBlocks(), Resumes: p.resumesFirstResync()}
@@ -144,7 +143,8 @@ func (d *Device) seekSource() {
 		}
 		switch w.offer.Answer(p.repl, d.disk, p.conn.tradesOffers()) {
 		case cluster.Accept:
-			w.offer.Replied, p.ov.marked = true, false
+			w.offer.Replied = true
+			p.ov.ResyncOffered()
 			p.sendBitmap(p.startTarget9)
 		case cluster.Decline:
 			p.decline()
@@ -211,7 +211,7 @@ func (p *PeerDevice) forgetIfEqual() {
 		return
 	}
 	w := p.exchange()
-	if p.repl != state.Established || w.offer.Received || p.recv.active || p.ov.marked {
+	if p.repl != state.Established || w.offer.Received || p.recv.active || p.ov.HasMarked() {
 		return
 	}
 	if state.Repl(p.peerRepl) == state.Ahead {
@@ -260,7 +260,7 @@ func (p *PeerDevice) serves() bool {
 // gets.
 func (p *PeerDevice) caughtUp() bool {
 	d, w := p.dev, p.exchange()
-	if p.repl != state.SyncTarget || p.weight() > p.rs.failed || len(p.rs.reqs) > 0 || p.awaitsEnd9() {
+	if p.repl != state.SyncTarget || p.hasBlocksLeft() || p.awaitsEnd9() {
 		return false
 	}
 	if !p.serves() {
@@ -321,18 +321,20 @@ func (d *Device) awaitsWordOnEarlyWrite() bool {
 // endResyncIfCaughtUp ends a resync as target when nothing is left. It makes the synchronised data stable first, and
 // only then makes our disk UpToDate.
 func (p *PeerDevice) endResyncIfCaughtUp() {
-	d, s := p.dev, &p.rs
+	d, s := p.dev, p.rs
 	p.askFlush()
-	s.through = s.through && p.weight() <= s.failed
-	if !s.active || s.finishing || !p.caughtUp() {
+	if s.HasBlocksLeft(p.weight()) {
+		s.MoreLeft()
+	}
+	if !s.MayFinish() || !p.caughtUp() {
 		return
 	}
-	s.finishing = true
-	moves, got := p.replChanges, s.written
+	s.BeginFinishing()
+	moves, got := p.replChanges, s.Written()
 	d.store.WriteBitmap(nil)
 	d.store.FlushData(func(ok bool) {
-		s.finishing = false
-		if ok && p.replChanges == moves && s.written == got && p.caughtUp() {
+		s.EndFinishing()
+		if ok && p.replChanges == moves && s.Written() == got && p.caughtUp() {
 			p.finishTargetInCluster()
 		}
 		d.c.markRulesDue()
@@ -344,7 +346,7 @@ func (p *PeerDevice) endResyncIfCaughtUp() {
 func (p *PeerDevice) finishTargetInCluster() {
 	d, w := p.dev, p.exchange()
 	p.report("target")
-	w.resyncFailed = p.rs.failed > 0
+	w.resyncFailed = p.rs.Failed() > 0
 	w.stopgap.passed = w.heard.Says(standing.SinglePass)
 	isEqual, disk := !w.resyncFailed && !w.stopgap.passed, p.disk
 	if isEqual {
@@ -423,15 +425,15 @@ func (p *PeerDevice) inherit() {
 func (p *PeerDevice) askFlush() {
 	for q := range p.dev.members() {
 		f, m := &q.exchange().flush, &p.dev.c.cluster
-		if !p.rs.active || q == p || !q.leads() || !p.awaitsFlush(q) || p.sourceHasTwoWriters() && !p.dev.isFedByAllPrimaries() {
+		if !p.rs.IsActive() || q == p || !q.leads() || !p.awaitsFlush(q) || p.sourceHasTwoWriters() && !p.dev.isFedByAllPrimaries() {
 			continue
 		}
-		if again := f.isFor(p); !again || f.acked && p.weight() <= p.rs.failed && len(p.rs.reqs) == 0 {
+		if again := f.isFor(p); !again || f.acked && !p.hasBlocksLeft() {
 			m.flushes++
 			if !again && p.sourceHasTwoWriters() {
 				p.dev.noteEarlyWrites()
 			}
-			*f = flushAsked{seq: m.flushes, source: p, moves: p.replChanges, written: p.rs.written, again: again}
+			*f = flushAsked{seq: m.flushes, source: p, moves: p.replChanges, written: p.rs.Written(), again: again}
 			q.sendState()
 			q.conn.send(wire.Data).Packet = wire.Packet{Code: wire.PFlushRequests, FlushSeq: m.flushes}
 		}
@@ -447,10 +449,10 @@ func (d *Device) isFedByAllPrimaries() bool {
 }
 
 // noteIfThrough has the rules run when the target of a resync has nothing left to ask for.
-func (s *resync) noteIfThrough(p *PeerDevice) {
-	was := s.through
-	s.through = s.active && p.repl == state.SyncTarget && p.weight() <= s.failed && len(s.reqs) == 0
-	if s.through && !was {
+func (p *PeerDevice) noteIfThrough() {
+	if !p.rs.IsActive() || p.repl != state.SyncTarget || p.hasBlocksLeft() {
+		p.rs.MoreLeft()
+	} else if p.rs.NothingLeft() {
 		p.dev.c.markRulesDue()
 	}
 }
@@ -489,7 +491,7 @@ func (p *PeerDevice) sourceHasTwoWriters() bool {
 func (p *PeerDevice) awaitsFlush(leader *PeerDevice) bool {
 	f := leader.exchange().flush
 	if p.sourceHasTwoWriters() {
-		return !(f.isFor(p) && f.acked && f.written == p.rs.written)
+		return !(f.isFor(p) && f.acked && f.written == p.rs.Written())
 	}
 	return p.flushReplacesStamps(leader) && !(f.isFor(p) && f.acked)
 }
@@ -518,65 +520,36 @@ func (p *PeerDevice) askFlushAgain() {
 	}
 }
 
-// This part implements the option resync-without-replication. While much of a resync is left, a Primary does
-// not send its writes to the target, and only tells the target which blocks it has written. The next pass
-// then transfers each such block once, however often it was written. A target does not end a resync before
-// it hears that it gets the writes again (standing.Feeds).
-
-// fewBlocks is the number of blocks left at which writes are sent to the target again.
-const fewBlocks = 128
+// This part applies the option resync-without-replication, under which a Primary keeps its writes from the target. A
+// target does not end a resync before it hears that it gets the writes again (standing.Feeds).
 
 // beginWithholding is called when a resync begins with us as its source. It starts to withhold writes if the
 // target allows that and much is left to do.
 func (p *PeerDevice) beginWithholding() {
-	if d := p.dev; d.place.leads && d.place.writers == 0 && p.conn.sendsStandings() && p.exchange().heard.Is(standing.Patient) &&
-		p.conn.net.CsumsAlg == "" && p.rs.inFlight == 0 && p.weight() > fewBlocks {
-		p.rs.withheld = withheld{on: true, pass: p.weight()}
+	if p.dev.place.leads && p.conn.sendsStandings() && p.mayWithhold() && p.conn.net.CsumsAlg == "" && p.traffic.Serving() == 0 {
+		p.rs.BeginWithholding(p.weight())
 	}
+}
+
+// mayWithhold reports whether the target allows that, and no other node writes.
+func (p *PeerDevice) mayWithhold() bool {
+	return p.dev.place.writers == 0 && p.exchange().heard.Is(standing.Patient)
 }
 
 // withholding tells whether writes are kept from the peer.
 func (p *PeerDevice) withholding() bool {
-	return p.rs.withheld.on && (p.repl == state.SyncSource || p.repl == state.PausedSyncS)
+	return p.rs.IsWithholding() && (p.repl == state.SyncSource || p.repl == state.PausedSyncS)
 }
 
 // withholds reports whether the write r is kept from the peer. A write is sent after all if it overlaps a
 // resync request in flight, because the peer is about to mark those blocks in sync.
 func (p *PeerDevice) withholds(r *Request) bool {
-	return p.withholding() && !slices.ContainsFunc(p.rs.withheld.served, func(s span) bool { return s.from < r.end() && s.end > r.sector })
-}
-
-// serving notes a request of the target. Withholding ends if a pass does not halve what is left.
-func (p *PeerDevice) serving(from, end unit.Sector) {
-	w := &p.rs.withheld
-	if !w.on {
-		return
-	}
-	switch {
-	case from > w.last || from == w.last && w.comesAgain == 0:
-		w.last = from
-	case w.comesAgain > 0: // The parts of a split range begin no new pass.
-		w.comesAgain -= min(w.comesAgain, end-from)
-	default:
-		w.last, w.stuck, w.pass = from, p.weight() > w.pass/2, p.weight()
-	}
-	w.served = append(w.served, span{from, end})
-	p.reviewWithholding()
-}
-
-// doneServing notes that the target has acknowledged the answer to a request.
-func (p *PeerDevice) doneServing(from unit.Sector) {
-	w := &p.rs.withheld
-	if i := slices.IndexFunc(w.served, func(s span) bool { return s.from == from }); i >= 0 {
-		w.served = slices.Delete(w.served, i, i+1)
-	}
-	p.reviewWithholding()
+	return p.withholding() && !p.rs.IsServing(r.span())
 }
 
 // reviewWithholding ends the withholding when it no longer helps or is no longer allowed.
 func (p *PeerDevice) reviewWithholding() {
-	if w := &p.rs.withheld; w.on && (w.stuck || p.weight() <= fewBlocks || p.rs.failed > 0 || p.dev.place.writers != 0 || !p.exchange().heard.Is(standing.Patient)) {
-		*w = withheld{}
+	if p.rs.IsWithholding() && p.rs.ReviewWithholding(p.weight(), p.mayWithhold()) {
 		p.dev.c.markRulesDue()
 	}
 }
@@ -584,5 +557,5 @@ func (p *PeerDevice) reviewWithholding() {
 // doesWithoutWrites reports whether we allow the peer to withhold its applications' writes from us while it is our
 // resync source (resync-without-replication).
 func (p *PeerDevice) doesWithoutWrites() bool {
-	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.through)
+	return p.conf.ResyncWithoutReplication && p.dev.disk < state.UpToDate && !p.dev.c.inUse() && !(p.repl.Syncing() && p.rs.IsThrough())
 }

@@ -70,9 +70,10 @@ func TestCoarseTargetAsksAgain(t *testing.T) {
 	r := newRig(t)
 	r.target(3)
 	r.starve(3)
-	r.p().rs.again = false
-	if cleared := r.p().setInSync(unit.Bit(1).Sector(), unit.SectorsPerBit); cleared != 0 || !r.p().rs.again {
-		t.Errorf("%d bits were cleared, another pass: %v", cleared, r.p().rs.again)
+	r.p().rs.BeginPass()
+	cleared := r.p().setInSync(unit.Bit(1).Sector(), unit.SectorsPerBit)
+	if again := r.p().rs.BeginPass(); cleared != 0 || !again {
+		t.Errorf("%d bits were cleared, another pass: %v", cleared, again)
 	}
 }
 

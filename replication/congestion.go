@@ -17,7 +17,7 @@ func (p *PeerDevice) maybePullAhead() {
 		return
 	}
 	// Resync answers are still in flight. Their resync may have ended, if applications wrote its last blocks.
-	if p.rs.inFlight > 0 {
+	if p.traffic.Serving() > 0 {
 		p.draining = true
 		return
 	}

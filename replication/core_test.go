@@ -134,7 +134,7 @@ func TestCore_SourceReadError(t *testing.T) {
 	r.control(wire.Packet{Code: wire.PRSWriteAck, Sector: 8, Size: 4096, BlockID: wire.IDSyncer})
 	r.data(peerState(state.Secondary, state.Inconsistent, uint8(state.Established)))
 	if r.p().repl != state.Established {
-		t.Errorf("%v, with %d bits dirty, %d failed", r.p().repl, r.p().weight(), r.p().rs.failed)
+		t.Errorf("%v, with %d bits dirty, %d failed", r.p().repl, r.p().weight(), r.p().rs.Failed())
 	}
 	if r.p().disk != state.Inconsistent {
 		t.Errorf("peer disk %v", r.p().disk)

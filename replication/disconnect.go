@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -140,10 +141,7 @@ func (c *Core) onConnDown(ev *Event) {
 	n.flushReceived()
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) {
-		p.rs.stop()
-		p.rs.reqs = p.rs.reqs[:0]
-		p.rs.sectOut, p.rs.inFlight, p.rs.answers = 0, 0, resyncAnswers{}
-		p.send, p.recv = bitmapSender{}, bitmapReceiver{}
+		p.traffic, p.send, p.recv = transfer.Traffic{}, bitmapSender{}, bitmapReceiver{}
 		p.asked, p.news, p.resizing = asked{}, sizeNews{}, false
 		p.dev.peerResized(p)
 	})

@@ -76,7 +76,7 @@ func (c *Core) modLocal(r *Request, ev localEvent) {
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				p.missed(r)
-				p.rs.lacks.cover(r.sector, r.end())
+				p.rs.OwnWriteFailed(r.span())
 			}
 		}
 		d.ioError(r.reachedPeer())

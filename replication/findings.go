@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -68,17 +69,13 @@ func (d *Device) storeFindingsIf(changed bool) {
 	}
 }
 
-// mostToldRanges limits the P_FOUND packets of one verify. A superblock has room for fewer ranges anyway.
-const mostToldRanges = 256
-
 // tellThirdsOfFinding has the other disks keep a range too. Otherwise one of them could overwrite one of the two
 // versions after a crash, or be overwritten with one.
 func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 	if !p.conn.keepsFindings() {
 		return
 	}
-	for ; from < end && p.ov.told < mostToldRanges; from += wire.MaxTrimSize / unit.SectorSize {
-		p.ov.told++
+	for ; from < end && p.ov.CountTold(); from += wire.MaxTrimSize / unit.SectorSize {
 		for _, q := range p.dev.peerDevices() {
 			if q != nil && q != p && q.isInSync() && q.conn.usable() && q.conn.keepsFindings() && !q.knowsRemoval {
 				k := &q.sendOn(wire.Data, wire.PFound).Packet
@@ -171,7 +168,7 @@ func (p *PeerDevice) endBeforeKept(first, end unit.Bit) unit.Bit {
 func (c *Core) answerAsKept(r *peerReq) {
 	p := r.p
 	p.unacked--
-	p.rs.answers.add(r.sector, r.end())
+	p.traffic.Sent(r.span())
 	k := &p.sendOn(wire.Data, wire.PRSKept).Packet
 	k.Sector, k.Size = r.sector, r.bytes
 	c.putPeerReq(r)
@@ -183,11 +180,11 @@ func (c *Core) onRSKept(_ *Connection, p *PeerDevice, ev *Event) error {
 	switch {
 	case r == nil || !r.kept:
 		return errors.New("no request for a kept block waits for it")
-	case r.stale:
+	case r.isStale():
 		p.dropStale(r, true)
 	default:
-		p.rs.sectIn += uint64(r.sectors())
-		p.rs.sectOut -= uint64(r.sectors())
+		p.rs.Arrived(r.sectors())
+		p.traffic.Answered(r.sectors())
 		p.unacked++
 		c.resyncWritten(r, true)
 	}
@@ -224,12 +221,12 @@ func (p *PeerDevice) markChosenFindings() {
 // nodes. The caller must store a state or a generation that decides the direction of that resync.
 func (p *PeerDevice) giveUpFindings(toward nodes.Set) {
 	p.markFindings()
-	var found []span
+	var found []transfer.Span
 	for first, end := range p.dev.store.Findings().Found(int(p.conn.peer)) {
-		found = append(found, span{first.Sector(), end.Sector()})
+		found = append(found, transfer.Span{From: first.Sector(), End: end.Sector()})
 	}
 	for _, s := range found {
-		p.dev.store.Findings().Release(s.from, s.end, toward)
+		p.dev.store.Findings().Release(s.From, s.End, toward)
 	}
 }
 

@@ -232,6 +232,6 @@ func (p *PeerDevice) fullSync(then func(ok bool)) {
 		then(false)
 		return
 	}
-	p.rs.again = p.rs.again || p.repl.Syncing() // A running resync has passed some of these blocks.
+	p.rs.ComeBack() // A running resync has passed some of these blocks.
 	p.dev.store.OweFullSync(int(p.conn.peer), p.slot, then)
 }

@@ -63,6 +63,11 @@ func (c *Core) CheckInvariants() error {
 		}
 	}
 	for _, d := range c.vols {
+		for _, p := range d.peerDevices() {
+			if p != nil && (!p.rs.HasEnded() && !p.repl.Syncing() || p.ov.HasEnded() == p.repl.Verifying()) {
+				return fmt.Errorf("volume %d is %v toward node %d, which its transfers do not fit", d.vol, p.repl, p.conn.peer)
+			}
+		}
 		err := d.ledger.rules.Check()
 		if err == nil && c.isCluster() {
 			err = d.checkClusterRules()
@@ -134,12 +139,7 @@ func (c *Core) DumpState() string {
 		}
 		for _, p := range d.peerDevices() {
 			if p != nil {
-				fmt.Fprintf(&b, "    rs active %v finishing %v pos %d again %v reqs %d failed %d credit %d out %d\n", p.rs.active, p.rs.finishing, p.rs.pos,
-					p.rs.again, len(p.rs.reqs), p.rs.failed, p.rs.credit, p.rs.sectOut)
-				if c.isCluster() && p.established() {
-					w := p.exchange()
-					fmt.Fprintf(&b, "      to %d: %v\n      from it: %v\n      marked %d doubts %v offered %v course %d\n", p.conn.peer, p.ourStanding(), p.peerStanding(), p.lastMarkedAt, p.dirtyInSameGeneration, w.offer.Received, w.kernel.Resync)
-				}
+				fmt.Fprintf(&b, "    rs %v reqs %d out %d\n", p.rs, len(p.traffic.Requests()), p.traffic.Asked())
 			}
 		}
 	}

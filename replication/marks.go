@@ -148,7 +148,7 @@ func (p *PeerDevice) markMissedThirdWrite(w *gotWrite) {
 	case p.givesSinglePass():
 		p.markedDuringResync(w.from, w.n)
 	case p.repl.IsSource() || p.repl == state.Ahead:
-		p.rs.marked = true
+		p.rs.TargetMissedThirdWrite()
 		k := &p.sendOn(wire.Data, wire.POutOfSync).Packet
 		k.Sector, k.Size = w.from, uint32(w.n.Bytes())
 	default:
@@ -187,9 +187,9 @@ func (d *Device) pendingWrites(but *Connection) iter.Seq[*gotWrite] {
 // repeatResyncRequests has our outstanding resync requests for a range repeated, because their answers may be older than a
 // write that we have just heard of.
 func (p *PeerDevice) repeatResyncRequests(from, end unit.Sector) {
-	for _, idx := range p.rs.reqs {
+	for _, idx := range p.traffic.Requests() {
 		if r := p.dev.c.preqs.reqs[idx]; r.sector < end && r.end() > from {
-			r.stale = true
+			r.overtaken = true
 		}
 	}
 }
@@ -321,7 +321,7 @@ func (p *PeerDevice) coarse() bool {
 // that change, a running resync makes another pass. before is what Shortages returned before the change.
 func (p *PeerDevice) revisitCoarseMarks(before uint64) {
 	if p.dev.store.Shortages() != before && p.repl.Syncing() {
-		p.rs.again = true
+		p.rs.ComeBack()
 	}
 }
 
@@ -329,7 +329,7 @@ func (p *PeerDevice) revisitCoarseMarks(before uint64) {
 // The target was told of each block that it really lacked, so the rest comes from coarse marking. If our
 // own disk has failed a write, all bits stay: they then make that disk Inconsistent.
 func (p *PeerDevice) dropCoarseMarks() {
-	if p.coarse() && p.rs.said == state.UpToDate && p.dev.disk == state.UpToDate && p.rs.lacks.end == 0 {
+	if p.coarse() && p.rs.TargetsEnd() == state.UpToDate && p.dev.disk == state.UpToDate && p.rs.Lacks().End == 0 {
 		p.dev.store.UnmarkAll(p.slot)
 	}
 }

@@ -229,11 +229,13 @@ func (p *PeerDevice) answerFirstState(word wire.StateWord) {
 // ended a resync or a verify.
 func (p *PeerDevice) followPeersResync(was state.Repl) {
 	is := state.Repl(p.peerRepl)
-	p.ov.peerJoined = p.ov.peerJoined || p.repl.Verifying() && is.Verifying()
+	if p.repl.Verifying() && is.Verifying() {
+		p.ov.PeerJoined()
+	}
 	switch {
-	case p.repl == state.VerifyT && p.ov.begun && is == state.Established:
+	case p.repl == state.VerifyT && p.ov.HasBegun() && is == state.Established:
 		p.verifyEnds()
-	case p.repl.Verifying() && p.ov.peerJoined && !is.Verifying() && !p.ov.finishing:
+	case p.repl.Verifying() && !is.Verifying() && p.ov.IsLeftByPeer():
 		p.moveTo(state.Established, "the peer has left the verify")
 	case p.repl == state.Behind && was == state.Ahead && is.Syncing():
 		p.startTarget9()

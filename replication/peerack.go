@@ -333,7 +333,7 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 			}
 		case p.conn != writer && p.repl == state.VerifyS:
 			p.rewritten(w.from, w.from+w.n)
-		case p.conn != writer && p.rs.active && p.repl == state.SyncTarget && p.sourceReportedMissedWrites() && !w.early:
+		case p.conn != writer && p.rs.IsActive() && p.repl == state.SyncTarget && p.sourceReportedMissedWrites() && !w.early:
 			p.setInSync(w.from, w.n) // Otherwise a block that is written all the time would never be in sync.
 		}
 	}
@@ -357,7 +357,7 @@ func (n *Connection) lostWriter() {
 	for _, w := range n.got.list[n.got.first:] {
 		w.markForLackingPeers(n, n.node()) // The writer itself keeps track of these blocks.
 		for p := range w.dev.members() {
-			p.rs.cutOff = true
+			p.rs.WriterLost()
 		}
 	}
 	n.got.list, n.got.first = n.got.list[:0], 0

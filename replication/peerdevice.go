@@ -4,7 +4,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
-	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -78,15 +78,11 @@ type PeerDevice struct {
 	// The peer missed a write while it had our current UUID. Equal UUIDs then do not prove equal data, so
 	// its bits must be kept.
 	dirtyInSameGeneration bool
-	unrepeated            []span // Beside two Primaries: the writes that the peer has missed, and not got again.
-	excused               bool   // The peer is away, and knows that its data are old.
+	unrepeated            []transfer.Span // Beside two Primaries: the writes that the peer has missed, and not got again.
+	excused               bool            // The peer is away, and knows that its data are old.
 
 	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
 	isEarlyTarget bool
-
-	offeredAt int64 // When we last offered an urbd peer of a cluster a resync (Event.Now).
-	// timesTarget counts the resyncs from this peer, so that late I/O of an earlier resync does not affect the next.
-	timesTarget uint32
 
 	sightings sightings
 	// hasOfferedAll is true if the peer's disk is of day 0 and we have offered it every block that it lacked. Each bit
@@ -109,8 +105,11 @@ type PeerDevice struct {
 	seqWait  []seqWaiter // Writes of the peer that overtook acks which it had sent before them.
 	seqSince int64       // Since when the first of these writes has been waiting.
 
-	rs   resync
-	ov   verify
+	// These are the running resync and verify, or the last ones. They are never nil.
+	rs      *transfer.Resync
+	ov      *transfer.Verify
+	traffic transfer.Traffic // Their requests and answers on the present connection.
+
 	send bitmapSender
 	recv bitmapReceiver
 
@@ -168,107 +167,6 @@ type bitmapReceiver struct {
 	codec  wire.BitmapReceiver
 }
 
-// resync is one resynchronisation of a volume with a peer. A comment that begins with "Target" or "Source"
-// says on which side the field is used.
-type resync struct {
-	active      bool // The target may make requests, and the source serves them.
-	entering    bool // Target: our new state is not on disk yet, so nothing may be written.
-	ending      bool // Target: all blocks have arrived, and are being made stable.
-	recording   bool // Source: the resync has ended, but the superblock does not say so yet.
-	finishing   bool // The last ping, or in a cluster the last flush, is under way.
-	pos         unit.Bit
-	again       bool       // Bits were set behind pos, so another pass is needed.
-	csums       bool       // Target: blocks are requested by their checksums.
-	same        uint64     // Bits whose checksums were equal.
-	total       uint64     // Bits that were dirty at the start.
-	failed      uint64     // Bits that could not be synchronised.
-	asked       bool       // Source: the target has asked for a block.
-	leftovers   bool       // Source: refusals that belong to an earlier resync may still arrive.
-	lacks       span       // Source: the range in which our disk failed writes that the target has.
-	said        state.Disk // Source: the disk state with which the target has ended the resync. It is Diskless until then.
-	cutOff      bool       // Source: we have lost a Primary before it said who has its last writes.
-	missedWrite bool       // Source: the target has missed a write, so its checksums may be older than our bits.
-	marked      bool       // Source: bits were set during the resync, so an ack may be older than the bit that it would clear.
-	unchanged   []span     // Source of a single pass: the unacknowledged requests in which no bit has been set since they came.
-	written     uint64     // Target: how many answers have been written.
-	through     bool       // Target in a cluster: nothing is left to ask for.
-	withheld    withheld   // Source: see beginWithholding.
-	logged      bool       // Target: some bits are not on disk, so resync writes go through the activity log.
-	unsaved     bool       // Target: some bits are not on disk, and must be written before the next block.
-	started     int64
-	pausedAt    int64
-	paused      int64
-
-	reqs     []uint32 // Target: the requests that are not answered or not written yet.
-	inFlight int      // Source: requests whose answers the target has not acknowledged yet.
-
-	// On the source, answers lists the blocks that have been sent and that the target has not acknowledged yet.
-	answers resyncAnswers
-
-	next    int64  // The time of the next tick.
-	sectIn  uint64 // Sectors that have arrived since the last tick.
-	sectOut uint64 // Sectors that were requested and have not arrived.
-	credit  int64  // Sectors that may still be requested in this tick.
-	pace    syncrate.Controller
-	speed   syncrate.Meter
-
-	automatic bool            // Target: urbd chooses the speed in this tick; see PeerDeviceConf.automatic.
-	window    syncrate.Window // Target: limits the requests in flight of an automatic resync; see resyncpace.go.
-	zeroes    unit.Sector     // Target: grows with answers of zeroes and shrinks with data; see requestSize.
-	pieces    []piece         // Target: the ranges that the source has split, which are requested next.
-}
-
-// withheld is the state of a source that keeps application writes from its target.
-type withheld struct {
-	// on is true while writes are being withheld. stuck is true if the last pass did not halve the dirty bits.
-	on, stuck  bool
-	served     []span      // The requests that the target has not acknowledged yet.
-	last       unit.Sector // The first sector of the last request.
-	comesAgain unit.Sector // How much the target will request again because we have split its requests.
-	pass       uint64      // The bits that were left when this pass began.
-}
-
-// span is a range of sectors.
-type span struct{ from, end unit.Sector }
-
-// cover extends the span so that it includes the range from..end.
-func (s *span) cover(from, end unit.Sector) {
-	if s.end == 0 {
-		*s = span{from, end}
-		return
-	}
-	s.from, s.end = min(s.from, from), max(s.end, end)
-}
-
-// verify is an online verify of a volume with a peer.
-type verify struct {
-	active     bool // We are VerifyS or VerifyT.
-	peerJoined bool // In a cluster, the peer has said since the start of this verify that it takes part.
-
-	// VerifyT: the first request has told where the verify begins. A P_STATE that arrives before that may be
-	// older than the verify.
-	begun     bool
-	finishing bool // The last ping is under way.
-	start     unit.Sector
-	stop      unit.Sector // VerifyS: the verify ends before this sector.
-	pos       unit.Sector // VerifyS: the next block to ask for.
-	left      uint64      // Blocks up to the end of the volume that have no result yet.
-	open      int         // Requests that have no result yet.
-	held      bool        // The newest request, whose index is next, waits for a write.
-	next      uint32
-	skipped   uint64      // Sectors that could not be compared.
-	found     uint64      // Blocks that differ.
-	marked    bool        // The bitmap has some of those blocks, and no resync has been offered since.
-	told      int         // How many ranges the third nodes have been told of.
-	run, end  unit.Sector // The last run of differences, which is not reported yet.
-	from      unit.Sector // Where the next verify begins by default (ov_start_sector).
-}
-
-func (s *resync) init() {
-	s.reqs = make([]uint32, 0, 1024)
-	s.pace.Init()
-}
-
 // established reports whether the volume replicates with the peer. In 8.4 these are the states from
 // C_CONNECTED up.
 func (p *PeerDevice) established() bool { return p.repl >= state.Established }
@@ -315,8 +213,8 @@ func (p *PeerDevice) setOutOfSync(from, n unit.Sector) uint64 {
 	defer p.revisitCoarseMarks(d.store.Shortages())
 	first, end := unit.Outward(from, min(n, d.size-from))
 	newly := d.store.Mark(p.slot, first, end)
-	if newly > 0 && p.repl.Syncing() && first < p.rs.pos {
-		p.rs.again = true
+	if newly > 0 && p.repl.Syncing() {
+		p.rs.Marked(first)
 	}
 	return newly
 }

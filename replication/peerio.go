@@ -36,7 +36,7 @@ func (c *Core) retryPeerRequests() {
 			r.held = false
 			r.p.dev.pace.held--
 		}
-		if r.orphan && (r.kind != prWrite || r.stale) {
+		if r.orphan && (r.kind != prWrite || r.overtaken) {
 			c.putPeerReq(r)
 			continue
 		}
@@ -83,7 +83,7 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		c.peerReqFailed(r)
 		return true
 	}
-	if r.kind == prWrite && (r.p.rs.entering || d.lineage.HoldsWrites() || !r.orphan && r.flags&wire.DPUnordered == 0 && !r.p.conn.in.mayWrite(d, r.epoch)) {
+	if r.kind == prWrite && (r.p.rs.IsEntering() || d.lineage.HoldsWrites() || !r.orphan && r.flags&wire.DPUnordered == 0 && !r.p.conn.in.mayWrite(d, r.epoch)) {
 		return false
 	}
 	if d.active.OverlapsBefore(r.iv, blockers[r.kind]) {
@@ -215,9 +215,9 @@ func (c *Core) refuse(r *peerReq, code wire.Code) {
 		r.p.unacked--
 		r.p.sendAck(code, r.sector, r.bytes, r.id)
 		if r.kind == prRSRead { // The target counts the failure too.
-			r.p.rs.inFlight--
-			r.p.rs.failed += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
-			r.p.rs.progress(r.p)
+			r.p.traffic.EndServing()
+			r.p.rs.Fail(r.span())
+			r.p.resyncProgress()
 		}
 	}
 	c.putPeerReq(r)
@@ -248,14 +248,14 @@ func (c *Core) peerWriteDone(r *peerReq, ok bool) {
 	case !ok:
 		p.setOutOfSync(r.sector, r.sectors())
 		p.rewritten(r.sector, r.end()) // An older P_RS_IS_IN_SYNC may be on its way on the other stream.
-		p.rs.unsaved = true
+		p.rs.MarkedInMemory()
 		p.refuseWrite(r.sector, r.bytes, r.id)
 	case r.flags&wire.DPSendWriteAck != 0:
 		code := wire.PWriteAck
 		if p.repl.MaySetInSync() && r.flags&wire.DPMaySetInSync != 0 {
 			code = p.conn.ackInSync()
 			p.setInSync(r.sector, r.sectors())
-			p.rs.progress(p)
+			p.resyncProgress()
 		}
 		p.sendAck(code, r.sector, r.bytes|r.stable(), r.id)
 	}
@@ -289,7 +289,7 @@ func (c *Core) replyData(r *peerReq) {
 	code := wire.PDataReply
 	if r.kind == prRSRead {
 		code = wire.PRSDataReply
-		p.rs.answers.add(r.sector, r.end())
+		p.traffic.Sent(r.span())
 	}
 	o := p.sendOn(wire.Data, code)
 	o.ID = makeID(idPeerSent, 0, r.gen, r.idx)
@@ -333,7 +333,7 @@ func (c *Core) orphanPeerReqs(n *Connection) {
 // without the peer, and the peer's older data must not overwrite it afterwards.
 func (r *peerReq) yield() {
 	if r.kind == prWrite && r.active && r.p.dev.active.OverlapsBefore(r.iv, interval.Write) {
-		r.stale = true
+		r.overtaken = true
 		r.p.setOutOfSync(r.sector, r.sectors())
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -43,35 +44,36 @@ const peerReqReserve = 1024
 
 // peerReq is one operation that is done for a peer. Mirrors struct drbd_peer_request.
 type peerReq struct {
-	idx      uint32
-	gen      uint32
-	p        *PeerDevice
-	kind     prKind
-	op       Op
-	used     bool
-	orphan   bool // The request's connection has ended.
-	sent     bool // The request's answer has been handed to the link.
-	active   bool // The request's range is in dev.active, under the handle iv.
-	csum     bool // It is a resync request of the peer that came with a checksum.
-	thin     bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
-	kept     bool // It is a resync request for a block that the target keeps; see findings.go.
-	mapFirst bool // A thin request for which the map of holes is asked before the range is read.
-	held     bool // It is a resync request that waits in favour of the applications; see pace.
-	stale    bool // The resync or verify that it belongs to has ended, so its answer is dropped.
-	wantAL   bool
-	listed   int // Its index in Connection.got. This is only a hint, because the list may have moved.
-	inAL     bool
-	flags    uint32 // dp_flags
-	sector   unit.Sector
-	bytes    uint32
-	id       uint64 // The block_id to echo in the answer.
-	dagtag   uint64 // The dagtag of a write that other nodes get too, or 0.
-	epoch    uint32 // The serial number of its receive epoch.
-	askedAt  int64  // When we made this resync request, Event.Now.
-	buf      BufID
-	ticket   actlog.Ticket
-	iv       int32
-	next     int32 // The next request that waits.
+	idx       uint32
+	gen       uint32
+	p         *PeerDevice
+	life      *transfer.Life // The resync that has asked for the block, or the verify that it belongs to. Otherwise nil.
+	kind      prKind
+	op        Op
+	used      bool
+	orphan    bool // The request's connection has ended.
+	sent      bool // The request's answer has been handed to the link.
+	active    bool // The request's range is in dev.active, under the handle iv.
+	csum      bool // It is a resync request of the peer that came with a checksum.
+	thin      bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
+	kept      bool // It is a resync request for a block that the target keeps; see findings.go.
+	mapFirst  bool // A thin request for which the map of holes is asked before the range is read.
+	held      bool // It is a resync request that waits in favour of the applications; see pace.
+	overtaken bool // A later write has made its data worthless.
+	wantAL    bool
+	listed    int // Its index in Connection.got. This is only a hint, because the list may have moved.
+	inAL      bool
+	flags     uint32 // dp_flags
+	sector    unit.Sector
+	bytes     uint32
+	id        uint64 // The block_id to echo in the answer.
+	dagtag    uint64 // The dagtag of a write that other nodes get too, or 0.
+	epoch     uint32 // The serial number of its receive epoch.
+	askedAt   int64  // When we made this resync request, Event.Now.
+	buf       BufID
+	ticket    actlog.Ticket
+	iv        int32
+	next      int32 // The next request that waits.
 
 	rewritten bool // The block was written meanwhile, so a comparison of checksums may be out of date.
 }
@@ -79,6 +81,11 @@ type peerReq struct {
 func (r *peerReq) sectors() unit.Sector { return unit.SectorsOf(uint64(r.bytes)) }
 
 func (r *peerReq) end() unit.Sector { return r.sector + r.sectors() }
+
+func (r *peerReq) span() transfer.Span { return transfer.Span{From: r.sector, End: r.end()} }
+
+// isStale reports whether the answer to a request of a resync or a verify no longer counts, and must clear no bit.
+func (r *peerReq) isStale() bool { return r.overtaken || r.life.HasEnded() }
 
 // peerReqPool holds the peer requests of a resource. Like requestPool it allocates them in slabs.
 type peerReqPool struct {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -53,7 +54,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	if p.endOfResync(w, real, conn) {
 		return nil
 	}
-	if p.repl == state.VerifyT && p.ov.begun && real == state.UpToDate && conn == state.Established {
+	if p.repl == state.VerifyT && p.ov.HasBegun() && real == state.UpToDate && conn == state.Established {
 		p.verifyEnds()
 		return nil
 	}
@@ -72,8 +73,8 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if p.decideOnHandshake(w, real, conn) {
 		if raw, _ := state.DiskFrom84(w.Disk()); raw == state.Negotiating && p.established() {
-			p.sent = p.announced(0)              // The peer is about to be told exactly this.
-			p.rs.answers.overtake(0, p.dev.size) // Late acks are about the disk that the peer had before.
+			p.sent = p.announced(0)                            // The peer is about to be told exactly this.
+			p.traffic.Overtake(transfer.Span{End: p.dev.size}) // Late acks are about the disk that the peer had before.
 		}
 		out, ok := p.handshake(w, real, role)
 		if !ok {
@@ -170,7 +171,7 @@ func (p *PeerDevice) peerDiskOf(raw uint8) (state.Disk, error) {
 // endOfResync checks on the source whether the target's P_STATE says that the resync has ended. It returns
 // true if the packet needs no further handling.
 func (p *PeerDevice) endOfResync(w wire.StateWord, real state.Disk, conn state.Repl) bool {
-	if real == state.Inconsistent && conn == state.Established && p.repl.Syncing() && p.rs.asked {
+	if real == state.Inconsistent && conn == state.Established && p.repl.Syncing() && p.rs.WasAsked() {
 		p.targetEnded(real) // The target failed to write some blocks.
 		return false
 	}
@@ -255,7 +256,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 	if spared {
 		p.claimBitmap()
 	}
-	ending := p.repl == state.Established && p.rs.ending // A source that has lost its disk relies on ours.
+	ending := p.repl == state.Established && p.rs.IsStoringEnd(false) // A source that has lost its disk relies on ours.
 	if !wasReport && next > state.Established && state.Repl(w.Conn()) <= state.Established && n.usable() && !ending {
 		if raw, _ := state.DiskFrom84(w.Disk()); raw != state.Negotiating {
 			p.sendUUIDs(0) // We want a resync that the peer does not know of yet.

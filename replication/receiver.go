@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -231,7 +232,7 @@ func (c *Core) onData(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	if p.disk < state.Inconsistent {
 		p.setOutOfSync(r.sector, r.sectors())
-		p.rs.answers.overtake(r.sector, r.end()) // The disk that the peer has lost may have acknowledged an older block.
+		p.traffic.Overtake(r.span()) // The disk that the peer has lost may have acknowledged an older block.
 		r.flags &^= wire.DPMaySetInSync
 		r.wantAL = d.hasLog()
 	}
@@ -289,10 +290,7 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 			p.sendAck(wire.PRSCancel, k.Sector, k.Size, k.BlockID)
 			return nil
 		}
-		p.rs.inFlight++
-		p.rs.noteRequest()
-		p.watchForChanges(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
-		p.serving(k.Sector, k.Sector+unit.SectorsOf(uint64(k.Size)))
+		p.beginServing(transfer.Span{From: k.Sector, End: k.Sector + unit.SectorsOf(uint64(k.Size))})
 	} else {
 		p.usedAt = c.now
 	}
@@ -336,11 +334,13 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))
 	p.usedAt = c.now
 	if w := p.exchange(); p.repl.Syncing() && w.hasStanding && w.heard.Writers == p.conn.node() {
-		p.rs.logged = true // No resync answer in flight can be older than this write; see withholds.
+		p.rs.MarkedByPrimary() // No resync answer in flight can be older than this write; see withholds.
 		return nil
 	}
 	sourceKeepsBit := p.conn.role != state.Primary && p.conn.sendsStandings() // Any other source clears it at our ack.
-	p.rs.unsaved = p.rs.unsaved || p.conn.targetLeadsResync() && !sourceKeepsBit
+	if p.conn.targetLeadsResync() && !sourceKeepsBit {
+		p.rs.MarkedInMemory()
+	}
 	if c.isCluster() {
 		p.repeatResyncRequests(ev.Packet.Sector, ev.Packet.Sector+unit.SectorsOf(uint64(ev.Packet.Size)))
 	}

@@ -199,13 +199,13 @@ func (p *PeerDevice) bitmapArrived() {
 	}
 }
 
-// progress is called whenever a resync may have become complete. A pair ends it when no block is left. A cluster
+// resyncProgress is called whenever a resync may have become complete. A pair ends it when no block is left. A cluster
 // leaves that to its rules, because the writes of a third node may still be on their way.
-func (s *resync) progress(p *PeerDevice) {
+func (p *PeerDevice) resyncProgress() {
 	if p.dev.c.cluster.active {
-		s.noteIfThrough(p)
+		p.noteIfThrough()
 	} else {
-		s.endInPairIfDone(p)
+		p.endInPairIfDone()
 	}
 }
 

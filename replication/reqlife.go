@@ -86,8 +86,8 @@ func (p *PeerDevice) expectedAck(r *Request) rq {
 func (p *PeerDevice) missed(r *Request) {
 	p.missedFolded(r)
 	if r.isWrite() && r.active {
-		p.rs.answers.overtake(r.sector, r.end())
-		p.rs.missedWrite = true
+		p.traffic.Overtake(r.span())
+		p.rs.TargetMissedWrite()
 	}
 	if d := p.dev; d.c.isCluster() && r.isWrite() {
 		p.noteMissedWrite(d.place.stamp.At)
@@ -325,9 +325,9 @@ func (c *Core) clearSynced(r *Request) {
 		return
 	}
 	for i, p := range r.dev.peerDevices() {
-		if p != nil && r.net[i]&(netOK|netSIS) == netOK|netSIS && r.start >= p.offeredAt {
+		if p != nil && r.net[i]&(netOK|netSIS) == netOK|netSIS && p.rs.IsAfterOffer(r.start) {
 			p.setInSync(r.sector, r.sectors())
-			p.rs.progress(p)
+			p.resyncProgress()
 		}
 	}
 }

@@ -1,10 +1,11 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/replication/internal/session"
 	"strings"
 
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/session"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -64,6 +65,8 @@ type Request struct {
 func (r *Request) sectors() unit.Sector { return unit.SectorsOf(uint64(r.bytes)) }
 
 func (r *Request) end() unit.Sector { return r.sector + r.sectors() }
+
+func (r *Request) span() transfer.Span { return transfer.Span{From: r.sector, End: r.end()} }
 
 func (r *Request) isWrite() bool {
 	return r.op == OpWrite || r.op == OpDiscard || r.op == OpWriteZeroes

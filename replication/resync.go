@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -20,9 +21,9 @@ const rsRequest = 128 << 10
 // resync, it gets a positive ack, so that it counts no failure. That is safe only if our bits on
 // disk still say that we need the block.
 func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
-	p.rs.sectOut -= uint64(r.sectors())
-	p.rs.again = true
-	bitMayBeUnstored := p.dev.c.isCluster() && p.conn.sendsStandings() && (p.rs.logged || p.rs.unsaved || p.dev.place.marksBeingSaved > 0)
+	p.traffic.Answered(r.sectors())
+	p.rs.ComeBack()
+	bitMayBeUnstored := p.dev.c.isCluster() && p.conn.sendsStandings() && (p.rs.HasUnstoredMarks() || p.dev.place.marksBeingSaved > 0)
 	switch {
 	case ack && p.repl > state.Established && !bitMayBeUnstored:
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
@@ -30,7 +31,7 @@ func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 	case ack:
 		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
-	p.rs.dropRequest(r.idx)
+	p.traffic.CloseRequest(r.idx)
 	p.dev.c.putPeerReq(r)
 	p.more()
 }
@@ -38,121 +39,92 @@ func (p *PeerDevice) dropStale(r *peerReq, ack bool) {
 // resyncTimer makes the requests of a tick when it is due, and returns the time of the next tick. Mirrors
 // resync_timer_fn and make_resync_request.
 func (p *PeerDevice) resyncTimer() int64 {
-	s, c := &p.rs, p.dev.c
-	if !s.active || p.repl != state.SyncTarget && p.repl != state.SyncSource {
+	s, now := p.rs, p.dev.c.now
+	if !p.isResyncRunning() {
 		return 0
 	}
-	if c.now >= s.next {
-		s.speed.Mark(c.now, p.togo())
-		s.automatic = p.conf.automatic()
-		switch {
-		case p.repl == state.SyncSource:
-			p.paceTick()
-		case s.automatic:
-			s.credit = p.automaticTick()
-		default:
-			s.credit = p.control()
-		}
-		s.next = c.now + syncrate.Tick
+	switch {
+	case now < s.NextTick():
+	case p.repl == state.SyncSource:
+		s.TickAsSource(now, p.weight())
+		p.paceTick()
+	case p.conf.automatic():
+		s.TickAutomatic(now, p.weight(), p.mostRequests(), p.conf.rateLimit())
+	default:
+		control := p.control()
+		s.TickControlled(now, p.weight(), &control)
 	}
-	if p.repl == state.SyncTarget {
-		p.makeRequests()
-	}
-	s.progress(p)
-	if !s.active || p.repl != state.SyncTarget && p.repl != state.SyncSource {
+	p.more()
+	if !p.isResyncRunning() {
 		return 0
 	}
-	return s.next
+	return s.NextTick()
 }
 
-// control says how many sectors may be requested in this tick.
-func (p *PeerDevice) control() int64 {
-	s, k := &p.rs, &p.conf
-	in := int64(s.sectIn)
-	s.sectIn = 0
-	room := int64(p.conn.net.MaxBuffers)*unit.SectorsPerBit - p.underWay()
-	return min(room, s.pace.Next(&syncrate.Options{Rate: k.ResyncRate, PlanAhead: k.CPlanAhead, DelayTarget: k.CDelayTarget,
-		FillTarget: k.CFillTarget, MaxRate: k.CMaxRate}, in, int64(s.sectOut), p.faster(in)))
+// isResyncRunning reports whether a resync is active, and not paused.
+func (p *PeerDevice) isResyncRunning() bool {
+	return p.rs.IsActive() && (p.repl == state.SyncTarget || p.repl == state.SyncSource)
+}
+
+// control describes a resync or a verify to DRBD's rate controller.
+func (p *PeerDevice) control() transfer.Control {
+	k := &p.conf
+	return transfer.Control{
+		Options: syncrate.Options{Rate: k.ResyncRate, PlanAhead: k.CPlanAhead, DelayTarget: k.CDelayTarget, FillTarget: k.CFillTarget, MaxRate: k.CMaxRate},
+		Asked:   p.traffic.Asked(),
+		Room:    int64(p.conn.net.MaxBuffers)*unit.SectorsPerBit - p.underWay(),
+		IsInUse: p.dev.ublkRequests > 0,
+	}
 }
 
 // underWay returns how many sectors a resync or a verify has requested and not yet finished with. Answers
 // that have arrived count too, because each occupies a buffer while it waits for our disk.
 func (p *PeerDevice) underWay() int64 {
-	n := unit.Sector(p.ov.open) * unit.SectorsPerBit
-	for _, idx := range p.rs.reqs {
+	n := unit.Sector(p.ov.Open()) * unit.SectorsPerBit
+	for _, idx := range p.traffic.Requests() {
 		n += p.dev.c.preqs.reqs[idx].sectors()
 	}
 	return int64(n)
 }
 
-// faster returns how many sectors to request if all earlier requests were answered within the tick, and
-// otherwise 0. in is the number of sectors that arrived. The link can then deliver more, and the cautious
-// controller would need minutes to find out how much. The source protects its own applications (see pace).
-// If applications are at work on this node, we don't speed up.
-func (p *PeerDevice) faster(in int64) int64 {
-	if p.rs.sectOut > 0 || p.dev.ublkRequests > 0 {
-		return 0
-	}
-	return 2 * in
-}
-
 // makeRequests asks for dirty blocks as long as the tick's credit lasts.
 func (p *PeerDevice) makeRequests() {
-	s := &p.rs
 	if p.sourceMayLagUnseen() {
 		return
 	}
-	for s.credit > 0 && p.windowOpen() && p.dev.c.CanReceive(p.conn.idx) {
-		n := p.nextRequest()
-		if n == 0 {
-			return
-		}
-		s.credit -= int64(n)
+	for p.rs.HasCredit() && p.windowOpen() && p.dev.c.CanReceive(p.conn.idx) && p.nextRequest() {
 	}
 }
 
-// nextRequest asks for the next run of dirty blocks and returns its length in
-// sectors, 0 if there is none to ask for now.
-func (p *PeerDevice) nextRequest() unit.Sector {
-	s, d, c := &p.rs, p.dev, p.dev.c
+// nextRequest asks for the next run of dirty blocks. It returns false if there is none to ask for now.
+func (p *PeerDevice) nextRequest() bool {
+	s, d, c := p.rs, p.dev, p.dev.c
 	for wrapped := false; ; {
-		first, end, ok := p.nextRun()
-		if !ok {
-			if !s.again || wrapped || len(s.reqs) > 0 {
-				return 0 // The requests in flight may leave nothing to do for another pass.
+		run, found := s.Seek(p.marks().NextSet, d.store.Bits())
+		if !found {
+			// The requests in flight may leave nothing to do for another pass.
+			if wrapped || len(p.traffic.Requests()) > 0 || !s.BeginPass() {
+				return false
 			}
-			s.again, s.pos, wrapped = false, 0, true
+			wrapped = true
 			continue
 		}
-		from := first.Sector()
-		to := min(end.Sector(), d.size)
+		end := min(p.runEnd(run.First, run.IsZero), run.Limit)
+		s.Pass(end)
+		from, to := run.First.Sector(), min(end.Sector(), d.size)
 		if d.active.Overlaps(from, to, interval.Any) || p.contested(from, to) {
-			s.again = true // Applications are writing there, so try again in the next pass.
+			s.ComeBack() // Applications are writing there, so try again in the next pass.
 			continue
 		}
 		r := c.takePeerReq(p, prRequest)
 		r.op, r.sector, r.bytes, r.id = OpWrite, from, uint32((to - from).Bytes()), wire.IDSyncer
-		r.askedAt = c.now
+		r.life, r.askedAt = &s.Life, c.now
 		r.take(interval.Request)
-		s.reqs = append(s.reqs, r.idx)
-		s.sectOut += uint64(to - from)
+		p.traffic.OpenRequest(r.idx, to-from)
+		s.Asked(to - from)
 		p.sendRequest(r)
-		return to - from
+		return true
 	}
-}
-
-// nextRun takes the next dirty blocks to ask for.
-func (p *PeerDevice) nextRun() (first, end unit.Bit, ok bool) {
-	first, end, ok = p.nextPiece()
-	if ok {
-		return first, end, true
-	}
-	first = p.marks().NextSet(p.rs.pos)
-	if first == p.dev.store.Bits() {
-		return 0, 0, false
-	}
-	p.rs.pos = p.runEnd(first, false)
-	return first, p.rs.pos, true
 }
 
 // runEnd returns the end of the resync request that begins with the dirty block first. The request ends with the
@@ -173,24 +145,13 @@ func (p *PeerDevice) runEnd(first unit.Bit, zero bool) unit.Bit {
 // takeRequest finds the request of ours that a packet of the source answers.
 func (p *PeerDevice) takeRequest(sector unit.Sector, bytes uint32) *peerReq {
 	c := p.dev.c
-	for _, idx := range p.rs.reqs {
+	for _, idx := range p.traffic.Requests() {
 		r := c.preqs.reqs[idx]
 		if r.used && r.p == p && r.kind == prRequest && r.sector == sector && (bytes == 0 || r.bytes == bytes) {
 			return r
 		}
 	}
 	return nil
-}
-
-// dropRequest forgets a request of ours that has come to an end.
-func (s *resync) dropRequest(idx uint32) {
-	for i, k := range s.reqs {
-		if k == idx {
-			s.reqs[i] = s.reqs[len(s.reqs)-1]
-			s.reqs = s.reqs[:len(s.reqs)-1]
-			return
-		}
-	}
 }
 
 // onRSDataReply writes what the source sent. Mirrors receive_RSDataReply.
@@ -214,26 +175,21 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 		}
 		return fmt.Errorf("no resync request for sector %d, %d bytes", k.Sector, bytes)
 	}
-	if r.stale {
+	if r.isStale() {
 		p.dropStale(r, true)
 		return nil
 	}
-	s := &p.rs
-	s.sectIn += uint64(r.sectors())
-	s.sectOut -= uint64(r.sectors())
-	s.noteAnswer(r.sectors(), op == OpDiscard)
+	p.traffic.Answered(r.sectors())
+	p.rs.GotBlocks(r.sectors(), op == OpDiscard)
 	p.recvSect += uint64(r.sectors())
-	if s.logged && d.place.writers == 0 { // Without a Primary the activity log no longer stands in for those bits.
-		s.logged, s.unsaved = false, true
-	}
-	if s.unsaved { // The source clears its own bits at our ack, and our disk's cache may still lose the block.
-		s.unsaved = false
+	mustSave, mustLog := p.rs.CoverMarks(d.place.writers != 0)
+	if mustSave {
 		d.saveMarks()
 	}
 	p.noteSourcePosition()
 	c.releasePeerReq(r)
 	r.kind, r.op, r.buf = prRSWrite, op, ev.Buf
-	r.wantAL = s.logged && d.place.writers != 0 && d.needsAL()
+	r.wantAL = mustLog && d.needsAL()
 	ev.Buf = 0
 	p.unacked++
 	c.startPeerReq(r)
@@ -244,7 +200,7 @@ func (c *Core) resyncReply(p *PeerDevice, ev *Event, bytes uint32, op Op) error 
 // e_end_resync_block.
 func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	p := r.p
-	p.rs.dropRequest(r.idx)
+	p.traffic.CloseRequest(r.idx)
 	if r.orphan {
 		c.putPeerReq(r)
 		return
@@ -253,15 +209,15 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 	if ok {
 		p.dev.store.BlockResynced()
 		p.requestEnded(r)
-		p.rs.written++
-		if r.stale {
-			p.rs.again = true
+		p.rs.BlockWritten()
+		if r.isStale() {
+			p.rs.ComeBack()
 		} else {
 			p.setInSync(r.sector, r.sectors())
 		}
 		p.sendAck(wire.PRSWriteAck, r.sector, r.bytes, r.id)
 	} else {
-		p.rs.failed += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
+		p.rs.Fail(r.span())
 		p.sendAck(p.conn.negAckResync(), r.sector, r.bytes, r.id)
 	}
 	c.putPeerReq(r)
@@ -271,41 +227,53 @@ func (c *Core) resyncWritten(r *peerReq, ok bool) {
 // more continues the resync after a request has ended. It makes new requests if the tick's credit allows,
 // and ends the resync if nothing is left.
 func (p *PeerDevice) more() {
-	if p.rs.active && p.repl == state.SyncTarget {
+	if p.rs.IsActive() && p.repl == state.SyncTarget {
 		p.makeRequests()
 	}
-	p.rs.progress(p)
+	p.resyncProgress()
+}
+
+// beginServing notes a request of the target.
+func (p *PeerDevice) beginServing(r transfer.Span) {
+	p.traffic.BeginServing()
+	p.rs.TargetAsked()
+	if p.givesSinglePass() {
+		p.rs.Watch(r)
+	}
+	p.rs.Serve(r, p.weight())
+	p.reviewWithholding()
 }
 
 // resyncAcked takes the target's ack for a block that we sent.
 func (p *PeerDevice) resyncAcked(sector unit.Sector, bytes uint32, ok bool) {
 	n := unit.SectorsOf(uint64(bytes))
-	if p.rs.inFlight > 0 {
-		p.rs.inFlight--
+	if p.traffic.Serving() > 0 {
+		p.traffic.EndServing()
 		p.dev.pace.acked(p.dev)
 	}
-	if overtaken := p.rs.answers.take(sector); ok && !overtaken {
+	if overtaken := p.traffic.TakeAck(sector); !ok {
+		p.rs.TargetRefused(transfer.Span{From: sector, End: sector + n})
+	} else if !overtaken {
 		p.takeEqualRange(sector, n)
-	} else if !ok && !p.rs.leftovers {
-		p.rs.failed += uint64(unit.BitsFor(sector+n) - unit.BitOf(sector))
 	}
-	p.doneServing(sector)
-	p.rs.progress(p)
+	p.rs.Served(sector)
+	p.reviewWithholding()
+	p.resyncProgress()
 }
 
 // takeEqualRange clears the bits of a range that the target reports as equal to ours. Blocks that our disk failed
 // to write stay marked, because what we read from them may be older than a write that the target has got
 // meanwhile.
 func (p *PeerDevice) takeEqualRange(sector, n unit.Sector) {
-	unchanged := p.rs.takeUnchanged(sector, sector+n)
+	mayBeStale := p.rs.TakeAck(transfer.Span{From: sector, End: sector + n})
 	if p.repl.IsTarget() {
 		return // The news is from an earlier resync. By now our bits name the blocks that we need ourselves.
 	}
-	if p.dev.c.isCluster() && (p.rs.marked && !unchanged || !p.repl.Syncing()) {
+	if p.dev.c.isCluster() && (mayBeStale || !p.repl.Syncing()) {
 		return // The target's bits show what it lacks. Ours are cleared when the disks are known to be equal.
 	}
 	p.setInSync(sector, n)
-	if from, end := max(sector, p.rs.lacks.from), min(sector+n, p.rs.lacks.end); from < end {
+	if from, end := max(sector, p.rs.Lacks().From), min(sector+n, p.rs.Lacks().End); from < end {
 		p.setOutOfSync(from, end-from)
 	}
 	p.tellInSync(sector)
@@ -324,23 +292,23 @@ func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	r := p.takeRequest(k.Sector, 0)
 	if r == nil {
-		if p.ov.active || !p.repl.Syncing() || p.repl.IsSource() {
+		if p.ov.IsActive() || !p.repl.Syncing() || p.repl.IsSource() {
 			return nil // The refusal belongs to a verify, or to a resync that has ended.
 		}
 		return fmt.Errorf("no resync request for sector %d", k.Sector)
 	}
-	p.awaitTick()
-	if r.stale {
+	p.rs.Refused()
+	if r.isStale() {
 		p.dropStale(r, false)
 		return nil
 	}
 	if k.Code == wire.PNegRSDReply {
-		p.rs.failed += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
+		p.rs.Fail(r.span())
 	} else {
-		p.rs.again = true
+		p.rs.ComeBack()
 	}
-	p.rs.sectOut -= uint64(r.sectors())
-	p.rs.dropRequest(r.idx)
+	p.traffic.Answered(r.sectors())
+	p.traffic.CloseRequest(r.idx)
 	c.putPeerReq(r)
 	p.more()
 	return nil
@@ -353,7 +321,7 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil {
 		return fmt.Errorf("no resync request for sector %d", k.Sector)
 	}
-	if r.stale || r.rewritten {
+	if r.isStale() || r.rewritten {
 		p.dropStale(r, false)
 		return nil
 	}
@@ -362,10 +330,10 @@ func (c *Core) onIsInSync(n *Connection, p *PeerDevice, ev *Event) error {
 	p.setInSync(r.sector, r.sectors())
 	p.tellInSync(r.sector)
 	p.requestEnded(r)
-	p.rs.same += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
-	p.rs.sectOut -= uint64(r.sectors())
-	p.rs.sectIn += uint64(r.sectors())
-	p.rs.dropRequest(r.idx)
+	p.rs.FoundEqual(r.span())
+	p.traffic.Answered(r.sectors())
+	p.rs.Arrived(r.sectors())
+	p.traffic.CloseRequest(r.idx)
 	c.putPeerReq(r)
 	p.more()
 	return nil

@@ -80,7 +80,7 @@ func (p *PeerDevice) awaitsEnd9() bool {
 	case !p.conn.targetLeadsResync():
 		return false
 	case p.repl.IsSource():
-		return p.rs.said == state.Diskless
+		return p.rs.TargetsEnd() == state.Diskless
 	default:
 		return began != state.SyncSource && began != state.PausedSyncS
 	}
@@ -132,7 +132,7 @@ func (c *Core) putOff9(r *peerReq) bool {
 	})
 	if busy {
 		p.unacked--
-		p.rs.inFlight--
+		p.traffic.EndServing()
 		p.sendAck(wire.PRSCancel, r.sector, r.bytes, r.id)
 		c.putPeerReq(r)
 	}

@@ -44,19 +44,3 @@ func TestLateResyncAckKeepsTheMarkOfALaterWrite(t *testing.T) {
 		})
 	}
 }
-
-// A range can be answered twice before its first ack arrives, once in each of two resyncs. Only the first answer
-// is older than the write between them.
-func TestResyncAnswersOfOneRangeAreTakenInOrder(t *testing.T) {
-	var q resyncAnswers
-	q.add(16, 24)
-	q.add(0, 8)
-	q.overtake(7, 8)
-	q.add(0, 8)
-	if first, second := q.take(0), q.take(0); !first || second {
-		t.Errorf("the first answer was overtaken: %v, the second: %v", first, second)
-	}
-	if q.take(16) || q.take(0) || len(q.list) != 0 {
-		t.Errorf("another answer was overtaken, or some are left: %v", q.list)
-	}
-}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"github.com/urbd/urbd/replication/internal/resource"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -9,67 +10,59 @@ import (
 
 // endInPairIfDone ends the resync when only failed blocks are still dirty and no request is in flight. Each side
 // finds that out by itself, and ends after the round trip of a ping.
-func (s *resync) endInPairIfDone(p *PeerDevice) {
-	if !s.active || s.finishing || p.repl != state.SyncSource && p.repl != state.SyncTarget {
+func (p *PeerDevice) endInPairIfDone() {
+	s := p.rs
+	if !s.MayFinish() || !p.isResyncRunning() {
 		return
 	}
-	if p.weight() > s.failed || len(s.reqs) > 0 || !p.conn.usable() || p.awaitsEnd9() {
-		s.endWithoutUs(p)
+	if p.hasBlocksLeft() || !p.conn.usable() || p.awaitsEnd9() {
+		p.endWithoutUs()
 		return
 	}
-	s.finishing = true
+	s.BeginFinishing()
 	p.conn.afterPing(func() {
-		s.finishing = false
-		if !s.active || p.repl != state.SyncSource && p.repl != state.SyncTarget {
-			return
+		s.EndFinishing()
+		if !s.HasEnded() && p.isResyncRunning() && !p.hasBlocksLeft() { // A write may have set bits meanwhile.
+			p.finishResync()
 		}
-		if p.weight() > s.failed || len(s.reqs) > 0 {
-			return // A write has set bits meanwhile.
-		}
-		s.finish(p)
 	})
+}
+
+// hasBlocksLeft reports whether a resync has dirty blocks that have not failed, or requests of ours in flight.
+func (p *PeerDevice) hasBlocksLeft() bool {
+	return p.rs.HasBlocksLeft(p.weight()) || len(p.traffic.Requests()) > 0
 }
 
 // targetEnded takes the target's report that the resync is over. If blocks are still dirty here, we first
 // wait for all acks that are on their way.
 func (p *PeerDevice) targetEnded(disk state.Disk) {
-	s := &p.rs
-	if disk == state.UpToDate && s.asked && !p.dev.c.isCluster() {
-		// The target has every block, so what we counted as failed belonged to an earlier resync.
-		// If we took its disk for Inconsistent, we would send it no writes while it is UpToDate.
-		s.failed = 0
+	s := p.rs
+	if disk == state.UpToDate && !p.dev.c.isCluster() {
+		s.TargetHasAll() // If we took its disk for Inconsistent, we would send it no writes while it is UpToDate.
 	}
-	if disk == state.UpToDate && p.weight() <= s.failed {
-		s.finish(p)
+	if disk == state.UpToDate && !s.HasBlocksLeft(p.weight()) {
+		p.finishResync()
 		return
 	}
-	if s.said != state.Diskless {
-		s.said = disk
+	if s.TargetsEnd() != state.Diskless {
+		s.TargetEnded(disk)
 		return
 	}
-	began, asked := s.started, s.asked
+	wasAsked := s.WasAsked()
 	p.conn.afterPing(func() {
-		if s.active && s.started == began && s.asked == asked {
-			s.said = disk
-			s.progress(p)
+		if s.IsActive() && s.WasAsked() == wasAsked {
+			s.TargetEnded(disk)
+			p.resyncProgress()
 		}
 	})
-}
-
-// noteRequest records that the target has asked for a block. Its requests and its states share one stream, so a
-// report of the end that came before the first request was sent before this resync began.
-func (s *resync) noteRequest() {
-	if !s.asked {
-		s.asked, s.said = true, state.Diskless
-	}
 }
 
 // endWithoutUs ends a resync that the target has ended although blocks are still dirty here. These blocks
 // belong to writes that our disk failed and the target has done. It waits for such writes that are still in
 // flight on our disk. It also waits for the acks of all blocks that we have sent, because nothing orders the
 // target's last ack before its report, which comes on the other stream.
-func (s *resync) endWithoutUs(p *PeerDevice) {
-	if s.said == state.Diskless || !p.conn.usable() || s.inFlight > 0 {
+func (p *PeerDevice) endWithoutUs() {
+	if p.rs.TargetsEnd() == state.Diskless || !p.conn.usable() || p.traffic.Serving() > 0 {
 		return
 	}
 	waits := false
@@ -79,34 +72,36 @@ func (s *resync) endWithoutUs(p *PeerDevice) {
 	})
 	switch {
 	case waits:
-	case s.asked:
+	case p.rs.WasAsked():
 		p.dropCoarseMarks()
-		s.finish(p)
+		p.finishResync()
 	default: // The target may have sent its report before this resync began.
 		p.conn.fail(state.NetworkFailure, "blocks are out of sync that the target did not ask for: connecting anew")
 	}
 }
 
-// finish ends a resync. Mirrors drbd_resync_finished.
-func (s *resync) finish(p *PeerDevice) {
-	if !s.active {
+// finishResync ends a resync. Mirrors drbd_resync_finished.
+func (p *PeerDevice) finishResync() {
+	rs := p.rs
+	if !rs.IsActive() {
 		return
 	}
-	s.stop()
+	rs.End()
 	if p.repl == state.SyncTarget || p.repl == state.PausedSyncT {
 		p.finishTarget()
 		return
 	}
 	d, c := p.dev, p.dev.c
 	d.store.WriteBitmap(nil) // The cleared bitmap must be on disk before the superblock drops the bitmap UUID.
-	if s.failed == 0 && s.said != state.Inconsistent && !p.conn.targetLeadsResync() {
+	failed := rs.Failed() > 0 || rs.TargetsEnd() == state.Inconsistent
+	if !failed && !p.conn.targetLeadsResync() {
 		d.lineage.FinishSource(int(p.conn.peer))
 		d.store.GenerationsChanged()
 	}
 	p.report("source")
-	failed, lacks := s.failed > 0 || s.said == state.Inconsistent, p.weight() > s.failed
+	lacks := rs.HasBlocksLeft(p.weight())
 	if !failed && p.recordsEnd() {
-		p.rs.recording = true // Set this before the change, or listeners would see the resync end twice.
+		rs.BeginStoringEnd(true) // This comes before the change, or listeners would see the resync end twice.
 	}
 	c.request("resync finished", func(s *resource.State) {
 		p.of(s).Move(state.Established)
@@ -121,7 +116,7 @@ func (s *resync) finish(p *PeerDevice) {
 	})
 	if !failed {
 		p.finishSource9()
-		p.recordEnd()
+		p.recordEnd(rs)
 	}
 	if lacks && !failed {
 		d.syncHeld(func(bool) {}) // As after any write that a peer has and we lack; see ioError.
@@ -137,13 +132,12 @@ func (p *PeerDevice) recordsEnd() bool {
 // recordEnd makes a Primary show a resync as running until its end is on disk. If the Primary crashed before
 // that and the peer took over, the blocks of its activity log would pass for changes, and the result would
 // be a split brain.
-func (p *PeerDevice) recordEnd() {
-	p.rs.recording = p.recordsEnd()
-	if !p.rs.recording {
+func (p *PeerDevice) recordEnd(rs *transfer.Resync) {
+	if !rs.IsStoringEnd(true) {
 		return
 	}
 	p.dev.store.WhenIdle(func(bool) {
-		p.rs.recording = false
+		rs.EndStored()
 		c := p.dev.c
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx), Why: "its end is on disk"})
 	})
@@ -157,31 +151,33 @@ func (p *PeerDevice) finishTarget() { p.finishTargetAt(p.replChanges + 1) }
 // finishLeft finishes a resync as target after the source has left it, if no block was left to get. The
 // resync may have ended on the source before it began here.
 func (p *PeerDevice) finishLeft(was, is state.Repl) {
-	s := &p.rs
+	s := p.rs
 	if was != state.SyncTarget && was != state.PausedSyncT || is > state.Established || p.dev.disk != state.Inconsistent {
 		return
 	}
 	if is == state.Off && p.awaitsEnd9() {
 		return // The source's report of its writes before the resync may have been lost with the connection.
 	}
-	if (s.active || s.entering) && s.failed == 0 && len(s.reqs) == 0 && p.weight() == 0 {
+	if (s.IsActive() || s.IsEntering()) && s.Failed() == 0 && !p.hasBlocksLeft() {
 		p.finishTargetAt(p.replChanges)
 	}
 }
 
-// finishTargetAt does the work of finishTarget. left is the value that p.moves has if the source has left
+// finishTargetAt does the work of finishTarget. left is the value that p.replChanges has if the source has left
 // the resync, and nothing else has happened since.
 func (p *PeerDevice) finishTargetAt(left uint32) {
-	d, c, s := p.dev, p.dev.c, &p.rs
-	failed, this, lapses := s.failed, p.timesTarget, d.lapses
+	d, c, s := p.dev, p.dev.c, p.rs
+	failed, lapses := s.Failed(), d.lapses
 	source, _ := d.lineage.Heard(int(p.conn.peer))
 	p.report("target")
-	s.ending = failed == 0
+	if failed == 0 {
+		s.BeginStoringEnd(false)
+	}
 	d.store.WriteBitmap(nil)
 	d.store.FlushData(func(ok bool) {
-		s.ending = false
+		s.EndStored()
 		failed += uint64(d.lapses - lapses) // Applications have gone on writing during the flush.
-		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.timesTarget == this
+		there := (p.repl == state.SyncTarget || p.repl == state.PausedSyncT) && p.rs == s
 		alone := failed == 0 && p.repl <= state.Established && p.replChanges == left
 		if !ok || d.disk != state.Inconsistent || !there && !alone {
 			if p.established() && p.conn.usable() {

@@ -139,7 +139,7 @@ func (d *Device) serving() int {
 	n := -d.pace.held
 	for _, p := range d.peerDevices() {
 		if p != nil && p.repl == state.SyncSource {
-			n += p.rs.inFlight
+			n += p.traffic.Serving()
 		}
 	}
 	return n
@@ -217,9 +217,6 @@ func (p *PeerDevice) paceTick() {
 // that comes behind its answer on a link of 1 GBit/s waits for a quarter of a millisecond.
 const gentleRequest = 32 << 10
 
-// maxCredit is the credit of a tick without a limit, in sectors.
-const maxCredit = 1 << 60
-
 // automatic reports whether urbd chooses the speed of a resync. An option of DRBD's rate controller
 // that differs from its default brings that controller back. c-max-rate and c-min-rate only set bounds.
 func (k *PeerDeviceConf) automatic() bool {
@@ -235,19 +232,6 @@ func (k *PeerDeviceConf) rateLimit() uint32 {
 	return k.CMaxRate
 }
 
-// automaticTick adjusts the window, and returns how many sectors may be requested in the tick that begins.
-func (p *PeerDevice) automaticTick() int64 {
-	s := &p.rs
-	s.window.Tick(p.dev.c.now, p.mostRequests())
-	s.pace.Want, s.sectIn = s.sectIn*10/2, 0
-	limit := p.conf.rateLimit()
-	if limit == 0 {
-		return maxCredit
-	}
-	s.pace.Want = uint64(limit)
-	return min(s.credit, 0) + max(syncrate.PerTick(limit), 1)
-}
-
 // mostRequests is how many answers fit into max-buffers, within our share of the peer requests.
 func (p *PeerDevice) mostRequests() int {
 	return min(max(int(p.conn.net.MaxBuffers)/(rsRequest/unit.BlockSize), 1), 1024)
@@ -257,15 +241,12 @@ func (p *PeerDevice) mostRequests() int {
 // node or on a third one, so while such applications are active we use the smaller, gentle window once the resync
 // has reached c-min-rate.
 func (p *PeerDevice) windowOpen() bool {
-	s := &p.rs
-	if !s.automatic {
+	if !p.rs.IsAutomatic() {
 		return true
 	}
-	size := s.window.Size()
-	if least := p.conf.CMinRate; least != 0 && int64(s.sectIn+s.sectOut) >= syncrate.PerTick(least) && p.dev.usedBesides(p) {
-		size = s.window.Gentle()
-	}
-	return len(s.reqs) < min(size, p.mostRequests())
+	least := p.conf.CMinRate
+	isGentle := least != 0 && p.rs.HasReached(least, p.traffic.Asked()) && p.dev.usedBesides(p)
+	return len(p.traffic.Requests()) < min(p.rs.Window(isGentle), p.mostRequests())
 }
 
 // usedBesides reports whether applications have just used the volume on our node or on a peer other
@@ -284,18 +265,11 @@ func (d *Device) usedBesides(but *PeerDevice) bool {
 
 // dataRequestSize is the size of the largest request whose answer may bring data, in bytes.
 func (p *PeerDevice) dataRequestSize() uint32 {
-	if p.rs.automatic && p.conf.CMinRate != 0 && p.dev.usedBesides(nil) {
+	if p.rs.IsAutomatic() && p.conf.CMinRate != 0 && p.dev.usedBesides(nil) {
 		return gentleRequest
 	}
 	return rsRequest
 }
 
 // requestEnded tells the resync's window how long a successful request has taken.
-func (p *PeerDevice) requestEnded(r *peerReq) { p.rs.window.Done(p.dev.c.now - r.askedAt) }
-
-// awaitTick keeps an automatic resync from asking again at once for what the source has just refused.
-func (p *PeerDevice) awaitTick() {
-	if p.rs.automatic {
-		p.rs.credit = min(p.rs.credit, 0)
-	}
-}
+func (p *PeerDevice) requestEnded(r *peerReq) { p.rs.RequestTook(p.dev.c.now - r.askedAt) }

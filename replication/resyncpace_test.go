@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -122,15 +123,15 @@ func TestResyncFaster(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)
 	r.tune()
-	s := &r.p().rs
-	s.sectOut = 0 // What was asked for before the rate was named does not count.
+	p := r.p()
+	p.traffic = transfer.Traffic{} // What was asked for before the rate was named does not count.
 	asked := []uint64{}
 	for range 12 {
 		r.now += syncrate.Tick
-		s.sectIn, s.sectOut, s.reqs = s.sectIn+s.sectOut, 0, s.reqs[:0] // all of it came and was written
-		before := s.sectOut
+		p.rs.Arrived(unit.Sector(p.traffic.Asked())) // All of it came and was written.
+		p.traffic = transfer.Traffic{}
 		r.step(Event{Kind: EvTick})
-		asked = append(asked, s.sectOut-before)
+		asked = append(asked, p.traffic.Asked())
 	}
 	most := uint64(r.p().conf.CMaxRate) * 2 / 10
 	for i, n := range asked[1:] {

@@ -33,7 +33,7 @@ func (p *PeerDevice) enterSource() {
 		})
 		p.noteUntouched()
 		p.sendSyncUUID(u)
-		p.rs.progress(p)
+		p.resyncProgress()
 	})
 }
 
@@ -63,23 +63,21 @@ func (p *PeerDevice) enterTarget() {
 		p.of(s).Move(state.SyncTarget)
 		d.of(s).Move(state.Inconsistent)
 	})
-	p.rs.active, p.rs.entering = false, true
+	s := p.rs
+	s.Enter()
 	p.noteSourcePosition() // An earlier resync may have brought us data up to the source's present position.
 	p.markThirdsAhead()
 	d.store.BecomesTarget()
-	p.timesTarget++
-	this := p.timesTarget
 	// Our bits must be on disk, because the source clears its own as we write.
-	d.store.WriteBitmap(func(ok bool) { p.takeFirstGeneration(ok && p.timesTarget == this) })
+	d.store.WriteBitmap(func(ok bool) { p.takeFirstGeneration(ok && !s.HasEnded()) })
 	d.store.Sync(func(ok bool) {
-		if p.timesTarget != this {
-			return // A later resync has begun, and waits for its own bits.
+		if !p.rs.Entered(s) {
+			return
 		}
-		p.rs.entering = false
 		c.mayProceed = true
-		if ok && p.repl.Syncing() && p.repl.IsTarget() {
-			p.rs.active, p.rs.next = true, c.now
-			p.rs.progress(p)
+		if ok && !s.HasEnded() && p.repl.IsTarget() {
+			s.Activate(c.now)
+			p.resyncProgress()
 		}
 	})
 }

@@ -1,10 +1,9 @@
 package replication
 
 import (
-	"slices"
-
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -116,26 +115,8 @@ func (p *PeerDevice) givesStopgap() bool {
 	return p.repl.IsSource() && p.exchange().heard.Says(standing.MakesDo)
 }
 
-// watchForChanges notes a request of a single pass. The Primary writes all the time, so we have to know for each
-// request whether its ack may clear our bits.
-func (p *PeerDevice) watchForChanges(from, end unit.Sector) {
-	if p.givesSinglePass() {
-		p.rs.takeUnchanged(from, end) // An earlier request for the range was refused or split.
-		p.rs.unchanged = append(p.rs.unchanged, span{from, end})
-	}
-}
-
 // markedDuringResync notes that bits were set toward the peer, which the acks of earlier requests must not
 // clear.
 func (p *PeerDevice) markedDuringResync(from, n unit.Sector) {
-	p.rs.marked = true
-	p.rs.takeUnchanged(from, from+n)
-}
-
-// takeUnchanged stops watching the requests that overlap a range. It reports whether one of them was for
-// exactly that range.
-func (s *resync) takeUnchanged(from, end unit.Sector) bool {
-	found := slices.Contains(s.unchanged, span{from, end})
-	s.unchanged = slices.DeleteFunc(s.unchanged, func(r span) bool { return r.from < end && r.end > from })
-	return found
+	p.rs.MarkedFor(transfer.Span{From: from, End: from + n})
 }

@@ -24,18 +24,8 @@ import (
 // such a range has data, or a smaller range has few, the source answers P_RS_SPLIT. That answer changes
 // no bit and no block. It cancels the request, and advises the target how to ask for the range in parts.
 
-const (
-	// largeRequest is the size of a request for a range that probably has no data, in bytes.
-	largeRequest = wire.MaxBioSize
-	// zeroesForLarge is how many sectors of zeroes make the target expect more of them.
-	zeroesForLarge = largeRequest / unit.SectorSize
-)
-
-// piece is a part of a range that the source has split.
-type piece struct {
-	span
-	zero bool
-}
+// largeRequest is the size of a request for a range that probably has no data, in bytes.
+const largeRequest = wire.MaxBioSize
 
 // PieceSize returns how many bytes one bit of Event.Filled stands for, in a read of n bytes.
 func PieceSize(n uint32) uint32 {
@@ -54,9 +44,8 @@ func (p *PeerDevice) splits() bool { return p.conn.has(wire.FFThinResync | wire.
 // requestSize is the size of the largest request that we make now, in bytes. zero says that the source
 // has just found zeroes in the range.
 func (p *PeerDevice) requestSize(zero bool) uint32 {
-	s := &p.rs
-	if s.automatic && p.dev.limits.Thin && p.splits() && !s.csums {
-		if zero || len(s.pieces) == 0 && s.zeroes >= zeroesForLarge {
+	if s := p.rs; s.IsAutomatic() && p.dev.limits.Thin && p.splits() && !s.IsByChecksum() {
+		if zero || s.ExpectsZeroes() {
 			return largeRequest
 		}
 		return min(p.dataRequestSize(), p.peerMax)
@@ -70,56 +59,20 @@ func (p *PeerDevice) requestSize(zero bool) uint32 {
 	return min(size, p.peerMax)
 }
 
-// noteAnswer keeps track of whether the source has mostly zeroes where the resync stands.
-func (s *resync) noteAnswer(n unit.Sector, zero bool) {
-	if zero {
-		s.zeroes = min(s.zeroes+n, 2*zeroesForLarge)
-	} else {
-		s.zeroes -= min(s.zeroes, 4*n)
-	}
-}
-
-// nextPiece takes the next dirty blocks to ask for out of the ranges that were split.
-func (p *PeerDevice) nextPiece() (first, end unit.Bit, ok bool) {
-	for s := &p.rs; len(s.pieces) > 0; s.pieces = s.pieces[1:] {
-		x := &s.pieces[0]
-		last := min(unit.BitsFor(x.end), p.dev.store.Bits())
-		for first = unit.BitsFor(x.from); first < last; first++ {
-			if p.marks().Has(first) {
-				end = min(p.runEnd(first, x.zero), last)
-				x.from = end.Sector()
-				return first, end, true
-			}
-		}
-	}
-	return 0, 0, false
-}
-
 // onRSSplit takes the source's advice to ask for a range in parts.
 func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
-	k, s := ev.Packet, &p.rs
+	k := ev.Packet
 	r := p.takeRequest(k.Sector, k.Size)
 	if r == nil || !p.splits() {
 		return fmt.Errorf("no resync request for sector %d, %d bytes", k.Sector, k.Size)
 	}
-	if r.stale {
+	if r.isStale() {
 		p.dropStale(r, false)
 		return nil
 	}
-	step := unit.SectorsOf(uint64(PieceSize(r.bytes)))
-	for from, filled := r.sector, k.BlockID; from < r.end(); {
-		zero := filled&1 == 0
-		run := bits.TrailingZeros64(^filled)
-		if zero {
-			run = bits.TrailingZeros64(filled)
-		}
-		end := min(from+unit.Sector(run)*step, r.end())
-		s.pieces = append(s.pieces, piece{span{from, end}, zero})
-		from, filled = end, filled>>run
-	}
-	s.credit += int64(r.sectors()) // The parts count toward the rate.
-	s.sectOut -= uint64(r.sectors())
-	s.dropRequest(r.idx)
+	p.rs.Split(r.span(), unit.SectorsOf(uint64(PieceSize(r.bytes))), k.BlockID)
+	p.traffic.Answered(r.sectors())
+	p.traffic.CloseRequest(r.idx)
 	p.requestEnded(r)
 	c.putPeerReq(r)
 	p.more()
@@ -140,10 +93,10 @@ func (c *Core) split(r *peerReq, filled uint64) {
 	p := r.p
 	p.unacked--
 	p.sendAck(wire.PRSSplit, r.sector, r.bytes, filled)
-	p.rs.inFlight--
+	p.traffic.EndServing()
 	p.dev.pace.acked(p.dev)
-	p.rs.withheld.comesAgain += r.sectors()
-	p.doneServing(r.sector)
+	p.rs.ServedBySplit(r.span())
+	p.reviewWithholding()
 	c.putPeerReq(r)
 }
 
@@ -203,7 +156,7 @@ func (p *PeerDevice) sendRequest(r *peerReq) {
 		k.Sector, k.Size, k.BlockID = r.sector, r.bytes, idOfKept
 		return
 	}
-	if p.rs.csums {
+	if p.rs.IsByChecksum() {
 		r.kind, r.op = prCSum, OpRead
 		p.dev.c.startPeerReq(r)
 		return
@@ -222,9 +175,9 @@ func (c *Core) requestByCSum(r *peerReq, sum []byte) {
 	p := r.p
 	if r.orphan || !p.conn.usable() || !p.repl.Syncing() || !p.repl.IsTarget() {
 		if !r.orphan {
-			p.rs.sectOut -= uint64(r.sectors())
-			p.rs.dropRequest(r.idx)
-			p.rs.again = true
+			p.traffic.Answered(r.sectors())
+			p.traffic.CloseRequest(r.idx)
+			p.rs.ComeBack()
 		}
 		c.putPeerReq(r)
 		return
@@ -266,12 +219,12 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 	}
 	switch {
 	case !isAnswered:
-	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && p.repl.Syncing() && !p.rs.missedWrite && !p.mayNotHaveCounted(r):
+	case r.csum && c.preqs.sums[r.idx].is(ev.Sum) && p.repl.Syncing() && p.rs.MayTrustChecksums() && !p.mayNotHaveCounted(r):
 		c.alreadyInSync(r)
 		return
 	case r.thin && ev.Zero:
 		p.unacked--
-		p.rs.answers.add(r.sector, r.end())
+		p.traffic.Sent(r.span())
 		p.sendDeallocated(r)
 		c.putPeerReq(r)
 		return
@@ -285,22 +238,22 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 // mayNotHaveCounted reports whether the requested range has a third node's write that may not be in the target's stamp.
 // The target learns that from the standing before our data, but P_RS_IS_IN_SYNC could overtake that standing.
 func (p *PeerDevice) mayNotHaveCounted(r *peerReq) bool {
-	return p.conn.sendsStandings() && (p.rs.cutOff || p.contested(r.sector, r.end()))
+	return p.conn.sendsStandings() && (p.rs.HasLostWriter() || p.contested(r.sector, r.end()))
 }
 
 // alreadyInSync tells the target that its block is equal to ours.
 func (c *Core) alreadyInSync(r *peerReq) {
 	p := r.p
 	p.unacked--
-	p.rs.inFlight--
+	p.traffic.EndServing()
 	if p.dev.pace.watching(c.now) {
 		p.dev.pace.acked(p.dev)
 	}
 	p.takeEqualRange(r.sector, r.sectors())
-	p.rs.same += uint64(unit.BitsFor(r.end()) - unit.BitOf(r.sector))
+	p.rs.FoundEqual(r.span())
 	p.sendAck(wire.PRSIsInSync, r.sector, r.bytes, r.id)
 	c.putPeerReq(r)
-	p.rs.progress(p)
+	p.resyncProgress()
 }
 
 // This part merges the discards of a resync. They wait while the disk works on earlier ones, and then

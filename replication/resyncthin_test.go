@@ -177,11 +177,10 @@ func TestAutomaticRateLimit(t *testing.T) {
 	}{{102400, false, rigBits * 4}, {0, false, rigBits * 4}, {102400, true, 10240}, {2560, false, 256}} {
 		r := newRig(t)
 		r.target(rigBits)
-		s := &r.p().rs
 		r.p().conf.CMaxRate, r.p().conf.CMaxRateSet = c.kib, c.set
 		r.now += syncrate.Tick
 		r.step(Event{Kind: EvTick})
-		before, got := int(s.sectOut/2), 0
+		before, got := int(r.p().traffic.Asked()/2), 0
 		for _, k := range r.answerRequests(0, func(unit.Bit) bool { return true }) {
 			got += int(k.Size >> 10)
 		}

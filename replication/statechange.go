@@ -210,7 +210,7 @@ func (n *Connection) object() history.Object {
 func (p *PeerDevice) object() history.Object {
 	c, repl, disk := p.dev.c, p.replOrWaitingResync(), p.disk
 	switch {
-	case p.rs.recording && repl == state.Established && disk == state.UpToDate:
+	case p.rs.IsStoringEnd(true) && repl == state.Established && disk == state.UpToDate:
 		repl, disk = state.SyncSource, state.Inconsistent
 	case p.detaching && disk == state.Failed:
 		disk = state.Detaching

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -264,7 +265,7 @@ func (n *Connection) status() ConnStatus {
 	n.eachPeerDevice(func(p *PeerDevice) {
 		s.Devices = append(s.Devices, p.status())
 		s.APInFlight += uint64(p.inFlight)
-		s.RSInFlight += p.rs.sectOut
+		s.RSInFlight += p.traffic.Asked()
 	})
 	return s
 }
@@ -290,13 +291,7 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	if p.replOrWaitingResync() != p.repl {
 		s.RSTotal, s.RSLeft = p.weight(), p.weight() // The figures in p.rs are those of an earlier resync.
 	} else if s.Repl.Syncing() {
-		r := &p.rs
-		s.RSTotal, s.RSLeft, s.RSFailed, s.Started, s.Paused, s.Want = r.total, p.weight(), r.failed, r.started, r.paused, r.pace.Want
-		s.RSSame = r.same
-		s.Rate, s.Remaining = r.rate(p, p.dev.c.now)
-		if r.total > 0 {
-			s.Done = 100 * float64(r.total-min(r.total, s.RSLeft)) / float64(r.total)
-		}
+		s.showProgress(p.rs.Progress(p.dev.c.now, p.weight()), p.weight())
 	}
 	return s
 }
@@ -318,15 +313,20 @@ func (p *PeerDevice) findingsStatus(s *PeerDeviceStatus) {
 
 // verifyStatus fills in the figures of a verify.
 func (p *PeerDevice) verifyStatus(s *PeerDeviceStatus) {
-	o, r := &p.ov, &p.rs
-	s.OV = VerifyStatus{Start: o.start, Stop: o.stop, Position: o.pos, Left: o.left * unit.SectorsPerBit, Skipped: o.skipped}
+	o := p.ov.Result(p.dev.c.now)
+	s.OV = VerifyStatus{Start: o.Start, Stop: o.Stop, Position: o.Position, Left: o.Left * unit.SectorsPerBit, Skipped: o.Skipped}
 	if p.repl == state.VerifyT {
-		s.OV.Stop, s.OV.Position = VerifyFrom, (p.dev.bits() - unit.Bit(o.left)).Sector()
+		s.OV.Stop, s.OV.Position = VerifyFrom, (p.dev.bits() - unit.Bit(o.Left)).Sector()
 	}
-	s.RSTotal, s.RSLeft, s.Started, s.Want = r.total, o.left, r.started, r.pace.Want
-	s.Rate, s.Remaining = r.rate(p, p.dev.c.now)
-	if r.total > 0 {
-		s.Done = 100 * float64(r.total-min(r.total, o.left)) / float64(r.total)
+	s.showProgress(o.Progress, o.Left)
+}
+
+// showProgress fills in the figures of a resync or a verify that has so many blocks left.
+func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
+	s.RSTotal, s.RSLeft, s.RSFailed, s.RSSame = r.Total, left, r.Failed, r.Equal
+	s.Started, s.Paused, s.Want, s.Rate, s.Remaining = r.Started, r.Paused, r.Want, r.Rate, r.Remaining
+	if r.Total > 0 {
+		s.Done = 100 * float64(r.Total-min(r.Total, left)) / float64(r.Total)
 	}
 }
 
@@ -413,7 +413,7 @@ func (p *PeerDevice) facts(now int64) PeerFacts {
 	f.Decisive = d.c.countsVotes() && d.quorate && (!d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()))
 	f.VoteUnstored = d.unstoredVotes()&n.node() != 0
 	f.VoteLost = d.lostVotes()&n.node() != 0
-	f.Yielding = p.rs.active && d.pace.held > 0
+	f.Yielding = p.rs.IsActive() && d.pace.held > 0
 	if n.ackWaiters > 0 {
 		f.Silent = now - n.session.WaitingSince()
 	}

@@ -238,7 +238,7 @@ func (c *Core) timers() {
 			c.wake(d.tallyTimer())
 		}
 		for _, p := range d.peerDevices() {
-			if p != nil && p.rs.active {
+			if p != nil && p.rs.IsActive() {
 				c.wake(p.resyncTimer())
 			}
 			if p != nil && p.awaitsAnswer() {
@@ -253,7 +253,7 @@ func (c *Core) timers() {
 			if p != nil && len(p.seqWait) > 0 {
 				c.wake(p.seqTimer())
 			}
-			if p != nil && p.ov.active {
+			if p != nil && p.ov.IsActive() {
 				c.wake(p.verifyTimer())
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -145,7 +146,7 @@ func newConnection(c *Core, idx ConnIndex, peer uint8, net NetConf) *Connection 
 
 func (d *Device) addPeer(n *Connection) {
 	p := &PeerDevice{dev: d, conn: n, conf: DefaultPeerDeviceConf(), slot: -1, repl: state.Off, disk: state.DUnknown}
-	p.rs.init()
+	p.rs, p.ov = transfer.NoResync(), transfer.NoVerify()
 	if d.store.IsOpen() {
 		d.fillSuper()
 	}

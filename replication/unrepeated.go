@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -26,9 +27,9 @@ func (p *PeerDevice) noteUnrepeated(w *gotWrite) {
 	switch {
 	case !p.hasOurGeneration() || bits.OnesCount64(uint64(p.dev.place.writers)) < 2:
 	case len(p.unrepeated) < mostUnrepeated:
-		p.unrepeated = append(p.unrepeated, span{w.from, w.from + w.n})
+		p.unrepeated = append(p.unrepeated, transfer.Span{From: w.from, End: w.from + w.n})
 	default:
-		p.unrepeated[0] = span{} // No write has this range.
+		p.unrepeated[0] = transfer.Span{} // No write has this range.
 	}
 }
 
@@ -61,7 +62,7 @@ func (p *PeerDevice) noteLeftBehind() {
 
 // noteRepeated takes a range off the list, because the peer has a later write to it.
 func (p *PeerDevice) noteRepeated(w *gotWrite) {
-	if i := slices.Index(p.unrepeated, span{w.from, w.from + w.n}); i >= 0 {
+	if i := slices.Index(p.unrepeated, transfer.Span{From: w.from, End: w.from + w.n}); i >= 0 {
 		p.unrepeated = slices.Delete(p.unrepeated, i, i+1)
 		p.dev.c.markRulesDue()
 	}
@@ -80,7 +81,7 @@ func (p *PeerDevice) mayLackWrite() bool {
 // the other one, and would pass for equal. So our disk then needs a stamp of its own, as if that Primary had been lost.
 func (d *Device) hasWriteThatPeerLacks() bool {
 	return d.disk == state.UpToDate && slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool {
-		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && !p.ov.marked)
+		return p != nil && p.weight() > 0 && (p.mayLackWrite() || p.disk == state.UpToDate && !p.ov.HasMarked())
 	})
 }
 

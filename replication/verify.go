@@ -5,7 +5,7 @@ import (
 
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/resource"
-	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
@@ -27,9 +27,9 @@ import (
 // startVerify starts an online verify. If one is running, it only changes the sector at which that one
 // stops. Mirrors drbd_adm_start_ov.
 func (p *PeerDevice) startVerify(cmd *Command) {
-	c, o := p.dev.c, &p.ov
+	c := p.dev.c
 	if p.repl == state.VerifyS {
-		o.stop = max(cmd.Stop, o.pos)
+		p.ov.StopAt(cmd.Stop)
 		c.mayProceed = true
 		c.reply(cmd.ID, state.SSNothingToDo, "")
 		return
@@ -59,40 +59,32 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 }
 
 func (p *PeerDevice) becomeVerifyS(cmd *Command) {
-	o := &p.ov
-	if cmd.Start != VerifyFrom {
-		o.from = cmd.Start
+	r := transfer.Span{From: cmd.Start, End: cmd.Stop}
+	if cmd.Start == VerifyFrom {
+		r.From = p.ov.NextStart()
 	}
-	if last := p.dev.bits() - 1; unit.BitOf(o.from) > last {
-		o.from = last.Sector()
-	}
-	o.from = unit.BitOf(o.from).Sector()
-	// Verify at least one block: the peer does not accept the end of a verify that has not begun.
-	o.stop = max(cmd.Stop, o.from+1)
+	p.ov.PlanNext(r, p.dev.bits())
 	p.dev.c.request("verify", func(s *resource.State) { p.of(s).Move(state.VerifyS) })
 }
 
 // verifyTimer asks for the blocks of a tick when it is due, and returns the time
 // of the next one. Mirrors make_ov_request.
 func (p *PeerDevice) verifyTimer() int64 {
-	s, o, c := &p.rs, &p.ov, p.dev.c
-	if p.repl != state.VerifyS || o.finishing {
+	o, now := p.ov, p.dev.c.now
+	if p.repl != state.VerifyS || o.IsFinishing() {
 		return 0
 	}
-	if c.now >= s.next {
-		s.speed.Mark(c.now, p.togo())
-		s.credit = p.control()
-		s.next = c.now + syncrate.Tick
+	if now >= o.NextTick() {
+		control := p.control()
+		o.Tick(now, &control)
 	}
 	p.askForDigests()
 	p.verifyProgress()
-	if !o.active || o.pos >= p.verifyEnd() || o.held {
+	if _, isHeld := o.Held(); isHeld || !o.IsActive() || !o.HasMore(p.dev.size) {
 		return 0
 	}
-	return s.next
+	return o.NextTick()
 }
-
-func (p *PeerDevice) verifyEnd() unit.Sector { return min(p.ov.stop, p.dev.size) }
 
 // idOfVerify is the block id of our verify requests to an urbd. A refusal travels on the control stream, so it may
 // arrive when the verify has ended and a resync has asked for the same sector. The id tells the two apart.
@@ -107,22 +99,19 @@ func (n *Connection) verifyID() uint64 {
 
 // askForDigests asks for blocks as long as the tick's credit lasts.
 func (p *PeerDevice) askForDigests() {
-	s, o, c := &p.rs, &p.ov, p.dev.c
-	if o.held && !p.askForDigest(c.preqs.reqs[o.next]) {
+	o, c := p.ov, p.dev.c
+	if index, isHeld := o.Held(); isHeld && !p.askForDigest(c.preqs.reqs[index]) {
 		return
 	}
-	o.held = false
-	for s.credit > 0 && o.pos < p.verifyEnd() && c.CanReceive(p.conn.idx) {
-		n := min(unit.SectorsPerBit, p.dev.size-o.pos)
+	o.Release()
+	for o.HasCredit() && o.HasMore(p.dev.size) && c.CanReceive(p.conn.idx) {
+		block := o.Ask(p.dev.size)
 		r := c.takePeerReq(p, prOVRequest)
-		r.op, r.sector, r.bytes, r.id = OpRead, o.pos, uint32(n.Bytes()), p.conn.verifyID()
+		r.life, r.op, r.sector, r.bytes, r.id = &o.Life, OpRead, block.From, uint32((block.End - block.From).Bytes()), p.conn.verifyID()
 		r.take(interval.Verify)
-		o.open++
-		o.pos += unit.SectorsPerBit
-		s.sectOut += uint64(n)
-		s.credit -= int64(n)
+		p.traffic.Ask(r.sectors())
 		if !p.askForDigest(r) {
-			o.held, o.next = true, r.idx
+			o.Hold(r.idx)
 			return
 		}
 	}
@@ -142,7 +131,7 @@ func (p *PeerDevice) askForDigest(r *peerReq) bool {
 
 // onOVRequest digests a block for the peer. Mirrors receive_DataRequest.
 func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
-	k, d, o := ev.Packet, p.dev, &p.ov
+	k, d := ev.Packet, p.dev
 	if err := d.inDevice(k.Sector, k.Size, wire.MaxBioSize); err != nil {
 		return err
 	}
@@ -150,14 +139,9 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		p.sendAck(wire.PNegRSDReply, k.Sector, k.Size, k.BlockID)
 		return nil
 	}
-	if !o.begun {
-		o.begun, o.start = true, k.Sector
-		p.verifyFrom(k.Sector)
-	}
-	p.rs.speed.Mark(c.now, p.togo())
+	p.ov.PeerAsked(k.Sector, d.bits(), c.now)
 	r := c.takePeerReq(p, prOVRead)
-	r.op, r.sector, r.bytes, r.id = OpRead, k.Sector, k.Size, k.BlockID
-	o.open++
+	r.life, r.op, r.sector, r.bytes, r.id = &p.ov.Life, OpRead, k.Sector, k.Size, k.BlockID
 	p.unacked++
 	c.startPeerReq(r)
 	return nil
@@ -172,7 +156,7 @@ func (c *Core) verifyRead(r *peerReq, sum []byte) {
 	if !r.orphan {
 		p.unacked--
 	}
-	if r.orphan || r.stale || !p.conn.usable() {
+	if r.orphan || r.isStale() || !p.conn.usable() {
 		c.putPeerReq(r)
 		return
 	}
@@ -198,7 +182,7 @@ func (p *PeerDevice) verifyReq(sector unit.Sector, kind prKind) *peerReq {
 		return nil
 	}
 	r := p.dev.c.preqs.reqs[idx]
-	if !r.used || r.p != p || r.kind != kind || r.stale || r.orphan {
+	if !r.used || r.p != p || r.kind != kind || r.isStale() || r.orphan {
 		return nil
 	}
 	return r
@@ -225,8 +209,8 @@ func (c *Core) onOVReply(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil {
 		return err
 	}
-	p.rs.sectIn += uint64(r.sectors())
-	p.rs.sectOut -= uint64(r.sectors())
+	p.ov.Arrived(r.sectors())
+	p.traffic.Answered(r.sectors())
 	c.preqs.keep(r, k.Digest)
 	c.releasePeerReq(r)
 	r.kind, r.id = prOVCompare, k.BlockID
@@ -237,7 +221,7 @@ func (c *Core) onOVReply(n *Connection, p *PeerDevice, ev *Event) error {
 // verifyCompared records the result for a block and sends it to the peer. Mirrors w_e_end_ov_reply.
 func (c *Core) verifyCompared(r *peerReq, equal bool) {
 	p := r.p
-	if r.orphan || r.stale || !p.conn.usable() {
+	if r.orphan || r.isStale() || !p.conn.usable() {
 		c.putPeerReq(r)
 		return
 	}
@@ -248,7 +232,7 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 	result := uint64(wire.IDInSync)
 	if !equal {
 		result = wire.IDOutOfSync
-		p.differs(r.sector, r.sectors())
+		p.differs(r)
 	} else {
 		p.agrees(r)
 	}
@@ -260,11 +244,11 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 // reached only one of the two disks.
 func (c *Core) verifySkipped(r *peerReq) {
 	p := r.p
-	if r.orphan || r.stale {
+	if r.orphan || r.isStale() {
 		c.putPeerReq(r)
 		return
 	}
-	p.ov.skipped += uint64(r.sectors())
+	p.ov.Skip(r.span())
 	result := uint64(wire.IDInSync)
 	if p.conn.keepsFindings() {
 		result = wire.IDSkipped
@@ -275,15 +259,14 @@ func (c *Core) verifySkipped(r *peerReq) {
 
 // verifyRefused takes the peer's answer that it cannot digest a block.
 func (p *PeerDevice) verifyRefused(r *peerReq) {
-	p.ov.skipped += uint64(r.sectors())
-	p.rs.sectOut -= uint64(r.sectors())
+	p.ov.Skip(r.span())
+	p.traffic.Answered(r.sectors())
 	p.verified(r)
 }
 
 // verified counts a block that has its result.
 func (p *PeerDevice) verified(r *peerReq) {
-	p.ov.left -= min(p.ov.left, uint64(unit.BitsFor(r.end())-unit.BitOf(r.sector)))
-	p.ov.open--
+	p.ov.Done(r.span())
 	p.dev.c.putPeerReq(r)
 	p.verifyProgress()
 }
@@ -297,9 +280,9 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 	}
 	switch verifyFound(k) {
 	case wire.IDOutOfSync:
-		p.differs(r.sector, r.sectors())
+		p.differs(r)
 	case wire.IDSkipped:
-		p.ov.skipped += uint64(r.sectors())
+		p.ov.Skip(r.span())
 	default:
 		p.agrees(r)
 	}
@@ -313,19 +296,17 @@ func (p *PeerDevice) agrees(r *peerReq) {
 	if p.repl == state.VerifyS || p.conn.keepsFindings() {
 		p.endFindings(r.sector, r.end())
 	}
-	p.endRunAt(r.sector)
+	p.reportDifference(p.ov.Agrees(r.sector))
 }
 
 // differs records a block that is not the same on both nodes.
-func (p *PeerDevice) differs(from, n unit.Sector) {
-	p.ov.found++
+func (p *PeerDevice) differs(r *peerReq) {
 	if p.conn.keepsFindings() {
-		p.noteFinding(from, from+n)
+		p.noteFinding(r.sector, r.end())
 	} else {
-		p.ov.marked = true
-		p.setOutOfSync(from, n)
+		p.setOutOfSync(r.sector, r.sectors())
 	}
-	p.reportDifference(from, n)
+	p.reportDifference(p.ov.Differs(r.span(), !p.conn.keepsFindings()))
 }
 
 // mustClaimVerified reports whether we have to make ourselves the source of blocks that a verify has marked in the bitmap.
@@ -354,28 +335,20 @@ func (p *PeerDevice) bothMarked() bool {
 // remaining blocks itself. If VerifyS stops before that count reaches zero, VerifyT learns of the end from a
 // P_STATE.
 func (p *PeerDevice) verifyProgress() {
-	o := &p.ov
-	switch {
-	case !o.active || o.finishing || o.open > 0 || !p.conn.usable():
-		return
-	case p.repl == state.VerifyT && (!o.begun || o.left > 0):
-		return
-	case p.repl == state.VerifyS && o.pos < p.verifyEnd():
-		return
+	if p.ov.IsComplete(p.dev.size) && p.conn.usable() {
+		p.verifyEnds()
 	}
-	p.verifyEnds()
 }
 
 // verifyEnds ends a verify after the round trip of a ping. Results that are still on their way arrive before
 // the answer to the ping.
 func (p *PeerDevice) verifyEnds() {
-	o := &p.ov
-	if o.finishing {
+	o := p.ov
+	if !o.BeginFinishing() {
 		return
 	}
-	o.finishing = true
 	p.conn.afterPing(func() {
-		if o.active && o.finishing {
+		if !o.HasEnded() {
 			p.finishVerify()
 		}
 	})
@@ -383,15 +356,16 @@ func (p *PeerDevice) verifyEnds() {
 
 // finishVerify reports the result of a verify and returns to Established. Mirrors drbd_resync_finished.
 func (p *PeerDevice) finishVerify() {
-	c, o, s := p.dev.c, &p.ov, &p.rs
-	p.reportDifference(0, 0)
-	ms := max((c.now-s.started)/1e6, 1)
+	c := p.dev.c
+	p.reportDifference(p.ov.EndRun())
+	o := p.ov.Result(c.now)
+	ms := max((c.now-o.Started)/1e6, 1)
 	c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx),
 		Why: fmt.Sprintf("Online verify done (total %d.%03d sec; paused 0 sec; %d K/sec)", ms/1000, ms%1000,
-			(s.total-min(s.total, o.left))*4*1000/uint64(ms))})
-	if o.found > 0 {
+			(o.Total-min(o.Total, o.Left))*4*1000/uint64(ms))})
+	if o.Found > 0 {
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutOfSync, Vol: int(p.dev.vol), Conn: int(p.conn.idx),
-			Why: fmt.Sprintf("Online verify found %d 4k blocks out of sync!", o.found)})
+			Why: fmt.Sprintf("Online verify found %d 4k blocks out of sync!", o.Found)})
 		c.runHandler("out-of-sync", p.dev, p)
 	}
 	c.request("verify finished", func(s *resource.State) { p.of(s).Move(state.Established) })

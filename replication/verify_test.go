@@ -181,12 +181,12 @@ func verifyBlocks(tb testing.TB, v, o *twin, n int) {
 				tb.Fatal(p.repl)
 			}
 		}
-		left := p.ov.left
+		left := p.ov.Result(v.now).Left
 		v.now += syncrate.Tick
 		o.now = v.now
 		v.add(Event{Kind: EvTick}, wire.Packet{})
 		run(v, o)
-		n -= int(left - p.ov.left)
+		n -= int(left - p.ov.Result(v.now).Left)
 	}
 }
 

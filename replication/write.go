@@ -85,7 +85,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			remote = true
 		case p.wantsOutOfSync() || p.withholding():
 			c.mod(r, p, queueForSendOOS)
-			p.rs.answers.overtake(r.sector, r.end())
+			p.traffic.Overtake(r.span())
 			p.sendOutOfSync(r)
 		}
 	}
@@ -100,7 +100,7 @@ func (d *Device) markMissed(r *Request) {
 	for i, p := range d.peerDevices() {
 		if p != nil && r.net[i]&netMask == 0 {
 			p.setOutOfSync(r.sector, r.sectors())
-			p.rs.answers.overtake(r.sector, r.end())
+			p.traffic.Overtake(r.span())
 			p.noteMissedWrite(d.place.stamp.At)
 		}
 	}

@@ -29,6 +29,7 @@ var rules = []rule{
 	{dir: "replication/actlog", allow: pureParts, pure: true},
 	{dir: "replication/md", allow: pureParts, pure: true},
 	{dir: "replication/internal/session", pure: true},
+	{dir: "replication/internal/transfer", allow: append([]string{"replication/internal/syncrate"}, pureParts...), pure: true},
 	{dir: "replication/internal/lineage", allow: append([]string{"replication/internal/lostdisk", "replication/internal/nodes"}, pureParts...), pure: true},
 	{dir: "replication/internal/store", allow: append([]string{"replication/internal/cluster", "replication/internal/findings", "replication/internal/nodes", "replication/internal/uuid9"}, pureParts...), pure: true},
 	{dir: "replication/internal/twopc", allow: []string{"replication/internal/nodes", "replication/state", "transport/wire"}, pure: true},

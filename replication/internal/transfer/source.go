@@ -1,0 +1,202 @@
+package transfer
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the source of a resync: what the target's words are worth, and which writes are kept from it.
+
+type source struct {
+	offeredAt int64 // When we last offered an urbd peer of a cluster a resync.
+	isMarked  bool  // Bits were set since then, so an ack may be older than the bit that it would clear.
+
+	wasAsked      bool       // The target has asked for a block.
+	said          state.Disk // The disk state with which the target has ended the resync. It is Diskless until then.
+	hasFinished   bool       // We have ended the resync as its source.
+	oldRefusals   bool       // Refusals that belong to an earlier resync may still arrive.
+	lacks         Span       // The range in which our disk failed writes that the target has.
+	hasLostWriter bool       // We have lost a Primary before it said who has its last writes.
+	missedWrite   bool       // The target has missed a write, so its checksums may be older than our bits.
+	unchanged     []Span     // In a single pass: the unacknowledged requests in which no bit has been set since they came.
+	withheld      withheld
+}
+
+// Offered notes that we have offered the peer the next resync, with all bits that are set now.
+func (s *Resync) Offered() { s.source.isMarked = false }
+
+// OfferedAt is Offered toward an urbd peer of a cluster. The ack of an older write may belong to an earlier resync, and
+// to another disk.
+func (s *Resync) OfferedAt(now int64) { s.source.isMarked, s.source.offeredAt = false, now }
+
+// IsAfterOffer reports whether a write that started at that time is newer than such an offer.
+func (s *Resync) IsAfterOffer(start int64) bool { return start >= s.source.offeredAt }
+
+// This part follows the target to its end.
+
+// TargetAsked notes that the target has asked for a block. Its requests and its states share one stream, so a report
+// of the end that came before the first request was sent before this resync began.
+func (s *Resync) TargetAsked() {
+	if src := &s.source; !src.wasAsked {
+		src.wasAsked, src.said = true, state.Diskless
+	}
+}
+
+// WasAsked reports whether the target has asked for a block.
+func (s *Resync) WasAsked() bool { return s.source.wasAsked }
+
+// TargetEnded notes the disk state with which the target has ended the resync, once all its acks have arrived.
+func (s *Resync) TargetEnded(disk state.Disk) { s.source.said = disk }
+
+// TargetsEnd returns that state, or Diskless.
+func (s *Resync) TargetsEnd() state.Disk { return s.source.said }
+
+// TargetHasAll notes that the target of a pair is UpToDate. If it has asked for a block, what we counted as failed
+// belonged to an earlier resync.
+func (s *Resync) TargetHasAll() {
+	if s.source.wasAsked {
+		s.failed = 0
+	}
+}
+
+// AwaitOldRefusals keeps refusals from counting as failures until OldRefusalsArrived. It is for a resync that begins
+// while blocks of an earlier one are unacknowledged. The target refused those blocks when it lost its disk. The refusals
+// travel on the control stream, so they may arrive after the target's new bitmap. If a block really fails meanwhile, the
+// target reports that at the end.
+func (s *Resync) AwaitOldRefusals() { s.source.oldRefusals = true }
+
+// OldRefusalsArrived is called when a ping has been answered, which they all precede.
+func (s *Resync) OldRefusalsArrived() { s.source.oldRefusals = false }
+
+// TargetRefused counts a range that the target could not write.
+func (s *Resync) TargetRefused(r Span) {
+	if !s.source.oldRefusals {
+		s.Fail(r)
+	}
+}
+
+// This part says whether an ack may clear bits.
+
+// OwnWriteFailed notes that our disk has failed a write that the target has.
+func (s *Resync) OwnWriteFailed(r Span) {
+	if lacks := s.source.lacks; lacks.End != 0 {
+		r = Span{min(lacks.From, r.From), max(lacks.End, r.End)}
+	}
+	s.source.lacks = r
+}
+
+// Lacks returns a range that covers all such writes. It is zero if there were none.
+func (s *Resync) Lacks() Span { return s.source.lacks }
+
+// TargetMissedWrite notes that the target has missed a write of ours.
+func (s *Resync) TargetMissedWrite() { s.source.missedWrite = true }
+
+// MayTrustChecksums reports whether the target's checksums are no older than our bits.
+func (s *Resync) MayTrustChecksums() bool { return !s.source.missedWrite }
+
+// WriterLost notes that we have lost a Primary before it said who has its last writes.
+func (s *Resync) WriterLost() { s.source.hasLostWriter = true }
+
+// HasLostWriter reports whether that has happened during this resync.
+func (s *Resync) HasLostWriter() bool { return s.source.hasLostWriter }
+
+// TargetMissedThirdWrite notes that bits were set for a third node's write, and that the target is told of them. From
+// now on only the target knows what it lacks.
+func (s *Resync) TargetMissedThirdWrite() { s.source.isMarked = true }
+
+// MarkedFor notes that bits were set in a range, which the acks of earlier requests must not clear.
+func (s *Resync) MarkedFor(r Span) {
+	s.source.isMarked = true
+	s.source.unwatch(r)
+}
+
+// Watch notes a request of a single pass. The Primary writes all the time, so we have to know for each request whether
+// its ack may clear our bits.
+func (s *Resync) Watch(r Span) {
+	s.source.unwatch(r) // An earlier request for the range was refused or split.
+	s.source.unchanged = append(s.source.unchanged, r)
+}
+
+func (src *source) unwatch(r Span) { src.unchanged = slices.DeleteFunc(src.unchanged, r.overlaps) }
+
+// TakeAck takes the target's word that a range is equal to ours, and reports whether a bit there may be newer than that.
+func (s *Resync) TakeAck(r Span) (mayBeStale bool) {
+	mayBeStale = s.source.isMarked && !slices.Contains(s.source.unchanged, r)
+	s.source.unwatch(r)
+	return mayBeStale
+}
+
+// This part implements the option resync-without-replication. While much of a resync is left, a Primary does not send
+// its writes to the target, and only tells the target which blocks it has written. The next pass then transfers each
+// such block once, however often it was written.
+
+// fewBlocks is the number of blocks left at which writes are sent to the target again.
+const fewBlocks = 128
+
+type withheld struct {
+	on         bool
+	isStuck    bool        // The last pass did not halve the dirty bits.
+	served     []Span      // The requests that the target has not acknowledged yet.
+	last       unit.Sector // The first sector of the last request.
+	comesAgain unit.Sector // How much the target will request again because we have split its requests.
+	pass       uint64      // The bits that were left when this pass began.
+}
+
+// BeginWithholding starts to withhold writes, if so many bits are much to do.
+func (s *Resync) BeginWithholding(bits uint64) {
+	if bits > fewBlocks {
+		s.source.withheld = withheld{on: true, pass: bits}
+	}
+}
+
+// IsWithholding reports whether writes are kept from the target.
+func (s *Resync) IsWithholding() bool { return s.source.withheld.on }
+
+// IsServing reports whether a range overlaps a request in flight. A write there is sent after all, because the target is
+// about to mark those blocks in sync.
+func (s *Resync) IsServing(r Span) bool {
+	return slices.ContainsFunc(s.source.withheld.served, r.overlaps)
+}
+
+// Serve notes a request of the target, with so many bits left.
+func (s *Resync) Serve(r Span, bits uint64) {
+	w := &s.source.withheld
+	if !w.on {
+		return
+	}
+	switch {
+	case r.From > w.last || r.From == w.last && w.comesAgain == 0:
+		w.last = r.From
+	case w.comesAgain > 0: // The parts of a split range begin no new pass.
+		w.comesAgain -= min(w.comesAgain, r.End-r.From)
+	default:
+		w.last, w.isStuck, w.pass = r.From, bits > w.pass/2, bits
+	}
+	w.served = append(w.served, r)
+}
+
+// Served notes that the target has acknowledged the answer to a request.
+func (s *Resync) Served(from unit.Sector) {
+	w := &s.source.withheld
+	if i := slices.IndexFunc(w.served, func(r Span) bool { return r.From == from }); i >= 0 {
+		w.served = slices.Delete(w.served, i, i+1)
+	}
+}
+
+// ServedBySplit notes that we have told the target to ask for a range in parts.
+func (s *Resync) ServedBySplit(r Span) {
+	s.source.withheld.comesAgain += r.End - r.From
+	s.Served(r.From)
+}
+
+// ReviewWithholding ends the withholding when it no longer helps or is no longer allowed, and reports whether it did.
+func (s *Resync) ReviewWithholding(bits uint64, isAllowed bool) (hasEnded bool) {
+	w := &s.source.withheld
+	hasEnded = w.on && (w.isStuck || bits <= fewBlocks || s.failed > 0 || !isAllowed)
+	if hasEnded {
+		*w = withheld{}
+	}
+	return hasEnded
+}
