@@ -541,12 +541,6 @@ func (p *PeerDevice) withholding() bool {
 	return p.rs.IsWithholding() && (p.repl == state.SyncSource || p.repl == state.PausedSyncS)
 }
 
-// withholds reports whether the write r is kept from the peer. A write is sent after all if it overlaps a
-// resync request in flight, because the peer is about to mark those blocks in sync.
-func (p *PeerDevice) withholds(r *Request) bool {
-	return p.withholding() && !p.rs.IsServing(r.span())
-}
-
 // reviewWithholding ends the withholding when it no longer helps or is no longer allowed.
 func (p *PeerDevice) reviewWithholding() {
 	if p.rs.IsWithholding() && p.rs.ReviewWithholding(p.weight(), p.mayWithhold()) {

@@ -83,7 +83,7 @@ func (d *Device) admit(r *Request) bool {
 	if d.isAside() {
 		return d.admitAside(r)
 	}
-	if d.consultRecord(r) {
+	if d.recorded() && d.consultRecord(r) {
 		return false
 	}
 	if r.isWrite() {

@@ -334,7 +334,7 @@ func (c *Core) onOutOfSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	p.setOutOfSync(ev.Packet.Sector, unit.SectorsOf(uint64(ev.Packet.Size)))
 	p.usedAt = c.now
 	if w := p.exchange(); p.repl.Syncing() && w.hasStanding && w.heard.Writers == p.conn.node() {
-		p.rs.MarkedByPrimary() // No resync answer in flight can be older than this write; see withholds.
+		p.rs.MarkedByPrimary() // No resync answer in flight can be older than this write; see Resync.IsServing.
 		return nil
 	}
 	sourceKeepsBit := p.conn.role != state.Primary && p.conn.sendsStandings() // Any other source clears it at our ack.

@@ -214,12 +214,9 @@ func (d *Device) needsDiskInSuccessor() bool {
 }
 
 // consultRecord renews the lease for a read if that is due, and reports whether a request of a Primary has to wait for the
-// record or for a lease. A request that is going to fail for want of quorum or data does not wait.
+// volume's record or for a lease. A request that is going to fail for want of quorum or data does not wait.
 func (d *Device) consultRecord(r *Request) (waits bool) {
 	c, l := d.c, &d.ledger
-	if !d.recorded() {
-		return false
-	}
 	if r.op == OpRead {
 		if l.rules.RenewLease(c.now) {
 			c.markRulesDue()

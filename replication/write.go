@@ -29,7 +29,7 @@ func (c *Core) admitWriteInCluster(r *Request) bool {
 	case c.failIO && !r.mustEndFirst() || r.failsForQuorum():
 		r.errno = errIO
 		c.finish(r)
-	case d.place.awaitsFollowers || d.beginGenerationIfDue() || d.consultRecord(r):
+	case d.place.awaitsFollowers || d.beginGenerationIfDue() || d.recorded() && d.consultRecord(r):
 		c.backToDoor(r)
 	case !d.hasData():
 		c.noData(r)
@@ -75,7 +75,7 @@ func (c *Core) replicate(r *Request) (remote bool) {
 			continue
 		}
 		switch {
-		case p.wantsData() && !p.withholds(r):
+		case p.wantsData() && (!p.withholding() || p.rs.IsServing(r.span())):
 			if first {
 				c.countInEpoch(r)
 				first = false

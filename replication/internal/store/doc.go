@@ -29,5 +29,5 @@
 //   - starting other work than Next names, or reporting I/O that was not issued;
 //   - closing a Store while its I/O is in flight;
 //   - replacing the log while a write holds one of its extents, or moving the meta data while I/O is in flight;
-//   - changing a bit or taking an extent of a closed Store.
+//   - changing a bit of a closed Store.
 package store

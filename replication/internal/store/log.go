@@ -10,7 +10,6 @@ import (
 // BeginWrite takes references on the extents of a write. If one of them is cold, a transaction becomes due, and the
 // write may start when Logged has reached the ticket. If the log is full, nothing is taken.
 func (s *Store) BeginWrite(first, last unit.Extent) (actlog.State, actlog.Ticket) {
-	s.mustBeOpen()
 	return s.log.Begin(first, last)
 }
 

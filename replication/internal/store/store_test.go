@@ -205,7 +205,6 @@ func TestBrokenInvariantsPanic(t *testing.T) {
 		"a move under I/O":         func(r *rig) { writing(r); r.moveToTwiceTheSize(nil) },
 		"a new log under a write":  func(r *rig) { r.BeginWrite(0, 0); r.ReplaceLog(20) },
 		"a bit without a disk":     func(r *rig) { r.Close(); r.Mark(0, 0, 1) },
-		"an extent without a disk": func(r *rig) { r.Close(); r.BeginWrite(0, 0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
