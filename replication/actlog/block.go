@@ -60,9 +60,9 @@ func checksum(block []byte) uint32 {
 	return ^crc32.Update(crc, castagnoli(), block[offCRC+4:])
 }
 
-// EncodeInitialised writes a block without a transaction to dst, which must hold BlockSize bytes. After a replay,
-// the ring is filled with such blocks before it is used again. Transaction numbers restart at 0, so an old
-// transaction with a higher number would otherwise look like the newest.
+// EncodeInitialised writes a block without a transaction, and without a tally.
+//
+// Deprecated: Use Tally.EncodeInitialised, which keeps the tally of the disk.
 func EncodeInitialised(dst []byte) { Tally{}.EncodeInitialised(dst) }
 
 // kind is what a block of the ring turns out to be.

@@ -25,7 +25,9 @@ func tallyOf(block []byte) Tally {
 	return Tally{binary.BigEndian.Uint64(block[offTally:]), binary.BigEndian.Uint64(block[offTally+8:])}
 }
 
-// EncodeInitialised is like the function of that name, but the block keeps the tally t.
+// EncodeInitialised writes a block without a transaction to dst, which must hold BlockSize bytes. The block keeps the
+// tally t. After a replay, the ring is filled with such blocks before it is used again. Transaction numbers restart at
+// 0, so an old transaction with a higher number would otherwise look like the newest.
 func (t Tally) EncodeInitialised(dst []byte) {
 	dst = dst[:BlockSize]
 	clear(dst)

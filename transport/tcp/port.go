@@ -14,12 +14,14 @@ import (
 // bound. It does not listen meanwhile: a peer that tries is refused by the kernel, as by
 // DRBD's.
 
-// Keep says at which local addresses there are connections: their ports stay ours while
-// nobody waits there. It takes the place of what was said before.
+// Keep is KeepFor for the owner nil.
+//
+// Deprecated: Use KeepFor, which lets several users keep their own addresses.
 func (c *Connector) Keep(addrs []netip.AddrPort) { c.KeepFor(nil, addrs) }
 
-// KeepFor is Keep for one of several owners, which is any comparable value. A port stays ours while some
-// owner keeps it. The time that this takes does not grow with the number of owners.
+// KeepFor says at which local addresses an owner has connections, in place of what it said before. The owner is any
+// comparable value. A port stays ours while nobody waits there, as long as some owner keeps it.
+// The time that this takes does not grow with the number of owners.
 func (c *Connector) KeepFor(owner any, addrs []netip.AddrPort) {
 	ls := &c.listeners
 	ls.mu.Lock()

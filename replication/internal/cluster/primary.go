@@ -76,7 +76,7 @@ type Exposure struct {
 // GoesBack reports whether the Primary returns to the generation before the exposed one (rule 19). No write has been
 // answered in a generation that is only Next (rule 6), and the disks that showed it may never have stored it. A Primary
 // that insisted on it would refuse current disks forever. While it is storing a generation of its own,
-// NewGeneration.Next decides this.
+// Lineage.NextStep decides this.
 func (e Exposure) GoesBack() bool {
 	return e.IsNext && !e.HasData && !e.IsInReach && !e.IsWitnessed && e.Stage != lineage.Storing
 }
