@@ -34,7 +34,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 			r.n.cfg.Logbook.Forget(r.name(), logbook.DiskError)
 		}
 		if t.Kind == replication.StRepl {
-			r.noteVerify(t)
+			r.noteVerify(t, list)
 		}
 		if t.Kind == replication.StOutrun {
 			r.spawn(func() { r.demoteOutdatedPrimary(t.Conn < 0) })

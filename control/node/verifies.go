@@ -45,8 +45,8 @@ func (r *resource) loadVerifies() {
 	}()
 }
 
-// noteVerify follows a change of a replication state.
-func (r *resource) noteVerify(t replication.Transition) {
+// noteVerify follows a change of a replication state. list has the other changes that were reported with it.
+func (r *resource) noteVerify(t replication.Transition, list []replication.Transition) {
 	from, to := state.Repl(t.From), state.Repl(t.To)
 	isVerify := func(s state.Repl) bool { return s == state.VerifyS || s == state.VerifyT }
 	if isVerify(from) == isVerify(to) {
@@ -58,6 +58,10 @@ func (r *resource) noteVerify(t replication.Transition) {
 	}
 	this := verifies.Verify{Volume: uint32(t.Vol), Peer: uint32(peer), Begun: time.Now().Unix()}
 	isThis := func(v verifies.Verify) bool { return v.Volume == this.Volume && v.Peer == this.Peer }
+	isChangeOfDisk := func(other replication.Transition) bool {
+		isOfVerify := other.Kind == replication.StDisk || other.Kind == replication.StPeerDisk && other.Conn == t.Conn
+		return isOfVerify && other.Vol == t.Vol && other.Why == t.Why
+	}
 	u := &r.verifies
 	u.mu.Lock()
 	u.cutShort = slices.DeleteFunc(u.cutShort, isThis)
@@ -68,7 +72,7 @@ func (r *resource) noteVerify(t replication.Transition) {
 	switch {
 	case isVerify(to):
 		u.running = append(u.running, this)
-	case to != state.Established:
+	case to != state.Established || slices.ContainsFunc(list, isChangeOfDisk):
 		u.cutShort = append(u.cutShort, this)
 	}
 	u.mu.Unlock()

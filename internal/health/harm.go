@@ -165,7 +165,8 @@ func HarmOfDisconnect(r *control.Resource, ids []uint32, force bool) (all []Harm
 		// unless another node is away without such an agreement.
 		excused := !force && len(v.awayDisks()) == 0 && !slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.client() })
 		decisive := v.names(func(p peer) bool { return goes(p) && p.Facts.Decisive })
-		alone := v.Facts.Votes != 0 && v.Info.HasQuorum && r.Opts.Quorum != 1 && !slices.ContainsFunc(v.peers, stays)
+		// The core says what the loss of a single peer would do, and nothing about several at once.
+		alone := v.Facts.Votes != 0 && v.Info.HasQuorum && len(v.names(goes)) > 1 && !slices.ContainsFunc(v.peers, stays) && !v.wouldKeepQuorumAlone(r)
 		switch {
 		case primary && !v.good() && !goodStays && len(v.goodPeers()) > 0:
 			harm("This node is Primary and reads %s from %s. I/O here would stop.", v.target(), list(v.goodPeers(), "and"))

@@ -129,6 +129,17 @@ func TestJudge(t *testing.T) {
 		{"one of two balanced paths is down", 2, func(s scene) {
 			s.beta.Net.LoadBalancePaths, s.beta.Paths = true, []control.PathState{{Established: true}, {}}
 		}, Warning, "path-down", nil},
+		{"a tie-breaker does not store its vote", 3, func(s scene) {
+			s.disk.Stats.Promise, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
+			s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false
+		}, Warning, "io-waits", []string{"for gamma's folder of votes"}},
+		{"a peer with a disk owes no write", 3, func(s scene) {
+			s.disk.Stats.Promise, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
+		}, Warning, "io-waits", []string{"for gamma's disk /dev/sdb or its folder of votes"}},
+		{"the old Primary is back with another secret", 3, func(s scene) {
+			lose(s.gamma, genl.StandAlone, "Authentication of peer failed")
+			s.Info.Role, s.gamma.Facts.LastRole = genl.RolePrimary, genl.RolePrimary
+		}, Warning, "not-connected", []string{"Make shared-secret"}},
 		{"an error was logged", 2, func(s scene) { s.Facts.Logged = `{"text":"journal: no space","count":2,"counts":true}` }, Warning, "logged-error", []string{"no space", "2 times"}},
 		{"a split brain stays the reason", 2, func(s scene) {
 			lose(s.beta, genl.Connecting, "connection refused")
@@ -306,6 +317,12 @@ func TestHarms(t *testing.T) {
 		{"disconnect from our data", 2, func(s scene) { s.Info.Role, s.disk.Info.DiskState = genl.RolePrimary, genl.Diskless }, disconnectBeta, "I/O here would stop"},
 		{"disconnect of a Primary that reads here", 2, func(s scene) { betaWrites(s); s.resync() }, disconnectBeta, "I/O on beta would stop"},
 		{"disconnect of the deciding vote", 3, func(s scene) { s.Info.Role = genl.RolePrimary; s.loseGamma() }, disconnectBeta, "would lose quorum"},
+		{"disconnect of a tie-breaker that the core does not need", 3, func(s scene) {
+			s.loseGamma()
+			s.Info.Role, s.onBeta.Facts.Decisive, s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.RolePrimary, false, genl.Diskless, false
+		}, disconnectBeta, ""},
+		{"a forced disconnect of all peers", 3, func(s scene) { s.Info.Role = genl.RolePrimary },
+			func(r *control.Resource) []Harm { return HarmOfDisconnect(r, []uint32{1, 2}, true) }, "would lose quorum"},
 		{"shrinking", 2, func(scene) {}, resizeTo(100 * mib), "from 512 MiB to 100 MiB"},
 		{"growing", 2, func(scene) {}, resizeTo(600 * mib), ""},
 		{"growing to the disks", 2, func(scene) {}, resizeTo(0), ""},

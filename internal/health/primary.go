@@ -70,15 +70,17 @@ func (j *judge) replacedHere() {
 
 // isOldPrimary reports whether a peer was refused as a Primary, and has no right to that role.
 func (j *judge) isOldPrimary(c *control.Connection) bool {
-	wasRefused := strings.Contains(c.Facts.Reason, TwoPrimariesReason) ||
-		c.Info.State == genl.StandAlone && c.Facts.LastRole == genl.RolePrimary && c.Facts.Reason != disconnectReason && !c.Net.TwoPrimaries
+	// A third node is only told that the connection is given up.
+	_, hasOtherReason := remedyFor(c.Facts.Reason)
+	leftAsPrimary := isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Reason != disconnectReason
+	wasRefused := strings.Contains(c.Facts.Reason, TwoPrimariesReason) || leftAsPrimary
 	return wasRefused && j.rightfulPrimary() != ""
 }
 
 func (j *judge) oldPrimary(c *control.Connection) {
 	name := c.Net.Name
 	f := Finding{Kind: ReplacedPrimary, Level: Warning, Peer: name, Doing: "The daemon refuses a second Primary.", Risk: j.riskWithout(c),
-		Reason: fmt.Sprintf("%s has come back as Primary, although %s has been promoted in its place.", name, j.rightfulPrimary())}
+		Reason: fmt.Sprintf("%s was still Primary when it was last heard, although %s has been promoted in its place.", name, j.rightfulPrimary())}
 	f.Advise(fmt.Sprintf("%s has to give way. %s", name, riskOfGivingWay),
 		Adm(name, "secondary", "--force", j.r.Name), Adm(name, "adjust", j.r.Name), j.adm("adjust", j.r.Name))
 	j.add(f)

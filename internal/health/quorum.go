@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/forecast"
 )
@@ -119,6 +120,15 @@ func (j *judge) unplannedFatalLosses(v *volume) (names []string) {
 		}
 	}
 	return names
+}
+
+// wouldKeepQuorumAlone reports whether the options let this node go on after it has lost all its peers.
+func (v *volume) wouldKeepQuorumAlone(r *control.Resource) bool {
+	nodes := []forecast.Node{plannedVote(v.client(), false)}
+	for _, p := range v.peers {
+		nodes = append(nodes, plannedVote(p.client(), true))
+	}
+	return forecast.KeepsQuorum(nodes, quorumRule(r.Opts.Quorum), quorumRule(r.Opts.QuorumMinRedundancy))
 }
 
 func plannedVote(isClient, isLost bool) forecast.Node {

@@ -39,7 +39,7 @@ var (
 
 // remedies are tried in their order.
 var remedies = []remedy{
-	{SplitBrainReason, "Choose whose changes are given up. This command shows what each node has changed, and names the repair.", []string{"HERE urbdadm split-brain RESOURCE"}},
+	{SplitBrainReason, "Choose whose changes are given up, and run on that node: urbdadm split-brain RESOURCE --keep NODE, where NODE is the other one. By hand, that is disconnect, secondary and connect --discard-my-data there, and connect on the other node", nil},
 	{"Unrelated data", "The two disks never were one volume. Check on both nodes which disk is in use.", []string{"HERE urbdadm sh-ll-dev RESOURCE", "PEER urbdadm sh-ll-dev RESOURCE"}},
 	{"Can only connect to data with current UUID", "The data in use here are newer than those of PEER. Attach the disk that has them. Only if it is lost for good, give them up with 'urbdadm secondary RESOURCE' here, and connect.", nil},
 	{TwoPrimariesReason, "Both nodes were Primary, and one has to give way. This command on each of them says which.", []string{"HERE urbdadm health RESOURCE", "PEER urbdadm health RESOURCE"}},

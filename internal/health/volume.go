@@ -201,12 +201,23 @@ func (j *judge) waitingIO(v *volume) {
 	j.add(f)
 }
 
-// suspect names what a silent peer may wait for. TCP tells whether the network has done its part.
+// suspect names what a silent peer may wait for. TCP tells whether the network has done its part. A peer that has no
+// request of ours owes word that it has stored a vote or a generation.
 func (j *judge) suspect(v *volume, p peer) string {
-	if f := &p.conn.Facts; f.TCPIsKnown && f.DataRepeats == 0 && f.ControlRepeats == 0 {
-		return j.peerDisk(v, p)
+	const votes = "folder of votes, /var/lib/urbd"
+	what := j.peerDisk(v, p)
+	switch {
+	case p.client() && HasPromise(v.Device):
+		what = p.name() + "'s " + votes
+	case p.client():
+		what = p.name()
+	case p.Stats.Pending == 0 && p.hangs() && HasPromise(v.Device):
+		what += " or its " + votes
 	}
-	return j.peerDisk(v, p) + ", or for the network to it"
+	if f := &p.conn.Facts; f.TCPIsKnown && f.DataRepeats == 0 && f.ControlRepeats == 0 {
+		return what
+	}
+	return what + ", or for the network to it"
 }
 
 // adviseOnHungDisk says whether to let go of a disk that does not answer. That changes nothing on the disk.

@@ -144,8 +144,9 @@ func (d *drift) connections() {
 func (d *drift) connection(k link, c *config.ConnectionSection) {
 	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.peer.Name}
 	names := differingOptions(append(config.List{name}, k.Net...), c.Net, config.GroupNet)
-	if i := slices.Index(names, "shared-secret"); i >= 0 && os.Geteuid() != 0 {
-		names, d.WhyUnknown = slices.Delete(names, i, i+1), "only root is told the secret that the daemon has"
+	_, hasSecret := k.Net.Get(config.Find(config.SectionNet, "shared-secret"))
+	if hasSecret && c.Net != nil && slices.Contains(c.Net.Unknown, "shared-secret") {
+		d.WhyUnknown = "only root is told the secret that the daemon has"
 	}
 	for _, is := range c.Volumes {
 		if d.t.host.Volume(is.VNR) == nil {

@@ -59,7 +59,7 @@ var firstHand = map[health.Kind][]health.Kind{
 	health.ReplacedPrimary: {health.ReplacedPrimary},
 	health.PeerNoDisk:      {health.NoDisk},
 	health.PeerOldData:     {health.OldData, health.Resync, health.ResyncPaused, health.ResyncStalled, health.NotConnected},
-	health.IOWaits:         {health.IOWaits},
+	health.IOWaits:         {health.IOWaits, health.VotesUnwritable},
 	health.SlowPeer:        {health.SlowDisk, health.IOWaits},
 	health.ResyncStalled:   {health.IOWaits, health.BadNetwork},
 	health.VotesUnwritable: {health.VotesUnwritable},

@@ -35,6 +35,17 @@ func TestFileAgainstWhatRuns(t *testing.T) {
 		says(t, a, "-c /run/edited.conf health -v", 1, want, "failed: ")
 	}
 
+	// Another user may not read the file, or is not told the secret that runs.
+	a.Shell("cp $(command -v urbdadm) $(command -v urbdsetup) /run/; cp /etc/urbd.conf /run/edited.conf")
+	for mode, want := range map[string]string{"600": "permission denied", "644": "only root is told the secret"} {
+		text := a.Shell("chmod " + mode + " /run/edited.conf; setpriv --reuid=65534 --regid=65534 --clear-groups /run/urbdadm -c /run/edited.conf health -v || echo exit code $?")
+		for _, words := range []string{want, "unknown: configuration", "exit code 1"} {
+			if !strings.Contains(text, words) {
+				t.Errorf("with the mode %s, %q is missing in:\n%s", mode, words, text)
+			}
+		}
+	}
+
 	a.Run("urbdadm", "net-options", "--ping-int=7", r0)
 	obey(c, onlyFinding(t, a, health.ConfigDiffers, "ping-int"))
 	says(t, a, "health", 0)
@@ -98,11 +109,13 @@ func TestSickDiskOrSickNetwork(t *testing.T) {
 	onlyFinding(t, a, health.BadNetwork, "loses large packets", "The MTU here is 1500")
 }
 
-// A reboot of both nodes cuts a verify short. The node that began it still knows.
+// A disk that is detached cuts a verify short, and so does a reboot of both nodes.
 func TestVerifyIsCutShort(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, Net: "verify-alg sha256;", Disk: "c-plan-ahead 0; resync-rate 250k;"})
 	a := c.Nodes[0]
 	a.Run("urbdadm", "verify", r0)
+	c.Nodes[1].Shell("urbdadm detach r0; urbdadm attach r0")
+	obey(c, onlyFinding(t, a, health.VerifyCutShort))
 	lab.Eventually(t, patience, "the note of the verify", func() error { _, err := a.Try("test", "-s", "/var/lib/urbd/verifies/r0.json"); return err })
 	c.Each(func(n *native.Node) { n.Kill() })
 	c.Configure(func(o *native.Options) { o.Disk = "" })

@@ -55,6 +55,7 @@ func TestAdvice(t *testing.T) {
 // neglectAndAdvise is one round. The operator may also be at work while hardware fails.
 func (c *cluster) neglectAndAdvise() {
 	r := rand.New(rand.NewPCG(uint64(c.round), ^c.seed))
+	c.part = "advice"
 	if r.IntN(2) == 0 {
 		s, ended := c.newStrike(r.Uint64(), nil), make(chan struct{})
 		fault := oneOf(r, (*strike).isolate, (*strike).cutLink, (*strike).cutOneWay, (*strike).split, (*strike).failDisk, (*strike).hangDisk)

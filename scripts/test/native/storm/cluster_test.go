@@ -76,6 +76,7 @@ type cluster struct {
 	diskMB   int // The size of the first volume's lower disks.
 	ledger   *ledger
 	round    int
+	part     string // The value of ONLY that plays these rounds again, if it is not "clusters".
 
 	allowsTwoPrimaries bool
 	migrating          atomic.Bool            // Only the promoter of host acts, and it keeps its node Primary when the service is stopped.
@@ -382,7 +383,7 @@ func (c *cluster) report(total tally) {
 	}
 	total["clusters that FAILED"]++
 	c.t.Logf("last steps:\n%s\nagain: make storm ONLY=%s SEED=%d SECONDS=%.0f\nlogs, and all steps and states: %s",
-		strings.Join(c.steps[max(0, len(c.steps)-lastSteps):], "\n"), cmp.Or(os.Getenv("URBD_STORM_ONLY"), "clusters"), c.seed, perCluster.Seconds(), c.logs)
+		strings.Join(c.steps[max(0, len(c.steps)-lastSteps):], "\n"), cmp.Or(os.Getenv("URBD_STORM_ONLY"), c.part, "clusters"), c.seed, perCluster.Seconds(), c.logs)
 }
 
 // except returns all members but some.

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { native.Main(m) }
 const perPair = time.Minute
 
 // TestStorm is a short storm of pairs that is always the same, or what make storm asks for: then
-// pairs and clusters get half of the time each, unless URBD_STORM_ONLY names one of the two.
+// pairs and clusters get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part.
 // With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
 // the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
 // With "known" it plays the steps that are known to lose data where the nodes keep no record.
@@ -51,8 +51,9 @@ func TestStorm(t *testing.T) {
 	case "known":
 		playStories(t)
 	case "":
-		t.Run("pairs", func(t *testing.T) { stormPairs(t, seed, d/2) })
-		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d/2, (*cluster).strikeOrWork) })
+		t.Run("pairs", func(t *testing.T) { stormPairs(t, seed, d*2/5) })
+		t.Run("clusters", func(t *testing.T) { stormClusters(t, seed, d*2/5, (*cluster).strikeOrWork) })
+		t.Run("advice", func(t *testing.T) { stormClusters(t, seed, d/5, (*cluster).neglectAndAdvise) })
 	default:
 		t.Fatalf("ONLY=%s: say pairs, clusters, planned, migrations, mistakes, advice or known", only)
 	}
