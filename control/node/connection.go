@@ -113,6 +113,7 @@ func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectPar
 	if r.standsAlone(uint8(c.peer)) {
 		r.mu.Lock()
 		r.dialings[c.peer] = nil
+		r.handlerRetries[c.peer].due = nil
 		r.mu.Unlock()
 	}
 	net := netConf(&c.net)

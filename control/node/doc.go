@@ -41,7 +41,7 @@
 //	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
 //	                    events.go, heldevents.go, publisher.go
-//	options, handlers   options.go, cpumask.go, handlers.go
+//	options, handlers   options.go, cpumask.go, handlers.go, handlerretry.go
 //
 // The packages below this one know nothing of the type resource:
 //

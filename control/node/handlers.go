@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/logbook"
+	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/replication"
@@ -46,17 +47,25 @@ func (h *handlers) Run(k replication.Handler) int {
 	}
 	ev.Msg("handler ended")
 	r.judgeHandler(k.Name, end.Exit)
+	if c != nil && strings.HasPrefix(k.Name, "before-resync-") {
+		r.noteResyncHandler(c, wasNotRun(&end))
+	}
 	r.announceHandler(genl.NotifyResponse, k.Name, v, c, end.Exit<<8)
 	return end.Exit
 }
 
+// wasNotRun reports whether a handler has given no answer of its own: it could not be started, or was killed.
+func wasNotRun(end *umh.End) bool {
+	return end.Exit >= notExecutable || end.Exit != 0 && strings.HasSuffix(end.Output, lasthandlers.NotRun)
+}
+
+// notExecutable is the lowest exit code with which a shell says that a program did not come to its own end.
+const notExecutable = 126
+
 // judgeHandler logs an error if a handler could not be run, or if fence-peer has not fenced. Other exit codes are a
 // handler's way to say no.
 func (r *resource) judgeHandler(name string, exit int) {
-	const (
-		notExecutable           = 126  // As a shell has it.
-		firstFenced, lastFenced = 3, 7 // The answers of fence-peer that DRBD defines.
-	)
+	const firstFenced, lastFenced = 3, 7 // The answers of fence-peer that DRBD defines.
 	isFencing := name == "fence-peer"
 	switch {
 	case exit >= notExecutable, isFencing && (exit < firstFenced || exit > lastFenced):

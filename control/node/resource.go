@@ -69,8 +69,9 @@ type resource struct {
 	troubles         [maxNodes]trouble          // It is indexed by node-id.
 	handshakes       [maxNodes]failedHandshakes // It is indexed by node-id.
 	peerRetries      peerRetries
-	dialings         [maxNodes]*dialing // It is indexed by node-id; nil if there was no attempt since the last connect.
-	tls              [maxNodes]tlsState // It is indexed by node-id.
+	handlerRetries   [maxNodes]handlerRetry // It is indexed by node-id.
+	dialings         [maxNodes]*dialing     // It is indexed by node-id; nil if there was no attempt since the last connect.
+	tls              [maxNodes]tlsState     // It is indexed by node-id.
 
 	verifies    unfinishedVerifies
 	refusedIO   refusedIO

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,18 +85,37 @@ func (n *Note) Leave(runDir string) error {
 	return os.WriteFile(fileIn(runDir), text, 0o644) // A reader takes half a note for none.
 }
 
-// Holds reports whether the configuration of a resource is known not to have a handler. It goes by
-// urbdadm's link from the resource to its configuration.
-func Holds(runDir, resource, handler string) bool {
+// saysAbsent returns the note if it is about the configuration of a resource and says that a handler is absent, or
+// else nil. It goes by urbdadm's link from the resource to its configuration.
+func saysAbsent(runDir, resource, handler string) *Note {
 	var n Note
 	text, err := os.ReadFile(fileIn(runDir))
 	if err != nil || json.Unmarshal(text, &n) != nil || !slices.Contains(n.Absent, handler) {
+		return nil
+	}
+	if config, err := os.Readlink(filepath.Join(runDir, "drbd-resource-"+resource+".conf")); err != nil || config != n.Config {
+		return nil
+	}
+	return &n
+}
+
+// WasAbsent reports whether the configuration of a resource had no such handler when the note was left. sources are
+// the files and folders of that configuration, which may have changed since.
+func WasAbsent(runDir, resource, handler string) (sources []string, was bool) {
+	n := saysAbsent(runDir, resource, handler)
+	if n == nil {
+		return nil, false
+	}
+	return slices.Collect(maps.Keys(n.Sources)), true
+}
+
+// Holds reports whether the configuration of a resource is known not to have a handler.
+func Holds(runDir, resource, handler string) bool {
+	n := saysAbsent(runDir, resource, handler)
+	if n == nil {
 		return false
 	}
 	if _, err := os.Lstat(RepairLock(runDir, resource)); handler == beforeResyncTarget && !errors.Is(err, fs.ErrNotExist) {
-		return false
-	}
-	if config, err := os.Readlink(filepath.Join(runDir, "drbd-resource-"+resource+".conf")); err != nil || config != n.Config {
 		return false
 	}
 	for path, was := range n.Sources {

@@ -25,6 +25,7 @@ type app struct {
 	name           string // of the program, as messages call it
 	opts           *options
 	conf           *config.Resources
+	lacksConfig    bool   // The configuration cannot be read, and conf is empty.
 	node           string // own host name
 	isLocal        func(config.Address) bool
 	setup, meta    program
@@ -139,6 +140,9 @@ func (a *app) dispatch() int {
 		}
 		return cmd.run(a, nil)
 	}
+	if a.isHandlerCall(cmd) {
+		return a.runHandler(cmd)
+	}
 	if code := a.load(cmd); code != 0 {
 		return code
 	}
@@ -165,20 +169,34 @@ func (a *app) checkOptions(cmd *command) error {
 
 // load reads the configuration and works out what it means on this node.
 func (a *app) load(cmd *command) int {
-	if err := a.findNode(); err != nil {
-		return a.refuse(exitExecute, err, "Check that 'uname -n' prints the name of this host.")
-	}
-	if err := a.loadConfig(); err != nil {
-		if _, wrong := errors.AsType[*config.Error](err); wrong {
-			return a.refuse(exitConfig, err, "")
-		}
-		return a.refuse(exitExecute, err, checkFile) // it could not be read at all
+	if err := a.readConfig(); err != nil && !a.goesOnWithoutConfig(cmd, err) {
+		return a.refuseConfig(err)
 	}
 	a.conf.Warnings = append(a.conf.Warnings, a.conf.ResolveAfter(a.node, a.isLocal)...)
 	a.conf.Warnings = append(a.conf.Warnings, a.unusedSecrets()...)
 	a.conf.Warnings = append(a.conf.Warnings, a.conf.WarningsOn(a.node)...)
 	a.warn(cmd)
 	return 0
+}
+
+// readConfig finds the name of this host, and reads the configuration. After an error a.conf is nil.
+func (a *app) readConfig() error {
+	if err := a.findNode(); err != nil {
+		return refusal.Because("%w", err).Then("Check that 'uname -n' prints the name of this host.")
+	}
+	err := a.loadConfig()
+	if err != nil {
+		a.conf = nil
+	}
+	return err
+}
+
+// refuseConfig prints an error of readConfig, and returns the exit code.
+func (a *app) refuseConfig(err error) int {
+	if _, wrong := errors.AsType[*config.Error](err); wrong {
+		return a.refuse(exitConfig, err, "")
+	}
+	return a.refuse(exitExecute, err, checkFile) // it could not be read at all
 }
 
 // unusedSecrets warns of connections that have a secret and never ask for it.
@@ -444,6 +462,9 @@ func (a *app) targets(cmd *command) (out []target, code int) {
 func (a *app) expand(cmd *command, arg string) ([]target, error) {
 	if arg == "all" {
 		all := a.all()
+		if len(all) == 0 && cmd.name == "down" {
+			all = a.allWithoutHost()
+		}
 		switch {
 		case len(all) > 0:
 		case cmd.scope == scopeAny && !a.opts.stacked:
@@ -455,8 +476,8 @@ func (a *app) expand(cmd *command, arg string) ([]target, error) {
 		}
 		return all, cmd.accepts(arg, all)
 	}
-	if cmd.name == "down" && !strings.ContainsAny(arg, ":/") && a.conf.Find(arg) == nil && a.serverKnows(arg) {
-		return []target{{local: local{res: &config.Resource{Name: arg}}, name: arg}}, nil
+	if needsOnlyNames(cmd) && a.isUnconfigured(arg) && a.isOrWasUp(arg) {
+		return []target{bareTarget(arg)}, nil
 	}
 	t, err := a.find(arg)
 	if err != nil {

@@ -3,6 +3,7 @@ package adm
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -28,6 +29,7 @@ func (a *app) register(targets []target) {
 		return
 	}
 	a.noteAbsentHandler()
+	a.rememberHandlers(slices.DeleteFunc(slices.Clone(targets), func(t target) bool { return t.host == nil }))
 	for _, t := range targets {
 		registerAs(linkOf(t.res.Name), file)
 		for _, v := range t.volumes() {

@@ -345,20 +345,35 @@ func (p *progress) end() { p.print("\n]\n") }
 // handlerCalls composes the run of a handler that the configuration names.
 func handlerCalls(name string) func(*app, target) []*call {
 	return func(a *app, t target) []*call {
-		program, set := t.res.Handlers.Get(config.Find(config.SectionHandlers, name))
-		if name == "fence-peer" && !set {
-			program, set = t.res.Handlers.Get(config.Find(config.SectionHandlers, "outdate-peer"))
-		}
+		program, set := handlerOf(t.res, name)
 		if !set {
 			return nil
 		}
-		return []*call{{tool: toolShell, name: name, res: t.res.Name, patience: forever, args: []string{program}, env: a.handlerEnv(t)}}
+		return []*call{handlerCall(name, t.res.Name, program, a.configuredEnv(t))}
 	}
 }
 
-// handlerEnv describes t to a handler. What the server has put into the
-// environment already wins.
-func (a *app) handlerEnv(t target) []string {
+// handlerOf returns the command line of a handler of a resource.
+func handlerOf(res *config.Resource, name string) (program string, set bool) {
+	program, set = res.Handlers.Get(config.Find(config.SectionHandlers, name))
+	if name == "fence-peer" && !set {
+		return res.Handlers.Get(config.Find(config.SectionHandlers, "outdate-peer"))
+	}
+	return program, set
+}
+
+// handlerCall is the run of a handler's program. What the server has put into the environment already wins over env.
+func handlerCall(name, resource, program string, env []string) *call {
+	env = slices.DeleteFunc(slices.Clone(env), func(e string) bool {
+		variable, _, _ := strings.Cut(e, "=")
+		_, given := os.LookupEnv(variable)
+		return given
+	})
+	return &call{tool: toolShell, name: name, res: resource, patience: forever, args: []string{program}, env: env}
+}
+
+// configuredEnv describes t to a handler.
+func (a *app) configuredEnv(t target) []string {
 	var minors, disks, volumes []string
 	for _, v := range t.host.Volumes {
 		minors = append(minors, itoa(v.Minor))
@@ -381,9 +396,5 @@ func (a *app) handlerEnv(t target) []string {
 		env = append(env, "DRBD_PEER="+links[0].peer.Name, "DRBD_PEERS="+links[0].peer.Name,
 			"DRBD_PEER_NODE_ID="+links[0].id(), "DRBD_PEER_AF="+there.Family, "DRBD_PEER_ADDRESS="+there.Addr)
 	}
-	return slices.DeleteFunc(env, func(e string) bool {
-		name, _, _ := strings.Cut(e, "=")
-		_, given := os.LookupEnv(name)
-		return given
-	})
+	return env
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -53,10 +52,8 @@ func init() {
 
 // beforeResyncTarget runs the handler, unless a repair has yet to save what the resync overwrites.
 func (a *app) beforeResyncTarget(targets []target) int {
-	volume, err := strconv.Atoi(os.Getenv("DRBD_VOLUME"))
 	for _, t := range targets {
-		if err == nil && !a.opts.dryRun && splitbrain.Holds(runDir, t.res.Name, volume) {
-			fmt.Fprintln(a.stderr, "The resync is put off: 'urbdadm split-brain --keep' first saves the blocks that it will overwrite.")
+		if a.putsResyncOff(t.res.Name) {
 			return 1
 		}
 	}

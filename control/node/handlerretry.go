@@ -1,0 +1,65 @@
+package node
+
+import (
+	"time"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// A handler before a resync that could not be run has not agreed, so its connection becomes StandAlone. But it has not
+// refused either, and the obstacle may pass. So the daemon connects again, unless an administrator has disconnected.
+
+// The pause before each retry doubles from the first value to the second.
+const (
+	firstHandlerPause   = 5 * time.Second
+	longestHandlerPause = 5 * time.Minute
+)
+
+// handlerRetry is what a resource remembers of the handlers that could not be run for a peer.
+type handlerRetry struct {
+	pause time.Duration // The last pause, or 0 if the last handler has answered.
+	due   *time.Timer   // The timer of the planned retry. It is nil if none is planned, as after each connect.
+}
+
+// noteResyncHandler plans a retry of the connection if a handler before a resync was not run.
+func (r *resource) noteResyncHandler(c *connection, notRun bool) {
+	r.mu.Lock()
+	x := &r.handlerRetries[c.peer]
+	if x.due != nil { // The handler of another volume has ended the connection already.
+		r.mu.Unlock()
+		return
+	}
+	if !notRun {
+		x.pause = 0
+		r.mu.Unlock()
+		return
+	}
+	x.pause = min(max(2*x.pause, firstHandlerPause), longestHandlerPause)
+	due := time.NewTimer(x.pause)
+	x.due = due
+	r.mu.Unlock()
+	r.spawn(func() { r.retryAfterHandler(c, due) })
+}
+
+func (r *resource) retryAfterHandler(c *connection, due *time.Timer) {
+	select {
+	case <-r.life.Done():
+		return
+	case <-due.C:
+	}
+	if r.takeTurn(r.life) != nil {
+		return
+	}
+	defer r.endTurn()
+	r.mu.Lock()
+	x := &r.handlerRetries[c.peer]
+	isDue := x.due == due
+	if isDue {
+		x.due = nil
+	}
+	r.mu.Unlock()
+	if isDue && r.connectionTo(c.peer) == c && c.wanted && r.standsAlone(uint8(c.peer)) {
+		r.log.Info().EmbedObject(r.peerFields(c.peer)).Msg("a handler before the resync could not be run: the peer is tried again")
+		r.connect(r.life, c, genl.ConnectParms{})
+	}
+}

@@ -1,0 +1,107 @@
+// Package lasthandlers remembers the handlers that a resource had in its last good configuration.
+//
+// The daemon runs urbdadm for each handler, and urbdadm reads the configuration anew each time. Without
+// this note, a typo in any file or a new host name would make every handler fail, and so stop every resync.
+// The notes are in the run directory, because they are about resources that are up.
+package lasthandlers
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// NotRun is the line with which urbdadm ends when it cannot tell which handler to run. The daemon looks for
+// it, because a handler may end with any exit code that urbdadm uses.
+const NotRun = "The handler was not run."
+
+// Note is what is remembered of one resource.
+type Note struct {
+	Programs map[string]string // The command line of each configured handler, by its name.
+	Env      []string          // What the configuration adds to the environment of a handler.
+	Stacked  bool              // The resource is stacked on another one.
+
+	// Mentions has the files that could give the resource a handler, and says how often each of them named
+	// each handler.
+	Mentions map[string]map[string]int
+}
+
+func fileOf(runDir, resource string) string {
+	return filepath.Join(runDir, "handlers", resource+".json")
+}
+
+// Read returns the note of a resource, or nil if there is none.
+func Read(runDir, resource string) *Note {
+	var n Note
+	text, err := os.ReadFile(fileOf(runDir, resource))
+	if err != nil || json.Unmarshal(text, &n) != nil {
+		return nil
+	}
+	return &n
+}
+
+// Write replaces the note of a resource. If that fails it removes the old note, which is out of date.
+func (n *Note) Write(runDir, resource string) error {
+	file := fileOf(runDir, resource)
+	text, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	if err := replace(file, text); err != nil {
+		return errors.Join(err, os.Remove(file))
+	}
+	return nil
+}
+
+// replace writes a file that only its owner can read, because a handler's command line may hold a password.
+func replace(file string, text []byte) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(file), ".new")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), file)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}
+
+// CountMentions returns how often the text of a configuration names each of the handlers outside its comments.
+// The text need not be valid.
+func CountMentions(text []byte, handlers []string) map[string]int {
+	counts := map[string]int{}
+	for line := range strings.Lines(string(text)) {
+		if before, _, _ := strings.Cut(line, "#"); !strings.Contains(before, `"`) { // In a string, # begins no comment.
+			line = before
+		}
+		for _, name := range handlers {
+			if n := strings.Count(line, name); n > 0 {
+				counts[name] += n
+			}
+		}
+	}
+	return counts
+}
+
+// FileThatAdds returns a file that names a handler more often than it did when the note was made, or "". The
+// edit that has broken the configuration may be the one that was meant to add this handler.
+func (n *Note) FileThatAdds(handler string, read func(file string) []byte) string {
+	for file, before := range n.Mentions {
+		if CountMentions(read(file), []string{handler})[handler] > before[handler] {
+			return file
+		}
+	}
+	return ""
+}
