@@ -21,6 +21,7 @@ type resources struct {
 
 func (r *resources) Snapshot() []control.Resource { return r.all }
 func (r *resources) InOtherNamespaces() bool      { return false }
+func (r *resources) CheckVoteStore() error        { return nil }
 func (r *resources) Reconnectable() error         { return r.why }
 
 // withPeers is a resource with a connection in each of the states.

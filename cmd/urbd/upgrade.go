@@ -25,8 +25,9 @@ the devices notices anything else. Only what a Primary elsewhere writes meanwhil
 is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
 it waits 10 s, and then refuses. It also refuses if a connection that is up now
-could not be made again, for example because a certificate has expired, or if one
-of the two versions could lose a write beside two Primaries.
+could not be made again, for example because a certificate has expired, if a
+Primary cannot store its vote, or if one of the two versions could lose a write
+beside two Primaries.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 
@@ -43,7 +44,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
-	Force    bool   `json:",omitempty"` // It overrides the refusals for connections and for two Primaries.
+	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, for votes and for two Primaries.
 }
 
 type answer struct {
@@ -58,7 +59,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
-	force := f.Bool("force", false, "Upgrade although connections could not be made again, or two Primaries are at risk.")
+	force := f.Bool("force", false, "Upgrade although connections could not be made again, a vote cannot be stored, or two Primaries are at risk.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -134,6 +135,7 @@ func doorPath(runDir string) string { return filepath.Join(runDir, "upgrade.sock
 type served interface {
 	Snapshot() []control.Resource
 	Reconnectable() error
+	CheckVoteStore() error
 	InOtherNamespaces() bool
 }
 
@@ -209,6 +211,9 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err := awaitNoLifeline(x.node.Snapshot); err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
+	if err := x.keepsVotes(o); err != nil {
+		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
+	}
 	x.d.log.Info().Str("program", o.Program).Msg("starting a successor")
 	s, err := startSuccessor(x.d, o.Program)
 	if err != nil {
@@ -236,6 +241,19 @@ func (x *door) keepsConnections(o *order, h *hello) error {
 		return nil
 	}
 	return wouldLose(why)
+}
+
+// keepsVotes refuses an upgrade after which I/O would wait for a vote to be stored.
+func (x *door) keepsVotes(o *order) error {
+	why := x.node.CheckVoteStore()
+	switch {
+	case why == nil:
+		return nil
+	case o.Force:
+		x.d.log.Warn().Err(why).Msg("upgrade --force: I/O may wait until the vote can be stored")
+		return nil
+	}
+	return fmt.Errorf("%w. I/O would wait after the upgrade. Mend that file system, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
 }
 
 // keepsTwoPrimaries refuses a successor that could lose a write of two Primaries.

@@ -3,7 +3,7 @@
 //	/var/lib/urbd/votes/RESOURCE/NODE-ID.VOLUME
 //
 // A file is one sector of 512 bytes, which is overwritten in place. A disk writes a sector whole or not at
-// all, and a full file system does not keep it from doing so. All numbers are big-endian.
+// all, and a full file system does not keep it from doing so, except for Btrfs (spare.go). All numbers are big-endian.
 //
 //	bytes 0 to 7      "urbdvote"
 //	bytes 8 and 9     the version of this format, 1
@@ -64,6 +64,7 @@ func Load(file string) ([]byte, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	keepSpares(file) // An older urbd has made none.
 	unlock()
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,11 +77,11 @@ func Load(file string) ([]byte, error) {
 	if err := errors.Join(f.Sync(), syncParents(file), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)); err != nil {
 		return nil, err
 	}
-	b, err := io.ReadAll(io.LimitReader(f, size+1))
+	b, err := io.ReadAll(io.LimitReader(f, spareSize+1))
 	if err != nil {
 		return nil, err
 	}
-	vote, err := decode(b)
+	vote, err := decode(withoutPadding(b))
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
 	}
@@ -124,6 +125,43 @@ func Store(ctx context.Context, file string, vote []byte) error {
 	copy(b[dataAt:], vote)
 	binary.BigEndian.PutUint32(b[sumAt:], crc32.Checksum(b[:sumAt], castagnoli()))
 
+	return whileLocked(ctx, file, func() error { return put(file, b) })
+}
+
+// put stores the sector of a vote.
+func put(file string, b []byte) error {
+	info, err := os.Stat(file)
+	if err != nil || info.Size() != size {
+		err = create(file, b)
+	} else {
+		err = write(file, 0, b)
+	}
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		err = putWithoutRoom(file, b, err)
+	}
+	if err == nil {
+		keepSpares(file)
+	}
+	return err
+}
+
+// Probe finds out whether Store would succeed, and leaves the vote as it is. No Store of the same file may run
+// meanwhile. It treats ctx as Store does.
+func Probe(ctx context.Context, file string) error {
+	return whileLocked(ctx, file, func() error {
+		b, err := os.ReadFile(file)
+		if b = withoutPadding(b); err == nil && len(b) == size {
+			return put(file, b)
+		}
+		if err := write(file+".new", os.O_CREATE|os.O_TRUNC, make([]byte, size)); err != nil {
+			return err
+		}
+		return os.Remove(file + ".new")
+	})
+}
+
+// whileLocked makes the directory of a vote, locks Load out, and calls change unless ctx has ended.
+func whileLocked(ctx context.Context, file string, change func() error) error {
 	dir := filepath.Dir(file)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
@@ -139,10 +177,7 @@ func Store(ctx context.Context, file string, vote []byte) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if info, err := os.Stat(file); err != nil || info.Size() != size {
-		return create(file, b)
-	}
-	return write(file, 0, b)
+	return change()
 }
 
 // lock waits for a lock on the directory of a vote. The file itself may not exist yet, or be replaced.
@@ -168,7 +203,12 @@ func create(file string, b []byte) error {
 	if err := write(file+".new", os.O_CREATE|os.O_TRUNC, b); err != nil {
 		return err
 	}
-	if err := os.Rename(file+".new", file); err != nil {
+	return replace(file, file+".new")
+}
+
+// replace puts a stable file in the place of a vote.
+func replace(file, with string) error {
+	if err := os.Rename(with, file); err != nil {
 		return err
 	}
 	if err := syncParents(file); err != nil {

@@ -194,3 +194,16 @@ func TestAnnexIsHiddenFromOlderReaders(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeLeavesTheVote(t *testing.T) {
+	for _, want := range [][]string{nil, {"a vote"}} {
+		file := stored(t, t.TempDir(), want...)
+		if err := Probe(t.Context(), file); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, file, strings.Join(want, ""))
+		if left, _ := os.ReadDir(filepath.Dir(file)); len(left) != len(want) {
+			t.Errorf("the folder has %v", left)
+		}
+	}
+}

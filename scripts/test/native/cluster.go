@@ -90,6 +90,9 @@ func needCell(t testing.TB) {
 	}
 }
 
+// Up does for a cluster that was made with Options.Down what New has left out.
+func (c *Cluster) Up() { c.up() }
+
 // up connects the nodes, and declares their empty disks equal.
 func (c *Cluster) up() {
 	c.t.Helper()
