@@ -99,6 +99,7 @@ type Device struct {
 	inLog         int    // How many requests are in the transfer log.
 	frozen        int    // While this is not 0, new requests wait, for example because the disk is about to change.
 	read, written uint64 // In sectors.
+	used          uint64 // The part of those that our own applications have asked for.
 
 }
 

@@ -53,10 +53,10 @@ func mustFit(ev *Event) {
 
 // countRequest adds a request to the volume's statistics.
 func (d *Device) countRequest(r *Request) {
-	if r.op == OpRead {
-		d.read += uint64(r.sectors())
+	if n := uint64(r.sectors()); r.op == OpRead {
+		d.read, d.used = d.read+n, d.used+n
 	} else if r.isWrite() {
-		d.written += uint64(r.sectors())
+		d.written, d.used = d.written+n, d.used+n
 	}
 }
 

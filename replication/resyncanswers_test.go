@@ -44,3 +44,15 @@ func TestLateResyncAckKeepsTheMarkOfALaterWrite(t *testing.T) {
 		})
 	}
 }
+
+// The shell demotes a node after the last close only if applications have done nothing since.
+func TestResyncIsNoUseOfTheVolume(t *testing.T) {
+	r := newRig(t)
+	r.source(1)
+	r.promote()
+	r.data(wire.Packet{Code: wire.PRSDataRequest, Size: unit.BlockSize, BlockID: wire.IDSyncer})
+	r.request(OpRead, 0, 64, unit.SectorSize)
+	if s := r.d().status(); s.Read != unit.SectorsPerBit+1 || s.Used != 1 {
+		t.Errorf("%d sectors were read, and %d count as used", s.Read, s.Used)
+	}
+}

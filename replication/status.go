@@ -44,6 +44,7 @@ type DeviceStatus struct {
 	SizeOption  unit.Sector // The value of DiskConf.DiskSize after the last resize by any node.
 	Read        uint64      // sectors
 	Written     uint64      // sectors
+	Used        uint64      // The sectors of Read and Written that applications on this node have asked for.
 	ALWrites    uint64
 	BMWrites    uint64
 	UpperPend   uint64 // Requests of ublk that are not answered yet.
@@ -226,7 +227,7 @@ func (s *PeerDeviceStatus) show(o history.Object) {
 }
 
 func (d *Device) status() DeviceStatus {
-	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written,
+	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written, Used: d.used,
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
 		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
 		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout()}

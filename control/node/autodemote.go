@@ -79,12 +79,12 @@ func (r *resource) neededByUsers() bool {
 }
 
 // activityCount returns a number that grows with each known open, and with each read or write of a block
-// device.
+// device. The I/O of a resync does not count, or it would put off the demotion.
 func (r *resource) activityCount() uint64 {
 	sum := r.openCount.Load()
 	for _, d := range r.status().Devices {
 		if v := r.volumeByNumber(d.Vol); v != nil && r.n.socketPath(v.minor) == "" {
-			sum += d.Read + d.Written
+			sum += d.Used
 		}
 	}
 	return sum

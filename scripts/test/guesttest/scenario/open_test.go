@@ -50,6 +50,20 @@ func TestOpen_FileSystem(t *testing.T) {
 	c.sameData()
 }
 
+// The source of a resync reads its disk all the time. That is no use of its device, so the last close demotes it.
+func TestOpen_LastCloseDuringAResync(t *testing.T) {
+	c := newPair(t, resource{sizeMB: 256, disk: "c-plan-ahead 0; resync-rate 1M;"})
+	c.atRest()
+	c.b.adm("invalidate", "r0")
+	c.a.Shell("dd if=/dev/zero of=" + c.a.dev(0) + " bs=4k count=1 oflag=direct status=none")
+	if s := c.a.await("Secondary", func(s *status) bool { return s.Role == "Secondary" }); synced(s) {
+		t.Error("the demotion has waited for the end of the resync")
+	}
+	if log := c.a.daemon.Log(); !strings.Contains(log, "auto-promoted") {
+		t.Errorf("the write has promoted nobody:\n%s", log)
+	}
+}
+
 // A reader keeps the peer from being promoted. If that happens behind his back, he gets errors,
 // and later the new data: never what the page cache had.
 func TestOpen_Reader(t *testing.T) {
