@@ -175,6 +175,7 @@ func (c *Core) connect(cmd *Command) {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
 	}
 	n.choosePrimarysVersions(cmd)
+	n.hangs = peerHangs{}
 	c.outgrowPair()
 	n.want = state.Connecting
 	c.request("connect", func(s *resource.State) { n.of(s).Move(state.Unconnected) })

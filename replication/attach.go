@@ -279,7 +279,8 @@ func (d *Device) adoptMetaData(a *Attach) {
 	d.limits, d.conf, d.maxSize = a.Limits, a.Conf, a.MaxSize
 	d.userSize = a.Conf.DiskSize
 	d.forgetWritesInLostCache()
-	d.failing, d.errors, d.cache.failed, d.tallyNews = false, 0, false, tallyNews{}
+	d.failing, d.errors, d.cache.failed = false, 0, false
+	d.tallyNews, d.watch = tallyNews{}, diskWatch{}
 	d.cache.dirtied() // The disk's previous user may not have flushed it.
 	d.store = store.Open(&store.Disk{Super: a.Super, Layout: a.Layout, Bitmap: a.Bitmap, Tally: a.Tally, Pages: a.Pages, Spare: a.Spare,
 		LogExtents: d.logExtents()}, d.store.Counts())

@@ -75,6 +75,7 @@ func (d *Device) runVolumeRules() {
 		p.expireChoice()
 		p.reviewWithholding()
 	}
+	d.leaveHungDisks()
 	d.followServers()
 	d.reviewRecheck()
 	for p := range d.members() {

@@ -31,6 +31,7 @@ type Connection struct {
 	// session is that of the present connection, or of the last one. Work that must end with a connection holds its
 	// session, and asks whether that has ended.
 	session *session.Session
+	hangs   peerHangs
 
 	link    link9
 	consent consent

@@ -84,6 +84,7 @@ type Device struct {
 	pace     pace         // Balances a resync from this node against application requests.
 	discards discardRuns
 	cache    diskCache
+	watch    diskWatch
 	habit    flushHabit
 
 	// cacheKept says that the data of our disk have lost no cache since a Primary last accepted them. It is false

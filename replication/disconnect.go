@@ -327,9 +327,10 @@ func (n *Connection) giveUp(why string) {
 
 // reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise
 // an old write could overwrite one that the peer sends next. The attempt also waits for a handler that looks
-// at the data before a resync, for the holds of holdReconnect, and for the pause of a replaced Primary.
+// at the data before a resync, for the holds of holdReconnect, for the pause of a replaced Primary, and for the
+// rest of a peer whose disk keeps hanging.
 func (n *Connection) reconnect() {
-	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0
+	isHeld := n.held > 0 || n.c.reconnectHolds[n.peer] > 0 || n.c.connectPauses > 0 || n.hangs.restsUntil != 0
 	if n.state != state.Unconnected || isHeld || n.orphans > 0 || n.want != state.Connecting {
 		return
 	}

@@ -44,6 +44,7 @@ func (d *Device) localDone() {
 		panic("replication: more local completions than I/O")
 	}
 	d.local--
+	d.watch.completions++
 	if d.local == 0 && d.failing {
 		d.finishFailing()
 	}

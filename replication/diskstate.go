@@ -209,6 +209,9 @@ func (d *Device) takeStamp(s standing.Stamp) {
 func (d *Device) verdictAtRest() cluster.Verdict {
 	survey := cluster.Survey{Current: d.disk > state.Outdated && d.place.knownCurrent || d.seesAll(), Behind: d.awaitsKernel()}
 	for p := range d.members() {
+		if p.saysDiskHangs() {
+			continue // It may never finish its Primary's last writes, so it counts like a disk that is away (rule 40).
+		}
 		mine, theirs := p.ourStanding(), p.peerStanding()
 		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
 			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 21).

@@ -194,6 +194,7 @@ const (
 	StWritesLost  // Answered writes may have been lost with a cache, so flushes fail. Why says what to do.
 	StSetBack     // The disk was set back to an older image. Why says what follows from that.
 	StVoteLost    // The record shows that this node has lost its vote. Why says what to do.
+	StDiskHangs   // The disk of a Primary hangs, so the shell is to give it up, and attach it again when its I/O has ended.
 )
 
 // Transition is one change of state, for the log and for admin events.

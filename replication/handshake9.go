@@ -101,6 +101,10 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if c.isCluster() && n.waitsForDemotion(why) {
 		return
 	}
+	if c.isReplaced() { // The peer may need to connect to our successor, and could not beside us.
+		n.failAfterPeer("another node has been promoted since: connecting anew once this one is Secondary")
+		return
+	}
 	temporary := misfit{why: why, mayGrow: true}
 	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().misfit == temporary }) {
 		n.endForMisfit(temporary)
@@ -145,6 +149,8 @@ func (n *Connection) waitsForDemotion(why string) bool {
 	// If the record has not replaced us and the peer has no newer data, the rival Primary has to give way.
 	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData
 	hasOutrunPeer := why == uuid.ReasonInconsistentSource.String()
+	// Without a conflict the peer may only be finishing the writes of a lost Primary, and the transaction decides.
+	isRetried := uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect || c.rivalGivesWay() && (why != "" || c.cfg.Options.ForceSecondary)
 	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
 	switch {
 	case !c.inUse() && hasOutrunPeer && c.rivalGivesWay():
@@ -156,7 +162,7 @@ func (n *Connection) waitsForDemotion(why string) bool {
 		return false
 	case c.cfg.Options.ForceSecondary && (c.waitsAsPrimary() && !staysByRecord || c.failIO):
 		c.out.Trace = append(c.out.Trace, Transition{Kind: StOutrun, Vol: -1, Conn: int(n.idx), Why: "on-suspended-primary-outdated"})
-	case uuid.Policy(n.net.RRConflict) != uuid.ASBRetryConnect && !c.rivalGivesWay():
+	case !isRetried:
 		return false
 	case c.cfg.NodeID > n.peer:
 		n.failAfterPeer(why)

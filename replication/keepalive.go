@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
@@ -43,6 +44,12 @@ func (n *Connection) ping() {
 	if n.usable() && !n.session.IsPinging(n.c.now) {
 		n.sendPing()
 	}
+}
+
+// checkAlive is ping for a peer that a transaction or a promotion waits for.
+func (n *Connection) checkAlive() {
+	n.session.Doubt()
+	n.ping()
 }
 
 // sendPing begins a round trip now, or as soon as a peer that merges pings has answered the last one.
@@ -105,13 +112,16 @@ func (n *Connection) pingDeadline() int64 {
 func (n *Connection) pingTimers() int64 {
 	c, s := n.c, n.session
 	if !n.usable() {
-		return 0
+		return n.restTimer()
 	}
 	pace, isVigilant := n.pace(), n.isVigilant()
 	if isVigilant && !s.IsPinging(c.now) {
 		c.wake(n.suspicionTimer())
 	}
 	if end := s.AnswerDue(pace, isVigilant); end != 0 {
+		if isVigilant {
+			end = n.reviewDeadline(end, pace)
+		}
 		if c.now < end {
 			return end
 		}
@@ -153,26 +163,45 @@ func (k *NetConf) hasDefaultTimeouts() bool {
 
 // suspicionTimer pings a peer that is silent although it is needed. It returns when it wants to look again, or 0.
 func (n *Connection) suspicionTimer() int64 {
-	s := n.session
-	switch due := s.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary); {
-	case due == 0 || n.c.now < due:
+	if due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary); due == 0 || n.c.now < due {
 		return due
-	case s.IsSpared():
-	case n.isDispensable():
-		n.ping()
-	default:
-		s.Spare()
 	}
+	n.ping()
 	return 0
 }
 
-// isDispensable reports whether all volumes would keep their quorum without the peer. If they would not,
-// nothing is gained by dropping it early.
-func (n *Connection) isDispensable() bool {
-	for _, d := range n.c.vols {
-		if !d.quorateAmong(^n.node()) || d.recorded() && !d.ledger.rules.HasMajority(d.memberSet()&^n.node()) {
-			return false
+// reviewDeadline returns when a vigilant node looks at a silent peer again, or drops it if that time has come. It drops
+// the peer at the early deadline end only if the peers that are alive make a quorum. An outage may have hit those too, so
+// they are pinged shortly before.
+func (n *Connection) reviewDeadline(end int64, pace session.Pace) int64 {
+	c, s, rollCall := n.c, n.session, end-pace.Timeout
+	if c.now < rollCall {
+		return rollCall
+	}
+	silent := n.node()
+	for _, o := range c.connections() {
+		if o != nil && o != n && o.usable() && !o.session.HasHeardSince(rollCall) {
+			silent |= o.node()
+			o.ping()
+			c.wake(o.pingDeadline() - pace.Timeout)
 		}
 	}
-	return true
+	switch {
+	case c.now < end:
+		return end
+	case !c.keepsQuorumWithout(silent): // Nothing is gained by dropping the peer sooner than DRBD would.
+		s.Spare()
+		return max(end, s.PingDue(pace)+pace.Timeout)
+	case s.IsSpared(): // The others are back, and this peer may follow in a moment.
+		s.Reprieve(c.now)
+		return s.AnswerDue(pace, true) - pace.Timeout
+	}
+	return end
+}
+
+// keepsQuorumWithout reports whether all volumes would keep their quorum without some peers.
+func (c *Core) keepsQuorumWithout(lost nodes.Set) bool {
+	return every(c.vols, func(d *Device) bool {
+		return d.quorateAmong(^lost) && (!d.recorded() || d.ledger.rules.HasMajority(d.memberSet()&^lost))
+	})
 }

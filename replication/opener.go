@@ -56,7 +56,7 @@ func (c *Core) beginReading(cmd *Command) {
 	until := c.now
 	for _, n := range c.connections() {
 		if n != nil && n.usable() && n.role == state.Primary && !c.inUse() {
-			n.ping()
+			n.checkAlive()
 			until = max(until, n.pingDeadline()+1e8)
 		}
 	}

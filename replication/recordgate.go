@@ -40,7 +40,7 @@ func (d *Device) promise() Promise {
 
 // recordVerdict is what the record has to say about a volume's quorum.
 type recordVerdict struct {
-	minority  bool // The connected nodes are no majority of the voters.
+	minority  bool // The connected nodes are no majority of the voters, or this node has to step aside.
 	replaced  bool // We are Primary, and another node was promoted since.
 	breaksTie bool // Current data are in reach, so a tie-breaker may give back a quorum that was lost.
 	tieWaits  bool // The tie-breaker must wait, because the missing disks may be about to connect too.
@@ -51,8 +51,15 @@ func (d *Device) recordVerdict() recordVerdict {
 		return recordVerdict{}
 	}
 	rules := &d.ledger.rules
-	return recordVerdict{minority: !rules.HasMajority(d.memberSet()), replaced: d.wasReplaced(),
+	return recordVerdict{minority: !rules.HasMajority(d.memberSet()) || d.stepsAside(), replaced: d.wasReplaced(),
 		breaksTie: d.reachesCurrentData(), tieWaits: d.c.role == state.Primary && d.c.now < d.ledger.tieWaitsUntil}
+}
+
+// stepsAside reports whether this node could not win a term, because it cannot store its own promise. It then says that
+// it has no quorum, so that nobody waits for it (rule 41). A Primary that has its term goes on with the votes of others.
+func (d *Device) stepsAside() bool {
+	l := &d.ledger
+	return !l.rules.Elected() && (l.rules.Broken() || l.rules.Storing() && d.c.now >= l.storingSince+voteStorePatience)
 }
 
 // unstoredVotes returns the connected voters, this node included, that fail to store their vote.
@@ -60,7 +67,7 @@ func (d *Device) unstoredVotes() nodes.Set {
 	if !d.recorded() {
 		return 0
 	}
-	return d.ledger.rules.Unstored(d.memberSet())
+	return d.ledger.rules.Unstored(d.memberSet()) | d.c.self().If(d.stepsAside())
 }
 
 // lostVotes returns the connected voters, this node included, that have lost their vote and are not admitted again yet.

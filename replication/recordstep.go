@@ -33,6 +33,7 @@ type ledger struct {
 	traced         Promise // The promise that the log has last named.
 	tracedLostVote bool    // The log has said that our vote is lost.
 
+	storingSince  int64 // When the last write of our vote began.
 	tieWaitsUntil int64 // Until then a tie-breaker gives this Primary no quorum back: see awaitDisksBesideTieBreaker.
 	blocksUntil   int64 // Until then we may hold up the other Primary: see leaveBlockedPartner.
 	owedSince     int64 // Since then a peer has owed the writes of the other Primary: see dropPeersOwingWrites.
@@ -244,6 +245,7 @@ func (d *Device) stepRecord() {
 		c.markRulesDue()
 	}
 	if vote, due := l.rules.ToStore(c.now); due {
+		l.storingSince = c.now
 		c.out.Votes = append(c.out.Votes, StoreVote{Vol: int(d.vol), Data: vote.Encode()})
 	}
 	d.collectAnswersForReaders()
@@ -290,9 +292,10 @@ func (d *Device) recordTimer() int64 {
 	if !d.takesPart() {
 		return 0
 	}
-	at := d.ledger.rules.NextTimer()
-	if due := d.owedWritesDue(); due != 0 && (at == 0 || due < at) {
-		at = due
+	d.c.wake(d.hangTimer())
+	at := minNonZero(d.ledger.rules.NextTimer(), d.owedWritesDue())
+	if l := &d.ledger; l.rules.Storing() && !l.verdict.minority && !l.rules.Elected() && d.recorded() {
+		at = minNonZero(at, l.storingSince+voteStorePatience)
 	}
 	if at != 0 && at <= d.c.now {
 		d.c.markRulesDue()

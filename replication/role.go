@@ -115,6 +115,9 @@ func (c *Core) knowsDisks() bool {
 // tell us something that decides this for our disk.
 func (p *PeerDevice) undecided() bool {
 	s := p.peerStanding()
+	if p.saysDiskHangs() {
+		return false
+	}
 	return s.Writers&^p.dev.c.cluster.knownPrimaries != 0 || s.Disk == state.Consistent && (s.Is(standing.Vouched) || !p.conn.sendsStandings())
 }
 
@@ -133,7 +136,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 	until := c.now
 	for _, n := range c.connections() {
 		if n != nil && n.usable() {
-			n.ping()
+			n.checkAlive()
 			until = max(until, n.pingDeadline()+1e8)
 		}
 	}
@@ -145,7 +148,7 @@ func (c *Core) promoteLater(m *promotion) bool {
 }
 
 func (p *PeerDevice) askPromotion(m *promotion) {
-	p.conn.ping()
+	p.conn.checkAlive()
 	p.dev.c.agree(p.conn, p, twopc.Request{Want: twopc.WantPrimary, Raises: m.raised[p.dev]}, func(rv state.RV) {
 		p.conn.notePromotionAnswer(rv)
 		p.dev.c.promotionAnswer(m, rv)

@@ -136,7 +136,7 @@ func (d *Device) diskOutside(these nodes.Set) (node int, found bool) {
 	return 0, false
 }
 
-func minNonZero(a, b unit.Sector) unit.Sector {
+func minNonZero[T unit.Sector | int64](a, b T) T {
 	if a == 0 || b != 0 && b < a {
 		return b
 	}

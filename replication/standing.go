@@ -229,5 +229,6 @@ func (p *PeerDevice) resyncFlags() standing.ResyncFlags {
 		standing.SinglePass.If(p.givesSinglePass()) |
 		standing.Waits.If(p.needsItsData()) |
 		standing.Rechecks.If(p.dev.place.rechecks) |
-		standing.Unsure.If(p.dev.place.pendingBeforeStamp > 0)
+		standing.Unsure.If(p.dev.place.pendingBeforeStamp > 0) |
+		standing.Hangs.If(p.dev.c.anyDiskHangs())
 }

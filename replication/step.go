@@ -107,6 +107,9 @@ func (c *Core) Ready() *Effects {
 	}
 	for _, d := range c.vols {
 		d.nameGeneration()
+		if d.recorded() {
+			d.watchDisk()
+		}
 	}
 	c.closeEpochs()
 	if !c.putOffPeerAcks() {

@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/twopc"
 	"github.com/urbd/urbd/replication/state"
@@ -98,19 +97,15 @@ func (c *Core) mayCommit(ch *twopc.Change, v twopc.Vote) twopc.Kind {
 		return twopc.No // Our other server has gone since the command was given.
 	case c.allowsPrimaries(ch, v):
 		return twopc.Yes
-	case ch.Link == twopc.Connects && n != nil && !c.rivals(v.Primaries&n.certainPrimaries()).Last():
+	case ch.Link == twopc.Connects && n != nil && c.rivalGivesWay():
 		return twopc.Retry // A No would give the connection up for good.
 	}
 	return twopc.No
 }
 
-// rivalGivesWay reports whether one of two Primaries that meet is going to be demoted without an operator. Their
-// meeting is then no reason to give up a connection (rule 28).
-func (c *Core) rivalGivesWay() bool { return c.rivals(0).OneGivesWay() }
-
-func (c *Core) rivals(certain nodes.Set) cluster.Rivals {
-	return cluster.Rivals{UnderRecord: c.mayBeUnderRecord(), ForceSecondary: c.cfg.Options.ForceSecondary, Certain: certain}
-}
+// rivalGivesWay reports whether it is settled which of two Primaries that meet has to give way. Their meeting is then no
+// reason to give up a connection, because it passes with that node's demotion (rule 28).
+func (c *Core) rivalGivesWay() bool { return c.mayBeUnderRecord() }
 
 // leaveRival ends the connection to a peer that has turned out to be Primary too. The peer may have been promoted
 // while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).
@@ -212,7 +207,7 @@ func (c *Core) sendTransactionMessage(to int, m *twopc.Message) {
 		return
 	}
 	if c.isCluster() {
-		n.ping() // All nodes wait for this peer's vote, so we must find out soon if it is dead.
+		n.checkAlive() // All nodes wait for this peer's vote, so we must find out soon if it is dead.
 	}
 	if n == c.nine.connecting {
 		n.introduce9()
@@ -231,7 +226,7 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 	}
 	for _, o := range c.connections() {
 		if m.Kind == twopc.Prepare && o != nil && o != n && o.role == state.Primary {
-			o.ping() // The initiator may be waiting for this Primary, which may be dead.
+			o.checkAlive() // The initiator may be waiting for this Primary, which may be dead.
 		}
 	}
 	if m.Kind == twopc.Abort && m.Initiator == int(n.peer) {

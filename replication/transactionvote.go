@@ -37,7 +37,7 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 	}
 	w := m.Change.Request()
 	if rival := c.joiningPrimary(); w.Want == twopc.WantPrimary && rival != nil {
-		rival.ping() // If that Primary is dead, we must notice it before the candidate tries again.
+		rival.checkAlive() // If that Primary is dead, we must notice it before the candidate tries again.
 		v.Kind = twopc.No
 		return v
 	}

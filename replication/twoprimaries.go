@@ -245,7 +245,7 @@ func (p *PeerDevice) servesAnother() bool {
 func (d *Device) pingDroppedWriters(dropped nodes.Set) {
 	for p := range d.members() {
 		if dropped&d.place.writers&p.conn.node() != 0 {
-			p.conn.ping()
+			p.conn.checkAlive()
 		}
 	}
 }

@@ -37,8 +37,7 @@ func (s *saga) judgeGivingWay(n *Node) {
 }
 
 // judgeGivenUp fails the life if a node under a record goes StandAlone although no operator or handler asked for it. A
-// refusal for differing sizes is excused. So is any reason under "on-suspended-primary-outdated disconnect", shortly
-// after noteRival has seen a replaced or a second Primary. Lives with garbled packets are not checked.
+// refusal for differing sizes is excused. Lives with garbled packets are not checked.
 func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	if t.Kind != replication.StConn || state.Conn(t.To) != state.StandAlone || !s.promised || s.garble != nil {
 		return
@@ -48,21 +47,8 @@ func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	if isAskedFor || followsPeer || s.mayBeRefusedForSize(t.Why) {
 		return
 	}
-	if s.Conf.Res.ForceSecondary || s.now > s.refusalsExcusedUntil {
-		s.failf("node %d gives up a connection without need: %s\n%s", n.ID, t.Why, s.Dump())
-	}
+	s.failf("node %d gives up a connection without need: %s\n%s", n.ID, t.Why, s.Dump())
 }
 
 // refusalTakes is the longest time from a node's refusal of a connection to the end of that connection.
 const refusalTakes = 10 * Second
-
-// noteRival lets nodes give up connections for the next refusalTakes, if a connection changes its state while more than
-// one node is in use or the only Primary must give way. It excuses nothing under force-secondary.
-func (s *saga) noteRival(t *replication.Transition) {
-	if t.Kind != replication.StConn || !s.promised || s.Conf.Res.ForceSecondary {
-		return
-	}
-	if all := s.inUse(); len(all) > 1 || len(all) == 1 && (all[0].saysReplaced() || s.mustGiveWay(all[0])) {
-		s.refusalsExcusedUntil = s.now + refusalTakes
-	}
-}

@@ -108,7 +108,6 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.aim.note(n)
 	n.releaseKeeper(t)
 	s.noteApart(n)
-	s.noteRival(t)
 	s.noteUnequalSizes(t)
 	s.judgeGivenUp(n, t)
 	s.judgeDifferencesAfter(n, t)
@@ -135,7 +134,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case s.garble != nil: // Garbled packets are meant to break connections.
 	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // A successful retry would hide the defect.
-	case t.Kind == replication.StConn && s.promised && s.Conf.Res.ForceSecondary && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
+	case t.Kind == replication.StConn && s.promised && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
 	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") &&
 		s.isPromised(n.volume(uint16(t.Vol))):

@@ -43,8 +43,6 @@ type saga struct {
 	// firstVolumePromised says that volume 0 keeps its record, although another volume has none.
 	firstVolumePromised bool
 
-	// refusalsExcusedUntil is the time until which a connection may end because a replaced Primary was in its way.
-	refusalsExcusedUntil int64
 	// sizesExcusedUntil is the time until which a connection may end because the sizes differed.
 	sizesExcusedUntil int64
 
@@ -52,6 +50,7 @@ type saga struct {
 
 	comparesDisks bool  // Invariants 1 and 2 are checked during the life. Stories that damage a disk leave this off.
 	hasRaces      bool  // The life consists of races in place of chapters.
+	isSick        bool  // The life consists of sick chapters.
 	hasStalls     bool  // Single streams of connections are held up.
 	stalledUntil  int64 // The last of those stalls ends at this time.
 }
@@ -138,6 +137,8 @@ func (s *saga) live() {
 	part, parts := s.chapter, sagaChapters
 	if s.hasRaces {
 		part, parts = s.race, racesPerLife
+	} else if s.isSick {
+		part = s.sickChapter
 	}
 	for range parts {
 		part()
@@ -187,7 +188,7 @@ func drawSize(seed uint64) (dice *Rand, nodes int) {
 func newSaga(o Options) *saga {
 	seed := o.Seed
 	dice, n := drawSize(seed)
-	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races, hasRaces: o.Races, hasStalls: o.Stalls, comparesDisks: true}
+	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races || o.Sick, hasRaces: o.Races, isSick: o.Sick, hasStalls: o.Stalls, comparesDisks: true}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
 	if n == 3 && dice.Chance(0.1) {
@@ -227,6 +228,9 @@ func newSaga(o Options) *saga {
 	if o.Races {
 		s.equipForRaces(&conf)
 	}
+	if o.Sick {
+		equipForSickness(&conf)
+	}
 	if o.V08 {
 		conf.MD, conf.Slots, s.preset = md.V08, 1, 0
 		if n == 2 {
@@ -234,7 +238,7 @@ func newSaga(o Options) *saga {
 		}
 	}
 	s.inhabit(seed, n, conf)
-	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far && !o.Races {
+	if dice.Chance(0.15) && !s.mayMigrateUnderRecord() && !o.Far && !o.Races && !o.Sick {
 		s.withoutRecords()
 	}
 	if o.Kernels {

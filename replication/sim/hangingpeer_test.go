@@ -10,7 +10,6 @@ import (
 // The disk of node b hangs while requests need it. Whatever they wait for, they wait for timeout times
 // ko-count once. Nodes connect again at once here, as real ones do.
 func TestHangingPeerIsDroppedInTime(t *testing.T) {
-	const hangsFor = 100 * Second
 	write := func(s *stage) { s.write(nA, 1, 1) }
 	resync := func(source, target int) func(*stage) {
 		return func(s *stage) {

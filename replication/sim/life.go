@@ -45,6 +45,9 @@ type Options struct {
 
 	// Races gives a cluster with a record only short troubles, which fall between the arrivals of a write on its disks.
 	Races bool
+
+	// Sick gives a cluster with a record only faults that stay, and asks the healthy nodes for progress meanwhile.
+	Sick bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
 	// An aimed life with calm has no promoters after its faults, and never fills the history of generations. Older

@@ -355,7 +355,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StPeerDisk: "peer-disk", replication.StRepl: "repl", replication.StSuspended: "susp",
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
 	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
-	replication.StWritesLost: "writes-lost", replication.StSetBack: "set-back",
+	replication.StWritesLost: "writes-lost", replication.StSetBack: "set-back", replication.StDiskHangs: "disk-hangs",
 }
 
 // Command gives a command to the core.

@@ -154,7 +154,8 @@ func TestExcuseEndsWithAYesToAConnection(t *testing.T) {
 	}, majority)
 }
 
-// A node whose disk hangs can't store that it is Outdated. The disconnect is refused, and changes nothing.
+// A node whose disk hangs can't store that it is Outdated. The disconnect is refused, and changes nothing. The
+// time-outs are chosen, or the Primary would drop that node.
 func TestLeavingWithADiskThatHangs(t *testing.T) {
 	for _, ends := range [][2]int{{nA, nB}, {nB, nA}} {
 		play(t, 3, func(s *stage) {
@@ -168,7 +169,7 @@ func TestLeavingWithADiskThatHangs(t *testing.T) {
 			s.kill(nB)
 			s.start(nB)
 			s.are(state.UpToDate, nB)
-		}, majority)
+		}, majority, chosenTimeouts)
 	}
 }
 
@@ -194,7 +195,8 @@ func TestOldClientRaisesNoExcusedDisk(t *testing.T) {
 		s.cut(nD, nA, nB, nC)
 		s.primary(nA)
 		s.leave(nA, nB, nC)
-		s.heal(nD, nB, nC)
+		s.link(nD, nB).Heal()
+		s.link(nD, nC).Heal()
 		op := s.hangs(nD)
 		s.write(nA, 1, 1)
 		s.do(nD, deposing)

@@ -141,7 +141,7 @@ func TestWriteToNewSpaceWaitsUntilTheSizeIsStored(t *testing.T) {
 		s.start(nC)
 		s.are(state.UpToDate, nB)
 		s.hasSizeOn(nB, 2*allSectors)
-	}, roomy, majority, clients(nC), volatile)
+	}, roomy, majority, clients(nC), volatile, chosenTimeouts)
 }
 
 // C's new disk has not stored its first generation yet, but it is no longer one that may skip its resync.

@@ -45,6 +45,9 @@ func suspending(s *stage) {
 	s.Conf.Res.Quorum.Suspend, s.Conf.Res.OnNoData = true, replication.OnDSuspendIO
 }
 
+// chosenTimeouts has the nodes wait for a silent peer or a hung disk as long as DRBD would.
+func chosenTimeouts(s *stage) { s.Conf.Net.PingInt = 9 }
+
 // slowly has a resync take a second for 50 blocks.
 func slowly(s *stage) {
 	s.Conf.PeerDev.ResyncRate, s.Conf.PeerDev.CPlanAhead, s.Conf.Disk.RSDiscardGran = 200, 0, unit.BlockSize

@@ -27,7 +27,7 @@ func (s *stage) stallOfAWrite() int64 {
 	s.primary(nA)
 	s.write(nA, 0, 1)
 	s.vanish(nB)
-	return s.takes(func() { s.ends(s.submit(nA, replication.OpWrite, 1), 0) })
+	return s.timeOf(nA, replication.OpWrite)
 }
 
 var layoutsOfThree = []setup{clients(), clients(nC)}
@@ -68,7 +68,7 @@ func TestChosenTimeoutsHold(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		took := s.stallOfAWrite()
 		s.expect(took > 8*Second, "the write took %d ms, although ping-int is 9", took/1e6)
-	}, majority, func(s *stage) { s.Conf.Net.PingInt = 9 })
+	}, majority, chosenTimeouts)
 }
 
 // A peer that stands still is waited for if it answers within a second, or if there is no quorum without it.

@@ -246,7 +246,7 @@ func TestRestartedTargetGivesAReplacedPrimaryNoQuorum(t *testing.T) {
 			s.Nodes[nB].Kill(true)
 			s.Nodes[nC].Kill(true)
 			s.start(nB)
-			s.heal(nA, nB)
+			s.link(nA, nB).Heal()
 			s.Run(30 * Second)
 			s.expect(!op.Done, "the replaced Primary has answered a write")
 			s.do(nA, deposing)

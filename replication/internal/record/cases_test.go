@@ -77,6 +77,10 @@ var searches = []search{
 	{name: "3: a drops both peers", disks: three,
 		begin:  story(alone + "; a wants to drop its peers"),
 		bounds: budget{promotions: 1, writes: 1}, needs: []rule{ruleOneVoter}},
+	{name: "2+1: the client drops the disk for which nobody stands in", disks: twoAndOne, primary: 2,
+		begin: story("c wants to drop the voter b; c wants to drop the voter a; c stores its vote; c reports to a; a stores its vote; a reports to c; " +
+			"c stores its vote; c asks for a lease; a loses c; b loses c"),
+		bounds: budget{promotions: 1, reads: 1}, needs: []rule{ruleStandIn}},
 
 	{name: "3: the second Primary has heard of a record that is lost", disks: three,
 		begin: story(bothAB3 + "; c loses b; b notices that c has gone; b draws a generation; b reports to a; a reports to b; " +
@@ -119,6 +123,8 @@ var searches = []search{
 		bounds: budget{promotions: 1, writes: 1, joins: 1}},
 	{large: true, name: "2+1: the client is Primary", disks: twoAndOne, primary: 2, begin: story("c loses a; a notices that c has gone; settle abc"),
 		bounds: budget{promotions: 1, writes: 1, losses: 1}},
+	{large: true, name: "2+1: a disk is dropped, and a power loss", disks: twoAndOne, begin: story(cutBC + "; a wants to drop the voter b"),
+		bounds: budget{promotions: 1, losses: 1, crashes: 1}},
 	{large: true, name: "3: competing promotions", disks: three, begin: story(alone), bounds: budget{promotions: 2, writes: 1}},
 	{large: true, name: "3: a power loss at any time", disks: three, begin: story(cutAB), bounds: budget{promotions: 1, writes: 1, crashes: 1}},
 	{large: true, name: "3: a vote is lost at any time", disks: three, begin: story(cutAB + "; " + cutBC),

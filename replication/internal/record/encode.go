@@ -69,9 +69,7 @@ func (r *Record) code(c *coder) {
 	c.u64(&r.Gen)
 	c.u64(&r.Next)
 	c.u64((*uint64)(&r.Voters))
-	for i := range r.Identities {
-		c.u32((*uint32)(&r.Identities[i]))
-	}
+	r.codeIdentities(c)
 }
 
 func (p *Position) code(c *coder) {
@@ -219,12 +217,14 @@ func DecodeVote(b []byte) (Vote, error) {
 
 // check finds what no owner ever proposes.
 func (r *Record) check() error {
-	switch {
+	switch s := &r.StandIn; {
 	case *r == Record{}:
 	case !r.Exists() || r.Term == 0 || r.Gen == 0:
 		return errors.New("its record lacks a lineage, a term or a generation")
 	case r.Voters == 0 || r.Voters>>maxNodes != 0 || r.Primary > Nobody:
 		return fmt.Errorf("its record has the voters %b and the Primary %d", r.Voters, r.Primary)
+	case s.exists() && (count(r.Voters) != 2 || s.Node >= maxNodes || s.For >= maxNodes || r.Voters.Has(int(s.Node)) || !r.Voters.Has(int(s.For))):
+		return fmt.Errorf("its record has the voters %b, and node %d stands in for node %d", r.Voters, s.Node, s.For)
 	case r.Pairing > Apart || r.Second >= maxNodes || r.Pairing != Alone && (r.Second == r.Primary || r.Primary == Nobody):
 		return fmt.Errorf("its record has the Primary %d, and the second Primary %d in the state %d", r.Primary, r.Second, r.Pairing)
 	}

@@ -99,6 +99,7 @@ const (
 	ruleConsent       rule = 33
 
 	ruleOldVote rule = 37
+	ruleStandIn rule = 39
 )
 
 func (n *Node) obeys(r rule) bool { return n.without != r }
@@ -171,7 +172,7 @@ func (n *Node) dropLineage() {
 
 // setNewest takes another record for the highest one.
 func (n *Node) setNewest(r *Record) {
-	if r.Voters != n.newest.Voters {
+	if r.Voters != n.newest.Voters || r.StandIn != n.newest.StandIn {
 		n.dropLease() // A lease must come from the voters of the newest record (rule 11).
 	}
 	n.newest, n.pair.agree, n.pair.theirs = *r, 0, Consent{}
@@ -195,7 +196,9 @@ func (n *Node) votesIn(r *Record, set nodes.Set) (votes nodes.Set) {
 }
 
 // carry reports whether the given nodes are a majority of a record's voters.
-func (n *Node) carry(r *Record, set nodes.Set) bool { return IsMajority(n.votesIn(r, set), r.Voters) }
+func (n *Node) carry(r *Record, set nodes.Set) bool {
+	return IsMajority(n.votesIn(r, set)|n.standsIn(r, set), r.Voters)
+}
 
 // working returns this node and the given peers, without those whose vote cannot be relied on.
 func (n *Node) working(members nodes.Set) nodes.Set {

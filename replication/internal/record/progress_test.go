@@ -76,6 +76,19 @@ func (w world) checkProgress() {
 	}
 }
 
+// checkTwoDisks fails if a node knows a record in which two disks that have their votes would be no majority without
+// their tie-breaker (promise 5).
+func (w *world) checkTwoDisks(n *Node) {
+	if w.disks != twoAndOne || w.diskLostVote || w.clientDropsAll || w.admin != (admin{}) || n.without != 0 || !n.InForce() {
+		return
+	}
+	judge := Node{self: 0, vote: w.nodes[0].rules.vote}
+	judge.peers.identities[1] = w.nodes[1].rules.vote.Identity
+	if !judge.carry(n.Newest(), twoAndOne) {
+		panic(violation("two disks with their votes are no majority"))
+	}
+}
+
 func TestTwoPrimariesDoNotGetStuck(t *testing.T) {
 	for name, steps := range map[string]string{
 		"rule 8: a voter meets the owner of its promise as the second Primary": "the daemon of a is replaced; b notices that a has gone; " +

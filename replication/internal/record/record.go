@@ -62,6 +62,7 @@ type Record struct {
 
 	Voters     nodes.Set
 	Identities [maxNodes]Identity // They are 0 for nodes that are no voters.
+	StandIn    StandIn
 
 	Pairing Pairing
 	Second  uint8 // The second Primary. It is 0 if Pairing is Alone.
@@ -78,6 +79,9 @@ func (r *Record) String() string {
 		return "no record"
 	}
 	text := fmt.Sprintf("record %v/%d primary %d gen %04X next %04X voters %b", r.Term, r.Number, r.Primary, r.Gen>>48, r.Next>>48, r.Voters)
+	if s := &r.StandIn; s.exists() {
+		text += fmt.Sprintf(" %d for %d", s.Node, s.For)
+	}
 	switch r.Pairing {
 	case Together:
 		text += fmt.Sprintf(" beside %d", r.Second)

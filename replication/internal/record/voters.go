@@ -54,6 +54,9 @@ func (n *Node) voterToChange(f *Facts) (node int, due bool) {
 	} {
 		for ; set != 0; set &= set - 1 {
 			changed := nodes.Of(lowest(set))
+			if !n.mayFollowStandIn(lowest(set)) && present != voters {
+				continue
+			}
 			if after := voters ^ changed; IsMajority(present|changed&^voters, after) && !n.costsPartnerItsMajority(after, f.Members) {
 				return lowest(set), true
 			}
@@ -67,13 +70,16 @@ func (n *Node) changeVoters(r *Record, f *Facts) bool {
 	node, due := n.voterToChange(f)
 	switch {
 	case !n.obeys(ruleOneVoter) && r.Voters&f.Spare != 0:
-		r.Voters &^= f.Spare
+		r.Voters, r.StandIn = r.Voters&^f.Spare, StandIn{}
 	case !due:
 		return false
+	case !n.mayFollowStandIn(node):
+		r.StandIn = StandIn{}
 	case r.Voters.Has(node):
-		r.Voters, r.Identities[node] = r.Voters&^nodes.Of(node), 0
+		r.Voters, r.Identities[node], r.StandIn = r.Voters&^nodes.Of(node), 0, n.standInAfter(node, f)
 	case node == n.self || n.owner.promised.Has(node): // Its identity is on stable storage.
 		n.enrol(r, nodes.Of(node))
+		r.StandIn = n.standInAfter(node, f)
 	default:
 		return false
 	}

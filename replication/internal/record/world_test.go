@@ -72,6 +72,9 @@ type world struct {
 	parted   nodes.Set // The Primary that the other of two has gone on without.
 	disks    nodes.Set
 	admin    admin
+
+	// Two disks need not be a majority after these. The core never drops all disks, but the rules have to be safe then too.
+	diskLostVote, clientDropsAll bool
 }
 
 // step is one thing that happens, for the story.
@@ -142,6 +145,7 @@ func (w *world) settle(i int) {
 	if vote, due := m.rules.ToStore(0); due {
 		m.next = *vote
 	}
+	w.checkTwoDisks(&m.rules)
 	w.noteParting(i)
 	w.noteNewLineage(i)
 }
@@ -322,7 +326,7 @@ func (w *world) nodeSteps(i int, try func(step, func(*world))) {
 	do(left.resumes > 0 && m.wish == Stay, "the daemon of %c is replaced", func(w *world) { w.left.resumes--; w.restart(i, true) })
 	do(left.lostVotes > 0, "%c loses its vote", func(w *world) {
 		w.left.lostVotes--
-		w.nodes[i].stored = Vote{}
+		w.nodes[i].stored, w.diskLostVote = Vote{}, w.diskLostVote || w.disks.Has(i)
 		w.restart(i, false)
 	})
 	for j := range size {
@@ -409,6 +413,7 @@ func (w *world) followerSteps(i, j int, try func(step, func(*world))) {
 	do(i != j && w.left.leaves > 0 && !m.spare.Has(j), "%c wants to drop the voter %c", func(w *world, m *machine) {
 		w.left.leaves--
 		m.spare |= nodes.Of(j)
+		w.clientDropsAll = w.clientDropsAll || m.spare&w.disks == w.disks
 	})
 }
 

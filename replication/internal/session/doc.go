@@ -13,7 +13,8 @@
 //     It still says whether the end was agreed on.
 //  2. Pings are answered in order, and never more often than they were sent. A waiter runs once, after the answer to a
 //     ping that was sent after it began to wait.
-//  3. A further ping never puts off the time-out of an unanswered one. Any packet on the control stream ends it.
+//  3. A further ping never puts off the time-out of an unanswered one. Any packet on the control stream ends it, and
+//     only Reprieve starts it anew.
 //  4. Each epoch that had writes is closed by one barrier, before any packet of a later epoch. An epoch without writes
 //     gets none.
 //

@@ -55,6 +55,9 @@ func (s *Session) LastData() int64 { return s.pings.lastData }
 
 func (s *Session) silentSince() int64 { return max(s.pings.lastControl, s.pings.lastData) }
 
+// HasHeardSince reports whether a packet has come at that time or later.
+func (s *Session) HasHeardSince(t int64) bool { return s.silentSince() >= t }
+
 // Pinged notes a ping of the peer, which leads from now on.
 func (s *Session) Pinged() { s.pings.follows = true }
 
@@ -146,14 +149,17 @@ func (s *Session) AnswerDue(pace Pace, isVigilant bool) int64 {
 }
 
 // Deadline returns when a silent peer is dropped that was sent a ping at the given time. A packet on the data stream also
-// counts as a sign of life. A vigilant node pings early, and so waits for a silence of SilenceOfDeadPeer at least.
+// counts as a sign of life. A vigilant node pings early, and waits long enough for TCP to repeat the ping, or the peer's
+// next packet.
 func (s *Session) Deadline(sent int64, pace Pace, isVigilant bool) int64 {
 	last := s.silentSince()
-	end := max(sent, last) + pace.Timeout
-	if isVigilant {
-		return max(end, last+SilenceOfDeadPeer)
+	switch {
+	case !isVigilant:
+		return max(sent, last) + pace.Timeout
+	case s.watch.doubtedSince == last:
+		return max(sent+pace.Timeout, last+SilenceOfDeadPeer)
 	}
-	return end
+	return max(sent-silenceOfAwaitedPeer, last) + SilenceOfDeadPeer
 }
 
 // PingDue returns when this end pings an idle peer. It is a little later than ping-int unless this end leads, so that a

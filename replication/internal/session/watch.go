@@ -1,29 +1,27 @@
 package session
 
-// This file watches a peer that somebody waits for. It finds a dead one in a second and a half, where DRBD's default
+// This file watches a peer that somebody waits for. It finds a dead one in less than two seconds, where DRBD's default
 // time-outs take ten seconds. A peer whose disk is slow still answers pings, and is dropped only by timeout and ko-count.
 
 // These times are in nanoseconds.
 const (
-	// A peer that a request waits for is pinged after this much silence.
+	// A peer that a request waits for, or a Primary that is in use, is pinged after this much silence.
 	silenceOfAwaitedPeer = 250e6
-
-	// A Primary that is in use is pinged after this much silence.
-	silenceOfActivePrimary = 500e6
 
 	// A Primary counts as in use for so long after it has sent data or asked for a lease.
 	primaryStaysActive = 10e9
 
-	// SilenceOfDeadPeer is how long a peer is silent at least before a vigilant node drops it. That leaves it a second or
-	// more to answer.
-	SilenceOfDeadPeer = 1500e6
+	// SilenceOfDeadPeer is how long a peer is silent at least before a vigilant node drops it. TCP repeats a packet after
+	// about 0.2, 0.6 and 1.4 seconds, and later on a link with queues. The third time ends an outage of one second.
+	SilenceOfDeadPeer = 1800e6
 )
 
 type watch struct {
 	progressAt int64 // Since when the oldest request that waits for the peer may have waited.
 
 	leaseAskedAt int64 // When the peer last asked for a lease, which it does while applications read.
-	sparedSince  int64 // The start of the last silence in which the peer was indispensable, and so got no early ping.
+	sparedSince  int64 // The start of the last silence in which quorum needed the peer at its early deadline.
+	doubtedSince int64 // The start of the last silence in which Doubt was called.
 	peerLeaves   bool
 
 	conflictAt    int64 // When the peer reported a conflict in an epoch that it has not yet reported as stable, or 0.
@@ -53,16 +51,24 @@ func (s *Session) SuspicionDue(now int64, isAwaited, isPrimary bool) int64 {
 	case isAwaited:
 		return max(s.silentSince(), s.watch.progressAt) + silenceOfAwaitedPeer
 	case isPrimary && now < max(s.pings.lastData, s.watch.leaseAskedAt)+primaryStaysActive:
-		return s.silentSince() + silenceOfActivePrimary
+		return s.silentSince() + silenceOfAwaitedPeer
 	}
 	return 0
 }
 
-// Spare notes that quorum needs the peer, so nothing would be gained by an early ping. That holds until its next packet.
+// Doubt notes that a transaction waits for the peer, often because another node has lost it. A peer that has been silent for
+// long then gets only ping-timeout for its answer, or each node in turn would wait the whole time. That holds until its next
+// packet.
+func (s *Session) Doubt() { s.watch.doubtedSince = s.silentSince() }
+
+// Spare notes that the peer stays beyond its early deadline, because quorum needs it. That holds until its next packet.
 func (s *Session) Spare() { s.watch.sparedSince = s.silentSince() }
 
 // IsSpared reports whether Spare was called during the peer's present silence.
 func (s *Session) IsSpared() bool { return s.watch.sparedSince == s.silentSince() }
+
+// Reprieve gives a spared peer its time anew, because quorum no longer needs it.
+func (s *Session) Reprieve(now int64) { s.watch.sparedSince, s.pings.oldestAt = 0, now }
 
 // ConflictReported notes that the peer has refused a write of the given epoch in favour of its own. DRBD 8.4 may forget to
 // report such an epoch as stable, so the first such epoch gets a time-out.

@@ -36,7 +36,7 @@ func Decode(b []byte) (s Standing, err error) {
 var flagNames = [...]string{"primary", "leads", "follows", "direct", "vouched", "firm", "feeds", "dirty", "declines", "turns", "lone", "patient", "returns", "flushes",
 	"settled", "relays"}
 
-var resyncFlagNames = [...]string{"knows-flags", "makes-do", "single-pass", "waits", "rechecks", "unsure"}
+var resyncFlagNames = [...]string{"knows-flags", "makes-do", "single-pass", "waits", "rechecks", "unsure", "hangs"}
 
 // String formats the standing for traces.
 func (s Standing) String() string {

@@ -89,6 +89,7 @@ const (
 	// The sender does not know yet which other nodes have some writes that came before its stamp. Sure cannot
 	// say that, because the positions of the stamp may begin after those writes.
 	Unsure
+	Hangs // A disk of the sender, of any volume, has work, and has completed nothing for some seconds.
 )
 
 // If returns f if on is true, and no flags otherwise.

@@ -14,9 +14,10 @@ import (
 const (
 	livesDigest   = "f87fe8b0f5d44748"
 	lives9Digest  = "19376af880fb129c"
-	clusterDigest = "96aff8bc7a71f26f"
-	aimedDigest   = "9d44e1c89c2a1be0"
-	v08Digest     = "1c25a3b13a59e642"
+	clusterDigest = "334a7a917ec96661"
+	aimedDigest   = "486bd44fbcb585b2"
+	v08Digest     = "c4174ceb6ca7929a"
+	sickDigest    = "bfa5be04df4a5e03"
 	kernelsDigest = "ed0c2002f5b1de9a"
 )
 
@@ -28,6 +29,7 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of clusters", "-cluster -seeds 300", clusterDigest},
 	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4 -seeds 60", aimedDigest},
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
+	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
 	{"sim of clusters of kernels", "-cluster -kernels -nodes 2-4 -from 29 -seeds 19", kernelsDigest},
 }
 
