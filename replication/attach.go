@@ -372,7 +372,8 @@ func (d *Device) attachedInCluster() {
 	d.crashed, d.place.knownCurrent, d.negPeer = d.store.Flags()&md.CrashedPrimary != 0, true, state.DUnknown
 	for _, p := range d.peerDevices() {
 		if p != nil {
-			p.dirtyInSameGeneration = written && p.gen().Bitmap == 0
+			// Bits without a bitmap UUID may be those of a Primary that lost its quorum, and so began no generation.
+			p.dirtyInSameGeneration = (written || p.weight() > 0) && p.gen().Bitmap == 0
 			p.excused = !p.established() && (p.excused || d.store.Excuses(int(p.conn.peer)))
 			d.place.knownCurrent = d.place.knownCurrent && (p.excused || p.client() || p.conn.net.Fencing == FPDontCare)
 		}

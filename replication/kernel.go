@@ -55,7 +55,9 @@ func (p *PeerDevice) hearKernel(u *wire.UUIDs110) {
 	d, w := p.dev, p.exchange()
 	says := kernelpeer.Announcement{Flags: u.Flags, NodeMask: nodes.Set(u.NodeMask)}
 	w.heard.Writers = says.Writers()
-	if says.NamesShown() || w.heard.Shown == 0 {
+	// A Primary that attaches a disk names that disk's generation, which its applications need not see.
+	attaches := p.established() && p.conn.role == state.Primary && w.claimedDisk < state.Inconsistent && !says.BeginsGeneration()
+	if says.NamesShown() && !attaches || w.heard.Shown == 0 {
 		p.kernelShows(u.Current, says.BeginsGeneration(), says.NodeMask)
 	}
 	if !p.established() || !d.attached() {
@@ -206,6 +208,10 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	kernelpeer.Sender{Stable: d.stable(), Writers: d.place.writers, Weak: d.weak(),
 		BitsCount: willCompare && p.dirtyInSameGeneration && p.weight() > 0,
 		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
+	if d.c.resuming && !p.established() && p.conn.decidesResyncsItself() {
+		// We compare as Primary, but our first P_STATE says Secondary. This flag leads the kernel to our result.
+		u.Flags = u.Flags&^wire.UUIDFlagReconnect | wire.UUIDFlagPrimaryLostQuorum
+	}
 }
 
 // awaitsKernel reports whether a kernel peer is about to resync our disk.

@@ -14,11 +14,11 @@ import (
 const (
 	livesDigest   = "f87fe8b0f5d44748"
 	lives9Digest  = "19376af880fb129c"
-	clusterDigest = "334a7a917ec96661"
-	aimedDigest   = "486bd44fbcb585b2"
-	v08Digest     = "c4174ceb6ca7929a"
-	sickDigest    = "bfa5be04df4a5e03"
-	kernelsDigest = "ed0c2002f5b1de9a"
+	clusterDigest = "4377d4cb78aeb4d0"
+	aimedDigest   = "1364e25e1bfe9aa9"
+	v08Digest     = "09525fc0dfaca73f"
+	sickDigest    = "101ec1c31e694b02"
+	kernelsDigest = "89f0a934d38f6c14"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
