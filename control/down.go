@@ -68,7 +68,7 @@ func (q *request) downSteps() []downStep {
 		}
 	}
 	for _, d := range res.Devices {
-		steps = append(steps, downStep{failed: "failed to delete volume", do: func() Result { return b.DelMinor(ctx, d.Minor) }})
+		steps = append(steps, downStep{failed: "failed to delete volume", do: func() Result { return b.DelMinor(purpose.Down(ctx), d.Minor) }})
 	}
 	for _, c := range res.Connections {
 		steps = append(steps, downStep{failed: "failed to delete connection", do: func() Result { return b.DelPeer(ctx, Peer{res.Name, c.PeerNodeID}) }})

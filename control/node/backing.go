@@ -27,9 +27,13 @@ type backing struct{ *bind.Backing }
 func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
+		leftBehind := r.barComeback(v, false)
 		res := r.attach(v, &c)
 		if isBusy(res) && r.awaitHungBackings(ctx, v) {
 			res = r.attach(v, &c)
+		}
+		if !res.Succeeded() {
+			r.restoreComeback(v, leftBehind)
 		}
 		res = r.commitIfSucceeded(res)
 		if res.Succeeded() && r.isServing() {
@@ -42,19 +46,54 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 
 // attach opens a backing device and hands it to the core.
 func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
+	p := r.placeOf(c)
+	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
+	o := r.openDisk(v, c, p)
+	return r.attachOpened(r.life, v, o)
+}
+
+// placeOf returns where a disk and its meta data are.
+func (r *resource) placeOf(c *control.DiskConf) bind.Place {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	p := bind.Place{Data: c.BackingDev, Placement: md.Placement(c.MetaDevIdx), Node: int(r.opts.NodeID)}
 	if c.MetaDevIdx >= 0 || c.MetaDevIdx == genl.MetaFlexExternal {
 		p.Meta = c.MetaDev
 	}
-	p.Find = func(at mdfile.Place, why error) (*mdfile.File, error) { return r.findMeta(v, c, at, why) }
-	var admission *knowndisks.Admission
+	return p
+}
+
+// openedDisk is a backing device that is ready for the core, or the error that has kept it from being opened.
+type openedDisk struct {
+	conf        *control.DiskConf
+	backing     *bind.Backing
+	admission   *knowndisks.Admission
+	err         error
+	isReturning bool // The disk was left behind, and comes back without a command.
+}
+
+// openDisk opens a backing device and reads its meta data. It waits for as long as the device hangs. p.Admit may be nil.
+func (r *resource) openDisk(v *volume, c *control.DiskConf, p bind.Place) *openedDisk {
+	o, first := &openedDisk{conf: c}, p.Admit
 	p.Admit = func(b *bind.Backing) (err error) {
-		admission, err = r.admitDisk(v, c, b)
+		if first != nil {
+			err = first(b)
+		}
+		if err == nil {
+			o.admission, err = r.admitDisk(v, c, b)
+		}
 		return err
 	}
-	b, err := bind.OpenBacking(p, r.diskConf(v.number, c))
+	o.backing, o.err = bind.OpenBacking(p, r.diskConf(v.number, c))
+	return o
+}
+
+// attachOpened hands a disk to the core, or closes it. The caller has the turn. ctx must not be that of a request,
+// because only the core's answer says whether the core has taken the disk.
+func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) control.Result {
+	c, b, admission, err := o.conf, o.backing, o.admission, o.err
 	if flush := (*bind.FlushError)(nil); errors.As(err, &flush) {
-		r.command(r.life, &replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.number)})
+		r.command(ctx, &replication.Command{Kind: replication.CmdFlushFailed, Vol: int(v.number)})
 	}
 	if err != nil {
 		return openFailed(err)
@@ -69,11 +108,12 @@ func (r *resource) attach(v *volume, c *control.DiskConf) control.Result {
 	if admission != nil { // The stamp reaches the disk only if the core takes that disk.
 		b.MD.Super.DeviceUUID, b.Attach.Super.DeviceUUID = admission.Stamp, admission.Stamp
 	}
-	// The attach does not end with the request's context, because only the core's answer says whether the
-	// core has taken the disk.
-	ctx := r.life
 	e := r.currentEngine()
-	if err := e.AttachDisk(ctx, uint16(v.number), b.Disk()); err != nil {
+	attachDisk := e.AttachDisk
+	if o.isReturning {
+		attachDisk = e.AttachReturningDisk
+	}
+	if err := attachDisk(ctx, uint16(v.number), b.Disk()); err != nil {
 		return control.Fail(genl.ErrDiskConfigured, "%v", errors.Join(err, b.Close()))
 	}
 	r.setAttaching(v, c.BackingDev)
@@ -167,6 +207,9 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 	if r.needsLastCopy(ctx, v, p) {
 		return control.Code(genl.SSNoUpToDateDisk)
 	}
+	if r.barComeback(v, true) != nil {
+		r.commitChange()
+	}
 	// The volume is marked as a client before its disk goes, so that no event reports the disk as faulty.
 	becomesClient := p.IntentionalDiskless && r.setClient(v, true)
 	res := r.command(ctx, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: p.Force, Client: p.IntentionalDiskless})
@@ -175,6 +218,9 @@ func (r *resource) detach(ctx context.Context, v *volume, p genl.DetachParms) co
 		r.closeDetachedBacking(ctx, v)
 	case becomesClient && res.Code != genl.ErrIntr: // The core goes on with an interrupted detach.
 		r.setClient(v, false)
+	}
+	if !res.Succeeded() && res.Code != genl.ErrIntr {
+		r.unbarComeback(v)
 	}
 	return r.commitIfSucceeded(res)
 }
@@ -189,15 +235,23 @@ func (r *resource) closeDetachedBacking(ctx context.Context, v *volume) {
 	if err != nil || !diskless(s, v.number) {
 		return // If the engine has died, its replacement closes all its disks.
 	}
+	wasLeftBehind, err := e.DiskWasLeftBehind(ctx, uint16(v.number))
 	r.mu.Lock()
 	b := v.backing
-	if b.Backing == nil || r.engine != e {
+	if err != nil || b.Backing == nil || r.engine != e {
 		r.mu.Unlock()
 		return
+	}
+	comesBack := wasLeftBehind && !v.comeback.isBarred
+	if comesBack {
+		v.comeback.noteHang(v.disk, sinceBoot())
 	}
 	v.backing, v.disk = backing{}, nil
 	r.mu.Unlock()
 	r.releaseBacking(ctx, e, v, b.Backing)
+	if comesBack {
+		r.startComeback(v)
+	}
 	for _, d := range s.Devices {
 		if d.Vol == int(v.number) {
 			r.rememberSize(v, d.Size)
@@ -244,10 +298,7 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 func (r *resource) closeHungBacking(e *engine.Engine, v *volume, b *bind.Backing, hangs *engine.Hanging, detached chan<- struct{}) {
 	log := r.log.With().Uint32("volume", v.number).Str("device", b.Data.Path()).Logger()
 	log.Warn().Msg("the backing device hangs: it stays open until the I/O that it has has ended. Another one can be attached")
-	closed := make(chan struct{})
-	r.mu.Lock()
-	v.hungBackings = append(v.hungBackings, closed)
-	r.mu.Unlock()
+	defer r.listAsHung(v)()
 	r.removeMinorFile(v)
 	close(detached)
 	select {
@@ -256,20 +307,35 @@ func (r *resource) closeHungBacking(e *engine.Engine, v *volume, b *bind.Backing
 	case <-e.Dead():
 	}
 	r.closeBacking(v, b)
+}
+
+// listAsHung notes that a volume has a disk open which it does not use. The caller calls isClosed when that is over.
+func (r *resource) listAsHung(v *volume) (isClosed func()) {
+	closed := make(chan struct{})
 	r.mu.Lock()
-	v.hungBackings = slices.DeleteFunc(v.hungBackings, func(c <-chan struct{}) bool { return c == closed })
-	r.mu.Unlock()
-	close(closed)
+	defer r.mu.Unlock()
+	v.hungBackings = append(v.hungBackings, closed)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		v.hungBackings = slices.DeleteFunc(v.hungBackings, func(c <-chan struct{}) bool { return c == closed })
+		close(closed)
+	}
 }
 
 // awaitHungBackings waits a moment for the disks of a volume that were given up. It returns true if there
 // were such disks and all of them are closed now.
 func (r *resource) awaitHungBackings(ctx context.Context, v *volume) bool {
+	ctx, cancel := context.WithTimeout(ctx, releasePatience)
+	defer cancel()
+	return r.awaitHungBackingsUntil(ctx, v)
+}
+
+// awaitHungBackingsUntil is awaitHungBackings without a limit of its own.
+func (r *resource) awaitHungBackingsUntil(ctx context.Context, v *volume) bool {
 	r.mu.Lock()
 	hung := slices.Clone(v.hungBackings)
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, releasePatience)
-	defer cancel()
 	for _, closed := range hung {
 		select {
 		case <-closed:

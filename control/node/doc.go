@@ -32,7 +32,7 @@
 // Begin with node.go, resource.go and engine.go. The other files are grouped by subject:
 //
 //	volumes and disks   volume.go, backing.go, disksize.go, knowndisks.go, lastknown.go,
-//	                    logsize.go, resize.go, votes.go, votefolder.go, voteprobe.go
+//	                    comeback.go, logsize.go, resize.go, votes.go, votefolder.go, voteprobe.go
 //	devices             device.go, shape.go, reconcile.go, udev.go, driver.go, sockets.go
 //	users of devices    users.go, claim.go, seal.go, consent.go, suspend.go
 //	roles               role.go, autopromote.go, autodemote.go, forceddemotion.go, refusedio.go,

@@ -19,7 +19,8 @@ func (r *resource) record() journal.Record {
 	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(),
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary}
 	for _, v := range r.volumes {
-		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed}
+		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
+			LeftBehind: v.comeback.disk, Hangs: v.comeback.hangs, HungAt: v.comeback.hungAt}
 		if v.dev != nil {
 			x.Shape, x.Dropped = journal.Shape(v.dev.shape), r.isJournalledAsDropped(v)
 		}
@@ -46,7 +47,8 @@ func (r *resource) load(k journal.Record) {
 	r.opts, r.role, r.suspended = k.Opts, recordedRole(&k), k.Suspend
 	r.predecessorKeptNoVotes = !k.Votes
 	for _, v := range k.Volumes {
-		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed}
+		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed,
+			comeback: comeback{disk: v.LeftBehind, hangs: v.Hangs, hungAt: v.HungAt}}
 		if v.Tag != 0 {
 			nv.dev = &blockDevice{id: int(v.Minor), shape: shape(v.Shape), dropped: v.Dropped}
 		}
@@ -104,9 +106,13 @@ func (r *resource) journalExposed(s *replication.Status) {
 		}
 	}
 	r.mu.Unlock()
-	if !changed {
-		return
+	if changed {
+		r.journalWithoutTurn()
 	}
+}
+
+// journalWithoutTurn writes the record of the resource, unless the resource is being stopped.
+func (r *resource) journalWithoutTurn() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
 	if r.life.Err() != nil { // The resource is gone, and removeRecord may have removed its file already.

@@ -164,12 +164,14 @@ func (r *resource) keptCache(v *volume) bool {
 // diskPatience is how long the last I/O of a dead daemon may keep a backing device busy.
 const diskPatience = 5 * time.Second
 
-// reattach attaches the backing device again. If that fails, the volume goes on Diskless.
+// reattach attaches the backing device again. If that fails, the volume goes on Diskless. A disk that still has
+// requests of the previous daemon is treated like one that was left behind, where the core could have left it behind.
 func (r *resource) reattach(ctx context.Context, v *volume) {
 	r.mu.Lock()
 	conf := v.disk
 	r.mu.Unlock()
 	if conf == nil {
+		r.startComeback(v)
 		return
 	}
 	end := time.Now().Add(diskPatience)
@@ -184,6 +186,12 @@ func (r *resource) reattach(ctx context.Context, v *volume) {
 			r.mu.Lock()
 			v.disk = nil
 			r.mu.Unlock()
+			if isBusy(res) && conf.DiskTimeout == 0 && r.hasStoredVotes() {
+				r.mu.Lock()
+				v.comeback.noteHang(conf, sinceBoot())
+				r.mu.Unlock()
+				r.startComeback(v)
+			}
 			return
 		}
 	}

@@ -98,6 +98,7 @@ type volume struct {
 	closingMu    sync.Mutex        // It is held while the backing device is being closed.
 	hungBackings []<-chan struct{} // One channel for each disk that was given up. It is closed when the disk is.
 	exposed      uint64            // The generation that applications saw last, as the journal has it.
+	comeback     comeback
 
 	attaching string // The path of the backing device while the core is attaching it. Events show it.
 }

@@ -56,6 +56,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StWritesLost: "answered writes may be lost",
 	replication.StSetBack:    "the disk was set back",
 	replication.StVoteLost:   "this node has lost its vote",
+	replication.StDiskHangs:  "the disk hangs and is given up; it is attached again when it answers",
 	replication.StTimedOut:   "a cluster-wide change was given up",
 	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -88,7 +89,8 @@ func levelOf(t replication.Transition) zerolog.Level {
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
 		return zerolog.WarnLevel
-	case t.Kind == replication.StVoteLost, t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
+	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs,
+		t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
 		return zerolog.WarnLevel
 	}
 	return zerolog.InfoLevel

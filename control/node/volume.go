@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/internal/purpose"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -31,6 +32,11 @@ func (n *Node) NewMinor(ctx context.Context, name string, minor, number uint32, 
 func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 	return n.changeVolume(ctx, minor, func(r *resource, v *volume) control.Result {
 		r.closeDetachedBacking(ctx, v)
+		if purpose.IsDown(ctx) && r.hasComeBack(v) { // The disk was still away when down planned its steps.
+			if res := r.detach(ctx, v, genl.DetachParms{}); !res.Succeeded() {
+				return res
+			}
+		}
 		removes := v.dev != nil && (r.isPrimary() || v.dev.served)
 		if removes {
 			if err := r.removeUnusedDevice(ctx, v); err != nil {
@@ -44,6 +50,7 @@ func (n *Node) DelMinor(ctx context.Context, minor uint32) control.Result {
 			}
 			return res
 		}
+		r.barComeback(v, true)
 		r.mu.Lock()
 		r.volumes = slices.DeleteFunc(r.volumes, func(o *volume) bool { return o == v })
 		for _, c := range r.conns { // The next volume with that number begins with the defaults.

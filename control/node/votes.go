@@ -34,6 +34,13 @@ func (r *resource) loadVote(volume uint32) []byte {
 	return vote
 }
 
+// hasStoredVotes reports whether the resource has taken part in a record.
+func (r *resource) hasStoredVotes() bool {
+	r.voteMu.Lock()
+	defer r.voteMu.Unlock()
+	return r.hasVoteFile
+}
+
 // storeVote serves as engine.Config.StoreVote. A vote of an engine that has been replaced is dropped, because the
 // next engine has already loaded the previous vote.
 func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {

@@ -29,6 +29,7 @@ type File struct {
 	noZeroRange atomic.Bool
 	forsaken    atomic.Int32 // operations that were given up, and that the kernel still has
 	keepsLock   atomic.Bool  // Device.KeepLocks was called.
+	reserved    atomic.Int32 // How many calls of Reserve are in force.
 }
 
 // key names what a path leads to.
@@ -99,8 +100,17 @@ func (f *File) share(readOnly bool) (*File, error) {
 	if f.Hangs() {
 		return nil, fmt.Errorf("open %s: %w: it was given up, and may still write what it was asked for. Attach it when that has ended", f.path, unix.EBUSY)
 	}
+	if f.reserved.Load() > 0 {
+		return nil, fmt.Errorf("open %s: %w: it has hung, and is being attached again. Try again when it answers", f.path, unix.EBUSY)
+	}
 	f.refs++
 	return f, nil
+}
+
+// Reserve makes each further Open of the file fail with EBUSY until release is called.
+func (f *File) Reserve() (release func()) {
+	f.reserved.Add(1)
+	return sync.OnceFunc(func() { f.reserved.Add(-1) })
 }
 
 // Hangs tells whether a Device gave the file up while the kernel had I/O for it. Until

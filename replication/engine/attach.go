@@ -71,6 +71,10 @@ func (v *volume) closeQueue(err error) {
 
 // AttachDisk gives a volume its backing device. The caller tells the core afterwards, with CmdAttach.
 func (e *Engine) AttachDisk(ctx context.Context, vol uint16, open OpenDisk) error {
+	return e.attachDisk(ctx, vol, open, false)
+}
+
+func (e *Engine) attachDisk(ctx context.Context, vol uint16, open OpenDisk, isReturning bool) error {
 	return e.runOnThread(ctx, func() error {
 		v := e.anyVolume(vol)
 		if v.disk != nil {
@@ -79,6 +83,7 @@ func (e *Engine) AttachDisk(ctx context.Context, vol uint16, open OpenDisk) erro
 		d, err := open(e.ring, v)
 		if err == nil {
 			v.disk, v.reported = d, 0
+			v.hang.isReturning, v.hang.wasLeftBehind = isReturning, false
 		}
 		return err
 	})

@@ -45,6 +45,7 @@ func (e *Engine) start(fx *replication.Effects) {
 	for _, x := range fx.Votes {
 		go e.cfg.StoreVote(e, x)
 	}
+	e.leaveDisksBehind(fx.Trace)
 	e.tracer.put(fx.Trace, len(fx.States) > 0)
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))

@@ -8,9 +8,9 @@ import (
 	"github.com/urbd/urbd/ublk/uring"
 )
 
-// This file gives up a disk that hangs. That happens after disk-timeout, or sooner if a command waits for
-// the detach, for a demotion or for the end of the engine. The core is then told that all I/O in flight has
-// failed, and all later I/O fails too.
+// This file gives up a disk that hangs. That happens when the core leaves the disk behind, after disk-timeout, or
+// sooner if a command waits for the detach, for a demotion or for the end of the engine. The core is then told that
+// all I/O in flight has failed, and all later I/O fails too.
 //
 // The kernel may still carry out the operations that it has, much later. Until they have ended the disk
 // stays open, and their memory is not used for anything else.
@@ -20,6 +20,7 @@ const (
 	forcedPatience = int64(500 * time.Millisecond) // detach --force
 	letGoPatience  = int64(10 * time.Second)
 	demotePatience = int64(30 * time.Second) // A demotion was not meant to give up the disk, so it waits longer.
+	returnPatience = int64(5 * time.Second)  // The attach of a disk that was left behind.
 )
 
 // hang holds the limits on how long a volume's disk may take for an operation.
@@ -27,6 +28,9 @@ type hang struct {
 	timeout int64 // The option disk-timeout. 0 means no limit.
 	awaited int64 // The limit while a command waits, or 0 if none waits.
 	looked  int64 // When the operations in flight were last checked.
+
+	isReturning   bool // The disk was left behind before, and its attach has not been answered yet.
+	wasLeftBehind bool // The disk was given up although no administrator and no option has asked for that.
 }
 
 // limit returns the shorter of the two limits, or 0 if there is none.
@@ -136,7 +140,10 @@ func (e *Engine) setDiskLimits(cmd *replication.Command) {
 			v.hang.awaited = demotePatience
 		case int(v.vol) != cmd.Vol:
 		case cmd.Kind == replication.CmdAttach:
-			v.hang = hang{timeout: int64(cmd.Attach.Conf.DiskTimeout) * 1e8}
+			v.hang = hang{timeout: int64(cmd.Attach.Conf.DiskTimeout) * 1e8, isReturning: v.hang.isReturning}
+			if v.hang.isReturning {
+				v.hang.awaited = returnPatience
+			}
 		case cmd.Kind == replication.CmdDiskOpts:
 			v.hang.timeout = int64(cmd.Disk.DiskTimeout) * 1e8
 		case cmd.Kind == replication.CmdDetach && cmd.Force:
@@ -155,6 +162,9 @@ func (e *Engine) clearDiskLimits(cmd *replication.Command) {
 	for _, v := range e.vols {
 		if cmd.Kind == replication.CmdSecondary || cmd.Kind == replication.CmdDetach && int(v.vol) == cmd.Vol {
 			v.hang.awaited = 0
+		}
+		if cmd.Kind == replication.CmdAttach && int(v.vol) == cmd.Vol && v.hang.isReturning {
+			v.hang.awaited, v.hang.isReturning = 0, false
 		}
 	}
 }
@@ -188,6 +198,7 @@ func (v *volume) checkForHang() {
 		case x.seen == 0:
 			x.seen = e.now
 		case e.now-x.seen >= v.hang.limit():
+			v.hang.wasLeftBehind = v.hang.isReturning
 			v.giveUp()
 			return
 		}

@@ -68,6 +68,9 @@ func TestLateRead(t *testing.T) {
 				t.Fatalf("%d payload pages are free: somebody may have the one that is read to", s.FreePages)
 			}
 		}
+		if was, err := e.DiskWasLeftBehind(background(t), 0); was || err != nil {
+			t.Errorf("a disk that disk-timeout has given up is to come back: %v", err)
+		}
 		stall.GoOn()
 		detachHanging(t, e)
 		command(t, e, &replication.Command{Kind: replication.CmdResumeIO})
@@ -124,4 +127,42 @@ func TestForcedDetach(t *testing.T) {
 	}
 	stall.GoOn()
 	detachHanging(t, e)
+}
+
+// A disk that the core leaves behind is given up at once, and so is one that hangs again while it is attached.
+func TestDiskIsLeftBehind(t *testing.T) {
+	for _, isReturning := range []bool{false, true} {
+		var attach uint64
+		p := &puppet{step: func(ev *replication.Event, fx *replication.Effects) {
+			switch {
+			case ev.Kind == replication.EvCommand && ev.Cmd.Kind == replication.CmdAttach:
+				attach = uint64(ev.Cmd.ID)
+				fx.Disk = append(fx.Disk, replication.DiskIO{Op: replication.OpFlush, ID: 1})
+				if !isReturning {
+					fx.Trace = append(fx.Trace, replication.Transition{Kind: replication.StDiskHangs, Conn: -1})
+				}
+			case ev.Kind == replication.EvDiskDone:
+				if ev.Errno == 0 {
+					t.Error("a disk that hangs has answered")
+				}
+				answered(&replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{ID: attach}}, fx)
+			default:
+				answered(ev, fx)
+			}
+		}}
+		e := start(t, engine.Config{Core: p})
+		stall := &enginetest.Stall{Lower: (&enginetest.Disk{Data: make([]byte, 4096)}).Open}
+		stall.Hang.Store(true)
+		attachDisk := e.AttachDisk
+		if isReturning {
+			attachDisk = e.AttachReturningDisk
+		}
+		check(t, attachDisk(background(t), 0, stall.Open))
+		command(t, e, &replication.Command{Kind: replication.CmdAttach, Attach: &replication.Attach{}})
+		if was, err := e.DiskWasLeftBehind(background(t), 0); !was || err != nil {
+			t.Errorf("returning: %v: the disk was not left behind: %v", isReturning, err)
+		}
+		stall.GoOn()
+		detachHanging(t, e)
+	}
 }

@@ -23,6 +23,10 @@ func (k *Record) texts() map[string]freeText {
 			all[fmt.Sprintf("volume %d disk", v.Number)] = freeText{&v.Disk.BackingDev, 127}
 			all[fmt.Sprintf("volume %d meta-disk", v.Number)] = freeText{&v.Disk.MetaDev, 127}
 		}
+		if d := v.LeftBehind; d != nil {
+			all[fmt.Sprintf("volume %d disk left behind", v.Number)] = freeText{&d.BackingDev, 127}
+			all[fmt.Sprintf("volume %d meta-disk left behind", v.Number)] = freeText{&d.MetaDev, 127}
+		}
 	}
 	for i := range k.Conns {
 		c := &k.Conns[i]

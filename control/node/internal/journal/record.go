@@ -40,6 +40,12 @@ type Volume struct {
 	Exposed       uint64            `json:",omitempty"` // The generation of the data that applications have seen.
 	Shape         Shape             `json:",omitzero"`  // The size and limits of the block device.
 	Dropped       bool              `json:",omitempty"` // The device is to be removed, although it has users.
+
+	// LeftBehind is a disk that has hung, and is to be attached again. Disk is nil meanwhile, so an older daemon
+	// goes on without that disk.
+	LeftBehind *control.DiskConf `json:",omitempty"`
+	Hangs      int               `json:",omitempty"` // How often the disk has been left behind lately.
+	HungAt     time.Duration     `json:",omitempty"` // When, since boot, the disk was last known to hang.
 }
 
 // Shape is the size and the limits that the kernel was told for a block device. It is zero in the record

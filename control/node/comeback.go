@@ -1,0 +1,233 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/md"
+)
+
+// This file attaches a disk again that was left behind because it hung.
+//
+// A late write of the hung disk must not land on what a resync has copied. The open of the disk rules that out, because it
+// fails with EBUSY while any request has not ended. In this daemon disk.File counts those requests. Those of an earlier
+// daemon keep that daemon's descriptor alive, and with it the exclusive open or the lock.
+
+const (
+	// The first comeback has no pause. From the second one on the pause doubles from the first value to the second.
+	firstComebackPause   = 10 * time.Second
+	longestComebackPause = 10 * time.Minute
+	// hangsForgottenAfter is how long a disk must work until its next hang counts as the first.
+	hangsForgottenAfter = time.Hour
+	// busyDiskPause is the time between two attempts to open a busy disk. No event tells when another process closes it.
+	busyDiskPause = time.Second
+)
+
+// comeback is what a volume knows of the hangs of its disk. resource.mu guards it.
+type comeback struct {
+	disk     *control.DiskConf  // The disk that is to be attached again, or nil.
+	cancel   context.CancelFunc // It ends the goroutine that does so, and is nil while there is none.
+	isBarred bool               // An administrator has asked for a detach since the last attach.
+	hangs    int                // How often the disk has hung, or has failed to come back, since its hangs were forgotten.
+	hungAt   time.Duration      // When, since boot, the disk was last known not to work.
+}
+
+// noteHang notes that a disk has been left behind.
+func (c *comeback) noteHang(disk *control.DiskConf, now time.Duration) {
+	if now-c.hungAt >= hangsForgottenAfter {
+		c.hangs = 0
+	}
+	c.disk, c.hangs, c.hungAt = disk, c.hangs+1, now
+}
+
+// pause returns how long the disk stays away after its last request has ended.
+func (c *comeback) pause() time.Duration {
+	if c.hangs <= 1 {
+		return 0
+	}
+	return min(firstComebackPause<<min(c.hangs-2, 10), longestComebackPause)
+}
+
+// end forgets the disk, and ends the goroutine that would attach it.
+func (c *comeback) end() {
+	if c.cancel != nil {
+		c.cancel()
+	}
+	c.disk, c.cancel = nil, nil
+}
+
+// barComeback ends a comeback because an administrator decides about the disk, and returns the disk that was to come
+// back, or nil. If isDetach is set, a disk that is left behind from now on stays away too.
+func (r *resource) barComeback(v *volume, isDetach bool) *control.DiskConf {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	disk := v.comeback.disk
+	v.comeback.end()
+	v.comeback.isBarred = isDetach
+	return disk
+}
+
+// hasComeBack reports whether a volume has a disk that was once left behind.
+func (r *resource) hasComeBack(v *volume) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return v.disk != nil && v.comeback.hangs > 0
+}
+
+// unbarComeback is called when a detach has been refused.
+func (r *resource) unbarComeback(v *volume) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v.comeback.isBarred = false
+}
+
+// restoreComeback takes up a comeback that an attach has ended in vain. disk may be nil.
+func (r *resource) restoreComeback(v *volume, disk *control.DiskConf) {
+	r.mu.Lock()
+	if disk != nil && !v.comeback.isBarred {
+		v.comeback.disk = disk
+	}
+	r.mu.Unlock()
+	r.startComeback(v)
+}
+
+// startComeback journals that a disk is to come back, and starts the goroutine that sees to it. It does nothing if there
+// is no such disk, or if that goroutine runs already.
+func (r *resource) startComeback(v *volume) {
+	r.mu.Lock()
+	disk := v.comeback.disk
+	if disk == nil || v.comeback.cancel != nil {
+		r.mu.Unlock()
+		return
+	}
+	ctx, cancel := context.WithCancel(r.life)
+	v.comeback.cancel = cancel
+	r.mu.Unlock()
+	r.journalWithoutTurn()
+	r.spawn(func() { r.bringBack(ctx, v, disk) })
+}
+
+// bringBack tries to attach a disk until that has succeeded, has no prospect, or ctx ends.
+func (r *resource) bringBack(ctx context.Context, v *volume, disk *control.DiskConf) {
+	log := r.log.With().Uint32("volume", v.number).Str("device", disk.BackingDev).Logger()
+	for ctx.Err() == nil {
+		r.awaitHungBackingsUntil(ctx, v)
+		r.mu.Lock()
+		pause := v.comeback.pause()
+		r.mu.Unlock()
+		if pause > 0 && ctx.Err() == nil {
+			log.Warn().Stringer("pause", pause).Msg("the disk has been away before: it is attached again after a pause")
+		}
+		if !r.sleep(ctx, pause) {
+			return
+		}
+		res, isHopeless := r.tryComeback(ctx, v, disk)
+		for isBusy(res) && r.sleep(ctx, busyDiskPause) {
+			res, isHopeless = r.tryComeback(ctx, v, disk)
+		}
+		r.mu.Lock()
+		isWanted := ctx.Err() == nil // A success has ended ctx too.
+		if isWanted && isHopeless {
+			v.comeback.end()
+		} else if isWanted {
+			v.comeback.hangs++
+			v.comeback.hungAt = sinceBoot()
+		}
+		r.mu.Unlock()
+		if !isWanted {
+			return
+		}
+		r.journalWithoutTurn()
+		if isHopeless {
+			log.Error().Strs("info", res.Info).Msg("the disk that hung is not as it was, and stays detached. 'urbdadm attach' says what to do")
+		} else {
+			log.Warn().Stringer("code", res.Code).Strs("info", res.Info).Msg("the disk that hung could not be attached again")
+		}
+	}
+}
+
+// tryComeback makes one attempt to attach a disk. isHopeless says that only an administrator can help.
+//
+// The disk may hang again at any moment. So it is opened without the turn, by a goroutine for which nobody waits.
+func (r *resource) tryComeback(ctx context.Context, v *volume, disk *control.DiskConf) (res control.Result, isHopeless bool) {
+	isClosed := r.listAsHung(v)
+	release := func() {}
+	p := r.placeOf(disk)
+	// Nothing is written before Admit. A command that attaches a disk ends ctx first, so either that command finds the
+	// file reserved, or this attempt finds ctx ended.
+	p.Admit = func(b *bind.Backing) error {
+		release = b.Data.Reserve()
+		return ctx.Err()
+	}
+	opened := make(chan *openedDisk, 1)
+	go func() { opened <- r.openDisk(v, disk, p) }()
+	discard := func(o *openedDisk) {
+		release()
+		if o.err == nil {
+			r.closeBacking(v, o.backing)
+		}
+		isClosed()
+	}
+	var o *openedDisk
+	select {
+	case o = <-opened:
+	case <-ctx.Done():
+		go func() { discard(<-opened) }()
+		return control.Code(genl.ErrIntr), false
+	}
+	if errors.Is(o.err, unix.EBUSY) {
+		discard(o)
+		return openFailed(o.err), false
+	}
+	if r.takeTurn(ctx) != nil {
+		discard(o)
+		return control.Code(genl.ErrIntr), false
+	}
+	defer r.endTurn()
+	if ctx.Err() != nil {
+		discard(o)
+		return control.Code(genl.ErrIntr), false
+	}
+	release()
+	isClosed()
+	_, isAnother := errors.AsType[*knowndisks.Refusal](o.err)
+	_, hasBadMetaData := errors.AsType[*md.Error](o.err)
+	return r.finishComeback(v, o), isAnother || hasBadMetaData
+}
+
+// finishComeback hands an opened disk to the core. The caller has the turn.
+func (r *resource) finishComeback(v *volume, o *openedDisk) control.Result {
+	// The daemon's end waits for the core's answer. The engine sees to it that the disk cannot hold that up.
+	served, cancel := whileServed(context.Background(), r.currentEngine(), forever)
+	defer cancel()
+	o.isReturning = true
+	v.closingMu.Lock() // If the disk is left behind again at once, this comeback must end before the next one begins.
+	res := r.attachOpened(served, v, o)
+	r.mu.Lock()
+	wasDetached := v.comeback.isBarred // A forced detach does not wait for the turn.
+	if res.Succeeded() {
+		v.comeback.end()
+		v.comeback.hungAt = sinceBoot()
+	}
+	r.mu.Unlock()
+	v.closingMu.Unlock()
+	if !res.Succeeded() {
+		return res
+	}
+	if wasDetached {
+		r.command(served, &replication.Command{Kind: replication.CmdDetach, Vol: int(v.number), Force: true})
+	} else {
+		r.log.Info().Uint32("volume", v.number).Str("device", o.conf.BackingDev).Msg("the disk that hung is attached again")
+	}
+	r.closeDetachedBacking(served, v) // The disk may be gone again already.
+	r.reconcileSoon()
+	return r.commitIfSucceeded(res)
+}
