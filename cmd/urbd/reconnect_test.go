@@ -15,13 +15,15 @@ import (
 
 // resources stands for a node.
 type resources struct {
-	all []control.Resource
-	why error
+	all  []control.Resource
+	why  error
+	hung error
 }
 
 func (r *resources) Snapshot() []control.Resource { return r.all }
 func (r *resources) InOtherNamespaces() bool      { return false }
 func (r *resources) CheckVoteStore() error        { return nil }
+func (r *resources) CheckHungDisks() error        { return r.hung }
 func (r *resources) Reconnectable() error         { return r.why }
 
 // withPeers is a resource with a connection in each of the states.
@@ -43,6 +45,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 	}{
 		"a certificate":             {resources{why: errors.New("r0:beta: expired")}, false, "r0:beta: expired"},
 		"a certificate, by force":   {resources{why: errors.New("r0:beta: expired")}, true, ""},
+		"a hung disk":               {resources{hung: errors.New("r0 hangs")}, false, "r0 hangs"},
+		"a hung disk, by force":     {resources{hung: errors.New("r0 hangs")}, true, ""},
 		"a version without TLS":     {resources{all: withPeers(true, genl.Connected)}, false, "has no TLS"},
 		"a version for pairs":       {resources{all: withPeers(false, genl.Connected, genl.Connecting)}, false, "one peer only"},
 		"a pair that it can handle": {resources{all: withPeers(false, genl.Connected)}, false, ""},

@@ -26,8 +26,8 @@ is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
 it waits 10 s, and then refuses. It also refuses if a connection that is up now
 could not be made again, for example because a certificate has expired, if a
-Primary cannot store its vote, or if one of the two versions could lose a write
-beside two Primaries.
+Primary cannot store its vote, if a hung disk would hold up the hand-over, or if
+one of the two versions could lose a write beside two Primaries.
 
 It can be an older version, too, if that one knows "urbd upgrade".
 
@@ -44,7 +44,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
-	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, for votes and for two Primaries.
+	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes, hung disks and for two Primaries.
 }
 
 type answer struct {
@@ -59,7 +59,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
-	force := f.Bool("force", false, "Upgrade although connections could not be made again, a vote cannot be stored, or two Primaries are at risk.")
+	force := f.Bool("force", false, "Upgrade although connections could not be made again, I/O would wait for a vote or a disk, or two Primaries are at risk.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -136,6 +136,7 @@ type served interface {
 	Snapshot() []control.Resource
 	Reconnectable() error
 	CheckVoteStore() error
+	CheckHungDisks() error
 	InOtherNamespaces() bool
 }
 
@@ -211,7 +212,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err := awaitNoLifeline(x.node.Snapshot); err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
-	if err := x.keepsVotes(o); err != nil {
+	if err := x.keepsServing(o); err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
 	x.d.log.Info().Str("program", o.Program).Msg("starting a successor")
@@ -243,17 +244,17 @@ func (x *door) keepsConnections(o *order, h *hello) error {
 	return wouldLose(why)
 }
 
-// keepsVotes refuses an upgrade after which I/O would wait for a vote to be stored.
-func (x *door) keepsVotes(o *order) error {
-	why := x.node.CheckVoteStore()
+// keepsServing refuses an upgrade after which I/O would wait, for a vote to be stored or for a disk that hangs.
+func (x *door) keepsServing(o *order) error {
+	why := errors.Join(x.node.CheckVoteStore(), x.node.CheckHungDisks())
 	switch {
 	case why == nil:
 		return nil
 	case o.Force:
-		x.d.log.Warn().Err(why).Msg("upgrade --force: I/O may wait until the vote can be stored")
+		x.d.log.Warn().Err(why).Msg("upgrade --force: I/O may wait until this is mended")
 		return nil
 	}
-	return fmt.Errorf("%w. I/O would wait after the upgrade. Mend that file system, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
+	return fmt.Errorf("%w. I/O would wait after the upgrade. Mend that, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
 }
 
 // keepsTwoPrimaries refuses a successor that could lose a write of two Primaries.

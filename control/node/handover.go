@@ -29,6 +29,23 @@ func (n *Node) Prepare(ctx context.Context) error {
 	return err
 }
 
+// CheckHungDisks returns an error if a disk that hangs would keep the next daemon from taking over block devices.
+func (n *Node) CheckHungDisks() error {
+	for _, r := range n.resourceList() {
+		e := r.currentEngine()
+		if e == nil {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(r.life, statusPatience)
+		isHeld, _ := e.IsHeldByDisk(ctx) // An engine that does not answer is a reason for an upgrade, and none against it.
+		cancel()
+		if isHeld {
+			return fmt.Errorf("resource %s has given up a disk that still hangs, and the kernel lets no other daemon serve its block devices until that disk answers", r.name())
+		}
+	}
+	return nil
+}
+
 // leaveToNextDaemon stops the engine of a resource that the next daemon will take over.
 func (r *resource) leaveToNextDaemon() error {
 	begin := time.Now()

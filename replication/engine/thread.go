@@ -1,11 +1,15 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -175,14 +179,38 @@ func guard(f func() error) (err error) {
 // engine without block devices.
 const threadPatience = time.Second
 
-// serves reports whether any volume has a block device.
+// socketQueue is a Queue that can be closed while the engine's thread is still there.
+type socketQueue interface {
+	ClosesBesideThread()
+}
+
+// serves reports whether any volume has a block device. An NBD socket does not count.
 func (e *Engine) serves() bool {
 	for _, v := range e.vols {
-		if v.queue != nil {
+		if _, isSocket := v.queue.(socketQueue); v.queue != nil && !isSocket {
 			return true
 		}
 	}
 	return false
+}
+
+// IsHeldByDisk reports whether a disk that was given up would keep the engine from ending, and so would keep the next
+// engine from taking over its block devices. A thread does not end before its workers in the kernel, and a worker
+// waits for the disk in a flush, for example.
+func (e *Engine) IsHeldByDisk(ctx context.Context) (bool, error) {
+	mayBe, err := call(ctx, e, func(reply chan<- bool) { reply <- e.hangs() && e.serves() })
+	return mayBe && hasBlockedWorker(e.tid), err
+}
+
+// hasBlockedWorker reports whether a worker of io_uring for the thread tid is in a sleep that no signal ends.
+func hasBlockedWorker(tid int) bool {
+	name := fmt.Sprintf("iou-wrk-%d", tid)
+	blocked := fmt.Sprintf("(%.15s) D ", name) // The kernel cuts names to 15 bytes.
+	tasks, _ := filepath.Glob("/proc/self/task/*/stat")
+	return slices.ContainsFunc(tasks, func(file string) bool {
+		stat, _ := os.ReadFile(file) // The thread may have ended.
+		return strings.Contains(string(stat), blocked)
+	})
 }
 
 // watch waits until the engine's thread is gone, and then closes what the engine owned.

@@ -32,3 +32,7 @@ func (q *Queue) Renew(b []byte) error {
 	}
 	return nil
 }
+
+// ClosesBesideThread says that Close need not wait for the end of the thread that has served the queue, as it must
+// with ublk. A disk that hangs can keep that thread from ending.
+func (q *Queue) ClosesBesideThread() {}

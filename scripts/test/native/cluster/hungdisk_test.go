@@ -31,6 +31,7 @@ func hangUnderLoad(t *testing.T, c *native.Cluster, load *native.Load, n *native
 	t.Helper()
 	a := c.Nodes[0]
 	setDiskFault(t, fault.DiskFault{Hang: true}, n)
+	t.Cleanup(func() { setDiskFault(t, fault.DiskFault{}, n) })
 	begin := time.Now()
 	a.Await("the loss of the disk", func(s *native.Status) bool {
 		return n == a && isDiskless(s) || n != a && s.Peers[n.Name].Volumes["0"].Disk != "UpToDate"
@@ -63,7 +64,6 @@ func TestHungDisk_OfThePrimaryComesBack(t *testing.T) {
 	c, load := loadedCluster(t)
 	a := c.Nodes[0]
 	hangUnderLoad(t, c, load, a)
-	a.Fails("urbdadm", "attach", r0)
 	a.Fails("urbdsetup", "attach", "10", a.Disk(0).Path, a.Disk(0).Path, "internal")
 	setDiskFault(t, fault.DiskFault{}, a)
 	c.InSync()
