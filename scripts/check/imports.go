@@ -53,6 +53,7 @@ var rules = []rule{
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
 	{dir: "internal/proc/memory", allow: []string{unix}},
 	{dir: "internal/ondisk/votes", allow: []string{unix}},
+	{dir: "internal/ondisk/servicefile", allow: []string{unix}},
 	{dir: "internal/ondisk/knowndisks", allow: []string{"replication/actlog", "replication/md/...", unix}},
 	{dir: "internal/net/lanes", allow: []string{"internal/net/route", unix}},
 	{dir: "internal/net/tcpstate", allow: []string{unix}},

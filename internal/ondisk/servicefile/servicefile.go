@@ -1,0 +1,111 @@
+// Package servicefile has the files of a resource's service, which "urbdadm service" sets up.
+//
+//	/etc/urbd.d/NAME.service.json        Service: what runs on the Primary. It is the same on all nodes.
+//	/run/urbd/service/NAME/status.json   Status: what this node's promoter does, for health and the metrics.
+//	/run/urbd/service/NAME/move.json     Move: where "urbdadm move" wants the service, while that command runs.
+//
+// The service has a file of its own, so that DRBD's tools can still read the resource.
+package servicefile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
+var (
+	Dir    = "/etc/urbd.d"
+	RunDir = "/run/urbd/service"
+)
+
+const suffix = ".service.json"
+
+// Path returns where the service of a resource is defined.
+func Path(resource string) string { return filepath.Join(Dir, resource+suffix) }
+
+// Exists reports whether the resource has a service on this node. A file that cannot be looked at counts as one.
+func Exists(resource string) bool {
+	_, err := os.Lstat(Path(resource))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Resources returns the names of the resources that have a service on this node.
+func Resources() (names []string) {
+	entries, _ := os.ReadDir(Dir) // Without the folder there is no service.
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), suffix); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Read returns the service of a resource, or nil if it has none.
+func Read(resource string) (*Service, error) {
+	s, err := read[Service](Path(resource))
+	if s != nil {
+		if err := s.Check(); err != nil {
+			return nil, fmt.Errorf("%s: %w", Path(resource), err)
+		}
+	}
+	return s, err
+}
+
+// Write replaces the service of a resource, and makes the new file stable.
+func Write(resource string, s *Service) error { return Replace(Path(resource), encode(s)) }
+
+func encode(value any) []byte {
+	text, err := json.MarshalIndent(value, "", "  ")
+	if err != nil {
+		panic(err)
+	}
+	return append(text, '\n')
+}
+
+// read returns nil if there is no such file.
+func read[T any](path string) (*T, error) {
+	text, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case bytes.IndexByte(text, 0) >= 0:
+		return nil, fmt.Errorf("%s has NUL bytes, as a file in UTF-16 has: save it as UTF-8", path)
+	}
+	value := new(T)
+	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), value); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return value, nil
+}
+
+// Replace writes a file that everybody may read. A reader, also one after a power cut, finds the old or the new content.
+func Replace(path string, content []byte) error {
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".new-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	folder, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(folder.Sync(), folder.Close())
+}

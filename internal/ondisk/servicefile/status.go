@@ -1,0 +1,94 @@
+package servicefile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir go by this clock.
+func Now() time.Duration {
+	var now unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+		panic(err)
+	}
+	return time.Duration(now.Nano())
+}
+
+// Phase is how far a service has got on one node.
+type Phase string
+
+// The phases.
+const (
+	Standby  Phase = "standby"
+	Starting Phase = "starting"
+	Running  Phase = "running"
+	Stopping Phase = "stopping"
+)
+
+// Status is what a promoter says of itself.
+type Status struct {
+	At    time.Duration `json:"at"` // When it was written.
+	Mode  Mode          `json:"mode"`
+	Phase Phase         `json:"phase"`
+
+	LacksAddress bool   `json:"lacks-address,omitempty"` // The service runs, and does not have its addresses at the moment.
+	Obstacle     string `json:"obstacle,omitempty"`      // Why this node would not start the service.
+	Stuck        string `json:"stuck,omitempty"`         // Why the stop does not end, once it has taken too long.
+
+	Failures int    `json:"failures,omitempty"` // How often in a row the service has failed on this node.
+	Failure  string `json:"failure,omitempty"`  // The last of these errors.
+}
+
+// A promoter writes its status once in each StatusPeriod. It counts as dead after statusLifetime.
+const (
+	StatusPeriod   = time.Second
+	statusLifetime = 10 * time.Second
+)
+
+// IsFresh reports whether the promoter that has written s is still at work. s may be nil.
+func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusLifetime }
+
+// RunPath returns the path of a file in the folder of a resource's promoter.
+func RunPath(resource, name string) string { return filepath.Join(RunDir, resource, name) }
+
+// ReadStatus returns the last status of a promoter, or nil if there is none that can be read.
+func ReadStatus(resource string) *Status {
+	s, _ := read[Status](RunPath(resource, "status.json"))
+	return s
+}
+
+// WriteStatus replaces the status of a promoter.
+func WriteStatus(resource string, s *Status) error {
+	return Replace(RunPath(resource, "status.json"), encode(s))
+}
+
+// A Move says where the service is to run. It ends by itself, so that a command that dies leaves no node barred.
+type Move struct {
+	Here  bool          `json:"here"` // It is to run on this node, and otherwise on another one.
+	Until time.Duration `json:"until"`
+}
+
+// ReadMove returns the move that is under way, or nil.
+func ReadMove(resource string) *Move {
+	if m, _ := read[Move](RunPath(resource, "move.json")); m != nil && Now() < m.Until {
+		return m
+	}
+	return nil
+}
+
+// WriteMove replaces the move that is under way. With nil it ends that move.
+func WriteMove(resource string, m *Move) error {
+	path := RunPath(resource, "move.json")
+	if m != nil {
+		return Replace(path, encode(m))
+	}
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
