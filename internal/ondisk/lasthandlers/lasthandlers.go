@@ -59,6 +59,10 @@ func (n *Note) Write(runDir, resource string) error {
 	return nil
 }
 
+// Remove deletes the note of a resource that has been taken down. A note that is left does no harm, because the next
+// "up" replaces it.
+func Remove(runDir, resource string) { _ = os.Remove(fileOf(runDir, resource)) }
+
 // replace writes a file that only its owner can read, because a handler's command line may hold a password.
 func replace(file string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 )
 
 // This file runs a command whose calls follow from the configuration alone, such as disconnect.
@@ -79,6 +80,9 @@ func (a *app) runTarget(cmd *command, t target) (worst int) {
 	}
 	if cmd.name == "suspend-io" && worst == 0 {
 		a.warnOfChangingDisks(t)
+	}
+	if cmd.name == "down" && worst == 0 && !a.opts.dryRun {
+		lasthandlers.Remove(runDir, t.res.Name)
 	}
 	return worst
 }
