@@ -43,6 +43,7 @@ type Connection struct {
 	refused         bool // The peer's data conflicted with ours while we were resuming as Primary.
 	discardOnce     bool // connect --discard-my-data is in force until a handshake has succeeded.
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
+	metAsPrimary    bool // The peer was Primary in its last handshake, which has not led to a connection. No rule reads this.
 
 	parting        parting // How the last connection has ended.
 	disconnectedAs roles   // The roles at the disconnect command that has made the connection StandAlone, or zero.

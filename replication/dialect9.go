@@ -207,6 +207,7 @@ func (c *Core) onState9(n *Connection, p *PeerDevice, ev *Event) error {
 	p.hearCacheFlag(w)
 	if !n.link.joined {
 		p.exchange().connectState = w
+		n.metAsPrimary = state.Role(w.Role()) == state.Primary
 		c.voteOnConnect(n)
 		return nil
 	}

@@ -237,6 +237,7 @@ func (n *Connection) refuse9() {
 func (n *Connection) joined() {
 	c := n.c
 	n.link.joined, n.link.met, n.parting = true, true, partedByFault
+	n.metAsPrimary = false
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !n.usable() || p.established() || p.dev.leftPeers {
 			return

@@ -76,6 +76,8 @@ type ConnStatus struct {
 	APInFlight uint64 // sectors
 	RSInFlight uint64
 	Devices    []PeerDeviceStatus
+
+	MetAsPrimary bool // The peer was Primary in its last handshake, which has not led to a connection.
 }
 
 // PeerDeviceStatus is a volume over a connection in a Status.
@@ -258,7 +260,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 }
 
 func (n *Connection) status() ConnStatus {
-	s := ConnStatus{Index: n.idx, Peer: n.peer, Protocol: n.net.Protocol}
+	s := ConnStatus{Index: n.idx, Peer: n.peer, Protocol: n.net.Protocol, MetAsPrimary: n.metAsPrimary}
 	s.show(n.object())
 	if n.usable() {
 		s.Version, s.Features = n.version, n.features

@@ -91,6 +91,8 @@ type ConnectionFacts struct {
 	LastBreak string `nla:"14,last_break,max=512"`
 	// SecretIsUntried says that shared-secret or cram-hmac-alg has been changed since the peer was authenticated.
 	SecretIsUntried bool `nla:"15,secret_is_untried"`
+	// MetAsPrimary says that the peer was Primary in its last handshake, which has not led to a connection.
+	MetAsPrimary bool `nla:"16,met_as_primary"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

@@ -64,6 +64,11 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range x.Volumes {
 		addVolumeFacts(&out, &x.Volumes[i])
 	}
+	for i := range s.Conns {
+		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
+			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
+		}
+	}
 	for i := range out.Devices {
 		out.Devices[i].Facts.Clients = fitNetlink(r.n.socketClients(out.Devices[i].Minor))
 	}

@@ -58,11 +58,14 @@ func (j *judge) replacedHere() {
 	}
 	f := Finding{Kind: ReplacedPrimary, Level: Critical, Reason: "This node is still Primary, but another node has been promoted in its place.",
 		Doing: "The daemon lets nobody write here, and the peers refuse this node until it gives way.", Risk: "Applications on this node hang or fail. No answered write is lost."}
-	commands := []Command{j.adm("secondary", "--force", j.r.Name), j.adm("adjust", j.r.Name)}
+	commands := []Command{j.adm("secondary", "--force", j.r.Name)}
 	for i := range j.r.Connections {
-		if c := &j.r.Connections[i]; c.Info.State == genl.StandAlone {
+		if c := &j.r.Connections[i]; isStandAlone(c) {
 			commands = append(commands, Adm(c.Net.Name, "adjust", j.r.Name))
 		}
+	}
+	if len(commands) > 1 { // Only a connection that was given up needs a command. The others come back by themselves.
+		commands = slices.Insert(commands, 1, j.adm("adjust", j.r.Name))
 	}
 	f.Advise("This node has to give way. That fails the requests that wait, so stop the applications here afterwards, and unmount the volumes.", commands...)
 	j.add(f)
@@ -72,7 +75,8 @@ func (j *judge) replacedHere() {
 func (j *judge) isOldPrimary(c *control.Connection) bool {
 	// A third node is only told that the connection is given up.
 	_, hasOtherReason := remedyFor(c.Facts.Reason)
-	leftAsPrimary := isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Reason != disconnectReason
+	wasPrimary := c.Facts.MetAsPrimary || isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary
+	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Reason != disconnectReason
 	wasRefused := strings.Contains(c.Facts.Reason, TwoPrimariesReason) || leftAsPrimary
 	return wasRefused && j.rightfulPrimary() != ""
 }
@@ -81,8 +85,11 @@ func (j *judge) oldPrimary(c *control.Connection) {
 	name := c.Net.Name
 	f := Finding{Kind: ReplacedPrimary, Level: Warning, Peer: name, Doing: "The daemon refuses a second Primary.", Risk: j.riskWithout(c),
 		Reason: fmt.Sprintf("%s was still Primary when it was last heard, although %s has been promoted in its place.", name, j.rightfulPrimary())}
-	f.Advise(fmt.Sprintf("%s has to give way. %s", name, riskOfGivingWay),
-		Adm(name, "secondary", "--force", j.r.Name), Adm(name, "adjust", j.r.Name), j.adm("adjust", j.r.Name))
+	commands := []Command{Adm(name, "secondary", "--force", j.r.Name)}
+	if isStandAlone(c) {
+		commands = append(commands, Adm(name, "adjust", j.r.Name), j.adm("adjust", j.r.Name))
+	}
+	f.Advise(fmt.Sprintf("%s has to give way. %s", name, riskOfGivingWay), commands...)
 	j.add(f)
 	j.symptom(NotConnected, Warning)
 }

@@ -191,5 +191,16 @@ func (j *judge) noQuorum(v *volume) {
 		f.Reason = fmt.Sprintf("%s: %s are present.", lacks, v.votes())
 	}
 	f.effect = f.Reason
+	if j.hasSteppedAside(v) {
+		f.Level = Warning
+		f.effect += " This node cannot be promoted, and the other nodes go on without its vote."
+	}
 	j.add(f)
+}
+
+// hasSteppedAside reports whether this node is a Secondary that cannot store its vote, while its peers serve the volume or could.
+func (j *judge) hasSteppedAside(v *volume) bool {
+	isOnlyOne := slices.Equal(v.nodesWithUnstoredVote(), []string{thisNode})
+	othersGoOn := len(v.names(peer.isPrimaryWithQuorum)) > 0 || isOnlyOne && v.Facts.OthersSurviveLoss
+	return v.Facts.VoteUnstored && j.r.Info.Role != genl.RolePrimary && othersGoOn
 }

@@ -72,11 +72,6 @@ func TestPrimaryIsLostAndComesBack(t *testing.T) {
 		giveWay := "Run on " + old.Name + ": urbdadm secondary --force r0"
 		findings := []health.Finding{onlyFinding(t, old, health.ReplacedPrimary, giveWay), onlyFinding(t, heir, health.ReplacedPrimary, giveWay)}
 		obey(c, findings[i])
-		operator := native.Operator{Nodes: c.Nodes, Run: func(n *native.Node, args []string) { _, _ = n.Try(args...) }}
-		lab.Eventually(t, patience, "a healthy tie-breaker", func() error {
-			_, unhealthy := gamma.Try("urbdadm", "health")
-			return errors.Join(unhealthy, operator.Follow(gamma))
-		})
 		allAreHealthy(t, c)
 		says(t, heir, "role r0", 0, "Primary")
 	}
