@@ -100,6 +100,8 @@ func (c *Core) onVolumeCommand(cmd *Command) {
 		d.resize(cmd)
 	case CmdAdmit:
 		d.answerKnock(cmd)
+	case CmdLook:
+		d.beginLook(cmd)
 	case CmdPin:
 		d.pin(cmd)
 	default:

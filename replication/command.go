@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/store"
@@ -57,6 +58,7 @@ const (
 	CmdOpeners       // Peer, Openers. It answers a Knock with Promotion.
 	CmdVoteStored    // Vol, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
+	CmdLook          // Vol, Look. The Reply has Seen.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -115,6 +117,7 @@ type Command struct {
 	Disk     *DiskConf
 	PeerDev  *PeerDeviceConf
 	Res      *ResOpts
+	Look     *look.Request
 	Refused  *Knock // The Knock that the shell has refused, or nil if it was granted.
 
 	Vote       []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.

@@ -60,6 +60,7 @@ type Core struct {
 	noQuorum            bool             // At least one volume has no quorum.
 	promotionWaiters    []func(state.RV) // The callers that wait for the cluster to agree to our promotion.
 	waiters             []waiter
+	looks               looks
 	demoting            bool // New requests wait until a demotion has succeeded or failed, or for the next core.
 	hasHandedOver       bool // We have handed over to the next core. Our meta data show no writes in flight.
 	failIO              bool // Requests fail, from secondary --force until the next promotion.
@@ -235,7 +236,7 @@ func (c *Core) wake(at int64) {
 func (c *Core) reply(id uint64, rv state.RV, text string) {
 	c.endJoining(id)
 	if id != 0 {
-		c.out.Reply = append(c.out.Reply, Reply{id, rv, text})
+		c.out.Reply = append(c.out.Reply, Reply{ID: id, Code: rv, Text: text})
 	}
 }
 

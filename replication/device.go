@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -24,7 +25,8 @@ type Device struct {
 	mark uint8 // The volume's bit in a received epoch's set of written volumes. With more than 64 volumes, some share a bit.
 
 	// These describe the attached disk.
-	store   *store.Store // Its meta data. Without a disk the store is closed, and never nil.
+	store   *store.Store   // Its meta data. Without a disk the store is closed, and never nil.
+	bad     badblocks.List // Where it has failed to read.
 	limits  QueueLimits
 	maxSize unit.Sector // The size that the backing device offers (m_size).
 	pinned  unit.Sector // The size of a block device that cannot be resized, or 0 if the volume is free to grow.

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
@@ -67,12 +69,14 @@ func (c *Core) modLocal(r *Request, ev localEvent) {
 	case completedOK:
 		r.local |= localOK
 	case readCompletedWithError:
+		if d.readFailed(look.Span(r.span()), false) {
+			break
+		}
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				p.setOutOfSync(r.sector, r.sectors())
 			}
 		}
-		d.ioError(false)
 	case writeCompletedWithError:
 		for _, p := range d.peerDevices() {
 			if p != nil {
@@ -326,6 +330,7 @@ func (d *Device) finishFailing() {
 	}
 	c.request("disk is gone", func(s *resource.State) { d.of(s).Move(state.Diskless) })
 	d.store.Close()
+	d.bad = badblocks.List{}
 	d.lineage.Detach()
 	d.exposePeer()
 	d.sendStates()

@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -122,6 +123,9 @@ func (d *Device) roomForWrite(r *Request) bool {
 func (d *Device) openDoor() {
 	blocked := false
 	d.door.filter(d.c, func(r *Request) bool {
+		if r.tag == look.Tag {
+			return !d.c.refuseRepeat(r)
+		}
 		if blocked && r.op != OpRead && !r.mustEndFirst() {
 			return true
 		}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -150,6 +151,7 @@ type Reply struct {
 	ID   uint64
 	Code state.RV
 	Text string
+	Seen *look.Result // For CmdLook.
 }
 
 // Handler runs a helper program of the handlers section (fence-peer,
@@ -195,6 +197,7 @@ const (
 	StSetBack     // The disk was set back to an older image. Why says what follows from that.
 	StVoteLost    // The record shows that this node has lost its vote. Why says what to do.
 	StDiskHangs   // The disk of a Primary hangs, so the shell is to give it up, and attach it again when its I/O has ended.
+	StBadSector   // DeviceStatus.Unreadable has changed. From is 1 if a range can be read again. Why says which.
 )
 
 // Transition is one change of state, for the log and for admin events.
@@ -237,6 +240,7 @@ const (
 	idHandler                     // A handler program.
 	idFlush                       // A flush before a barrier ack, or at the end of an epoch.
 	idLastFlush                   // The last flush of a disk that we give up.
+	idLook                        // The read of our own look. The generation is the look's serial number.
 )
 
 // genMask selects the bits of a reuse counter that fit into an IOID. They tell a stale answer from a current

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"github.com/urbd/urbd/internal/mend/look"
 
 	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/interval"
@@ -81,6 +82,21 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 				k := &q.sendOn(wire.Data, wire.PFound).Packet
 				k.Sector, k.Size = from, uint32(min((end-from).Bytes(), wire.MaxTrimSize))
 			}
+		}
+	}
+}
+
+// keepOnAllDisks has every disk keep a range in which a look has found a difference. The range does not count as found,
+// because no reconnect of a Primary is a choice between those versions.
+func (d *Device) keepOnAllDisks(s look.Span) {
+	if d.store.IsOpen() {
+		d.store.Findings().Add(s.From, s.End, 0, d.peersWithAllWrites(s.From, s.End, nil))
+		d.storeNewFindings()
+	}
+	for _, p := range d.peerDevices() {
+		if p != nil && p.isGoodCopy() && p.established() && p.conn.usable() && p.conn.keepsFindings() && !p.knowsRemoval {
+			k := &p.sendOn(wire.Data, wire.PFound).Packet
+			k.Sector, k.Size = s.From, uint32((s.End - s.From).Bytes())
 		}
 	}
 }

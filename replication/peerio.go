@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/interval"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -51,7 +52,7 @@ func (r *peerReq) interval() interval.Kind {
 	switch r.kind {
 	case prRequest:
 		return interval.Request
-	case prRead:
+	case prRead, prLook:
 		return interval.Read
 	case prOVRead, prOVCompare:
 		return interval.Verify
@@ -73,6 +74,7 @@ var blockers = [...]interval.Kind{
 
 	prOVRead:    interval.Write | interval.PeerWrite,
 	prOVCompare: interval.Write | interval.PeerWrite,
+	prLook:      interval.Write | interval.PeerWrite | interval.Resync,
 }
 
 // tryPeerReq submits a peer request if nothing is in its way. It returns false if the request has to wait.
@@ -95,6 +97,10 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.isCluster() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
 		return false
 	}
+	if r.kind == prRSRead && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors() {
+		c.goPastBadSector(r)
+		return true
+	}
 	d.local++
 	if r.mergeable() {
 		d.queueDiscard(r)
@@ -104,6 +110,10 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	io.FUA = r.op != OpRead && r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
 	switch r.op {
 	case OpRead:
+		if r.kind == prLook {
+			io.readFor(r.lookKind())
+			break
+		}
 		io.Sum, io.Zero, io.MapOnly = r.sumAlg(), r.thin, r.mapFirst
 		if !r.mapFirst {
 			io.Buf = BufRef{Kind: BufAlloc}
@@ -135,36 +145,51 @@ func (c *Core) peerDiskDone(ev *Event) {
 }
 
 func (c *Core) peerReqDone(r *peerReq, ev *Event) {
+	if r.op == OpRead {
+		c.peerReadDone(r, ev)
+		return
+	}
 	d := r.p.dev
 	d.localDone()
-	if r.op == OpRead { // Failed I/O counts too, as in drbd_endio_{read,write}_sec_final.
-		d.read += uint64(r.sectors())
-	} else {
-		d.written += uint64(r.sectors())
-		d.store.DataWritten()
-		d.cache.dirtied()
-	}
-	errno := ev.Errno
-	if r.op == OpRead {
-		r.buf, ev.Buf = ev.Buf, 0
-		if r.kind == prRead || r.kind == prRSRead {
-			errno = d.readResult(errno)
-		}
-	}
-	if errno != 0 {
+	d.written += uint64(r.sectors()) // Failed I/O counts too, as in drbd_endio_{read,write}_sec_final.
+	d.store.DataWritten()
+	d.cache.dirtied()
+	if ev.Errno != 0 {
 		// If a Primary without a disk has written this, our disk has the only copy.
-		d.ioError(r.op != OpRead && (r.p.disk >= state.Inconsistent || c.isCluster() && d.peerServes()))
-		if r.kind != prOVRead && r.kind != prOVCompare { // A verify reports the failure by a digest of zeroes.
-			c.peerReqFailed(r)
-			return
-		}
+		d.ioError(r.p.disk >= state.Inconsistent || c.isCluster() && d.peerServes())
+	}
+	if r.kind == prWrite {
+		c.peerWriteDone(r, ev.Errno == 0)
+	} else {
+		c.resyncWritten(r, ev.Errno == 0)
+	}
+}
+
+func (c *Core) peerReadDone(r *peerReq, ev *Event) {
+	if r.kind == prLook {
+		c.lookRead(r, ev)
+		return
+	}
+	d := r.p.dev
+	d.localDone()
+	d.read += uint64(r.sectors())
+	r.buf, ev.Buf = ev.Buf, 0
+	errno := ev.Errno
+	if r.kind == prRead || r.kind == prRSRead {
+		errno = d.readResult(errno)
+	}
+	switch {
+	case errno == 0:
+	case d.readFailed(look.Span(r.span()), false):
+		c.peerReadFailed(r)
+		return
+	case r.kind != prOVRead && r.kind != prOVCompare: // A verify reports the failure by a digest of zeroes.
+		c.peerReqFailed(r)
+		return
 	}
 	switch r.kind {
-	case prWrite:
-		c.peerWriteDone(r, true)
-	case prRSWrite:
-		c.resyncWritten(r, true)
 	case prRSRead:
+		d.readSucceeded(look.Span(r.span()))
 		c.serveResync(r, ev)
 	case prCSum:
 		c.requestByCSum(r, ev.Sum)
@@ -190,6 +215,8 @@ func (c *Core) peerReqFailed(r *peerReq) {
 		c.requestByCSum(r, nil)
 	case prOVCompare:
 		c.verifySkipped(r)
+	case prLook:
+		c.answerLook(r, lookRefused, look.Sum{})
 	default:
 		c.refuse(r, wire.PNegRSDReply)
 	}

@@ -32,6 +32,7 @@ const (
 	prOVCompare               // VerifyS: the digest has arrived, and our own block is being read.
 	prOVRead                  // VerifyT: a block is being read for its digest.
 	prOVResult                // VerifyT: the digest was sent, and we wait for the result.
+	prLook                    // A read for a peer's look. Its flags are those of the P_LOOK.
 )
 
 // maxPeerRequests limits how many requests of peers may be in flight. Their data streams are paused before

@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"cmp"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -105,7 +108,7 @@ func (c *Core) retryRead(r *Request) bool {
 	r.forgetNet()
 	r.local = 0
 	r.tries++
-	p := d.readPeer()
+	p := cmp.Or(d.readPeerExcept(r.refusedBy), d.readPeer())
 	switch {
 	case r.tries > maxReadTries, r.failed && p == nil:
 		r.errno = errIO
@@ -142,11 +145,13 @@ const congestedDisk = 64
 
 // readPeer returns the peer with good data that has the fewest requests of ours pending, or nil if no peer
 // may be read from. Peers with equal numbers take turns.
-func (d *Device) readPeer() (best *PeerDevice) {
+func (d *Device) readPeer() *PeerDevice { return d.readPeerExcept(0) }
+
+func (d *Device) readPeerExcept(those nodes.Set) (best *PeerDevice) {
 	all := d.peerDevices()
 	for i := range all {
 		p := all[(int(d.lastRead)+1+i)%len(all)]
-		if p != nil && p.established() && p.isGoodCopy() && !p.leaving && !p.conn.net.NoRemoteRead &&
+		if p != nil && p.established() && p.isGoodCopy() && !p.leaving && !p.conn.net.NoRemoteRead && those&p.conn.node() == 0 &&
 			(best == nil || p.pending < best.pending) {
 			best = p
 		}

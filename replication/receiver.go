@@ -88,11 +88,11 @@ func ofConnection(code wire.Code) bool {
 	return false
 }
 
-// configuration reports whether a packet only describes a volume. Such a packet is ignored if we don't have
-// that volume.
-func configuration(code wire.Code) bool {
+// mayOutliveVolume reports whether a packet is ignored if we don't have its volume. Such a packet only describes the
+// volume, or belongs to a look, which the removal drops.
+func mayOutliveVolume(code wire.Code) bool {
 	switch code {
-	case wire.PSizes, wire.PUUIDs, wire.PState, wire.PSyncParam, wire.PSyncParam89:
+	case wire.PSizes, wire.PUUIDs, wire.PState, wire.PSyncParam, wire.PSyncParam89, wire.PLook, wire.PLookReply:
 		return true
 	}
 	return false
@@ -130,6 +130,10 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = (*Core).onFound
 	} else if code == wire.PRSKept && n.keepsFindings() {
 		handler = (*Core).onRSKept
+	} else if code == wire.PLook && n.answersLooks() {
+		handler = (*Core).onLook
+	} else if code == wire.PLookReply && n.answersLooks() {
+		handler = (*Core).onLookReply
 	}
 	if handler == nil {
 		n.fail(state.ProtocolError, fmt.Sprintf("unexpected packet %v", code))
@@ -141,7 +145,7 @@ func (c *Core) handlePacket(ev *Event) {
 		if p == nil {
 			if isWrite(code) {
 				n.refuseGone(ev.Packet)
-			} else if !configuration(code) {
+			} else if !mayOutliveVolume(code) {
 				n.fail(state.ProtocolError, fmt.Sprintf("packet %v for volume %d, which is not configured here", code, ev.Packet.Volume))
 			}
 			return
@@ -312,6 +316,9 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 func (c *Core) onDataReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
 	r := c.byBlockID(k.BlockID, k.Sector)
+	if r == nil && k.BlockID&idOfLooks != 0 && n.answersLooks() {
+		return c.onLookReply(n, p, ev)
+	}
 	if r == nil || r.op != OpRead || r.dev != p.dev || !r.sentTo(n) || r.net[n.idx]&netPending == 0 {
 		return fmt.Errorf("no read of sector %d waits for it", k.Sector)
 	}

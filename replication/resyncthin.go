@@ -88,11 +88,11 @@ func (r *peerReq) worthSplitting(filled uint64) bool {
 	return r.bytes > rsRequest || uint32(bits.OnesCount64(filled))*PieceSize(r.bytes) <= r.bytes/4
 }
 
-// split answers a resync request by P_RS_SPLIT.
-func (c *Core) split(r *peerReq, filled uint64) {
+// putBack answers a resync request by P_RS_SPLIT or P_RS_CANCEL, so that the target asks for its range again.
+func (c *Core) putBack(r *peerReq, code wire.Code, id uint64) {
 	p := r.p
 	p.unacked--
-	p.sendAck(wire.PRSSplit, r.sector, r.bytes, filled)
+	p.sendAck(code, r.sector, r.bytes, id)
 	p.traffic.EndServing()
 	p.dev.pace.acked(p.dev)
 	p.rs.ServedBySplit(r.span())
@@ -229,7 +229,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		c.putPeerReq(r)
 		return
 	case r.worthSplitting(ev.Filled):
-		c.split(r, ev.Filled)
+		c.putBack(r, wire.PRSSplit, ev.Filled)
 		return
 	}
 	c.replyData(r)

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -61,6 +62,8 @@ type DeviceStatus struct {
 	History     [2]uint64
 	Limits      QueueLimits // The limits of the block device, from our disk and the peers'.
 	MetaLayout  md.Layout   // Where the meta data are. It is valid only while a disk is attached.
+	Unreadable  []look.Span // The ranges that the disk has failed to read, and has not read since.
+	BadPlaces   int         // At how many places the disk has failed to read within a day.
 }
 
 // ConnStatus is a connection in a Status.
@@ -232,7 +235,8 @@ func (d *Device) status() DeviceStatus {
 	s := DeviceStatus{Vol: int(d.vol), Size: d.size, SizeOption: d.conf.DiskSize, Read: d.read, Written: d.written, Used: d.used,
 		ALWrites: d.store.Counts().Transactions, BMWrites: d.store.Counts().BitmapPages, LowerPend: uint64(d.local), UpperPend: uint64(d.ublkRequests),
 		CurrentUUID: d.lineage.Current(), Promise: d.promise(), NoRecord: d.whyNoRecord(), Replaced: d.ledger.verdict.replaced, ExposedUUID: d.lineage.Shown(), Flags: uint32(d.store.Flags()),
-		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout()}
+		History: d.lineage.History(), Limits: d.shownLimits(), MetaLayout: d.store.Layout(),
+		Unreadable: d.bad.Open(), BadPlaces: d.bad.Count(d.c.now)}
 	s.show(d.object())
 	return s
 }

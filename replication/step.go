@@ -48,6 +48,10 @@ func (c *Core) Step(ev *Event) {
 		c.leaveTransactions(ev.Conn)
 		c.markRulesDue()
 	case EvCommand:
+		if ev.Cmd.Kind == CmdLook {
+			c.onVolumeCommand(ev.Cmd) // A look changes no state, and many of them come in a second.
+			break
+		}
 		if ev.Cmd.Kind != CmdVoteStored {
 			c.epoch.urgent = true
 			c.closeEpochs() // The barriers must go before anything that the command sends to the peers.
@@ -72,10 +76,13 @@ func (ev *Event) isPlainIO() bool {
 	case EvRequest, EvSent:
 		return true
 	case EvDiskDone:
-		return ev.Errno == 0 && (ev.ID.kind() == idRequest || ev.ID.kind() == idPeerReq)
+		return ev.Errno == 0 && (ev.ID.kind() == idRequest || ev.ID.kind() == idPeerReq || ev.ID.kind() == idLook)
+	case EvCommand:
+		return ev.Cmd.Kind == CmdLook
 	case EvPacket:
 		switch ev.Packet.Code {
-		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply:
+		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply,
+			wire.PLook, wire.PLookReply:
 			return true
 		}
 	}
@@ -93,6 +100,9 @@ func (c *Core) Ready() *Effects {
 		c.timers()
 		c.runClusterRules()
 		c.retry()
+		if len(c.looks.all) > 0 {
+			c.advanceLooks()
+		}
 		if len(c.nine.twoPC.Out) > 0 {
 			c.runTransactionOutput()
 		}
@@ -159,6 +169,8 @@ func (c *Core) onDiskDone(ev *Event) {
 		c.requestDiskDone(r, ev.Errno)
 	case idPeerReq:
 		c.peerDiskDone(ev)
+	case idLook:
+		c.lookDiskDone(ev)
 	case idFlush:
 		c.flushDone(ev)
 	case idLastFlush:

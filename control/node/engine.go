@@ -64,7 +64,7 @@ func (r *resource) startEngine() error {
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,
-		StoreVote: r.storeVote, DiskError: r.onDiskError,
+		StoreVote: r.storeVote, DiskError: r.onDiskError, Note: r.onNote,
 	})
 	if err != nil {
 		return errors.Join(err, notebook.Close())

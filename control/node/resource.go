@@ -49,6 +49,9 @@ type resource struct {
 
 	published published
 
+	mends        mends
+	mendLoopOnce sync.Once
+
 	mu               sync.Mutex // It guards the fields from here to sealChanged.
 	opts             control.ResourceOpts
 	engine           *engine.Engine
@@ -117,7 +120,7 @@ type connection struct {
 }
 
 func (n *Node) newResource(name string) *resource {
-	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{pause: refusedPause}}
+	r := &resource{n: n, turn: make(chan struct{}, 1), peerRetries: peerRetries{pause: refusedPause}, mends: newMends()}
 	r.currentName.Store(name)
 	r.log = n.cfg.Log.Hook(zerolog.HookFunc(r.logName))
 	r.reconcileDue, r.sealChanged = make(chan struct{}, 1), make(chan struct{})

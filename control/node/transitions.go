@@ -21,6 +21,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 			continue
 		}
 		r.logTransition(t)
+		r.noteForMends(t)
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)
 		}
@@ -57,6 +58,7 @@ var kindNames = map[replication.StateKind]string{
 	replication.StSetBack:    "the disk was set back",
 	replication.StVoteLost:   "this node has lost its vote",
 	replication.StDiskHangs:  "the disk hangs and is given up; it is attached again when it answers",
+	replication.StBadSector:  "bad sector",
 	replication.StTimedOut:   "a cluster-wide change was given up",
 	replication.StQuorum:     "quorum", replication.StOutrun: "others have gone on", replication.StOutOfSync: "online verify",
 }
@@ -89,7 +91,7 @@ func levelOf(t replication.Transition) zerolog.Level {
 	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
 		return zerolog.WarnLevel
-	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs,
+	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs, t.Kind == replication.StBadSector && t.From == 0,
 		t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord:
 		return zerolog.WarnLevel
 	}

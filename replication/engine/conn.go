@@ -167,6 +167,10 @@ func (c *conn) end(op replication.ConnOpKind, why string) {
 
 // Packet implements LinkEvents.
 func (c *conn) Packet(s wire.Stream, p *wire.Packet, buf uint32) {
+	if p.Code == wire.PNote {
+		c.takeNote(p)
+		return
+	}
 	c.hears(p)
 	ev := c.e.event(replication.EvPacket)
 	ev.Conn, ev.Stream, ev.Packet, ev.Buf = c.idx, s, p, replication.BufID(buf)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -60,6 +61,9 @@ func (e *Engine) memory(r replication.BufRef, n uint32) []byte {
 	case replication.BufNone:
 		return nil
 	case replication.BufTag:
+		if r.Index == look.Tag {
+			return e.pool.mem(e.looks.buf)[:n]
+		}
 		return e.volume(r.Vol).queue.Buffer(uint16(r.Index))[:n]
 	case replication.BufPeer:
 		return e.pool.mem(r.Index)[:n]
@@ -154,6 +158,10 @@ func (e *Engine) send(o *replication.Outbound) {
 
 // complete answers ublk. If a peer has served the read, its data are first copied into the tag's buffer.
 func (e *Engine) complete(c *replication.Completion) {
+	if c.Tag == look.Tag {
+		e.looks.written(c.Errno)
+		return
+	}
 	v := e.volume(c.Vol)
 	if c.Buf.Kind == replication.BufPeer && c.Errno == 0 {
 		dst := v.queue.Buffer(c.Tag)

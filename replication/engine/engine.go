@@ -56,6 +56,9 @@ type Config struct {
 	// failed. Further failures with the same error are not reported until the next attach. It may be nil.
 	DiskError func(vol uint16, meta bool, err error)
 
+	// Note is called on the engine's thread with what a peer has given to SendNote. It must not block, and may be nil.
+	Note func(from uint8, note []byte)
+
 	Notebook   *Notebook     // If nil, no notebook is kept.
 	Now        func() int64  // A clock in ns that never goes back, and runs during a suspend. The default is the system's.
 	MaxBuffers uint32        // The payload memory, in pages of 4 KiB. The default is 2048.
@@ -71,6 +74,7 @@ type Engine struct {
 	box     mailbox
 	tracer  tracer
 	reports reports
+	looks   lookState
 
 	left    chan struct{} // Closed when the thread is gone.
 	serving sync.RWMutex  // Locked while the engine's queues, links and ring are being closed.
@@ -138,6 +142,7 @@ func Start(cfg Config) (*Engine, error) {
 	e.core = cfg.Core
 	e.replies = map[uint64]func(replication.Reply){}
 	e.box.init(cfg.Mailbox)
+	e.looks.turn = make(chan struct{}, 1)
 	e.tracer.init(cfg.Tracer, cfg.Reported)
 	e.reports.queue = make(chan Report, maxReports)
 	if err := e.launch(); err != nil {

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -46,7 +47,7 @@ func (e *Engine) inspect(x *io, ev *replication.Event) {
 	if x.buf != 0 {
 		mem = e.pool.mem(uint32(x.buf))[:x.bytes]
 	}
-	if x.sum != "" {
+	if x.sum != "" && x.sum != look.Algorithm {
 		ev.Sum = e.sum(x.sum)(e.scratch[:0], mem)
 		if ev.Errno != 0 {
 			clear(ev.Sum)

@@ -158,6 +158,7 @@ func (e *Engine) release() error {
 	for _, c := range e.peers {
 		errs = append(errs, guard(c.release))
 	}
+	e.looks.hashing.Wait()
 	if e.pool != nil && !e.hangs() {
 		errs = append(errs, guard(e.pool.close))
 	}

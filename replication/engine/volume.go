@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -154,6 +155,10 @@ func (v *volume) tell(x *io, errno int32) {
 	}
 	if e.now-x.begun >= slowAfter && !x.findsHole {
 		v.times.disk.add(x.begun, e.now)
+	}
+	if x.sum == look.Algorithm && errno == 0 {
+		e.hashAside(*x)
+		return
 	}
 	ev := e.event(kind)
 	ev.Vol, ev.ID, ev.Errno, ev.Buf = v.vol, x.id, errno, x.buf

@@ -19,6 +19,7 @@ type rule struct {
 var rules = []rule{
 	{dir: "replication/unit", pure: true},
 	{dir: "internal/digests", pure: true},
+	{dir: "internal/mend/look", allow: []string{"replication/unit"}, pure: true},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -35,11 +36,11 @@ var rules = []rule{
 	{dir: "replication/internal/twopc", allow: []string{"replication/internal/nodes", "replication/state", "transport/wire"}, pure: true},
 	{dir: "replication/internal/kernelpeer", allow: append([]string{"transport/wire"}, standingParts...), pure: true},
 	{dir: "replication/internal/cluster", allow: append([]string{"replication/internal/lineage", "replication/internal/quorum", "replication/internal/record"}, standingParts...), pure: true},
-	{dir: "replication", allow: append([]string{"transport/wire"}, pureParts...), pure: true},
+	{dir: "replication", allow: append([]string{"internal/mend/look", "transport/wire"}, pureParts...), pure: true},
 
-	{dir: "replication/engine", allow: append([]string{"internal/net/tcpstate", "replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
+	{dir: "replication/engine", allow: append([]string{"internal/mend/look", "internal/net/tcpstate", "replication", "transport/wire", "ublk/uring", unix, zerolog}, pureParts...)},
 	{dir: "replication/disk", allow: []string{"replication/unit", "replication/md", "ublk/uring", unix, zerolog}},
-	{dir: "replication/sim", allow: []string{"replication/...", "transport/wire"}},
+	{dir: "replication/sim", allow: []string{"internal/mend/...", "replication/...", "transport/wire"}},
 	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/net/ktls", "internal/net/lanes", "internal/net/route", "replication/unit", "ublk/uring", unix, zerolog}},
 	{dir: "control/node/bind", allow: []string{"internal/net/lanes", "internal/proc/memory", "replication/...", "transport/...", "ublk/...", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},

@@ -104,6 +104,12 @@ const (
 	PFound Code = 0x7511
 	// PRSKept is too. It answers a resync request without data, because both nodes keep their versions of the block.
 	PRSKept Code = 0x7512
+	// PLook is urbd's own, with FFLooks: the receiver is to read a range after all earlier writes to it.
+	PLook Code = 0x7513
+	// PLookReply is too. It has the digest of that range, or says why there is none.
+	PLookReply Code = 0x7514
+	// PNote is too. Packet.Bytes is a message from one daemon to another, which the core does not see.
+	PNote Code = 0x7515
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

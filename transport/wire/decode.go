@@ -56,6 +56,9 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Dagtag = be.Uint64(b[24:])
 		p.Digest = tail(b[32:])
 		return p.checkRequest()
+	case layoutLook:
+		p.Flags = p.decodeBlock(b)
+		p.Digest = tail(b[24:])
 	case layoutBlockDesc:
 		p.Sector, p.Size = unit.Sector(be.Uint64(b)), be.Uint32(b[8:])
 	case layoutBarrier:
@@ -64,7 +67,7 @@ func (p *Packet) decodeBody(b []byte, l Level, y Layout) error {
 		p.Barrier, p.SetSize = be.Uint32(b), be.Uint32(b[4:])
 	case layoutStable:
 		p.BlockID, p.Youngest, p.SetSize = be.Uint64(b), be.Uint64(b[8:]), be.Uint32(b[16:])
-	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally:
+	case layoutChallenge, layoutResponse, layoutStanding, layoutVote, layoutTally, layoutNote:
 		p.Bytes = b
 	case layoutBitmap, layoutRLE:
 		p.Bytes = tail(b)

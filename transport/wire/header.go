@@ -120,6 +120,10 @@ func (l Level) bounds(y Layout) (low, high uint32) {
 		return low, low + MaxBioSize
 	case layoutBlockReqSum, layoutRSReqSum:
 		return size + 1, size + MaxDigest
+	case layoutLook:
+		return size, size + MaxDigest
+	case layoutNote:
+		return 1, MaxNote
 	case layoutChallenge:
 		if l.Version >= 110 {
 			return size, size

@@ -48,6 +48,9 @@ const (
 	// P_FOUND and P_RS_KEPT.
 	FFFindings = 1 << 20
 
+	// FFLooks is urbd's own, at any level: the sender knows P_LOOK, P_LOOK_REPLY and P_NOTE.
+	FFLooks = 1 << 19
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )
@@ -57,6 +60,7 @@ const (
 	MaxDigest   = 64        // a data integrity, verify or checksum digest, an HMAC
 	MaxBioSize  = 1 << 20   // data of one P_DATA or reply, or of one request; DRBD_MAX_BIO_SIZE
 	MaxTrimSize = 128 << 20 // range of one P_TRIM or P_ZEROES; DRBD_MAX_BATCH_BIO_SIZE
+	MaxNote     = 4000      // body of a P_NOTE
 
 	// MaxPacket is the largest packet without its bulk data, header included:
 	// a full bitmap chunk, DRBD_SOCKET_BUFFER_SIZE.

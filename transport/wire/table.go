@@ -79,6 +79,8 @@ const (
 	layoutStanding                  // bytes that the core reads
 	layoutVote                      // the same
 	layoutTally                     // the same
+	layoutLook                      // p_block_req with flags in its pad, perhaps a digest
+	layoutNote                      // bytes that the daemon reads
 )
 
 // layouts holds the name of each structure and its fixed size in bytes, digest
@@ -129,6 +131,8 @@ var layouts = [...]struct {
 	layoutStanding:    {"standing", 96},
 	layoutVote:        {"vote", 272},
 	layoutTally:       {"tally", 48},
+	layoutLook:        {"look", 24},
+	layoutNote:        {"note", 0},
 }
 
 // String returns the name of the structure.
@@ -258,6 +262,9 @@ var (
 	rsSplit   = Row{"P_RS_SPLIT", Control, ScopeVolume, layoutBlockAck, 0, 0, FFSplit, true}
 	found     = Row{"P_FOUND", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
 	rsKept    = Row{"P_RS_KEPT", Data, ScopeVolume, layoutBlockDesc, 0, 0, FFFindings, true}
+	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
+	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
+	note      = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, FFLooks, true}
 	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
 )
 
@@ -284,6 +291,12 @@ func rowOf(c Code) *Row {
 		return &found
 	case PRSKept:
 		return &rsKept
+	case PLook:
+		return &look
+	case PLookReply:
+		return &lookReply
+	case PNote:
+		return &note
 	case PNewSocket:
 		return &newSocket
 	case PInitialMeta:

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/mend"
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has bad sectors mended. The core lists the ranges that our disk has failed to read. Only the Primary can
+// mend them, so a Secondary asks it to. Both try again for as long as the core lists a range.
+
+const (
+	firstMendPause   = 2 * time.Second
+	longestMendPause = 10 * time.Minute // Each try reads the bad sector, which may take seconds.
+	mendPatience     = 5 * time.Minute  // For one range.
+	mostAskedMends   = 256
+)
+
+// volumeRange is a range of one volume.
+type volumeRange struct {
+	Volume int    `json:"volume"`
+	Offset uint64 `json:"offset"`
+	Bytes  uint32 `json:"bytes"`
+}
+
+// mends is how mendLoop is woken.
+type mends struct {
+	due   chan struct{}    // Our disk has a new bad sector, or a role or a disk has changed.
+	asked chan volumeRange // The ranges that peers want mended.
+}
+
+func newMends() mends {
+	return mends{due: make(chan struct{}, 1), asked: make(chan volumeRange, mostAskedMends)}
+}
+
+// copiesOf returns the copies of a volume, as the present engine reaches them.
+func (r *resource) copiesOf(vol int) mend.Volume {
+	return func(ctx context.Context, q look.Request, data []byte) (look.Result, error) {
+		return r.currentEngine().Look(ctx, vol, q, data)
+	}
+}
+
+// noteForMends wakes mendLoop after a change that gives it work, or that may let it do what it could not.
+func (r *resource) noteForMends(t replication.Transition) {
+	isNewlyBad := t.Kind == replication.StBadSector && t.From == 0
+	if isNewlyBad {
+		r.startMendLoop()
+	}
+	if isNewlyBad || t.Kind == replication.StRole || t.Kind == replication.StPeerRole || t.Kind == replication.StPeerDisk {
+		select {
+		case r.mends.due <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// mendSoon takes a peer's wish. If too many wait, the peer is going to ask again.
+func (r *resource) mendSoon(bad volumeRange) {
+	if bad.Bytes > mend.ExtentBytes {
+		return
+	}
+	select {
+	case r.mends.asked <- bad:
+		go r.startMendLoop()
+	default:
+	}
+}
+
+// startMendLoop starts the loop at the first bad sector. Most resources never have one.
+func (r *resource) startMendLoop() { r.mendLoopOnce.Do(func() { r.spawn(r.mendLoop) }) }
+
+func (r *resource) mendLoop() {
+	var again <-chan time.Time
+	for pause := firstMendPause; ; {
+		select {
+		case <-r.life.Done():
+			return
+		case bad := <-r.mends.asked:
+			r.mendRange(bad, true)
+			continue
+		case <-r.mends.due:
+			pause = firstMendPause
+		case <-again:
+			pause = min(2*pause, longestMendPause)
+		}
+		if again = nil; r.mendOwnDisks() {
+			again = time.After(pause)
+		}
+	}
+}
+
+// mendOwnDisks works through the ranges that our disks cannot read, and reports whether there were any. Without a Primary
+// it only compares them, which narrows them down, and finds those that have become readable.
+func (r *resource) mendOwnDisks() (hadAny bool) {
+	s := r.status()
+	primary := slices.IndexFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
+	for _, d := range s.Devices {
+		for _, span := range d.Unreadable {
+			hadAny = true
+			first, end := unit.Outward(span.From, span.End-span.From)
+			bad := volumeRange{d.Vol, first.Sector().Bytes(), uint32((min(end.Sector(), max(d.Size, span.End)) - first.Sector()).Bytes())}
+			if primary < 0 || s.Role == state.Primary {
+				r.mendRange(bad, primary < 0 && s.Role == state.Primary)
+			} else if err := r.sendNote(r.life, s.Conns[primary].Peer, topicBadSector, bad); err != nil {
+				r.log.Debug().Err(err).Msg("the Primary could not be asked to mend a bad sector")
+			}
+		}
+	}
+	return hadAny
+}
+
+// mendRange compares a range, and with mayWrite mends its unreadable blocks from copies that agree.
+func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
+	ctx, cancel := context.WithTimeout(r.life, mendPatience)
+	defer cancel()
+	copies := r.copiesOf(bad.Volume)
+	report, err := copies.Compare(ctx, mend.Range{Offset: bad.Offset, Bytes: bad.Bytes})
+	for _, b := range report.Blocks {
+		if err != nil || !mayWrite {
+			break
+		}
+		var outcome mend.Outcome
+		if outcome, err = copies.Mend(ctx, b, mend.Policy{}); outcome == mend.Mended {
+			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Unreadable())).
+				Msg("a block that could not be read was written again from another copy")
+		}
+	}
+	if err != nil && r.life.Err() == nil {
+		r.log.Info().Err(err).Int("volume", bad.Volume).Msg("a bad sector is not mended yet")
+	}
+}

@@ -1,0 +1,40 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file has the notes that the daemons of a resource send each other. A note is one byte that names its topic, and a
+// value in JSON. A note may be lost, so its sender repeats it for as long as it matters. A topic or a field that the
+// receiver does not know is ignored.
+
+// topic says what a note is about. The numbers are on the wire.
+type topic byte
+
+const (
+	topicBadSector topic = 1 // A volumeRange that the Primary is asked to mend.
+)
+
+// sendNote sends a note to a peer.
+func (r *resource) sendNote(ctx context.Context, node uint8, about topic, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil || len(text) >= wire.MaxNote {
+		panic(fmt.Sprintf("node: a note of topic %d has %d bytes: %v", about, len(text), err))
+	}
+	return r.currentEngine().SendNote(ctx, node, append([]byte{byte(about)}, text...))
+}
+
+// onNote takes a peer's note. It runs on the engine's thread, so nothing that it calls may block.
+func (r *resource) onNote(from uint8, note []byte) {
+	switch text := note[1:]; topic(note[0]) {
+	case topicBadSector:
+		var bad volumeRange
+		if json.Unmarshal(text, &bad) == nil {
+			r.mendSoon(bad)
+		}
+	}
+}

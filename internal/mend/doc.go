@@ -1,0 +1,10 @@
+// Package mend compares the copies of a range of a volume, and mends those that are unreadable or outvoted.
+//
+// It is built on looks (package look), and has no state. Several calls may run at once. These rules decide a block:
+//
+//  1. If all readable copies agree, an unreadable one is mended from them.
+//  2. Among copies that differ, only a majority of all configured disks wins, or the node that an administrator names.
+//  3. A readable copy is overwritten only after it was saved, together with the winner.
+//  4. The winner is written only if no disk has changed since the decision. So a mend never undoes a write.
+//  5. What was written is read back. A disk that fails that read is given up, unless it is the last good one.
+package mend

@@ -1,0 +1,80 @@
+package replication
+
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/internal/badblocks"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file decides what a failed read of our disk means. A bad sector costs only that read, and the shell has it mended
+// from another copy (internal/mend). Errors of writes, flushes and meta data are in diskloss.go.
+
+// readFailed handles a read that our disk has failed. It returns true if the disk stays, and otherwise applies
+// on-io-error. isTest says that the range has just been written, so that mending it again would not help.
+func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
+	if d.disk > state.Failed && !d.cache.failed {
+		if d.bad.Fail(s, d.c.now) {
+			d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
+				Why: fmt.Sprintf("the disk cannot read the %d bytes at offset %d", (s.End - s.From).Bytes(), s.From.Bytes())})
+		}
+		if d.upToDatePeer() == nil || !isTest && d.canBeMended() {
+			return true
+		}
+	}
+	d.ioError(false)
+	return false
+}
+
+// canBeMended reports whether our disk has budget left, and whether every node could take part in a mend.
+func (d *Device) canBeMended() bool {
+	for _, p := range d.peerDevices() {
+		if p != nil && p.established() && !p.conn.answersLooks() {
+			return false
+		}
+	}
+	return d.bad.Count(d.c.now) < badblocks.Budget
+}
+
+// readSucceeded notes a read of a look or of a resync. The reads of applications do not pay for that.
+func (d *Device) readSucceeded(s look.Span) {
+	if d.bad.Read(s) {
+		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1, From: 1,
+			Why: fmt.Sprintf("the disk reads the %d bytes at offset %d again", (s.End - s.From).Bytes(), s.From.Bytes())})
+	}
+}
+
+// peerReadFailed answers a peer's request whose read has met a bad sector.
+func (c *Core) peerReadFailed(r *peerReq) {
+	switch p := r.p; {
+	case r.kind == prRSRead && r.goesPastBadSectors():
+		c.goPastBadSector(r)
+	case r.kind == prOVRead && !r.orphan && !r.isStale():
+		p.unacked--
+		p.sendAck(wire.PNegRSDReply, r.sector, r.bytes, r.id)
+		p.verified(r)
+	default:
+		c.peerReqFailed(r)
+	}
+}
+
+// goesPastBadSectors reports whether the target of a resync request asks again for what we could not read.
+func (r *peerReq) goesPastBadSectors() bool {
+	return !r.orphan && r.p.conn.usable() && r.p.conn.answersLooks() && r.p.splits()
+}
+
+// everyOtherPiece makes the target of a P_RS_SPLIT ask for each piece by itself.
+const everyOtherPiece = 0x5555555555555555
+
+// goPastBadSector answers a resync request that has a bad sector. The target asks for the range in parts, and for the
+// bad block again in its next pass. So the resync ends by itself once that block has been mended or written.
+func (c *Core) goPastBadSector(r *peerReq) {
+	if r.bytes > unit.BlockSize {
+		c.putBack(r, wire.PRSSplit, everyOtherPiece)
+	} else {
+		c.putBack(r, wire.PRSCancel, r.id)
+	}
+}

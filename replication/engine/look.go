@@ -1,0 +1,124 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication"
+)
+
+// This file is the shell's part of a look: the data that go in and out, and digests that are computed beside the thread.
+
+// lookState is what an engine keeps for looks.
+type lookState struct {
+	turn    chan struct{}  // Has a token while a replacement is under way. All replacements share one tag.
+	hashing sync.WaitGroup // The goroutines that read payload memory.
+
+	// These belong to the engine's thread.
+	buf     uint32 // The buffer with the replacement.
+	written func(errno int32)
+}
+
+// Look carries out a look at a volume, as mend.Volume describes it.
+func (e *Engine) Look(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
+	if (r.Kind == look.Data || r.Expected != nil) && (len(data) != int(r.Bytes) || len(data) == 0 || r.Bytes > r.Kind.MostBytes()) {
+		panic(fmt.Sprintf("engine: %d bytes of data for a look at %d", len(data), r.Bytes))
+	}
+	if r.Expected != nil {
+		return e.replace(ctx, vol, r, append([]byte(nil), data...))
+	}
+	read := make([]byte, len(data)) // The caller may have gone when the answer comes.
+	seen, err := call(ctx, e, func(reply chan<- look.Result) {
+		e.askForLook(vol, r, func(seen look.Result) {
+			if seen.Buf != 0 {
+				copy(read, e.pool.mem(seen.Buf))
+				e.free([]replication.BufID{replication.BufID(seen.Buf)})
+			}
+			reply <- seen
+		})
+	})
+	if err == nil {
+		copy(data, read)
+	}
+	return seen, err
+}
+
+func (e *Engine) askForLook(vol int, r look.Request, then func(look.Result)) {
+	e.lastCmd++
+	e.replies[e.lastCmd] = func(reply replication.Reply) {
+		if reply.Seen == nil { // The volume has been removed.
+			reply.Seen = &look.Result{Outcome: look.NoGoodDisk}
+		}
+		then(*reply.Seen)
+	}
+	e.event(replication.EvCommand).Cmd = &replication.Command{Kind: replication.CmdLook, ID: e.lastCmd, Vol: vol, Look: &r}
+	e.step()
+}
+
+// replace carries out a look with a replacement, and waits for the end of its write.
+func (e *Engine) replace(ctx context.Context, vol int, r look.Request, data []byte) (look.Result, error) {
+	ended := make(chan look.Result, 1)
+	select {
+	case e.looks.turn <- struct{}{}:
+		e.box.post(func() { e.beginReplacement(vol, r, data, ended) })
+	case <-ctx.Done():
+		return look.Result{}, ctx.Err()
+	case <-e.dead:
+		return look.Result{}, ErrStopped
+	}
+	select {
+	case seen := <-ended:
+		return seen, nil
+	case <-ctx.Done():
+		return look.Result{}, ctx.Err()
+	case <-e.dead:
+		return look.Result{}, ErrStopped
+	}
+}
+
+func (e *Engine) beginReplacement(vol int, r look.Request, data []byte, ended chan<- look.Result) {
+	s := &e.looks
+	buf, mem, ok := e.pool.get(r.Bytes)
+	if !ok {
+		<-s.turn
+		ended <- look.Result{Outcome: look.Dropped}
+		return
+	}
+	copy(mem, data)
+	end := func(outcome look.Outcome) {
+		s.buf, s.written = 0, nil
+		e.free([]replication.BufID{replication.BufID(buf)})
+		<-s.turn
+		ended <- look.Result{Outcome: outcome}
+	}
+	s.buf = buf
+	s.written = func(errno int32) {
+		if errno != 0 {
+			end(look.Dropped)
+		} else {
+			end(look.Replaced)
+		}
+	}
+	e.askForLook(vol, r, func(seen look.Result) {
+		if seen.Outcome != look.Replaced {
+			end(seen.Outcome)
+		}
+	})
+}
+
+// hashAside computes the digest of a look's read in a goroutine, and tells the core then. A MiB takes a millisecond or
+// more, for which no request should wait.
+func (e *Engine) hashAside(x io) {
+	data := e.pool.mem(uint32(x.buf))[:x.bytes]
+	e.looks.hashing.Go(func() {
+		sum := sha256.Sum256(data)
+		e.box.post(func() {
+			ev := e.event(replication.EvDiskDone)
+			ev.Vol, ev.ID, ev.Buf, ev.Sum = x.vol.vol, x.id, x.buf, sum[:]
+			e.step()
+		})
+	})
+}

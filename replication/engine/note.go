@@ -1,0 +1,44 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file carries notes between the daemons of a resource. The core does not see them.
+
+// ErrNoNotes says that a node is not connected, or runs a program that takes no notes.
+var ErrNoNotes = errors.New("the node is not connected, or runs kernel DRBD or urbd before 0.4")
+
+// SendNote sends 1 to wire.MaxNote bytes to the Config.Note of a peer's engine. Notes arrive in order. Nobody tells the
+// sender if one is lost with its connection.
+func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
+	if len(note) == 0 || len(note) > wire.MaxNote {
+		panic(fmt.Sprintf("engine: a note of %d bytes", len(note)))
+	}
+	packet := &wire.Packet{Code: wire.PNote, Bytes: bytes.Clone(note)}
+	isSent, err := call(ctx, e, func(reply chan<- bool) {
+		for _, c := range e.peers {
+			if c.node == node && c.link != nil && c.streams.Features&wire.FFLooks != 0 {
+				c.link.Send(wire.Data, packet, nil, 0)
+				reply <- true
+				return
+			}
+		}
+		reply <- false
+	})
+	if err == nil && !isSent {
+		return ErrNoNotes
+	}
+	return err
+}
+
+func (c *conn) takeNote(p *wire.Packet) {
+	if c.e.cfg.Note != nil {
+		c.e.cfg.Note(c.node, bytes.Clone(p.Bytes))
+	}
+}

@@ -1,0 +1,103 @@
+// Package badblocks remembers where one attached disk has failed to read. The list tells the shell what to mend, keeps a
+// resync from reading a bad block again and again, and is the disk's budget of errors.
+//
+// These invariants hold:
+//
+//  1. An entry is open from the failed read until a read of its whole range succeeds. Open entries do not overlap.
+//  2. A place counts once toward the budget, however often it fails while it is open. It counts for a day.
+//  3. The list has at most Budget entries.
+//
+// A List lives as long as its disk is attached. The package is pure. Times are nanoseconds on the caller's clock.
+package badblocks
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// Budget is at how many places a disk may fail to read within a day.
+const Budget = 256
+
+const (
+	day  = 24 * 3600e9
+	rest = 10e9 // For this long a resync does not read a block again that has failed.
+)
+
+// List has the places of one disk. The zero value is an empty list.
+type List struct{ entries []entry }
+
+type entry struct {
+	look.Span
+	failedAt int64
+	isOpen   bool
+}
+
+func (e entry) overlaps(s look.Span) bool { return e.isOpen && e.From < s.End && e.End > s.From }
+
+func (e entry) isWithin(s look.Span) bool { return e.isOpen && e.From >= s.From && e.End <= s.End }
+
+func (e entry) counts(now int64) bool { return e.isOpen || now-e.failedAt < day }
+
+// Fail notes a read that has failed, and reports whether the place is new. A read within an open entry narrows it down.
+func (l *List) Fail(s look.Span, now int64) (isNew bool) {
+	if s.From >= s.End {
+		panic("badblocks: an empty range has failed")
+	}
+	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool { return !e.counts(now) })
+	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.overlaps(s) }); i >= 0 {
+		e := &l.entries[i]
+		if (entry{Span: s, isOpen: true}).isWithin(e.Span) {
+			e.Span = s
+		}
+		e.failedAt = now
+		return false
+	}
+	if len(l.entries) == Budget {
+		oldestClosed := slices.IndexFunc(l.entries, func(e entry) bool { return !e.isOpen })
+		l.entries = slices.Delete(l.entries, max(oldestClosed, 0), max(oldestClosed, 0)+1)
+	}
+	l.entries = append(l.entries, entry{s, now, true})
+	return true
+}
+
+// Read notes a read that has succeeded, and reports whether that has closed an entry. An entry that is read in parts,
+// from its beginning on, is closed by the last part.
+func (l *List) Read(s look.Span) (hasClosed bool) {
+	for i, e := range l.entries {
+		if e.isWithin(s) {
+			l.entries[i].isOpen, hasClosed = false, true
+		} else if e.overlaps(s) && s.From <= e.From {
+			l.entries[i].From = s.End
+		}
+	}
+	return hasClosed
+}
+
+// Count returns how many places count toward the budget.
+func (l *List) Count(now int64) (n int) {
+	for _, e := range l.entries {
+		if e.counts(now) {
+			n++
+		}
+	}
+	return n
+}
+
+// Open returns the ranges that have not been read since they failed.
+func (l *List) Open() (open []look.Span) {
+	for _, e := range l.entries {
+		if e.isOpen {
+			open = append(open, e.Span)
+		}
+	}
+	return open
+}
+
+// HasJustFailed reports whether the range has a single block that failed a moment ago, so that a read is pointless.
+func (l *List) HasJustFailed(s look.Span, now int64) bool {
+	return slices.ContainsFunc(l.entries, func(e entry) bool {
+		return e.overlaps(s) && e.End-e.From <= unit.SectorsPerBit && now-e.failedAt < rest
+	})
+}

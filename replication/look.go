@@ -1,0 +1,322 @@
+package replication
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file runs the looks that the shell asks for. The package look says what they promise, and lookpeer.go answers them.
+//
+//	hold the range, wait for our earlier writes
+//	read our disk          P_LOOK        ->  wait for earlier writes, read
+//	                   <-  P_LOOK_REPLY
+//	let go, or write the replacement
+//
+// P_LOOK follows our earlier writes on the data stream, so that holds under every protocol.
+
+const (
+	mostLooks = 64
+	// lookPatience is for how long a look may keep a write waiting. A disk can take many seconds over a bad sector.
+	lookPatience = 500e6
+	// idOfLooks is set in the block id of a look, and in that of no request.
+	idOfLooks = 1 << 62
+)
+
+// looks are the looks of a resource that have not ended.
+type looks struct {
+	all    []*looking
+	serial uint32
+}
+
+// looking is one look. It lives from its command until it is answered and our disk has done its read.
+type looking struct {
+	look.Request
+	d      *Device
+	cmd    uint64
+	serial uint32
+	scene  scene
+	until  int64 // From then on the look gives way to a write.
+
+	holds, hasAsked, isAnswered bool
+	iv                          int32
+	awaited                     nodes.Set // The disks that have yet to answer.
+	copies                      []look.Copy
+	buf                         BufID
+}
+
+// scene is what must stay the same during a look.
+type scene struct {
+	primaries, good nodes.Set
+	store           *store.Store
+	size            unit.Sector
+}
+
+func (d *Device) scene() scene {
+	c := d.c
+	s := scene{primaries: c.self().If(c.role == state.Primary), good: c.self().If(d.disk == state.UpToDate), store: d.store, size: d.size}
+	for _, p := range d.peerDevices() {
+		if p != nil && p.conn.usable() {
+			s.primaries |= p.conn.node().If(p.conn.role == state.Primary)
+			s.good |= p.conn.node().If(p.isGoodCopy() && p.wantsData() && !p.withholding() && !p.knowsRemoval)
+		}
+	}
+	return s
+}
+
+func (l *looking) span() look.Span {
+	return look.Span{From: l.Sector, End: l.Sector + unit.SectorsOf(uint64(l.Bytes))}
+}
+
+// asked returns the disks that take part.
+func (l *looking) asked() nodes.Set {
+	if l.Kind == look.Data {
+		return l.scene.good & nodes.Of(int(l.From))
+	}
+	return l.scene.good
+}
+
+// beginLook carries out CmdLook.
+func (d *Device) beginLook(cmd *Command) {
+	all := &d.c.looks
+	all.serial = (all.serial + 1) & genMask
+	l := &looking{Request: *cmd.Look, d: d, cmd: cmd.ID, serial: all.serial, scene: d.scene(), until: d.c.now + lookPatience}
+	if refusal := l.refusal(); refusal != look.Seen {
+		l.end(refusal)
+		return
+	}
+	l.hold()
+	all.all = append(all.all, l)
+}
+
+// refusal returns why a look cannot begin, or Seen if it can.
+func (l *looking) refusal() look.Outcome {
+	d, c := l.d, l.d.c
+	knowsNoLooks := func(p *PeerDevice) bool { return p != nil && l.scene.good&p.conn.node() != 0 && !p.conn.answersLooks() }
+	block := d.logicalBlock()
+	switch {
+	case l.scene.good == 0:
+		return look.NoGoodDisk
+	case slices.ContainsFunc(d.peerDevices(), knowsNoLooks):
+		return look.Unsupported
+	case d.inDevice(l.Sector, l.Bytes, l.Kind.MostBytes()) != nil || (l.Sector.Bytes()|uint64(l.Bytes))%uint64(block) != 0:
+		return look.OutOfRange
+	case l.Expected != nil && l.scene.primaries != c.self():
+		return look.NotPrimary
+	case l.asked() == 0 || len(c.looks.all) >= mostLooks:
+		return look.Dropped
+	}
+	return look.Seen
+}
+
+func (d *Device) logicalBlock() uint32 {
+	return max(d.block, d.shownLimits().LogicalBlock, unit.SectorSize)
+}
+
+func (l *looking) hold() {
+	if s := l.span(); l.Kind != look.Holes {
+		l.iv, l.holds = l.d.active.Add(s.From, s.End, interval.Look, 0), true
+	}
+}
+
+func (l *looking) letGo() {
+	if l.holds {
+		l.holds = false
+		l.d.active.Remove(l.iv)
+	}
+}
+
+// advanceLooks takes each look as far as it can go. It runs in Ready.
+func (c *Core) advanceLooks() {
+	c.looks.all = slices.DeleteFunc(c.looks.all, func(l *looking) bool {
+		if !l.isAnswered {
+			l.advance()
+		}
+		return l.isAnswered && l.awaited&c.self() == 0
+	})
+}
+
+func (l *looking) advance() {
+	d, c := l.d, l.d.c
+	if c.now < l.until {
+		c.wake(l.until)
+	}
+	switch {
+	case d.scene() != l.scene || d.removing || c.suspended() || c.now >= l.until && l.keepsWriteWaiting():
+		l.end(look.Dropped)
+	case !l.hasAsked:
+		if !l.holds || !d.active.OverlapsBefore(l.iv, interval.Write|interval.PeerWrite|interval.Resync) {
+			l.ask()
+		}
+	case l.awaited != 0:
+	case l.Expected != nil:
+		l.replace()
+	default:
+		l.end(look.Seen)
+	}
+}
+
+func (l *looking) keepsWriteWaiting() bool {
+	s, reqs := l.span(), l.d.c.reqs.reqs
+	for i := l.d.door.head; i >= 0 && l.holds; i = reqs[i].link {
+		if r := reqs[i]; r.isWrite() && r.sector < s.End && r.end() > s.From {
+			return true
+		}
+	}
+	return false
+}
+
+// ask has every disk read the range.
+func (l *looking) ask() {
+	d, c := l.d, l.d.c
+	l.hasAsked, l.awaited = true, l.asked()
+	for _, p := range d.peerDevices() {
+		if p != nil && l.awaited&p.conn.node() != 0 {
+			k := &p.sendOn(wire.Data, wire.PLook).Packet
+			k.Sector, k.Size, k.BlockID, k.Flags = l.Sector, l.Bytes, idOfLooks|uint64(l.serial), uint32(l.Kind)
+			if nodes.Set(l.Tested)&p.conn.node() != 0 {
+				k.Flags |= lookIsTest
+			}
+		}
+	}
+	if l.awaited&c.self() != 0 {
+		d.local++
+		io := DiskIO{Vol: d.vol, Op: OpRead, Sector: l.Sector, Bytes: l.Bytes, ID: makeID(idLook, 0, l.serial, 0)}
+		io.readFor(l.Kind)
+		c.out.Disk = append(c.out.Disk, io)
+	}
+}
+
+// readFor makes io the read that a look of that kind needs.
+func (io *DiskIO) readFor(kind look.Kind) {
+	io.Buf = BufRef{Kind: BufAlloc}
+	switch kind {
+	case look.Sums:
+		io.Sum = look.Algorithm
+	case look.Holes:
+		io.Buf, io.Zero, io.MapOnly = BufRef{}, true, true
+	}
+}
+
+// findLook returns the look with that serial number if it waits for the node's disk, and otherwise nil.
+func (c *Core) findLook(serial uint32, node nodes.Set) *looking {
+	for _, l := range c.looks.all {
+		if l.serial == serial && l.awaited&node != 0 {
+			return l
+		}
+	}
+	return nil
+}
+
+// lookDiskDone takes the end of the read of our own disk.
+func (c *Core) lookDiskDone(ev *Event) {
+	l := c.findLook(ev.ID.gen(), c.self())
+	if l == nil {
+		panic("replication: disk I/O of a look that is gone")
+	}
+	ours := l.d.copyOf(l.Kind, l.span(), nodes.Set(l.Tested)&c.self() != 0, ev)
+	l.d.localDone()
+	l.take(ours, ev)
+	c.freeLeft(ev)
+}
+
+// copyOf turns the end of a look's read into our disk's answer.
+func (d *Device) copyOf(kind look.Kind, s look.Span, isTest bool, ev *Event) look.Copy {
+	ours := look.Copy{Node: d.c.cfg.NodeID}
+	switch {
+	case kind == look.Holes:
+		ours.IsHole = ev.Zero
+	case d.readResult(ev.Errno) != 0:
+		ours.IsUnreadable = true
+		d.readFailed(s, isTest)
+	default:
+		copy(ours.Sum[:], ev.Sum)
+		d.readSucceeded(s)
+	}
+	return ours
+}
+
+// take notes the answer of one disk, and takes the data out of the event if the look wants them.
+func (l *looking) take(answer look.Copy, ev *Event) {
+	l.awaited &^= nodes.Of(int(answer.Node))
+	l.copies = append(l.copies, answer)
+	slices.SortFunc(l.copies, func(a, b look.Copy) int { return cmp.Compare(a.Node, b.Node) })
+	if l.Kind == look.Data && !answer.IsUnreadable && !l.isAnswered {
+		l.buf, ev.Buf = ev.Buf, 0
+	}
+}
+
+// replace writes the replacement as an application would, in the same step in which the look lets go of the range. So no
+// other write comes between. While that write would have to wait, the look goes on holding the range.
+func (l *looking) replace() {
+	d, c := l.d, l.d.c
+	switch {
+	case !slices.Equal(l.copies, l.Expected):
+		l.end(look.Changed)
+		return
+	case l.isOwed() || c.reqs.left() <= len(c.vols)*int(c.cfg.Depth):
+		l.end(look.Dropped)
+		return
+	}
+	r := c.reqs.take()
+	r.dev, r.tag, r.op, r.fua, r.sector, r.bytes, r.start = d, look.Tag, OpWrite, true, l.Sector, l.Bytes, c.now
+	d.ublkRequests++
+	l.letGo()
+	if d.admit(r) {
+		l.end(look.Replaced)
+		return
+	}
+	d.ublkRequests--
+	c.reqs.put(r)
+	l.hold()
+}
+
+// isOwed reports whether one of the good disks may lack a write to the range. Such disks could outvote that write.
+func (l *looking) isOwed() bool {
+	s := l.span()
+	return slices.ContainsFunc(l.d.peerDevices(), func(p *PeerDevice) bool {
+		return p != nil && l.scene.good&p.conn.node() != 0 && l.d.disk == state.UpToDate && p.slot >= 0 &&
+			p.marks().Count(unit.BitOf(s.From), unit.BitsFor(s.End)) > 0
+	})
+}
+
+// refuseRepeat fails a replacement that has come back to the door. It has lost its hold on the range there, so a second
+// try could undo a write. The result is false as long as a link still needs its data.
+func (c *Core) refuseRepeat(r *Request) bool {
+	if r.ahead && r.bufferIsQueued() {
+		return false
+	}
+	r.errno = errIO
+	c.finish(r)
+	return true
+}
+
+// end answers the command of a look.
+func (l *looking) end(outcome look.Outcome) {
+	d, c := l.d, l.d.c
+	l.isAnswered = true
+	l.letGo()
+	c.mayProceed = true
+	seen := &look.Result{Outcome: outcome, Buf: uint32(l.buf)}
+	if outcome == look.Seen {
+		seen.Copies, seen.Disks, seen.Block = l.copies, bits.OnesCount64(uint64(d.configuredDisks()|l.scene.good)), d.logicalBlock()
+		seen.IsOnlyPrimary, seen.HasOtherPrimary = l.scene.primaries == c.self(), l.scene.primaries&^c.self() != 0
+		if l.Keeps && !seen.HasOtherPrimary && l.differs() {
+			d.keepOnAllDisks(l.span())
+		}
+	}
+	c.out.Reply = append(c.out.Reply, Reply{ID: l.cmd, Code: state.SSSuccess, Seen: seen})
+}
+
+func (l *looking) differs() bool {
+	readable := slices.DeleteFunc(slices.Clone(l.copies), func(c look.Copy) bool { return c.IsUnreadable })
+	return slices.ContainsFunc(readable, func(c look.Copy) bool { return c.Sum != readable[0].Sum })
+}

@@ -1,0 +1,101 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file has the packets of a look: it answers a peer's P_LOOK, and takes the answers to ours.
+
+// The flags of a P_LOOK have the look's Kind in their lowest byte.
+const (
+	lookKindMask = 0xff
+	lookIsTest   = 1 << 8 // The disk is given up if it cannot read the range.
+)
+
+// These are the flags of a P_LOOK_REPLY. The data of a look come as a P_DATA_REPLY instead.
+const (
+	lookUnreadable = 1 << iota
+	lookHole
+	lookRefused // The disk is not good any more.
+)
+
+// onLook begins the read for a peer's look.
+func (c *Core) onLook(_ *Connection, p *PeerDevice, ev *Event) error {
+	k := ev.Packet
+	kind := look.Kind(k.Flags & lookKindMask)
+	if kind > look.Data {
+		return fmt.Errorf("a look of kind %d", kind)
+	}
+	r := c.takePeerReq(p, prLook)
+	r.op, r.sector, r.bytes, r.id, r.flags = OpRead, k.Sector, k.Size, k.BlockID, k.Flags
+	p.unacked++
+	if p.dev.disk != state.UpToDate || p.dev.inDevice(k.Sector, k.Size, kind.MostBytes()) != nil { // It may have crossed a resize.
+		c.answerLook(r, lookRefused, look.Sum{})
+		return nil
+	}
+	c.startPeerReq(r)
+	return nil
+}
+
+func (r *peerReq) lookKind() look.Kind { return look.Kind(r.flags & lookKindMask) }
+
+// lookRead answers a peer's look with what our disk has read.
+func (c *Core) lookRead(r *peerReq, ev *Event) {
+	d := r.p.dev
+	ours := d.copyOf(r.lookKind(), look.Span(r.span()), r.flags&lookIsTest != 0, ev)
+	d.localDone()
+	r.buf, ev.Buf = ev.Buf, 0
+	switch {
+	case d.disk != state.UpToDate:
+		c.answerLook(r, lookRefused, look.Sum{})
+	case ours.IsUnreadable:
+		c.answerLook(r, lookUnreadable, look.Sum{})
+	case ours.IsHole:
+		c.answerLook(r, lookHole, look.Sum{})
+	case r.lookKind() == look.Data:
+		c.replyData(r)
+	default:
+		c.answerLook(r, 0, ours.Sum)
+	}
+}
+
+func (c *Core) answerLook(r *peerReq, flags uint32, sum look.Sum) {
+	if !r.orphan {
+		r.p.unacked--
+		k := &r.p.sendOn(wire.Data, wire.PLookReply).Packet
+		k.Sector, k.Size, k.BlockID, k.Flags, k.Digest = r.sector, r.bytes, r.id, flags, sum[:]
+	}
+	c.putPeerReq(r)
+}
+
+// onLookReply takes a peer's answer to our look, which is a P_LOOK_REPLY or a P_DATA_REPLY.
+func (c *Core) onLookReply(n *Connection, p *PeerDevice, ev *Event) error {
+	k := ev.Packet
+	l := c.findLook(uint32(k.BlockID), n.node())
+	if l == nil || l.isAnswered {
+		return nil // The look was dropped.
+	}
+	hasData, flags := k.Code == wire.PDataReply, k.Flags
+	if hasData {
+		flags = 0
+	}
+	wantsData := l.Kind == look.Data && flags&(lookUnreadable|lookRefused) == 0
+	if l.d != p.dev || k.Sector != l.Sector || hasData != wantsData || hasData && k.DataLen != l.Bytes {
+		return errors.New("it does not fit the look that it answers")
+	}
+	if flags&lookRefused != 0 {
+		l.end(look.Dropped)
+		return nil
+	}
+	theirs := look.Copy{Node: n.peer, IsUnreadable: flags&lookUnreadable != 0, IsHole: flags&lookHole != 0}
+	if !hasData {
+		copy(theirs.Sum[:], k.Digest)
+	}
+	l.take(theirs, ev)
+	return nil
+}
