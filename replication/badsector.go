@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -69,12 +68,6 @@ func (r *peerReq) goesPastBadSectors() bool {
 // everyOtherPiece makes the target of a P_RS_SPLIT ask for each piece by itself.
 const everyOtherPiece = 0x5555555555555555
 
-// goPastBadSector answers a resync request that has a bad sector. The target asks for the range in parts, and for the
-// bad block again in its next pass. So the resync ends by itself once that block has been mended or written.
-func (c *Core) goPastBadSector(r *peerReq) {
-	if r.bytes > unit.BlockSize {
-		c.putBack(r, wire.PRSSplit, everyOtherPiece)
-	} else {
-		c.putBack(r, wire.PRSCancel, r.id)
-	}
-}
+// goPastBadSector answers a resync request that has a bad sector. The target asks for the range in parts, and for a single
+// block again in its next pass. So the resync ends by itself once that block has been mended or written.
+func (c *Core) goPastBadSector(r *peerReq) { c.split(r, everyOtherPiece) }

@@ -26,6 +26,9 @@ func (c *Core) CheckIdle() error {
 	if n := len(c.reqs.reqs) - len(c.reqs.free); n != 0 {
 		bad("%d requests not freed", n)
 	}
+	if n := len(c.looks.all); n != 0 {
+		bad("%d looks", n)
+	}
 	if n := len(c.preqs.reqs) - len(c.preqs.free); n != 0 {
 		bad("%d peer requests not freed", n)
 	}
@@ -230,3 +233,12 @@ func (s *Seen) Each(f func(name string, n int)) {
 
 // RequestEvents returns the names of all events of a request.
 func RequestEvents() []string { return reqEventNames[:] }
+
+// ReadsForLook reports whether a DiskIO is the read of a look, ours or a peer's.
+func (c *Core) ReadsForLook(id IOID) bool {
+	if id.kind() == idPeerReq {
+		r := c.findPeerReq(id)
+		return r != nil && r.kind == prLook
+	}
+	return id.kind() == idLook
+}

@@ -103,7 +103,7 @@ func (p *PeerDevice) nextRequest() bool {
 		run, found := s.Seek(p.marks().NextSet, d.store.Bits())
 		if !found {
 			// The requests in flight may leave nothing to do for another pass.
-			if wrapped || len(p.traffic.Requests()) > 0 || !s.BeginPass() {
+			if wrapped || len(p.traffic.Requests()) > 0 || !s.BeginPass(c.now) {
 				return false
 			}
 			wrapped = true

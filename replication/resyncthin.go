@@ -70,7 +70,11 @@ func (c *Core) onRSSplit(n *Connection, p *PeerDevice, ev *Event) error {
 		p.dropStale(r, false)
 		return nil
 	}
-	p.rs.Split(r.span(), unit.SectorsOf(uint64(PieceSize(r.bytes))), k.BlockID)
+	if r.bytes > unit.BlockSize {
+		p.rs.Split(r.span(), unit.SectorsOf(uint64(PieceSize(r.bytes))), k.BlockID)
+	} else { // Only a bad sector makes a source split a single block.
+		p.rs.SourceCannotRead(c.now)
+	}
 	p.traffic.Answered(r.sectors())
 	p.traffic.CloseRequest(r.idx)
 	p.requestEnded(r)
@@ -88,11 +92,11 @@ func (r *peerReq) worthSplitting(filled uint64) bool {
 	return r.bytes > rsRequest || uint32(bits.OnesCount64(filled))*PieceSize(r.bytes) <= r.bytes/4
 }
 
-// putBack answers a resync request by P_RS_SPLIT or P_RS_CANCEL, so that the target asks for its range again.
-func (c *Core) putBack(r *peerReq, code wire.Code, id uint64) {
+// split answers a resync request by P_RS_SPLIT.
+func (c *Core) split(r *peerReq, filled uint64) {
 	p := r.p
 	p.unacked--
-	p.sendAck(code, r.sector, r.bytes, id)
+	p.sendAck(wire.PRSSplit, r.sector, r.bytes, filled)
 	p.traffic.EndServing()
 	p.dev.pace.acked(p.dev)
 	p.rs.ServedBySplit(r.span())
@@ -229,7 +233,7 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 		c.putPeerReq(r)
 		return
 	case r.worthSplitting(ev.Filled):
-		c.putBack(r, wire.PRSSplit, ev.Filled)
+		c.split(r, ev.Filled)
 		return
 	}
 	c.replyData(r)

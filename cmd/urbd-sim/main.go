@@ -40,6 +40,7 @@ var (
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
 	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
 	races    = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
+	rot      = flag.Bool("rot", false, "with -cluster: disks get bad sectors and silent rot, and scrubs meet all other troubles")
 	sick     = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
 	stalls   = flag.Bool("stalls", false, "with -cluster: one stream of a connection is often held up while the other goes on")
 	aimed    = flag.Bool("aimed", false, "with -cluster: troubles come at moments in which states change, and operators do more")
@@ -90,7 +91,7 @@ func one(seed uint64) int {
 
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
-	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick,
+	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick, Rot: *rot,
 		Lossy: *lossy}
 	if *full || *shrink {
 		o.Chapters = 0
@@ -233,6 +234,9 @@ func again(o sim.Options) string {
 		}
 		if o.Races {
 			s += " -races"
+		}
+		if o.Rot {
+			s += " -rot"
 		}
 		if o.Sick {
 			s += " -sick"

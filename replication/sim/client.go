@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -69,6 +70,10 @@ func (v *Volume) Busy() (n int) {
 
 // complete answers a request.
 func (n *Node) complete(c *replication.Completion) {
+	if c.Tag == look.Tag {
+		n.replacing.written(c.Errno)
+		return
+	}
 	v := n.volume(c.Vol)
 	t := &v.tags[c.Tag]
 	if !t.busy {

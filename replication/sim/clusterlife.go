@@ -48,9 +48,11 @@ type saga struct {
 
 	preset uint64 // The day-0 generation that new disks are given, or 0 for none.
 
-	comparesDisks bool  // Invariants 1 and 2 are checked during the life. Stories that damage a disk leave this off.
-	hasRaces      bool  // The life consists of races in place of chapters.
-	isSick        bool  // The life consists of sick chapters.
+	comparesDisks bool // Invariants 1 and 2 are checked during the life. Stories that damage a disk leave this off.
+	hasRaces      bool // The life consists of races in place of chapters.
+	isSick        bool // The life consists of sick chapters.
+	hasRot        bool // Disks decay, and are scrubbed.
+	isRepairing   bool
 	hasStalls     bool  // Single streams of connections are held up.
 	stalledUntil  int64 // The last of those stalls ends at this time.
 }
@@ -78,6 +80,10 @@ func LiveCluster(o Options) (l Life) {
 	}
 	if o.Aimed {
 		s.takeAim(o.Seed, o.calm)
+	}
+	if s.hasRot = o.Rot; o.Rot {
+		s.answerLooks()
+		defer s.endJobs()
 	}
 	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
@@ -157,6 +163,9 @@ func (s *saga) chapter() {
 	s.healBesidePromoters()
 	s.repair()
 	s.resumePromise()
+	if s.hasRot {
+		s.scrubWholeCluster()
+	}
 }
 
 // inhabit creates the saga's cluster and installs the hooks that judge it. The cores run with nothing configured.
@@ -281,6 +290,9 @@ func (s *saga) look() {
 	s.judgeAllDifferences()
 	s.judgeCurrentDisks()
 	s.stallSomeStream()
+	if s.hasRot {
+		s.decay()
+	}
 	target := s.awaitChange()
 	if len(s.inUse()) == 0 && s.dice.Chance(0.5) {
 		s.promote(cmp.Or(target, s.anyNode()))

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"io"
+	"maps"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
@@ -27,9 +28,10 @@ type Disk struct {
 	forgets       func()
 	reportsLossAt int64 // At this time the disk reports the error of the last flush that has dropped its cache.
 
-	unreadable, unwritable []sectorRange // Bad sectors. Overwriting an unreadable range repairs it.
-	full                   bool          // Writes of data fail for lack of space.
-	stuck                  int64         // No new I/O completes before this time.
+	unreadable, unwritable []sectorRange          // Bad sectors. Overwriting an unreadable range repairs it.
+	rotten                 map[unit.Sector]uint64 // What looks read in the place of these sectors; see rot.go.
+	full                   bool                   // Writes of data fail for lack of space.
+	stuck                  int64                  // No new I/O completes before this time.
 
 	metaLingers int64 // A write of meta data is reported this long after it has reached the disk.
 
@@ -49,7 +51,7 @@ func hits(bad []sectorRange, from unit.Sector, n int) bool {
 	return false
 }
 
-// rewritten repairs the unreadable ranges that a write covers completely.
+// rewritten repairs the unreadable ranges that a write covers completely, and ends the rot below it.
 func (d *Disk) rewritten(from unit.Sector, n int) {
 	keep := d.unreadable[:0]
 	for _, b := range d.unreadable {
@@ -58,6 +60,7 @@ func (d *Disk) rewritten(from unit.Sector, n int) {
 		}
 	}
 	d.unreadable = keep
+	maps.DeleteFunc(d.rotten, func(s unit.Sector, _ uint64) bool { return s >= from && s < from+unit.Sector(n) })
 }
 
 // endErrors has all I/O succeed again.

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
@@ -20,7 +21,7 @@ func (w *World) allowFalseAlarms(seed uint64) {
 // raiseFalseAlarm gives some ranges of blocks another digest on each node.
 func (n *Node) raiseFalseAlarm(io *replication.DiskIO, ev *replication.Event) {
 	const rangeInBlocks = 32
-	if n.w.raisesFalseAlarms && len(ev.Sum) > 0 && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
+	if n.w.raisesFalseAlarms && len(ev.Sum) > 0 && io.Sum != look.Algorithm && unit.BitOf(io.Sector)/rangeInBlocks%4 == 0 {
 		ev.Sum[0] ^= n.ID + 1
 		n.w.findsEqualBlocks = true
 	}

@@ -48,6 +48,8 @@ type Options struct {
 
 	// Sick gives a cluster with a record only faults that stay, and asks the healthy nodes for progress meanwhile.
 	Sick bool
+	// Rot gives a cluster's disks bad sectors and silent rot, and has scrubs meet all other troubles.
+	Rot bool
 	// Lossy has the network lose segments, so that any packet may hold up its stream for a fifth of a second.
 	Lossy bool
 	// An aimed life with calm has no promoters after its faults, and never fills the history of generations. Older

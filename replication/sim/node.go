@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
@@ -32,15 +33,16 @@ type Node struct {
 	vols  []*Volume
 	peers []*peer
 
-	bufs    map[replication.BufID][]uint64
-	nextBuf replication.BufID
-	replies map[uint64]*Pending
-	nextCmd uint64
-	seen    *replication.Seen
-	stale   bool  // The core has had an event since the last call of Ready.
-	tickAt  int64 // This is the time of the scheduled tick, or 0 if there is none.
-	idle    int   // Ready has been called this many times at the time idleAt.
-	idleAt  int64
+	bufs      map[replication.BufID][]uint64
+	nextBuf   replication.BufID
+	replacing *replacement
+	replies   map[uint64]*Pending
+	nextCmd   uint64
+	seen      *replication.Seen
+	stale     bool  // The core has had an event since the last call of Ready.
+	tickAt    int64 // This is the time of the scheduled tick, or 0 if there is none.
+	idle      int   // Ready has been called this many times at the time idleAt.
+	idleAt    int64
 
 	lostRisingAt int64 // lostRisingAt is when the node last died or lost quorum while a promotion was unanswered.
 	// promotedAt is when the node was given its oldest unanswered promotion, or else its last promotion.
@@ -101,6 +103,7 @@ type Pending struct {
 	Code state.RV
 	Text string
 	kind replication.CmdKind
+	seen *look.Result
 	then []func(*Pending)
 }
 
@@ -308,6 +311,9 @@ func (n *Node) transition(t *replication.Transition) {
 	n.inheritDoubt(t)
 	n.followOwedWrites(t)
 	n.checkSetBack(t)
+	if t.Kind == replication.StBadSector && n.w.mendsBadSectors {
+		n.volume(uint16(t.Vol)).mendBadSectors()
+	}
 	if t.Kind == replication.StConn && n.w.garble == nil && strings.Contains(t.Why, "barrier ack for") {
 		n.w.failf("node %d: %s", n.ID, t.Why) // A reconnect would hide the wrong barrier ack.
 	}
@@ -356,6 +362,7 @@ var stateKinds = map[replication.StateKind]string{
 	replication.StResyncPause: "isp", replication.StOutOfSync: "out-of-sync", replication.StSyncDone: "sync-done", replication.StCurrentUUID: "uuid", replication.StSize: "size",
 	replication.StQuorum: "quorum", replication.StOutrun: "outrun", replication.StTimedOut: "timed-out", replication.StRecord: "record",
 	replication.StWritesLost: "writes-lost", replication.StSetBack: "set-back", replication.StDiskHangs: "disk-hangs",
+	replication.StBadSector: "bad-sector",
 }
 
 // Command gives a command to the core.
@@ -379,7 +386,7 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 	}
 	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {
-	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer:
+	case replication.CmdAttach, replication.CmdResumePrimary, replication.CmdNewVolume, replication.CmdNewPeer, replication.CmdLook:
 	case replication.CmdDelVolume: // A repeat would remove the volume without creating it again.
 	default:
 		n.lastCmd = &cmd
@@ -417,7 +424,7 @@ var cmdNames = map[replication.CmdKind]string{
 	replication.CmdResumeIO: "resume-io", replication.CmdOutdate: "outdate", replication.CmdNewCurrentUUID: "new-current-uuid",
 	replication.CmdVerify: "verify", replication.CmdResyncAfter: "resync-after", replication.CmdResize: "resize", replication.CmdResumePrimary: "resume-primary", replication.CmdHandOver: "hand-over",
 	replication.CmdFlushFailed: "flush-failed", replication.CmdForgetPeer: "forget-peer", replication.CmdBeginReading: "begin-reading",
-	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers",
+	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers", replication.CmdLook: "look",
 }
 
 func (n *Node) reply(r replication.Reply) {
@@ -427,7 +434,7 @@ func (n *Node) reply(r replication.Reply) {
 	}
 	delete(n.replies, r.ID)
 	n.tracef("reply %d: %d %s", r.ID, r.Code, r.Text)
-	p.Done, p.Code, p.Text = true, r.Code, r.Text
+	p.Done, p.Code, p.Text, p.seen = true, r.Code, r.Text, r.Seen
 	for _, f := range p.then {
 		f(p)
 	}
@@ -511,6 +518,9 @@ const poison = 0xdeadbeefdeadbeef
 func (n *Node) memory(r replication.BufRef, sectors int) []uint64 {
 	switch r.Kind {
 	case replication.BufTag:
+		if r.Index == look.Tag {
+			return n.replacing.mem[:sectors]
+		}
 		return n.volume(r.Vol).tags[r.Index].mem[:sectors]
 	case replication.BufPeer:
 		b, ok := n.bufs[replication.BufID(r.Index)]
@@ -620,8 +630,9 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 		if io.Op != replication.OpRead {
 			v.noteFailedWrite()
 		}
-		v.digestFailed = v.digestFailed || io.Sum != ""
-		n.w.findsEqualBlocks = n.w.findsEqualBlocks || io.Sum != ""
+		isDigest := io.Sum != "" && io.Sum != look.Algorithm
+		v.digestFailed = v.digestFailed || isDigest
+		n.w.findsEqualBlocks = n.w.findsEqualBlocks || isDigest
 		if io.Op == replication.OpFlush {
 			d.failFlush(0)
 		}
@@ -629,6 +640,7 @@ func (n *Node) finishDisk(v *Volume, io *replication.DiskIO, x *write, sectors i
 	switch {
 	case io.Op == replication.OpRead:
 		data := append([]uint64(nil), d.now.data[io.Sector:][:sectors]...)
+		v.showRot(io, data)
 		if io.Buf.Kind == replication.BufAlloc {
 			ev.Buf = n.takeBuf(data)
 		} else if ev.Errno == 0 {
@@ -718,7 +730,7 @@ func (n *Node) die(power, devices bool) {
 			v.abandon()
 		}
 	}
-	n.bufs = map[replication.BufID][]uint64{}
+	n.bufs, n.replacing = map[replication.BufID][]uint64{}, nil
 	for _, p := range n.replies {
 		p.Done, p.Code, p.Text = true, state.SSUnknownError, "the node died"
 	}

@@ -265,6 +265,8 @@ func (s *saga) remakePeer(n *Node) {
 // which of two Primaries stays, and which node gives way after a split brain.
 func (s *saga) repair() {
 	s.tracef("repair")
+	s.isRepairing = true
+	defer func() { s.isRepairing = false }()
 	s.endFaults()
 	awaitsOperator := func() bool { return slices.ContainsFunc(s.inUse(), s.isLeftBehind) || s.needsForce() }
 	settled := func() bool {

@@ -26,24 +26,25 @@ type Volume struct {
 	forgotten          bool // A daemon has ended since metaFailed was set, and left no note for the next one.
 	buriedOne          bool // The last new-current-uuid moved a bitmap UUID into the history.
 
-	n        *Node
-	num      uint16
-	disk     *Disk
-	meta     *Disk // meta holds the meta data. It is the same as disk if they are internal.
-	vote     voteFile
-	shape    md.Shape
-	place    mdfile.Place
-	layout   md.Layout // The layout and the ring of the meta data that are attached.
-	ring     actlog.Ring
-	attached bool
-	had      bool        // The disk was attached when the core died.
-	unmade   unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
-	found    uint64      // The last attach found this generation on the disk.
-	logs     bool        // A journalling application has written, and will flush next.
-	inflight int
-	ios      []replication.DiskIO // These operations on the data area are in flight.
-	tags     [depth]tag
-	Limits   replication.QueueLimits
+	n           *Node
+	num         uint16
+	disk        *Disk
+	meta        *Disk // meta holds the meta data. It is the same as disk if they are internal.
+	vote        voteFile
+	shape       md.Shape
+	place       mdfile.Place
+	layout      md.Layout // The layout and the ring of the meta data that are attached.
+	ring        actlog.Ring
+	attached    bool
+	had         bool        // The disk was attached when the core died.
+	unmade      unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
+	found       uint64      // The last attach found this generation on the disk.
+	logs        bool        // A journalling application has written, and will flush next.
+	inflight    int
+	mendsInLife int                  // This is Node.life + 1 while the daemon has bad sectors mended, or 0.
+	ios         []replication.DiskIO // These operations on the data area are in flight.
+	tags        [depth]tag
+	Limits      replication.QueueLimits
 
 	Applied mdfile.Applied // Applied is what the last attach replayed from the activity log.
 }

@@ -17,10 +17,12 @@ type World struct {
 	queue  events
 	Nodes  []*Node
 	links  []*link
-	losses *losses // losses is nil unless the network loses segments.
+	losses *losses  // losses is nil unless the network loses segments.
+	jobs   []func() // Each of these ends the coroutine of a job.
 	oracle *Oracle
 	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
 
+	mendsBadSectors   bool // The daemons have bad sectors mended.
 	raisesFalseAlarms bool // Some equal blocks have different digests; see falsealarm.go.
 	findsEqualBlocks  bool // A digest has been wrong, so a verify may have found blocks that are equal.
 

@@ -4,7 +4,8 @@
 // These invariants hold:
 //
 //  1. An entry is open from the failed read until a read of its whole range succeeds. Open entries do not overlap.
-//  2. A place counts once toward the budget, however often it fails while it is open. It counts for a day.
+//  2. A place counts once toward the budget, however often it fails while it is open. A single block goes on
+//     counting for a day. A larger range does not, because the kernel fails all requests that it has merged with a bad one.
 //  3. The list has at most Budget entries.
 //
 // A List lives as long as its disk is attached. The package is pure. Times are nanoseconds on the caller's clock.
@@ -32,13 +33,14 @@ type entry struct {
 	look.Span
 	failedAt int64
 	isOpen   bool
+	isBlock  bool // A read of one block at most has failed here.
 }
 
 func (e entry) overlaps(s look.Span) bool { return e.isOpen && e.From < s.End && e.End > s.From }
 
 func (e entry) isWithin(s look.Span) bool { return e.isOpen && e.From >= s.From && e.End <= s.End }
 
-func (e entry) counts(now int64) bool { return e.isOpen || now-e.failedAt < day }
+func (e entry) counts(now int64) bool { return e.isOpen || e.isBlock && now-e.failedAt < day }
 
 // Fail notes a read that has failed, and reports whether the place is new. A read within an open entry narrows it down.
 func (l *List) Fail(s look.Span, now int64) (isNew bool) {
@@ -46,10 +48,11 @@ func (l *List) Fail(s look.Span, now int64) (isNew bool) {
 		panic("badblocks: an empty range has failed")
 	}
 	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool { return !e.counts(now) })
+	failed := entry{Span: s, failedAt: now, isOpen: true, isBlock: s.End-s.From <= unit.SectorsPerBit}
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.overlaps(s) }); i >= 0 {
 		e := &l.entries[i]
-		if (entry{Span: s, isOpen: true}).isWithin(e.Span) {
-			e.Span = s
+		if failed.isWithin(e.Span) {
+			*e = failed
 		}
 		e.failedAt = now
 		return false
@@ -58,7 +61,7 @@ func (l *List) Fail(s look.Span, now int64) (isNew bool) {
 		oldestClosed := slices.IndexFunc(l.entries, func(e entry) bool { return !e.isOpen })
 		l.entries = slices.Delete(l.entries, max(oldestClosed, 0), max(oldestClosed, 0)+1)
 	}
-	l.entries = append(l.entries, entry{s, now, true})
+	l.entries = append(l.entries, failed)
 	return true
 }
 
@@ -98,6 +101,6 @@ func (l *List) Open() (open []look.Span) {
 // HasJustFailed reports whether the range has a single block that failed a moment ago, so that a read is pointless.
 func (l *List) HasJustFailed(s look.Span, now int64) bool {
 	return slices.ContainsFunc(l.entries, func(e entry) bool {
-		return e.overlaps(s) && e.End-e.From <= unit.SectorsPerBit && now-e.failedAt < rest
+		return e.overlaps(s) && e.isBlock && now-e.failedAt < rest
 	})
 }

@@ -10,6 +10,7 @@ import (
 // This file has the target of a resync: which blocks it asks for next, and how many at a time.
 
 type target struct {
+	restsUntil int64 // No pass begins before this time.
 	pos        unit.Bit
 	again      bool    // Bits were set or left behind pos, so another pass is needed.
 	pieces     []piece // The ranges that the source has split, which are requested next.
@@ -95,10 +96,18 @@ func (s *Resync) Pass(end unit.Bit) {
 // ComeBack notes that a block which this pass may have left behind is still dirty.
 func (s *Resync) ComeBack() { s.target.again = true }
 
-// BeginPass begins another pass if one is needed, and reports whether it did.
-func (s *Resync) BeginPass() bool {
+// restAfterBadBlock is the pause before a pass that asks again for a block which the source could not read.
+const restAfterBadBlock = 1e9
+
+// SourceCannotRead notes such a block.
+func (s *Resync) SourceCannotRead(now int64) {
+	s.target.again, s.target.restsUntil = true, now+restAfterBadBlock
+}
+
+// BeginPass begins another pass if one is due, and reports whether it did.
+func (s *Resync) BeginPass(now int64) bool {
 	t := &s.target
-	if !t.again {
+	if !t.again || now < t.restsUntil {
 		return false
 	}
 	t.again, t.pos = false, 0

@@ -43,14 +43,14 @@ func TestTargetComesBackOnlyForBitsBehindIt(t *testing.T) {
 	s := started()
 	s.Pass(10)
 	s.Marked(10)
-	if s.BeginPass() {
+	if s.BeginPass(0) {
 		t.Error("a bit ahead makes another pass")
 	}
 	s.Marked(9)
-	if got := pass(s, dirty{9, 10}); !slices.Equal(got, []unit.Bit{10}) || !s.BeginPass() {
+	if got := pass(s, dirty{9, 10}); !slices.Equal(got, []unit.Bit{10}) || !s.BeginPass(0) {
 		t.Fatalf("the first pass asks for %v, or is the last", got)
 	}
-	if got := pass(s, dirty{9}); !slices.Equal(got, []unit.Bit{9}) || s.BeginPass() {
+	if got := pass(s, dirty{9}); !slices.Equal(got, []unit.Bit{9}) || s.BeginPass(0) {
 		t.Errorf("the second pass asks for %v, or is not the last", got)
 	}
 }

@@ -18,6 +18,7 @@ const (
 	aimedDigest   = "1364e25e1bfe9aa9"
 	v08Digest     = "09525fc0dfaca73f"
 	sickDigest    = "101ec1c31e694b02"
+	rotDigest = "0"
 	kernelsDigest = "89f0a934d38f6c14"
 )
 
@@ -30,6 +31,7 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of aimed clusters", "-cluster -aimed -nodes 2-4 -seeds 60", aimedDigest},
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
+	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
 	{"sim of clusters of kernels", "-cluster -kernels -nodes 2-4 -from 29 -seeds 19", kernelsDigest},
 }
 

@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -21,6 +22,7 @@ type disk struct {
 	fault   DiskFault
 	changed chan struct{}    // closed when fault changes
 	cached  map[int64][]byte // what blocks held before they were written, since the last flush
+	bad     map[int64]bool   // The sectors that fail reads until they are written.
 	freeAt  time.Time        // when a disk with a limited rate has done the transfers that it has accepted
 }
 
@@ -45,6 +47,37 @@ func (d *disk) set(f DiskFault) {
 	d.fault = f
 	close(d.changed)
 	d.changed = make(chan struct{})
+}
+
+const sectorSize = 512
+
+// spoil makes the sectors at these offsets fail reads until they are written, as bad sectors do.
+func (d *disk) spoil(offsets []int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.bad == nil {
+		d.bad = map[int64]bool{}
+	}
+	for _, at := range offsets {
+		d.bad[at/sectorSize] = true
+	}
+}
+
+// hasBadSector reports whether a range has one.
+func (d *disk) hasBadSector(at, n int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for sector := range d.bad {
+		if (sector+1)*sectorSize > at && sector*sectorSize < at+n {
+			return true
+		}
+	}
+	return false
+}
+
+// remap ends the bad sectors that a write covers. The caller holds mu.
+func (d *disk) remap(at, n int64) {
+	maps.DeleteFunc(d.bad, func(sector int64, _ bool) bool { return sector*sectorSize >= at && (sector+1)*sectorSize <= at+n })
 }
 
 // cutPower takes some of what was written since the last flush away again, and tells how
@@ -112,6 +145,9 @@ func (d *disk) read(b []byte, at int64) syscall.Errno {
 	if errno, _ := d.admit(func(f *DiskFault) syscall.Errno { return f.Read }, at, int64(len(b))); errno != 0 {
 		return errno
 	}
+	if d.hasBadSector(at, int64(len(b))) {
+		return unix.EIO
+	}
 	d.transfer(len(b))
 	_, err := d.store.ReadAt(b, at)
 	return toErrno(err)
@@ -128,6 +164,7 @@ func (d *disk) write(b []byte, at int64) syscall.Errno {
 	if err := d.remember(at, int64(len(b))); err != nil {
 		return toErrno(err)
 	}
+	d.remap(at, int64(len(b)))
 	_, err := d.store.WriteAt(b, at)
 	return toErrno(err)
 }
@@ -140,6 +177,7 @@ func (d *disk) zero(at, n int64) syscall.Errno {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.remap(at, n)
 	if data, err := d.store.Seek(at, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) || err == nil && data >= at+n {
 		return 0 // The range is a hole already, so a loss of power has nothing to take back.
 	}

@@ -75,6 +75,15 @@ func (d *Disk) Store() string { return d.path + store }
 // Set makes the disk fail, or work again. What hangs goes on by the new fault.
 func (d *Disk) Set(f DiskFault) error { return d.calls.Call("Calls.Set", f, new(bool)) }
 
+// Spoil makes the sectors at these offsets fail reads until they are written, as bad sectors do.
+func (d *Disk) Spoil(offsets ...int64) error { return d.calls.Call("Calls.Spoil", offsets, new(bool)) }
+
+// BadSectors returns how many of those sectors have not been written yet.
+func (d *Disk) BadSectors() (n int, err error) {
+	err = d.calls.Call("Calls.BadSectors", true, &n)
+	return n, err
+}
+
 // CutPower takes some of what was written since the last flush away again, by chances that
 // seed is for, and tells how many blocks. Nobody may use the disk meanwhile.
 func (d *Disk) CutPower(seed uint64) (lost int, err error) {
@@ -120,6 +129,20 @@ type Calls struct{ disk *disk }
 // Set is Disk.Set.
 func (c *Calls) Set(f DiskFault, _ *bool) error {
 	c.disk.set(f)
+	return nil
+}
+
+// Spoil is Disk.Spoil.
+func (c *Calls) Spoil(offsets []int64, _ *bool) error {
+	c.disk.spoil(offsets)
+	return nil
+}
+
+// BadSectors is Disk.BadSectors.
+func (c *Calls) BadSectors(_ bool, n *int) error {
+	c.disk.mu.Lock()
+	defer c.disk.mu.Unlock()
+	*n = len(c.disk.bad)
 	return nil
 }
 

@@ -1,0 +1,179 @@
+package sim
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/urbd/urbd/internal/mend"
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file is the daemon's part in a mend. It runs the package mend itself, as a coroutine that sleeps during each look.
+
+// replacement is the write of a look that is under way on a node.
+type replacement struct {
+	mem     []uint64
+	written func(errno int32)
+}
+
+// answerLooks lets all nodes look at each other's disks, and has their daemons mend bad sectors.
+func (w *World) answerLooks() {
+	w.mendsBadSectors = true
+	for _, l := range w.links {
+		l.Features |= wire.FFLooks | wire.FFSplit
+	}
+}
+
+// bytesOf returns the bytes that stand for the values of sectors.
+func bytesOf(values []uint64) []byte {
+	data := make([]byte, len(values)*unit.SectorSize)
+	for i, v := range values {
+		binary.BigEndian.PutUint64(data[i*unit.SectorSize:], v)
+	}
+	return data
+}
+
+func valuesOf(data []byte) (values []uint64) {
+	for sector := range slices.Chunk(data, unit.SectorSize) {
+		values = append(values, binary.BigEndian.Uint64(sector))
+	}
+	return values
+}
+
+func sumOfLook(values []uint64) []byte {
+	sum := sha256.Sum256(bytesOf(values))
+	return sum[:]
+}
+
+var errJobEnded = errors.New("the life has ended")
+
+// job is work of a daemon on the copies of a volume.
+type job struct{ isDone bool }
+
+// withCopies starts a job. It never goes on after its daemon has died.
+func (v *Volume) withCopies(work func(context.Context, mend.Volume)) *job {
+	n, life, j := v.n, v.n.life, &job{}
+	var next func() (struct{}, bool)
+	goOn := func() { // The daemon takes some time, in which applications may write.
+		n.w.after(n.w.rng.Between(0, 1e3<<n.w.rng.Intn(12)), func() {
+			if n.life == life && n.Core != nil {
+				next()
+			}
+		})
+	}
+	next, stop := iter.Pull(func(sleep func(struct{}) bool) {
+		work(context.Background(), func(_ context.Context, r look.Request, data []byte) (seen look.Result, err error) {
+			v.look(r, data, func(result look.Result) { seen = result; goOn() })
+			if !sleep(struct{}{}) {
+				return seen, errJobEnded
+			}
+			return seen, nil
+		})
+		j.isDone = true
+	})
+	n.w.jobs = append(n.w.jobs, stop)
+	goOn()
+	return j
+}
+
+// endJobs frees the coroutines of a life.
+func (w *World) endJobs() {
+	for _, stop := range w.jobs {
+		stop()
+	}
+}
+
+// look does what Engine.Look does.
+func (v *Volume) look(r look.Request, data []byte, then func(look.Result)) {
+	n := v.n
+	if r.Expected != nil {
+		if n.replacing != nil || n.w.wouldSpreadRot(r.Expected, valuesOf(data)) {
+			then(look.Result{Outcome: look.Dropped})
+			return
+		}
+		n.replacing = &replacement{mem: valuesOf(data), written: func(errno int32) {
+			n.replacing = nil
+			if errno != 0 {
+				n.w.Cover["the write of a mend fails"]++
+				then(look.Result{Outcome: look.Dropped})
+				return
+			}
+			then(look.Result{Outcome: look.Replaced})
+		}}
+	}
+	life := n.life
+	p := n.Command(replication.Command{Kind: replication.CmdLook, Vol: int(v.num), Look: &r})
+	p.then = append(p.then, func(p *Pending) {
+		seen := look.Result{Outcome: look.NoGoodDisk}
+		if p.seen != nil {
+			seen = *p.seen
+		}
+		if seen.Buf != 0 && n.life == life {
+			copy(data, bytesOf(n.bufs[replication.BufID(seen.Buf)]))
+			n.freeBuf(replication.BufID(seen.Buf))
+		}
+		n.w.Cover["look: "+outcomeNames[seen.Outcome]]++
+		if seen.Outcome == look.Replaced {
+			return
+		}
+		if r.Expected != nil {
+			n.replacing = nil
+		}
+		then(seen)
+	})
+}
+
+var outcomeNames = [...]string{"seen", "replaced", "changed", "dropped", "no good disk", "unsupported", "not Primary", "out of range"}
+
+// scrub compares a range, and mends each block as policy says.
+func (v *Volume) scrub(r mend.Range, policy func(mend.Block) mend.Policy) *job {
+	return v.withCopies(func(ctx context.Context, copies mend.Volume) {
+		report, err := copies.Compare(ctx, r)
+		for _, b := range report.Blocks {
+			if err == nil {
+				_, err = copies.Mend(ctx, b, policy(b))
+			}
+		}
+	})
+}
+
+func onlyUnreadable(mend.Block) mend.Policy { return mend.Policy{} }
+
+// mendBadSectors has a Primary mend what the disk cannot read, now and again later, as the daemons do by their notes.
+func (v *Volume) mendBadSectors() {
+	n, life := v.n, v.n.life
+	if v.mendsInLife == life+1 {
+		return
+	}
+	v.mendsInLife = life + 1
+	pause := int64(Second)
+	var try func()
+	try = func() {
+		if n.life != life || n.Core == nil {
+			return
+		}
+		d, _ := v.status()
+		if len(d.Unreadable) == 0 {
+			v.mendsInLife = 0
+			return
+		}
+		by := v
+		if i := slices.IndexFunc(n.w.Nodes, func(o *Node) bool { return o.Core != nil && o.Core.Primary() }); i >= 0 {
+			by = n.w.Nodes[i].volume(v.num)
+		}
+		for _, s := range d.Unreadable[:min(len(d.Unreadable), 8)] {
+			first, end := unit.Outward(s.From, s.End-s.From)
+			by.scrub(mend.Range{Offset: first.Sector().Bytes(), Bytes: uint32((end - first).Sector().Bytes())}, onlyUnreadable)
+		}
+		pause = min(2*pause, 30*Second)
+		n.w.after(pause, try)
+	}
+	n.w.after(n.w.rng.Between(1e5, 5e6), try)
+}

@@ -1,0 +1,169 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/urbd/urbd/internal/mend"
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/badblocks"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file gives lives with Options.Rot bad sectors, silent rot, and scrubs that meet all other troubles.
+//
+// Only looks see the rot. Nothing can keep an application from reading it, or a resync from spreading it, so the judges
+// would have to excuse both. As it is, they go on demanding the true data of every disk. A mend that lets a rotten or an
+// older copy win writes that value for good, and is found like any lost write.
+
+// rotMark is in the highest bits of each rotten value.
+const rotMark = 0xb0b0 << 48
+
+func isRotten(value uint64) bool { return value>>48 == rotMark>>48 }
+
+// rot has a sector read as a value of its own, until it is written.
+func (d *Disk) rot(s unit.Sector) {
+	if d.rotten == nil {
+		d.rotten = map[unit.Sector]uint64{}
+	}
+	d.rotten[s] = rotMark | d.w.rng.Uint64()>>16
+}
+
+// showRot changes the data of a read if it is for a look.
+func (v *Volume) showRot(io *replication.DiskIO, data []uint64) {
+	if len(v.disk.rotten) == 0 || !v.n.Core.ReadsForLook(io.ID) {
+		return
+	}
+	for i := range data {
+		if value, ok := v.disk.rotten[io.Sector+unit.Sector(i)]; ok {
+			data[i] = value
+		}
+	}
+}
+
+// wouldSpreadRot reports whether a mend is about to copy rot because no other copy can be read. It cannot know better.
+func (w *World) wouldSpreadRot(copies []look.Copy, winner []uint64) bool {
+	isExcused := slices.ContainsFunc(winner, isRotten) && !mend.Block{Copies: copies}.Differs()
+	if isExcused {
+		w.Cover["the only readable copy is rotten"]++
+	}
+	return isExcused
+}
+
+// decay lets some sectors of the disks rot or fail, and scrubs around them from some node.
+func (s *saga) decay() {
+	vol, at := s.dice.Intn(len(s.Nodes[0].vols)), unit.Sector(s.dice.Intn(int(s.Conf.Sectors)))
+	for range s.dice.Intn(3) {
+		d, near := s.anyNode().vols[vol].disk, min(at+unit.Sector(s.dice.Intn(16)), s.Conf.Sectors-1)
+		if s.dice.Chance(0.7) {
+			d.rot(near)
+		} else if s.promised { // Elsewhere the operators rely on each UpToDate disk being whole.
+			d.unreadable = append(d.unreadable, sectorRange{near, near + 1})
+		}
+	}
+	n := s.anyNode()
+	if all := s.inUse(); len(all) > 0 && s.dice.Chance(0.9) {
+		n = all[s.dice.Intn(len(all))]
+	}
+	const around = 256
+	from := at / around * around
+	n.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, s.repairing(vol))
+	if n.Core != nil && n.open() && !s.isUnwanted(n) && s.upper == nil && s.dice.Chance(0.5) {
+		life := n.life
+		s.after(s.dice.Between(0, 1e6<<s.dice.Intn(6)), func() { // This write meets the mend.
+			if n.life == life && n.open() && !s.isUnwanted(n) && s.upper == nil && !s.isRepairing {
+				n.vols[vol].Submit(replication.OpWrite, at, 1, false, nil)
+			}
+		})
+	}
+	s.Run(s.dice.Between(0, 1e6<<s.dice.Intn(6)))
+}
+
+// repairing returns the policy of an operator who lets the majority win, and otherwise knows which copy is right.
+func (s *saga) repairing(vol int) func(mend.Block) mend.Policy {
+	return func(b mend.Block) mend.Policy {
+		p := mend.Policy{Repair: true, Save: func(mend.Change) error { return nil }}
+		for _, c := range b.Copies {
+			d := s.Nodes[c.Node].vols[vol].disk
+			hasTrueData := look.Sum(sumOfLook(d.now.data[unit.SectorsOf(b.Offset):][:b.Bytes/unit.SectorSize])) == c.Sum
+			if b.Outvoted() == nil && hasTrueData {
+				p.Keep = &c.Node
+			}
+		}
+		return p
+	}
+}
+
+// scrubWholeCluster damages each disk of a whole cluster. One scrub under load has to find exactly that damage, and to mend
+// it without the loss of a disk.
+func (s *saga) scrubWholeCluster() {
+	var disks []*Volume
+	for _, n := range s.Nodes {
+		for _, v := range n.vols {
+			clear(v.disk.rotten)
+		}
+		if !s.client(n) {
+			disks = append(disks, n.vols[0])
+		}
+	}
+	if len(s.inUse()) == 0 {
+		s.promote(s.anyNode())
+		s.within(10*Second, func() bool { return !slices.ContainsFunc(s.Nodes, (*Node).rising) && s.rolesAgree() && s.idle() })
+	}
+	if all := s.inUse(); len(all) != 1 || !all[0].open() || len(disks) < 2 || !s.InSync() {
+		return
+	}
+	for _, v := range disks {
+		if d, _ := v.status(); d.BadPlaces > badblocks.Budget/2 { // Earlier troubles have failed reads at random.
+			return
+		}
+	}
+	const blocks = 128
+	damaged := map[uint64]bool{}
+	for i, v := range disks {
+		for k := range 2 {
+			block := unit.Bit(s.dice.Intn(blocks/16)*16 + 2*i + k)
+			at := block.Sector() + unit.Sector(s.dice.Intn(unit.SectorsPerBit))
+			if damaged[block.Sector().Bytes()] = true; k == 0 {
+				v.disk.rot(at)
+			} else {
+				v.disk.unreadable = append(v.disk.unreadable, sectorRange{at, at + 1})
+			}
+		}
+	}
+	j := s.inUse()[0].vols[0].withCopies(func(ctx context.Context, copies mend.Volume) {
+		for s.scrubOnce(ctx, copies, blocks, damaged) {
+		}
+	})
+	for end := s.now + 120*Second; !j.isDone; s.Run(s.dice.Between(1e6, 2e7) + (s.now-end+120*Second)/20) {
+		if s.applications(); s.now > end {
+			s.failf("a scrub of a whole cluster does not end\n%s", s.Dump())
+		}
+	}
+	for _, v := range disks {
+		if len(v.disk.rotten) > 0 || len(v.disk.unreadable) > 0 || v.Disk() != state.UpToDate {
+			s.failf("after a scrub the disk of node %d is %v, with rot %x and bad sectors %v\n%s", v.n.ID, v.Disk(), v.disk.rotten, v.disk.unreadable, s.Dump())
+		}
+	}
+	s.Cover["a whole cluster is scrubbed"]++
+	s.repair()
+}
+
+// scrubOnce mends the first blocks of volume 0, and reports whether some have to be compared again.
+func (s *saga) scrubOnce(ctx context.Context, copies mend.Volume, blocks uint32, damaged map[uint64]bool) (again bool) {
+	report, err := copies.Compare(ctx, mend.Range{Bytes: blocks * unit.BlockSize})
+	for _, b := range report.Blocks {
+		if !damaged[b.Offset] {
+			s.failf("a scrub finds a false difference at offset %d: %+v\n%s", b.Offset, b.Copies, s.Dump())
+		}
+		if err == nil {
+			var outcome mend.Outcome
+			outcome, err = copies.Mend(ctx, b, s.repairing(0)(b))
+			again = again || outcome != mend.Mended
+		}
+	}
+	return (again || err != nil) && !errors.Is(err, errJobEnded)
+}
