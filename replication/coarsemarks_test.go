@@ -70,9 +70,9 @@ func TestCoarseTargetAsksAgain(t *testing.T) {
 	r := newRig(t)
 	r.target(3)
 	r.starve(3)
-	r.p().rs.BeginPass()
+	r.p().rs.BeginPass(0)
 	cleared := r.p().setInSync(unit.Bit(1).Sector(), unit.SectorsPerBit)
-	if again := r.p().rs.BeginPass(); cleared != 0 || !again {
+	if again := r.p().rs.BeginPass(0); cleared != 0 || !again {
 		t.Errorf("%d bits were cleared, another pass: %v", cleared, again)
 	}
 }
