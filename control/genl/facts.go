@@ -27,6 +27,9 @@ type ResourceFacts struct {
 	Logged string `nla:"9,logged,max=4096"`
 	// MayPromote says that this node is Primary, or could become it as far as it knows without asking its peers.
 	MayPromote bool `nla:"10,may_promote"`
+
+	// Scrubs is what the node knows of the resource's scrubs, in JSON. control.Resource.Scrubs decodes it.
+	Scrubs string `nla:"11,scrubs,max=16384"`
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -65,6 +68,13 @@ type DeviceFacts struct {
 	// SlowRequests counts the requests that the disk has lately taken a second or more for, one after the other.
 	SlowRequests  uint32 `nla:"17,slow_requests"`
 	SlowRequestMs uint64 `nla:"18,slow_request_ms"` // The duration of the last one.
+
+	// Unreadable has the first sector and the length of the first ranges that the disk has failed to read, and has not read
+	// since. UnreadableCount counts all such ranges.
+	Unreadable      [32]uint64 `nla:"19,unreadable,omitzero"`
+	UnreadableCount uint32     `nla:"20,unreadable_count"`
+	// BadPlaces says at how many places the disk has failed to read within a day, whether or not they are mended.
+	BadPlaces uint32 `nla:"21,bad_places"`
 }
 
 // ConnectionFacts explain why a connection is not up.

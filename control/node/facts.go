@@ -64,6 +64,9 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range x.Volumes {
 		addVolumeFacts(&out, &x.Volumes[i])
 	}
+	for i := range s.Devices {
+		addBadSectorFacts(&out, &s.Devices[i])
+	}
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
 			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
@@ -127,6 +130,18 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 			f.NoSlot, f.Decisive, f.Yielding = p.NoSlot, p.Decisive, p.Yielding
 			f.VoteUnstored, f.VoteLost = p.VoteUnstored, p.VoteLost
 		}
+	}
+}
+
+func addBadSectorFacts(r *control.Resource, s *replication.DeviceStatus) {
+	d := r.Device(uint32(s.Vol))
+	if d == nil {
+		return
+	}
+	f := &d.Facts
+	f.UnreadableCount, f.BadPlaces = uint32(len(s.Unreadable)), uint32(s.BadPlaces)
+	for i, span := range s.Unreadable[:min(len(s.Unreadable), len(f.Unreadable)/2)] {
+		f.Unreadable[2*i], f.Unreadable[2*i+1] = uint64(span.From), uint64(span.End-span.From)
 	}
 }
 

@@ -1,0 +1,133 @@
+package control
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// This file has what is known of the scrubs of a resource. The same JSON is in the facts, in the notes between daemons and
+// in a file on each node, so fields may be added, and none may change its meaning. Dates are seconds since 1970, and a set of
+// nodes has a bit for each node-id.
+
+// Scrubs is what a node knows of the scrubs of a resource. Connected nodes know the same.
+type Scrubs struct {
+	// Since is when the first node began to keep this record. A resource without a complete scrub is due from then on.
+	// It is 0 if the daemon is older than 0.4, or has neither a disk nor a peer that could tell it.
+	Since int64 `json:"since,omitempty"`
+	// Latest is the scrub that was begun last, in any state.
+	Latest *Scrub `json:"latest,omitempty"`
+	// Complete is the last scrub that has compared every block on all configured disks.
+	Complete *Scrub `json:"complete,omitempty"`
+	// Errand is the last --undo or --give-up.
+	Errand *Scrub `json:"errand,omitempty"`
+}
+
+// ScrubInterval is for how long after a complete scrub "urbdadm scrub --if-due" does nothing.
+const ScrubInterval = 14 * 24 * time.Hour
+
+// ScrubState says whether a scrub is running.
+type ScrubState string
+
+// These are the states of a scrub.
+const (
+	ScrubRunning  ScrubState = "running"
+	ScrubWaiting  ScrubState = "waiting"  // It goes on by itself when what Why names is over.
+	ScrubStopped  ScrubState = "stopped"  // An administrator or an error has stopped it. The next command goes on with it.
+	ScrubAsking   ScrubState = "asking"   // It has stopped before a repair, because very many blocks differ.
+	ScrubFinished ScrubState = "finished" // It has reached the end.
+)
+
+// ScrubOptions say what an administrator has asked for. The zero value compares, and mends unreadable sectors.
+type ScrubOptions struct {
+	Repair bool   `json:"repair,omitempty"` // A majority of all configured disks wins.
+	Keep   *uint8 `json:"keep,omitempty"`   // The copy of this node wins. With Undo it is the copy that comes back.
+	Many   bool   `json:"many,omitempty"`   // The repair goes on however many blocks differ.
+
+	Undo   uint64      `json:"undo,omitempty"`    // The ID of the scrub whose repairs are taken back.
+	GiveUp *ScrubPlace `json:"give-up,omitempty"` // The block that is written with zeroes if no good disk can read it.
+}
+
+// ScrubPlace is a byte of a resource.
+type ScrubPlace struct {
+	Volume uint32 `json:"volume"`
+	Offset uint64 `json:"offset"`
+}
+
+// Scrub is one pass over all volumes of a resource. Its counts are blocks of 4 KiB.
+type Scrub struct {
+	ScrubVersion
+	Options ScrubOptions `json:"options"`
+	State   ScrubState   `json:"state"`
+	Why     string       `json:"why,omitempty"` // Why it is waiting or stopped.
+	Begun   int64        `json:"begun"`
+	Ended   int64        `json:"ended,omitempty"` // When it finished or stopped.
+
+	// HadPrimary says that the scrub has run on the only Primary. Without one it can only report.
+	HadPrimary bool `json:"had-primary,omitempty"`
+	// IsRepairing says that all blocks have been compared, and that a second pass repairs those that differ.
+	IsRepairing bool       `json:"is-repairing,omitempty"`
+	Position    ScrubPlace `json:"position"` // The present pass has done all that comes before.
+	Done        uint64     `json:"done"`     // The bytes before Position.
+	Total       uint64     `json:"total"`    // The bytes of all volumes.
+
+	Differing uint64 `json:"differing,omitempty"` // The readable copies were found to differ.
+	Mended    uint64 `json:"mended,omitempty"`    // A copy was unreadable, and was written again from the others.
+	Repaired  uint64 `json:"repaired,omitempty"`  // A readable copy was saved and overwritten, or has come back by an undo.
+	Left      uint64 `json:"left,omitempty"`      // The copies still differ, or one is still unreadable.
+	// Blocks are the first of those that are left. Neighbours with the same fault are joined.
+	Blocks []ScrubBlocks `json:"blocks,omitempty"`
+
+	// Saved is the last scrub that has overwritten readable copies. That may be an earlier one than this.
+	Saved ScrubSaved `json:"saved,omitzero"`
+}
+
+// ScrubVersion says which of two records of a scrub is the newer one. The fields are compared in their order.
+type ScrubVersion struct {
+	ID    uint64 `json:"id"`    // It names the scrub. A later scrub has a higher one.
+	Order uint32 `json:"order"` // It counts the commands that have stopped the scrub or gone on with it.
+	Turn  uint32 `json:"turn"`  // It counts how often a daemon has taken the scrub up.
+	Node  uint8  `json:"node"`  // The node that runs the scrub, or has run it last.
+	Step  uint64 `json:"step"`  // It counts the reports of progress.
+}
+
+// ScrubBlocks are neighbouring blocks that a scrub has left as they were.
+type ScrubBlocks struct {
+	ScrubPlace
+	Bytes      uint64 `json:"bytes"`
+	Differs    bool   `json:"differs,omitempty"`    // The readable copies differ.
+	Outvoted   uint32 `json:"outvoted,omitempty"`   // The nodes that differ from a majority. There are none without a majority.
+	Unreadable uint32 `json:"unreadable,omitempty"` // The nodes whose disks cannot read the blocks.
+	IsLost     bool   `json:"is-lost,omitempty"`    // No good disk can read the blocks.
+}
+
+// ScrubSaved says where the blocks are that a repair has overwritten.
+type ScrubSaved struct {
+	ID    uint64 `json:"id"`    // The scrub that has saved them.
+	Nodes uint32 `json:"nodes"` // The nodes that have files of them.
+}
+
+// IsActive reports whether the scrub goes on without a further command. s may be nil.
+func (s *Scrub) IsActive() bool {
+	return s != nil && (s.State == ScrubRunning || s.State == ScrubWaiting)
+}
+
+// Scrubs returns what the facts say of the resource's scrubs. That is nothing if the daemon is older than 0.4.
+func (r *Resource) Scrubs() Scrubs {
+	var all Scrubs
+	if json.Unmarshal([]byte(r.Facts.Scrubs), &all) != nil {
+		return Scrubs{}
+	}
+	return all
+}
+
+// ByteRange is a part of a volume.
+type ByteRange struct{ Offset, Bytes uint64 }
+
+// Unreadable returns the first ranges that this node's disk has failed to read, and has not read since.
+// Facts.UnreadableCount says how many there are in all.
+func (d *Device) Unreadable() (all []ByteRange) {
+	for pairs := d.Facts.Unreadable[:]; len(pairs) > 0 && pairs[1] > 0; pairs = pairs[2:] {
+		all = append(all, ByteRange{pairs[0] * 512, pairs[1] * 512})
+	}
+	return all
+}
