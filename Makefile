@@ -248,7 +248,7 @@ many: ## what many resources on a node cost (STEPS=10,100,1000)
 	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^TestMany$$' ./scripts/test/native/many
 
 .PHONY: storm
-storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters, planned, migrations, mistakes or advice)
+storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters, planned, migrations, mistakes, sick or advice)
 	@URBD_STORM_ONLY='$(ONLY)' URBD_STORM_KEEP='$(KEEP)' URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM_MISTAKE='$(MISTAKE)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/test/native/storm
 
 # --- long runs in guests

@@ -78,6 +78,7 @@ type cluster struct {
 	round    int
 	part     string // The value of ONLY that plays these rounds again, if it is not "clusters".
 
+	hasDefaultTimeouts bool
 	allowsTwoPrimaries bool
 	migrating          atomic.Bool            // Only the promoter of host acts, and it keeps its node Primary when the service is stopped.
 	host               atomic.Pointer[member] // It is nil while a migration hands the service over.
@@ -212,6 +213,9 @@ func (c *cluster) strikeAtRandom() {
 		first.loseVote()
 	case 12, 13:
 		c.migrate()
+		return
+	case 14, 15, 16:
+		c.staySick()
 		return
 	}
 	// Half of the rounds have only three kinds of strikes. A sequence that needs the same kind

@@ -16,6 +16,7 @@
 //	member_test.go     a node, and what its events have said
 //	strike_test.go     faults, and the commands of operators
 //	sequence_test.go   strikes of several steps
+//	sick_test.go       faults that stay, and the writes that are due meanwhile
 //	work_test.go       the rounds of planned work, and their judge
 //	jobs_test.go       the kinds of planned work
 //	mistake_test.go    the mistakes of an administrator

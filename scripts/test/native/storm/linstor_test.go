@@ -64,15 +64,20 @@ func (m *member) configuration() string {
 	if m.cluster.allowsTwoPrimaries {
 		twoPrimaries = "yes"
 	}
+	timeouts := fmt.Sprintf("ping-int 1; ping-timeout %d; timeout 9; ko-count %d;",
+		lab.Scale(1500*time.Millisecond)/(100*time.Millisecond), lab.Scale(5*time.Second)/time.Second)
+	if m.cluster.hasDefaultTimeouts {
+		timeouts = ""
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, `global { usage-count no; }
 resource "r0" {
 	options { %s }
 	net {
 		cram-hmac-alg sha1; shared-secret "storm"; verify-alg "crct10dif"; rr-conflict retry-connect;
-		ping-int 1; ping-timeout %d; connect-int 1; timeout 9; ko-count %d; allow-two-primaries %s;
+		%s connect-int 1; allow-two-primaries %s;
 	}
-`, m.cluster.setup.options(), lab.Scale(1500*time.Millisecond)/(100*time.Millisecond), lab.Scale(5*time.Second)/time.Second, twoPrimaries)
+`, m.cluster.setup.options(), timeouts, twoPrimaries)
 	for _, other := range m.cluster.members {
 		fmt.Fprintf(&b, "\ton %q {\n", other.name)
 		for volume := range m.cluster.volumes {

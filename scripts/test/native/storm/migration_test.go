@@ -88,10 +88,15 @@ func (c *cluster) awaitIdlePromoter(m *member) {
 // allowTwoPrimaries changes that option on all nodes of a whole cluster.
 func (c *cluster) allowTwoPrimaries(allow bool) {
 	c.allowsTwoPrimaries = allow
+	if !c.adjustAll() {
+		c.fail("adjust does not set allow-two-primaries to %v:%s", allow, c.picture())
+	}
+}
+
+// adjustAll writes the configuration of each node anew, and reports whether all nodes have taken it.
+func (c *cluster) adjustAll() bool {
 	for _, m := range c.members {
 		m.WriteFile(confFile, m.configuration())
 	}
-	if slices.ContainsFunc(c.members, func(m *member) bool { return !m.adm("adjust") }) {
-		c.fail("adjust does not set allow-two-primaries to %v:%s", allow, c.picture())
-	}
+	return !slices.ContainsFunc(c.members, func(m *member) bool { return !m.adm("adjust") })
 }
