@@ -90,10 +90,7 @@ func (d *Device) peerAL(r *peerReq) bool {
 		return false
 	}
 	r.inAL, r.ticket = true, ticket
-	if st == actlog.Cold {
-		return false
-	}
-	return true
+	return st != actlog.Cold
 }
 
 // logIdle reports whether no request holds an extent. Without a disk it is always true.
