@@ -266,8 +266,8 @@ const releasePatience = 2 * time.Second
 // flight. For a disk that was given up that may take for ever. The caller does not wait for such a disk,
 // and another disk can be attached meanwhile.
 func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volume, b *bind.Backing) {
-	detached := make(chan struct{})
-	go func() { // This ends with the engine at the latest. The kernel then finishes the engine's I/O.
+	detached, path := make(chan struct{}), b.Data.Path() // b belongs to the goroutine from here on.
+	go func() {                                          // This ends with the engine at the latest. The kernel then finishes the engine's I/O.
 		var hangs *engine.Hanging
 		err := e.DetachDisk(context.Background(), uint16(v.number))
 		if errors.As(err, &hangs) {
@@ -289,7 +289,7 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 	case <-detached:
 	case <-ctx.Done():
 	case <-patience.C:
-		r.log.Error().Uint32("volume", v.number).Str("device", b.Data.Path()).Msg("the backing device stays open")
+		r.log.Error().Uint32("volume", v.number).Str("device", path).Msg("the backing device stays open")
 	}
 }
 
