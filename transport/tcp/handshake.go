@@ -85,6 +85,10 @@ func (p *Params) renewalFlags() (flags uint32) {
 	return flags
 }
 
+// features84 are the features that count at DRBD 8.4's level. No flag that a release has offered may be added, because that
+// release drops it here, and the two nodes would disagree.
+const features84 = wire.Features84 | wire.FFFindings
+
 // agree finds the level that both sides offer.
 func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 	high := f.ProtocolMax
@@ -100,12 +104,12 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 		l.Version = min(l.Version, level84)
 	}
 	if l.Version <= level84 {
-		l.Features &= wire.Features84
+		l.Features &= features84
 	}
 	may84 := p.Features&wire.FFStanding != 0 && p.Connections <= 1 && max(p.MinVersion, f.ProtocolMin) <= level84
 	switch {
 	case l.Version > level84 && l.Version < level118 && may84:
-		p.MaxVersion, p.Features = level84, p.Features&wire.Features84
+		p.MaxVersion, p.Features = level84, p.Features&features84
 		return l, fmt.Errorf("peer supports %d-%d, and I none of %d-%d: offering %d at most", f.ProtocolMin, high, level84+1, level118-1, level84)
 	case l.Version > level84 && l.Version < level118:
 		return l, refuse("incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
@@ -115,7 +119,7 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 			f.ProtocolMin, high)
 	case l.Version >= level110 && (f.Sender != uint32(p.PeerNodeID) || f.Receiver != uint32(p.NodeID)):
 		if may84 && l.Has(wire.FFStanding) { // a pair that was set up where node-ids did not count
-			p.MaxVersion, p.Features = level84, p.Features&wire.Features84
+			p.MaxVersion, p.Features = level84, p.Features&features84
 		}
 		return l, fmt.Errorf("peer presented a node_id of %d and expects %d, instead of %d and %d",
 			f.Sender, f.Receiver, p.PeerNodeID, p.NodeID)

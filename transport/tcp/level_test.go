@@ -8,14 +8,14 @@ import (
 
 // What a node of a pair speaks with each kind of peer.
 func TestLevelOfPair(t *testing.T) {
-	const ours = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
+	const ours = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFFindings
 	for name, peer := range map[string]struct{ min, max, features, level, agreed uint32 }{
 		"8.4":                  {86, 101, wire.Features84, 101, wire.Features84},
 		"9.0":                  {86, 117, wire.Features84, 101, wire.Features84},
 		"9.3":                  {118, 124, 0x3ff, 124, wire.Features84 | wire.FF2PCV2},
-		"ours, of a pair":      {100, 124, ours | wire.FFPair, 101, wire.Features84},
+		"ours, of a pair":      {100, 124, ours | wire.FFPair, 101, wire.Features84 | wire.FFFindings},
 		"ours, released":       {100, 101, wire.Features84, 101, wire.Features84},
-		"ours, other node-ids": {100, 124, ours, 101, wire.Features84},
+		"ours, other node-ids": {100, 124, ours, 101, wire.Features84 | wire.FFFindings},
 		"ours":                 {100, 124, ours, 124, ours},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -35,7 +35,7 @@ const (
 	// FFRecord is urbd's own: the sender stores votes, and knows P_VOTE.
 	FFRecord = 1 << 26
 
-	// FFSplit is urbd's own, at any level: the sender knows P_RS_SPLIT.
+	// FFSplit is urbd's own: the sender knows P_RS_SPLIT.
 	FFSplit = 1 << 25
 
 	// FFTally is urbd's own: the sender knows P_TALLY.

@@ -62,3 +62,18 @@ func TestVerifyFindingOutlastsReboots(t *testing.T) {
 		t.Error("alpha does not have the chosen version")
 	}
 }
+
+// Two Secondaries that speak DRBD 8.4's protocol keep both versions too when they connect anew.
+func TestVerifyFindingStaysAtLevel101(t *testing.T) {
+	t.Setenv("URBD_PAIR_LEVEL", "101")
+	c := native.New(t, native.Options{DiskMB: 16, Net: "verify-alg sha256;"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Daemon().AwaitLog("version=101")
+	b.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
+	a.Shell("urbdadm verify r0; urbdadm wait-sync r0; urbdadm disconnect r0; urbdadm connect r0; urbdadm wait-connect r0; urbdadm wait-sync r0")
+	says(t, a, "health", 1, "A verify has found that 8 KiB of r0/0 differ on beta")
+	says(t, b, "health", 1, "A verify has found that 8 KiB of r0/0 differ on alpha")
+	a.Run("urbdadm", "invalidate-remote", r0+":beta/0", "--reset-bitmap=no")
+	says(t, a, "health", 0)
+	lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)
+}
