@@ -106,6 +106,7 @@ type PeerDeviceStatus struct {
 	RSFailed   uint64
 	RSSame     uint64
 	OV         VerifyStatus
+	LastVerify VerifyOutcome
 	Started    int64   // When the resync started, in the time of Event.Now.
 	Paused     int64   // For how many ns it was paused.
 	Rate       uint64  // The speed of the last seconds, in KiB/s.
@@ -136,6 +137,12 @@ type VerifyStatus struct {
 	Position unit.Sector
 	Left     uint64
 	Skipped  uint64
+}
+
+// VerifyOutcome is how the last verify with a peer has ended. Amounts are in sectors.
+type VerifyOutcome struct {
+	IsThrough      bool // This node began the verify, and the verify has reached its end.
+	Found, Skipped uint64
 }
 
 // Status returns a snapshot.
@@ -294,6 +301,9 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	}
 	if p.repl.Verifying() {
 		p.verifyStatus(&s)
+	} else {
+		o := p.ov.Result(p.dev.c.now)
+		s.LastVerify = VerifyOutcome{p.ov.IsThrough(), o.Found * unit.SectorsPerBit, o.Skipped}
 	}
 	if p.replOrWaitingResync() != p.repl {
 		s.RSTotal, s.RSLeft = p.weight(), p.weight() // The figures in p.rs are those of an earlier resync.

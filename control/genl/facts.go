@@ -121,6 +121,11 @@ type PeerDeviceFacts struct {
 
 	// CutVerifyBegun is when the last verify with the peer began, if it did not reach its end; otherwise it is 0.
 	CutVerifyBegun uint64 `nla:"11,cut_verify_begun"`
+
+	// These three tell of the last verify with the peer in the life of this daemon, while no verify runs.
+	VerifyIsThrough bool   `nla:"12,verify_is_through"` // This node began it, and it has reached its end.
+	VerifyFound     uint64 `nla:"13,verify_found"`      // What it has found to differ.
+	VerifySkipped   uint64 `nla:"14,verify_skipped"`    // What it could not compare.
 }
 
 func (*ResourceFacts) nest() Nest   { return NestResourceFacts }

@@ -70,6 +70,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range s.Conns {
 		if c := out.Connection(uint32(s.Conns[i].Peer)); c != nil {
 			c.Facts.MetAsPrimary = s.Conns[i].MetAsPrimary
+			addLastVerifies(c, &s.Conns[i])
 		}
 	}
 	for i := range out.Devices {

@@ -11,7 +11,7 @@ import (
 	"github.com/urbd/urbd/replication/state"
 )
 
-// This file remembers the verifies that did not reach their end, for "health".
+// This file remembers the verifies that did not reach their end, for "health", and says how the last one has ended.
 
 // unfinishedVerifies are the verifies of a resource that run, or were cut short.
 type unfinishedVerifies struct {
@@ -105,6 +105,14 @@ func (r *resource) addCutVerifies(out *control.Resource) {
 	for _, v := range u.cutShort {
 		if c := out.Connection(v.Peer); c != nil && c.PeerDevice(v.Volume) != nil {
 			c.PeerDevice(v.Volume).Facts.CutVerifyBegun = uint64(v.Begun)
+		}
+	}
+}
+
+func addLastVerifies(out *control.Connection, c *replication.ConnStatus) {
+	for i := range c.Devices {
+		if p, last := out.PeerDevice(uint32(c.Devices[i].Vol)), c.Devices[i].LastVerify; p != nil {
+			p.Facts.VerifyIsThrough, p.Facts.VerifyFound, p.Facts.VerifySkipped = last.IsThrough, last.Found, last.Skipped
 		}
 	}
 }

@@ -193,6 +193,10 @@ func (v *Verify) IsComplete(size unit.Sector) bool {
 	return v.isActive && v.open == 0 && !v.HasMore(size)
 }
 
+// IsThrough reports whether we were VerifyS, and every block up to the stop sector has had its result. Unlike IsComplete,
+// it still holds after the end.
+func (v *Verify) IsThrough() bool { return !v.isTarget && v.isFinishing }
+
 // BeginFinishing notes that the last ping is sent. It returns false if that has been done already.
 func (v *Verify) BeginFinishing() (isFirst bool) {
 	isFirst, v.isFinishing = !v.isFinishing, true

@@ -46,7 +46,7 @@ func (a *app) passOn() []string {
 		return nil
 	}
 	for _, p := range a.opts.passOn {
-		if p.name != "yes" {
+		if p.name != "yes" && p.name != "wait" { // These are for urbdadm itself.
 			out = append(out, p.text)
 		}
 	}

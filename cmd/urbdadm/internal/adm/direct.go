@@ -20,6 +20,9 @@ func (a *app) runDirect(cmd *command, targets []target) int {
 	if cmd.name == "create-md" && !a.newDisksFit(targets) {
 		return exitUsage
 	}
+	if cmd.name == "verify" && a.has("wait") && !a.opts.dryRun {
+		return a.verifyAndWait(cmd, targets)
+	}
 	if cmd.name == "down" && a.mayWorkSideBySide(targets) {
 		return a.runSideBySide(cmd, targets)
 	}
@@ -138,7 +141,7 @@ var alreadyDone = map[string]func(a *app, r *running, c *call) bool{
 		return a.coversVolume(c.res, c.peer(), c.args[3], "StartingSyncS", "WFBitMapS", "SyncSource", "PausedSyncS")
 	},
 	"verify": func(a *app, _ *running, c *call) bool {
-		return len(a.opts.passOn) == 0 && a.peerVolume(c).Replication == "VerifyS" // A range would be lost.
+		return len(a.passOn()) == 0 && a.peerVolume(c).Replication == "VerifyS" // A range would be lost.
 	},
 }
 

@@ -99,8 +99,9 @@ var (
 
 // details are what the help of a command says beyond its one line, where that line leaves the reader with a question.
 var details = map[string]string{
-	"verify": "The volume stays in use. The command only begins the comparison: 'urbdadm wait-sync' waits for its end, and 'urbdadm health' " +
-		"has the result. Name the peer if the resource has a node without a disk.",
+	"verify": "The volume stays in use. Nodes without a disk are left out. Without --wait the command only begins the comparison, and " +
+		"'urbdadm health' has the result later. With --wait the exit code is 0 if the disks are equal, 1 if blocks differ, and 2 if the verify " +
+		"was cut short or has skipped blocks. A verify that cannot begin ends with 10 or more.",
 	"adjust":     "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
