@@ -251,6 +251,10 @@ many: ## what many resources on a node cost (STEPS=10,100,1000)
 storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters, planned, migrations, mistakes, sick or advice)
 	@URBD_STORM_ONLY='$(ONLY)' URBD_STORM_KEEP='$(KEEP)' URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM_MISTAKE='$(MISTAKE)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/test/native/storm
 
+.PHONY: apply-storm
+apply-storm: ## real clusters under load are changed by "urbdadm apply", which is interrupted (SECONDS=600 SEED=x)
+	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestApplyStorm$$' ./scripts/test/native/firstuse
+
 # --- long runs in guests
 
 .PHONY: kill-test

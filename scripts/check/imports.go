@@ -77,6 +77,7 @@ var rules = []rule{
 		"internal/openers", "internal/proc/hold", "replication/engine", "ublk/...", unix, zerolog}},
 	{dir: "control/node", allow: []string{"control/...", "internal/...", "replication/...", "transport/...", "ublk/...", "github.com/vishvananda/netlink/...", unix, zerolog}},
 	{dir: "control", allow: []string{"control/...", "internal/digests", "replication/state", unix, zerolog}},
+	{dir: "cmd/urbdadm/internal/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "cmd", allow: []string{"..."}},
 	{dir: "scripts", allow: []string{"..."}},
 }

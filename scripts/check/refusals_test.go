@@ -18,7 +18,7 @@ import (
 
 // refusing are the packages whose errors an administrator reads.
 var refusing = []string{"control/config", "cmd/urbdsetup", "cmd/urbdmeta",
-	"cmd/urbdadm/internal/adm", "cmd/urbdadm/internal/allnodes", "cmd/urbdadm/internal/bootstrap", "cmd/urbdadm/internal/splitbrain"}
+	"cmd/urbdadm/internal/adm", "cmd/urbdadm/internal/allnodes", "cmd/urbdadm/internal/bootstrap", "cmd/urbdadm/internal/reshape", "cmd/urbdadm/internal/splitbrain"}
 
 // advisedElsewhere lists the messages that need no next step of their own, each by a part of its
 // text, and says why. "^" and "$" stand for the beginning and the end of a message.
@@ -30,6 +30,7 @@ var advisedElsewhere = map[string][]string{
 	"doctor prints a remedy":                            {"does not answer within"},
 	"the repair says what to run on the other node":     {"is not passed to a shell", "^%s$"},
 	"Repair.Run says how to go on":                      {"the connection to %s"},
+	"session.lost says what has to work":                {"^ssh has failed$"},
 	"only a program of another release can cause it":    {"the step %q"},
 	"urbdmeta's main adds the next step to every error": {"fmt.Fprintln(e.stderr,"},
 	"the caller makes a refusal of it": {"it does not begin with", "neither a block device nor a plain file", "out of range (0...",

@@ -176,6 +176,15 @@ func (b *Book) Rename(from, to string) error {
 	return errors.Join(errs...)
 }
 
+// Forget deletes the notes of a resource.
+func (b *Book) Forget(resource string) error {
+	var errs []error
+	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == resource }) {
+		errs = append(errs, b.remove(n.volume))
+	}
+	return errors.Join(errs...)
+}
+
 // Sectors returns the size that a volume had when this node saw it last, or 0 if that is not known.
 func (b *Book) Sectors(v Volume) uint64 {
 	if n := b.read(v); n != nil {

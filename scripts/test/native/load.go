@@ -261,13 +261,13 @@ func (c *Cluster) Compare(l *Load, primary *Node, minor int) {
 	for _, n := range withDisk[1:] {
 		lab.SameData(c.t, first, n.Disk(volume), int64(len(l.blocks))*blockSize)
 	}
-	if err := l.holds(first); err != nil {
+	if err := l.Holds(first); err != nil {
 		c.t.Fatalf("the disks are equal, and not what was acknowledged: %v", err)
 	}
 }
 
-// holds compares the data of a disk with the model.
-func (l *Load) holds(d *lab.Disk) error {
+// Holds compares the data of a disk with the model. The next disk has to have the same versions of all blocks.
+func (l *Load) Holds(d *lab.Disk) error {
 	f, err := d.Store()
 	if err != nil {
 		return err

@@ -18,7 +18,13 @@ const lineageAt = 32
 // that of the node's stored vote, and 0 if the node has stored no record.
 func (n *Node) Lineage() uint64 {
 	n.t.Helper()
-	files, err := filepath.Glob(n.Root(VotesDir + "/*.0"))
+	return n.LineageOf(Resource)
+}
+
+// LineageOf is Lineage for a resource of another name.
+func (n *Node) LineageOf(resource string) uint64 {
+	n.t.Helper()
+	files, err := filepath.Glob(n.Root(filepath.Join(filepath.Dir(VotesDir), resource, "*.0")))
 	if err != nil || len(files) > 1 {
 		n.t.Fatalf("%s: the votes of the first volume are %q: %v", n.Name, files, err)
 	}

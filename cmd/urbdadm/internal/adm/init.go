@@ -22,7 +22,7 @@ func init() {
 			{name: "yes", arg: noArg, help: "Carry the plan out without asking."},
 		}})
 	addCommand(command{name: "init-node", class: classExpert, scope: scopeNone, noConfig: true, run: (*app).initNode,
-		help: "do one node's part of init, which runs this command through ssh", example: "init-node"})
+		help: "do one node's part of init, apply or destroy, which run this command through ssh", example: "init-node"})
 }
 
 func (a *app) initResource([]target) int {
@@ -30,19 +30,26 @@ func (a *app) initResource([]target) int {
 	if err != nil {
 		return a.usageError(err, "init")
 	}
-	mode := bootstrap.Ask
-	switch {
-	case a.has("print"):
-		mode = bootstrap.Print
-	case a.opts.dryRun:
-		mode = bootstrap.PlanOnly
-	case a.has("yes"):
-		mode = bootstrap.Yes
-	}
-	if err := bootstrap.Run(spec, mode, bootstrap.Streams{In: a.stdin, Out: a.stdout, Err: a.stderr}); err != nil {
+	if err := bootstrap.Run(spec, a.planMode(), a.streams()); err != nil {
 		return a.report(err)
 	}
 	return 0
+}
+
+func (a *app) planMode() bootstrap.Mode {
+	switch {
+	case a.has("print"):
+		return bootstrap.Print
+	case a.opts.dryRun:
+		return bootstrap.PlanOnly
+	case a.has("yes"):
+		return bootstrap.Yes
+	}
+	return bootstrap.Ask
+}
+
+func (a *app) streams() bootstrap.Streams {
+	return bootstrap.Streams{In: a.stdin, Out: a.stdout, Err: a.stderr}
 }
 
 func (a *app) initSpec() (*bootstrap.Spec, error) {
@@ -53,6 +60,10 @@ func (a *app) initSpec() (*bootstrap.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
+	return spec, a.readNodeOptions(spec)
+}
+
+func (a *app) readNodeOptions(spec *bootstrap.Spec) (err error) {
 	for _, p := range a.opts.passOn {
 		switch p.name {
 		case "keep-data":
@@ -69,10 +80,10 @@ func (a *app) initSpec() (*bootstrap.Spec, error) {
 			spec.Minor, err = numberWithin(p.value, 0, 1<<20-1)
 		}
 		if err != nil {
-			return nil, failure("--%s: %w", p.name, err)
+			return failure("--%s: %w", p.name, err)
 		}
 	}
-	return spec, nil
+	return nil
 }
 
 func numberWithin(text string, least, most int) (int, error) {

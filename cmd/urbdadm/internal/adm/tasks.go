@@ -32,6 +32,8 @@ var tasks = []task{
 		{"dump", "Show the configuration as it is understood."},
 	}},
 	{"Change disks and nodes", []summary{
+		{"apply", "Change the nodes, disks or options, on all nodes."},
+		{"destroy", "Remove a resource from all its nodes."},
 		{"attach", "Begin to use the lower disk."},
 		{"detach", "Let the lower disk go, and use those of the peers."},
 		{"resize", "Grow a volume after its lower disks have grown."},
@@ -102,7 +104,10 @@ var details = map[string]string{
 	"verify": "The volume stays in use. Nodes without a disk are left out. Without --wait the command only begins the comparison, and " +
 		"'urbdadm health' has the result later. With --wait the exit code is 0 if the disks are equal, 1 if blocks differ, and 2 if the verify " +
 		"was cut short or has skipped blocks. A verify that cannot begin ends with 10 or more.",
-	"adjust":     "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
+	"adjust": "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
+	"apply": "It adds, replaces and removes nodes and disks until the resource has exactly those that you name, and grows the volume if all disks have room. " +
+		"The volume stays in use. Without nodes, it takes this node's file of the resource to all other nodes. Repeat the command if it was interrupted.",
+	"destroy":    "It asks for the name of the resource. The disks lose their meta data and keep their data, so a file system on them can be mounted directly.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",

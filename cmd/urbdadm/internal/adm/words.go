@@ -112,12 +112,17 @@ func (a *app) checkWords(cmd *command) error {
 			return err
 		}
 		// urbdadm would go by the first value, and the lower tool by the last.
-		if first, again := given[p.name]; again && cmd.name != "init" && !sameValue(first, p.value) && cmd.decidesBy(p.name) {
+		if first, again := given[p.name]; again && !cmd.takesOptionsPerHost() && !sameValue(first, p.value) && cmd.decidesBy(p.name) {
 			return refusal.Because("option '--%s' has two values", p.name).Then("Give it only once.")
 		}
 		given[p.name] = p.value
 	}
 	return nil
+}
+
+// takesOptionsPerHost reports whether an option of c may be given once for each of several hosts.
+func (c *command) takesOptionsPerHost() bool {
+	return c.name == "init" || c.name == "apply" || c.name == "destroy"
 }
 
 // decidesBy reports whether an option chooses what c does, and does not just override a line of the configuration.

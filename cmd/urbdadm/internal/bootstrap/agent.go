@@ -32,6 +32,8 @@ type agent struct {
 	job    request // of the survey
 	survey *survey
 	ports  []int // of the other resources in the configuration
+
+	lock *os.File // It keeps a second apply or destroy out until this process ends.
 }
 
 // Serve answers the requests of Run until in ends.
@@ -64,6 +66,9 @@ func Serve(in io.Reader, out io.Writer) error {
 
 func (a *agent) do(q *request, r *reply) (err error) {
 	switch {
+	case q.Version == changeVersion && q.Change != nil:
+		r.Change = &changeReply{}
+		err = a.doChange(q.Step, q.Change, r.Change)
 	case q.Version != protocolVersion:
 		return errors.New("this node has another release of urbd: install the same one on all nodes")
 	case q.Step == stepSurvey && resourceName.MatchString(q.Resource):

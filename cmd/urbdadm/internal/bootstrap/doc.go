@@ -13,4 +13,15 @@
 //
 // Every step may be repeated. A later run takes secret, port and minor from the file that an
 // earlier run wrote, and recognises the earlier run's meta data by their device UUID.
+//
+// "urbdadm apply" and "urbdadm destroy" use the same way to the nodes, with the steps of changeprotocol.go:
+//
+//	crew.go       finds, contacts and locks the machines of a resource
+//	targets.go    what each machine has and shall have; newdisks.go judges the new disks
+//	observe.go    the facts from which package reshape plans
+//	texts.go      the files of each stage, by package confedit
+//	apply.go      carries the plan out; await.go waits for a whole cluster, changeshow.go prints
+//	destroy.go    takes a resource down and off all its machines
+//
+// changeagent.go, changedisks.go and changefiles.go are the agent's side of them.
 package bootstrap

@@ -99,7 +99,7 @@ func (p *plan) choose() error {
 		if m.Existing != "" && m.Existing != p.configText() {
 			return fmt.Errorf("%s: %s exists already, and is not what this command would write.\n"+
 				"To finish an earlier init, repeat it with the same nodes, disks and options. For another resource, choose another name.\n"+
-				"To change %s, edit that file on all nodes and run 'urbdadm adjust %[3]s'", m.node.Host, m.File, p.spec.Resource)
+				"To change %s, run 'urbdadm apply %[3]s' with the nodes and disks that it shall have", m.node.Host, m.File, p.spec.Resource)
 		}
 	}
 	var minors, ports []int

@@ -34,6 +34,8 @@ type request struct {
 	Port   int        // stepPorts: the first of portsTried
 	Config string     // stepConfigure: the text of the resource's file
 	Stamp  uint64     // stepStart: the device UUID of the meta data
+
+	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy
 }
 
 // portsTried is how many ports one stepPorts looks at.
@@ -45,6 +47,8 @@ type reply struct {
 	Address netip.Addr // stepAddress: the node's own address on the way to the peer
 	Ports   []int      // stepPorts: those that are taken
 	Socket  string     // stepPromote: the path of the volume, if it is an NBD socket
+
+	Change *changeReply `json:",omitempty"`
 }
 
 // survey is what a node has before anything is changed.

@@ -34,13 +34,17 @@ func (p *plan) checkFree(m *member) error {
 		switch {
 		case d.facts == nil || p.prepared(m):
 		case d.facts.Busy:
-			return fmt.Errorf("%s is in use: it or one of its partitions is mounted, or held by LVM, RAID or another program. 'lsblk %[1]s' shows that. Release it, or choose another disk", d.path)
+			return errInUse(d.path)
 		case d.facts.HasMeta:
 			return fmt.Errorf("%s has the meta data of another resource of urbd or DRBD. Bring that resource up with its own configuration.\n"+
 				"If it is not needed any more, erase the meta data: urbdmeta - v09 %[1]s internal wipe-md (flex-external in place of internal on a meta disk)", d.path)
 		}
 	}
 	return nil
+}
+
+func errInUse(path string) error {
+	return fmt.Errorf("%s is in use: it or one of its partitions is mounted, or held by LVM, RAID or another program. 'lsblk %[1]s' shows that. Release it, or choose another disk", path)
 }
 
 // checkContent refuses to destroy data unless the command line says whose data shall stay.

@@ -40,6 +40,18 @@ func (c choices) stamp(node string) uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
+// These are the lines of the section "options" for two nodes, and for more.
+var (
+	pairOptions = []string{
+		"# Two nodes cannot have quorum. With auto-promote, a mount on the Secondary",
+		"# would cause split brain while the nodes cannot reach each other.",
+		"auto-promote no;"}
+	clusterOptions = []string{
+		"# Only a node that reaches most of the nodes may write. On the others, I/O waits.",
+		"quorum majority;",
+		"on-no-quorum suspend-io;"}
+)
+
 // configText is the file that all nodes get.
 func (p *plan) configText() string {
 	var b strings.Builder
@@ -47,14 +59,12 @@ func (p *plan) configText() string {
 	line("# Written by urbdadm init. Keep this file the same on all nodes; urbd.conf(5) explains it.")
 	line(`resource "%s" {`, p.spec.Resource)
 	line("\toptions {")
+	options := clusterOptions
 	if len(p.members) == 2 {
-		line("\t\t# Two nodes cannot have quorum. With auto-promote, a mount on the Secondary")
-		line("\t\t# would cause split brain while the nodes cannot reach each other.")
-		line("\t\tauto-promote no;")
-	} else {
-		line("\t\t# Only a node that reaches most of the nodes may write. On the others, I/O waits.")
-		line("\t\tquorum majority;")
-		line("\t\ton-no-quorum suspend-io;")
+		options = pairOptions
+	}
+	for _, text := range options {
+		line("\t\t%s", text)
 	}
 	if p.spec.disks() >= 3 {
 		line("\t\tquorum-minimum-redundancy majority;")

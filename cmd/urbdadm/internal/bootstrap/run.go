@@ -83,12 +83,17 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
 func confirmed(std Streams) bool {
-	fmt.Fprint(std.Out, "\nGo on? Type 'yes': ")
+	return answers(std, "Go on? Type 'yes': ", "yes")
+}
+
+// answers asks a question, and reports whether the answer is want.
+func answers(std Streams, question, want string) bool {
+	fmt.Fprint(std.Out, "\n"+question)
 	answer, err := bufio.NewReader(std.In).ReadString('\n')
 	if err != nil { // The input has ended, and nobody has ended the line.
 		fmt.Fprintln(std.Out)
 	}
-	return strings.TrimSpace(answer) == "yes"
+	return strings.TrimSpace(answer) == want
 }
 
 // carryOut does each step on all nodes before the next one. So no disk is written before every

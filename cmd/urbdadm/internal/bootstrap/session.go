@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 
 // remoteCommand is all that the shell of a node gets to see.
 const remoteCommand = `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm init-node'`
+
+// errNoSSH says that a node was not reached, or has been lost.
+var errNoSSH = errors.New("ssh has failed")
 
 // session is the way to the agent of one node. It lasts for the whole run, so that ssh asks
 // for a password only once.
@@ -52,14 +56,14 @@ func openSession(n *Node, stderr io.Writer) (s *session, err error) {
 	}
 	s.out = bufio.NewReader(out)
 	if err := s.process.Start(); err != nil {
-		return nil, fmt.Errorf("%s: %w; init needs the program ssh: install it", n.Host, err)
+		return nil, fmt.Errorf("%s: %w; this command needs the program ssh: install it", n.Host, err)
 	}
 	return s, nil
 }
 
 // ask sends a request and waits for its reply. The error names the node.
 func (s *session) ask(q request) (*reply, error) {
-	q.Version = protocolVersion
+	q.Version = cmp.Or(q.Version, protocolVersion)
 	if err := json.NewEncoder(s.in).Encode(q); err != nil {
 		return nil, s.lost()
 	}
@@ -90,7 +94,7 @@ func (s *session) lost() error {
 	exit, _ := errors.AsType[*exec.ExitError](err)
 	switch {
 	case exit != nil && exit.ExitCode() == sshFailed:
-		return fmt.Errorf("%s: ssh has failed. 'ssh %[1]s true' has to work from here, as root", s.host)
+		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.host, errNoSSH)
 	case exit != nil && exit.ExitCode() == notFound:
 		return fmt.Errorf("%s: urbdadm was not found there: install urbd on every node", s.host)
 	}

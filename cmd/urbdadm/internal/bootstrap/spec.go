@@ -18,6 +18,8 @@ type Spec struct {
 	Nodes    []*Node
 	Port     int // 0: the first that is free on all nodes
 	Minor    int // -1: the first that is free on all nodes
+
+	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
 }
 
 // Node is one machine of a Spec.
@@ -43,8 +45,8 @@ func ParseSpec(args []string) (*Spec, error) {
 		return nil, errors.New("name the resource and at least two nodes, as in 'init demo alpha:/dev/sdb beta:/dev/sdb'")
 	}
 	s := &Spec{Resource: args[0], Minor: -1}
-	if !resourceName.MatchString(s.Resource) || s.Resource == "all" || strings.HasPrefix(s.Resource, "minor-") {
-		return nil, fmt.Errorf("%q cannot be the name of a resource: use up to 64 letters, digits, '_', '.' and '-', and neither 'all' nor 'minor-N'", s.Resource)
+	if err := checkResourceName(s.Resource); err != nil {
+		return nil, err
 	}
 	for _, arg := range args[1:] {
 		n, err := parseNode(arg)
@@ -63,6 +65,24 @@ func ParseSpec(args []string) (*Spec, error) {
 		return nil, errors.New("at least two nodes need a disk, or nothing is replicated: name a second one, as in beta:/dev/sdb")
 	}
 	return s, nil
+}
+
+// ParseChange reads the arguments of apply, which are those of ParseSpec, or the resource alone.
+func ParseChange(args []string) (*Spec, error) {
+	switch len(args) {
+	case 0, 2:
+		return nil, errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
+	case 1:
+		return &Spec{Resource: args[0], Minor: -1}, checkResourceName(args[0])
+	}
+	return ParseSpec(args)
+}
+
+func checkResourceName(name string) error {
+	if !resourceName.MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
+		return fmt.Errorf("%q cannot be the name of a resource: use up to 64 letters, digits, '_', '.' and '-', and neither 'all' nor 'minor-N'", name)
+	}
+	return nil
 }
 
 func parseNode(arg string) (*Node, error) {

@@ -20,35 +20,13 @@ import (
 )
 
 // takeSurvey looks at this node, and changes nothing.
-func (a *agent) takeSurvey() (s *survey, err error) {
-	if os.Geteuid() != 0 {
-		return nil, errors.New("this needs root: run init as root, or write root@ before the host")
-	}
-	s = &survey{Addresses: ownAddresses(), Warnings: machineWarnings()}
-	if s.Name, err = os.Hostname(); err != nil {
+func (a *agent) takeSurvey() (*survey, error) {
+	s, isUp, err := a.surveyNode()
+	if err != nil {
 		return nil, err
 	}
-	if words := strings.Fields(os.Getenv("SSH_CONNECTION")); len(words) == 4 {
-		addr, _ := netip.ParseAddr(words[2]) // Without an address, the plan asks for one.
-		s.Address = addr.Unmap()
-	}
-	_, err = os.Stat("/run/systemd/system")
-	s.Systemd = err == nil
-	if err := a.surveyConfig(s); err != nil {
-		return nil, err
-	}
-	running, err := daemonResources("")
-	s.Running = err == nil
-	for _, r := range running {
-		if r.Name == a.job.Resource && s.Existing == "" {
-			return nil, fmt.Errorf("a resource %s is up already, and is not in %s: choose another name", r.Name, s.Main)
-		}
-		if r.Name != a.job.Resource {
-			s.Minors = append(s.Minors, minorsOf(&r)...)
-		}
-	}
-	if s.Existing == "" {
-		s.Minors = append(s.Minors, minorsInDev()...)
+	if isUp && s.Existing == "" {
+		return nil, fmt.Errorf("a resource %s is up already, and is not in %s: choose another name", a.job.Resource, s.Main)
 	}
 	disks, err := a.openDisks(os.O_RDONLY)
 	if err != nil {
@@ -57,6 +35,39 @@ func (a *agent) takeSurvey() (s *survey, err error) {
 	defer disks.close()
 	s.Disk, s.MetaDisk, err = a.examineDisks(disks, s.Existing != "")
 	return s, err
+}
+
+// surveyNode is takeSurvey without the disks. It also reports whether the resource is up.
+func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
+	if os.Geteuid() != 0 {
+		return nil, false, errors.New("this needs root: run the command as root, or write root@ before the host")
+	}
+	s = &survey{Addresses: ownAddresses(), Warnings: machineWarnings()}
+	if s.Name, err = os.Hostname(); err != nil {
+		return nil, false, err
+	}
+	if words := strings.Fields(os.Getenv("SSH_CONNECTION")); len(words) == 4 {
+		addr, _ := netip.ParseAddr(words[2]) // Without an address, the plan asks for one.
+		s.Address = addr.Unmap()
+	}
+	_, err = os.Stat("/run/systemd/system")
+	s.Systemd = err == nil
+	if err := a.surveyConfig(s); err != nil {
+		return nil, false, err
+	}
+	running, err := daemonResources("")
+	s.Running = err == nil
+	for _, r := range running {
+		if r.Name == a.job.Resource {
+			isUp = true
+		} else {
+			s.Minors = append(s.Minors, minorsOf(&r)...)
+		}
+	}
+	if s.Existing == "" {
+		s.Minors = append(s.Minors, minorsInDev()...)
+	}
+	return s, isUp, nil
 }
 
 // machineWarnings says what may keep the resource from working as the plan promises. They refuse

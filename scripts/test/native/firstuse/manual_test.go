@@ -122,7 +122,7 @@ var tasks = map[string]task{
 	"Add a node":                  {copies: 3, delta: true},
 	"Give a pair a tie-breaker":   {copies: 2, pair: true},
 	"Give the tie-breaker a disk": {copies: 3},
-	"Replace a node":              {copies: 2, delta: true, before: func(r *reader) { r.cutPower(r.node("beta")) }},
+	"Replace a node":              {copies: 2, delta: true, before: func(r *reader) { r.lose(r.node("beta")) }},
 	"Remove a node":               {copies: 2, delta: true, before: func(r *reader) { r.followTask("routine.md", "Add a node") }},
 	"Remove a resource": {
 		before: func(r *reader) { r.on("alpha", "mount /dev/drbd1 /mnt") },

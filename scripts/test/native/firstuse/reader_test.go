@@ -21,8 +21,10 @@ const resourceFile = "/etc/urbd.d/demo.res"
 // does, and a snapshot is a copy of the lower disk. resize2fs gets a block device, which goes with its last user.
 var standIns = map[string]string{
 	"systemctl": `case "$*" in
-"enable --now urbd.service urbd@demo.service" | "enable --now urbd urbd@demo") exec urbdadm up demo ;;
-"disable --now urbd@demo") exec urbdadm down demo ;;
+"enable --now urbd.service urbd@demo.service") touch /etc/enabled; exec urbdadm up demo ;;
+"enable urbd.service urbd@demo.service") exec touch /etc/enabled ;;
+"is-enabled --quiet urbd@demo.service") exec test -e /etc/enabled ;;
+"disable --now urbd@demo.service") exec rm /etc/enabled ;;
 esac
 exit 1`,
 	"lvcreate":  `[ "$*" = "--snapshot --size 1G --name demo-snap vg0/demo" ] && mkdir -p /dev/vg0 && exec dd if=/dev/sdb of=/dev/vg0/demo-snap bs=1M iflag=direct`,
@@ -82,10 +84,6 @@ func (r *reader) follow(s section) {
 			put(r.t, alpha, resourceFile, applyChange(r.t, string(contentOf(r.t, alpha, resourceFile)), step.change), 0o600)
 		case step.file != "":
 			put(r.t, alpha, "/run/home/urbd.fio", strings.Replace(step.file, "runtime=30", "runtime=50ms", 1), 0o600)
-		case step.node == "all":
-			for _, n := range r.members() {
-				r.enter(n, step.command)
-			}
 		default:
 			r.compare(r.enter(r.node(step.node), step.command), step.output)
 		}
@@ -117,8 +115,8 @@ func (r *reader) enter(n *native.Node, command string) string {
 		r.cutPower(n)
 		r.boot(n)
 		return ""
-	case strings.HasPrefix(command, "urbdadm wipe-md"): // It takes its yes only from a terminal.
-		command += " --force"
+	case command == "urbdadm destroy demo":
+		command = "echo demo | " + command
 	}
 	if strings.Contains(command, "/dev/drbd1") && r.devices[n] == nil {
 		r.openDevice(n)
@@ -158,6 +156,24 @@ func (r *reader) await(n *native.Node, what, script string) {
 func (r *reader) cutPower(n *native.Node) {
 	n.Kill()
 	n.Shell("rm -rf /run/urbd/*")
+}
+
+// lose takes a node's power away, and waits until the other nodes have noticed that. Its ssh server lets nobody in
+// any more. To ssh that is the same failure as no answer, without the 20 seconds.
+func (r *reader) lose(n *native.Node) {
+	r.cutPower(n)
+	n.Run("mv", "/etc/ssh/authorized", "/etc/ssh/away")
+	for _, o := range r.Nodes {
+		if o != n {
+			r.await(o, "the loss of "+n.Name, "! urbdadm cstate demo:"+n.Name+" | grep -q ^Connected")
+		}
+	}
+}
+
+// regain brings a node back that was lost.
+func (r *reader) regain(n *native.Node) {
+	n.Run("mv", "/etc/ssh/away", "/etc/ssh/authorized")
+	r.boot(n)
 }
 
 func (r *reader) boot(n *native.Node) {

@@ -1,0 +1,6 @@
+// Package confedit changes the hosts and disks of a resource in the text of its configuration, and leaves all other bytes
+// as the user wrote them.
+//
+// The edits work on an outline of statements, which knows nothing of their meaning. Package config judges the result: it
+// has to mean the wanted hosts, and the same as before in everything else. Otherwise the edit is refused.
+package confedit

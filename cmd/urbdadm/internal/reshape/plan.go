@@ -1,0 +1,248 @@
+package reshape
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Plan returns the stages that give the resource its wanted nodes and disks, or says why there is no safe way.
+func Plan(now *Cluster) ([]Stage, error) {
+	if err := now.checkStart(); err != nil {
+		return nil, err
+	}
+	c := now.clone()
+	first, err := c.settle()
+	if err != nil {
+		return nil, err
+	}
+	stages := []Stage{first}
+	for c.has(func(n *Node) bool { return n.change() != unchanged }) {
+		var stage Stage
+		if c, stage, err = c.next(); err != nil {
+			return nil, err
+		}
+		stages = append(stages, stage)
+	}
+	// The disk of the node that resizes is the source of the new space. That should be the Primary's own.
+	if good := append(c.names(func(n *Node) bool { return n.Good && n.Primary }), c.names((*Node).isGood)...); c.Grows && len(good) > 0 {
+		stages = append(stages, Stage{Change: Grow, Node: good[0], Layout: c.layout(), Steps: []Step{{Action: Resize, Node: good[0]}, c.await()}})
+	}
+	return stages, nil
+}
+
+// change returns what is left to do for a node.
+func (n *Node) change() Change {
+	switch {
+	case !n.Wanted && n.Member:
+		return Leave
+	case !n.Wanted, n.takesPart() && n.keepsDisk():
+		return unchanged
+	case !n.takesPart():
+		return Join
+	case n.WantedDisk == "":
+		return LoseDisk
+	case n.Disk == "":
+		return GainDisk
+	case n.Good:
+		return ReplaceDisk
+	}
+	return RenewDisk
+}
+
+// checkStart refuses what no order of the changes would make safe.
+func (c *Cluster) checkStart() error {
+	for _, n := range c.Nodes {
+		switch {
+		case n.Wanted && !n.Reachable:
+			return fmt.Errorf("%s cannot be reached, and is to be a node of %s. Bring it back, or leave it out to remove it", n.Name, c.Resource)
+		case !n.Reachable && n.Present:
+			return fmt.Errorf("%s cannot be reached through ssh, but it runs and replicates. Make 'ssh %[1]s true' work from here, or shut that node down", n.Name)
+		case !n.Wanted && n.Primary:
+			return fmt.Errorf("%s is to be removed, but it is Primary. Move the volume to a node that stays first: run 'urbdadm move %s NODE'", n.Name, c.Resource)
+		}
+	}
+	if !c.has(func(n *Node) bool { return n.change() != unchanged }) {
+		return nil
+	}
+	without := "among the nodes that reach each other"
+	dropped := strings.Join(c.names((*Node).isDropped), " and ")
+	if dropped != "" {
+		without = "without " + dropped
+	}
+	switch {
+	case !c.HasQuorum:
+		return fmt.Errorf("%s has no quorum %s, so the missing nodes may have newer data. Bring them back; 'urbdadm health %[1]s' says more", c.Resource, without)
+	case !c.has((*Node).isGood):
+		return fmt.Errorf("%s has no disk with current data %s. Bring back a node that has them; 'urbdadm health %[1]s' says more", c.Resource, without)
+	case !c.HasRecord && !c.has(func(n *Node) bool { return n.Primary && n.Present }) && c.has((*Node).dropsCopy):
+		return fmt.Errorf("%s has no record and no Primary, so no node can tell whether %s has newer data. Bring it back, or run 'urbdadm primary %[1]s' on the node whose data count", c.Resource, dropped)
+	}
+	return nil
+}
+
+// settle makes the first stage, and leaves c as that stage does.
+func (c *Cluster) settle() (Stage, error) {
+	stage := Stage{Change: Settle, Dropped: c.names((*Node).isDropped)}
+	if err := c.clone().bringBack(); err != nil { // A node may be back before the dropped ones are forgotten.
+		return stage, err
+	}
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.isDropped() {
+			if n.Reachable {
+				stage.Steps = append(stage.Steps, Step{Action: Retire, Node: n.Name})
+			}
+			c.remove(n)
+		}
+	}
+	if len(stage.Dropped) > 0 && !c.keepsQuorum(nil) {
+		return stage, c.costsQuorum("the removal of " + strings.Join(stage.Dropped, " and "))
+	}
+	if err := c.bringBack(); err != nil {
+		return stage, err
+	}
+	hasSource := c.has((*Node).isGood)
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.takesPart() {
+			n.Good = n.Good || hasSource && n.Disk != "" && n.keepsDisk()
+		}
+	}
+	stage.Layout = c.layout()
+	stage.Steps = append(stage.Steps, c.converge(c.names((*Node).takesPart))...)
+	return stage, nil
+}
+
+// bringBack connects the nodes that stay and are away.
+func (c *Cluster) bringBack() error {
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.takesPart() && n.Wanted && !n.Present {
+			isAtStake := !c.HasRecord && c.keepsQuorum(nil)
+			if n.Present = true; isAtStake && !c.keepsQuorum(nil) { // Its disk counts at once, and is no good copy yet.
+				return c.costsQuorum("the return of " + n.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) remove(gone *Node) {
+	*gone = Node{Name: gone.Name}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		n.SlotHolders = slices.DeleteFunc(n.SlotHolders, func(name string) bool { return name == gone.Name })
+	}
+}
+
+// next returns the first stage that is safe, and the cluster after it.
+func (c *Cluster) next() (after *Cluster, stage Stage, refusal error) {
+	adds := c.has(func(n *Node) bool { return n.change() < ReplaceDisk })
+	for change := RenewDisk; change <= Leave; change++ {
+		for i := range c.Nodes {
+			if n := &c.Nodes[i]; n.change() != change || adds && change >= ReplaceDisk && n.Good {
+				continue
+			}
+			after = c.clone()
+			stage, err := after.changeNode(&after.Nodes[i])
+			if err == nil {
+				return after, stage, nil
+			}
+			refusal = cmp.Or(refusal, err)
+		}
+	}
+	return nil, stage, refusal
+}
+
+// changeNode makes the stage for a node of c, and leaves c as that stage does.
+func (c *Cluster) changeNode(n *Node) (Stage, error) {
+	stage := Stage{Change: n.change(), Node: n.Name}
+	if err := c.passThrough(n, stage.Change); err != nil {
+		return stage, err
+	}
+	if err := c.takeSlots(); err != nil {
+		return stage, err
+	}
+	order := c.names(func(o *Node) bool { return o.takesPart() && o != n })
+	switch stage.Change {
+	case Leave:
+		stage.Steps = []Step{{Action: Retire, Node: n.Name}}
+	case LoseDisk: // The peers keep their bitmaps for as long as the node has its disk.
+		order = slices.Insert(order, 0, n.Name)
+	default:
+		stage.Steps = []Step{{Action: Prepare, Node: n.Name}}
+		order = append(order, n.Name)
+	}
+	stage.Layout = c.layout()
+	stage.Steps = append(stage.Steps, c.converge(order)...)
+	return stage, nil
+}
+
+// passThrough takes n through the states that a change gives it, and refuses if the cluster could not bear one of them.
+func (c *Cluster) passThrough(n *Node, change Change) error {
+	// Under a record, a newcomer counts only when it is a voter, and the good disks that were enough stay enough.
+	isHarmless := c.HasRecord && change < ReplaceDisk
+	keeps := true
+	check := func(leaver *Node) { keeps = keeps && (isHarmless || c.keepsQuorum(leaver)) }
+	n.Good = false
+	if !c.has((*Node).isGood) {
+		return fmt.Errorf("%s has the only good copy of %s. Add another disk first, or wait until one is UpToDate", n.Name, c.Resource)
+	}
+	if change == Leave {
+		n.Present = false
+		check(n)
+		c.remove(n)
+	} else {
+		check(nil)
+		n.Member, n.Configured, n.Disk, n.Blank = true, true, n.WantedDisk, false
+		n.Slots, n.SlotHolders = 0, nil // New meta data get all the slots that the plan needs.
+		check(nil)
+		n.Present = true
+		check(nil)
+		n.Good = n.Disk != ""
+	}
+	if check(nil); !keeps {
+		return c.costsQuorum("the change of " + n.Name)
+	}
+	return nil
+}
+
+func (c *Cluster) costsQuorum(what string) error {
+	return fmt.Errorf("%s would leave %s with fewer nodes or good disks than its options quorum and quorum-minimum-redundancy ask for, and I/O would stop.\n"+
+		"Add another node with a disk, or set these options lower in the file and run 'urbdadm apply %[2]s' first", what, c.Resource)
+}
+
+// takeSlots gives each disk a bitmap slot on every other disk.
+func (c *Cluster) takeSlots() error {
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		for _, peer := range c.layout() {
+			if peer.Disk != "" && peer.Name != n.Name && !slices.Contains(n.SlotHolders, peer.Name) {
+				n.SlotHolders = append(n.SlotHolders, peer.Name)
+			}
+		}
+		if n.Slots > 0 && len(n.SlotHolders) > n.Slots {
+			return fmt.Errorf("the disk of %s has too few bitmap slots: it has %d, and needs %d while old and new disks are there together.\n"+
+				"Add slots first, with 'urbdadm add-slots %s --max-peers=%d' while the resource is down on that node", n.Name, n.Slots, len(n.SlotHolders), c.Resource, len(n.SlotHolders)+2)
+		}
+	}
+	return nil
+}
+
+// converge returns the steps that make c true on the named nodes, in their order.
+func (c *Cluster) converge(order []string) (steps []Step) {
+	skips := c.names(func(n *Node) bool { return n.Disk != "" && !n.Good && !n.keepsDisk() })
+	for _, action := range []Action{Configure, Adjust} {
+		for _, name := range order {
+			steps = append(steps, Step{Action: action, Node: name, SkipDisk: action == Adjust && slices.Contains(skips, name)})
+		}
+	}
+	steps = append(steps, c.await())
+	for _, name := range c.names((*Node).isGood) {
+		steps = append(steps, Step{Action: Forget, Node: name})
+	}
+	return steps
+}
+
+func (c *Cluster) await() Step {
+	return Step{Action: Await, Connected: c.names((*Node).takesPart), Good: c.names((*Node).isGood)}
+}
