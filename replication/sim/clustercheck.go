@@ -110,6 +110,7 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	s.noteApart(n)
 	s.noteUnequalSizes(t)
 	s.judgeGivenUp(n, t)
+	s.judgeRedundancy(n, t)
 	s.judgeDifferencesAfter(n, t)
 	switch {
 	case t.Kind == replication.StRole && state.Role(t.To) == state.Primary && s.resuming[n]:
