@@ -77,7 +77,7 @@ func (c *Core) onNegDReply(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("no read of sector %d waits for it", k.Sector)
 	}
 	r.net[n.idx] = r.net[n.idx]&^netQueued | netSent
-	r.refusedBy |= n.node()
+	r.refusedBy |= uint32(n.node())
 	c.mod(r, p, negAcked)
 	return nil
 }

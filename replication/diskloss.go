@@ -42,12 +42,21 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 // localDone counts one completed I/O of the backing device. After the last one, a failing disk can become
 // Diskless.
 func (d *Device) localDone() {
-	if d.local == 0 {
-		panic("replication: more local completions than I/O")
-	}
 	d.local--
 	d.watch.completions++
-	if d.local == 0 && d.failing {
+	if d.failing || int32(d.local) < 0 {
+		d.failingDiskDone()
+	}
+}
+
+// failingDiskDone is the rare part of localDone, which is small enough to be inlined without it.
+//
+//go:noinline
+func (d *Device) failingDiskDone() {
+	if int32(d.local) < 0 {
+		panic("replication: more local completions than I/O")
+	}
+	if d.local == 0 {
 		d.finishFailing()
 	}
 }

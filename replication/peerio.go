@@ -97,8 +97,8 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 	if r.wantAL && !d.peerAL(r) || r.kind == prRSWrite && (c.isCluster() || d.absent != 0 || d.place.marksBeingSaved > 0) && !r.p.thirdBitsAreStored(r) {
 		return false
 	}
-	if r.kind == prRSRead && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors() {
-		c.goPastBadSector(r)
+	if r.op == OpRead {
+		c.startPeerRead(r)
 		return true
 	}
 	d.local++
@@ -107,24 +107,32 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		return true
 	}
 	io := DiskIO{Vol: d.vol, Op: r.op, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx)}
-	io.FUA = r.op != OpRead && r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
-	switch r.op {
-	case OpRead:
-		if r.kind == prLook {
-			io.readFor(r.lookKind())
-			break
-		}
-		io.Sum, io.Zero, io.MapOnly = r.sumAlg(), r.thin, r.mapFirst
-		if !r.mapFirst {
-			io.Buf = BufRef{Kind: BufAlloc}
-		}
-	case OpWrite:
+	io.FUA = r.flags&wire.DPFUA != 0 && d.limits.VolatileCache
+	if r.op == OpWrite {
 		io.Buf = BufRef{BufPeer, d.vol, uint32(r.buf)}
-	default:
+	} else {
 		io.Op, io.MayUnmap = d.conf.discardBy(r.op, r.flags&wire.DPDiscard != 0)
 	}
 	c.out.Disk = append(c.out.Disk, io)
 	return true
+}
+
+// startPeerRead submits a peer request that reads.
+func (c *Core) startPeerRead(r *peerReq) {
+	d := r.p.dev
+	io := DiskIO{Vol: d.vol, Op: OpRead, Sector: r.sector, Bytes: r.bytes, ID: makeID(idPeerReq, 0, r.gen, r.idx),
+		Sum: r.sumAlg(), Zero: r.thin, MapOnly: r.mapFirst}
+	switch {
+	case r.kind == prRSRead && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors():
+		c.goPastBadSector(r)
+		return
+	case r.kind == prLook:
+		io.readFor(r.lookKind())
+	case !r.mapFirst:
+		io.Buf = BufRef{Kind: BufAlloc}
+	}
+	d.local++
+	c.out.Disk = append(c.out.Disk, io)
 }
 
 // peerDiskDone ends the disk I/O of a peer request.

@@ -108,7 +108,7 @@ func (c *Core) retryRead(r *Request) bool {
 	r.forgetNet()
 	r.local = 0
 	r.tries++
-	p := cmp.Or(d.readPeerExcept(r.refusedBy), d.readPeer())
+	p := cmp.Or(d.readPeerExcept(nodes.Set(r.refusedBy)), d.readPeer())
 	switch {
 	case r.tries > maxReadTries, r.failed && p == nil:
 		r.errno = errIO

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/replication/actlog"
-	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/session"
 	"github.com/urbd/urbd/replication/internal/transfer"
 	"github.com/urbd/urbd/replication/unit"
@@ -39,7 +38,7 @@ type Request struct {
 	lacked      bool // A peer that has since been removed did not get the write.
 	wasRefused  bool // A peer has refused the write in favour of its own.
 	tries       uint8
-	refusedBy   nodes.Set // The peers that could not serve this read.
+	refusedBy   uint32 // A bit for each node-id that could not serve this read.
 
 	local rq
 	net   [MaxPeers]rq

@@ -27,7 +27,9 @@ func New(cfg Config) *Core {
 // Step takes one event. The next Ready lists its effects.
 func (c *Core) Step(ev *Event) {
 	c.now = ev.Now
-	c.report.due = c.report.due || !ev.isPlainIO()
+	if !ev.isPlainIO() && !ev.isOfLook() {
+		c.report.due = true
+	}
 	switch ev.Kind {
 	case EvTick:
 		// Only the clock has moved. Ready looks at the timers.
@@ -48,16 +50,7 @@ func (c *Core) Step(ev *Event) {
 		c.leaveTransactions(ev.Conn)
 		c.markRulesDue()
 	case EvCommand:
-		if ev.Cmd.Kind == CmdLook {
-			c.onVolumeCommand(ev.Cmd) // A look changes no state, and many of them come in a second.
-			break
-		}
-		if ev.Cmd.Kind != CmdVoteStored {
-			c.epoch.urgent = true
-			c.closeEpochs() // The barriers must go before anything that the command sends to the peers.
-		}
-		c.onCommand(ev.Cmd)
-		c.markRulesDue()
+		c.takeCommand(ev.Cmd)
 	case EvHandlerDone:
 		c.onHandlerDone(ev)
 	default:
@@ -69,6 +62,19 @@ func (c *Core) Step(ev *Event) {
 	}
 }
 
+func (c *Core) takeCommand(cmd *Command) {
+	if cmd.Kind == CmdLook {
+		c.onVolumeCommand(cmd) // A look changes no state, and many of them come in a second.
+		return
+	}
+	if cmd.Kind != CmdVoteStored {
+		c.epoch.urgent = true
+		c.closeEpochs() // The barriers must go before anything that the command sends to the peers.
+	}
+	c.onCommand(cmd)
+	c.markRulesDue()
+}
+
 // isPlainIO reports whether the event is a step in the life of a read or a write that goes well. Such an
 // event changes no state that administrators see, unless it leaves a trace or makes the rules run.
 func (ev *Event) isPlainIO() bool {
@@ -76,15 +82,25 @@ func (ev *Event) isPlainIO() bool {
 	case EvRequest, EvSent:
 		return true
 	case EvDiskDone:
-		return ev.Errno == 0 && (ev.ID.kind() == idRequest || ev.ID.kind() == idPeerReq || ev.ID.kind() == idLook)
-	case EvCommand:
-		return ev.Cmd.Kind == CmdLook
+		return ev.Errno == 0 && (ev.ID.kind() == idRequest || ev.ID.kind() == idPeerReq)
 	case EvPacket:
 		switch ev.Packet.Code {
-		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply,
-			wire.PLook, wire.PLookReply:
+		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply:
 			return true
 		}
+	}
+	return false
+}
+
+// isOfLook is isPlainIO for the steps of a look.
+func (ev *Event) isOfLook() bool {
+	switch ev.Kind {
+	case EvCommand:
+		return ev.Cmd.Kind == CmdLook
+	case EvDiskDone:
+		return ev.Errno == 0 && ev.ID.kind() == idLook
+	case EvPacket:
+		return ev.Packet.Code == wire.PLook || ev.Packet.Code == wire.PLookReply
 	}
 	return false
 }
