@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/binary"
 
+	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -52,6 +53,14 @@ func bufWord(b replication.BufRef) uint64 {
 	return uint64(b.Kind)<<48 | uint64(b.Vol)<<32 | uint64(b.Index)
 }
 
+func (d *digest) seen(r *look.Result) {
+	d.add(uint64(r.Outcome), uint64(r.Disks), uint64(r.Block), uint64(r.Buf), flags(r.IsOnlyPrimary, r.HasOtherPrimary))
+	for _, c := range r.Copies {
+		d.add(uint64(c.Node), flags(c.IsUnreadable, c.IsHole))
+		d.bytes(c.Sum[:])
+	}
+}
+
 // effects adds what a core has asked for. Node.send adds the bytes of each packet, because they depend on the level of
 // its connection.
 func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
@@ -86,6 +95,9 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	for _, r := range fx.Reply {
 		begin(6)
 		d.add(r.ID, uint64(r.Code))
+		if r.Seen != nil {
+			d.seen(r.Seen)
+		}
 	}
 	for _, id := range fx.Free {
 		begin(7)

@@ -35,6 +35,11 @@ func TestDigestCoversEveryEffect(t *testing.T) {
 		case v.Kind() == reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 			vary(name, v.Index(0))
+		case v.Kind() == reflect.Pointer:
+			v.Set(reflect.New(v.Type().Elem()))
+			vary(name, v.Elem())
+		case v.Kind() == reflect.Array:
+			vary(name, v.Index(0))
 		case v.Kind() == reflect.Bool:
 			v.SetBool(true)
 		case v.Kind() == reflect.String:

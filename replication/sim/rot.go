@@ -116,6 +116,9 @@ func (s *saga) scrubWholeCluster() {
 	if all := s.inUse(); len(all) != 1 || !all[0].open() || len(disks) < 2 || !s.InSync() {
 		return
 	}
+	if s.Conf.Net.OnCongestion == replication.OCPullAhead {
+		return // The load would make the other disks Outdated.
+	}
 	for _, v := range disks {
 		if d, _ := v.status(); d.BadPlaces > badblocks.Budget/2 { // Earlier troubles have failed reads at random.
 			return

@@ -12,8 +12,8 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "f87fe8b0f5d44748"
-	lives9Digest  = "19376af880fb129c"
+	livesDigest   = "51033f220c6f374e"
+	lives9Digest  = "e19b6d40c81d58c5"
 	clusterDigest = "4377d4cb78aeb4d0"
 	aimedDigest   = "1364e25e1bfe9aa9"
 	v08Digest     = "09525fc0dfaca73f"
