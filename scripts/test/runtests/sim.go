@@ -14,7 +14,7 @@ import (
 const (
 	livesDigest   = "51033f220c6f374e"
 	lives9Digest  = "e19b6d40c81d58c5"
-	clusterDigest = "4377d4cb78aeb4d0"
+	clusterDigest = "aee181664649ed24"
 	aimedDigest   = "1364e25e1bfe9aa9"
 	v08Digest     = "09525fc0dfaca73f"
 	sickDigest    = "101ec1c31e694b02"
