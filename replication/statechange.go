@@ -197,13 +197,23 @@ func (d *Device) object() history.Object {
 
 // object returns the states of the connection as administrators see them.
 func (n *Connection) object() history.Object {
-	conn := n.state
-	if n.isJoining() {
-		conn = state.Connecting // The cluster may still refuse the connection.
-	}
 	o := history.Object{Vol: history.None, Peer: int8(n.peer)}
-	o.Is[history.Conn], o.Is[history.Role] = uint8(conn), uint8(n.role)
+	o.Is[history.Conn], o.Is[history.Role] = uint8(n.shownState()), uint8(n.role)
 	return o
+}
+
+// shownState returns the state that DRBD would show for the connection. The log has the state that the core goes by.
+func (n *Connection) shownState() state.Conn {
+	isClosed := n.state == state.BrokenPipe || n.state == state.NetworkFailure
+	switch {
+	case n.isJoining():
+		return state.Connecting // The cluster may still refuse the connection.
+	case !isClosed || !n.usesTransactions():
+		return n.state
+	case !n.link.joined:
+		return state.Connecting // We close the streams to repeat a handshake, and no connection has been lost by that.
+	}
+	return state.NetworkFailure // DRBD 9 notices the end of the control stream before that of the data stream.
 }
 
 // object returns the states of the peer device as administrators see them.

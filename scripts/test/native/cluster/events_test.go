@@ -90,8 +90,32 @@ func TestEventsOfAPair(t *testing.T) {
 		t.Errorf("a failure looks like a detach, or a resync was reported twice:\n%s", text)
 	}
 
+	b.Run("urbdadm", "disconnect", "--force", r0)
+	ea.told("connection:NetworkFailure", "connection:Unconnected", "connection:Connecting")
+	b.Run("urbdadm", "connect", r0)
+	ea.told("connection:Connected")
+
 	b.Kill()
-	ea.told("connection:(NetworkFailure|BrokenPipe)", "connection:Unconnected", "connection:Connecting")
+	ea.told("connection:NetworkFailure", "connection:Unconnected", "connection:Connecting")
+}
+
+// Two nodes that repeat their handshake have never been Connected, so no listener hears of a broken connection.
+func TestEventsOfARepeatedHandshake(t *testing.T) {
+	c := three(t, native.Options{Net: "rr-conflict retry-connect;"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Run("urbdadm", "secondary", r0)
+	a.Run("urbdadm", "disconnect", r0)
+	a.Run("urbdadm", "primary", r0)
+	b.Run("urbdadm", "primary", r0)
+	ea, eb := listen(t, a), listen(t, b)
+	a.Run("urbdadm", "connect", r0)
+	const ofA, ofB = "peer-node-id:0 .*connection:", "peer-node-id:1 .*connection:"
+	text := ea.told(ofB+"Connecting", ofB+"Unconnected", ofB+"Connecting") + eb.told(ofA+"Unconnected", ofA+"Connecting")
+	a.Run("urbdadm", "secondary", r0)
+	text += ea.told(ofB+"Connected") + eb.told(ofA+"Connected")
+	if strings.Contains(text, "BrokenPipe") || strings.Contains(text, "NetworkFailure") {
+		t.Errorf("a handshake that is repeated looks like a failure:\n%s", text)
+	}
 }
 
 // Quorum and suspension are reported, and a node that has missed writes never offers itself for
