@@ -312,7 +312,9 @@ func (p *eventPrinter) peerDevice(isNew string, r *control.Resource, c *control.
 	diskChanged := !known || was.DiskState != i.DiskState
 	clientChanged := was.PeerIntentionalDiskless != i.PeerIntentionalDiskless
 	suspChanged := !known || resyncSuspended(was) != resyncSuspended(i)
-	statsChanged := !known || old.Stats != d.Stats
+	// The first line of a resync says how much is out of sync, also if that is nothing and no figure has changed.
+	beginsResync := replChanged && (i.ReplState == genl.SyncSource || i.ReplState == genl.SyncTarget)
+	statsChanged := !known || old.Stats != d.Stats || beginsResync && p.statistics
 	if !replChanged && !diskChanged && !suspChanged && !statsChanged {
 		return
 	}

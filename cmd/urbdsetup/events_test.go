@@ -221,6 +221,21 @@ func TestEventsInDetail(t *testing.T) {
 	}
 }
 
+// A resync without marked blocks changes no statistics. Its first line has them all the same.
+func TestEventsOfAnEmptyResync(t *testing.T) {
+	for _, repl := range []genl.Repl{genl.SyncSource, genl.SyncTarget} {
+		r := sample()
+		r.Connections[0].PeerDevices[0].Info.ReplState = genl.Established
+		f := serve(t, r)
+		l := listen(t, "--statistics")
+		f.Set(func(tree *[]control.Resource) { (*tree)[0].Connections[0].PeerDevices[0].Info.ReplState = repl })
+		want := regexp.MustCompile(`^change peer-device .* replication:` + repl.String() + ` .*out-of-sync:\d+`)
+		if got := l.next(); !want.MatchString(got) {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}
+
 // TestEventsRename: the name changes, the filter goes with it.
 func TestEventsRename(t *testing.T) {
 	f := serve(t, sample())
