@@ -105,6 +105,11 @@ func (c *Core) voteOnConnect(n *Connection) {
 		n.failAfterPeer("another node has been promoted since: connecting anew once this one is Secondary")
 		return
 	}
+	if why == uuid.ReasonPrimaryTarget.String() && uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect {
+		n.refused = n.refused || c.resuming
+		n.fail(state.NetworkFailure, why+": connecting anew")
+		return
+	}
 	temporary := misfit{why: why, mayGrow: true}
 	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().misfit == temporary }) {
 		n.endForMisfit(temporary)
@@ -213,7 +218,7 @@ func (p *PeerDevice) conflictReason() string {
 		return ""
 	}
 	out := p.handshakeOutcome(real, role)
-	if out.Action != uuid.Disconnect {
+	if out.Action != uuid.Disconnect && out.Action != uuid.Retry {
 		return ""
 	}
 	c.helpers(out.Helpers, p.dev, p.conn)

@@ -155,6 +155,41 @@ func TestScenario_two_primaries_reject(t *testing.T) {
 	}
 }
 
+// Under rr-conflict retry-connect a Primary that would be the target of a resync does not join until it is Secondary. In
+// the cluster its disk has no generation, so the peer's generation does not stem from the one that is in use. In the
+// pair a policy decides a split brain against it.
+func TestPrimaryTargetRetriesWithoutJoining(t *testing.T) {
+	for _, size := range []int{2, 3} {
+		for _, order := range [][2]int{{nA, nB}, {nB, nA}} { // The lower node-id begins the transaction.
+			source, target := order[0], order[1]
+			play(t, size, func(s *stage) {
+				s.policies = true
+				s.eachLink(s.Nodes[target], (*link).Cut)
+				s.kill(target)
+				if size > 2 {
+					s.Nodes[target].provision(uuid.JustCreated)
+				}
+				s.start(target)
+				s.use(source, 0, 1)
+				s.primary(target)
+				s.Run(30 * Second)
+				clear(s.Cover)
+				s.healAll()
+				s.await("repeated handshakes", func() bool { return s.Cover["conn Connecting -> Connected"] > 20 })
+				s.never("repl Off ->")
+				s.never("disk UpToDate ->")
+				s.never("-> StandAlone")
+				s.secondary(target)
+				s.are(state.UpToDate, source, target)
+			}, func(s *stage) {
+				net := &s.Conf.Net
+				net.RRConflict = uint32(uuid.ASBRetryConnect)
+				net.AfterSB0P, net.AfterSB1P = uint32(uuid.ASBDiscardZero), uint32(uuid.ASBViolently)
+			})
+		}
+	}
+}
+
 // collide has A and B connect to C at once: A's word to B is held up until B has begun.
 func (s *stage) collide() {
 	s.link(nA, nB).Cut()
