@@ -41,6 +41,7 @@ func (c *Core) onCommand(cmd *Command) {
 	case CmdDisconnect:
 		c.disconnect(cmd)
 	case CmdPrimary:
+		c.isPromotedByOpen = cmd.Auto
 		c.whenGone(-1, func() { c.promote(cmd) })
 	case CmdResumePrimary:
 		c.resumePrimary(cmd)
@@ -54,6 +55,8 @@ func (c *Core) onCommand(cmd *Command) {
 		c.reply(cmd.ID, state.SSSuccess, "")
 	case CmdOpeners:
 		c.onOpeners(cmd)
+	case CmdCloseChecked:
+		c.onCloseChecked(cmd)
 	case CmdVoteStored:
 		c.voteStored(cmd)
 	case CmdHandOver:

@@ -28,7 +28,7 @@ func (c *Core) agree(n *Connection, p *PeerDevice, w twopc.Request, then func(st
 
 // askPeer sends a request, or queues it if another one is outstanding on the connection.
 func (c *Core) askPeer(n *Connection, p *PeerDevice, w twopc.Request, then func(state.RV)) {
-	a := agreement{n, p, w, then}
+	a := agreement{n, p, w, then, n.role}
 	if n.wish != nil {
 		c.wishes = append(c.wishes, a)
 		return

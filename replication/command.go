@@ -59,6 +59,7 @@ const (
 	CmdVoteStored    // Vol, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 	CmdLook          // Vol, Look. The Reply has Seen.
+	CmdCloseChecked  // Peer. It answers a Knock with Parting.
 )
 
 // Shown describes the data that applications saw on a volume.
@@ -180,11 +181,15 @@ type Resize struct {
 //
 // A Knock with Promotion is not about a request. It says that Peer wants to become Primary, and asks the
 // shell whether anybody has a volume open on this node. The answer is one CmdOpeners.
+//
+// A Knock with Parting says that Peer wants to disconnect from this Primary, which an open has promoted. The shell
+// demotes the node if its last user has gone, and then answers with one CmdCloseChecked.
 type Knock struct {
 	Vol   int
 	Write bool
 
 	Promotion bool
+	Parting   bool
 	Peer      uint8 // node-id
 }
 

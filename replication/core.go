@@ -66,6 +66,7 @@ type Core struct {
 	failIO              bool // Requests fail, from secondary --force until the next promotion.
 	resuming            bool // A Primary's engine has died, and its devices wait for this core to become Primary.
 	reading             bool // Applications have a volume open for reading, whatever our role.
+	isPromotedByOpen    bool // The last promotion was asked for by an open, so the last close will end it.
 	readersAwaitingPing int  // How many readers wait for a Primary to answer a ping.
 	handlers            []handlerWait
 	serial              uint32 // The last index given to an IOID that belongs to no pool.
@@ -124,6 +125,8 @@ type agreement struct {
 	p    *PeerDevice // nil if the request is about the connection as a whole.
 	w    twopc.Request
 	then func(state.RV)
+
+	peerRole state.Role // The peer's role when the request was made.
 }
 
 // waiter is a step of a longer operation that waits for a condition, such as the end of all requests, and not

@@ -48,6 +48,8 @@ type link9 struct {
 	pledge      pledge // The last yes that we gave the peer.
 	leaves      int    // How many disconnects in order are under way, for which the Primary drops voters.
 	peerPledged bool   // The peer has agreed to leave with Outdated disks.
+
+	partingDue int64 // Until when the peer's disconnect is put off, or 0: see putOffParting.
 }
 
 // exchange9 holds what the two nodes have told each other about a volume over the current connection.

@@ -92,6 +92,8 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 				})
 			}
 			n.leave("disconnect")
+		case w.OutdatesSelf && before.peers == state.Primary && n.role == state.Secondary:
+			c.disconnect(cmd) // The peer has been demoted in the meantime.
 		case rv == state.SSPrimaryNOP && !w.OutdatesPeer && !w.OutdatesSelf:
 			c.askDisconnect(n, cmd, twopc.Request{Want: twopc.WantDisconnect, OutdatesSelf: true})
 		case w.OutdatesPeer && c.role == state.Secondary && n.storesPledges() && !peerIsOld:

@@ -165,6 +165,35 @@ func (n *Connection) askOpenersForVote(id twopc.ID, decide func()) {
 	})
 }
 
+// This part keeps a peer from leaving a Primary whose last user has gone. DRBD demotes within the last close, and the shell
+// hears of that close a moment later. A peer that left in that moment would become Outdated for nothing.
+
+// partingPatience is how long a peer's disconnect waits for the shell at most, in ns.
+const partingPatience = 5e9
+
+// putOffParting reports whether the peer has to try its disconnect again, because the shell has yet to look for a last
+// close. Our vote cannot wait for the shell instead, because the demotion needs a transaction of its own.
+func (n *Connection) putOffParting() bool {
+	c, l := n.c, &n.link
+	if c.role != state.Primary || !c.isPromotedByOpen || l.partingDue != 0 && c.now >= l.partingDue {
+		l.partingDue = 0
+		return false
+	}
+	if l.partingDue == 0 {
+		l.partingDue = c.now + partingPatience
+		c.out.Knock = append(c.out.Knock, Knock{Parting: true, Peer: n.peer})
+	}
+	return true
+}
+
+// onCloseChecked lets the peer's next try go through.
+func (c *Core) onCloseChecked(cmd *Command) {
+	c.reply(cmd.ID, state.SSSuccess, "")
+	if n := c.connOf(cmd.Peer); n != nil {
+		n.link.partingDue = min(n.link.partingDue, c.now)
+	}
+}
+
 // This part decides whether applications may use a Secondary.
 
 // mayWrite checks whether an open for writing would promote us, as far as we know without asking the peers.

@@ -29,6 +29,10 @@ func (a *agreement) ask9() {
 		if n.wish != a || !n.usable() {
 			return // The connection was lost, which has ended the request.
 		}
+		if a.w.OutdatesSelf && a.peerRole == state.Primary && n.role == state.Secondary {
+			n.answered(state.SSInTransientState) // The Primary that we offer to be Outdated for has been demoted since.
+			return
+		}
 		ch := a.w.Change(int(n.peer))
 		if a.p != nil && a.w.Want != twopc.WantPrimary && a.w.Want != twopc.WantSecondary {
 			ch.Volume = a.p.dev.vol

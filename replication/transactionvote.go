@@ -50,6 +50,10 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 		v.Kind = twopc.Later
 		return v
 	}
+	if w.Want == twopc.WantDisconnect && n.putOffParting() {
+		v.Kind = twopc.Retry
+		return v
+	}
 	c.forChangedVolumes(n, m.Change.Volume, func(p *PeerDevice) {
 		if !p.mayGrant(w).OK() {
 			v.Kind = twopc.No

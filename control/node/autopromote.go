@@ -62,11 +62,16 @@ func (r *resource) admitOpener(id int, write bool) {
 }
 
 // onKnock answers a question of the core. Either a request has reached a Secondary from a program whose
-// open was not seen, or a peer wants to become Primary.
+// open was not seen, or a peer wants to become Primary, or a peer wants to disconnect.
 func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
 	r.spawn(func() {
 		if k.Promotion {
 			_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdOpeners, Peer: k.Peer, Openers: r.countOpeners(k.Peer)})
+			return
+		}
+		if k.Parting {
+			r.catchUpWithLastClose(r.life)
+			_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdCloseChecked, Peer: k.Peer})
 			return
 		}
 		answer := &replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol}

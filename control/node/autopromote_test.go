@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -103,6 +104,29 @@ func TestCommandAfterLastClose(t *testing.T) {
 				t.Error("the peer has seen a Primary lose its disk")
 			}
 		})
+	}
+}
+
+// A peer that disconnects right after the last close leaves a Secondary. It leaves a Primary that is still in use, too.
+func TestPeerDisconnectsAfterLastClose(t *testing.T) {
+	t.Parallel()
+	for _, isClosed := range []bool{true, false} {
+		a, b := syncedPair(t)
+		must(t, "secondary", a.Secondary(t.Context(), "r", false))
+		r, _ := a.findMinor(100)
+		a.ublk.change(func() { a.ublk.busy[100], a.ublk.writers = []ublk.Holder{{PID: 7, Comm: "dd", How: "open"}}, true })
+		if r.admitOpener(100, true); !r.isPrimary() {
+			t.Fatal("the writer has not promoted the node")
+		}
+		r.reconcileOnce()
+		if isClosed {
+			a.ublk.change(func() { clear(a.ublk.busy) })
+		}
+		must(t, "disconnect", b.Disconnect(t.Context(), b.peer(), false))
+		if isPrimary := r.status().Role == state.Primary; isPrimary == isClosed {
+			t.Errorf("the device is closed: %v, and the peer has left a Primary: %v", isClosed, isPrimary)
+		}
+		a.ublk.change(func() { clear(a.ublk.busy) })
 	}
 }
 

@@ -424,7 +424,7 @@ var cmdNames = map[replication.CmdKind]string{
 	replication.CmdResumeIO: "resume-io", replication.CmdOutdate: "outdate", replication.CmdNewCurrentUUID: "new-current-uuid",
 	replication.CmdVerify: "verify", replication.CmdResyncAfter: "resync-after", replication.CmdResize: "resize", replication.CmdResumePrimary: "resume-primary", replication.CmdHandOver: "hand-over",
 	replication.CmdFlushFailed: "flush-failed", replication.CmdForgetPeer: "forget-peer", replication.CmdBeginReading: "begin-reading",
-	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers", replication.CmdLook: "look",
+	replication.CmdEndReading: "end-reading", replication.CmdOpeners: "openers", replication.CmdLook: "look", replication.CmdCloseChecked: "close-checked",
 }
 
 func (n *Node) reply(r replication.Reply) {

@@ -17,6 +17,9 @@ func (s *saga) askShell(seed uint64) {
 // does not know of, and how much room a disk has.
 func (n *Node) answerQuestions(fx *replication.Effects) {
 	for _, k := range fx.Knock {
+		if k.Parting {
+			continue // No life promotes by an open. A story that does gives the answer itself.
+		}
 		if !k.Promotion { // The core cannot serve a request on a Secondary, and no life promotes a node for that.
 			n.w.after(0, func() { n.Command(replication.Command{Kind: replication.CmdAdmit, Vol: k.Vol, Refused: &k}) })
 			continue

@@ -15,10 +15,10 @@ const (
 	livesDigest   = "51033f220c6f374e"
 	lives9Digest  = "e19b6d40c81d58c5"
 	clusterDigest = "aee181664649ed24"
-	aimedDigest   = "1364e25e1bfe9aa9"
+	aimedDigest   = "627b3d8c080c7340"
 	v08Digest     = "09525fc0dfaca73f"
 	sickDigest    = "101ec1c31e694b02"
-	rotDigest = "0"
+	rotDigest     = "3ae1fc72f137f62b"
 	kernelsDigest = "89f0a934d38f6c14"
 )
 
