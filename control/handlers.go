@@ -24,6 +24,8 @@ var handlers = map[genl.Command]handler{
 	genl.CmdSecondary:      {(*request).secondary, false},
 	genl.CmdDown:           {(*request).down, false},
 	genl.CmdForgetPeer:     {(*request).forgetPeer, false},
+	genl.CmdScrub:          {(*request).scrub, false},
+	genl.CmdGetScrubs:      {(*request).scrub, false},
 
 	genl.CmdNewMinor:    {(*request).newMinor, true},
 	genl.CmdDelMinor:    {(*request).delMinor, false},

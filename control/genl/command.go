@@ -55,6 +55,8 @@ const (
 
 	CmdGetLatencies Command = 128 // urbd's own
 	CmdGetFacts     Command = 129 // urbd's own: the five dumps of objects in one, with the facts that explain them
+	CmdScrub        Command = 130 // urbd's own: begins or stops a scrub
+	CmdGetScrubs    Command = 131 // urbd's own: only ResourceFacts.Scrubs, for a tool that follows a scrub
 )
 
 // Need says what the context of a request must name.
@@ -135,6 +137,8 @@ var commands = [...]commandInfo{
 	CmdGetPaths:          {"GET_PATHS", KindDump, NeedNothing},
 	CmdGetLatencies:      {"GET_LATENCIES", KindDump, NeedNothing},
 	CmdGetFacts:          {"GET_FACTS", KindDump, NeedNothing},
+	CmdScrub:             {"SCRUB", KindChange, NeedResource},
+	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
 }
 
 func (c Command) info() commandInfo {

@@ -48,6 +48,7 @@ const (
 	NestDeviceFacts       Nest = 67
 	NestConnectionFacts   Nest = 68
 	NestPeerDeviceFacts   Nest = 69
+	NestScrubParms        Nest = 70
 )
 
 var nestNames = [...]string{
@@ -90,6 +91,7 @@ var nestNames = [...]string{
 	NestDeviceFacts:          "device_facts",
 	NestConnectionFacts:      "connection_facts",
 	NestPeerDeviceFacts:      "peer_device_facts",
+	NestScrubParms:           "scrub_parms",
 }
 
 func (n Nest) known() bool { return int(n) < len(nestNames) && nestNames[n] != "" }

@@ -108,7 +108,7 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	if admission != nil { // The stamp reaches the disk only if the core takes that disk.
 		b.MD.Super.DeviceUUID, b.Attach.Super.DeviceUUID = admission.Stamp, admission.Stamp
 	}
-	e := r.currentEngine()
+	e, stamp := r.currentEngine(), b.MD.Super.DeviceUUID
 	attachDisk := e.AttachDisk
 	if o.isReturning {
 		attachDisk = e.AttachReturningDisk
@@ -124,8 +124,9 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 		return res
 	}
 	r.mu.Lock()
-	v.backing, v.disk = backing{b}, c
+	v.backing, v.disk, v.stamp = backing{b}, c, stamp
 	r.mu.Unlock()
+	r.scrubs.Wake()
 	r.setClient(v, false)
 	r.noteSize(v, b)
 	r.rememberDisk(v, admission)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -127,7 +128,11 @@ func (r *resource) mendRange(bad volumeRange, mayWrite bool) {
 			break
 		}
 		var outcome mend.Outcome
-		if outcome, err = copies.Mend(ctx, b, mend.Policy{}); outcome == mend.Mended {
+		late := r.scrubs.MendAside(ctx, func() bool {
+			outcome, err = copies.Mend(ctx, b, mend.Policy{})
+			return outcome == mend.Mended
+		})
+		if err = cmp.Or(err, late); outcome == mend.Mended {
 			r.log.Info().Int("volume", bad.Volume).Uint64("offset", b.Offset).Str("node_ids", fmt.Sprint(b.Unreadable())).
 				Msg("a block that could not be read was written again from another copy")
 		}

@@ -41,6 +41,7 @@
 //	restart, upgrade    journal.go, rename.go, handover.go, recover.go, resume.go, readiness.go
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
 //	                    events.go, heldevents.go, publisher.go
+//	checks of the data  badsectors.go, scrubs.go, notes.go, verifies.go
 //	options, handlers   options.go, cpumask.go, handlers.go, handlerretry.go
 //
 // The packages below this one know nothing of the type resource:
@@ -49,6 +50,7 @@
 //	internal/frontend   makes block devices and NBD sockets
 //	internal/journal    defines the records in the run directory, and reads and writes them
 //	internal/syncorder  applies resync-after and the limit on parallel resyncs
+//	internal/scrub      runs scrubs, and keeps their record
 //	internal/certs      caches TLS credentials, and makes the warnings about their expiry
 //	internal/linkwatch  tells when a local address becomes usable
 //	internal/netns      finds network namespaces again

@@ -50,6 +50,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.reviewCertificates()
 	out := r.snapshotOf(s, used, r.socketPaths())
 	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, MayPromote: x != nil && s.MayWrite.OK()}
+	out.Facts.Scrubs = r.scrubFacts()
 	r.addCutVerifies(&out)
 	if back, why := r.recoveryState(); back != nil {
 		select {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/urbd/urbd/control/node/internal/scrub"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -17,6 +18,7 @@ type topic byte
 
 const (
 	topicBadSector topic = 1 // A volumeRange that the Primary is asked to mend.
+	topicScrub     topic = 2 // A scrub.Note.
 )
 
 // sendNote sends a note to a peer.
@@ -35,6 +37,11 @@ func (r *resource) onNote(from uint8, note []byte) {
 		var bad volumeRange
 		if json.Unmarshal(text, &bad) == nil {
 			r.mendSoon(bad)
+		}
+	case topicScrub:
+		var n scrub.Note
+		if json.Unmarshal(text, &n) == nil {
+			r.scrubs.Take(from, n)
 		}
 	}
 }

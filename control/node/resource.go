@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
+	"github.com/urbd/urbd/control/node/internal/scrub"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -51,6 +52,7 @@ type resource struct {
 
 	mends        mends
 	mendLoopOnce sync.Once
+	scrubs       *scrub.Keeper
 
 	mu               sync.Mutex // It guards the fields from here to sealChanged.
 	opts             control.ResourceOpts
@@ -101,6 +103,7 @@ type volume struct {
 	closingMu    sync.Mutex        // It is held while the backing device is being closed.
 	hungBackings []<-chan struct{} // One channel for each disk that was given up. It is closed when the disk is.
 	exposed      uint64            // The generation that applications saw last, as the journal has it.
+	stamp        uint64            // The device UUID of the meta data that were attached last.
 	comeback     comeback
 
 	attaching string // The path of the backing device while the core is attaching it. Events show it.
@@ -127,6 +130,8 @@ func (n *Node) newResource(name string) *resource {
 	r.life, r.endLife = context.WithCancel(context.Background())
 	n.cfg.Logbook.ForgetResource(name)
 	r.loadVerifies()
+	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.log)
+	r.spawn(func() { r.scrubs.Run(r.life) })
 	r.spawn(r.reconcileLoop)
 	return r
 }
@@ -246,6 +251,7 @@ func (r *resource) commitChange() control.Result {
 	}
 	r.publish()
 	r.n.publisher.kick()
+	r.scrubs.Wake()
 	return control.OK()
 }
 

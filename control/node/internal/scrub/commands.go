@@ -1,0 +1,102 @@
+package scrub
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+)
+
+// This file has the commands of an administrator. They only change the record.
+
+// Begin begins a scrub or an errand. It goes on with a scrub of the same options that has not finished, unless anew is set.
+// It changes nothing if such a scrub is running already.
+func (k *Keeper) Begin(o control.ScrubOptions, anew bool) error {
+	view := k.res.View()
+	k.followData(view)
+	defer k.Wake()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := k.shown(&view)
+	if all.Errand != nil && all.Errand.State == control.ScrubRunning {
+		return errors.New("an --undo or a --give-up is running. Wait for its end, or end it with --stop")
+	}
+	if err := view.checkPrograms(); err != nil {
+		return fmt.Errorf("%w. Upgrade that node, or compare two disks with 'urbdadm verify'", err)
+	}
+	if isErrand(o) {
+		return k.beginErrand(&view, all, o)
+	}
+	if err := view.checkDisks(); err != nil {
+		return fmt.Errorf("a scrub needs all disks, and %w. 'urbdadm health' says what to do", err)
+	}
+	if o.Keep != nil && !slices.ContainsFunc(view.Volumes, func(v Volume) bool { return v.Disks&nodeSet(*o.Keep) != 0 }) {
+		return fmt.Errorf("%s has no disk. Name a node with a disk behind --keep", view.name(*o.Keep))
+	}
+	last := all.Latest
+	goesOn := last != nil && last.State != control.ScrubFinished && !anew && isSameJob(last.Options, o)
+	switch {
+	case last.IsActive() && !goesOn && (anew || overwrites(o)):
+		return errors.New("another scrub is under way. Wait for its end, or end it with --stop")
+	case last.IsActive() && view.reaches(view.runner(last)) && (last.Options.Many || !o.Many || !goesOn):
+	case goesOn || last.IsActive():
+		s := *last
+		s.Order, s.Node, s.State, s.Why, s.Ended = s.Order+1, view.Self, control.ScrubRunning, "", 0
+		s.Options.Many = s.Options.Many || goesOn && o.Many
+		k.known.Latest = &s
+	default:
+		k.known.Latest = newScrub(last, o, view.Self)
+		_, k.known.Latest.Total = view.measure(control.ScrubPlace{})
+	}
+	return nil
+}
+
+func isSameJob(a, b control.ScrubOptions) bool {
+	return a.Repair == b.Repair && (a.Keep == nil) == (b.Keep == nil) && (a.Keep == nil || *a.Keep == *b.Keep)
+}
+
+// newScrub returns the scrub that follows last, which may be nil.
+func newScrub(last *control.Scrub, o control.ScrubOptions, node uint8) *control.Scrub {
+	now := time.Now().Unix()
+	s := &control.Scrub{ScrubVersion: control.ScrubVersion{ID: uint64(now), Node: node}, Options: o, State: control.ScrubRunning, Begun: now}
+	if last != nil {
+		s.ID, s.Saved = max(s.ID, last.ID+1), last.Saved
+	}
+	return s
+}
+
+func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOptions) error {
+	primary, ok := view.onlyPrimary()
+	switch {
+	case !ok:
+		return errors.New("this writes to the volume, so it needs exactly one Primary. Make one node Primary with 'urbdadm primary'")
+	case o.Undo != 0 && all.Latest.IsActive() && overwrites(all.Latest.Options):
+		return errors.New("a repair is under way. End it with --stop first")
+	}
+	if p := o.GiveUp; p != nil {
+		if v, ok := view.volumeAt(*p); !ok || v.Number != p.Volume {
+			return fmt.Errorf("volume %d has no offset %d. Give the offset in bytes, as 'urbdadm health' prints it", p.Volume, p.Offset)
+		}
+	}
+	k.known.Errand = newScrub(all.Errand, o, primary)
+	if all.Latest != nil {
+		k.known.Errand.Saved = all.Latest.Saved
+	}
+	return nil
+}
+
+// Stop stops what is under way.
+func (k *Keeper) Stop() {
+	defer k.Wake()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, at := range []**control.Scrub{&k.known.Errand, &k.known.Latest} {
+		if (*at).IsActive() {
+			s := **at
+			s.Order, s.State, s.Why, s.Ended = s.Order+1, control.ScrubStopped, "an administrator has stopped it", time.Now().Unix()
+			*at = &s
+		}
+	}
+}

@@ -1,0 +1,302 @@
+package scrub
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/control"
+)
+
+// This file keeps the record of one resource on one node, tells it to the peers, and starts and ends jobs.
+
+// storeEvery is how often mere progress is written to the file.
+const storeEvery = 10 * time.Second
+
+// Keeper keeps the record of a resource's scrubs, and runs those for which this node is responsible.
+type Keeper struct {
+	res   Resource
+	log   zerolog.Logger
+	due   chan struct{} // It wakes Run.
+	store store
+
+	mendingAside chan struct{} // It has an element while MendAside runs.
+	mendedAside  atomic.Uint64 // What MendAside has mended since the job's last report.
+
+	// These belong to Run.
+	job       *job
+	storedAt  time.Time
+	storedDir string
+	storedAs  stored
+
+	mu       sync.Mutex // It is held only for moments, because an engine's thread takes it.
+	view     View
+	known    control.Scrubs
+	stamps   map[uint32]uint64         // The disks that known belongs to.
+	shelved  stored                    // A record that counts again when one of its disks is attached.
+	isLoaded bool                      // The file has been read.
+	peers    map[uint8]*control.Scrubs // What each peer that we have greeted is known to have.
+}
+
+// NewKeeper returns a keeper that does nothing until Run is called.
+func NewKeeper(res Resource, log zerolog.Logger) *Keeper {
+	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log}, mendingAside: make(chan struct{}, 1),
+		stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}}
+}
+
+// Wake says that a role, a disk or the configuration has changed.
+func (k *Keeper) Wake() {
+	select {
+	case k.due <- struct{}{}:
+	default:
+	}
+}
+
+// Regreet says that a connection has come or gone, so that notes may have been lost.
+func (k *Keeper) Regreet() {
+	k.mu.Lock()
+	clear(k.peers)
+	k.mu.Unlock()
+	k.Wake()
+}
+
+// Take takes a peer's note. It does not block.
+func (k *Keeper) Take(from uint8, n Note) {
+	k.mu.Lock()
+	merge(&k.known, n.Scrubs)
+	if has := k.peers[from]; has != nil {
+		if n.IsHello {
+			*has = control.Scrubs{}
+		}
+		merge(has, n.Scrubs)
+	}
+	k.mu.Unlock()
+	k.Wake()
+}
+
+// MendAside runs a mend that is not the scrub's own. The daemon mends a bad sector as soon as a read has met it, so it is often
+// quicker than the scrub whose read that was. The scrub counts the block all the same.
+func (k *Keeper) MendAside(ctx context.Context, mend func() (isMended bool)) error {
+	select {
+	case k.mendingAside <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if mend() {
+		k.mendedAside.Add(1)
+	}
+	<-k.mendingAside
+	return nil
+}
+
+// Scrubs returns the record. A scrub that nobody in reach runs is shown as waiting.
+func (k *Keeper) Scrubs() control.Scrubs {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.shown(&k.view)
+}
+
+func (k *Keeper) shown(view *View) control.Scrubs {
+	all := k.known
+	if view.Connected == 0 && len(view.stamps()) == 0 {
+		merge(&all, k.shelved.Scrubs)
+	}
+	for _, slot := range []slot{slotErrand, slotLatest} {
+		s := *slot.in(&all)
+		if !s.IsActive() {
+			continue
+		}
+		waiting := *s
+		waiting.State = control.ScrubWaiting
+		if err := view.checkDisks(); err != nil && slot == slotLatest {
+			waiting.Why = err.Error()
+		} else if !view.reaches(view.runner(s)) {
+			waiting.Why = view.name(s.Node) + ", which has run it, is not connected"
+		} else {
+			continue
+		}
+		*slot.in(&all) = &waiting
+	}
+	return all
+}
+
+// Run does the keeper's work until ctx ends. It begins with the first Wake.
+func (k *Keeper) Run(ctx context.Context) {
+	var load sync.Once
+	for {
+		select {
+		case <-ctx.Done():
+			k.endJob()
+			k.storeRecord(true)
+			k.store.close()
+			return
+		case <-k.due:
+		}
+		view := k.res.View()
+		if view.Dir != "" {
+			load.Do(func() { go k.load(view.Dir) })
+		}
+		k.followData(view)
+		k.steer(ctx, &view)
+		k.tell(ctx, &view)
+		k.storeRecord(false)
+	}
+}
+
+func (k *Keeper) load(dir string) {
+	record := k.store.load(dir)
+	k.mu.Lock()
+	k.shelved, k.isLoaded = stored{Stamps: record.Stamps}, true
+	merge(&k.shelved.Scrubs, record.Scrubs)
+	k.mu.Unlock()
+	k.Wake()
+}
+
+// followData applies rule 5. A node without a disk must not bring its record to new data of the same name.
+func (k *Keeper) followData(view View) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.view = view
+	stamps := view.stamps()
+	if len(stamps) == 0 && view.Connected == 0 {
+		if k.known.Since != 0 {
+			k.shelved = stored{Stamps: k.stamps, Scrubs: k.known}
+			k.known, k.stamps = control.Scrubs{}, map[uint32]uint64{}
+		}
+		return
+	}
+	if k.shelved.isOf(stamps) {
+		merge(&k.known, k.shelved.Scrubs)
+		maps.Copy(k.stamps, k.shelved.Stamps)
+		k.shelved = stored{}
+	}
+	maps.Copy(k.stamps, stamps)
+	if len(stamps) > 0 && k.known.Since == 0 {
+		k.known.Since = time.Now().Unix()
+	}
+}
+
+// storeRecord writes the record if it has changed. Mere progress waits for storeEvery, unless isLast.
+func (k *Keeper) storeRecord(isLast bool) {
+	k.mu.Lock()
+	dir, record := k.view.Dir, stored{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
+	// A file that has not been held against our disks yet must stay.
+	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.isOf(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
+	k.mu.Unlock()
+	old := k.storedAs
+	isSame := dir == k.storedDir && maps.Equal(old.Stamps, record.Stamps) && old.Since == record.Since && old.Complete == record.Complete && old.Errand == record.Errand
+	isProgress := isSameRun(old.Latest, record.Latest) && record.Latest.State == control.ScrubRunning && old.Latest.Saved == record.Latest.Saved
+	if !mayStore || isSame && (old.Latest == record.Latest || isProgress && !isLast && time.Since(k.storedAt) < storeEvery) {
+		return
+	}
+	k.storedAt, k.storedDir, k.storedAs = time.Now(), dir, record
+	k.store.put(dir, record)
+}
+
+// tell sends each peer what it lacks.
+func (k *Keeper) tell(ctx context.Context, view *View) {
+	for able := view.Able; able != 0; able &= able - 1 {
+		for _, n := range k.notesFor(first(able), view.Self) {
+			if err := k.res.Send(ctx, first(able), n); err != nil {
+				k.log.Debug().Err(err).Msg("a peer was not told of the scrubs") // Its next connection begins with a greeting.
+			}
+		}
+	}
+}
+
+func (k *Keeper) notesFor(peer, self uint8) (notes []Note) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	has, isGreeted := k.peers[peer]
+	if !isGreeted {
+		has = &control.Scrubs{}
+		k.peers[peer] = has
+	}
+	if since := k.known.Since; !isGreeted || since != 0 && (has.Since == 0 || since < has.Since) {
+		has.Since = since
+		notes = append(notes, Note{control.Scrubs{Since: since}, !isGreeted})
+	}
+	for slot := range slots {
+		ours, theirs := *slot.in(&k.known), slot.in(has)
+		if !isNewer(ours, *theirs) || ours.Node != self && ours.IsActive() && isSameRun(ours, *theirs) { // Progress is not passed on.
+			continue
+		}
+		var n Note
+		*slot.in(&n.Scrubs), *theirs = ours, ours
+		notes = append(notes, n)
+	}
+	return notes
+}
+
+// dueScrub returns the scrub that this node has to run, or nil. An errand comes first.
+func (k *Keeper) dueScrub(view *View) *control.Scrub {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, s := range []*control.Scrub{k.known.Errand, k.known.Latest} {
+		if s.IsActive() && view.runner(s) == view.Self {
+			return s
+		}
+	}
+	return nil
+}
+
+// steer ends a job that is no longer due, and begins one that is.
+func (k *Keeper) steer(ctx context.Context, view *View) {
+	if j := k.job; j != nil && isSameRun(k.dueScrub(view), j.begunAs) && j.mayWrite == view.isOnlyPrimary() {
+		j.pacer.takeRates(view)
+		return
+	}
+	k.endJob()
+	due := k.dueScrub(view)
+	// A node that does not see all disks may have an old record, so it leaves the record as it is.
+	if due == nil || !isErrand(due.Options) && view.checkDisks() != nil {
+		return
+	}
+	s := *due
+	s.Turn, s.Node, s.State, s.Why = s.Turn+1, view.Self, control.ScrubRunning, ""
+	s.HadPrimary = s.HadPrimary || view.isOnlyPrimary()
+	k.report(s)
+	k.mendedAside.Store(0)
+	k.job = startJob(ctx, k, s, view)
+}
+
+// report takes a new version of a scrub that this node runs.
+func (k *Keeper) report(s control.Scrub) {
+	var news control.Scrubs
+	*slotOf(s.Options).in(&news) = &s
+	k.mu.Lock()
+	switch {
+	case s.State != control.ScrubFinished:
+	case !isErrand(s.Options):
+		news.Complete = &s
+	case s.Options.GiveUp != nil && k.known.Complete != nil && s.Left == 0:
+		news.Complete = withoutLostBlock(*k.known.Complete, *s.Options.GiveUp)
+	}
+	merge(&k.known, news)
+	k.mu.Unlock()
+	k.Wake()
+}
+
+// endJob ends the job if there is one, and keeps what it has done since its last report.
+func (k *Keeper) endJob() {
+	if k.job == nil {
+		return
+	}
+	last := k.job.end()
+	k.job = nil
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	at := slotOf(last.Options).in(&k.known)
+	now := *at
+	if now == nil || now.ID != last.ID || now.Turn != last.Turn || now.Step >= last.Step {
+		return
+	}
+	if now.Order != last.Order { // A command has come between.
+		last.Order, last.Node, last.Options, last.State, last.Why, last.Ended = now.Order, now.Node, now.Options, now.State, now.Why, now.Ended
+	}
+	*at = fitted(last)
+}

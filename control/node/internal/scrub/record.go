@@ -1,0 +1,97 @@
+package scrub
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+)
+
+// This file merges records of scrubs. A *control.Scrub in a record is never changed, but replaced.
+
+// Note is what a keeper tells a peer. It has at most one scrub.
+type Note struct {
+	control.Scrubs
+	// IsHello says that the sender has just met the receiver, and wants to be told everything.
+	IsHello bool `json:"is-hello,omitempty"`
+}
+
+// slot names one of the scrubs in a record.
+type slot int
+
+const (
+	slotErrand slot = iota
+	slotComplete
+	slotLatest
+	slots
+)
+
+func (s slot) in(all *control.Scrubs) **control.Scrub {
+	return [slots]**control.Scrub{&all.Errand, &all.Complete, &all.Latest}[s]
+}
+
+func slotOf(o control.ScrubOptions) slot {
+	if isErrand(o) {
+		return slotErrand
+	}
+	return slotLatest
+}
+
+func isErrand(o control.ScrubOptions) bool { return o.Undo != 0 || o.GiveUp != nil }
+
+func overwrites(o control.ScrubOptions) bool { return o.Repair || o.Keep != nil }
+
+func isNewer(a, b *control.Scrub) bool {
+	return a != nil && (b == nil || cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Order, b.Order), cmp.Compare(a.Turn, b.Turn),
+		cmp.Compare(a.Node, b.Node), cmp.Compare(a.Step, b.Step)) > 0)
+}
+
+// isSameRun reports whether two versions differ in nothing but progress.
+func isSameRun(a, b *control.Scrub) bool {
+	return a != nil && b != nil && a.ID == b.ID && a.Order == b.Order && a.Turn == b.Turn && a.Node == b.Node
+}
+
+// merge takes what is newer in from.
+func merge(into *control.Scrubs, from control.Scrubs) {
+	if from.Since > 0 && (into.Since == 0 || from.Since < into.Since) {
+		into.Since = from.Since
+	}
+	for s := range slots {
+		if theirs := *s.in(&from); isNewer(theirs, *s.in(into)) {
+			*s.in(into) = fitted(*theirs)
+		}
+	}
+}
+
+const (
+	mostListed   = 20   // Of Scrub.Blocks.
+	longestWhy   = 400  // In bytes.
+	longestScrub = 3800 // In bytes of JSON, so that a note has room for it.
+)
+
+// fitted returns a copy of a scrub that fits into a note, and has no characters that a terminal would obey.
+func fitted(s control.Scrub) *control.Scrub {
+	plain := func(text string, most int) string {
+		return strings.Map(func(r rune) rune { return max(r, ' ') }, strings.ToValidUTF8(text[:min(len(text), most)], "?"))
+	}
+	s.Why, s.State = plain(s.Why, longestWhy), control.ScrubState(plain(string(s.State), 16))
+	s.Blocks = slices.Clone(s.Blocks[:min(len(s.Blocks), mostListed)])
+	for len(s.Blocks) > 0 && len(encode(s)) > longestScrub {
+		s.Blocks = s.Blocks[:len(s.Blocks)-1]
+	}
+	return &s
+}
+
+func encode(value any) []byte {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic("scrub: " + err.Error())
+	}
+	return text
+}
+
+func comparePlaces(a, b control.ScrubPlace) int {
+	return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Offset, b.Offset))
+}

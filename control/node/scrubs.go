@@ -1,0 +1,160 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/node/internal/scrub"
+	"github.com/urbd/urbd/internal/mend"
+	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/internal/ondisk/scrubbed"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file connects a resource with the keeper of its scrubs.
+
+// BeginScrub begins a scrub of a resource, or goes on with one.
+func (n *Node) BeginScrub(name string, o control.ScrubOptions, anew bool) control.Result {
+	return n.withScrubs(name, func(k *scrub.Keeper) error { return k.Begin(o, anew) })
+}
+
+// StopScrub stops the scrub of a resource, if one is under way.
+func (n *Node) StopScrub(name string) control.Result {
+	return n.withScrubs(name, func(k *scrub.Keeper) error { k.Stop(); return nil })
+}
+
+// Scrubs returns what this node knows of the scrubs of a resource, as in genl.ResourceFacts.
+func (n *Node) Scrubs(name string) string {
+	if r := n.find(name); r != nil {
+		return r.scrubFacts()
+	}
+	return ""
+}
+
+func (n *Node) withScrubs(name string, do func(*scrub.Keeper) error) control.Result {
+	r := n.find(name)
+	if r == nil {
+		return control.Code(genl.ErrResNotKnown)
+	}
+	if err := do(r.scrubs); err != nil {
+		return control.Fail(genl.ErrInvalidRequest, "%v", err)
+	}
+	return control.OK()
+}
+
+func (r *resource) scrubFacts() string {
+	text, err := json.Marshal(r.scrubs.Scrubs())
+	if err != nil {
+		panic(fmt.Sprintf("node: the record of the scrubs: %v", err))
+	}
+	return string(text)
+}
+
+// noteForScrubs wakes the keeper after a change that concerns it.
+func (r *resource) noteForScrubs(t replication.Transition) {
+	switch t.Kind {
+	case replication.StConn:
+		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
+			r.scrubs.Regreet()
+		} else if state.Conn(t.From) == state.StandAlone { // A node without a disk has no other change after a restart.
+			r.scrubs.Wake()
+		}
+	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl, replication.StSize:
+		r.scrubs.Wake()
+	}
+}
+
+// scrubbedResource is a scrub.Resource.
+type scrubbedResource struct{ r *resource }
+
+func (x scrubbedResource) Send(ctx context.Context, node uint8, n scrub.Note) error {
+	return x.r.sendNote(ctx, node, topicScrub, n)
+}
+
+func (x scrubbedResource) Copies(volume uint32) mend.Volume {
+	copies := x.r.copiesOf(int(volume))
+	return func(ctx context.Context, q look.Request, data []byte) (look.Result, error) {
+		seen, err := copies(ctx, q, data)
+		if errors.Is(err, engine.ErrStopped) { // The next engine goes on.
+			return look.Result{Outcome: look.Dropped}, nil
+		}
+		return seen, err
+	}
+}
+
+func (x scrubbedResource) Latencies(ctx context.Context) (sum scrub.Latencies, _ error) {
+	volumes, err := x.r.currentEngine().Latencies(ctx)
+	for _, v := range volumes {
+		for kind, counts := range [][]uint64{v.Reads[:], v.Writes[:], v.Flushes[:]} {
+			for i := range sum[kind] {
+				sum[kind][i] += counts[i]
+			}
+		}
+	}
+	return sum, err
+}
+
+func (x scrubbedResource) View() scrub.View {
+	r := x.r
+	s := r.status()
+	host, _ := os.Hostname() // Without a name, messages give the node-id.
+	v := scrub.View{Self: s.NodeID, Names: map[uint8]string{s.NodeID: host}, Primaries: bit(s.Role == state.Primary) << s.NodeID}
+	if r.n.keepsVotes() {
+		v.Dir = scrubbed.Dir(r.n.cfg.VarLib, r.name())
+	}
+	for _, c := range s.Conns {
+		if c.State == state.Connected {
+			v.Connected |= 1 << c.Peer
+			v.Able |= bit(c.Features&wire.FFLooks != 0) << c.Peer
+			v.Primaries |= bit(c.Role == state.Primary) << c.Peer
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.conns {
+		v.Names[uint8(c.peer)] = c.net.Name
+	}
+	for _, vol := range r.volumes {
+		v.Volumes = append(v.Volumes, r.scrubbedVolume(vol, s))
+	}
+	slices.SortFunc(v.Volumes, func(a, b scrub.Volume) int { return cmp.Compare(a.Number, b.Number) })
+	return v
+}
+
+// scrubbedVolume describes a volume to the keeper. The caller holds r.mu.
+func (r *resource) scrubbedVolume(vol *volume, s *replication.Status) scrub.Volume {
+	ours := vol.snapshot(s, false)
+	v := scrub.Volume{Number: vol.number, Bytes: ours.Stats.Size * 512,
+		Disks: bit(!ours.Info.IntentionalDiskless) << s.NodeID, Good: bit(ours.Info.DiskState == genl.UpToDate) << s.NodeID}
+	if ours.Disk != nil {
+		v.Stamp = vol.stamp
+	}
+	rate := uint64(math.MaxUint32)
+	for _, c := range r.conns {
+		var st *replication.ConnStatus
+		if i := slices.IndexFunc(s.Conns, func(x replication.ConnStatus) bool { return uint32(x.Peer) == c.peer }); i >= 0 {
+			st = &s.Conns[i]
+		}
+		theirs := peerDeviceSnapshot(vol, c, st)
+		if isGood := theirs.Info.DiskState == genl.UpToDate && theirs.Info.ReplState != genl.Off; isGood || !theirs.Info.PeerIntentionalDiskless {
+			v.Disks |= 1 << c.peer
+			v.Good |= bit(isGood) << c.peer
+			rate = min(rate, configuredRate(&theirs.Conf))
+		}
+	}
+	if rate < math.MaxUint32 {
+		v.Rate = rate << 10
+	}
+	return v
+}
