@@ -39,9 +39,9 @@ func natively(ctx context.Context, o options) error {
 	return largeNatively(ctx, o)
 }
 
-// largeNatively runs the benchmarks of large volumes, resyncs, dead nodes and many resources. What follows
+// largeNatively runs the benchmarks of large volumes, resyncs, scrubs, dead nodes and many resources. What follows
 // "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, NewVolume, Idle, SlowDisk,
-// BesideWrites, DeadNode, SingleFault and Many.
+// BesideWrites, Scrub, DeadNode, SingleFault and Many.
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {
@@ -53,6 +53,7 @@ func largeNatively(ctx context.Context, o options) error {
 	steps := []*exec.Cmd{
 		bench("large", which, fmt.Sprintf("-rounds=%d", o.rounds), fmt.Sprintf("-time=%v", o.time), "-dir="+o.dir),
 		bench("resync", which),
+		bench("scrub", which),
 	}
 	if which == "." || which == "DeadNode" {
 		steps = append(steps, bench("cluster", "DeadNode"))

@@ -65,6 +65,9 @@ func (a *app) usageError(err error, command string) int {
 	a.advise(nextStep(err, ""))
 	a.advise(nothingDone)
 	fmt.Fprintf(a.stderr, "try '%s %s'\n", a.name, hint)
+	if command == "scrub" { // Its code 1 says that the copies differ.
+		return exitNotFinished
+	}
 	return exitUsage
 }
 

@@ -180,11 +180,12 @@ func shortOption(c byte) *generalOption {
 
 func (p *argParser) long(arg string) error {
 	name, value, hasValue := strings.Cut(arg[2:], "=")
-	full, err := completeOption(name)
+	cmd := p.command()
+	full, err := completeOption(name, cmd)
 	if err != nil {
 		return err
 	}
-	kind := optionKind(full)
+	kind := optionKind(full, cmd)
 	switch {
 	case hasValue && kind == noArg:
 		return refusal.Because("option '--%s' doesn't allow an argument", full).
@@ -210,15 +211,39 @@ func (p *argParser) long(arg string) error {
 	return nil
 }
 
-// completeOption finds the only known option that starts with name.
-func completeOption(name string) (string, error) {
+// command returns the command, which may also stand behind the present option, or nil. Two commands may have different
+// options of one name.
+func (p *argParser) command() *command {
+	for _, word := range append([]string{p.o.command}, p.rest...) {
+		if cmd := findCommand(word); cmd != nil {
+			return cmd
+		}
+	}
+	return nil
+}
+
+// option returns the option of c that has a name. c may be nil.
+func (c *command) option(name string) (o cmdOption, ok bool) {
+	if c != nil {
+		for _, o := range c.options() {
+			if o.name == name {
+				return o, true
+			}
+		}
+	}
+	return o, false
+}
+
+// completeOption finds the only known option that starts with name. The options of scrub count only for scrub, so that
+// they make no abbreviation ambiguous that DRBD's users know, such as --stat.
+func completeOption(name string, cmd *command) (string, error) {
 	all := knownOptions()
 	if slices.Contains(all, name) {
 		return name, nil
 	}
 	var match []string
 	for _, o := range all {
-		if strings.HasPrefix(o, name) {
+		if strings.HasPrefix(o, name) && (cmd != nil && cmd.name == "scrub" || !isOnlyForScrub(o)) {
 			match = append(match, o)
 		}
 	}
@@ -235,6 +260,16 @@ func completeOption(name string) (string, error) {
 	}
 	return "", refusal.Because("option '--%s' is ambiguous; possibilities: '--%s'", name, strings.Join(match, "' '--")).
 		Then("Write the whole name of the option.")
+}
+
+func isOnlyForScrub(option string) bool {
+	for i := range commands {
+		if _, ok := commands[i].option(option); ok && commands[i].name != "scrub" {
+			return false
+		}
+	}
+	_, ok := findCommand("scrub").option(option)
+	return ok
 }
 
 // knownOptions lists the long options of urbdadm and of all its commands.
@@ -256,7 +291,10 @@ func knownOptions() []string {
 	return all
 }
 
-func optionKind(name string) argKind {
+func optionKind(name string, cmd *command) argKind {
+	if o, ok := cmd.option(name); ok {
+		return o.arg
+	}
 	for _, g := range generalOptions {
 		if g.long == name {
 			return g.arg

@@ -42,6 +42,7 @@ var tasks = []task{
 		{"wipe-md", "Erase the meta data of a disk that is no longer used."},
 	}},
 	{"Check and repair", []summary{
+		{"scrub", "Compare all copies, and mend them."},
 		{"verify", "Compare this node's disk with that of a peer."},
 		{"split-brain", "Show a split brain, or repair it."},
 		{"split-brain-image", "Build an image of the side that a repair has discarded."},
@@ -107,7 +108,9 @@ var details = map[string]string{
 	"adjust": "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
 	"apply": "It adds, replaces and removes nodes and disks until the resource has exactly those that you name, and grows the volume if all disks have room. " +
 		"The volume stays in use. Without nodes, it takes this node's file of the resource to all other nodes. Repeat the command if it was interrupted.",
-	"destroy":    "It asks for the name of the resource. The disks lose their meta data and keep their data, so a file system on them can be mounted directly.",
+	"destroy": "It asks for the name of the resource. The disks lose their meta data and keep their data, so a file system on them can be mounted directly.",
+	"scrub": "It works from any node, and the volumes stay in use. It mends unreadable sectors, and overwrites a readable copy only with --repair " +
+		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",
