@@ -257,7 +257,7 @@ func (j *judge) ownDisk(v *volume) {
 		f.Advise("Attach another disk, or the same one when its old I/O has ended.", j.adm("attach", v.target()))
 	case state == genl.Diskless || state == genl.Failed:
 		f.Reason = v.target() + " has no disk on this node: it has failed, was detached, or could not be attached."
-		f.Advise(fmt.Sprintf("Look for errors of the disk with dmesg. A new disk needs 'urbdadm create-md %s' first.", v.target()), j.adm("attach", v.target()))
+		f.Advise(fmt.Sprintf("Look for errors of the disk with dmesg. A new disk needs 'urbdadm create-md %s' first; 'urbdadm apply' does all steps of a replacement.", v.target()), j.adm("attach", v.target()))
 	case state < genl.Inconsistent:
 		f.Reason = fmt.Sprintf("The disk of %s is %v.", v.target(), state)
 		f.Doing, f.Mending = "The daemon attaches or detaches the disk.", true
@@ -330,7 +330,7 @@ func (j *judge) peerVolume(v *volume, p peer) {
 		f.Kind = PeerNoDisk
 		f.Reason = fmt.Sprintf("%s has no working disk for %s: it is %v there.", p.name(), v.target(), disk)
 		f.Doing = "The daemon notes which blocks the peer misses."
-		f.Advise(fmt.Sprintf("Check or replace %s. A new disk needs 'urbdadm create-md %s' first.", j.peerDisk(v, p), v.target()), Adm(p.name(), "attach", v.target()))
+		f.Advise(fmt.Sprintf("Check or replace %s. A new disk needs 'urbdadm create-md %s' first; 'urbdadm apply' does all steps of a replacement.", j.peerDisk(v, p), v.target()), Adm(p.name(), "attach", v.target()))
 	case disk != genl.UpToDate && !v.good() && len(v.goodPeers()) == 0:
 		return // The lack of good data is the finding.
 	case disk != genl.UpToDate:

@@ -243,7 +243,7 @@ func (a *agent) program(name string) string { return filepath.Join(filepath.Dir(
 func (a *agent) takeDown() error {
 	r, err := a.state()
 	if err == nil && r != nil {
-		err = run(a.program("urbdsetup"), "down", a.job.Resource)
+		err = run(a.self, "down", a.job.Resource)
 	}
 	if err == nil && (a.unitIs("enabled") || a.unitIs("active")) {
 		err = run("systemctl", "disable", "--now", a.unit())

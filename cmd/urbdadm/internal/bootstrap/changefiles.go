@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbdadm/internal/confedit"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/verifies"
 )
 
 // draftFiles are the files of the machine, of which one has another text.
@@ -105,7 +106,8 @@ func replaceFile(path, text string) error {
 // removeResource takes away what the node remembers of a resource that is down. The file goes last, because a later run
 // goes by it.
 func (a *agent) removeResource() error {
-	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(a.job.Resource)); err != nil {
+	name := a.job.Resource
+	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(name), verifies.Store(verifies.File(varLib, name), nil)); err != nil {
 		return err
 	}
 	if d, err := a.definition(); err != nil || d == nil {

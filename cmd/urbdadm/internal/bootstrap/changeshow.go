@@ -143,8 +143,10 @@ func (c *change) showFiles() {
 		switch lines := differingLines(string(p.Text), c.finalText(p)); {
 		case string(p.Text) == c.finalText(p):
 			fmt.Fprintf(c.out, "%s has the file of %s already.\n", p.name, c.lead.name)
+		case lines == "":
+			fmt.Fprintf(c.out, "%s gets the file of %s, which has the same lines in another order or layout.\n", p.name, c.lead.name)
 		case lines == shown:
-			fmt.Fprintf(c.out, "%s gets the file of %s%s.\n", p.name, c.lead.name, map[bool]string{true: " too"}[lines != ""])
+			fmt.Fprintf(c.out, "%s gets the file of %s too.\n", p.name, c.lead.name)
 		default:
 			fmt.Fprintf(c.out, "%s gets the file of %s, which changes these lines of %s:\n%s", p.name, c.lead.name, p.File, lines)
 			shown = lines

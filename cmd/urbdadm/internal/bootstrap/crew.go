@@ -181,9 +181,11 @@ func (c *crew) findLead() error {
 			c.lead = p
 		}
 	}
-	if c.lead == nil {
-		return fmt.Errorf("the resource %s is not configured here%s. Run the command on one of its nodes; 'urbdadm init' makes a new resource", c.resource,
-			map[bool]string{true: ", nor on the nodes that you have named"}[len(c.all) > 0])
+	switch {
+	case c.lead == nil && len(c.all) > 0:
+		return fmt.Errorf("none of these nodes has a resource %s. Name at least one that has it; 'urbdadm init' makes a new resource", c.resource)
+	case c.lead == nil:
+		return fmt.Errorf("the resource %s is not configured here. Run the command on one of its nodes; 'urbdadm sh-resources' lists the names", c.resource)
 	}
 	return nil
 }

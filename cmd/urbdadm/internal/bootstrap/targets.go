@@ -27,6 +27,9 @@ func (c *change) joins(p *participant) bool {
 }
 
 func (c *change) findTargets() (err error) {
+	if len(c.lead.own().Volumes) == 0 {
+		return fmt.Errorf("%s has no volume on %s. Add one to %s first", c.resource, c.lead.name, c.lead.File)
+	}
 	c.targets = map[string]*target{}
 	for _, p := range c.all {
 		c.targets[p.name] = &target{now: c.currentHost(p)}
@@ -70,7 +73,7 @@ func (c *change) currentHost(p *participant) *host {
 	if !isMember {
 		return nil
 	}
-	h := *cmp.Or(filed, c.lead.Definition.host(p.name), &host{Host: confedit.Host{Name: p.name, ID: -1}})
+	h := *cmp.Or(filed, c.lead.Definition.host(p.name), c.unfiledHost(p.name))
 	h.Volumes = slices.Clone(h.Volumes)
 	if p.State == nil {
 		return &h
@@ -86,6 +89,15 @@ func (c *change) currentHost(p *participant) *host {
 		}
 	}
 	return &h
+}
+
+// unfiledHost stands for a node that only daemons still know. In doubt it has disks, and so may have newer data.
+func (c *change) unfiledHost(name string) *host {
+	h := &host{Host: confedit.Host{Name: name, ID: -1}}
+	for _, v := range c.lead.own().Volumes {
+		h.Volumes = append(h.Volumes, volume{Number: v.Number, Minor: v.Minor, Disk: "(not known)"})
+	}
+	return h
 }
 
 // namedHost returns what the command line asks for a machine.

@@ -143,6 +143,7 @@ func TestDestroy(t *testing.T) {
 	const rest = "# mine\nglobal { usage-count no; }\n"
 	put(t, beta, "/etc/urbd.conf", rest+w.fileOf(beta), 0o640)
 	beta.Shell("rm -r /etc/urbd.d; chmod 640 /etc/urbd.conf")
+	expectText(t, gamma.Fails(withBreak(t, gamma, 3, "destroy demo --yes")...).Stderr, "repeat the same command here")
 	w.on("gamma", "echo demo | urbdadm destroy demo")
 	expectText(t, beta.Shell("cat /etc/urbd.conf; stat -c %a /etc/urbd.conf; ! urbdadm dump demo; rm /etc/urbd.conf"), rest, "640")
 	w.Each(w.expectClean)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,8 +23,8 @@ type applyStorm struct {
 	counts map[string]int
 }
 
-// TestApplyStorm has apply give a cluster under load random nodes and disks. It kills the command at any moment, and
-// repeats it from any node, at times with another wish. URBD_STORM has the seconds of a long run.
+// TestApplyStorm has apply give a cluster under load random nodes and disks. It kills the command at any moment or
+// breaks its ssh, and repeats it from any node, at times with another wish. URBD_STORM has the seconds of a long run.
 func TestApplyStorm(t *testing.T) {
 	seed, rounds, end := uint64(1), 2, time.Now()
 	if text := os.Getenv("URBD_STORM"); text != "" {
@@ -62,8 +63,12 @@ func (s *applyStorm) round(nodes string) string {
 		s.growDisks()
 	}
 	wanted := s.wish(lost)
-	for range s.r.IntN(4) {
-		s.interrupt(s.oneOf(wanted), wanted)
+	for range 1 + s.r.IntN(3) {
+		if s.r.IntN(2) == 0 {
+			s.interrupt(s.oneOf(wanted), wanted)
+		} else {
+			s.breakSession(s.oneOf(wanted), wanted)
+		}
 		if s.r.IntN(4) == 0 {
 			wanted = s.wish(lost)
 			s.note("changed minds", "%s", wanted)
@@ -138,6 +143,34 @@ func (s *applyStorm) interrupt(on *native.Node, wanted string) {
 	run.Wait(time.Minute)
 	if log := run.Log(); strings.Contains(log, "Nothing was changed") || strings.Contains(log, "not complete yet") || strings.Contains(log, "panic") {
 		s.t.Fatalf("apply %s on %s has failed:\n%s", wanted, on.Name, log)
+	}
+}
+
+// breakingSSH is an ssh whose session ends in place of the request number $BREAK that would change something on its node.
+const breakingSSH = `#!/bin/bash
+exec /usr/bin/ssh "$@" < <(while IFS= read -r request; do
+	[[ $request =~ \"Step\":\"(enrol|prepare|write|adjust|forget|resize|down|erase|remove)\" ]] && ((--BREAK == 0)) && exit
+	printf '%s\n' "$request"
+done)
+`
+
+// withBreak returns the words of an urbdadm whose sessions break.
+func withBreak(t *testing.T, on *native.Node, number int, line string) []string {
+	put(t, on, "/run/breaking/ssh", breakingSSH, 0o755)
+	words := command(line)
+	return slices.Concat([]string{"env", fmt.Sprint("BREAK=", number), strings.Replace(words[1], "=", "=/run/breaking:", 1)}, words[2:])
+}
+
+// breakSession stops a run exactly between two steps, which a signal seldom hits if the steps are short.
+func (s *applyStorm) breakSession(on *native.Node, wanted string) {
+	number := 1 + s.r.IntN(9)
+	out, err := on.Exec(3*time.Minute, "", withBreak(s.t, on, number, "apply demo --yes "+withOverwrite(wanted))...)
+	switch {
+	case err == nil && out.Status == 0:
+	case err == nil && strings.Contains(out.Stderr, "has ended there without an answer") && strings.Contains(out.Stderr, "repeat the same command"):
+		s.note("broken sessions", "%s on %s, at request %d", wanted, on.Name, number)
+	default:
+		s.t.Fatalf("apply %s on %s has failed: %+v, %v", wanted, on.Name, out, err)
 	}
 }
 
