@@ -98,7 +98,7 @@ func (c *change) carryOut() error {
 			if c.texts[i] == nil && s.Action != reshape.Await {
 				continue
 			}
-			if err := c.doStep(s, stage.Change, c.texts[i][s.Node]); err != nil {
+			if err := c.doStep(s, stage.Change == reshape.Join && s.Node == stage.Node, c.texts[i][s.Node]); err != nil {
 				return err
 			}
 		}
@@ -110,13 +110,18 @@ func (c *change) carryOut() error {
 	return nil
 }
 
-func (c *change) doStep(s reshape.Step, kind reshape.Change, text string) (err error) {
+func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
 	p := c.find(s.Node)
 	switch s.Action {
 	case reshape.Prepare:
-		err = c.prepare(p, kind == reshape.Join)
+		err = c.prepare(p)
 	case reshape.Configure:
-		_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
+		if joins {
+			_, err = p.do(stepEnrol, changeRequest{})
+		}
+		if err == nil {
+			_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
+		}
 	case reshape.Adjust:
 		_, err = p.do(stepAdjust, changeRequest{SkipDisk: s.SkipDisk})
 	case reshape.Retire:
@@ -131,11 +136,10 @@ func (c *change) doStep(s reshape.Step, kind reshape.Change, text string) (err e
 	return err
 }
 
-func (c *change) prepare(p *participant, joins bool) error {
+func (c *change) prepare(p *participant) error {
 	t := c.targets[p.name]
-	if joins {
-		isPeer := slices.ContainsFunc(c.all, func(o *participant) bool { return hasName(o.peerNames(anyConnection), p.name) })
-		if _, err := p.do(stepEnrol, changeRequest{IsNewcomer: !isPeer}); err != nil {
+	if t.now == nil {
+		if _, err := p.do(stepUnvote, changeRequest{}); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,9 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepLock:
 		err = a.takeLock()
 	case stepEnrol:
-		err = a.enrol(q.IsNewcomer)
+		err = a.enrol()
+	case stepUnvote:
+		err = a.removeVotes()
 	case stepPrepare:
 		err = a.prepareDisk(q)
 	case stepWrite:
@@ -146,12 +148,7 @@ func (a *agent) unitIs(state string) bool {
 }
 
 // enrol comes before the node gets its file, because a later run takes a node with a file for one that is set up.
-func (a *agent) enrol(isNewcomer bool) error {
-	if isNewcomer {
-		if err := a.removeVotes(); err != nil {
-			return err
-		}
-	}
+func (a *agent) enrol() error {
 	if !a.survey.Systemd {
 		return nil
 	}

@@ -14,7 +14,8 @@ const (
 	stepTry     step = "try"     // tells what the resource would be with another text of its file
 	stepExamine step = "examine" // tells what a new disk holds
 	stepLock    step = "lock"    // waits for the end of an earlier run, and keeps later ones out
-	stepEnrol   step = "enrol"   // readies a node that has no file yet
+	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
+	stepUnvote  step = "unvote"  // removes votes that are left over from an earlier membership
 	stepPrepare step = "prepare" // makes meta data on a new disk
 	stepWrite   step = "write"   // writes the file
 	stepAdjust  step = "adjust"  // brings the resource up as the file has it
@@ -28,13 +29,12 @@ const (
 type changeRequest struct {
 	Resource string // stepInspect. The later steps of a session are about the same resource.
 
-	Volume     volume // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
-	Slots      uint32 // stepExamine, stepPrepare
-	Stamp      uint64 // stepPrepare: the device UUID of the meta data
-	Text       []byte // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
-	IsNewcomer bool   // stepEnrol: no node has this one as a peer, so its votes are left over from the past.
-	SkipDisk   bool   // stepAdjust
-	Wipe       bool   // stepErase: the data go too.
+	Volume   volume // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
+	Slots    uint32 // stepExamine, stepPrepare
+	Stamp    uint64 // stepPrepare: the device UUID of the meta data
+	Text     []byte // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
+	SkipDisk bool   // stepAdjust
+	Wipe     bool   // stepErase: the data go too.
 
 	Disk, MetaDisk *diskFacts // stepPrepare: what the plan has shown
 }

@@ -196,8 +196,8 @@ func (c *change) checkNewcomer(p *participant) error {
 	if p.State != nil && p.own() == nil {
 		return fmt.Errorf("%s: %s is up there, but is not in its configuration. Run 'urbdsetup down %[2]s' there first", p.name, c.resource)
 	}
-	isOurs := func(name string) bool { return !sameName(name, p.name) && hasName(c.lead.known(), name) }
-	if p.State != nil || p.Definition != nil && !slices.ContainsFunc(p.known(), isOurs) {
+	hasWish := c.byFile() && string(p.Text) == string(c.lead.Text) // The user has copied the edited file.
+	if p.State != nil || p.Definition != nil && !hasWish {
 		return fmt.Errorf("%s has a resource %s of its own, or one that is left from the time when it was a node. If that is not needed, run 'urbdadm destroy %[2]s' there first", p.name, c.resource)
 	}
 	h := c.targets[p.name].wanted

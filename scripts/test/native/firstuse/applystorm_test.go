@@ -149,7 +149,7 @@ func (s *applyStorm) interrupt(on *native.Node, wanted string) {
 // breakingSSH is an ssh whose session ends in place of the request number $BREAK that would change something on its node.
 const breakingSSH = `#!/bin/bash
 exec /usr/bin/ssh "$@" < <(while IFS= read -r request; do
-	[[ $request =~ \"Step\":\"(enrol|prepare|write|adjust|forget|resize|down|erase|remove)\" ]] && ((--BREAK == 0)) && exit
+	[[ $request =~ \"Step\":\"(enrol|unvote|prepare|write|adjust|forget|resize|down|erase|remove)\" ]] && ((--BREAK == 0)) && exit
 	printf '%s\n' "$request"
 done)
 `
