@@ -218,12 +218,12 @@ func (c *Core) retry() {
 		if pass == mostRetries {
 			panic("replication: waiting requests are retried without end")
 		}
+		c.mayProceed = false // What one waiter does may end the wait of another that was asked before it.
 		c.wakeWaiters()
 		if c.resumed {
 			c.resumed = false
 			c.resumeFrozen()
 		}
-		c.mayProceed = false
 		for _, d := range c.vols {
 			d.openDoor()
 		}

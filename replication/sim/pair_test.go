@@ -196,6 +196,7 @@ var fullRegressions = []struct {
 	{Options{Seed: 910000786}, "the simulator's: the operator promoted a node while the other's applications waited for a new engine, and the link broke"},
 	{Options{Seed: 9600000595}, "a Primary without a disk wrote to extents that were in the peer's activity log before its superblock made that count"},
 	{Options{Seed: 9600001328}, "an old disk passed for good, since the peer went before it was compared with what applications had written there"},
+	{Options{Seed: 400201790, Level: 124}, "an attach waited for ever for writes that another waiter had just answered"},
 	{Options{Seed: 9460000463}, "a node was demoted as it attached its disk, and took the bits of that for writes that the peer had missed: split brain"},
 	{Options{Seed: 9620001483}, "a node had claimed the space by which it grew, and found split brain when the peer went on as a Primary"},
 	{Options{Seed: 9620000600}, "the source of a full sync lost its disk before the target began, and took the target's for Inconsistent for ever"},
