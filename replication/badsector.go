@@ -2,9 +2,11 @@ package replication
 
 import (
 	"fmt"
+	"math/bits"
 
 	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/badblocks"
+	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -20,7 +22,7 @@ func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
 			d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
 				Why: fmt.Sprintf("the disk cannot read the %d bytes at offset %d", (s.End - s.From).Bytes(), s.From.Bytes())})
 		}
-		if d.upToDatePeer() == nil || !isTest && d.canBeMended() {
+		if d.upToDatePeer() == nil || !isTest && d.peersAnswerLooks() && d.bad.Count(d.c.now) < badblocks.Budget {
 			return true
 		}
 	}
@@ -28,14 +30,36 @@ func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
 	return false
 }
 
-// canBeMended reports whether our disk has budget left, and whether every node could take part in a mend.
-func (d *Device) canBeMended() bool {
+// peersAnswerLooks reports whether every node in reach could take part in a mend.
+func (d *Device) peersAnswerLooks() bool {
 	for _, p := range d.peerDevices() {
 		if p != nil && p.established() && !p.conn.answersLooks() {
 			return false
 		}
 	}
-	return d.bad.Count(d.c.now) < badblocks.Budget
+	return true
+}
+
+// A read waits for a mend up to mostMendWaits times. The first wait is firstMendWait, and each is twice the last.
+const (
+	mostMendWaits = 6
+	firstMendWait = int64(50e6)
+)
+
+// awaitMend has a read start again a little later if several disks have failed it, and reports whether it does. Each of
+// them may have lost another sector of the range, and the mend that follows those failures then makes them whole.
+func (c *Core) awaitMend(r *Request) bool {
+	failedOn := nodes.Set(r.refusedBy) | c.self().If(r.failed)
+	if bits.OnesCount64(uint64(failedOn&r.dev.scene().good)) < 2 || !r.dev.peersAnswerLooks() || c.role != state.Primary ||
+		r.mendWaits == mostMendWaits {
+		return false
+	}
+	c.soon(c.now+firstMendWait<<r.mendWaits, func() bool { return c.failIO || c.demoting }, func() {
+		r.failed, r.refusedBy = false, 0
+		c.backToDoor(r)
+	})
+	r.mendWaits++
+	return true
 }
 
 // readSucceeded notes a read of a look or of a resync. The reads of applications do not pay for that.

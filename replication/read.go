@@ -111,6 +111,9 @@ func (c *Core) retryRead(r *Request) bool {
 	p := cmp.Or(d.readPeerExcept(nodes.Set(r.refusedBy)), d.readPeer())
 	switch {
 	case r.tries > maxReadTries, r.failed && p == nil:
+		if c.awaitMend(r) {
+			return false
+		}
 		r.errno = errIO
 		c.answer(r)
 		return true

@@ -52,6 +52,24 @@ func TestBadSectorsOfThreeDisksAreMendedByOneRead(t *testing.T) {
 	}, majority, mending)
 }
 
+func TestReadAcrossBadSectorsOfAllDisksWaitsForTheirMend(t *testing.T) {
+	for _, primary := range []int{nA, nC} {
+		play(t, 3, func(s *stage) {
+			s.primary(primary)
+			s.write(primary, 0, 8)
+			s.spoil(nA, 2)
+			s.spoil(nB, 5)
+			s.ends(s.vol(primary).Submit(replication.OpRead, 0, 64, false, nil), 0)
+			s.spoil(nA, 6)
+			s.spoil(nB, 6)
+			took := s.takes(func() { s.ends(s.submit(primary, replication.OpRead, 6), errIO) })
+			s.expect(took < 4*Second, "the read of a lost block took %d ms", took/1e6)
+			s.write(primary, 6, 1)
+			s.never("-> Failed")
+		}, majority, clients(nC), mending)
+	}
+}
+
 func TestBadSectorDetachesBesideAPeerWithoutLooks(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)

@@ -107,12 +107,10 @@ func TestBadSector_OfAnApplicationsRead(t *testing.T) {
 			v.reads(70_000)
 			v.isMended()
 
-			// This read fails on both disks, but the block can be put together from their sectors.
+			// Both disks fail this read, but the block can be put together from their sectors.
 			v.spoil(c.Nodes[0], 8192)
 			v.spoil(c.Nodes[1], 8192+1024)
-			if err := v.client.Do(native.Read, 0, 8192, make([]byte, 4096)); err != nil && !errors.Is(err, syscall.EIO) {
-				t.Fatal(err)
-			}
+			v.reads(8192)
 			v.isMended()
 		})
 	}
