@@ -35,6 +35,9 @@ func (c *Control) Dump(_ context.Context, from netlink.Peer, m *genl.Message, se
 	if m.Command == genl.CmdGetFacts {
 		return c.facts(d, id.ResourceName)
 	}
+	if m.Command == genl.CmdConfirmPrimary {
+		return c.confirmPrimary(d, id.ResourceName)
+	}
 	last := uint32(0)
 	count := func() {
 		if c.server != nil {

@@ -1,6 +1,11 @@
 package control
 
-import "github.com/urbd/urbd/control/genl"
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+)
 
 // examiner is a Backend that can explain its states.
 type examiner interface {
@@ -30,6 +35,30 @@ func (c *Control) facts(d *dumper, name string) error {
 		facts := backend.ExamineVoteFolder()
 		return d.sendWith(d.message(genl.NoMinor, genl.Named("")), &facts)
 	}
+	return d.allObjects(tree)
+}
+
+// confirmer is a Backend whose Primary can ask its voters whether they still follow it.
+type confirmer interface {
+	// ConfirmPrimary begins that question if one is due, and returns the resource with its Facts, or nothing.
+	ConfirmPrimary(name string) []Resource
+}
+
+// confirmPrimary answers CmdConfirmPrimary. A lease binds the voters for a second, so only root may ask for one.
+func (c *Control) confirmPrimary(d *dumper, name string) error {
+	backend, ok := c.backend.(confirmer)
+	switch {
+	case !ok:
+		return &netlink.Error{Errno: unix.EOPNOTSUPP, Text: "nobody confirms a Primary"}
+	case d.public:
+		return &netlink.Error{Errno: unix.EPERM, Text: "only root may have a Primary confirmed"}
+	}
+	d.withFacts = true
+	return d.allObjects(backend.ConfirmPrimary(name))
+}
+
+// allObjects sends the messages of all five dumps of objects.
+func (d *dumper) allObjects(tree []Resource) error {
 	for i := range tree {
 		for _, d.cmd = range []genl.Command{genl.CmdGetResources, genl.CmdGetDevices, genl.CmdGetConnections, genl.CmdGetPaths, genl.CmdGetPeerDevices} {
 			if err := d.resource(&tree[i]); err != nil {

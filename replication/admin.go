@@ -59,6 +59,8 @@ func (c *Core) onCommand(cmd *Command) {
 		c.onCloseChecked(cmd)
 	case CmdVoteStored:
 		c.voteStored(cmd)
+	case CmdRenewLeases:
+		c.renewLeases(cmd)
 	case CmdHandOver:
 		c.handOver(cmd)
 	case CmdSuspendIO:

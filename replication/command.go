@@ -60,6 +60,7 @@ const (
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 	CmdLook          // Vol, Look. The Reply has Seen.
 	CmdCloseChecked  // Peer. It answers a Knock with Parting.
+	CmdRenewLeases   // A Primary asks for its leases as a read would. VolumeFacts.ConfirmedAt has the result.
 )
 
 // Shown describes the data that applications saw on a volume.

@@ -238,6 +238,16 @@ func (d *Device) consultRecord(r *Request) (waits bool) {
 	return !l.mayWrite && !c.noQuorum && d.hasData()
 }
 
+// renewLeases lets an idle Primary learn whether a majority still follows it.
+func (c *Core) renewLeases(cmd *Command) {
+	for _, d := range c.vols {
+		if c.role == state.Primary && d.recorded() && d.ledger.rules.RenewLease(c.now) {
+			d.pingMembers()
+		}
+	}
+	c.reply(cmd.ID, state.SSSuccess, "")
+}
+
 // pingMembers pings each peer that the volume replicates with, so that a dead peer is detected soon.
 func (d *Device) pingMembers() {
 	for p := range d.members() {

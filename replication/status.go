@@ -363,6 +363,9 @@ type VolumeFacts struct {
 	WritesLost   bool // Answered writes may have been lost with a volatile cache, so flushes fail.
 	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
 	VoteLost     bool // This node is a voter, and does not count because it has lost its vote.
+
+	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
+	ConfirmedAt int64
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -398,6 +401,9 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 	for _, d := range c.vols {
 		f := VolumeFacts{Vol: int(d.vol), Replaced: d.ledger.verdict.replaced, Former: d.formerPeers(), WritesLost: d.unstable.lost,
 			VoteUnstored: d.unstoredVotes()&c.self() != 0, VoteLost: d.lostVotes()&c.self() != 0}
+		if c.role == state.Primary && d.recorded() {
+			f.ConfirmedAt = d.ledger.rules.ConfirmedAt()
+		}
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
 			for slot := range f.Slots {

@@ -67,7 +67,7 @@ func (c *Core) takeCommand(cmd *Command) {
 		c.onVolumeCommand(cmd) // A look changes no state, and many of them come in a second.
 		return
 	}
-	if cmd.Kind != CmdVoteStored {
+	if cmd.Kind != CmdVoteStored && cmd.Kind != CmdRenewLeases {
 		c.epoch.urgent = true
 		c.closeEpochs() // The barriers must go before anything that the command sends to the peers.
 	}

@@ -57,6 +57,8 @@ const (
 	CmdGetFacts     Command = 129 // urbd's own: the five dumps of objects in one, with the facts that explain them
 	CmdScrub        Command = 130 // urbd's own: begins or stops a scrub
 	CmdGetScrubs    Command = 131 // urbd's own: only ResourceFacts.Scrubs, for a tool that follows a scrub
+
+	CmdConfirmPrimary Command = 132 // urbd's own: CmdGetFacts for a promoter, after a Primary has asked for its leases
 )
 
 // Need says what the context of a request must name.
@@ -139,6 +141,7 @@ var commands = [...]commandInfo{
 	CmdGetFacts:          {"GET_FACTS", KindDump, NeedNothing},
 	CmdScrub:             {"SCRUB", KindChange, NeedResource},
 	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
+	CmdConfirmPrimary:    {"CONFIRM_PRIMARY", KindDump, NeedNothing},
 }
 
 func (c Command) info() commandInfo {

@@ -75,6 +75,11 @@ type DeviceFacts struct {
 	UnreadableCount uint32     `nla:"20,unreadable_count"`
 	// BadPlaces says at how many places the disk has failed to read within a day, whether or not they are mended.
 	BadPlaces uint32 `nla:"21,bad_places"`
+
+	// Confirmed says that this node is Primary, and that a majority of the voters has confirmed that in answer to a
+	// question which was asked ConfirmedMsAgo. No other node is promoted within 0.9 seconds of that question.
+	Confirmed      bool   `nla:"24,confirmed"`
+	ConfirmedMsAgo uint64 `nla:"25,confirmed_ms_ago"`
 }
 
 // ConnectionFacts explain why a connection is not up.
@@ -103,6 +108,8 @@ type ConnectionFacts struct {
 	SecretIsUntried bool `nla:"15,secret_is_untried"`
 	// MetAsPrimary says that the peer was Primary in its last handshake, which has not led to a connection.
 	MetAsPrimary bool `nla:"16,met_as_primary"`
+	// PrimaryReturns says that the peer has lately announced an upgrade as a Primary, and is not Primary again yet.
+	PrimaryReturns bool `nla:"24,primary_returns"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

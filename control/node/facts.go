@@ -80,7 +80,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	for i := range out.Connections {
 		c := &out.Connections[i]
 		said := x.Said[uint8(c.PeerNodeID)]
-		c.Facts.LastRole = genl.Role(said.Role)
+		c.Facts.LastRole, c.Facts.PrimaryReturns = genl.Role(said.Role), said.PrimaryReturns
 		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Reason, &c.Net, &said.Protocol))
 		addLinkFacts(&c.Facts, x.Links[uint8(c.PeerNodeID)])
 		c.Facts.SecretIsUntried = c.Info.State == genl.Connected && r.hasNewSecret(c)
@@ -124,6 +124,9 @@ func addVolumeFacts(r *control.Resource, v *engine.ExaminedVolume) {
 		OthersSurviveLoss: v.Votes.OthersSurviveLoss, OthersSurviveDown: v.Votes.OthersSurviveDown, Replaced: v.Replaced,
 		FormerPeers: v.Former.Nodes, FormerPeersDispensable: v.Former.Dispensable, WritesLost: v.WritesLost,
 		VoteUnstored: v.VoteUnstored, VoteLost: v.VoteLost, SlowRequests: uint32(v.SlowDisk.Times), SlowRequestMs: milliseconds(v.SlowDisk.Took)}
+	if v.ConfirmedAt != 0 {
+		d.Facts.Confirmed, d.Facts.ConfirmedMsAgo = true, milliseconds(v.ConfirmedAgo)+1
+	}
 	for _, p := range v.Peers {
 		if c := r.Connection(uint32(p.Node)); c != nil {
 			f := &c.PeerDevice(d.Volume).Facts

@@ -141,7 +141,7 @@ func (c *conn) up(s *Streams) {
 		return
 	}
 	c.link = link
-	c.watch.retransmittedBefore = 0
+	c.watch.retransmittedBefore, c.said.isLeaving = 0, false
 	c.e.listIdlers()
 	c.paused, c.hungry, c.asleep = false, false, false
 	ev := c.e.event(replication.EvConnUp)

@@ -34,6 +34,7 @@ type ExaminedVolume struct {
 	RequestWaits time.Duration // The age of the oldest request of an application that has no answer.
 	DiskWaits    time.Duration // The age of the oldest operation that the disk has not finished.
 	SlowDisk     Slowness
+	ConfirmedAgo time.Duration // The age of ConfirmedAt, by a clock that was read after Examine was called.
 }
 
 // Said is what a peer said of itself last. The core forgets it when it refuses the connection,
@@ -43,6 +44,8 @@ type Said struct {
 	Role     state.Role
 	Changed  map[uint16]unit.Sector // By volume: how much the peer has marked as out of sync with us.
 	Volumes  map[uint16]SaidOfVolume
+	// PrimaryReturns says that the peer has lately announced an upgrade as a Primary, and is not Primary again yet.
+	PrimaryReturns bool
 }
 
 // SaidOfVolume is what a peer said last of one of its volumes.
@@ -67,7 +70,8 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 		for _, f := range facts {
 			for _, v := range e.vols {
 				if int(v.vol) == f.Vol {
-					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits(), v.times.disk.lately(e.now)})
+					x.Volumes = append(x.Volumes, ExaminedVolume{f, v.requestWaits(), v.diskWaits(), v.times.disk.lately(e.now),
+						time.Duration(e.cfg.Now() - f.ConfirmedAt)})
 				}
 			}
 		}
@@ -76,6 +80,7 @@ func (e *Engine) Examine(ctx context.Context) (*Examination, error) {
 			for _, v := range e.vols {
 				said.Changed[v.vol] = c.said.changed[v.vol]
 			}
+			said.PrimaryReturns = e.now < c.said.returnsBy
 			x.Said[c.node] = said
 			x.Links[c.node] = ExaminedLink{c.watch.answers.lately(e.now), c.network()}
 		}
@@ -117,7 +122,13 @@ type said struct {
 	role     state.Role
 	changed  map[uint16]unit.Sector
 	volumes  map[uint16]SaidOfVolume
+
+	returnsBy int64 // Until then the peer's next daemon is expected as Primary.
+	isLeaving bool  // The present connection is the one in which the peer has announced that.
 }
+
+// primaryAbsence is how long a Primary may take for an upgrade, in ns. The core waits as long for an absent peer.
+const primaryAbsence = 20e9
 
 // noteVolume keeps the size or the disk state that a packet tells of a volume.
 func (s *said) noteVolume(p *wire.Packet) {
@@ -143,8 +154,17 @@ func (c *conn) noteSaid(p *wire.Packet) {
 	case p.Code == wire.PState:
 		c.said.noteVolume(p)
 		c.said.role = state.Role(p.State.Role())
+		if c.said.role == state.Primary && !c.said.isLeaving {
+			c.said.returnsBy = 0
+		}
 		for _, v := range c.e.vols {
 			v.degraded &^= 1 << c.node
+		}
+		return
+	case p.Code == wire.PAbsence:
+		c.said.isLeaving = true
+		if c.said.role == state.Primary {
+			c.said.returnsBy = c.e.now + primaryAbsence
 		}
 		return
 	case p.Code == wire.PProtocol && p.Protocol != nil:

@@ -109,7 +109,7 @@ func (c *conn) sends(p *wire.Packet) {
 func (c *conn) hears(p *wire.Packet) {
 	switch p.Code {
 	case wire.PRecvAck, wire.PWriteAck, wire.PRSWriteAck, wire.PWriteAckInSync:
-	case wire.PProtocol, wire.PSizes, wire.PState, wire.PUUIDs, wire.PUUIDs110:
+	case wire.PProtocol, wire.PSizes, wire.PState, wire.PUUIDs, wire.PUUIDs110, wire.PAbsence:
 		c.noteSaid(p)
 		return
 	default:

@@ -57,21 +57,33 @@ func Load(client *netlink.Client, name string) (*Tree, error) {
 // LoadFacts is Load with the Facts of all objects, from a single look at each resource. A daemon
 // of an older release has none to give: then Facts.Examined of the resources is false.
 func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
+	tr, err := loadAtOnce(client, genl.CmdGetFacts, name)
+	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
+		return Load(client, name)
+	}
+	return tr, err
+}
+
+// ConfirmPrimary is LoadFacts for a promoter, which asks several times a second. A Primary also asks its voters for a
+// lease, and a later call finds their answer in the Facts. It does not say whether block devices are open, and has
+// nothing about the log or the folder of the votes.
+func ConfirmPrimary(client *netlink.Client, name string) (*Tree, error) {
+	return loadAtOnce(client, genl.CmdConfirmPrimary, name)
+}
+
+func loadAtOnce(client *netlink.Client, cmd genl.Command, name string) (*Tree, error) {
 	tr := &Tree{raw: map[rawKey]*genl.Message{}}
 	adders := map[genl.Command]func(*genl.Message, genl.CfgContext) error{
 		genl.CmdGetResources: tr.addResource, genl.CmdGetDevices: tr.addDevice, genl.CmdGetConnections: tr.addConnection,
 		genl.CmdGetPaths: tr.addPath, genl.CmdGetPeerDevices: tr.addPeerDevice,
 		genl.CmdGetFacts: func(m *genl.Message, _ genl.CfgContext) error { return Get(m, &tr.ofNode) },
 	}
-	err := tr.dump(client, genl.CmdGetFacts, name, func(m *genl.Message, id genl.CfgContext) error {
+	err := tr.dump(client, cmd, name, func(m *genl.Message, id genl.CfgContext) error {
 		if add := adders[m.Command]; add != nil {
 			return add(m, id)
 		}
 		return nil // A later release may tell of more kinds of objects.
 	})
-	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
-		return Load(client, name)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,26 @@
+package node
+
+import (
+	"context"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/replication"
+)
+
+// ConfirmPrimary has a Primary ask for its leases, and examines the resource. It leaves out what may wait for a file
+// system or for a helper process, because the address of a service lapses when the answer is late.
+func (n *Node) ConfirmPrimary(name string) []control.Resource {
+	r := n.find(name)
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	e, isPrimary := r.engine, r.role.primary()
+	r.mu.Unlock()
+	if e != nil && isPrimary {
+		ctx, cancel := context.WithTimeout(r.life, statusPatience)
+		defer cancel()
+		_, _ = e.Command(ctx, &replication.Command{Kind: replication.CmdRenewLeases}) // The facts tell of an engine that does not answer.
+	}
+	return []control.Resource{r.examine(nil)}
+}
