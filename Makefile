@@ -47,7 +47,7 @@ build: ## the programs, static, in bin/, with their DRBD names
 DAEMONS := urbd urbd-exporter
 TOOLS := urbdadm urbdsetup urbdmeta
 PROGRAMS := $(DAEMONS) $(TOOLS)
-UNITS := urbd-exporter.service urbd.service urbd@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service
+UNITS := urbd-exporter.service urbd.service urbd@.service urbd-promoter@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service
 RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 
@@ -264,6 +264,10 @@ kill-test: deps ## daemons killed below file systems under load (N=200)
 .PHONY: move-test
 move-test: deps ## umount on one node and at once mount on the other (N=100)
 	@URBD_MOVES=$(or $(N),100) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestOpen_MountAtOnce
+
+.PHONY: service-test
+service-test: deps ## PostgreSQL as a service, while its node fails in every way (N=50)
+	@URBD_FAULTS=$(or $(N),50) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestService_
 
 .PHONY: upgrade-test
 upgrade-test: deps ## daemons replaced (N=50 KERNEL=backports OTHER=commit)

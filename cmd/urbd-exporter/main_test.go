@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -11,12 +12,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/ondisk/servicefile"
 )
 
 // sample is a Primary that synchronises its peer.
@@ -34,9 +37,13 @@ func sample() control.Resource {
 	}
 }
 
+// serviceDirEnv names the folder in which the program finds the files of services.
+const serviceDirEnv = "URBD_TEST_SERVICES"
+
 // TestMain makes the test binary the program when a test starts it as one.
 func TestMain(m *testing.M) {
 	if os.Getenv("URBD_TEST_AS_TOOL") != "" {
+		servicefile.Dir, servicefile.RunDir = os.Getenv(serviceDirEnv), os.Getenv(serviceDirEnv)
 		main()
 		os.Exit(0)
 	}
@@ -60,8 +67,16 @@ func TestMetrics(t *testing.T) {
 	f := &controltest.Fake{}
 	controltest.Serve(t, f)
 	f.Set(func(tree *[]control.Resource) { *tree = []control.Resource{sample()} })
+	dir := t.TempDir()
+	t.Setenv(serviceDirEnv, dir)
+	servicefile.Dir, servicefile.RunDir = dir, dir
+	if err := errors.Join(servicefile.Write("r0", &servicefile.Service{Mode: servicefile.Run, Units: []string{"app.service"}}),
+		servicefile.WriteStatus("r0", &servicefile.Status{At: servicefile.Now() + time.Hour, Phase: servicefile.Running, Failures: 2})); err != nil {
+		t.Fatal(err)
+	}
 	text := printed(t)
 	for _, line := range []string{
+		`urbd_service_running{name="r0"} 1`, `urbd_service_failures{name="r0"} 2`,
 		`urbd_up 1`, `drbd_resource_resources 1`, // values and units as in drbd-reactor
 		`drbd_version{kmod="9.2.0",utils="9.34.0"} 1`,
 		`drbd_resource_role{drbd_resource_role="Primary",name="r0"} 1`,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/ondisk/servicefile"
 )
 
 // A metric is a line of the list of all. Those that drbd-reactor has too have its names,
@@ -93,6 +95,11 @@ var (
 	promise       = gauge("urbd_device_promise", "Whether the volume has a record, and so has urbd's promise", ofDevice)
 	promiseWanted = gauge("urbd_device_promise_wanted", "Whether the options of this node or of a connected peer ask for urbd's promise", ofDevice)
 
+	promoterUp      = gauge("urbd_service_promoter_up", "Whether this node's promoter of the resource's service is at work", ofResource)
+	serviceRuns     = gauge("urbd_service_running", "Whether the service runs on this node, with its addresses", ofResource)
+	serviceWanted   = gauge("urbd_service_wanted", "Whether the service is neither paused nor stopped", ofResource)
+	serviceFailures = gauge("urbd_service_failures", "How often in a row the service has failed on this node", ofResource)
+
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
@@ -156,13 +163,26 @@ func (s sender) resource(r *control.Resource) {
 	s.flag(mayPromote, promotion.May, r.Name)
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
-	s.health(health.Judge(r, health.Context{}))
+	service := health.ServiceOf(servicefile.Look(r.Name))
+	s.health(health.Judge(r, health.Context{Service: service}))
+	s.service(r.Name, service)
 	for i := range r.Devices {
 		s.device(r, &r.Devices[i])
 	}
 	for i := range r.Connections {
 		s.connection(r, &r.Connections[i])
 	}
+}
+
+func (s sender) service(name string, service *health.Service) {
+	if service == nil {
+		return
+	}
+	status := cmp.Or(service.Status, &servicefile.Status{})
+	s.flag(promoterUp, service.Status != nil, name)
+	s.flag(serviceRuns, status.Phase == servicefile.Running && !status.LacksAddress, name)
+	s.flag(serviceWanted, service.Mode == servicefile.Run, name)
+	s.put(serviceFailures, float64(status.Failures), name)
 }
 
 func (s sender) health(report health.Report) {

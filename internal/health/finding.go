@@ -51,6 +51,12 @@ const (
 	SecretUntried   Kind = "secret-untried"
 	SettingsDiffer  Kind = "settings-differ"
 	NotChecked      Kind = "not-checked"
+
+	ServiceDown   Kind = "service-down"
+	ServiceFailed Kind = "service-failed"
+	ServiceStuck  Kind = "service-stuck"
+	ServiceHeld   Kind = "service-held"
+	NoPromoter    Kind = "no-promoter"
 )
 
 // A Finding is one cause of trouble. Its texts are full sentences.

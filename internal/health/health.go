@@ -93,6 +93,8 @@ type Context struct {
 	IsPromiseConfigured func(resource string) bool
 	// File holds the configuration against the resource. It is nil if the node has none, or the caller reads none.
 	File *Comparison
+	// Service is nil if the resource has none on this node.
+	Service *Service
 }
 
 // judge collects the findings of one resource.
@@ -129,6 +131,7 @@ func Judge(r *control.Resource, in Context) Report {
 	}
 	j.voteFolder()
 	j.configuration()
+	j.promoter()
 	j.logged()
 	j.report.Findings = append([]Finding{}, onlyCauses(j.report.Findings)...)
 	slices.SortStableFunc(j.report.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })

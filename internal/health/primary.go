@@ -123,6 +123,10 @@ func (j *judge) addLostPrimary(f *Finding, name string) {
 			f.Next = fmt.Sprintf("%s To take over, run 'urbdadm primary %s' on %s. To get %s back: %s", safety, j.r.Name, j.successor(), name, f.Next)
 			break
 		}
+		if j.Service.movesByItself() {
+			f.Advise("A promoter takes the service over. Ask again in a moment.", j.askOn(j.Node), j.askOn(name))
+			break
+		}
 		f.Advise(safety+" Leave that to your cluster manager, if you have one.", Adm(j.successor(), "primary", j.r.Name), j.askOn(name))
 	}
 	f.Kind = NoPrimary

@@ -81,7 +81,7 @@ func (s Service) InMode(m Mode) *Service {
 }
 
 var (
-	unitName      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|socket|target|timer|path|mount)$`)
+	unitName      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|target)$`)
 	interfaceName = regexp.MustCompile(`^[!-.0-9;-~]{1,15}$`)
 	mountOptions  = regexp.MustCompile(`^[A-Za-z0-9_=,.:/+-]*$`)
 )
@@ -122,7 +122,7 @@ func (s *Service) Check() error {
 	for i, u := range s.Units {
 		switch {
 		case len(u) > 250 || !unitName.MatchString(u):
-			return fmt.Errorf("%q is no name of a unit: give one such as nginx or postgresql@15-main", u)
+			return fmt.Errorf("%q is no name of a service or target: give one such as nginx or postgresql@15-main", u)
 		case strings.HasPrefix(u, "urbd@") || strings.HasPrefix(u, "urbd-promoter@") || u == "urbd.service":
 			return fmt.Errorf("%s has to run on all nodes: leave it out", u)
 		case slices.Contains(s.Units[:i], u):

@@ -77,7 +77,7 @@ func read[T any](path string) (*T, error) {
 	case err != nil:
 		return nil, err
 	case bytes.IndexByte(text, 0) >= 0:
-		return nil, fmt.Errorf("%s has NUL bytes, as a file in UTF-16 has: save it as UTF-8", path)
+		return nil, fmt.Errorf("%s has NUL bytes, as a file in UTF-16 has: write it in UTF-8", path)
 	}
 	value := new(T)
 	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), value); err != nil {
@@ -87,7 +87,9 @@ func read[T any](path string) (*T, error) {
 }
 
 // Replace writes a file that everybody may read. A reader, also one after a power cut, finds the old or the new content.
-func Replace(path string, content []byte) error {
+func Replace(path string, content []byte) error { return replace(path, content, 0o644) }
+
+func replace(path string, content []byte, mode fs.FileMode) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -97,7 +99,7 @@ func Replace(path string, content []byte) error {
 		return err
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

@@ -42,6 +42,8 @@ type Status struct {
 
 	Failures int    `json:"failures,omitempty"` // How often in a row the service has failed on this node.
 	Failure  string `json:"failure,omitempty"`  // The last of these errors.
+	// Log is what the unit has said last before that failure. Only root can read it, as only root can read the journal.
+	Log string `json:"-"`
 }
 
 // A promoter writes its status once in each StatusPeriod. It counts as dead after statusLifetime.
@@ -59,13 +61,33 @@ func RunPath(resource, name string) string { return filepath.Join(RunDir, resour
 // ReadStatus returns the last status of a promoter, or nil if there is none that can be read.
 func ReadStatus(resource string) *Status {
 	s, _ := read[Status](RunPath(resource, "status.json"))
+	if s != nil && s.Failure != "" {
+		log, _ := os.ReadFile(RunPath(resource, "failure.log"))
+		s.Log = string(log)
+	}
 	return s
+}
+
+// Look returns the service of a resource, and the status of its promoter if that is at work. The error is that of Read.
+func Look(resource string) (*Service, *Status, error) {
+	service, err := Read(resource)
+	if status := ReadStatus(resource); status.IsFresh() {
+		return service, status, err
+	}
+	return service, nil, err
 }
 
 // WriteStatus replaces the status of a promoter.
 func WriteStatus(resource string, s *Status) error {
-	return Replace(RunPath(resource, "status.json"), encode(s))
+	var err error
+	if s.Failure != "" {
+		err = replace(RunPath(resource, "failure.log"), []byte(s.Log), 0o600)
+	}
+	return errors.Join(err, Replace(RunPath(resource, "status.json"), encode(s)))
 }
+
+// RemoveStatus says that the promoter has ended.
+func RemoveStatus(resource string) error { return os.Remove(RunPath(resource, "status.json")) }
 
 // A Move says where the service is to run. It ends by itself, so that a command that dies leaves no node barred.
 type Move struct {

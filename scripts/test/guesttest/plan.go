@@ -192,7 +192,7 @@ func add(groups map[string]*group, name string, p program, test string) {
 }
 
 // long are groups whose tests take as long as so many ordinary ones.
-var long = map[string]int{powerGroup: 3, "Death": 3, "Kernel": 2, "Memory": 3, "Panic": 2, rebootGroup: 3, "Upgrade": 2}
+var long = map[string]int{powerGroup: 3, "Death": 3, "Kernel": 2, "Memory": 3, "Panic": 2, rebootGroup: 3, "Service": 5, "Upgrade": 2}
 
 // weight tells how long g takes, against others.
 func (g group) weight() (w int) {

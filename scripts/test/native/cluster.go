@@ -51,7 +51,7 @@ type Cluster struct {
 // gone when the test ends. One can exist at a time.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
-	needCell(t)
+	NeedCell(t)
 	noteSources(t)
 	if len(o.Nodes) == 0 {
 		o.Nodes = []string{"alpha", "beta"}
@@ -80,7 +80,8 @@ func New(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-func needCell(t testing.TB) {
+// NeedCell ends a test that cannot make a lab.
+func NeedCell(t testing.TB) {
 	t.Helper()
 	if why := os.Getenv(whyEnv); why != "" {
 		t.Skip(why)

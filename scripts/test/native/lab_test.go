@@ -12,7 +12,7 @@ import (
 // The lab itself, without urbd.
 
 func TestLab_NodesAreApart(t *testing.T) {
-	needCell(t)
+	NeedCell(t)
 	l := lab.New(t, lab.Options{Config: "# ${0.host} has ${0.addr} and ${0.disk0}\n"})
 	a, b := l.Pair()
 	if got := a.Run("hostname") + b.Run("hostname"); got != "alice\nbob\n" {
@@ -33,7 +33,7 @@ func TestLab_NodesAreApart(t *testing.T) {
 }
 
 func TestLab_Daemons(t *testing.T) {
-	needCell(t)
+	NeedCell(t)
 	l := lab.New(t, lab.Options{Nodes: []string{"one", "two", "three"}, Disks: -1})
 	n := l.Node("three")
 	p := n.StartDaemon(30*time.Second, "ready", "bash", "-c", "echo starting; systemd-notify --ready; exec sleep 1000")

@@ -30,7 +30,7 @@ var oneGoroutine = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/
 
 // slow are packages whose tests take long. They begin first, in this order, so that none of
 // them is left to run alone at the end.
-var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/test/native", "scripts/test/native/storm", "control/node",
+var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/test/native", "scripts/test/native/storm", "scripts/test/native/service", "control/node",
 	"scripts/dist/packages", "scripts/test/native/device", "scripts/test/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/test/shake",
 	"scripts/bench", "scripts/test/native/many", "transport/tcp", "cmd/urbd", "ublk/nbd", "control/netlink"}
 

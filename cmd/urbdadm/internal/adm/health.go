@@ -127,7 +127,7 @@ func (a *app) judge(names []string, salt string) health.NodeReport {
 	compare := a.comparer(resources, confErr)
 	for i := range resources {
 		r, t := &resources[i], a.configured(resources[i].Name)
-		in := health.Context{Node: a.node, File: compare(r.Name),
+		in := health.Context{Node: a.node, File: compare(r.Name), Service: serviceOf(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		report := health.Judge(r, in)
@@ -221,6 +221,7 @@ func (a *app) addSettings(answer *health.NodeReport, r *control.Resource, t targ
 		answer.Settings = map[string]map[string]string{}
 	}
 	answer.Settings[r.Name] = allnodes.Settings(r, own, nodes, salt)
+	answer.Settings[r.Name]["the service"] = serviceText(r.Name)
 }
 
 // daemonProblem explains why the daemon could not be asked, and what to do.

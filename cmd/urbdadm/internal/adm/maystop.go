@@ -82,7 +82,10 @@ func (a *app) judgeStop(names []string) (stopAnswer, error) {
 		r := &running[i]
 		answer.Harms = append(answer.Harms, health.MayStop(r)...)
 		answer.Notes = append(answer.Notes, health.NotesOnDifferences(r)...)
-		if r.Info.Role == genl.RolePrimary && slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
+		service := serviceOf(r.Name)
+		harms, notes := service.MayStop(r)
+		answer.Harms, answer.Notes = append(answer.Harms, harms...), append(answer.Notes, notes...)
+		if !service.IsHere() && r.Info.Role == genl.RolePrimary && slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
 			answer.Notes = append(answer.Notes, r.Name+" is in use on this node. Its applications stop with the node, unless you move them first.")
 		}
 		if len(r.Connections) == 0 {

@@ -20,6 +20,8 @@ var tasks = []task{
 		{"adjust", "Put a changed configuration into effect."},
 	}},
 	{"Use and move the volumes", []summary{
+		{"service", "Have mounts, addresses and units fail over by themselves."},
+		{"move", "Hand the service, or the Primary role, to another node."},
 		{"primary", "Use the volumes on this node."},
 		{"secondary", "Give the volumes up, so that another node can use them."},
 		{"may-stop", "Say whether this node can be stopped or rebooted now."},
@@ -117,5 +119,9 @@ var details = map[string]string{
 	"invalidate": "It acts on the node where you type it, and copies the whole volume unless you give --reset-bitmap=no.",
 	"primary":    "It is refused while another node is Primary, or without quorum or good data. --force gives up whatever the other nodes have that this one lacks.",
 	"resize":     "Grow the lower disk on every node first, and run this command on one node. Then grow the file system.",
+	"service": "With --mount, --address and --unit, each of which may be repeated, it shows its plan, asks, and sets up all nodes through ssh. " +
+		"With only the resource it shows the service. pause leaves the service as it is, whatever happens, so that you can work on its units. " +
+		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes and the promise.",
+	"move":       "Type it on any node. Without NODE it chooses a node with an UpToDate disk. The service does not return by itself.",
 	"suspend-io": "It holds the I/O of this node's applications until 'urbdadm resume-io'. For a snapshot, run it on the Primary.",
 }

@@ -122,7 +122,7 @@ func (a *app) checkWords(cmd *command) error {
 
 // takesOptionsPerHost reports whether an option of c may be given once for each of several hosts.
 func (c *command) takesOptionsPerHost() bool {
-	return c.name == "init" || c.name == "apply" || c.name == "destroy"
+	return c.name == "init" || c.name == "apply" || c.name == "destroy" || c.name == "service"
 }
 
 // decidesBy reports whether an option chooses what c does, and does not just override a line of the configuration.

@@ -1,7 +1,6 @@
 package bootstrap
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/remote"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
@@ -43,25 +43,12 @@ func Serve(in io.Reader, out io.Writer) error {
 		return err
 	}
 	a := &agent{self: self}
-	for requests := json.NewDecoder(in); ; {
-		var q request
-		if err := requests.Decode(&q); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("this command is for 'urbdadm init' to run, and does not understand its input: %w", err)
-		}
-		var r reply
-		if err := a.do(&q, &r); err != nil {
+	return remote.Serve(in, out, func(q *request) (r reply) {
+		if err := a.do(q, &r); err != nil {
 			r.Error = err.Error()
 		}
-		text, err := json.Marshal(r)
-		if err == nil {
-			_, err = fmt.Fprintf(out, "\n%s%s\n", replyMark, text)
-		}
-		if err != nil {
-			return err
-		}
-	}
+		return r
+	})
 }
 
 func (a *agent) do(q *request, r *reply) (err error) {

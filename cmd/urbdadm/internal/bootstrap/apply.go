@@ -71,6 +71,9 @@ func (c *change) makePlan() (err error) {
 	if c.stages, err = reshape.Plan(c.cluster); err != nil {
 		return err
 	}
+	if err := c.checkService(); err != nil {
+		return err
+	}
 	return c.makeTexts()
 }
 
@@ -105,6 +108,9 @@ func (c *change) carryOut() error {
 		if done := c.doneText(stage); done != "" {
 			fmt.Fprintln(c.out, done)
 		}
+	}
+	if err := c.spreadService(); err != nil {
+		return err
 	}
 	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)
 	return nil

@@ -13,9 +13,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/service"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/ondisk/servicefile"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
@@ -59,7 +61,9 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepResize:
 		err = run(a.self, "resize", a.job.Resource)
 	case stepDown:
-		err = a.takeDown()
+		if err = service.RemoveHere(a.job.Resource); err == nil {
+			err = a.takeDown()
+		}
 	case stepErase:
 		r.Notes, err = a.eraseDisks(q.Wipe)
 	case stepRemove:
@@ -77,7 +81,7 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 		return nil, err
 	}
 	a.survey = s
-	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume}
+	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource)}
 	found.Existing = ""
 	if found.Definition, err = a.definition(); err != nil {
 		return nil, err

@@ -53,8 +53,9 @@ type inspection struct {
 	Text       []byte            // of survey.File
 	Definition *definition       // It is nil if the configuration lacks the resource.
 	State      *control.Resource // It is nil if the resource is not up.
-	Sector     uint32            // The largest sector of the disks that are attached.
-	Room       uint64            // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+	HasService bool
+	Sector     uint32 // The largest sector of the disks that are attached.
+	Room       uint64 // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 
 	// Named has the disks of the request, under the names of the configuration where these are the same devices.
 	Named volume

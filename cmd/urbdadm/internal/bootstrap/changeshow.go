@@ -32,6 +32,9 @@ func (c *change) show() {
 	if c.byFile() {
 		c.showFiles()
 	}
+	if c.hasService() {
+		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it last, and need its units if they have a disk.")
+	}
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/remote"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 )
@@ -109,7 +110,7 @@ func (c *crew) reached() []*participant {
 
 func (c *crew) close() {
 	for _, p := range c.reached() {
-		_ = p.session.close() // Every step has had its answer.
+		_ = p.session.Close() // Every step has had its answer.
 	}
 }
 
@@ -120,7 +121,7 @@ func (c *crew) contact(sshHost string, named *Node) (p *participant, err error) 
 		return nil, err
 	}
 	if err := p.inspect(c.resource); err != nil {
-		_ = p.session.close() // err says more.
+		_ = p.session.Close() // err says more.
 		return nil, err
 	}
 	p.name = p.Name
@@ -168,16 +169,16 @@ func (c *crew) findLead() error {
 		case err != nil:
 			return err
 		case p.Definition != nil && p.own() == nil && len(c.all) == 0:
-			_ = p.session.close() // It has answered.
+			_ = p.session.Close() // It has answered.
 			return fmt.Errorf("%s does not name this machine, %s. Run the command on a node that the file of %s names", p.File, here, c.resource)
 		case p.own() == nil:
-			_ = p.session.close() // It has answered.
+			_ = p.session.Close() // It has answered.
 		default:
 			c.all = append(c.all, p)
 		}
 	}
 	for _, p := range c.all {
-		if p.own() != nil && (c.lead == nil || p.session.local) {
+		if p.own() != nil && (c.lead == nil || p.session.IsLocal) {
 			c.lead = p
 		}
 	}
@@ -207,7 +208,7 @@ func (c *crew) reach(name string, h *host) (p *participant, isNew bool, err erro
 			continue
 		}
 		found, err := c.contact(way, nil)
-		if err != nil && !errors.Is(err, errNoSSH) && way == name {
+		if err != nil && !errors.Is(err, remote.ErrNoSSH) && way == name {
 			return nil, false, err
 		}
 		if err == nil && sameName(name, found.Name) {
@@ -215,7 +216,7 @@ func (c *crew) reach(name string, h *host) (p *participant, isNew bool, err erro
 			break
 		}
 		if err == nil {
-			_ = found.session.close() // It has answered.
+			_ = found.session.Close() // It has answered.
 		}
 	}
 	p.name, p.isKnown = name, true

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/urbd/urbd/cmd/urbdadm/internal/remote"
 )
 
 // Destruction is what the command line of destroy asks for.
@@ -26,7 +28,7 @@ func Destroy(what Destruction, mode Mode, std Streams) error {
 	if mode == PlanOnly {
 		return nil
 	}
-	if mode == Ask && !answers(std, "To go on, type the name of the resource: ", c.resource) {
+	if mode == Ask && !remote.Answers(std.In, std.Out, "To go on, type the name of the resource: ", c.resource) {
 		return unchanged(fmt.Errorf("the plan was not confirmed. Answer '%s', or add --yes in a script", c.resource))
 	}
 	if err := c.checkUnused(nodes); err != nil { // The question may have waited for hours.
@@ -71,6 +73,9 @@ func (c *crew) checkUnused(nodes []*participant) error {
 		return err
 	}
 	for _, p := range nodes {
+		if p.HasService && !c.leadIsFormerNode() {
+			return fmt.Errorf("%s has a service on %s. Run 'urbdadm service %[1]s remove' first", c.resource, p.name)
+		}
 		for _, d := range p.devices() {
 			if d.Info.IsOpen {
 				return fmt.Errorf("%s is in use on %s: /dev/drbd%d is mounted or open. Stop the programs that use it, unmount it, and take it out of /etc/fstab", c.resource, p.name, d.Minor)

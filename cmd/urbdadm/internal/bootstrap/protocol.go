@@ -5,9 +5,6 @@ import "net/netip"
 // protocolVersion changes when a node of another release would misread a request.
 const protocolVersion = 1
 
-// replyMark begins each reply. A login script may print other lines.
-const replyMark = "urbd-init-reply "
-
 // step is what a node is asked to do.
 type step string
 

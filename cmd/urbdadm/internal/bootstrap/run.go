@@ -1,12 +1,12 @@
 package bootstrap
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
-	"strings"
+
+	"github.com/urbd/urbd/cmd/urbdadm/internal/remote"
 )
 
 // Mode says how far Run goes.
@@ -30,7 +30,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 	var sessions []*session
 	defer func() {
 		for _, s := range sessions {
-			_ = s.close() // Every step has had its answer.
+			_ = s.Close() // Every step has had its answer.
 		}
 	}()
 	var members []*member
@@ -47,7 +47,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 		if err != nil {
 			return unchanged(err)
 		}
-		if s.local { // SSH_CONNECTION is that of the administrator's own login.
+		if s.IsLocal { // SSH_CONNECTION is that of the administrator's own login.
 			r.Survey.Address = netip.Addr{}
 		}
 		members = append(members, &member{node: n, survey: r.Survey, ask: s.ask})
@@ -82,19 +82,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 
 func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
-func confirmed(std Streams) bool {
-	return answers(std, "Go on? Type 'yes': ", "yes")
-}
-
-// answers asks a question, and reports whether the answer is want.
-func answers(std Streams, question, want string) bool {
-	fmt.Fprint(std.Out, "\n"+question)
-	answer, err := bufio.NewReader(std.In).ReadString('\n')
-	if err != nil { // The input has ended, and nobody has ended the line.
-		fmt.Fprintln(std.Out)
-	}
-	return strings.TrimSpace(answer) == want
-}
+func confirmed(std Streams) bool { return remote.Confirmed(std.In, std.Out) }
 
 // carryOut does each step on all nodes before the next one. So no disk is written before every
 // node has accepted the configuration, and no data are copied before all nodes are connected.

@@ -14,6 +14,9 @@ func TestManual_FirstSteps(t *testing.T) {
 	alpha, beta := r.Nodes[0], r.Nodes[1]
 	byHand := map[string]func(){"Pull a cable": alpha.Cut, "Put it back": alpha.Mend}
 	for _, s := range sectionsOf(t, "first-steps.md") {
+		if s.heading == serviceHeading { // The rest needs systemd, and is in TestManual_FirstService.
+			break
+		}
 		if do := byHand[s.heading]; do != nil {
 			do()
 			delete(byHand, s.heading)

@@ -1,0 +1,14 @@
+// Package promoter runs the service of one resource on the node that is Primary. Each node has a promoter, which
+// systemd starts as urbd-promoter@RESOURCE.service.
+//
+//	daemon --tree.ConfirmPrimary--+                     +--> urbdsetup primary, secondary
+//	the service's file, a move ---+--> rules.Machine ---+--> systemctl start, stop
+//	systemd: are the units active?+                     +--> the addresses, by package floating
+//
+// The loop in promoter.go never waits for the daemon's commands or for systemd, because it has to renew the addresses.
+// Jobs run beside it.
+//
+// systemd starts, orders and watches the mounts and units, by the files of unitfiles.go. Those let a unit start only
+// while the promoter's permit exists, so neither a boot nor the upgrade of a package starts it on a Secondary. The permit
+// also tells the next promoter that the service is here.
+package promoter

@@ -1,0 +1,56 @@
+package rules
+
+import "time"
+
+// The package's comment explains these.
+const (
+	leaseTime   = 900 * time.Millisecond
+	addressHold = 2400 * time.Millisecond
+	kernelDelay = time.Second // Linux looks for expired addresses at most once a second.
+
+	// AddressWait is how long a new Primary waits before it takes the addresses.
+	AddressWait = addressHold + kernelDelay - leaseTime
+)
+
+// The pause between two announcements doubles from the first of these to the second. Later announcements mend the
+// caches of neighbours that have missed the first ones, or have heard a machine that woke up from a pause.
+const (
+	firstAnnouncePause = 250 * time.Millisecond
+	lastAnnouncePause  = 8 * time.Second
+)
+
+// address is what a Primary knows of the service's addresses. It lasts as long as the role.
+type address struct {
+	freeAt  time.Duration // From then on no other node has the addresses. 0: this node is not known to be Primary.
+	isSet   bool          // The kernel may have the addresses.
+	expires time.Duration
+
+	announceAt, announcePause time.Duration
+}
+
+func (a *address) isValid(now time.Duration) bool { return a.isSet && now < a.expires }
+
+// hold extends the lifetime of the addresses as far as the last confirmation allows.
+func (a *address) hold(f *Facts, d *Decision) {
+	if r := f.Resource; r != nil && r.ConfirmedAt != 0 && f.Now >= a.freeAt {
+		lifetime := (r.ConfirmedAt + addressHold - f.Now).Truncate(time.Second)
+		if lifetime > 0 && f.Now+lifetime > a.expires {
+			if !a.isValid(f.Now) {
+				a.announceAt, a.announcePause = f.Now, firstAnnouncePause
+			}
+			a.isSet, a.expires, d.Lifetime = true, f.Now+lifetime, lifetime
+		}
+	}
+	if d.Lifetime != 0 && f.Now >= a.announceAt {
+		d.Announce = true
+		a.announceAt, a.announcePause = f.Now+a.announcePause, min(2*a.announcePause, lastAnnouncePause)
+	}
+	if !a.isValid(f.Now) {
+		a.drop(d)
+	}
+}
+
+func (a *address) drop(d *Decision) {
+	d.DropAddress = a.isSet
+	a.isSet, a.expires = false, 0
+}

@@ -1,0 +1,71 @@
+package rules
+
+import "time"
+
+// Facts are all that a promoter knows at one moment. Times count from the boot.
+type Facts struct {
+	Now  time.Duration
+	Wish Wish
+
+	HasAddresses  bool
+	StopTimeout   time.Duration
+	RebootIfStuck bool
+
+	Resource *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
+	Ended    string    // It names a mount or unit that is not active, and says why. It is empty if all are active.
+}
+
+// Wish is what the administrator wants of this node.
+type Wish uint8
+
+// The wishes.
+const (
+	Compete Wish = iota // Run the service if no other node does.
+	Take                // The same without a pause, because the service is being moved here.
+	Leave               // Do not run the service.
+	Freeze              // Neither start nor stop anything.
+)
+
+// Resource is what the daemon says of the resource.
+type Resource struct {
+	IsPrimary  bool
+	IsReplaced bool // This node is still Primary, and another one has been promoted since.
+	HasQuorum  bool
+	// ConfirmedAt is a time at or before the last question that a majority has confirmed for all volumes, or 0.
+	ConfirmedAt time.Duration
+
+	IsFit      bool // The service may begin here: the promise holds, there is only one Primary, and this node is a candidate.
+	MayPromote bool
+	HasDisk    bool // All volumes have an UpToDate disk here.
+	Rank       int  // How many connected nodes with such disks have a lower node-id.
+
+	Primary        string // The connected peer that is Primary, or "".
+	PrimaryIsLost  bool   // A peer that is not connected was Primary when it was last heard.
+	PrimaryReturns bool   // The Primary's daemon is being upgraded.
+}
+
+// A Job is work that takes time. At most one is under way, and Machine.Done gets its result.
+type Job uint8
+
+// The jobs.
+const (
+	NoJob Job = iota
+	Promote
+	Mount
+	StartUnits
+	StopUnits
+	Unmount
+	Demote
+)
+
+// A Decision is what the promoter has to do now.
+type Decision struct {
+	Begin  Job
+	Cancel bool // The job that is under way is of no use any more. Done still has to be called for it.
+	Force  bool // Demote by force, beside the job. That fails the I/O for which the job may be waiting.
+	Reboot bool
+
+	Lifetime    time.Duration // If it is not 0, the addresses get this lifetime. It has whole seconds, as the kernel's has.
+	Announce    bool          // Tell the neighbours that the addresses are here.
+	DropAddress bool
+}

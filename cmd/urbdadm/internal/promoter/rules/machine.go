@@ -1,0 +1,218 @@
+package rules
+
+import (
+	"fmt"
+	"time"
+)
+
+// Phase is how far the service has got on this node.
+type Phase uint8
+
+// The phases, in their order.
+const (
+	Standby Phase = iota
+	Mounting
+	Addressing // The node waits until its predecessor's addresses have gone.
+	Launching  // The units start.
+	Running
+	Halting // The units stop.
+	Unmounting
+	Demoting
+)
+
+func (p Phase) String() string {
+	return [...]string{"standby", "mounting", "waiting for the address", "starting the units", "running", "stopping the units", "unmounting", "demoting"}[p]
+}
+
+// jobOf is the job that ends each phase.
+var jobOf = map[Phase]Job{Mounting: Mount, Launching: StartUnits, Halting: StopUnits, Unmounting: Unmount, Demoting: Demote}
+
+// Neither the data nor the address depend on these times: quorum fences the one, and its lifetime the other.
+const (
+	// quorumPatience lets a Primary sit out the upgrade of a peer that it needs, and a short outage of the network.
+	quorumPatience = 5 * time.Second
+	// confirmPatience is longer than the 20 seconds for which the peers wait for a daemon that is being upgraded.
+	confirmPatience = 30 * time.Second
+
+	stopRetryPause = time.Second
+	restPause      = time.Second     // After a stop. A move that has failed here is taken back meanwhile.
+	rebootPause    = 5 * time.Second // The forced demotion gets this long to end a stop that hangs.
+)
+
+// A Machine is the state of a promoter. The zero value is that of a node which does not run the service.
+type Machine struct {
+	Phase    Phase
+	Why      string // The reason for the last stop.
+	Stuck    string // Why the stop does not end, once it has taken too long.
+	Failures int    // How often in a row the service has failed here.
+	Failure  string // The last of these errors.
+
+	job      Job           // It is under way.
+	jobError string        // The last error of a job of this stop.
+	retryAt  time.Duration // No job of a stop begins before then.
+	forceAt  time.Duration // No forced demotion is asked for before then.
+
+	lastStep    time.Duration
+	since       time.Duration // When the start, the run or the stop began.
+	quorumAt    time.Duration // When the daemon last showed quorum, or showed nothing.
+	confirmedAt time.Duration
+
+	standby standby
+	address address
+}
+
+// Resume returns the Machine of a promoter that goes on in the phase of its predecessor. Each job may be repeated.
+// hasAddresses says that the kernel still has the addresses, in which case no other node has them.
+func Resume(now time.Duration, phase Phase, hasAddresses bool) Machine {
+	m := Machine{Phase: phase, lastStep: now, since: now, quorumAt: now, confirmedAt: now}
+	if hasAddresses {
+		m.address.freeAt = now
+	}
+	return m
+}
+
+// HasAddress reports whether the addresses are on this node.
+func (m *Machine) HasAddress(now time.Duration) bool { return m.address.isValid(now) }
+
+// Step decides what is due. It has to be called several times a second, and after each Done.
+func (m *Machine) Step(f *Facts) (d Decision) {
+	m.observe(f)
+	if m.Phase == Standby {
+		m.standBy(f, &d)
+	}
+	if m.Phase > Standby && m.Phase < Halting {
+		m.serve(f, &d)
+	}
+	if m.Phase >= Halting {
+		m.letGo(f, &d)
+	}
+	if f.HasAddresses && m.Phase > Standby && m.Phase <= Halting && m.Stuck == "" && m.address.freeAt != 0 {
+		m.address.hold(f, &d)
+	} else {
+		m.address.drop(&d)
+	}
+	return d
+}
+
+// observe keeps the times from which the rules count.
+func (m *Machine) observe(f *Facts) {
+	r := f.Resource
+	// While the promoter stood still, another node may have been Primary for long enough to take the addresses.
+	hasStoodStill := f.Now-m.lastStep > AddressWait
+	if hasStoodStill || r != nil && (!r.IsPrimary || r.IsReplaced) {
+		m.address.freeAt = 0
+	}
+	if r != nil && r.IsPrimary && !r.IsReplaced && m.address.freeAt == 0 {
+		m.address.freeAt = f.Now + AddressWait
+	}
+	if r == nil || r.HasQuorum || m.Phase == Standby {
+		m.quorumAt = f.Now
+	}
+	if r != nil {
+		m.confirmedAt = max(m.confirmedAt, r.ConfirmedAt)
+	}
+	if m.Phase == Standby || hasStoodStill { // Nobody has asked for a confirmation.
+		m.confirmedAt = f.Now
+	}
+	m.lastStep = f.Now
+}
+
+// serve brings the service up and keeps it up.
+func (m *Machine) serve(f *Facts, d *Decision) {
+	if f.Wish == Freeze {
+		return
+	}
+	if why := m.reasonToLeave(f); why != "" {
+		m.Why = why
+		m.enter(Halting, f)
+		return
+	}
+	if m.Phase == Addressing && (!f.HasAddresses || m.address.isValid(f.Now)) {
+		m.enter(Launching, f)
+	}
+	switch {
+	case m.Phase == Running && f.Ended != "" && f.Resource != nil:
+		m.Fail(f.Now, f.Ended)
+	case m.Phase == Running && f.Now-m.since >= provenHere:
+		m.Failures, m.Failure = 0, ""
+	case m.job == NoJob && f.Resource != nil:
+		m.begin(jobOf[m.Phase], d)
+	}
+}
+
+func (m *Machine) reasonToLeave(f *Facts) string {
+	switch r := f.Resource; {
+	case f.Wish == Leave:
+		return "the service is to stop on this node"
+	case r != nil && !r.IsPrimary:
+		return "this node is not Primary any more"
+	case r != nil && r.IsReplaced:
+		return "another node has been promoted"
+	case f.Now-m.quorumAt >= quorumPatience:
+		return "this node has lost quorum"
+	case f.Now-m.confirmedAt >= confirmPatience:
+		return fmt.Sprintf("no majority has confirmed this Primary for %v", confirmPatience)
+	}
+	return ""
+}
+
+// letGo stops the service and gives the role up. It does not end before all of that is done, so a node with a stale
+// mount never starts the service again.
+func (m *Machine) letGo(f *Facts, d *Decision) {
+	r, took := f.Resource, f.Now-m.since
+	if took >= f.StopTimeout {
+		m.Stuck = m.Phase.String() + " has not ended"
+		if m.jobError != "" {
+			m.Stuck = m.jobError
+		}
+	}
+	d.Reboot = f.RebootIfStuck && took >= f.StopTimeout+rebootPause
+	cannotEndInOrder := m.Stuck != "" || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumPatience
+	if cannotEndInOrder && r != nil && r.IsPrimary && f.Now >= m.forceAt {
+		d.Force, m.forceAt = true, f.Now+stopRetryPause
+	}
+	switch {
+	case m.job == Mount || m.job == StartUnits:
+		d.Cancel = true
+	case m.job == NoJob && f.Now >= m.retryAt:
+		m.begin(jobOf[m.Phase], d)
+	}
+}
+
+func (m *Machine) begin(job Job, d *Decision) { m.job, d.Begin = job, job }
+
+func (m *Machine) enter(p Phase, f *Facts) { m.Phase, m.since = p, f.Now }
+
+// Fail stops the service because one of its parts has failed.
+func (m *Machine) Fail(now time.Duration, why string) {
+	if m.Phase > Standby && m.Phase < Halting {
+		m.Failures++
+		m.Failure, m.Why, m.Phase, m.since = why, why, Halting, now
+	}
+}
+
+// Done takes the result of the job that was under way.
+func (m *Machine) Done(now time.Duration, err error) {
+	job := m.job
+	m.job = NoJob
+	switch {
+	case job == NoJob:
+		panic("promoter: a job has ended that was not begun")
+	case job == Promote && err != nil:
+		m.standby.retryAt = now + retryPause
+	case job == Promote:
+		m.Phase, m.standby = Mounting, standby{}
+	case job != jobOf[m.Phase]: // The start was given up meanwhile.
+	case err != nil && m.Phase < Halting:
+		m.Fail(now, err.Error())
+	case err != nil:
+		m.jobError, m.retryAt = err.Error(), now+stopRetryPause
+	case m.Phase == Demoting:
+		m.Phase, m.Stuck, m.jobError = Standby, "", ""
+		m.standby = standby{retryAt: now + restPause}
+	case m.Phase == Launching:
+		m.Phase, m.since = Running, now
+	default:
+		m.Phase, m.jobError = m.Phase+1, ""
+	}
+}

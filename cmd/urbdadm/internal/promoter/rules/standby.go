@@ -1,0 +1,81 @@
+package rules
+
+import "time"
+
+// This file decides when a node that does not run the service tries to get it.
+
+const (
+	rankPause     = 250 * time.Millisecond // It keeps two equal nodes from asking for the same votes at once.
+	disklessPause = 3 * time.Second        // A node with a disk has had several tries by then.
+	retryPause    = 300 * time.Millisecond // After a promotion that was refused.
+
+	// After a failure of the service a node waits for firstFailurePause, and twice as long after each further one. The
+	// pause counts from when the service is free, so the node with the fewest failures tries next.
+	firstFailurePause = 2 * time.Second
+	lastFailurePause  = 128 * time.Second
+
+	// A node forgets its failures when the service has run on it for provenHere. Of a peer it knows only the role, and a
+	// start may take long to fail.
+	provenHere      = time.Minute
+	provenElsewhere = 5 * time.Minute
+)
+
+// standby is what a node has seen of the Primaries.
+type standby struct {
+	freeSince time.Duration // Since then this node could be promoted, or 0.
+	retryAt   time.Duration
+
+	primary      string // The peer that was last seen as Primary, unless this node has had the service since.
+	primarySince time.Duration
+}
+
+func (m *Machine) standBy(f *Facts, d *Decision) {
+	r, s := f.Resource, &m.standby
+	m.watchPrimary(f)
+	isWanted := r != nil && r.IsFit && (f.Wish == Compete || f.Wish == Take)
+	if !isWanted || !r.IsPrimary && !r.MayPromote {
+		s.freeSince = 0
+		return
+	}
+	if s.freeSince == 0 {
+		s.freeSince = f.Now
+	}
+	switch {
+	case m.job != NoJob:
+	case r.IsPrimary && r.HasQuorum && !r.IsReplaced: // It makes no difference who has promoted this node.
+		m.standby = standby{}
+		m.enter(Mounting, f)
+	case r.IsPrimary, r.PrimaryReturns && f.Wish != Take:
+	case f.Now >= max(s.retryAt, s.freeSince+m.pause(f)):
+		m.begin(Promote, d)
+	}
+}
+
+func (m *Machine) watchPrimary(f *Facts) {
+	s := &m.standby
+	switch r := f.Resource; {
+	case r == nil || r.Primary == "":
+		s.primarySince = f.Now
+	case r.Primary != s.primary:
+		s.primary, s.primarySince = r.Primary, f.Now
+	case f.Now-s.primarySince >= provenElsewhere:
+		m.Failures, m.Failure = 0, ""
+	}
+}
+
+// pause returns how long this node lets others go first.
+func (m *Machine) pause(f *Facts) time.Duration {
+	r := f.Resource
+	if f.Wish == Take {
+		return 0
+	}
+	pause := time.Duration(r.Rank) * rankPause
+	if !r.HasDisk {
+		pause += disklessPause
+	}
+	isFailOver := r.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
+	if m.Failures > 0 && !isFailOver {
+		pause += min(firstFailurePause<<min(m.Failures-1, 16), lastFailurePause)
+	}
+	return pause
+}

@@ -1,0 +1,168 @@
+package promoter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+)
+
+// systemdPatience limits a question to systemd, which answers none while it reloads.
+const systemdPatience = 20 * time.Second
+
+// Command runs a program. Its error has what the program said.
+func Command(ctx context.Context, program string, args ...string) error {
+	c := exec.CommandContext(ctx, program, args...)
+	c.WaitDelay = time.Second
+	if out, err := c.CombinedOutput(); err != nil {
+		return fmt.Errorf("'%s %s' has failed (%w): %s", filepath.Base(program), strings.Join(args, " "), err, oneLine(string(out)))
+	}
+	return nil
+}
+
+// oneLine makes the output of a program short, and harmless for a terminal.
+func oneLine(text string) string {
+	const longest = 500
+	words := strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	line := []rune(strings.Join(words, " "))
+	return strings.TrimRight(string(line[:min(len(line), longest)]), ".")
+}
+
+// Systemctl has systemd do something with units, and waits for the end. It does nothing if there are none.
+func Systemctl(ctx context.Context, verb string, units ...string) error {
+	if len(units) == 0 {
+		return nil
+	}
+	return Command(ctx, "systemctl", append([]string{verb, "--"}, units...)...)
+}
+
+// askSystemd connects to systemd's own socket, which is there also without a bus and during a shutdown.
+func askSystemd(ctx context.Context, ask func(context.Context, *dbus.Conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, systemdPatience)
+	defer cancel()
+	conn, err := dbus.NewSystemdConnectionContext(ctx)
+	if err == nil {
+		defer conn.Close()
+		err = ask(ctx, conn)
+	}
+	if err != nil {
+		return fmt.Errorf("ask systemd: %w", err)
+	}
+	return nil
+}
+
+// States returns what systemd says of units.
+func States(ctx context.Context, units ...string) (states []dbus.UnitStatus, err error) {
+	if len(units) == 0 {
+		return nil, nil
+	}
+	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+		states, err = conn.ListUnitsByNamesContext(ctx, units)
+		return err
+	})
+	return states, err
+}
+
+// Properties returns all that systemd knows of a unit.
+func Properties(ctx context.Context, unit string) (all map[string]any, err error) {
+	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+		all, err = conn.GetAllPropertiesContext(ctx, unit)
+		return err
+	})
+	return all, err
+}
+
+// HasEnded reports whether a unit is down and stays so. One that systemd or an administrator restarts has not ended.
+func HasEnded(u dbus.UnitStatus) bool {
+	return (u.ActiveState == "inactive" || u.ActiveState == "failed") && u.JobId == 0
+}
+
+const hasEnded = " has ended, or was stopped"
+
+// firstEnded explains why the first of some units has ended. It returns "" if none has. A second line of the
+// explanation has the last words of the unit.
+func firstEnded(ctx context.Context, units []string) (string, error) {
+	states, err := States(ctx, units...)
+	for _, u := range states {
+		switch {
+		case !HasEnded(u):
+		case u.LoadState != "loaded":
+			return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState), nil
+		case u.ActiveState == "inactive":
+			return u.Name + hasEnded, nil
+		default:
+			return explainFailure(ctx, u.Name), nil
+		}
+	}
+	return "", err
+}
+
+func explainFailure(ctx context.Context, unit string) string {
+	text := unit + " has failed"
+	if all, err := Properties(ctx, unit); err == nil && all["Result"] != nil {
+		text += fmt.Sprint(" with the result ", all["Result"])
+		if status, _ := all["ExecMainStatus"].(int32); status != 0 {
+			text += fmt.Sprint(" ", status)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // The service is down meanwhile.
+	defer cancel()
+	log, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=3", "--output=cat", "_SYSTEMD_UNIT="+unit).Output()
+	return text + "\n" + oneLine(string(log))
+}
+
+// start starts units in the order that their files give, and checks that they all stay.
+func start(ctx context.Context, units []string) error {
+	states, _ := States(ctx, units...) // The start says what is wrong with systemd.
+	for _, u := range states {
+		if u.ActiveState == "failed" {
+			_ = Systemctl(ctx, "reset-failed", u.Name) // Its limit of starts may have been hit.
+		}
+	}
+	err := Systemctl(ctx, "start", units...)
+	// If a unit is merely inactive, systemctl knows better why: another unit that it needs may have failed.
+	if why, _ := firstEnded(ctx, units); why != "" && (err == nil || !strings.HasSuffix(why, hasEnded)) {
+		return errors.New(why)
+	}
+	return err
+}
+
+// stop returns nil when all units are down, however they got there.
+func stop(ctx context.Context, units []string) error {
+	failed := Systemctl(ctx, "stop", units...)
+	states, err := States(ctx, units...)
+	for _, u := range states {
+		if !HasEnded(u) {
+			return fmt.Errorf("%s is still %s: %v", u.Name, u.ActiveState, failed)
+		}
+	}
+	return err
+}
+
+// watchPeriod is how often systemd is asked whether the service still runs.
+const watchPeriod = time.Second
+
+// watch sends the result of firstEnded until ctx ends. While systemd does not answer, nothing is known to have ended.
+func watch(ctx context.Context, units []string, to chan<- string) {
+	for {
+		why, _ := firstEnded(ctx, units)
+		select {
+		case to <- why:
+		case <-ctx.Done():
+			return
+		}
+		time.Sleep(watchPeriod)
+	}
+}
+
+// isRestarting reports whether systemd is going to start the promoter again as soon as it has ended.
+func isRestarting(resource string) bool {
+	states, _ := States(context.Background(), Unit(resource))
+	return len(states) == 1 && states[0].JobType == "restart"
+}

@@ -1,0 +1,142 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/ondisk/servicefile"
+)
+
+// This file judges the service that "urbdadm service" has set up.
+
+// Service is what a node has of a resource's service.
+type Service struct {
+	Mode       servicefile.Mode
+	OnDiskless bool
+	Unreadable error               // Why its file cannot be used, or nil.
+	Status     *servicefile.Status // It is nil if no promoter is at work.
+}
+
+// ServiceOf takes the results of servicefile.Look. It returns nil if the resource has no service.
+func ServiceOf(file *servicefile.Service, status *servicefile.Status, err error) *Service {
+	switch {
+	case err != nil:
+		return &Service{Unreadable: err, Status: status}
+	case file == nil:
+		return nil
+	}
+	return &Service{Mode: file.Mode, OnDiskless: file.OnDiskless, Status: status}
+}
+
+// IsHere reports whether the service starts, runs or stops on this node. s may be nil.
+func (s *Service) IsHere() bool {
+	return s != nil && s.Status != nil && s.Status.Phase != servicefile.Standby
+}
+
+func (s *Service) movesByItself() bool {
+	return s != nil && s.Mode == servicefile.Run && s.Status != nil && s.Status.Obstacle == ""
+}
+
+func (j *judge) promoter() {
+	s, name := j.Service, j.r.Name
+	if s == nil {
+		return
+	}
+	const noFailOver = "This node would not take the service over."
+	unit := "urbd-promoter@" + name
+	switch {
+	case s.Unreadable != nil:
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence(fmt.Sprint("The file of the service cannot be used: ", s.Unreadable)), Doing: doingNothing, Risk: noFailOver}
+		f.Advise("Correct the file, or repeat 'urbdadm service' with all its options.")
+		j.add(f)
+	case s.Status == nil:
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: "The promoter of the service does not run on this node.", Doing: doingNothing, Risk: noFailOver}
+		if j.r.Info.Role == genl.RolePrimary && s.Mode != servicefile.Stopped {
+			f.Level, f.Risk = Critical, "This node is Primary, so no other node takes the service, and its addresses are not renewed."
+		}
+		f.Advise("Start it.", Command{j.Node, []string{"systemctl", "restart", unit}})
+		j.add(f)
+	case s.Status.Obstacle != "":
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Obstacle), Doing: doingNothing, Risk: noFailOver,
+			causes: []cause{ofKind(NoPromise, Unresponsive)}}
+		f.Advise("Remove that cause.")
+		j.add(f)
+	}
+	if s.Mode == servicefile.Paused || s.Mode == servicefile.Stopped {
+		f := Finding{Kind: ServiceHeld, Level: Warning, Reason: fmt.Sprintf("An administrator has %s the service.", s.Mode), Doing: doingNothing, Risk: "No node starts it, or takes it over."}
+		f.Advise(fmt.Sprintf("When your work is done, run 'urbdadm service %s resume'.", name))
+		j.add(f)
+	}
+	if s.Status != nil {
+		j.serviceStatus(s, Command{j.Node, []string{"journalctl", "-u", unit}})
+	}
+}
+
+func (j *judge) serviceStatus(s *Service, journal Command) {
+	const notServed = "Clients are not served."
+	status, peers := s.Status, primaryPeers(j.r)
+	failure := ""
+	if status.Failures > 0 {
+		failure = " " + sentence(fmt.Sprintf("Its last failure on this node: %s", status.Failure))
+		if status.Log != "" {
+			failure += " " + sentence("The unit has said: "+status.Log)
+		}
+	}
+	f := Finding{Kind: ServiceDown, Level: Critical, Risk: notServed, causes: []cause{ofKind(NoQuorum, NoPrimary, NoGoodData, ReplacedPrimary)}}
+	isWanted := s.Mode == servicefile.Run
+	switch {
+	case status.Stuck != "":
+		f = Finding{Kind: ServiceStuck, Level: Critical, Reason: sentence("The service does not stop on this node: " + status.Stuck),
+			Doing: "The promoter has given up the addresses, demotes by force, and keeps trying.", Risk: "This node cannot run the service until the stop has ended."}
+		f.Advise("End what holds the stop up, or reboot this node.", journal)
+	case status.LacksAddress:
+		f.Reason, f.Doing = "The service runs here without its addresses, because no majority has confirmed this Primary lately.", "The promoter takes them again when one does."
+		f.Advise("Ask again in a moment.", j.askOn(j.Node))
+	case status.Phase == servicefile.Running:
+		j.note("The service runs on this node.%s", failure)
+		return
+	case !isWanted:
+		return
+	case status.Failures > 0:
+		f = Finding{Kind: ServiceFailed, Level: Critical, Reason: "The service does not run." + failure, Risk: notServed,
+			Doing: "The nodes try it in turn, with growing pauses."}
+		if len(peers) > 0 {
+			f.Level, f.Reason, f.Lately = Warning, fmt.Sprintf("The service has gone to %s.%s", peers[0], failure), true
+			f.Doing, f.Risk = "The promoter forgets the failure when the service has stayed there for five minutes.", "It may fail there too, or when it comes back."
+		}
+		f.Advise(fmt.Sprintf("Remove the cause. 'urbdadm move %s %s' then tries it here at once.", j.r.Name, j.Node), journal)
+	case len(peers) > 0:
+		j.note("The service is on %s.", peers[0])
+		return
+	case status.Phase != servicefile.Standby:
+		f.Level, f.Mending, f.Reason, f.Doing = Warning, true, fmt.Sprintf("The service is %s on this node.", status.Phase), "The promoter waits for systemd."
+		f.Advise("If this lasts, read the promoter's log.", journal)
+	default:
+		f.Reason, f.Doing = "No node in reach runs the service.", "A promoter starts it as soon as its node can be promoted."
+		f.Advise(fmt.Sprintf("If this lasts, 'urbdadm service %s' shows what keeps each node from that.", j.r.Name))
+	}
+	j.add(f)
+}
+
+// MayStop returns what stopping this node would cost the service, and what is worth knowing. s may be nil.
+func (s *Service) MayStop(r *control.Resource) (harms []Harm, notes []string) {
+	harm := func(reason, until string) ([]Harm, []string) {
+		return []Harm{{Resource: r.Name, Reason: fmt.Sprintf("The service of %s %s", r.Name, reason), Until: until}}, nil
+	}
+	switch {
+	case s == nil || s.Mode == servicefile.Stopped || r.Info.Role != genl.RolePrimary:
+		return nil, nil
+	case s.Mode == servicefile.Paused:
+		return harm("is on this node and is paused, so no other node would take it over.", "That lasts until: urbdadm service "+r.Name+" resume")
+	case !slices.ContainsFunc(r.Connections, s.couldRunOn):
+		return harm("is on this node, and no connected node could take it over.", "That lasts until another node has an UpToDate disk.")
+	}
+	return nil, []string{fmt.Sprintf("The service of %s is on this node. A shutdown hands it on, and 'urbdadm move %[1]s' does so now and checks the result.", r.Name)}
+}
+
+func (s *Service) couldRunOn(c control.Connection) bool {
+	lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
+	return c.Info.State == genl.Connected && (!lacksDisk || s.OnDiskless)
+}
