@@ -57,7 +57,7 @@ func output(args ...string) (string, error) {
 // notice prints the licence and what else has to be passed on with the files in dir.
 func notice(name, dir string) error {
 	var files []string
-	for _, pattern := range []string{"LICEN[CS]E*", "COPYING*", "NOTICE*", "PATENTS"} {
+	for _, pattern := range []string{"LICEN[CS]E*", "licen[cs]e", "COPYING*", "NOTICE*", "PATENTS"} {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
 			return err
