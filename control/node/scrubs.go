@@ -97,9 +97,10 @@ func (x scrubbedResource) Latencies(ctx context.Context) (sum scrub.Latencies, _
 	volumes, err := x.r.currentEngine().Latencies(ctx)
 	for _, v := range volumes {
 		for kind, counts := range [][]uint64{v.Reads[:], v.Writes[:], v.Flushes[:]} {
-			for i := range sum[kind] {
-				sum[kind][i] += counts[i]
+			for i := range sum[kind].Counts {
+				sum[kind].Counts[i] += counts[i]
 			}
+			sum[kind].Sum += counts[len(counts)-1]
 		}
 	}
 	return sum, err

@@ -5,14 +5,24 @@ import "time"
 // This file decides how many looks may run beside the requests of applications. It follows syncrate.Courtesy, which sits in
 // the path of each request. A scrub goes by the histograms that the engine keeps anyway, so no request pays for it.
 
-// Latencies counts reads, writes and flushes by their duration. Each bucket ends at twice the time of the one before.
-type Latencies [3][19]uint64
+// Latencies are the histograms of reads, writes and flushes.
+type Latencies [3]Histogram
+
+// Histogram counts requests by their duration.
+type Histogram struct {
+	Counts [buckets]uint64 // Each bucket ends at twice the time of the one before.
+	Sum    uint64          // Of all durations, in ns.
+}
+
+const buckets = 19
 
 // since returns what was counted after an earlier state. The counts begin anew with a new engine.
 func (l Latencies) since(earlier *Latencies) Latencies {
 	for kind := range l {
-		for i := range l[kind] {
-			l[kind][i] -= min(l[kind][i], earlier[kind][i])
+		h := &l[kind]
+		h.Sum -= min(h.Sum, earlier[kind].Sum)
+		for i := range h.Counts {
+			h.Counts[i] -= min(h.Counts[i], earlier[kind].Counts[i])
 		}
 	}
 	return l
@@ -24,29 +34,31 @@ const (
 
 	// oneIn says how rarely a request may be late. One in 300 leaves the 99th percentile alone.
 	oneIn = 300
+	// slowerBy says by which share requests may take longer on average.
+	slowerBy = 0.5
 	// leastRequests is how many requests a second count as answered at least. So a scrub also ends beside a light load.
-	leastRequests = 400
+	leastRequests = 200
 	// longestYield ends a pause whatever the account says. The machine may be slow for other reasons than the scrub.
 	longestYield = 2 * time.Second
 	growEvery    = 32 // So many samples have to go well before one more look runs at a time.
 
 	// The usual latency is measured in a pause, which ends after so many requests or so much time.
 	measureEvery    = 5 * time.Second
-	measureRequests = 500
-	measureAtMost   = 250 * time.Millisecond
+	measureRequests = 1000
+	measureAtMost   = 500 * time.Millisecond
 )
 
 // courtesy learns the usual latency from the requests that no look has disturbed. A disturbed request is late if it falls
-// into a higher bucket than the usual 99th percentile, which is at the latest when it takes twice as long. Late requests are
-// charged to an account, and the scrub pauses while that is overdrawn.
+// into a higher bucket than the usual 99th percentile, which is at the latest when it takes twice as long. Each request pays
+// into an account. Late requests and lost time are charged to it, and the scrub pauses while it is overdrawn.
 type courtesy struct {
-	usual     [len(Latencies{})][len(Latencies{}[0])]float64
+	usual     [len(Latencies{})]usual
 	requestAt time.Time // When a request was last seen.
 	account   float64   // In requests.
 	solventAt time.Time // When the account was last not overdrawn.
 
 	measuredAt time.Time // When the last pause for a measurement began.
-	measured   uint64    // The undisturbed requests since then.
+	measured   float64   // The undisturbed requests since then.
 
 	extra int // How many looks beyond the first may run at a time.
 	good  int
@@ -65,33 +77,29 @@ func (c *courtesy) allowed(now time.Time) int {
 
 // observe takes the requests that were answered within the last stretch of time.
 func (c *courtesy) observe(answered Latencies, isDisturbed bool, now time.Time, took time.Duration) {
-	var all, late uint64
+	var all, cost float64
 	for kind := range answered {
-		lastUsual := c.percentile(kind)
-		for i, n := range answered[kind] {
-			all += n
-			if !isDisturbed {
-				c.usual[kind][i] += float64(n)
-			} else if i > lastUsual {
-				late += n
-			}
+		h := &answered[kind]
+		if all += h.above(-1); isDisturbed {
+			cost += c.usual[kind].cost(h)
+		} else {
+			c.usual[kind].learn(h)
 		}
 	}
-	if now.Sub(c.requestAt) > idleAfter {
-		c.account, c.extra = max(c.account, 0), 0
-	}
-	if c.account >= 0 || now.Sub(c.solventAt) > longestYield {
+	wasIdle := now.Sub(c.requestAt) > idleAfter
+	if wasIdle || c.account >= 0 || now.Sub(c.solventAt) > longestYield {
 		c.account, c.solventAt = max(c.account, 0), now
 	}
-	c.account = min(c.account+max(float64(all), took.Seconds()*leastRequests), oneIn)
+	c.account = min(c.account+max(all, took.Seconds()*leastRequests)-cost, oneIn)
 	if all == 0 {
 		return
 	}
-	c.requestAt, c.account = now, c.account-float64(late*oneIn)
-	switch {
+	switch c.requestAt = now; {
+	case wasIdle:
+		c.extra, c.good = 0, 0
 	case !isDisturbed:
 		c.measured += all
-	case late > 0:
+	case c.account < 0:
 		c.extra, c.good = c.extra/2, 0
 	case c.good < growEvery:
 		c.good++
@@ -99,30 +107,50 @@ func (c *courtesy) observe(answered Latencies, isDisturbed bool, now time.Time, 
 		c.extra, c.good = min(c.extra+1, mostLooks-1), 0
 	}
 	if now.Sub(c.measuredAt) > measureEvery {
-		c.measureAgain(now)
-	}
-}
-
-// measureAgain begins a pause, and lets what was measured before count less.
-func (c *courtesy) measureAgain(now time.Time) {
-	c.measuredAt, c.measured = now, 0
-	for kind := range c.usual {
-		for i := range c.usual[kind] {
-			c.usual[kind][i] /= 4
+		c.measuredAt, c.measured = now, 0
+		for kind := range c.usual {
+			c.usual[kind].fade()
 		}
 	}
 }
 
-// percentile returns the bucket of the usual 99th percentile of a kind of request, or the last bucket if that is unknown.
-func (c *courtesy) percentile(kind int) int {
-	var all, below float64
-	for _, n := range c.usual[kind] {
-		all += n
+// above counts the requests in the buckets behind one.
+func (h *Histogram) above(bucket int) (all float64) {
+	for _, n := range h.Counts[bucket+1:] {
+		all += float64(n)
 	}
-	for i, n := range c.usual[kind] {
-		if below += n; all > 0 && below >= 0.99*all {
-			return i
-		}
+	return all
+}
+
+// usual is a histogram of undisturbed requests, in which older ones count less.
+type usual struct {
+	counts   [buckets]float64
+	all, sum float64
+}
+
+func (u *usual) learn(h *Histogram) {
+	for i, n := range h.Counts {
+		u.counts[i] += float64(n)
 	}
-	return len(c.usual[kind]) - 1
+	u.all, u.sum = u.all+h.above(-1), u.sum+float64(h.Sum)
+}
+
+func (u *usual) fade() {
+	for i := range u.counts {
+		u.counts[i] /= 2
+	}
+	u.all, u.sum = u.all/2, u.sum/2
+}
+
+// cost returns how many requests make up for some disturbed ones. It is 0 as long as nothing is known of their kind.
+func (u *usual) cost(h *Histogram) float64 {
+	if u.sum == 0 {
+		return 0
+	}
+	percentile := 0
+	for below := u.counts[0]; below < 0.99*u.all && percentile < buckets-1; below += u.counts[percentile] {
+		percentile++
+	}
+	lost := float64(h.Sum)*u.all/u.sum - h.above(-1) // In the time of usual requests.
+	return h.above(percentile)*oneIn + lost/slowerBy
 }

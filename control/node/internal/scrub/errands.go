@@ -36,7 +36,7 @@ func (j *job) giveUp(ctx context.Context) error {
 	if !ok || v.Number != place.Volume {
 		return mend.ErrOutOfRange
 	}
-	copies := j.k.res.Copies(v.Number)
+	copies := j.copies(v.Number)
 	return insist(ctx, func() error {
 		report, err := copies.Compare(ctx, mend.Range{Offset: place.Offset, Bytes: uint32(min(unit.BlockSize, v.Bytes-place.Offset))})
 		for _, b := range report.Blocks {
@@ -120,7 +120,7 @@ func (j *job) undoBlock(ctx context.Context, b scrubbed.Block) error {
 		return nil
 	}
 	return insist(ctx, func() error {
-		outcome, err := j.pacer.pace(b.Volume, j.k.res.Copies(b.Volume)).Undo(ctx, b.Change, losers[0])
+		outcome, err := j.copies(b.Volume).Undo(ctx, b.Change, losers[0])
 		if outcome == mend.Mended {
 			j.s.Repaired++
 		} else if err == nil {

@@ -48,7 +48,7 @@ type job struct {
 
 func startJob(ctx context.Context, k *Keeper, s control.Scrub, view *View) *job {
 	j := &job{k: k, begunAs: &s, s: *fitted(s), view: *view, mayWrite: view.isOnlyPrimary(), ended: make(chan struct{}),
-		pacer: newPacer(k.res.Latencies), suspectsFrom: s.Position}
+		pacer: &pacer{latencies: k.res.Latencies}, suspectsFrom: s.Position}
 	j.pacer.takeRates(view)
 	if s.IsRepairing {
 		j.suspectsFrom = control.ScrubPlace{Volume: math.MaxUint32}

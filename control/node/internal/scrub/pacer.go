@@ -1,12 +1,15 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/urbd/urbd/internal/mend"
 	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file says when the next look may begin: it keeps the rate that the options set, and gives way to applications.
@@ -20,26 +23,28 @@ const (
 	catchUp = 100 * time.Millisecond
 )
 
-// pacer lets the looks of a job begin.
+// pacer lets the looks of a job begin. The lowest offset comes first, so that the disks read in order and the position
+// follows closely.
 type pacer struct {
 	latencies func(context.Context) (Latencies, error)
-	freed     chan struct{} // A look has ended.
-
-	// The look that is next has the turn, and with it these fields.
-	turn      chan struct{}
-	courtesy  courtesy
-	sampled   Latencies
-	sampledAt time.Time
-	dueAt     time.Time // When the rate allows the next look.
 
 	mu      sync.Mutex
-	volumes []Volume // They have the rates.
+	volumes []Volume  // They have the rates.
+	waiting []*waiter // In the order of their offsets.
 	running int
 	endedAt time.Time // When a look has ended last.
+	dueAt   time.Time // When the rate allows the next look.
+
+	courtesy   courtesy
+	isSampling bool
+	sampled    Latencies
+	sampledAt  time.Time
 }
 
-func newPacer(latencies func(context.Context) (Latencies, error)) *pacer {
-	return &pacer{latencies: latencies, freed: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+// waiter is a look that has not begun.
+type waiter struct {
+	sector unit.Sector
+	due    chan struct{} // It is the first one, and may be able to begin.
 }
 
 func (p *pacer) takeRates(view *View) {
@@ -52,7 +57,7 @@ func (p *pacer) takeRates(view *View) {
 func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		if r.Kind != look.Holes {
-			if err := p.begin(ctx, volume, r.Bytes); err != nil {
+			if err := p.begin(ctx, volume, r); err != nil {
 				return look.Result{}, err
 			}
 			defer p.end()
@@ -61,31 +66,47 @@ func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
 	}
 }
 
-func (p *pacer) begin(ctx context.Context, volume, bytes uint32) error {
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	for {
-		p.sample(ctx)
-		now := time.Now()
-		if p.admit(now, volume, bytes) {
-			return nil
+func (p *pacer) begin(ctx context.Context, volume uint32, r look.Request) error {
+	w := &waiter{r.Sector, make(chan struct{}, 1)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(p.waiting, w, func(a, b *waiter) int { return cmp.Compare(a.sector, b.sector) })
+	p.waiting = slices.Insert(p.waiting, i, w)
+	defer func() {
+		p.waiting = slices.DeleteFunc(p.waiting, func(x *waiter) bool { return x == w })
+		p.wakeFirst()
+	}()
+	for ctx.Err() == nil {
+		var again <-chan time.Time
+		if p.waiting[0] == w {
+			p.sample(ctx)
+			now := time.Now()
+			if p.admit(now, volume, r.Bytes) {
+				return nil
+			}
+			again = time.After(min(max(p.dueAt.Sub(now), sampleEvery), catchUp))
 		}
+		p.mu.Unlock()
 		select {
-		case <-p.freed:
-		case <-time.After(min(max(p.dueAt.Sub(now), sampleEvery), catchUp)):
+		case <-w.due:
+		case <-again:
 		case <-ctx.Done():
-			return ctx.Err()
+		}
+		p.mu.Lock()
+	}
+	return ctx.Err()
+}
+
+func (p *pacer) wakeFirst() {
+	if len(p.waiting) > 0 {
+		select {
+		case p.waiting[0].due <- struct{}{}:
+		default:
 		}
 	}
 }
 
 func (p *pacer) admit(now time.Time, volume, bytes uint32) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	if now.Before(p.dueAt) || p.running >= p.courtesy.allowed(now) {
 		return false
 	}
@@ -104,29 +125,27 @@ func (p *pacer) admit(now time.Time, volume, bytes uint32) bool {
 
 func (p *pacer) end() {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.running--
 	p.endedAt = time.Now()
-	p.mu.Unlock()
-	select {
-	case p.freed <- struct{}{}:
-	default:
-	}
+	p.wakeFirst()
 }
 
-// sample shows courtesy the requests that were answered since the last sample.
+// sample shows courtesy the requests that were answered since the last sample. It lets go of p.mu while it asks the engine.
 func (p *pacer) sample(ctx context.Context) {
-	if time.Since(p.sampledAt) < sampleEvery {
+	if p.isSampling || time.Since(p.sampledAt) < sampleEvery {
 		return
 	}
+	p.isSampling = true
+	p.mu.Unlock()
 	counts, err := p.latencies(ctx)
-	if err != nil {
+	p.mu.Lock()
+	if p.isSampling = false; err != nil {
 		return // The look is going to meet the same error.
 	}
-	p.mu.Lock()
-	isDisturbed := p.running > 0 || p.endedAt.Add(wake).After(p.sampledAt)
-	p.mu.Unlock()
 	now := time.Now()
 	if !p.sampledAt.IsZero() {
+		isDisturbed := p.running > 0 || p.endedAt.Add(wake).After(p.sampledAt)
 		p.courtesy.observe(counts.since(&p.sampled), isDisturbed, now, now.Sub(p.sampledAt))
 	}
 	p.sampled, p.sampledAt = counts, now

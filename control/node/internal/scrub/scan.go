@@ -32,7 +32,7 @@ func (j *job) scan(ctx context.Context, v Volume) error {
 	if j.s.Position.Volume != v.Number {
 		j.s.Position = control.ScrubPlace{Volume: v.Number}
 	}
-	r := reader{volume: v, copies: j.pacer.pace(v.Number, ofAllDisks(j.k.res.Copies(v.Number))), out: make(chan chan stretch, extentsAhead)}
+	r := reader{volume: v, copies: ofAllDisks(j.copies(v.Number)), out: make(chan chan stretch, extentsAhead)}
 	if j.s.IsRepairing {
 		r.nextSuspect = j.nextSuspect
 	}
@@ -57,15 +57,27 @@ func (j *job) scan(ctx context.Context, v Volume) error {
 	return ctx.Err()
 }
 
-// ofAllDisks refuses a look in which a configured disk has not taken part (rule 3). It repeats a look that was dropped,
-// because that is mostly the work of a single write.
-func ofAllDisks(copies mend.Volume) mend.Volume {
-	return func(ctx context.Context, r look.Request, data []byte) (seen look.Result, err error) {
-		for range mostTries {
-			if seen, err = copies(ctx, r, data); err != nil || seen.Outcome != look.Dropped {
-				break
+// copies returns the copies of a volume at the job's pace. A look that only reads is repeated if it was dropped, because the
+// reason mostly passes soon, and all extents that were compared ahead would be lost.
+func (j *job) copies(volume uint32) mend.Volume {
+	paced := j.pacer.pace(volume, j.k.res.Copies(volume))
+	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+		for pause := firstPause; ; pause *= 2 {
+			seen, err := paced(ctx, r, data)
+			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || pause > longestPause {
+				return seen, err
+			}
+			if err := sleep(ctx, pause); err != nil {
+				return seen, err
 			}
 		}
+	}
+}
+
+// ofAllDisks refuses a look in which a configured disk has not taken part (rule 3).
+func ofAllDisks(copies mend.Volume) mend.Volume {
+	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+		seen, err := copies(ctx, r, data)
 		if err == nil && seen.Outcome == look.Seen && len(seen.Copies) < seen.Disks {
 			return seen, obstacle("not every disk has all writes yet")
 		}
@@ -185,12 +197,12 @@ func countBlocks(parts []mend.Block, meets func(mend.Block) bool) uint64 {
 	return uint64(len(slices.Compact(blocks)))
 }
 
-// mostTries is how often a look or a mend is tried in a row.
+// mostTries is how often a block is compared again that keeps changing.
 const mostTries = 4
 
 // mendAll mends what a policy allows, and returns the blocks that are left.
 func (j *job) mendAll(ctx context.Context, volume uint32, blocks []mend.Block, policy mend.Policy) (left []mend.Block, err error) {
-	copies := j.pacer.pace(volume, j.k.res.Copies(volume))
+	copies := j.copies(volume)
 	var done []mend.Block
 	for _, b := range blocks {
 		var rest []mend.Block
