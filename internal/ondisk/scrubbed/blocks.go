@@ -53,6 +53,19 @@ type Block struct {
 // Dir returns the folder in which a node keeps what it knows of a resource's scrubs.
 func Dir(varLib, resource string) string { return filepath.Join(varLib, "scrub", resource) }
 
+// RecordFile is the name of the file in that folder in which the daemon keeps the position and the results of the scrubs.
+const RecordFile = "record.json"
+
+// ForgetRecord removes that file for a resource that is gone. Saved blocks stay, because they may be the only copy of some data.
+func ForgetRecord(varLib, resource string) error {
+	dir := Dir(varLib, resource)
+	if err := os.Remove(filepath.Join(dir, RecordFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_ = os.Remove(dir) // This fails if there are saved blocks.
+	return nil
+}
+
 // File is a file of saved blocks.
 type File struct {
 	Path  string

@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/bits"
@@ -209,8 +210,12 @@ func (c *scrubCall) nextSteps(s *control.Scrub) (steps []string) {
 	case control.ScrubStopped:
 		return []string{fmt.Sprintf("'%s' goes on with it.", again)}
 	case control.ScrubAsking:
-		return []string{fmt.Sprintf("No readable block has been overwritten. Rot does not hit so many blocks, and a resync may have spread damage "+
-			"to a majority. Find out which copy is right. To go on as before, run '%s --yes'.", again)}
+		step := fmt.Sprintf("Rot does not hit so many blocks, and a resync may have spread damage to a majority. "+
+			"Find out which copy is right. To go on as before, run '%s --yes'.", again)
+		if !s.IsRepairing {
+			step = "No readable block has been overwritten. " + step
+		}
+		return []string{step}
 	}
 	if s.Left == 0 {
 		return nil
@@ -263,7 +268,7 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 		c.detail("undone", "%s. All disks have the saved copy now.", blocksOf(s.Repaired))
 	}
 	if s.Left > 0 {
-		c.detail("left", "%s that the repair is no longer in, because of a later write or an earlier undo", blocksOf(s.Left))
+		c.detail("left", "%s with other contents by now, after a later write or an earlier undo", blocksOf(s.Left))
 	}
 	if s.Differing > 0 {
 		c.detail("left", "%s with several saved copies. Add --keep NODE to choose one.", blocksOf(s.Differing))
@@ -273,7 +278,7 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 }
 
 // listSaved lists the files of saved blocks on this node.
-func (c *scrubCall) listSaved() error {
+func (c *scrubCall) listSaved() (failed error) {
 	files, err := scrubbed.Files(scrubbed.Dir(varLib, c.res.Name))
 	if err != nil {
 		return err
@@ -296,9 +301,7 @@ func (c *scrubCall) listSaved() error {
 			}
 			return nil
 		})
-		if err != nil {
-			return fmt.Errorf("read the saved blocks: %w", err)
-		}
+		failed = errors.Join(failed, err)
 		c.say("The scrub with the ID %d has saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), dateOf(f.Begun.Unix()), f.Path)
 		for _, line := range lines {
 			c.detail("block", "%s", line)
@@ -307,7 +310,7 @@ func (c *scrubCall) listSaved() error {
 	if last := c.res.Scrubs().Latest; last != nil && last.Saved.Nodes&^(1<<c.res.Opts.NodeID) != 0 {
 		c.say("The last repair has the ID %d, and its blocks are saved on %s.", last.Saved.ID, c.names(last.Saved.Nodes))
 	}
-	return nil
+	return failed
 }
 
 // progressBar shows a scrub on the last line of a terminal.

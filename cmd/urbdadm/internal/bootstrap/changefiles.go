@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/cmd/urbdadm/internal/confedit"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/scrubbed"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 )
 
@@ -107,7 +108,8 @@ func replaceFile(path, text string) error {
 // goes by it.
 func (a *agent) removeResource() error {
 	name := a.job.Resource
-	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(name), verifies.Store(verifies.File(varLib, name), nil)); err != nil {
+	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(name), verifies.Store(verifies.File(varLib, name), nil),
+		scrubbed.ForgetRecord(varLib, name)); err != nil {
 		return err
 	}
 	if d, err := a.definition(); err != nil || d == nil {

@@ -76,6 +76,7 @@ func (c *cluster) change(do func()) {
 
 func (c *cluster) boot(i uint8) {
 	k := NewKeeper(member{c, i}, zerolog.Nop())
+	k.many = 10
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })

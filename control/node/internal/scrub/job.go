@@ -182,8 +182,9 @@ func (j *job) wantsSecondPass() bool {
 	return overwrites(j.s.Options) && j.s.HadPrimary && !j.s.IsRepairing && j.s.Left > 0
 }
 
+// checkMany also watches the second pass, which may come weeks after the first.
 func (j *job) checkMany() error {
-	if j.wantsSecondPass() && !j.s.Options.Many && j.s.Differing > manyBlocks {
+	if !j.s.Options.Many && (j.wantsSecondPass() && j.s.Differing > j.k.many || j.s.Repaired > j.k.many) {
 		return errManyDiffer
 	}
 	return nil

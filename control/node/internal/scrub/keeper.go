@@ -23,6 +23,7 @@ type Keeper struct {
 	log   zerolog.Logger
 	due   chan struct{} // It wakes Run.
 	store store
+	many  uint64 // It is manyBlocks, except in tests.
 
 	mendingAside chan struct{} // It has an element while MendAside runs.
 	mendedAside  atomic.Uint64 // What MendAside has mended since the job's last report.
@@ -44,7 +45,7 @@ type Keeper struct {
 
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log}, mendingAside: make(chan struct{}, 1),
+	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log}, many: manyBlocks, mendingAside: make(chan struct{}, 1),
 		stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}}
 }
 

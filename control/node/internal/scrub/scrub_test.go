@@ -42,7 +42,7 @@ func TestLookWithoutAllDisksDoesNotCount(t *testing.T) {
 				c.meddle = func(r look.Request) (*look.Result, int) { return nil, map[look.Kind]int{kind: 1}[r.Kind] }
 			})
 			c.begin(0, control.ScrubOptions{})
-			time.Sleep(time.Hour)
+			time.Sleep(time.Minute)
 			if s := c.await(1, slotLatest, control.ScrubWaiting); s.Done != 0 || c.keepers[1].Scrubs().Complete != nil {
 				t.Fatalf("%+v", s)
 			}
@@ -105,6 +105,36 @@ func TestFailOverDuringTheRepair(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	})
+}
+
+// The damage may also come while a repair is stopped in its second pass.
+func TestAsksWhenVeryManyBlocksDiffer(t *testing.T) {
+	for _, isLate := range []bool{false, true} {
+		inCluster(t, 12*mib, 12*mib, func(t *testing.T, c *cluster) {
+			if c.change(func() { c.rate, c.disks[2][0] = mib, 1 }); isLate {
+				c.begin(0, repair)
+				for !c.await(0, slotLatest, control.ScrubRunning).IsRepairing {
+					time.Sleep(time.Millisecond)
+				}
+				c.keepers[0].Stop()
+				synctest.Wait()
+			}
+			c.change(func() {
+				for at := uint64(0); at < 12*mib; at += mib / 2 {
+					c.rate, c.disks[2][at] = 0, 1
+				}
+			})
+			c.begin(1, repair)
+			s := c.await(1, slotLatest, control.ScrubAsking)
+			if c.at(11 * mib)[2] != 1 || !isLate && (s.Repaired > 0 || c.at(0)[2] != 1) {
+				t.Fatalf("%+v", s)
+			}
+			c.begin(1, control.ScrubOptions{Repair: true, Many: true})
+			if s = c.await(1, slotLatest, control.ScrubFinished); s.Repaired != 24 || s.Left != 0 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
 }
 
 func TestAllNodesReboot(t *testing.T) {

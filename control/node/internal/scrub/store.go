@@ -14,13 +14,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/ondisk/scrubbed"
 )
 
 // This file keeps the record of a resource's scrubs in a file. Its file system may hang, so only goroutines touch it that
 // nobody waits for without a limit.
 
 const (
-	recordFile    = "record.json"
+	recordFile    = scrubbed.RecordFile
 	recordVersion = 1
 	closePatience = time.Second
 )

@@ -149,7 +149,7 @@ func (w *workshop) expectNodes(nodes string) {
 // expectClean demands that a node is as it was before init.
 func (r *reader) expectClean(n *native.Node) {
 	r.t.Helper()
-	left := n.Shell(`urbdsetup show | grep resource || true; ls -d /etc/urbd.* /etc/enabled /var/lib/urbd/votes/demo /var/lib/urbd/disks/demo.* 2>/dev/null || true`)
+	left := n.Shell(`urbdsetup show | grep resource || true; ls -d /etc/urbd.* /etc/enabled /var/lib/urbd/votes/demo /var/lib/urbd/disks/demo.* /var/lib/urbd/scrub/demo 2>/dev/null || true`)
 	if strings.TrimSpace(left) != "" {
 		r.t.Fatalf("%s still has:\n%s", n.Name, left)
 	}

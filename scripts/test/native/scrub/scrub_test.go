@@ -212,6 +212,40 @@ func TestGoesOnWhereItWasInterrupted(t *testing.T) {
 	diskHas(t, 0, pattern(0, 60*mib), c.Nodes...)
 }
 
+func TestPrimaryWithoutADiskAndTwoPrimaries(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: threeNodes, Diskless: threeNodes[2:], DiskMB: 16, Dual: true})
+	alpha, beta, client := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.Each(func(n *native.Node) { n.Await("all nodes", (*native.Status).Met) })
+	fill(t, c, 4).Close()
+	put(t, beta.Disk(0), rotten(1), 3*mib)
+	client.Run("urbdadm", "primary", r0)
+	scrub(t, client, "r0 --keep alpha", 1, "only reports", "urbdadm secondary r0")
+	diskHas(t, 3*mib, rotten(1), beta)
+	alpha.Run("urbdadm", "secondary", r0)
+	client.Await("the demotion", func(s *native.Status) bool { return s.Peers["alpha"].Role == "Secondary" })
+	scrub(t, alpha, "r0 --keep alpha", 0, "repaired: 1 block", "saved on gamma")
+	diskHas(t, 0, pattern(0, 4*mib), alpha, beta)
+}
+
+// A wrong command line must not pass for a difference.
+func TestMistakes(t *testing.T) {
+	n := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true}).Nodes[0]
+	for args, text := range map[string]string{
+		"": "name a resource", "r0 typo": "typo is not up", "r0 all": "stands beside", "r0:beta": "write 'r0'", "r0 --force": "unrecognized option",
+		"all --keep beta": "one resource at a time", "r0 --stop --repair": "does not go with", "r0 --id 1": "needs --undo",
+		"r0 --undo": "no scrub is known to have overwritten", "r0 --give-up 4k": "is no offset", "r0/3 --give-up 0": "name one of its volumes",
+	} {
+		scrub(t, n, args, 2, text)
+	}
+	n.Run("urbdadm", "primary", r0)
+	scrub(t, n, "r0 --give-up 99999999999", 2, "has no offset")
+	scrub(t, n, "r0 --undo --id 5", 2, "has no files")
+	scrub(t, n, "--dry-run r0 --repair", 0, "would carry out 'urbdadm scrub r0 --repair'")
+	scrub(t, n, "--stop r0", 0, "No scrub is under way")
+	scrub(t, n, "--status", 2, "No scrub is known")
+	scrub(t, n, "all --if-due", 0, "All copies are equal")
+}
+
 func TestReadOnlyVarLib(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16, NoTimeouts: true})
 	alpha, beta := c.Nodes[0], c.Nodes[1]
