@@ -209,6 +209,7 @@ func FuzzWithHosts(f *testing.F) {
 	for _, text := range styles {
 		f.Add(text)
 	}
+	f.Add("resource r { }")
 	f.Fuzz(func(t *testing.T, text string) {
 		if next, err := (File{text, "r"}).WithHosts([]Host{newHost(0, ""), newHost(2, "/dev/y"), newHost(3, "/dev/x")}); err == nil && len(hostsOf(t, next)) != 3 {
 			t.Errorf("the result is:\n%s", next.Text)

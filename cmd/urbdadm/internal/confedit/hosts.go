@@ -94,6 +94,9 @@ func (f File) meaning() (*config.Resource, error) {
 }
 
 func checkEditable(r *config.Resource, nodesChange bool) error {
+	if len(r.Hosts) == 0 {
+		return errors.New("it has no host that a new one could be like")
+	}
 	for _, h := range r.Hosts {
 		switch {
 		case h.Section.Kind != config.HostOn || len(h.Names) != 1:

@@ -134,7 +134,7 @@ func (w *world) hasQuorum() bool {
 			votes = append(votes, forecast.Client)
 		case w.voters[name] && m.excused:
 			votes = append(votes, forecast.Excused)
-		case w.voters[name] && isMember, disk != "":
+		case disk != "":
 			votes = append(votes, forecast.Lost)
 		case isMember:
 			votes = append(votes, forecast.AbsentClient)
@@ -180,7 +180,7 @@ func (w *world) do(s Step, layout Layout) error {
 		}
 		w.voters[s.Node] = m.file[s.Node] != ""
 	case Retire:
-		*m = machine{hasMeta: map[string]bool{}, excused: m.running != nil && w.primary != ""}
+		*m = machine{hasMeta: map[string]bool{}, excused: m.excused || m.running != nil && w.primary != ""}
 	case Await:
 		for _, name := range s.Connected {
 			if m := w.machines[name]; m.running == nil || slices.Contains(s.Good, name) && (m.attached == "" || w.copies() == 0) {
