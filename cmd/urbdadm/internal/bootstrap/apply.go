@@ -97,6 +97,12 @@ func (c *change) checkPlanHolds() error {
 func (c *change) carryOut() error {
 	fmt.Fprintln(c.out)
 	for i, stage := range c.stages {
+		// Like a copy, a node that can take the service over is added before one is taken away.
+		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
+			if err := c.spreadService(c.stages[i-1].Layout); err != nil {
+				return err
+			}
+		}
 		for _, s := range stage.Steps {
 			if c.texts[i] == nil && s.Action != reshape.Await {
 				continue
@@ -109,7 +115,7 @@ func (c *change) carryOut() error {
 			fmt.Fprintln(c.out, done)
 		}
 	}
-	if err := c.spreadService(); err != nil {
+	if err := c.spreadService(c.stages[len(c.stages)-1].Layout); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)

@@ -33,7 +33,7 @@ func (c *change) show() {
 		c.showFiles()
 	}
 	if c.hasService() {
-		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it last, and need its units if they have a disk.")
+		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
 	}
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")

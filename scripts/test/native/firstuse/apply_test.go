@@ -111,6 +111,9 @@ func TestApply_LostNodes(t *testing.T) {
 func TestApply_Pair(t *testing.T) {
 	w := newWorkshop(t, "alpha:/dev/sdb beta:/dev/sdb", "alpha", "beta", "gamma")
 	alpha, beta, gamma := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	for _, line := range []string{"node-id 0;", "node-id 1;", `connection-mesh { hosts "alpha" "beta"; }`} { // DRBD 8.4 has none of them.
+		w.edit(line, "", alpha, beta)
+	}
 	w.startLoad(1)
 	w.apply(alpha, "alpha:/dev/sdb gamma:/dev/sdb")
 	if file := w.fileOf(gamma); strings.Contains(file, "quorum majority") || !strings.Contains(file, "auto-promote no;") {

@@ -205,11 +205,22 @@ func reaches(t *testing.T, from, to *servicelab.Machine) {
 
 // apply brings the service to a new node and takes it from an old one, and destroy leaves no service behind.
 func TestApplyAndDestroy(t *testing.T) {
-	all := machines(t, lab.Options{Nodes: []string{"delta"}, DiskMB: 16}, func(m *servicelab.Machine) { m.PutUnit("app.service", appUnit) })
+	all := machines(t, lab.Options{Nodes: []string{"delta"}, DiskMB: 16}, func(m *servicelab.Machine) {
+		if m.Name != "delta" {
+			m.PutUnit("app.service", appUnit)
+		}
+	})
 	alpha, beta, delta := all[0], all[1], all[3]
 	alpha.Sh("urbdadm service db --unit app")
 	before := invocation(alpha)
 	refused(t, alpha, "urbdadm apply db alpha:/dev/sdb beta:/dev/sdb", "needs three nodes")
+	refused(t, alpha, "urbdadm apply db alpha:none beta:/dev/sdb delta:/dev/sdb", "it has the service")
+
+	// beta stays for as long as delta could not take the service over.
+	refused(t, alpha, "urbdadm apply db alpha:/dev/sdb delta:/dev/sdb gamma:none", "not-found")
+	beta.Sh("test -e " + servicefile.Path(db) + "; urbdadm dstate db | grep -q ^UpToDate")
+	delta.PutUnit("app.service", appUnit)
+	delta.Sh("systemctl daemon-reload")
 	expect(t, alpha.Sh("urbdadm apply db alpha:/dev/sdb delta:/dev/sdb gamma:none"), "delta has got the service")
 	beta.Sh("test ! -e " + servicefile.Path(db) + "; systemctl start app; systemctl is-active app")
 	if now := invocation(alpha); now != before {
@@ -220,6 +231,10 @@ func TestApplyAndDestroy(t *testing.T) {
 	delta.AwaitPhase(db, servicefile.Running)
 	refused(t, delta, "urbdadm service db --without alpha --unit nothing", "not-found")
 	expect(t, delta.Sh("urbdadm service db remove --without alpha"), "is removed")
+	delta.Sh("urbdadm secondary db; urbdadm destroy db --yes --without alpha")
+	for _, m := range all[1:] {
+		m.Sh("if systemctl is-enabled urbd@db || systemctl is-active urbd@db || urbdsetup status db || ls /etc/urbd.d/db.*; then exit 1; fi")
+	}
 }
 
 // The cable is back before the old Primary has let go, and after another node has been promoted.
