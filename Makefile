@@ -47,7 +47,8 @@ build: ## the programs, static, in bin/, with their DRBD names
 DAEMONS := urbd urbd-exporter
 TOOLS := urbdadm urbdsetup urbdmeta
 PROGRAMS := $(DAEMONS) $(TOOLS)
-UNITS := urbd-exporter.service urbd.service urbd@.service urbd-promoter@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service
+UNITS := urbd-exporter.service urbd.service urbd@.service urbd-promoter@.service urbd-device@.service urbd-handlers.socket urbd-handlers@.service \
+	urbd-scrub.service urbd-scrub.timer
 RULES := 59-urbd.rules 65-urbd.rules
 DRBD := $(if $(filter 1,$(DRBD_NAMES)),$(TOOLS:urbd%=drbd%))
 

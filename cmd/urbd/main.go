@@ -36,6 +36,7 @@ const usage = `Usage: urbd [options]
        urbd supervise [options]
        urbd probe [options] live|ready
        urbd copy-tools DIR
+       urbd scrub-timer [--repair]
        urbd nbd-device SOCKET /dev/nbdN
 
 The daemon of urbd: replicated block devices, DRBD's in user space. It is
@@ -47,6 +48,8 @@ block device of a volume that is a socket (urbd nbd-device --help).
 it again after a crash, and stays through upgrades. Process 1 does that by
 itself. "urbd probe" asks whether the daemon answers, and whether it is ready.
 "urbd copy-tools" copies the tools into DIR, also under DRBD's names.
+"urbd scrub-timer" stays, and has each resource scrubbed once a month, as
+urbd-scrub.timer does under systemd.
 
 Example:
   urbd --log-format console &
@@ -131,6 +134,8 @@ func main() {
 		exit(copyTools(args[1]))
 	case command == "copy-tools" && len(args) > 2:
 		exit(fmt.Errorf("copy-tools takes one folder, and %q is another word. Nothing was done", args[2]))
+	case command == "scrub-timer":
+		exit(scrubTimer(args[1:], os.Stdout))
 	case command == "probe":
 		exit(probe(args[1:], os.Stdout, os.Stderr))
 	case command == takeOver, command == "supervise":

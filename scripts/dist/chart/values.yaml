@@ -27,6 +27,14 @@ metrics:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
+# Each resource is scrubbed once a month, at about 01:00 UTC.
+scrub:
+  enabled: true
+  # With true, a majority of the disks overwrites a copy that differs. Otherwise that is only reported.
+  repair: false
+  resources:
+    requests: {cpu: 1m, memory: 16Mi}
+
 # The daemon gets no limits: one that is throttled or killed for memory stops all I/O of its node.
 requests: {cpu: 100m, memory: 128Mi}
 

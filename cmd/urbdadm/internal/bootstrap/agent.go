@@ -127,6 +127,8 @@ func (a *agent) bringUp() error {
 		if err = run("systemctl", "enable", "--now", "urbd.service", unit); err != nil {
 			return fmt.Errorf("%w\n'journalctl -u urbd -u %s' there says why", err, unit)
 		}
+		// An administrator may have masked the timer. Whatever keeps it off, health tells when a scrub is overdue.
+		_ = run("systemctl", "enable", "--now", "urbd-scrub.timer")
 	} else if _, down := daemonResources(a.job.Resource); down != nil {
 		err = a.startDaemon()
 	}

@@ -208,7 +208,7 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	}
 	switch {
 	case m.Systemd:
-		add("Enable and start the units urbd and urbd@%s.", p.spec.Resource)
+		add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", p.spec.Resource)
 	case m.Running:
 		add("Bring the resource up. Without systemd, nothing does that at the next boot.")
 	default:

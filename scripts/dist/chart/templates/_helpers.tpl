@@ -12,6 +12,11 @@ app.kubernetes.io/name: urbd-exporter
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "urbd.scrubSelector" -}}
+app.kubernetes.io/name: urbd-scrub
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{- define "urbd.labels" -}}
 {{ include "urbd.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestChart(t *testing.T) {
 	n.Run("kubectl", "create", "namespace", "storage")
 	n.Run("kubectl", "-n", "storage", "create", "serviceaccount", "default") // A controller would make it.
 	other := filepath.Join(t.TempDir(), "values.yaml")
-	if err := os.WriteFile(other, []byte(`{toolsDir: "", udevRulesDir: "", updateStrategy: OnDelete, metrics: {enabled: false}, image: {tag: 123}, imagePullSecrets: [{name: s}],
+	if err := os.WriteFile(other, []byte(`{toolsDir: "", udevRulesDir: "", updateStrategy: OnDelete, metrics: {enabled: false}, scrub: {enabled: false}, image: {tag: 123}, imagePullSecrets: [{name: s}],
   extraEnv: [{name: URBD_POLL_US, value: "0"}], extraVolumes: [{name: tls, secret: {secretName: tls}}],
   extraVolumeMounts: [{name: tls, mountPath: /etc/tls}]}`), 0o644); err != nil {
 		t.Fatal(err)
@@ -61,6 +62,19 @@ func TestChart(t *testing.T) {
 	for _, probe := range []string{"livenessProbe", "readinessProbe"} {
 		command := get(".spec.template.spec.containers[0]." + probe + ".exec.command[*]")
 		n.Run(strings.Fields(strings.TrimPrefix(command, "/usr/sbin/"))...)
+	}
+	// The timer repairs only if it is asked to, and that change replaces no daemon.
+	daemons := get(".metadata.generation")
+	for set, want := range map[string]string{"--set-string=scrub.repair=false": "urbd scrub-timer", "--set=scrub.repair=true": "urbd scrub-timer --repair"} {
+		n.Run("helm", "upgrade", "urbd", "-n", "storage", set, chart)
+		command := n.Run("kubectl", "-n", "storage", "get", "daemonset", "urbd-scrub", "-o", "jsonpath={.spec.template.spec.containers[0].command[*]}")
+		if command != "/usr/sbin/"+want || get(".metadata.generation") != daemons {
+			t.Errorf("with %s the timer is %q, and the daemons have the generation %s", set, command, get(".metadata.generation"))
+		}
+		timer := n.Start("timer", strings.Fields(want)...)
+		timer.AwaitLog("will be scrubbed at")
+		timer.Signal(syscall.SIGTERM)
+		timer.Done(time.Minute)
 	}
 	n.Run("helm", "uninstall", "urbd", "-n", "storage")
 }
