@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -100,6 +101,13 @@ var (
 	serviceWanted   = gauge("urbd_service_wanted", "Whether the service is neither paused nor stopped", ofResource)
 	serviceFailures = gauge("urbd_service_failures", "How often in a row the service has failed on this node", ofResource)
 
+	scrubEnd      = gauge("urbd_scrub_last_end_timestamp_seconds", "When the last scrub ended that has compared every block on all disks", ofResource)
+	scrubBlocks   = gauge("urbd_scrub_last_blocks", "Blocks of 4 KiB in that scrub: differing, repaired of those, mended unreadable ones, and left as they were", ofResource, "result")
+	scrubOverdue  = gauge("urbd_scrub_overdue", "Whether the resource has gone for 45 days without such a scrub", ofResource)
+	scrubProgress = gauge("urbd_scrub_progress_ratio", "How far a scrub is in its pass, while it runs or waits", ofResource)
+	unreadable    = gauge("urbd_device_unreadable_places", "At how many places the disk cannot read at the moment", ofDevice)
+	badPlaces     = gauge("urbd_device_bad_places", "At how many places the disk has failed to read within a day, mended or not", ofDevice)
+
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
@@ -164,8 +172,11 @@ func (s sender) resource(r *control.Resource) {
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
 	service := health.ServiceOf(servicefile.Look(r.Name))
-	s.health(health.Judge(r, health.Context{Service: service}))
+	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service}))
 	s.service(r.Name, service)
+	if latest := r.Scrubs().Latest; latest.IsActive() {
+		s.put(scrubProgress, float64(latest.Done)/float64(max(latest.Total, 1)), r.Name)
+	}
 	for i := range r.Devices {
 		s.device(r, &r.Devices[i])
 	}
@@ -192,6 +203,13 @@ func (s sender) health(report health.Report) {
 	for kind, level := range report.Symptoms {
 		s.put(finding, float64(level), report.Name, string(kind))
 	}
+	s.flag(scrubOverdue, report.Symptoms[health.ScrubOverdue] != health.OK, report.Name)
+	if last := report.LastScrub; last != nil {
+		s.put(scrubEnd, float64(last.Ended), report.Name)
+		for result, n := range map[string]uint64{"differing": last.Differing, "repaired": last.Repaired, "mended": last.Mended, "left": last.Left} {
+			s.put(scrubBlocks, float64(n), report.Name, result)
+		}
+	}
 }
 
 func (s sender) device(r *control.Resource, d *control.Device) {
@@ -212,6 +230,8 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.put(written, float64(stats.Write)*sector, about...)
 	s.put(refusedWrites, float64(stats.RefusedWrites), about...)
 	s.put(requestWaits, float64(d.Facts.RequestWaitsMs)/1000, about...)
+	s.put(unreadable, float64(d.Facts.UnreadableCount), about...)
+	s.put(badPlaces, float64(d.Facts.BadPlaces), about...)
 	s.put(alWrites, float64(stats.ALWrites), about...)
 	s.put(bmWrites, float64(stats.BMWrites), about...)
 	s.put(upperPending, float64(stats.UpperPending), about...)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -25,7 +26,7 @@ func (s *screen) lines(title string, all []control.Resource) []string {
 	mending := 0
 	for i := range all {
 		r := &all[i]
-		report := health.Judge(r, health.Context{Node: s.node})
+		report := health.Judge(r, health.Context{Node: s.node, Now: time.Now()})
 		switch text := s.resource(r, report.Findings); {
 		case report.NeedsAdministrator():
 			troubled = append(troubled, text)

@@ -51,6 +51,8 @@ const (
 	SecretUntried   Kind = "secret-untried"
 	SettingsDiffer  Kind = "settings-differ"
 	NotChecked      Kind = "not-checked"
+	BadSector       Kind = "bad-sector"
+	ScrubOverdue    Kind = "scrub-overdue"
 
 	ServiceDown   Kind = "service-down"
 	ServiceFailed Kind = "service-failed"
@@ -79,6 +81,8 @@ type Finding struct {
 	Mending bool `json:"mending"`
 	// Lately is true if the finding tells of the last minutes, and its cause may be over.
 	Lately bool `json:"lately,omitempty"`
+	// OfScrub is true if the finding tells what the last scrub has left. All connected nodes have the same one.
+	OfScrub bool `json:"of-scrub,omitempty"`
 
 	causes []cause // What would explain this finding, with the likeliest first.
 	effect string  // What the finding that explains this one has to add to its risk.
@@ -105,7 +109,7 @@ func (f *Finding) Advise(introduction string, commands ...Command) {
 
 func adviceText(introduction string, commands []Command) string {
 	var text strings.Builder
-	text.WriteString(introduction)
+	text.WriteString(strings.TrimSpace(introduction))
 	for i, c := range commands {
 		switch {
 		case i == 0:

@@ -69,6 +69,8 @@ type Report struct {
 	// Logged has the warnings of the daemon that put nothing at risk, and its errors that are long over.
 	Logged []string `json:"logged,omitempty"`
 	Checks []Check  `json:"checks"`
+	// LastScrub is nil if no scrub has been complete.
+	LastScrub *LastScrub `json:"last-scrub,omitempty"`
 	// Symptoms has the worst level of each kind that was seen, also of those that Findings leaves out as consequences.
 	Symptoms map[Kind]Level `json:"-"`
 }
@@ -86,7 +88,8 @@ type Volume struct {
 
 // Context is what a snapshot does not say. The zero value is usable.
 type Context struct {
-	Node string // The name of this node.
+	Node string    // The name of this node.
+	Now  time.Time // If it is zero, no scrub is overdue.
 	// PeerDisk returns the path of a peer's disk, or "" if it is not known. It may be nil.
 	PeerDisk func(resource, peer string, volume uint32) string
 	// IsPromiseConfigured reports whether the configuration file asks for the promise. It may be nil.
@@ -100,10 +103,11 @@ type Context struct {
 // judge collects the findings of one resource.
 type judge struct {
 	Context
-	r       *control.Resource
-	volumes []*volume
-	log     []logbook.Entry
-	report  Report
+	r        *control.Resource
+	volumes  []*volume
+	log      []logbook.Entry
+	scrubbed control.Scrubs
+	report   Report
 }
 
 // thisNode stands for the name of this node in sentences, and in commands if the name is not known.
@@ -112,7 +116,7 @@ const thisNode = "this node"
 // Judge judges a resource. Without the resource's Facts it judges by the states alone.
 func Judge(r *control.Resource, in Context) Report {
 	in.Node = cmp.Or(in.Node, thisNode)
-	j := &judge{Context: in, r: r, log: logbook.Decode(r.Facts.Logged),
+	j := &judge{Context: in, r: r, log: logbook.Decode(r.Facts.Logged), scrubbed: r.Scrubs(),
 		report: Report{Name: r.Name, Role: r.Info.Role.String(), Volumes: []Volume{}, Notes: []string{}, Symptoms: map[Kind]Level{}}}
 	for i := range r.Devices {
 		j.volumes = append(j.volumes, volumeOf(r, &r.Devices[i]))
@@ -129,6 +133,7 @@ func Judge(r *control.Resource, in Context) Report {
 			j.report.GoodCopies, j.report.Copies = summary.GoodCopies, summary.Copies
 		}
 	}
+	j.scrubs()
 	j.voteFolder()
 	j.configuration()
 	j.promoter()

@@ -19,7 +19,10 @@ const (
 	deadRepeats  = 4 // That takes 3 seconds, and is a finding even if nothing waits.
 )
 
-const riskOfSlowness = "Applications are as slow as the slowest disk or link. Nothing that was written is lost."
+const (
+	riskOfSlowness   = "Applications are as slow as the slowest disk or link. Nothing that was written is lost."
+	riskOfDiskErrors = "A disk that has failed once often fails again."
+)
 
 func (j *judge) slowDisk(v *volume) {
 	if v.Facts.SlowRequests < oftenSlow || v.Info.DiskState < genl.Inconsistent {
@@ -110,8 +113,9 @@ func (j *judge) logged() {
 		look := j.journal()
 		switch e.Topic {
 		case logbook.DiskError:
-			f.Kind, f.Risk, look = DiskErrors, "A disk that has failed once often fails again.", j.dmesg()
-			f.causes, f.effect = []cause{ofKind(NoDisk), ofKind(OldData)}, text
+			f.Kind, f.Risk, look = DiskErrors, riskOfDiskErrors, j.dmesg()
+			hasBadPlaces := func(other *Finding) bool { return other.Kind == DiskErrors && other.Volume != nil }
+			f.causes, f.effect = []cause{ofKind(NoDisk), ofKind(OldData), hasBadPlaces}, text
 		case logbook.Handler:
 			f.Kind, f.Risk = BadHandler, "A handler that has failed has not agreed: no peer is fenced, and no resync that waits for it begins."
 			f.causes = []cause{func(other *Finding) bool { return other.Kind == BadHandler && !other.Lately }}

@@ -70,6 +70,8 @@ func (j *judge) resync(v *volume, p peer) {
 	case p.paused():
 		f.Kind, f.Reason = ResyncPaused, fmt.Sprintf("%s is paused with %s to go.", what, Amount(p.left()))
 		j.explainPause(v, p, &f)
+	case v.standsAtBadSector(p):
+		f.Kind, f.Mending, f.causes = ResyncStalled, false, []cause{ofKind(BadSector).of(v)}
 	case p.standsStill() >= ResyncPatience:
 		f.Kind, f.Mending = ResyncStalled, false
 		f.Reason = fmt.Sprintf("%s has made no progress for %s: %s.", what, span(p.standsStill()), j.stallCause(v, p))

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -10,14 +11,32 @@ import (
 // This file explains the blocks in which a verify has found two disks to differ.
 
 // foundByVerify is the finding for blocks that the daemon keeps apart from what a resync owes. It stays while the peer
-// is away.
-func (j *judge) foundByVerify(v *volume, p peer) Finding {
-	f := v.finding(BlocksDiffer, Warning, p.name())
-	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s.", Amount(p.Stats.Found), v.target(), p.name())
-	f.Doing = "The daemon cannot know which side is right, and repairs nothing by itself. " + whatKeepsBothVersions(p)
-	f.Risk = "Applications may read other data after a failover."
-	f.Advise(j.stepsToChoose(v, p))
-	return f
+// is away. A scrub that has found differences too knows more, because it has compared all disks.
+func (j *judge) foundByVerify(v *volume) {
+	peers := slices.DeleteFunc(slices.Clone(v.peers), func(p peer) bool { return p.Stats.Found == 0 })
+	if len(peers) == 0 {
+		return
+	}
+	first := peers[0]
+	f := v.finding(BlocksDiffer, Warning, first.name())
+	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s", Amount(first.Stats.Found), v.target(), first.name())
+	exposed := first
+	for _, p := range peers[1:] {
+		f.Reason += fmt.Sprintf(", and %s on %s", Amount(p.Stats.Found), p.name())
+		f.Peers = append(f.AllPeers(), p.name())
+		if p.Stats.FoundIsExposed {
+			exposed = p
+		}
+	}
+	f.Reason += "."
+	f.Doing = "The daemon overwrites no readable copy by itself. " + whatKeepsBothVersions(exposed)
+	f.Risk, f.causes = riskOfDifferences, []cause{ofKind(BlocksDiffer).here().of(v)}
+	if j.canScrub(v) {
+		j.adviseOnDifferences(v, &f, v.copies() > 2)
+	} else {
+		f.Advise(j.stepsToChoose(v, first))
+	}
+	j.add(f)
 }
 
 func whatKeepsBothVersions(p peer) string {
@@ -39,11 +58,19 @@ func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
 	return f
 }
 
-// stepsToChoose names the command that makes the two disks equal. Only an administrator can decide to run it.
+// stepsToChoose names the command that makes two disks equal where no scrub can. Only an administrator can decide to run it.
 func (j *judge) stepsToChoose(v *volume, p peer) string {
 	next := fmt.Sprintf("To overwrite these blocks on %s with those of this node, run on %s: urbdadm invalidate-remote %s --reset-bitmap=no", p.name(), j.Node, v.targetOn(p))
+	overwriteOurs := fmt.Sprintf("run on %s: urbdadm invalidate %s --reset-bitmap=no", j.Node, v.targetOn(p))
 	if p.primary() {
-		next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary, run on %s: urbdadm invalidate %s --reset-bitmap=no", p.name(), j.Node, v.targetOn(p))
+		next = fmt.Sprintf("To overwrite these blocks on this node with those of %s, which is Primary, %s", p.name(), overwriteOurs)
+	}
+	switch differing := v.names(func(p peer) bool { return p.Stats.Found != 0 || p.good() && p.Stats.Owed() != 0 }); {
+	case len(differing) > 1:
+		next = fmt.Sprintf("This node differs from %s, so its own disk is likely the wrong one. Verify those with each other. If they are equal, make this node Secondary, and %s",
+			list(differing, "and"), overwriteOurs)
+	case v.copies() > 2:
+		next = "Verify both with a third disk first, and overwrite only the disk that differs from the two others. " + next
 	}
 	switch {
 	case p.Info.ReplState.Verifying():

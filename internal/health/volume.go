@@ -130,11 +130,11 @@ func (j *judge) volume(v *volume) {
 		if p.connected() {
 			j.peerVolume(v, p)
 		}
-		if p.Stats.Found != 0 {
-			j.add(j.foundByVerify(v, p))
-		}
 		j.cutVerify(v, p)
 	}
+	j.foundByVerify(v)
+	j.differencesOfScrub(v)
+	j.badSectors(v)
 	j.size(v)
 	if v.copies() == 1 {
 		j.note("%s is configured with a single disk, so it has no second copy.", v.target())

@@ -80,3 +80,52 @@ tests:
             exp_annotations:
               summary: "r1 on beta needs attention: disk-errors."
               description: "Run there: urbdadm health r1"
+
+  - name: a scrub is overdue, and then leaves blocks that differ
+    interval: 1m
+    input_series:
+      - series: 'urbd_scrub_overdue{instance="alpha",name="r0"}'
+        values: 0x9 1x89 0x60
+      - series: 'urbd_resource_finding{instance="alpha",name="r0",kind="scrub-overdue"}'
+        values: _x10 1x89 stale
+      - series: 'urbd_resource_finding{instance="alpha",name="r0",kind="blocks-differ"}'
+        values: _x100 1x60
+    alert_rule_test:
+      - {eval_time: 30m, alertname: UrbdScrubOverdue}
+      - eval_time: 80m
+        alertname: UrbdScrubOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: alpha, name: r0}
+            exp_annotations:
+              summary: "r0 on alpha has had no complete scrub for 45 days."
+              description: "A disk may have gone bad unnoticed. Run there: urbdadm health r0"
+      - {eval_time: 80m, alertname: UrbdResourceNeedsAttention}
+      - {eval_time: 120m, alertname: UrbdScrubOverdue}
+      - eval_time: 120m
+        alertname: UrbdResourceNeedsAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: alpha, name: r0, kind: blocks-differ}
+            exp_annotations:
+              summary: "r0 on alpha needs attention: blocks-differ."
+              description: "Run there: urbdadm health r0"
+
+  - name: a scrub has mended blocks
+    interval: 1m
+    input_series:
+      - series: 'urbd_scrub_last_end_timestamp_seconds{instance="alpha",name="r0"}'
+        values: 0x1600
+      - series: 'urbd_scrub_last_blocks{instance="alpha",name="r0",result="mended"}'
+        values: 7x1600
+      - series: 'urbd_scrub_last_blocks{instance="alpha",name="r0",result="repaired"}'
+        values: 0x1600
+      - series: 'urbd_scrub_last_blocks{instance="alpha",name="r0",result="left"}'
+        values: 3x1600
+    alert_rule_test:
+      - eval_time: 1h
+        alertname: UrbdScrubHasMended
+        exp_alerts:
+          - exp_labels: {severity: info, instance: alpha, name: r0, result: mended}
+            exp_annotations:
+              summary: "The last scrub of r0 has mended 7 blocks."
+              description: "The copies are whole there again, but a disk may be going bad. Run on alpha: urbdadm health --all-nodes r0"
+      - {eval_time: 25h, alertname: UrbdScrubHasMended}

@@ -61,7 +61,7 @@ groups:
           description: "After several failures, a node may be promoted that lacks answered writes. Run there: urbdadm health {{ $labels.name }}"
 
       - alert: UrbdResourceNeedsAttention
-        expr: urbd_resource_finding{kind!="resync",kind!="no-promise"} == 1
+        expr: urbd_resource_finding{kind!="resync",kind!="no-promise",kind!="scrub-overdue"} == 1
         for: 10m
         labels:
           severity: warning
@@ -77,6 +77,26 @@ groups:
         annotations:
           summary: "{{ $labels.name }} on {{ $labels.instance }} has been resynchronising for 12 hours."
           description: "See what limits the speed. Run there: urbdadm health {{ $labels.name }}"
+
+      - alert: UrbdScrubOverdue
+        expr: urbd_scrub_overdue == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.name }} on {{ $labels.instance }} has had no complete scrub for 45 days."
+          description: "A disk may have gone bad unnoticed. Run there: urbdadm health {{ $labels.name }}"
+
+      # It lasts for a day. Blocks that a scrub has left are a finding, and fire UrbdResourceNeedsAttention.
+      - alert: UrbdScrubHasMended
+        expr: |
+          urbd_scrub_last_blocks{result=~"mended|repaired"} > 0
+          and ignoring (result) time() - urbd_scrub_last_end_timestamp_seconds < 86400
+        labels:
+          severity: info
+        annotations:
+          summary: "The last scrub of {{ $labels.name }} has {{ $labels.result }} {{ $value }} blocks."
+          description: "The copies are whole there again, but a disk may be going bad. Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
 
       - alert: UrbdRefusedWrites
         expr: increase(urbd_device_refused_writes_total[10m]) > 0

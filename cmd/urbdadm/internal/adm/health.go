@@ -127,7 +127,7 @@ func (a *app) judge(names []string, salt string) health.NodeReport {
 	compare := a.comparer(resources, confErr)
 	for i := range resources {
 		r, t := &resources[i], a.configured(resources[i].Name)
-		in := health.Context{Node: a.node, File: compare(r.Name), Service: serviceOf(r.Name),
+		in := health.Context{Node: a.node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		report := health.Judge(r, in)

@@ -61,7 +61,7 @@ var firstHand = map[health.Kind][]health.Kind{
 	health.PeerOldData:     {health.OldData, health.Resync, health.ResyncPaused, health.ResyncStalled, health.NotConnected},
 	health.IOWaits:         {health.IOWaits, health.VotesUnwritable},
 	health.SlowPeer:        {health.SlowDisk, health.IOWaits},
-	health.ResyncStalled:   {health.IOWaits, health.BadNetwork},
+	health.ResyncStalled:   {health.IOWaits, health.BadNetwork, health.BadSector},
 	health.VotesUnwritable: {health.VotesUnwritable},
 }
 
@@ -143,7 +143,7 @@ func withoutHearsay(all []Finding, answers map[string]answer) (kept []Finding) {
 }
 
 // ofWholeCluster are the kinds that all nodes report together.
-var ofWholeCluster = []health.Kind{health.NoQuorum, health.NoGoodData, health.NoPromise, health.NoFailOver}
+var ofWholeCluster = []health.Kind{health.NoQuorum, health.NoGoodData, health.NoPromise, health.NoFailOver, health.ScrubOverdue}
 
 func haveOneCause(a, b *Finding) bool {
 	family := func(f *Finding) health.Kind {
@@ -158,7 +158,7 @@ func haveOneCause(a, b *Finding) bool {
 	}
 	isMutual := overlap(a.Nodes, b.AllPeers()) && overlap(b.Nodes, a.AllPeers())
 	isAboutOnePeer := a.Peer != "" && slices.Equal(a.AllPeers(), b.AllPeers()) && (family(a) == health.NotConnected || firstHand[a.Kind] != nil)
-	return isMutual || isAboutOnePeer || slices.Contains(ofWholeCluster, a.Kind)
+	return isMutual || isAboutOnePeer || a.OfScrub && b.OfScrub || slices.Contains(ofWholeCluster, a.Kind)
 }
 
 func overlap(some, others []string) bool {

@@ -1,0 +1,124 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+)
+
+// This file explains the blocks that a disk cannot read, and says which of them the daemon mends.
+
+const blockBytes = 4096
+
+// badSectors judges what this node's disk has failed to read, or else what the last scrub could not read on any disk.
+func (j *judge) badSectors(v *volume) {
+	if len(v.Unreadable()) > 0 {
+		j.unreadableHere(v)
+	} else {
+		j.unreadableInScrub(v)
+	}
+	if n := v.Facts.BadPlaces; n > 0 {
+		f := v.finding(DiskErrors, Warning, "")
+		f.Reason = fmt.Sprintf("This node's disk %s has had bad sectors of %s within the last day. Places at which a read has failed: %d.", v.Info.BackingDevPath, v.target(), n)
+		f.Doing, f.Lately = "The daemon has mended them from another copy, or they were written since. It gives the disk up if there are very many.", true
+		f.Risk, f.causes = riskOfDiskErrors, []cause{func(other *Finding) bool { return len(v.Unreadable()) > 0 && ofKind(BadSector).of(v)(other) }}
+		f.Advise(fmt.Sprintf("Look at the disk's errors, and replace it if there are more and more. 'urbdadm scrub %s' finds and mends those that no read has met.", v.resource), j.dmesg())
+		j.add(f)
+	}
+}
+
+func (j *judge) unreadableHere(v *volume) {
+	first := v.Unreadable()[0]
+	offset := first.Offset / blockBytes * blockBytes
+	f := v.finding(BadSector, Warning, "")
+	f.Reason = fmt.Sprintf("This node's disk %s cannot read %s of %s at offset %d.", v.Info.BackingDevPath, Amount(first.Bytes>>9), v.target(), first.Offset)
+	if n := v.Facts.UnreadableCount; n > 1 {
+		f.Reason += fmt.Sprintf(" That is the first of %d such places.", n)
+	}
+	f.Risk = "Applications get the data from another disk, so this block has one copy less."
+	switch {
+	case len(v.goodPeers()) == 0:
+		j.explainOnlyCopy(v, &f, offset)
+	case j.primaries() == 0:
+		f.Doing = "The daemon waits for a Primary, which writes the block again from another copy."
+		f.Advise(j.whatAMendNeeds()+"It may become Secondary again when this finding is gone.", j.adm("primary", v.resource))
+	case j.primaries() > 1:
+		f.Doing = "The daemon waits until only one node is Primary, which then writes the block again from another copy."
+		f.Advise("End the second Primary when its work is done.")
+	case len(j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.IsLost && contains(b, offset) })) > 0:
+		f.Doing, f.Risk = "The daemon cannot mend the block, because no good disk can read it.", riskOfLostBlock
+		f.Advise(j.stepsToGiveUp(v, offset))
+	default:
+		f.Doing = "The daemon writes the block again as soon as it can read other copies that agree."
+		f.Advise("If this finding stays, a scrub tells whether the other copies differ or are unreadable too.", j.adm("scrub", v.resource))
+	}
+	j.add(f)
+}
+
+const riskOfLostBlock = "Reads of that block fail. All other blocks are served."
+
+// explainOnlyCopy fills in the finding of a block that the only good disk in reach cannot read. As long as another disk
+// may still have the block, giving it up is not the advice.
+func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64) {
+	f.Doing, f.Risk = "The daemon cannot mend the block, because no other good copy is in reach. It keeps the disk.", riskOfLostBlock
+	mayHaveIt := v.names(func(p peer) bool { return !p.client() && !isSource(p.Info.ReplState) })
+	runs := v.names(func(p peer) bool { return isSource(p.Info.ReplState) && !v.standsAtBadSector(p) })
+	if stands := v.names(v.standsAtBadSector); len(stands) > 0 {
+		f.Reason += fmt.Sprintf(" The resync to %s cannot end without that block.", list(stands, "and"))
+		f.Risk += " " + v.risk()
+	}
+	switch {
+	case len(mayHaveIt) > 0:
+		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", list(mayHaveIt, "or"), j.stepsToGiveUp(v, offset)))
+	case len(runs) > 0:
+		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon mends it afterwards.", list(runs, "and")))
+	default:
+		f.Advise(j.stepsToGiveUp(v, offset))
+	}
+}
+
+// standsAtBadSector reports whether a resync from this node has nothing left but what our disk cannot read.
+func (v *volume) standsAtBadSector(p peer) bool {
+	var bytes uint64
+	for _, r := range v.Unreadable() {
+		bytes += (r.Offset%blockBytes + r.Bytes + blockBytes - 1) / blockBytes * blockBytes
+	}
+	bytes += blockBytes * uint64(max(int(v.Facts.UnreadableCount)-len(v.Unreadable()), 0))
+	return bytes > 0 && isSource(p.Info.ReplState) && p.Info.ReplState.Syncing() && p.left() > 0 && p.left()<<9 <= bytes
+}
+
+// stepsToGiveUp names the command that loses a block for good. Only an administrator can decide to run it.
+func (j *judge) stepsToGiveUp(v *volume, offset uint64) string {
+	return fmt.Sprintf("Write the block again, such as by restoring its file from a backup. Or give it up, which fills it with zeroes. %sRun on %s: urbdadm scrub --give-up %d %s",
+		j.whatAMendNeeds(), j.Node, offset, v.target())
+}
+
+func contains(b control.ScrubBlocks, offset uint64) bool {
+	return offset >= b.Offset && offset < b.Offset+b.Bytes
+}
+
+// unreadableInScrub tells of the blocks that the last scrub has left unreadable. A disk's own list ends with a reboot.
+func (j *judge) unreadableInScrub(v *volume) {
+	blocks := j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.Unreadable != 0 && !b.Differs })
+	if len(blocks) == 0 {
+		return
+	}
+	b := blocks[max(slices.IndexFunc(blocks, func(b control.ScrubBlocks) bool { return b.IsLost }), 0)]
+	f := v.finding(BadSector, Warning, "")
+	f.OfScrub = true
+	f.Reason = fmt.Sprintf("The scrub that ended at %s could not read %s of %s at offset %d on %s.",
+		date(uint64(j.lastWordOfScrubs().Ended)), Amount(b.Bytes>>9), v.target(), b.Offset, list(j.namesOf(b.Unreadable), "and"))
+	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
+	scrub := j.adm("scrub", v.resource)
+	switch {
+	case b.IsLost:
+		f.Risk = riskOfLostBlock
+		f.Advise(j.stepsToGiveUp(v, b.Offset))
+	case j.primaries() == 0:
+		f.Advise(j.whatAMendNeeds(), j.adm("primary", v.resource), scrub, j.adm("secondary", v.resource))
+	default:
+		f.Advise(j.whatAMendNeeds(), scrub)
+	}
+	j.add(f)
+}

@@ -1,0 +1,217 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file tells what the scrubs of a resource have found and when one is overdue, and advises scrubs.
+
+// ScrubPatience is for how long a resource may go without a complete scrub. The timer runs once a month, and makes up
+// for a run within two weeks.
+const ScrubPatience = 45 * 24 * time.Hour
+
+// LastScrub is the last scrub that has compared every block on all disks. Its counts are blocks of 4 KiB.
+type LastScrub struct {
+	Ended     int64  `json:"ended"` // In seconds since 1970.
+	Differing uint64 `json:"differing"`
+	Mended    uint64 `json:"mended"`   // A copy could not be read, and was written again.
+	Repaired  uint64 `json:"repaired"` // A copy that differed was saved and overwritten.
+	Left      uint64 `json:"left"`
+}
+
+// canScrub reports whether this daemon knows scrubs, and no peer with a disk of the volume is known not to.
+func (j *judge) canScrub(v *volume) bool {
+	return j.r.Facts.KeepsHistory && !slices.ContainsFunc(v.peers, func(p peer) bool { return p.conn.Facts.LacksScrubs && !p.client() })
+}
+
+func (j *judge) scrubs() {
+	if s := j.scrubbed.Complete; s != nil {
+		j.report.LastScrub = &LastScrub{s.Ended, s.Differing, s.Mended, s.Repaired, s.Left}
+		j.note("The last complete scrub ended at %s. %s", date(uint64(s.Ended)), resultOf(s))
+	} else if j.wantsScrubs() {
+		j.note("No scrub of %s has been complete yet.", j.r.Name)
+	}
+	if s := j.scrubbed.Latest; s != nil && s.State != control.ScrubFinished {
+		j.note("%s", progressOf(s))
+	}
+	j.overdueScrub()
+}
+
+// wantsScrubs reports whether the resource has copies to compare, and its nodes can do that.
+func (j *judge) wantsScrubs() bool {
+	return j.scrubbed.Since != 0 && j.allVolumes(j.canScrub) && slices.ContainsFunc(j.volumes, func(v *volume) bool { return v.copies() > 1 })
+}
+
+func resultOf(s *control.Scrub) string {
+	if s.Differing+s.Mended+s.Repaired+s.Left == 0 {
+		return "All copies were equal and could be read."
+	}
+	return fmt.Sprintf("Blocks that differed: %d. Of these it has repaired: %d. Unreadable blocks that it has mended: %d. Blocks that it has left: %d.",
+		s.Differing, s.Repaired, s.Mended, s.Left)
+}
+
+func progressOf(s *control.Scrub) string {
+	text := fmt.Sprintf("The scrub that began at %s has done %s of %s", date(uint64(s.Begun)), Amount(s.Done>>9), Amount(s.Total>>9))
+	switch s.State {
+	case control.ScrubRunning:
+		return text + ", and runs."
+	case control.ScrubAsking:
+		return text + ", and has stopped before the repair."
+	case control.ScrubWaiting:
+		text += ", and waits"
+	default:
+		text += ", and has stopped"
+	}
+	return sentence(strings.TrimSuffix(text+": "+s.Why, ": "))
+}
+
+func (j *judge) overdueScrub() {
+	since, reason := j.scrubbed.Since, "No scrub of %s has been complete since the record began at %s."
+	if s := j.scrubbed.Complete; s != nil {
+		since, reason = s.Ended, "The last complete scrub of %s ended at %s."
+	}
+	if !j.wantsScrubs() || j.Now.Sub(time.Unix(since, 0)) < ScrubPatience {
+		return
+	}
+	f := Finding{Kind: ScrubOverdue, Level: Warning, Reason: fmt.Sprintf("A scrub is overdue. "+reason, j.r.Name, date(uint64(since))),
+		Doing: "The daemon begins no scrub by itself.", Risk: "A disk may have gone bad unnoticed, and may be the one that is left when another fails.",
+		causes: []cause{ofKind(NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled)}}
+	for _, v := range j.volumes {
+		f.causes = append(f.causes, absence.about(v.awayDisks()...))
+	}
+	f.Advise("See with 'systemctl status urbd-scrub.timer urbd-scrub' why the timer has not done it. 'systemctl enable --now urbd-scrub.timer' switches it on.",
+		j.adm("scrub", j.r.Name))
+	if s := j.scrubbed.Latest; s != nil && s.State == control.ScrubRunning {
+		f.Doing, f.Mending = progressOf(s), true
+		f.Advise(nextNothing)
+	}
+	j.add(f)
+}
+
+// lastWordOfScrubs returns the scrub whose blocks count as left, or nil. A scrub that has missed a disk, or has not
+// reached its end, cannot clear what a complete one has found.
+func (j *judge) lastWordOfScrubs() *control.Scrub {
+	if s := j.scrubbed.Latest; s != nil && !s.IsActive() && s.Left > 0 {
+		return s
+	}
+	return j.scrubbed.Complete
+}
+
+// leftByScrub returns the blocks of a volume that fit, of those that the last scrub has listed.
+func (j *judge) leftByScrub(v *volume, fits func(control.ScrubBlocks) bool) (blocks []control.ScrubBlocks) {
+	if s := j.lastWordOfScrubs(); s != nil {
+		for _, b := range s.Blocks {
+			if b.Volume == v.Volume && fits(b) {
+				blocks = append(blocks, b)
+			}
+		}
+	}
+	return blocks
+}
+
+// differencesOfScrub is the finding for the blocks in which the last scrub has left the copies different.
+func (j *judge) differencesOfScrub(v *volume) {
+	blocks := j.leftByScrub(v, func(b control.ScrubBlocks) bool { return b.Differs })
+	if len(blocks) == 0 {
+		return
+	}
+	s := j.lastWordOfScrubs()
+	f := v.finding(BlocksDiffer, Warning, "")
+	f.OfScrub = true
+	f.Reason = fmt.Sprintf("The scrub that ended at %s has found copies of %s that differ, first at offset %d. Blocks that it has left: %d.",
+		date(uint64(s.Ended)), v.target(), blocks[0].Offset, s.Left)
+	var outvoted uint32
+	for _, b := range blocks {
+		outvoted |= b.Outvoted
+	}
+	hasMajority := outvoted != 0
+	if hasMajority {
+		f.Reason += fmt.Sprintf(" %s outvoted.", are(j.namesOf(outvoted)))
+	}
+	f.Doing, f.Risk = "The daemon overwrites no readable copy by itself. This finding stays until the next scrub.", riskOfDifferences
+	if s.State == control.ScrubAsking {
+		f.Advise("So many blocks differ that the majority may be wrong, because a resync can spread damage. Find out which copy is right. " +
+			"To decide, run at a terminal: urbdadm scrub --repair " + j.r.Name)
+	} else {
+		// A scrub that has missed a disk may lack a majority that all disks have.
+		j.adviseOnDifferences(v, &f, hasMajority || v.copies() > 2 && !j.isComplete(s))
+	}
+	j.add(f)
+}
+
+func (j *judge) isComplete(s *control.Scrub) bool {
+	return j.scrubbed.Complete != nil && j.scrubbed.Complete.ID == s.ID
+}
+
+const riskOfDifferences = "Applications may read wrong data, or other data after a failover."
+
+// namesOf returns the names of a set of node-ids.
+func (j *judge) namesOf(nodes uint32) (names []string) {
+	for id := range uint32(32) {
+		switch c := j.r.Connection(id); {
+		case nodes&(1<<id) == 0:
+		case c != nil:
+			names = append(names, c.Net.Name)
+		case id == j.r.Opts.NodeID:
+			names = append(names, j.Node)
+		default:
+			names = append(names, fmt.Sprint("node-id ", id))
+		}
+	}
+	return names
+}
+
+// adviseOnDifferences names the scrub that makes the copies equal. Only a majority decides without an administrator.
+func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool) {
+	if s := j.scrubbed.Latest; s != nil && s.State == control.ScrubRunning && (s.Options.Repair || s.Options.Keep != nil) {
+		f.Doing, f.Mending = progressOf(s)+" It repairs the blocks.", true
+		f.Advise(nextNothing)
+		return
+	}
+	wait := ""
+	switch {
+	case v.goodCopies() < v.copies():
+		wait = "Wait until all disks are connected and UpToDate. "
+	case slices.ContainsFunc(v.peers, func(p peer) bool { return p.Info.ReplState.Verifying() }):
+		wait = "Wait for the end of the verify. "
+	}
+	repair := j.adm("scrub", "--repair", j.r.Name)
+	const majorityWins = "Let the majority of the disks win. The blocks that it overwrites are saved."
+	switch {
+	case !mayHaveMajority:
+		why := "No copy has a majority."
+		if v.copies() == 2 {
+			why = "Two disks cannot outvote each other."
+		}
+		f.Advise(fmt.Sprintf("%s%s Find out which node has the right data. %sTo overwrite the others with its blocks, run on %s: urbdadm scrub --keep NODE %s",
+			wait, why, j.whatAMendNeeds(), j.Node, j.r.Name))
+	case wait != "" || j.primaries() > 1:
+		f.Advise(wait + j.whatAMendNeeds() + adviceText(majorityWins, []Command{repair}))
+	case j.primaries() == 0:
+		f.Advise(j.whatAMendNeeds()+majorityWins, j.adm("primary", j.r.Name), repair, j.adm("secondary", j.r.Name))
+	default:
+		f.Advise(majorityWins, repair)
+	}
+}
+
+// primaries counts the Primaries in reach.
+func (j *judge) primaries() int {
+	return len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary)
+}
+
+// whatAMendNeeds returns sentences with a blank behind them, or "" if a block can be written now.
+func (j *judge) whatAMendNeeds() string {
+	switch j.primaries() {
+	case 0:
+		return "One node has to be Primary for that. Leave the promotion to your cluster manager, if you have one. "
+	case 1:
+		return ""
+	}
+	return "Only one node may be Primary for that. "
+}

@@ -1,0 +1,89 @@
+package health
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+func TestScrubsAndBadSectors(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	daysAgo := func(n int64) int64 { return now.Unix() - n*24*3600 }
+	ended := func(days int64, blocks ...control.ScrubBlocks) *control.Scrub {
+		return &control.Scrub{State: control.ScrubFinished, Ended: daysAgo(days), Left: uint64(len(blocks)), Blocks: blocks}
+	}
+	at := control.ScrubPlace{Offset: 8192}
+	outvoted, tied := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true, Outvoted: 1}, control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true}
+	lost := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Unreadable: 3, IsLost: true}
+	found := genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8}
+	oddOneOut := func(s scene) { s.onBeta.Stats, s.onGamma.Stats = found, found }
+	badSector := func(s scene) {
+		s.disk.Facts.Unreadable[0], s.disk.Facts.Unreadable[1], s.disk.Facts.UnreadableCount, s.disk.Facts.BadPlaces = 17, 1, 1, 1
+	}
+	noPrimary := func(s scene) { s.Info.Role = genl.RoleSecondary }
+	type changes = []func(scene)
+	const repair, giveUp = "urbdadm scrub --repair r0", "urbdadm scrub --give-up 8192 r0/0"
+
+	for _, c := range []struct {
+		name            string
+		nodes           int
+		scrubs          control.Scrubs
+		changes         changes
+		kinds, commands string
+		says, never     string
+	}{
+		{name: "a new resource", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(44)}, says: "No scrub of r0 has been complete yet"},
+		{name: "never scrubbed", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46)}, kinds: "scrub-overdue", commands: "urbdadm scrub r0", says: "urbd-scrub.timer"},
+		{name: "scrubbed lately", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(400), Complete: ended(31)}, says: "All copies were equal"},
+		{name: "only a part was scrubbed lately", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(400), Complete: ended(60), Latest: ended(1)}, kinds: "scrub-overdue", commands: "urbdadm scrub r0"},
+		{name: "an overdue scrub runs", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46), Latest: &control.Scrub{State: control.ScrubRunning}}, kinds: "scrub-overdue", says: "Mending:true"},
+		{name: "overdue, because a disk is away", nodes: 3, scrubs: control.Scrubs{Since: daysAgo(46)}, changes: changes{scene.loseGamma}, kinds: "not-connected", commands: "*"},
+		{name: "no scrub is due beside a kernel", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46)}, changes: changes{func(s scene) { s.beta.Facts.LacksScrubs = true }}, never: "No scrub of"},
+
+		{name: "the Primary differs from two disks", nodes: 3, changes: changes{oddOneOut}, kinds: "blocks-differ", commands: repair, says: "on beta, and 4 KiB on gamma", never: "invalidate"},
+		{name: "the same without a Primary", nodes: 3, changes: changes{oddOneOut, noPrimary}, kinds: "blocks-differ", commands: "urbdadm primary r0; " + repair + "; urbdadm secondary r0"},
+		{name: "the same with two Primaries", nodes: 3, changes: changes{oddOneOut, func(s scene) { s.beta.Info.Role = genl.RolePrimary }}, kinds: "blocks-differ", says: "Only one node may be Primary"},
+		{name: "the same beside a kernel", nodes: 3, changes: changes{oddOneOut, func(s scene) { s.gamma.Facts.LacksScrubs = true }}, kinds: "blocks-differ",
+			says: "its own disk is likely the wrong one", never: "invalidate-remote"},
+		{name: "two disks differ", nodes: 2, changes: changes{oddOneOut}, kinds: "blocks-differ", says: "urbdadm scrub --keep NODE r0", never: "invalidate"},
+		{name: "a scrub knows more than a verify", nodes: 3, scrubs: control.Scrubs{Complete: ended(1, outvoted)}, changes: changes{oddOneOut}, kinds: "blocks-differ", commands: repair, says: "alpha is outvoted"},
+		{name: "three copies all differ", nodes: 3, scrubs: control.Scrubs{Complete: ended(1, tied)}, kinds: "blocks-differ", says: "No copy has a majority", never: "--repair"},
+		{name: "a scrub of two disks clears nothing", nodes: 3, scrubs: control.Scrubs{Complete: ended(2, outvoted), Latest: ended(1)}, kinds: "blocks-differ", commands: repair},
+		{name: "very many blocks differ", nodes: 3, scrubs: control.Scrubs{Latest: &control.Scrub{State: control.ScrubAsking, Left: 9999, Blocks: []control.ScrubBlocks{outvoted}}},
+			kinds: "blocks-differ", says: "the majority may be wrong"},
+
+		{name: "a bad sector waits for a Primary", nodes: 2, changes: changes{badSector, noPrimary}, kinds: "bad-sector", commands: "urbdadm primary r0", says: "at offset 8704", never: "give-up"},
+		{name: "a bad sector was mended", nodes: 2, changes: changes{func(s scene) { s.disk.Facts.BadPlaces = 3 }}, kinds: "disk-errors", commands: "dmesg"},
+		{name: "a resync stands at a bad sector", nodes: 2, changes: changes{badSector, scene.resync, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }}, kinds: "bad-sector", says: giveUp},
+		{name: "a resync goes past it", nodes: 2, changes: changes{badSector, scene.resync}, kinds: "resync bad-sector", never: "give-up"},
+		{name: "a disk that is away may have the block", nodes: 2, changes: changes{badSector, func(s scene) { lose(s.beta, genl.Connecting, "i/o timeout") }},
+			kinds: "not-connected bad-sector", commands: "*", says: "Bring the disk of beta back"},
+		{name: "no disk can read the block", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{badSector}, kinds: "bad-sector", says: giveUp},
+		{name: "the same after a reboot", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, kinds: "bad-sector", says: giveUp},
+	} {
+		s := newScene(c.nodes)
+		text, _ := json.Marshal(c.scrubs)
+		s.Info.Role, s.Facts.KeepsHistory, s.Facts.Scrubs = genl.RolePrimary, true, string(text)
+		for _, change := range c.changes {
+			change(s)
+		}
+		report := Judge(s.Resource, Context{Node: "alpha", Now: now})
+		var kinds, commands []string
+		for _, f := range report.Findings {
+			kinds = append(kinds, string(f.Kind))
+			for _, command := range f.Commands {
+				commands = append(commands, strings.Join(command.Args, " "))
+			}
+		}
+		all := fmt.Sprintf("%+v", report)
+		hasCommands := c.commands == "*" || c.commands == strings.Join(commands, "; ")
+		if strings.Join(kinds, " ") != c.kinds || !hasCommands || !strings.Contains(all, c.says) || c.never != "" && strings.Contains(all, c.never) {
+			t.Errorf("%s: want %q, %q, %q and not %q, got\n%s", c.name, c.kinds, c.commands, c.says, c.never, all)
+		}
+	}
+}
