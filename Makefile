@@ -176,7 +176,7 @@ interop: deps ## beside kernel DRBD, case by case (RUN=regexp)
 .PHONY: ecosystem
 ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands, Helm, blockstor
 	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients \
-		prometheus prometheus-node-exporter monitoring-plugins-contrib curl
+		prometheus prometheus-node-exporter monitoring-plugins-contrib curl cryptsetup-bin
 	@go test -count=1 -v -tags ecosystem ./scripts/test/native/ecosystem
 	@GOFLAGS=-tags=ecosystem go run ./scripts/test/guesttest -timeout 30m -run '^TestUnits_OfDRBD$$|^TestEcosystem_'
 	@$(MAKE) chart-test blockstor-test

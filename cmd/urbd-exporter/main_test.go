@@ -114,6 +114,27 @@ func TestMetrics(t *testing.T) {
 }
 
 // TestNameThatIsNotUTF8 costs no metric.
+func TestScrubs(t *testing.T) {
+	f := &controltest.Fake{}
+	controltest.Serve(t, f)
+	r := sample()
+	r.Facts = genl.ResourceFacts{Examined: true, KeepsHistory: true, Scrubs: `{"since":1,"latest":{"state":"running","done":1,"total":4},
+		"complete":{"state":"finished","ended":1000,"differing":5,"repaired":4,"mended":3,"left":1}}`}
+	r.Devices[0].Facts.UnreadableCount, r.Devices[0].Facts.BadPlaces = 1, 2
+	f.Set(func(tree *[]control.Resource) { *tree = []control.Resource{r} })
+	text := printed(t)
+	for _, line := range []string{
+		`urbd_scrub_last_end_timestamp_seconds{name="r0"} 1000`, `urbd_scrub_overdue{name="r0"} 1`, `urbd_scrub_progress_ratio{name="r0"} 0.25`,
+		`urbd_scrub_last_blocks{name="r0",result="differing"} 5`, `urbd_scrub_last_blocks{name="r0",result="repaired"} 4`,
+		`urbd_scrub_last_blocks{name="r0",result="mended"} 3`, `urbd_scrub_last_blocks{name="r0",result="left"} 1`,
+		`urbd_device_unreadable_places{minor="10",name="r0",volume="0"} 1`, `urbd_device_bad_places{minor="10",name="r0",volume="0"} 2`,
+	} {
+		if !strings.Contains(text, line+"\n") {
+			t.Errorf("%s is missing in:\n%s", line, text)
+		}
+	}
+}
+
 func TestNameThatIsNotUTF8(t *testing.T) {
 	f := &controltest.Fake{}
 	controltest.Serve(t, f)

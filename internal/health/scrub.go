@@ -94,10 +94,10 @@ func (j *judge) overdueScrub() {
 	j.add(f)
 }
 
-// lastWordOfScrubs returns the scrub whose blocks count as left, or nil. A scrub that has missed a disk, or has not
-// reached its end, cannot clear what a complete one has found.
+// lastWordOfScrubs returns the scrub whose blocks count as left, or nil. A scrub that has not reached its end
+// cannot clear what a complete one has found.
 func (j *judge) lastWordOfScrubs() *control.Scrub {
-	if s := j.scrubbed.Latest; s != nil && !s.IsActive() && s.Left > 0 {
+	if s := j.scrubbed.Latest; s != nil && (s.State == control.ScrubStopped || s.State == control.ScrubAsking) && s.Left > 0 {
 		return s
 	}
 	return j.scrubbed.Complete
@@ -130,8 +130,7 @@ func (j *judge) differencesOfScrub(v *volume) {
 	for _, b := range blocks {
 		outvoted |= b.Outvoted
 	}
-	hasMajority := outvoted != 0
-	if hasMajority {
+	if outvoted != 0 {
 		f.Reason += fmt.Sprintf(" %s outvoted.", are(j.namesOf(outvoted)))
 	}
 	f.Doing, f.Risk = "The daemon overwrites no readable copy by itself. This finding stays until the next scrub.", riskOfDifferences
@@ -139,14 +138,11 @@ func (j *judge) differencesOfScrub(v *volume) {
 		f.Advise("So many blocks differ that the majority may be wrong, because a resync can spread damage. Find out which copy is right. " +
 			"To decide, run at a terminal: urbdadm scrub --repair " + j.r.Name)
 	} else {
-		// A scrub that has missed a disk may lack a majority that all disks have.
-		j.adviseOnDifferences(v, &f, hasMajority || v.copies() > 2 && !j.isComplete(s))
+		// --keep would also overrule the majority of the blocks that are not listed, so it is advised only after a repair.
+		hasRepaired := s.Options.Repair && s.HadPrimary && s.State == control.ScrubFinished
+		j.adviseOnDifferences(v, &f, outvoted != 0 || v.copies() > 2 && !hasRepaired)
 	}
 	j.add(f)
-}
-
-func (j *judge) isComplete(s *control.Scrub) bool {
-	return j.scrubbed.Complete != nil && j.scrubbed.Complete.ID == s.ID
 }
 
 const riskOfDifferences = "Applications may read wrong data, or other data after a failover."

@@ -20,6 +20,8 @@ func TestScrubsAndBadSectors(t *testing.T) {
 	at := control.ScrubPlace{Offset: 8192}
 	outvoted, tied := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true, Outvoted: 1}, control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Differs: true}
 	lost := control.ScrubBlocks{ScrubPlace: at, Bytes: 4096, Unreadable: 3, IsLost: true}
+	repaired, stopped := ended(1, tied), &control.Scrub{State: control.ScrubStopped, Ended: daysAgo(1)}
+	repaired.Options.Repair, repaired.HadPrimary = true, true
 	found := genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8}
 	oddOneOut := func(s scene) { s.onBeta.Stats, s.onGamma.Stats = found, found }
 	badSector := func(s scene) {
@@ -40,7 +42,7 @@ func TestScrubsAndBadSectors(t *testing.T) {
 		{name: "a new resource", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(44)}, says: "No scrub of r0 has been complete yet"},
 		{name: "never scrubbed", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46)}, kinds: "scrub-overdue", commands: "urbdadm scrub r0", says: "urbd-scrub.timer"},
 		{name: "scrubbed lately", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(400), Complete: ended(31)}, says: "All copies were equal"},
-		{name: "only a part was scrubbed lately", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(400), Complete: ended(60), Latest: ended(1)}, kinds: "scrub-overdue", commands: "urbdadm scrub r0"},
+		{name: "only a part was scrubbed lately", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(400), Complete: ended(60), Latest: stopped}, kinds: "scrub-overdue", commands: "urbdadm scrub r0"},
 		{name: "an overdue scrub runs", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46), Latest: &control.Scrub{State: control.ScrubRunning}}, kinds: "scrub-overdue", says: "Mending:true"},
 		{name: "overdue, because a disk is away", nodes: 3, scrubs: control.Scrubs{Since: daysAgo(46)}, changes: changes{scene.loseGamma}, kinds: "not-connected", commands: "*"},
 		{name: "no scrub is due beside a kernel", nodes: 2, scrubs: control.Scrubs{Since: daysAgo(46)}, changes: changes{func(s scene) { s.beta.Facts.LacksScrubs = true }}, never: "No scrub of"},
@@ -52,8 +54,9 @@ func TestScrubsAndBadSectors(t *testing.T) {
 			says: "its own disk is likely the wrong one", never: "invalidate-remote"},
 		{name: "two disks differ", nodes: 2, changes: changes{oddOneOut}, kinds: "blocks-differ", says: "urbdadm scrub --keep NODE r0", never: "invalidate"},
 		{name: "a scrub knows more than a verify", nodes: 3, scrubs: control.Scrubs{Complete: ended(1, outvoted)}, changes: changes{oddOneOut}, kinds: "blocks-differ", commands: repair, says: "alpha is outvoted"},
-		{name: "three copies all differ", nodes: 3, scrubs: control.Scrubs{Complete: ended(1, tied)}, kinds: "blocks-differ", says: "No copy has a majority", never: "--repair"},
-		{name: "a scrub of two disks clears nothing", nodes: 3, scrubs: control.Scrubs{Complete: ended(2, outvoted), Latest: ended(1)}, kinds: "blocks-differ", commands: repair},
+		{name: "the majority comes before a choice", nodes: 3, scrubs: control.Scrubs{Complete: ended(1, tied)}, kinds: "blocks-differ", commands: repair},
+		{name: "a repair has left three versions", nodes: 3, scrubs: control.Scrubs{Complete: repaired}, kinds: "blocks-differ", says: "No copy has a majority", never: "--repair"},
+		{name: "a part of a scrub clears nothing", nodes: 3, scrubs: control.Scrubs{Complete: ended(2, outvoted), Latest: stopped}, kinds: "blocks-differ", commands: repair},
 		{name: "very many blocks differ", nodes: 3, scrubs: control.Scrubs{Latest: &control.Scrub{State: control.ScrubAsking, Left: 9999, Blocks: []control.ScrubBlocks{outvoted}}},
 			kinds: "blocks-differ", says: "the majority may be wrong"},
 

@@ -19,7 +19,7 @@ func TestEcosystem_InitUnderSystemd(t *testing.T) {
 	alpha, beta := l.Pair()
 	bin := os.Getenv("URBD_BIN")
 	t.Cleanup(func() {
-		alpha.Shell("rm -rf /etc/urbd.d /etc/systemd/system/multi-user.target.wants/urbd*")
+		alpha.Shell("rm -rf /etc/urbd.d /etc/systemd/system/*.target.wants/urbd*")
 	})
 	alpha.Shell("ssh-keygen -q -t ed25519 -N '' -f /run/key")
 	public := alpha.Run("cat", "/run/key.pub")
@@ -59,6 +59,24 @@ func TestEcosystem_InitUnderSystemd(t *testing.T) {
 	m.run("umount", "/mnt")
 	// This systemd reads units from one folder only, so is-enabled would not see the links in /etc.
 	m.run("bash", "-euc", "cd /etc/systemd/system/multi-user.target.wants; test -L urbd.service; test -L urbd@demo.service")
+	m.run("test", "-L", "/etc/systemd/system/timers.target.wants/urbd-scrub.timer")
+
+	// The timer has missed a night, and makes up for it. The administrator has asked for repairs.
+	m.ctl("is-active", "urbd-scrub.timer")
+	m.ctl("stop", "urbd-scrub.timer")
+	alpha.Shell(fmt.Sprintf(`cd %s; mkdir urbd-scrub.service.d urbd-scrub.timer.d
+		printf '[Service]\nEnvironment=SCRUB_OPTIONS=--repair\n' >urbd-scrub.service.d/override.conf
+		printf '[Timer]\nRandomizedDelaySec=0\n' >urbd-scrub.timer.d/override.conf`, units))
+	m.run("touch", "-d", "40 days ago", "/var/lib/systemd/timers/stamp-urbd-scrub.timer")
+	m.ctl("daemon-reload")
+	m.ctl("start", "urbd-scrub.timer")
+	lab.Eventually(t, 3*time.Minute, "the scrub of the timer", func() error {
+		text, _ := m.node.Try(append(m.enter, adm, "scrub", "demo", "--status", "--json")...)
+		if !strings.Contains(text, `"complete"`) || !strings.Contains(text, `"repair"`) {
+			return fmt.Errorf("the status is %s", text)
+		}
+		return nil
+	})
 
 	// A reboot stops and starts the units.
 	m.ctl("stop", "urbd@demo.service", "urbd.service")

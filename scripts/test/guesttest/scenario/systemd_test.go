@@ -40,7 +40,7 @@ func writeUnit(t *testing.T, n *lab.Node, name, text string) {
 func startManager(t *testing.T, n *lab.Node, bin string) *manager {
 	t.Helper()
 	n.Shell(fmt.Sprintf("mkdir %s; cd /lib/systemd/system; ln -st %[1]s $PWD/{%s}", units, strings.Join(system, ",")))
-	for _, u := range []string{"urbd.service", "urbd@.service", "urbd-device@.service", "urbd-handlers.socket", "urbd-handlers@.service"} {
+	for _, u := range []string{"urbd.service", "urbd@.service", "urbd-device@.service", "urbd-handlers.socket", "urbd-handlers@.service", "urbd-scrub.service", "urbd-scrub.timer"} {
 		text := readFile(t, filepath.Join(repo, "scripts/dist", u))
 		// Without udev there is no device to be bound to.
 		writeUnit(t, n, u, strings.NewReplacer("/usr/sbin/", bin+"/", "BindsTo=dev-%i.device", "").Replace(text))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/net/ktls/ktlstest"
 	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -168,9 +169,9 @@ func TestVerifyAndSize(t *testing.T) {
 	b.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
 	a.Run("urbdadm", "verify", r0)
 	a.Run("urbdadm", "wait-sync", r0)
-	const repair = "urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"
-	says(t, a, "health", 1, "8 KiB of r0/0", "next: To overwrite these blocks on beta with those of this node, run on alpha: "+repair)
-	a.Shell(repair)
+	f := onlyFinding(t, a, health.BlocksDiffer, "8 KiB of r0/0", "Two disks cannot outvote each other", "has to be Primary")
+	a.Run("urbdadm", "primary", r0)
+	typeAdvice(t, a, f, "NODE", "alpha")
 	says(t, a, "health", 0)
 	lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)
 
