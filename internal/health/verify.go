@@ -30,6 +30,9 @@ func (j *judge) foundByVerify(v *volume) {
 	}
 	f.Reason += "."
 	f.Doing = "The daemon overwrites no readable copy by itself. " + whatKeepsBothVersions(exposed)
+	if s := j.scrubbed.Complete; s != nil && s.Repaired > 0 { // A reboot may have widened the finding to blocks that no repair writes.
+		f.Doing += fmt.Sprintf(" If a scrub has repaired the blocks since, 'urbdadm verify --wait %s' ends this finding.", v.resource)
+	}
 	f.Risk, f.causes = riskOfDifferences, []cause{ofKind(BlocksDiffer).here().of(v)}
 	if j.canScrub(v) {
 		j.adviseOnDifferences(v, &f, v.copies() > 2)

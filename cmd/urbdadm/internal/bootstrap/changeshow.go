@@ -99,7 +99,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	switch s.Change {
 	case reshape.Join:
 		if add("Write %s.", p.File); p.Systemd {
-			add("Enable and start the units urbd and urbd@%s.", c.resource)
+			add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", c.resource)
 		} else {
 			add("Bring the resource up. Without systemd, nothing does that at the next boot.")
 		}

@@ -100,8 +100,8 @@ func (task task) setUp(t *testing.T) *reader {
 var tasks = map[string]task{
 	"Reboot a node": {copies: 2},
 	"Upgrade urbd":  {copies: 2},
-	"Compare the disks": {copies: 2, before: damageBeta, after: func(r *reader) {
-		expectText(r.t, r.on("alpha", "urbdsetup status demo --statistics"), "out-of-sync:4\n")
+	"Compare the disks": {copies: 2, after: func(r *reader) {
+		expectText(r.t, r.on("beta", "urbdadm health demo || true"), "All copies were equal")
 	}},
 	"Take a backup": {copies: 2, after: func(r *reader) {
 		expectText(r.t, r.on("alpha", "tar -xzOf /var/backups/demo.tar.gz ./hello"), "hello")
@@ -122,7 +122,7 @@ var tasks = map[string]task{
 		after: func(r *reader) {
 			expectText(r.t, r.on("beta", "urbdadm down demo; urbdadm apply-al demo; urbdadm dump-md demo"), "max-peers 7;")
 		}},
-	"Add a node":                  {copies: 3, delta: true},
+	"Add a node":                  {copies: 3, delta: true, after: hasTimers},
 	"Give a pair a tie-breaker":   {copies: 2, pair: true},
 	"Give the tie-breaker a disk": {copies: 3},
 	"Replace a node":              {copies: 2, delta: true, before: func(r *reader) { r.lose(r.node("beta")) }},
@@ -153,11 +153,14 @@ var tasks = map[string]task{
 		r.on("alpha", "mount /dev/drbd1 /mnt; echo more >/mnt/more; umount /mnt")
 	}},
 	"A verify has found differences": {copies: 2,
-		before: func(r *reader) { damageBeta(r); r.followTask("routine.md", "Compare the disks") },
+		before: func(r *reader) { damageBeta(r); r.on("beta", "urbdadm scrub demo || test $? = 1") },
 		after: func(r *reader) {
 			expectEqual(r.t, "the disk of beta", stored(r.t, r.node("beta").Disk(0), 31*mib), stored(r.t, r.node("alpha").Disk(0), 31*mib))
 		}},
 }
+
+// hasTimers checks that init and apply have switched the monthly scrub on.
+func hasTimers(r *reader) { r.Each(func(n *native.Node) { n.Run("test", "-e", "/etc/scrub-timer") }) }
 
 const lostAlpha = "urbdadm cstate demo:alpha | grep -q Connecting"
 

@@ -23,6 +23,7 @@ var standIns = map[string]string{
 	"systemctl": `case "$*" in
 "enable --now urbd.service urbd@demo.service") touch /etc/enabled; exec urbdadm up demo ;;
 "enable urbd.service urbd@demo.service") exec touch /etc/enabled ;;
+"enable --now urbd-scrub.timer") exec touch /etc/scrub-timer ;;
 "is-enabled --quiet urbd@demo.service") exec test -e /etc/enabled ;;
 "disable --now urbd@demo.service") exec rm /etc/enabled ;;
 esac

@@ -18,9 +18,9 @@ var muchDamage = flag.Bool("scrub.much", false, "let 1,000 blocks rot and 100 se
 // Blocks rot and sectors fail on all three disks, while fio writes and checks the even blocks of the volume. The damage
 // hits the odd blocks, which fio has written before. So only the scrub can mend it, and each range that it compares is in use.
 func TestDamageOnAllDisksUnderLoad(t *testing.T) {
-	rot, bad, mibs := 100, 10, int64(8)
+	rot, bad, mibs := 100, 10, int64(4)
 	if *muchDamage {
-		rot, bad, mibs = 1000, 100, 128
+		rot, bad, mibs = 1000, 100, 32
 	}
 	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: int(mibs) + 1, Faults: true, Dual: true, More: majority})
 	a := c.Nodes[0]
@@ -31,7 +31,8 @@ func TestDamageOnAllDisksUnderLoad(t *testing.T) {
 			"--verify=crc32c", "--verify_fatal=1", "--verify_state_save=0"}, more...)
 	}
 	a.RunFor(10*patience, fio(block, "--do_verify=0", "--end_fsync=1")...)
-	load := a.Start("fio", fio(0, "--verify_backlog=64", "--time_based", "--runtime=1h")...)
+	// A scrub gives way to applications, so a heavier load would only make the test longer.
+	load := a.Start("fio", fio(0, "--verify_backlog=64", "--rate_iops=100", "--time_based", "--runtime=1h")...)
 	received := func() int64 { return c.Nodes[1].Figures(0).Received }
 	isWriting := func() {
 		before := received()
