@@ -28,7 +28,9 @@ func sample() control.Resource {
 	netConf.Name, netConf.TLS = "beta", true
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},
-		Devices: []control.Device{{Volume: 0, Minor: 10, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},
+		Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true, Scrubs: `{"since":1,"latest":{"state":"waiting","done":1,"total":4},
+			"complete":{"state":"finished","ended":1000,"differing":5,"repaired":4,"mended":3,"left":1}}`},
+		Devices: []control.Device{{Volume: 0, Minor: 10, Facts: genl.DeviceFacts{UnreadableCount: 1, BadPlaces: 2}, Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, IsOpen: true},
 			Stats: genl.DeviceStatistics{Size: 2048, Read: 20, Write: 30, RefusedWrites: 2, Promise: "none"}}},
 		Connections: []control.Connection{{PeerNodeID: 1, Net: netConf, Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
 			Stats: genl.ConnectionStatistics{CertificateExpires: 1800000000, TLSWarning: "soon"},
@@ -95,6 +97,10 @@ func TestMetrics(t *testing.T) {
 		`urbd_device_promise{minor="10",name="r0",volume="0"} 0`,
 		`urbd_device_promise_wanted{minor="10",name="r0",volume="0"} 0`,
 		`urbd_resource_health{name="r0"} 1`,
+		`urbd_scrub_last_end_timestamp_seconds{name="r0"} 1000`, `urbd_scrub_overdue{name="r0"} 1`, `urbd_scrub_progress_ratio{name="r0"} 0.25`,
+		`urbd_scrub_last_blocks{name="r0",result="differing"} 5`, `urbd_scrub_last_blocks{name="r0",result="repaired"} 4`,
+		`urbd_scrub_last_blocks{name="r0",result="mended"} 3`, `urbd_scrub_last_blocks{name="r0",result="left"} 1`,
+		`urbd_device_unreadable_places{minor="10",name="r0",volume="0"} 1`, `urbd_device_bad_places{minor="10",name="r0",volume="0"} 2`,
 		`urbd_resource_finding{kind="certificate",name="r0"} 1`,
 		`urbd_tls_warning{conn_name="beta",name="r0",peer_node_id="1"} 1`,
 		`urbd_peer_ack_duration_seconds_count{conn_name="beta",name="r0",peer_node_id="1",volume="0"} 2`,
@@ -114,27 +120,6 @@ func TestMetrics(t *testing.T) {
 }
 
 // TestNameThatIsNotUTF8 costs no metric.
-func TestScrubs(t *testing.T) {
-	f := &controltest.Fake{}
-	controltest.Serve(t, f)
-	r := sample()
-	r.Facts = genl.ResourceFacts{Examined: true, KeepsHistory: true, Scrubs: `{"since":1,"latest":{"state":"running","done":1,"total":4},
-		"complete":{"state":"finished","ended":1000,"differing":5,"repaired":4,"mended":3,"left":1}}`}
-	r.Devices[0].Facts.UnreadableCount, r.Devices[0].Facts.BadPlaces = 1, 2
-	f.Set(func(tree *[]control.Resource) { *tree = []control.Resource{r} })
-	text := printed(t)
-	for _, line := range []string{
-		`urbd_scrub_last_end_timestamp_seconds{name="r0"} 1000`, `urbd_scrub_overdue{name="r0"} 1`, `urbd_scrub_progress_ratio{name="r0"} 0.25`,
-		`urbd_scrub_last_blocks{name="r0",result="differing"} 5`, `urbd_scrub_last_blocks{name="r0",result="repaired"} 4`,
-		`urbd_scrub_last_blocks{name="r0",result="mended"} 3`, `urbd_scrub_last_blocks{name="r0",result="left"} 1`,
-		`urbd_device_unreadable_places{minor="10",name="r0",volume="0"} 1`, `urbd_device_bad_places{minor="10",name="r0",volume="0"} 2`,
-	} {
-		if !strings.Contains(text, line+"\n") {
-			t.Errorf("%s is missing in:\n%s", line, text)
-		}
-	}
-}
-
 func TestNameThatIsNotUTF8(t *testing.T) {
 	f := &controltest.Fake{}
 	controltest.Serve(t, f)

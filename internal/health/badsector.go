@@ -42,7 +42,11 @@ func (j *judge) unreadableHere(v *volume) {
 		j.explainOnlyCopy(v, &f, offset)
 	case j.primaries() == 0:
 		f.Doing = "The daemon waits for a Primary, which writes the block again from another copy."
-		f.Advise(j.whatAMendNeeds()+"It may become Secondary again when this finding is gone.", j.adm("primary", v.resource))
+		if j.Service.movesByItself() {
+			f.Advise("The block is mended when the service runs.")
+		} else {
+			f.Advise(j.whatAMendNeeds()+"The node may become Secondary again when this finding is gone.", j.adm("primary", v.resource))
+		}
 	case j.primaries() > 1:
 		f.Doing = "The daemon waits until only one node is Primary, which then writes the block again from another copy."
 		f.Advise("End the second Primary when its work is done.")
@@ -110,15 +114,11 @@ func (j *judge) unreadableInScrub(v *volume) {
 	f.Reason = fmt.Sprintf("The scrub that ended at %s could not read %s of %s at offset %d on %s.",
 		date(uint64(j.lastWordOfScrubs().Ended)), Amount(b.Bytes>>9), v.target(), b.Offset, list(j.namesOf(b.Unreadable), "and"))
 	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
-	scrub := j.adm("scrub", v.resource)
-	switch {
-	case b.IsLost:
+	if b.IsLost {
 		f.Risk = riskOfLostBlock
 		f.Advise(j.stepsToGiveUp(v, b.Offset))
-	case j.primaries() == 0:
-		f.Advise(j.whatAMendNeeds(), j.adm("primary", v.resource), scrub, j.adm("secondary", v.resource))
-	default:
-		f.Advise(j.whatAMendNeeds(), scrub)
+	} else {
+		j.adviseScrubThatWrites(&f, "A scrub mends the block.", j.adm("scrub", v.resource))
 	}
 	j.add(f)
 }

@@ -187,12 +187,22 @@ func (j *judge) adviseOnDifferences(v *volume, f *Finding, mayHaveMajority bool)
 		}
 		f.Advise(fmt.Sprintf("%s%s Find out which node has the right data. %sTo overwrite the others with its blocks, run on %s: urbdadm scrub --keep NODE %s",
 			wait, why, j.whatAMendNeeds(), j.Node, j.r.Name))
-	case wait != "" || j.primaries() > 1:
+	case wait != "":
 		f.Advise(wait + j.whatAMendNeeds() + adviceText(majorityWins, []Command{repair}))
-	case j.primaries() == 0:
-		f.Advise(j.whatAMendNeeds()+majorityWins, j.adm("primary", j.r.Name), repair, j.adm("secondary", j.r.Name))
 	default:
-		f.Advise(majorityWins, repair)
+		j.adviseScrubThatWrites(f, majorityWins, repair)
+	}
+}
+
+// adviseScrubThatWrites names a scrub that needs one Primary. It promotes a node for it, unless a promoter does that.
+func (j *judge) adviseScrubThatWrites(f *Finding, introduction string, scrub Command) {
+	switch introduction = j.whatAMendNeeds() + introduction; {
+	case j.primaries() == 1:
+		f.Advise(introduction, scrub)
+	case j.primaries() == 0 && !j.Service.movesByItself():
+		f.Advise(introduction, j.adm("primary", j.r.Name), scrub, j.adm("secondary", j.r.Name))
+	default:
+		f.Advise(adviceText(introduction, []Command{scrub}))
 	}
 }
 
@@ -205,9 +215,9 @@ func (j *judge) primaries() int {
 func (j *judge) whatAMendNeeds() string {
 	switch j.primaries() {
 	case 0:
-		return "One node has to be Primary for that. Leave the promotion to your cluster manager, if you have one. "
+		return "A repair needs one Primary. Leave the promotion to your cluster manager, if you have one. "
 	case 1:
 		return ""
 	}
-	return "Only one node may be Primary for that. "
+	return "Only one node may be Primary during a repair. "
 }

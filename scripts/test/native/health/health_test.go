@@ -169,7 +169,7 @@ func TestVerifyAndSize(t *testing.T) {
 	b.Shell("dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=5 count=2 oflag=direct")
 	a.Run("urbdadm", "verify", r0)
 	a.Run("urbdadm", "wait-sync", r0)
-	f := onlyFinding(t, a, health.BlocksDiffer, "8 KiB of r0/0", "Two disks cannot outvote each other", "has to be Primary")
+	f := onlyFinding(t, a, health.BlocksDiffer, "8 KiB of r0/0", "Two disks cannot outvote each other", "needs one Primary")
 	a.Run("urbdadm", "primary", r0)
 	typeAdvice(t, a, f, "NODE", "alpha")
 	says(t, a, "health", 0)

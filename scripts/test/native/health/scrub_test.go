@@ -57,7 +57,7 @@ func TestRottenPrimaryIsOutvoted(t *testing.T) {
 	a.Run("urbdadm", "secondary", r0)
 	rot(a, 2)
 	answers(t, a, "scrub r0", 1)
-	obey(c, onlyFinding(t, c.Nodes[2], health.BlocksDiffer, "alpha is outvoted", "has to be Primary"))
+	obey(c, onlyFinding(t, c.Nodes[2], health.BlocksDiffer, "alpha is outvoted", "needs one Primary"))
 	allAreHealthy(t, c)
 	hasOnly(t, c, "a")
 }
