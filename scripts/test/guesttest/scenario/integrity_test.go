@@ -28,7 +28,7 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 	c.up()
 	c.a.adm("primary", "r0")
 	// Each block is full of its number. They are more than the journal of dm-integrity holds, so the first ones are in their places.
-	c.a.Shell("for i in $(seq 100 115); do yes block$i | head -c 4096; done >/run/data; head -c 4M /dev/urandom >>/run/data")
+	c.a.Shell("for i in $(seq 100 115); do printf \"block$i%.0s\" {1..512}; done >/run/data; head -c 4M /dev/urandom >>/run/data")
 	c.a.Shell("dd if=/run/data of=" + c.a.dev(0) + " bs=64k oflag=direct conv=fsync")
 	readBlock := func(h *host, block int) error {
 		_, err := h.Try("dd", "if="+h.Disk(0).Path, "of=/dev/null", "bs=4k", "count=1", fmt.Sprint("skip=", block), "iflag=direct")
