@@ -267,8 +267,9 @@ const releasePatience = 2 * time.Second
 // flight. For a disk that was given up that may take for ever. The caller does not wait for such a disk,
 // and another disk can be attached meanwhile.
 func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volume, b *bind.Backing) {
-	detached, path := make(chan struct{}), b.Data.Path() // b belongs to the goroutine from here on.
-	go func() {                                          // This ends with the engine at the latest. The kernel then finishes the engine's I/O.
+	// The path is read first, because b belongs to the goroutine from here on.
+	detached, path := make(chan struct{}), b.Data.Path()
+	go func() { // This ends with the engine at the latest. The kernel then finishes the engine's I/O.
 		var hangs *engine.Hanging
 		err := e.DetachDisk(context.Background(), uint16(v.number))
 		if errors.As(err, &hangs) {
