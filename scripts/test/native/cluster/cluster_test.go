@@ -117,3 +117,7 @@ func TestResyncAfterPrimaryCrash(t *testing.T) {
 	c.InSync()
 	c.Compare(&load, b, native.Minor(1, 0))
 }
+
+// resyncNeverYields is for a test that waits for a resync beside a load. On a busy machine the resync would give way to
+// that load, down to 250 KiB/s.
+const resyncNeverYields = "c-min-rate 0;"

@@ -12,7 +12,7 @@ import (
 
 // loadedCluster returns two disks and a tie-breaker with default time-outs. Alpha is Primary, under a load that checks itself.
 func loadedCluster(t *testing.T) (*native.Cluster, *native.Load) {
-	c := native.New(t, native.Options{Nodes: hosts[:3], Diskless: hosts[2:3], DiskMB: diskMB, More: majority, NoTimeouts: true, Faults: true})
+	c := native.New(t, native.Options{Nodes: hosts[:3], Diskless: hosts[2:3], DiskMB: diskMB, More: majority, NoTimeouts: true, Faults: true, Disk: resyncNeverYields})
 	promiseIs(t, c, "urbd")
 	lab.Eventually(t, time.Minute, "the promotion", func() error {
 		_, err := c.Nodes[0].Try("urbdadm", "primary", r0)

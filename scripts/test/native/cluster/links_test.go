@@ -38,7 +38,7 @@ func apart(n *native.Node) func(*native.Status) bool {
 // Two of three nodes lose each other. The one that gets no writes any more has old data, and can't
 // become Primary; it gets what it lacks when the link is back.
 func TestOutdate(t *testing.T) {
-	c := three(t, native.Options{})
+	c := three(t, native.Options{Disk: resyncNeverYields})
 	a, d := c.Nodes[0], c.Nodes[2]
 	var load native.Load
 	load.Start(a, native.Minor(0, 0), 1)
