@@ -71,7 +71,7 @@ func TestChart(t *testing.T) {
 		if command != "/usr/sbin/"+want || get(".metadata.generation") != daemons {
 			t.Errorf("with %s the timer is %q, and the daemons have the generation %s", set, command, get(".metadata.generation"))
 		}
-		timer := n.Start("timer", strings.Fields(want)...)
+		timer := n.Start(strings.ReplaceAll(want, " ", ""), strings.Fields(want)...) // Each has a log of its own.
 		timer.AwaitLog("will be scrubbed at")
 		timer.Signal(syscall.SIGTERM)
 		timer.Done(time.Minute)
