@@ -18,7 +18,7 @@ const (
 	aimedDigest   = "627b3d8c080c7340"
 	v08Digest     = "09525fc0dfaca73f"
 	sickDigest    = "101ec1c31e694b02"
-	rotDigest     = "3ae1fc72f137f62b"
+	rotDigest     = "dc94ca166e07ef80"
 	kernelsDigest = "89f0a934d38f6c14"
 )
 
