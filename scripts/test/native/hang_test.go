@@ -51,7 +51,7 @@ func TestReplaceHangingDisk(t *testing.T) {
 	c.InSync()
 	a.Run("urbdadm", "secondary", Resource)
 	lab.SameData(t, a.Disk(1), b.Disk(0), int64(len(load.blocks))*blockSize)
-	if err := load.holds(b.Disk(0)); err != nil {
+	if err := load.Holds(b.Disk(0)); err != nil {
 		t.Error(err)
 	}
 
