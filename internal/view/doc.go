@@ -1,0 +1,2 @@
+// Package view opens a frozen view of a resource.
+package view
