@@ -118,7 +118,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	}
 	for _, k := range fx.Knock {
 		begin(11)
-		d.add(uint64(k.Vol), uint64(k.Peer), flags(k.Write, k.Promotion))
+		d.add(uint64(k.Vol), uint64(k.Peer), flags(k.Write, k.Promotion, k.Parting))
 	}
 	for _, v := range fx.Votes {
 		begin(12)

@@ -76,11 +76,11 @@ func TestDiskThatFailsInAResizeComesBack(t *testing.T) {
 		s.Run(Second / 100)
 		s.Nodes[nA].Command(command{Kind: replication.CmdResize, Size: 2 * allSectors})
 		s.Conf.Disk.DiskSize = 2 * allSectors
-		s.vol(nA).disk.ReadErrors = 1 // The resync's first read fails.
+		s.vol(nA).meta.MetaErrors = 1
 		s.ends(write, 0)
 		s.are(state.Diskless, nA)
 		s.are(state.Inconsistent, nB, nC)
-		s.vol(nA).disk.endErrors()
+		s.vol(nA).meta.endErrors()
 	}, majority, roomy)
 }
 

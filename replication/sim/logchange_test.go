@@ -153,8 +153,8 @@ func TestLogOff_PrimaryLosesItsOnlyDisk(t *testing.T) {
 		s.A.Command(replication.Command{Kind: replication.CmdResOpts, Res: &replication.ResOpts{OnNoData: replication.OnDSuspendIO}})
 		s.separate(false)
 		s.writeAt(0)
-		a.disk.ReadErrors = 1
-		a.Submit(replication.OpRead, extent, 8, false, nil)
+		a.disk.WriteErrors = 1
+		a.Submit(replication.OpWrite, extent, 8, false, nil)
 		s.Wait(10*Second, "the disk has failed", func() bool { return !a.attached })
 		a.disk.mend()
 		a.Attach(s.Conf.Disk)

@@ -19,8 +19,6 @@ type lostVote struct {
 	roseAt      int64             // When the node was last promoted before the loss.
 	identities  []record.Identity // Those of the lost votes, by volume.
 	generations []uint64          // The node has begun these while it knew of no record.
-
-	roseUnrecorded bool // The node knew of no record at its last promotion.
 }
 
 // mayLoseVote reports whether the promise allows a node to lose its votes now. It allows that for a minority, so it
@@ -87,19 +85,19 @@ func (s *saga) judgePromotionWithoutRecord(n *Node) {
 
 // noteWhetherRecorded is called when a node is promoted.
 func (s *saga) noteWhetherRecorded(n *Node) {
-	if n == s.lostVote.node {
-		s.lostVote.roseUnrecorded = slices.ContainsFunc(n.vols, func(v *Volume) bool {
-			d, _ := v.status()
-			return d.Promise != replication.PromiseRecord
-		})
-	}
+	n.roseUnrecorded = slices.ContainsFunc(n.vols, func(v *Volume) bool {
+		storesRecord := func(o *Node) bool {
+			vote, err := record.DecodeVote(o.vols[v.num].vote.data)
+			return o != n && err == nil && vote.Record.Exists()
+		}
+		d, _ := v.status()
+		return d.Promise != replication.PromiseRecord && (n == s.lostVote.node || slices.ContainsFunc(s.Nodes, storesRecord))
+	})
 }
 
-// roseWithoutRecord reports whether the node that has lost its vote counts as replaced, because it was promoted before
-// it met the record, and the record names another Primary.
-func (s *saga) roseWithoutRecord(n *Node) bool {
-	return n == s.lostVote.node && s.lostVote.roseUnrecorded && n.saysReplaced()
-}
+// roseWithoutRecord reports whether a node counts as replaced because it was promoted before it met the record, which
+// names another Primary. The node has lost its vote, or the founder of the record died before anybody else had it.
+func (s *saga) roseWithoutRecord(n *Node) bool { return n.roseUnrecorded && n.saysReplaced() }
 
 // isReplacedByLostVoter reports whether a Primary was replaced by a node that then lost a vote which the majority
 // needed. That vote may have been the only trace of the promotion, and promise 3 does not cover its loss.

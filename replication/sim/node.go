@@ -44,7 +44,8 @@ type Node struct {
 	idle      int   // Ready has been called this many times at the time idleAt.
 	idleAt    int64
 
-	lostRisingAt int64 // lostRisingAt is when the node last died or lost quorum while a promotion was unanswered.
+	roseUnrecorded bool  // At its last promotion the node did not know a record that existed.
+	lostRisingAt   int64 // lostRisingAt is when the node last died or lost quorum while a promotion was unanswered.
 	// promotedAt is when the node was given its oldest unanswered promotion, or else its last promotion.
 	promotedAt int64
 
