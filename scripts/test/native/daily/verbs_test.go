@@ -24,7 +24,17 @@ var testedElsewhere = map[string][]string{
 	"init":        {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
 	"init-node":   {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
 	"split-brain": {"../firstuse/splitbrain_test.go", "TestSplitBrain_Pair", "TestSplitBrain_ThreeDisksWithoutSSH"},
+	"apply":       {"../firstuse/apply_test.go", "TestApply_Refusals", "TestApply_LostNodes"},
+	"destroy":     {"../firstuse/apply_test.go", "TestApply_Refusals", "TestDestroy"},
+	"scrub":       {"../scrub/scrub_test.go", "TestMistakes", "TestGoesOnWhereItWasInterrupted"},
+
+	"service":      serviceTests,
+	"service-node": serviceTests,
+	"move":         serviceTests,
+	"promoter":     serviceTests,
 }
+
+var serviceTests = []string{"../service/service_test.go", "TestRefusalsAndTheBareRole", "TestLifeOfAService"}
 
 // A verb that the help of a tool lists has to be refused by one test and interrupted by another, unless it
 // changes nothing. A verb of urbdsetup or urbdmeta is tested by the verb of urbdadm that has its name.
