@@ -366,6 +366,8 @@ type VolumeFacts struct {
 
 	// ConfirmedAt is when this Primary asked for its last lease, or 0. No other node is promoted within 0.9 seconds of it.
 	ConfirmedAt int64
+
+	Ancestors []uint64 // The bitmap UUIDs and the history of our disk. Unused entries are included.
 }
 
 // Votes are the state of a volume's quorum. All fields are zero if the resource needs no quorum.
@@ -406,6 +408,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		}
 		if d.store.IsOpen() {
 			f.Room, f.Slots = d.maxSize, d.store.Slots()
+			f.Ancestors = d.ancestors()
 			for slot := range f.Slots {
 				if !d.store.IsSlotTaken(slot) {
 					f.FreeSlots++

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/state"
@@ -52,6 +54,12 @@ func (p *PeerDevice) updateFlags() {
 		st.IsOutdated = p.excused && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
 	}
 	p.dev.store.FollowPeer(int(p.conn.peer), st)
+}
+
+// ancestors returns all earlier generations that our disk remembers, also those that are not stored yet.
+func (d *Device) ancestors() []uint64 {
+	now, stored := d.storedGenerations(), d.store.Table()
+	return slices.Concat(now.History[:], now.Bitmaps[:], stored.History[:])
 }
 
 // storedGenerations returns the generations of the volume that go into the superblock.

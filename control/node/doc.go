@@ -42,6 +42,7 @@
 //	status and events   snapshot.go, find.go, facts.go, latency.go, trouble.go, transitions.go,
 //	                    events.go, heldevents.go, publisher.go
 //	checks of the data  badsectors.go, scrubs.go, notes.go, verifies.go
+//	views and backups   views.go
 //	options, handlers   options.go, cpumask.go, handlers.go, handlerretry.go
 //
 // The packages below this one know nothing of the type resource:
@@ -51,6 +52,7 @@
 //	internal/journal    defines the records in the run directory, and reads and writes them
 //	internal/syncorder  applies resync-after and the limit on parallel resyncs
 //	internal/scrub      runs scrubs, and keeps their record
+//	internal/views      serves frozen views, and remembers what has changed since them
 //	internal/certs      caches TLS credentials, and makes the warnings about their expiry
 //	internal/linkwatch  tells when a local address becomes usable
 //	internal/netns      finds network namespaces again

@@ -54,6 +54,7 @@ func (r *resource) leaveToNextDaemon() error {
 	rest := time.Now()
 	err := r.stop()
 	r.keepPorts()
+	r.bequeathChanges()
 	r.awaitVoteStore()
 	r.log.Info().Dur("came_to_rest_ms", rest.Sub(begin)).Dur("ended_ms", time.Since(rest)).Msg("left to the next daemon")
 	return err

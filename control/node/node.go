@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -70,10 +71,11 @@ type Node struct {
 	umh       umh.Runner    // It runs the handlers.
 	portsMu   sync.Mutex    // It is held during keepPorts.
 
-	mu        sync.Mutex // It guards the next three fields.
-	resources map[string]*resource
-	driver    frontend.Driver // It is nil until the first device is needed.
-	closed    bool
+	mu           sync.Mutex // It guards the next four fields.
+	viewListener io.Closer  // It is nil until the node has recovered.
+	resources    map[string]*resource
+	driver       frontend.Driver // It is nil until the first device is needed.
+	closed       bool
 
 	publisher    publisher
 	openWatcher  openWatcher
@@ -141,6 +143,9 @@ func (n *Node) Close() error {
 	n.mu.Lock()
 	all := n.resourcesLocked()
 	n.closed = true
+	if n.viewListener != nil {
+		_ = n.viewListener.Close() // It is a socket, so nothing can be lost.
+	}
 	n.mu.Unlock()
 	if n.linkWatcher != nil {
 		n.linkWatcher.Close()

@@ -21,18 +21,19 @@ import (
 // to answer in time.
 func (n *Node) Recover(ctx context.Context) error {
 	records, err := journal.ReadAll(n.runPath("res"))
-	n.sweepFiles(records)
 	errs := []error{err}
 	var all []*resource
 	for _, k := range records {
 		r := n.newResource(k.Name)
 		r.load(k)
 		r.noCrashSuspected = !n.cfg.Crashed
+		r.claimChanges()
 		n.mu.Lock()
 		n.resources[k.Name] = r
 		n.mu.Unlock()
 		all = append(all, r)
 	}
+	n.sweepFiles(records)
 	failed := make([]error, len(all))
 	var rebuilding sync.WaitGroup
 	for i, r := range all {
@@ -41,6 +42,7 @@ func (n *Node) Recover(ctx context.Context) error {
 	rebuilding.Wait()
 	n.publisher.kick()
 	n.watchNamespaces()
+	n.serveViews()
 	return errors.Join(append(errs, failed...)...)
 }
 
@@ -101,6 +103,7 @@ func (r *resource) rebuild(ctx context.Context) (err error) {
 	}
 	for _, v := range r.volumeList() {
 		r.reattach(ctx, v)
+		r.inheritChanges(ctx, v)
 		if v.dev != nil && r.isPrimary() { // The size stays fixed until it is known whether the device can be resized.
 			r.pinSize(v, true)
 		}

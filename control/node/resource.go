@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/control/node/internal/scrub"
+	"github.com/urbd/urbd/control/node/internal/views"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -26,6 +27,8 @@ const maxNodes = 32
 // restart, or the replacement of an engine, and it may take long. mu guards the fields that snapshots, the
 // tracer and dialers read meanwhile, and is held only for moments.
 type resource struct {
+	followersMu sync.Mutex // It is held from the instant of a view until the followers have its changes.
+
 	n           *Node
 	log         zerolog.Logger
 	currentName atomic.Value // It holds a string; see name.
@@ -105,6 +108,8 @@ type volume struct {
 	exposed      uint64            // The generation that applications saw last, as the journal has it.
 	stamp        uint64            // The device UUID of the meta data that were attached last.
 	comeback     comeback
+	followers    views.Followers // It is guarded by resource.followersMu.
+	bequest      *views.Bequest  // The last daemon's noted changes, until the disk is attached again.
 
 	attaching string // The path of the backing device while the core is attaching it. Events show it.
 }

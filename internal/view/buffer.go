@@ -11,3 +11,7 @@ func Buffer(size int) []byte {
 	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (alignment - 1)
 	return b[skip : skip+size : skip+size]
 }
+
+func isAligned(b []byte) bool {
+	return len(b)%alignment == 0 && uintptr(unsafe.Pointer(unsafe.SliceData(b)))%alignment == 0
+}

@@ -1,11 +1,28 @@
 package view
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+)
 
 // Lineage is what a disk knows of the generations of its data. The UUIDs lack DRBD's bit for the role.
 type Lineage struct {
 	Current   uint64   `json:"current,string"`
-	Ancestors []uint64 `json:"ancestors"` // Its bitmap UUIDs and its history.
+	Ancestors []uint64 `json:"ancestors"`   // Its bitmap UUIDs and its history.
+	Disk      uint64   `json:"disk,string"` // Its device UUID, which create-md clears. It is 0 if that is not known.
+}
+
+// lineageOf leaves out the values that name no generation: an unused entry, an unused slot, and new meta data.
+func lineageOf(v protocol.Volume) Lineage {
+	const roleBit, justCreated, noSlot = 1, 4, ^uint64(1)
+	l := Lineage{Current: v.Current &^ roleBit, Disk: v.Disk}
+	for _, uuid := range v.Ancestors {
+		if uuid &^= roleBit; !slices.Contains([]uint64{0, justCreated, noSlot, l.Current}, uuid) && !slices.Contains(l.Ancestors, uuid) {
+			l.Ancestors = append(l.Ancestors, uuid)
+		}
+	}
+	return l
 }
 
 // Kinship is how the data of one Lineage stand to those of another.
@@ -27,6 +44,8 @@ func (l Lineage) To(other Lineage) Kinship {
 	case isShared(l.Current):
 		return Precedes
 	case slices.Contains(l.Ancestors, other.Current):
+		return Follows
+	case l.Disk != 0 && l.Disk == other.Disk: // The disk of a pair remembers only two generations.
 		return Follows
 	case slices.ContainsFunc(l.Ancestors, isShared):
 		return Diverges

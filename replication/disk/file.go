@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -91,6 +92,15 @@ func (f *File) Share() (*File, error) {
 	table.Lock()
 	defer table.Unlock()
 	return f.share(f.ro)
+}
+
+// Reader opens the file for reading by another process. The result holds no lock or claim, and uses direct I/O if f does.
+func (f *File) Reader() (*os.File, error) {
+	flags := os.O_RDONLY
+	if f.direct {
+		flags |= unix.O_DIRECT
+	}
+	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", f.fd), flags, 0)
 }
 
 func (f *File) share(readOnly bool) (*File, error) {

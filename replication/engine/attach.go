@@ -100,6 +100,7 @@ func (e *Engine) DetachDisk(ctx context.Context, vol uint16) error {
 }
 
 func (v *volume) takeOff(reply chan<- error) {
+	v.loseTrack("was detached")
 	lost, is := v.disk.(*lostDisk)
 	switch {
 	case v.disk == nil:

@@ -21,10 +21,14 @@ func (e *Engine) Command(ctx context.Context, cmd *replication.Command) (replica
 			if cmd.Kind == replication.CmdSecondary && r.Code.OK() && e.shown == 0 && e.cfg.Notebook != nil {
 				e.cfg.Notebook.noteDemotion() // If this engine has never resumed, the notes are still those of its predecessor.
 			}
+			if cmd.Kind == replication.CmdResize {
+				e.resizes--
+			}
 			e.clearDiskLimits(cmd)
 			reply <- r
 		}
 		e.handsOver = e.handsOver || cmd.Kind == replication.CmdHandOver
+		e.endViewsFor(cmd)
 		e.setDiskLimits(cmd)
 		e.noteDegraded(cmd)
 		ev := e.event(replication.EvCommand)

@@ -47,6 +47,9 @@ func (e *Engine) start(fx *replication.Effects) {
 		go e.cfg.StoreVote(e, x)
 	}
 	e.leaveDisksBehind(fx.Trace)
+	if e.views != nil {
+		e.views.followStates(fx.Trace)
+	}
 	e.tracer.put(fx.Trace, len(fx.States) > 0)
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))
@@ -111,7 +114,21 @@ func (e *Engine) submit(d *replication.DiskIO, mem []byte, buf uint32) {
 	v := e.attached(d.Vol)
 	id := e.ios.get(io{id: d.ID, vol: v, buf: replication.BufID(buf), sum: d.Sum, zero: d.Zero, findsHole: d.MapOnly, bytes: d.Bytes, begun: e.now})
 	e.watchForStranded()
+	if e.views == nil || !changesData(d.Op) || !e.views.holds(id, v, d, mem) {
+		v.issue(id, d, mem)
+	}
+}
+
+func changesData(op replication.Op) bool {
+	return op != replication.OpRead && op != replication.OpFlush
+}
+
+// issue gives an operation to the disk.
+func (v *volume) issue(id uint64, d *replication.DiskIO, mem []byte) {
 	off, n := uint64(d.Sector)<<9, uint64(d.Bytes)
+	if v.changes != nil && changesData(d.Op) {
+		v.changes.Add(int64(off), int64(n))
+	}
 	switch d.Op {
 	case replication.OpRead:
 		if d.MapOnly {

@@ -102,6 +102,8 @@ type reactor struct {
 	idlers   []idler // The links and queues.
 	ios      ios
 	starved  starved // The disk operations that wait for a buffer.
+	views    *views  // It is nil while no view is open.
+	resizes  int     // How many resizes have not been answered yet.
 	sums     sums
 	scratch  [wire.MaxDigest]byte               // Holds the digest that inspect computes.
 	replies  map[uint64]func(replication.Reply) // Who waits for the answer, by the ID of the command.

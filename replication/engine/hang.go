@@ -226,7 +226,12 @@ func (v *volume) giveUp() {
 	e.step()
 	lost := &lostDisk{Disk: v.disk, v: v}
 	v.disk = lost
+	v.loseTrack("hangs, and was given up")
+	e.views.dropWrites(v)
 	d.GiveUp(func(id uint64, mem []byte) {
+		if e.views.isReading(id) {
+			return // A view keeps its memory until its reads have ended.
+		}
 		if e.ios.all[id].hung = e.pool.hang(mem); e.ios.all[id].hung == 0 && renews {
 			if err := q.Renew(mem); err != nil {
 				panic(err)
@@ -236,7 +241,9 @@ func (v *volume) giveUp() {
 	for i := range e.ios.all {
 		if x := e.ios.all[i]; x.busy && x.vol == v && x.lost == nil {
 			e.ios.all[i].id, e.ios.all[i].buf, e.ios.all[i].lost = 0, 0, lost
-			v.tell(&x, errnoIO)
+			if x.id != 0 { // The core knows nothing of the reads of a view.
+				v.tell(&x, errnoIO)
+			}
 		}
 	}
 	v.wake()

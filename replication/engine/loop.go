@@ -19,6 +19,9 @@ func (e *Engine) turn() {
 		e.checkForStranded()
 	}
 	e.box.drain()
+	if e.views != nil {
+		e.views.step()
+	}
 	e.tick()
 	e.settle()
 	e.refresh()
@@ -76,6 +79,9 @@ func (e *Engine) timeout() time.Duration {
 	next := e.core.NextTimer()
 	if at := e.strandedCheckAt; at != 0 && (next == 0 || at < next) {
 		next = at
+	}
+	if s := e.views; s != nil && (next == 0 || s.checkAt < next) {
+		next = s.checkAt
 	}
 	for _, v := range e.vols {
 		for _, at := range [...]int64{v.giveBackAt(), v.hangAt()} {
@@ -188,6 +194,7 @@ func (e *Engine) updateGates() bool {
 // stop begins the end of the engine.
 func (e *Engine) stop() {
 	e.stopping, e.lockstep.awaits = true, 0
+	e.views.fail(nil, errViewOutlived)
 	for _, v := range e.vols {
 		v.hang.awaited = letGoPatience
 	}

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/internal/view/grains"
 	"github.com/urbd/urbd/replication"
 )
 
@@ -29,6 +30,7 @@ type volume struct {
 	times    times
 	progress map[uint8]progress // The progress of resyncs, by node-id.
 	degraded uint64             // A bit for each node-id; see noteDegraded.
+	changes  *grains.Set        // If it is not nil, each write to the disk is added to it. It ends with the disk.
 }
 
 // volume finds a volume by its number. There are so few that a linear search is enough.
@@ -118,6 +120,9 @@ func (v *volume) Drained(err error) {
 func (v *volume) DiskDone(id uint64, errno int32) {
 	e := v.e
 	x := e.ios.put(id)
+	if e.views != nil {
+		e.views.ended(id, &x, errno)
+	}
 	switch {
 	case x.id != 0:
 		v.tell(&x, errno)
@@ -149,9 +154,8 @@ func (v *volume) tell(x *io, errno int32) {
 	if x.meta {
 		kind = replication.EvMetaDone
 	}
-	if errno != 0 && errno != v.reported && !x.findsHole && e.cfg.DiskError != nil {
-		v.reported = errno
-		go e.cfg.DiskError(v.vol, x.meta, syscall.Errno(errno))
+	if errno != 0 && !x.findsHole {
+		v.noteError(x, errno)
 	}
 	if e.now-x.begun >= slowAfter && !x.findsHole {
 		v.times.disk.add(x.begun, e.now)
@@ -166,4 +170,13 @@ func (v *volume) tell(x *io, errno int32) {
 		e.inspect(x, ev)
 	}
 	e.step()
+}
+
+// noteError follows an operation that the disk has failed.
+func (v *volume) noteError(x *io, errno int32) {
+	v.loseTrack("has failed a request") // Its cache may have dropped earlier writes.
+	if errno != v.reported && v.e.cfg.DiskError != nil {
+		v.reported = errno
+		go v.e.cfg.DiskError(v.vol, x.meta, syscall.Errno(errno))
+	}
 }

@@ -1,0 +1,137 @@
+package view
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+)
+
+// frozen is a View and its connection to the daemon.
+type frozen struct {
+	conn      *net.UnixConn
+	info      Info
+	volumes   []*volume
+	readsOnce bool
+	courtesy  courtesy
+	received  chan struct{} // It is closed when receive has ended.
+
+	failOnce sync.Once
+	broken   chan struct{}
+	err      error // It is set before broken is closed.
+
+	sendMu  sync.Mutex // It keeps the frames in the order of waiting.
+	waitMu  sync.Mutex
+	waiting []chan struct{} // There is one for each Sync without an answer.
+}
+
+func (f *frozen) Info() Info { return f.info }
+
+func (f *frozen) Volumes() []Volume {
+	all := make([]Volume, len(f.volumes))
+	for i, v := range f.volumes {
+		all[i] = v
+	}
+	return all
+}
+
+func (f *frozen) Broken() <-chan struct{} { return f.broken }
+
+func (f *frozen) Err() error {
+	select {
+	case <-f.broken:
+		return f.err
+	default:
+		return nil
+	}
+}
+
+// fail ends the view, so that the daemon keeps nothing for it any more. It returns the first reason.
+func (f *frozen) fail(why error) error {
+	f.failOnce.Do(func() {
+		f.err = fmt.Errorf("%w: %w", ErrBroken, why)
+		close(f.broken)
+		_ = f.conn.Close() // It is a socket, so nothing can be lost.
+	})
+	return f.err
+}
+
+func (f *frozen) Close() error {
+	_ = f.fail(errors.New("it was closed"))
+	<-f.received
+	return f.closeFiles()
+}
+
+func (f *frozen) closeFiles() (err error) {
+	for _, v := range f.volumes {
+		err = errors.Join(err, v.disk.Close())
+		if v.scratch != nil {
+			err = errors.Join(err, v.scratch.close())
+		}
+	}
+	return err
+}
+
+// receive stores the old blocks, and answers each Sync when the blocks before its answer are stored.
+func (f *frozen) receive(in *bufio.Reader) {
+	defer close(f.received)
+	buf := make([]byte, protocol.MaxData)
+	for {
+		if err := f.take(in, buf); err != nil {
+			_ = f.fail(err)
+			return
+		}
+	}
+}
+
+var errDaemonGone = errors.New("the daemon has ended, or was replaced")
+
+func (f *frozen) take(in *bufio.Reader, buf []byte) error {
+	frame, err := protocol.ReadFrame(in)
+	if err != nil || frame.Length > protocol.MaxData || int(frame.Volume) >= len(f.volumes) {
+		return errDaemonGone
+	}
+	data := buf[:frame.Length]
+	if frame.Kind != protocol.OldZeroes {
+		if _, err := io.ReadFull(in, data); err != nil {
+			return errDaemonGone
+		}
+	}
+	switch s := f.volumes[frame.Volume].scratch; frame.Kind {
+	case protocol.Old:
+		return s.keep(frame.Offset, data)
+	case protocol.OldZeroes:
+		s.keepZeroes(frame.Offset, int64(frame.Length))
+	case protocol.Synced:
+		f.courtesy.noteBusy(time.Duration(frame.Offset))
+		f.waitMu.Lock()
+		defer f.waitMu.Unlock()
+		close(f.waiting[0])
+		f.waiting = f.waiting[1:]
+	default:
+		return errors.New(string(data))
+	}
+	return nil
+}
+
+// sync returns when the scratch file has every block that was overwritten before the call.
+func (f *frozen) sync() error {
+	answered := make(chan struct{})
+	f.sendMu.Lock()
+	f.waitMu.Lock()
+	f.waiting = append(f.waiting, answered)
+	f.waitMu.Unlock()
+	_ = protocol.Frame{Kind: protocol.Sync}.Write(f.conn) // If the connection has ended, receive finds out why.
+	f.sendMu.Unlock()
+	select {
+	case <-answered:
+		return nil
+	case <-f.broken:
+		return f.err
+	}
+}

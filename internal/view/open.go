@@ -1,0 +1,120 @@
+package view
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/view/grains"
+	"github.com/urbd/urbd/internal/view/protocol"
+)
+
+// DefaultScratch is the folder of the scratch file if the options name none.
+const DefaultScratch = "/var/tmp"
+
+// answerPatience is how long the daemon may take for an answer.
+const answerPatience = time.Minute
+
+// Open asks the daemon of this machine for a view. URBD_RUN_DIR names its run directory, if that is not /run/urbd.
+func Open(o Options) (View, error) {
+	v, err := open(o)
+	if err != nil {
+		return nil, fmt.Errorf("open a view of %s: %w", o.Resource, err)
+	}
+	return v, nil
+}
+
+func open(o Options) (*frozen, error) {
+	room, err := newRoom(cmp.Or(o.Scratch, DefaultScratch), o.ScratchLimit)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := dial()
+	if err != nil {
+		return nil, err
+	}
+	f := &frozen{conn: conn, broken: make(chan struct{}), received: make(chan struct{}), readsOnce: o.Once}
+	in, err := f.greet(o, room)
+	if err != nil {
+		return nil, errors.Join(err, conn.Close(), f.closeFiles())
+	}
+	f.courtesy.begin()
+	go f.receive(in)
+	return f, nil
+}
+
+func dial() (*net.UnixConn, error) {
+	dir := os.Getenv("URBD_RUN_DIR")
+	if dir == "" || dir == "none" {
+		dir = "/run/urbd"
+	}
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: filepath.Join(dir, protocol.Socket), Net: "unix"})
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return nil, errors.New("only root may do that")
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
+		return nil, errors.New("no daemon serves views here. Start urbd, or upgrade it to 0.4 or later")
+	}
+	return conn, err
+}
+
+// greet sends the request, and takes all of the answer.
+func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
+	_ = f.conn.SetDeadline(time.Now().Add(answerPatience)) // It fails only on a closed connection.
+	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since, Once: o.Once})
+	if err == nil {
+		err = f.takeDisks()
+	}
+	in := bufio.NewReaderSize(f.conn, protocol.MaxMessage)
+	var answer protocol.Answer
+	if err == nil {
+		err = protocol.Receive(in, &answer)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the daemon does not answer: %w", err)
+	case answer.Refusal != "":
+		return nil, errors.New(answer.Refusal)
+	case len(answer.Volumes) != len(f.volumes):
+		return nil, fmt.Errorf("the daemon has sent %d disks for %d volumes", len(f.volumes), len(answer.Volumes))
+	}
+	f.info = Info{Resource: o.Resource, Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum}
+	for i, said := range answer.Volumes {
+		v := f.volumes[i]
+		v.number, v.size, v.lineage = said.Number, said.Size, lineageOf(said)
+		v.scratch = &scratch{room: room, kept: grains.New(said.Size)}
+		if said.HasChanges {
+			if v.changes, err = grains.Read(in, said.Size); err != nil {
+				return nil, fmt.Errorf("the daemon has not sent what has changed: %w", err)
+			}
+		}
+	}
+	return in, f.conn.SetDeadline(time.Time{})
+}
+
+func (f *frozen) takeDisks() error {
+	for {
+		var marker [1]byte
+		rights := make([]byte, unix.CmsgSpace(4))
+		_, n, _, _, err := f.conn.ReadMsgUnix(marker[:], rights)
+		if err != nil || marker[0] == protocol.NoMoreDisks {
+			return err
+		}
+		var fds []int
+		if messages, _ := unix.ParseSocketControlMessage(rights[:n]); len(messages) == 1 {
+			fds, _ = unix.ParseUnixRights(&messages[0])
+		}
+		if len(fds) != 1 {
+			return errors.New("a disk has not arrived. This process may have too many open files")
+		}
+		f.volumes = append(f.volumes, &volume{view: f, index: uint16(len(f.volumes)), disk: os.NewFile(uintptr(fds[0]), "disk")})
+	}
+}

@@ -1,0 +1,111 @@
+// Package protocol is what a daemon and the owner of a view say on the socket views.sock in the run directory.
+//
+//	owner                                 daemon
+//	Request            ---------------->
+//	                   <----------------  for each volume one byte, with a descriptor of its disk; then the byte 0
+//	                   <----------------  Answer, and the changes of each volume that HasChanges
+//	Frames: Sync, Release  <---------->   Frames: Old, OldZeroes, Synced, Broken
+//
+// The view ends with the connection. Both ends are on one machine, but may be of different releases.
+package protocol
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"time"
+)
+
+const (
+	// Socket is the name of the socket in the run directory.
+	Socket = "views.sock"
+	// Version changes with any change that an older end could not follow.
+	Version = 1
+	// MaxMessage bounds a Request and an Answer, and MaxData the data of a Frame.
+	MaxMessage = 1 << 20
+	MaxData    = 1 << 20
+	// MaxName bounds the name of a follower.
+	MaxName = 64
+)
+
+// These are the bytes before the Answer.
+const (
+	NoMoreDisks = 0
+	OneMoreDisk = 1
+)
+
+// Request asks for a view. Its fields are those of view.Options.
+type Request struct {
+	Version                   int
+	Resource, Follower, Since string
+	Once                      bool
+}
+
+// Answer describes the view, or has only a Refusal.
+type Answer struct {
+	Refusal   string
+	Time      time.Time
+	Mark      string
+	HasQuorum bool
+	Volumes   []Volume
+}
+
+// Volume is a volume in an Answer.
+type Volume struct {
+	Number        int
+	Size          int64
+	HasChanges    bool
+	Current, Disk uint64
+	Ancestors     []uint64
+}
+
+// Send writes a Request or an Answer as one line.
+func Send(w io.Writer, message any) error { return json.NewEncoder(w).Encode(message) }
+
+// Receive reads what Send has written. r needs a buffer of MaxMessage to take every message.
+func Receive(r *bufio.Reader, message any) error {
+	line, err := r.ReadSlice('\n')
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(line, message)
+}
+
+// Kind says what a Frame is.
+type Kind uint16
+
+const (
+	Sync      Kind = iota + 1 // The owner has read from a disk, and asks for a Synced.
+	Release                   // The owner needs nothing below Offset of Volume any more.
+	Old                       // Length bytes follow, which Volume had at Offset.
+	OldZeroes                 // It is like Old, but the bytes were zeroes and do not follow.
+	Synced                    // All blocks that were overwritten before the Sync have been sent. Offset is engine.View.Busy.
+	Broken                    // The view has failed. Length bytes follow that say why.
+)
+
+// Frame is the head of all that is said after the Answer.
+type Frame struct {
+	Kind   Kind
+	Volume uint16 // It is an index of Answer.Volumes.
+	Length uint32
+	Offset int64
+}
+
+const frameSize = 16
+
+// Write writes the frame.
+func (f Frame) Write(w io.Writer) error {
+	le := binary.LittleEndian
+	b := le.AppendUint16(le.AppendUint16(make([]byte, 0, frameSize), uint16(f.Kind)), f.Volume)
+	_, err := w.Write(le.AppendUint64(le.AppendUint32(b, f.Length), uint64(f.Offset)))
+	return err
+}
+
+// ReadFrame reads a frame, without the bytes that follow it.
+func ReadFrame(r io.Reader) (Frame, error) {
+	var b [frameSize]byte
+	_, err := io.ReadFull(r, b[:])
+	le := binary.LittleEndian
+	return Frame{Kind(le.Uint16(b[:])), le.Uint16(b[2:]), le.Uint32(b[4:]), int64(le.Uint64(b[8:]))}, err
+}

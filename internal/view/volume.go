@@ -1,0 +1,156 @@
+package view
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/view/grains"
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/disk"
+)
+
+// volume is a Volume of a frozen view.
+type volume struct {
+	view     *frozen
+	index    uint16
+	number   int
+	size     int64
+	lineage  Lineage
+	disk     *os.File
+	scratch  *scratch
+	changes  *grains.Set // It is nil if the changes are not known.
+	released atomic.Int64
+}
+
+func (v *volume) Number() int      { return v.number }
+func (v *volume) Size() int64      { return v.size }
+func (v *volume) Lineage() Lineage { return v.lineage }
+
+func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
+	if offset < 0 || offset >= v.size {
+		return 0, io.EOF
+	}
+	wanted := len(p)
+	if p = p[:min(int64(wanted), v.size-offset)]; len(p) == 0 {
+		return 0, nil
+	}
+	if v.view.readsOnce {
+		v.view.courtesy.giveWay(v.view.broken)
+	}
+	if err := v.readDisk(p, offset); err != nil {
+		return 0, errors.Join(v.view.Err(), fmt.Errorf("read the disk of volume %d at offset %d: %w", v.number, offset, err))
+	}
+	if err := v.view.sync(); err != nil {
+		return 0, err
+	}
+	if err := v.scratch.overlay(p, offset); err != nil {
+		return 0, v.view.fail(err)
+	}
+	if err := v.checkKept(offset, offset+int64(len(p))); err != nil {
+		return 0, err
+	}
+	if len(p) < wanted {
+		return len(p), io.EOF
+	}
+	return len(p), nil
+}
+
+// checkKept refuses a range whose old blocks the caller has done without. It comes after the read, because another
+// goroutine may release the range meanwhile.
+func (v *volume) checkKept(offset, end int64) error {
+	isKept := offset >= v.released.Load()
+	if v.view.readsOnce && v.changes != nil {
+		isChanged, until := v.changes.Run(offset, end)
+		isKept = isKept && isChanged && until == end
+	}
+	if !isKept {
+		return fmt.Errorf("the view has not kept the %d bytes at offset %d of volume %d", end-offset, offset, v.number)
+	}
+	return nil
+}
+
+func (v *volume) readDisk(p []byte, offset int64) error {
+	defer v.view.courtesy.noteRead(time.Now())
+	whole, skip := p, offset%alignment
+	if skip != 0 || !isAligned(p) {
+		whole = Buffer((int(skip) + len(p) + alignment - 1) &^ (alignment - 1))
+		defer copy(p, whole[skip:])
+	}
+	for done := 0; done < int(skip)+len(p); { // The disk may end within the last 4 KiB.
+		n, err := unix.Pread(int(v.disk.Fd()), whole[done:], offset-skip+int64(done))
+		switch {
+		case err == unix.EINTR:
+			continue
+		case err != nil:
+			return err
+		case n == 0:
+			return io.ErrUnexpectedEOF
+		}
+		done += n
+	}
+	return nil
+}
+
+// Extent asks the disk first and the scratch file afterwards, as a read does.
+func (v *volume) Extent(offset, limit int64) (length int64, isHole bool, err error) {
+	end := offset + min(limit, v.size-offset)
+	if offset < 0 || end <= offset {
+		return 0, false, io.EOF
+	}
+	fd := int(v.disk.Fd())
+	data, err := disk.Seek(fd, offset, unix.SEEK_DATA)
+	if errors.Is(err, io.EOF) {
+		data = end
+	} else if err != nil { // The disk cannot tell.
+		return end - offset, false, v.view.Err()
+	}
+	if data == offset {
+		if hole, err := disk.Seek(fd, offset, unix.SEEK_HOLE); err == nil && hole > offset {
+			end = min(end, hole)
+		}
+		return end - offset, false, v.view.Err()
+	}
+	if err := v.view.sync(); err != nil {
+		return 0, false, err
+	}
+	isKept, until := v.scratch.run(offset, min(end, data))
+	return until - offset, !isKept && v.checkKept(offset, until) == nil, nil
+}
+
+func (v *volume) Changes() (ranges iter.Seq[Range], isKnown bool) {
+	return func(yield func(Range) bool) {
+		if v.changes == nil {
+			yield(Range{0, v.size})
+			return
+		}
+		for from, end := range v.changes.Within(0, v.size) {
+			if !yield(Range{from, end - from}) {
+				return
+			}
+		}
+	}, v.changes != nil
+}
+
+// releaseEvery is the step in which the daemon and the scratch file hear of releases.
+const releaseEvery = 4 << 20
+
+func (v *volume) Release(offset int64) {
+	v.view.sendMu.Lock()
+	defer v.view.sendMu.Unlock()
+	before := v.released.Load()
+	if offset = min(offset, v.size); offset <= before {
+		return
+	}
+	v.released.Store(offset)
+	if offset/releaseEvery > before/releaseEvery || offset == v.size {
+		_ = protocol.Frame{Kind: protocol.Release, Volume: v.index, Offset: offset}.Write(v.view.conn) // receive notices a failure.
+		v.scratch.release(offset &^ (releaseEvery - 1))
+	}
+}

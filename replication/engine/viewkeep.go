@@ -1,0 +1,308 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file holds a write back until the open views have the blocks that it replaces. To the core that is a slow disk. A
+// view that would make the wait long fails, and the write goes on.
+
+const (
+	// longestHold is far below the time after which the core takes a disk for hung.
+	longestHold = int64(2 * time.Second)
+
+	// A check gives a strike to a view for whose memory a write waits, and otherwise takes one back. So an owner that is too
+	// slow can hold up writes for half of the time at most.
+	viewCheckEvery = int64(100 * time.Millisecond)
+	mostStrikes    = 15
+)
+
+// views is the engine's state while it has a view, or what a view has left. Operations are known by their index in ios.
+type views struct {
+	e       *Engine
+	all     []*View
+	held    map[uint64]*heldWrite
+	reads   map[uint64]*oldRead
+	due     []*heldWrite // These are to be looked at again.
+	checkAt int64
+}
+
+// keeper is the part of a View that only the engine's thread may touch.
+type keeper struct {
+	memory   *pool
+	earlier  []uint64     // The operations that were under way at the instant, and have not ended.
+	starved  []*heldWrite // They wait for memory, or for the earlier operations.
+	reading  int
+	strikes  int
+	isBroken bool
+}
+
+// heldWrite is a write, a discard or a zeroing that the disk has not got yet.
+type heldWrite struct {
+	id    uint64
+	v     *volume
+	io    replication.DiskIO
+	mem   []byte
+	since int64
+	by    *View // The view that it waits for.
+}
+
+// oldRead is a read of old blocks that is under way.
+type oldRead struct {
+	OldBlocks
+	view    *View
+	waiters []*heldWrite
+}
+
+func (s *views) count() (open int) {
+	if s != nil {
+		for _, view := range s.all {
+			if !view.isBroken {
+				open++
+			}
+		}
+	}
+	return open
+}
+
+func (s *views) add(view *View) {
+	for i := range s.e.ios.all {
+		id, x := uint64(i), &s.e.ios.all[i]
+		if x.busy && !x.meta && x.lost == nil && s.held[id] == nil && s.reads[id] == nil {
+			view.earlier = append(view.earlier, id)
+		}
+	}
+	if len(view.earlier) == 0 {
+		close(view.settled)
+	}
+	s.all = append(s.all, view)
+}
+
+// holds reports whether a write has to wait. It is then given to its disk later.
+func (s *views) holds(id uint64, v *volume, d *replication.DiskIO, mem []byte) bool {
+	w := &heldWrite{id: id, v: v, io: *d, mem: mem, since: s.e.now}
+	if !s.waits(w) {
+		return false
+	}
+	s.held[id] = w
+	return true
+}
+
+// waits has each view read what it needs of a write's range, and reports whether the write has to wait for that.
+func (s *views) waits(w *heldWrite) bool {
+	for _, view := range s.all {
+		if !view.isBroken && s.waitsFor(view, w) {
+			w.by = view
+			return true
+		}
+	}
+	return false
+}
+
+func (s *views) waitsFor(view *View, w *heldWrite) bool {
+	index := slices.IndexFunc(view.Volumes, func(x *ViewVolume) bool { return x.v == w.v })
+	if index < 0 {
+		return false // The volume is newer than the view.
+	}
+	from := int64(w.io.Sector.Bytes())
+	end := from + int64(w.io.Bytes)
+	if !s.readOld(view, index, from, end) {
+		view.starved = append(view.starved, w)
+		return true
+	}
+	for _, r := range s.reads {
+		if r.view == view && r.Volume == index && r.Offset < end && from < r.Offset+int64(len(r.Data)) {
+			r.waiters = append(r.waiters, w)
+			return true
+		}
+	}
+	return false
+}
+
+// readOld begins to read the grains of a range that the view still needs. It returns false if some have to wait.
+func (s *views) readOld(view *View, index int, from, end int64) bool {
+	x := view.Volumes[index]
+	grain, wanted := x.taken.Grain(), x.wanted.Load()
+	from = max(from, x.released.Load()) &^ (grain - 1)
+	end = min((end+grain-1)&^(grain-1), x.taken.Size())
+	for from < end {
+		isNeedless, until := x.taken.Run(from, min(end, from+maxPayload))
+		if !isNeedless && wanted != nil {
+			var isWanted bool
+			isWanted, until = wanted.Run(from, until)
+			isNeedless = !isWanted
+		}
+		if !isNeedless && !s.read(view, index, from, until) {
+			return false
+		}
+		from = until
+	}
+	return true
+}
+
+func (s *views) read(view *View, index int, from, end int64) bool {
+	if len(view.earlier) > 0 {
+		return false // One of them may be writing to the same grain.
+	}
+	buf, mem, ok := view.memory.get(uint32(end - from))
+	if !ok {
+		return false
+	}
+	x := view.Volumes[index]
+	x.taken.Add(from, end-from)
+	id := s.e.ios.get(io{vol: x.v, begun: s.e.now})
+	s.reads[id] = &oldRead{OldBlocks: OldBlocks{Volume: index, Offset: from, Data: mem, buf: buf}, view: view}
+	view.reading++
+	s.e.watchForStranded()
+	x.v.disk.Read(id, uint64(from), mem)
+	return true
+}
+
+// ended is told of each disk operation that has ended.
+func (s *views) ended(id uint64, x *io, errno int32) {
+	if r := s.reads[id]; r != nil {
+		delete(s.reads, id)
+		r.view.reading--
+		if errno != 0 {
+			r.view.fail(fmt.Errorf("the disk of volume %d has failed a read at offset %d: %w", x.vol.vol, r.Offset, syscall.Errno(errno)))
+		}
+		if !r.view.isBroken {
+			r.view.old <- r.OldBlocks // The channel has room for each page of the view's memory.
+			s.due = append(s.due, r.waiters...)
+		}
+		return
+	}
+	for _, view := range s.all {
+		view.busy.Add(s.e.now - x.begun)
+		if i := slices.Index(view.earlier, id); i >= 0 {
+			if view.earlier = slices.Delete(view.earlier, i, i+1); len(view.earlier) == 0 {
+				close(view.settled)
+			}
+		}
+	}
+}
+
+// step gives the disks the writes that need wait no longer. It runs once in each turn.
+func (s *views) step() {
+	if s.checkAt <= s.e.now {
+		s.check()
+	}
+	for _, view := range s.all {
+		if len(view.earlier) == 0 && view.memory.freePages > 0 {
+			s.due, view.starved = append(s.due, view.starved...), nil
+		}
+	}
+	for i := 0; i < len(s.due); i++ { // The list grows if a view fails meanwhile.
+		if w := s.due[i]; s.held[w.id] == w && !s.waits(w) {
+			delete(s.held, w.id)
+			w.v.issue(w.id, &w.io, w.mem)
+		}
+	}
+	clear(s.due)
+	s.due = s.due[:0]
+	s.all = slices.DeleteFunc(s.all, func(view *View) bool {
+		isOver := view.isBroken && view.reading == 0
+		if isOver {
+			close(view.drained)
+		}
+		return isOver
+	})
+	if len(s.all) == 0 {
+		s.e.views = nil
+	}
+}
+
+// check fails the views that hold up the volume.
+func (s *views) check() {
+	s.checkAt = s.e.now + viewCheckEvery
+	for _, view := range s.all {
+		if len(view.starved) == 0 || len(view.earlier) > 0 {
+			view.strikes = max(view.strikes-1, 0)
+		} else if view.strikes++; view.strikes == mostStrikes {
+			view.fail(errors.New("its scratch file does not keep up with the writes to the volume. Put that file on a faster disk"))
+		}
+	}
+	for _, w := range s.held {
+		if s.e.now-w.since >= longestHold {
+			w.by.fail(fmt.Errorf("a write to volume %d has waited %v for its old blocks to be kept. Try again when the volume is less busy",
+				w.v.vol, time.Duration(longestHold)))
+		}
+	}
+}
+
+// fail ends the view, and lets the writes go on that wait for it.
+func (view *View) fail(why error) {
+	if view.isBroken {
+		return
+	}
+	view.isBroken, view.err, view.starved = true, why, nil
+	close(view.broken)
+	s := view.e.views
+	for _, w := range s.held {
+		if w.by == view {
+			s.due = append(s.due, w)
+		}
+	}
+	view.e.box.self(func() {}) // The engine must not sleep before its next step.
+}
+
+// fail ends each view that has a volume, or all views for nil.
+func (s *views) fail(v *volume, why error) {
+	if s == nil {
+		return
+	}
+	for _, view := range s.all {
+		if v == nil || slices.ContainsFunc(view.Volumes, func(x *ViewVolume) bool { return x.v == v }) {
+			view.fail(why)
+		}
+	}
+}
+
+// followStates ends the views of a disk whose data stop being those of one instant.
+func (s *views) followStates(trace []replication.Transition) {
+	for _, t := range trace {
+		if t.Kind == replication.StDisk && state.Disk(t.To) < state.Outdated {
+			s.fail(s.e.volume(uint16(t.Vol)), fmt.Errorf("the disk of volume %d has become %v (%s)", t.Vol, state.Disk(t.To), t.Why))
+		}
+	}
+}
+
+// dropWrites fails the writes that wait for a disk that was given up.
+func (s *views) dropWrites(v *volume) {
+	if s == nil {
+		return
+	}
+	for id, w := range s.held {
+		if w.v == v {
+			delete(s.held, id)
+			v.DiskDone(id, errnoIO)
+		}
+	}
+}
+
+// isReading reports whether an operation is a read of old blocks.
+func (s *views) isReading(id uint64) bool { return s != nil && s.reads[id] != nil }
+
+// loseTrack is called when a volume's data may change otherwise than by the writes that we see.
+func (v *volume) loseTrack(why string) {
+	v.changes = nil
+	v.e.views.fail(v, fmt.Errorf("the disk of volume %d %s", v.vol, why))
+}
+
+// endViewsFor ends the views that would not survive a command, or would hold it up.
+func (e *Engine) endViewsFor(cmd *replication.Command) {
+	switch cmd.Kind {
+	case replication.CmdHandOver:
+		e.views.fail(nil, errViewOutlived)
+	case replication.CmdResize: // It may move the meta data.
+		e.resizes++
+		e.anyVolume(uint16(cmd.Vol)).loseTrack("is being resized")
+	}
+}
