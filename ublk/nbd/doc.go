@@ -9,4 +9,6 @@
 //
 // A Queue is to its engine what a hardware queue of ublk is: requests of all
 // clients share its tags, and nothing on their way locks or allocates.
+//
+// ServeImages is a much smaller server with the same handshake, for data that are only read.
 package nbd

@@ -22,10 +22,15 @@ const largest = 32 << 20
 // readOnlyName is how a client says that it only reads, for which the protocol has no flag.
 const readOnlyName = "read-only"
 
-// knows tells whether a client may ask for name.
-func (e *Export) knows(name string) bool {
-	return name == "" || name == readOnlyName || slices.Contains(e.Names, name)
+// find returns e if a client may ask for it by name, and else nil.
+func (e *Export) find(name string) *Export {
+	if name == "" || name == readOnlyName || slices.Contains(e.Names, name) {
+		return e
+	}
+	return nil
 }
+
+func (e *Export) listed() []string { return append([]string{""}, e.Names...) }
 
 // flags are the export's transmission flags for a client.
 func (e *Export) flags(name string, structured bool) uint16 {

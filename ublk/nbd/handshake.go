@@ -15,6 +15,12 @@ type agreed struct {
 	allocation bool // base:allocation was chosen
 }
 
+// offer is the exports among which a client chooses.
+type offer interface {
+	find(name string) *Export // It returns nil for a name that is not known.
+	listed() []string
+}
+
 // errLeft is the end of a client that wanted no more than to ask.
 var errLeft = errors.New("the client left")
 
@@ -22,8 +28,8 @@ var errLeft = errors.New("the client left")
 // goroutine of its own. After an error of a read it can be run again.
 type handshake struct {
 	c     io.ReadWriter
-	e     Export
-	admit func(readOnly bool) error // called when the client is to use the export
+	offer offer
+	admit func(name string) error // called when the client is to use an export
 	got   agreed
 	stage stage
 	in    []byte // of the client's next message
@@ -168,14 +174,15 @@ func (h *handshake) refuse(opt option, kind uint32, why string) { h.reply(opt, k
 
 // exportName is the old way to begin, which has no way to refuse but to close.
 func (h *handshake) exportName(name string, noZeroes bool) (done bool, err error) {
-	if !h.e.knows(name) {
+	e := h.offer.find(name)
+	if e == nil {
 		return false, unknownName(name)
 	}
-	if err := h.admit(name == readOnlyName); err != nil {
+	if err := h.admit(name); err != nil {
 		return false, err
 	}
-	b := binary.BigEndian.AppendUint64(h.out, h.e.Size)
-	b = binary.BigEndian.AppendUint16(b, h.e.flags(name, h.got.structured))
+	b := binary.BigEndian.AppendUint64(h.out, e.Size)
+	b = binary.BigEndian.AppendUint16(b, e.flags(name, h.got.structured))
 	if !noZeroes {
 		b = append(b, make([]byte, 124)...)
 	}
@@ -192,12 +199,13 @@ func (h *handshake) info(opt option, data []byte) (done bool, err error) {
 		h.refuse(opt, repInvalid, "the option's length does not fit what it says")
 		return false, nil
 	}
-	if !h.e.knows(name) {
+	e := h.offer.find(name)
+	if e == nil {
 		h.refuse(opt, repUnknown, unknownName(name).Error())
 		return false, nil
 	}
 	if opt == optGo {
-		switch err := h.admit(name == readOnlyName); {
+		switch err := h.admit(name); {
 		case errors.Is(err, errClosed):
 			h.refuse(opt, repShutdown, err.Error())
 			return false, err
@@ -211,28 +219,28 @@ func (h *handshake) info(opt option, data []byte) (done bool, err error) {
 		}
 	}
 	b := binary.BigEndian.AppendUint16(nil, infoExport)
-	b = binary.BigEndian.AppendUint64(b, h.e.Size)
-	h.reply(opt, repInfo, binary.BigEndian.AppendUint16(b, h.e.flags(name, h.got.structured)))
+	b = binary.BigEndian.AppendUint64(b, e.Size)
+	h.reply(opt, repInfo, binary.BigEndian.AppendUint16(b, e.flags(name, h.got.structured)))
 	for rest = rest[2:]; len(rest) > 0; rest = rest[2:] {
 		if binary.BigEndian.Uint16(rest) == infoName {
 			h.reply(opt, repInfo, append(binary.BigEndian.AppendUint16(nil, infoName), name...))
 		}
 	}
 	b = binary.BigEndian.AppendUint16(nil, infoBlockSize)
-	b = binary.BigEndian.AppendUint32(b, h.e.Block)
-	b = binary.BigEndian.AppendUint32(b, h.e.Preferred)
-	h.reply(opt, repInfo, binary.BigEndian.AppendUint32(b, h.e.MaxIO))
+	b = binary.BigEndian.AppendUint32(b, e.Block)
+	b = binary.BigEndian.AppendUint32(b, e.Preferred)
+	h.reply(opt, repInfo, binary.BigEndian.AppendUint32(b, e.MaxIO))
 	h.reply(opt, repAck, nil)
 	return opt == optGo, nil
 }
 
-// list names the export.
+// list names the exports.
 func (h *handshake) list(data []byte) {
 	if len(data) != 0 {
 		h.refuse(optList, repInvalid, "this option has no data")
 		return
 	}
-	for _, name := range append([]string{""}, h.e.Names...) {
+	for _, name := range h.offer.listed() {
 		h.reply(optList, repServer, append(binary.BigEndian.AppendUint32(nil, uint32(len(name))), name...))
 	}
 	h.reply(optList, repAck, nil)
@@ -253,7 +261,7 @@ func (h *handshake) meta(opt option, data []byte) {
 	case !h.got.structured:
 		h.refuse(opt, repInvalid, "structured replies have to be agreed on first")
 		return
-	case !h.e.knows(name):
+	case h.offer.find(name) == nil:
 		h.refuse(opt, repUnknown, unknownName(name).Error())
 		return
 	}

@@ -105,6 +105,12 @@ const (
 	chunkError  = 1<<15 + 1
 )
 
+// States of an extent in base:allocation.
+const (
+	stateHole = 1 << 0
+	stateZero = 1 << 1
+)
+
 const (
 	requestSize = 28
 	simpleSize  = 16

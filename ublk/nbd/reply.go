@@ -152,33 +152,43 @@ func (r *replies) add(b []byte) {
 // head appends the header of a reply, and its data where they are short.
 func (c *client) head(b []byte, t *tag) []byte {
 	if !c.structured || t.op != OpRead && !t.status {
-		b = binary.BigEndian.AppendUint32(b, magicSimple)
-		b = binary.BigEndian.AppendUint32(b, wireError(t.errno))
-		return binary.BigEndian.AppendUint64(b, t.cookie)
+		return simple(b, t.cookie, t.errno)
 	}
 	switch {
 	case t.errno != 0:
-		b = chunk(b, t, chunkError, 6)
-		b = binary.BigEndian.AppendUint32(b, wireError(t.errno))
-		return binary.BigEndian.AppendUint16(b, 0) // no text
+		return errorChunk(b, t.cookie, t.errno)
 	case t.n == 0:
-		return chunk(b, t, chunkNone, 0)
+		return chunk(b, t.cookie, chunkNone, 0)
 	case t.status: // all of it may hold data
-		b = chunk(b, t, chunkStatus, 12)
+		b = chunk(b, t.cookie, chunkStatus, 12)
 		b = binary.BigEndian.AppendUint32(b, metaAllocationID)
 		b = binary.BigEndian.AppendUint32(b, t.n)
 		return binary.BigEndian.AppendUint32(b, 0)
 	}
-	b = chunk(b, t, chunkData, 8+t.n)
+	b = chunk(b, t.cookie, chunkData, 8+t.n)
 	return binary.BigEndian.AppendUint64(b, t.sector<<9)
 }
 
+// simple appends the header of a reply that is not structured.
+func simple(b []byte, cookie uint64, errno int32) []byte {
+	b = binary.BigEndian.AppendUint32(b, magicSimple)
+	b = binary.BigEndian.AppendUint32(b, wireError(errno))
+	return binary.BigEndian.AppendUint64(b, cookie)
+}
+
+// errorChunk appends a whole structured reply that tells of an error.
+func errorChunk(b []byte, cookie uint64, errno int32) []byte {
+	b = chunk(b, cookie, chunkError, 6)
+	b = binary.BigEndian.AppendUint32(b, wireError(errno))
+	return binary.BigEndian.AppendUint16(b, 0) // no text
+}
+
 // chunk appends the header of a reply's only chunk.
-func chunk(b []byte, t *tag, kind uint16, n uint32) []byte {
+func chunk(b []byte, cookie uint64, kind uint16, n uint32) []byte {
 	b = binary.BigEndian.AppendUint32(b, magicStructured)
 	b = binary.BigEndian.AppendUint16(b, chunkDone)
 	b = binary.BigEndian.AppendUint16(b, kind)
-	b = binary.BigEndian.AppendUint64(b, t.cookie)
+	b = binary.BigEndian.AppendUint64(b, cookie)
 	return binary.BigEndian.AppendUint32(b, n)
 }
 

@@ -101,14 +101,14 @@ func (c *client) begin(i uint16, h *header) {
 }
 
 // allowedFlags are the flags that the client may set on a command.
-func (c *client) allowedFlags(cmd command) uint16 {
+func (a agreed) allowedFlags(cmd command) uint16 {
 	switch {
 	case cmd == cmdZeroes:
 		return flagFUA | flagNoHole | flagFastZero
-	case cmd == cmdRead && c.structured:
+	case cmd == cmdRead && a.structured:
 		return flagFUA | flagDontFragment // a reply is always one chunk
 	case cmd == cmdBlockStatus:
-		return flagFUA | flagOneExtent // a reply is always one extent
+		return flagFUA | flagOneExtent
 	}
 	return flagFUA
 }

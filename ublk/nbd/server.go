@@ -226,15 +226,16 @@ func (s *Server) welcome(c *net.UnixConn, h *handshake) {
 	var who *Client
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	h.c, h.admit = c, func(readOnly bool) (err error) {
-		who, err = s.admit(ctx, c, readOnly)
+	var e Export
+	h.c, h.offer, h.admit = c, &e, func(name string) (err error) {
+		who, err = s.admit(ctx, c, name == readOnlyName)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		h.e.Size = s.e.Size // the gate may have waited for one
+		e.Size = s.e.Size // the gate may have waited for one
 		return err
 	}
 	s.mu.Lock()
-	h.e = s.e
+	e = s.e
 	s.conns[c] = cancel
 	s.limit(c)
 	s.mu.Unlock()
