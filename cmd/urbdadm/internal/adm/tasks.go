@@ -56,6 +56,9 @@ var tasks = []task{
 		{"pause-sync", "Pause a resync."},
 		{"resume-sync", "Go on with a resync that was paused."},
 	}},
+	{"Back up", []summary{
+		{"view", "Run a command that reads the volumes as of one instant."},
+	}},
 	{"Change one thing until the next adjust", []summary{
 		{"resource-options", "Set options of a resource."},
 		{"net-options", "Set options of a connection."},
@@ -113,6 +116,8 @@ var details = map[string]string{
 	"destroy": "It asks for the name of the resource. The disks lose their meta data and keep their data, so a file system on them can be mounted directly.",
 	"scrub": "It works from any node, and the volumes stay in use. It mends unreadable sectors, and overwrites a readable copy only with --repair " +
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
+	"view": "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
+		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened or has failed.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",

@@ -12,7 +12,7 @@ import (
 
 // harmless matches the verbs that change nothing.
 var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|doctor|look-at-disk|may-stop|hidden-commands|[cd]state|(peer-)?role|get-gi|` +
-	`events2|proc-drbd|hexdump-superblock|verify-dump|read-dev-uuid|split-brain-image)$`)
+	`events2|proc-drbd|hexdump-superblock|verify-dump|read-dev-uuid|view|split-brain-image)$`)
 
 // handlers matches the verbs that only run a program of the administrator.
 var handlers = regexp.MustCompile(`^(pri-.*|.*-resync-.*|(un)?fence-peer|initial-split-brain|local-io-error|out-of-sync|quorum-lost|disconnected)$`)
