@@ -22,22 +22,17 @@ type follower struct {
 	after        *grains.Set // The changes from Last to the beginning of the engine's set, or nil for none.
 }
 
-// Advance is called for each view of a follower, with the set that the engine has just ended. It returns what has changed
-// since the view with the mark since, or nil if that is not known.
+// Advance is called for each view of a follower, and takes over the set that the engine has just ended. It returns what
+// has changed since the view with the mark since, or nil if that is not known.
 func (fs *Followers) Advance(ended *grains.Set, name, since, mark string) (changes *grains.Set) {
 	if ended == nil {
 		fs.all = nil
 	}
+	var old *follower
 	if i := slices.IndexFunc(fs.all, func(f *follower) bool { return f.Name == name }); i >= 0 {
-		switch f := fs.all[i]; {
-		case since == f.Last:
-			changes = union(ended, f.after)
-		case since == f.Stored && f.between != nil:
-			changes = union(ended, f.after, f.between)
-		}
+		old = fs.all[i]
 		fs.all = slices.Delete(fs.all, i, i+1)
-	}
-	if len(fs.all) == mostFollowers {
+	} else if len(fs.all) == mostFollowers {
 		fs.all = slices.Delete(fs.all, 0, 1)
 	}
 	for _, f := range fs.all {
@@ -47,16 +42,22 @@ func (fs *Followers) Advance(ended *grains.Set, name, since, mark string) (chang
 			f.after.AddAll(ended)
 		}
 	}
+	switch {
+	case old == nil:
+	case since == old.Last:
+		changes = addTo(ended, old.after)
+	case since == old.Stored && old.between != nil:
+		changes = addTo(ended, old.after, old.between)
+	}
 	fs.all = append(fs.all, &follower{Name: name, Stored: since, Last: mark, between: changes})
 	return changes
 }
 
-func union(first *grains.Set, others ...*grains.Set) *grains.Set {
-	all := first.Clone()
+func addTo(sum *grains.Set, others ...*grains.Set) *grains.Set {
 	for _, s := range others {
 		if s != nil {
-			all.AddAll(s)
+			sum.AddAll(s)
 		}
 	}
-	return all
+	return sum
 }
