@@ -234,8 +234,8 @@ func (c *command) option(name string) (o cmdOption, ok bool) {
 	return o, false
 }
 
-// completeOption finds the only known option that starts with name. The options of scrub count only for scrub, so that
-// they make no abbreviation ambiguous that DRBD's users know, such as --stat.
+// completeOption finds the only known option that starts with name. The options of a later command count only for that
+// command, so that they make no abbreviation ambiguous that users know, such as --stat.
 func completeOption(name string, cmd *command) (string, error) {
 	all := knownOptions()
 	if slices.Contains(all, name) {
@@ -243,7 +243,7 @@ func completeOption(name string, cmd *command) (string, error) {
 	}
 	var match []string
 	for _, o := range all {
-		if strings.HasPrefix(o, name) && (cmd != nil && cmd.name == "scrub" || !isOnlyForScrub(o)) {
+		if strings.HasPrefix(o, name) && countsFor(cmd, o) {
 			match = append(match, o)
 		}
 	}
@@ -262,14 +262,18 @@ func completeOption(name string, cmd *command) (string, error) {
 		Then("Write the whole name of the option.")
 }
 
-func isOnlyForScrub(option string) bool {
-	for i := range commands {
-		if _, ok := commands[i].option(option); ok && commands[i].name != "scrub" {
-			return false
-		}
+// laterCommands are those whose options must not get in the way of the abbreviations of other commands.
+var laterCommands = []string{"scrub", "backup", "restore", "view"}
+
+// countsFor reports whether an abbreviation may stand for an option when it is given to cmd, which may be nil.
+func countsFor(cmd *command, option string) bool {
+	if _, ok := cmd.option(option); ok || slices.ContainsFunc(generalOptions, func(g generalOption) bool { return g.long == option }) {
+		return true
 	}
-	_, ok := findCommand("scrub").option(option)
-	return ok
+	return slices.ContainsFunc(commands, func(c command) bool {
+		_, ok := c.option(option)
+		return ok && !slices.Contains(laterCommands, c.name)
+	})
 }
 
 // knownOptions lists the long options of urbdadm and of all its commands.

@@ -56,7 +56,8 @@ var tasks = []task{
 		{"pause-sync", "Pause a resync."},
 		{"resume-sync", "Go on with a resync that was paused."},
 	}},
-	{"Back up", []summary{
+	{"Back up and restore", []summary{
+		{"backup", "Copy a resource into a folder, here or far away."},
 		{"view", "Run a command that reads the volumes as of one instant."},
 	}},
 	{"Change one thing until the next adjust", []summary{
@@ -118,6 +119,9 @@ var details = map[string]string{
 		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
 	"view": "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
 		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened or has failed.",
+	"backup": "It works on any node with a good disk, best on a Secondary, and the volumes stay in use. HOST needs only urbdadm and ssh. " +
+		"The exit code is 0 if the state is stored, 2 if the folder is damaged, 3 if another sender has it, 4 if this node is not fit, " +
+		"5 if the folder belongs to another volume, and 1 for any other failure.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",

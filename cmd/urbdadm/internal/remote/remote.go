@@ -40,6 +40,12 @@ func isThisMachine(host string) bool {
 	return err == nil && (host == own || host == short)
 }
 
+// SSH returns the command that runs "urbdadm verb" on a host. verb has to be a constant.
+func SSH(host, verb string) *exec.Cmd {
+	command := `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm ` + verb + `'`
+	return exec.Command("ssh", "-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "--", host, command)
+}
+
 // Open starts "urbdadm verb" on a host, which may be written as user@host. verb has to be a constant.
 func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 	name := host[strings.LastIndexByte(host, '@')+1:]
@@ -51,8 +57,7 @@ func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 		}
 		s.process = exec.Command(self, verb)
 	} else {
-		command := `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm ` + verb + `'`
-		s.process = exec.Command("ssh", "-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "--", host, command)
+		s.process = SSH(host, verb)
 	}
 	s.process.Stderr = stderr
 	if s.in, err = s.process.StdinPipe(); err != nil {

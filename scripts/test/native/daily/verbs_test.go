@@ -32,7 +32,12 @@ var testedElsewhere = map[string][]string{
 	"service-node": serviceTests,
 	"move":         serviceTests,
 	"promoter":     serviceTests,
+
+	"backup":      backupTests,
+	"backup-node": backupTests,
 }
+
+var backupTests = []string{"../../../../cmd/urbdadm/internal/backup/backup_test.go", "TestRefusals", "TestFirstCopyGoesOnWhereItStopped"}
 
 var serviceTests = []string{"../service/service_test.go", "TestRefusalsAndTheBareRole", "TestLifeOfAService"}
 

@@ -1,0 +1,197 @@
+// Package confined reads and changes files only inside one folder, whatever their names and links say.
+//
+// Every change goes through this package, so that a test can note them all and cut the power between any two.
+package confined
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Op is a kind of Change.
+type Op int
+
+// These are all the ways in which a Dir is changed.
+const (
+	Create Op = iota
+	Mkdir
+	Write // A hole that is punched counts as a write of zeroes.
+	Truncate
+	Sync
+	Rename
+	Remove
+)
+
+// A Change is one step that has been made in a Dir.
+type Change struct {
+	Op       Op
+	Name, To string
+	Offset   int64 // For Truncate it is the length.
+	Data     []byte
+}
+
+// Dir is a folder that nothing leads out of.
+type Dir struct {
+	root    *os.Root
+	Observe func(Change) // If it is not nil, it is told of each change. It must not keep Data.
+}
+
+// New returns the Dir of root, and takes root over.
+func New(root *os.Root) *Dir { return &Dir{root: root} }
+
+// Close lets the folder go. Its open files stay open.
+func (d *Dir) Close() error { return d.root.Close() }
+
+func (d *Dir) note(c Change, err error) error {
+	if err == nil && d.Observe != nil {
+		d.Observe(c)
+	}
+	return err
+}
+
+// A File is an open plain file of a Dir.
+type File struct {
+	file *os.File
+	dir  *Dir
+	name string
+}
+
+// Open opens a file for reading.
+func (d *Dir) Open(name string) (*File, error) { return d.open(name, os.O_RDONLY) }
+
+// Edit opens a file for reading and writing.
+func (d *Dir) Edit(name string) (*File, error) { return d.open(name, os.O_RDWR) }
+
+// EditOrCreate is like Edit, and makes the file if it is not there.
+func (d *Dir) EditOrCreate(name string) (*File, error) { return d.open(name, os.O_RDWR|os.O_CREATE) }
+
+// Create makes a file that must not exist yet.
+func (d *Dir) Create(name string) (*File, error) {
+	f, err := d.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
+	return f, d.note(Change{Op: Create, Name: name}, err)
+}
+
+func (d *Dir) open(name string, flags int) (*File, error) {
+	file, err := d.root.OpenFile(name, flags|unix.O_NONBLOCK, 0o600) // The open of a named pipe would wait for ever.
+	if err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = fmt.Errorf("%s is no plain file", file.Name())
+	}
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	return &File{file, d, name}, nil
+}
+
+// Stat describes a file.
+func (d *Dir) Stat(name string) (fs.FileInfo, error) { return d.root.Stat(name) }
+
+// Lacks reports whether it is certain that there is no file of a name.
+func (d *Dir) Lacks(name string) bool {
+	_, err := d.root.Lstat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// List returns the names in a folder.
+func (d *Dir) List(name string) ([]string, error) {
+	f, err := d.root.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.Readdirnames(0)
+}
+
+// Mkdir makes a folder.
+func (d *Dir) Mkdir(name string) error {
+	return d.note(Change{Op: Mkdir, Name: name}, d.root.Mkdir(name, 0o700))
+}
+
+// Rename gives a file or a folder another name, which it may take from a file.
+func (d *Dir) Rename(from, to string) error {
+	return d.note(Change{Op: Rename, Name: from, To: to}, d.root.Rename(from, to))
+}
+
+// Remove removes a file, or a folder with all that is in it. It need not exist.
+func (d *Dir) Remove(name string) error {
+	if d.Lacks(name) {
+		return nil
+	}
+	return d.note(Change{Op: Remove, Name: name}, d.root.RemoveAll(name))
+}
+
+// Sync makes the names in a folder durable.
+func (d *Dir) Sync(name string) error {
+	f, err := d.root.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return d.note(Change{Op: Sync, Name: name}, f.Sync())
+}
+
+// Close closes the file, and gives up its locks.
+func (f *File) Close() error { return f.file.Close() }
+
+// Stat describes the file.
+func (f *File) Stat() (fs.FileInfo, error) { return f.file.Stat() }
+
+// ReadAt is that of os.File.
+func (f *File) ReadAt(b []byte, offset int64) (int, error) { return f.file.ReadAt(b, offset) }
+
+// WriteAt is that of os.File.
+func (f *File) WriteAt(b []byte, offset int64) (int, error) {
+	n, err := f.file.WriteAt(b, offset)
+	return n, f.dir.note(Change{Op: Write, Name: f.name, Offset: offset, Data: b}, err)
+}
+
+// Truncate is that of os.File.
+func (f *File) Truncate(length int64) error {
+	return f.dir.note(Change{Op: Truncate, Name: f.name, Offset: length}, f.file.Truncate(length))
+}
+
+// Sync makes the file's content durable.
+func (f *File) Sync() error { return f.dir.note(Change{Op: Sync, Name: f.name}, f.file.Sync()) }
+
+// Backdate sets the time of the last change a little into the past. A file system's clock is coarse, and only so is a write
+// that follows at once sure to change that time. A user who does not own the file cannot, and loses only this certainty.
+func (f *File) Backdate() {
+	_ = f.dir.root.Chtimes(f.name, time.Time{}, time.Now().Add(-2*time.Second))
+}
+
+// Free gives the room of a range back to the file system, if that can take it. The range has no certain content afterwards.
+func (f *File) Free(offset, length int64) {
+	err := unix.Fallocate(int(f.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, length)
+	if err == nil && f.dir.Observe != nil {
+		f.dir.Observe(Change{Op: Write, Name: f.name, Offset: offset, Data: make([]byte, length)})
+	}
+}
+
+// WriteBack has the kernel begin to write the file out, and drop from its cache what it has written. It is only advice.
+func (f *File) WriteBack() { _ = unix.Fadvise(int(f.file.Fd()), 0, 0, unix.FADV_DONTNEED) }
+
+// TryLock locks the file until it is closed, and reports whether it could. QEMU locks some bytes from 100 on in an image that it
+// has open. An exclusive lock covers those, and a shared one leaves them alone.
+func (f *File) TryLock(isExclusive bool) (bool, error) {
+	lock := unix.Flock_t{Type: unix.F_RDLCK, Len: 1}
+	if isExclusive {
+		lock = unix.Flock_t{Type: unix.F_WRLCK}
+	}
+	switch err := unix.FcntlFlock(f.file.Fd(), unix.F_OFD_SETLK, &lock); err {
+	case nil:
+		return true, nil
+	case unix.EAGAIN, unix.EACCES:
+		return false, nil
+	default:
+		return false, &fs.PathError{Op: "lock", Path: f.file.Name(), Err: err}
+	}
+}

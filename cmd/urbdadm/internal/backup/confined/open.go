@@ -1,0 +1,47 @@
+package confined
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// OpenDir opens a folder. If base is not empty, the folder has to be base or lie below it, and a relative path begins there.
+// With mayCreate a missing folder is made, but not its parent, which may be on a disk that is not mounted.
+func OpenDir(base, path string, mayCreate bool) (*Dir, error) {
+	mkdir, open := os.Mkdir, os.OpenRoot
+	if path = filepath.Clean(path); base != "" {
+		inside := path
+		if filepath.IsAbs(path) {
+			inside, _ = filepath.Rel(base, path) // After an error it is empty, and so not local.
+		}
+		if !filepath.IsLocal(inside) {
+			return nil, fmt.Errorf("this host takes backups only in %s. Choose a folder there", base)
+		}
+		root, err := os.OpenRoot(base)
+		if err != nil {
+			return nil, err
+		}
+		defer root.Close()
+		path, mkdir, open = inside, root.Mkdir, root.OpenRoot
+	}
+	root, err := open(path)
+	if errors.Is(err, fs.ErrNotExist) && mayCreate {
+		if err := mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return nil, err
+		}
+		if root, err = open(filepath.Dir(path)); err != nil {
+			return nil, err
+		}
+		if err := errors.Join(New(root).Sync("."), root.Close()); err != nil {
+			return nil, err
+		}
+		root, err = open(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return New(root), nil
+}

@@ -1,0 +1,65 @@
+package folder
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	// MaxKept bounds the states that a Keep may ask for, and so the length of a chain of layers.
+	MaxKept = 400
+	// maxStates leaves room for states that stay because they are in use.
+	maxStates = MaxKept + 50
+)
+
+// Keep says which states stay. Last counts the newest states. Each other field counts the last hours, days, weeks or months that
+// have a state, in UTC, and keeps the last state of each. The newest state always stays.
+type Keep struct {
+	Last    int `json:"last"`
+	Hourly  int `json:"hourly"`
+	Daily   int `json:"daily"`
+	Weekly  int `json:"weekly"`
+	Monthly int `json:"monthly"`
+}
+
+// DefaultKeep is the rule of a folder that has not been given one.
+var DefaultKeep = Keep{Last: 3, Daily: 7}
+
+// Check refuses a rule that keeps too much.
+func (k Keep) Check() error {
+	counts := []int{k.Last, k.Hourly, k.Daily, k.Weekly, k.Monthly}
+	sum := 0
+	for _, n := range counts {
+		if sum += n; n < 0 || n > MaxKept || sum > MaxKept {
+			return fmt.Errorf("a folder keeps at most %d states: give numbers from 0 on whose sum is no larger", MaxKept)
+		}
+	}
+	return nil
+}
+
+// kept returns the numbers of the states that stay. states are sorted from the oldest to the newest.
+func (k Keep) kept(states []State) map[int64]bool {
+	byFormat := func(layout string) func(*State) string {
+		return func(s *State) string { return s.Time.UTC().Format(layout) }
+	}
+	byWeek := func(s *State) string { return fmt.Sprint(s.Time.UTC().ISOWeek()) }
+	kept := map[int64]bool{}
+	for _, rule := range []struct {
+		count  int
+		period func(*State) string
+	}{
+		{max(k.Last, 1), (*State).Name},
+		{k.Hourly, byFormat(time.DateOnly + " 15")},
+		{k.Daily, byFormat(time.DateOnly)},
+		{k.Weekly, byWeek},
+		{k.Monthly, byFormat("2006-01")},
+	} {
+		seen := map[string]bool{}
+		for i := len(states) - 1; i >= 0 && len(seen) < rule.count; i-- {
+			if period := rule.period(&states[i]); !seen[period] {
+				seen[period], kept[states[i].Number] = true, true
+			}
+		}
+	}
+	return kept
+}
