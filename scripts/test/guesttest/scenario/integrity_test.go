@@ -54,7 +54,8 @@ func TestEcosystem_DMIntegrity(t *testing.T) {
 		t.Errorf("the scrub has not mended the block: %v", err)
 	}
 	readsRight()
-	c.sameData()
+	// sameData would compare what lies below dm-integrity.
+	c.a.Shell(fmt.Sprintf("cmp <(dd if=%s bs=1M count=31 iflag=direct) <(dd if=%s bs=1M count=31 iflag=direct)", c.a.Disk(0).Path, c.b.Disk(0).Path))
 	for _, h := range c.both() {
 		if log := h.daemon.Log(); strings.Contains(log, "Failed") {
 			t.Errorf("%s has given up its disk:\n%s", h.Name, log)
