@@ -23,6 +23,9 @@ type world struct {
 	primary int
 	sizeMB  int
 	counts  map[string]int
+
+	folder, scratch string
+	states          map[int][lanes]int64 // The steps that each state of the folder has shown, by its number.
 }
 
 // TestEveryImageIsAPrefix meets each trouble once. With URBD_STORM=1800 it goes on for that many seconds.
@@ -33,6 +36,7 @@ func TestEveryImageIsAPrefix(t *testing.T) {
 		Cluster: native.New(t, native.Options{Nodes: threeNodes, Volumes: volumes, DiskMB: 16, More: majority})}
 	w.Nodes[0].Run("urbdadm", "primary", r0)
 	w.load.aimAt(w.Cluster, 0)
+	w.prepareBackups()
 	w.load.start()
 	defer w.load.stop()
 	seconds, _ := strconv.Atoi(os.Getenv("URBD_STORM"))
@@ -42,6 +46,8 @@ func TestEveryImageIsAPrefix(t *testing.T) {
 	}
 	t.Logf("%v; steps of the lanes: %v", w.counts, w.load.progress())
 }
+
+const exitBusy = 3
 
 // trouble is something that happens while the node victim has a view open and makes a backup.
 type trouble struct {
@@ -121,10 +127,17 @@ func (w *world) round(tr trouble) {
 	judged := make(chan error, 1)
 	stop := make(chan struct{})
 	go func() { judged <- judgeView(v, before, after, stop) }()
+	backedUp := make(chan struct{})
+	kills := []time.Duration{time.Duration(w.dice.IntN(150)) * time.Millisecond, time.Duration(w.dice.IntN(150)) * time.Millisecond}
+	go func() {
+		defer close(backedUp)
+		w.backUp(w.Nodes[victim], kills, stop)
+	}()
 	w.awaitSteps(20 + w.dice.Int64N(200))
 	tr.happen(victim)
 	w.awaitSteps(50)
 	close(stop)
+	<-backedUp
 	switch err := <-judged; {
 	case err == nil:
 		w.counts["views that lasted"]++
@@ -134,6 +147,22 @@ func (w *world) round(tr trouble) {
 		t.Fatalf("a view on %s while %s: %v", w.Nodes[victim].Name, tr.name, err)
 	}
 	w.InSync()
+
+	// Now that all is well, a backup has to succeed.
+	before = w.load.progress()
+	lab.Eventually(t, patience, "a backup", func() error {
+		out, err := w.Nodes[victim].Exec(patience, "", "bash", "-c", w.backupCommand())
+		if out.Status == exitBusy { // The receiver of a killed sender may still have the folder.
+			return errors.New(out.Stderr)
+		}
+		if err != nil || out.Status != 0 {
+			t.Fatalf("a backup from %s after %s: %v: %s", w.Nodes[victim].Name, tr.name, err, out.Stderr)
+		}
+		return nil
+	})
+	newest, err := w.judgeStates()
+	check(t, err)
+	check(t, isBetween(newest, before, w.load.progress()))
 }
 
 // awaitSteps waits until each lane has made some more steps.
