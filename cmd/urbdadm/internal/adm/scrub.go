@@ -284,11 +284,11 @@ func (c *scrubCall) placeToGiveUp() (*control.ScrubPlace, error) {
 // isAtShell reports whether a person has typed the command, and can be asked.
 func (c *scrubCall) isAtShell() bool { return terminal.Is(c.a.stderr) && terminal.Typed(c.a.stdin) }
 
-func (c *scrubCall) isYes(ctx context.Context, question string) bool {
-	fmt.Fprintf(c.a.stderr, "%s [yes/No] ", question)
+func (a *app) isYes(ctx context.Context, question string) bool {
+	fmt.Fprintf(a.stderr, "%s [yes/No] ", question)
 	replies := make(chan string, 1)
 	go func() {
-		reply, _ := bufio.NewReader(c.a.stdin).ReadString('\n') // The end of the input is a no.
+		reply, _ := bufio.NewReader(a.stdin).ReadString('\n') // The end of the input is a no.
 		replies <- strings.ToLower(strings.TrimSpace(reply))
 	}()
 	select {
@@ -306,7 +306,7 @@ func (c *scrubCall) confirmGivingUp(ctx context.Context, p control.ScrubPlace) b
 	}
 	labelled(c.a.stderr, "warning", fmt.Sprintf("What no good disk can read of the block %s is overwritten with zeroes on all disks. "+
 		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data.", c.place(p)))
-	if !c.isYes(ctx, "Give the block up?") {
+	if !c.a.isYes(ctx, "Give the block up?") {
 		fmt.Fprintln(c.a.stderr, "Nothing was changed. --yes skips this question.")
 		return false
 	}
@@ -395,7 +395,7 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 			return c.printErrand(s), nil
 		}
 		code := c.printScrub(s)
-		if s.State != control.ScrubAsking || !c.isAtShell() || !c.isYes(ctx, "Repair all the same?") {
+		if s.State != control.ScrubAsking || !c.isAtShell() || !c.a.isYes(ctx, "Repair all the same?") {
 			return code, nil
 		}
 	}

@@ -58,6 +58,7 @@ var tasks = []task{
 	}},
 	{"Back up and restore", []summary{
 		{"backup", "Copy a resource into a folder, here or far away."},
+		{"restore", "Write a backup to a file, a disk or a resource."},
 		{"view", "Run a command that reads the volumes as of one instant."},
 	}},
 	{"Change one thing until the next adjust", []summary{
@@ -122,6 +123,8 @@ var details = map[string]string{
 	"backup": "It works on any node with a good disk, best on a Secondary, and the volumes stay in use. HOST needs only urbdadm and ssh. " +
 		"The exit code is 0 if the state is stored, 2 if the folder is damaged, 3 if another sender has it, 4 if this node is not fit, " +
 		"5 if the folder belongs to another volume, and 1 for any other failure.",
+	"restore": "A file or a disk begins with / or ./, and any other word names a resource. It asks before it overwrites anything, and refuses a disk " +
+		"that is in use or has DRBD's meta data. The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",

@@ -152,6 +152,13 @@ func (w *frameWriter) send(k kind, payload []byte) error {
 	return w.write(payload)
 }
 
+func (w *frameWriter) waitForEver() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.patience = 0
+	_ = w.file.SetWriteDeadline(time.Time{}) // A file without deadlines has none to remove.
+}
+
 // write fails only if the other side takes nothing at all for too long, so a slow link is no silent one.
 func (w *frameWriter) write(b []byte) error {
 	for len(b) > 0 {

@@ -167,6 +167,7 @@ func (s *server) open(c call) (_ any, err error) {
 		if s.reader, err = folder.NewReader(s.dir, c.State); err != nil {
 			return nil, err
 		}
+		s.out.waitForEver() // A restore takes no blocks while it fills a hole with zeroes, and it keeps no sender out.
 		return s.reader.State(), nil
 	}
 	return folder.List(s.dir)
