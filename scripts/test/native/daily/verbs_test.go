@@ -35,9 +35,10 @@ var testedElsewhere = map[string][]string{
 
 	"backup":      backupTests,
 	"backup-node": backupTests,
+	"restore":     {"../backup/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
 }
 
-var backupTests = []string{"../../../../cmd/urbdadm/internal/backup/backup_test.go", "TestRefusals", "TestFirstCopyGoesOnWhereItStopped"}
+var backupTests = []string{"../backup/backup_test.go", "TestBackup_Refusals", "TestBackup_RepeatedAfterKills"}
 
 var serviceTests = []string{"../service/service_test.go", "TestRefusalsAndTheBareRole", "TestLifeOfAService"}
 
