@@ -179,6 +179,12 @@ func (f *File) Free(offset, length int64) {
 // WriteBack has the kernel begin to write the file out, and drop from its cache what it has written. It is only advice.
 func (f *File) WriteBack() { _ = unix.Fadvise(int(f.file.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
+// IsLocked reports whether somebody else is known to have locked the file. It takes no lock itself.
+func (f *File) IsLocked() bool {
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(f.file.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
+
 // TryLock locks the file until it is closed, and reports whether it could. QEMU locks some bytes from 100 on in an image that it
 // has open. An exclusive lock covers those, and a shared one leaves them alone.
 func (f *File) TryLock(isExclusive bool) (bool, error) {

@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 )
 
+// ErrNotMade says that a folder is missing, and that its parent is there.
+var ErrNotMade = errors.New("the folder has not been made")
+
 // OpenDir opens a folder. If base is not empty, the folder has to be base or lie below it, and a relative path begins there.
 // With mayCreate a missing folder is made, but not its parent, which may be on a disk that is not mounted.
 func OpenDir(base, path string, mayCreate bool) (*Dir, error) {
@@ -28,7 +31,11 @@ func OpenDir(base, path string, mayCreate bool) (*Dir, error) {
 		path, mkdir, open = inside, root.Mkdir, root.OpenRoot
 	}
 	root, err := open(path)
-	if errors.Is(err, fs.ErrNotExist) && mayCreate {
+	if errors.Is(err, fs.ErrNotExist) && !mayCreate {
+		if parent, parentErr := open(filepath.Dir(path)); parentErr == nil {
+			return nil, errors.Join(fmt.Errorf("%w: %w", ErrNotMade, err), parent.Close())
+		}
+	} else if errors.Is(err, fs.ErrNotExist) {
 		if err := mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}

@@ -80,12 +80,13 @@ func stampOf(dir *confined.Dir, l *layer) (stamp string, _ error) {
 	return stamp, nil
 }
 
-var errNoCatalog = errors.New("it has no " + catalogFile + ", so it holds no backup. Check the name of the folder")
+// ErrNoCatalog says that no backup has begun in a folder.
+var ErrNoCatalog = errors.New("it has no " + catalogFile + ", so it holds no backup. Check the name of the folder")
 
 func readCatalog(dir *confined.Dir) (*catalog, error) {
 	file, err := dir.Open(catalogFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errNoCatalog
+		return nil, ErrNoCatalog
 	} else if err != nil {
 		return nil, err
 	}

@@ -17,15 +17,22 @@ type Progress func(done, total int64)
 type Listing struct {
 	Keep   Keep    `json:"keep"`
 	States []State `json:"states"` // The oldest is first.
+	IsBusy bool    `json:"busy"`   // A sender has the folder.
 }
 
 // List reads what a folder holds.
 func List(dir *confined.Dir) (Listing, error) {
+	// The lock is looked at first. So the states are those after a sender that has just ended.
+	isBusy := false
+	if lock, err := dir.Open(lockFile); err == nil {
+		isBusy = lock.IsLocked()
+		lock.Close()
+	}
 	c, err := readCatalog(dir)
 	if err != nil {
 		return Listing{}, err
 	}
-	return Listing{c.Keep, c.States}, nil
+	return Listing{c.Keep, c.States, isBusy}, nil
 }
 
 // A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.

@@ -65,7 +65,7 @@ func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 	} else if !isLocked {
 		return nil, fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
 	}
-	if w.catalog, err = readCatalog(dir); errors.Is(err, errNoCatalog) {
+	if w.catalog, err = readCatalog(dir); errors.Is(err, ErrNoCatalog) {
 		w.catalog = &catalog{Format: format, ID: rand.Text(), Keep: DefaultKeep}
 		err = w.catalog.write(dir)
 	}

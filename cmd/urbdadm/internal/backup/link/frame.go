@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/confined"
 	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/folder"
 )
 
@@ -61,7 +62,8 @@ type call struct {
 const maxCall = 256 << 10
 
 // refusals are the errors that keep their identity on the way.
-var refusals = map[string]error{"busy": folder.ErrBusy, "older": folder.ErrOlder, "foreign": folder.ErrForeign, "damaged": folder.ErrDamaged}
+var refusals = map[string]error{"busy": folder.ErrBusy, "older": folder.ErrOlder, "foreign": folder.ErrForeign, "damaged": folder.ErrDamaged,
+	"no-catalog": folder.ErrNoCatalog, "not-made": confined.ErrNotMade}
 
 type failure struct {
 	Text    string `json:"text"`
