@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
 	"github.com/urbd/urbd/internal/ondisk/servicefile"
 )
 
@@ -46,6 +47,7 @@ const serviceDirEnv = "URBD_TEST_SERVICES"
 func TestMain(m *testing.M) {
 	if os.Getenv("URBD_TEST_AS_TOOL") != "" {
 		servicefile.Dir, servicefile.RunDir = os.Getenv(serviceDirEnv), os.Getenv(serviceDirEnv)
+		farcopy.Dir, farcopy.RunDir = servicefile.Dir, servicefile.Dir
 		main()
 		os.Exit(0)
 	}
@@ -72,13 +74,17 @@ func TestMetrics(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(serviceDirEnv, dir)
 	servicefile.Dir, servicefile.RunDir = dir, dir
-	if err := errors.Join(servicefile.Write("r0", &servicefile.Service{Mode: servicefile.Run, Units: []string{"app.service"}}),
+	farcopy.Dir, farcopy.RunDir = dir, dir
+	if err := errors.Join(farcopy.Write("r0", &farcopy.Schedule{Folder: "far:/b", Seconds: 30}),
+		farcopy.WriteStatus("r0", farcopy.Status{Folder: "far:/b", Newest: time.Unix(2000, 0), Error: "full"}),
+		servicefile.Write("r0", &servicefile.Service{Mode: servicefile.Run, Units: []string{"app.service"}}),
 		servicefile.WriteStatus("r0", &servicefile.Status{At: servicefile.Now() + time.Hour, Phase: servicefile.Running, Failures: 2})); err != nil {
 		t.Fatal(err)
 	}
 	text := printed(t)
 	for _, line := range []string{
 		`urbd_service_running{name="r0"} 1`, `urbd_service_failures{name="r0"} 2`,
+		`urbd_backup_newest_timestamp_seconds{name="r0"} 2000`, `urbd_backup_overdue{name="r0"} 1`, `urbd_backup_failing{name="r0"} 1`,
 		`urbd_up 1`, `drbd_resource_resources 1`, // values and units as in drbd-reactor
 		`drbd_version{kmod="9.2.0",utils="9.34.0"} 1`,
 		`drbd_resource_role{drbd_resource_role="Primary",name="r0"} 1`,

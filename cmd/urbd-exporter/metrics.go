@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
 	"github.com/urbd/urbd/internal/ondisk/servicefile"
 )
 
@@ -108,6 +109,10 @@ var (
 	unreadable    = gauge("urbd_device_unreadable_places", "At how many places the disk cannot read at the moment", ofDevice)
 	badPlaces     = gauge("urbd_device_bad_places", "At how many places the disk has failed to read within a day, mended or not", ofDevice)
 
+	backupNewest  = gauge("urbd_backup_newest_timestamp_seconds", "Of which instant the newest state of the repeated backup is, as far as this node knows", ofResource)
+	backupOverdue = gauge("urbd_backup_overdue", "Whether that state is much older than the period of the backup", ofResource)
+	backupFails   = gauge("urbd_backup_failing", "Whether this node's last backup or look at the folder has failed, or its unit does not run", ofResource)
+
 	refusedWrites  = counter("urbd_device_refused_writes_total", "Writes that a Secondary refused; if they came through the page cache their data are lost", ofDevice)
 	certificateEnd = gauge("urbd_tls_certificate_expiry_timestamp_seconds", "When the first certificate ends that the next TLS handshake needs: ours, the peer's or an authority's", ofConnection)
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
@@ -172,7 +177,7 @@ func (s sender) resource(r *control.Resource) {
 	s.put(promotionScore, float64(promotion.Score), r.Name)
 	s.flag(forceFailures, info.FailIO, r.Name)
 	service := health.ServiceOf(servicefile.Look(r.Name))
-	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service}))
+	s.health(health.Judge(r, health.Context{Now: time.Now(), Service: service, Backup: farcopy.Look(r.Name)}))
 	s.service(r.Name, service)
 	if latest := r.Scrubs().Latest; latest.IsActive() {
 		s.put(scrubProgress, float64(latest.Done)/float64(max(latest.Total, 1)), r.Name)
@@ -202,6 +207,13 @@ func (s sender) health(report health.Report) {
 	s.put(goodCopies, float64(report.GoodCopies), report.Name)
 	for kind, level := range report.Symptoms {
 		s.put(finding, float64(level), report.Name, string(kind))
+	}
+	if backup := report.Backup; backup != nil {
+		s.flag(backupOverdue, report.Symptoms[health.BackupOld] != health.OK, report.Name)
+		s.flag(backupFails, report.Symptoms[health.BackupFails] != health.OK, report.Name)
+		if backup.Newest != 0 {
+			s.put(backupNewest, float64(backup.Newest), report.Name)
+		}
 	}
 	s.flag(scrubOverdue, report.Symptoms[health.ScrubOverdue] != health.OK, report.Name)
 	if last := report.LastScrub; last != nil {

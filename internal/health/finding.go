@@ -59,6 +59,9 @@ const (
 	ServiceStuck  Kind = "service-stuck"
 	ServiceHeld   Kind = "service-held"
 	NoPromoter    Kind = "no-promoter"
+
+	BackupFails Kind = "backup-fails"
+	BackupOld   Kind = "backup-old"
 )
 
 // A Finding is one cause of trouble. Its texts are full sentences.

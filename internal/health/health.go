@@ -18,6 +18,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/logbook"
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
 )
 
 // Level says how bad something is. Its numbers are the exit codes of monitoring plugins.
@@ -71,6 +72,8 @@ type Report struct {
 	Checks []Check  `json:"checks"`
 	// LastScrub is nil if no scrub has been complete.
 	LastScrub *LastScrub `json:"last-scrub,omitempty"`
+	// Backup is nil if this node repeats none.
+	Backup *Backup `json:"backup,omitempty"`
 	// Symptoms has the worst level of each kind that was seen, also of those that Findings leaves out as consequences.
 	Symptoms map[Kind]Level `json:"-"`
 }
@@ -98,6 +101,8 @@ type Context struct {
 	File *Comparison
 	// Service is nil if the resource has none on this node.
 	Service *Service
+	// Backup is nil if this node repeats none of the resource.
+	Backup *farcopy.Backup
 }
 
 // judge collects the findings of one resource.
@@ -137,6 +142,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.voteFolder()
 	j.configuration()
 	j.promoter()
+	j.backup()
 	j.logged()
 	j.report.Findings = append([]Finding{}, onlyCauses(j.report.Findings)...)
 	slices.SortStableFunc(j.report.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })

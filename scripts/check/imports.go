@@ -61,7 +61,7 @@ var rules = []rule{
 	{dir: "internal/ondisk/knowndisks", allow: []string{"replication/actlog", "replication/md/...", unix}},
 	{dir: "internal/net/lanes", allow: []string{"internal/net/route", unix}},
 	{dir: "internal/net/tcpstate", allow: []string{unix}},
-	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/logbook", "internal/ondisk/servicefile", "replication/forecast"}},
+	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/logbook", "internal/ondisk/farcopy", "internal/ondisk/servicefile", "replication/forecast"}},
 	{dir: "internal/machine", allow: []string{"ublk/uring", unix}},
 	{dir: "internal/net/linkspeed", allow: []string{"github.com/vishvananda/netlink", unix}},
 	{dir: "internal/net/keyring", allow: []string{unix}},

@@ -109,6 +109,37 @@ tests:
               summary: "r0 on alpha needs attention: blocks-differ."
               description: "Run there: urbdadm health r0"
 
+  - name: the backup of r0 stands still for a while, and r1 never gets one
+    interval: 1m
+    input_series:
+      - series: 'urbd_backup_newest_timestamp_seconds{instance="alpha",name="r0"}'
+        values: 0+60x9 600x29 2400+60x40
+      - series: 'urbd_backup_overdue{instance="alpha",name="r0"}'
+        values: 0x15 1x23 0x40
+      - series: 'urbd_resource_finding{instance="alpha",name="r0",kind="backup-old"}'
+        values: _x16 1x23 stale
+      - series: 'urbd_backup_overdue{instance="alpha",name="r1"}'
+        values: 0x5 1x74
+    alert_rule_test:
+      - {eval_time: 12m, alertname: UrbdBackupOld}
+      - eval_time: 30m
+        alertname: UrbdBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: alpha, name: r0}
+            exp_annotations:
+              summary: "The newest state of the backup of r0 is 20m 0s old."
+              description: "Run on alpha: urbdadm health --all-nodes r0"
+      - {eval_time: 30m, alertname: UrbdResourceNeedsAttention}
+      - {eval_time: 30m, alertname: UrbdBackupMissing}
+      - {eval_time: 45m, alertname: UrbdBackupOld}
+      - eval_time: 70m
+        alertname: UrbdBackupMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: alpha, name: r1}
+            exp_annotations:
+              summary: "alpha knows of no state of the backup of r1."
+              description: "The first backup may still be under way. Run there: urbdadm health --all-nodes r1"
+
   - name: a scrub has mended blocks
     interval: 1m
     input_series:

@@ -61,7 +61,7 @@ groups:
           description: "After several failures, a node may be promoted that lacks answered writes. Run there: urbdadm health {{ $labels.name }}"
 
       - alert: UrbdResourceNeedsAttention
-        expr: urbd_resource_finding{kind!="resync",kind!="no-promise",kind!="scrub-overdue"} == 1
+        expr: urbd_resource_finding{kind!="resync",kind!="no-promise",kind!="scrub-overdue",kind!="backup-old"} == 1
         for: 10m
         labels:
           severity: warning
@@ -97,6 +97,24 @@ groups:
         annotations:
           summary: "The last scrub of {{ $labels.name }} has {{ $labels.result }} {{ $value }} blocks."
           description: "The copies are whole there again, but a disk may be going bad. Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
+
+      # An error of the backup is a finding, and fires UrbdResourceNeedsAttention.
+      - alert: UrbdBackupOld
+        expr: (time() - urbd_backup_newest_timestamp_seconds) and urbd_backup_overdue == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "The newest state of the backup of {{ $labels.name }} is {{ $value | humanizeDuration }} old."
+          description: "Run on {{ $labels.instance }}: urbdadm health --all-nodes {{ $labels.name }}"
+
+      - alert: UrbdBackupMissing
+        expr: urbd_backup_overdue == 1 unless urbd_backup_newest_timestamp_seconds
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} knows of no state of the backup of {{ $labels.name }}."
+          description: "The first backup may still be under way. Run there: urbdadm health --all-nodes {{ $labels.name }}"
 
       - alert: UrbdRefusedWrites
         expr: increase(urbd_device_refused_writes_total[10m]) > 0

@@ -17,6 +17,7 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -127,7 +128,7 @@ func (a *app) judge(names []string, salt string) health.NodeReport {
 	compare := a.comparer(resources, confErr)
 	for i := range resources {
 		r, t := &resources[i], a.configured(resources[i].Name)
-		in := health.Context{Node: a.node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name),
+		in := health.Context{Node: a.node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		report := health.Judge(r, in)

@@ -1,0 +1,46 @@
+package health
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
+)
+
+func TestBackupIsJudged(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for name, c := range map[string]struct {
+		change func(*farcopy.Backup)
+		kinds  []Kind
+		says   string
+	}{
+		"fresh":         {func(*farcopy.Backup) {}, nil, "in far:/b is 20 s old. beta has sent it."},
+		"wrong clock":   {func(b *farcopy.Backup) { b.Status.Newest = now.Add(time.Minute) }, nil, "is 1 s old"},
+		"old":           {func(b *farcopy.Backup) { b.Status.Newest = now.Add(-6 * time.Minute) }, []Kind{BackupOld}, "One is due every 30s"},
+		"daily":         {func(b *farcopy.Backup) { b.Seconds, b.Status.Newest = 86400, now.Add(-30*time.Hour) }, nil, "beta has sent it"},
+		"first":         {func(b *farcopy.Backup) { b.Status = farcopy.Status{Since: now, IsSending: true} }, nil, "is known yet. This node is sending one."},
+		"never":         {func(b *farcopy.Backup) { b.Status.Newest = time.Time{} }, []Kind{BackupOld}, "is known yet"},
+		"error":         {func(b *farcopy.Backup) { b.Status.Error = "ssh has failed" }, []Kind{BackupFails}, "ssh has failed."},
+		"no unit":       {func(b *farcopy.Backup) { b.IsAtWork, b.Status = false, farcopy.Status{} }, []Kind{BackupFails}, "does not run"},
+		"broken file":   {func(b *farcopy.Backup) { *b = farcopy.Backup{Unreadable: errors.New("bad JSON")} }, []Kind{BackupFails}, "bad JSON"},
+		"error and old": {func(b *farcopy.Backup) { b.Status.Error, b.Status.Newest = "full", now.Add(-time.Hour) }, []Kind{BackupFails, BackupOld}, "full."},
+	} {
+		b := &farcopy.Backup{Schedule: farcopy.Schedule{Folder: "far:/b", Seconds: 30}, IsAtWork: true,
+			Status: farcopy.Status{Since: now.Add(-48 * time.Hour), Newest: now.Add(-20 * time.Second), Sender: "beta"}}
+		c.change(b)
+		s := newScene(3)
+		s.disk.Stats.Promise = promiseOfRecord
+		report := Judge(s.Resource, Context{Node: "alpha", Now: now, Backup: b})
+		var kinds []Kind
+		said := strings.Join(report.Notes, " ")
+		for _, f := range report.Findings {
+			kinds, said = append(kinds, f.Kind), said+f.Reason
+		}
+		if !slices.Equal(kinds, c.kinds) || !strings.Contains(said, c.says) {
+			t.Errorf("%s: %v: %s", name, kinds, said)
+		}
+	}
+}
