@@ -35,6 +35,9 @@ func init() {
 			{name: "force", arg: noArg, help: "Store the state even if it is older than the folder's newest, or of another volume."},
 			{name: "scratch", arg: needArg, help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 			{name: "scratch-limit", arg: needArg, help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
+			{name: "every", arg: needArg, help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
+			{name: "without", arg: needArg, help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
+			{name: "yes", arg: noArg, help: "With --every, carry the plan out without asking."},
 			{name: "list", arg: noArg, help: "List the folder's states, and make none. The resource may be left out."},
 			{name: "json", arg: mayArg, help: "With --list, print JSON."},
 			{name: "check", arg: noArg, help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
@@ -55,6 +58,7 @@ const (
 // backupModes are the options that choose what the command does, each with the options that it takes beside.
 var backupModes = map[string][]string{
 	"":      {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "force", "scratch", "scratch-limit"},
+	"every": {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit", "without", "yes"},
 	"list":  {"json"},
 	"check": {"state"},
 }
@@ -63,6 +67,9 @@ func (a *app) backup([]target) int {
 	mode, err := a.backupMode()
 	if err != nil {
 		return a.usageError(err, "backup")
+	}
+	if mode == "every" {
+		return a.repeatBackup()
 	}
 	o, err := a.backupOptions(mode)
 	if err != nil {
@@ -93,7 +100,7 @@ func (a *app) backupMode() (mode string, _ error) {
 		switch {
 		case p.name == mode || slices.Contains(backupModes[mode], p.name):
 		case mode == "":
-			return "", failure("--%s needs %s: add that, or leave it out", p.name, map[string]string{"json": "--list", "state": "--check"}[p.name])
+			return "", failure("--%s needs %s: add that, or leave it out", p.name, map[string]string{"json": "--list", "state": "--check", "without": "--every", "yes": "--every"}[p.name])
 		default:
 			return "", failure("--%s does not go with --%s: leave one of them out", p.name, mode)
 		}

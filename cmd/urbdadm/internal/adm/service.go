@@ -8,8 +8,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/rs/zerolog"
-
 	"github.com/urbd/urbd/cmd/urbdadm/internal/promoter"
 	"github.com/urbd/urbd/cmd/urbdadm/internal/service"
 	"github.com/urbd/urbd/internal/health"
@@ -179,8 +177,7 @@ func (a *app) promoter([]target) int {
 	}
 	quit, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	log := zerolog.New(zerolog.SyncWriter(zerolog.ConsoleWriter{Out: a.stderr, NoColor: true, PartsExclude: []string{zerolog.TimestampFieldName}}))
-	return a.report(promoter.Run(quit, name, a.setup.path, log))
+	return a.report(promoter.Run(quit, name, a.setup.path, a.journalLog()))
 }
 
 func serviceOf(resource string) *health.Service { return health.ServiceOf(servicefile.Look(resource)) }

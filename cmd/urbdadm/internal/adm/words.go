@@ -112,7 +112,7 @@ func (a *app) checkWords(cmd *command) error {
 			return err
 		}
 		// urbdadm would go by the first value, and the lower tool by the last.
-		if first, again := given[p.name]; again && !cmd.takesOptionsPerHost() && !sameValue(first, p.value) && cmd.decidesBy(p.name) {
+		if first, again := given[p.name]; again && !cmd.takesOptionsPerHost() && p.name != "without" && !sameValue(first, p.value) && cmd.decidesBy(p.name) {
 			return refusal.Because("option '--%s' has two values", p.name).Then("Give it only once.")
 		}
 		given[p.name] = p.value

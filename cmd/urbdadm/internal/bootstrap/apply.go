@@ -118,6 +118,7 @@ func (c *change) carryOut() error {
 	if err := c.spreadService(c.stages[len(c.stages)-1].Layout); err != nil {
 		return err
 	}
+	c.remindOfBackup()
 	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)
 	return nil
 }

@@ -13,10 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/cmd/urbdadm/internal/repeater"
 	"github.com/urbd/urbd/cmd/urbdadm/internal/service"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/ondisk/farcopy"
 	"github.com/urbd/urbd/internal/ondisk/servicefile"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
@@ -61,7 +63,7 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 	case stepResize:
 		err = run(a.self, "resize", a.job.Resource)
 	case stepDown:
-		if err = service.RemoveHere(a.job.Resource); err == nil {
+		if err = errors.Join(service.RemoveHere(a.job.Resource), repeater.RemoveHere(a.job.Resource)); err == nil {
 			err = a.takeDown()
 		}
 	case stepErase:
@@ -81,7 +83,8 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 		return nil, err
 	}
 	a.survey = s
-	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource)}
+	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
+		HasBackup: farcopy.Look(a.job.Resource) != nil}
 	found.Existing = ""
 	if found.Definition, err = a.definition(); err != nil {
 		return nil, err

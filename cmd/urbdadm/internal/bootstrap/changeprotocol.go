@@ -54,6 +54,7 @@ type inspection struct {
 	Definition *definition       // It is nil if the configuration lacks the resource.
 	State      *control.Resource // It is nil if the resource is not up.
 	HasService bool
+	HasBackup  bool   // It repeats a backup of the resource.
 	Sector     uint32 // The largest sector of the disks that are attached.
 	Room       uint64 // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 

@@ -92,6 +92,9 @@ func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
 	fmt.Fprintf(w, "Plan to remove the resource %s:\n", c.resource)
 	for _, p := range nodes {
 		fmt.Fprintf(w, "\n%s\n  Take the resource down, also for the next boot.\n", p.name)
+		if p.HasBackup {
+			fmt.Fprintln(w, "  End the repeated backup. Its states stay.")
+		}
 		for _, v := range cmp.Or(p.own(), &host{}).Volumes {
 			switch {
 			case v.Disk == "":
