@@ -36,6 +36,9 @@ var testedElsewhere = map[string][]string{
 	"backup":      backupTests,
 	"backup-node": backupTests,
 	"restore":     {"../backup/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
+
+	"repeater":      {"../farcopy/every_test.go", "TestEvery"},
+	"repeater-node": {"../farcopy/every_test.go", "TestEvery"},
 }
 
 var backupTests = []string{"../backup/backup_test.go", "TestBackup_Refusals", "TestBackup_RepeatedAfterKills"}

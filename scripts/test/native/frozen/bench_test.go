@@ -85,4 +85,3 @@ func BenchmarkViewBesideWrites(b *testing.B) {
 		b.ReportMetric(median(shares), fmt.Sprintf("share-QD%d", depth))
 	}
 }
-

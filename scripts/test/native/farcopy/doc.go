@@ -1,0 +1,3 @@
+// Package farcopy tests "urbdadm view" with the programs of others, and "urbdadm backup --every", on machines with real
+// daemons, a real systemd and real ssh servers.
+package farcopy
