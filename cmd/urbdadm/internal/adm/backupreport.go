@@ -3,6 +3,7 @@ package adm
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/cmd/urbdadm/internal/backup"
 	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/folder"
+	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
@@ -93,7 +95,7 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 func (a *app) checkState(ctx context.Context, o backup.Options) error {
 	r, err := o.Place.Open(ctx, a.option("state"), a.stderr)
 	if err != nil {
-		return err
+		return adviseOnDamage(err)
 	}
 	defer r.Close()
 	s := r.State()
@@ -103,10 +105,18 @@ func (a *app) checkState(ctx context.Context, o backup.Options) error {
 	bar := newCopyBar(a.stderr, s.Resource)
 	err = r.Check(ctx, func(done, total int64) { bar.show("checking", done, total) })
 	if bar.clear(); err != nil {
-		return fmt.Errorf("%s: %w", o.Place, err)
+		return adviseOnDamage(fmt.Errorf("%s: %w", o.Place, err))
 	}
 	fmt.Fprintf(a.stdout, "%s: every block of the state %s fits its hash.\n", s.Resource, s.Name())
 	return nil
+}
+
+// adviseOnDamage adds the next step to an error of a command that reads a state.
+func adviseOnDamage(err error) error {
+	if !errors.Is(err, backup.ErrDamaged) {
+		return err
+	}
+	return refusal.Because("%w", err).Then("Make new backups in another folder. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
 }
 
 // copyBar shows on a terminal how far each step of a backup or a restore has come.

@@ -49,7 +49,7 @@ func (a *app) restore([]target) int {
 	ctx, stop := interruptible()
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return a.reportBackup(ctx, c.run(ctx))
+	return a.reportBackup(ctx, adviseOnDamage(c.run(ctx)))
 }
 
 // readWords takes a target for a path if it begins like one. So the files that happen to exist decide nothing.

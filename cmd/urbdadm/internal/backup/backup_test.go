@@ -272,6 +272,12 @@ func TestStateThatWasWrittenToCanBeMadeAgain(t *testing.T) {
 	expectState(t, p, name, stored)
 
 	must(t, os.RemoveAll(p.Path+"/"+name)) // It is no longer the newest state, and so is gone for good.
+	n.hasQuorum = false
+	_, err := n.try(p)
+	if layers, _ := filepath.Glob(p.Path + "/layers/*.qcow2"); err == nil || len(layers) != 1 {
+		t.Errorf("a backup that stores nothing (%v) has to free the room all the same, and leaves %v", err, layers)
+	}
+	n.hasQuorum = true
 	r := n.backUp(t, p)
 	if r.Kept != 2 {
 		t.Errorf("%d states are left", r.Kept)

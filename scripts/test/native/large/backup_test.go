@@ -120,8 +120,7 @@ func BenchmarkBackupFirst(b *testing.B) {
 }
 
 // BenchmarkBackupNext is the backup after 0.1 % of a volume of 100 GiB has changed, in blocks all over it. The volume has 2 GiB of
-// data, and is a hole otherwise. It includes the merge of the earlier state, because the other programs keep one state or
-// remove none.
+// data, and is a hole otherwise. urbdadm keeps one state, so its time includes a merge.
 func BenchmarkBackupNext(b *testing.B) {
 	const size = 100 * gib
 	for _, tool := range []struct {
@@ -163,16 +162,25 @@ func numberIn(b *testing.B, pattern, output string) float64 {
 	return number
 }
 
-// BenchmarkBackupMemory is the peak memory of urbdadm in backups of a volume of 20 TiB with data all over it. In a local folder
-// one process does the work of both sides.
+// BenchmarkBackupMemory is the peak memory of urbdadm in backups of a volume of 20 TiB with data all over it. For the far folder a
+// script stands in for ssh, and the figure is that of the side which takes more.
 func BenchmarkBackupMemory(b *testing.B) {
 	c := newCluster(b, shape{nodes: 2, size: 20 * tib})
 	c.start()
-	peak := int64(0)
-	for range 3 {
-		c.writeNoise(block, spread(19*tib, 5000, block))
-		peak = max(peak, c.costOf("urbdadm", "backup", r0, c.dir+"/copy", "--keep-last", "1").memory)
+	if err := os.WriteFile(c.dir+"/ssh", []byte("#!/bin/sh\nexec urbdadm backup-node\n"), 0o755); err != nil {
+		b.Fatal(err)
 	}
-	b.ReportMetric(float64(peak)/mib, "MiB")
+	b.Setenv("PATH", c.dir+":"+os.Getenv("PATH"))
+	peaks := map[string]int64{}
+	for range 3 {
+		c.writeNoise(mib, spread(19*tib, 256, mib))
+		c.writeNoise(block, spread(19*tib, 1000, block))
+		for name, place := range map[string]string{"near": c.dir + "/near", "far": "vault:" + c.dir + "/far"} {
+			peaks[name] = max(peaks[name], c.costOf("urbdadm", "backup", r0, place, "--keep-last", "1").memory)
+		}
+	}
+	for name, peak := range peaks {
+		b.ReportMetric(float64(peak)/mib, "MiB-"+name)
+	}
 	b.ReportMetric(0, "ns/op")
 }

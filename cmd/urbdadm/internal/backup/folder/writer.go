@@ -116,14 +116,18 @@ func (w *Writer) step(do func() error) error {
 }
 
 // Verify makes sure that nobody has changed the newest state. It reads that state only if a file's size or times are not as
-// they were left, as in a folder that has been copied.
+// they were left, as in a folder that has been copied. It then frees the room of states that have been removed by hand,
+// because the new state may need that room.
 func (w *Writer) Verify(ctx context.Context, progress Progress) error {
 	return w.step(func() error {
 		if w.isVerified {
 			return errOutOfOrder
 		}
 		w.isVerified = true
-		return w.verifyNewest(ctx, progress)
+		if err := w.verifyNewest(ctx, progress); err != nil {
+			return err
+		}
+		return w.prune(progress)
 	})
 }
 
