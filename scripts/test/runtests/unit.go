@@ -31,7 +31,7 @@ var oneGoroutine = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/
 // slow are packages whose tests take long. They begin first, in this order, so that none of
 // them is left to run alone at the end.
 var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/test/native", "scripts/test/native/storm", "scripts/test/native/service", "control/node",
-	"scripts/dist/packages", "scripts/test/native/device", "scripts/test/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/test/shake",
+	"scripts/test/native/farcopy", "scripts/dist/packages", "scripts/test/native/device", "scripts/test/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/test/shake",
 	"scripts/bench", "scripts/test/native/many", "transport/tcp", "cmd/urbd", "ublk/nbd", "control/netlink"}
 
 // notQuick are the packages that "make quick" leaves out: they build programs, or live lives.

@@ -92,7 +92,8 @@ func TestEvery(t *testing.T) {
 	expectState(beta, fill(alpha, "1M"), "alpha")
 
 	t.Log("A sender that is cut off sends no old data, and the new Primary takes over.")
-	alpha.Sh("urbdadm disconnect --force --yes demo")
+	// In the other order alpha and gamma could go on together for a moment, and leave beta's disk behind.
+	alpha.Sh("urbdadm disconnect --force --yes demo:gamma; urbdadm disconnect --force --yes demo:beta")
 	lab.Eventually(t, patience, "the promotion", func() error {
 		if text, code := beta.TrySh("urbdadm primary demo"); code != 0 {
 			return errors.New(text)
