@@ -162,6 +162,7 @@ QUICK_RUN := ram/C/|ram/A/randwrite-4k-QD32|virtio/C/(randwrite-4k-QD(1|32)$$|ra
 
 .PHONY: bench
 bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/internals/performance.md)
+	@$(if $(NATIVE),scripts/deps rsync time)
 	@go run ./scripts/bench -run '$(if $(QUICK),$(QUICK_RUN),$(RUN))' -rounds '$(ROUNDS)' -accel '$(ACCEL)' -cpus '$(CPUS)' -out '$(OUT)' \
 		-time '$(if $(filter file,$(origin TIME)),$(if $(QUICK),400ms,700ms),$(TIME))'
 

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -76,6 +77,8 @@ type Result struct {
 
 // Run makes one backup.
 func Run(ctx context.Context, o Options) (r Result, err error) {
+	// Nearly all memory is buffers without pointers, so a collection costs little, and the usual pace would double that memory.
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	w, err := o.Place.openWriter(ctx, o.Stderr)
 	if err != nil {
 		return r, o.Place.explain(err)
