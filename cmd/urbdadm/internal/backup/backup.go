@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -79,6 +80,8 @@ type Result struct {
 func Run(ctx context.Context, o Options) (r Result, err error) {
 	// Nearly all memory is buffers without pointers, so a collection costs little, and the usual pace would double that memory.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
+	// A goroutine that waits for a disk keeps its share of the runtime for a while, and with few CPUs that leaves one idle.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), window+2)))
 	w, err := o.Place.openWriter(ctx, o.Stderr)
 	if err != nil {
 		return r, o.Place.explain(err)
