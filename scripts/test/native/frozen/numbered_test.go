@@ -49,8 +49,22 @@ func (s step) data() []byte {
 	return bytes.Repeat(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, uint64(s.n)), s.hash()), cellSize/16)
 }
 
-// prefixes returns for each lane how many of its steps the volumes show, or an error if they show no prefix.
-func prefixes(image [volumes][]byte) (all [lanes]int64, err error) {
+// prefix says for each lane how many of its steps an image shows. Several numbers may fit, because a discard can leave a
+// cell as it was before.
+type prefix struct{ least, most [lanes]int64 }
+
+// checkMadeBetween takes the steps that were answered before and after the image's instant. One more may be under way.
+func (p prefix) checkMadeBetween(before, after [lanes]int64) error {
+	for lane := range lanes {
+		if p.most[lane] < before[lane] || p.least[lane] > after[lane]+1 {
+			return fmt.Errorf("it shows the steps %v, but was made between %v and %v", p, before, after)
+		}
+	}
+	return nil
+}
+
+// prefixOf returns an error if the volumes show no prefix.
+func prefixOf(image [volumes][]byte) (p prefix, err error) {
 	for lane := range int64(lanes) {
 		cell := func(i int64) []byte {
 			volume, at := place(lane, i)
@@ -60,17 +74,18 @@ func prefixes(image [volumes][]byte) (all [lanes]int64, err error) {
 		for i := range int64(volumes * laneCells) {
 			newest = max(newest, int64(binary.LittleEndian.Uint64(cell(i))))
 		}
-		all[lane] = -1
+		var fits []int64
 		for n := newest; n <= newest+2; n++ { // A discard leaves no number, and may have wiped out the step before it.
 			if isPrefix(step{lane, n}, cell) {
-				all[lane] = n
+				fits = append(fits, n)
 			}
 		}
-		if all[lane] < 0 {
-			return all, fmt.Errorf("lane %d has step %d, and is no prefix of its steps", lane, newest)
+		if len(fits) == 0 {
+			return p, fmt.Errorf("lane %d has step %d, and is no prefix of its steps", lane, newest)
 		}
+		p.least[lane], p.most[lane] = fits[0], fits[len(fits)-1]
 	}
-	return all, nil
+	return p, nil
 }
 
 func isPrefix(last step, cell func(int64) []byte) bool {

@@ -25,7 +25,7 @@ type world struct {
 	counts  map[string]int
 
 	folder, scratch string
-	states          map[int][lanes]int64 // The steps that each state of the folder has shown, by its number.
+	states          map[int]prefix // The steps that each state of the folder has shown, by its number.
 }
 
 // TestEveryImageIsAPrefix meets each trouble once. With URBD_STORM=1800 it goes on for that many seconds.
@@ -162,7 +162,7 @@ func (w *world) round(tr trouble) {
 	})
 	newest, err := w.judgeStates()
 	check(t, err)
-	check(t, isBetween(newest, before, w.load.progress()))
+	check(t, newest.checkMadeBetween(before, w.load.progress()))
 }
 
 // awaitSteps waits until each lane has made some more steps.
@@ -182,7 +182,7 @@ func (w *world) awaitSteps(n int64) {
 // those that were answered before it was opened, and none that was begun afterwards.
 func judgeView(v view.View, before, after [lanes]int64, stop <-chan struct{}) error {
 	image := [volumes][]byte{view.Buffer(loadedSize), view.Buffer(loadedSize)}
-	var first [lanes]int64
+	var first prefix
 	for isLast := false; !isLast; {
 		select {
 		case <-stop:
@@ -194,27 +194,17 @@ func judgeView(v view.View, before, after [lanes]int64, stop <-chan struct{}) er
 				return err
 			}
 		}
-		shown, err := prefixes(image)
+		shown, err := prefixOf(image)
 		if err == nil {
-			err = isBetween(shown, before, after)
+			err = shown.checkMadeBetween(before, after)
 		}
 		if err != nil {
 			return err
 		}
-		if first != [lanes]int64{} && shown != first {
+		if first != (prefix{}) && shown != first {
 			return fmt.Errorf("it showed the steps %v, and then %v", first, shown)
 		}
 		first = shown
-	}
-	return nil
-}
-
-// isBetween allows for the step that is under way, and for a discard after it that changes nothing.
-func isBetween(shown, before, after [lanes]int64) error {
-	for lane, n := range shown {
-		if n < before[lane] || n > after[lane]+2 {
-			return fmt.Errorf("it shows the steps %v, but was made between %v and %v", shown, before, after)
-		}
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ exec sh -c "exec ${@: -1}"
 `
 
 func (w *world) prepareBackups() {
-	w.folder, w.scratch, w.states = w.t.TempDir(), w.t.TempDir(), map[int][lanes]int64{}
+	w.folder, w.scratch, w.states = w.t.TempDir(), w.t.TempDir(), map[int]prefix{}
 	for _, n := range w.Nodes {
 		n.Shell("mkdir -p /run/fake")
 		n.WriteFile("/run/fake/ssh", fakeSSH)
@@ -60,7 +60,7 @@ var stateName = regexp.MustCompile(`^\d{4}-.*Z-(\d+)$`)
 
 // judgeStates checks that each state shows a prefix, always the same one, and no shorter one than the state before it. It
 // returns that of the newest state.
-func (w *world) judgeStates() (newest [lanes]int64, err error) {
+func (w *world) judgeStates() (newest prefix, err error) {
 	entries, err := os.ReadDir(w.folder)
 	if err != nil {
 		return newest, err
@@ -80,11 +80,10 @@ func (w *world) judgeStates() (newest [lanes]int64, err error) {
 			err = fmt.Errorf("it showed the steps %v, and now %v", known, shown)
 		}
 		if err == nil {
-			// A step that was not answered may have been lost with its Primary, and may be a discard that changes nothing.
-			for lane := range newest {
-				newest[lane] -= 2
+			for lane := range lanes {
+				newest.least[lane]-- // A step that was not answered may have been lost with its Primary.
 			}
-			err = isBetween(shown, newest, w.load.progress())
+			err = shown.checkMadeBetween(newest.least, w.load.progress())
 		}
 		if err != nil {
 			return newest, fmt.Errorf("state %s: %w", names[number], err)
@@ -95,23 +94,23 @@ func (w *world) judgeStates() (newest [lanes]int64, err error) {
 	return newest, nil
 }
 
-func (w *world) readState(name string) ([lanes]int64, error) {
+func (w *world) readState(name string) (prefix, error) {
 	var image [volumes][]byte
 	raw := filepath.Join(w.scratch, "raw")
 	for i := range image {
 		said, err := exec.Command("qemu-img", "convert", "-O", "raw", filepath.Join(w.folder, name, fmt.Sprintf("volume%d.qcow2", i)), raw).CombinedOutput()
 		if err != nil {
-			return [lanes]int64{}, fmt.Errorf("qemu-img: %w: %s", err, said)
+			return prefix{}, fmt.Errorf("qemu-img: %w: %s", err, said)
 		}
 		file, err := os.Open(raw)
 		if err != nil {
-			return [lanes]int64{}, err
+			return prefix{}, err
 		}
 		image[i] = make([]byte, loadedSize)
 		_, err = io.ReadFull(file, image[i])
 		if err = errors.Join(err, file.Close()); err != nil {
-			return [lanes]int64{}, err
+			return prefix{}, err
 		}
 	}
-	return prefixes(image)
+	return prefixOf(image)
 }
