@@ -34,6 +34,7 @@ type fault struct {
 }
 
 var faults = []fault{
+	{"late daemon", moves, killDaemonForLong, func(m *Machine) { m.Sh("rm /run/held") }},
 	{"power", moves, (*Machine).CutPower, (*Machine).Boot},
 	{"upgrade", stays, upgrade, nil},
 	{"cable", moves, func(m *Machine) { m.Cut() }, func(m *Machine) {
@@ -45,6 +46,13 @@ var faults = []fault{
 	{"move", moves, func(m *Machine) { m.Sh("urbdadm move " + Database) }, nil},
 	{"daemon", mayMove, func(m *Machine) { m.Sh("systemctl kill --kill-whom=main -s KILL urbd") }, nil},
 	{"shutdown", moves, (*Machine).Shutdown, (*Machine).Boot},
+}
+
+// killDaemonForLong keeps the next daemon from starting until /run/held is removed, so that it finds a successor.
+func killDaemonForLong(m *Machine) {
+	m.Sh(`touch /run/held; mkdir -p /run/systemd/system/urbd.service.d
+		printf '[Service]\nExecStartPre=/bin/sh -c "while [ -e /run/held ]; do sleep 0.1; done"\n' >/run/systemd/system/urbd.service.d/held.conf
+		systemctl daemon-reload; systemctl kill --kill-whom=main -s KILL urbd`)
 }
 
 // upgrade does what the package does.

@@ -42,10 +42,16 @@ func (d *daemon) look(name string) (r *control.Resource, err error) {
 		return nil, fmt.Errorf("the daemon does not answer: %w", err)
 	case len(t.Resources) == 0 || len(t.Resources[0].Devices) == 0:
 		return nil, fmt.Errorf("%s %w: run 'urbdadm up %[1]s'", name, errNotUp)
-	case t.Resources[0].Facts.Unresponsive || t.Resources[0].Facts.Recovering != "":
+	case t.Resources[0].Facts.Unresponsive || t.Resources[0].Facts.Recovering != "" && !isReplaced(&t.Resources[0]):
 		return nil, fmt.Errorf("the daemon does not serve %s at the moment: 'urbdadm health' says why", name)
 	}
 	return &t.Resources[0], nil
+}
+
+// isReplaced reports whether another node has been promoted in this one's place. A daemon that learns this while it takes a
+// Primary over waits until somebody demotes it.
+func isReplaced(r *control.Resource) bool {
+	return slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Facts.Replaced })
 }
 
 var errNotUp = errors.New("is not up")
@@ -93,12 +99,11 @@ func HasGoodDisks(r *control.Resource) bool {
 
 // factsOf condenses a resource for the rules. askedAt is a time before the daemon was asked.
 func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
-	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary, HasQuorum: true, ConfirmedAt: askedAt,
+	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary || isReplaced(r), IsReplaced: isReplaced(r), HasQuorum: true, ConfirmedAt: askedAt,
 		MayPromote: tree.PromotionOf(r).May, HasDisk: HasGoodDisks(r)}
 	for i := range r.Devices {
 		d := &r.Devices[i]
 		f.HasQuorum = f.HasQuorum && d.Info.HasQuorum
-		f.IsReplaced = f.IsReplaced || d.Facts.Replaced
 		f.ConfirmedAt = min(f.ConfirmedAt, askedAt-time.Duration(d.Facts.ConfirmedMsAgo)*time.Millisecond)
 		if !d.Facts.Confirmed {
 			f.ConfirmedAt = 0

@@ -168,7 +168,8 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 	}
 	d.Reboot = f.RebootIfStuck && took >= f.StopTimeout+rebootPause
 	cannotEndInOrder := m.Stuck != "" || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumPatience
-	if cannotEndInOrder && r != nil && r.IsPrimary && f.Now >= m.forceAt {
+	mayBePrimary := r == nil || r.IsPrimary // A daemon that cannot finish its take-over shows nothing, and holds all I/O.
+	if cannotEndInOrder && mayBePrimary && f.Now >= m.forceAt {
 		d.Force, m.forceAt = true, f.Now+stopRetryPause
 	}
 	switch {

@@ -271,6 +271,18 @@ func TestStopThatHangs(t *testing.T) {
 	}
 }
 
+func TestStopThatWaitsForATakeOverIsForced(t *testing.T) {
+	n := running(t)
+	n.hangs, n.isSilent = Unmount, true
+	n.until(t, Unmounting)
+	if n.run(n.facts.StopTimeout / 2); n.forced {
+		t.Fatalf("before the time-out: %+v", n)
+	}
+	if n.run(n.facts.StopTimeout); !n.forced {
+		t.Fatalf("after the time-out: %+v", n)
+	}
+}
+
 // Whatever happens to a Primary, its kernel drops the address before the earliest successor takes it.
 func TestAddressEndsBeforeASuccessorTakesIt(t *testing.T) {
 	successor := newNode()
