@@ -257,6 +257,10 @@ storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ON
 apply-storm: ## real clusters under load are changed by "urbdadm apply", which is interrupted (SECONDS=600 SEED=x)
 	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestApplyStorm$$' ./scripts/test/native/firstuse
 
+.PHONY: backup-storm
+backup-storm: ## views and backups of a real cluster under load while things break (SECONDS=600 SEED=x)
+	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestEveryImageIsAPrefix$$' ./scripts/test/native/frozen
+
 # --- long runs in guests
 
 .PHONY: kill-test

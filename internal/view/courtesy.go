@@ -10,8 +10,10 @@ import (
 const (
 	// A reader that gives way works for one turn, and then pauses.
 	turn = 10 * time.Millisecond
-	// mostPause is by how many times the pause exceeds the work beside a disk that always has a request of the resource.
+	// mostPause is by how many times the pause exceeds the work at full load. That is reached when the resource keeps its
+	// disk busy for the share fullLoad of the time, because a writer that waits for each answer gets no further.
 	mostPause = 7
+	fullLoad  = 0.25
 	// longestPause keeps one slow read from stopping a backup for long.
 	longestPause = time.Second
 )
@@ -65,7 +67,7 @@ func (c *courtesy) endTurn(now time.Time, cpu func() time.Duration) (pause time.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	usedCPU := cpu()
-	load := min(float64(c.busy-c.wasBusy)/float64(now.Sub(c.began)), 1)
+	load := min(float64(c.busy-c.wasBusy)/float64(now.Sub(c.began))/fullLoad, 1)
 	work := min(max(c.reading, usedCPU-c.cpu), 2*worked)
 	c.paused = min(time.Duration(mostPause*load*float64(work)), longestPause)
 	c.began, c.cpu, c.wasBusy, c.reading = now, usedCPU, c.busy, 0

@@ -42,7 +42,7 @@ func TestPauseFollowsTheLoad(t *testing.T) {
 	}{
 		{"an idle volume", 0, 20, 20, 0},
 		{"a disk that is always busy", 500, 20, 5, 20 * mostPause},
-		{"a disk that is half busy", 10, 4, 10, 5 * mostPause},
+		{"a fifth of the full load", 1, 4, 10, 2 * mostPause},
 		{"a reader that waits for its link", 20, 1, 1, mostPause},
 	} {
 		const ms = time.Millisecond

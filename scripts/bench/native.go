@@ -41,7 +41,7 @@ func natively(ctx context.Context, o options) error {
 
 // largeNatively runs the benchmarks of large volumes, resyncs, scrubs, dead nodes and many resources. What follows
 // "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, NewVolume, Idle, SlowDisk,
-// BesideWrites, Backup, Scrub, DeadNode, FailOver, FarCopy, SingleFault and Many.
+// BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault and Many.
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {
@@ -54,6 +54,7 @@ func largeNatively(ctx context.Context, o options) error {
 		bench("large", which, fmt.Sprintf("-rounds=%d", o.rounds), fmt.Sprintf("-time=%v", o.time), "-dir="+o.dir),
 		bench("resync", which),
 		bench("scrub", which),
+		bench("frozen", which),
 	}
 	if which == "." || which == "DeadNode" {
 		steps = append(steps, bench("cluster", "DeadNode"))

@@ -149,13 +149,22 @@ func (o *Opened) takeFrames(in *bufio.Reader, syncs chan<- struct{}) {
 	}
 }
 
+// restTime is how long old blocks gather after some were sent. The engine would otherwise wake a thread for each write.
+const restTime = 4 * time.Millisecond
+
 // send passes old blocks on until the view fails or the owner goes. It returns the reason in the first case.
 func (o *Opened) send(out *bufio.Writer, syncs <-chan struct{}) error {
+	next, rest := o.View.Old(), time.NewTimer(restTime)
+	defer rest.Stop()
 	for { // out keeps its first error, and Flush returns it.
 		var wantsSync bool
 		select {
-		case old := <-o.View.Old():
+		case old := <-next:
 			o.sendOld(out, old)
+			next = nil
+			rest.Reset(restTime)
+		case <-rest.C:
+			next = o.View.Old()
 		case _, wantsSync = <-syncs:
 			if !wantsSync {
 				return nil

@@ -17,14 +17,15 @@ import (
 
 // Each benchmark measures a fixed amount of work, so run them with -benchtime 1x.
 
-// randomWrites returns the rate of writes of 4 KiB during some time.
-func randomWrites(b *testing.B, volume *native.Client, depth int, during time.Duration) float64 {
+// randomWrites returns the rate of writes of 4 KiB until isOver says so.
+func randomWrites(b *testing.B, volume *native.Client, depth int, isOver func() bool) float64 {
 	var count atomic.Int64
 	var all sync.WaitGroup
+	var over atomic.Bool
 	began := time.Now()
 	for range depth {
 		all.Go(func() {
-			for data := filled(byte(1+rand.N(255)), block); time.Since(began) < during; count.Add(1) {
+			for data := filled(byte(1+rand.N(255)), block); !over.Load(); count.Add(1) {
 				if err := volume.Do(native.Write, 0, rand.N(volume.Size/block)*block, data); err != nil {
 					b.Error(err)
 					return
@@ -32,6 +33,10 @@ func randomWrites(b *testing.B, volume *native.Client, depth int, during time.Du
 			}
 		})
 	}
+	for !isOver() {
+		time.Sleep(20 * time.Millisecond)
+	}
+	over.Store(true)
 	all.Wait()
 	return float64(count.Load()) / time.Since(began).Seconds()
 }
@@ -56,32 +61,41 @@ func startBackup(b *testing.B, n *native.Node, folder string) *lab.Proc {
 	return p
 }
 
-// BenchmarkViewBesideWrites is the rate of random writes on the Primary during the first seconds of a full backup of the
-// Secondary, as a share of their rate without it. That is the worst time, because nearly every write has to be kept.
+func after(d time.Duration) func() bool {
+	end := time.Now().Add(d)
+	return func() bool { return time.Now().After(end) }
+}
+
+// BenchmarkViewBesideWrites is the rate of random writes on the Primary during a first backup of the Secondary, as a share
+// of their rate before and after it. Its first second is the worst, because nearly every write has to be kept then.
 func BenchmarkViewBesideWrites(b *testing.B) {
-	const mibs, rounds, during = 4096, 5, 2 * time.Second
-	c := native.New(b, native.Options{DiskMB: mibs + 1, Dual: true, Disk: "al-extents 6433;"})
+	const mibs, rounds = 1024, 3
+	c := native.New(b, native.Options{DiskMB: mibs + 1, Dual: true})
 	volume, data := promote(b, c, 0), make([]byte, mib)
 	for at := int64(0); at < mibs*mib; at += mib {
 		_, _ = rand.NewChaCha8([32]byte{byte(at >> 20), byte(at >> 28)}).Read(data) // It never fails.
 		check(b, volume.Do(native.Write, 0, at, data))
 	}
 	for _, depth := range []int{1, 32} {
-		var shares, alone []float64
+		var first, whole, alone, seconds []float64
 		for range rounds {
-			syscall.Sync()
-			without := randomWrites(b, volume, depth, during)
+			before := randomWrites(b, volume, depth, after(2*time.Second))
 			folder := b.TempDir()
 			backup := startBackup(b, c.Nodes[1], folder)
-			with := randomWrites(b, volume, depth, during)
-			if !backup.Running() {
-				b.Fatalf("the backup has ended early: %s", backup.Log())
-			}
-			backup.Kill()
+			began := time.Now()
+			atFirst := randomWrites(b, volume, depth, after(time.Second))
+			later := randomWrites(b, volume, depth, func() bool { return !backup.Running() })
+			took := time.Since(began).Seconds()
+			backup.Done(patience)
 			check(b, os.RemoveAll(folder))
-			shares, alone = append(shares, with/without), append(alone, without)
+			syscall.Sync()
+			without := (before + randomWrites(b, volume, depth, after(2*time.Second))) / 2
+			first, whole = append(first, atFirst/without), append(whole, (atFirst+later*(took-1))/took/without)
+			alone, seconds = append(alone, without), append(seconds, took)
 		}
 		b.ReportMetric(median(alone), fmt.Sprintf("writes/s-QD%d", depth))
-		b.ReportMetric(median(shares), fmt.Sprintf("share-QD%d", depth))
+		b.ReportMetric(median(whole), fmt.Sprintf("share-QD%d", depth))
+		b.ReportMetric(median(first), fmt.Sprintf("share-at-first-QD%d", depth))
+		b.ReportMetric(median(seconds), fmt.Sprintf("s-QD%d", depth))
 	}
 }
