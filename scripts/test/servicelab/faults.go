@@ -50,9 +50,8 @@ var faults = []fault{
 
 // killDaemonForLong keeps the next daemon from starting until /run/held is removed, so that it finds a successor.
 func killDaemonForLong(m *Machine) {
-	m.Sh(`touch /run/held; mkdir -p /run/systemd/system/urbd.service.d
-		printf '[Service]\nExecStartPre=/bin/sh -c "while [ -e /run/held ]; do sleep 0.1; done"\n' >/run/systemd/system/urbd.service.d/held.conf
-		systemctl daemon-reload; systemctl kill --kill-whom=main -s KILL urbd`)
+	m.PutUnit("urbd.service.d/held.conf", "[Service]\nExecStartPre=/bin/sh -c 'while [ -e /run/held ]; do sleep 0.1; done'\n")
+	m.Sh("touch /run/held; systemctl daemon-reload; systemctl kill --kill-whom=main -s KILL urbd")
 }
 
 // upgrade does what the package does.
