@@ -64,7 +64,7 @@ type Machine struct {
 // Resume returns the Machine of a promoter that goes on in the phase of its predecessor. Each job may be repeated.
 // hasAddresses says that the kernel still has the addresses, in which case no other node has them.
 func Resume(now time.Duration, phase Phase, hasAddresses bool) Machine {
-	m := Machine{Phase: phase, lastStep: now, since: now, quorumAt: now, confirmedAt: now}
+	m := Machine{Phase: phase, lastStep: now, since: now, quorumAt: now, confirmedAt: now, standby: standby{since: now}}
 	if hasAddresses {
 		m.address.freeAt = now
 	}
@@ -210,7 +210,7 @@ func (m *Machine) Done(now time.Duration, err error) {
 		m.jobError, m.retryAt = err.Error(), now+stopRetryPause
 	case m.Phase == Demoting:
 		m.Phase, m.Stuck, m.jobError = Standby, "", ""
-		m.standby = standby{retryAt: now + restPause}
+		m.standby = standby{since: now, retryAt: now + restPause}
 	case m.Phase == Launching:
 		m.Phase, m.since = Running, now
 	default:

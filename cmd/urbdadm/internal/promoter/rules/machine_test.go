@@ -154,9 +154,9 @@ func TestFitterNodeTriesFirst(t *testing.T) {
 	for i, handicap := range []func(*node){
 		func(*node) {},
 		func(n *node) { n.resource.Rank = 1 },
-		func(n *node) { n.Failures = 1 },
+		func(n *node) { n.Failures, n.standby.since = 1, n.facts.Now },
 		func(n *node) { n.resource.HasDisk = false },
-		func(n *node) { n.Failures = 2 },
+		func(n *node) { n.Failures, n.standby.since = 2, n.facts.Now },
 	} {
 		n := newNode()
 		handicap(n)
@@ -249,6 +249,23 @@ func TestStartThatHangsIsCancelled(t *testing.T) {
 	n.facts.Wish = Leave
 	n.until(t, Standby)
 	n.expectJobs(t, Promote, Mount, StartUnits, StopUnits, Unmount, Demote)
+}
+
+// The node on which the service has just failed is to lose the race, also against one on which it has failed earlier.
+func TestEarlierFailureDoesNotDelayTheNextNode(t *testing.T) {
+	failed := func() *node {
+		n := running(t)
+		n.facts.Ended = "it has crashed"
+		n.until(t, Standby)
+		return n
+	}
+	next := failed()
+	next.resource.MayPromote, next.resource.Primary, next.resource.Rank = false, "alpha", 1
+	next.run(20 * time.Second)
+	next.resource.MayPromote, next.resource.Primary = true, ""
+	if theirs, ours := next.until(t, Mounting), failed().until(t, Mounting); theirs >= ours {
+		t.Fatalf("the next node tries after %v, and the one that has just failed after %v", theirs, ours)
+	}
 }
 
 func TestStopThatHangs(t *testing.T) {

@@ -10,7 +10,7 @@ const (
 	retryPause    = 300 * time.Millisecond // After a promotion that was refused.
 
 	// After a failure of the service a node waits for firstFailurePause, and twice as long after each further one. The
-	// pause counts from when the service is free, so the node with the fewest failures tries next.
+	// pause counts from when it has let the service go, so a node whose failures lie further back tries next.
 	firstFailurePause = 2 * time.Second
 	lastFailurePause  = 128 * time.Second
 
@@ -22,6 +22,7 @@ const (
 
 // standby is what a node has seen of the Primaries.
 type standby struct {
+	since     time.Duration // When this node has let the service go, or its promoter has started.
 	freeSince time.Duration // Since then this node could be promoted, or 0.
 	retryAt   time.Duration
 
@@ -46,7 +47,7 @@ func (m *Machine) standBy(f *Facts, d *Decision) {
 		m.standby = standby{}
 		m.enter(Mounting, f)
 	case r.IsPrimary, r.PrimaryReturns && f.Wish != Take:
-	case f.Now >= max(s.retryAt, s.freeSince+m.pause(f)):
+	case f.Now >= max(s.retryAt, s.freeSince+precedence(f), m.pausesUntil(f)):
 		m.begin(Promote, d)
 	}
 }
@@ -63,8 +64,8 @@ func (m *Machine) watchPrimary(f *Facts) {
 	}
 }
 
-// pause returns how long this node lets others go first.
-func (m *Machine) pause(f *Facts) time.Duration {
+// precedence returns how long this node lets fitter ones go first.
+func precedence(f *Facts) time.Duration {
 	r := f.Resource
 	if f.Wish == Take {
 		return 0
@@ -73,9 +74,14 @@ func (m *Machine) pause(f *Facts) time.Duration {
 	if !r.HasDisk {
 		pause += disklessPause
 	}
-	isFailOver := r.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
-	if m.Failures > 0 && !isFailOver {
-		pause += min(firstFailurePause<<min(m.Failures-1, 16), lastFailurePause)
-	}
 	return pause
+}
+
+// pausesUntil returns the end of the pause that this node's failures have earned it.
+func (m *Machine) pausesUntil(f *Facts) time.Duration {
+	isFailOver := f.Resource.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
+	if m.Failures == 0 || isFailOver || f.Wish == Take {
+		return 0
+	}
+	return m.standby.since + precedence(f) + min(firstFailurePause<<min(m.Failures-1, 16), lastFailurePause)
 }
