@@ -268,6 +268,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 		d.followClientSize()
 		d.completeResize()
 		d.noteQuorumless(m.Reachable)
+		d.noteNeededPeers() // That depends on who is quorumless.
 	}
 	c.markRulesDue()
 }

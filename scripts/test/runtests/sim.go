@@ -14,11 +14,11 @@ import (
 const (
 	livesDigest   = "51033f220c6f374e"
 	lives9Digest  = "e19b6d40c81d58c5"
-	clusterDigest = "aee181664649ed24"
-	aimedDigest   = "627b3d8c080c7340"
-	v08Digest     = "09525fc0dfaca73f"
-	sickDigest    = "101ec1c31e694b02"
-	rotDigest     = "dc94ca166e07ef80"
+	clusterDigest = "1f43ba8d21952292"
+	aimedDigest   = "a8c7f796df16b358"
+	v08Digest     = "12cfbd780c109304"
+	sickDigest    = "cf56da0b974458b4"
+	rotDigest     = "59da1c2532b325db"
 	kernelsDigest = "89f0a934d38f6c14"
 )
 
