@@ -220,7 +220,8 @@ func (p *promoter) finish(err error) {
 
 // watchUnits has systemd asked about the service for as long as it runs.
 func (p *promoter) watchUnits() {
-	switch isRunning := p.machine.Phase == rules.Running; {
+	// The units of a paused service may be stopped and started. What was seen of them then must not count after the pause.
+	switch isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused; {
 	case isRunning && p.watched == nil:
 		ctx, cancel := context.WithCancel(context.Background())
 		p.watched, p.stopWatch = make(chan string), cancel
