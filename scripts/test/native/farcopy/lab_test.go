@@ -35,7 +35,8 @@ func newSite(t testing.TB, o lab.Options) site {
 	all := servicelab.Install(t, lab.New(t, o), "../../../..")
 	all.Each(func(m *servicelab.Machine) {
 		m.StandInForUblk("/srv/db")
-		m.Shell("mount -t tmpfs -o mode=1777 own /var/tmp")
+		// Programs start in the test's working directory, which may lie below /var/tmp.
+		m.Shell(`mount -t tmpfs -o mode=1777 own /var/tmp && mkdir -p "$PWD"`)
 		m.Boot()
 	})
 	all[0].Sh("urbdadm init demo alpha:/dev/sdb beta:/dev/sdb gamma:none; urbdadm wait-sync demo")
