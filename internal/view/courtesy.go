@@ -12,7 +12,7 @@ const (
 	turn = 10 * time.Millisecond
 	// mostPause is by how many times the pause exceeds the work at full load. That is reached when the resource keeps its
 	// disk busy for the share fullLoad of the time, because a writer that waits for each answer gets no further.
-	mostPause = 7
+	mostPause = 15
 	fullLoad  = 0.25
 	// longestPause keeps one slow read from stopping a backup for long.
 	longestPause = time.Second
