@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,8 @@ type cluster struct {
 	up        uint32
 	read      uint64                                 // The bytes of all looks for digests.
 	meddle    func(look.Request) (*look.Result, int) // It may answer a look, or say how many disks stay out of it.
+
+	afterView atomic.Pointer[func()] // It runs once, before the first node gets a view that has been taken.
 }
 
 // newCluster returns a cluster whose first node is Primary, and whose first bytes have data.
@@ -126,6 +129,16 @@ type member struct {
 }
 
 func (m member) View() View {
+	view := m.takeView()
+	if m.self == 0 {
+		if do := m.c.afterView.Swap(nil); do != nil {
+			(*do)()
+		}
+	}
+	return view
+}
+
+func (m member) takeView() View {
 	c := m.c
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -253,8 +253,12 @@ func (k *Keeper) steer(ctx context.Context, view *View) {
 	}
 	k.endJob()
 	due := k.dueScrub(view)
+	if due == nil {
+		return
+	}
+	*view = k.res.View() // A job must not begin with a view that is older than its command.
 	// A node that does not see all disks may have an old record, so it leaves the record as it is.
-	if due == nil || !isErrand(due.Options) && view.checkDisks() != nil {
+	if view.runner(due) != view.Self || !isErrand(due.Options) && view.checkDisks() != nil {
 		return
 	}
 	s := *due

@@ -183,6 +183,24 @@ func TestOneScrubAtATime(t *testing.T) {
 	}
 }
 
+// The keeper has last seen its node as Primary. The repair comes after the demotion, so it only reports.
+func TestCommandOvertakesTheKeepersView(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		synctest.Wait()
+		overtake := func() {
+			c.change(func() { c.primaries, c.disks[0][0] = 0, 1 })
+			if err := c.keepers[0].Begin(repair, false); err != nil {
+				t.Error(err)
+			}
+		}
+		c.afterView.Store(&overtake)
+		c.keepers[0].Wake()
+		if s := c.await(0, slotLatest, control.ScrubFinished); s.HadPrimary || s.Left != 1 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
 func TestRecordAndSavedBlocksFollowARename(t *testing.T) {
 	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
 		c.change(func() { c.disks[1][0] = 1 })
