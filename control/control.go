@@ -228,6 +228,7 @@ func (q *request) findPeer(need genl.Need) Result {
 func (q *request) get(o *genl.OptionSet, s genl.Set) Result {
 	o.SetDefaults(s)
 	_, err := q.m.Get(s)
+	o.NoteWritten(q.m, s)
 	return q.decoded(err)
 }
 
@@ -237,6 +238,7 @@ func (q *request) change(o *genl.OptionSet, s genl.Set) Result {
 		o.ResetDefaults(s)
 	}
 	_, err := q.m.Change(s)
+	o.NoteWritten(q.m, s)
 	return q.decoded(err)
 }
 

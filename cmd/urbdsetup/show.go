@@ -90,10 +90,7 @@ func (s *shower) optionLines(p optionPart) []string {
 			out = append(out, fmt.Sprintf("_unknown %-14s;\t# not supported by kernel", op.Name))
 			continue
 		}
-		isDefault := op.IsDefault(p.val)
-		if conf, ok := p.val.(*genl.PeerDeviceConf); ok && conf.Names(op) {
-			isDefault = false
-		}
+		isDefault := op.IsDefault(p.val) && !op.IsWritten(p.val)
 		if isDefault && !s.defaults {
 			continue
 		}

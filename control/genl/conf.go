@@ -48,6 +48,9 @@ type ResourceOpts struct {
 	OnSuspPrimaryOutdated uint32 `nla:"14,on_susp_primary_outdated"`
 	DRBD8CompatMode       bool   `nla:"15,drbd8_compat_mode"`
 	ExplicitDRBD8Compat   bool   `nla:"16,explicit_drbd8_compat"`
+
+	// QuorumOffSet is urbd's own. It is true if the configuration says 'quorum off'; see QuorumIsUnset.
+	QuorumOffSet bool `nla:"100,quorum_off_set,omitzero"`
 }
 
 // Symbolic values of ResourceOpts.Quorum, QOU_*.

@@ -70,6 +70,9 @@ func (o *OptionSet) setDefaults(s Set, fixed bool) {
 		if op.Name == "_name" || op.Fixed && !fixed {
 			continue
 		}
+		if mark := op.writtenMark(s); mark != nil {
+			*mark = false
+		}
 		v := fieldByNumber(s, op.Field)
 		if op.Kind == String {
 			v.SetZero()

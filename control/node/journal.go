@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -16,7 +17,7 @@ func (r *resource) record() journal.Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	role := r.journalledRole()
-	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(),
+	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true,
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
@@ -45,6 +46,9 @@ func (c *connection) record() journal.Connection {
 
 func (r *resource) load(k journal.Record) {
 	r.opts, r.role, r.suspended = k.Opts, recordedRole(&k), k.Suspend
+	if !k.TellsUnset { // The resource goes on as it runs, until adjust says what the configuration has.
+		r.opts.QuorumOffSet = r.opts.Quorum == genl.QuorumOff
+	}
 	r.predecessorKeptNoVotes = !k.Votes
 	for _, v := range k.Volumes {
 		nv := &volume{number: v.Number, minor: v.Minor, conf: v.Conf, disk: v.Disk, tag: v.Tag, exposed: v.Exposed,

@@ -75,21 +75,22 @@ type Attr struct {
 
 // Option is one row of the option table.
 type Option struct {
-	Name        string
-	Section     Section
-	Group       Group
-	Type        Type
-	Unit        Unit     // of bare numbers, ranges and defaults
-	Min, Max    int64    // range of a number, inclusive
-	Default     string   // as it would be written, "" for an empty string
-	Values      []string // of TypeEnum and TypeSymbolic
-	Codes       []int64  // what Values are in a message; nil: 0, 1, 2 ...
-	Counts      string   // what the number counts, for show: "bytes", "1/10 seconds"
-	Attr        Attr
-	Clamp       bool   // out of range is adjusted by the server, not refused
-	CreateOnly  bool   // can't be changed with the *-options commands
-	Implemented bool   // urbd acts on it; others are kept, shown and warned about
-	Help        string // what it does, in a sentence or two
+	Name         string
+	Section      Section
+	Group        Group
+	Type         Type
+	Unit         Unit     // of bare numbers, ranges and defaults
+	Min, Max     int64    // range of a number, inclusive
+	Default      string   // as it would be written, "" for an empty string
+	Values       []string // of TypeEnum and TypeSymbolic
+	Codes        []int64  // what Values are in a message; nil: 0, 1, 2 ...
+	Counts       string   // what the number counts, for show: "bytes", "1/10 seconds"
+	Attr         Attr
+	Clamp        bool   // out of range is adjusted by the server, not refused
+	CreateOnly   bool   // can't be changed with the *-options commands
+	Implemented  bool   // urbd acts on it; others are kept, shown and warned about
+	UnsetDiffers bool   // leaving it out is not the same as writing Default: urbd then chooses what is safe
+	Help         string // what it does, in a sentence or two
 }
 
 // Code returns the number of Values[i] in a message.

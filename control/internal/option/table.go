@@ -50,6 +50,12 @@ func fixed(o Option) Option {
 	return o
 }
 
+// unsetDiffers marks an option whose default in DRBD is unsafe, and holds only where it is written down.
+func unsetDiffers(o Option) Option {
+	o.UnsetDiffers = true
+	return o
+}
+
 func clamped(o Option) Option {
 	o.Clamp = true
 	return o
@@ -99,7 +105,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 		says("An open waits this long for the node to become Primary, for example while a peer still is."),
 	number("max-io-depth", 4, 4294967295, "8000", UnitOne, "", res(10, "nr_requests", 32)).
 		says("In DRBD, a volume has at most this many requests under way."),
-	done(symbolic("quorum", 1, 32, "off", res(11, "quorum", 32), "off", "majority", "all")).
+	done(unsetDiffers(symbolic("quorum", 1, 32, "off", res(11, "quorum", 32), "off", "majority", "all"))).
 		says("A node may write only while it reaches this many nodes, itself included. A number above half of the nodes keeps two partitions from writing. In a pair, a majority is both nodes."),
 	done(enum("on-no-quorum", "suspend-io", res(12, "on_no_quorum", 32), "io-error", "suspend-io")).
 		says("On a Primary that has lost quorum, I/O fails (io-error), or waits until quorum is back (suspend-io)."),

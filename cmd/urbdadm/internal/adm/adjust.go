@@ -137,9 +137,9 @@ func differingOptions(wanted config.List, have *config.Settings, g config.Group)
 		if slices.Contains(have.Unknown, o.Name) || o.Name == "size" || o.Name == "diskless" {
 			continue
 		}
-		want, _ := wanted.Get(o)
-		is, _ := config.List(have.List).Get(o)
-		if !o.Same(want, is) {
+		want, isWanted := wanted.Get(o)
+		is, isSet := config.List(have.List).Get(o)
+		if !o.Same(want, is) || o.UnsetDiffers && isWanted != isSet {
 			names = append(names, o.Name)
 		}
 	}

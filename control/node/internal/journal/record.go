@@ -25,8 +25,11 @@ type Record struct {
 	Forced  bool `json:",omitempty"` // The node is Secondary through secondary --force.
 	Suspend bool `json:",omitempty"` // suspend-io is in force.
 	Votes   bool `json:",omitempty"` // The daemon keeps votes. An older daemon leaves this out.
-	Volumes []Volume
-	Conns   []Connection
+	// TellsUnset says that the daemon tells an option that is left out from one that is written down with DRBD's default.
+	// urbd 0.4 does not.
+	TellsUnset bool `json:",omitempty"`
+	Volumes    []Volume
+	Conns      []Connection
 
 	Raw map[string][]byte `json:",omitempty"` // The texts that are not valid UTF-8; see rawtext.go.
 }
