@@ -181,7 +181,6 @@ func (c *Core) connect(cmd *Command) {
 	if cmd.Net != nil {
 		n.discardOnce, n.net.Tentative = cmd.Net.DiscardMyData, cmd.Net.Tentative
 	}
-	n.choosePrimarysVersions(cmd)
 	n.hangs = peerHangs{}
 	c.outgrowPair()
 	n.want = state.Connecting

@@ -96,7 +96,6 @@ type Command struct {
 	Peer        uint8 // The peer's node-id.
 	Force       bool
 	Stays       bool // The disconnect is a command of its own, and no step of taking the resource down.
-	Changed     bool // For connect: the paths or the options of the connection have changed since the disconnect.
 	ClearBitmap bool
 	KeepBitmap  bool // For invalidate, from protocol level 120 on: only the marked blocks are resynced.
 	FromPeer    bool // For invalidate: Peer is asked to be the source.

@@ -45,8 +45,7 @@ type Connection struct {
 	announcedReturn bool // The peer has said that it will be back as Primary in a moment.
 	metAsPrimary    bool // The peer was Primary in its last handshake, which has not led to a connection. No rule reads this.
 
-	parting        parting // How the last connection has ended.
-	disconnectedAs roles   // The roles at the disconnect command that has made the connection StandAlone, or zero.
+	parting parting // How the last connection has ended.
 
 	ackWaiters int // How many requests wait for the peer. Those that are kept while I/O is suspended outlast a session.
 

@@ -66,11 +66,8 @@ func (c *Core) disconnect(cmd *Command) {
 
 // askDisconnect asks the peer to agree to the disconnect, and acts on the answer.
 func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
-	before := roles{c.role, n.role}
+	peerWas := n.role
 	c.agree(n, nil, w, func(rv state.RV) {
-		if rv.OK() && cmd.Stays {
-			n.disconnectedAs = before
-		}
 		_, peerIsOld := n.disksAreOld()
 		switch {
 		case rv.OK() || !n.usable():
@@ -92,7 +89,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 				})
 			}
 			n.leave("disconnect")
-		case w.OutdatesSelf && before.peers == state.Primary && n.role == state.Secondary:
+		case w.OutdatesSelf && peerWas == state.Primary && n.role == state.Secondary:
 			c.disconnect(cmd) // The peer has been demoted in the meantime.
 		case rv == state.SSPrimaryNOP && !w.OutdatesPeer && !w.OutdatesSelf:
 			c.askDisconnect(n, cmd, twopc.Request{Want: twopc.WantDisconnect, OutdatesSelf: true})

@@ -87,7 +87,7 @@ func (p *PeerDevice) tellThirdsOfFinding(from, end unit.Sector) {
 }
 
 // keepOnAllDisks has every disk keep a range in which a look has found a difference. The range does not count as found,
-// because no reconnect of a Primary is a choice between those versions.
+// because the scrub reports and repairs it by itself.
 func (d *Device) keepOnAllDisks(s look.Span) {
 	if d.store.IsOpen() {
 		d.store.Findings().Add(s.From, s.End, 0, d.peersWithAllWrites(s.From, s.End, nil))
@@ -269,20 +269,6 @@ func (d *Device) chooseOurVersionsForNextResync() {
 		}
 	}
 }
-
-// choosePrimarysVersions is called for a connect command. If a disconnect command has parted a Primary from a Secondary,
-// the Primary's next resync copies the findings, as in DRBD. The two commands are no choice if they only served to change
-// the connection.
-func (n *Connection) choosePrimarysVersions(cmd *Command) {
-	left := n.disconnectedAs
-	n.disconnectedAs = roles{}
-	if (left.ours == state.Primary) != (left.peers == state.Primary) && !cmd.Changed {
-		n.eachPeerDevice(func(p *PeerDevice) { p.choose(left.ours == state.Primary) })
-	}
-}
-
-// roles are those of the two nodes of a connection.
-type roles struct{ ours, peers state.Role }
 
 // expireChoice ends the choice of a direction when the disks are in sync again, so that no later resync uses it.
 func (p *PeerDevice) expireChoice() {

@@ -71,7 +71,7 @@ func (n *Node) NewPath(ctx context.Context, p control.Peer, path control.Path) c
 			return control.Fail(genl.ErrInvalidRequest, "the network namespace of the path: %v", err)
 		}
 		r.mu.Lock()
-		c.paths, c.changed = append(c.paths, path), true
+		c.paths = append(c.paths, path)
 		r.redial()
 		r.mu.Unlock()
 		r.keepPorts()
@@ -89,7 +89,6 @@ func (n *Node) DelPath(ctx context.Context, p control.Peer, path control.Path) c
 		inUse := !alone && r.dialings[c.peer].dependsOn(path)
 		if i := slices.Index(c.paths, path); i >= 0 && !inUse {
 			c.paths = slices.Concat(c.paths[:i], c.paths[i+1:]) // The journal may be reading the old slice.
-			c.changed = true
 			r.redial()
 		}
 		r.mu.Unlock()
@@ -118,7 +117,7 @@ func (r *resource) connect(ctx context.Context, c *connection, p genl.ConnectPar
 	}
 	net := netConf(&c.net)
 	net.DiscardMyData, net.Tentative = p.DiscardMyData, p.Tentative
-	res := r.command(ctx, &replication.Command{Kind: replication.CmdConnect, Peer: uint8(c.peer), Net: net, Changed: c.changed})
+	res := r.command(ctx, &replication.Command{Kind: replication.CmdConnect, Peer: uint8(c.peer), Net: net})
 	if res.Succeeded() {
 		r.mu.Lock()
 		c.wanted = !p.Tentative
@@ -137,7 +136,7 @@ func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) contr
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdDisconnect, Peer: uint8(p.NodeID), Force: force, Stays: !purpose.IsDown(ctx)})
 		if res.Succeeded() || res.Code == genl.SSAlreadyStandalone {
 			r.mu.Lock()
-			c.wanted, c.changed = false, c.changed && !res.Succeeded()
+			c.wanted = false
 			r.mu.Unlock()
 			r.keepPorts()
 			r.commitChange()
@@ -156,7 +155,7 @@ func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) c
 		if res.Succeeded() {
 			r.notePeerName(p.NodeID, o.Name)
 			r.mu.Lock()
-			c.net, c.changed = o, c.changed || c.net != o
+			c.net = o
 			r.redial()
 			r.mu.Unlock()
 		}

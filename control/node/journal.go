@@ -69,7 +69,7 @@ func (r *resource) load(k journal.Record) {
 			c.Net.TLS = false
 			r.log.Error().EmbedObject(r.peerFields(c.Peer)).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
 		}
-		r.conns = append(r.conns, &connection{c.Peer, c.Net, c.Paths, c.PDs, c.Connect, c.Absent, false})
+		r.conns = append(r.conns, &connection{c.Peer, c.Net, c.Paths, c.PDs, c.Connect, c.Absent})
 	}
 }
 

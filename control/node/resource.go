@@ -124,7 +124,6 @@ type connection struct {
 	// absentAt is the time since boot at which the previous daemon ended, if this peer was not connected then. It is 0
 	// if the peer was connected.
 	absentAt time.Duration
-	changed  bool // The paths or the net options have changed since the last disconnect command.
 }
 
 func (n *Node) newResource(name string) *resource {

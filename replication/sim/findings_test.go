@@ -134,6 +134,13 @@ func (f *finding) crash(n int, power bool) {
 }
 
 func TestFindingOutlasts(t *testing.T) {
+	reconnect := func(on, peer int) func(*finding) {
+		return func(f *finding) {
+			f.do(on, command{Kind: replication.CmdDisconnect, Peer: uint8(peer), Stays: true})
+			f.write(nA, rotten+2, 1)
+			f.do(on, command{Kind: replication.CmdConnect, Peer: uint8(peer)})
+		}
+	}
 	faults := map[string]func(*finding){
 		"a broken link": func(f *finding) {
 			f.cut(nA, nB)
@@ -150,11 +157,8 @@ func TestFindingOutlasts(t *testing.T) {
 			f.Run(Second)
 			f.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA, Stays: true})
 		},
-		"a disconnect for other paths": func(f *finding) {
-			f.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA, Stays: true})
-			f.write(nA, rotten+2, 1)
-			f.do(nB, command{Kind: replication.CmdConnect, Peer: nA, Changed: true})
-		},
+		"a disconnect on the Primary":   reconnect(nA, nB),
+		"a disconnect on the Secondary": reconnect(nB, nA),
 		"a detach": func(f *finding) {
 			f.do(nB, command{Kind: replication.CmdDetach})
 			f.write(nA, rotten-1, 1)
@@ -262,23 +266,12 @@ func TestCrashDuringAWriteToAFoundBlock(t *testing.T) {
 	})
 }
 
-// Each of DRBD's ways to choose still works after a reboot, and gives B the version of A.
+// Each way to choose still works after a reboot, and gives B the version of A.
 func TestChoosingAVersion(t *testing.T) {
-	disconnect := func(on, peer int) func(*finding) {
-		return func(f *finding) {
-			f.do(on, command{Kind: replication.CmdDisconnect, Peer: uint8(peer), Stays: true})
-			if len(f.Nodes) > 2 {
-				f.write(nA, 0, 1) // In a cluster, a disk that has missed nothing gets no resync.
-			}
-			f.do(on, command{Kind: replication.CmdConnect, Peer: uint8(peer)})
-		}
-	}
 	choices := map[string]func(*finding){
 		"invalidate":                  func(f *finding) { f.do(nB, command{Kind: replication.CmdInvalidate}) },
 		"invalidate by bitmap":        func(f *finding) { f.do(nB, command{Kind: replication.CmdInvalidate, KeepBitmap: true}) },
 		"invalidate-remote by bitmap": func(f *finding) { f.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB, KeepBitmap: true}) },
-		"disconnect on the Primary":   disconnect(nA, nB),
-		"disconnect on the Secondary": disconnect(nB, nA),
 		"new-current-uuid": func(f *finding) {
 			for peer := 1; peer < len(f.Nodes); peer++ {
 				f.do(nA, command{Kind: replication.CmdDisconnect, Peer: uint8(peer), Force: true})
@@ -312,8 +305,7 @@ func TestChoosingAVersion(t *testing.T) {
 // A choice is used up when the disks are in sync again. It does not apply to what a later verify finds.
 func TestChoiceIsUsedOnce(t *testing.T) {
 	playFinding(t, func(f *finding) {
-		f.overwrite()
-		f.do(nB, command{Kind: replication.CmdDisconnect, Peer: nA, Stays: true})
+		f.do(nA, command{Kind: replication.CmdInvalidatePeer, Peer: nB, KeepBitmap: true})
 		f.settles()
 		f.vol(nB).plant(rotten * unit.SectorsPerBit)
 		f.verify(nA, nB, 1)

@@ -66,16 +66,19 @@ func (p *Pair) verify(n *Node, start, stop unit.Sector) {
 	})
 }
 
-func (p *Pair) reconnect() {
-	r := p.A.Command(command{Kind: replication.CmdDisconnect, Peer: p.B.ID, Stays: true})
-	p.Wait(10*Second, "the disconnect", func() bool { return r.Done })
-	p.Connect(p.A)
+// overwriteFindings gives B the version of A in all blocks that differ.
+func (p *Pair) overwriteFindings() {
+	if p.A.vols[0].OutOfSync() == 0 {
+		return
+	}
+	r := p.A.Command(command{Kind: replication.CmdInvalidatePeer, Peer: p.B.ID, KeepBitmap: true})
+	p.Wait(10*Second, "invalidate-remote", func() bool { return r.Done })
 	p.Wait(60*Second, "resync", p.InSync)
 	p.Run(Second)
 }
 
 // Differences are found exactly, from either side, while the Primary writes, and
-// a disconnect and connect repairs them.
+// invalidate-remote repairs them.
 func TestVerifyStory(t *testing.T) {
 	for seed := uint64(1); seed <= 6; seed++ {
 		for _, proto := range []replication.Protocol{replication.ProtocolA, replication.ProtocolC} {
@@ -108,7 +111,7 @@ func (p *Pair) verifyStory(by *Node) {
 			p.failf("%s ran %d times", k, p.Cover[k])
 		}
 	}
-	p.reconnect()
+	p.overwriteFindings()
 	p.CheckSettled()
 }
 
@@ -126,7 +129,7 @@ func TestVerifyRange(t *testing.T) {
 		p.wantOutOfSync(16)
 		p.verify(p.A, 0, 50*8)
 		p.wantOutOfSync(24)
-		p.reconnect()
+		p.overwriteFindings()
 		p.CheckSettled()
 	})
 }
@@ -158,7 +161,7 @@ func TestVerifyInterrupted(t *testing.T) {
 			p.mend()
 			p.verify(by, 0, replication.VerifyFrom)
 			p.Wait(60*Second, "requests are answered", p.Quiet)
-			p.reconnect()
+			p.overwriteFindings()
 			p.CheckSettled()
 		})
 	}
