@@ -126,6 +126,10 @@ func (n *Connection) tellsOfDisksLeftBehind() bool { return n.has(wire.FFLeftBeh
 // keepsFindings reports whether the peer keeps what a verify finds out of its bitmap, and knows P_FOUND and P_RS_KEPT.
 func (n *Connection) keepsFindings() bool { return n.has(wire.FFFindings) }
 
+// toleratesStandIn reports whether the peer may be asked for another digest than the configured CRC; see crc.go. urbd 0.4
+// takes such a request for an ordinary one. A kernel logs a failed assertion if a digest has another length.
+func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }
+
 // answersLooks reports whether the peer knows P_LOOK, so that a bad sector can be mended beside it. As the target of a
 // resync, such a peer also asks again for a block that we could not read.
 func (n *Connection) answersLooks() bool { return n.has(wire.FFLooks) }

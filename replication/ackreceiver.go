@@ -72,6 +72,9 @@ func (c *Core) onNegAck(n *Connection, p *PeerDevice, ev *Event) error {
 // onNegDReply handles the peer's refusal of a read. Mirrors got_NegDReply.
 func (c *Core) onNegDReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
+	if k.BlockID == idOfFetch {
+		return c.onFetched(p, ev)
+	}
 	r := c.byBlockID(k.BlockID, k.Sector)
 	if r == nil || r.op != OpRead || r.dev != p.dev || !r.sentTo(n) || r.net[n.idx]&netPending == 0 {
 		return fmt.Errorf("no read of sector %d waits for it", k.Sector)

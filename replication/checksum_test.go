@@ -21,7 +21,7 @@ func (r *rig) ticks() {
 // nothing, and data both end it.
 func TestCSumTarget(t *testing.T) {
 	r := newRig(t)
-	r.net.CsumsAlg = "crc32c"
+	r.net.CsumsAlg = "sha1"
 	r.sum = []byte{1, 2, 3, 4}
 	r.target(33)
 	r.ticks()
@@ -47,7 +47,7 @@ func TestCSumTarget(t *testing.T) {
 // A block that can't be read for its checksum is asked for as a whole.
 func TestCSumReadError(t *testing.T) {
 	r := newRig(t)
-	r.net.CsumsAlg = "crc32c"
+	r.net.CsumsAlg = "sha1"
 	r.disk.OnIOError = EPPassOn
 	r.holdDisk = func(io DiskIO) bool { return io.Op == OpRead }
 	r.target(1)
@@ -66,7 +66,7 @@ func TestCSumReadError(t *testing.T) {
 // A source compares, and sends what differs.
 func TestCSumSource(t *testing.T) {
 	r := newRig(t)
-	r.net.CsumsAlg = "crc32c"
+	r.net.CsumsAlg = "sha1"
 	r.sum = []byte{1, 2, 3, 4}
 	r.source(2)
 	r.data(wire.Packet{Code: wire.PCSumRSRequest, Sector: 0, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4}})

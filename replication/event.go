@@ -83,7 +83,7 @@ type Event struct {
 	ID     IOID
 	Errno  int32 // 0 or a positive errno
 	Buf    BufID
-	Sum    []byte // For EvDiskDone of a DiskIO with Sum: the digest, or as many zero bytes if Errno is not 0.
+	Sum    []byte // For EvDiskDone of a DiskIO with Sum: the digest, or as many zero bytes if Errno is not 0. For EvPacket: see PayloadSum.
 	Zero   bool   // For EvDiskDone of a DiskIO with Zero: all the data that were read are zero.
 	Filled uint64 // With Zero: bit i is set if piece i of the data is not zero. See PieceSize.
 

@@ -51,6 +51,7 @@ type peerReq struct {
 	life      *transfer.Life // The resync that has asked for the block, or the verify that it belongs to. Otherwise nil.
 	kind      prKind
 	op        Op
+	proof     proof // For a verify; see crc.go.
 	used      bool
 	orphan    bool // The request's connection has ended.
 	sent      bool // The request's answer has been handed to the link.

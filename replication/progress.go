@@ -29,6 +29,9 @@ func (p *PeerDevice) startResync(from state.Repl) {
 // use_checksum_based_resync.
 func (p *PeerDevice) usesCSums() bool {
 	net := &p.conn.net
+	if isCRC(net.CsumsAlg) && !p.conn.toleratesStandIn() {
+		return false
+	}
 	return net.CsumsAlg != "" && p.conn.knowsChecksums() && (!net.CsumsCrash || p.dev.crashed)
 }
 

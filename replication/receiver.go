@@ -315,6 +315,9 @@ func (c *Core) onDataRequest(n *Connection, p *PeerDevice, ev *Event) error {
 // onDataReply takes the peer's answer to a read of ours. Mirrors receive_DataReply.
 func (c *Core) onDataReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
+	if k.BlockID == idOfFetch {
+		return c.onFetched(p, ev)
+	}
 	r := c.byBlockID(k.BlockID, k.Sector)
 	if r == nil && k.BlockID&idOfLooks != 0 && n.answersLooks() {
 		return c.onLookReply(n, p, ev)

@@ -287,7 +287,7 @@ func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 		p.verifyRefused(r)
 		return nil
 	}
-	if k.BlockID == idOfVerify {
+	if k.BlockID == idOfVerify || k.BlockID == idOfStrongVerify {
 		return nil // That verify has ended.
 	}
 	r := p.takeRequest(k.Sector, 0)

@@ -135,10 +135,14 @@ func (p *PeerDevice) clearing(io *DiskIO) {
 // sumAlg returns the digest algorithm for the data that the request reads, or "" if it needs no digest.
 func (r *peerReq) sumAlg() string {
 	switch net := &r.p.conn.net; {
-	case r.kind == prOVRead, r.kind == prOVCompare:
+	case r.proof == byCRC:
 		return net.VerifyAlg
+	case r.proof == fetched:
+		return standIn
+	case r.kind == prOVRead, r.kind == prOVCompare:
+		return strong(net.VerifyAlg)
 	case r.kind == prCSum, r.csum:
-		return net.CsumsAlg
+		return strong(net.CsumsAlg)
 	}
 	return ""
 }

@@ -91,6 +91,9 @@ func (p *PeerDevice) verifyTimer() int64 {
 const idOfVerify = wire.IDSyncer - 1
 
 func (n *Connection) verifyID() uint64 {
+	if isCRC(n.net.VerifyAlg) && n.toleratesStandIn() {
+		return idOfStrongVerify
+	}
 	if n.echoesVerifyIDs() {
 		return idOfVerify
 	}
@@ -142,6 +145,9 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 	p.ov.PeerAsked(k.Sector, d.bits(), c.now)
 	r := c.takePeerReq(p, prOVRead)
 	r.life, r.op, r.sector, r.bytes, r.id = &p.ov.Life, OpRead, k.Sector, k.Size, k.BlockID
+	if isCRC(n.net.VerifyAlg) && k.BlockID != idOfStrongVerify {
+		r.proof = byCRC
+	}
 	p.unacked++
 	c.startPeerReq(r)
 	return nil
@@ -209,13 +215,22 @@ func (c *Core) onOVReply(n *Connection, p *PeerDevice, ev *Event) error {
 	if r == nil {
 		return err
 	}
+	if r.proof == fetching {
+		return fmt.Errorf("a second digest of sector %d", k.Sector)
+	}
 	p.ov.Arrived(r.sectors())
-	p.traffic.Answered(r.sectors())
-	c.preqs.keep(r, k.Digest)
-	c.releasePeerReq(r)
-	r.kind, r.id = prOVCompare, k.BlockID
-	c.startPeerReq(r)
+	r.id, r.proof = k.BlockID, proofIn(k)
+	c.compareWith(r, k.Digest)
 	return nil
+}
+
+// compareWith reads our block, after the writes to it that have arrived before the peer's answer.
+func (c *Core) compareWith(r *peerReq, theirs []byte) {
+	r.p.traffic.Answered(r.sectors())
+	c.preqs.keep(r, theirs)
+	c.releasePeerReq(r)
+	r.kind = prOVCompare
+	c.startPeerReq(r)
 }
 
 // verifyCompared records the result for a block and sends it to the peer. Mirrors w_e_end_ov_reply.
@@ -225,8 +240,12 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 		c.putPeerReq(r)
 		return
 	}
-	if p.dev.hasUnrepeatedWrite(r.sector, r.end()) || !equal && p.mayDiffer(r) {
+	if p.dev.hasUnrepeatedWrite(r.sector, r.end()) || !equal && (p.mayDiffer(r) || r.mayHaveFetchedLaterWrite()) {
 		c.verifySkipped(r)
+		return
+	}
+	if equal && r.proof == byCRC {
+		c.fetchBlock(r)
 		return
 	}
 	result := uint64(wire.IDInSync)
@@ -291,9 +310,9 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 }
 
 // agrees handles a block that is the same on both nodes. Other programs than this one report a block that they have
-// skipped as equal, so only the word of a peer that keeps findings ends one.
+// skipped as equal, so only the word of a peer that keeps findings ends one, and only if it has not gone by a CRC.
 func (p *PeerDevice) agrees(r *peerReq) {
-	if p.repl == state.VerifyS || p.conn.keepsFindings() {
+	if p.repl == state.VerifyS || p.conn.keepsFindings() && r.proof != byCRC {
 		p.endFindings(r.sector, r.end())
 	}
 	p.reportDifference(p.ov.Agrees(r.sector))

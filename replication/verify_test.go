@@ -12,7 +12,7 @@ import (
 // verifier is a pair of which we are VerifyS.
 func verifier(t *testing.T) *rig {
 	r := newRig(t)
-	r.net.VerifyAlg = "crc32c"
+	r.net.VerifyAlg = "sha1"
 	r.pair()
 	id := r.command(Command{Kind: CmdVerify, Peer: rigPeer, Start: VerifyFrom, Stop: VerifyFrom})
 	ask := r.last(wire.PStateChgReq)
@@ -33,12 +33,12 @@ func TestVerifyS(t *testing.T) {
 	if first == nil || first.Size != 4096 || first.BlockID != wire.IDSyncer {
 		t.Fatalf("first request %+v", first)
 	}
-	r.sum = []byte{1, 2, 3, 4}
-	r.data(wire.Packet{Code: wire.POVReply, Sector: 0, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4}})
+	r.sum = []byte{1, 2, 3, 4, 5}
+	r.data(wire.Packet{Code: wire.POVReply, Sector: 0, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4, 5}})
 	if k := r.last(wire.POVResult); k == nil || k.BlockID != wire.IDInSync || k.Sector != 0 || k.Size != 4096 || k.Seq != 1 {
 		t.Fatalf("result %+v", k)
 	}
-	r.data(wire.Packet{Code: wire.POVReply, Sector: 8, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{0, 0, 0, 0}})
+	r.data(wire.Packet{Code: wire.POVReply, Sector: 8, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{0, 0, 0, 0, 5}})
 	if k := r.last(wire.POVResult); k.BlockID != wire.IDOutOfSync || k.Sector != 8 || k.Seq != 2 {
 		t.Fatalf("result %+v", k)
 	}
@@ -54,7 +54,7 @@ func TestVerifyS(t *testing.T) {
 // What nobody asked for is the peer's fault; what comes after the end is not.
 func TestVerifyStrayReply(t *testing.T) {
 	r := verifier(t)
-	stray := wire.Packet{Code: wire.POVReply, Sector: rigSectors - 8, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4}}
+	stray := wire.Packet{Code: wire.POVReply, Sector: rigSectors - 8, Size: 4096, BlockID: wire.IDSyncer, Digest: []byte{1, 2, 3, 4, 5}}
 	r.data(peerState(state.Secondary, state.Diskless, uint8(state.Established)))
 	if r.p().repl != state.Established || r.n().state != state.Connected {
 		t.Fatalf("%v, %v", r.p().repl, r.n().state)
@@ -88,9 +88,9 @@ func TestRefusalOfAVerifyReachesTheNextResyncSource(t *testing.T) {
 // one goes on there.
 func TestVerifyStop(t *testing.T) {
 	r := newRig(t)
-	r.net.VerifyAlg = "crc32c"
+	r.net.VerifyAlg = "sha1"
 	r.pair()
-	r.sum = []byte{1, 2, 3, 4}
+	r.sum = []byte{1, 2, 3, 4, 5}
 	for i, from := range []int{2, 4} {
 		start := VerifyFrom
 		if i == 0 {
@@ -114,10 +114,10 @@ func TestVerifyStop(t *testing.T) {
 // and ends on its own.
 func TestVerifyT(t *testing.T) {
 	r := newRig(t)
-	r.net.VerifyAlg = "crc32c"
+	r.net.VerifyAlg = "sha1"
 	r.pair()
 	r.promote()
-	r.sum = []byte{9, 9, 9, 9}
+	r.sum = []byte{9, 9, 9, 9, 5}
 	r.data(wire.Packet{Code: wire.PStateChgReq, Mask: wire.StateConn, Value: wire.StateWord(0).WithConn(uint8(state.VerifyS))})
 	if k := r.last(wire.PStateChgReply); k == nil || k.RetCode != int32(state.SSSuccess) || r.p().repl != state.VerifyT {
 		t.Fatalf("reply %+v, %v", k, r.p().repl)
@@ -156,13 +156,13 @@ func TestVerifyRefusals(t *testing.T) {
 		t.Errorf("the peer, without verify-alg: %d", k.RetCode)
 	}
 	r = newRig(t)
-	r.net.VerifyAlg = "crc32c"
+	r.net.VerifyAlg = "sha1"
 	r.source(10)
 	if id = r.command(Command{Kind: CmdVerify, Peer: rigPeer}); r.replies[id] != state.SSResyncRunning {
 		t.Errorf("during a resync: %v", r.replies[id])
 	}
 	r = newRig(t)
-	r.net.VerifyAlg = "crc32c"
+	r.net.VerifyAlg = "sha1"
 	r.start(ResOpts{})
 	r.attach()
 	if id = r.command(Command{Kind: CmdVerify, Peer: rigPeer}); r.replies[id] != state.SSNeedConnection {
@@ -192,7 +192,7 @@ func verifyBlocks(tb testing.TB, v, o *twin, n int) {
 
 func verifyTwins(tb testing.TB) (v, o *twin) {
 	net := DefaultNetConf()
-	net.VerifyAlg = "crc32c"
+	net.VerifyAlg = "sha1"
 	v, o = newTwins(tb, net, false)
 	v.now = 1e9
 	verifyBlocks(tb, v, o, 50000)

@@ -174,6 +174,9 @@ func (c *conn) Packet(s wire.Stream, p *wire.Packet, buf uint32) {
 	c.hears(p)
 	ev := c.e.event(replication.EvPacket)
 	ev.Conn, ev.Stream, ev.Packet, ev.Buf = c.idx, s, p, replication.BufID(buf)
+	if alg := replication.PayloadSum(p); alg != "" && buf != 0 {
+		ev.Sum = c.e.sum(alg)(c.e.scratch[:0], c.e.pool.mem(buf)[:p.DataLen])
+	}
 	c.e.stats.Received++
 	if c.e.starting {
 		panic("engine: a link told of a packet while it was given one")

@@ -2,28 +2,34 @@ package sim
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
 )
 
 // inspect fills ev with what the core has asked about the data of a read: their checksum, whether they are all zero,
-// and which pieces are not zero. FNV-1a stands in for all checksum algorithms but that of looks.
+// and which pieces are not zero. FNV-1a stands in for all hashes but that of looks. The XOR of all sectors stands in
+// for a CRC, which is just as linear: the same change to two sectors leaves it as it is.
 func inspect(io *replication.DiskIO, data []uint64, ev *replication.Event) {
 	h, zero := uint64(0xcbf29ce484222325), true
+	var crc uint32
 	piece := int(replication.PieceSize(io.Bytes) / 512)
 	for i, v := range data {
 		if v != 0 && io.Zero && ev.Errno == 0 {
 			ev.Filled |= 1 << (i / piece)
 		}
 		h = (h ^ v) * 0x100000001b3
+		crc ^= uint32(v) ^ uint32(v>>32)
 		zero = zero && v == 0
 	}
 	if ev.Errno != 0 {
-		h, zero = 0, false
+		h, crc, zero = 0, 0, false
 	}
 	if io.Sum == look.Algorithm {
 		ev.Sum = sumOfLook(data)
+	} else if strings.HasPrefix(io.Sum, "crc") {
+		ev.Sum = binary.BigEndian.AppendUint32(nil, crc)
 	} else if io.Sum != "" {
 		ev.Sum = binary.BigEndian.AppendUint64(nil, h)
 	}

@@ -401,6 +401,9 @@ func (e *endpoint) packet(which wire.Stream, m *message) {
 			n.w.failf("packet %v: %d bytes announced, %d sectors sent", p.Code, p.DataLen, len(m.data))
 		}
 		ev.Buf = n.takeBuf(m.data)
+		if alg := replication.PayloadSum(p); alg != "" {
+			inspect(&replication.DiskIO{Sum: alg, Bytes: p.DataLen}, m.data, &ev)
+		}
 	}
 	if !n.w.quiet {
 		n.tracef("<- n%d %s", e.peer.node.ID, (*described)(p))

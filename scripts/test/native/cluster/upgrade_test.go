@@ -99,7 +99,11 @@ func verifyAcrossVersions(t *testing.T, released string) {
 	c.InSync()
 	disks := []*native.Node{a, b}
 	for i, source := range disks {
-		writeBehindDaemon(t, source, filledBlock(0x33), int64(i+1)<<20)
+		damage := filledBlock(0x33)
+		if source == b {
+			damage = []byte{0xf1, 0x76, 0xec, 0x05, 0x01} // The polynomial of CRC-32C leaves the CRC of zeroes as it is.
+		}
+		writeBehindDaemon(t, source, damage, int64(i+1)<<20)
 		source.Run("urbdadm", "verify", r0+":"+disks[1-i].Name)
 		for _, n := range disks {
 			lab.Eventually(t, time.Minute, "the result of the verify by "+source.Name, func() error {

@@ -1,0 +1,103 @@
+package replication
+
+import (
+	"errors"
+	"hash/crc32"
+	"strings"
+
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file keeps two blocks from counting as equal only because their CRCs are. That is no matter of chance: a block
+// that ends with its own CRC, as the superblock of ext4 does, has the same CRC whatever else it holds.
+//
+// If csums-alg or verify-alg names a CRC, the nodes still exchange that name, and compare by standIn:
+//
+//   - The target of a resync sends a digest by standIn to an urbd, and asks a kernel for the blocks themselves. A source
+//     always computes standIn. Digests of two algorithms differ in length, so the block is sent if either node has a CRC.
+//   - VerifyS asks an urbd for standIn by the id of its request. A kernel and urbd 0.4 answer with the CRC. If that
+//     equals ours, VerifyS fetches the peer's block, and compares again by standIn.
+
+// standIn is the algorithm that takes the place of a CRC.
+const standIn = "sha256"
+
+const (
+	// idOfStrongVerify is idOfVerify for a request that asks for standIn.
+	idOfStrongVerify = wire.IDSyncer - 3
+	// idOfFetch is the block id of the read by which VerifyS fetches a block.
+	idOfFetch = wire.IDSyncer - 4
+)
+
+// isCRC reports whether an algorithm, or the kernel's driver of that name, is a CRC.
+func isCRC(alg string) bool { return strings.HasPrefix(alg, "crc") }
+
+// strong returns the algorithm whose equal digests show equal blocks where alg is configured.
+func strong(alg string) string {
+	if isCRC(alg) {
+		return standIn
+	}
+	return alg
+}
+
+// proof says how far a verify has got in showing that a block is equal.
+type proof uint8
+
+const (
+	byDigest proof = iota // Equal digests are enough.
+	byCRC                 // The peer goes by a CRC.
+	fetching              // The CRCs are equal, and we have asked for the peer's block.
+	fetched               // The request has the digest of the peer's block by standIn.
+)
+
+// proofIn returns what the digest of a P_OV_REPLY can show.
+func proofIn(k *wire.Packet) proof {
+	if len(k.Digest) <= crc32.Size {
+		return byCRC
+	}
+	return byDigest
+}
+
+// PayloadSum returns the algorithm by which the shell computes Event.Sum of the payload of an arriving packet, or "".
+func PayloadSum(k *wire.Packet) string {
+	if k.BlockID == idOfFetch && k.Code == wire.PDataReply {
+		return standIn
+	}
+	return ""
+}
+
+// fetchBlock asks the peer for a block whose CRC equals ours. Both nodes still hold their writes to it back.
+func (c *Core) fetchBlock(r *peerReq) {
+	if r.buf != 0 {
+		c.out.Free = append(c.out.Free, r.buf)
+		r.buf = 0
+	}
+	r.kind, r.proof = prOVRequest, fetching
+	r.p.traffic.Ask(r.sectors())
+	k := &r.p.sendOn(wire.Data, wire.PDataRequest).Packet
+	k.Sector, k.Size, k.BlockID = r.sector, r.bytes, idOfFetch
+}
+
+// onFetched takes the peer's block, or its refusal to read it.
+func (c *Core) onFetched(p *PeerDevice, ev *Event) error {
+	k := ev.Packet
+	r := p.verifyReq(k.Sector, prOVRequest)
+	switch {
+	case r == nil || r.proof != fetching: // That verify has ended.
+	case k.Code == wire.PNegDReply:
+		p.traffic.Answered(r.sectors())
+		c.verifySkipped(r)
+	case k.DataLen != r.bytes:
+		return errors.New("it does not have the size of the block that a verify has asked for")
+	default:
+		p.recvSect += uint64(r.sectors())
+		r.proof = fetched
+		c.compareWith(r, ev.Sum)
+	}
+	return nil
+}
+
+// mayHaveFetchedLaterWrite reports whether a third node may have written the peer's block after the peer had told
+// its stamp, which it does only with a digest.
+func (r *peerReq) mayHaveFetchedLaterWrite() bool {
+	return r.proof == fetched && r.p.dev.place.writers&^r.p.conn.node() != 0
+}
