@@ -96,12 +96,12 @@ func TestPageCacheIsFlushedByOneAtATime(t *testing.T) {
 	}
 }
 
-// A stacked device that reports no cache may get one at any time, so each change to it is made durable.
-func TestStackedWriteThrough(t *testing.T) {
+// A device that reports no cache may get one at any time, so each change to it is made durable.
+func TestDeviceThatMayGainACache(t *testing.T) {
 	for _, c := range []struct {
 		folder, cache string
 		durable       bool
-	}{{"dm", "write through", true}, {"md", "write through", true}, {"dm", "write back", false}, {"device", "write through", false}} {
+	}{{"dm", "write through", true}, {"md", "write through", true}, {"dm", "write back", false}, {"device", "write through", true}} {
 		t.Run(c.folder+" "+c.cache, func(t *testing.T) {
 			dir := t.TempDir()
 			for _, name := range []string{"queue", c.folder} {

@@ -29,9 +29,9 @@ type Limits struct {
 	VolatileCache      bool   // write back: a flush means something
 	Rotational         bool
 
-	// mayGainCache is true for a stacked device that had no volatile cache when it was opened. It can get
-	// one at any time, as by pvmove, and our callers will not flush it. So every change to it is made durable.
-	// While there is no cache, the block layer drops the FUA flag of a write.
+	// mayGainCache is true for a block device that had no volatile cache when it was opened. It can get
+	// one at any time, as by pvmove or hdparm, and our callers will not flush it. So every change to it is made
+	// durable. While there is no cache, the block layer drops the FUA flag of a write.
 	mayGainCache bool
 }
 
@@ -83,13 +83,8 @@ func queueLimits(dir string, rdev uint64) (Limits, error) {
 		return Limits{}, q.err
 	}
 	l.MaxIO = onePiece(l.MaxIO, uint32(segments), l.LogicalBlock)
-	l.mayGainCache = !l.VolatileCache && isStacked(dir)
+	l.mayGainCache = !l.VolatileCache
 	return l, nil
-}
-
-// isStacked reports whether a queue directory belongs to a device of the device mapper or of md.
-func isStacked(dir string) bool {
-	return unix.Access(dir+"/../dm", unix.F_OK) == nil || unix.Access(dir+"/../md", unix.F_OK) == nil
 }
 
 // discardAlignment is where the granules of a device, or of a partition, begin. A
