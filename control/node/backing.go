@@ -32,6 +32,9 @@ func (n *Node) Attach(ctx context.Context, minor uint32, c control.DiskConf) con
 		if isBusy(res) && r.awaitHungBackings(ctx, v) {
 			res = r.attach(v, &c)
 		}
+		if isBusy(res) {
+			n.noteMountedDisks()
+		}
 		if !res.Succeeded() {
 			r.restoreComeback(v, leftBehind)
 		}
@@ -107,6 +110,7 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	}
 	if admission != nil { // The stamp reaches the disk only if the core takes that disk.
 		b.MD.Super.DeviceUUID, b.Attach.Super.DeviceUUID = admission.Stamp, admission.Stamp
+		b.MD.Super.LastUsedByUrbd, b.Attach.Super.LastUsedByUrbd = true, true
 	}
 	e, stamp := r.currentEngine(), b.MD.Super.DeviceUUID
 	attachDisk := e.AttachDisk
@@ -375,14 +379,15 @@ func diskless(s *replication.Status, number uint32) bool {
 	return false
 }
 
-// closeBackings closes all backing devices. The engine has ended.
-func (r *resource) closeBackings() {
+// closeBackings closes all backing devices. The engine has ended. Unless it was stopped in order, its last writes may
+// still be under way, and would outdate samples.
+func (r *resource) closeBackings(wasStopped bool) {
 	for _, v := range r.volumeList() {
 		v.closingMu.Lock() // A forced detach must not close the device meanwhile.
 		r.mu.Lock()
 		b := v.backing.Backing
 		r.mu.Unlock()
-		if b != nil {
+		if b != nil && wasStopped {
 			r.rememberContents(v, b)
 		}
 		v.closingMu.Unlock()

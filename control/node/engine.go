@@ -92,8 +92,8 @@ const notedVolumes = 64
 func (r *resource) notebookFile() string { return r.n.runPath("notes", r.name()) }
 
 // closeAfterEngine closes the backing devices and the notebook of an engine that has ended.
-func (r *resource) closeAfterEngine() error {
-	r.closeBackings()
+func (r *resource) closeAfterEngine(wasStopped bool) error {
+	r.closeBackings(wasStopped)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var err error
@@ -215,7 +215,7 @@ func (r *resource) replaceEngine(why error) {
 		return
 	}
 	defer r.endTurn()
-	if err := r.closeAfterEngine(); err != nil {
+	if err := r.closeAfterEngine(false); err != nil {
 		r.log.Warn().Err(err).Msg("what the dead engine had")
 	}
 	if givenUp {

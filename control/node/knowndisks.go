@@ -18,7 +18,7 @@ import (
 	"github.com/urbd/urbd/replication/unit"
 )
 
-// This file keeps a volume from attaching the wrong disk. Package knowndisks has the rules.
+// This file keeps a volume from attaching the wrong disk, or one that was used without urbd. Package knowndisks has the rules.
 
 func (r *resource) knownAs(v *volume) knowndisks.Volume {
 	r.mu.Lock()
@@ -33,7 +33,19 @@ func (r *resource) admitDisk(v *volume, c *control.DiskConf, b *bind.Backing) (*
 	}
 	candidate := &knowndisks.Candidate{Volume: r.knownAs(v), Minor: v.minor, Path: c.BackingDev, MetaPath: c.MetaDev,
 		Data: knowndisks.IdentityOf(c.BackingDev), Meta: knowndisks.IdentityOf(c.MetaDev), Disk: b.Data, MetaData: b.MD, HasDisk: r.n.hasDisk}
+	// No boot lies between a recovery and the last attach.
+	candidate.IsInFstab = r.isServing() && knowndisks.ReadMountTable(knowndisks.Fstab).Names(c.BackingDev)
 	return r.n.knownDisks.Admit(candidate)
+}
+
+// noteMountedDisks notes the lower disks that are mounted directly.
+func (n *Node) noteMountedDisks() {
+	if n.knownDisks == nil {
+		return
+	}
+	if err := n.knownDisks.NoteMounted(knowndisks.ReadMountTable(knowndisks.Mounts)); err != nil {
+		n.cfg.Log.Warn().Err(err).Msg("a lower disk is mounted directly, and that could not be noted: compare the disks after its attach")
+	}
 }
 
 // checkNotAttached refuses a backing device that another volume has attached. An exclusive open does not, because the
@@ -82,8 +94,11 @@ func (n *Node) hasDisk(name knowndisks.Volume) bool {
 
 // refuseWrongDisk answers an attach of the wrong disk, and names the ways to go on.
 func refuseWrongDisk(why *knowndisks.Refusal) control.Result {
+	if why.Kind == knowndisks.Written || why.Kind == knowndisks.MaybeWritten {
+		return refuseWrittenDisk(why)
+	}
 	erases := "a peer then fills it"
-	if why.IsAnothers {
+	if why.Kind == knowndisks.Anothers {
 		erases = "that gives up the other volume's data on it, and " + erases
 	}
 	return control.Result{Code: genl.ErrInvalidRequest, Info: []string{
@@ -91,6 +106,20 @@ func refuseWrongDisk(why *knowndisks.Refusal) control.Result {
 		fmt.Sprintf("To use it as a blank disk, run 'urbdadm create-md %v': %s.", why.Volume, erases),
 		fmt.Sprintf("Only if it has the data of %[1]v as this node left them, run 'urbdadm accept-disk %[1]v'.", why.Volume),
 	}}
+}
+
+// refuseWrittenDisk answers an attach of a disk that was used without urbd. Either choice leads to a full resync.
+func refuseWrittenDisk(why *knowndisks.Refusal) control.Result {
+	info := []string{
+		why.Why + ". Mount only the volume's own device, also in /etc/fstab.",
+		fmt.Sprintf("To give up this disk's data, run 'urbdadm create-md %v' and 'urbdadm adjust %s': a peer then fills it.", why.Volume, why.Volume.Resource),
+		fmt.Sprintf("To give up the data of all other disks instead, run 'urbdadm down %[2]s' on all nodes, 'urbdadm create-md %[1]v' on all that have a disk, "+
+			"'urbdadm up %[2]s' on all, and 'urbdadm primary --force %[2]s' here.", why.Volume, why.Volume.Resource),
+	}
+	if why.Kind == knowndisks.MaybeWritten {
+		info = append(info, fmt.Sprintf("Only if nothing has been written to it, run 'urbdadm accept-disk %v'.", why.Volume))
+	}
+	return control.Result{Code: genl.ErrInvalidRequest, Info: info}
 }
 
 // rememberDisk notes the disk that a volume has attached. The volume works without the note.
@@ -116,9 +145,9 @@ func (r *resource) warnIfNotNoted(v *volume, err error) {
 // samplePatience is how long the daemon waits for the samples of a disk, which may hang.
 const samplePatience = time.Second
 
-// rememberContents notes samples of a data disk below external meta data. No engine uses the backing device any more.
+// rememberContents notes samples of a data disk. No engine uses the backing device any more.
 func (r *resource) rememberContents(v *volume, b *bind.Backing) {
-	if r.n.knownDisks == nil || b.Data == b.Meta {
+	if r.n.knownDisks == nil {
 		return
 	}
 	// The reads may outlast b, so they have the devices open by themselves.

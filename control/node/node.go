@@ -122,6 +122,7 @@ func New(cfg Config) (*Node, error) {
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)
+		n.noteMountedDisks()
 	}
 	n.publisher.init(n)
 	if n.linkWatcher, err = linkwatch.Start(n.connector.Retry, cfg.Log); err != nil {

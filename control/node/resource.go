@@ -334,13 +334,11 @@ func (r *resource) stop() error {
 	if e == nil {
 		return nil
 	}
-	var err error
-	select {
-	case <-e.Dead(): // The cause was logged when the engine died.
-	default:
-		err = e.Stop()
+	if isClosed(e.Dead()) { // The cause was logged when the engine died.
+		return r.closeAfterEngine(false)
 	}
-	return errors.Join(err, r.closeAfterEngine())
+	err := e.Stop()
+	return errors.Join(err, r.closeAfterEngine(err == nil))
 }
 
 // endTasks ends all goroutines of the resource except its engine, and waits for them.

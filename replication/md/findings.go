@@ -26,6 +26,25 @@ const (
 // there are none.
 type Findings [findingsBytes09]byte
 
+// noFindings is stored in place of an empty list for Superblock.LastUsedByUrbd. urbd 0.4 reads it as an empty list too.
+var noFindings = Findings{findingsBytes08 - 1: 1}
+
+// storedFindings returns what Encode puts into the reserved fields.
+func (sb *Superblock) storedFindings() *Findings {
+	if sb.LastUsedByUrbd && sb.Findings == (Findings{}) {
+		return &noFindings
+	}
+	return &sb.Findings
+}
+
+// interpretFindings undoes storedFindings.
+func (sb *Superblock) interpretFindings() {
+	sb.LastUsedByUrbd = sb.Findings != Findings{}
+	if sb.Findings == noFindings {
+		sb.Findings = Findings{}
+	}
+}
+
 // Room returns the part of f that a superblock of the version can store.
 func (f *Findings) Room(v Version) []byte {
 	if v == V08 {

@@ -23,7 +23,7 @@ func TestFindingsLieInReservedFields(t *testing.T) {
 		if err != nil || got.Findings != sb.Findings {
 			t.Fatalf("%v: decoded %x, %v", version, got.Findings, err)
 		}
-		if got.Findings = (Findings{}); got != plain {
+		if got.Findings, got.LastUsedByUrbd = (Findings{}), false; got != plain {
 			t.Errorf("%v: the findings have changed another field: %+v", version, got)
 		}
 		if slices.Max(with[padding:]) != 0 {
@@ -46,5 +46,21 @@ func TestFindingsThatDoNotFitVersion8AreDropped(t *testing.T) {
 	sb.Encode(block)
 	if got, _ := Decode(block); got.Findings != (Findings{}) {
 		t.Errorf("stored %x", got.Findings)
+	}
+}
+
+func TestLastUsedByUrbdIsNoFinding(t *testing.T) {
+	for _, version := range []Version{V08, V09} {
+		sb, err := New(version, DefaultShape(Internal, 64<<20, 1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, sb.LastUsedByUrbd = range []bool{true, false} {
+			block := make([]byte, BlockSize)
+			sb.Encode(block)
+			if got, err := Decode(block); err != nil || got.LastUsedByUrbd != sb.LastUsedByUrbd || got.Findings != (Findings{}) {
+				t.Errorf("%v with %v: decoded %+v, %v", version, sb.LastUsedByUrbd, got, err)
+			}
+		}
 	}
 }

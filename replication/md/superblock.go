@@ -72,6 +72,9 @@ type Superblock struct {
 	History [HistoryUUIDs]uint64 // The newest entry comes first. An unused entry is 0.
 
 	Findings Findings
+
+	// LastUsedByUrbd is set by the daemon's attach. It lies in reserved fields, so an attach by kernel DRBD clears it.
+	LastUsedByUrbd bool
 }
 
 // freshALExtents is what drbdmeta puts into new meta data.

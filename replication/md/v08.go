@@ -22,6 +22,7 @@ func (sb *Superblock) decode08(b []byte) {
 	sb.DeviceUUID = be.Uint64(b[off8DeviceUUID:])
 	sb.decodeCommon(b)
 	sb.Findings.decode08(b)
+	sb.interpretFindings()
 	sb.MaxPeers, sb.NodeID = 1, -1
 	sb.Ring = ringOf(be.Uint32(b[off8Stripes:]), be.Uint32(b[off8StripeSize:]))
 	for n := range sb.Peers {
@@ -44,7 +45,7 @@ func (sb *Superblock) encode08(b []byte) {
 	be.PutUint64(b[off8Bitmap:], peer.BitmapUUID)
 	be.PutUint64(b[off8DeviceUUID:], sb.DeviceUUID)
 	sb.encodeCommon(b)
-	sb.Findings.encode08(b)
+	sb.storedFindings().encode08(b)
 	be.PutUint32(b[offFlags:], uint32(sb.Flags&^peerFlags84|peer.Flags.flags84()))
 	be.PutUint32(b[offMagic:], sb.magic08())
 	be.PutUint32(b[off8Stripes:], sb.Ring.Stripes)

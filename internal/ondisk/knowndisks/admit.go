@@ -23,6 +23,8 @@ type Candidate struct {
 	Disk           io.ReaderAt // The data disk.
 	MetaData       *mdfile.File
 
+	IsInFstab bool // A boot mounts the data disk directly.
+
 	// HasDisk reports whether another volume has a disk attached now. That disk is not the candidate.
 	HasDisk func(Volume) bool
 }
@@ -49,9 +51,19 @@ const acceptedMark = 0xacce
 type Refusal struct {
 	Volume Volume
 	Why    string
-	// IsAnothers is true if the disk belongs to another volume, whose data a resync would destroy.
-	IsAnothers bool
+	Kind   Kind
 }
+
+// Kind is the kind of a Refusal. It decides how an administrator can go on.
+type Kind int
+
+// These are the kinds of refusals.
+const (
+	OtherDisk    Kind = iota // The volume had another disk.
+	Anothers                 // The disk belongs to another volume, whose data a resync would destroy.
+	Written                  // Something else has written to the volume's disk.
+	MaybeWritten             // The volume's disk has probably been mounted directly.
+)
 
 func (r *Refusal) Error() string { return r.Why }
 
@@ -90,9 +102,18 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 			return nil, err
 		}
 	}
+	if !c.isNew() {
+		known := j.previous
+		if known == nil && isAccepted { // The disk has no identity, and has lost its stamp.
+			known = own
+		}
+		if err := j.checkSamples(known); err != nil {
+			return nil, err
+		}
+	}
 	a := &Admission{book: b}
 	stampIsShared := a.sortOut(&j)
-	if j.previous != nil && now.External {
+	if j.previous != nil {
 		now.Written = j.previous.Written
 	}
 	// A clone gets a stamp of its own. So do meta data above another data disk: if the note cannot be rewritten,
@@ -182,7 +203,7 @@ func (j *judge) check() error {
 	case err != nil:
 		return fmt.Errorf("compare %s with the disk that %v had: %w", j.Path, j.Volume, err)
 	case why == "":
-		return nil
+		return j.checkMounts(j.previous)
 	}
 	if err := j.checkOwner(); err != nil { // That reason is more helpful.
 		return err
@@ -197,7 +218,7 @@ func (j *judge) checkOwner() error {
 			continue
 		}
 		if path := j.diskOf(n); path != "" {
-			return &Refusal{j.Volume, fmt.Sprintf("%s is not the disk of %v: this node knows it as the disk of %v", path, j.Volume, n.volume), true}
+			return &Refusal{j.Volume, fmt.Sprintf("%s is not the disk of %v: this node knows it as the disk of %v", path, j.Volume, n.volume), Anothers}
 		}
 	}
 	return nil

@@ -50,6 +50,7 @@ type node struct {
 	*testing.T
 	book     *Book
 	attached []string
+	fstab    MountTable
 }
 
 func newNode(t *testing.T) *node { return &node{T: t, book: Open(t.TempDir())} }
@@ -81,11 +82,13 @@ func (n *node) attach(resource string, data, meta *fakeDisk) error {
 	f, err := mdfile.Open(placeOf(data, meta))
 	must(n.T, err)
 	a, err := n.book.Admit(&Candidate{Volume: Volume{Resource: resource}, Minor: uint32(resource[len(resource)-1]), Path: data.path, MetaPath: meta.path,
-		Data: data.identity(), Meta: meta.identity(), Disk: data, MetaData: f, HasDisk: func(v Volume) bool { return slices.Contains(n.attached, v.Resource) }})
+		Data: data.identity(), Meta: meta.identity(), Disk: data, MetaData: f, IsInFstab: n.fstab.Names(data.path),
+		HasDisk: func(v Volume) bool { return slices.Contains(n.attached, v.Resource) }})
 	if err != nil {
 		return err
 	}
 	f.Super.DeviceUUID, f.Super.NodeID, f.Super.EffectiveSize = a.Stamp, 0, diskBytes/1024
+	f.Super.LastUsedByUrbd = true
 	return errors.Join(f.Store(), a.Remember())
 }
 

@@ -43,7 +43,9 @@ type note struct {
 	// TakenBy names the volume that has attached the data disk since, and may have overwritten it.
 	TakenBy string `json:",omitempty"`
 
-	// These two are kept only for external meta data.
+	// WasMounted says that the data disk has been seen mounted since its last attach.
+	WasMounted bool `json:",omitempty"`
+
 	Written  []uint64  `json:",omitempty"` // The bytes at which the latest writes began, the newest first.
 	Contents *contents `json:",omitempty"` // It is nil while the disk is attached, and so after a crash.
 }
@@ -211,7 +213,7 @@ func (b *Book) NoteSectors(v Volume, sectors uint64) error {
 	return b.write(*n)
 }
 
-// Sample reads a data disk that gets no more writes, and its external meta data. written has the bytes at which the latest
+// Sample reads a data disk that gets no more writes, and its meta data. written has the bytes at which the latest
 // writes began, the newest first. The result, store, notes what was read. It is nil if these are not the disks of the volume.
 //
 // The two steps are apart so that the caller can give up on a disk that hangs.
@@ -222,7 +224,10 @@ func (b *Book) Sample(v Volume, data io.ReaderAt, meta mdfile.Place, written []u
 		return nil, err
 	}
 	n.Written = latestPlaces(written, n.Written)
-	n.Contents = &contents{Meta: metaStateOf(f)}
+	n.Contents = &contents{Meta: metaStateOf(f), Use: useOf(f)}
+	if n.Contents.Heads, err = samplesAt(data, f.Super.EffectiveSize.Bytes(), heads, headBytes); err != nil {
+		return nil, err
+	}
 	if n.Contents.Samples, err = takeSamples(data, f.Super.EffectiveSize.Bytes(), n.Written); err != nil {
 		return nil, err
 	}

@@ -1,5 +1,5 @@
-// Package knowndisks remembers which disk each volume of a node had, and refuses a disk that is not the right one.
-// It keeps one note for each volume, as JSON:
+// Package knowndisks remembers which disk each volume of a node had, and refuses a disk that is not the right one,
+// or that was written while urbd did not have it. It keeps one note for each volume, as JSON:
 //
 //	/var/lib/urbd/disks/RESOURCE.NODE-ID.VOLUME
 //
@@ -9,8 +9,8 @@
 //     has the stamp of its origin. create-md clears the stamp, and the next attach draws a new one.
 //   - The identity of a disk is what the disk keeps under a new device name, and does not pass on to a clone: a WWID, for
 //     example. Some disks have none.
-//   - Samples are checksums of a few blocks, taken when a data disk below external meta data is let go. They tell a clone
-//     of that disk from an empty disk, and from an earlier copy.
+//   - Samples are checksums of a few blocks, taken when a data disk is let go. They tell a clone of that disk from an
+//     empty disk and from an earlier copy, and they show that the disk has been mounted directly.
 //
 // A note can only lead to a refusal if the node knows the stamp or the disk. So lost notes refuse nothing, and an
 // administrator overrules a note by a new stamp (AcceptedStamp), without writing to the folder.

@@ -16,12 +16,32 @@ const (
 	sampleBytes   = 4096
 	spreadSamples = 16 // They lie at equal distances, from the first block on.
 	maxWritten    = 32 // So many places of the latest writes are kept and sampled.
+	headBytes     = 128 << 10
 )
+
+// heads are the bytes at which a file system begins: on the whole disk, in the first partition or logical volume, and in a
+// container of LUKS1 and of LUKS2. A mount changes its superblock, which lies within headBytes.
+var heads = []uint64{0, 1 << 20, 2 << 20, 16 << 20}
 
 // contents describes a data disk at the moment when it was let go.
 type contents struct {
 	Meta    metaState
-	Samples []sample
+	Samples []sample // Each has sampleBytes.
+
+	// urbd 0.4 has not noted these.
+	Heads []sample // Each has headBytes.
+	Use   use
+}
+
+// use completes metaState.
+type use struct {
+	Sectors uint64
+	// IsOfPrimary tells a snapshot of a Primary without peers from the meta data that 'down' has left.
+	IsOfPrimary bool
+}
+
+func useOf(f *mdfile.File) use {
+	return use{uint64(f.Super.EffectiveSize), f.Super.Flags&(md.PrimaryInd|md.CrashedPrimary) != 0}
 }
 
 // metaState tells whether meta data have been used or set back since a moment. apply-al does not change it.
@@ -48,28 +68,34 @@ type sample struct {
 	Sum string `json:",omitempty"` // It is empty if the block is all zeroes.
 }
 
-func takeSample(disk io.ReaderAt, at uint64) (sample, error) {
-	var block, zeroes [sampleBytes]byte
-	if _, err := disk.ReadAt(block[:], int64(at)); err != nil || bytes.Equal(block[:], zeroes[:]) {
+func takeSample(disk io.ReaderAt, at uint64, size int) (sample, error) {
+	block := make([]byte, size)
+	if _, err := disk.ReadAt(block, int64(at)); err != nil || bytes.Count(block, []byte{0}) == size {
 		return sample{At: at}, err
 	}
-	sum := sha256.Sum256(block[:])
+	sum := sha256.Sum256(block)
 	return sample{at, hex.EncodeToString(sum[:8])}, nil
 }
 
 // takeSamples reads blocks all over the first size bytes of a disk, and the blocks that were written last. Those are where a
 // sparse volume has data, and where an earlier copy of the disk differs.
-func takeSamples(disk io.ReaderAt, size uint64, written []uint64) (samples []sample, err error) {
+func takeSamples(disk io.ReaderAt, size uint64, written []uint64) ([]sample, error) {
 	places := slices.Clone(written)
 	for i := range uint64(spreadSamples) {
 		places = append(places, size/spreadSamples*i&^(sampleBytes-1))
 	}
 	slices.Sort(places)
-	for _, at := range slices.Compact(places) {
-		if at+sampleBytes > size {
+	return samplesAt(disk, size, slices.Compact(places), sampleBytes)
+}
+
+// samplesAt reads at those of the sorted places that lie within the first size bytes of a disk.
+func samplesAt(disk io.ReaderAt, size uint64, places []uint64, length int) ([]sample, error) {
+	samples := []sample{}
+	for _, at := range places {
+		if at+uint64(length) > size {
 			break
 		}
-		s, err := takeSample(disk, at)
+		s, err := takeSample(disk, at, length)
 		if err != nil {
 			return nil, err
 		}
@@ -101,7 +127,7 @@ const (
 func compareSamples(disk io.ReaderAt, samples []sample) (likeness, error) {
 	var hadData, keepsData, differs bool
 	for _, then := range samples {
-		now, err := takeSample(disk, then.At)
+		now, err := takeSample(disk, then.At, sampleBytes)
 		if err != nil && err != io.EOF { // What a smaller disk lacks counts as zeroes.
 			return changed, err
 		}

@@ -1,0 +1,50 @@
+package knowndisks
+
+import "fmt"
+
+// This file refuses the volume's own disk if something has written to it while urbd did not have it. No bitmap has
+// those writes, so the disk would differ from its peers for good.
+
+// hasFinalSamples reports whether a note has samples that no DRBD or urbd can have outdated. Every attach by urbd drops the
+// samples. Kernel DRBD knows nothing of them, and may leave the state of the meta data as it is, but it clears LastUsedByUrbd.
+func (j *judge) hasFinalSamples(n *note) bool {
+	return n.Contents != nil && n.Contents.Heads != nil && j.MetaData.Super.LastUsedByUrbd && n.Contents.Meta == metaStateOf(j.MetaData) &&
+		n.Contents.Use == useOf(j.MetaData)
+}
+
+// checkSamples refuses a disk whose samples have changed. accept-disk does not overrule that, because the
+// disk is then known to differ from its peers.
+func (j *judge) checkSamples(n *note) error {
+	if n == nil || n.Data.compare(j.now.Data) == different || !j.hasFinalSamples(n) {
+		return nil
+	}
+	hasChanged := func(samples []sample, size int) bool {
+		for _, then := range samples {
+			if now, err := takeSample(j.Disk, then.At, size); err == nil && now != then { // A bad sector is mended after the attach.
+				return true
+			}
+		}
+		return false
+	}
+	if !hasChanged(n.Contents.Heads, headBytes) && !hasChanged(n.Contents.Samples, sampleBytes) {
+		return nil
+	}
+	return &Refusal{Volume: j.Volume, Kind: Written,
+		Why: fmt.Sprintf("%s has been written to since %v let it go, as by a direct mount, so it differs from the other disks", j.Path, j.Volume)}
+}
+
+// checkMounts refuses a disk without samples that has probably been mounted directly.
+func (j *judge) checkMounts(n *note) error {
+	var sign string
+	switch {
+	case j.hasFinalSamples(n):
+		return nil
+	case n.WasMounted:
+		sign = fmt.Sprintf("%s has been mounted directly", j.Path)
+	case j.IsInFstab:
+		sign = fmt.Sprintf("%s mounts %s directly", Fstab, j.Path)
+	default:
+		return nil
+	}
+	return &Refusal{Volume: j.Volume, Kind: MaybeWritten, Why: sign + ", so it may differ from the other disks of " + j.Volume.String()}
+}

@@ -1,0 +1,54 @@
+package upkeep
+
+import (
+	"testing"
+
+	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// Both ways that the refusal names end with equal disks.
+func TestDiskWrittenWithoutUrbdIsRefused(t *testing.T) {
+	const (
+		write = "dd if=/dev/urandom of=$(urbdadm sh-ll-dev r0) bs=4k seek=17 count=1 oflag=direct"
+		read  = "dd if=$(urbdadm sh-ll-dev r0) bs=4k skip=17 count=1 iflag=direct status=none | sha256sum"
+	)
+	c := native.New(t, native.Options{DiskMB: diskMB, Disk: fastResync})
+	a, b := c.Nodes[0], c.Nodes[1]
+	bothHave := func(want string) {
+		t.Helper()
+		c.InSync()
+		lab.SameData(t, a.Disk(0), b.Disk(0), 1<<20)
+		if b.Shell(read) != want {
+			t.Fatal("the side that was to be given up has won")
+		}
+	}
+	writeMark(t, a, 1)
+	adm(b, "down r0")
+	before := b.Shell(read)
+	b.Shell(write)
+	refused(t, b, "urbdadm up r0", "has been written to", "urbdadm create-md r0/0", "urbdadm adjust r0")
+	adm(b, "accept-disk r0")
+	refused(t, b, "urbdadm up r0", "has been written to")
+	adm(b, "create-md --force r0/0")
+	adm(b, "adjust r0")
+	bothHave(before)
+
+	adm(b, "down r0")
+	b.Shell(write)
+	written := b.Shell(read)
+	writeMark(t, a, 2)
+	refused(t, b, "urbdadm up r0", "urbdadm primary --force r0")
+	for _, command := range []string{"down r0", "create-md --force r0/0", "up r0"} {
+		c.Each(func(n *native.Node) { adm(n, command) })
+	}
+	adm(b, "primary --force r0")
+	bothHave(written)
+
+	t.Log("a crash leaves no samples")
+	adm(b, "secondary r0")
+	b.Kill()
+	b.Shell("rm -rf /run/urbd/*; echo " + b.Disk(0).Path + " /srv ext4 defaults >/run/fstab; mount --bind /run/fstab /etc/fstab")
+	b.Boot()
+	refused(t, b, "urbdadm up r0", "/etc/fstab mounts", "urbdadm create-md r0/0", "urbdadm accept-disk r0/0")
+}
