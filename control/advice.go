@@ -17,7 +17,7 @@ func (q *request) advised(r Result) Result {
 	if r.Succeeded() || q.res == nil {
 		return r
 	}
-	if q.m.Command == genl.CmdPrimary && (r.Code == genl.SSNoQuorum || r.Code == genl.SSNoUpToDateDisk) {
+	if q.m.Command == genl.CmdPrimary && (r.Code == genl.SSNoQuorum || r.Code == genl.SSNoUpToDateDisk || r.Code == genl.SSPrimaryNOP) {
 		r.Info = append(r.Info, q.res.missingPeers()...)
 	}
 	if line := q.advice(r.Code); line != "" {
@@ -41,6 +41,11 @@ func (q *request) advice(code genl.RetCode) string {
 			return q.adviseOnPromotion()
 		}
 		return fmt.Sprintf("That would leave no good copy of the data within reach. Wait until another node is connected and UpToDate: 'urbdadm status %s' shows them.", res)
+	case genl.SSPrimaryNOP:
+		if cmd == genl.CmdPrimary {
+			return fmt.Sprintf("Bring those nodes back with their disks. If you know that they are off, 'urbdadm primary --force %s' goes on "+
+				"with the data of this node, and gives up whatever they have written without it.", res)
+		}
 	case genl.SSCWFailedByPeer:
 		return q.adviseOnPeersRefusal()
 	case genl.SSNoQuorum:
@@ -99,6 +104,10 @@ func (q *request) adviseOnPromotion() string {
 }
 
 func (q *request) adviseOnPeersRefusal() string {
+	if q.m.Command == genl.CmdPrimary && slices.ContainsFunc(q.res.Devices, func(d Device) bool { return d.Disk == nil && !d.Info.IntentionalDiskless }) {
+		return fmt.Sprintf("A peer refuses while the device is open there, or while the detached disk of this node may be newer than its own. "+
+			"Run 'urbdadm attach %s' here. If this disk is lost, run 'urbdadm primary --force %[1]s' on the peer.", q.res.Name)
+	}
 	if q.m.Command == genl.CmdPrimary {
 		return "A peer refuses while the device is open there, or while it knows of another Primary. Its log says which."
 	}

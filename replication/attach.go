@@ -84,6 +84,7 @@ func (d *Device) adoptDisk(cmd *Command) {
 		d.negotiated = min(d.negotiated, state.Outdated)
 	}
 	d.client = false
+	d.coverByFlags()
 	d.store.GenerationsChanged()
 	c.considerCluster()
 	if c.isCluster() {

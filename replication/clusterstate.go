@@ -29,6 +29,7 @@ type membership struct {
 	lossesAnswered uint32    // The value of losses that the cluster's last answer covers.
 	flushes        uint64    // How many P_FLUSH_REQUESTS we have sent.
 	primaryLost    bool      // A Primary's connection broke, and the cluster has not yet said whether it still writes.
+	awaitsQuorum   bool      // We are a Primary that has lost the default quorum, and has not got it back.
 }
 
 // place is the state of a volume in its cluster.

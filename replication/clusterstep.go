@@ -248,6 +248,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	if bits.OnesCount64(uint64(m.Reachable)) > 2 {
 		c.becomeCluster()
 	}
+	before := c.cluster.knownPrimaries
 	c.cluster.knownPrimaries = m.Primaries
 	if m.Weak == 0 {
 		c.cluster.knownPrimaries = 0 // The Primaries have no data to write to.
@@ -261,6 +262,7 @@ func (c *Core) noteCommit(m *twopc.Message) {
 	c.cluster.reached |= m.Reachable
 	c.noteReach(m.Reachable)
 	c.endExcusesInReach(m.Reachable)
+	c.followOtherPrimary(before, m.Reachable)
 	for _, d := range c.vols {
 		if m.Initiator != int(c.cfg.NodeID) || c.anyUnreachable(m.Reachable) {
 			d.lineage.ClusterChanged()

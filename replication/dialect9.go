@@ -49,6 +49,8 @@ type link9 struct {
 	leaves      int    // How many disconnects in order are under way, for which the Primary drops voters.
 	peerPledged bool   // The peer has agreed to leave with Outdated disks.
 
+	mayBePrimary bool // We have agreed to the peer's promotion, and have not heard of its demotion.
+
 	partingDue int64 // Until when the peer's disconnect is put off, or 0: see putOffParting.
 }
 

@@ -46,6 +46,7 @@ func (c *Core) disconnect(cmd *Command) {
 	w := twopc.Request{Want: twopc.WantDisconnect, OutdatesPeer: rv == state.SSPrimaryNOP, Stays: cmd.Stays && c.hasRecord()}
 	switch { // Only a node that is outdated by the disconnect drops out of the count of voters.
 	case !c.countsVotes():
+		w.OutdatesSelf = n.givesUpData()
 	case c.role != n.role:
 		w.OutdatesSelf, w.OutdatesPeer = n.role == state.Primary, c.role == state.Primary
 	case c.role == state.Secondary && n.storesPledges():

@@ -104,6 +104,7 @@ func (n *Connection) outdatePeer(exit int32) {
 		return
 	}
 	n.isFenced = true
+	n.eachPeerDevice(func(p *PeerDevice) { p.covered = true })
 	n.c.request("fence-peer", func(s *resource.State) {
 		n.eachPeerDevice(func(p *PeerDevice) {
 			if p.disk > to || p.disk == state.DUnknown {

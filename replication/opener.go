@@ -263,10 +263,12 @@ func (c *Core) mayGoOn(want access) state.RV {
 		return state.SSNoQuorum
 	case c.countsVotes():
 		return state.SSSuccess
+	case c.uncovered()&^c.fenceable().If(bool(want)) != 0: // A promotion runs the fence-peer handler.
+		return state.SSNeedConnection
 	}
 	for _, d := range c.vols {
 		for _, p := range d.peerDevices() {
-			if p != nil && !p.established() && !p.dispensable(want) {
+			if p != nil && !p.established() && !p.conn.obeysPairRule() && !p.dispensable(want) {
 				return state.SSNeedConnection
 			}
 		}
@@ -274,8 +276,8 @@ func (c *Core) mayGoOn(want access) state.RV {
 	return state.SSSuccess
 }
 
-// dispensable reports whether an open may go on without this absent peer. DRBD 9 goes on without any peer.
-// But whoever wrote a configuration for 8.4 did not expect auto-promote, and a peer that we have not met
+// dispensable reports whether an open may go on without this absent peer under "quorum off". DRBD 9 goes on without any
+// peer. But whoever wrote a configuration for 8.4 did not expect auto-promote, and a peer that we have not met
 // since up may be days ahead of us.
 func (p *PeerDevice) dispensable(want access) bool {
 	switch {

@@ -13,10 +13,10 @@ import (
 
 // This file explains the record to an administrator. No rule depends on it.
 
-// whyNoRecord says why a volume with the option quorum has no record, and so gives only DRBD's guarantees
-// (PromiseDRBD). It returns "" for any other volume. It names one node at most, because netlink limits it to 128 bytes.
+// whyNoRecord says why a volume has no record although it has the option quorum, or three nodes and the default
+// quorum. It returns "" for any other volume. It names one node at most, because netlink limits it to 128 bytes.
 func (d *Device) whyNoRecord() string {
-	if d.promise() != PromiseDRBD {
+	if d.promise() != PromiseDRBD && (d.recorded() || !d.expectsRecord()) {
 		return ""
 	}
 	if why := d.recordObstacle(); why != "" {
@@ -53,6 +53,9 @@ func (d *Device) traceLostVote() {
 // explainRefusal tells an administrator why the record has refused a promotion with the code rv, and what to do. It
 // returns "" if the record is not the reason.
 func (c *Core) explainRefusal(rv state.RV) string {
+	if rv == state.SSPrimaryNOP {
+		return c.explainPairRule()
+	}
 	for _, d := range c.vols {
 		if d.recorded() && (rv == state.SSNoQuorum || rv == state.SSNoUpToDateDisk) {
 			if text := d.explainRefusal(rv); text != "" {

@@ -371,6 +371,8 @@ func (c *Core) judgeElection(m *promotion) state.RV {
 	for _, d := range c.vols {
 		elected := d.quorate && d.ledger.rules.Leads(d.memberSet())
 		switch {
+		case d.awaitsFirstRecord():
+			return state.SSInTransientState
 		case !d.recorded():
 		case elected && d.reachesCurrentData() && !(m.cmd.Force && m.raised[d]):
 		case m.cmd.Force:

@@ -79,7 +79,9 @@ func (d *Device) recorded() bool {
 func (d *Device) recordObstacle() string {
 	c := d.c
 	switch {
-	case c.cfg.Options.Quorum.Nodes != QuorumMajority:
+	case d.hasTooFewVoters():
+		return "fewer than three nodes of this configuration have a vote"
+	case !c.wantsRecord():
 		return "quorum is not set to majority"
 	case !c.cfg.KeepsVotes:
 		return "this node has no place to store its vote"
@@ -101,7 +103,7 @@ func (d *Device) recordObstacle() string {
 // takesPart reports whether the volume has anything to do with records. A volume whose removal has been answered
 // stores no more votes, because the shell may have read the last one for the next volume with that number.
 func (d *Device) takesPart() bool {
-	return !d.removed && d.c.cfg.KeepsVotes && (d.c.cfg.Options.Quorum.Nodes == QuorumMajority || d.ledger.rules.HasNews())
+	return !d.removed && d.c.cfg.KeepsVotes && (d.c.wantsRecord() || d.ledger.rules.HasNews())
 }
 
 // memberSet returns the peers that the volume replicates with.

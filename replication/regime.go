@@ -223,12 +223,13 @@ func (d *Device) beginGenerationForLackedWrite() (waits bool) {
 func (c *Core) markRulesDue() { c.cluster.rulesDue = c.cluster.active }
 
 // countsVotes reports whether the resource needs quorum.
-func (c *Core) countsVotes() bool { return c.cluster.active && c.cfg.Options.Quorum.Nodes != 0 }
-
-// countsMajority reports whether that quorum is a majority, which is the only kind that can have a record.
-func (c *Core) countsMajority() bool {
-	return c.cluster.active && c.cfg.Options.Quorum.Nodes == QuorumMajority
+func (c *Core) countsVotes() bool {
+	return c.cluster.active && (c.cfg.Options.Quorum.Nodes != 0 || c.hasDefaultQuorum())
 }
+
+// countsMajority reports whether the quorum that the resource has or may get is a majority, which is the only kind that
+// can have a record.
+func (c *Core) countsMajority() bool { return c.cluster.active && c.wantsRecord() }
 
 // isCluster reports whether the resource follows the rules of a cluster. The top of this file says what follows from that.
 func (c *Core) isCluster() bool { return c.cluster.active }

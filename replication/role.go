@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -17,7 +18,7 @@ import (
 // promotion is the state of a promotion that is under way.
 type promotion struct {
 	cmd    *Command
-	fenced bool             // The fence-peer handler has said that no other node has newer data.
+	fenced nodes.Set        // The peers of which the fence-peer handler has said that they have no newer data.
 	raised map[*Device]bool // The disks that the promotion makes UpToDate.
 	left   int              // How many answers of peers are outstanding.
 	rv     state.RV
@@ -25,6 +26,8 @@ type promotion struct {
 	again  bool // A peer was Primary at the first try, and this is the second.
 	joins  bool // It has been tried as the promotion of a second Primary.
 	agreed bool // The peers have agreed at some time, so they may count us as Primary.
+
+	hasAwaitedPeers bool // We have waited for the peers that the pair's rule needs.
 
 	asked nodes.Set // The peers that were asked for their consent.
 }
@@ -34,8 +37,12 @@ func (c *Core) promote(cmd *Command) {
 	if c.role == state.Primary {
 		switch {
 		case c.raiseDisks(cmd):
+		case cmd.Force && (c.isReplaced() || slices.ContainsFunc(c.vols, func(d *Device) bool { return d.place.witness.overtaken })):
+			c.reply(cmd.ID, state.SSNoQuorum, "Another node has been promoted since this one was Primary. Run 'secondary --force' here.")
 		case cmd.Force && c.endRecordsOfLostVotes():
 			c.afterVotesAreStored(func() { c.reply(cmd.ID, state.SSSuccess, "") })
+		case cmd.Force && c.noQuorum:
+			c.forceQuorum(cmd)
 		default:
 			c.reply(cmd.ID, state.SSNothingToDo, "")
 		}
@@ -44,14 +51,38 @@ func (c *Core) promote(cmd *Command) {
 	c.tryPromotion(&promotion{cmd: cmd, rv: state.SSSuccess})
 }
 
+// forceQuorum carries out primary --force on a Primary without quorum. As in a forced promotion, the absent disks count
+// as Outdated from now on, and the record ends.
+func (c *Core) forceQuorum(cmd *Command) {
+	for _, d := range c.vols {
+		if !d.quorate {
+			d.excuseAbsentPeers()
+			d.endRecord("primary --force")
+		}
+	}
+	c.request("primary --force", func(*resource.State) {})
+	c.afterVotesAreStored(func() {
+		if c.noQuorum {
+			c.reply(cmd.ID, state.SSNoQuorum, "The options quorum and quorum-minimum-redundancy ask for more nodes than are left. Lower them, and run adjust.")
+			return
+		}
+		c.reply(cmd.ID, state.SSSuccess, "")
+	})
+}
+
 func (c *Core) tryPromotion(m *promotion) {
+	if !m.hasAwaitedPeers && !m.cmd.Force && !m.cmd.Auto && !c.resuming && c.awaitsPeers() {
+		m.hasAwaitedPeers = true
+		c.whenOrAt(c.now+connectPatience, func() bool { return !c.awaitsPeers() }, func() { c.tryPromotion(m) })
+		return
+	}
 	if c.isCluster() && !m.waited {
 		m.waited = true
 		c.whenOrAt(c.now+twopc.Patience, c.knowsDisks, func() { c.tryPromotion(m) })
 		return
 	}
 	rv := c.checkPromotion(m)
-	if rv == state.SSNoUpToDateDisk && c.fenceForPromotion(m) {
+	if c.fenceForPromotion(m, rv) {
 		return
 	}
 	if rv == state.SSTwoPrimaries && c.promoteLater(m) {
@@ -166,11 +197,14 @@ func (c *Core) promotionAnswer(m *promotion, rv state.RV) {
 	}
 	m.agreed = m.agreed || m.rv.OK()
 	decide := func() { c.decideAfterOrphans(m) }
-	if m.rv.OK() && c.checkPromotion(m).OK() {
-		c.elect(decide)
-		return
-	}
-	decide()
+	isSettled := func() bool { return !slices.ContainsFunc(c.vols, (*Device).awaitsFirstRecord) }
+	c.whenOrAt(c.now+voteStorePatience, isSettled, func() {
+		if m.rv.OK() && c.checkPromotion(m).OK() {
+			c.elect(decide)
+			return
+		}
+		decide()
+	})
 }
 
 // decideAfterOrphans decides a promotion when the writes of lost connections have reached our disks. If that takes
@@ -229,19 +263,22 @@ func (c *Core) tellNotPromoted(m *promotion) {
 	}
 }
 
-// fenceForPromotion asks the fence-peer handler whether a disk that is only Consistent is up to date. It
-// returns false if there is no reason to ask the handler.
-func (c *Core) fenceForPromotion(m *promotion) bool {
-	consistent := false
-	for _, d := range c.vols {
-		consistent = consistent || d.disk == state.Consistent
+// fenceForPromotion runs the fence-peer handler if its success may lift the refusal rv: our disk is only Consistent, or
+// the pair's rule needs an absent peer. It returns false if there is no reason to run the handler.
+func (c *Core) fenceForPromotion(m *promotion, rv state.RV) bool {
+	var due nodes.Set
+	switch isConsistent := func(d *Device) bool { return d.disk == state.Consistent }; {
+	case rv == state.SSNoUpToDateDisk && m.fenced == 0 && slices.ContainsFunc(c.vols, isConsistent):
+		due = c.fenceable()
+	case rv == state.SSPrimaryNOP && c.uncovered()&^c.fenceable() == 0:
+		due = c.uncovered() &^ m.fenced
 	}
 	for _, n := range c.connections() {
-		if consistent && !m.fenced && n != nil && n.net.Fencing != FPDontCare && n.state < state.Connected {
+		if n != nil && due&n.node() != 0 {
 			n.fenceThen = append(n.fenceThen, func(ok bool) {
-				m.fenced = true
+				m.fenced |= n.node()
 				if !ok {
-					c.reply(m.cmd.ID, state.SSNoUpToDateDisk, "")
+					c.reply(m.cmd.ID, rv, fmt.Sprintf("The fence-peer handler has not fenced the node with node-id %d.", n.peer))
 					return
 				}
 				c.tryPromotion(m)
@@ -255,7 +292,7 @@ func (c *Core) fenceForPromotion(m *promotion) bool {
 
 // checkPromotion checks a promotion and notes which disks it makes UpToDate.
 func (c *Core) checkPromotion(m *promotion) state.RV {
-	raises, rv := c.states().MayPromote(m.cmd.Force, m.fenced)
+	raises, rv := c.states().MayPromote(m.cmd.Force, m.fenced != 0)
 	if rv.OK() && c.noQuorum && !m.cmd.Force {
 		rv = state.SSNoQuorum
 	}
@@ -267,6 +304,9 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 	}
 	if rv.OK() && m.cmd.Auto {
 		rv = c.mayGoOn(toWrite)
+	}
+	if rv.OK() && !m.cmd.Force && !c.resuming && c.uncovered()&^(m.fenced&c.fenceable()) != 0 {
+		rv = state.SSPrimaryNOP
 	}
 	m.raised = map[*Device]bool{}
 	for _, k := range raises {
@@ -310,10 +350,14 @@ func (c *Core) becomePrimary(cmd *Command, raised map[*Device]bool) {
 			d.excuseAbsentPeers()
 		}
 	}
+	resumes := c.resuming
 	c.resuming, c.failIO = false, false
 	c.request("primary", func(s *resource.State) {
 		s.Role = state.Primary
 		for _, d := range c.vols {
+			if !resumes {
+				d.outdateFencedPeers(s)
+			}
 			if raised[d] {
 				d.of(s).Move(state.UpToDate)
 			}

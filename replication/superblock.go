@@ -34,6 +34,7 @@ func (d *Device) updateFlags() {
 			p.updateFlags()
 		}
 	}
+	d.coverUnconfigured()
 	if d.store.FollowState(st) {
 		d.store.RetireLog(d.updateFlags)
 	}
@@ -52,6 +53,9 @@ func (p *PeerDevice) updateFlags() {
 		IsFenced: p.conn.net.Fencing != FPDontCare, HasDisk: p.disk >= state.Inconsistent && p.disk != state.DUnknown}
 	if p.dev.c.isCluster() {
 		st.IsOutdated = p.excused && !p.conn.usable() // A peer that is connecting may be UpToDate soon.
+	}
+	if p.conn.obeysPairRule() {
+		st.IsOutdated = p.covered && !p.conn.usable()
 	}
 	p.dev.store.FollowPeer(int(p.conn.peer), st)
 }

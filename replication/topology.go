@@ -151,6 +151,7 @@ func (d *Device) addPeer(n *Connection) {
 		d.fillSuper()
 	}
 	d.peers[n.idx], d.genPeer = p, -1
+	p.coverByFlag()
 	d.lineage.Add(int(n.peer), d.bitmapUUID(int(n.peer)))
 	if d.store.IsOpen() && d.c.isCluster() {
 		d.lineage.Take(d.lineage.Current(), d.lineage.History(), func(peer int) uint64 {

@@ -61,6 +61,9 @@ func (c *Core) tryChange(m *twopc.Message) twopc.Vote {
 			p.peerRepl = uint8(state.Established) // The peer's states from now on belong to this resync.
 		}
 	})
+	if v.Kind == twopc.Yes && w.Want == twopc.WantPrimary {
+		n.link.mayBePrimary = true
+	}
 	if v.Kind == twopc.Yes && w.OutdatesPeer && c.isCluster() {
 		v.Kind = twopc.Later
 		n.pledgeOutdated(m.ID)
@@ -121,6 +124,9 @@ func (p *PeerDevice) mayGrant(w twopc.Request) state.RV {
 	case twopc.WantPrimary:
 		if p.dev.c.readerInWay(p.conn) {
 			return state.SSPrimaryReader
+		}
+		if p.hidesNewerDisk() {
+			return state.SSPrimaryNOP
 		}
 		return s.PeerMayPromote(conn)
 	case twopc.WantFullSyncSource, twopc.WantFullSyncTarget:

@@ -21,12 +21,18 @@ func (c *Core) failsWithoutQuorum() bool {
 	return c.noQuorum && !c.cfg.Options.Quorum.Suspend && c.susp&SuspQuorum == 0
 }
 
-// followQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
+// followQuorum applies the quorum, or the pair's rule where there is none.
 func (c *Core) followQuorum() {
-	opts := c.cfg.Options.Quorum
-	if !c.countsVotes() && !c.noQuorum {
-		return
+	c.keepDefaultQuorum()
+	if c.countsVotes() || c.noQuorum {
+		c.countQuorum()
 	}
+	c.followPairRule()
+}
+
+// countQuorum has I/O stop when too few nodes of a volume are left, and go on when they are back.
+func (c *Core) countQuorum() {
+	opts := c.cfg.Options.Quorum
 	c.noQuorum = false
 	for _, d := range c.vols {
 		had := d.quorate
@@ -49,6 +55,7 @@ func (c *Core) followQuorum() {
 			c.runHandler("quorum-lost", d, nil)
 		}
 	}
+	c.keepDefaultQuorum()
 	freeze := c.noQuorum && c.role == state.Primary && (opts.Suspend || c.peerAbsentUntil != 0) && !c.failIO
 	if frozen := c.susp&SuspQuorum != 0; freeze != frozen {
 		why := "quorum is back"
@@ -159,6 +166,9 @@ func (p *PeerDevice) vote(there, excused bool) quorum.Vote {
 // quorumConf returns the options that decide how many votes are a quorum.
 func (c *Core) quorumConf() quorum.Conf {
 	opts := c.cfg.Options.Quorum
+	if opts.IsDefault {
+		opts.Nodes = QuorumMajority
+	}
 	return quorum.Conf{Quorum: quorum.Rule(opts.Nodes), Redundancy: quorum.Rule(opts.Redundancy)}
 }
 
@@ -418,5 +428,5 @@ func (d *Device) endExcuses(set nodes.Set) (ended bool) {
 // excuseIsStored reports whether we would still excuse the peer after a crash (rule 24c).
 func (p *PeerDevice) excuseIsStored() bool {
 	d := p.dev
-	return d.c.countsVotes() && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0
+	return (d.c.countsVotes() || p.conn.obeysPairRule()) && d.attached() && d.store.MayHaveExcused()&p.conn.node() != 0
 }

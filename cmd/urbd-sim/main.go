@@ -34,6 +34,7 @@ var (
 	mute     = flag.String("mute", "", "looks of a full life at which nothing happens, as 1-5,9")
 	level    = flag.Uint("level", 101, "protocol level that the nodes speak: 101, or 118 to 124, which are DRBD 9's")
 	cluster  = flag.Bool("cluster", false, "lives of clusters of 2 to 7 nodes")
+	defaults = flag.Bool("defaults", false, "lives of pairs and small clusters with no option set, whose operator promotes any node at any time")
 	skewed   = flag.Bool("skewed", false, "with -cluster: each life leaves some troubles out, and has others often")
 	kernels  = flag.Bool("kernels", false, "with -cluster: the nodes take each other for kernel DRBD")
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
@@ -72,6 +73,9 @@ func main() {
 
 // live lives the life of a pair, or of a cluster.
 func live(o sim.Options) sim.Life {
+	if *defaults {
+		return sim.LiveWithoutOptions(o)
+	}
 	if *cluster {
 		return sim.LiveCluster(o)
 	}
@@ -222,6 +226,9 @@ func report(seed uint64, fail *sim.Failure) {
 // again is the command that repeats a life.
 func again(o sim.Options) string {
 	s := fmt.Sprintf("go run ./cmd/urbd-sim -seed %d", o.Seed)
+	if *defaults {
+		return s + " -defaults"
+	}
 	if o.Lossy {
 		s += " -lossy"
 	}

@@ -10,10 +10,17 @@ import (
 // This file translates DRBD's options into those of the core.
 
 func resOpts(o *control.ResourceOpts) replication.ResOpts {
-	return replication.ResOpts{OnNoData: replication.OnNoData(o.OnNoData), Quorum: replication.QuorumOpts{
-		Nodes: quorumOf(o.Quorum), Redundancy: quorumOf(o.QuorumMinRedundancy), Suspend: o.OnNoQuorum != 0},
+	return replication.ResOpts{OnNoData: replication.OnNoData(o.OnNoData), Quorum: quorumOpts(o),
 		ForceSecondary: o.OnSuspPrimaryOutdated != 0, TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetryTimeout,
 		PeerAckDelay: o.PeerAckDelay, PeerAckWindow: o.PeerAckWindow}
+}
+
+// quorumOpts translates the options of quorum. As in DRBD, quorum-minimum-redundancy needs the option quorum.
+func quorumOpts(o *control.ResourceOpts) replication.QuorumOpts {
+	if o.QuorumIsUnset() {
+		return replication.QuorumOpts{IsDefault: true, Suspend: o.OnNoQuorum != 0}
+	}
+	return replication.QuorumOpts{Nodes: quorumOf(o.Quorum), Redundancy: quorumOf(o.QuorumMinRedundancy), Suspend: o.OnNoQuorum != 0}
 }
 
 // quorumOf translates a quorum option, which is a number of nodes, majority or all.

@@ -64,7 +64,7 @@ func explainRefusal(res control.Result) string {
 	case genl.SSPrimaryReader, genl.SSCWFailedByPeer:
 		return "a peer refuses, as it does while somebody reads there: see open: in its status"
 	case genl.SSNeedConnection:
-		return "a peer that may have newer data is not connected: wait for it, or go on alone by urbdadm primary"
+		return "a peer that may have newer data is not connected: wait for it, or make sure that it is off and go on alone by urbdadm primary --force"
 	case genl.SSNoUpToDateDisk:
 		return "no disk within reach is UpToDate: connect, or attach"
 	}

@@ -1,0 +1,218 @@
+package sim
+
+import (
+	"fmt"
+	"runtime/debug"
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file has the lives of those who set no option and never type --force. Their operator knows nothing of the
+// cluster's state, and tries to promote any node at any time.
+
+// carelessLife is such a life. All its writes have FUA, so the oracle demands each answered write from every later read.
+type carelessLife struct {
+	*Cluster
+	dice *Rand
+}
+
+// carelessTroubles are what happens to a running node.
+var carelessTroubles = []struct {
+	name string
+	do   func(*carelessLife, *Node)
+}{
+	{"promotion", (*carelessLife).promote},
+	{"promotion", (*carelessLife).promote},
+	{"promotion", (*carelessLife).promote},
+	{"demotion", func(s *carelessLife, n *Node) { s.Try(n, replication.Command{Kind: replication.CmdSecondary}) }},
+	{"down", (*carelessLife).down},
+	{"disconnect", func(s *carelessLife, n *Node) {
+		n.Command(replication.Command{Kind: replication.CmdDisconnect, Peer: s.peerOf(n).ID, Stays: true})
+	}},
+	{"connect", func(s *carelessLife, _ *Node) { s.connectAll(nil) }},
+	{"link cut", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).Cut() }},
+	{"link reset", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).Reset() }},
+	{"link lost at one end", func(s *carelessLife, n *Node) { s.linkOf(n, s.peerOf(n)).loseAt(n) }},
+	{"network healed", func(s *carelessLife, _ *Node) { s.healAll() }},
+	{"all mended", func(s *carelessLife, _ *Node) { s.mend() }},
+	{"node killed", func(_ *carelessLife, n *Node) { n.Kill(false) }},
+	{"power cut", func(_ *carelessLife, n *Node) { n.Kill(true) }},
+	{"slow disk", func(s *carelessLife, n *Node) { n.vols[0].disk.stick(s.dice.Between(1e6, 3*Second)) }},
+	{"detach", func(s *carelessLife, n *Node) { n.vols[s.dice.Intn(len(n.vols))].Detach(false) }},
+	{"attach", func(s *carelessLife, _ *Node) { s.attachAll() }},
+}
+
+// LiveWithoutOptions simulates a random life with the default options. Two of three lives are those of a pair. The others
+// have three or four nodes: with a record, with peers that keep none, or in a chain.
+func LiveWithoutOptions(o Options) (l Life) {
+	s := newCarelessLife(o.Seed)
+	s.Log, s.quiet = o.Log, o.Log == nil
+	defer func() {
+		l.Cover, l.Time, l.IOs, l.Digest = s.Cover, s.now, s.requests, uint64(s.digest)
+		switch r := recover().(type) {
+		case nil:
+		case *Failure:
+			l.Fail, r.Trace = r, s.Trace()
+		default:
+			l.Fail = &Failure{What: fmt.Sprintf("panic: %v\n%s", r, debug.Stack()), Trace: s.Trace()}
+		}
+	}()
+	s.tracef("%d nodes, clients %b, apart %v, features %x", len(s.Nodes), s.clients, s.Apart, s.links[0].Features)
+	s.upAll()
+	s.Do(s.Nodes[0], replication.Command{Kind: replication.CmdPrimary, Force: true})
+	s.repair()
+	for range 4 {
+		for range 10 + s.dice.Intn(30) {
+			s.look()
+		}
+		s.repair()
+	}
+	return l
+}
+
+func newCarelessLife(seed uint64) *carelessLife {
+	dice := &Rand{seed ^ 0xca7e1e55}
+	conf := DefaultPair()
+	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
+	conf.Res.Quorum = replication.QuorumOpts{IsDefault: true, Suspend: true}
+	if dice.Chance(0.3) {
+		conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = 256, 0 // The disks are slow, so troubles meet resyncs.
+	}
+	size := []int{2, 2, 2, 2, 2, 2, 3, 3, 4}[dice.Intn(9)]
+	s := &carelessLife{Cluster: NewCluster(seed, size, conf), dice: dice}
+	if size == 2 {
+		return s
+	}
+	switch dice.Intn(5) {
+	case 0:
+		for _, l := range s.links {
+			l.Features &^= wire.FFRecord
+		}
+	case 1:
+		s.Apart[[2]uint8{0, 2}] = true
+		return s
+	}
+	if dice.Chance(0.5) {
+		s.clients = 1 << (size - 1)
+	}
+	return s
+}
+
+func (s *carelessLife) peerOf(n *Node) *Node {
+	peers := s.peersOf(n)
+	return peers[s.dice.Intn(len(peers))]
+}
+
+// look has applications work and one trouble happen. A node that is down may be started instead.
+func (s *carelessLife) look() {
+	s.work()
+	n, t := s.Nodes[s.dice.Intn(len(s.Nodes))], carelessTroubles[s.dice.Intn(len(carelessTroubles))]
+	if n.Core != nil {
+		s.tracef("trouble: %s, n%d", t.name, n.ID)
+		s.Cover["fault "+t.name]++
+		t.do(s, n)
+	} else if s.dice.Chance(0.6) {
+		s.Restart(n)
+	}
+	s.Run([]int64{0, 1e5, 1e6, 1e7, 3e8, 3 * Second, 15 * Second}[s.dice.Intn(7)])
+}
+
+// work gives each Primary some reads and writes.
+func (s *carelessLife) work() {
+	for _, n := range s.Nodes {
+		for i := s.dice.Intn(6); i > 0 && n.Core != nil && n.open() && !n.awaits(replication.CmdSecondary); i-- {
+			op := []replication.Op{replication.OpWrite, replication.OpRead}[s.dice.Intn(2)]
+			at := unit.Sector(s.dice.Intn(16) * unit.SectorsPerBit)
+			n.vols[s.dice.Intn(len(n.vols))].Submit(op, at, unit.SectorsPerBit, op == replication.OpWrite, nil)
+			s.Run(s.dice.Between(0, 1e6))
+		}
+	}
+}
+
+// promote tries a promotion. If it succeeds beside another Primary, a record must keep that Primary from writing.
+func (s *carelessLife) promote(n *Node) {
+	if n.Core.Primary() {
+		return
+	}
+	r := s.Try(n, replication.Command{Kind: replication.CmdPrimary, Auto: s.dice.Chance(0.3)})
+	if !r.Done {
+		s.failf("node %d: a promotion gets no answer\n%s", n.ID, s.Dump())
+	}
+	s.Cover[fmt.Sprintf("careless promotion: %v", r.OK())]++
+	if !r.OK() {
+		return
+	}
+	for _, o := range s.Nodes {
+		if o != n && o.Core != nil && o.Core.Primary() {
+			s.judgeOldPrimary(o)
+		}
+	}
+	for _, v := range n.vols {
+		v.Submit(replication.OpRead, 0, 8*unit.SectorsPerBit, false, nil)
+		v.Submit(replication.OpRead, 8*unit.SectorsPerBit, 8*unit.SectorsPerBit, false, nil)
+	}
+}
+
+// judgeOldPrimary checks that a Primary which was replaced writes nothing, and then reboots it.
+func (s *carelessLife) judgeOldPrimary(n *Node) {
+	var writes []*operation
+	for _, v := range n.vols {
+		writes = append(writes, v.Submit(replication.OpWrite, 0, unit.SectorsPerBit, true, nil))
+	}
+	s.Run(20 * Second)
+	if slices.ContainsFunc(writes, func(op *operation) bool { return op != nil && op.Done && op.Errno == 0 }) {
+		s.failf("two writers: node %d has written after another node was promoted\n%s", n.ID, s.Dump())
+	}
+	n.Kill(false)
+}
+
+// down is urbdadm down. It stops at the first step that is refused, as the daemon does.
+func (s *carelessLife) down(n *Node) {
+	steps := []replication.Command{{Kind: replication.CmdSecondary}}
+	for _, o := range s.peersOf(n) {
+		steps = append(steps, replication.Command{Kind: replication.CmdDisconnect, Peer: o.ID})
+	}
+	for _, v := range n.vols {
+		steps = append(steps, replication.Command{Kind: replication.CmdDetach, Vol: int(v.num)})
+	}
+	for _, step := range steps {
+		if r := s.Try(n, step); !r.OK() && r.Code != state.SSAlreadyStandAlone {
+			return
+		}
+	}
+	n.Kill(s.dice.Chance(0.5))
+}
+
+func (s *carelessLife) mend() {
+	s.healAll()
+	s.restartAll()
+	s.attachAll()
+	s.connectAll(nil)
+}
+
+// repair brings all nodes back. Their disks have to become equal without a split brain, and any node can then be promoted.
+func (s *carelessLife) repair() {
+	s.tracef("repair")
+	s.await("equal disks", func() bool {
+		s.mend()
+		for _, n := range s.Nodes {
+			if n.Core.Primary() && len(n.replies) == 0 {
+				n.Command(replication.Command{Kind: replication.CmdSecondary})
+			}
+		}
+		isPrimary := func(n *Node) bool { return n.Core.Primary() }
+		return s.within(2*Second, func() bool {
+			return s.Quiet() && s.InSync() && s.rolesAgree() && s.idle() && !slices.ContainsFunc(s.Nodes, isPrimary)
+		})
+	})
+	if s.Cover["handler split-brain"] > 0 {
+		s.failf("a split brain was reported\n%s", s.Dump())
+	}
+	s.CheckSettled()
+	n := s.Nodes[s.dice.Intn(len(s.Nodes))]
+	s.await("a promotion without force", func() bool { return s.Try(n, replication.Command{Kind: replication.CmdPrimary}).OK() })
+}
