@@ -94,7 +94,7 @@ var nextSteps = map[genl.RetCode]string{
 	genl.SSIsDiskless:          needsDisk,
 	genl.SSNoRemoteDisk:        "The peer has no disk. Run there: urbdadm attach RESOURCE",
 	genl.SSConnectedOutdates:   "A disk that gets all writes is not outdated. Disconnect first: urbdadm disconnect RESOURCE",
-	genl.SSPrimaryNOP:          "The fencing policy demands that a lost peer is outdated first. Connect it, or make sure that it is off and run: urbdadm primary --force RESOURCE",
+	genl.SSPrimaryNOP:          "A lost peer may have gone on alone. Connect it, or make sure that it is off and run: urbdadm primary --force RESOURCE",
 	genl.SSResyncRunning:       "Wait for its end with 'urbdadm wait-sync RESOURCE', and repeat the command.",
 	genl.SSAlreadyStandalone:   "It is disconnected already. To connect: urbdadm connect RESOURCE",
 	genl.SSCWFailedByPeer:      "Run 'urbdadm health RESOURCE' on the peers. Their logs have the reason: journalctl -u urbd",

@@ -132,7 +132,7 @@ func (p *statusPrinter) device(d *control.Device, single bool) {
 	}
 	w.newline()
 	if d.Stats.NoRecord != "" && p.tty {
-		w.words(6, strings.Fields("why: Only DRBD's promise holds, because "+d.Stats.NoRecord)...)
+		w.words(6, strings.Fields(lackOfRecord(d.Stats.Promise)+d.Stats.NoRecord)...)
 		w.newline()
 	}
 	if info.DiskState == genl.Diskless && d.Stats.LowerBlocked && (p.verbose > 0 || p.tty) {
@@ -216,12 +216,20 @@ func (p *statusPrinter) peerDisk(indent int, d *control.Device, pd *control.Peer
 	}
 }
 
+// lackOfRecord begins the sentence that says why a volume with the given promise has no record.
+func lackOfRecord(promise string) string {
+	if promise == "none" {
+		return "why: The rule of a pair applies, because "
+	}
+	return "why: Only DRBD's promise holds, because "
+}
+
 // isClient reports whether a node has no disk on purpose. That is no fault, so a terminal does not show it in red.
 func isClient(disk genl.Disk, isIntended bool) bool { return disk == genl.Diskless && isIntended }
 
 // clientWord is what a terminal says behind the Diskless of such a node. With quorum, the node has a vote.
 func clientWord(r *control.Resource) string {
-	if r.Opts.Quorum == genl.QuorumOff {
+	if r.Quorum() == genl.QuorumOff {
 		return "(client)"
 	}
 	return "(tie-breaker)"

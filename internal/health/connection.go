@@ -105,7 +105,7 @@ func WroteBesidePrimary(r *control.Resource, c *control.Connection) bool {
 // unguarded reports whether neither quorum nor fencing keeps two nodes from writing apart.
 func unguarded(r *control.Resource, c *control.Connection) bool {
 	const dontCare = 0
-	return r.Opts.Quorum == genl.QuorumOff && c.Net.FencingPolicy == dontCare
+	return r.Quorum() == genl.QuorumOff && c.Net.FencingPolicy == dontCare
 }
 
 func (j *judge) twoWriters(c *control.Connection) {

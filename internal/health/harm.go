@@ -95,7 +95,7 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 // takesQuorum is the harm of taking this node's vote away from the other nodes.
 func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	// A Primary may have quorum with our vote although we have none, because it reaches nodes that we do not.
-	isAtStake := r.Opts.Quorum != genl.QuorumOff && v.Info.HasQuorum || slices.ContainsFunc(v.peers, peer.isPrimaryWithQuorum)
+	isAtStake := r.Quorum() != genl.QuorumOff && v.Info.HasQuorum || slices.ContainsFunc(v.peers, peer.isPrimaryWithQuorum)
 	if !isAtStake || !slices.ContainsFunc(v.peers, peer.connected) {
 		return nil
 	}

@@ -138,6 +138,7 @@ func Judge(r *control.Resource, in Context) Report {
 			j.report.GoodCopies, j.report.Copies = summary.GoodCopies, summary.Copies
 		}
 	}
+	j.pairRule()
 	j.scrubs()
 	j.voteFolder()
 	j.configuration()

@@ -105,6 +105,9 @@ func (j *judge) addLostPrimary(f *Finding, name string) {
 		f.Reason += fmt.Sprintf(" A Primary still reaches %s, so do not take over.", list(followers, "and"))
 		return
 	}
+	if j.adviseForcedTakeOver(f, name) {
+		return
+	}
 	isGuarded := j.allVolumes(func(v *volume) bool { return v.isGuardedByQuorum(j.r, false) })
 	switch {
 	case !j.r.Facts.MayPromote && j.r.Facts.KeepsHistory, isGuarded && !j.hasExclusiveQuorum():

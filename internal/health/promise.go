@@ -26,7 +26,7 @@ func IsPromiseWanted(r *control.Resource, d *control.Device) bool {
 // asksForPromise reports whether this node's options ask for the promise. A node without peers keeps no record.
 func asksForPromise(r *control.Resource) bool {
 	lacksC := func(c control.Connection) bool { return c.Net.WireProtocol != genl.ProtocolC }
-	return r.Opts.Quorum == genl.QuorumMajority && len(r.Connections) > 0 && !slices.ContainsFunc(r.Connections, lacksC)
+	return r.Quorum() == genl.QuorumMajority && len(r.Connections) > 0 && !slices.ContainsFunc(r.Connections, lacksC)
 }
 
 func (p peer) wantsRecord() bool { return p.connected() && p.Facts.WantsRecord }

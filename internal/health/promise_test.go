@@ -42,6 +42,8 @@ func TestHarmOfPromotion(t *testing.T) {
 		warns  bool
 	}{
 		{"no quorum", func(s scene) {}, false, true},
+		{"the pair's rule refuses it", func(s scene) { s.Opts.QuorumOffSet = false }, false, false},
+		{"forced against the pair's rule", func(s scene) { s.Opts.QuorumOffSet = false }, true, true},
 		{"a quorum that both sides have", func(s scene) { s.Opts.Quorum = 1 }, false, true},
 		{"a quorum of two", func(s scene) { s.Opts.Quorum = 2 }, false, false},
 		{"a majority", func(s scene) { s.Opts.Quorum = genl.QuorumMajority }, false, false},
@@ -54,7 +56,7 @@ func TestHarmOfPromotion(t *testing.T) {
 	} {
 		s := newScene(2)
 		lose(s.beta, genl.Connecting, "i/o timeout")
-		s.beta.Facts.LastRole = genl.RolePrimary
+		s.beta.Facts.LastRole, s.Opts.QuorumOffSet = genl.RolePrimary, true
 		c.change(s)
 		if harms := HarmOfPromotion(s.Resource, c.force); (len(harms) > 0) != c.warns {
 			t.Errorf("%s: %v", c.name, harms)

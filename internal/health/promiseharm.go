@@ -66,7 +66,8 @@ func HarmOfPromotion(r *control.Resource, force bool) (all []Harm) {
 	for i := range r.Devices {
 		v := volumeOf(r, &r.Devices[i])
 		isRefused := !force && v.Info.DiskState < genl.Consistent && len(v.goodPeers()) == 0
-		if isRefused || len(v.awayDisks()) == 0 || v.isGuardedByQuorum(r, force) {
+		isChecked := r.ObeysPairRule() && (!force || r.Facts.MayPromote && !r.Fences())
+		if isRefused || isChecked || len(v.awayDisks()) == 0 || v.isGuardedByQuorum(r, force) {
 			continue
 		}
 		writers = append(writers, v.names(func(p peer) bool { return !p.connected() && p.conn.Facts.LastRole == genl.RolePrimary })...)
@@ -96,7 +97,7 @@ func (p peer) mayBePrimaryUnseen() bool {
 
 // isGuardedByQuorum reports whether quorum keeps this node and the nodes out of reach from both writing.
 func (v *volume) isGuardedByQuorum(r *control.Resource, force bool) bool {
-	quorum := r.Opts.Quorum
+	quorum := r.Quorum()
 	isExclusive := quorum == genl.QuorumMajority || quorum == genl.QuorumAll || 2*int(quorum) > v.copies()
 	return isExclusive && (!force || v.Info.HasQuorum)
 }

@@ -109,7 +109,7 @@ func (j *judge) unplannedFatalLosses(v *volume) (names []string) {
 		for i, client := range isClient {
 			nodes = append(nodes, plannedVote(client, i == lost))
 		}
-		return forecast.KeepsQuorum(nodes, quorumRule(j.r.Opts.Quorum), quorumRule(j.r.Opts.QuorumMinRedundancy))
+		return forecast.KeepsQuorum(nodes, quorumRule(j.r.Quorum()), quorumRule(j.r.Opts.QuorumMinRedundancy))
 	}
 	if len(v.peers) > 0 && !v.Facts.OthersSurviveLoss && shouldSurvive(0) {
 		names = append(names, thisNode)
@@ -128,7 +128,7 @@ func (v *volume) wouldKeepQuorumAlone(r *control.Resource) bool {
 	for _, p := range v.peers {
 		nodes = append(nodes, plannedVote(p.client(), true))
 	}
-	return forecast.KeepsQuorum(nodes, quorumRule(r.Opts.Quorum), quorumRule(r.Opts.QuorumMinRedundancy))
+	return forecast.KeepsQuorum(nodes, quorumRule(r.Quorum()), quorumRule(r.Opts.QuorumMinRedundancy))
 }
 
 func plannedVote(isClient, isLost bool) forecast.Node {
@@ -183,9 +183,9 @@ func (j *judge) noQuorum(v *volume) {
 		f.Reason = lacks + "."
 	case hasMostVotes && !v.reachesGoodData():
 		f.Reason = lacks + ", because only old data are in reach."
-	case hasMostVotes && j.r.Opts.Quorum == genl.QuorumMajority && j.r.Opts.QuorumMinRedundancy != genl.QuorumOff:
+	case hasMostVotes && j.r.Quorum() == genl.QuorumMajority && j.r.Opts.QuorumMinRedundancy != genl.QuorumOff:
 		f.Reason = lacks + ": most votes are present, but too few disks are known to be current (quorum-minimum-redundancy)."
-	case hasMostVotes && j.r.Opts.Quorum == genl.QuorumMajority:
+	case hasMostVotes && j.r.Quorum() == genl.QuorumMajority:
 		f.Reason = lacks + ": most votes are present, but no disk in reach is known to have the last writes."
 	default:
 		f.Reason = fmt.Sprintf("%s: %s are present.", lacks, v.votes())

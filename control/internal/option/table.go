@@ -106,7 +106,7 @@ var resourceOptions = in(SectionOptions, GroupResource,
 	number("max-io-depth", 4, 4294967295, "8000", UnitOne, "", res(10, "nr_requests", 32)).
 		says("In DRBD, a volume has at most this many requests under way."),
 	done(unsetDiffers(symbolic("quorum", 1, 32, "off", res(11, "quorum", 32), "off", "majority", "all"))).
-		says("A node may write only while it reaches this many nodes, itself included. A number above half of the nodes keeps two partitions from writing. In a pair, a majority is both nodes."),
+		says("A node may write only while it reaches this many nodes, itself included. A number above half of the nodes keeps two partitions from writing. In a pair, a majority is both nodes. Without this option, three or more nodes have a majority once all have met, and a node of a pair is promoted only if its peer cannot have gone on alone. A written off lifts both."),
 	done(enum("on-no-quorum", "suspend-io", res(12, "on_no_quorum", 32), "io-error", "suspend-io")).
 		says("On a Primary that has lost quorum, I/O fails (io-error), or waits until quorum is back (suspend-io)."),
 	done(symbolic("quorum-minimum-redundancy", 1, 32, "off", res(13, "quorum_min_redundancy", 32), "off", "majority", "all")).

@@ -74,7 +74,7 @@ func (p *plan) forgetReplacedPeers() error {
 
 // mayForget reports whether the plan has applied the whole configuration of a resource that may have a record.
 func (p *plan) mayForget() bool {
-	needed, _ := quorumRules(p.t.res.Options)
+	needed, _ := p.quorumRules(p.t.res.Options)
 	whole := p.t.only == nil && p.t.onlyK == nil && !p.a.has("skip-net") && !p.a.has("skip-disk")
 	return needed == forecast.Majority && whole && !p.a.opts.dryRun && len(p.t.disks()) > 0
 }
@@ -98,7 +98,7 @@ func dispensable(r *control.Resource, hosts []*config.Host) (ids uint32) {
 // remindOfFormerPeers tells the administrator that a node which the plan has removed keeps its vote.
 // forgotten has a bit for each node id that has lost its vote already.
 func (p *plan) remindOfFormerPeers(forgotten uint32) {
-	if needed, _ := quorumRules(p.t.res.Options); needed == forecast.Off || p.a.opts.dryRun || len(p.t.disks()) == 0 {
+	if needed, _ := p.quorumRules(p.t.res.Options); needed == forecast.Off || p.a.opts.dryRun || len(p.t.disks()) == 0 {
 		return
 	}
 	for _, c := range p.steps("del-peer") {

@@ -180,8 +180,8 @@ func mayHaveData(v *config.Volume) bool {
 
 // checkQuorum refuses a plan after which, or during which, the Primary has no quorum.
 func (p *plan) checkQuorum() error {
-	needed, redundancy := quorumRules(p.t.res.Options)
-	if p.before == nil || needed == forecast.Off || !p.has("resource-options", "detach", "disconnect", "del-peer") {
+	needed, redundancy := p.quorumRules(p.t.res.Options)
+	if needed == forecast.Off || !p.mayChangeVoters() {
 		return nil
 	}
 	s := p.snapshot()
@@ -189,7 +189,7 @@ func (p *plan) checkQuorum() error {
 	if s.Role != "Primary" && primary == nil {
 		return nil
 	}
-	neededNow, redundancyNow := quorumRules(listOf(p.before.Sections[config.SectionOptions]))
+	neededNow, redundancyNow := p.quorumRules(listOf(p.before.Sections[config.SectionOptions]))
 	for _, d := range s.Devices {
 		if p.t.host.Volume(d.Volume) == nil {
 			continue
@@ -303,7 +303,15 @@ func (p *plan) farEndChanges(id int) bool {
 	return true
 }
 
-func quorumRules(options config.List) (needed, redundancy forecast.Rule) {
+// quorumRules returns the quorum that the given options mean for the running resource. Without the option quorum, that is
+// a majority if the resource has a record.
+func (p *plan) quorumRules(options config.List) (needed, redundancy forecast.Rule) {
+	if _, isSet := options.Get(config.Find(config.SectionOptions, "quorum")); !isSet {
+		if p.mayChangeVoters() && slices.ContainsFunc(p.snapshot().Devices, func(d deviceSnapshot) bool { return d.Promise == "urbd" }) {
+			return forecast.Majority, forecast.Off
+		}
+		return forecast.Off, forecast.Off
+	}
 	rule := func(name string) forecast.Rule {
 		value, _ := options.Get(config.Find(config.SectionOptions, name))
 		if n, err := strconv.Atoi(value); err == nil {
@@ -312,4 +320,9 @@ func quorumRules(options config.List) (needed, redundancy forecast.Rule) {
 		return map[string]forecast.Rule{"off": forecast.Off, "majority": forecast.Majority, "all": forecast.All}[value]
 	}
 	return rule("quorum"), rule("quorum-minimum-redundancy")
+}
+
+// mayChangeVoters reports whether the plan is for a running resource, and has a step that may take a vote away.
+func (p *plan) mayChangeVoters() bool {
+	return p.before != nil && p.has("resource-options", "detach", "disconnect", "del-peer")
 }

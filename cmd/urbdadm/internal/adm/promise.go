@@ -17,15 +17,18 @@ import (
 
 // unfitQuorum returns the option quorum as a configuration has it if that value allows no record, and else "".
 func unfitQuorum(value string) string {
-	if strings.EqualFold(value, "majority") {
+	if value == "" || strings.EqualFold(value, "majority") {
 		return ""
 	}
-	return "quorum " + cmp.Or(value, "off")
+	return "quorum " + value
 }
 
+// configuredQuorum returns the option quorum, or "" if the configuration leaves it out.
 func configuredQuorum(t target) string {
-	value, _ := t.res.Options.Get(config.Find(config.SectionOptions, "quorum"))
-	return value
+	if value, isSet := t.res.Options.Get(config.Find(config.SectionOptions, "quorum")); isSet {
+		return value
+	}
+	return ""
 }
 
 // unfitProtocol is unfitQuorum for the protocols of t's connections. If given is not empty, it overrides them.
@@ -41,7 +44,7 @@ func unfitProtocol(t target, given string) string {
 
 // configuresPromise reports whether the configuration of t asks for the promise.
 func configuresPromise(t target) bool {
-	return t.res != nil && unfitQuorum(configuredQuorum(t)) == "" && unfitProtocol(t, "") == ""
+	return t.res != nil && strings.EqualFold(configuredQuorum(t), "majority") && unfitProtocol(t, "") == ""
 }
 
 func harmOfOption(r *control.Resource, unfit string) []health.Harm {
@@ -71,9 +74,6 @@ func (a *app) harmOfAdjust(t target, r *control.Resource) []health.Harm {
 }
 
 func (a *app) harmOfResourceOptions(_ target, r *control.Resource) []health.Harm {
-	if a.lastOption("quorum") == "" && !a.has("set-defaults") {
-		return nil
-	}
 	return harmOfOption(r, unfitQuorum(a.lastOption("quorum")))
 }
 

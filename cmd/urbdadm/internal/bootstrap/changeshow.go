@@ -38,7 +38,7 @@ func (c *change) show() {
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
 	}
-	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.cluster.Quorum == forecast.Majority && number > 0 {
+	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && number > 0 {
 		fmt.Fprintln(c.out, "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk.")
 	}
 	fmt.Fprintln(c.out, "All nodes are adjusted, and each step waits until the disks are UpToDate. The volume stays in use.")

@@ -84,7 +84,7 @@ func define(conf *config.Resources, name string) (*definition, error) {
 	}
 	d.Quorum, d.SetsQuorum = quorumRule(r.Options, "quorum")
 	d.Redundancy, _ = quorumRule(r.Options, "quorum-minimum-redundancy")
-	if d.Quorum != forecast.Majority {
+	if d.SetsQuorum && d.Quorum != forecast.Majority {
 		d.EndsRecord = "another quorum than 'majority'"
 	}
 	for _, c := range r.Connections {

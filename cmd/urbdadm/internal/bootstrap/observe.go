@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/forecast"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -87,7 +88,11 @@ func (c *change) presentWith(first *participant) (present []*participant) {
 func (c *change) observe() *reshape.Cluster {
 	witness := c.witness()
 	present := c.presentWith(witness)
-	cluster := &reshape.Cluster{Resource: c.resource, Quorum: c.lead.Definition.Quorum, Redundancy: c.lead.Definition.Redundancy,
+	quorum := c.lead.Definition.Quorum
+	if !c.lead.Definition.SetsQuorum && witness.State != nil && witness.State.Quorum() == genl.QuorumMajority {
+		quorum = forecast.Majority
+	}
+	cluster := &reshape.Cluster{Resource: c.resource, Quorum: quorum, Redundancy: c.lead.Definition.Redundancy,
 		HasQuorum: c.hasQuorum(witness) || len(c.volumes) == 0, Grows: c.grows()}
 	for _, p := range c.all {
 		t := c.targets[p.name]
