@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/internal/net/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -125,10 +126,10 @@ func New(r *uring.Ring, b Buffers, ev Events, o Options) *Link {
 	return l
 }
 
-// Sockets returns the descriptors on which the streams are sent, for questions to the kernel. They stay the Link's,
+// Sockets returns the TCP sockets on which the streams are sent, for questions to the kernel. They stay the Link's,
 // and are good until the ring's thread does anything else. ok is false unless both streams run.
 func (l *Link) Sockets() (data, control int, ok bool) {
-	return l.send[0].fd, l.send[1].fd, l.phase == up
+	return relay.Socket(l.send[0].fd), relay.Socket(l.send[1].fd), l.phase == up
 }
 
 // index returns where a stream has its place in the arrays.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/internal/net/lanes"
+	"github.com/urbd/urbd/internal/net/relay"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
 )
@@ -25,6 +26,7 @@ const spreadBytes = (2*lanes.Most + 2 + 1) * lanes.HeaderLen
 type lane struct {
 	*lanes.Lane
 	place   int
+	tcp     int     // the TCP socket of its data stream, which a relay may be in front of
 	flows   [2]flow // data, control
 	leaving bool    // it gets no more chunks
 	shut    bool    // and the peer was told
@@ -56,7 +58,7 @@ func (l *Link) rung() {
 	}
 	for place, come := range s.bundle.Lanes() {
 		if n := &s.places[place]; come != nil && n.Lane == nil {
-			*n = lane{Lane: come, place: place, flows: [2]flow{{header: n.flows[0].header}, {header: n.flows[1].header}}}
+			*n = lane{Lane: come, place: place, tcp: relay.Socket(come.Sockets[0]), flows: [2]flow{{header: n.flows[0].header}, {header: n.flows[1].header}}}
 			s.lanes = append(s.lanes, n)
 			l.receiveHeader(n, 0)
 			l.receiveHeader(n, 1)

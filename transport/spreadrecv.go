@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/internal/net/lanes"
+	"github.com/urbd/urbd/internal/net/relay"
 	"golang.org/x/sys/unix"
 )
 
@@ -45,6 +46,9 @@ func (l *Link) headerReceived(n *lane, stream int, res int32) {
 	case res < 0:
 		f.ended = true
 		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, unix.Errno(-res)))
+	case relay.Failure(n.Sockets[stream]) != nil:
+		f.ended = true
+		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, relay.Failure(n.Sockets[stream])))
 	case f.got > 0:
 		f.ended = true
 		l.endSoon(DownEOF, fmt.Errorf("peer closed a path of the %v stream within a chunk", r.stream))
@@ -83,6 +87,7 @@ func (l *Link) nextChunk(r *reader) int {
 func (l *Link) chunkReceived(r *reader, n uint32) {
 	o := r.order
 	f := &o.lane.flows[r.index]
+	o.lane.Carried(uint64(n))
 	if f.chunk.Bytes -= n; f.chunk.Bytes == 0 {
 		l.receiveHeader(o.lane, int(r.index))
 		o.number, o.lane = o.number+1, nil

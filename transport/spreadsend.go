@@ -49,17 +49,27 @@ func (c *cutter) choose(stream wire.Stream) (best *lane) {
 		if stream == wire.Control || len(c.spread.lanes) == 1 {
 			return n
 		}
-		queued, _ := unix.IoctlGetUint32(n.Sockets[0], unix.SIOCOUTQ) // an error shows in the send
-		if int(queued) < least {
-			best, least = n, int(queued)
+		if queued := n.queued(); queued < least {
+			best, least = n, queued
 		}
 	}
 	return best
 }
 
+// queued returns about how many bytes of the data stream are on their way.
+func (n *lane) queued() int {
+	bytes, _ := unix.IoctlGetUint32(n.tcp, unix.SIOCOUTQ) // an error shows in the send
+	if n.tcp != n.Sockets[0] {
+		beforeRelay, _ := unix.IoctlGetUint32(n.Sockets[0], unix.SIOCOUTQ)
+		bytes += beforeRelay
+	}
+	return int(bytes)
+}
+
 // chunkTaken notes that the socket took n bytes, and returns how many of them were of packets.
 func (l *Link) chunkTaken(c *cutter, n uint64) uint64 {
 	ofHeader := min(n, lanes.HeaderLen-min(c.taken, lanes.HeaderLen))
+	c.lane.Carried(n - ofHeader)
 	if c.taken += n; c.taken == lanes.HeaderLen+c.bytes {
 		leaving := c.lane.leaving
 		if c.lane, c.taken = nil, 0; leaving {

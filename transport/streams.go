@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/internal/net/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -54,6 +55,8 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 		l.receive(r)
 	case res < 0:
 		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, unix.Errno(-res)))
+	case res == 0 && relay.Failure(r.fd) != nil:
+		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, relay.Failure(r.fd)))
 	case res == 0:
 		l.endOf(r, DownEOF, fmt.Errorf("peer closed the %v stream", r.stream))
 	case l.phase != up:

@@ -16,7 +16,8 @@ import (
 )
 
 // With load-balance-paths a connection comes up over one path as ever, but all is sent in
-// chunks. The other paths join it later, with their first packets and no handshake.
+// chunks. The other paths join it later, with their first packets and no handshake but
+// that of TLS, if the connection is encrypted.
 
 // firstChunk precedes the first packet of a socket.
 var firstChunk = lanes.Chunk{Bytes: wire.FirstHeaderLen}
@@ -83,10 +84,14 @@ func (c *chunks) Read(b []byte) (int, error) {
 
 // stream is what the handshake reads and writes.
 func (a *attempt) stream() io.ReadWriter {
-	if !a.chunked {
-		return a.data
+	var data io.ReadWriter = a.data
+	if a.relayed[0] != nil {
+		data = a.relayed[0]
 	}
-	a.chunks.conn = a.data
+	if !a.chunked {
+		return data
+	}
+	a.chunks.conn = data
 	return &a.chunks
 }
 
@@ -103,10 +108,15 @@ func (a *attempt) readyLane() error {
 func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 	p := *a.p
 	p.Rand, p.Trouble = nil, nil
+	p.Encryption = nil
+	var keyBytes uint64
+	if res.Secret != nil {
+		p.Encryption, keyBytes = &Encryption{Joins: res.Secret}, p.Balance.KeyBytes
+	}
 	res.Lanes, err = lanes.New(lanes.Config{
 		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Sent: a.chunks.sent, Received: a.chunks.received,
-		Join:    func(ctx context.Context, path route.Path) (lanes.Sockets, error) { return c.join(ctx, p, path) },
-		Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
+		Join:     func(ctx context.Context, path route.Path) (lanes.Sockets, error) { return c.join(ctx, p, path) },
+		KeyBytes: keyBytes, Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
 	})
 	if err == nil {
 		res.Lanes.Want(p.Paths)
@@ -121,6 +131,9 @@ func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.
 		a := &attempt{p: &p, path: path, w: c.listeners.join(&p), chunked: true, joins: true}
 		var res Result
 		err := a.sockets(ctx)
+		if err == nil && p.Encryption != nil {
+			err = a.encrypt(ctx)
+		}
 		if err == nil {
 			err = a.handOver(&res)
 		}

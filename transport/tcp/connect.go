@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/net/ktls"
 	"github.com/urbd/urbd/internal/net/lanes"
 	"github.com/urbd/urbd/internal/net/route"
 	"github.com/urbd/urbd/transport/wire"
@@ -25,6 +26,7 @@ const retryAfter = time.Second
 type Connector struct {
 	listeners  listeners
 	challenges challenges
+	kernel     kernelTLS
 }
 
 // Dial connects to a peer, which does the same, until both streams are up and
@@ -71,7 +73,7 @@ func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(route.Plain(loca
 
 // once is one attempt. Mirrors conn_connect.
 func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
-	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges, chunked: p.balances()}
+	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges, kernel: &c.kernel, chunked: p.balances()}
 	defer a.close()
 	if err := a.sockets(ctx); err != nil {
 		return nil, err
@@ -90,7 +92,7 @@ func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
 			return nil, err
 		}
 	} else if p.Balance != nil {
-		p.Log.Warn().Msg("one path at a time: load-balance-paths needs the same on the peer, 'tls no', and no other peer at the same address")
+		p.Log.Warn().Msg("one path at a time: load-balance-paths needs the same on the peer, no 'tls yes', and no other peer at the same address")
 	}
 	if len(p.Paths) > 1 {
 		p.Log.Info().Stringer("local", a.path.Local).Stringer("peer", a.path.Remote).Msg("path established")
@@ -117,7 +119,11 @@ type attempt struct {
 	dialed        bool         // data was not accepted
 	crossings     int          // so far
 	hurry         bool         // Retry ended the last turn
-	renewable     bool         // both have offered wire.FFRenewable
+
+	kernel      *kernelTLS
+	secret      []byte           // of the connection, once it is encrypted without certificates
+	relayed     [2]*ktls.Derived // data and control, if relays are to carry them
+	lacksSecret bool             // the peer has a shared-secret, and we have none
 
 	chunked bool // the sockets are a lane
 	joins   bool // of a connection that is up
@@ -391,6 +397,7 @@ func (a *attempt) handOver(res *Result) (err error) {
 	}
 	if res.Control, err = detach(control, prioInteractive); err != nil {
 		_ = unix.Close(res.Data)
+		return err
 	}
-	return err
+	return a.startRelays(res)
 }

@@ -27,57 +27,92 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 	}
-	l, err := a.features(ctx)
+	theirs, err := a.features(ctx)
 	if errors.Is(err, unix.EIO) { // an alert: a client is through before the server has judged it
 		return nil, fmt.Errorf("TLS handshake: the peer has broken it off, its log says why: %w", err)
+	}
+	if err == nil && a.p.Encryption != nil {
+		theirs, err = a.encryptIfOffered(ctx, theirs)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if a.p.CramAlg != "" {
-		if err := a.authenticate(ctx, l); err != nil {
+	l, err := a.p.agree(theirs)
+	if err != nil {
+		return nil, err
+	}
+	alg := a.p.CramAlg
+	if a.p.transportFlags()&theirs.Flags&wire.FFBareSecret != 0 {
+		alg = "sha256"
+	}
+	if alg != "" && a.secret == nil { // Otherwise the keys have proved the secret.
+		if err := a.authenticate(ctx, l, alg); err != nil {
 			return nil, err
 		}
 	}
-	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve, Renewable: a.renewable}, nil
+	encrypted := a.p.TLS != nil || a.secret != nil
+	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve,
+		Encrypted: encrypted, Secret: a.secret, Renewable: encrypted && theirs.Flags&wire.FFRenewable != 0}, nil
 }
 
-// features exchanges P_CONNECTION_FEATURES. Mirrors drbd_do_features.
-func (a *attempt) features(ctx context.Context) (wire.Level, error) {
+// encryptIfOffered takes the features that the peer has sent in clear, and returns those that count.
+func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (*wire.Features, error) {
+	if theirs.Flags&wire.FFEncrypts == 0 {
+		if e := a.p.Encryption; e.Demanded || e.Joins != nil {
+			return nil, errPeerInClear
+		}
+		return theirs, nil
+	}
+	err := a.encrypt(ctx)
+	if err == nil {
+		theirs, err = a.features(ctx)
+	}
+	if err != nil && a.lacksSecret {
+		return nil, fmt.Errorf("authentication: the peer has a shared-secret, and we have none: %w", err)
+	}
+	return theirs, err
+}
+
+// features exchanges P_CONNECTION_FEATURES, and returns the peer's. Mirrors drbd_do_features.
+func (a *attempt) features(ctx context.Context) (*wire.Features, error) {
 	p := a.p
 	err := a.send(ctx, wire.Level{}, &wire.Packet{Code: wire.PConnectionFeatures, Features: &wire.Features{
-		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: p.Features | p.renewalFlags(),
+		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: p.Features | p.transportFlags(),
 		Sender: uint32(p.NodeID), Receiver: uint32(p.PeerNodeID)}})
 	if err != nil {
-		return wire.Level{}, err
+		return nil, err
 	}
 	h, err := a.header(ctx, wire.Level{})
 	if err != nil {
-		return wire.Level{}, err
+		return nil, err
 	}
 	if h.Code != wire.PConnectionFeatures {
-		return wire.Level{}, refuse("expected ConnectionFeatures packet, received: %v (0x%04x)", h.Code, uint16(h.Code))
+		return nil, refuse("expected ConnectionFeatures packet, received: %v (0x%04x)", h.Code, uint16(h.Code))
 	}
 	var got wire.Packet
 	if err := a.body(ctx, h, wire.Level{}, &got); err != nil {
 		var bad *wire.Error
 		if errors.As(err, &bad) {
-			return wire.Level{}, refuse("expected ConnectionFeatures length: 72, received: %d", h.Length)
+			return nil, refuse("expected ConnectionFeatures length: 72, received: %d", h.Length)
 		}
-		return wire.Level{}, err
+		return nil, err
 	}
-	ours, theirs := p.renewalFlags(), got.Features.Flags
-	if (ours^theirs)&wire.FFRenewal != 0 {
-		return wire.Level{}, errors.New("one node renews the keys of a connection that the other one has lost")
+	if (p.transportFlags()^got.Features.Flags)&wire.FFRenewal != 0 {
+		return nil, errors.New("one node renews the keys of a connection that the other one has lost")
 	}
-	a.renewable = ours&theirs&wire.FFRenewable != 0
-	return p.agree(got.Features)
+	return got.Features, nil
 }
 
-// renewalFlags are the feature flags that concern only the transport.
-func (p *Params) renewalFlags() (flags uint32) {
+// transportFlags are the feature flags that concern only the transport.
+func (p *Params) transportFlags() (flags uint32) {
 	if p.TLS != nil {
 		flags |= wire.FFRenewable
+	}
+	if p.Encryption != nil {
+		flags |= wire.FFEncrypts | wire.FFRenewable
+	}
+	if p.Secret != "" && p.CramAlg == "" && !p.AnySecret {
+		flags |= wire.FFBareSecret
 	}
 	if p.Renewal {
 		flags |= wire.FFRenewal
@@ -131,13 +166,13 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 
 // authenticate proves to each other that both know the secret. Mirrors
 // drbd_do_auth: which failures end in StandAlone and which in another try.
-func (a *attempt) authenticate(ctx context.Context, l wire.Level) error {
+func (a *attempt) authenticate(ctx context.Context, l wire.Level, alg string) error {
 	challenge, end, err := a.challenges.begin()
 	if err != nil {
 		return err
 	}
 	defer end()
-	st, err := auth.New(auth.Params{Alg: a.p.CramAlg, Secret: a.p.Secret, Version: l.Version,
+	st, err := auth.New(auth.Params{Alg: alg, Secret: a.p.Secret, Version: l.Version,
 		Self: uint32(a.p.NodeID), Peer: uint32(a.p.PeerNodeID)}, challenge)
 	if err != nil {
 		return refuse("%v", err)
@@ -152,7 +187,7 @@ func (a *attempt) authenticate(ctx context.Context, l wire.Level) error {
 	if err != nil {
 		return fmt.Errorf("authenticate peer: %w", err)
 	}
-	a.p.Log.Info().Str("alg", a.p.CramAlg).Msgf("Peer authenticated using %d bytes HMAC", st.ResponseSize())
+	a.p.Log.Info().Str("alg", alg).Msgf("Peer authenticated using %d bytes HMAC", st.ResponseSize())
 	return nil
 }
 
@@ -221,7 +256,7 @@ func (a *attempt) header(ctx context.Context, l wire.Level) (wire.Header, error)
 		return wire.Header{}, err
 	}
 	if bytes.HasPrefix(b, []byte{0x16, 0x03}) { // a record of type handshake
-		return wire.Header{}, errors.New("the peer begins a TLS handshake, and we have 'tls no'")
+		return wire.Header{}, errors.New("the peer begins a TLS handshake, and we do not have 'tls yes'")
 	}
 	return wire.DecodeHeader(b, l, wire.Data)
 }

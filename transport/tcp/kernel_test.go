@@ -26,6 +26,7 @@ func kernelPeer(t *testing.T, options ...string) Params {
 	}
 	p, _ := quick(t)
 	p.PingTimeo, p.ConnectInt, p.SockCheckTimeo = 500*time.Millisecond, time.Second, 0
+	p.Encryption = &Encryption{} // The daemon offers that to every peer.
 	p.Log = zerolog.New(zerolog.NewTestWriter(t))
 	drbdsetup(t, "new-resource", "r")
 	t.Cleanup(func() { kernelDown(t, "r") })

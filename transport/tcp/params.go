@@ -24,11 +24,13 @@ type Params struct {
 	PingTimeo      time.Duration // ping-timeout; the peer has four of it for each packet of the handshake; default 500 ms
 	SockCheckTimeo time.Duration // sock-check-timeo: before both sockets are looked at again; default PingTimeo
 
-	CramAlg string // cram-hmac-alg, "": no authentication
-	Secret  string // shared-secret
+	CramAlg   string // cram-hmac-alg, "": only another urbd is asked for the secret
+	Secret    string // shared-secret
+	AnySecret bool   // the peer may have another Secret; it does not go with CramAlg
 
-	TLS     *ktls.Options  // nil: in clear
-	Balance *lanes.Options // load-balance-paths; nil: one path at a time
+	TLS        *ktls.Options  // with certificates; nil: none
+	Encryption *Encryption    // without certificates; nil: in clear, unless there is TLS
+	Balance    *lanes.Options // load-balance-paths; nil: one path at a time
 
 	// Renewal says that the sockets are for a connection that is up (transport.Renewal). They are
 	// made only with a peer that says the same, and no failure is final.
@@ -59,6 +61,9 @@ type Result struct {
 	Features      uint32 // agreed features
 	Resolve       bool   // RESOLVE_CONFLICTS: we accepted the control stream
 	Renewable     bool   // the connection is encrypted, and the peer takes part in a transport.Renewal
+
+	Encrypted bool
+	Secret    []byte // for Encryption.Joins; nil unless the connection is encrypted without certificates
 
 	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil
 }

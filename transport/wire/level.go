@@ -44,6 +44,14 @@ const (
 	// FFLeftBehind is urbd's own: the sender sets StateLeftBehind, so a Primary may wait for that flag.
 	FFLeftBehind = 1 << 23
 
+	// FFEncrypts is urbd's own, at any level: the sender encrypts without certificates. If both say so, a TLS handshake
+	// follows, and the feature packets are exchanged again behind it.
+	FFEncrypts = 1 << 22
+
+	// FFBareSecret is urbd's own, at any level: the sender has a shared-secret and no cram-hmac-alg. If both say so, they
+	// authenticate as with sha256, where DRBD would leave the secret unchecked.
+	FFBareSecret = 1 << 21
+
 	// FFFindings is urbd's own, at any level: the sender keeps what a verify has found out of its bitmap, and knows
 	// P_FOUND and P_RS_KEPT.
 	FFFindings = 1 << 20

@@ -8,4 +8,7 @@
 // From then on the socket is read and written like any other, but for two things: sendmsg
 // refuses MSG_WAITALL, and a record that is no data (an alert, new keys) is EIO. So a
 // connection gets new keys by moving to new sockets: transport.Renewal.
+//
+// Derive is the handshake of two urbd nodes that have no certificates. Where the kernel has
+// no TLS, package relay carries the stream after it.
 package ktls

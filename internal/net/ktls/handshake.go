@@ -30,12 +30,16 @@ func (cr *Credentials) Secure(c *net.TCPConn, peer string, server bool) ([]*x509
 	if err != nil {
 		return nil, err
 	}
+	return k.shown, k.installOn(c)
+}
+
+func (k *session) installOn(c *net.TCPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	closed := raw.Control(func(fd uintptr) { err = k.install(int(fd)) })
-	return k.shown, errors.Join(closed, err)
+	return errors.Join(closed, err)
 }
 
 // session is what a handshake has agreed on.
@@ -46,31 +50,38 @@ type session struct {
 }
 
 func (cr *Credentials) handshake(c net.Conn, peer string, server bool) (*session, error) {
-	r, begin, ours, theirs := &cr.client, tls.Client, "CLIENT_TRAFFIC_SECRET_0", "SERVER_TRAFFIC_SECRET_0"
+	r := &cr.client
 	if server {
-		r, begin, ours, theirs = &cr.server, tls.Server, theirs, ours
+		r = &cr.server
+	}
+	_, k, err := agree(&recordwise{Conn: c}, server, &tls.Config{
+		ServerName:       peer,
+		Certificates:     []tls.Certificate{r.own},
+		VerifyConnection: func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer, time.Now()) },
+	})
+	return k, err
+}
+
+// agree does a handshake of TLS 1.3 in which both ends prove that they have the key of the certificate that they show.
+// The caller has to judge the peer's certificate: the library's check asks no client for its name, and is left out.
+func agree(c net.Conn, server bool, config *tls.Config) (*tls.Conn, *session, error) {
+	begin, ours, theirs := tls.Client, "CLIENT_TRAFFIC_SECRET_0", "SERVER_TRAFFIC_SECRET_0"
+	if server {
+		begin, ours, theirs = tls.Server, theirs, ours
 	}
 	log := secrets{}
-	conn := begin(&recordwise{Conn: c}, &tls.Config{
-		MinVersion:             tls.VersionTLS13,
-		ServerName:             peer,
-		Certificates:           []tls.Certificate{r.own},
-		SessionTicketsDisabled: true, // a ticket would be a record that neither kernel has counted
-		KeyLogWriter:           log,
-
-		// One check for both roles takes the place of the library's, which asks no client for its name.
-		InsecureSkipVerify: true,
-		ClientAuth:         tls.RequireAnyClientCert,
-		VerifyConnection:   func(s tls.ConnectionState) error { return r.verify(s.PeerCertificates, peer, time.Now()) },
-	})
+	config.MinVersion, config.KeyLogWriter = tls.VersionTLS13, log
+	config.SessionTicketsDisabled = true // a ticket would be a record that neither kernel has counted
+	config.InsecureSkipVerify, config.ClientAuth = true, tls.RequireAnyClientCert
+	conn := begin(c, config)
 	if err := conn.Handshake(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if log[ours] == nil || log[theirs] == nil {
 		panic("ktls: a handshake without traffic secrets")
 	}
 	is := conn.ConnectionState()
-	return &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates}, nil
+	return conn, &session{is.CipherSuite, log[ours], log[theirs], is.PeerCertificates}, nil
 }
 
 // secrets is a key log, by label: crypto/tls gives its secrets away in no other manner.

@@ -28,11 +28,26 @@ type Lane struct {
 
 	path    route.Path
 	wanted  context.Context
+	dismiss context.CancelFunc // ends wanted
 	gone    chan struct{}
 	settled atomic.Bool
+
+	bytesLeft uint64 // until its keys are worn out; 0: they are, or there are none
+	worn      chan struct{}
 }
 
-// Wanted is false once the path was removed.
+// Carried is told of the bytes that the lane has sent or received, from one goroutine. Both ends count the same
+// bytes, so both begin to replace a lane whose keys are worn out.
+func (l *Lane) Carried(bytes uint64) {
+	if l.bytesLeft == 0 {
+		return
+	}
+	if l.bytesLeft -= min(bytes, l.bytesLeft); l.bytesLeft == 0 {
+		close(l.worn)
+	}
+}
+
+// Wanted is false once the path was removed, or has a newer lane.
 func (l *Lane) Wanted() bool { return l.wanted.Err() == nil }
 
 // Settled tells whether the peer, too, will have taken the lane into use by now.
@@ -40,8 +55,9 @@ func (l *Lane) Settled() bool { return l.settled.Load() }
 
 // Options are what a connection with lanes needs more.
 type Options struct {
-	PingInt time.Duration // after which a lane has to show that it works
-	Changed func()        // as in Config
+	PingInt  time.Duration // after which a lane has to show that it works
+	Changed  func()        // as in Config
+	KeyBytes uint64        // as in Config, if the connection is encrypted
 }
 
 // Config is how a Bundle begins.
@@ -50,6 +66,7 @@ type Config struct {
 	Sockets        Sockets
 	Sent, Received uint32        // chunks of the data stream so far
 	Settle         time.Duration // until a lane is Settled
+	KeyBytes       uint64        // after which a lane is replaced by one with new keys; 0: never
 
 	// Join connects one more path. It fails only with the end of ctx.
 	Join func(context.Context, route.Path) (Sockets, error)
@@ -108,14 +125,28 @@ func (b *Bundle) keep(ctx context.Context, path route.Path, l *Lane) {
 	for {
 		if l != nil {
 			b.Changed()
-			<-l.gone
-			b.Changed()
+			select {
+			case <-l.gone:
+				b.Changed()
+			case <-l.worn:
+			}
 		}
 		s, err := b.Join(ctx, path)
 		if err != nil {
 			return
 		}
+		if old := l; old != nil { // It may be the only lane, so it stays until the peer has the new one too.
+			time.AfterFunc(b.Settle, func() { b.dismiss(old) })
+		}
 		l = b.add(ctx, path, s)
+	}
+}
+
+func (b *Bundle) dismiss(l *Lane) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.dismiss(); b.keepers != nil {
+		b.ring()
 	}
 }
 
@@ -128,7 +159,8 @@ func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets) *Lane {
 		_ = s.close() // the peer sees that
 		return nil
 	}
-	l := &Lane{Sockets: s, path: path, wanted: wanted, gone: make(chan struct{})}
+	l := &Lane{Sockets: s, path: path, gone: make(chan struct{}), bytesLeft: b.KeyBytes, worn: make(chan struct{})}
+	l.wanted, l.dismiss = context.WithCancel(wanted)
 	time.AfterFunc(b.Settle, func() { l.settled.Store(true) })
 	b.lanes[i] = l
 	b.ring()
@@ -149,7 +181,7 @@ func (b *Bundle) Lanes() [Most]*Lane {
 // Paths returns those that are connected and wanted.
 func (b *Bundle) Paths() (paths []route.Path) {
 	for _, l := range b.Lanes() {
-		if l != nil && l.Wanted() {
+		if l != nil && l.Wanted() && !slices.Contains(paths, l.path) {
 			paths = append(paths, l.path)
 		}
 	}
