@@ -25,6 +25,7 @@ func CheckOptions(set *genl.OptionSet, texts map[string]string) Result {
 	if _, err := m.Get(values); err != nil {
 		return Fail(genl.ErrInvalidRequest, "%v", err)
 	}
+	set.NoteWritten(m, values)
 	switch c := values.(type) {
 	case *NetConf:
 		return checkNewNetConf(c)

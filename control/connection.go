@@ -62,6 +62,8 @@ func checkNetConf(c *NetConf) Result {
 	switch {
 	case c.TLS && c.Name == "":
 		return Fail(genl.ErrInvalidRequest, "'tls yes' needs the name that the peer's certificate has: give --_name")
+	case c.TLSNoSet && c.RequireEncryption:
+		return Fail(genl.ErrInvalidRequest, "'tls no' and 'require-encryption yes' contradict each other: remove one of them")
 	case c.WireProtocol != genl.ProtocolC && c.TwoPrimaries:
 		return Code(genl.ErrNotProtoC)
 	case c.WireProtocol == genl.ProtocolA && c.FencingPolicy == fencingStonith:
@@ -195,6 +197,7 @@ func (q *request) netOpts() Result {
 	}
 	r, old := q.backend.NetOpts(q.ctx, q.peer(), c), &q.conn.Net
 	r = remark(r, c.RRConflict == rrAutoDiscard && old.RRConflict != rrAutoDiscard, "'rr-conflict auto-discard' is not implemented yet: it acts as 'disconnect'.")
+	r = remark(r, q.conn.Info.State == genl.Connected && c.TLSNoSet != old.TLSNoSet, "The option tls takes effect when the connection is made the next time.")
 	return remark(r, q.conn.Info.State == genl.Connected && (c.SndbufSize != old.SndbufSize || c.RcvbufSize != old.RcvbufSize),
 		"sndbuf-size and rcvbuf-size take effect when the connection is made the next time.")
 }

@@ -256,7 +256,7 @@ func (s sender) connection(r *control.Resource, c *control.Connection) {
 	s.flag(congested, c.Stats.Congested, about...)
 	s.put(apInFlight, float64(c.Stats.APInFlight)*sector, about...)
 	s.put(rsInFlight, float64(c.Stats.RSInFlight)*sector, about...)
-	if c.Net.TLS {
+	if c.Net.TLS || c.Stats.TLSWarning != "" {
 		s.flag(tlsWarning, c.Stats.TLSWarning != "", about...)
 	}
 	if at := c.Stats.CertificateExpires; at != 0 {

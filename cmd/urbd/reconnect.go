@@ -59,11 +59,11 @@ func eachConnected(all []control.Resource, check func(*control.Resource, *contro
 // beyondSuccessor names the connections that the program which said hello cannot make. The first
 // release has no TLS and speaks only DRBD 8.4's protocol; it is the one that takes no admin socket.
 func beyondSuccessor(h *hello, all []control.Resource) error {
-	if h.Port {
-		return nil
-	}
 	return eachConnected(all, func(r *control.Resource, c *control.Connection) error {
 		switch {
+		case c.Net.RequireEncryption && !c.Net.TLS && !h.Encrypts:
+			return fmt.Errorf("urbd %s does not know 'require-encryption yes'. Remove that line on all nodes, and run 'urbdadm adjust %s' on each", h.Version, r.Name)
+		case h.Port:
 		case c.Net.TLS:
 			return fmt.Errorf("urbd %s has no TLS", h.Version)
 		case len(r.Connections) > 1:

@@ -54,6 +54,7 @@ type hello struct {
 	Namespaces   bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
 	TwoPrimaries bool `json:",omitempty"` // Its resyncs lose no write of two Primaries.
 	Votes        bool `json:",omitempty"` // It keeps the node's votes up to date.
+	Encrypts     bool `json:",omitempty"` // It knows the option require-encryption.
 }
 
 type done struct {
@@ -240,7 +241,7 @@ func runSuccessor(o options) error {
 // await says that we are ready and waits for our turn. It returns the admin socket, if
 // the other one knows how to hand it over.
 func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
-	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true}); err != nil {
+	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true, Encrypts: true}); err != nil {
 		return nil, err
 	}
 	var word struct{}

@@ -154,7 +154,7 @@ func (p *statusPrinter) connection(r *control.Resource, c *control.Connection, s
 	if p.verbose > 0 || connected {
 		w.words(6, "role:"+p.paint.peerRole(c.Info.Role))
 		if p.verbose > 0 || c.Net.TLS {
-			w.words(6, "tls:"+yesNo(c.Net.TLS))
+			w.words(6, "tls:"+yesNo(c.Net.TLS || c.Stats.Encrypted))
 		}
 	}
 	if p.verbose > 0 || c.Stats.Congested {

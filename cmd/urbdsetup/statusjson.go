@@ -134,7 +134,7 @@ func jsonConnection(w io.Writer, r *control.Resource, c *control.Connection) {
 		fields(w, 6, true, "tls-warning", c.Stats.TLSWarning)
 	}
 	fields(w, 6, true,
-		"congested", c.Stats.Congested, "peer-role", c.Info.Role, "tls", c.Net.TLS,
+		"congested", c.Stats.Congested, "peer-role", c.Info.Role, "tls", c.Net.TLS || c.Stats.Encrypted,
 		"ap-in-flight", c.Stats.APInFlight, "rs-in-flight", c.Stats.RSInFlight)
 	array(w, 6, "paths", len(c.Paths), func(i int) { jsonPath(w, &c.Paths[i]) })
 	fmt.Fprintln(w, ",")

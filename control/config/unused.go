@@ -1,5 +1,7 @@
 package config
 
+import "github.com/urbd/urbd/control/internal/option"
+
 // This file warns of statements that are valid and have no effect where they stand.
 
 // warnOfUnused looks at one resource.
@@ -23,6 +25,9 @@ func (r *Resources) warnOfUnused(res *Resource) {
 	}
 	for _, c := range res.Connections {
 		for _, s := range c.Net {
+			if s.Option.Name == "shared-secret" && option.IsExampleSecret(s.Value) {
+				r.warnOnce(s.Pos, "this shared-secret is that of urbd's old example, and keeps nobody out: write one of your own, such as 'openssl rand -hex 24' prints")
+			}
 			if s.Option.Name == "rr-conflict" && s.Value == "auto-discard" {
 				r.warnOnce(s.Pos, "'rr-conflict auto-discard' is not implemented yet: it acts as 'disconnect'")
 			}

@@ -21,6 +21,7 @@ import (
 // required: a request without it is refused with ERR_MANDATORY_TAG.
 // invariant: *-options may repeat the value but not change it.
 // sensitive: left out of replies to unprivileged readers.
+// mandatory: a daemon that does not know the option refuses a request that sets it.
 // max: size of the C array that holds a string, its NUL included.
 //
 // Go types stand for netlink types: bool is a u8 flag, uint32 and int32 kinds are
@@ -70,6 +71,7 @@ type field struct {
 	index                          int // in the Go struct
 	max                            int
 	required, invariant, sensitive bool
+	mandatory                      bool
 	omitZero                       bool // The field is sent only if it is not zero.
 }
 
@@ -112,6 +114,8 @@ func parseTag(t reflect.Type, index int, tag string) field {
 			f.required = true
 		case rule == "invariant":
 			f.invariant = true
+		case rule == "mandatory":
+			f.mandatory = true
 		case rule == "omitzero":
 			f.omitZero = true
 		case rule == "sensitive":

@@ -101,6 +101,11 @@ type NetConf struct {
 	LoadBalancePaths    bool   `nla:"42,load_balance_paths,invariant"`
 	RDMACtrlRcvbufSize  uint32 `nla:"43,rdma_ctrl_rcvbuf_size"` // bytes
 	RDMACtrlSndbufSize  uint32 `nla:"44,rdma_ctrl_sndbuf_size"` // bytes
+
+	// TLSNoSet is urbd's own. It is true if the configuration says 'tls no'; see TLSIsUnset.
+	TLSNoSet bool `nla:"100,tls_no_set,omitzero"`
+	// RequireEncryption is urbd's own. It turns away a peer that does not encrypt.
+	RequireEncryption bool `nla:"101,require_encryption,mandatory"`
 }
 
 // Values of NetConf.WireProtocol, DRBD_PROT_*.

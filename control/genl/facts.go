@@ -30,6 +30,9 @@ type ResourceFacts struct {
 
 	// Scrubs is what the node knows of the resource's scrubs, in JSON. control.Resource.Scrubs decodes it.
 	Scrubs string `nla:"11,scrubs,max=16384"`
+
+	// Encrypts says that the daemon encrypts without certificates, and knows the option require-encryption.
+	Encrypts bool `nla:"32,encrypts"`
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -112,6 +115,11 @@ type ConnectionFacts struct {
 	LacksScrubs bool `nla:"17,lacks_scrubs"`
 	// PrimaryReturns says that the peer has lately announced an upgrade as a Primary, and is not Primary again yet.
 	PrimaryReturns bool `nla:"24,primary_returns"`
+
+	// SecretIsUnchecked says that there is a shared-secret, and that a peer can connect without it by not encrypting.
+	// SecretIsPublic says that it is the secret of the example that urbd was shipped with until 0.4.
+	SecretIsUnchecked bool `nla:"32,secret_is_unchecked"`
+	SecretIsPublic    bool `nla:"33,secret_is_public"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

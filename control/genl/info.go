@@ -87,6 +87,8 @@ type ConnectionStatistics struct {
 	CertificateExpires uint64 `nla:"65,conn_certificate_expires"`
 	// TLSWarning is what an administrator has to see to, such as that date if it is near. It is urbd's own.
 	TLSWarning string `nla:"66,conn_tls_warning,max=512"`
+	// Encrypted says that the connection is up and encrypted, with certificates or without. It is urbd's own.
+	Encrypted bool `nla:"67,conn_encrypted,omitzero"`
 }
 
 // PeerDeviceStatistics is struct peer_device_statistics. Amounts are in sectors.

@@ -94,6 +94,9 @@ func (o *OptionSet) Parse(op *Option, text string) (FieldValue, error) {
 		return FieldValue{}, err
 	}
 	setNumber(v, n)
+	if o.fieldOf(op).mandatory && n != op.Default {
+		return FieldValue{op.Field | flagMandatory, v.Interface()}, nil
+	}
 	return FieldValue{op.Field, v.Interface()}, nil
 }
 

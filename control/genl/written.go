@@ -6,11 +6,17 @@ package genl
 // QuorumIsUnset reports whether the configuration leaves the option quorum out.
 func (o *ResourceOpts) QuorumIsUnset() bool { return o.Quorum == QuorumOff && !o.QuorumOffSet }
 
+// TLSIsUnset reports whether the configuration leaves the option tls out.
+func (c *NetConf) TLSIsUnset() bool { return !c.TLS && !c.TLSNoSet }
+
 // writtenMark returns the field of s that is true if op is written down with its default value. It returns nil for
 // the options for which that makes no difference.
 func (op *Option) writtenMark(s Set) *bool {
 	if o, ok := s.(*ResourceOpts); ok && op.Name == "quorum" {
 		return &o.QuorumOffSet
+	}
+	if c, ok := s.(*NetConf); ok && op.Name == "tls" {
+		return &c.TLSNoSet
 	}
 	return nil
 }

@@ -151,10 +151,14 @@ func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) c
 		if res := r.switchTLS(c, &o); !res.Succeeded() {
 			return res
 		}
+		if res := r.checkDemand(c, &o); !res.Succeeded() {
+			return res
+		}
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNetOpts, Peer: uint8(p.NodeID), Net: netConf(&o)})
 		if res.Succeeded() {
 			r.notePeerName(p.NodeID, o.Name)
 			r.mu.Lock()
+			c.anySecret = c.anySecret && hasUncheckedSecret(&o) && o.SharedSecret == c.net.SharedSecret
 			c.net = o
 			r.redial()
 			r.mu.Unlock()

@@ -29,6 +29,7 @@ import (
 type dialPlan struct {
 	paths       []route.Path
 	net         control.NetConf
+	anySecret   bool  // See connection.anySecret.
 	node        uint8 // This node's node-id.
 	connections int   // How many connections the resource has.
 }
@@ -39,11 +40,12 @@ func (p *dialPlan) equal(o *dialPlan) bool {
 
 // dialing is the latest attempt to reach a peer. The resource's mu guards it.
 type dialing struct {
-	plan      *dialPlan
-	cancel    context.CancelFunc
-	takenPath route.Path    // The path that was taken; zero until the attempt has succeeded.
-	lanes     *lanes.Bundle // It is nil unless the connection uses several paths at once.
-	keys      *keyKeeper    // It is nil unless the connection is encrypted.
+	plan        *dialPlan
+	cancel      context.CancelFunc
+	takenPath   route.Path    // The path that was taken; zero until the attempt has succeeded.
+	lanes       *lanes.Bundle // It is nil unless the connection uses several paths at once.
+	keys        *keyKeeper    // It is nil unless the connection is encrypted, and uses one path.
+	isEncrypted bool
 }
 
 func (d *dialing) succeeded() bool { return d != nil && d.takenPath != route.Path{} }
@@ -74,7 +76,7 @@ func (r *resource) planFor(peer uint8) *dialPlan {
 	for _, c := range r.conns {
 		list := &others
 		if c.peer == uint32(peer) {
-			list, p.net = &p.paths, c.net
+			list, p.net, p.anySecret = &p.paths, c.net, c.anySecret
 		}
 		for _, path := range c.paths {
 			*list = append(*list, route.Path{Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort,
@@ -131,7 +133,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	params := r.dialParams(peer, d.plan)
 	params.Took = func(p route.Path) { took = p }
 	if net := &d.plan.net; net.LoadBalancePaths && net.TransportName != "tcp" {
-		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, Changed: func() { r.n.publisher.changed(r.name()) }}
+		params.Balance = &lanes.Options{PingInt: time.Duration(net.PingInt) * time.Second, KeyBytes: keyBytes(), Changed: func() { r.n.publisher.changed(r.name()) }}
 	}
 	dialer := bind.TCP{Connector: &r.n.connector, Params: func(uint8) (tcp.Params, error) { return params, nil }}
 	var keys *keyKeeper
@@ -148,6 +150,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		if s != nil {
 			d.lanes, _ = s.Owner.(*lanes.Bundle)
 		}
+		d.isEncrypted = keys != nil || d.lanes != nil && d.lanes.KeyBytes != 0
 		if keys != nil && !r.stopping {
 			d.keys = keys
 			r.tasks.Go(keys.run)
@@ -192,7 +195,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 	return tcp.Params{
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
-		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, TLS: tls,
+		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, TLS: tls, Encryption: p.encryption(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),

@@ -49,7 +49,8 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.journalExposed(s)
 	r.reviewCertificates()
 	out := r.snapshotOf(s, used, r.socketPaths())
-	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, MayPromote: x != nil && s.MayWrite.OK()}
+	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, Encrypts: true, MayPromote: x != nil && s.MayWrite.OK()}
+	addSecretFacts(&out)
 	out.Facts.Scrubs = r.scrubFacts()
 	r.addCutVerifies(&out)
 	if back, why := r.recoveryState(); back != nil {
@@ -109,7 +110,10 @@ func (r *resource) hasNewSecret(c *control.Connection) bool {
 		return false
 	}
 	then := &d.plan.net
-	return then.CRAMHMACAlg != c.Net.CRAMHMACAlg || then.CRAMHMACAlg != "" && then.SharedSecret != c.Net.SharedSecret
+	if d.isEncrypted && !then.TLS { // The keys have proved the secret, whatever cram-hmac-alg is.
+		return then.SharedSecret != c.Net.SharedSecret
+	}
+	return then.CRAMHMACAlg != c.Net.CRAMHMACAlg || then.SharedSecret != c.Net.SharedSecret
 }
 
 func milliseconds[T ~int64](ns T) uint64 { return uint64(max(time.Duration(ns).Milliseconds(), 0)) }

@@ -37,9 +37,11 @@ func (r *resource) record() journal.Record {
 // into a field that daemons without TLS do not know, because those would connect in clear after a
 // downgrade.
 func (c *connection) record() journal.Connection {
-	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt}
+	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
 	if c.net.TLS {
 		k.Paths, k.TLSPaths = nil, k.Paths
+	} else if c.net.RequireEncryption {
+		k.Paths, k.EncryptedPaths = nil, k.Paths
 	}
 	return k
 }
@@ -64,12 +66,13 @@ func (r *resource) load(k journal.Record) {
 			c.PDs = map[uint32]control.PeerDeviceConf{}
 		}
 		if c.Paths == nil {
-			c.Paths = c.TLSPaths
+			c.Paths = slices.Concat(c.TLSPaths, c.EncryptedPaths)
 		} else if c.Net.TLS { // A version without TLS has accepted the option, and ignored it.
 			c.Net.TLS = false
 			r.log.Error().EmbedObject(r.peerFields(c.Peer)).Msg("the daemon before this one had no TLS: the connection goes on in clear, as it did under 'tls yes'. Run adjust on both nodes")
 		}
-		r.conns = append(r.conns, &connection{c.Peer, c.Net, c.Paths, c.PDs, c.Connect, c.Absent})
+		r.conns = append(r.conns, &connection{peer: c.Peer, net: c.Net, paths: c.Paths, peerDeviceConfs: c.PDs, wanted: c.Connect, absentAt: c.Absent,
+			anySecret: c.AnySecret || !k.TellsUnset && hasUncheckedSecret(&c.Net)})
 	}
 }
 

@@ -124,6 +124,9 @@ type connection struct {
 	// absentAt is the time since boot at which the previous daemon ended, if this peer was not connected then. It is 0
 	// if the peer was connected.
 	absentAt time.Duration
+	// anySecret is true for a connection with a secret that urbd 0.4 has made, and has not checked. The peer may have
+	// another secret, and an upgrade must not part the nodes. It lasts until the options of the secret change.
+	anySecret bool
 }
 
 func (n *Node) newResource(name string) *resource {

@@ -134,7 +134,10 @@ func (r *resource) connSnapshot(c *connection, s *replication.Status) control.Co
 	}
 	if tls := &r.tls[c.peer%maxNodes]; c.net.TLS {
 		out.Stats.CertificateExpires, out.Stats.TLSWarning = uint64(max(tls.expires.Unix(), 0)), fitNetlink(tls.warning)
+	} else {
+		out.Stats.TLSWarning = fitNetlink(tls.keyWarning)
 	}
+	out.Stats.Encrypted = out.Info.State == genl.Connected && r.dialings[c.peer].succeeded() && r.dialings[c.peer].isEncrypted
 	for _, p := range c.paths {
 		out.Paths = append(out.Paths, control.PathState{Path: p, Established: r.dialings[c.peer].runsOver(p) && out.Info.State == genl.Connected})
 	}

@@ -37,6 +37,7 @@ type keyKeeper struct {
 	peer         uint8
 	path         route.Path
 	renewal      *transport.Renewal
+	secret       []byte        // tcp.Result.Secret of the connection. It is nil with certificates.
 	peerCanRenew bool          // The peer takes part in renewals.
 	done         chan struct{} // It is closed when run has returned.
 }
@@ -48,7 +49,7 @@ func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *key
 	if !s.Renewable {
 		limit *= 2
 	}
-	return &keyKeeper{r: r, engine: r.currentEngine(), peer: peer, path: path, peerCanRenew: s.Renewable,
+	return &keyKeeper{r: r, engine: r.currentEngine(), peer: peer, path: path, secret: s.Secret, peerCanRenew: s.Renewable,
 		renewal: transport.NewRenewal(s.Data, s.Control, limit), done: make(chan struct{})}
 }
 
@@ -100,11 +101,14 @@ func (k *keyKeeper) renew(ctx context.Context) {
 		p := k.r.planFor(k.peer) // The options may have changed.
 		k.r.mu.Unlock()
 		p.paths = slices.DeleteFunc(p.paths, func(o route.Path) bool { return o.Local != k.path.Local || o.Remote != k.path.Remote })
-		if len(p.paths) == 0 || !p.net.TLS { // The connection is ending.
+		if len(p.paths) == 0 || p.net.TLS != (k.secret == nil) { // The connection is ending.
 			<-ctx.Done()
 			return
 		}
 		params := k.r.dialParams(k.peer, p)
+		if k.secret != nil { // It stays encrypted, whatever the options say of the next connection.
+			params.Encryption = &tcp.Encryption{Joins: k.secret}
+		}
 		why := "the peer did not connect"
 		params.Renewal, params.Trouble = true, func(err error) { why = err.Error() }
 		try, cancel := context.WithTimeout(ctx, renewalPatience)

@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/journal"
 )
 
@@ -14,5 +15,16 @@ func TestRecordOfUnsetQuorum(t *testing.T) {
 		if r.opts.QuorumIsUnset() != tells {
 			t.Errorf("TellsUnset %v: %+v", tells, r.opts)
 		}
+	}
+}
+
+// urbd 0.4 would connect in clear in spite of the demand, so it finds no path in the record.
+func TestRecordOfDemand(t *testing.T) {
+	c := connection{peer: 1, net: control.NetConf{RequireEncryption: true}, paths: make([]control.Path, 2)}
+	k := c.record()
+	r := &resource{log: testLog(t, "0")}
+	r.load(journal.Record{TellsUnset: true, Conns: []journal.Connection{k}})
+	if got := r.conns[0]; len(k.Paths)+len(k.TLSPaths) > 0 || !got.net.RequireEncryption || len(got.paths) != 2 {
+		t.Errorf("%+v became %+v", k, got)
 	}
 }

@@ -47,7 +47,7 @@ var checkRules = []checkRule{
 		isBlind: func(j *judge) bool { return j.File == nil || j.File.WhyUnknown != "" },
 		kinds:   []Kind{ConfigDiffers}},
 	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksHistory,
-		kinds: []Kind{SecretUntried, Certificate, SettingsDiffer}},
+		kinds: []Kind{SecretUntried, WeakSecret, Certificate, SettingsDiffer}},
 	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isBlind: lacksFacts,
 		isMoot: func(j *judge) bool { return !j.needsVotes() },
 		kinds:  []Kind{NoPromise, VotesUnwritable, VotesVolatile}},

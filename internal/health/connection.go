@@ -54,6 +54,10 @@ func (j *judge) nextConnection(c *control.Connection) {
 		f := Finding{Kind: Certificate, Level: Warning, Peer: name, Reason: sentence("TLS to " + name + ": " + text), Doing: doingNothing,
 			Risk: "Without valid certificates the next connection to " + name + " fails."}
 		f.Advise("Renew the certificate, then check it.", j.adm("doctor", j.r.Name))
+		if !c.Net.TLS { // Without certificates, only new keys can fail.
+			f.Risk = "The keys in use protect more data than they should."
+			f.Advise("New keys need new sockets, so check that the nodes reach each other's ports.", j.adm("doctor", j.r.Name))
+		}
 		j.add(f)
 	}
 	if c.Facts.SecretIsUntried {
@@ -81,7 +85,7 @@ func (j *judge) paths(c *control.Connection) {
 		f := Finding{Kind: PathDown, Level: Warning, Peer: c.Net.Name, Doing: "The daemon uses the other paths.",
 			Reason: fmt.Sprintf("The connection to %s is to use all its paths, and does not reach %s.", c.Net.Name, list(idle, "or")),
 			Risk:   "The connection is slower, and has fewer paths to fall back on, than you have configured."}
-		f.Advise("Check that network. load-balance-paths also needs the same option on the peer, and 'tls no'.", j.adm("doctor", j.r.Name))
+		f.Advise("Check that network. load-balance-paths also needs the same option on the peer, and no 'tls yes'.", j.adm("doctor", j.r.Name))
 		j.add(f)
 	}
 }

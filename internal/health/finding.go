@@ -49,6 +49,7 @@ const (
 	LoggedError     Kind = "logged-error"
 	ConfigDiffers   Kind = "config-differs"
 	SecretUntried   Kind = "secret-untried"
+	WeakSecret      Kind = "weak-secret"
 	SettingsDiffer  Kind = "settings-differ"
 	NotChecked      Kind = "not-checked"
 	BadSector       Kind = "bad-sector"

@@ -128,6 +128,7 @@ func Judge(r *control.Resource, in Context) Report {
 	}
 	j.service()
 	j.connections()
+	j.secrets()
 	for i, v := range j.volumes {
 		j.volume(v)
 		j.promise(v)

@@ -48,6 +48,7 @@ var remedies = []remedy{
 	{"incompatible DRBD dialects", "The two nodes have no protocol version in common. Upgrade the older one.", adjustBoth},
 	{"incompatible ", "Make the net section the same on both nodes.", adjustBoth},
 	{"Different ", "Make the net section the same on both nodes.", adjustBoth},
+	{"does not encrypt", "PEER needs urbd 0.5 or later, and no 'tls no'. If it is to stay as it is, write 'require-encryption no' on this node.", adjustBoth},
 	{"TLS handshake", "Both nodes need 'tls yes', and in tlshd.conf a certificate with their host name that the other trusts.", []string{"HERE urbdadm doctor RESOURCE", "PEER urbdadm doctor RESOURCE"}},
 	{"uthentication", "Make shared-secret and cram-hmac-alg the same on both nodes.", adjustBoth},
 	{ownDiskTooSmall, "Grow the disk on this node, or replace it by a larger one.", adjustBoth},

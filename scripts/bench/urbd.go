@@ -29,7 +29,8 @@ type urbdPair struct {
 // to hold the same data.
 func newURBDPair(ctx context.Context, dir, path, mask string, disks []string) (*urbdPair, error) {
 	p := &urbdPair{dir: dir, state: map[string]string{},
-		pairConfig: pairConfig{path: path, res: "urbd", port: 7711, minor: 21, disks: disks, ids: true, mask: mask}}
+		pairConfig: pairConfig{path: path, res: "urbd", port: 7711, minor: 21, disks: disks, ids: true, mask: mask,
+			net: "tls no; "}} // The kernel that it is compared with sends in clear.
 	if err := p.write("C"); err != nil {
 		return nil, err
 	}

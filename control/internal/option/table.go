@@ -3,6 +3,11 @@ package option
 // The tables below are in the order of DRBD's own, which is the order of
 // "show", of help and of xml-help. Ranges and defaults are in the row's unit.
 
+// IsExampleSecret reports whether a shared-secret is that of an example that urbd was once shipped with.
+func IsExampleSecret(secret string) bool {
+	return secret == "any text that only these two know" || secret == "change me"
+}
+
 var onOff = []string{"no", "yes"}
 
 func number(name string, lo, hi int64, def string, u Unit, counts string, a Attr) Option {
@@ -143,9 +148,9 @@ var netOptions = in(SectionNet, GroupNet,
 	done(boolean("allow-two-primaries", "no", nc(24, "two_primaries", 1))).
 		says("Two nodes may be Primary at the same time. Use it only for a cluster file system or a live migration: it destroys ext4 or XFS that both nodes mount."),
 	done(text("cram-hmac-alg", "", nc(2, "cram_hmac_alg", 0))).
-		says("The nodes prove with this hash algorithm, such as sha256, that they know shared-secret. Without it, the secret is not checked."),
+		says("On a connection in clear or with 'tls yes', the nodes prove with this hash algorithm, such as sha256, that they know shared-secret. Without it, a peer that does not encrypt can connect without the secret."),
 	done(text("shared-secret", "", nc(1, "shared_secret", 0))).
-		says("Only a peer that knows this password may connect. It needs cram-hmac-alg. Give each resource a secret of its own."),
+		says("Only a peer that knows this password may connect. Set cram-hmac-alg or require-encryption with it. Give each resource a long, random secret of its own."),
 	done(enum("after-sb-0pri", "disconnect", nc(17, "after_sb_0p", 32), "disconnect", "discard-younger-primary", "discard-older-primary",
 		"discard-zero-changes", "discard-least-changes", "discard-local", "discard-remote")).
 		says("This chooses whose changes are thrown away after a split brain if neither node is Primary. With disconnect, the nodes wait for you to choose."),
@@ -185,8 +190,10 @@ var netOptions = in(SectionNet, GroupNet,
 		says("A resync has at most this many pages of 4 KiB under way."),
 	done(boolean("allow-remote-read", "yes", nc(37, "allow_remote_read", 1))).
 		says("This node may read from the peer. Turn it off for a peer behind a slow link."),
-	done(boolean("tls", "no", nc(38, "tls", 1))).
-		says("The connection is encrypted with TLS, using the certificates that /etc/tlshd.conf names."),
+	done(unsetDiffers(boolean("tls", "no", nc(38, "tls", 1)))).
+		says("If this option is left out, two nodes with urbd 0.5 or later encrypt their connection without certificates. With yes, they use the certificates that /etc/tlshd.conf names. With no, the data cross the network in clear."),
+	done(boolean("require-encryption", "no", nc(101, "require_encryption", 1))).
+		says("A peer that does not encrypt is turned away. Together with shared-secret, that keeps out somebody who poses as kernel DRBD or an older urbd. Those two do not know this option."),
 	done(text("tls-keyring", "", nc(41, "tls_keyring", 32))).
 		says("This names the kernel keyring that holds tls-privkey and tls-certificate."),
 	done(text("tls-privkey", "", nc(39, "tls_privkey", 32))).

@@ -33,7 +33,7 @@ func (o *Option) Initial() string {
 	switch {
 	case o.Name == "discard-granularity":
 		return "as the disk"
-	case o.Type == TypeMinor:
+	case o.Type == TypeMinor, o.UnsetDiffers:
 		return ""
 	case err != nil:
 		return o.Default

@@ -46,7 +46,7 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	if r.Lanes != nil {
 		s.Owner = r.Lanes
 	}
-	if p.TLS != nil && t.Encrypted != nil { // An encrypted connection never has lanes.
+	if r.Encrypted && r.Lanes == nil && t.Encrypted != nil { // Lanes renew their own keys.
 		s.Owner = t.Encrypted(r)
 	}
 	return s, nil

@@ -130,7 +130,7 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 		return t, interrupts
 	}
 	res := d.t.res.Name
-	at, switchesTLS := stageNet, !sameIn(k.Net, c.Net, "tls")
+	at, switchesTLS := stageNet, !sameTLS(k.Net, c.Net)
 	if switchesTLS {
 		at = stageNetPrepUp // where a failure is fatal: the connect behind it would be in clear
 	}
@@ -147,6 +147,16 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 		t.wait = d.waitFor(k)
 	}
 	return t, interrupts
+}
+
+// sameTLS reports whether a connection runs with the option tls that is wanted: yes, no, or none. A daemon that does
+// not know require-encryption takes none for no.
+func sameTLS(wanted config.List, have *config.Settings) bool {
+	tls := config.Find(config.SectionNet, "tls")
+	_, isWanted := wanted.Get(tls)
+	_, isSet := listOf(have).Get(tls)
+	tellsUnset := have == nil || !slices.Contains(have.Unknown, "require-encryption")
+	return sameIn(wanted, have, "tls") && (isWanted == isSet || !tellsUnset)
 }
 
 // standAlone also holds for a connection that is not there, or whose state nobody has said.

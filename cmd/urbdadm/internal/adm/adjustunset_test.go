@@ -40,3 +40,22 @@ func TestAdjustUnsetsQuorum(t *testing.T) {
 		}
 	}
 }
+
+// A connection is made anew where 'tls no' comes or goes, unless the daemon cannot tell that from no option.
+func TestAdjustUnsetsTLS(t *testing.T) {
+	for _, c := range []struct {
+		file, runs  string
+		disconnects bool
+	}{
+		{"tls no;", "", true},
+		{"", "tls no;", true},
+		{"tls no;", "tls no;", false},
+		{"tls no;", "_unknown require-encryption;", false},
+		{"require-encryption yes;", "", false},
+	} {
+		got := adjustFrom(t, replace("net {", "net { "+c.file), replace("net {", "net { "+c.runs))
+		if strings.Contains(got, " disconnect ") != c.disconnects {
+			t.Errorf("from %q to %q adjust wants to do\n%s", c.runs, c.file, got)
+		}
+	}
+}

@@ -202,18 +202,19 @@ func (a *app) refuseConfig(err error) int {
 	return a.refuse(exitExecute, err, checkFile) // it could not be read at all
 }
 
-// unusedSecrets warns of connections that have a secret and never ask for it.
+// unusedSecrets warns of connections that have a secret and do not ask every peer for it.
 func (a *app) unusedSecrets() (all []config.Warning) {
 	secret, alg := config.Find(config.SectionNet, "shared-secret"), config.Find(config.SectionNet, "cram-hmac-alg")
 	seen := map[config.Pos]bool{}
 	for _, t := range a.all() {
 		for _, k := range t.links() {
 			i := slices.IndexFunc(k.Net, func(s config.Setting) bool { return s.Option == secret && s.Value != "" })
-			if used, _ := k.Net.Get(alg); i < 0 || used != "" || seen[k.Net[i].Pos] {
+			demand, _ := k.Net.Get(config.Find(config.SectionNet, "require-encryption"))
+			if used, _ := k.Net.Get(alg); i < 0 || used != "" || demand == "yes" || seen[k.Net[i].Pos] {
 				continue
 			}
 			seen[k.Net[i].Pos] = true
-			all = append(all, config.Warning{Pos: k.Net[i].Pos, Text: "shared-secret has no effect without cram-hmac-alg: whoever has the peer's address is taken for the peer"})
+			all = append(all, config.Warning{Pos: k.Net[i].Pos, Text: "without cram-hmac-alg, a peer that does not encrypt is not asked for the shared-secret: add 'cram-hmac-alg sha256;' on all nodes"})
 		}
 	}
 	return all

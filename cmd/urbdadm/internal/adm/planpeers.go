@@ -298,7 +298,7 @@ func (p *plan) farEndChanges(id int) bool {
 		stays := func(path *config.Path) bool {
 			return slices.ContainsFunc(c.Paths, func(now *config.PathSection) bool { return plain(now.Remote) == plain(path.Remote(k.side)) })
 		}
-		return !slices.ContainsFunc(k.Paths, stays) || !sameIn(k.Net, c.Net, "tls", "transport", "load-balance-paths", "protocol", "shared-secret")
+		return !slices.ContainsFunc(k.Paths, stays) || !sameTLS(k.Net, c.Net) || !sameIn(k.Net, c.Net, "transport", "load-balance-paths", "protocol", "shared-secret")
 	}
 	return true
 }

@@ -24,6 +24,7 @@ type change struct {
 
 	volumes    []int // The volumes that have a good copy before the change.
 	addsQuorum bool  // A pair gets the options of a cluster.
+	addsDemand bool  // A file gets 'require-encryption yes'.
 }
 
 // byFile reports whether the wish is the file of this machine, and not the command line.

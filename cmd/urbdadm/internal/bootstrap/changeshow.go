@@ -38,6 +38,9 @@ func (c *change) show() {
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
 	}
+	if c.addsDemand {
+		fmt.Fprintln(c.out, "The resource gets 'require-encryption yes', because all nodes encrypt. Write 'require-encryption no' to do without it.")
+	}
 	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && number > 0 {
 		fmt.Fprintln(c.out, "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk.")
 	}

@@ -20,6 +20,8 @@ type definition struct {
 	Quorum, Redundancy forecast.Rule
 	SetsQuorum         bool   // The option quorum is written, perhaps as "off".
 	EndsRecord         string // It names an option that allows no record, if there is one.
+	SetsEncryption     bool   // A connection has the option tls or require-encryption written.
+	Demands            bool   // A connection has 'require-encryption yes'.
 	Options            string // All options outside of the hosts, as a dump.
 }
 
@@ -88,6 +90,9 @@ func define(conf *config.Resources, name string) (*definition, error) {
 		d.EndsRecord = "another quorum than 'majority'"
 	}
 	for _, c := range r.Connections {
+		_, setsTLS := c.Net.Get(config.Find(config.SectionNet, "tls"))
+		demand, setsDemand := c.Net.Get(config.Find(config.SectionNet, "require-encryption"))
+		d.SetsEncryption, d.Demands = d.SetsEncryption || setsTLS || setsDemand, d.Demands || demand == "yes"
 		if protocol, _ := c.Net.Get(config.Find(config.SectionNet, "protocol")); !strings.EqualFold(cmp.Or(protocol, "C"), "C") {
 			d.EndsRecord = "protocol " + protocol
 		}

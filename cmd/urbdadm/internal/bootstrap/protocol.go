@@ -56,6 +56,7 @@ type survey struct {
 	Minors    []int        // taken by other resources
 	Systemd   bool
 	Running   bool     // The daemon answers.
+	Encrypts  bool     // urbdadm and the daemon know the option require-encryption.
 	Warnings  []string // What "urbdadm doctor" would say against the machine.
 
 	File     string // where the resource's configuration is or will be

@@ -75,6 +75,9 @@ func (p *plan) configText() string {
 	line("\t\tcram-hmac-alg sha256;")
 	line("\t\tshared-secret \"%s\";", p.secret)
 	line("\t\tverify-alg sha256;")
+	for _, text := range demandLines {
+		line("\t\t%s", text)
+	}
 	line("\t}")
 	var names []string
 	for id, m := range p.members {

@@ -57,6 +57,7 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 	}
 	running, err := daemonResources("")
 	s.Running = err == nil
+	s.Encrypts = !s.Running || daemonEncrypts()
 	for _, r := range running {
 		if r.Name == a.job.Resource {
 			isUp = true

@@ -11,10 +11,6 @@ import (
 
 // This file makes the files of all stages before the first one begins, so that a file which cannot be edited changes nothing.
 
-func (c *change) fileOf(p *participant) confedit.File {
-	return confedit.File{Text: string(p.Text), Resource: c.resource}
-}
-
 func (c *change) makeTexts() error {
 	c.texts = make([]map[string]string, len(c.stages))
 	fill := c.editFiles
@@ -39,10 +35,14 @@ func (c *change) copyFile() (err error) {
 		return fmt.Errorf("%s changes several nodes at once, which is safe only in this order:\n%s\n"+
 			"Make these changes one at a time, and run 'urbdadm apply %s' after each. Or name the nodes and disks on the command line", c.lead.File, c.changeList(), c.resource)
 	}
+	file, err := c.fileOf(c.lead)
+	if err != nil {
+		return err
+	}
 	texts := map[string]string{}
 	for _, p := range c.reached() {
 		if c.targets[p.name].wanted != nil {
-			if texts[p.name], err = c.fileOf(c.lead).CopyInto(string(p.Text)); err != nil {
+			if texts[p.name], err = file.CopyInto(string(p.Text)); err != nil {
 				return fmt.Errorf("%s: %s: %w", p.name, p.File, err)
 			}
 		}
@@ -56,7 +56,9 @@ func (c *change) editFiles() (err error) {
 	files := map[*participant]confedit.File{}
 	for _, p := range c.members() {
 		if p.own() != nil {
-			files[p] = c.fileOf(p)
+			if files[p], err = c.fileOf(p); err != nil {
+				return err
+			}
 		}
 	}
 	var changed []string
@@ -143,6 +145,9 @@ func (c *change) checkFinalTexts() error {
 	for _, p := range c.reached() {
 		if p != c.lead && c.targets[p.name].wanted == nil {
 			continue
+		}
+		if (c.addsDemand || c.lead.Definition.Demands) && !p.Encrypts {
+			return errOldRelease(p.name)
 		}
 		r, err := p.do(stepTry, changeRequest{Text: []byte(c.finalText(p))})
 		if err != nil {

@@ -38,6 +38,20 @@ func (f File) WithOptions(drop, add []string) (File, error) {
 	return e.File, err
 }
 
+// WithNetOptions returns the file with more lines in the resource's section "net".
+func (f File) WithNetOptions(add []string) (File, error) {
+	if f.section() == nil {
+		return f, f.errNoSection()
+	}
+	e := &editor{File: f}
+	if net := e.section().section("net"); net == nil {
+		e.Text = insertInto(e.Text, e.section(), braced("net", e.indent(), add)...)
+	} else {
+		e.Text = insertInto(e.Text, net, add...)
+	}
+	return e.File, nil
+}
+
 // dropLines removes lines that follow each other within a span, whatever their indentation is.
 func (e *editor) dropLines(within span, drop []string) {
 	lines := strings.SplitAfter(e.Text[within.start:within.end], string(lineBreak(e.Text)))

@@ -61,7 +61,7 @@ func unbroken(t *testing.T, c *native.Cluster) {
 }
 
 // hold keeps back a packet of a node, and what follows it on its stream, until mend. held
-// waits until it was sent.
+// waits until it was sent. The cluster needs 'tls no', or the packet cannot be recognised.
 func hold(t *testing.T, n *native.Node, volume uint16, code wire.Code) (held, mend func()) {
 	const magic100 = 0x8620ec20
 	hit, mend := n.Wire().Lose(binary.BigEndian.AppendUint64(nil, magic100<<32|uint64(volume)<<16|uint64(code)))
@@ -117,7 +117,7 @@ func TestScenario_concurrent_disconnect(t *testing.T) {
 // The node that leads a connect is cut off when the others have agreed to it. They do not
 // wait for its word until twopc-timeout.
 func TestScenario_connect_abort(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: hosts[:3], DiskMB: diskMB, Faults: true, More: "options { twopc-timeout 600; }"})
+	c := native.New(t, native.Options{Nodes: hosts[:3], DiskMB: diskMB, Faults: true, Net: "tls no;", More: "options { twopc-timeout 600; }"})
 	a, b, d := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	a.Run("urbdadm", "disconnect", r0)
 	b.Await("the leave of alpha", apart(a))

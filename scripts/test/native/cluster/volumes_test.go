@@ -74,7 +74,7 @@ func TestScenario_add_disk(t *testing.T) {
 }
 
 func TestScenario_add_disk_concurrent(t *testing.T) {
-	c, a, b := two(t, native.Options{Spare: 1, Faults: true})
+	c, a, b := two(t, native.Options{Spare: 1, Faults: true, Net: "tls no;"})
 	c.Configure(func(o *native.Options) { o.Volumes = 2 })
 	everywhere(c, "create-md", "--force", r0+"/1")
 	a.Run("dd", "if=/dev/urandom", "of="+a.Disk(1).Path, "bs=1M", "count=1", "oflag=direct")

@@ -26,6 +26,7 @@ type Port struct {
 	from, to direction
 	lost     *loss                // nil: none
 	links    map[*Port]*direction // the ways to single other ports, see SetLink
+	inspect  func([]byte)         // nil: nobody looks
 }
 
 // Line describes what happens to packets in one direction; the zero value is a good line.
@@ -91,6 +92,13 @@ func (p *Port) SetLink(to *Port, line Line) {
 	p.links[to] = &direction{Line: line, rand: p.from.rand}
 }
 
+// Inspect shows look each packet that the node sends. look may change it.
+func (p *Port) Inspect(look func(packet []byte)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inspect = look
+}
+
 // Close takes the device away.
 func (p *Port) Close() error { return p.tap.Close() }
 
@@ -105,6 +113,11 @@ func (p *Port) forward() {
 		if p.loses(b[:n]) {
 			continue
 		}
+		p.mu.Lock()
+		if p.inspect != nil {
+			p.inspect(b[:n])
+		}
+		p.mu.Unlock()
 		p.wire.mu.Lock()
 		ports := p.wire.ports
 		p.wire.mu.Unlock()

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/internal/option"
+	"github.com/urbd/urbd/transport/tcp"
+)
+
+// A connection whose options leave tls out is encrypted without certificates, if the peer can do that too.
+
+// encryption returns how a plan's connection is encrypted without certificates, or nil if it is not.
+func (p *dialPlan) encryption() *tcp.Encryption {
+	if !p.net.TLSIsUnset() {
+		return nil
+	}
+	return &tcp.Encryption{Demanded: p.net.RequireEncryption}
+}
+
+// checkDemand refuses to demand encryption of a connection that is up in clear.
+func (r *resource) checkDemand(c *connection, o *control.NetConf) control.Result {
+	if !o.RequireEncryption || r.standsAlone(uint8(c.peer)) {
+		return control.OK()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	d := r.dialings[c.peer]
+	if d.succeeded() && !d.isEncrypted {
+		return control.Fail(genl.ErrInvalidRequest, "'require-encryption yes' does not fit the connection to %s, which is up in clear. "+
+			"That node needs this release of urbd, and no 'tls no'. To do without it until then, disconnect first", c.net.Name)
+	}
+	if d != nil && !d.succeeded() { // An attempt that is under way must not end in clear behind this check.
+		c.net.RequireEncryption = true
+		r.redial()
+	}
+	return control.OK()
+}
+
+func addSecretFacts(r *control.Resource) {
+	for i := range r.Connections {
+		c := &r.Connections[i]
+		c.Facts.SecretIsUnchecked, c.Facts.SecretIsPublic = hasUncheckedSecret(&c.Net), option.IsExampleSecret(c.Net.SharedSecret)
+	}
+}
+
+// hasUncheckedSecret reports whether a peer can connect without the secret that the options have, by not encrypting.
+func hasUncheckedSecret(o *control.NetConf) bool {
+	return o.SharedSecret != "" && o.CRAMHMACAlg == "" && !(o.TLSIsUnset() && o.RequireEncryption)
+}
