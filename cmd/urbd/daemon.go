@@ -54,7 +54,6 @@ func newDaemon(o options) (*daemon, error) {
 		return nil, err
 	}
 	harden(log)
-	warnOfOwnPIDs(log)
 	for _, f := range machine.Vital() {
 		log.Warn().Str("check", f.Check).Str("hint", f.Remedy).Msg(f.Problem)
 	}

@@ -31,7 +31,7 @@ func (n *Node) admitClient(ctx context.Context, minor uint32, who nbd.Client) er
 	if r == nil {
 		return errGone
 	}
-	err := r.open(ctx, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.openPatience())
+	err := r.open(ctx, minor, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.openPatience())
 	if err != nil && r.life.Err() != nil {
 		// The client is not refused: it is about to go to the next daemon, together with the socket.
 		<-ctx.Done()
@@ -58,7 +58,7 @@ func (r *resource) admitOpener(id int, write bool) {
 		}
 		write = use.Writable
 	}
-	_ = r.open(r.life, write, who, 0)
+	_ = r.open(r.life, uint32(id), write, who, 0)
 }
 
 // onKnock answers a question of the core. Either a request has reached a Secondary from a program whose
@@ -78,12 +78,13 @@ func (r *resource) onKnock(e *engine.Engine, k replication.Knock) {
 		refusal := errGone
 		if v := r.volumeByNumber(k.Vol); v != nil {
 			refusal = r.admitRequest(v, k.Write)
+			if refusal != nil && !k.Write && r.life.Err() == nil {
+				r.noteRefusedRead(v)
+				defer r.forgetFileSystems() // The answer also fails the reads that arrive until then.
+			}
 		}
 		if refusal != nil {
 			answer.Refused = &k
-			if !k.Write {
-				r.noteRefusedRead(k.Vol)
-			}
 		}
 		if r.life.Err() != nil {
 			return // The request is issued again to the next engine.
@@ -102,7 +103,7 @@ func (r *resource) admitRequest(v *volume, write bool) error {
 	use, sealed := r.n.uses([]*resource{r})[v.minor], r.isSealed(v)
 	who := fmt.Sprintf("a request for volume %d", v.number)
 	r.awaitPeerForMount(v, write)
-	if err := r.open(r.life, write || use.Writable, who, r.requestPatience()); err != nil {
+	if err := r.open(r.life, v.minor, write || use.Writable, who, r.requestPatience()); err != nil {
 		if write || use.Writable {
 			r.mu.Lock()
 			r.refusedIO.writerRefusedAt = time.Now()
@@ -146,9 +147,9 @@ func (r *resource) requestPatience() time.Duration {
 	return patience
 }
 
-// open makes the resource Primary for a writer, or a reader otherwise. The error says why that is refused.
-// Mirrors drbd_open.
-func (r *resource) open(ctx context.Context, write bool, who string, patience time.Duration) error {
+// open makes the resource Primary for a writer of a minor, or a reader otherwise. The error says why that is
+// refused. Mirrors drbd_open.
+func (r *resource) open(ctx context.Context, minor uint32, write bool, who string, patience time.Duration) error {
 	defer r.reconcileSoon() // The opener may have gone meanwhile.
 	if back, _ := r.recoveryState(); back != nil && !r.isPrimary() {
 		select {
@@ -158,7 +159,7 @@ func (r *resource) open(ctx context.Context, write bool, who string, patience ti
 		}
 	}
 	for end := time.Now().Add(patience); ; {
-		res := r.withRoleLock(ctx, func() control.Result { return r.tryOpen(write, who) })
+		res := r.withRoleLock(ctx, func() control.Result { return r.tryOpen(minor, write, who) })
 		if res.Succeeded() {
 			return nil
 		}
@@ -185,7 +186,7 @@ func worthWaiting(code genl.RetCode, write bool) bool {
 }
 
 // tryOpen makes one attempt of open. The caller holds roleMu.
-func (r *resource) tryOpen(write bool, who string) control.Result {
+func (r *resource) tryOpen(minor uint32, write bool, who string) control.Result {
 	r.openCount.Add(1)
 	if r.isPrimary() {
 		return control.OK()
@@ -208,12 +209,11 @@ func (r *resource) tryOpen(write bool, who string) control.Result {
 	if !write {
 		return r.setReading(true)
 	}
-	if res := r.refuseBlindFormat(); !res.Succeeded() {
+	if res := r.refuseBlindWriter(minor); !res.Succeeded() {
 		return res
 	}
 	res := r.promoteCore(openedPrimary, false)
 	if res.Succeeded() {
-		r.forgetRefusedReads()
 		r.log.Info().Str("by", who).Msg("auto-promoted")
 	}
 	return res
@@ -238,6 +238,8 @@ func (r *resource) setReading(is bool) control.Result {
 	kind := replication.CmdEndReading
 	if is {
 		kind = replication.CmdBeginReading
+	} else {
+		r.forgetFileSystems()
 	}
 	res := r.command(r.life, &replication.Command{Kind: kind})
 	if res.Succeeded() {

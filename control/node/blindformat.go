@@ -1,126 +1,130 @@
 package node
 
 import (
-	"fmt"
-	"maps"
-	"os"
-	"path/filepath"
+	"bytes"
+	"errors"
 	"slices"
-	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/ublk"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/disk"
+	"github.com/urbd/urbd/replication/state"
 )
 
-// A storage driver opens a volume to see whether it may use it, runs blkid, and runs mkfs if blkid
+// A storage driver opens a volume to see whether it may use it, runs blkid, and formats the volume if blkid
 // finds nothing. DRBD stops it at the open. ublk cannot refuse an open, and blkid reports a disk that
-// cannot be read as blank. If the peer lets go just then, as it does when a pod moves, mkfs would
+// cannot be read as blank. If the peer lets go just then, as it does when a pod moves, the formatting would
 // promote the node and destroy the data.
 //
-// The requests of mkfs cannot be told from those of mount, so the daemon goes by the program: after
-// it has refused a read, the next mkfs does not promote the node. The driver's next try begins with
-// blkid again, which then either sees the data or is refused again.
+// Nothing tells a program that formats from another one. So after a refused read no program promotes the node. A file
+// system that the kernel mounts does, because it goes by what it has read itself. It is known by a flag of its
+// requests that no program can set (openers.Trap), so the daemon need not see any process.
 
-// blindFor is how long after a refused read the daemon refuses a mkfs. A storage driver may queue a mkfs behind
+// blindFor is how long a refused read keeps programs from promoting the node. A storage driver may queue a mkfs behind
 // others for minutes.
 const blindFor = 10 * time.Minute
 
-// blindFormat is what a Secondary remembers in order to refuse a mkfs that follows a refused read. The resource's
-// mu guards it.
-type blindFormat struct {
-	refusedRead map[int]time.Time // When a read was last refused, by volume.
-	// refused are the programs that were refused. They stay refused until they have ended, because
-	// their last close writes what they have left in the page cache.
-	refused []formatter
-}
-
-// formatter is a process that makes a file system.
-type formatter struct {
-	dir  string // Its folder in /proc.
-	name string
-}
-
-func (f formatter) runs() bool {
-	stat, err := os.ReadFile(filepath.Join(f.dir, "stat"))
-	return err == nil && strings.Contains(string(stat), "("+f.name+") ") && !strings.Contains(string(stat), ") Z ")
-}
-
-func (r *resource) noteRefusedRead(vol int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	b := &r.refusedIO.blind
-	if b.refusedRead == nil {
-		b.refusedRead = map[int]time.Time{}
+// noteRefusedRead is called before the reader hears of the refusal, so that the next daemon knows of it too.
+func (r *resource) noteRefusedRead(v *volume) {
+	if r.n.socketPath(v.minor) != "" {
+		return // A socket refuses the open.
 	}
-	b.refusedRead[vol] = time.Now()
+	const step = time.Second // A scan has many reads, and the journal is written for the first.
+	now := sinceBoot()
+	r.mu.Lock()
+	isNews := r.refusedIO.blindUntil[v.number] < now+blindFor
+	if isNews {
+		r.refusedIO.setBlindUntil(v.number, now+blindFor+step)
+	}
+	r.mu.Unlock()
+	if isNews {
+		r.journalWithoutTurn()
+	}
 }
 
+func (io *refusedIO) setBlindUntil(vol uint32, until time.Duration) {
+	if io.blindUntil == nil {
+		io.blindUntil = map[uint32]time.Duration{}
+	}
+	io.blindUntil[vol] = until
+}
+
+// forgetRefusedReads is called at a promotion, which writes the journal.
 func (r *resource) forgetRefusedReads() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.refusedIO.blind = blindFormat{}
+	r.refusedIO.blindUntil = nil
 }
 
-// refuseBlindFormat refuses a promotion while a program formats a volume that may have looked blank. The
-// caller holds roleMu, so no two calls run at once.
-func (r *resource) refuseBlindFormat() control.Result {
-	r.mu.Lock()
-	reads, refused := maps.Clone(r.refusedIO.blind.refusedRead), slices.Clone(r.refusedIO.blind.refused)
-	r.mu.Unlock()
-	refused = slices.DeleteFunc(refused, func(f formatter) bool { return !f.runs() })
-	var spent []int
-	for vol, when := range reads {
-		if v := r.volumeByNumber(vol); v != nil && time.Since(when) < blindFor {
-			if found := formatters(ublk.BlockPath(int(v.minor))); len(found) > 0 {
-				refused, spent = append(refused, found...), append(spent, vol)
-			}
-		}
+// forgetFileSystems is called when no file system can be using the volumes, because they are closed or cannot be read.
+func (r *resource) forgetFileSystems() {
+	if users := r.n.tracker(); users != nil {
+		users.ForgetFileSystems(r.deviceIDs())
 	}
+}
+
+// refuseBlindWriter refuses a promotion for the user of a minor if a volume may have looked blank although it has data.
+// All volumes count, because a Primary lets each of them be written.
+func (r *resource) refuseBlindWriter(minor uint32) control.Result {
+	volumes, now := r.volumeList(), sinceBoot()
 	r.mu.Lock()
-	r.refusedIO.blind.refused = refused
-	maps.DeleteFunc(r.refusedIO.blind.refusedRead, func(vol int, when time.Time) bool {
-		return slices.Contains(spent, vol) && when.Equal(reads[vol])
-	})
+	blind := slices.DeleteFunc(slices.Clone(volumes), func(v *volume) bool { return r.refusedIO.blindUntil[v.number] <= now })
 	r.mu.Unlock()
-	if len(refused) == 0 {
+	if len(blind) == 0 || r.n.socketPath(minor) != "" || r.isUsedByFileSystem(minor) {
 		return control.OK()
 	}
-	return control.Fail(genl.ErrInvalidRequest, "%s (pid %s) came after a read was refused, so the volume may have looked blank although it has data: "+
-		"look at it again, and repeat the command if it is to be formatted", refused[0].name, filepath.Base(refused[0].dir))
-}
-
-// isFormatter reports whether the program with this name makes file systems.
-func isFormatter(name string) bool {
-	return strings.HasPrefix(name, "mkfs") || slices.Contains([]string{"mke2fs", "mkswap", "mkntfs", "mkdosfs"}, name)
-}
-
-// formatters returns the processes that make a file system and have a disk open, through any device node.
-func formatters(disk string) (found []formatter) {
-	var want unix.Stat_t
-	if unix.Stat(disk, &want) != nil {
-		return nil // The volume is a socket, whose open can be refused.
+	// If the core has a reason of its own, the writer hears that one, and may wait for it to go away.
+	if rv := r.status().MayWrite; !rv.OK() {
+		return control.Code(genl.RetCode(rv))
 	}
-	dirs, _ := filepath.Glob("/proc/[0-9]*") // Glob fails only for a malformed pattern.
-	for _, dir := range dirs {
-		comm, _ := os.ReadFile(filepath.Join(dir, "comm"))
-		if name := strings.TrimSpace(string(comm)); isFormatter(name) && hasOpen(dir, want.Rdev) {
-			found = append(found, formatter{dir, name})
-		}
+	if blind = slices.DeleteFunc(blind, r.beginsWithZeroes); len(blind) == 0 {
+		return control.OK()
 	}
-	return found
+	r.noteRefusedRead(blind[0]) // A program that keeps trying does not outlast the refusal.
+	return control.Fail(genl.ErrInvalidRequest, "a read of volume %d was refused, so the volume may have looked blank although it has data: "+
+		"mount it, or run 'urbdadm primary %s' and look at it again", blind[0].number, r.name())
 }
 
-// hasOpen reports whether a process has a block device open. It does not wait for the servers of network
-// file systems.
-func hasOpen(process string, device uint64) bool {
-	fds, _ := os.ReadDir(filepath.Join(process, "fd"))
-	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool {
-		var st unix.Statx_t
-		err := unix.Statx(unix.AT_FDCWD, fmt.Sprintf("%s/fd/%s", process, fd.Name()), unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st)
-		return err == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK && unix.Mkdev(st.Rdev_major, st.Rdev_minor) == device
-	})
+// isUsedByFileSystem reports whether the kernel has read a file system on a minor, and no program is seen to write there.
+func (r *resource) isUsedByFileSystem(minor uint32) bool {
+	users, use := r.n.tracker(), r.n.uses([]*resource{r})[minor]
+	return users != nil && users.HasFileSystem(int(minor)) && !(use.Descriptor && use.Writable)
+}
+
+// beginsWithZeroes reports whether a volume is as blank as it has looked, so that a new one can be formatted.
+func (r *resource) beginsWithZeroes(v *volume) bool {
+	const looked = 1 << 20
+	isGood := func(d replication.DeviceStatus) bool { return d.Vol == int(v.number) && d.Disk == state.UpToDate }
+	if !slices.ContainsFunc(r.status().Devices, isGood) {
+		return false
+	}
+	data := r.shareDataDisk(v)
+	if data == nil {
+		return false
+	}
+	isZero := make(chan bool, 1)
+	go func() { // The disk may hang.
+		head := make([]byte, looked)
+		_, err := data.ReadAt(head, 0)
+		isZero <- errors.Join(err, data.Close()) == nil && bytes.Count(head, []byte{0}) == looked
+	}()
+	select {
+	case is := <-isZero:
+		return is
+	case <-time.After(samplePatience):
+		return false
+	}
+}
+
+// shareDataDisk returns a volume's data disk for the caller to close, or nil if it has none that works.
+func (r *resource) shareDataDisk(v *volume) *disk.File {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if v.backing.Backing == nil {
+		return nil
+	}
+	data, _ := v.backing.Data.Share()
+	return data
 }

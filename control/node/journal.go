@@ -21,7 +21,7 @@ func (r *resource) record() journal.Record {
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,
-			LeftBehind: v.comeback.disk, Hangs: v.comeback.hangs, HungAt: v.comeback.hungAt}
+			LeftBehind: v.comeback.disk, Hangs: v.comeback.hangs, HungAt: v.comeback.hungAt, BlindUntil: r.refusedIO.blindUntil[v.number]}
 		if v.dev != nil {
 			x.Shape, x.Dropped = journal.Shape(v.dev.shape), r.isJournalledAsDropped(v)
 		}
@@ -58,6 +58,7 @@ func (r *resource) load(k journal.Record) {
 		if v.Tag != 0 {
 			nv.dev = &blockDevice{id: int(v.Minor), shape: shape(v.Shape), dropped: v.Dropped}
 		}
+		r.refusedIO.setBlindUntil(v.Number, v.BlindUntil)
 		r.volumes = append(r.volumes, nv)
 	}
 	for _, c := range k.Conns {

@@ -17,7 +17,7 @@ type refusedIO struct {
 	lastPeerPromotion lastRefusal
 	writerRefusedAt   time.Time                 // When a request last waited in vain for a promotion.
 	writes            map[uint32]*refusedWrites // It is indexed by volume.
-	blind             blindFormat
+	blindUntil        map[uint32]time.Duration  // Until when, since boot, a volume may have looked blank; see blindformat.go.
 
 	// keepsClients says that clients of sockets keep their connections after a forced demotion; see
 	// forceddemotion.go.

@@ -68,6 +68,7 @@ func (r *resource) promoteCore(to role, force bool) control.Result {
 	res := r.doRoleChange(&replication.Command{Kind: replication.CmdPrimary, Force: force, Auto: to == openedPrimary})
 	switch {
 	case res.Succeeded():
+		r.forgetRefusedReads()
 		r.setRole(to)
 	case r.isPrimary():
 	case r.status().Role == state.Primary: // The core is Primary, although its meta data could not be written.

@@ -20,11 +20,15 @@ type Engine interface {
 
 // Trap stands between a disk's queue and its engine, and catches the marker of an inquiry. The core
 // never sees the marker, and the engine goes on while the Trap holds it. To a write the Trap adds
-// one call and one comparison.
+// one call and two comparisons.
+//
+// The Trap also notes whether a file system of the kernel reads the disk. Those mark the reads of their own structures
+// as REQ_META, which a program cannot do.
 type Trap struct {
-	queue.Sink // the engine's
-	engine     Engine
-	wanted     atomic.Pointer[marker]
+	queue.Sink    // the engine's
+	engine        Engine
+	wanted        atomic.Pointer[marker]
+	hasFileSystem atomic.Bool
 }
 
 // Before puts the Trap in front of an engine's sink, and returns the sink that the queue is to use.
@@ -51,6 +55,9 @@ const readAhead = uapi.IOFailfastDev | uapi.IOFailfastTransport | uapi.IOFailfas
 
 // Request is queue.Sink.
 func (t *Trap) Request(q *queue.Queue, r *queue.Request) {
+	if r.Op == uapi.OpRead && r.Flags&uapi.IOMeta != 0 {
+		t.hasFileSystem.Store(true)
+	}
 	if r.Op == uapi.OpRead && r.Flags&readAhead == readAhead {
 		m := t.wanted.Load()
 		if m != nil && r.Sector == m.sector && int64(len(r.Data)) == pageSize && t.wanted.CompareAndSwap(m, nil) {
@@ -60,6 +67,25 @@ func (t *Trap) Request(q *queue.Queue, r *queue.Request) {
 		}
 	}
 	t.Sink.Request(q, r)
+}
+
+// HasFileSystem reports whether a file system of the kernel has read a disk since ForgetFileSystems.
+func (t *Tracker) HasFileSystem(id int) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d := t.disks[id]
+	return d != nil && d.next != nil && d.next.hasFileSystem.Load()
+}
+
+// ForgetFileSystems makes HasFileSystem wait for the next such read of each disk.
+func (t *Tracker) ForgetFileSystems(ids []int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range ids {
+		if d := t.disks[id]; d != nil && d.next != nil {
+			d.next.hasFileSystem.Store(false)
+		}
+	}
 }
 
 // expect has the Trap catch the next read ahead of the page at an offset. It fails if no engine

@@ -49,6 +49,8 @@ type Volume struct {
 	LeftBehind *control.DiskConf `json:",omitempty"`
 	Hangs      int               `json:",omitempty"` // How often the disk has been left behind lately.
 	HungAt     time.Duration     `json:",omitempty"` // When, since boot, the disk was last known to hang.
+
+	BlindUntil time.Duration `json:",omitempty"` // Until when, since boot, a refused read keeps programs from promoting the node.
 }
 
 // Shape is the size and the limits that the kernel was told for a block device. It is zero in the record

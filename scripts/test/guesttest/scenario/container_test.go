@@ -229,6 +229,7 @@ func TestContainer_PodMoves(t *testing.T) {
 			c.b.Fails(x.mkfs...)
 			if x.aliceLetsGo == "before mkfs" {
 				c.b.logged(from, "may have looked blank")
+				c.b.formatsNothing()
 			} else {
 				letGo()
 			}
@@ -237,10 +238,42 @@ func TestContainer_PodMoves(t *testing.T) {
 		if blank() {
 			t.Fatalf("alice lets go %s: the file system is gone", x.aliceLetsGo)
 		}
-		c.b.Shell("e2fsck -fn " + b + "; mkdir -p /mnt; mount " + b + " /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt")
+		c.b.Shell("e2fsck -fn " + b + "; mkdir -p /mnt")
+		if i%2 == 0 { // The daemon sees neither this open nor this mount.
+			c.b.inContainer("mount -t ext4 /dev/xvda /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt").Kill()
+		} else {
+			c.b.Shell("mount " + b + " /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt")
+		}
 		c.atRest()
 	}
 	if long {
 		c.b.Run(ext4...) // Who has seen the data may format them.
+	}
+}
+
+// formatsNothing checks that other programs and later tries cannot write either, also under the next daemon.
+func (h *host) formatsNothing() {
+	h.upgrade()
+	h.Fails("mkswap", "-f", h.dev(0))
+	h.Shell("mkdir -p /mnt; mount -o ro " + h.dev(0) + " /mnt; umount /mnt")
+	h.Fails("dd", "if=/dev/zero", "of="+h.dev(0), "bs=4k", "count=1", "conv=fsync")
+	h.isOpen(false)
+	h.inContainer("if dd if=/dev/xvda of=/dev/xvda skip=99 bs=4k count=1 oflag=direct; then exit 1; fi").Kill()
+}
+
+// A monitor's look does not keep a mount from promoting the node, also where that has to replay a journal.
+func TestContainer_MountAfterALook(t *testing.T) {
+	c := newPair(t, resource{sizeMB: 320, modules: []string{"ext4", "xfs"}})
+	c.atRest()
+	from, to := c.a, c.b
+	for _, fs := range []string{"ext4", "xfs"} {
+		from.Shell("wipefs -aq " + from.dev(0) + "; mkfs." + fs + " -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) + " /mnt; echo precious >/mnt/file")
+		to.sealed(true)
+		to.Fails("blkid", "-p", to.dev(0))
+		from.Shell("xfs_io -x -c 'shutdown -f' /mnt; umount /mnt")
+		c.atRest()
+		to.Shell("mkdir -p /mnt; mount " + to.dev(0) + " /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt")
+		c.atRest()
+		from, to = to, from
 	}
 }

@@ -11,14 +11,10 @@ import (
 )
 
 // A container without hostPID has urbd as its process 1, and sees none of the users of its devices. The
-// daemon warns of that, is upgraded and replaced below a file system, and is not demoted under a user.
+// daemon is upgraded and replaced below a file system, and is not demoted under a user.
 func TestEcosystem_ContainerWithOwnPIDs(t *testing.T) {
-	const warning = "cannot see the processes outside of its pid namespace"
 	c := newCluster(t, resource{modules: []string{"ext4"}, disk: briskResync})
 	a := c.a
-	if strings.Contains(a.daemon.Log(), warning) {
-		t.Error("a daemon in the machine's pid namespace warns")
-	}
 	b := newBundle(t, a)
 	spec := filepath.Join(b.dir, "config.json")
 	writeFile(t, spec, strings.Replace(readFile(t, spec), `"namespaces":[`, `"namespaces":[{"type":"pid"},`, 1))
@@ -29,7 +25,6 @@ func TestEcosystem_ContainerWithOwnPIDs(t *testing.T) {
 		a.Try("runc", "delete", "--force", "urbd")
 		a.daemon.Wait(time.Minute)
 	})
-	a.logged(0, warning)
 	a.watch()
 	c.up()
 	a.adm("primary", "r0")

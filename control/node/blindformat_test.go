@@ -1,0 +1,54 @@
+package node
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// lookedAtInVain returns a Secondary that has refused a read while its peer wrote a first block and was Primary.
+func lookedAtInVain(t *testing.T, first []byte) *testNode {
+	a, b := syncedPair(t)
+	for at := uint64(0); at < 1<<20; at += 64 << 10 {
+		noError(t, a.live(100).queue.Write(sectors(at/512), make([]byte, 64<<10), false))
+	}
+	noError(t, a.live(100).queue.Write(0, first, false))
+	b.await("a Primary", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
+		return c.Role == genl.RolePrimary
+	})
+	if b.live(101).queue.Read(0, make([]byte, 4096)) == nil {
+		t.Fatal("a read beside a Primary was served")
+	}
+	must(t, "secondary", a.Secondary(t.Context(), "r", false))
+	return b
+}
+
+func TestWriterAfterRefusedRead(t *testing.T) {
+	t.Parallel()
+	data, format := bytes.Repeat([]byte{1}, 4096), bytes.Repeat([]byte{2}, 4096)
+	b := lookedAtInVain(t, data)
+	for _, try := range []string{"first", "second", "restart"} {
+		if try == "restart" {
+			b.stop()
+			b.restart()
+			noError(t, b.Settle(t.Context()))
+		}
+		b.await("a Secondary", func(d genl.DeviceInfo, c genl.ConnectionInfo, p genl.PeerDeviceInfo) bool {
+			return c.Role == genl.RoleSecondary && upToDate(d, c, p) && established(d, c, p)
+		})
+		noError(t, b.live(101).queue.Read(0, make([]byte, 4096))) // mkfs reads too.
+		if b.live(101).queue.Write(0, format, false) == nil || !bytes.HasPrefix(b.data(), data) {
+			t.Fatalf("%s: the volume was formatted", try)
+		}
+	}
+	must(t, "primary", b.Primary(t.Context(), "r", false))
+	must(t, "secondary", b.Secondary(t.Context(), "r", false))
+	noError(t, b.live(101).queue.Write(0, format, false))
+}
+
+func TestBlankVolumeIsFormattedAfterRefusedRead(t *testing.T) {
+	t.Parallel()
+	b := lookedAtInVain(t, make([]byte, 4096))
+	noError(t, b.live(101).queue.Write(0, bytes.Repeat([]byte{2}, 4096), false))
+}
