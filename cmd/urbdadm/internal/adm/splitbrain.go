@@ -46,8 +46,11 @@ func init() {
 	findCommand("before-resync-target").run = (*app).beforeResyncTarget
 	addCommand(command{name: "split-brain-image", scope: scopeNone, noConfig: true, run: (*app).splitBrainImage,
 		usage: "SAVED-BLOCKS IMAGE", example: "split-brain-image " + savedBlocksDir + "/r0-0-20260102-150405.000.blocks /var/tmp/r0.img",
-		help:  "build an image of the side that 'split-brain --keep' has discarded, from its saved blocks and the volume as it is now",
-		extra: []cmdOption{{name: "base", arg: needArg, help: "Read the volume from this device or file, such as a snapshot, and not from this node's lower disk."}}})
+		help: "build an image of the side that 'split-brain --keep' has discarded, from its saved blocks and the volume as it is now",
+		extra: []cmdOption{
+			{name: "base", arg: needArg, help: "Read the volume from this device or file, such as a snapshot, and not from this node's lower disk."},
+			{name: "force", arg: noArg, help: "Build the image even if later writes to the volume may show in it."},
+		}})
 }
 
 // beforeResyncTarget runs the handler, unless a repair has yet to save what the resync overwrites.
@@ -271,7 +274,11 @@ func (a *app) buildImage(blocks, image string) error {
 		return refusal.Because("%s is no file that 'urbdadm split-brain --keep' has saved: %w", blocks, err).
 			Then("Name that file first and the new image second. Without --save-to, the file is in %s.", savedBlocksDir)
 	}
+	const waysOn = "Name a snapshot of the lower disk from before the repair with --base. With --force, later writes show in the image, and may damage files in it."
 	base := a.option("base")
+	if saved.Digest == "" && base == "" && !a.has("force") {
+		return refusal.Because("%s has no checksum of the volume, so nothing shows whether that has been written since the repair", blocks).Then(waysOn)
+	}
 	if base == "" {
 		if base, err = a.lowerDiskOf(saved.Header); err != nil {
 			return err
@@ -283,15 +290,23 @@ func (a *app) buildImage(blocks, image string) error {
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	complete, err := saved.BuildImage(ctx, base, image)
+	built, err := saved.BuildImage(ctx, base, image, a.has("force"))
+	if errors.Is(err, splitbrain.ErrMixed) {
+		return refusal.Because("no image was built from %s: %w", base, err).Then(waysOn)
+	}
 	if err != nil {
 		return failure("no image was built: %w", err)
 	}
 	when := saved.Saved.Local().Format("2006-01-02 15:04:05 MST")
-	fmt.Fprintf(a.stdout, "%s is volume %d of %s as %s had it at %s, with one limit:\n", image, saved.Volume, saved.Resource, saved.Node, when)
+	what := fmt.Sprintf("%s is volume %d of %s as %s had it at %s", image, saved.Volume, saved.Resource, saved.Node, when)
+	if built.IsExact {
+		fmt.Fprintf(a.stdout, "%s. Its checksum is the one that the volume had.\n", what)
+		return nil
+	}
+	fmt.Fprintf(a.stdout, "%s, with one limit:\n", what)
 	fmt.Fprintf(a.stdout, "blocks that neither node changed during the split brain come from %s as it is now.\n", base)
 	fmt.Fprintln(a.stdout, "Whatever was written to those since then is in the image, too, and may damage files in it. Check what you copy out.")
-	if !complete {
+	if !built.IsComplete {
 		fmt.Fprintf(a.stdout, "The blocks that only %s had changed are missing from %s, so the image has %[1]s's changes in them.\n", saved.Kept, blocks)
 	}
 	return nil

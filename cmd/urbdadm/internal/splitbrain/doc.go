@@ -4,7 +4,7 @@
 // The resync that ends a split brain overwrites the blocks that either node has changed. A node
 // learns its peer's blocks only from a connection, so a repair has these steps:
 //
-//  1. Save the blocks that this node has changed.
+//  1. Save the blocks that this node has changed, and a digest of the volume, by which an image is checked later.
 //  2. Connect with --discard-my-data. The nodes merge their bitmaps, and the daemon runs the
 //     handler before-resync-target. The handler is urbdadm, which refuses while a repair holds
 //     the volume (hold.go). The connection ends before the resync has written anything.

@@ -12,34 +12,51 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BuildImage makes the new file path: a copy of base, which has the volume as it is now, with
-// the saved blocks put back. complete is false if only the node's own changes were saved.
-func (s *Saved) BuildImage(ctx context.Context, base, path string) (complete bool, err error) {
+// ErrMixed refuses an image that is not the discarded side.
+var ErrMixed = errors.New("blocks that were not saved have changed, so the image would be a mix of both sides")
+
+// Image says what is known of an image that was built.
+type Image struct {
+	IsExact    bool // It has the digest that the volume had.
+	IsComplete bool // The blocks that only the kept node had changed were saved too.
+}
+
+// BuildImage makes the new file path: a copy of base, which has the volume as it is now, with the saved blocks put
+// back. If the header has a digest, an image with another one is kept only with mayBeMixed.
+func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bool) (built Image, err error) {
 	volume, err := os.Open(base)
 	if err != nil {
-		return false, err
+		return built, err
 	}
 	defer volume.Close()
 	if size, err := volume.Seek(0, io.SeekEnd); err != nil {
-		return false, err
+		return built, err
 	} else if uint64(size) < s.Size {
-		return false, fmt.Errorf("%s has %d bytes, and the volume had %d: this is not its disk. Name the right one with --base", base, size, s.Size)
+		return built, fmt.Errorf("%s has %d bytes, and the volume had %d: this is not its disk. Name the right one with --base", base, size, s.Size)
 	}
 	if err := dropCache(volume); err != nil {
-		return false, err
+		return built, err
 	}
-	image, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	image, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return false, fmt.Errorf("%s exists, and is not overwritten: name a new file", path)
+		return built, fmt.Errorf("%s exists, and is not overwritten: name a new file", path)
 	}
 	if err != nil {
-		return false, err
+		return built, err
 	}
-	complete, err = s.fill(ctx, image, volume)
+	built.IsComplete, err = s.fill(ctx, image, volume)
+	if err == nil && s.Digest != "" {
+		var digest string
+		digest, err = digestOf(ctx, image, s.Size)
+		built.IsExact = digest == s.Digest
+		if err == nil && !built.IsExact && !mayBeMixed {
+			err = ErrMixed
+		}
+	}
 	if err = errors.Join(err, image.Sync(), image.Close()); err != nil {
-		return false, errors.Join(err, os.Remove(path))
+		return built, errors.Join(err, os.Remove(path))
 	}
-	return complete, nil
+	return built, nil
 }
 
 func (s *Saved) fill(ctx context.Context, image *os.File, volume io.ReaderAt) (complete bool, err error) {

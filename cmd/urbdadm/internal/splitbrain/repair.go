@@ -291,7 +291,7 @@ func (r *Repair) tellOfFiles() {
 		}
 		fmt.Fprintf(r.Out, "To get files back from the discarded side: urbdadm split-brain-image %s IMAGE\n", s.path)
 	}
-	fmt.Fprintln(r.Out, "Do that soon: every later write to a block that was not saved shows in the image, too.")
+	fmt.Fprintln(r.Out, "Do that soon: after a write to a block that was not saved, no exact image can be built.")
 }
 
 // connectOthers has this node look for the other peers again. It does so after the resync, so

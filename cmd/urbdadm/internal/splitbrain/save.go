@@ -52,6 +52,9 @@ func (r *rescue) save(ctx context.Context, which part, peer int) error {
 	}
 	if which == ownBlocks {
 		r.header.Size = size
+		if size <= MaxDigested {
+			r.header.Digest, _ = digestOf(ctx, data, size) // A bad sector must not prevent the repair.
+		}
 	} else {
 		for first, end := range runs(r.saved, 0) {
 			blocks.Clear(0, min(first, blocks.Bits()), min(end, blocks.Bits()))

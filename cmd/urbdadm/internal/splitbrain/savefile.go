@@ -41,6 +41,10 @@ type Header struct {
 	Kept     string    `json:"kept"`
 	Size     uint64    `json:"size"` // of the volume, bytes
 	Saved    time.Time `json:"saved"`
+
+	// Digest is the SHA-256 of the whole volume before the repair. It is empty if the volume was larger than MaxDigested
+	// or had a bad sector, and in a file of urbd 0.4.
+	Digest string `json:"sha256,omitempty"`
 }
 
 func writeHeader(w io.Writer, h Header) error {

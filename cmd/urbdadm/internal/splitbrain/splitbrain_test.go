@@ -35,7 +35,8 @@ func TestBuildImage_DamagedFile(t *testing.T) {
 	check := func(content []byte, damagedAt int) {
 		saved, err := ReadSaved(bytes.NewReader(content))
 		must(err)
-		complete, err := saved.BuildImage(t.Context(), base, image)
+		built, err := saved.BuildImage(t.Context(), base, image, false)
+		complete := built.IsComplete
 		got, missing := os.ReadFile(image)
 		defer os.Remove(image)
 		switch {

@@ -33,7 +33,12 @@ func savedBlocks(t *testing.T, dir string) {
 				handOver(t, n)
 				c.InSync()
 			}
-			a.Run(reads.adm, "split-brain-image", file, "/run/image")
+			build := []string{reads.adm, "split-brain-image", file, "/run/image"}
+			if reads == this { // The release has noted no checksum of the volume.
+				a.Fails(build...)
+				build = append(build, "--force")
+			}
+			a.Run(build...)
 			image, err := os.ReadFile(a.Root("/run/image"))
 			if err != nil {
 				t.Fatal(err)

@@ -136,6 +136,18 @@ func TestSplitBrain_Pair(t *testing.T) {
 	output := alpha.RunFor(3*time.Minute, keep...)
 	c.InSync()
 	expectRepaired(t, c, s, output)
+
+	// A later write to a saved block does no harm. One to another block would show in the image.
+	build := []string{"urbdadm", "split-brain-image", savedFile.FindStringSubmatch(output)[1], "/run/later"}
+	write(t, beta, native.Minor(1, 0), 128<<10, noise(41, 4096))
+	alpha.Run(build...)
+	alpha.Run("rm", "/run/later")
+	write(t, beta, native.Minor(1, 0), 8*mib, noise(42, 4096))
+	expectText(t, alpha.Fails(build...).Stderr, "a mix of both sides", "--base", "--force")
+	alpha.Fails(append(build, "--base", alpha.Disk(0).Path)...)
+	alpha.Run(append(build, "--base", "/run/image0")...)
+	alpha.Run("rm", "/run/later")
+	expectText(t, alpha.Run(append(build, "--force")...), "with one limit")
 }
 
 // Two Primaries refuse each other before they compare their data. That is told as a split brain
