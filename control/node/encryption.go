@@ -30,7 +30,7 @@ func (r *resource) checkDemand(c *connection, o *control.NetConf) control.Result
 			"That node needs this release of urbd, and no 'tls no'. To do without it until then, disconnect first", c.net.Name)
 	}
 	if d != nil && !d.succeeded() { // An attempt that is under way must not end in clear behind this check.
-		c.net.RequireEncryption = true
+		c.net.RequireEncryption, c.net.TLSNoSet = true, false
 		r.redial()
 	}
 	return control.OK()

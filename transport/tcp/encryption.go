@@ -58,6 +58,9 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 	}
 	switch {
 	case data.PeerKnows(secret):
+		if e.Joins == nil && a.p.Secret != "" {
+			a.p.Log.Info().Msg("Peer authenticated using the shared-secret")
+		}
 	case e.Joins != nil:
 		return errors.New("the peer's sockets belong to another connection")
 	case a.p.Secret == "":

@@ -51,6 +51,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 		}
 	}
 	encrypted := a.p.TLS != nil || a.secret != nil
+	a.p.Log.Info().Bool("encrypted", encrypted).Msg("streams are ready")
 	return &Result{Data: -1, Control: -1, Version: l.Version, Features: l.Features, Resolve: a.resolve,
 		Encrypted: encrypted, Secret: a.secret, Renewable: encrypted && theirs.Flags&wire.FFRenewable != 0}, nil
 }

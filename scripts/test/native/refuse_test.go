@@ -103,7 +103,7 @@ func (c *Cluster) otherProtocol() {
 	c.Each(func(n *Node) { n.Run("urbdadm", "adjust", Resource) })
 	for _, n := range c.Nodes {
 		n.Await("StandAlone", standAlone)
-		n.logged(froms[n], "Peer authenticated using 32 bytes HMAC")
+		n.logged(froms[n], "Peer authenticated using the shared-secret")
 		n.logged(froms[n], "incompatible protocol settings")
 	}
 	c.configure(c.Nodes[1], c.o)
