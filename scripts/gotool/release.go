@@ -9,7 +9,7 @@ import (
 
 // Releases are the commits that releases came from, the oldest first. docs/internals/releases.md has their names.
 // This tree has to take over from each of them, and hand back to it.
-var Releases = []string{"de80b0e", "32a18c2", "7250e22c"}
+var Releases = []string{"de80b0e", "32a18c2", "7250e22c", "9bcac146"}
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.
 func HasCommit(commit string) bool {
