@@ -221,8 +221,11 @@ func (p *PeerDevice) discardFlag() uuid.Flags {
 
 // claimBitmap gives the volume a bitmap UUID toward a peer of our own generation that has dirty bits, such as
 // those of new space. If the connection breaks before they are resynced, the next handshake then finds them.
-func (p *PeerDevice) claimBitmap() {
-	if d := p.dev; d.shownDisk() >= state.Consistent && p.gen().Bitmap == 0 && !d.c.isCluster() {
+func (p *PeerDevice) claimBitmap() { p.claimBitmapFrom(state.Consistent) }
+
+// claimBitmapFrom is claimBitmap for a disk that has at least the given state.
+func (p *PeerDevice) claimBitmapFrom(least state.Disk) {
+	if d := p.dev; d.shownDisk() >= least && p.gen().Bitmap == 0 && !d.c.isCluster() {
 		d.lineage.Claim(int(p.conn.peer), d.c.random())
 		d.store.Sync(nil)
 	}

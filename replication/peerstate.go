@@ -88,7 +88,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 				return nil
 			}
 			if p.mustClaim(role, real) {
-				p.claimBitmap()
+				p.claimBitmapFrom(state.Outdated)
 				n.fail(state.NetworkFailure, "the volume grew: connecting anew")
 				return nil
 			}

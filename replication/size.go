@@ -198,10 +198,11 @@ func (d *Device) setSize(s unit.Sector) {
 }
 
 // mustClaim reports whether we have to claim new space. That is so if we grew during a handshake that found
-// equal generations, because then no node would synchronise the new space.
+// equal generations, because then no node would synchronise the new space. Such a handshake makes an Outdated disk
+// UpToDate.
 func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
 	said, _ := p.dev.lineage.Heard(int(p.conn.peer))
-	return p.grew && min(p.dev.shownDisk(), peerDisk) >= state.Consistent && p.gen().Bitmap == 0 &&
+	return p.grew && min(p.dev.shownDisk(), peerDisk) >= state.Outdated && p.gen().Bitmap == 0 &&
 		said.Bitmap == 0 && p.claimsNewSpace(peerRole)
 }
 
@@ -210,14 +211,14 @@ func (p *PeerDevice) mustClaim(peerRole state.Role, peerDisk state.Disk) bool {
 func (p *PeerDevice) syncsGrowthInPlace() bool {
 	d, n := p.dev, p.conn
 	return p.grew && !p.established() && n.isUrbdPair() && n.usesTransactions() && n.invalidatesByBitmap() &&
-		d.disk == state.UpToDate && p.gen().Bitmap == 0 && p.hasNoBitsInOldSpace()
+		(d.disk == state.UpToDate || d.disk == state.Outdated) && p.gen().Bitmap == 0 && p.hasNoBitsInOldSpace()
 }
 
 // syncGrowth follows a handshake for which syncsGrowthInPlace held. If the new space is ours to claim, it asks
 // the peer for a resync of our bits. If that is refused, the claim takes effect in a new handshake.
 func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 	n := p.conn
-	if !n.usable() || peerDisk < state.Consistent || !p.claimsNewSpace(peerRole) {
+	if !n.usable() || peerDisk < state.Outdated || !p.claimsNewSpace(peerRole) {
 		return
 	}
 	p.claimBitmap()

@@ -149,7 +149,7 @@ func TestSettleSaysWhy(t *testing.T) {
 	a, b := syncedPair(t)
 	a.stop()
 	b.await("loss of the peer", disconnected)
-	must(t, "primary", b.Primary(context.Background(), "r", false))
+	must(t, "primary", b.Primary(context.Background(), "r", true))
 	a.restart()
 	for end := time.Now().Add(patience); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)

@@ -58,7 +58,7 @@ func TestPeerWentOn(t *testing.T) {
 	ctx := context.Background()
 	a.stop()
 	b.await("loss of the peer", disconnected)
-	must(t, "primary", b.Primary(ctx, "r", false))
+	must(t, "primary", b.Primary(ctx, "r", true))
 	if err := b.live(101).queue.Write(0, make([]byte, 4096), false); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func demoteAfterPeerWentOn(t *testing.T, force bool) {
 	ctx := context.Background()
 	a.stop()
 	b.await("loss of the peer", disconnected)
-	must(t, "primary", b.Primary(ctx, "r", false))
+	must(t, "primary", b.Primary(ctx, "r", true))
 	a.restart()
 	a.await("StandAlone", func(_ genl.DeviceInfo, c genl.ConnectionInfo, _ genl.PeerDeviceInfo) bool {
 		return c.State == genl.StandAlone

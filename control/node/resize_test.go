@@ -291,7 +291,7 @@ func TestRefusedResizeLeavesNoOldMetaData(t *testing.T) {
 	a.setHeldOpen(false)
 	must(t, "secondary", a.Secondary(ctx, "r", false))
 	must(t, "disconnect", b.Disconnect(ctx, b.peer(), false))
-	must(t, "primary", b.Primary(ctx, "r", false))
+	must(t, "primary", b.Primary(ctx, "r", true))
 	must(t, "secondary", b.Secondary(ctx, "r", false))
 	newest := b.Snapshot()[0].Devices[0].Stats.CurrentUUID
 	must(t, "detach", b.Detach(ctx, 101, genl.DetachParms{}))
@@ -359,9 +359,18 @@ func TestCutShortMove(t *testing.T) {
 // synchronised.
 func TestBothGrewDetached(t *testing.T) {
 	t.Parallel()
+	t.Run("the first node is Outdated", func(t *testing.T) { bothGrowDetached(t, false) })
+	t.Run("the second node is Outdated", func(t *testing.T) { bothGrowDetached(t, true) })
+}
+
+func bothGrowDetached(t *testing.T, secondLeaves bool) {
+	t.Parallel()
 	a, b := syncedPair(t)
 	ctx := context.Background()
 	must(t, "secondary", a.Secondary(ctx, "r", false))
+	if secondLeaves {
+		a, b = b, a
+	}
 	was := a.size()
 	must(t, "disconnect", a.Disconnect(ctx, a.peer(), false))
 	for _, n := range []*testNode{a, b} {

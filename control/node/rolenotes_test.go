@@ -73,7 +73,7 @@ func TestDemotionOutlastsTheDaemon(t *testing.T) {
 			a.dieAfterCoreDemotion(b, force)
 			b.await("loss of the peer", disconnected)
 			must(t, "disconnect", b.Disconnect(t.Context(), b.peer(), true))
-			must(t, "primary", b.Primary(t.Context(), "r", false))
+			must(t, "primary", b.Primary(t.Context(), "r", true))
 			a.restart()
 			noError(t, a.Settle(t.Context()))
 			if a.find("r").status().Role == state.Primary {
