@@ -240,7 +240,7 @@ func TestContainer_PodMoves(t *testing.T) {
 		}
 		c.b.Shell("e2fsck -fn " + b + "; mkdir -p /mnt")
 		if i%2 == 0 { // The daemon sees neither this open nor this mount.
-			c.b.inContainer("mount -t ext4 /dev/xvda /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt").Kill()
+			c.b.Run(c.b.containerCommand("mount -t ext4 /dev/xvda /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt")...)
 		} else {
 			c.b.Shell("mount " + b + " /mnt; grep -q precious /mnt/file; touch /mnt/file; umount /mnt")
 		}
@@ -258,16 +258,20 @@ func (h *host) formatsNothing() {
 	h.Shell("mkdir -p /mnt; mount -o ro " + h.dev(0) + " /mnt; umount /mnt")
 	h.Fails("dd", "if=/dev/zero", "of="+h.dev(0), "bs=4k", "count=1", "conv=fsync")
 	h.isOpen(false)
-	h.inContainer("if dd if=/dev/xvda of=/dev/xvda skip=99 bs=4k count=1 oflag=direct; then exit 1; fi").Kill()
+	h.Fails(h.containerCommand("dd if=/dev/xvda of=/dev/xvda skip=99 bs=4k count=1 oflag=direct")...)
 }
 
 // A monitor's look does not keep a mount from promoting the node, also where that has to replay a journal.
 func TestContainer_MountAfterALook(t *testing.T) {
-	c := newPair(t, resource{sizeMB: 320, modules: []string{"ext4", "xfs"}})
+	r := resource{modules: []string{"ext4"}}
+	if replacements(t) > 1 {
+		r = resource{sizeMB: 320, modules: []string{"ext4", "xfs"}}
+	}
+	c := newPair(t, r)
 	c.atRest()
 	from, to := c.a, c.b
-	for _, fs := range []string{"ext4", "xfs"} {
-		from.Shell("wipefs -aq " + from.dev(0) + "; mkfs." + fs + " -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) + " /mnt; echo precious >/mnt/file")
+	for _, fs := range r.modules {
+		from.Shell("wipefs -aq " + from.dev(0) + "; mkfs." + fs + " -q " + from.dev(0) + "; mkdir -p /mnt; mount " + from.dev(0) + " /mnt; echo precious >/mnt/file; sync")
 		to.sealed(true)
 		to.Fails("blkid", "-p", to.dev(0))
 		from.Shell("xfs_io -x -c 'shutdown -f' /mnt; umount /mnt")

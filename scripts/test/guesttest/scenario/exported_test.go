@@ -169,11 +169,15 @@ func postponeWriteback(t *testing.T) {
 // for volume 0. The shell that ran them stays, with its descriptors, until it is killed.
 func (h *host) inContainer(commands string) *lab.Proc {
 	h.t.Helper()
-	numbers := strings.Replace(strings.TrimSpace(readFile(h.t, "/sys/block/"+filepath.Base(h.dev(0))+"/dev")), ":", " ", 1)
-	p := h.Start("container", "unshare", "--mount", "sh", "-ec",
-		"mount -t tmpfs dev /dev; mknod /dev/xvda b "+numbers+"; "+commands+"; echo started; exec sleep infinity")
+	p := h.Start("container", h.containerCommand(commands+"; echo started; exec sleep infinity")...)
 	lab.Eventually(h.t, 30*time.Second, "the container", func() error { return logHas(p, "started") })
 	return p
+}
+
+// containerCommand returns a command that runs a script in the mount namespace of inContainer.
+func (h *host) containerCommand(script string) []string {
+	numbers := strings.Replace(strings.TrimSpace(readFile(h.t, "/sys/block/"+filepath.Base(h.dev(0))+"/dev")), ":", " ", 1)
+	return []string{"unshare", "--mount", "sh", "-ec", "mount -t tmpfs dev /dev; mknod /dev/xvda b " + numbers + "; " + script}
 }
 
 func logHas(p *lab.Proc, text string) error {
