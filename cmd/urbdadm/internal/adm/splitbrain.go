@@ -274,10 +274,9 @@ func (a *app) buildImage(blocks, image string) error {
 		return refusal.Because("%s is no file that 'urbdadm split-brain --keep' has saved: %w", blocks, err).
 			Then("Name that file first and the new image second. Without --save-to, the file is in %s.", savedBlocksDir)
 	}
-	const waysOn = "Name a snapshot of the lower disk from before the repair with --base. With --force, later writes show in the image, and may damage files in it."
 	base := a.option("base")
 	if saved.Digest == "" && base == "" && !a.has("force") {
-		return refusal.Because("%s has no checksum of the volume, so nothing shows whether that has been written since the repair", blocks).Then(waysOn)
+		return splitbrain.RefuseInexact(blocks + " has no checksum of the volume, so nothing shows whether that has been written since the repair")
 	}
 	if base == "" {
 		if base, err = a.lowerDiskOf(saved.Header); err != nil {
@@ -291,9 +290,6 @@ func (a *app) buildImage(blocks, image string) error {
 	ctx, stop := interruptible()
 	defer stop()
 	built, err := saved.BuildImage(ctx, base, image, a.has("force"))
-	if errors.Is(err, splitbrain.ErrMixed) {
-		return refusal.Because("no image was built from %s: %w", base, err).Then(waysOn)
-	}
 	if err != nil {
 		return failure("no image was built: %w", err)
 	}

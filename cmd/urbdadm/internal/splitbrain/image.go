@@ -10,10 +10,15 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
-// ErrMixed refuses an image that is not the discarded side.
-var ErrMixed = errors.New("blocks that were not saved have changed, so the image would be a mix of both sides")
+// RefuseInexact refuses an image that is not known to be the discarded side.
+func RefuseInexact(why string) error {
+	return refusal.Because("%s", why).
+		Then("Name a snapshot of the lower disk from before the repair with --base. With --force, later writes show in the image, and may damage files in it.")
+}
 
 // Image says what is known of an image that was built.
 type Image struct {
@@ -50,7 +55,7 @@ func (s *Saved) BuildImage(ctx context.Context, base, path string, mayBeMixed bo
 		digest, err = digestOf(ctx, image, s.Size)
 		built.IsExact = digest == s.Digest
 		if err == nil && !built.IsExact && !mayBeMixed {
-			err = ErrMixed
+			err = RefuseInexact("blocks that were not saved have changed on " + base + ", so the image would be a mix of both sides")
 		}
 	}
 	if err = errors.Join(err, image.Sync(), image.Close()); err != nil {
