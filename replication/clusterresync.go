@@ -145,6 +145,7 @@ func (d *Device) seekSource() {
 		case cluster.Accept:
 			w.offer.Replied = true
 			p.ov.ResyncOffered()
+			w.kernel.BeginTarget()
 			p.sendBitmap(p.startTarget9)
 		case cluster.Decline:
 			p.decline()
@@ -229,7 +230,7 @@ func (p *PeerDevice) forgetIfEqual() {
 	if p.conn.decidesResyncsItself() {
 		judged := theirs
 		judged.Disk = p.disk
-		marks := kernelpeer.Marks{InSameGeneration: p.dirtyInSameGeneration, Last: p.lastMarkedAt, Pending: p.dev.place.pendingPeerAcks != 0}
+		marks := kernelpeer.Marks{InSameGeneration: p.dirtyInSameGeneration && p.weight() > 0, Last: p.lastMarkedAt, Pending: p.dev.place.pendingPeerAcks != 0}
 		equal = w.kernel.Forgets(&mine, &judged, marks)
 	}
 	if equal && p.dev.place.mayHaveFailedWrite&p.conn.node() != 0 {
@@ -386,6 +387,7 @@ func (p *PeerDevice) inherit() {
 	if d.isFirstDay(d.lineage.Current()) && !d.isFirstDay(p.exchange().said.Current) {
 		p.markForUnmetDisks()
 	}
+	p.doubtThirdNodes()
 	t := d.generations()
 	t.Inherit(p.exchange().said)
 	d.keepGenerations(t)
@@ -412,7 +414,7 @@ func (p *PeerDevice) inherit() {
 	d.invalidateAnswers()
 	for _, q := range d.peerDevices() {
 		if q != nil {
-			q.lastMarkedAt, q.dirtyInSameGeneration = pl.stamp.At, false
+			q.lastMarkedAt = pl.stamp.At
 		}
 	}
 }

@@ -71,6 +71,7 @@ func (d *Device) runVolumeRules() {
 		p.followDiskless()
 		p.judgePeer()
 		p.noteLeftBehind()
+		p.trustFollower()
 		p.forgetIfEqual()
 		p.expireChoice()
 		p.reviewWithholding()
@@ -85,6 +86,7 @@ func (d *Device) runVolumeRules() {
 	d.seekSource()
 	for p := range d.members() {
 		p.offerResync()
+		p.settleDoubt()
 	}
 	d.beginAgain()
 	d.takeUpSuccessor()

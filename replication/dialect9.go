@@ -130,7 +130,7 @@ var handlers9 = [0x60]packetHandler{
 	wire.PDagtag:        (*Core).onDagtag,
 	wire.PPeerAck:       (*Core).onPeerAck,
 	wire.PPeerDagtag:    (*Core).onPeerDagtag,
-	wire.PPeersInSync:   (*Core).onHint, // Ignoring this is safe: a bit too many only costs a block in the next resync.
+	wire.PPeersInSync:   (*Core).onPeersInSync,
 }
 
 // handler9 returns the handler of a packet that belongs to DRBD 9 or to urbd alone, and nil for any other

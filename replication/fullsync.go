@@ -20,6 +20,9 @@ func (p *PeerDevice) mayFullSync(source bool) state.RV {
 	if source && p.dev.pendingInvalidations > 0 {
 		return state.SSInTransientState // Our disk is about to be invalidated.
 	}
+	if !source && p.dev.c.isCluster() && p.conn.decidesResyncsItself() && p.dev.source() != nil {
+		return state.SSResyncRunning // A disk takes one source at a time.
+	}
 	vol, conn := p.at()
 	return p.dev.c.states().MayFullSync(vol, conn, source)
 }
@@ -31,6 +34,7 @@ func (p *PeerDevice) startInvalidated(source, byBitmap bool) {
 	d, c := p.dev, p.dev.c
 	if !source {
 		p.exchange().resyncFailed = false // The administrator wants it to be tried again.
+		p.exchange().kernel.AgreeToBeTarget()
 	}
 	switch ours := c.isCluster() && p.conn.sendsStandings(); {
 	case ours && source:
@@ -106,10 +110,17 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		c.reply(cmd.ID, rv, "")
 		return
 	}
-	w := twopc.Request{Want: twopc.WantFullSyncTarget, ByBitmap: cmd.KeepBitmap && p.conn.invalidatesByBitmap()}
+	byBitmap := cmd.KeepBitmap && p.conn.invalidatesByBitmap()
 	if found, _ := p.foundBlocks(); p.conn.isUrbdPair() && p.weight()+found == 0 {
-		w.ByBitmap = false // With no bits set we do a full sync, as at level 101.
+		byBitmap = false // With no bits set we do a full sync, as at level 101.
 	}
+	p.agreeOnResync(source, byBitmap, func() { p.choose(source) }, func(rv state.RV) { c.reply(cmd.ID, rv, "") })
+}
+
+// agreeOnResync asks the peer for a resync, begins it if the peer agrees, and calls done with the result. It calls
+// agreed just before the resync begins.
+func (p *PeerDevice) agreeOnResync(source, byBitmap bool, agreed func(), done func(state.RV)) {
+	c, w := p.dev.c, twopc.Request{Want: twopc.WantFullSyncTarget, ByBitmap: byBitmap}
 	if source {
 		w.Want = twopc.WantFullSyncSource
 	}
@@ -117,7 +128,7 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		if rv.OK() {
 			rv = p.mayFullSync(source)
 			if rv.OK() {
-				p.choose(source)
+				agreed()
 				p.startInvalidated(source, w.ByBitmap)
 			} else if p.established() && p.conn.usable() {
 				p.sendState() // The peer has agreed, and may believe that our disk is being overwritten.
@@ -131,7 +142,7 @@ func (p *PeerDevice) askFullSync(cmd *Command, source bool) {
 		if !rv.OK() && p.repl != state.StartingSyncT {
 			p.syncUUID = 0
 		}
-		c.reply(cmd.ID, rv, "")
+		done(rv)
 	})
 }
 

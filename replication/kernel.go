@@ -25,9 +25,8 @@ func (p *PeerDevice) decideAsKernel(role state.Role) {
 		w.kernel.Decide(kernelpeer.ToPeer)
 	case uuid.BecomeTarget:
 		w.kernel.Decide(kernelpeer.FromPeer)
-	case uuid.Stay:
-		p.dirtyInSameGeneration = p.dirtyInSameGeneration && p.established()
 	}
+	p.doubtOnMeeting()
 }
 
 // followKernelState follows a P_STATE of a kernel peer. meets is true for the first state of a connection. before and
@@ -36,6 +35,9 @@ func (p *PeerDevice) followKernelState(meets bool, before state.Disk, was state.
 	d, w := p.dev, p.exchange()
 	does := w.kernel.HearState(kernelpeer.StateNews{First: meets, Role: role, Disk: w.claimedDisk, DiskBefore: before,
 		Repl: state.Repl(p.peerRepl), ReplBefore: was, OurDisk: d.disk, OurRepl: p.repl})
+	if meets || min(before, w.claimedDisk) <= state.Inconsistent {
+		p.noteKernelJoins()
+	}
 	if does.Attaches && d.attached() {
 		p.buildUUIDs110(0)
 	}
@@ -45,8 +47,8 @@ func (p *PeerDevice) followKernelState(meets bool, before state.Disk, was state.
 	if does.AwaitsBitmap {
 		w.kernel.Decide(kernelpeer.ToPeer)
 	}
-	if w.claimedDisk == state.Inconsistent {
-		p.dirtyInSameGeneration = false // An Inconsistent disk gets all that it lacks from some source.
+	if w.claimedDisk == state.Inconsistent && !uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
+		p.dirtyInSameGeneration = false // The disk gets our generation from some source, and all that it lacks with it.
 	}
 }
 
@@ -204,7 +206,7 @@ func (d *Device) weak() nodes.Set {
 // clusterFlags fills in the parts of a P_UUIDS110 that concern a cluster.
 func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	d := p.dev
-	willCompare := !p.established() || d.disk == state.Negotiating
+	willCompare := !p.established() || d.disk == state.Negotiating || p.exchange().claimedDisk == state.Negotiating
 	kernelpeer.Sender{Stable: d.stable(), Writers: d.place.writers, Weak: d.weak(),
 		BitsCount: willCompare && p.dirtyInSameGeneration && p.weight() > 0,
 		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)

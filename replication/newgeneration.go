@@ -212,8 +212,8 @@ func (d *Device) advance(next uint64, leader *uuid9.Said) {
 	t.Advance(next, leader, d.c.random)
 	d.keepGenerations(t)
 	for _, p := range d.peerDevices() {
-		if p != nil && !p.followsBesideTwoPrimaries() {
-			p.dirtyInSameGeneration = false // The generations now show which disk is newer.
+		if p != nil && !p.followsBesideTwoPrimaries() && !p.isWholeKernel() {
+			p.dirtyInSameGeneration = false // The generations now show which disk is newer. A kernel may follow, whatever it lacks.
 		}
 	}
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StCurrentUUID, Vol: int(d.vol), Conn: -1, Why: "new current UUID"})

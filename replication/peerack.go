@@ -194,6 +194,7 @@ type gotWrites struct {
 type gotWrite struct {
 	at     uint64    // The position of our stamp after this write.
 	void   nodes.Set // The nodes that count as lacking the write, whatever the Primary says.
+	joined nodes.Set // The kernels whose disks have connected or been synchronised since the write came.
 	dagtag uint64
 	dev    *Device
 	from   unit.Sector
@@ -323,6 +324,9 @@ func (w *gotWrite) markForLackingPeers(writer *Connection, has nodes.Set) {
 	for _, p := range d.peerDevices() {
 		if p != nil && len(p.unrepeated) > 0 && (has &^ w.void).Has(int(p.conn.peer)) {
 			p.noteRepeated(w)
+		}
+		if p != nil && p.isWholeKernel() {
+			p.noteWhetherKernelHas(w, has)
 		}
 		switch {
 		case p == nil:

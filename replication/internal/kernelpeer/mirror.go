@@ -23,6 +23,8 @@ type Mirror struct {
 	// Resync is the resync that the kernel has decided on, and that has not begun yet.
 	Resync Direction
 
+	doubts
+
 	stale            bool // The kernel decided on FromPeer before we got the data from another node.
 	lostItsPrimary   bool // The kernel's disk is Consistent only because it has lost its Primary.
 	knowsWeAreStable bool // The kernel knows that no other node is changing our data.
@@ -42,6 +44,7 @@ func (m *Mirror) WillSyncUs() bool { return m.Resync == FromPeer && !m.stale }
 // AfterResync notes that our disk has been synchronised. fromIt says whether this peer was the source. If it was
 // not, a resync that it has decided on has nothing left to bring.
 func (m *Mirror) AfterResync(fromIt bool) {
+	m.wasAgreed = false
 	m.stale = !fromIt && m.Resync == FromPeer
 	m.knowsWeAreStable = m.knowsWeAreStable || fromIt
 }

@@ -1,0 +1,134 @@
+package replication
+
+import (
+	"github.com/urbd/urbd/replication/internal/kernelpeer"
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// This file deals with bits toward a kernel that has our generation and an UpToDate disk. No stamp can show whether
+// the two disks are equal, and the kernel takes that for granted. We doubt such a disk if our bits may stand for a
+// difference (PeerDevice.dirtyInSameGeneration). Those bits are kept, and their blocks are copied. Under protocol C both
+// disks have all answered writes, so either may be the source.
+
+// isWholeKernel reports whether the peer is a connected kernel whose disk is consistent.
+func (p *PeerDevice) isWholeKernel() bool {
+	return p.established() && p.conn.decidesResyncsItself() && p.exchange().claimedDisk > state.Inconsistent
+}
+
+// isDoubtedKernel reports whether the peer is a kernel with an UpToDate disk of our generation, which we doubt.
+func (p *PeerDevice) isDoubtedKernel() bool {
+	return p.dirtyInSameGeneration && p.isWholeKernel() && p.disk == state.UpToDate && p.weight() > 0 &&
+		uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
+}
+
+// settleDoubt asks a doubted kernel for a resync of the marked blocks, as invalidate and invalidate-remote do. Below
+// protocol level 120 that has to wait for the next connection; see kernelpeer.Sender. The blocks that a verify has
+// marked wait for an administrator to choose their direction.
+func (p *PeerDevice) settleDoubt() {
+	d, c, w := p.dev, p.dev.c, p.exchange()
+	isIdle := p.repl == state.Established && !w.offer.Received && !p.recv.active
+	if !p.isDoubtedKernel() || !isIdle || d.disk != state.UpToDate || p.ov.HasMarked() || !p.conn.invalidatesByBitmap() {
+		return
+	}
+	mine, theirs := p.ourStanding(), p.peerStanding()
+	direction := w.kernel.Remedy(&mine, &theirs, c.now)
+	if direction == kernelpeer.NoResync {
+		return
+	}
+	w.kernel.BeginAsking()
+	p.agreeOnResync(direction == kernelpeer.ToPeer, true, func() {}, func(rv state.RV) {
+		c.runRulesAt(w.kernel.EndAsking(rv.OK(), c.now))
+	})
+}
+
+// runRulesAt makes the cluster's rules due at a time.
+func (c *Core) runRulesAt(at int64) { c.whenOrAt(at, func() bool { return false }, c.markRulesDue) }
+
+// doubtOnMeeting is called when we compare generations with a kernel. If its disk has come to our generation out of our
+// sight, the generation says nothing of writes that only one of the two disks has.
+func (p *PeerDevice) doubtOnMeeting() {
+	said := p.exchange().said
+	if p.weight() > 0 && said.Flags&wire.UUIDFlagInconsistent == 0 && uuid.Same(said.Current, p.dev.lineage.Current()) {
+		p.dirtyInSameGeneration = true
+	}
+}
+
+// doubtThirdNodes is called at the end of a resync from this peer, before our disk takes the peer's generation. Our
+// bits toward the other nodes stand for the blocks that the resync has written.
+func (p *PeerDevice) doubtThirdNodes() {
+	d, w := p.dev, p.exchange()
+	end := kernelpeer.ResyncEnd{InOneGeneration: uuid.Same(d.lineage.Current(), w.said.Current),
+		SourceReports: p.conn.needsExtentReports() && d.place.writers == 0}
+	for _, q := range d.peerDevices() {
+		if q == nil {
+			continue
+		}
+		doubt := kernelpeer.NoDoubt
+		if q != p && q.isWholeKernel() {
+			doubt = w.kernel.DoubtAfter(end, q.isDoubtedKernel())
+			q.exchange().kernel.ForgetWitness()
+		}
+		q.dirtyInSameGeneration = doubt != kernelpeer.NoDoubt
+		if doubt == kernelpeer.DoubtUnlessNamed {
+			d.c.runRulesAt(q.exchange().kernel.AwaitWord(p.conn.peer, d.c.now))
+		}
+	}
+	p.trustNamedNodes()
+}
+
+// onPeersInSync notes which nodes the source of our resync calls equal to itself. The last of these packets answers
+// our last ack, so it may come after the end of the resync.
+func (c *Core) onPeersInSync(_ *Connection, p *PeerDevice, ev *Event) error {
+	if p == nil || !c.isCluster() {
+		return nil
+	}
+	p.exchange().kernel.HearInSync(nodes.Set(ev.Packet.Nodes))
+	if p.dev.source() == nil {
+		p.trustNamedNodes()
+	}
+	return nil
+}
+
+// trustNamedNodes ends the doubts that a resync from this peer has just left, as far as the peer has named the nodes.
+func (p *PeerDevice) trustNamedNodes() {
+	c := p.dev.c
+	for q := range p.dev.members() {
+		if q.exchange().kernel.AwaitsWordOf(p.conn.peer, c.now) && p.exchange().kernel.HasNamed(q.conn.peer) {
+			q.dirtyInSameGeneration = false
+			c.markRulesDue()
+		}
+	}
+}
+
+// trustFollower ends our doubt of a kernel that follows the same Primary as we do. If that Primary has a good disk, it
+// is the only source for its peers, and each of them settles its own doubts with it.
+func (p *PeerDevice) trustFollower() {
+	d, w := p.dev, p.exchange()
+	if !p.isDoubtedKernel() || w.kernel.HasMissedLastWrite() || !d.place.follows {
+		return
+	}
+	if leader := d.directLeader(); leader != nil && leader != p && !leader.isDoubtedKernel() && w.heard.Writers == leader.conn.node() {
+		p.dirtyInSameGeneration = false
+	}
+}
+
+// noteKernelJoins is called when a kernel's disk connects or is being synchronised. If the disk then turns out to have
+// missed a write that is pending now, that does not show that it has lost its Primary.
+func (p *PeerDevice) noteKernelJoins() {
+	p.exchange().kernel.NoteWrite(false)
+	for w := range p.dev.pendingWrites(p.conn) {
+		w.joined |= p.conn.node()
+	}
+}
+
+// noteWhetherKernelHas follows a P_PEER_ACK, which says that the nodes in has have the write w.
+func (p *PeerDevice) noteWhetherKernelHas(w *gotWrite, has nodes.Set) {
+	missed := has&p.conn.node() == 0
+	p.exchange().kernel.NoteWrite(missed && w.joined&p.conn.node() == 0)
+	if missed || p.dirtyInSameGeneration {
+		p.dev.c.markRulesDue()
+	}
+}
