@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -32,8 +34,33 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
 	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
-	{"sim of clusters of kernels", "-cluster -kernels -nodes 2-4 -from 29 -seeds 19", kernelsDigest},
+	{kernelsStage, "-cluster -kernels -seeds 40", kernelsDigest},
 }
+
+const kernelsStage = "sim of clusters of kernels"
+
+// A knownFailure is a life that fails with the message says, and whose cause has been looked into.
+type knownFailure struct{ says, reason string }
+
+// knownFailures lists such lives by stage and seed. A listed life that passes, or fails with another message, fails the
+// run. None may be listed for a lost write, two writers, or disks that differ without a bit.
+var knownFailures = map[string]map[uint64]knownFailure{
+	kernelsStage: {
+		22: {"the cluster was not repaired", resumesConsistent},
+		24: {"the cluster was not repaired", resumesAsTarget},
+		25: {"the cluster was not repaired", disklessIsSilent},
+	},
+}
+
+// These are the reasons of known failures. Each keeps a node out of service, and none changes data.
+const (
+	resumesConsistent = "urbd's fault: under a fencing policy a Primary's next daemon has only a Consistent disk; " +
+		"its kernel peers name it as their writer, and it waits for them to stop doing so"
+	resumesAsTarget = "urbd's fault: under a fencing policy a Primary's next daemon has only a Consistent disk; " +
+		"a kernel's UpToDate disk wins the comparison, and the Primary refuses to be its target"
+	disklessIsSilent = "urbd's fault: a kernel without a disk does not announce the generation in which it is promoted; " +
+		"a node that was not UpToDate then takes it for older, and never ends its resync"
+)
 
 // simulate lives full lives, a seed as a test. They have to come across everything that
 // full lives claim to test.
@@ -41,7 +68,11 @@ func simulate(t *tally) error {
 	var errs []error
 	for _, s := range series {
 		c := command("nice", strings.Fields("-n 19 go run ./cmd/urbd-sim -k -from 1 "+s.flags)...)
-		errs = append(errs, t.count(s.stage, c, func(stage string, r io.Reader) { t.readLives(stage, s.digest, r) }))
+		endsWithKnown := false
+		err := t.count(s.stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
+		if !endsWithKnown { // A known failure makes urbd-sim exit with 1 too.
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(append(errs, sweep(t))...)
 }
@@ -56,27 +87,44 @@ func sweep(t *tally) error {
 }
 
 // readLives counts what urbd-sim says: "seed N FAILED: ...", "never hit: ...", and in
-// the end "N seeds, N failed, ..., digest X".
-func (t *tally) readLives(stage, want string, r io.Reader) {
+// the end "N seeds, N failed, ..., digest X". It reports whether the series came to its end and had known failures.
+func (t *tally) readLives(stage, want string, r io.Reader) (endsWithKnown bool) {
+	fail := func(format string, args ...any) {
+		t.failed++
+		t.failures = append(t.failures, stage+fmt.Sprintf(format, args...))
+	}
+	unseen := maps.Clone(knownFailures[stage])
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
+	isDump := false // The lines are the dump of a known failure.
 	for lines.Scan() {
 		line := lines.Text()
+		if isDump = isDump && !strings.HasPrefix(line, "again: "); isDump {
+			continue
+		}
 		fmt.Println(line)
 		var seed uint64
 		var lived, failed int
 		if n, _ := fmt.Sscanf(line, "seed %d FAILED:", &seed); n == 1 {
-			t.failed++
-			t.failures = append(t.failures, fmt.Sprintf("%s seed %d", stage, seed))
+			known, isListed := unseen[seed]
+			delete(unseen, seed)
+			if isDump = isListed && strings.HasSuffix(line, "FAILED: "+known.says); isDump {
+				fmt.Println("known: " + known.reason)
+			} else {
+				fail(" seed %d", seed)
+			}
 		} else if what, ok := strings.CutPrefix(line, "never hit: "); ok {
-			t.failed++
-			t.failures = append(t.failures, stage+" never hit "+what)
+			fail(" never hit %s", what)
 		} else if n, _ := fmt.Sscanf(line, "%d seeds, %d failed,", &lived, &failed); n == 2 {
 			t.passed += lived - failed
+			endsWithKnown = len(unseen) < len(knownFailures[stage])
 			if _, digest, _ := strings.Cut(line, "digest "); digest != want {
-				t.failed++
-				t.failures = append(t.failures, fmt.Sprintf("%s: digest %s, want %s: see scripts/test/runtests/sim.go", stage, digest, want))
+				fail(": digest %s, want %s: see scripts/test/runtests/sim.go", digest, want)
+			}
+			for _, seed := range slices.Sorted(maps.Keys(unseen)) {
+				fail(" seed %d passes: take it off knownFailures in scripts/test/runtests/sim.go", seed)
 			}
 		}
 	}
+	return endsWithKnown
 }

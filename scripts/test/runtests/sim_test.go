@@ -27,3 +27,27 @@ func TestOtherLives(t *testing.T) {
 		t.Errorf("%d passed, %d failed, %q", got.passed, got.failed, got.failures)
 	}
 }
+
+func TestKnownFailures(t *testing.T) {
+	knownFailures["listed"] = map[uint64]knownFailure{3: {"it hangs", "our fault"}}
+	defer delete(knownFailures, "listed")
+	const hangs = "seed 3 FAILED: it hangs\nnode 0: Secondary\nagain: urbd-sim -seed 3\n"
+	const end = "40 seeds, 1 failed, 2s; 9 requests, 1h simulated, digest 01\n"
+	for _, c := range []struct {
+		name, output, failure string
+		endsWithKnown         bool
+	}{
+		{"it fails as listed", hangs + end, "", true},
+		{"another one fails too", hangs + "seed 4 FAILED: it hangs\n" + end, "listed seed 4", true},
+		{"it fails in another way", "seed 3 FAILED: a write is lost\n" + end, "listed seed 3", true},
+		{"it passes", end, "listed seed 3 passes", false},
+		{"the series breaks off", hangs, "", false},
+	} {
+		var got tally
+		ends := got.readLives("listed", "01", strings.NewReader(c.output))
+		failures := strings.Join(got.failures, "\n")
+		if ends != c.endsWithKnown || got.failed != min(len(c.failure), 1) || !strings.HasPrefix(failures, c.failure) {
+			t.Errorf("%s: %v, %q; want %v, %q", c.name, ends, failures, c.endsWithKnown, c.failure)
+		}
+	}
+}
