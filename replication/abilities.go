@@ -116,6 +116,10 @@ func (n *Connection) keepsRecords() bool { return n.c.cfg.KeepsVotes && n.has(wi
 // comparesTallies reports whether the peer knows P_TALLY.
 func (n *Connection) comparesTallies() bool { return n.speaksDRBD9() && n.has(wire.FFTally) }
 
+// storesSightings reports whether the peer stores how far our vote and our disk have got. Its P_VOTE has counters then,
+// and its P_TALLY has flags.
+func (n *Connection) storesSightings() bool { return n.has(wire.FFCounters) }
+
 // knowsDrawnGenerations reports whether the peer recognises a generation from lostdisk.Drawn. The
 // feature bit of the tally also stands for this ability.
 func (n *Connection) knowsDrawnGenerations() bool { return n.comparesTallies() }

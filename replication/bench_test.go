@@ -127,8 +127,8 @@ func (t *twin) round() bool {
 			t.add(Event{Kind: EvSent, Conn: o.Conn, ID: o.ID}, wire.Packet{})
 		}
 	}
-	for range fx.Votes {
-		t.command(Command{Kind: CmdVoteStored})
+	for _, x := range fx.Votes {
+		t.command(Command{Kind: CmdVoteStored, OfSightings: x.OfSightings})
 	}
 	for i := range fx.Handler {
 		if fx.Handler[i].ID != 0 {

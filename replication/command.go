@@ -56,7 +56,7 @@ const (
 	CmdAdmit         // Vol, Refused. It answers Effects.Knock.
 	CmdResyncLimit   // Vol, Force. With Force, the volume's resyncs wait until the node runs fewer resyncs.
 	CmdOpeners       // Peer, Openers. It answers a Knock with Promotion.
-	CmdVoteStored    // Vol, Unstored. It answers a StoreVote.
+	CmdVoteStored    // Vol, OfSightings, Unstored. It answers a StoreVote.
 	CmdFlushFailed   // Vol. The flush before an attach has failed, so the shell has given that attach up.
 	CmdLook          // Vol, Look. The Reply has Seen.
 	CmdCloseChecked  // Peer. It answers a Knock with Parting.
@@ -121,11 +121,13 @@ type Command struct {
 	Look     *look.Request
 	Refused  *Knock // The Knock that the shell has refused, or nil if it was granted.
 
-	Vote       []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
-	CacheKept  bool   // For CmdNewVolume: the volume's last CacheNote of this boot.
-	Unrecorded bool   // For CmdResumePrimary: the previous engine kept no votes.
-	KeepRecord bool   // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
-	Unstored   bool   // For CmdVoteStored: the vote could not be stored.
+	Vote        []byte // For CmdNewVolume: the Data of the volume's last StoreVote, or nil if there is none.
+	Sightings   []byte // For CmdNewVolume: the same for its last StoreVote of sightings.
+	CacheKept   bool   // For CmdNewVolume: the volume's last CacheNote of this boot.
+	Unrecorded  bool   // For CmdResumePrimary: the previous engine kept no votes.
+	KeepRecord  bool   // For CmdForgetPeer: no administrator has typed the command, so it ends no record.
+	Unstored    bool   // For CmdVoteStored: the vote could not be stored.
+	OfSightings bool   // For CmdVoteStored: as in the StoreVote.
 
 	Openers Openers // For CmdOpeners.
 	Failed  int     // For CmdAdmit: how many requests the core has failed. The core sets it before it replies.

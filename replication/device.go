@@ -94,6 +94,7 @@ type Device struct {
 	cacheKept bool
 	unstable  unstableWrites
 	tallyNews tallyNews
+	seen      sightingKeeper
 
 	lastRead ConnIndex // The peer that we last read from.
 	readAway bool      // For round-robin reading: the last read went to a peer.

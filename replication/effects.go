@@ -169,6 +169,10 @@ type Handler struct {
 type StoreVote struct {
 	Vol  int
 	Data []byte
+
+	// OfSightings says that Data is no vote, but what the node has seen of all votes and disks. That has a place of its
+	// own. One store of each kind may be under way, and the vote must not wait for the other.
+	OfSightings bool
 }
 
 // StateKind says what a Transition changed.

@@ -12,7 +12,7 @@ const noClient = -1
 // newRecordedPrimary connects three cores with "quorum majority", and promotes the first. The node with the id client
 // has no disk.
 func newRecordedPrimary(t *testing.T, client int, cache bool) *twin {
-	const features = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFRecord | wire.FFTally | wire.FFLeftBehind
+	const features = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFRecord | wire.FFTally | wire.FFLeftBehind | wire.FFCounters
 	all := [3]*twin{{now: 1e9}, {now: 1e9}, {now: 1e9}}
 	peersOf := [3][]int{{1, 2}, {0, 2}, {0, 1}}
 	settle := func() {
@@ -63,6 +63,9 @@ func TestWriteUnderARecordAllocatesNothing(t *testing.T) {
 		for _, cache := range []bool{false, true} {
 			primary := newRecordedPrimary(t, client, cache)
 			primary.load(20000, 32, OpWrite, 4096)
+			for _, x := range []*twin{primary, primary.peer, primary.third} {
+				x.c.vols[0].seen.tickAt = x.now + 3600e9 // A tick sends reports, however many writes there are.
+			}
 			before := primary.peer.c.Status().Devices[0].Written
 			if n := testing.AllocsPerRun(10, func() { primary.load(1000, 32, OpWrite, 4096) }); n >= 1 {
 				t.Errorf("%s, cache %v: %v allocations for 1000 writes", layout, cache, n)

@@ -44,8 +44,8 @@ func (d *Device) traceLostVote() {
 	isLost := l.rules.Lost(0) != 0
 	if isLost && !l.tracedLostVote {
 		d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StVoteLost, Vol: int(d.vol), Conn: -1,
-			Why: "its file in /var/lib/urbd/votes was missing or unusable. This node counts for quorum again when most of the other voters have " +
-				"admitted it; connect it to them. Unless the machine is new, check that /var/lib/urbd survives a reboot"})
+			Why: "its file in /var/lib/urbd/votes was missing or unusable, or was set back to an older copy. This node counts for quorum again when " +
+				"most of the other voters have admitted it; connect it to them. Unless the machine is new or was restored, check that /var/lib/urbd survives a reboot"})
 	}
 	l.tracedLostVote = isLost
 }
@@ -55,6 +55,9 @@ func (d *Device) traceLostVote() {
 func (c *Core) explainRefusal(rv state.RV) string {
 	if rv == state.SSPrimaryNOP {
 		return c.explainPairRule()
+	}
+	if text := c.explainDoubtedDisk(rv); text != "" {
+		return text
 	}
 	for _, d := range c.vols {
 		if d.recorded() && (rv == state.SSNoQuorum || rv == state.SSNoUpToDateDisk) {

@@ -373,6 +373,8 @@ func (c *Core) judgeElection(m *promotion) state.RV {
 		switch {
 		case d.awaitsFirstRecord():
 			return state.SSInTransientState
+		case d.doubtsDisk() && !m.cmd.Force:
+			return state.SSNoUpToDateDisk
 		case !d.recorded():
 		case elected && d.reachesCurrentData() && !(m.cmd.Force && m.raised[d]):
 		case m.cmd.Force:

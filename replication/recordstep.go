@@ -44,6 +44,7 @@ type reports struct {
 	sent     record.Report
 	sends    bool   // We have sent a report on the data stream, so later reports may use the control stream.
 	received uint64 // The serial number of the last report that we have accepted from the peer.
+	ticks    uint32 // Report.Ticks of that report.
 }
 
 // plainGen is a current UUID without the bit that tells the role.
@@ -143,7 +144,8 @@ func (d *Device) diskFacts() record.DiskFacts {
 	}
 	rules := &d.ledger.rules
 	_, gen, excused := d.store.LastStored()
-	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excused, Unconfigured: nodes.Of(d.unconfigured()...)}
+	f := record.DiskFacts{Gen: plainGen(gen), Alike: d.c.self(), Apart: excused, IsDoubted: d.doubtsDisk(),
+		Unconfigured: nodes.Of(d.unconfigured()...)}
 	for node := range md.MaxNodes {
 		isBehind := d.store.Peer(node).BitmapIndex >= 0 && d.bitmapUUID(node) != 0 && uuid.Same(f.Gen, d.store.Generation())
 		f.Apart |= nodes.Of(node).If(isBehind)
@@ -308,8 +310,15 @@ func (d *Device) recordTimer() int64 {
 
 // voteStored takes the shell's answer to a StoreVote.
 func (c *Core) voteStored(cmd *Command) {
-	if d := c.device(uint16(cmd.Vol)); d != nil && d.ledger.rules.Storing() {
+	switch d := c.device(uint16(cmd.Vol)); {
+	case d == nil:
+	case cmd.OfSightings:
+		d.sightingsStored(!cmd.Unstored)
+	case d.ledger.rules.Storing():
 		d.ledger.rules.Stored(!cmd.Unstored, c.now)
+		if d.ledger.rules.HasUncountedVote() {
+			d.tickSoon(firstTickAfter)
+		}
 	}
 	c.mayProceed = true
 	c.reply(cmd.ID, state.SSSuccess, "")
@@ -324,6 +333,10 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 		return
 	}
 	report := d.ledger.rules.ReportTo(int(p.conn.peer))
+	report.Ticks = d.seen.ticks
+	if !p.conn.storesSightings() {
+		report.DropCounters()
+	}
 	if stream == wire.Control && report == r.sent {
 		return
 	}
@@ -363,7 +376,15 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 		d := p.dev
 		d.forgetLostReports()
 		r.received = serial
+		seen := d.ledger.rules.Seen(int(n.peer))
 		d.ledger.rules.Hear(int(n.peer), &report)
+		if d.ledger.rules.Seen(int(n.peer)) != seen {
+			d.storeSightingsAt(c.now + gatherTime)
+		}
+		if report.Ticks != r.ticks {
+			r.ticks = report.Ticks
+			d.tickSoon(0)
+		}
 		c.becomeCluster()
 		if report.Ask != 0 {
 			n.session.LeaseAsked(c.now)

@@ -18,6 +18,7 @@ import (
 //
 // No write reaches a new extent without a transaction of the activity log. So each disk keeps a tally of its
 // transactions, and its peers remember that tally. A disk that shows less than a peer has seen was set back.
+// sightings.go has the tallies outlast a restart.
 
 // tallyInterval is the least time between two tallies that writes make a node send, in ns.
 const tallyInterval = 100e6
@@ -46,12 +47,36 @@ func (s *sighting) add(o sighting) {
 type sightings struct {
 	ours, theirs sighting
 	sent         tallyBody // The last P_TALLY of this connection.
+	isIntact     bool      // The peer's last P_TALLY was of a disk, and had tallyIsIntact.
 }
 
-// tallyBody is the body of a P_TALLY: the sender's own sighting, and then its last sighting of the receiver.
-type tallyBody [2 * sightingSize]byte
+// tallyBody is the body of a P_TALLY: the sender's own sighting, and then its last sighting of the receiver. Four
+// bytes of flags follow if both nodes store sightings.
+type tallyBody [tallyFlagsAt + 4]byte
 
-const sightingSize = 24
+const (
+	sightingSize = 24
+	tallyFlagsAt = 2 * sightingSize
+
+	tallyIsIntact = 1 // The sender has not found its own disk rolled back: see rollback.go.
+)
+
+// tallySize returns the size of a P_TALLY on this connection.
+func (n *Connection) tallySize() int {
+	if n.storesSightings() {
+		return len(tallyBody{})
+	}
+	return tallyFlagsAt
+}
+
+// theirSighting returns the last known tally of the peer's disk.
+func (p *PeerDevice) theirSighting() *sighting {
+	s := &p.sightings.theirs
+	if s.Disk == 0 {
+		*s = p.dev.seen.disks[p.conn.peer]
+	}
+	return s
+}
 
 func (s sighting) put(b []byte) {
 	binary.BigEndian.PutUint64(b, s.Disk)
@@ -69,6 +94,7 @@ func sightingIn(b []byte) sighting {
 // tellTallySoon sets the timer that tells the peers the tally of a transaction that has become stable. It is due at
 // once if they have not been told for tallyInterval.
 func (d *Device) tellTallySoon() {
+	d.noteOwnTally()
 	if t := &d.tallyNews; d.store.HasStoredTally() && t.dueAt == 0 {
 		t.dueAt = max(d.c.now, t.toldAt+tallyInterval)
 	}
@@ -101,20 +127,24 @@ func (p *PeerDevice) sendTally() {
 		return
 	}
 	d, s := p.dev, &p.sightings
+	d.seen.isActive = d.seen.isActive || p.conn.storesSightings()
 	if d.store.IsOpen() && d.store.Name() == 0 {
 		d.store.BeginTally(d.c.random())
 	}
 	var body tallyBody
 	own := d.ownSighting()
 	own.put(body[:])
-	s.theirs.put(body[sightingSize:])
+	p.theirSighting().put(body[sightingSize:])
+	if own.Disk != 0 && d.seen.ownDisk == ownDiskIntact {
+		body[tallyFlagsAt] = tallyIsIntact
+	}
 	if body == s.sent {
 		return
 	}
 	s.ours.add(own)
 	s.sent = body
 	k := &p.sendOn(wire.Data, wire.PTally).Packet
-	k.Bytes = s.sent[:] // A write allocates nothing. A later tally may replace this one before the shell reads it.
+	k.Bytes = s.sent[:p.conn.tallySize()] // A write allocates nothing. A later tally may replace this one before the shell reads it.
 	if !p.established() {
 		k.Bytes = slices.Clone(k.Bytes)
 	}
@@ -123,7 +153,7 @@ func (p *PeerDevice) sendTally() {
 // onTally takes a P_TALLY. The first one of a connection comes before the peer's first P_STATE, so nothing has
 // been decided yet on the word of a disk that was set back.
 func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
-	if p == nil || !n.comparesTallies() || len(ev.Packet.Bytes) != len(tallyBody{}) {
+	if p == nil || !n.comparesTallies() || len(ev.Packet.Bytes) != n.tallySize() {
 		return errors.New("it was not agreed on, or is of no volume")
 	}
 	d, s := p.dev, &p.sightings
@@ -131,8 +161,10 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	if !p.introduced {
 		p.sendTally() // The peer must hear the tally that we remember of its disk before its new tally replaces that memory.
 	}
+	s.isIntact = n.storesSightings() && ev.Packet.Bytes[tallyFlagsAt]&tallyIsIntact != 0
 	s.ours.add(ours)
-	if theirs.Disk != 0 && theirs.Disk != s.theirs.Disk {
+	ours = p.sightingOfUs(ours)
+	if theirs.Disk != 0 && theirs.Disk != p.theirSighting().Disk {
 		p.hasOfferedAll = false
 	}
 	switch {
@@ -146,6 +178,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
 		// would have a lower count than before, and would pass for a disk that was set back.
 		s.theirs.add(theirs)
+		d.noteSighting(n.peer, s.theirs)
 	}
 	return nil
 }
@@ -177,11 +210,16 @@ func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
 // checkTallyAtAttach detects that the disk being attached was set back: a connected peer has seen a transaction that
 // the disk lacks. No peer has heard of the attach yet, so the connections stay.
 func (d *Device) checkTallyAtAttach() {
+	d.compareOwnDisk()
 	for _, p := range d.peerDevices() {
-		if p == nil || !p.conn.usable() || !d.store.HasLost(p.sightings.ours.Tally) {
+		if p == nil || !p.conn.usable() {
 			continue
 		}
-		keepsState := d.hasLeftGenerationOf(p.sightings.ours)
+		seen := p.sightingOfUs(p.sightings.ours)
+		if !d.store.HasLost(seen.Tally) {
+			continue
+		}
+		keepsState := d.hasLeftGenerationOf(seen)
 		if !keepsState {
 			d.store.LacksData()
 		}
@@ -198,7 +236,7 @@ func (d *Device) hasLeftGenerationOf(seen sighting) bool {
 }
 
 func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {
-	why := fmt.Sprintf("node %d has seen later writes on this disk, so it was restored from an image or has lost what it had flushed. ", witness.conn.peer)
+	why := fmt.Sprintf("the comparison with node %d shows that this disk has had later writes, so it was restored from an image or has lost what it had flushed. ", witness.conn.peer)
 	if keepsState {
 		why += "The next resync copies all blocks. If the disk has been used or synchronised since it was set back, run verify"
 	} else {
@@ -207,8 +245,9 @@ func (d *Device) traceSetBack(witness *PeerDevice, keepsState bool) {
 	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StSetBack, Vol: int(d.vol), Conn: -1, Why: why})
 }
 
-// talliesSeen returns the tallies that the peers have last seen on our disk.
-func (d *Device) talliesSeen() (seen []actlog.Tally) {
+// talliesSeen returns the tallies that the peers and this node have last seen on our disk.
+func (d *Device) talliesSeen() []actlog.Tally {
+	seen := []actlog.Tally{d.ownStoredSighting().Tally}
 	for _, p := range d.peerDevices() {
 		if p != nil {
 			seen = append(seen, p.sightings.ours.Tally)

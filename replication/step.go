@@ -265,6 +265,9 @@ func (c *Core) timers() {
 		}
 		d.answerTimer()
 		c.wake(d.recordTimer())
+		if d.seen.needsTimer(d.written) {
+			c.wake(d.sightingTimer())
+		}
 		if d.tallyNews.dueAt != 0 {
 			c.wake(d.tallyTimer())
 		}

@@ -24,6 +24,7 @@ func (c *Core) newVolume(cmd *Command) {
 	c.nextMark++
 	d.mark = c.nextMark & 63
 	d.startLedger(cmd.Vote)
+	d.recallSightings(cmd.Sightings)
 	i := 0
 	for i < len(c.vols) && c.vols[i].vol < d.vol {
 		i++
@@ -67,7 +68,9 @@ func (c *Core) delVolume(cmd *Command) {
 			inUse()
 			return
 		}
-		idle := func() bool { return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() }
+		idle := func() bool {
+			return !d.busy() && d.sizing.own == nil && !d.ledger.rules.Storing() && !d.hasSightingsToStore()
+		}
 		d.leavePeers(func() {
 			c.when(idle, func() {
 				if w := d.wanted; w != nil { // A resize still waits for the peers' answers.

@@ -175,7 +175,7 @@ func (r *resource) peers() engine.Peers {
 func (r *resource) features(p *dialPlan) uint32 {
 	all := uint32(wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind | wire.FFFindings | wire.FFLooks)
 	if r.n.keepsVotes() {
-		all |= wire.FFRecord
+		all |= wire.FFRecord | wire.FFCounters
 	}
 	if p.connections > 1 || os.Getenv("URBD_PAIR_LEVEL") != "101" || r.status().Cluster {
 		return all

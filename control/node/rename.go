@@ -52,6 +52,8 @@ func (r *resource) rename(to string) error {
 	r.renameKnownDisks(k.Name, to)
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()
+	r.sightingsMu.Lock()
+	defer r.sightingsMu.Unlock()
 	r.renameVotes(k.Name, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -89,6 +89,9 @@ type resource struct {
 	voteFails   bool
 	hasVoteFile bool // A vote has been loaded or stored.
 
+	sightingsMu   sync.Mutex // The same for the sightings, for which no vote may wait. It guards the next field.
+	sightingsFail bool
+
 	// predecessorKeptNoVotes says that the resource was taken over from a daemon that kept no votes, and
 	// has not been rebuilt yet.
 	predecessorKeptNoVotes bool

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,7 +59,7 @@ func (n *Node) lookAtVotes() *folderLook {
 	return look
 }
 
-// hasLostVoteFiles reports whether the resource has had a stored vote, and its folder is now missing or empty.
+// hasLostVoteFiles reports whether the resource has had a stored vote, and its folder is now missing or has none.
 func (r *resource) hasLostVoteFiles() bool {
 	if !r.voteMu.TryLock() {
 		return false // A vote is being stored, or the resource is being renamed.
@@ -69,7 +70,8 @@ func (r *resource) hasLostVoteFiles() bool {
 		return false
 	}
 	files, err := os.ReadDir(dir)
-	isEmpty := errors.Is(err, fs.ErrNotExist) || err == nil && len(files) == 0
+	isVote := func(f fs.DirEntry) bool { return !votes.IsSightings(f.Name()) }
+	isEmpty := errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(files, isVote)
 	return isEmpty && dir == votes.Dir(r.n.cfg.VarLib, r.name()) // It may have been renamed meanwhile.
 }
 

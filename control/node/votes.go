@@ -44,6 +44,10 @@ func (r *resource) hasStoredVotes() bool {
 // storeVote serves as engine.Config.StoreVote. A vote of an engine that has been replaced is dropped, because the
 // next engine has already loaded the previous vote.
 func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
+	if x.OfSightings {
+		r.storeSightings(e, x)
+		return
+	}
 	r.voteMu.Lock()
 	if r.currentEngine() != e || r.life.Err() != nil {
 		r.voteMu.Unlock()
@@ -62,6 +66,40 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, Unstored: err != nil})
 }
 
+// loadSightings returns what the node has stored about the votes and disks of a volume, or nil.
+func (r *resource) loadSightings(volume uint32) []byte {
+	if !r.n.keepsVotes() {
+		return nil
+	}
+	r.sightingsMu.Lock()
+	defer r.sightingsMu.Unlock()
+	sightings, err := votes.LoadSightings(votes.SightingsFile(r.voteFile(volume)))
+	if err != nil {
+		r.log.Warn().Err(err).Uint32("volume", volume).
+			Msg("what this node had seen of its peers cannot be read. It learns that again when it is connected to them")
+	}
+	return sightings
+}
+
+// storeSightings is storeVote for sightings.
+func (r *resource) storeSightings(e *engine.Engine, x replication.StoreVote) {
+	r.sightingsMu.Lock()
+	if r.currentEngine() != e || r.life.Err() != nil {
+		r.sightingsMu.Unlock()
+		return
+	}
+	err := votes.StoreSightings(r.life, votes.SightingsFile(r.voteFile(uint32(x.Vol))), x.Data)
+	isNews := r.sightingsFail != (err != nil)
+	r.sightingsFail = err != nil
+	r.sightingsMu.Unlock()
+	if isNews && err != nil && r.life.Err() == nil {
+		r.log.Warn().Err(err).Int("volume", x.Vol).
+			Msg("what this node has seen of its peers could not be stored, so a restored snapshot may go unnoticed. Make the directory writable")
+	}
+	// An error means that the engine has ended, and nobody waits for the answer.
+	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: true, Unstored: err != nil})
+}
+
 // awaitVoteStore waits for a call of storeVote that began before the resource was stopped. An older urbd that takes
 // over does not wait for that call, so the call could otherwise overwrite a later vote of that urbd.
 func (r *resource) awaitVoteStore() {
@@ -69,8 +107,8 @@ func (r *resource) awaitVoteStore() {
 	defer r.voteMu.Unlock()
 }
 
-// renameVotes moves the votes to the resource's new name. The caller holds r.voteMu. Votes that stay
-// behind count as lost, which is safe.
+// renameVotes moves the votes to the resource's new name. The caller holds r.voteMu and r.sightingsMu. Votes
+// that stay behind count as lost, which is safe.
 func (r *resource) renameVotes(from, to string) {
 	if !r.n.keepsVotes() {
 		return

@@ -85,6 +85,9 @@ func LiveCluster(o Options) (l Life) {
 		s.answerLooks()
 		defer s.endJobs()
 	}
+	if o.noSightings {
+		s.withoutSightings()
+	}
 	s.losses = lossesOf(o)
 	s.Log, s.quiet = o.Log, o.Log == nil
 	s.watchBounds()

@@ -57,6 +57,8 @@ type Options struct {
 	calm bool
 
 	Log func(string) // If Log is set, it is called with every line of the trace.
+
+	noSightings bool // In a cluster: the nodes store no sightings, like release 0.4.
 }
 
 // A full life lasts at least FullTime simulated nanoseconds, and has at least FullIOs requests.

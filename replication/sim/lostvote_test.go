@@ -13,7 +13,7 @@ import (
 // restartsWithVote restarts a node, which finds the given bytes in the place of its vote.
 func (s *stage) restartsWithVote(n int, data []byte) {
 	s.kill(n)
-	s.vol(n).vote.data = data
+	s.vol(n).vote.data, s.Nodes[n].wasSetBack = data, true
 	s.start(n)
 }
 

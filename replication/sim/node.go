@@ -383,7 +383,7 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 		n.net = *cmd.Net
 	}
 	if cmd.Kind == replication.CmdNewVolume {
-		cmd.CacheKept = n.keptCaches[uint16(cmd.Vol)]
+		cmd.CacheKept, cmd.Sightings = n.keptCaches[uint16(cmd.Vol)], n.storedSightings(cmd.Vol)
 	}
 	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {

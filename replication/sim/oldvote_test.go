@@ -28,13 +28,14 @@ func TestRecord_OldVoteGivesNoSecondWriter(t *testing.T) {
 				s.write(nA, 0, 1)
 				c.alone(s)
 				s.Run(Second)
-				old := s.vol(nA).vote.data
+				old := s.vol(nA).vote
 				s.mend()
 				c.together(s)
 				s.cut(nA, nB, nC)
 				s.primary(nB)
 				s.write(nB, 2, 1)
-				s.restartsWithVote(nA, old)
+				s.vol(nA).vote.sightings = old.sightings
+				s.restartsWithVote(nA, old.data)
 				for range 2 {
 					s.Run(10 * Second)
 					s.refusesWith(nA, "is older than its disk")

@@ -63,13 +63,18 @@ func TestRecord_CostsNothingInSteadyState(t *testing.T) {
 	play(t, 3, func(s *stage) {
 		s.primary(nA)
 		s.write(nA, 0, 1)
-		s.Run(5 * Second)
+		s.Run(25 * Second)
 		clear(s.Cover)
+		s.voting = func(v *Volume, _ []byte) { s.failf("node %d stores a vote", v.n.ID) }
 		for block := range 20 {
 			s.ends(s.submit(nA, replication.OpWrite, block), 0)
 		}
+		s.never("sent P_VOTE")
+		s.Run(25 * Second) // The nodes count up their votes after the writes (rule 42).
+		clear(s.Cover)
 		s.Run(120 * Second)
 		s.never("sent P_VOTE")
+		s.voting = nil
 	}, majority)
 }
 

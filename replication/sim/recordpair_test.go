@@ -128,6 +128,7 @@ func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
 				s.primary(nB)
 				s.write(nB, 0, 1)
 			}
+			s.eachLink(s.Nodes[nC], func(l *link) { l.Features &^= wire.FFCounters })
 			s.received = func(_ *Node, p *wire.Packet) {
 				if p.Code != wire.PVote {
 					return

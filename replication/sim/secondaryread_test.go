@@ -46,14 +46,15 @@ func TestRecord_SecondaryReadsBesideASilentPeer(t *testing.T) {
 		began := s.now
 		var reads []*operation
 		for block := range 8 {
-			reads = append(reads, s.submit(nC, replication.OpRead, block))
+			read := s.submit(nC, replication.OpRead, block)
+			read.then = func(*operation) { s.expect(s.now-began < Second/2, "a read has waited for the paused node") }
+			reads = append(reads, read)
 			s.Run(1e5)
 		}
 		for _, read := range reads {
 			s.ends(read, 0)
 		}
-		s.expect(s.now-began < Second/2, "the reads have waited for the paused node")
-		s.Run(5 * Second)
+		s.Run(25 * Second) // The nodes count up their votes after the writes (rule 42).
 		clear(s.Cover)
 		s.Run(120 * Second)
 		s.never("sent P_VOTE")

@@ -4,9 +4,11 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
 )
 
-// This file sets disks back to older images, as restoring the snapshot of a virtual machine does (rule 35).
+// This file sets disks and votes back to older copies, as restoring the snapshot of a virtual machine does (rules 35
+// and 42).
 
 // images are copies of the disks of one node.
 type images map[*Disk]content
@@ -26,6 +28,38 @@ func (n *Node) restore(all images) {
 	n.wasSetBack = true
 	for d, image := range all {
 		d.now, d.stable, d.cache = image.clone(), image.clone(), nil
+	}
+}
+
+// snapshot is a copy of a whole machine: its disks, and its folder of votes.
+type snapshot struct {
+	disks images
+	votes []voteFile // By the position of the volume.
+}
+
+func (n *Node) takeSnapshot() snapshot {
+	all := snapshot{disks: n.takeImages()}
+	for _, v := range n.vols {
+		all.votes = append(all.votes, voteFile{data: v.vote.data, sightings: v.vote.sightings})
+	}
+	return all
+}
+
+// restoreSnapshot puts a snapshot back. The node must not be running.
+func (n *Node) restoreSnapshot(all snapshot) {
+	n.restore(all.disks)
+	for i, v := range n.vols {
+		v.vote.data, v.vote.sightings = all.votes[i].data, all.votes[i].sightings
+	}
+}
+
+// checkVoteKept fails the life if a node is about to replace a sound vote of the present record with a new one, although
+// nothing was ever restored there (rule 42).
+func (v *Volume) checkVoteKept(next []byte) {
+	was, _ := record.DecodeVote(v.vote.data)
+	is, _ := record.DecodeVote(next)
+	if was.Record.Exists() && was.Record.Lineage == is.Record.Lineage && was.Identity != is.Identity && !v.n.wasSetBack {
+		v.n.w.failf("node %d gives up its vote of volume %d, which was never set back", v.n.ID, v.num)
 	}
 }
 

@@ -19,7 +19,7 @@ const otherExtent = 4 << 20 / unit.BlockSize
 func twoExtents(s *stage) { s.Conf.Sectors = (otherExtent + 8) * unit.SectorsPerBit }
 
 // playEverywhere plays a story that sets back the disk of node n, in three nodes with and without a record. For the
-// Primary nA it also plays it in a pair. The Secondary of a pair writes no activity log, so it counts nothing.
+// Primary nA it also plays it in a pair. The Secondary of a pair writes no activity log, and counts only at a tick.
 func playEverywhere(t *testing.T, n int, story func(*stage)) {
 	if n == nA {
 		t.Run("pair", func(t *testing.T) { play(t, 2, story, twoExtents) })
@@ -176,19 +176,24 @@ func TestTieBreakerFindsAnImageOut(t *testing.T) {
 
 // An administrator may want the older data. The peer then gets all of them, and keeps none of its later writes.
 func TestImageThatIsPromotedIsCopiedInFull(t *testing.T) {
-	play(t, 2, func(s *stage) {
-		old := s.outdatedImage(nA)
-		s.crashAndRestore(nA, old)
-		s.link(nA, nB).Cut()
-		s.start(nA)
-		s.Run(30 * Second)
-		s.primary(nA)
-		s.write(nA, 1, 1)
-		s.healAll()
-		s.expectEqualAfter(1)
-		s.expect(s.vol(nB).disk.now.data[otherExtent*unit.SectorsPerBit] == 0, "the peer has kept a write that the image lacks")
-		s.write(nA, otherExtent, 1) // The oracle does not know that the write was given up.
-	}, twoExtents)
+	for _, nodeKnows := range []bool{false, true} {
+		play(t, 2, func(s *stage) {
+			old := s.outdatedImage(nA)
+			s.crashAndRestore(nA, old)
+			if !nodeKnows {
+				s.vol(nA).vote.sightings = nil
+			}
+			s.link(nA, nB).Cut()
+			s.start(nA)
+			s.Run(30 * Second)
+			s.do(nA, command{Kind: replication.CmdPrimary, Force: nodeKnows})
+			s.write(nA, 1, 1)
+			s.healAll()
+			s.expectEqualAfter(1)
+			s.expect(s.vol(nB).disk.now.data[otherExtent*unit.SectorsPerBit] == 0, "the peer has kept a write that the image lacks")
+			s.write(nA, otherExtent, 1) // The oracle does not know that the write was given up.
+		}, twoExtents)
+	}
 }
 
 // An administrator has told the peer to give up its data, so the older disk stays good and is copied in full.

@@ -13,16 +13,30 @@ type voteFile struct {
 	writing []byte // This vote is being written. After a crash it may have replaced data.
 	broken  bool   // Writes fail.
 	stuck   int64  // No write ends before this time.
+
+	// The sightings have a file of their own in the same folder.
+	sightings, writingSightings []byte
 }
 
 // withoutRecords makes the nodes behave like an urbd that keeps no records.
 func (c *Cluster) withoutRecords() {
 	for _, l := range c.links {
-		l.Features &^= wire.FFRecord
+		l.Features &^= wire.FFRecord | wire.FFCounters
+	}
+}
+
+// withoutSightings makes the nodes behave like release 0.4, which stores no sightings.
+func (c *Cluster) withoutSightings() {
+	for _, l := range c.links {
+		l.Features &^= wire.FFCounters
 	}
 }
 
 func (n *Node) storeVote(x replication.StoreVote) {
+	if x.OfSightings {
+		n.storeSightings(x)
+		return
+	}
 	f, life := &n.volume(uint16(x.Vol)).vote, n.life
 	if f.writing != nil {
 		n.w.failf("node %d: two votes of volume %d are written at once", n.ID, x.Vol)
@@ -46,8 +60,44 @@ func (n *Node) storeVote(x replication.StoreVote) {
 	n.w.after(max(f.stuck-n.w.now, 0)+n.w.rng.Between(50e3, 2e6), stored)
 }
 
+func (n *Node) storeSightings(x replication.StoreVote) {
+	f, life := &n.volume(uint16(x.Vol)).vote, n.life
+	if f.writingSightings != nil {
+		n.w.failf("node %d: the sightings of volume %d are written twice at once", n.ID, x.Vol)
+	}
+	f.writingSightings = x.Data
+	n.w.Cover["sightings stored"]++
+	dice := n.w.sightingDice()
+	n.w.after(max(f.stuck-n.w.now, 0)+dice.Between(50e3, 2e6), func() {
+		if n.life != life {
+			return
+		}
+		if !f.broken || dice.Chance(0.5) {
+			f.sightings = x.Data
+		}
+		f.writingSightings = nil
+		n.tracef("sightings of volume %d stored: %v", x.Vol, !f.broken)
+		n.step(&replication.Event{Kind: replication.EvCommand,
+			Cmd: &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: true, Unstored: f.broken}})
+	})
+}
+
+// sightingDice returns dice for a store of sightings. Nothing waits for such a store, so it leaves the world's dice alone.
+func (w *World) sightingDice() *Rand { return &Rand{uint64(w.now)} }
+
+// storedSightings returns the file of sightings of the volume with the given number, or nil.
+func (n *Node) storedSightings(vol int) []byte {
+	for _, v := range n.vols {
+		if int(v.num) == vol {
+			return v.vote.sightings
+		}
+	}
+	return nil
+}
+
 // keepVote puts the vote that is being written on stable storage.
 func (v *Volume) keepVote() {
+	v.checkVoteKept(v.vote.writing)
 	if judge := v.n.w.voting; judge != nil {
 		judge(v, v.vote.writing)
 	}
@@ -59,7 +109,10 @@ func (v *Volume) interruptVote() {
 	if v.vote.writing != nil && v.n.w.rng.Chance(0.5) {
 		v.keepVote()
 	}
-	v.vote.writing = nil
+	if v.vote.writingSightings != nil && v.n.w.sightingDice().Chance(0.5) {
+		v.vote.sightings = v.vote.writingSightings
+	}
+	v.vote.writing, v.vote.writingSightings = nil, nil
 }
 
 // breakVotes makes the writes of the first volume's vote fail or hang for up to five seconds. It hits n, or sometimes

@@ -58,13 +58,19 @@ func File(varLib, resource string, nodeID, volume uint32) string {
 // Load returns, even if the daemon that wrote it died before its flush. Load waits for a store that is under way,
 // also in another process, because that store would otherwise overwrite a later vote.
 func Load(file string) ([]byte, error) {
+	return load(file, func(b []byte) ([]byte, error) { return decode(withoutPadding(b)) })
+}
+
+func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	unlock, err := lock(file, unix.LOCK_EX)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	keepSpares(file) // An older urbd has made none.
+	if !IsSightings(filepath.Base(file)) {
+		keepSpares(file) // An older urbd has made none.
+	}
 	unlock()
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,7 +87,7 @@ func Load(file string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	vote, err := decode(withoutPadding(b))
+	vote, err := decode(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
 	}

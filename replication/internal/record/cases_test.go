@@ -160,7 +160,7 @@ func (w *world) play(line string) {
 
 // stepNamed returns the step that is printed as line, or nil if it cannot happen now. It lifts the world's bounds.
 func (w *world) stepNamed(line string) (found func(*world)) {
-	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
+	w.left = budget{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}
 	w.successors(func(s step, do func(*world)) {
 		if s.String() == line {
 			found = do

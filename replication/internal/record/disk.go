@@ -20,6 +20,8 @@ type DiskFacts struct {
 	StemsFromRecord bool // It descends from the Gen of the newest record.
 	StemsFromVote   bool // It descends from the Gen of Node.Remembered.
 
+	IsDoubted bool // It was restored from an image, and an absent disk may have later writes (rule 35).
+
 	Alike nodes.Set // The connected nodes whose disk has that generation, this one included.
 	Apart nodes.Set // The nodes that the meta data call Outdated, or behind that generation.
 
@@ -38,6 +40,8 @@ type ownDisk struct {
 	// outranVote is true if the disk has lived on after the newest record, and some node has not
 	// reported. The vote may be an old copy then.
 	outranVote bool
+
+	isDoubted bool // DiskFacts.IsDoubted of the last step.
 }
 
 // Remembered returns what the vote remembers of the node's disk.
@@ -49,7 +53,7 @@ func (n *Node) followDisk(f *Facts) {
 	if d.Gen == 0 || own.attachedIn == 0 {
 		*own = ownDisk{attachedIn: d.Gen, hasMet: d.Gen != 0 && n.vote.Disk.Apart&^d.Apart != 0}
 	}
-	own.startsOver, own.outranVote = false, false
+	own.startsOver, own.outranVote, own.isDoubted = false, false, d.IsDoubted
 	if d.Gen == 0 || !n.InForce() {
 		return
 	}
@@ -92,3 +96,7 @@ func (n *Node) diskWasSetBack(d *DiskFacts) bool {
 func (n *Node) DoubtsVote() bool {
 	return n.disk.outranVote && n.newest.Voters == nodes.Of(n.self) && n.obeys(ruleOldVote)
 }
+
+// abstains reports whether the node's word cannot be relied on for now. A disk in doubt may seem current although it lacks
+// writes, so its node gives no quorum and promises no term.
+func (n *Node) abstains() bool { return n.DoubtsVote() || n.disk.isDoubted }

@@ -11,8 +11,11 @@ import (
 // This file has the bytes of reports and votes. All numbers are big-endian. Both begin with the fields that
 // every version knows, and have those about two Primaries behind them.
 
-// ReportSize is the size of a P_VOTE.
+// ReportSize is the size of a P_VOTE without counters.
 const ReportSize = 272
+
+// countersSize is what they add. Both nodes have to know of them.
+const countersSize = 16
 
 // ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
 const ReportSizeWithoutPair = 249
@@ -118,6 +121,13 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u64(&r.Ended)
 	c.u64(&r.Consent.Fresh)
 	c.u32(&r.Consent.Misses)
+
+	if r.HasCounters {
+		c.u32(&r.Count)
+		c.u32((*uint32)(&r.Seen.Identity))
+		c.u32(&r.Seen.Count)
+		c.u32(&r.Ticks)
+	}
 }
 
 // Encode returns the body of a P_VOTE. Of two reports the one with the higher serial number is the later one.
@@ -131,8 +141,11 @@ func (r *Report) Encode(serial uint64) []byte {
 			p.flags |= 2 << i
 		}
 	}
-	b := make([]byte, ReportSize)
+	b := make([]byte, ReportSize+countersSize)
 	r.code(&coder{left: b}, &p)
+	if !r.HasCounters {
+		return b[:ReportSize]
+	}
 	return b
 }
 
@@ -142,6 +155,7 @@ func DecodeReport(b []byte) (r Report, serial uint64, err error) {
 		return r, 0, fmt.Errorf("it has %d bytes, and needs %d", len(b), ReportSize)
 	}
 	var p packet
+	r.HasCounters = len(b) >= ReportSize+countersSize
 	r.code(&coder{left: b, reads: true}, &p)
 	for i, flag := range r.flags() {
 		*flag = p.flags&(2<<i) != 0

@@ -85,7 +85,7 @@ func (s *search) explore(without rule) (states int, found *finding) {
 }
 
 func TestExplore(t *testing.T) {
-	for _, s := range slices.Concat(searches, adminSearches) {
+	for _, s := range slices.Concat(searches, adminSearches, snapshotSearches) {
 		if !s.large || *large {
 			s.expectNoFinding(t)
 		}

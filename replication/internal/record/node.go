@@ -20,6 +20,8 @@ type Node struct {
 	pair  pair
 	disk  ownDisk
 
+	counters Counters
+
 	fits bool      // Facts.Fits of the last step.
 	mesh nodes.Set // Facts.Mesh of the last step.
 
@@ -100,6 +102,7 @@ const (
 
 	ruleOldVote rule = 37
 	ruleStandIn rule = 39
+	ruleCounter rule = 42
 )
 
 func (n *Node) obeys(r rule) bool { return n.without != r }
@@ -202,7 +205,7 @@ func (n *Node) carry(r *Record, set nodes.Set) bool {
 
 // working returns this node and the given peers, without those whose vote cannot be relied on.
 func (n *Node) working(members nodes.Set) nodes.Set {
-	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken && !n.DoubtsVote())
+	return with(members&n.peers.heard&^n.peers.broken, n.self, !n.store.broken && !n.abstains())
 }
 
 // HasMajority reports whether this node and the given peers are a majority of the newest record's voters.

@@ -36,7 +36,16 @@ type Report struct {
 	IsSecond bool // It works in the term of another node.
 	Counts   bool // It has proposed Newest, and that record counts.
 	Consent  Consent
+
+	// These are about votes that were set back (rule 42).
+	HasCounters bool    // The sender knows of the next three fields. A peer that does not is not judged.
+	Count       uint32  // The stored counter of the sender's vote.
+	Seen        Counter // The highest counter that the sender has heard from the receiver.
+	Ticks       uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.
 }
+
+// DropCounters makes r a report for a peer that knows of no counters.
+func (r *Report) DropCounters() { r.HasCounters, r.Count, r.Seen, r.Ticks = false, 0, Counter{}, 0 }
 
 func (r Report) String() string {
 	return fmt.Sprintf("promised %v kept %v has %v/%d claims %v serves %v loyal %v free %v ask %d grant %d ended %04X %v",
@@ -48,7 +57,8 @@ func (n *Node) ReportTo(peer int) Report {
 	r := Report{Identity: n.vote.Identity, Promised: n.vote.Promised, Kept: n.store.stable.promised, Has: n.store.stable.position,
 		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
 		Free: n.mayPromise(peer), Broken: n.store.broken, StartsOver: n.disk.startsOver, Ask: n.lease.ask,
-		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0}
+		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0,
+		HasCounters: true, Count: n.countOf(n.vote.Identity), Seen: n.counters.Seen[peer]}
 	if g := n.grantOf(peer); r.Loyal && g != nil {
 		r.Grant = g.number
 	}
@@ -71,6 +81,10 @@ func (n *Node) Hear(peer int, r *Report) {
 	n.highest = max(n.highest, r.Promised, r.Newest.Term)
 	n.learn(r)
 	n.hearPair(peer, r)
+	if n.compareCounters(peer, r) {
+		// The peer takes a new identity when it hears our report. Until then it neither counts nor becomes a voter.
+		p.identities[peer], p.broken = 0, p.broken|nodes.Of(peer)
+	}
 
 	promised := n.term() != 0 && r.Promised == n.term()
 	o.promised = with(o.promised, peer, promised && r.Kept == o.claim)

@@ -75,6 +75,8 @@ func (w *world) prepare(line string) {
 		w.settle(i)
 	case " has its vote copied":
 		w.admin.copiedVote = w.nodes[i].stored
+	case " has a snapshot taken":
+		w.snapshot = snapshot{of: nodes.Of(i), vote: w.nodes[i].stored, counters: w.nodes[i].counters}
 	case " finds the copy of its vote":
 		w.nodes[i].stored = w.admin.copiedVote
 		w.restart(i, false)

@@ -92,7 +92,7 @@ func (n *Node) promise(t Term) {
 
 // mayPromise reports whether the given node could have a new term from us (rules 8, 11, 31, 32 and 37).
 func (n *Node) mayPromise(node int) bool {
-	if n.DoubtsVote() || n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
+	if n.abstains() || n.isBoundToSecond() || n.lease.toSecond.until != 0 && n.obeys(ruleSecondLease) {
 		return false
 	}
 	leased := n.lease.toOwner.until != 0 && n.vote.Promised.Owner() != node

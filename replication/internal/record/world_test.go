@@ -24,10 +24,11 @@ type writes uint8
 
 // machine is a node and what the core would keep beside it.
 type machine struct {
-	rules  Node
-	stored Vote // On stable storage.
-	next   Vote // On its way there.
-	linked nodes.Set
+	rules    Node
+	stored   Vote     // On stable storage.
+	next     Vote     // On its way there.
+	counters Counters // On stable storage.
+	linked   nodes.Set
 
 	gen  uint64 // The generation of the disk, or 0 on a node without a disk.
 	data writes
@@ -50,7 +51,7 @@ type machine struct {
 type budget struct {
 	promotions, writes, reads, losses, joins, crashes, resumes, lostVotes, leaves, tends, withdrawals uint8
 	ends, setBacks, removals                                                                          uint8
-	seconds, demotions                                                                                uint8
+	seconds, demotions, ticks, restores                                                               uint8
 }
 
 func (b budget) String() string {
@@ -72,6 +73,7 @@ type world struct {
 	parted   nodes.Set // The Primary that the other of two has gone on without.
 	disks    nodes.Set
 	admin    admin
+	snapshot snapshot
 
 	// Two disks need not be a majority after these. The core never drops all disks, but the rules have to be safe then too.
 	diskLostVote, clientDropsAll bool
@@ -192,7 +194,7 @@ func (w *world) lose(i, j int) {
 func (w *world) restart(i int, resumes bool) {
 	m := &w.nodes[i]
 	without, wasOneOfTwo := m.rules.without, m.rules.Newest().Pairing != Alone || m.resumes
-	*m = machine{stored: m.stored, gen: m.gen, data: m.data, wish: m.wish, shown: m.shown}
+	*m = machine{stored: m.stored, counters: m.counters, gen: m.gen, data: m.data, wish: m.wish, shown: m.shown}
 	if m.dirty = true; resumes && m.gen != 0 {
 		m.shown, m.followers = m.gen, nodes.Of(i)
 		m.resumes = wasOneOfTwo
@@ -201,6 +203,7 @@ func (w *world) restart(i int, resumes bool) {
 		m.wish, m.shown, m.dirty = Follow, 0, false
 	}
 	m.rules = Start(i, m.stored, uint64(100+i+int(w.left.lostVotes)*size), 0)
+	m.rules.Recall(&m.counters)
 	if m.rules.without = without; without == ruleRestart {
 		m.rules.lease.toOwner.until = 0
 	}
@@ -287,6 +290,7 @@ func (w *world) successors(try func(s step, do func(*world))) {
 		w.nodeSteps(i, try)
 		w.pairSteps(i, try)
 		w.adminSteps(i, try)
+		w.snapshotSteps(i, try)
 		if w.nodes[i].wish == Stay && !w.nodes[i].resumes {
 			w.primarySteps(i, try)
 		}

@@ -56,7 +56,10 @@ func (t *tally) countReuseOfLog() { t.due = t.due || t.first != 0 }
 // BecomesTarget asks for a transaction when the disk becomes the target of a resync, so that the tally grows.
 // The source clears its bits as we write, although our generation stays until the end. An image from before the
 // resync would have that generation too, and would not get those blocks again.
-func (s *Store) BecomesTarget() { s.tally.due = s.tally.due || s.tally.latest.Disk != 0 }
+func (s *Store) BecomesTarget() { s.CountWrites() }
+
+// CountWrites asks for a transaction after writes that may have needed none, so that the tally grows.
+func (s *Store) CountWrites() { s.tally.due = s.tally.due || s.tally.latest.Disk != 0 }
 
 // mayStoreTally reports whether the log may take a transaction that no write asks for. A log that is marked as
 // clean must have none, because the next attach would not make it anew, and would number from 0 again.

@@ -1,0 +1,67 @@
+package votes
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+	"strings"
+)
+
+// This file keeps what a node has seen of each vote and each disk of a volume, beside its vote:
+//
+//	/var/lib/urbd/votes/RESOURCE/NODE-ID.VOLUME.seen
+//
+// No earlier release reads or writes that file, so it is still true after a step back to one. All numbers are big-endian.
+//
+//	bytes 0 to 7      "urbdseen"
+//	bytes 8 and 9     the version of this format, 1
+//	bytes 10 and 11   the length of the sightings
+//	from byte 12      the sightings, and then zeroes
+//	the last 4 bytes  the CRC-32C of all bytes before them
+//
+// The file has whole sectors. One sector is enough for 14 nodes, and is overwritten in place. A longer file is replaced.
+
+const (
+	sightingsMagic  = "urbdseen"
+	sightingsSuffix = ".seen"
+)
+
+// SightingsFile returns the name of the file with the sightings that belong to the vote in the given file.
+func SightingsFile(voteFile string) string { return voteFile + sightingsSuffix }
+
+// IsSightings reports whether a file in the directory of a resource has sightings, and no vote.
+func IsSightings(name string) bool { return strings.Contains(name, sightingsSuffix) }
+
+// LoadSightings is Load for a file of sightings.
+func LoadSightings(file string) ([]byte, error) { return load(file, decodeSightings) }
+
+func decodeSightings(b []byte) ([]byte, error) {
+	be, end := binary.BigEndian, len(b)-crc32.Size
+	switch {
+	case len(b) < size || string(b[:len(sightingsMagic)]) != sightingsMagic || be.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli()):
+		return nil, errors.New("is damaged: its checksum is wrong")
+	case be.Uint16(b[8:]) != version || dataAt+int(be.Uint16(b[10:])) > end:
+		return nil, errors.New("has a format that this urbd does not know")
+	}
+	return b[dataAt:][:be.Uint16(b[10:])], nil
+}
+
+// StoreSightings is Store for a file of sightings.
+func StoreSightings(ctx context.Context, file string, sightings []byte) error {
+	b := make([]byte, (dataAt+len(sightings)+crc32.Size+size-1)/size*size)
+	end := len(b) - crc32.Size
+	copy(b, sightingsMagic)
+	binary.BigEndian.PutUint16(b[8:], version)
+	binary.BigEndian.PutUint16(b[10:], uint16(len(sightings)))
+	copy(b[dataAt:], sightings)
+	binary.BigEndian.PutUint32(b[end:], crc32.Checksum(b[:end], castagnoli()))
+
+	return whileLocked(ctx, file, func() error {
+		if info, err := os.Stat(file); err == nil && info.Size() == size && len(b) == size {
+			return write(file, 0, b)
+		}
+		return create(file, b)
+	})
+}

@@ -1,0 +1,236 @@
+package replication
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file keeps on stable storage how far each vote and each disk has got, so that a restored snapshot is found out
+// even after all nodes have lost power (rules 35 and 42 of docs/internals/protocol.md). It also has both advance while
+// the volume is written. No request and no record waits for any of this, and a store that fails costs no quorum.
+
+// These times are in nanoseconds.
+const (
+	// tickInterval is the least time between two ticks. A tick counts up the node's vote and the tally of its disk.
+	tickInterval = 10e9
+
+	// firstTickAfter is how long a tick follows its cause at least. That keeps it out of the way of a fail-over, and
+	// lets one tick cover a burst of writes.
+	firstTickAfter = 1e9
+
+	// gatherTime is how long news waits before it is stored. The nodes tick together, so one store has all their news.
+	gatherTime = 500e6
+)
+
+// storedSightings is what a volume keeps in its file of sightings.
+type storedSightings struct {
+	counters record.Counters
+	disks    diskSightings
+}
+
+// diskSightings has the last known tally of each node's disk, by node-id. Our own disk is among them.
+type diskSightings [md.MaxNodes]sighting
+
+// sightingKeeper times a volume's ticks, and the stores of its file of sightings.
+type sightingKeeper struct {
+	isActive bool          // The volume has a file of sightings, or has met a peer that keeps one. Otherwise it neither ticks nor stores.
+	disks    diskSightings // The record's rules have the counters.
+
+	written   uint64 // Device.written at the last tick.
+	ticks     uint32 // How many ticks have followed writes. Reports tell it, so nodes without a disk tick too.
+	tickAt    int64  // When the next tick is due, or 0.
+	mayTickAt int64
+	hadWriter bool // A Primary was there when the next tick became due, or since.
+
+	storeAt    int64 // When the next store is due, or 0.
+	mayStoreAt int64 // Tallies grow many times a second. They alone cause no store before this time.
+	countsUp   bool  // The next store has a higher counter of our vote.
+	isStoring  bool
+	storing    record.OwnCounter
+
+	ownDisk ownDiskVerdict
+}
+
+// recallSightings gives a new volume the file that the shell has found for it.
+func (d *Device) recallSightings(file []byte) {
+	var s storedSightings
+	if err := s.decode(file); err != nil {
+		d.traceRecord("the stored sightings are ignored, because " + err.Error())
+		return
+	}
+	d.seen.disks, d.seen.isActive = s.disks, len(file) > 0
+	d.ledger.rules.Recall(&s.counters)
+}
+
+// needsTimer is a quick test for the path of a write. written is Device.written.
+func (k *sightingKeeper) needsTimer(written uint64) bool {
+	return k.isActive && (written != k.written || k.tickAt != 0 || k.storeAt != 0 || k.ownDisk == ownDiskDoubted)
+}
+
+// sightingTimer ticks and stores when that is due. It returns the next deadline, or 0.
+func (d *Device) sightingTimer() int64 {
+	k, now := &d.seen, d.c.now
+	if k.ownDisk == ownDiskDoubted {
+		d.reviewOwnDisk()
+	}
+	if d.written != k.written {
+		d.tickSoon(firstTickAfter)
+		if d.hasWriter() {
+			k.hadWriter = true
+		} else if k.hadWriter {
+			k.tickAt = now // The last writes must be counted before the nodes are taken down.
+		}
+	}
+	if k.tickAt != 0 && now >= k.tickAt {
+		d.tick()
+	}
+	if k.storeAt != 0 && !k.isStoring && (now >= k.storeAt || d.removing) {
+		d.storeSightings()
+	}
+	if k.isStoring {
+		return k.tickAt
+	}
+	return minNonZero(k.tickAt, k.storeAt)
+}
+
+// hasWriter reports whether this node or a connected one is Primary.
+func (d *Device) hasWriter() bool {
+	if d.c.role == state.Primary {
+		return true
+	}
+	for _, n := range d.c.connections() {
+		if n != nil && n.role == state.Primary {
+			return true
+		}
+	}
+	return false
+}
+
+// tickSoon has a tick follow after the given time, or when tickInterval allows it.
+func (d *Device) tickSoon(after int64) {
+	if k := &d.seen; k.isActive && k.tickAt == 0 {
+		k.tickAt = max(d.c.now+after, k.mayTickAt)
+		d.c.wake(k.tickAt)
+	}
+}
+
+// tick counts up our vote, and the tally of a disk that has been written. Most writes need no transaction of the
+// activity log, and those to the Secondary of a pair never do.
+func (d *Device) tick() {
+	k, now := &d.seen, d.c.now
+	k.tickAt, k.mayTickAt, k.mayStoreAt, k.hadWriter = 0, now+tickInterval, 0, false
+	if d.written != k.written {
+		k.written = d.written
+		k.ticks++
+		if d.disk >= state.Inconsistent {
+			d.store.CountWrites()
+		}
+		if k.ownDisk == ownDiskRolledBack {
+			k.ownDisk = ownDiskIntact
+		}
+	}
+	if d.takesPart() && d.ledger.rules.InForce() {
+		k.countsUp = true
+		d.storeSightingsAt(now)
+		d.c.markRulesDue()
+	}
+}
+
+// noteSighting has the tally of a node's disk stored. A node that is meant to have no disk stores none, because it
+// could not tell when an administrator has rolled back all disks.
+func (d *Device) noteSighting(node uint8, s sighting) {
+	if k := &d.seen; k.isActive && !d.client && s.Disk != 0 && s != k.disks[node] {
+		k.disks[node] = s
+		d.storeSightingsAt(max(d.c.now+gatherTime, k.mayStoreAt))
+	}
+}
+
+// storeSightingsAt has the file stored at the given time, or earlier.
+func (d *Device) storeSightingsAt(at int64) {
+	if k := &d.seen; d.c.cfg.KeepsVotes && !d.removed {
+		if d.removing {
+			at = d.c.now
+		}
+		k.storeAt = minNonZero(k.storeAt, at)
+		d.c.wake(k.storeAt)
+	}
+}
+
+func (d *Device) storeSightings() {
+	k := &d.seen
+	s := storedSightings{d.ledger.rules.Counters(k.countsUp), k.disks}
+	if !k.countsUp {
+		k.mayStoreAt = d.c.now + tickInterval
+	}
+	k.storeAt, k.countsUp, k.isStoring, k.storing = 0, false, true, s.counters.Own
+	d.c.out.Votes = append(d.c.out.Votes, StoreVote{Vol: int(d.vol), OfSightings: true, Data: s.encode()})
+}
+
+// sightingsStored takes the shell's answer. A store that has failed is not repeated, so that an idle volume stays idle.
+// The next one has everything.
+func (d *Device) sightingsStored(ok bool) {
+	if k := &d.seen; k.isStoring {
+		k.isStoring = false
+		if ok {
+			d.ledger.rules.CounterStored(k.storing)
+		}
+	}
+}
+
+// hasSightingsToStore reports whether a store of the file is due or under way.
+func (d *Device) hasSightingsToStore() bool { return d.seen.isStoring || d.seen.storeAt != 0 }
+
+// The file has the counter of our own vote, and then an entry for each node of which anything is known. An entry has
+// the node-id, the counter of that node's vote, and the sighting of its disk. All numbers are big-endian.
+const (
+	ownCounterSize    = 28
+	sightingEntrySize = 1 + 8 + sightingSize
+)
+
+func (s *storedSightings) encode() []byte {
+	be, own := binary.BigEndian, &s.counters.Own
+	b := appendCounter(make([]byte, 0, ownCounterSize+4*sightingEntrySize), own.Counter)
+	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(own.Kept)), uint64(own.Has.Term)), own.Has.Number)
+	for node, disk := range s.disks {
+		if vote := s.counters.Seen[node]; vote != (record.Counter{}) || disk.Tally != (actlog.Tally{}) {
+			var body [sightingSize]byte
+			disk.put(body[:])
+			b = append(appendCounter(append(b, uint8(node)), vote), body[:]...)
+		}
+	}
+	return b
+}
+
+func appendCounter(b []byte, c record.Counter) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, uint32(c.Identity)), c.Count)
+}
+
+func counterIn(b []byte) record.Counter {
+	return record.Counter{Identity: record.Identity(binary.BigEndian.Uint32(b)), Count: binary.BigEndian.Uint32(b[4:])}
+}
+
+// decode reads a file. No bytes stand for a node that has seen nothing.
+func (s *storedSightings) decode(b []byte) error {
+	if len(b) == 0 {
+		return nil
+	}
+	if len(b) < ownCounterSize || (len(b)-ownCounterSize)%sightingEntrySize != 0 {
+		return fmt.Errorf("they cannot have %d bytes", len(b))
+	}
+	be := binary.BigEndian
+	s.counters.Own = record.OwnCounter{Counter: counterIn(b), Kept: record.Term(be.Uint64(b[8:])),
+		Has: record.Position{Term: record.Term(be.Uint64(b[16:])), Number: be.Uint32(b[24:])}}
+	for b = b[ownCounterSize:]; len(b) > 0; b = b[sightingEntrySize:] {
+		node := int(b[0])
+		if node >= len(s.disks) {
+			return fmt.Errorf("they name the node-id %d", node)
+		}
+		s.counters.Seen[node], s.disks[node] = counterIn(b[1:]), sightingIn(b[9:])
+	}
+	return nil
+}
