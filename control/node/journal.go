@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -48,8 +47,8 @@ func (c *connection) record() journal.Connection {
 
 func (r *resource) load(k journal.Record) {
 	r.opts, r.role, r.suspended = k.Opts, recordedRole(&k), k.Suspend
-	if !k.TellsUnset { // The resource goes on as it runs, until adjust says what the configuration has.
-		r.opts.QuorumOffSet = r.opts.Quorum == genl.QuorumOff
+	if !k.TellsUnset && r.opts.QuorumIsUnset() && r.n.cfg.WritesQuorumOff != nil {
+		r.opts.QuorumOffSet = r.n.cfg.WritesQuorumOff(k.Name)
 	}
 	r.predecessorKeptNoVotes = !k.Votes
 	for _, v := range k.Volumes {

@@ -66,7 +66,7 @@ func explainRefusal(res control.Result) string {
 	case genl.SSNeedConnection:
 		return "a peer that may have newer data is not connected: wait for it, or make sure that it is off and go on alone by urbdadm primary --force"
 	case genl.SSNoUpToDateDisk:
-		return "no disk within reach is UpToDate: connect, or attach"
+		return "no disk within reach is UpToDate: connect, or attach. If the newer data are lost for good, go on by urbdadm primary --force"
 	}
 	if len(res.Info) > 0 {
 		return strings.Join(res.Info, "; ")

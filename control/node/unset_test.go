@@ -7,13 +7,13 @@ import (
 	"github.com/urbd/urbd/control/node/internal/journal"
 )
 
-// urbd 0.4 has not noted whether the configuration says 'quorum off', so its resources go on without quorum.
+// urbd 0.4 has not noted whether the configuration says 'quorum off', so the configuration is asked.
 func TestRecordOfUnsetQuorum(t *testing.T) {
-	for _, tells := range []bool{false, true} {
-		r := &resource{log: testLog(t, "0")}
-		r.load(journal.Record{TellsUnset: tells})
-		if r.opts.QuorumIsUnset() != tells {
-			t.Errorf("TellsUnset %v: %+v", tells, r.opts)
+	for _, c := range []struct{ tells, isWritten, wantUnset bool }{{false, false, true}, {false, true, false}, {true, true, true}} {
+		r := &resource{log: testLog(t, "0"), n: &Node{cfg: Config{WritesQuorumOff: func(string) bool { return c.isWritten }}}}
+		r.load(journal.Record{TellsUnset: c.tells})
+		if r.opts.QuorumIsUnset() != c.wantUnset {
+			t.Errorf("%+v: %+v", c, r.opts)
 		}
 	}
 }

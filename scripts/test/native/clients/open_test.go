@@ -134,8 +134,8 @@ func TestNoAutoPromote(t *testing.T) {
 	b.Run("urbdadm", "primary", native.Resource)
 	b.Run("urbdadm", "down", native.Resource)
 	a.Run("urbdadm", "up", native.Resource)
-	refused(t, c, 0, "", "may have newer data")
-	refused(t, c, 0, readOnly, "may have newer data")
+	refused(t, c, 0, "", "no disk within reach is UpToDate")
+	refused(t, c, 0, readOnly, "no disk within reach is UpToDate")
 	a.Run("urbdadm", "down", native.Resource)
 	b.Run("urbdadm", "up", native.Resource)
 	open(t, c, 1, "") // it is ahead already

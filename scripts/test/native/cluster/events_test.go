@@ -101,7 +101,7 @@ func TestEventsOfAPair(t *testing.T) {
 
 // Two nodes that repeat their handshake have never been Connected, so no listener hears of a broken connection.
 func TestEventsOfARepeatedHandshake(t *testing.T) {
-	c := three(t, native.Options{Net: "rr-conflict retry-connect;"})
+	c := three(t, native.Options{Net: "rr-conflict retry-connect;", More: quorumOff})
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.Run("urbdadm", "secondary", r0)
 	a.Run("urbdadm", "disconnect", r0)

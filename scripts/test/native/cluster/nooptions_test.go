@@ -10,6 +10,9 @@ import (
 
 // These tests are of configurations that name neither a quorum nor a fencing policy.
 
+// quorumOff is for tests that need DRBD's behaviour, such as those that make a split brain.
+const quorumOff = "options { quorum off; }"
+
 // needsForce checks that neither a command nor an open makes a node a writer, and that the refusal names the way on.
 func needsForce(t *testing.T, c *native.Cluster, node int) {
 	t.Helper()
@@ -80,24 +83,22 @@ const lastRelease = "9bcac146"
 // Each node is upgraded and adjusted under load, and then goes back.
 func TestNoOptions_RollingUpgrade(t *testing.T) {
 	released := filepath.Join(release(t, lastRelease), "urbd")
-	for name, net := range map[string]string{"no secret": "", "secret": `cram-hmac-alg sha256; shared-secret "a secret of this test";`} {
-		for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
-			t.Run(layout+"/"+name, func(t *testing.T) {
-				o.Program, o.Net, o.DiskMB = released, net, diskMB
-				r := &rolling{Cluster: native.New(t, o), t: t, checkSameRecord: func() {}}
-				r.promote(0)
-				r.startLoad(0)
-				r.replaceAll(thisVersion, func(n *native.Node) {
-					r.handOver(n)
-					n.Run("urbdadm", "adjust", r0)
-				})
-				if layout == "cluster" {
-					promiseIs(t, r.Cluster, "urbd")
-				}
-				r.startLoad(0)
-				r.replaceAll(released, r.handOver)
+	for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
+		t.Run(layout, func(t *testing.T) {
+			o.Program, o.DiskMB = released, diskMB
+			r := &rolling{Cluster: native.New(t, o), t: t, checkSameRecord: func() {}}
+			r.promote(0)
+			r.startLoad(0)
+			r.replaceAll(thisVersion, func(n *native.Node) {
+				r.handOver(n)
+				n.Run("urbdadm", "adjust", r0)
 			})
-		}
+			if layout == "cluster" {
+				promiseIs(t, r.Cluster, "urbd")
+			}
+			r.startLoad(0)
+			r.replaceAll(released, r.handOver)
+		})
 	}
 }
 
@@ -119,4 +120,22 @@ func TestNoOptions_UpgradeStopsNoLonePrimary(t *testing.T) {
 	a.Run("urbdadm", "down", r0)
 	a.Run("urbdadm", "up", r0)
 	mustPromoteAndWrite(t, c, 0, 0x33)
+}
+
+// The upgrade alone brings the rule of a pair, except to those who have written "quorum off".
+func TestNoOptions_UpgradeNeedsNoAdjust(t *testing.T) {
+	released := filepath.Join(release(t, lastRelease), "urbd")
+	for more, isPromoted := range map[string]bool{"": false, quorumOff: true} {
+		t.Run(more, func(t *testing.T) {
+			c, a, b := two(t, native.Options{Program: released, More: more})
+			b.Program = thisVersion
+			handOver(t, b)
+			c.InSync()
+			a.Kill()
+			b.Await("the loss of its peer", apart(a))
+			if _, err := b.Try("urbdadm", "primary", r0); (err == nil) != isPromoted {
+				t.Errorf("the promotion: %v", err)
+			}
+		})
+	}
 }

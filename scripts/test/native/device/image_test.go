@@ -61,7 +61,7 @@ func (m *image) through(event func()) {
 
 // Two of three servers die and come back, in each of the twelve orders.
 func TestImageOutlivesServers(t *testing.T) {
-	c, client := withClient(t, 3, native.Options{Net: "socket-check-timeout 1;", Disk: fastResync})
+	c, client := withClient(t, 3, native.Options{Net: "socket-check-timeout 1;", Disk: fastResync, More: "options { quorum off; }"})
 	servers, uri := c.Nodes[:3], client.URI(native.Minor(3, 0))
 	m := openImage(t, client, uri)
 	m.through(func() {})
