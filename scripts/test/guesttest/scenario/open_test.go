@@ -87,7 +87,7 @@ func TestOpen_Reader(t *testing.T) {
 	c.b.Run(compare...)
 
 	c.a.adm("disconnect", "r0")
-	c.a.adm("primary", "r0")
+	c.a.adm("primary", "--force", "r0")
 	write()
 	c.a.adm("connect", "r0")
 	c.inSync()

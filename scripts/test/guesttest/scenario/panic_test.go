@@ -30,7 +30,7 @@ func TestPanic_OneResourceOnly(t *testing.T) {
 	c := newPair(t, resource{volumes: 2, others: 2, modules: []string{"ext4"}, program: "urbd-poisoned"})
 	c.a.adm("primary", "r0", "r1")
 	c.b.adm("disconnect", "r2") // nothing dies in its daemon: its pauses are those of the machine, whose CPU all share
-	c.b.adm("primary", "r2")
+	c.b.adm("primary", "--force", "r2")
 	c.b.Shell(fmt.Sprintf("mkfs.ext4 -q %s; mkdir -p %[2]s; mount %[1]s %[2]s", c.b.dev(3), mountPoint(2)))
 	elsewhere := c.b.probe(mountPoint(2) + "/probe")
 	dead, fs, other := c.a.dev(0), c.a.dev(1), c.a.dev(2)

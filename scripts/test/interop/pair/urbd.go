@@ -63,8 +63,8 @@ func (urbd) create(n *Node) [][]string {
 	if n.Client {
 		minor = append(minor, "--diskless")
 	}
-	// Rows say who is Primary, as 8.4 wants it.
-	lines := [][]string{append([]string{setup, "new-resource", resource, strconv.Itoa(n.ID), "--auto-promote=no"}, flags(n.Res)...), minor}
+	// Rows say who is Primary, as 8.4 wants it, and expect what DRBD does without quorum.
+	lines := [][]string{append([]string{setup, "new-resource", resource, strconv.Itoa(n.ID), "--auto-promote=no", "--quorum=off"}, flags(n.Res)...), minor}
 	for _, f := range n.faces {
 		peer, options := strconv.Itoa(f.peer.ID), flags(n.Sync)
 		f.made = n.netOptions()
