@@ -188,13 +188,14 @@ func (d *Device) hasSightingsToStore() bool { return d.seen.isStoring || d.seen.
 // The file has the counter of our own vote, and then an entry for each node of which anything is known. An entry has
 // the node-id, the counter of that node's vote, and the sighting of its disk. All numbers are big-endian.
 const (
-	ownCounterSize    = 28
-	sightingEntrySize = 1 + 8 + sightingSize
+	ownCounterSize    = 48
+	sightingEntrySize = 1 + 12 + sightingSize
 )
 
 func (s *storedSightings) encode() []byte {
 	be, own := binary.BigEndian, &s.counters.Own
-	b := appendCounter(make([]byte, 0, ownCounterSize+4*sightingEntrySize), own.Counter)
+	b := appendCounter(make([]byte, 0, ownCounterSize+4*sightingEntrySize), record.Counter{Identity: own.Identity, Count: own.Latest})
+	b = be.AppendUint64(be.AppendUint64(b, own.LeapFrom), own.LeapTo)
 	b = be.AppendUint32(be.AppendUint64(be.AppendUint64(b, uint64(own.Kept)), uint64(own.Has.Term)), own.Has.Number)
 	for node, disk := range s.disks {
 		if vote := s.counters.Seen[node]; vote != (record.Counter{}) || disk.Tally != (actlog.Tally{}) {
@@ -207,11 +208,11 @@ func (s *storedSightings) encode() []byte {
 }
 
 func appendCounter(b []byte, c record.Counter) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, uint32(c.Identity)), c.Count)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(b, uint32(c.Identity)), c.Count)
 }
 
 func counterIn(b []byte) record.Counter {
-	return record.Counter{Identity: record.Identity(binary.BigEndian.Uint32(b)), Count: binary.BigEndian.Uint32(b[4:])}
+	return record.Counter{Identity: record.Identity(binary.BigEndian.Uint32(b)), Count: binary.BigEndian.Uint64(b[4:])}
 }
 
 // decode reads a file. No bytes stand for a node that has seen nothing.
@@ -222,15 +223,16 @@ func (s *storedSightings) decode(b []byte) error {
 	if len(b) < ownCounterSize || (len(b)-ownCounterSize)%sightingEntrySize != 0 {
 		return fmt.Errorf("they cannot have %d bytes", len(b))
 	}
-	be := binary.BigEndian
-	s.counters.Own = record.OwnCounter{Counter: counterIn(b), Kept: record.Term(be.Uint64(b[8:])),
-		Has: record.Position{Term: record.Term(be.Uint64(b[16:])), Number: be.Uint32(b[24:])}}
+	be, own := binary.BigEndian, counterIn(b)
+	s.counters.Own = record.OwnCounter{Identity: own.Identity,
+		Counts: record.Counts{Latest: own.Count, LeapFrom: be.Uint64(b[12:]), LeapTo: be.Uint64(b[20:])},
+		Kept:   record.Term(be.Uint64(b[28:])), Has: record.Position{Term: record.Term(be.Uint64(b[36:])), Number: be.Uint32(b[44:])}}
 	for b = b[ownCounterSize:]; len(b) > 0; b = b[sightingEntrySize:] {
 		node := int(b[0])
 		if node >= len(s.disks) {
 			return fmt.Errorf("they name the node-id %d", node)
 		}
-		s.counters.Seen[node], s.disks[node] = counterIn(b[1:]), sightingIn(b[9:])
+		s.counters.Seen[node], s.disks[node] = counterIn(b[1:]), sightingIn(b[13:])
 	}
 	return nil
 }

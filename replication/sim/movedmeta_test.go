@@ -38,7 +38,7 @@ func (s *stage) dieInMove(n int) {
 
 // The spare slot knows every block that was ever written. A disk of day 0 needs them, however long after the move it comes.
 func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
-	playPinned(t, 0x9f4c4f2b24c1eff3, 3, func(s *stage) {
+	playPinned(t, 0xf1f62fa3f400a587, 3, func(s *stage) {
 		s.use(nA, 0, 200)
 		s.Run(30 * Second)
 		s.kill(nB)
@@ -56,7 +56,7 @@ func TestInterruptedMoveKeepsTheSpareSlot(t *testing.T) {
 
 // A peer has missed writes, and is not configured during the move.
 func TestInterruptedMoveKeepsTheSlotOfAFormerPeer(t *testing.T) {
-	for nodes, want := range map[int]digest{2: 0x801a52b2f56b5bc6, 3: 0x02ecf52e3b22b8e8} {
+	for nodes, want := range map[int]digest{2: 0xf9eea2df19bfc814, 3: 0x965d8f5a4ddb3b8d} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			playPinned(t, want, nodes, func(s *stage) {
 				for n := nB; n < nodes; n++ {

@@ -383,7 +383,8 @@ func (n *Node) Command(cmd replication.Command) *Pending {
 		n.net = *cmd.Net
 	}
 	if cmd.Kind == replication.CmdNewVolume {
-		cmd.CacheKept, cmd.Sightings = n.keptCaches[uint16(cmd.Vol)], n.storedSightings(cmd.Vol)
+		cmd.CacheKept = n.keptCaches[uint16(cmd.Vol)]
+		n.loadSightings(&cmd)
 	}
 	n.resumed = cmd.Kind == replication.CmdResumePrimary || n.resumed && cmd.Kind != replication.CmdSecondary
 	switch cmd.Kind {

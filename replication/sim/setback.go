@@ -58,7 +58,7 @@ func (n *Node) restoreSnapshot(all snapshot) {
 func (v *Volume) checkVoteKept(next []byte) {
 	was, _ := record.DecodeVote(v.vote.data)
 	is, _ := record.DecodeVote(next)
-	if was.Record.Exists() && was.Record.Lineage == is.Record.Lineage && was.Identity != is.Identity && !v.n.wasSetBack {
+	if was.Record.Exists() && was.Record.Lineage == is.Record.Lineage && was.Identity != is.Identity && !v.n.wasSetBack && !v.vote.isWithheld {
 		v.n.w.failf("node %d gives up its vote of volume %d, which was never set back", v.n.ID, v.num)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -97,6 +98,25 @@ func TestSnapshotOfATieBreaker(t *testing.T) {
 			}, majority, clients(nC))
 		})
 	}
+}
+
+// The restored tie-breaker is counted up beside a node that has forgotten it, before it meets one that knows better.
+func TestSnapshotOfAVoteDoesNotCatchUp(t *testing.T) {
+	playUnmended(t, 3, func(s *stage) {
+		old := s.snapshotInUse()
+		s.powerOffAll()
+		s.Nodes[nC].restoreSnapshot(old[nC])
+		s.Nodes[nA].wasSetBack, s.vol(nA).vote.sightings = true, old[nA].votes[0].sightings
+		s.startAndWait(nA, nC)
+		s.primary(nA)
+		for range 4 {
+			s.writeForATick()
+		}
+		s.startAndWait(nB)
+		vote, err := record.DecodeVote(s.vol(nC).vote.data)
+		was, _ := record.DecodeVote(old[nC].votes[0].data)
+		s.expect(err == nil && vote.Identity != was.Identity, "the tie-breaker still has its restored vote: %v", err)
+	}, majority, clients(nC))
 }
 
 // All nodes lose power. nB comes back from a snapshot, and at first meets only nC.

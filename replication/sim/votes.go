@@ -14,6 +14,8 @@ type voteFile struct {
 	broken  bool   // Writes fail.
 	stuck   int64  // No write ends before this time.
 
+	isWithheld bool // A story has made the volume without giving it data.
+
 	// The sightings have a file of their own in the same folder.
 	sightings, writingSightings []byte
 }
@@ -85,14 +87,13 @@ func (n *Node) storeSightings(x replication.StoreVote) {
 // sightingDice returns dice for a store of sightings. Nothing waits for such a store, so it leaves the world's dice alone.
 func (w *World) sightingDice() *Rand { return &Rand{uint64(w.now)} }
 
-// storedSightings returns the file of sightings of the volume with the given number, or nil.
-func (n *Node) storedSightings(vol int) []byte {
+// loadSightings adds the file of sightings to a CmdNewVolume.
+func (n *Node) loadSightings(cmd *replication.Command) {
 	for _, v := range n.vols {
-		if int(v.num) == vol {
-			return v.vote.sightings
+		if int(v.num) == cmd.Vol {
+			cmd.Sightings, v.vote.isWithheld = v.vote.sightings, cmd.Vote == nil && v.vote.data != nil
 		}
 	}
-	return nil
 }
 
 // keepVote puts the vote that is being written on stable storage.

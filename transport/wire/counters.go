@@ -6,6 +6,6 @@ const FFCounters = 1 << 18
 
 // These are the bytes that FFCounters adds at the end of a P_VOTE and of a P_TALLY.
 const (
-	voteCountersLen = 16
+	voteCountersLen = 40
 	tallyFlagsLen   = 4
 )

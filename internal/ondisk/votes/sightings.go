@@ -21,7 +21,7 @@ import (
 //	from byte 12      the sightings, and then zeroes
 //	the last 4 bytes  the CRC-32C of all bytes before them
 //
-// The file has whole sectors. One sector is enough for 14 nodes, and is overwritten in place. A longer file is replaced.
+// The file has whole sectors. One sector is enough for 12 nodes, and is overwritten in place. A longer file is replaced.
 
 const (
 	sightingsMagic  = "urbdseen"

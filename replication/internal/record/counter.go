@@ -6,14 +6,26 @@ package record
 // So a vote has a counter. A node tells the counter only when it is stored, and the peers store the highest one that
 // they have heard. A node that shows less than a peer has seen has lost its vote (rule 10).
 
-// Counter is how often a vote has been counted up. The zero Counter says nothing.
+// Counter is how far a vote has been seen counted up. The zero Counter says nothing.
 type Counter struct {
 	Identity Identity
-	Count    uint32
+	Count    uint64
 }
 
-// isBehind reports whether both counters are of the same vote, and c is the earlier one.
-func (c Counter) isBehind(o Counter) bool { return c.Identity == o.Identity && c.Count < o.Count }
+// Counts says which counts a vote has had. The first count after a start leaps ahead, so that a vote which is counted up
+// after it was set back does not reach its lost counts again.
+type Counts struct {
+	Latest           uint64
+	LeapFrom, LeapTo uint64 // The last leap has left out the counts between these two.
+}
+
+// leastLeap is more ticks than a daemon lives to see.
+const leastLeap = 1 << 32
+
+// lack reports whether a count that somebody has seen is none that the vote has had.
+func (c Counts) lack(seen uint64) bool {
+	return seen > c.Latest || c.LeapFrom < seen && seen < c.LeapTo
+}
 
 // Counters is what a node keeps on stable storage for rule 42. It is stored apart from the vote, so no record waits
 // for it, and an older urbd leaves it as it is.
@@ -25,7 +37,8 @@ type Counters struct {
 
 // OwnCounter is the counter of the node's own vote, with what that vote had on stable storage when it was counted up.
 type OwnCounter struct {
-	Counter
+	Identity Identity
+	Counts
 	Kept Term
 	Has  Position
 }
@@ -45,13 +58,23 @@ func (n *Node) Recall(stored *Counters) {
 func (n *Node) Counters(countsUp bool) Counters {
 	c, stable := n.counters, &n.store.stable
 	if countsUp && n.InForce() {
-		c.Own = OwnCounter{Counter{stable.identity, n.countOf(stable.identity) + 1}, stable.promised, stable.position}
+		next := n.countsOf(stable.identity)
+		if n.hasCounted {
+			next.Latest++
+		} else {
+			to := next.Latest + leastLeap + mix(n.seed)%leastLeap
+			next = Counts{Latest: to, LeapFrom: next.Latest, LeapTo: to}
+		}
+		c.Own = OwnCounter{stable.identity, next, stable.promised, stable.position}
 	}
 	return c
 }
 
 // CounterStored takes the news that the result of Counters is on stable storage.
-func (n *Node) CounterStored(own OwnCounter) { n.counters.Own = own }
+func (n *Node) CounterStored(own OwnCounter) {
+	n.hasCounted = n.hasCounted || own != n.counters.Own
+	n.counters.Own = own
+}
 
 // HasUncountedVote reports whether the stored vote has changed since it was last counted up.
 func (n *Node) HasUncountedVote() bool {
@@ -62,12 +85,12 @@ func (n *Node) HasUncountedVote() bool {
 // Seen returns the highest counter that a peer has told.
 func (n *Node) Seen(peer int) Counter { return n.counters.Seen[peer] }
 
-// countOf returns the stored count of our vote with the given identity.
-func (n *Node) countOf(id Identity) uint32 {
+// countsOf returns the stored counts of our vote with the given identity.
+func (n *Node) countsOf(id Identity) Counts {
 	if n.counters.Own.Identity != id {
-		return 0
+		return Counts{}
 	}
-	return n.counters.Own.Count
+	return n.counters.Own.Counts
 }
 
 // compareCounters holds the counters in a report against ours. It reports whether the peer's vote was set back.
@@ -75,12 +98,12 @@ func (n *Node) compareCounters(peer int, r *Report) (isSetBack bool) {
 	if !r.HasCounters {
 		return false
 	}
-	if (Counter{n.vote.Identity, n.countOf(n.vote.Identity)}).isBehind(r.Seen) && n.obeys(ruleCounter) {
+	if r.Seen.Identity == n.vote.Identity && n.countsOf(n.vote.Identity).lack(r.Seen.Count) && n.obeys(ruleCounter) {
 		n.giveUpVote()
 	}
-	theirs, seen := Counter{r.Identity, r.Count}, &n.counters.Seen[peer]
+	theirs, seen := Counter{r.Identity, r.VoteCounts.Latest}, &n.counters.Seen[peer]
 	switch {
-	case theirs.isBehind(*seen):
+	case theirs.Identity == seen.Identity && r.VoteCounts.lack(seen.Count):
 		return n.obeys(ruleCounter)
 	case theirs.Count == 0:
 	case theirs.Identity == seen.Identity || !n.newest.lists(peer, seen.Identity):

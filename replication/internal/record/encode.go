@@ -15,7 +15,7 @@ import (
 const ReportSize = 272
 
 // countersSize is what they add. Both nodes have to know of them.
-const countersSize = 16
+const countersSize = 40
 
 // ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
 const ReportSizeWithoutPair = 249
@@ -123,9 +123,11 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u32(&r.Consent.Misses)
 
 	if r.HasCounters {
-		c.u32(&r.Count)
+		c.u64(&r.VoteCounts.Latest)
+		c.u64(&r.VoteCounts.LeapFrom)
+		c.u64(&r.VoteCounts.LeapTo)
 		c.u32((*uint32)(&r.Seen.Identity))
-		c.u32(&r.Seen.Count)
+		c.u64(&r.Seen.Count)
 		c.u32(&r.Ticks)
 	}
 }

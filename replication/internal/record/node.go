@@ -20,7 +20,8 @@ type Node struct {
 	pair  pair
 	disk  ownDisk
 
-	counters Counters
+	counters   Counters
+	hasCounted bool // The vote has been counted up since the start.
 
 	fits bool      // Facts.Fits of the last step.
 	mesh nodes.Set // Facts.Mesh of the last step.

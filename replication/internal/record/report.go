@@ -39,13 +39,15 @@ type Report struct {
 
 	// These are about votes that were set back (rule 42).
 	HasCounters bool    // The sender knows of the next three fields. A peer that does not is not judged.
-	Count       uint32  // The stored counter of the sender's vote.
+	VoteCounts  Counts  // The stored counts of the sender's vote.
 	Seen        Counter // The highest counter that the sender has heard from the receiver.
 	Ticks       uint32  // It changes while the sender's volume is written. The caller sets it, and no rule reads it.
 }
 
 // DropCounters makes r a report for a peer that knows of no counters.
-func (r *Report) DropCounters() { r.HasCounters, r.Count, r.Seen, r.Ticks = false, 0, Counter{}, 0 }
+func (r *Report) DropCounters() {
+	r.HasCounters, r.VoteCounts, r.Seen, r.Ticks = false, Counts{}, Counter{}, 0
+}
 
 func (r Report) String() string {
 	return fmt.Sprintf("promised %v kept %v has %v/%d claims %v serves %v loyal %v free %v ask %d grant %d ended %04X %v",
@@ -58,7 +60,7 @@ func (n *Node) ReportTo(peer int) Report {
 		Ended: n.vote.Ended, Newest: n.newest, Claims: n.term(), Serves: n.serves(), Loyal: n.isLoyalTo(peer),
 		Free: n.mayPromise(peer), Broken: n.store.broken, StartsOver: n.disk.startsOver, Ask: n.lease.ask,
 		Stays: n.stays(), Joins: n.joins(peer), IsSecond: n.pair.beside != 0,
-		HasCounters: true, Count: n.countOf(n.vote.Identity), Seen: n.counters.Seen[peer]}
+		HasCounters: true, VoteCounts: n.countsOf(n.vote.Identity), Seen: n.counters.Seen[peer]}
 	if g := n.grantOf(peer); r.Loyal && g != nil {
 		r.Grant = g.number
 	}

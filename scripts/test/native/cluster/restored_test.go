@@ -23,18 +23,18 @@ func restoreVotes(n *native.Node) {
 
 // storedCount returns the counter of the vote of the node with the given id, as n has stored it in a folder of votes.
 // internal/ondisk/votes and replication/sightings.go have the format.
-func storedCount(n *native.Node, dir string, self, id int) uint32 {
-	const ownCountAt, entriesAt, entrySize, countInEntry = 16, 40, 33, 5
+func storedCount(n *native.Node, dir string, self, id int) uint64 {
+	const ownCountAt, entriesAt, entrySize, countInEntry = 16, 60, 37, 5
 	b, err := os.ReadFile(n.Root(fmt.Sprintf("%s/%d.0.seen", dir, self)))
 	if err != nil || len(b) < 512 {
 		return 0
 	}
 	if id == self {
-		return binary.BigEndian.Uint32(b[ownCountAt:])
+		return binary.BigEndian.Uint64(b[ownCountAt:])
 	}
 	for b = b[entriesAt:]; len(b) >= entrySize; b = b[entrySize:] {
 		if int(b[0]) == id {
-			return binary.BigEndian.Uint32(b[countInEntry:])
+			return binary.BigEndian.Uint64(b[countInEntry:])
 		}
 	}
 	return 0
