@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/urbd/urbd/replication"
@@ -88,7 +89,12 @@ func TestThirdNodeBesideTwoPrimaries(t *testing.T) {
 					}
 					s.are(state.UpToDate, nB)
 					stop()
-					s.await("equal disks", func() bool { return s.Quiet() && s.InSync() && s.idle() })
+					isSettled := func() bool { return s.Quiet() && s.InSync() && s.idle() }
+					if !s.within(30*Second, isSettled) { // Beside another Primary, a Primary keeps some bits until a demotion (rule 27).
+						s.expect(slices.Equal(s.vol(nA).disk.now.data, s.vol(nB).disk.now.data), "the disks differ")
+						s.secondary(nC)
+					}
+					s.await("equal disks", isSettled)
 					s.CheckSettled()
 				}, diskless, twoPrimaries)
 			})
