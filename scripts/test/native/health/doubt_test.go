@@ -51,8 +51,11 @@ func TestSlipsChangeNothing(t *testing.T) {
 	}
 }
 
+// quorumOff gives DRBD's behaviour, under which only a question stands before a split brain.
+const quorumOff = "options { quorum off; }"
+
 func TestPrimaryAsksBeforeASplitBrain(t *testing.T) {
-	c := native.New(t, native.Options{DiskMB: 16})
+	c := native.New(t, native.Options{DiskMB: 16, More: quorumOff})
 	a, b := c.Nodes[0], c.Nodes[1]
 	runsUnasked(t, a, "primary r0")
 	says(t, b, "role r0:alpha", 0, "Primary")
@@ -77,7 +80,7 @@ func TestPrimaryAsksBeforeASplitBrain(t *testing.T) {
 
 // A peer that has become Secondary in sight of this node, and was then taken down, is no reason to ask.
 func TestPrimaryDoesNotAskAfterAnOrderlyLeave(t *testing.T) {
-	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16})
+	c := native.New(t, native.Options{Nodes: threeNodes, DiskMB: 16, More: quorumOff})
 	a, b, g := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	a.Run("urbdadm", "primary", r0)
 	a.Run("urbdadm", "down", r0)
@@ -97,15 +100,15 @@ func TestEveryNodeSeesThatThePromiseIsOff(t *testing.T) {
 	other := "sed 's/quorum majority/quorum 2/' /etc/urbd.conf >/run/other.conf; sed 's/protocol C/protocol A/' /etc/urbd.conf >/run/async.conf"
 	g.Shell(other)
 	for command, want := range map[string]string{
-		"resource-options r0 --quorum=2":        "With 'quorum 2' the promise would end for r0/0",
-		"-- --set-defaults resource-options r0": "With 'quorum off'",
-		"net-options r0:alpha --protocol=B":     "With 'protocol B'",
-		"-c /run/other.conf adjust r0":          "With 'quorum 2'",
-		"-c /run/other.conf up r0":              "With 'quorum 2'",
-		"-c /run/async.conf adjust r0":          "With 'protocol A'",
-		"new-current-uuid --clear-bitmap r0/0":  "The promise would end",
-		"connect --discard-my-data r0":          "the promise would end",
-		"split-brain r0 --keep alpha":           "the promise would end",
+		"resource-options r0 --quorum=2":       "With 'quorum 2' the promise would end for r0/0",
+		"resource-options r0 --quorum=off":     "With 'quorum off'",
+		"net-options r0:alpha --protocol=B":    "With 'protocol B'",
+		"-c /run/other.conf adjust r0":         "With 'quorum 2'",
+		"-c /run/other.conf up r0":             "With 'quorum 2'",
+		"-c /run/async.conf adjust r0":         "With 'protocol A'",
+		"new-current-uuid --clear-bitmap r0/0": "The promise would end",
+		"connect --discard-my-data r0":         "the promise would end",
+		"split-brain r0 --keep alpha":          "the promise would end",
 	} {
 		refuseAtShell(t, g, command, want)
 	}
