@@ -63,7 +63,7 @@ func write(t *testing.T, n *native.Node, node, mib int) {
 }
 
 func TestSplitBrainAndSettingsThatDiffer(t *testing.T) {
-	c := native.New(t, native.Options{DiskMB: 16})
+	c := native.New(t, native.Options{DiskMB: 16, More: quorumOff})
 	a, b := c.Nodes[0], c.Nodes[1]
 	says(t, a, "health", 0, "OK: r0 is healthy.")
 	says(t, a, "health r1", 2, "Neither the daemon nor the configuration")
@@ -197,6 +197,7 @@ func TestQuorum(t *testing.T) {
 func TestDegradedTimeout(t *testing.T) {
 	c := native.New(t, native.Options{DiskMB: 16})
 	a, b := c.Nodes[0], c.Nodes[1]
+	a.Run("urbdadm", "primary", r0)
 	b.Kill()
 	a.Await("the loss of the peer", (*native.Status).Alone)
 	write(t, a, 0, 1)
