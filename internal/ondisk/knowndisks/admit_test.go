@@ -68,6 +68,7 @@ func (n *node) use(resource string, data, meta *fakeDisk) {
 	place := placeOf(data, meta)
 	sb, err := md.New(md.V09, md.DefaultShape(place.Placement, diskBytes, 1))
 	must(n.T, err)
+	sb.CurrentUUID = 0x1000
 	_, err = mdfile.Create(place, sb)
 	must(n.T, err)
 	n.admits(resource, data, meta)

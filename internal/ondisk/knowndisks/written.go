@@ -1,6 +1,10 @@
 package knowndisks
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/urbd/urbd/replication/md"
+)
 
 // This file refuses the volume's own disk if something has written to it while urbd did not have it. No bitmap has
 // those writes, so the disk would differ from its peers for good.
@@ -15,6 +19,9 @@ func (j *judge) hasFinalSamples(n *note) bool {
 // checkSamples refuses a disk whose samples have changed. accept-disk does not overrule that, because the
 // disk is then known to differ from its peers.
 func (j *judge) checkSamples(n *note) error {
+	if j.MetaData.Super.CurrentUUID&^1 == md.JustCreated {
+		return nil // The disk is no copy of anything yet, so it may be given its first data directly.
+	}
 	if n == nil || n.Data.compare(j.now.Data) == different || !j.hasFinalSamples(n) {
 		return nil
 	}
