@@ -43,8 +43,7 @@ func (c choices) stamp(node string) uint64 {
 // These are the lines of the section "options" for two nodes, and for more.
 var (
 	pairOptions = []string{
-		"# Two nodes cannot have quorum. With auto-promote, a mount on the Secondary",
-		"# would cause split brain while the nodes cannot reach each other.",
+		"# Two nodes cannot have quorum, so an administrator chooses the Primary.",
 		"auto-promote no;"}
 	clusterOptions = []string{
 		"# Only a node that reaches most of the nodes may write. On the others, I/O waits.",
