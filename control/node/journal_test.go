@@ -62,7 +62,7 @@ func TestJournal(t *testing.T) {
 // A connection for which an older version accepted the option tls, and ignored it, goes on in clear. Its
 // options say so.
 func TestRecordWithTLS(t *testing.T) {
-	r := &resource{log: testLog(t, "0")}
+	r := &resource{log: testLog(t, "0"), n: &Node{}}
 	k := journal.Connection{Peer: 1, Net: control.NewNetConf(), Paths: make([]control.Path, 1)}
 	k.Net.TLS = true
 	r.load(journal.Record{Conns: []journal.Connection{k}})
@@ -76,7 +76,7 @@ func TestRecordWithTLS(t *testing.T) {
 func TestRecordOfEncrypted(t *testing.T) {
 	c := connection{peer: 1, net: control.NetConf{TLS: true}, paths: make([]control.Path, 2)}
 	k := c.record()
-	r := &resource{log: testLog(t, "0")}
+	r := &resource{log: testLog(t, "0"), n: &Node{}}
 	r.load(journal.Record{Conns: []journal.Connection{k}})
 	if got := r.conns[0]; len(k.Paths) > 0 || !got.net.TLS || len(got.paths) != 2 {
 		t.Errorf("%+v became %+v", k, got)
