@@ -86,6 +86,9 @@ func (a *agreement) obsoleteReason() state.RV {
 func (a *agreement) mayBegin() state.RV {
 	switch a.w.Want {
 	case twopc.WantFullSyncSource, twopc.WantFullSyncTarget:
+		if a.w.ByBitmap && a.p.isRemedyObsolete() {
+			return state.SSInTransientState
+		}
 		return a.p.mayFullSync(a.w.Want == twopc.WantFullSyncSource)
 	case twopc.WantVerify:
 		return a.n.c.states().MayVerify(a.p.at())

@@ -98,6 +98,10 @@ func (c *Core) voteOnConnect(n *Connection) {
 		n.fail(state.NetworkFailure, "our generation has changed during the handshake: connecting anew")
 		return
 	}
+	if why != "" && c.isCluster() && n.anyPeerDevice((*PeerDevice).learnThatDiskIsCurrent) {
+		n.fail(state.NetworkFailure, "our disk has turned out to be UpToDate: connecting anew")
+		return
+	}
 	if c.isCluster() && n.waitsForDemotion(why) {
 		return
 	}

@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/urbd/urbd/replication/internal/kernelpeer"
 	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -75,25 +76,37 @@ func (p *PeerDevice) hearKernel(u *wire.UUIDs110) {
 }
 
 // kernelShows notes the generation that the kernel peer's applications see. If the peer has just begun that
-// generation as Primary and we get its writes, we move on to the generation too.
+// generation as Primary and we get its writes, or use its disk for want of our own, we move on to the generation too.
 func (p *PeerDevice) kernelShows(gen uint64, begun bool, weak nodes.Set) {
 	d, w := p.dev, p.exchange()
 	w.heard.Shown = gen
-	if begun && p.conn.role == state.Primary && (d.place.follows || d.place.leads) && weak&d.c.self() == 0 && !uuid.Same(gen, d.shownOrOwn()) {
+	goesAlong := weak&d.c.self() == 0 || d.disk == state.Diskless && p.disk == state.UpToDate
+	if begun && p.conn.role == state.Primary && (d.place.follows || d.place.leads) && goesAlong && !uuid.Same(gen, d.shownOrOwn()) {
 		p.followGeneration(gen, w.claimedDisk == state.UpToDate)
 		d.syncHeld(func(bool) {}) // The kernel does not wait for our superblock, so our answers must.
 	}
 }
 
-// followDiskless updates our idea of the generation of a diskless kernel Secondary. Such a node silently
-// moves on to the generation of its UpToDate peers, and does not announce it at a promotion either.
+// followDiskless updates our idea of the generation of a diskless kernel. Such a node silently moves on to the
+// generation of its UpToDate peers, and does not announce it at a promotion either. As one of two Primaries it is just as
+// silent about a generation that the other one begins. While our disk is being synchronised, we go by our source.
 func (p *PeerDevice) followDiskless() {
 	d, w := p.dev, p.exchange()
-	if !p.conn.decidesResyncsItself() || w.claimedDisk > state.Failed || p.conn.role == state.Primary || d.disk != state.UpToDate {
+	if !p.conn.decidesResyncsItself() || w.claimedDisk > state.Failed {
 		return
 	}
-	if was := w.heard.Shown; was == 0 || uuid.Same(was, uuid.JustCreated) || d.descent().Stems(was) {
-		w.heard.Shown = d.lineage.Current()
+	was, isPrimary := w.heard.Shown, p.conn.role == state.Primary
+	isUnknown := was == 0 || uuid.Same(was, uuid.JustCreated)
+	switch from := d.source(); {
+	case d.disk == state.UpToDate:
+		if (!isPrimary || d.place.leads || d.place.follows) && (isUnknown || d.descent().Stems(was)) {
+			w.heard.Shown = d.lineage.Current()
+		}
+	case isPrimary && from != nil && from.repl.Syncing():
+		source := from.peerStanding()
+		if source.Is(standing.Follows) && source.Writers&p.conn.node() != 0 && (isUnknown || from.exchange().said.Stems(was)) {
+			w.heard.Shown = source.Gen
+		}
 	}
 }
 
@@ -207,13 +220,31 @@ func (d *Device) weak() nodes.Set {
 func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	d := p.dev
 	willCompare := !p.established() || d.disk == state.Negotiating || p.exchange().claimedDisk == state.Negotiating
+	// The followers of a Primary drop their bits toward each other, so a disk that may differ must not begin to follow.
+	mayDiffer := p.conn.decidesResyncsItself() && p.gen().Bitmap == 0 && !p.ov.HasMarked()
+	isDoubted := p.dirtyInSameGeneration || mayDiffer && !d.place.follows
 	kernelpeer.Sender{Stable: d.stable(), Writers: d.place.writers, Weak: d.weak(),
-		BitsCount: willCompare && p.dirtyInSameGeneration && p.weight() > 0,
+		BitsCount: willCompare && isDoubted && p.weight() > 0,
 		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
 	if d.c.resuming && !p.established() && p.conn.decidesResyncsItself() {
 		// We compare as Primary, but our first P_STATE says Secondary. This flag leads the kernel to our result.
 		u.Flags = u.Flags&^wire.UUIDFlagReconnect | wire.UUIDFlagPrimaryLostQuorum
 	}
+}
+
+// learnThatDiskIsCurrent is for a resuming Primary whose disk a fencing policy keeps Consistent. A kernel with an UpToDate
+// disk would overwrite ours. But if that disk has our generation and no writer, it shows that nobody has gone on without
+// us, as it would in verdictAtRest. The result says whether we have just learnt that.
+func (p *PeerDevice) learnThatDiskIsCurrent() bool {
+	d, w := p.dev, p.exchange()
+	if !d.c.resuming || !p.conn.decidesResyncsItself() || d.disk != state.Consistent || d.place.knownCurrent || w.said == nil {
+		return false
+	}
+	disk, _ := state.DiskFrom84(w.connectState.Disk())
+	isAtRest := state.Role(w.connectState.Role()) == state.Secondary && w.heard.Writers&^d.c.self() == 0
+	d.place.knownCurrent = disk == state.UpToDate && isAtRest && uuid.Same(w.said.Current, d.lineage.Current())
+	d.c.markRulesDue()
+	return d.place.knownCurrent
 }
 
 // awaitsKernel reports whether a kernel peer is about to resync our disk.

@@ -38,10 +38,21 @@ func (p *PeerDevice) settleDoubt() {
 	if direction == kernelpeer.NoResync {
 		return
 	}
-	w.kernel.BeginAsking()
+	w.kernel.BeginAsking(direction)
 	p.agreeOnResync(direction == kernelpeer.ToPeer, true, func() {}, func(rv state.RV) {
 		c.runRulesAt(w.kernel.EndAsking(rv.OK(), c.now))
 	})
+}
+
+// isRemedyObsolete reports whether settleDoubt has asked for a resync that it would not ask for now. The doubt may have
+// ended while the request waited, or the target may have been promoted.
+func (p *PeerDevice) isRemedyObsolete() bool {
+	asked := p.exchange().kernel.Asked()
+	if asked == kernelpeer.NoResync {
+		return false
+	}
+	mine, theirs := p.ourStanding(), p.peerStanding()
+	return !p.isDoubtedKernel() || kernelpeer.DirectionBetween(&mine, &theirs) != asked
 }
 
 // runRulesAt makes the cluster's rules due at a time.

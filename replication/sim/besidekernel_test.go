@@ -54,3 +54,65 @@ func TestOldDiskOfAKernelPrimaryLeavesTheGoodDiskAlone(t *testing.T) {
 		s.are(state.UpToDate, nA, nB)
 	}, majority, slowly, likeKernel(nA))
 }
+
+// Under a fencing policy the next daemon of a Primary finds a Consistent disk. Its peers show that the disk is current,
+// whether they are UpToDate or have been outdated in the meantime.
+func TestPrimaryResumesBesideKernelsUnderFencing(t *testing.T) {
+	for _, peers := range []state.Disk{state.UpToDate, state.Outdated} {
+		play(t, 3, func(s *stage) {
+			s.primary(nA)
+			s.write(nA, 0, 1)
+			s.do(nA, command{Kind: replication.CmdHandOver})
+			s.Nodes[nA].KillEngine()
+			s.are(state.UpToDate, nB, nC)
+			if peers == state.Outdated {
+				s.cut(nB, nC)
+				s.do(nB, command{Kind: replication.CmdOutdate})
+				s.do(nC, command{Kind: replication.CmdOutdate})
+				s.heal(nB, nC)
+			}
+			s.Restart(s.Nodes[nA])
+			s.resuming[s.Nodes[nA]] = true
+			s.Nodes[nA].Reissue()
+			s.Run(5 * Second)
+			s.await("the next daemon is Primary", func() bool { s.resumeAll(); return s.Nodes[nA].open() })
+			s.are(state.UpToDate, nA, nB, nC)
+			s.write(nA, 1, 1)
+		}, suspending, fencedBy(replication.FPResource), allLikeKernels)
+	}
+}
+
+// A begins a generation beside the Primary C, which has no disk and does not say that it goes along. C then writes alone.
+func TestDisklessKernelPrimaryFollowsTheGenerationOfTheOtherPrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.kill(nB)
+		s.Run(30 * Second)
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.start(nB)
+		s.are(state.UpToDate, nB)
+		s.cut(nA, nB)
+		s.primary(nA)
+		s.write(nA, 1, 1)
+		s.secondary(nA)
+		s.Run(Second)
+		s.write(nC, 2, 1)
+		s.are(state.UpToDate, nA)
+	}, twoPrimaries, clients(nC), allLikeKernels)
+}
+
+// C has no disk, and is Primary beside A. A begins the generation that the loss of B calls for, and C goes on in it.
+func TestDisklessPrimaryFollowsTheGenerationOfAKernelPrimary(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.primary(nC)
+		s.kill(nB)
+		s.Run(30 * Second)
+		s.write(nA, 0, 1)
+		s.write(nC, 1, 1)
+		s.secondary(nA)
+		s.Run(Second)
+		s.write(nC, 2, 1)
+		s.are(state.UpToDate, nA)
+	}, twoPrimaries, clients(nC), allLikeKernels)
+}

@@ -167,3 +167,39 @@ func TestKernelThatTheSourceCallsEqualGetsNoResync(t *testing.T) {
 		s.expect(s.Cover["repl WFBitMapT -> SyncTarget"] == 1, "%d resyncs, want 1", s.Cover["repl WFBitMapT -> SyncTarget"])
 	}, slowly, allLikeKernels)
 }
+
+// C gets A's failed write by a resync while it does not see B, and is promoted. B must not follow C with other data, even
+// for a moment, because C's other followers would drop their bits toward B.
+func TestKernelGetsOurMarkedBlocksBeforeItFollowsUs(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.failsAlone(nA, nB, nC)
+		s.cut(nB, nC)
+		s.kill(nC)
+		s.start(nC)
+		s.heal(nA, nC)
+		s.are(state.UpToDate, nA, nC)
+		s.primary(nC)
+		s.are(state.UpToDate, nC)
+		s.differ(nB, nC)
+		s.link(nB, nC).Heal()
+		s.await("B follows C", func() bool { return s.peer(nC, nB).Disk == state.UpToDate })
+		s.equal(nB, nC)
+	}, majority, allLikeKernels)
+}
+
+// B wants to pass A's failed write on to C, and C is promoted while that request waits for its turn.
+func TestKernelThatHasBeenPromotedSinceIsNotInvalidated(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.failsAlone(nA, nB, nC)
+		s.kill(nA)
+		s.start(nA)
+		s.kill(nB)
+		s.start(nB)
+		s.heal(nB, nC)
+		s.link(nA, nB).Heal()
+		s.until("n1 -> n0 P_RS_WRITE_ACK", func() {})
+		s.primary(nC)
+		s.are(state.UpToDate, nB, nC)
+		s.expect(s.written(nC) == 1, "the Primary has been overwritten")
+	}, majority, allLikeKernels)
+}

@@ -10,7 +10,7 @@ import (
 // doubts is the part of a Mirror that these decisions need. Times are in ns.
 type doubts struct {
 	asks      int       // How often we have asked the kernel for a resync that settles a doubt.
-	isAsking  bool      // The last of those requests is unanswered.
+	asked     Direction // The direction of the last of those requests, while it is unanswered.
 	notBefore int64     // We make no request before this time.
 	witness   nodes.Set // Until then this source of our last resync may still say that the kernel is equal to it.
 
@@ -30,12 +30,20 @@ const (
 	wordDelay  = 1e9 // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
 )
 
-// Remedy returns the direction of the resync that settles a doubt, or NoResync if we have to wait. A Primary with a good
-// disk is the only source for its peers, so nothing is copied between two of its followers.
+// Remedy returns the direction of the resync that we ask for to settle a doubt, or NoResync if we have to wait.
 func (m *Mirror) Remedy(mine, theirs *standing.Standing, now int64) Direction {
-	mayAsk := !m.isAsking && m.asks < mostAsks && now >= m.notBefore
+	mayAsk := m.asked == NoResync && m.asks < mostAsks && now >= m.notBefore
+	if !mayAsk || m.Resync != NoResync {
+		return NoResync
+	}
+	return DirectionBetween(mine, theirs)
+}
+
+// DirectionBetween returns the way in which blocks may be copied between two UpToDate disks. A Primary with a good disk is
+// the only source for its peers, so nothing is copied between two of its followers.
+func DirectionBetween(mine, theirs *standing.Standing) Direction {
 	switch {
-	case !mayAsk || m.Resync != NoResync || mine.Writers != theirs.Writers || mine.TwoWrite():
+	case mine.Writers != theirs.Writers || mine.TwoWrite():
 		return NoResync
 	case theirs.Is(standing.Leads):
 		return FromPeer
@@ -46,11 +54,14 @@ func (m *Mirror) Remedy(mine, theirs *standing.Standing, now int64) Direction {
 }
 
 // BeginAsking notes that we ask for that resync.
-func (m *Mirror) BeginAsking() { m.isAsking = true }
+func (m *Mirror) BeginAsking(d Direction) { m.asked = d }
+
+// Asked returns the direction of our unanswered request, or NoResync.
+func (m *Mirror) Asked() Direction { return m.asked }
 
 // EndAsking notes the answer, and returns when we may ask again.
 func (m *Mirror) EndAsking(granted bool, now int64) int64 {
-	m.isAsking, m.notBefore, m.witness = false, now, 0
+	m.asked, m.notBefore, m.witness = NoResync, now, 0
 	if !granted {
 		m.notBefore += firstPause << m.asks
 	}

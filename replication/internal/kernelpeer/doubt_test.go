@@ -35,7 +35,7 @@ func TestAKernelThatRefusesIsAskedLessOftenAndNotForEver(t *testing.T) {
 		if m.Remedy(&s, &s, now) != ToPeer {
 			t.Fatalf("request %d is not made", i)
 		}
-		m.BeginAsking()
+		m.BeginAsking(ToPeer)
 		next := m.EndAsking(false, now)
 		if next-now <= pause || m.Remedy(&s, &s, next-1) != NoResync {
 			t.Fatalf("request %d: the pause of %d ns is not kept, or is no longer than the last one", i, next-now)

@@ -34,33 +34,15 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of clusters with v08", "-cluster -v08 -nodes 2-4 -seeds 60", v08Digest},
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
 	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
-	{kernelsStage, "-cluster -kernels -seeds 40", kernelsDigest},
+	{"sim of clusters of kernels", "-cluster -kernels -seeds 40", kernelsDigest},
 }
-
-const kernelsStage = "sim of clusters of kernels"
 
 // A knownFailure is a life that fails with the message says, and whose cause has been looked into.
 type knownFailure struct{ says, reason string }
 
 // knownFailures lists such lives by stage and seed. A listed life that passes, or fails with another message, fails the
 // run. None may be listed for a lost write, two writers, or disks that differ without a bit.
-var knownFailures = map[string]map[uint64]knownFailure{
-	kernelsStage: {
-		22: {"the cluster was not repaired", resumesConsistent},
-		24: {"the cluster was not repaired", resumesAsTarget},
-		25: {"the cluster was not repaired", disklessIsSilent},
-	},
-}
-
-// These are the reasons of known failures. Each keeps a node out of service, and none changes data.
-const (
-	resumesConsistent = "urbd's fault: under a fencing policy a Primary's next daemon has only a Consistent disk; " +
-		"its kernel peers name it as their writer, and it waits for them to stop doing so"
-	resumesAsTarget = "urbd's fault: under a fencing policy a Primary's next daemon has only a Consistent disk; " +
-		"a kernel's UpToDate disk wins the comparison, and the Primary refuses to be its target"
-	disklessIsSilent = "urbd's fault: a kernel without a disk does not announce the generation in which it is promoted; " +
-		"a node that was not UpToDate then takes it for older, and never ends its resync"
-)
+var knownFailures = map[string]map[uint64]knownFailure{}
 
 // simulate lives full lives, a seed as a test. They have to come across everything that
 // full lives claim to test.
