@@ -17,7 +17,7 @@ func (j *judge) pairRule() {
 	if i := slices.IndexFunc(j.volumes, func(v *volume) bool { return v.Stats.NoRecord != "" }); i >= 0 {
 		j.note("%s has neither quorum nor the promise, and goes by the rule of a pair, because %s.", j.r.Name, j.volumes[i].Stats.NoRecord)
 	}
-	if !j.r.Fences() {
+	if !j.r.Fences() && j.allVolumes((*volume).good) {
 		j.note("%s will not fail over by itself, because it has no quorum and no fence handler. If the Primary dies, make sure that it is off, "+
 			"and run 'urbdadm primary --force %[1]s' on a node with an UpToDate disk.", j.r.Name)
 	}
@@ -25,8 +25,7 @@ func (j *judge) pairRule() {
 
 // adviseForcedTakeOver completes the finding of a lost Primary that only --force can replace. It reports whether that is so.
 func (j *judge) adviseForcedTakeOver(f *Finding, lost string) bool {
-	isWhole := func(v *volume) bool { return v.good() }
-	if !j.r.ObeysPairRule() || j.r.Facts.MayPromote || !j.allVolumes(isWhole) {
+	if !j.r.ObeysPairRule() || j.r.Facts.MayPromote || !j.allVolumes((*volume).good) {
 		return false
 	}
 	f.Reason += " No node in reach is Primary now, and this one cannot know whether " + lost + " goes on alone."
