@@ -25,7 +25,7 @@ func guest(t *tally, free *os.File) error {
 		t.warn("GUEST TESTS SKIPPED, nothing ran on real ublk (URBD_SKIP_GUEST=1)")
 		return nil
 	}
-	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hung, "-skip", longTests}
+	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, "-skip", longTests}
 	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
 	for _, commit := range gotool.Releases {
 		if gotool.HasCommit(commit) {

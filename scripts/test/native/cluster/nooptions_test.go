@@ -77,12 +77,15 @@ func TestNoOptions_ThreeNodesFailOver(t *testing.T) {
 	promiseIs(t, c, "urbd")
 }
 
-// lastRelease is the commit of 0.4, which has no default quorum and does not encrypt.
-const lastRelease = "9bcac146"
+func TestNoOptions_Upgrade(t *testing.T) {
+	released := filepath.Join(release(t, release04), "urbd")
+	t.Run("rolling", func(t *testing.T) { rollingUpgradeWithoutOptions(t, released) })
+	t.Run("lone Primary", func(t *testing.T) { upgradeOfLonePrimary(t, released) })
+	t.Run("no adjust", func(t *testing.T) { upgradeWithoutAdjust(t, released) })
+}
 
 // Each node is upgraded and adjusted under load, and then goes back.
-func TestNoOptions_RollingUpgrade(t *testing.T) {
-	released := filepath.Join(release(t, lastRelease), "urbd")
+func rollingUpgradeWithoutOptions(t *testing.T, released string) {
 	for layout, o := range map[string]native.Options{"pair": {}, "cluster": {Nodes: hosts[:3], Diskless: hosts[2:3]}} {
 		t.Run(layout, func(t *testing.T) {
 			o.Program, o.DiskMB = released, diskMB
@@ -103,8 +106,7 @@ func TestNoOptions_RollingUpgrade(t *testing.T) {
 }
 
 // The Primary is the only node that runs, so a majority would stop it.
-func TestNoOptions_UpgradeStopsNoLonePrimary(t *testing.T) {
-	released := filepath.Join(release(t, lastRelease), "urbd")
+func upgradeOfLonePrimary(t *testing.T, released string) {
 	c, a, b, tieBreaker := withTieBreaker(t, native.Options{Program: released})
 	mustPromoteAndWrite(t, c, 0, 0x11)
 	b.Kill()
@@ -123,8 +125,7 @@ func TestNoOptions_UpgradeStopsNoLonePrimary(t *testing.T) {
 }
 
 // The upgrade alone brings the rule of a pair, except to those who have written "quorum off".
-func TestNoOptions_UpgradeNeedsNoAdjust(t *testing.T) {
-	released := filepath.Join(release(t, lastRelease), "urbd")
+func upgradeWithoutAdjust(t *testing.T, released string) {
 	for more, isPromoted := range map[string]bool{"": false, quorumOff: true} {
 		t.Run(more, func(t *testing.T) {
 			c, a, b := two(t, native.Options{Program: released, More: more})

@@ -41,7 +41,8 @@ func TestVerifyInAScript(t *testing.T) {
 	answers(t, a, "verify r0 --wait", 1, "r0:beta/0: 8 KiB differ.") // They lie before the place where the last verify has stopped.
 	answers(t, a, "verify r0 --wait --start=1M", 0, "equal in that range")
 
-	a.Run("urbdadm", "peer-device-options", "--c-plan-ahead=0", "--resync-rate=250k", r0+":beta")
+	slowDown := func() { a.Run("urbdadm", "peer-device-options", "--c-plan-ahead=0", "--resync-rate=250k", r0+":beta") }
+	slowDown()
 	for _, cut := range []func(){
 		func() { b.Shell("urbdadm disconnect r0:alpha; urbdadm connect r0:alpha") },
 		func() { b.Shell("urbdadm detach r0; urbdadm attach r0") },
@@ -50,6 +51,7 @@ func TestVerifyInAScript(t *testing.T) {
 		a.Shell("urbdadm wait-connect r0; urbdadm wait-sync r0")
 		waiting := a.Start("verify", "urbdadm", "verify", "--wait", "--start=1M", r0)
 		a.Await("the verify", func(s *native.Status) bool { return s.Peers["beta"].Volumes["0"].Replication == "VerifyS" })
+		slowDown() // Commands take turns, so the one that has begun the verify has its answer now.
 		cut()
 		if code := waiting.Wait(patience); code != 2 {
 			t.Fatalf("a verify that was cut short ends with %d:\n%s", code, waiting.Log())
