@@ -14,14 +14,15 @@ import (
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
 // message; urbd-sim -digests tells which lives differ.
 const (
-	livesDigest   = "51033f220c6f374e"
-	lives9Digest  = "e19b6d40c81d58c5"
-	clusterDigest = "1f43ba8d21952292"
-	aimedDigest   = "a8c7f796df16b358"
-	v08Digest     = "12cfbd780c109304"
-	sickDigest    = "cf56da0b974458b4"
-	rotDigest     = "59da1c2532b325db"
-	kernelsDigest = "89f0a934d38f6c14"
+	livesDigest    = "ed975566b3603d1c"
+	lives9Digest   = "87ed36ebc175df32"
+	clusterDigest  = "13b0c6d75c353417"
+	aimedDigest    = "ad94ffa22fe3179d"
+	v08Digest      = "908fdb20bbcd4405"
+	sickDigest     = "19a1df53505fdddc"
+	rotDigest      = "8e978215b8ad5f80"
+	kernelsDigest  = "b676ff52c3665e11"
+	defaultsDigest = "b2a93e10bd9d23ff"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
@@ -35,6 +36,7 @@ var series = []struct{ stage, flags, digest string }{
 	{"sim of sick clusters", "-cluster -sick -nodes 3-5 -seeds 100", sickDigest},
 	{"sim of rotting clusters", "-cluster -rot -nodes 2-4 -seeds 80", rotDigest},
 	{"sim of clusters of kernels", "-cluster -kernels -seeds 40", kernelsDigest},
+	{"sim without options", "-defaults -seeds 100", defaultsDigest},
 }
 
 // A knownFailure is a life that fails with the message says, and whose cause has been looked into.
