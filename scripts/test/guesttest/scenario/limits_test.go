@@ -24,7 +24,11 @@ func TestLimits_MemoryAndIdle(t *testing.T) {
 	c.a.Fio(lab.Fio{Target: c.a.dev(0), Size: "8m", Block: "64k", Extra: []string{"--offset=700g"}})
 	c.queue(t)
 	c.memory(t)
-	c.idle(t)
+	c.idle(t, 2) // The kernel's TLS refuses MSG_WAITALL, so the send of each ping has to complete.
+}
+
+func TestLimits_IdleInClearText(t *testing.T) {
+	newPair(t, resource{pingInt: pingInterval, net: "tls no;"}).idle(t, 1)
 }
 
 // queue: what the device takes at once is what the lower disk and the protocol do.
@@ -80,15 +84,15 @@ func (h *host) resident(name string) int {
 }
 
 // idle: a pair does nothing but ask whether the other is there. Each end enters the
-// kernel once per ping interval. On a busy machine a ping may be late, and the other end
+// kernel perPing times in a ping interval. On a busy machine a ping may be late, and the other end
 // asks meanwhile; what wakes an end for a reason of ours does so in every round.
-func (c *cluster) idle(t *testing.T) {
+func (c *cluster) idle(t *testing.T, perPing int) {
 	const pings, rounds = 8, 5
 	time.Sleep(3 * pingInterval * time.Second) // until one end asks and the other answers
 	for round := 1; ; round++ {
 		entered, intervals := c.enters(t, pings*pingInterval*time.Second)
 		t.Logf("%v times into the kernel in %d ping intervals", entered, intervals)
-		if max(entered[0], entered[1]) <= intervals+1 { // the first may be on its way when we begin to count
+		if max(entered[0], entered[1]) <= perPing*(intervals+1) { // the first may be on its way when we begin to count
 			return
 		}
 		if round == rounds {
