@@ -108,9 +108,9 @@ func TestOverdueScrubAndTheTimer(t *testing.T) {
 	write(t, a, 0, 1)
 	answers(t, a, "scrub r0", 0)
 	ageScrubs := func() {
+		c.Each(func(n *native.Node) { says(t, n, "health r0", 0, "The last complete scrub") })
 		c.Each(func(n *native.Node) {
 			const record = "/var/lib/urbd/scrub/r0/record.json"
-			says(t, n, "health r0", 0, "The last complete scrub")
 			n.Run("urbdadm", "down", r0)
 			n.Run("sed", "-Ei", fmt.Sprintf(`s/"(since|begun|ended)": ?[0-9]+/"\1":%d/g`, time.Now().AddDate(0, 0, -46).Unix()), record)
 		})
