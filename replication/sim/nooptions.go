@@ -62,8 +62,12 @@ func LiveWithoutOptions(o Options) (l Life) {
 		}
 	}()
 	s.tracef("%d nodes, clients %b, apart %v, features %x", len(s.Nodes), s.clients, s.Apart, s.links[0].Features)
-	s.upAll()
-	s.Do(s.Nodes[0], replication.Command{Kind: replication.CmdPrimary, Force: true})
+	if len(s.Nodes) == 2 && o.Seed%4 == 0 { // A pair with disks of day 0 follows the rules of a cluster.
+		s.beginAtFirstDay()
+	} else {
+		s.upAll()
+		s.Do(s.Nodes[0], replication.Command{Kind: replication.CmdPrimary, Force: true})
+	}
 	s.repair()
 	for range 4 {
 		for range 10 + s.dice.Intn(30) {

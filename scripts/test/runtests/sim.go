@@ -22,7 +22,7 @@ const (
 	sickDigest     = "19a1df53505fdddc"
 	rotDigest      = "8e978215b8ad5f80"
 	kernelsDigest  = "b676ff52c3665e11"
-	defaultsDigest = "b2a93e10bd9d23ff"
+	defaultsDigest = "b8a7412591b2fc49"
 )
 
 // series are the full lives that are lived, always the same: what judges a change must not hang on
