@@ -138,7 +138,7 @@ race: ## the same under the race detector
 
 .PHONY: shake
 shake: ## tests while goroutines are held up at random (PKG=./control/node RUN=regexp RACE=1)
-	@go run ./scripts/test/shake $(if $(RACE),-race) -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/test/native/...)
+	@go run ./scripts/test/shake $(if $(RACE),-race) -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/test/native/... ./internal/.../e2e)
 
 .PHONY: lint
 lint: ## go vet and staticcheck
@@ -211,16 +211,16 @@ fuzz: ## each fuzz target for a while (TIME=30s RUN=regexp)
 
 .PHONY: crash-images
 crash-images: ## what power cuts leave of meta data (IMAGES=100000)
-	@go run ./cmd/urbd-sim -crash-images $(IMAGES)
+	@go run ./scripts/sim -crash-images $(IMAGES)
 
 SEEDS ?= 100
 FROM ?= 0
 .PHONY: sim
 sim: ## fresh lives (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1 AIMED=1; one: SEED=x)
 ifdef SEED
-	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -seed $(SEED)
+	@go run ./scripts/sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -seed $(SEED)
 else
-	@go run ./cmd/urbd-sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
+	@go run ./scripts/sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
 endif
 
 FAULTS ?= 2
@@ -241,7 +241,7 @@ story: ## the real cores play the explorer's stories (one: FILE=x SEED=x TRACE=1
 
 .PHONY: sim-mutants
 sim-mutants: ## planted defects to be found (MUTANT_SEEDS=2000)
-	@go run ./scripts/test/mutants -mutants -seeds $(MUTANT_SEEDS)
+	@go run ./scripts/sim/mutants -mutants -seeds $(MUTANT_SEEDS)
 
 STEPS ?= 10,100,1000
 
@@ -255,11 +255,11 @@ storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ON
 
 .PHONY: apply-storm
 apply-storm: ## real clusters under load are changed by "urbdadm apply", which is interrupted (SECONDS=600 SEED=x)
-	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestApplyStorm$$' ./scripts/test/native/firstuse
+	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestApplyStorm$$' ./internal/provision/e2e
 
 .PHONY: backup-storm
 backup-storm: ## views and backups of a real cluster under load while things break (SECONDS=600 SEED=x)
-	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestEveryImageIsAPrefix$$' ./scripts/test/native/frozen
+	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestEveryImageIsAPrefix$$' ./internal/view/e2e
 
 # --- long runs in guests
 

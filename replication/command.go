@@ -1,10 +1,10 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/internal/store"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"

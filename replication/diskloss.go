@@ -1,11 +1,11 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 )

@@ -3,8 +3,8 @@ package replication
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/interval"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"

@@ -2,7 +2,7 @@ package replication
 
 import (
 	"errors"
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/look"
 
 	"github.com/urbd/urbd/replication/internal/findings"
 	"github.com/urbd/urbd/replication/internal/interval"

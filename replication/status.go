@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -10,6 +9,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/internal/standing"
 	"github.com/urbd/urbd/replication/internal/transfer"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"

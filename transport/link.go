@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/urbd/urbd/internal/net/ktls"
-	"github.com/urbd/urbd/internal/net/relay"
+	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/lanes"
+	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/lanes"
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"

@@ -3,8 +3,8 @@ package transport
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/internal/net/lanes"
-	"github.com/urbd/urbd/internal/net/relay"
+	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/relay"
 	"golang.org/x/sys/unix"
 )
 

@@ -3,7 +3,7 @@ package transport
 import (
 	"math"
 
-	"github.com/urbd/urbd/internal/net/lanes"
+	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
 )

@@ -3,7 +3,7 @@ package transport
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/internal/net/relay"
+	"github.com/urbd/urbd/transport/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"

@@ -9,10 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/build"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // collector asks the daemon each time that somebody asks us.
@@ -34,21 +34,21 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 }
 
 func (s sender) daemon() error {
-	t, err := tree.Examine("")
+	t, err := client.Examine("")
 	if err != nil {
 		return err
 	}
-	client, err := netlink.Dial()
+	daemon, err := netlink.Dial()
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer daemon.Close()
 	s.put(versions, 1, build.Module().String(), build.Utils.String())
 	s.put(resources, float64(len(t.Resources)))
 	for i := range t.Resources {
 		s.resource(&t.Resources[i])
 	}
-	err = client.Dump(genl.NewMessage(genl.CmdGetLatencies, genl.NoMinor, 0), s.latency)
+	err = daemon.Dump(genl.NewMessage(genl.CmdGetLatencies, genl.NoMinor, 0), s.latency)
 	var refused *netlink.Error
 	if errors.As(err, &refused) && refused.Errno == unix.EOPNOTSUPP {
 		return nil // a daemon from before there were any

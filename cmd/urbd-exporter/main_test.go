@@ -19,8 +19,8 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
-	"github.com/urbd/urbd/internal/ondisk/servicefile"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // sample is a Primary that synchronises its peer.

@@ -8,11 +8,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
-	"github.com/urbd/urbd/internal/ondisk/servicefile"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // A metric is a line of the list of all. Those that drbd-reactor has too have its names,
@@ -68,7 +68,7 @@ var (
 	gotBytes    = counter("drbd_peerdevice_received_bytes", "Data received from the peer", ofPeerDevice)
 	deviceState = gauge("drbd_device_state", "1 for the state of the disk, 0 for the others", ofDevice, "drbd_device_state")
 
-	client       = gauge("drbd_device_client", "Whether the volume has no disk here, on purpose", ofDevice)
+	isClient     = gauge("drbd_device_client", "Whether the volume has no disk here, on purpose", ofDevice)
 	diskless     = gauge("drbd_device_unintentionaldiskless", "Whether the volume has lost its disk, or got none", ofDevice)
 	quorum       = gauge("drbd_device_quorum", "Whether the volume has quorum", ofDevice)
 	open         = gauge("drbd_device_open", "Whether somebody has the device open", ofDevice)
@@ -170,7 +170,7 @@ func state[T interface {
 const sector = 512
 
 func (s sender) resource(r *control.Resource) {
-	info, promotion := &r.Info, tree.PromotionOf(r)
+	info, promotion := &r.Info, client.PromotionOf(r)
 	state(s, role, info.Role, genl.RoleSecondary, []string{r.Name})
 	s.flag(suspended, info.Susp || info.SuspNoD || info.SuspFen || info.SuspQuorum, r.Name)
 	s.flag(mayPromote, promotion.May, r.Name)
@@ -228,7 +228,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	about := []string{r.Name, text(d.Volume), text(d.Minor)}
 	info, stats := &d.Info, &d.Stats
 	state(s, deviceState, info.DiskState, genl.UpToDate, about)
-	s.flag(client, info.IntentionalDiskless, about...)
+	s.flag(isClient, info.IntentionalDiskless, about...)
 	s.flag(diskless, info.DiskState == genl.Diskless && !info.IntentionalDiskless, about...)
 	s.flag(quorum, info.HasQuorum, about...)
 	if stats.Promise != "" { // A daemon of an older release does not say.

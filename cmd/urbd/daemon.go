@@ -15,8 +15,8 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node"
-	"github.com/urbd/urbd/internal/logbook"
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/health/machine"
 )
 
 // daemon is the process; it serves until a signal, or until a successor is there.

@@ -19,9 +19,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/internal/cli/spelling"
-	"github.com/urbd/urbd/internal/logbook"
-	"github.com/urbd/urbd/internal/openers"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/ublk"

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
-	"github.com/urbd/urbd/internal/cli/tree"
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 // An upgrade ends all connections, and the new daemon makes them again. This file refuses an
@@ -76,12 +76,12 @@ func beyondSuccessor(h *hello, all []control.Resource) error {
 // checkForOlderDaemon is what the command "urbd upgrade" checks itself, for a running daemon of a
 // version that does not. Such a daemon does not tell what its peers have shown.
 func checkForOlderDaemon() error {
-	client, err := netlink.Dial()
+	daemon, err := netlink.Dial()
 	if err != nil {
 		return nil // the daemon may be out of reach, and still hand over
 	}
-	defer client.Close()
-	t, err := tree.Load(client, "")
+	defer daemon.Close()
+	t, err := client.Load(daemon, "")
 	if err != nil {
 		return nil // likewise
 	}

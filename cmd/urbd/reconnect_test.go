@@ -10,7 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/net/ktls/ktlstest"
+	"github.com/urbd/urbd/transport/ktls/ktlstest"
 )
 
 // resources stands for a node.

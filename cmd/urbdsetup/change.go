@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // change sends the request of a command and prints what the daemon thinks of it.
@@ -188,7 +188,7 @@ func newMinor(t *tool, c *call) int {
 func down(t *tool, c *call) int {
 	names := []string{c.id.ResourceName}
 	if c.id.ResourceName == "all" {
-		tr, err := tree.Load(t.client, "")
+		tr, err := client.Load(t.client, "")
 		if err != nil {
 			return t.fail(err)
 		}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // eventPrinter prints the lines of events2.
@@ -23,13 +23,13 @@ type eventPrinter struct {
 	diff       bool // key:old->new
 	verbose    int  // of peer device statistics
 
-	held map[string]tree.Promotion // by resource: what was printed last, while its states are transient
+	held map[string]client.Promotion // by resource: what was printed last, while its states are transient
 }
 
 func newEventPrinter(w io.Writer, c *call) (*eventPrinter, error) {
 	p := &eventPrinter{
 		w: w, timestamps: c.has("timestamps"), full: c.has("full"), diff: c.has("diff"),
-		statistics: c.has("statistics") || c.has("full"), held: map[string]tree.Promotion{},
+		statistics: c.has("statistics") || c.has("full"), held: map[string]client.Promotion{},
 	}
 	for _, f := range []string{"statistics", "full"} {
 		if c.has(f) {
@@ -178,15 +178,15 @@ func action(known bool, isNew string) string {
 // promotions returns what was printed of may_promote and promotion_score, and what is to be printed
 // now. Neither rises in a transient state: a disk may look good in the moment before the daemon
 // finds it Outdated, and a cluster manager would start its services.
-func (p *eventPrinter) promotions(old, r *control.Resource, transient bool) (was, is tree.Promotion) {
+func (p *eventPrinter) promotions(old, r *control.Resource, transient bool) (was, is client.Promotion) {
 	was, held := p.held[r.Name]
 	if !held && old != nil {
-		was = tree.PromotionOf(old)
+		was = client.PromotionOf(old)
 	}
-	is = tree.PromotionOf(r)
+	is = client.PromotionOf(r)
 	delete(p.held, r.Name)
 	if transient {
-		is = tree.Promotion{May: is.May && was.May, Score: min(is.Score, was.Score)}
+		is = client.Promotion{May: is.May && was.May, Score: min(is.Score, was.Score)}
 		p.held[r.Name] = is
 	}
 	return was, is

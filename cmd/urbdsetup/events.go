@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // events2 prints the state and then each change of it as a line.
@@ -284,7 +284,7 @@ func (e *events) end(err error) int {
 // helper prints a call of a handler or its end.
 func (e *events) helper(n *note) {
 	var h genl.HelperInfo
-	if tree.Get(n.msg, &h) != nil {
+	if client.Get(n.msg, &h) != nil {
 		return
 	}
 	text := n.typ.String() + " helper name:" + n.id.ResourceName

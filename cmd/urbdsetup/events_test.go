@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 func TestEventsNow(t *testing.T) {
@@ -377,25 +377,25 @@ func TestPromotion(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		change func(*control.Resource)
-		want   tree.Promotion
+		want   client.Promotion
 	}{
-		{"both up to date", func(*control.Resource) {}, tree.Promotion{May: true, Score: 10102}},
-		{"peer is Primary", func(r *control.Resource) { r.Connections[0].Info.Role = genl.RolePrimary }, tree.Promotion{May: false, Score: 10102}},
-		{"no device", func(r *control.Resource) { r.Devices = nil }, tree.Promotion{}},
-		{"failing I/O", func(r *control.Resource) { r.Info.FailIO = true }, tree.Promotion{}},
-		{"no quorum", func(r *control.Resource) { r.Devices[0].Info.HasQuorum = false }, tree.Promotion{}},
-		{"alone", func(r *control.Resource) { r.Connections = nil }, tree.Promotion{May: true, Score: 10101}},
-		{"two volumes alone", func(r *control.Resource) { secondVolume(r); r.Connections = nil }, tree.Promotion{May: true, Score: 10201}},
-		{"outdated here", func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Outdated }, tree.Promotion{May: false, Score: 1}},
+		{"both up to date", func(*control.Resource) {}, client.Promotion{May: true, Score: 10102}},
+		{"peer is Primary", func(r *control.Resource) { r.Connections[0].Info.Role = genl.RolePrimary }, client.Promotion{May: false, Score: 10102}},
+		{"no device", func(r *control.Resource) { r.Devices = nil }, client.Promotion{}},
+		{"failing I/O", func(r *control.Resource) { r.Info.FailIO = true }, client.Promotion{}},
+		{"no quorum", func(r *control.Resource) { r.Devices[0].Info.HasQuorum = false }, client.Promotion{}},
+		{"alone", func(r *control.Resource) { r.Connections = nil }, client.Promotion{May: true, Score: 10101}},
+		{"two volumes alone", func(r *control.Resource) { secondVolume(r); r.Connections = nil }, client.Promotion{May: true, Score: 10201}},
+		{"outdated here", func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Outdated }, client.Promotion{May: false, Score: 1}},
 		{"diskless, stable peer", func(r *control.Resource) {
 			r.Devices[0].Info.DiskState = genl.Diskless
 			r.Connections[0].PeerDevices[0].Stats.UUIDFlags = genl.UUIDFlagStable
-		}, tree.Promotion{May: true, Score: 1}},
-		{"nobody up to date", func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Consistent; r.Connections = nil }, tree.Promotion{}},
+		}, client.Promotion{May: true, Score: 1}},
+		{"nobody up to date", func(r *control.Resource) { r.Devices[0].Info.DiskState = genl.Consistent; r.Connections = nil }, client.Promotion{}},
 	} {
 		r := plain()
 		c.change(r)
-		if got := tree.PromotionOf(r); got != c.want {
+		if got := client.PromotionOf(r); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.what, got, c.want)
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // model is the tree as events tell it. In every list the newest object is first,
@@ -88,14 +88,14 @@ func (m *model) applyResource(r *control.Resource, n note) error {
 		return nil
 	case n.typ == genl.NotifyRename:
 		var to genl.RenameResourceInfo
-		err := tree.Get(n.msg, &to)
+		err := client.Get(n.msg, &to)
 		r.Name = to.NewName
 		return err
 	case r == nil:
 		r = &control.Resource{Name: n.id.ResourceName}
 		m.resources = append(m.resources, r)
 	}
-	return tree.Get(n.msg, &r.Info, &r.Stats)
+	return client.Get(n.msg, &r.Info, &r.Stats)
 }
 
 // slot returns the object to update: the one at i, or a new one in front unless
@@ -122,7 +122,7 @@ func applyDevice(r *control.Resource, n note) error {
 	if d == nil {
 		return nil
 	}
-	return tree.Get(n.msg, &d.Info, &d.Stats)
+	return client.Get(n.msg, &d.Info, &d.Stats)
 }
 
 func applyConnection(r *control.Resource, n note) error {
@@ -132,7 +132,7 @@ func applyConnection(r *control.Resource, n note) error {
 		return nil
 	}
 	c.Net.Name = n.id.ConnName
-	return tree.Get(n.msg, &c.Info, &c.Stats)
+	return client.Get(n.msg, &c.Info, &c.Stats)
 }
 
 func applyPeerDevice(c *control.Connection, n note) error {
@@ -141,7 +141,7 @@ func applyPeerDevice(c *control.Connection, n note) error {
 	if p == nil {
 		return nil
 	}
-	return tree.Get(n.msg, &p.Info, &p.Stats)
+	return client.Get(n.msg, &p.Info, &p.Stats)
 }
 
 func applyPath(c *control.Connection, n note) error {
@@ -152,7 +152,7 @@ func applyPath(c *control.Connection, n note) error {
 		return nil
 	}
 	var info genl.PathInfo
-	err := tree.Get(n.msg, &info)
+	err := client.Get(n.msg, &info)
 	p.Established = info.Established
 	return err
 }

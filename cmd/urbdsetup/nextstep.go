@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/spelling"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // nextSteps has, for each refusal, the cause in plain words and the next step. It is printed below
@@ -149,7 +149,7 @@ func (t *tool) refuse(code int, why *refusal.Error) int {
 func (t *tool) noResource(name string) int {
 	var up []string
 	if !calledByUrbdadm() && !t.underDRBDName() { // Programs ask often, and get no advice.
-		if all, err := tree.Load(t.client, ""); err == nil { // Without the list the advice still holds.
+		if all, err := client.Load(t.client, ""); err == nil { // Without the list the advice still holds.
 			for i := range all.Resources {
 				up = append(up, all.Resources[i].Name)
 			}

@@ -7,14 +7,14 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // procDRBD prints the state as DRBD 8.4 has it in /proc/drbd, for programs that read that.
 // No program can put a file there.
 func procDRBD(t *tool, _ *call) int {
-	tr, err := tree.Load(t.client, "")
+	tr, err := client.Load(t.client, "")
 	if err != nil {
 		return t.fail(err)
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -18,7 +18,7 @@ import (
 
 // find loads the resource of a call and prints that there is none, if so.
 func (t *tool) find(c *call) (*control.Resource, int) {
-	tr, err := tree.Load(t.client, c.id.ResourceName)
+	tr, err := client.Load(t.client, c.id.ResourceName)
 	if err != nil {
 		return nil, t.fail(err)
 	}
@@ -42,7 +42,7 @@ func (t *tool) findConnection(c *call) (*control.Resource, *control.Connection, 
 }
 
 func (t *tool) findDevice(c *call) (*control.Resource, *control.Device, int) {
-	tr, err := tree.Load(t.client, "")
+	tr, err := client.Load(t.client, "")
 	if err != nil {
 		return nil, nil, t.fail(err)
 	}

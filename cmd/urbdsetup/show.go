@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // show prints the configuration that the daemon has, as text that urbdadm reads
@@ -17,7 +17,7 @@ func show(t *tool, c *call) int {
 	if name == "all" {
 		name = ""
 	}
-	tr, err := tree.Load(t.client, name)
+	tr, err := client.Load(t.client, name)
 	if err != nil {
 		return t.fail(err)
 	}
@@ -38,7 +38,7 @@ func show(t *tool, c *call) int {
 
 // shower prints the text form.
 type shower struct {
-	tree     *tree.Tree
+	tree     *client.Tree
 	out      io.Writer
 	depth    int
 	defaults bool

@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // jsonShow prints show --json: 4 blanks per level, every bracket on a line of its
 // own, booleans as booleans, everything else as text with its unit.
 type jsonShow struct {
-	tree *tree.Tree
+	tree *client.Tree
 	out  io.Writer
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
 )
 
@@ -19,7 +19,7 @@ func (w *waiter) tellOfSmallDisks() (found bool) {
 	if r := w.model.find(w.filter); r == nil || !slices.ContainsFunc(r.Connections, isDown) {
 		return false
 	}
-	examined, err := tree.Examine(w.filter) // Events do not say why a connection is down.
+	examined, err := client.Examine(w.filter) // Events do not say why a connection is down.
 	if err != nil {
 		return false // The wait itself notices a daemon that has gone.
 	}

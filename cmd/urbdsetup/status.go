@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // status prints what people look at first.
@@ -20,7 +20,7 @@ func status(t *tool, c *call) int {
 	if name == "all" {
 		name = ""
 	}
-	tr, err := tree.Load(t.client, name)
+	tr, err := client.Load(t.client, name)
 	if err != nil {
 		return t.fail(err)
 	}

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // Bounds of the receive buffer of an event stream, in bytes.
@@ -159,7 +159,7 @@ func (s *stream) applyBatch() (delta, error) {
 	}
 	if r := first; r.typ == genl.NotifyRename {
 		var to genl.RenameResourceInfo
-		if err := tree.Get(r.msg, &to); err != nil {
+		if err := client.Get(r.msg, &to); err != nil {
 			return c, err
 		}
 		c.renamed, name = name, to.NewName

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // waitConnect waits until the peer devices in scope replicate or resync.
@@ -220,7 +220,7 @@ func (w *waiter) timeoutType(id genl.CfgContext) uint32 {
 	req.PutContext(id)
 	var p genl.TimeoutParms
 	reply, err := w.client.Do(req)
-	if err != nil || tree.Get(reply, &p) != nil || int(p.Type) >= len(w.limits) {
+	if err != nil || client.Get(reply, &p) != nil || int(p.Type) >= len(w.limits) {
 		return genl.TimeoutDefault
 	}
 	return p.Type

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // watchInterval is how often the screen is drawn.
@@ -73,7 +73,7 @@ func (t *tool) draw(paint painter, name string) {
 
 // seen is the state of a resource, or of all. A daemon that was replaced is found again.
 func seen(name string) (all []control.Resource, err error) {
-	loaded, err := tree.Examine(name)
+	loaded, err := client.Examine(name)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strconv"
 
-	"github.com/urbd/urbd/internal/net/keyring"
+	"github.com/urbd/urbd/transport/keyring"
 )
 
 // parseKey takes a key of the kernel by its serial number or, as drbdsetup, by its description.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/mend"
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/bind"
-	"github.com/urbd/urbd/internal/net/ktls"
-	"github.com/urbd/urbd/internal/net/lanes"
-	"github.com/urbd/urbd/internal/net/route"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport"
+	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/tcp"
 	"github.com/urbd/urbd/transport/wire"
 )

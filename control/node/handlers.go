@@ -10,7 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/logbook"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
 	"github.com/urbd/urbd/internal/proc/umh"

@@ -4,10 +4,10 @@ import (
 	"math"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/net/linkspeed"
-	"github.com/urbd/urbd/internal/net/route"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/transport/linkspeed"
+	"github.com/urbd/urbd/transport/route"
 )
 
 // This file limits the activity log of a volume for which nobody has set al-extents. All that is in the

@@ -21,7 +21,7 @@ import (
 	"github.com/urbd/urbd/control/node/internal/linkwatch"
 	"github.com/urbd/urbd/control/node/internal/netns"
 	"github.com/urbd/urbd/control/node/internal/syncorder"
-	"github.com/urbd/urbd/internal/logbook"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/proc/umh"
 	"github.com/urbd/urbd/replication/unit"

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/urbd/urbd/control/node/internal/scrub"
+	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/transport/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
-	"github.com/urbd/urbd/control/node/internal/scrub"
-	"github.com/urbd/urbd/control/node/internal/views"
+	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )

@@ -12,12 +12,12 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/control/node/internal/scrub"
-	"github.com/urbd/urbd/internal/mend"
-	"github.com/urbd/urbd/internal/mend/look"
-	"github.com/urbd/urbd/internal/ondisk/scrubbed"
+	"github.com/urbd/urbd/internal/scrub"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/certs"
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 // A connection with the option tls is either encrypted or not made at all.

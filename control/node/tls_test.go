@@ -11,8 +11,8 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/certs"
-	"github.com/urbd/urbd/internal/net/ktls/ktlstest"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/transport/ktls/ktlstest"
 )
 
 // The warning begins 30 days before a certificate expires, and is logged only once. The certificate does

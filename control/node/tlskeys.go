@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/route"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/tcp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/openers"
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/ublk"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/control/node/internal/views"
 	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 

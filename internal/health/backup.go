@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 )
 
 // This file judges the backup that "urbdadm backup --every" repeats.

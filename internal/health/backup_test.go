@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 )
 
 func TestBackupIsJudged(t *testing.T) {

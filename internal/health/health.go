@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/logbook"
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/health/logbook"
 )
 
 // Level says how bad something is. Its numbers are the exit codes of monitoring plugins.

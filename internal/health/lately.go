@@ -7,7 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/logbook"
+	"github.com/urbd/urbd/internal/health/logbook"
 )
 
 // This file judges disks and links by how they have fared lately, and passes on what the daemon has logged.

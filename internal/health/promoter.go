@@ -6,7 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/ondisk/servicefile"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // This file judges the service that "urbdadm service" has set up.

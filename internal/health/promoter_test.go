@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/ondisk/servicefile"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 func TestServiceIsJudged(t *testing.T) {

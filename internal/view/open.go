@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/view/grains"
 	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/engine/grains"
 )
 
 // DefaultScratch is the folder of the scratch file if the options name none.

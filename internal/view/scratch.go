@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/view/grains"
+	"github.com/urbd/urbd/replication/engine/grains"
 )
 
 // segmentSize is the part of a volume that one scratch file stands for. A file of ext4 ends at 16 TiB.

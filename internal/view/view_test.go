@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/view/grains"
+	"github.com/urbd/urbd/replication/engine/grains"
 )
 
 func TestScratchSpansItsFiles(t *testing.T) {

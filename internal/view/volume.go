@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/view/grains"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication/disk"
+	"github.com/urbd/urbd/replication/engine/grains"
 )
 
 // volume is a Volume of a frozen view.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // This file carries out the effects that the core has listed.

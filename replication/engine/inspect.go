@@ -3,8 +3,8 @@ package engine
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // This file looks at data on behalf of the core, which never sees them itself.

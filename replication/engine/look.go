@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // This file is the shell's part of a look: the data that go in and out, and digests that are computed beside the thread.

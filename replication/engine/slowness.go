@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/urbd/urbd/internal/net/tcpstate"
+	"github.com/urbd/urbd/transport/tcpstate"
 )
 
 // This file notices disks and peers that are slow, and asks TCP whether the network is to blame. Only a slow

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/urbd/urbd/internal/view/grains"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine/grains"
 	"github.com/urbd/urbd/replication/state"
 )
 

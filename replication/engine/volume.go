@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/urbd/urbd/internal/mend/look"
-	"github.com/urbd/urbd/internal/view/grains"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/engine/grains"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // This file passes a volume's requests and the results of its disk operations to the core.

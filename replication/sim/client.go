@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 )
 

@@ -3,8 +3,8 @@ package sim
 import (
 	"encoding/binary"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 )
 
 // digest is a checksum of the effects that the cores asked for, in order. Two lives with the same digest count as the

@@ -3,8 +3,8 @@ package sim
 import (
 	"slices"
 
-	"github.com/urbd/urbd/internal/mend/look"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )

@@ -48,7 +48,7 @@ func TestFarSiteTakesOverByForce(t *testing.T) {
 func TestFarSiteLives(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Far: true}); l.Fail != nil {
-			t.Errorf("urbd-sim -cluster -skewed -far -seed %d: %v", seed, l.Fail)
+			t.Errorf("go run ./scripts/sim -cluster -skewed -far -seed %d: %v", seed, l.Fail)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestVolumeDoesNotOutgrowAPeerThatHasRemovedIt(t *testing.T) {
 func TestLivesOnALossyNetwork(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Lossy: true}); l.Fail != nil {
-			t.Errorf("urbd-sim -cluster -skewed -lossy -seed %d: %v", seed, l.Fail)
+			t.Errorf("go run ./scripts/sim -cluster -skewed -lossy -seed %d: %v", seed, l.Fail)
 		}
 	}
 }

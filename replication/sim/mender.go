@@ -8,9 +8,9 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/urbd/urbd/internal/mend"
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )

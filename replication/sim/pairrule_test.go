@@ -285,7 +285,7 @@ func TestLivesWithoutOptions(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		l := LiveWithoutOptions(Options{Seed: seed})
 		if l.Fail != nil {
-			t.Errorf("go run ./cmd/urbd-sim -defaults -seed %d: %s", seed, l.Fail.What)
+			t.Errorf("go run ./scripts/sim -defaults -seed %d: %s", seed, l.Fail.What)
 		}
 		for _, what := range []string{"careless promotion: true", "careless promotion: false"} {
 			promotions[what] += l.Cover[what]

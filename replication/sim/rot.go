@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/urbd/urbd/internal/mend"
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/badblocks"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/urbd/urbd/internal/mend"
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/badblocks"
 	"github.com/urbd/urbd/replication/state"

@@ -188,7 +188,7 @@ func TestAimedLivesWithStallsThatFoundSomething(t *testing.T) {
 func TestLivesWithStalls(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, Stalls: true}); l.Fail != nil {
-			t.Errorf("urbd-sim -cluster -skewed -stalls -seed %d: %v", seed, l.Fail)
+			t.Errorf("go run ./scripts/sim -cluster -skewed -stalls -seed %d: %v", seed, l.Fail)
 		}
 	}
 }

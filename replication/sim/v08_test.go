@@ -125,7 +125,7 @@ func TestV08RefusesAThirdDisk(t *testing.T) {
 func TestV08Lives(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		if l := LiveCluster(Options{Seed: seed, Skewed: true, V08: true}); l.Fail != nil {
-			t.Errorf("urbd-sim -cluster -skewed -v08 -seed %d: %v", seed, l.Fail)
+			t.Errorf("go run ./scripts/sim -cluster -skewed -v08 -seed %d: %v", seed, l.Fail)
 		}
 	}
 }

@@ -45,31 +45,31 @@ func natively(ctx context.Context, o options) error {
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {
-		return exec.CommandContext(ctx, "go", append([]string{"test", "-count=1", "-v", "-timeout=0", "./scripts/test/native/" + pkg}, args...)...)
+		return exec.CommandContext(ctx, "go", append([]string{"test", "-count=1", "-v", "-timeout=0", "./" + pkg}, args...)...)
 	}
 	bench := func(pkg, which string, args ...string) *exec.Cmd {
 		return test(pkg, append([]string{"-run=^$", "-bench=" + which, "-benchtime=1x"}, args...)...)
 	}
 	steps := []*exec.Cmd{
-		bench("large", which, fmt.Sprintf("-rounds=%d", o.rounds), fmt.Sprintf("-time=%v", o.time), "-dir="+o.dir),
-		bench("resync", which),
-		bench("scrub", which),
-		bench("frozen", which),
+		bench("scripts/test/native/large", which, fmt.Sprintf("-rounds=%d", o.rounds), fmt.Sprintf("-time=%v", o.time), "-dir="+o.dir),
+		bench("scripts/test/native/resync", which),
+		bench("internal/scrub/e2e", which),
+		bench("internal/view/e2e", which),
 	}
 	if which == "." || which == "DeadNode" {
-		steps = append(steps, bench("cluster", "DeadNode"))
+		steps = append(steps, bench("scripts/test/native/cluster", "DeadNode"))
 	}
 	if which == "." || which == "FailOver" {
-		steps = append(steps, bench("service", "FailOver"))
+		steps = append(steps, bench("internal/service/e2e", "FailOver"))
 	}
 	if which == "." || which == "FarCopy" {
-		steps = append(steps, bench("farcopy", "FarCopy"))
+		steps = append(steps, bench("internal/backup/farcopy/e2e", "FarCopy"))
 	}
 	if which == "." || which == "SingleFault" {
-		steps = append(steps, bench("cluster", "SingleFault"))
+		steps = append(steps, bench("scripts/test/native/cluster", "SingleFault"))
 	}
 	if which == "." || which == "Many" {
-		many := test("many", "-run=^TestMany$")
+		many := test("scripts/test/native/many", "-run=^TestMany$")
 		many.Env = append(os.Environ(), "URBD_MANY=1000")
 		steps = append(steps, many)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // disksOf is how many lower disks of each medium there are.

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -18,7 +17,7 @@ func TestInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin, dest := t.TempDir(), t.TempDir()
-	for _, name := range []string{"urbd", "urbd-exporter", "urbd-sim", "urbdadm", "urbdsetup", "urbdmeta"} {
+	for _, name := range []string{"urbd", "urbd-exporter", "urbdadm", "urbdsetup", "urbdmeta"} {
 		if err := os.WriteFile(filepath.Join(bin, name), nil, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -49,9 +48,6 @@ func TestInstall(t *testing.T) {
 		if !slices.Contains(there, "usr/local/"+name) {
 			t.Errorf("%s is missing", name)
 		}
-	}
-	if slices.ContainsFunc(there, func(name string) bool { return strings.Contains(name, "urbd-sim") }) {
-		t.Errorf("the simulator is installed: %q", there)
 	}
 
 	run("uninstall")

@@ -18,8 +18,8 @@ import (
 
 // refusing are the packages whose errors an administrator reads.
 var refusing = []string{"control/config", "cmd/urbdsetup", "cmd/urbdmeta",
-	"cmd/urbdadm/internal/adm", "cmd/urbdadm/internal/allnodes", "cmd/urbdadm/internal/bootstrap", "cmd/urbdadm/internal/reshape", "cmd/urbdadm/internal/splitbrain",
-	"cmd/urbdadm/internal/remote", "cmd/urbdadm/internal/repeater", "cmd/urbdadm/internal/service", "internal/ondisk/servicefile"}
+	"cmd/urbdadm/internal/adm", "internal/health/allnodes", "internal/provision", "internal/provision/reshape", "internal/splitbrain",
+	"internal/remote", "internal/backup/repeater", "internal/service", "internal/service/servicefile"}
 
 // advisedElsewhere lists the messages that need no next step of their own, each by a part of its
 // text, and says why. "^" and "$" stand for the beginning and the end of a message.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // syncState is what "urbdsetup events2 --statistics" said of the peer device up to

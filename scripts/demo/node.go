@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // node is a machine of the play with its daemon.

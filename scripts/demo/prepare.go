@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // prepared is a directory with all that the play needs: programs, configuration,

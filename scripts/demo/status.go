@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // status is what "urbdsetup status --json" says of the demo's only volume.

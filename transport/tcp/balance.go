@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/lanes"
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/wire"
 )
 

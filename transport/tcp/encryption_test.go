@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 func encrypting(t *testing.T) (a, b Params) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/route"
 	"golang.org/x/sys/unix"
 )
 

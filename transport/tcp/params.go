@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-	"github.com/urbd/urbd/internal/net/ktls"
-	"github.com/urbd/urbd/internal/net/lanes"
-	"github.com/urbd/urbd/internal/net/route"
 	"github.com/urbd/urbd/transport/auth"
+	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/lanes"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/wire"
 )
 

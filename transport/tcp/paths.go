@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/route"
 )
 
 // DRBD tries one path after the other, each for as long as connect-int. Here a path has

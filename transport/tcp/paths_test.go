@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"golang.org/x/sys/unix"
 )

@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 // secure has both streams encrypted, before anything but their first packets is sent.

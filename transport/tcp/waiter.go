@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/route"
 )
 
 // waiter is one Dial that a peer may connect to, over any of its paths. What changes in

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/urbd/urbd/internal/net/lanes"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/transport"
+	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/tcp"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"

@@ -14,7 +14,7 @@ package badblocks
 import (
 	"slices"
 
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 )
 

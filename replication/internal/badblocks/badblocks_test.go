@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/urbd/urbd/internal/mend/look"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
 )
 

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // kernelPackages have tests that a kernel with ublk and DRBD makes complete.

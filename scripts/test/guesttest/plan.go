@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // program is the test binary of one package.

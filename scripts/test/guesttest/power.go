@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/lab/vm"
 	"github.com/urbd/urbd/scripts/test/guest/nbd"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
 )
 
 // powerGroup is the group whose tests run in many lives of one machine.

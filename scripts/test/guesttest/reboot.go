@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // rebootGroup is the group whose tests have systemd as process 1 of their machine and reboot it.

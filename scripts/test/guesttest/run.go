@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // runGroups runs groups side by side and returns how many tests failed.

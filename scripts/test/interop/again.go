@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/interop/rows"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/scripts/gotool"
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 	"github.com/urbd/urbd/scripts/test/interop/rows"
 )
 

@@ -25,8 +25,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/lab/vm"
 	"github.com/urbd/urbd/scripts/test/interop/pair"
 	"github.com/urbd/urbd/scripts/test/interop/rows"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Resource is the name of a cluster's resource.

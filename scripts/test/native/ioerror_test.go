@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // disk tells whether the node's own disk is in a state, peerDisk the same of its peer's.

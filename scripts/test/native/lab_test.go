@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // The lab itself, without urbd.

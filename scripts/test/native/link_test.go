@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // same has the Primary demoted and compares: nothing may be left to write.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Meta data that do not belong to the device, or are not whole, are refused in DRBD's

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Node is a machine of a cluster. Run, Try and Fails of lab.Node run the programs under

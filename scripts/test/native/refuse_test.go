@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // standAlone tells whether the node has given its peer up.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
 )
 
 // A node keeps its votes in memory, so that no test waits for the machine's disk. "urbdadm health" rightly warns of

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // run is the stages that one command has started.

@@ -51,7 +51,7 @@ var knownFailures = map[string]map[uint64]knownFailure{}
 func simulate(t *tally) error {
 	var errs []error
 	for _, s := range series {
-		c := command("nice", strings.Fields("-n 19 go run ./cmd/urbd-sim -k -from 1 "+s.flags)...)
+		c := command("nice", strings.Fields("-n 19 go run ./scripts/sim -k -from 1 "+s.flags)...)
 		endsWithKnown := false
 		err := t.count(s.stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
 		if !endsWithKnown { // A known failure makes urbd-sim exit with 1 too.

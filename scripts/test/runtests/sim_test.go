@@ -9,7 +9,7 @@ import (
 func TestReadLives(t *testing.T) {
 	var got tally
 	got.readLives("sim", livesDigest, strings.NewReader(`seed 17 FAILED: node 0: bits are left
-again: go run ./cmd/urbd-sim -full -seed 17
+again: go run ./scripts/sim -full -seed 17
 never hit: uuid rule 41
 300 seeds, 1 failed, 41s; 623411 requests, 52h0m0s simulated, digest `+livesDigest+`
 `))

@@ -20,22 +20,22 @@ func folders(all ...string) *regexp.Regexp {
 
 // pure are packages whose tests only compute, and have no time limit of their own.
 var pure = folders("replication/(actlog|bitmap|internal/.*|md|md/.*|sim|state|unit|uuid)", "transport/wire", "control/genl",
-	"internal/defects", "scripts/check")
+	"scripts/sim/defects", "scripts/check")
 
 // oneGoroutine are further packages where nothing could race: the core is free of goroutines,
-// which scripts/check guards, and the others have no more than one. What scripts/test/native,
-// scripts/bench and scripts/test/shake test are programs of their own, without the race detector.
+// which scripts/check guards, and the others have no more than one. What the e2e folders,
+// scripts/test/native, scripts/bench and scripts/test/shake test are programs of their own, without the race detector.
 var oneGoroutine = folders("replication", "cmd/urbdmeta", "cmd/urbdadm/internal/adm", "control/internal/option",
-	"scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
+	".*/e2e", "scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
 
 // slow are packages whose tests take long. They begin first, in this order, so that none of
 // them is left to run alone at the end.
-var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/test/native", "scripts/test/native/storm", "scripts/test/native/service", "control/node",
-	"scripts/test/native/farcopy", "scripts/dist/packages", "scripts/test/native/device", "scripts/test/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/test/shake",
+var slow = []string{"replication/sim", "scripts/test/native/cluster", "scripts/test/native", "scripts/test/native/storm", "internal/service/e2e", "control/node",
+	"internal/backup/farcopy/e2e", "scripts/dist/packages", "scripts/test/native/device", "scripts/test/native/clients", "cmd/urbdadm/internal/adm", "cmd/urbdmeta", "scripts/test/shake",
 	"scripts/bench", "scripts/test/native/many", "transport/tcp", "cmd/urbd", "ublk/nbd", "control/netlink"}
 
 // notQuick are the packages that "make quick" leaves out: they build programs, or live lives.
-var notQuick = folders("replication/sim", "internal/defects", "scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
+var notQuick = folders("replication/sim", "scripts/sim/defects", ".*/e2e", "scripts/(bench|test/native(/.*)?|dist/packages|test/shake)")
 
 func isWaiting(pkg string) bool { return !pure.MatchString(pkg) }
 func mayRace(pkg string) bool   { return !pure.MatchString(pkg) && !oneGoroutine.MatchString(pkg) }
@@ -107,7 +107,7 @@ func quickUnit(t *tally) error {
 // quickSim lives the first few of the fixed lives, of pairs and of clusters.
 func quickSim(t *tally) error {
 	for _, flags := range []string{"-full -level 124 -seeds 10", "-cluster -seeds 20"} {
-		c := lowPriority("go", strings.Fields("run ./cmd/urbd-sim -k -from 1 "+flags)...)
+		c := lowPriority("go", strings.Fields("run ./scripts/sim -k -from 1 "+flags)...)
 		out, err := c.CombinedOutput()
 		if t.spent(c); err != nil {
 			t.fail("sim "+flags, string(out))

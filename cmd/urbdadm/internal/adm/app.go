@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/config/nbdconf"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/nbdconf"
-	"github.com/urbd/urbd/internal/net/ktls"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 // app is one run of urbdadm.

@@ -1,6 +1,6 @@
 package adm
 
-import "github.com/urbd/urbd/cmd/urbdadm/internal/bootstrap"
+import "github.com/urbd/urbd/internal/provision"
 
 func init() {
 	yes := cmdOption{name: "yes", arg: noArg, help: "Carry the plan out without asking."}
@@ -31,17 +31,17 @@ func (a *app) applyChange([]target) int {
 	if err != nil {
 		return a.usageError(err, "apply")
 	}
-	if err := bootstrap.Apply(spec, a.planMode(), a.streams()); err != nil {
+	if err := provision.Apply(spec, a.planMode(), a.streams()); err != nil {
 		return a.report(err)
 	}
 	return 0
 }
 
-func (a *app) changeSpec() (*bootstrap.Spec, error) {
+func (a *app) changeSpec() (*provision.Spec, error) {
 	if a.opts.configFile != "" {
 		return nil, failure("%s works on the configuration of each node and takes no --config-file: leave it out", a.opts.command)
 	}
-	spec, err := bootstrap.ParseChange(a.opts.targets)
+	spec, err := provision.ParseChange(a.opts.targets)
 	switch {
 	case err != nil:
 		return nil, err
@@ -72,8 +72,8 @@ func (a *app) destroyResource([]target) int {
 	if err != nil {
 		return a.usageError(err, "destroy")
 	}
-	what := bootstrap.Destruction{Resource: spec.Resource, Wipe: a.has("wipe"), Without: a.allValues("without")}
-	if err := bootstrap.Destroy(what, a.planMode(), a.streams()); err != nil {
+	what := provision.Destruction{Resource: spec.Resource, Wipe: a.has("wipe"), Without: a.allValues("without")}
+	if err := provision.Destroy(what, a.planMode(), a.streams()); err != nil {
 		return a.report(err)
 	}
 	return 0

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup"
-	backuplink "github.com/urbd/urbd/cmd/urbdadm/internal/backup/link"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	backuplink "github.com/urbd/urbd/internal/backup/link"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/view"
 )

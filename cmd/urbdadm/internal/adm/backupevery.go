@@ -10,10 +10,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/repeater"
-	"github.com/urbd/urbd/cmd/urbdadm/internal/service"
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/service"
 )
 
 // This file has "backup --every", and the two commands behind it.

@@ -10,8 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup"
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 )

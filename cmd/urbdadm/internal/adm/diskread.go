@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
 )
 
 // A read of a hung disk cannot be interrupted, and the process that has issued it cannot end, not even by SIGKILL.

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/config/nbdconf"
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/machine"
-	"github.com/urbd/urbd/internal/nbdconf"
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 func init() {
@@ -38,12 +38,12 @@ func (a *app) doctor([]target) int {
 			volumes += len(t.volumes())
 		}
 	}
-	daemon, err := tree.Examine("")
+	daemon, err := client.Examine("")
 	if err != nil {
-		daemon = &tree.Tree{}
+		daemon = &client.Tree{}
 	}
 	running := daemon.Resources
-	if errors.Is(err, tree.ErrSilent) { // The checks are also meant for a machine where no daemon runs yet.
+	if errors.Is(err, client.ErrSilent) { // The checks are also meant for a machine where no daemon runs yet.
 		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The daemon runs, but does not answer.", Remedy: "See: urbdadm health"})
 	}
 	disks, unreadable := lowerDisks(targets)

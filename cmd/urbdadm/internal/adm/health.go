@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/allnodes"
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/cli/tree"
+	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/ondisk/farcopy"
+	"github.com/urbd/urbd/internal/health/allnodes"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -101,7 +101,7 @@ func examine(names []string) ([]control.Resource, error) {
 	if len(names) == 1 {
 		only = names[0]
 	}
-	t, err := tree.Examine(only)
+	t, err := client.Examine(only)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (a *app) judge(names []string, salt string) health.NodeReport {
 	a.judgeConfiguration(&answer, confErr, len(resources))
 	if daemonErr != nil {
 		var start []health.Command
-		if !errors.Is(daemonErr, tree.ErrSilent) {
+		if !errors.Is(daemonErr, client.ErrSilent) {
 			start = append(start, health.Command{Node: a.node, Args: []string{"systemctl", "start", "urbd"}})
 		}
 		answer.AddProblem(health.Critical, daemonProblem(daemonErr), start...)
@@ -227,7 +227,7 @@ func (a *app) addSettings(answer *health.NodeReport, r *control.Resource, t targ
 
 // daemonProblem explains why the daemon could not be asked, and what to do.
 func daemonProblem(err error) string {
-	if errors.Is(err, tree.ErrSilent) {
+	if errors.Is(err, client.ErrSilent) {
 		return fmt.Sprintf("Asking the daemon failed: %v. It may be stopped by a signal, frozen with its control group, or short of CPU time, and then the I/O of its volumes waits. "+
 			"Look at it with 'systemctl status urbd' and 'ps -o pid,stat,wchan -C urbd'. 'systemctl kill -s KILL urbd' has it replaced, and loses no data.", err)
 	}

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/allnodes"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/health/allnodes"
 )
 
 // This file is "health --all-nodes".

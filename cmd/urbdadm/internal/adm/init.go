@@ -3,7 +3,7 @@ package adm
 import (
 	"strconv"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/bootstrap"
+	"github.com/urbd/urbd/internal/provision"
 )
 
 func init() {
@@ -30,40 +30,40 @@ func (a *app) initResource([]target) int {
 	if err != nil {
 		return a.usageError(err, "init")
 	}
-	if err := bootstrap.Run(spec, a.planMode(), a.streams()); err != nil {
+	if err := provision.Run(spec, a.planMode(), a.streams()); err != nil {
 		return a.report(err)
 	}
 	return 0
 }
 
-func (a *app) planMode() bootstrap.Mode {
+func (a *app) planMode() provision.Mode {
 	switch {
 	case a.has("print"):
-		return bootstrap.Print
+		return provision.Print
 	case a.opts.dryRun:
-		return bootstrap.PlanOnly
+		return provision.PlanOnly
 	case a.has("yes"):
-		return bootstrap.Yes
+		return provision.Yes
 	}
-	return bootstrap.Ask
+	return provision.Ask
 }
 
-func (a *app) streams() bootstrap.Streams {
-	return bootstrap.Streams{In: a.stdin, Out: a.stdout, Err: a.stderr}
+func (a *app) streams() provision.Streams {
+	return provision.Streams{In: a.stdin, Out: a.stdout, Err: a.stderr}
 }
 
-func (a *app) initSpec() (*bootstrap.Spec, error) {
+func (a *app) initSpec() (*provision.Spec, error) {
 	if a.opts.configFile != "" {
 		return nil, failure("init writes into the configuration of each node and takes no --config-file: leave it out. --print prints the resource for a file of your own")
 	}
-	spec, err := bootstrap.ParseSpec(a.opts.targets)
+	spec, err := provision.ParseSpec(a.opts.targets)
 	if err != nil {
 		return nil, err
 	}
 	return spec, a.readNodeOptions(spec)
 }
 
-func (a *app) readNodeOptions(spec *bootstrap.Spec) (err error) {
+func (a *app) readNodeOptions(spec *provision.Spec) (err error) {
 	for _, p := range a.opts.passOn {
 		switch p.name {
 		case "keep-data":
@@ -95,7 +95,7 @@ func numberWithin(text string, least, most int) (int, error) {
 }
 
 func (a *app) initNode([]target) int {
-	if err := bootstrap.Serve(a.stdin, a.stdout); err != nil {
+	if err := provision.Serve(a.stdin, a.stdout); err != nil {
 		return a.refuse(exitExecute, err, "Run 'urbdadm init' instead.")
 	}
 	return 0

@@ -5,11 +5,11 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/splitbrain"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/splitbrain"
 )
 
 // This file runs the handlers of a resource whose configuration has become unreadable, or no longer names the

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
-	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/health"
 )
 
@@ -42,7 +42,7 @@ func (a *app) mayStop([]target) int {
 	for {
 		answer, err := a.judgeStop(a.namedResources())
 		switch {
-		case err != nil && (said.IsZero() || !errors.Is(err, netlink.ErrNoDaemon) && !errors.Is(err, netlink.ErrGone) && !errors.Is(err, tree.ErrSilent)):
+		case err != nil && (said.IsZero() || !errors.Is(err, netlink.ErrNoDaemon) && !errors.Is(err, netlink.ErrGone) && !errors.Is(err, client.ErrSilent)):
 			fmt.Fprintf(a.stderr, "It is not known whether this node may be stopped: %v\n", err)
 			return exitNotKnown
 		case err != nil: // The daemon is being replaced while we wait.

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/cli/tree"
 )
 
 // This file has the remarks for a command that succeeds, and yet does not do or show what its user expects. They go
@@ -60,7 +60,7 @@ func (a *app) statusOfAll(opts []string) (code int) {
 	if !a.remarksOnStatus() {
 		return a.do(c)
 	}
-	up, err := tree.Names()
+	up, err := client.Names()
 	if err != nil || len(up) > 0 && !terminal.Is(a.stderr) {
 		return a.do(c) // After an error, urbdsetup says what is wrong with the daemon.
 	}

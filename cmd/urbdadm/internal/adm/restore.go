@@ -8,11 +8,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup"
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/folder"
-	"github.com/urbd/urbd/cmd/urbdadm/internal/backup/restore"
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/restore"
 )
 
 func init() {

@@ -13,7 +13,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/ondisk/scrubbed"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
 // This file puts scrubs into words.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/promoter"
-	"github.com/urbd/urbd/cmd/urbdadm/internal/service"
 	"github.com/urbd/urbd/internal/health"
-	"github.com/urbd/urbd/internal/ondisk/servicefile"
+	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 func init() {

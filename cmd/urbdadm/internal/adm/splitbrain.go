@@ -14,13 +14,13 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/splitbrain"
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
-	"github.com/urbd/urbd/internal/cli/tree"
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/splitbrain"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -188,12 +188,12 @@ type repairNode struct {
 
 func (n *repairNode) Look() (*control.Resource, error) {
 	name := n.t.res.Name
-	client, err := netlink.Dial()
+	daemon, err := netlink.Dial()
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
-	all, err := tree.LoadFacts(client, name)
+	defer daemon.Close()
+	all, err := client.LoadFacts(daemon, name)
 	if err != nil {
 		return nil, err
 	}

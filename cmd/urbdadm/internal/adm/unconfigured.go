@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
-	"github.com/urbd/urbd/internal/cli/tree"
 	"github.com/urbd/urbd/internal/ondisk/lasthandlers"
 )
 
@@ -26,7 +26,7 @@ func (a *app) goesOnWithoutConfig(cmd *command, why error) bool {
 	var hasWork bool
 	switch {
 	case len(a.opts.targets) == 0:
-		up, _ := tree.Names() // Without a daemon, the error of the configuration is as good an answer.
+		up, _ := client.Names() // Without a daemon, the error of the configuration is as good an answer.
 		hasWork = cmd.name == "status" && len(up) > 0
 	case a.meansAll():
 		hasWork = len(a.upFromOwnFile()) > 0
@@ -63,7 +63,7 @@ func (a *app) upFromOwnFile() []string {
 		file, _ = filepath.Abs(file) // If that fails, no link matches.
 		files = []string{file}
 	}
-	up, _ := tree.Names() // Without a daemon nothing is up.
+	up, _ := client.Names() // Without a daemon nothing is up.
 	return slices.DeleteFunc(up, func(name string) bool {
 		file, _ := os.Readlink(linkOf(name))
 		note := lasthandlers.Read(runDir, name)

@@ -5,9 +5,9 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/urbd/urbd/cmd/urbdadm/internal/viewer"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/view"
+	"github.com/urbd/urbd/internal/view/viewer"
 )
 
 func init() {

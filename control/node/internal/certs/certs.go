@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/ktls"
+	"github.com/urbd/urbd/transport/ktls"
 )
 
 const (

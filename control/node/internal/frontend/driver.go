@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/urbd/urbd/internal/openers"
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/uapi"

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node/bind"
-	"github.com/urbd/urbd/internal/openers"
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/queue"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/urbd/urbd/internal/openers"
+	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/ublk"
 )
 

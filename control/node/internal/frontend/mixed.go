@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/internal/machine"
+	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/ublk"
 	"github.com/urbd/urbd/ublk/uapi"

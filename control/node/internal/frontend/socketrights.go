@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/urbd/urbd/internal/nbdconf"
+	"github.com/urbd/urbd/control/config/nbdconf"
 )
 
 // rights looks a device up in the file that says which volumes are sockets. listed is true if the

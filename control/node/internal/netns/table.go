@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/control/node/internal/journal"
-	"github.com/urbd/urbd/internal/net/route"
+	"github.com/urbd/urbd/transport/route"
 )
 
 // Table has the namespaces of the local addresses that are not in the daemon's own network namespace. It

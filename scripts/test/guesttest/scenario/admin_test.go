@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // A device in use stays, and the message says who uses it.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // resource shapes the resource r0 of a cluster. The zero value is one volume of

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // bundle is a container for runc, with the rights and mounts that scripts/dist/chart gives the daemon.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // What a pause may cost, of those that kills of a Primary's daemon caused.

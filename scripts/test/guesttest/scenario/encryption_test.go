@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // With no option and no certificate the kernel encrypts, where it can. The connection gets new keys under load.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // init sets up alpha with a real systemd and a real ublk device, and beta through a real ssh server.

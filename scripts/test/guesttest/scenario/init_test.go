@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
+	"github.com/urbd/urbd/scripts/lab/vm"
 	"golang.org/x/sys/unix"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Above dm-integrity, a block that has rotted is a read error. So two disks are enough to mend it.

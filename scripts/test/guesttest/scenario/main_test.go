@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"golang.org/x/sys/unix"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Nobody says primary: a file system is made, and moves between the nodes, one of which has

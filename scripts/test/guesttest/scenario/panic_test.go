@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // poisonSector is where the poisoned build of the daemon dies of a write of 512 bytes.

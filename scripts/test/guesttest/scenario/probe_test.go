@@ -11,7 +11,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"golang.org/x/sys/unix"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // promotion has a resource promoted at boot, after its peer had a while to say that it is Primary.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
-	"github.com/urbd/urbd/scripts/test/servicelab"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/lab/servicelab"
 )
 
 // databaseConfig is what init writes for two disks and a tie-breaker, but with a minor for each node.

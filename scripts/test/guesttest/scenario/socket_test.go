@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // A volume is a socket beside ublk, and the kernel's own client makes a block device of it.

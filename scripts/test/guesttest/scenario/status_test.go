@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // status is what urbdsetup status --json says of r0, as far as scenarios need it.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/proc/umh"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // manager is a systemd on a node, process 1 of a pid namespace of its own, with the unit

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // thinChunk is the size of a chunk of the pools, in sectors.

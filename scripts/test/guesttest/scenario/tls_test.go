@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/internal/net/ktls/ktlstest"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/transport/ktls/ktlstest"
 )
 
 // A pair in use goes over to TLS. Small socket buffers make the kernel take sends in parts.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guest/vm"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/lab/vm"
 )
 
 // Debian 13's udev probes ublk devices, and LVM's rule activates what it finds there. A Secondary's

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Cluster is two or three nodes, each two of which are a pair.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // FailDisk makes the lower disk fail: "all", "writes", or "none" any more.

@@ -1,6 +1,6 @@
 package pair
 
-import "github.com/urbd/urbd/scripts/test/guesttest/lab"
+import "github.com/urbd/urbd/scripts/lab"
 
 // Migrate hands n's lower disk, with all that is on it, to a node of the other kind: on
 // host, which is where that one lives. The peer goes on meanwhile; if it is Primary,

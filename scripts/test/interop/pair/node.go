@@ -13,7 +13,7 @@ import (
 
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/series"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Kind is what runs a node.

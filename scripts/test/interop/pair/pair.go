@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // Pair is two nodes that are configured for each other.

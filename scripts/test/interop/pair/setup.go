@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/cli/series"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // adminLimit is how long an admin command may take (scaled).

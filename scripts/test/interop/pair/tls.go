@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/urbd/urbd/control/genl"
-	"github.com/urbd/urbd/internal/net/ktls/ktlstest"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/transport/ktls/ktlstest"
 )
 
 // Certify gives all pairs a certificate, and starts the program tlshd, which does the handshakes of

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // urbd drives a daemon by urbdsetup. Every daemon has a network namespace of its own,

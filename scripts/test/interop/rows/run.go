@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/interop/pair"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/interop/pair"
 )
 

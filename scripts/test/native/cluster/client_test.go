@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 

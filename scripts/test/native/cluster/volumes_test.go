@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 	"github.com/urbd/urbd/transport/wire"
 )

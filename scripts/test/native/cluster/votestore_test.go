@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/ondisk/votes"
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 	"github.com/urbd/urbd/scripts/test/native/fault"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 

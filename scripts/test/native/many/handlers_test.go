@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // standIn listens where systemd's socket for handlers would be. It closes each connection

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/scripts/test/guesttest/lab"
+	"github.com/urbd/urbd/scripts/lab"
 )
 
 // image is the blocks of a lower disk that are not all zeroes, by their numbers.

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// Promotion is what cluster managers are told: whether the node may promote, and how well.
+type Promotion struct {
+	May   bool
+	Score int
+}
+
+// Weights of promotion_score.
+const (
+	scoreAllDisks = 10000 // every local disk could serve
+	scoreUpToDate = 100   // per volume that is UpToDate here
+	scoreMost     = 99    // cap of both counts
+)
+
+// PromotionOf: a node may promote if every volume has an UpToDate replica that is
+// stable and nobody is Primary. The score does not ask who is Primary.
+func PromotionOf(r *control.Resource) Promotion {
+	if len(r.Devices) == 0 || r.Info.FailIO {
+		return Promotion{}
+	}
+	allDisks, stable, upToDate, fewest := true, true, 0, -1
+	for i := range r.Devices {
+		d := &r.Devices[i]
+		replicas, isStable := replicasOf(r, d)
+		if !d.Info.HasQuorum || replicas == 0 {
+			return Promotion{}
+		}
+		switch d.Info.DiskState {
+		case genl.UpToDate:
+			upToDate++
+		case genl.Consistent, genl.Inconsistent:
+		default:
+			allDisks = false
+		}
+		stable = stable && isStable
+		if fewest < 0 || replicas < fewest {
+			fewest = replicas
+		}
+	}
+	p := Promotion{May: stable && !hasPrimary(r), Score: scoreUpToDate*min(upToDate, scoreMost) + min(fewest, scoreMost)}
+	if allDisks {
+		p.Score += scoreAllDisks
+	}
+	return p
+}
+
+// drbdStable is the bit that DRBD has for genl.UUIDFlagStable.
+const drbdStable = 1 << 5
+
+// replicasOf counts the UpToDate replicas of a volume and says whether one of
+// them, ours or a peer's, is stable.
+func replicasOf(r *control.Resource, d *control.Device) (n int, stable bool) {
+	if d.Info.DiskState == genl.UpToDate {
+		n, stable = 1, true
+	}
+	for i := range r.Connections {
+		pd := r.Connections[i].PeerDevice(d.Volume)
+		if pd != nil && pd.Info.DiskState == genl.UpToDate {
+			n++
+			stable = stable || pd.Stats.UUIDFlags&(genl.UUIDFlagStable|drbdStable) != 0
+		}
+	}
+	return n, stable
+}
+
+func hasPrimary(r *control.Resource) bool {
+	if r.Info.Role == genl.RolePrimary {
+		return true
+	}
+	for i := range r.Connections {
+		if r.Connections[i].Info.Role == genl.RolePrimary {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,187 @@
+// Package backup copies frozen views of a resource into a folder, here or on another machine.
+//
+//	view.View --> sender: read, hash, compare --> link: zstd, ssh --> folder.Writer --> qcow2
+//
+// docs/internals/backup.md has the folder's format, and the reasons for it.
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// These are the refusals that a caller may want to tell apart.
+var (
+	// ErrBusy says that another sender has the folder.
+	ErrBusy = folder.ErrBusy
+	// ErrNotFit says that this node gives no view, has no quorum, or has older data than the folder. Another node may be fit.
+	ErrNotFit = errors.New("this node is not fit for a backup")
+	// ErrForeign says that the folder belongs to another volume.
+	ErrForeign = folder.ErrForeign
+	// ErrDamaged says that a state is not as it was stored.
+	ErrDamaged = folder.ErrDamaged
+)
+
+// Keep says which states stay.
+type Keep = folder.Keep
+
+// Options describe one backup.
+type Options struct {
+	Resource string
+	Node     string // The name of this node, which is stored with the state.
+	Place    Place
+
+	Keep   *Keep         // If it is not nil, it is the folder's rule from now on.
+	MinAge time.Duration // Nothing is done while the newest state is younger.
+	Force  bool          // The folder takes the state though that is older than its newest, or of another volume.
+
+	Scratch      string // This and ScratchLimit are as in view.Options.
+	ScratchLimit int64
+	OpenView     func(view.Options) (view.View, error)
+
+	Progress func(step Step, done, total int64) // It may be nil. The numbers are bytes of the volumes.
+	Stderr   io.Writer                          // It gets the messages of ssh, and may be nil.
+}
+
+// A Step is a part of a backup that may take long.
+type Step string
+
+// The steps come in this order.
+const (
+	Checking Step = "checking the folder"
+	Copying  Step = "copying"
+	Pruning  Step = "pruning"
+)
+
+// Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
+type Result struct {
+	Newest time.Time // It is the instant of the folder's newest state, or zero.
+	Name   string    // It is the name of that state.
+	IsNew  bool      // This backup has made that state.
+
+	HasReadAll bool  // The changes were not known for some volume.
+	Read       int64 // These bytes were read from the view.
+	Changed    int64 // In these bytes the state differs from what the folder had.
+	Sent       int64 // These bytes went to another machine.
+	Kept       int   // So many states does the folder have now.
+}
+
+// Run makes one backup.
+func Run(ctx context.Context, o Options) (r Result, err error) {
+	// Nearly all memory is buffers without pointers, so a collection costs little, and the usual pace would double that memory.
+	defer debug.SetGCPercent(debug.SetGCPercent(25))
+	// A goroutine that waits for a disk keeps its share of the runtime for a while, and with few CPUs that leaves one idle.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), window+2)))
+	w, err := o.Place.openWriter(ctx, o.Stderr)
+	if err != nil {
+		return r, o.Place.explain(err)
+	}
+	err = o.run(ctx, w, &r)
+	if c, isFar := w.(*link.Client); isFar {
+		r.Sent = c.Sent()
+	}
+	switch {
+	case errors.Is(err, folder.ErrOlder):
+		err = fmt.Errorf("%w: %w", ErrNotFit, err)
+	case errors.Is(err, ErrForeign), errors.Is(err, ErrDamaged):
+		r.Newest, r.Name = time.Time{}, "" // That state is no backup of this resource to rely on.
+	}
+	return r, o.Place.explain(errors.Join(err, w.Close()))
+}
+
+func (o *Options) progressOf(step Step) folder.Progress {
+	return func(done, total int64) {
+		if o.Progress != nil && total > 0 {
+			o.Progress(step, done, total)
+		}
+	}
+}
+
+func (o *Options) run(ctx context.Context, w writer, r *Result) error {
+	status := w.Status()
+	if newest := status.Newest; newest != nil && newest.Resource == o.Resource {
+		r.Newest, r.Name = newest.Time, newest.Name()
+		// A date far in the future comes from a wrong clock, and must be refused aloud.
+		if time.Since(newest.Time).Abs() < o.MinAge {
+			return nil
+		}
+	}
+	if err := w.Verify(ctx, o.progressOf(Checking)); err != nil {
+		return err
+	}
+	if err := o.send(ctx, w, status, r); err != nil {
+		return err
+	}
+	state, err := w.Commit()
+	if err != nil {
+		return err
+	}
+	r.Newest, r.Name, r.IsNew, r.Changed = state.Time, state.Name(), true, state.Changed
+	if r.Kept, err = w.Prune(o.progressOf(Pruning)); err != nil {
+		return fmt.Errorf("the state %s is stored, but earlier ones could not be removed: %w", r.Name, err)
+	}
+	return nil
+}
+
+// send has the view open no longer than it reads from it.
+func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *Result) error {
+	v, err := o.openView(status)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotFit, err)
+	}
+	defer v.Close()
+	info := v.Info()
+	if !info.HasQuorum {
+		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
+	}
+	q := folder.Request{Keep: o.Keep, Force: o.Force, Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
+	s := &sender{w: w, progress: o.progressOf(Copying), result: r}
+	for _, volume := range v.Volumes() {
+		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
+		s.total += volume.Size()
+	}
+	if err := w.Begin(q); err != nil {
+		return err
+	}
+	for _, volume := range v.Volumes() {
+		if err := s.sendVolume(ctx, volume); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openView opens a view whose changes are all that the folder lacks.
+func (o *Options) openView(status folder.Status) (view.View, error) {
+	options := view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Once: true}
+	if status.Newest != nil && !o.Force {
+		options.Since = status.Newest.Mark
+	}
+	// Changes mean nothing for a volume that the folder lacks, and are in doubt for one that has another size there.
+	isInDoubt := func(volume view.Volume) bool {
+		stored := status.Newest.Volume(volume.Number())
+		_, isKnown := volume.Changes()
+		return isKnown && (options.Since == "" || stored == nil || stored.Size != volume.Size())
+	}
+	for {
+		v, err := o.OpenView(options)
+		if err != nil || !slices.ContainsFunc(v.Volumes(), isInDoubt) {
+			return v, err
+		}
+		v.Close()
+		if options.Since == "" {
+			panic("backup: a view knows the changes since no earlier view")
+		}
+		options.Since = ""
+	}
+}

@@ -1,0 +1,2 @@
+// Package e2e tests "urbdadm backup" and "urbdadm restore" with real daemons.
+package e2e

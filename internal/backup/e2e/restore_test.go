@@ -1,0 +1,127 @@
+package e2e
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// backedUp returns a pair with two volumes and a spare disk, whose first node is Primary. The folder's one state has want, and
+// the volumes have been overwritten since.
+func backedUp(t *testing.T) (c *native.Cluster, folder string, want [2][]byte) {
+	c, folder = native.New(t, native.Options{Volumes: 2, Spare: 1, DiskMB: 16}), t.TempDir()+"/r0"
+	c.Nodes[0].Run("urbdadm", "primary", r0)
+	for v := range want {
+		write(t, c, v, 3*block, noise(byte(v), 3*mib))
+		write(t, c, v, 9*mib, noise(byte(v), 512))
+		want[v] = contentOf(t, c, v)
+	}
+	adm(t, c.Nodes[1], "", "backup r0 "+folder, 0)
+	for v := range want {
+		write(t, c, v, 0, noise(9, len(want[v])))
+	}
+	return c, folder, want
+}
+
+func expectVolumes(t *testing.T, c *native.Cluster, want [2][]byte) {
+	t.Helper()
+	for v := range want {
+		if !bytes.Equal(contentOf(t, c, v), want[v]) {
+			t.Fatalf("volume %d does not have what it should", v)
+		}
+	}
+}
+
+func TestRestore_ToEachKindOfTarget(t *testing.T) {
+	c, folder, want := backedUp(t)
+	alpha, beta, file := c.Nodes[0], c.Nodes[1], t.TempDir()+"/image"
+	adm(t, beta, "", "backup r0 "+folder, 0)
+	from := "restore " + folder + " --state 1 "
+
+	adm(t, beta, "", from+file+" --volume 0", 0)
+	expectStart(t, file, want[0])
+	check(t, os.Chmod(file, 0o640))
+	adm(t, beta, "yes\n", from+file+" --volume 1", 0, "are overwritten")
+	expectStart(t, file, want[1])
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o640 || info.Size() != int64(len(want[1])) {
+		t.Errorf("the file is %+v (%v)", info, err)
+	}
+
+	disk := beta.Disk(2).Path
+	check(t, os.WriteFile(disk, noise(7, 16*mib), 0))
+	adm(t, beta, "", from+disk+" --volume 1 --yes", 0)
+	expectStart(t, disk, want[1])
+
+	later := contentOf(t, c, 0)
+	adm(t, alpha, "yes\n", from+"r0 --volume 1", 0, "on all its nodes")
+	expectVolumes(t, c, [2][]byte{later, want[1]})
+	adm(t, alpha, "", from+"r0 --yes", 0)
+	expectVolumes(t, c, want)
+	adm(t, beta, "", "backup r0 "+folder, 0)
+	expectNewest(t, beta, folder, want[0])
+}
+
+func TestRestore_Refusals(t *testing.T) {
+	c, folder, _ := backedUp(t)
+	alpha, beta, dir := c.Nodes[0], c.Nodes[1], t.TempDir()
+	before := [2][]byte{contentOf(t, c, 0), contentOf(t, c, 1)}
+	from := "restore " + folder + " "
+	check(t, os.WriteFile(dir+"/image", []byte("precious"), 0o600))
+	for line, said := range map[string]string{
+		"":                                 "give a folder and a target",
+		"r0":                               "Add --yes",
+		"r1 --yes":                         "Write ./r1 if you mean a file",
+		"r0/0 --yes":                       "--volume",
+		"r0 --yes --volume 2":              "no volume 2",
+		"r0 --yes --state 2":               "no state",
+		dir + "/image --yes":               "choose it with --volume",
+		dir + "/image --volume 0":          "Add --yes",
+		dir + " --volume 0 --yes":          "neither a plain file nor a disk",
+		"/dev/sdz --volume 0":              "there is no disk",
+		alpha.Disk(0).Path + " --volume 0": "lower disk of r0",
+		beta.Disk(0).Path + " --volume 0":  "DRBD's meta data", // alpha's configuration does not give it this disk.
+	} {
+		adm(t, alpha, "no\n", from+line, 1, said)
+	}
+	adm(t, alpha, "", "--dry-run "+from+"r0 --yes", 0, "would get")
+	adm(t, beta, "", from+"r0 --yes", 1, "not the Primary")
+	use(t, c, 0, 1, func(*native.Client) { adm(t, alpha, "", from+"r0 --yes", 1, "volume 1 of r0 is in use") })
+
+	spare := alpha.Disk(2).Path
+	holder, err := os.OpenFile(spare, os.O_EXCL, 0)
+	check(t, err)
+	adm(t, alpha, "", from+spare+" --volume 0 --yes", 1, "in use")
+	check(t, holder.Close())
+	alpha.Run("urbdmeta", "--force", "77", "v09", spare, "flex-external", "create-md", "1")
+	adm(t, alpha, "", from+spare+" --volume 0 --yes", 1, "DRBD's meta data")
+
+	expectVolumes(t, c, before)
+	expectStart(t, dir+"/image", []byte("precious"))
+	if left, _ := filepath.Glob(dir + "/*"); len(left) != 1 {
+		t.Errorf("these files are left: %v", left)
+	}
+
+	for _, n := range c.Nodes {
+		n.Disk(0).Grow(20, 0)
+	}
+	alpha.Run("urbdadm", "resize", "r0/0")
+	c.InSync()
+	adm(t, beta, "", "backup r0 "+folder, 0)
+	expectNewest(t, beta, folder, contentOf(t, c, 0))
+	adm(t, beta, "", from+beta.Disk(2).Path+" --volume 0 --yes", 1, "Choose a larger target")
+}
+
+func TestRestore_RepeatedAfterInterruption(t *testing.T) {
+	c, folder, want := backedUp(t)
+	alpha, file := c.Nodes[0], t.TempDir()+"/image"
+	check(t, os.WriteFile(file, []byte("precious"), 0o600))
+	alpha.Fails(killedAt("fsync", "1", "restore "+folder+" "+file+" --volume 0 --yes")...)
+	expectStart(t, file, []byte("precious"))
+
+	alpha.Fails(killedAt("writev", "2", "restore "+folder+" r0 --yes")...)
+	adm(t, alpha, "", "restore "+folder+" r0 --yes", 0)
+	expectVolumes(t, c, want)
+}

@@ -1,0 +1,165 @@
+// Package farcopy has the files of a backup that is repeated, which "urbdadm backup --every" sets up.
+//
+//	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes with disks have the same one.
+//	/run/urbd/backup/NAME.json     Status: what this node knows of the folder, for health and the metrics.
+package farcopy
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// Dir has the schedules, and RunDir has the statuses. Only tests change them.
+var (
+	Dir    = "/etc/urbd.d"
+	RunDir = "/run/urbd/backup"
+)
+
+// Path returns where the schedule of a resource is.
+func Path(resource string) string { return filepath.Join(Dir, resource+".backup.json") }
+
+func statusPath(resource string) string { return filepath.Join(RunDir, resource+".json") }
+
+// Unit returns the name of the unit that repeats the backup of a resource.
+func Unit(resource string) string { return "urbd-backup@" + resource + ".service" }
+
+// A Schedule says which backup is repeated.
+type Schedule struct {
+	Folder  string            `json:"folder"` // As on the command line: [HOST:]FOLDER.
+	Seconds int64             `json:"every-seconds"`
+	Options map[string]string `json:"options,omitempty"` // The other options of the command, by their names.
+}
+
+const longestPeriod = 366 * 86400 // It is in seconds.
+
+var periodUnits = []struct {
+	suffix  string
+	seconds int64
+}{{"d", 86400}, {"h", 3600}, {"m", 60}, {"s", 1}}
+
+// ParsePeriod reads a number with a unit, such as 30s or 1d, and returns seconds.
+func ParsePeriod(text string) (int64, error) {
+	for _, unit := range periodUnits {
+		digits, ok := strings.CutSuffix(text, unit.suffix)
+		if n, err := strconv.ParseInt(digits, 10, 64); ok && err == nil && n > 0 && n <= longestPeriod/unit.seconds {
+			return n * unit.seconds, nil
+		}
+	}
+	return 0, fmt.Errorf("%.64q is no period from 1s to 366d. Write it like 30s, 15m, 6h or 1d", text)
+}
+
+// PeriodText returns what ParsePeriod reads.
+func (s *Schedule) PeriodText() string {
+	i := 0
+	for s.Seconds%periodUnits[i].seconds != 0 {
+		i++
+	}
+	return fmt.Sprint(s.Seconds/periodUnits[i].seconds, periodUnits[i].suffix)
+}
+
+// Period is the time from the beginning of one backup to that of the next.
+func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * time.Second }
+
+// Patience is the age from which the newest state is too old. A state has the time at which its backup began, so the
+// next one is complete only some time after the period.
+func (s *Schedule) Patience() time.Duration { return s.Period() + max(s.Period()/2, 5*time.Minute) }
+
+// Equal reports whether the two are the same in everything.
+func (s *Schedule) Equal(other *Schedule) bool {
+	return s.Folder == other.Folder && s.Seconds == other.Seconds && maps.Equal(s.Options, other.Options)
+}
+
+// Check refuses a schedule that cannot be kept.
+func (s *Schedule) Check() error {
+	if s.Folder == "" || s.Seconds < 1 || s.Seconds > longestPeriod {
+		return errors.New("the folder is missing, or the period is out of range: give one from a second to 366 days")
+	}
+	return nil
+}
+
+// Status is what the unit of a node says.
+type Status struct {
+	At     time.Duration `json:"at"`     // When it was written, by servicefile.Now.
+	Folder string        `json:"folder"` // That of the schedule.
+	Since  time.Time     `json:"since"`  // When this node has begun to keep the schedule, in this boot.
+
+	Newest    time.Time `json:"newest,omitzero"`  // The instant of the folder's newest state. It is zero if none is known.
+	Sender    string    `json:"sender,omitempty"` // The node that has sent that state.
+	IsSending bool      `json:"sending,omitempty"`
+	Error     string    `json:"error,omitempty"` // Why this node's last backup, or its last look at the folder, has failed.
+}
+
+// The unit writes its status once in each StatusPeriod. It counts as dead after statusLifetime.
+const (
+	StatusPeriod   = 5 * time.Second
+	statusLifetime = 30 * time.Second
+)
+
+// A Backup is what a node has of the repeated backup of a resource.
+type Backup struct {
+	Schedule
+	Unreadable error // Why the schedule cannot be used, or nil.
+	Status     Status
+	IsAtWork   bool // The unit runs. Otherwise Status is the last one that it has written, or empty.
+}
+
+// Look returns nil if the resource has no schedule on this node.
+func Look(resource string) *Backup {
+	b := &Backup{}
+	if b.Unreadable = read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
+		return nil
+	} else if b.Unreadable == nil {
+		b.Unreadable = b.Check()
+	}
+	var status Status
+	if read(statusPath(resource), &status) == nil && status.Folder == b.Folder {
+		b.Status, b.IsAtWork = status, servicefile.Now()-status.At < statusLifetime
+	}
+	return b
+}
+
+func read(path string, into any) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, into); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func write(path string, value any) error {
+	text, err := json.MarshalIndent(value, "", "  ")
+	if err != nil {
+		return err
+	}
+	return servicefile.Replace(path, append(text, '\n'))
+}
+
+// Write replaces the schedule of a resource, and makes the new file stable.
+func Write(resource string, s *Schedule) error { return write(Path(resource), s) }
+
+// WriteStatus replaces the status of a resource's unit.
+func WriteStatus(resource string, s Status) error {
+	s.At = servicefile.Now()
+	return write(statusPath(resource), s)
+}
+
+// Remove removes both files of a resource.
+func Remove(resource string) error {
+	if err := os.RemoveAll(statusPath(resource)); err != nil {
+		return err
+	}
+	return os.RemoveAll(Path(resource))
+}

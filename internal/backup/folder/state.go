@@ -1,0 +1,134 @@
+package folder
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// These limits bound the memory of a receiver, whatever a sender says.
+const (
+	MaxVolumes   = 64
+	maxNumber    = 65535 // It is that of a volume.
+	maxText      = 255   // It is in bytes, for a name or a mark.
+	maxAncestors = 128
+)
+
+// A Source says of what a state is a copy.
+type Source struct {
+	Resource string    `json:"resource"`
+	Node     string    `json:"node"`
+	Time     time.Time `json:"time"`
+	Mark     string    `json:"mark"` // It is view.Info.Mark.
+	Volumes  []Volume  `json:"volumes"`
+}
+
+// A Volume is one volume of a state.
+type Volume struct {
+	Number  int          `json:"number"`
+	Size    int64        `json:"size"` // It is in bytes.
+	Lineage view.Lineage `json:"lineage"`
+
+	// The folder fills in the rest.
+	Layer string     `json:"layer"`
+	Sum   block.Hash `json:"sum"` // It is the exclusive or of the hashes of all blocks.
+}
+
+// A State has all volumes of a resource as they were at one instant.
+type State struct {
+	Number int64 `json:"number"` // The states of a folder are counted from 1.
+	Source
+	Changed int64 `json:"changed"` // The bytes in which it differed from the state before.
+}
+
+// Name is that of the state's folder.
+func (s *State) Name() string {
+	return fmt.Sprintf("%s-%d", s.Time.UTC().Format("2006-01-02T150405Z"), s.Number)
+}
+
+// Volume returns the volume that has a number, or nil. s may be nil.
+func (s *State) Volume(number int) *Volume {
+	for i := 0; s != nil && i < len(s.Volumes); i++ {
+		if s.Volumes[i].Number == number {
+			return &s.Volumes[i]
+		}
+	}
+	return nil
+}
+
+// Choose returns the state that has a name or a number. The empty word stands for the newest state.
+func Choose(states []State, word string) (State, error) {
+	if len(states) == 0 {
+		return State{}, fmt.Errorf("the folder has no whole state yet: run 'urbdadm backup' to its end")
+	}
+	if word == "" {
+		return states[len(states)-1], nil
+	}
+	i := slices.IndexFunc(states, func(s State) bool { return s.Name() == word || strconv.FormatInt(s.Number, 10) == word })
+	if i < 0 {
+		return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)
+	}
+	return states[i], nil
+}
+
+// Check refuses a source that is past the limits.
+func (s *Source) Check() error {
+	for _, text := range []string{s.Resource, s.Node, s.Mark} {
+		if len(text) > maxText || strings.ContainsFunc(text, unicode.IsControl) {
+			return fmt.Errorf("the name %.64q has control characters, or more than %d bytes", text, maxText)
+		}
+	}
+	if year := s.Time.UTC().Year(); year < 1970 || year > 9999 {
+		return fmt.Errorf("a state cannot be of the year %d: set the clock", year)
+	}
+	if len(s.Volumes) == 0 || len(s.Volumes) > MaxVolumes {
+		return fmt.Errorf("a backup takes from 1 to %d volumes, and the resource has %d", MaxVolumes, len(s.Volumes))
+	}
+	last := -1
+	for _, v := range s.Volumes {
+		switch {
+		case v.Number <= last || v.Number > maxNumber:
+			return fmt.Errorf("the number of volume %d is out of order, or above %d", v.Number, maxNumber)
+		case v.Size <= 0 || v.Size > block.MaxVolume || v.Size%512 != 0:
+			return fmt.Errorf("volume %d has %d bytes, and a backup takes whole sectors up to 1 PiB", v.Number, v.Size)
+		case len(v.Lineage.Ancestors) > maxAncestors:
+			return fmt.Errorf("volume %d has more than %d earlier generations", v.Number, maxAncestors)
+		}
+		last = v.Number
+	}
+	return nil
+}
+
+// follows returns nil if s may be stored as the state after newest.
+func (s *Source) follows(newest *State) error {
+	const wayOut = "Choose another folder, or add --force if this one is to take these data as its next state"
+	isShared := false
+	for _, v := range s.Volumes {
+		stored := newest.Volume(v.Number)
+		if stored == nil {
+			continue
+		}
+		isShared = true
+		switch v.Lineage.To(stored.Lineage) {
+		case view.Precedes:
+			return fmt.Errorf("%w: volume %d is of an earlier generation than in %s. Run the backup on a node that has the current data", ErrOlder, v.Number, newest.Name())
+		case view.Diverges:
+			return fmt.Errorf("%w: volume %d and its copy in %s have gone different ways, as in a split brain. %s", ErrForeign, v.Number, newest.Name(), wayOut)
+		case view.Unrelated:
+			return fmt.Errorf("%w: volume %d has no generation in common with its copy in %s. %s", ErrForeign, v.Number, newest.Name(), wayOut)
+		}
+	}
+	if !isShared {
+		return fmt.Errorf("%w: %s has none of the resource's volumes. %s", ErrForeign, newest.Name(), wayOut)
+	}
+	if s.Time.Before(newest.Time) {
+		return fmt.Errorf("%w: by this node's clock, %s is yet to come. Check the clocks here and on %s, and add --force if that one was wrong", ErrOlder, newest.Name(), newest.Node)
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package folder
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/qcow2"
+)
+
+// checkpointEvery bounds what a kill or a power cut takes from a first copy. Tests shorten it.
+var checkpointEvery = 10 * time.Second
+
+// A volumeWriter stores one volume of a new state. It never overwrites a block that the catalog vouches for.
+//
+// A first copy goes into a base, and any later one into an overlay. A first copy that goes on has both: what has changed in
+// the part that is there goes into an overlay, and the rest is added to the base.
+type volumeWriter struct {
+	w *Writer
+	*Volume
+
+	old    chain // It has what the folder had before, below the block stored.
+	stored int64
+	next   int64 // Blocks below this one have been put.
+
+	overlay, base       *layerFiles // Either may be nil.
+	overlaySum, baseSum block.Hash  // The exclusive or of the two is the volume's sum.
+	changed             int64       // It is in blocks.
+	checkpointed        time.Time
+}
+
+func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
+	v := &volumeWriter{w: w, Volume: volume, checkpointed: time.Now()}
+	defer func() {
+		if err != nil {
+			v.close()
+		}
+	}()
+	size := (v.Size + qcow2.ClusterSize - 1) &^ (qcow2.ClusterSize - 1)
+	begun := find(w.catalog.Unfinished, func(u unfinished) bool { return u.Volume == v.Number })
+	switch before := w.catalog.newest().Volume(v.Number); {
+	case before != nil:
+		v.old, err = openChain(w.dir, before.Layer)
+		v.stored, v.overlaySum = v.old.blocks(), before.Sum
+	case begun != nil:
+		err = v.resume(*begun, size)
+	default:
+		v.base, err = v.newLayer("", size)
+		return v, err
+	}
+	if err == nil {
+		v.overlay, err = v.newLayer(v.old[0].Name, max(size, v.old[0].image.Size))
+	}
+	return v, err
+}
+
+func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
+	if v.base, err = editLayer(v.w.dir, *v.w.catalog.layer(u.Layer)); err != nil {
+		return fmt.Errorf("%w. Choose another folder", err)
+	}
+	v.base.image.Grow(size)
+	if err := v.base.image.Cut(u.Blocks); err != nil {
+		return v.base.explain(err)
+	}
+	// The clusters that were cut off are taken again, and must not have their old content after a power cut.
+	if err := v.base.sync(); err != nil {
+		return err
+	}
+	v.stored, v.baseSum = u.Blocks, u.Sum
+	v.old, err = openChain(v.w.dir, u.Layer)
+	return err
+}
+
+func (v *volumeWriter) newLayer(parent string, size int64) (*layerFiles, error) {
+	v.w.catalog.LastLayer++
+	return createLayer(v.w.dir, fmt.Sprintf("%d-%d", v.w.catalog.LastLayer, v.Number), parent, size)
+}
+
+func (v *volumeWriter) close() {
+	v.old.close()
+	v.overlay.close()
+	v.base.close()
+	v.old = nil
+}
+
+// walkStored calls do for the blocks between from and to for which the folder had data, with their hashes.
+func (v *volumeWriter) walkStored(from, to int64, do func(block.Run, []block.Hash) error) error {
+	return v.old.walk(from, min(to, v.stored), func(p piece) error {
+		if p.IsZero {
+			return nil
+		}
+		hashes := make([]block.Hash, p.Count)
+		if err := p.layer.readHashes(hashes, p.at); err != nil {
+			return err
+		}
+		return do(p.Run, hashes)
+	})
+}
+
+func (v *volumeWriter) storedHashes(runs []block.Run) ([]block.Hash, error) {
+	if err := block.CheckRuns(runs, 0, block.Count(v.Size)); err != nil {
+		return nil, err
+	}
+	all := make([]block.Hash, block.WithData(runs))
+	rest := all
+	for _, r := range runs {
+		if r.IsZero {
+			continue
+		}
+		err := v.walkStored(r.First, r.End(), func(found block.Run, hashes []block.Hash) error {
+			copy(rest[found.First-r.First:], hashes)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		rest = rest[r.Count:]
+	}
+	return all, nil
+}
+
+func (v *volumeWriter) put(b *block.Batch) error {
+	if err := block.CheckRuns(b.Runs, v.next, block.Count(v.Size)); err != nil {
+		return err
+	}
+	err := b.Each(func(r block.Run, data []byte, hashes []block.Hash) error {
+		v.next = r.End()
+		if r.IsZero {
+			return v.zero(r.First, r.End())
+		}
+		return v.write(r, data, hashes)
+	})
+	if err != nil || time.Since(v.checkpointed) < checkpointEvery {
+		return err
+	}
+	return v.checkpoint()
+}
+
+func (v *volumeWriter) write(r block.Run, data []byte, hashes []block.Hash) error {
+	v.changed += r.Count
+	inOverlay := r.Count
+	if v.base != nil {
+		inOverlay = min(max(v.stored-r.First, 0), r.Count)
+	}
+	if inOverlay > 0 {
+		err := v.walkStored(r.First, r.End(), func(_ block.Run, old []block.Hash) error {
+			v.overlaySum.Toggle(old...)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		v.overlaySum.Toggle(hashes[:inOverlay]...)
+		if err := v.overlay.write(r.First, data[:inOverlay*block.Size], hashes[:inOverlay]); err != nil {
+			return err
+		}
+	}
+	if inOverlay == r.Count {
+		return nil
+	}
+	v.baseSum.Toggle(hashes[inOverlay:]...)
+	return v.base.write(r.First+inOverlay, data[inOverlay*block.Size:], hashes[inOverlay:])
+}
+
+// zero stores only those blocks that had data, so a hole costs nothing however large it is.
+func (v *volumeWriter) zero(from, to int64) error {
+	return v.walkStored(from, to, func(r block.Run, old []block.Hash) error {
+		v.changed += r.Count
+		v.overlaySum.Toggle(old...)
+		return v.overlay.zero(r.First, r.End())
+	})
+}
+
+// checkpoint makes a first copy durable as far as it has come.
+func (v *volumeWriter) checkpoint() error {
+	if v.base == nil || v.next <= v.stored {
+		return nil
+	}
+	if err := v.base.sync(); err != nil {
+		return err
+	}
+	if err := v.w.dir.Sync(layersDir); err != nil {
+		return err
+	}
+	c := v.w.catalog
+	c.putLayer(v.base.layer)
+	c.Unfinished = slices.DeleteFunc(c.Unfinished, func(u unfinished) bool { return u.Volume == v.Number })
+	c.Unfinished = append(c.Unfinished, unfinished{v.Number, v.base.Name, v.next, v.baseSum})
+	if c.Resource == "" {
+		c.Resource = v.w.request.Resource
+	}
+	v.checkpointed = time.Now()
+	return c.write(v.w.dir)
+}
+
+// finish makes the volume's layers durable.
+func (v *volumeWriter) finish() error {
+	// What lay behind the end of a volume that has shrunk must not come back when it grows.
+	if err := v.zero(block.Count(v.Size), v.stored); err != nil {
+		return err
+	}
+	v.Sum = v.baseSum
+	v.Sum.Toggle(v.overlaySum)
+	if v.overlay != nil {
+		if err := v.overlay.sync(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case v.base == nil:
+		return nil
+	case v.next > v.stored:
+		return v.checkpoint()
+	}
+	return v.base.sync()
+}
+
+// listLayers enters the layers of a finished volume in the catalog.
+func (v *volumeWriter) listLayers() (err error) {
+	for _, l := range []*layerFiles{v.base, v.overlay} {
+		if l == nil {
+			continue
+		}
+		// Nobody has watched over the part of a first copy that an earlier run has left, so the next run reads it.
+		if isResumed := l == v.base && v.overlay != nil; !isResumed {
+			if l.Stamp, err = stampOf(v.w.dir, &l.layer); err != nil {
+				return err
+			}
+		}
+		v.w.catalog.putLayer(l.layer)
+		v.Layer = l.Name
+	}
+	return nil
+}

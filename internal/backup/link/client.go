@@ -1,0 +1,217 @@
+package link
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// MaxPath bounds the name of a folder, in bytes.
+const MaxPath = 4095
+
+// A Client has the methods of a folder's Writer or Reader, for a folder on another machine. One of NewWriter, NewReader and
+// List is its first call.
+type Client struct {
+	in  *os.File
+	out *frameWriter
+	end func(isSilent bool) error
+
+	asking sync.Mutex // It keeps the waiters in the order of their frames.
+	packer packer
+
+	mu      sync.Mutex
+	waiters []*waiter
+
+	ended   chan struct{} // It is closed when the server's output has ended. err then says why.
+	err     error
+	unwatch func() bool
+
+	status folder.Status
+	state  folder.State
+}
+
+// A waiter waits for one answer, and gets what the server sends before it.
+type waiter struct {
+	progress folder.Progress
+	take     func(*block.Batch) error
+	answer   chan []byte
+}
+
+// NewClient talks to a server through two pipes, which it takes over and closes when ctx ends. end is called once when they
+// are closed. It waits for the server, unless that has fallen silent, and may know why the server has ended.
+func NewClient(ctx context.Context, in, out *os.File, patience time.Duration, end func(isSilent bool) error) *Client {
+	c := &Client{in: in, out: &frameWriter{file: out}, end: end, ended: make(chan struct{})}
+	c.unwatch = context.AfterFunc(ctx, c.closePipes)
+	go func() {
+		defer close(c.ended)
+		err := c.receive(patience)
+		c.closePipes()
+		why := c.end(errors.Is(err, ErrSilent))
+		switch {
+		case ctx.Err() != nil:
+			c.err = context.Cause(ctx)
+		case why != nil && (err == io.EOF || err == io.ErrUnexpectedEOF):
+			c.err = why
+		case err == io.EOF || err == io.ErrUnexpectedEOF:
+			c.err = errors.New("the other side has ended without an answer. Repeat the command")
+		default:
+			c.err = err
+		}
+	}()
+	go c.out.beat(patience, c.ended, func() []byte { return nil })
+	return c
+}
+
+func (c *Client) closePipes() {
+	c.out.file.Close()
+	c.in.Close()
+}
+
+// Close waits until the server has given up the folder.
+func (c *Client) Close() error {
+	c.out.file.Close() // The server ends when its input does.
+	<-c.ended
+	c.unwatch()
+	return nil
+}
+
+// Sent returns how many bytes have gone to the server.
+func (c *Client) Sent() int64 {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	return c.out.written
+}
+
+// awaitGreeting has no time limit, because ssh may be asking for a password.
+func awaitGreeting(in *bufio.Reader) error {
+	const mostLines = 1000
+	for range mostLines {
+		line, err := in.ReadSlice('\n')
+		switch {
+		case err != nil && err != bufio.ErrBufferFull:
+			return err
+		case string(line) == greeting:
+			return nil
+		case bytes.HasPrefix(line, []byte(greetingStart)):
+			return malformed("it speaks %.32q", bytes.TrimSpace(line))
+		}
+	}
+	return malformed("it prints other things than urbdadm does")
+}
+
+// receive hands the server's frames to their waiters, until that is no longer possible.
+func (c *Client) receive(patience time.Duration) error {
+	pipe := &patientReader{file: c.in}
+	in := &frameReader{in: bufio.NewReader(pipe), limit: maxAnswer}
+	if err := awaitGreeting(in.in); err != nil {
+		return err
+	}
+	pipe.patience = patience
+	var unpacker unpacker
+	for {
+		k, payload, err := in.next()
+		if err != nil {
+			return err
+		}
+		switch w := c.firstWaiter(k == kindAnswer); {
+		case k == kindFailure:
+			return decodeFailure(payload)
+		case k == kindBeat:
+			if w != nil && w.progress != nil && len(payload) == 16 {
+				w.progress(int64(binary.BigEndian.Uint64(payload)), int64(binary.BigEndian.Uint64(payload[8:])))
+			}
+		case k == kindAnswer && w != nil:
+			w.answer <- bytes.Clone(payload)
+		case k == kindBlocks && w != nil && w.take != nil:
+			batch, err := unpacker.unpack(payload)
+			if err == nil {
+				err = w.take(batch)
+			}
+			if err != nil {
+				return err
+			}
+		default:
+			return malformed("a frame of kind %d is out of place", k)
+		}
+	}
+}
+
+func decodeFailure(payload []byte) error {
+	f := &failure{}
+	if err := json.Unmarshal(payload, f); err != nil {
+		return malformed("%.200v", err)
+	}
+	f.Text = strings.Map(func(r rune) rune { // The text goes to a terminal.
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, f.Text)
+	return f
+}
+
+func (c *Client) firstWaiter(isAnswered bool) *waiter {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.waiters) == 0 {
+		return nil
+	}
+	w := c.waiters[0]
+	if isAnswered {
+		c.waiters = c.waiters[1:]
+	}
+	return w
+}
+
+// lost returns why the server does not take a frame. Its last frame says that better than a broken pipe does.
+func (c *Client) lost() error {
+	c.out.file.Close()
+	<-c.ended
+	return c.err
+}
+
+func (c *Client) ask(k kind, payload []byte, w waiter) ([]byte, error) {
+	w.answer = make(chan []byte, 1)
+	c.asking.Lock()
+	c.mu.Lock()
+	c.waiters = append(c.waiters, &w)
+	c.mu.Unlock()
+	err := c.out.send(k, payload)
+	c.asking.Unlock()
+	if err != nil {
+		return nil, c.lost()
+	}
+	select {
+	case answer := <-w.answer:
+		return answer, nil
+	case <-c.ended:
+		return nil, c.err
+	}
+}
+
+// call makes a call, and stores its result in result unless that is nil.
+func (c *Client) call(q call, w waiter, result any) error {
+	payload, err := json.Marshal(q)
+	if err == nil {
+		payload, err = c.ask(kindCall, payload, w)
+	}
+	if err != nil || result == nil {
+		return err
+	}
+	if err := json.Unmarshal(payload, result); err != nil {
+		return malformed("%.200v", err)
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+// Package link carries the calls of a folder's Writer and Reader to another machine.
+//
+//	Client --ssh HOST urbdadm backup-node--> Serve --> folder.Writer, folder.Reader
+//
+// After the server's greeting, both sides send frames: a kind, a length of four bytes, and a payload. The server handles them
+// in their order, and answers each call and each comparison in that order. The client sends on without waiting for answers,
+// and blocks have none. The server's first failure is its last frame.
+package link
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// greeting begins the server's output, and has the version of the protocol. A login script may print other lines before it.
+const (
+	greetingStart = "urbd-backup "
+	greeting      = greetingStart + "1\n"
+)
+
+// Patience is for how long either side waits for a sign of life from the other one.
+const Patience = 2 * time.Minute
+
+type kind byte
+
+const (
+	kindCall    kind = iota + 1 // The payload is a call, in JSON.
+	kindAnswer                  // The payload is the result of a call in JSON, or the hashes for a comparison.
+	kindFailure                 // The payload is a failure, in JSON.
+	kindCompare                 // The payload is a digest and runs.
+	kindBlocks                  // The payload is a digest, runs, and their data compressed with zstd.
+	kindBeat                    // It is a sign of life. That of the server has two numbers, its progress.
+)
+
+// The longest payloads. Only an answer may be as long as a catalog, so a receiver never takes more than maxPayload.
+const (
+	maxPayload = 1<<20 + 64<<10
+	maxAnswer  = folder.MaxCatalog
+)
+
+// A call names a method of folder.Writer or folder.Reader, and has its arguments.
+type call struct {
+	Method  string          `json:"method"`
+	Folder  []byte          `json:"folder,omitempty"` // A path need not be UTF-8.
+	State   string          `json:"state,omitempty"`
+	Volume  int             `json:"volume,omitempty"`
+	Request *folder.Request `json:"request,omitempty"`
+}
+
+// maxCall bounds the JSON of a call, which takes many times its length when it is decoded.
+const maxCall = 256 << 10
+
+// refusals are the errors that keep their identity on the way.
+var refusals = map[string]error{"busy": folder.ErrBusy, "older": folder.ErrOlder, "foreign": folder.ErrForeign, "damaged": folder.ErrDamaged,
+	"no-catalog": folder.ErrNoCatalog, "not-made": confined.ErrNotMade}
+
+type failure struct {
+	Text    string `json:"text"`
+	Refusal string `json:"refusal,omitempty"`
+}
+
+func (f *failure) Error() string { return f.Text }
+func (f *failure) Unwrap() error { return refusals[f.Refusal] }
+
+func failureOf(err error) []byte {
+	f := failure{Text: err.Error()}
+	for name, refusal := range refusals {
+		if errors.Is(err, refusal) {
+			f.Refusal = name
+		}
+	}
+	text, _ := json.Marshal(f) // It has only strings.
+	return text
+}
+
+// ErrSilent says that the other side has given no sign of life within the patience.
+var ErrSilent = errors.New("the other side has fallen silent")
+
+// patientReader fails when a read gets nothing for too long. With a patience of 0 it waits for ever.
+type patientReader struct {
+	file     *os.File
+	patience time.Duration
+}
+
+func (r *patientReader) Read(b []byte) (int, error) {
+	if r.patience > 0 {
+		_ = r.file.SetReadDeadline(time.Now().Add(r.patience)) // A file without deadlines never waits.
+	}
+	n, err := r.file.Read(b)
+	return n, asSilence(err, r.patience)
+}
+
+func asSilence(err error, patience time.Duration) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("%w for %v. Check the network, and repeat the command", ErrSilent, patience)
+	}
+	return err
+}
+
+// frameReader reads frames into one buffer.
+type frameReader struct {
+	in      *bufio.Reader
+	limit   int
+	payload []byte
+}
+
+// next returns io.EOF only between two frames.
+func (r *frameReader) next() (kind, []byte, error) {
+	var head [5]byte
+	if _, err := io.ReadFull(r.in, head[:]); err != nil {
+		return 0, nil, err
+	}
+	length := binary.BigEndian.Uint32(head[1:])
+	if uint64(length) > uint64(r.limit) {
+		return 0, nil, malformed("a frame of %d bytes is longer than the limit of %d", length, r.limit)
+	}
+	r.payload = slices.Grow(r.payload[:0], int(length))[:length]
+	_, err := io.ReadFull(r.in, r.payload)
+	if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return kind(head[0]), r.payload, err
+}
+
+func malformed(format string, args ...any) error {
+	return fmt.Errorf("the other side is not understood: %s. Install the same release of urbd on both sides", fmt.Sprintf(format, args...))
+}
+
+// frameWriter writes whole frames for several goroutines.
+type frameWriter struct {
+	mu       sync.Mutex
+	file     *os.File
+	patience time.Duration // With 0 a write may wait for ever.
+	written  int64
+}
+
+func (w *frameWriter) send(k kind, payload []byte) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := w.write(binary.BigEndian.AppendUint32([]byte{byte(k)}, uint32(len(payload)))); err != nil {
+		return err
+	}
+	return w.write(payload)
+}
+
+func (w *frameWriter) waitForEver() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.patience = 0
+	_ = w.file.SetWriteDeadline(time.Time{}) // A file without deadlines has none to remove.
+}
+
+// write fails only if the other side takes nothing at all for too long, so a slow link is no silent one.
+func (w *frameWriter) write(b []byte) error {
+	for len(b) > 0 {
+		if w.patience > 0 {
+			_ = w.file.SetWriteDeadline(time.Now().Add(w.patience)) // A file without deadlines never waits.
+		}
+		n, err := w.file.Write(b)
+		w.written += int64(n)
+		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
+			return asSilence(err, w.patience)
+		}
+		b = b[n:]
+	}
+	return nil
+}
+
+// beat sends signs of life until stop is closed or one cannot be sent.
+func (w *frameWriter) beat(patience time.Duration, stop <-chan struct{}, payload func() []byte) error {
+	ticker := time.NewTicker(min(time.Second, patience/8))
+	defer ticker.Stop()
+	for {
+		select {
+		case <-stop:
+			return nil
+		case <-ticker.C:
+			if err := w.send(kindBeat, payload()); err != nil {
+				return err
+			}
+		}
+	}
+}

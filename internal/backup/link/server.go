@@ -1,0 +1,200 @@
+package link
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// A server serves one client, and opens at most one folder for it.
+type server struct {
+	base string
+	out  *frameWriter
+
+	dir    *confined.Dir
+	writer *folder.Writer
+	reader *folder.Reader
+
+	packer      packer
+	unpacker    unpacker
+	done, total atomic.Int64
+}
+
+// Serve answers a Client until its input ends, a call fails, or the client has been silent for longer than patience. If base
+// is not empty, the client gets only folders there. in and out have to be in non-blocking mode, or else patience has no effect.
+// The client has been told of the error that Serve returns, if it still listens.
+func Serve(in, out *os.File, base string, patience time.Duration) error {
+	s := &server{base: base, out: &frameWriter{file: out, patience: patience}}
+	if err := s.out.write([]byte("\n" + greeting)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		defer cancel()
+		_ = s.out.beat(patience, ctx.Done(), s.progressPayload) // The next answer fails in the same way.
+	}()
+	err := s.serve(ctx, &frameReader{in: bufio.NewReader(&patientReader{in, patience}), limit: maxPayload})
+	// The folder is free before the client hears of the end, so that it can try again at once.
+	if err = errors.Join(err, s.close()); err != nil {
+		_ = s.out.send(kindFailure, failureOf(err))
+	}
+	return err
+}
+
+func (s *server) close() (err error) {
+	if s.writer != nil {
+		err = s.writer.Close()
+	}
+	if s.reader != nil {
+		s.reader.Close()
+	}
+	if s.dir != nil {
+		s.dir.Close()
+	}
+	return err
+}
+
+func (s *server) progress(done, total int64) {
+	s.done.Store(done)
+	s.total.Store(total)
+}
+
+func (s *server) progressPayload() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(s.done.Load())), uint64(s.total.Load()))
+}
+
+func (s *server) serve(ctx context.Context, in *frameReader) error {
+	for {
+		k, payload, err := in.next()
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil, k == kindBeat:
+		case k == kindCall:
+			err = s.answer(ctx, payload)
+		case k == kindCompare && s.writer != nil:
+			err = s.compare(payload)
+		case k == kindBlocks && s.writer != nil:
+			err = s.put(payload)
+		default:
+			err = malformed("a frame of kind %d is out of place", k)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *server) compare(payload []byte) error {
+	digest, runs, _, err := cutRuns(payload)
+	if err != nil {
+		return err
+	}
+	hashes, err := s.writer.Compare(runs, digest)
+	if err != nil {
+		return err
+	}
+	return s.out.send(kindAnswer, block.AppendHashes(nil, hashes))
+}
+
+func (s *server) put(payload []byte) error {
+	batch, err := s.unpacker.unpack(payload)
+	if err != nil {
+		return err
+	}
+	return s.writer.Put(batch)
+}
+
+func (s *server) answer(ctx context.Context, payload []byte) (err error) {
+	var c call
+	if len(payload) > maxCall {
+		return malformed("a call of %d bytes is longer than the limit of %d", len(payload), maxCall)
+	}
+	if err := json.Unmarshal(payload, &c); err != nil {
+		return malformed("%.200v", err)
+	}
+	var result any
+	switch {
+	case s.dir == nil:
+		result, err = s.open(c)
+	case s.writer != nil:
+		result, err = s.write(ctx, c)
+	case s.reader != nil:
+		err = s.read(ctx, c)
+	default:
+		err = outOfPlace(c)
+	}
+	if err != nil {
+		return err
+	}
+	s.progress(0, 0)
+	if payload, err = json.Marshal(result); err != nil {
+		return err
+	}
+	return s.out.send(kindAnswer, payload)
+}
+
+func outOfPlace(c call) error { return malformed("the call %.64q is out of place", c.Method) }
+
+func (s *server) open(c call) (_ any, err error) {
+	if c.Method != "NewWriter" && c.Method != "NewReader" && c.Method != "List" {
+		return nil, outOfPlace(c)
+	}
+	if len(c.Folder) == 0 || len(c.Folder) > MaxPath {
+		return nil, malformed("the name of a folder cannot have %d bytes", len(c.Folder))
+	}
+	if s.dir, err = confined.OpenDir(s.base, string(c.Folder), c.Method == "NewWriter"); err != nil {
+		return nil, err
+	}
+	switch c.Method {
+	case "NewWriter":
+		if s.writer, err = folder.NewWriter(s.dir); err != nil {
+			return nil, err
+		}
+		return s.writer.Status(), nil
+	case "NewReader":
+		if s.reader, err = folder.NewReader(s.dir, c.State); err != nil {
+			return nil, err
+		}
+		s.out.waitForEver() // A restore takes no blocks while it fills a hole with zeroes, and it keeps no sender out.
+		return s.reader.State(), nil
+	}
+	return folder.List(s.dir)
+}
+
+func (s *server) write(ctx context.Context, c call) (any, error) {
+	switch {
+	case c.Method == "Verify":
+		return nil, s.writer.Verify(ctx, s.progress)
+	case c.Method == "Begin" && c.Request != nil:
+		return nil, s.writer.Begin(*c.Request)
+	case c.Method == "BeginVolume":
+		return s.writer.BeginVolume()
+	case c.Method == "Commit":
+		return s.writer.Commit()
+	case c.Method == "Prune":
+		return s.writer.Prune(s.progress)
+	}
+	return nil, outOfPlace(c)
+}
+
+func (s *server) read(ctx context.Context, c call) error {
+	switch c.Method {
+	case "Check":
+		return s.reader.Check(ctx, s.progress)
+	case "Read":
+		return s.reader.Read(ctx, c.Volume, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
+	}
+	return outOfPlace(c)
+}

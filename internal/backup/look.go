@@ -1,0 +1,19 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// Look is List for a sender: a folder that its first backup would make or fill has no states, and is no error.
+func (p Place) Look(ctx context.Context, stderr io.Writer) (folder.Listing, error) {
+	l, err := p.List(ctx, stderr)
+	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
+		return folder.Listing{}, nil
+	}
+	return l, err
+}

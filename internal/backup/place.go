@@ -1,0 +1,171 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/link"
+)
+
+// A Place is where a backup's folder is.
+type Place struct {
+	Host string // It is as ssh takes it, with or without a user. It is empty for this machine.
+	Path string
+}
+
+var (
+	bracketed = regexp.MustCompile(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
+	hostName  = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@+-]{0,254}$`)
+)
+
+// ParsePlace reads [HOST:]FOLDER. As for scp, a colon behind a slash is a part of the path, and an IPv6 address has brackets.
+func ParsePlace(text string) (Place, error) {
+	p := Place{Path: text}
+	host, path, isFar := strings.Cut(text, ":")
+	if m := bracketed.FindStringSubmatch(text); m != nil {
+		host, path = m[1]+m[2], m[3]
+	}
+	if isFar && !strings.Contains(host, "/") {
+		if p = (Place{host, path}); !hostName.MatchString(host) {
+			return Place{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
+		}
+		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.
+	}
+	if p.Path == "" || len(p.Path) > link.MaxPath {
+		return Place{}, fmt.Errorf("the name of the folder has %d bytes. Give one with 1 to %d", len(p.Path), link.MaxPath)
+	}
+	return p, nil
+}
+
+// String returns what ParsePlace reads.
+func (p Place) String() string {
+	user := p.Host[:strings.LastIndexByte(p.Host, '@')+1]
+	switch {
+	case p.Host == "":
+		return p.Path
+	case strings.Contains(p.Host, ":"):
+		return user + "[" + p.Host[len(user):] + "]:" + p.Path
+	}
+	return p.Host + ":" + p.Path
+}
+
+// explain says of which folder an error is.
+func (p Place) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", p, err)
+}
+
+// writer is a folder.Writer here or on another machine.
+type writer interface {
+	Status() folder.Status
+	Verify(context.Context, folder.Progress) error
+	Begin(folder.Request) error
+	BeginVolume() (stored int64, err error)
+	Compare([]block.Run, block.Hash) ([]block.Hash, error)
+	Put(*block.Batch) error
+	Commit() (folder.State, error)
+	Prune(folder.Progress) (kept int, err error)
+	Close() error
+}
+
+// Reader is a folder.Reader here or on another machine.
+type Reader interface {
+	State() folder.State
+	Check(context.Context, folder.Progress) error
+	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
+	Close() error
+}
+
+// dial reaches another machine. Tests have their own.
+var dial = link.Dial
+
+// localWriter and localReader close their folder with themselves.
+type (
+	localWriter struct {
+		*folder.Writer
+		dir *confined.Dir
+	}
+	localReader struct {
+		*folder.Reader
+		dir *confined.Dir
+	}
+)
+
+func (w localWriter) Close() error { return errors.Join(w.Writer.Close(), w.dir.Close()) }
+func (r localReader) Close() error { return errors.Join(r.Reader.Close(), r.dir.Close()) }
+
+// connect returns a client that has made its first call.
+func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.Client) error) (*link.Client, error) {
+	c, err := dial(ctx, p.Host, stderr)
+	if err != nil {
+		return nil, err
+	}
+	if err := first(c); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (p Place) openWriter(ctx context.Context, stderr io.Writer) (writer, error) {
+	if p.Host != "" {
+		return p.connect(ctx, stderr, func(c *link.Client) error { return c.NewWriter(p.Path) })
+	}
+	dir, err := confined.OpenDir("", p.Path, true)
+	if err != nil {
+		return nil, err
+	}
+	w, err := folder.NewWriter(dir)
+	if err != nil {
+		dir.Close()
+		return nil, err
+	}
+	return localWriter{w, dir}, nil
+}
+
+// Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
+func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader, error) {
+	if p.Host != "" {
+		c, err := p.connect(ctx, stderr, func(c *link.Client) error { return c.NewReader(p.Path, state) })
+		return c, p.explain(err)
+	}
+	dir, err := confined.OpenDir("", p.Path, false)
+	if err != nil {
+		return nil, p.explain(err)
+	}
+	r, err := folder.NewReader(dir, state)
+	if err != nil {
+		dir.Close()
+		return nil, p.explain(err)
+	}
+	return localReader{r, dir}, nil
+}
+
+// List returns what the folder holds. It does not wait for a sender.
+func (p Place) List(ctx context.Context, stderr io.Writer) (l folder.Listing, err error) {
+	if p.Host != "" {
+		c, err := p.connect(ctx, stderr, func(c *link.Client) (err error) {
+			l, err = c.List(p.Path)
+			return err
+		})
+		if err != nil {
+			return l, p.explain(err)
+		}
+		return l, c.Close()
+	}
+	dir, err := confined.OpenDir("", p.Path, false)
+	if err == nil {
+		defer dir.Close()
+		l, err = folder.List(dir)
+	}
+	return l, p.explain(err)
+}

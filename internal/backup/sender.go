@@ -1,0 +1,206 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// window is the number of batches that are read and compared at a time. It bounds the memory, and what one round trip to the
+// folder can compare.
+const window = 16
+
+// A sender sends volumes to a folder. Each batch is read, hashed and compared in a goroutine of its own, and is put in its turn.
+type sender struct {
+	w           writer
+	progress    folder.Progress
+	done, total int64 // done has the bytes of the volumes that are behind.
+	result      *Result
+	spare       []*job
+}
+
+// A job is one batch on its way.
+type job struct {
+	wanted []block.Run // These blocks are looked at. The runs of zeroes are holes.
+	buffer []byte
+	batch  block.Batch // These blocks differ from the folder's.
+	ended  chan error
+}
+
+func (s *sender) newJob(wanted []block.Run) *job {
+	j := &job{}
+	if last := len(s.spare) - 1; last >= 0 {
+		j, s.spare = s.spare[last], s.spare[:last]
+	} else {
+		j.buffer, j.ended = view.Buffer(block.PerBatch*block.Size), make(chan error, 1)
+	}
+	j.wanted = wanted
+	return j
+}
+
+func (s *sender) sendVolume(ctx context.Context, v view.Volume) error {
+	stored, err := s.w.BeginVolume()
+	if err != nil {
+		return err
+	}
+	changes, isKnown := v.Changes()
+	s.result.HasReadAll = s.result.HasReadAll || !isKnown
+	var queue []*job
+	defer func() {
+		for _, j := range queue {
+			<-j.ended // No read may outlast the view.
+		}
+	}()
+	putUntil := func(length int) (err error) {
+		for err == nil && len(queue) > length {
+			j := queue[0]
+			queue = queue[1:]
+			if err = s.put(v, j); err == nil {
+				err = context.Cause(ctx)
+			}
+		}
+		return err
+	}
+	for wanted, err := range batches(v, changes) {
+		if err == nil {
+			err = putUntil(window - 1)
+		}
+		if err != nil {
+			return err
+		}
+		j := s.newJob(wanted)
+		queue = append(queue, j)
+		go func() { j.ended <- j.prepare(v, s.w, stored) }()
+	}
+	err = putUntil(0)
+	s.done += v.Size()
+	return err
+}
+
+func (s *sender) put(v view.Volume, j *job) error {
+	if err := <-j.ended; err != nil {
+		return err
+	}
+	end := min(j.wanted[len(j.wanted)-1].End()*block.Size, v.Size())
+	v.Release(end)
+	s.result.Read += int64(block.WithData(j.wanted)) * block.Size
+	s.progress(s.done+end, s.total)
+	s.spare = append(s.spare, j)
+	if len(j.batch.Runs) == 0 {
+		return nil
+	}
+	return s.w.Put(&j.batch)
+}
+
+// batches cuts the changes of a volume into lists of at most block.PerBatch blocks. A hole counts as one block.
+func batches(v view.Volume, changes iter.Seq[view.Range]) iter.Seq2[[]block.Run, error] {
+	return func(yield func([]block.Run, error) bool) {
+		var runs []block.Run
+		room := int64(block.PerBatch)
+		for r := range changes {
+			for next, end := r.Offset/block.Size, block.Count(r.End()); next < end; {
+				extent, err := extentAt(v, next, end)
+				if err != nil {
+					yield(nil, fmt.Errorf("look for holes in volume %d: %w", v.Number(), err))
+					return
+				}
+				for next < extent.End() {
+					part, cost := block.Run{First: next, Count: extent.End() - next, IsZero: extent.IsZero}, int64(1)
+					if !part.IsZero {
+						part.Count = min(part.Count, room)
+						cost = part.Count
+					}
+					runs, room, next = append(runs, part), room-cost, part.End()
+					if room > 0 {
+						continue
+					}
+					if !yield(runs, nil) {
+						return
+					}
+					runs, room = nil, block.PerBatch
+				}
+			}
+		}
+		if len(runs) > 0 {
+			yield(runs, nil)
+		}
+	}
+}
+
+// extentAt returns the blocks from first on, and before end, that are all a hole or all to be read.
+func extentAt(v view.Volume, first, end int64) (block.Run, error) {
+	const (
+		worthAsking = 16      // Fewer blocks are read without a look for holes.
+		longest     = 1 << 30 // It is in bytes, and keeps a look short.
+	)
+	if end-first < worthAsking {
+		return block.Run{First: first, Count: end - first}, nil
+	}
+	length, isHole, err := v.Extent(first*block.Size, min(min(end*block.Size, v.Size())-first*block.Size, longest))
+	if isHole && length >= block.Size {
+		return block.Run{First: first, Count: length / block.Size, IsZero: true}, err
+	}
+	return block.Run{First: first, Count: max(block.Count(length), 1)}, err
+}
+
+// prepare reads the wanted blocks, and makes a batch of those that differ. The folder has only zeroes from the block stored on.
+func (j *job) prepare(v view.Volume, w writer, stored int64) error {
+	b := &j.batch
+	b.Runs, b.Data = j.wanted, j.buffer[:block.WithData(j.wanted)*block.Size]
+	rest := b.Data
+	for _, r := range j.wanted {
+		if r.IsZero {
+			continue
+		}
+		inVolume := min(r.Count*block.Size, v.Size()-r.First*block.Size)
+		if n, err := v.ReadAt(rest[:inVolume], r.First*block.Size); int64(n) < inVolume {
+			return fmt.Errorf("read volume %d at byte %d: %w", v.Number(), r.First*block.Size, err)
+		}
+		clear(rest[inVolume : r.Count*block.Size])
+		rest = rest[r.Count*block.Size:]
+	}
+	b.Hash()
+	theirs := make([]block.Hash, len(b.Hashes))
+	if len(b.Hashes) > 0 && j.wanted[0].First < stored {
+		var err error
+		if theirs, err = w.Compare(j.wanted, block.Digest(b.Hashes)); err != nil {
+			return err
+		} else if theirs == nil {
+			theirs = b.Hashes
+		}
+	}
+	keepDifferences(b, theirs)
+	return nil
+}
+
+// keepDifferences takes the blocks out of b whose hashes are theirs, and turns blocks of zeroes into runs without data.
+func keepDifferences(b *block.Batch, theirs []block.Hash) {
+	var runs []block.Run
+	from, to := 0, 0
+	for _, r := range b.Runs {
+		if r.IsZero {
+			runs = block.Append(runs, r)
+			continue
+		}
+		for number := r.First; number < r.End(); number, from = number+1, from+1 {
+			hash := b.Hashes[from]
+			if hash == theirs[from] {
+				continue
+			}
+			isZero := hash == block.Hash{}
+			if runs = block.Append(runs, block.Run{First: number, Count: 1, IsZero: isZero}); isZero {
+				continue
+			}
+			if to != from {
+				b.Hashes[to] = hash
+				copy(b.Data[to*block.Size:], b.Data[from*block.Size:][:block.Size])
+			}
+			to++
+		}
+	}
+	b.Runs, b.Data, b.Hashes = runs, b.Data[:to*block.Size], b.Hashes[:to]
+}

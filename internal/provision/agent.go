@@ -1,0 +1,237 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+const (
+	daemonLog = "/var/log/urbd.log" // of a daemon that is started without systemd
+
+	startLimit   = time.Minute
+	connectLimit = time.Minute
+)
+
+// agent does the steps of one run on one node.
+type agent struct {
+	self   string  // the path of urbdadm
+	job    request // of the survey
+	survey *survey
+	ports  []int // of the other resources in the configuration
+
+	lock *os.File // It keeps a second apply or destroy out until this process ends.
+}
+
+// Serve answers the requests of Run until in ends.
+func Serve(in io.Reader, out io.Writer) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	a := &agent{self: self}
+	return remote.Serve(in, out, func(q *request) (r reply) {
+		if err := a.do(q, &r); err != nil {
+			r.Error = err.Error()
+		}
+		return r
+	})
+}
+
+func (a *agent) do(q *request, r *reply) (err error) {
+	switch {
+	case q.Version == changeVersion && q.Change != nil:
+		r.Change = &changeReply{}
+		err = a.doChange(q.Step, q.Change, r.Change)
+	case q.Version != protocolVersion:
+		return errors.New("this node has another release of urbd: install the same one on all nodes")
+	case q.Step == stepSurvey && resourceName.MatchString(q.Resource):
+		a.job = *q
+		a.survey, err = a.takeSurvey()
+		r.Survey = a.survey
+	case a.survey == nil:
+		return fmt.Errorf("the step %q came before the survey", q.Step)
+	case q.Step == stepAddress:
+		r.Address, err = addressToward(q.Toward)
+	case q.Step == stepPorts:
+		r.Ports = a.takenPorts(q.Port)
+	case q.Step == stepConfigure:
+		if a.survey.Existing == "" || a.survey.Include != "" {
+			err = writeConfig(a.survey, q.Config)
+		}
+	case q.Step == stepStart:
+		if err = a.makeMeta(q.Stamp); err == nil {
+			err = a.bringUp()
+		}
+	case q.Step == stepConnect:
+		err = a.awaitPeers()
+	case q.Step == stepPromote:
+		r.Socket, err = a.promote()
+	default:
+		return fmt.Errorf("the step %q is unknown", q.Step)
+	}
+	return err
+}
+
+// makeMeta writes the meta data, unless an earlier run has. The disks have to be as the plan
+// has shown them.
+func (a *agent) makeMeta(stamp uint64) error {
+	s := a.survey
+	if s.Disk == nil || s.carrier().Stamp == stamp {
+		return nil
+	}
+	disks, err := a.openDisks(os.O_RDWR)
+	if err != nil {
+		return err
+	}
+	defer disks.close()
+	data, meta, err := a.examineDisks(disks, s.Existing != "")
+	if err != nil {
+		return err
+	}
+	if *data != *s.Disk || meta != nil && *meta != *s.MetaDisk {
+		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
+	}
+	dev, shape := disks.carrier(a.job.Slots)
+	if err := createMeta(dev, shape, stamp); err != nil {
+		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
+	}
+	return nil
+}
+
+// carrier returns the disk that has or gets the meta data.
+func (s *survey) carrier() *diskFacts {
+	if s.MetaDisk != nil {
+		return s.MetaDisk
+	}
+	return s.Disk
+}
+
+func (a *agent) bringUp() error {
+	var err error
+	if a.survey.Systemd {
+		unit := "urbd@" + a.job.Resource + ".service"
+		if err = run("systemctl", "enable", "--now", "urbd.service", unit); err != nil {
+			return fmt.Errorf("%w\n'journalctl -u urbd -u %s' there says why", err, unit)
+		}
+		// An administrator may have masked the timer. Whatever keeps it off, health tells when a scrub is overdue.
+		_ = run("systemctl", "enable", "--now", "urbd-scrub.timer")
+	} else if _, down := daemonResources(a.job.Resource); down != nil {
+		err = a.startDaemon()
+	}
+	if err != nil {
+		return err
+	}
+	return run(a.self, "adjust", a.job.Resource)
+}
+
+// startDaemon starts the urbd that lies beside urbdadm, in a session of its own.
+func (a *agent) startDaemon() error {
+	log, err := os.OpenFile(daemonLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	daemon := exec.Command(filepath.Join(filepath.Dir(a.self), "urbd"))
+	daemon.Dir, daemon.Stdout, daemon.Stderr = "/", log, log
+	daemon.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := daemon.Start(); err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- daemon.Wait() }()
+	for deadline := time.After(startLimit); ; {
+		select {
+		case err := <-ended:
+			return fmt.Errorf("urbd has ended (%v). Check its log %s, and run 'urbdadm doctor'", err, daemonLog)
+		case <-deadline:
+			return fmt.Errorf("urbd does not answer after %v. Check its log %s, and run 'urbdadm doctor'", startLimit, daemonLog)
+		case <-time.After(50 * time.Millisecond):
+		}
+		if _, err := daemonResources(a.job.Resource); err == nil {
+			return nil
+		}
+	}
+}
+
+func run(program string, args ...string) error {
+	out, err := exec.Command(program, args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("'%s %s' failed (%w):\n%s", filepath.Base(program), strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+// daemonResources asks the daemon for one resource, or for all if name is empty.
+func daemonResources(name string) ([]control.Resource, error) {
+	daemon, err := netlink.Dial()
+	if err != nil {
+		return nil, err
+	}
+	defer daemon.Close()
+	all, err := client.Load(daemon, "")
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all.Resources, func(r control.Resource) bool { return name != "" && r.Name != name }), nil
+}
+
+func (a *agent) running() (*control.Resource, error) {
+	found, err := daemonResources(a.job.Resource)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) == 0 || len(found[0].Devices) == 0 {
+		return nil, fmt.Errorf("%s is not up any more. See why with 'journalctl -u urbd' there", a.job.Resource)
+	}
+	return &found[0], nil
+}
+
+// awaitPeers returns when all peers are connected and have told of their disks.
+func (a *agent) awaitPeers() error {
+	for deadline := time.Now().Add(connectLimit); ; time.Sleep(100 * time.Millisecond) {
+		r, err := a.running()
+		if err != nil {
+			return err
+		}
+		missing := slices.IndexFunc(r.Connections, func(c control.Connection) bool {
+			return len(c.PeerDevices) == 0 || c.PeerDevices[0].Info.ReplState == genl.Off
+		})
+		if missing < 0 {
+			return nil
+		}
+		if c := r.Connections[missing]; time.Now().After(deadline) {
+			return fmt.Errorf("%s is not connected after %v. %s\nMake the firewalls let the nodes reach each other at the TCP port of the plan", c.Net.Name, connectLimit, c.Stats.Why)
+		}
+	}
+}
+
+// promote declares this node's data the good ones. It never does so beside a disk with data. It
+// returns the path of the volume if that is an NBD socket.
+func (a *agent) promote() (socket string, err error) {
+	r, err := a.running()
+	if err != nil {
+		return "", err
+	}
+	for _, c := range r.Connections {
+		for _, p := range c.PeerDevices {
+			if disk := p.Info.DiskState; disk != genl.Inconsistent && disk != genl.Diskless {
+				return "", fmt.Errorf("this node was not made Primary, because the disk of %s is %v. See which node has the data with 'urbdadm health'", c.Net.Name, disk)
+			}
+		}
+	}
+	return r.Devices[0].Stats.Socket, run(a.self, "primary", "--force", a.job.Resource)
+}

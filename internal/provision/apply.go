@@ -1,0 +1,207 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/provision/reshape"
+)
+
+// change is one run of apply.
+type change struct {
+	*crew
+	spec *Spec
+	out  io.Writer
+
+	targets map[string]*target // What becomes of each machine, by its name.
+	cluster *reshape.Cluster
+	stages  []reshape.Stage
+	texts   []map[string]string // For each stage, the files that it writes.
+
+	volumes    []int // The volumes that have a good copy before the change.
+	addsQuorum bool  // A pair gets the options of a cluster.
+	addsDemand bool  // A file gets 'require-encryption yes'.
+}
+
+// byFile reports whether the wish is the file of this machine, and not the command line.
+func (c *change) byFile() bool { return len(c.spec.Nodes) == 0 }
+
+// Apply gives a resource the nodes and disks of spec. If spec has no nodes, all nodes get this machine's file. The error
+// says whether anything was changed.
+func Apply(spec *Spec, mode Mode, std Streams) error {
+	c := &change{crew: &crew{resource: spec.Resource, stderr: std.Err}, spec: spec, out: std.Out}
+	defer c.close()
+	if err := c.makePlan(); err != nil {
+		return unchanged(err)
+	}
+	c.show()
+	if mode == PlanOnly {
+		return nil
+	}
+	if mode == Ask {
+		if !confirmed(std) {
+			return unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
+		}
+		if err := c.checkPlanHolds(); err != nil {
+			return unchanged(err)
+		}
+	}
+	if err := c.carryOut(); err != nil {
+		return fmt.Errorf("%w\nThe change of %s is not complete yet. Remove the cause and repeat the same command: it goes on where it stopped", err, spec.Resource)
+	}
+	return nil
+}
+
+func (c *change) makePlan() (err error) {
+	if err := c.gather(c.spec.Nodes); err != nil {
+		return err
+	}
+	if c.leadIsFormerNode() {
+		return fmt.Errorf("%s has been removed from %s, and still has an old file. Run 'urbdadm destroy %[2]s' on %[1]s, which cleans only that node", c.lead.name, c.resource)
+	}
+	for _, step := range []func() error{c.lock, c.findTargets, c.findNewDisks} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	c.cluster = c.observe()
+	if c.stages, err = reshape.Plan(c.cluster); err != nil {
+		return err
+	}
+	if err := c.checkService(); err != nil {
+		return err
+	}
+	return c.makeTexts()
+}
+
+// checkPlanHolds plans again, because the question may have waited for hours.
+func (c *change) checkPlanHolds() error {
+	if err := c.refresh(c.reached()); err != nil {
+		return err
+	}
+	c.cluster = c.observe()
+	stages, err := reshape.Plan(c.cluster)
+	isSame := func(a, b reshape.Stage) bool {
+		return a.Change == b.Change && a.Node == b.Node && slices.Equal(a.Dropped, b.Dropped)
+	}
+	if err == nil && !slices.EqualFunc(stages, c.stages, isSame) {
+		return fmt.Errorf("the state of %s has changed since the plan was shown. Repeat the command", c.resource)
+	}
+	c.stages = stages
+	return err
+}
+
+func (c *change) carryOut() error {
+	fmt.Fprintln(c.out)
+	for i, stage := range c.stages {
+		// Like a copy, a node that can take the service over is added before one is taken away.
+		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
+			if err := c.spreadService(c.stages[i-1].Layout); err != nil {
+				return err
+			}
+		}
+		for _, s := range stage.Steps {
+			if c.texts[i] == nil && s.Action != reshape.Await {
+				continue
+			}
+			if err := c.doStep(s, stage.Change == reshape.Join && s.Node == stage.Node, c.texts[i][s.Node]); err != nil {
+				return err
+			}
+		}
+		if done := c.doneText(stage); done != "" {
+			fmt.Fprintln(c.out, done)
+		}
+	}
+	if err := c.spreadService(c.stages[len(c.stages)-1].Layout); err != nil {
+		return err
+	}
+	c.remindOfBackup()
+	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)
+	return nil
+}
+
+func (c *change) doStep(s reshape.Step, joins bool, text string) (err error) {
+	p := c.find(s.Node)
+	switch s.Action {
+	case reshape.Prepare:
+		err = c.prepare(p)
+	case reshape.Configure:
+		if joins {
+			_, err = p.do(stepEnrol, changeRequest{})
+		}
+		if err == nil {
+			_, err = p.do(stepWrite, changeRequest{Text: []byte(text)})
+		}
+	case reshape.Adjust:
+		_, err = p.do(stepAdjust, changeRequest{SkipDisk: s.SkipDisk})
+	case reshape.Retire:
+		err = c.retire(p)
+	case reshape.Forget:
+		_, err = p.do(stepForget, changeRequest{})
+	case reshape.Await:
+		err = c.await(s)
+	case reshape.Resize:
+		err = c.resize(p)
+	}
+	return err
+}
+
+func (c *change) prepare(p *participant) error {
+	t := c.targets[p.name]
+	if t.now == nil {
+		if _, err := p.do(stepUnvote, changeRequest{}); err != nil {
+			return err
+		}
+	}
+	for _, d := range t.newDisks {
+		q := changeRequest{Volume: d.volume, Slots: d.slots, Stamp: c.stamp(p, d.volume), Disk: d.data, MetaDisk: d.meta}
+		if _, err := p.do(stepPrepare, q); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retire asks the node's own daemon last, because something may have failed since the stage before.
+func (c *change) retire(p *participant) error {
+	for deadline := time.Now().Add(settleLimit); ; time.Sleep(pollPeriod) {
+		if err := c.refresh([]*participant{p}); err != nil {
+			return err
+		}
+		if p.isPrimary() {
+			return fmt.Errorf("%s is to be removed, but it has become Primary. Move the volume to a node that stays: run 'urbdadm move %s NODE'", p.name, c.resource)
+		}
+		if len(p.peerNames(isConnected)) == 0 {
+			break
+		}
+		harms := health.HarmOfDown(p.State)
+		if len(harms) == 0 {
+			break
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%s cannot be removed now. %v 'urbdadm health %s' says more", p.name, harms[0], c.resource)
+		}
+	}
+	for _, s := range []step{stepDown, stepRemove} {
+		if _, err := p.do(s, changeRequest{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resize leaves a volume that has grown by itself, as it does when its last small disk is replaced.
+func (c *change) resize(p *participant) error {
+	if err := c.refresh([]*participant{p}); err != nil {
+		return err
+	}
+	if p.State != nil && len(p.State.Devices) == 1 && p.State.Devices[0].Stats.Size<<9+noticeableRoom > c.room() {
+		return nil
+	}
+	_, err := p.do(stepResize, changeRequest{})
+	return err
+}

@@ -1,0 +1,113 @@
+package provision
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/provision/reshape"
+)
+
+const (
+	pollPeriod   = 100 * time.Millisecond
+	settleLimit  = 10 * time.Second // A state that is about to pass has done so by then.
+	reportPeriod = 30 * time.Second // How often a long wait says what it waits for.
+)
+
+// await returns when the cluster is whole. A resync may take any time, as long as it moves.
+func (c *change) await(s reshape.Step) error {
+	var nodes []*participant
+	for _, name := range s.Connected {
+		nodes = append(nodes, c.find(name))
+	}
+	began := time.Now()
+	moved, reported, owed := began, began.Add(2*time.Second-reportPeriod), uint64(0)
+	for ; ; time.Sleep(min(pollPeriod+time.Since(began)/10, 2*time.Second)) {
+		if err := c.refresh(nodes); err != nil {
+			return err
+		}
+		missing := ""
+		for _, p := range nodes {
+			if missing = c.lacks(p, s); missing != "" {
+				break
+			}
+		}
+		if missing == "" {
+			return nil
+		}
+		if now := leftToCopy(nodes); now != owed {
+			owed, moved = now, time.Now()
+		}
+		if time.Since(moved) > connectLimit {
+			return fmt.Errorf("%s, and that has not changed for %v. 'urbdadm health --all-nodes %s' says why", missing, connectLimit, c.resource)
+		}
+		if time.Since(reported) > reportPeriod {
+			if reported = time.Now(); owed > 0 {
+				missing += ", and " + sizeText(owed) + " are left to copy"
+			}
+			fmt.Fprintf(c.out, "Waiting: %s.\n", missing)
+		}
+	}
+}
+
+// leftToCopy returns the bytes that the targets of resyncs still lack.
+func leftToCopy(nodes []*participant) (bytes uint64) {
+	for _, p := range nodes {
+		if p.State == nil {
+			continue
+		}
+		for _, conn := range p.State.Connections {
+			for _, d := range conn.PeerDevices {
+				if d.Info.ReplState == genl.SyncTarget {
+					bytes += d.Stats.OutOfSync << 9
+				}
+			}
+		}
+	}
+	return bytes
+}
+
+// lacks says what keeps the cluster from being whole as one node sees it, or returns "".
+func (c *change) lacks(p *participant, s reshape.Step) string {
+	if p.State == nil {
+		return c.resource + " is not up on " + p.name
+	}
+	for i := range p.State.Connections {
+		conn := &p.State.Connections[i]
+		if peer := conn.Net.Name; hasName(s.Connected, peer) {
+			if missing := c.connectionLacks(p.name, conn, hasName(s.Good, peer)); missing != "" {
+				return missing
+			}
+		}
+	}
+	for _, d := range p.State.Devices {
+		switch {
+		case !slices.Contains(c.volumes, int(d.Volume)):
+		case slices.Contains(s.Good, p.name) && !d.Info.IntentionalDiskless && d.Info.DiskState != genl.UpToDate:
+			return fmt.Sprintf("the disk of %s is %v", p.name, d.Info.DiskState)
+		case c.cluster.HasQuorum && !d.Info.HasQuorum:
+			return p.name + " has no quorum"
+		case c.cluster.HasRecord && (d.Stats.Promise != recordPromise || d.Facts.VoteLost || d.Facts.VoteUnstored):
+			return "the vote of " + p.name + " does not count yet"
+		}
+	}
+	return ""
+}
+
+func (c *change) connectionLacks(name string, conn *control.Connection, needsDisk bool) string {
+	if !isConnected(conn) {
+		return fmt.Sprintf("%s is not connected to %s", name, conn.Net.Name)
+	}
+	for _, d := range conn.PeerDevices {
+		switch {
+		case !slices.Contains(c.volumes, int(d.Volume)):
+		case d.Info.ReplState == genl.Off:
+			return fmt.Sprintf("%s does not replicate with %s", name, conn.Net.Name)
+		case needsDisk && d.Conf.Bitmap && d.Info.DiskState != genl.UpToDate:
+			return fmt.Sprintf("the disk of %s is %v", conn.Net.Name, d.Info.DiskState)
+		}
+	}
+	return ""
+}

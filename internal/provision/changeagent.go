@@ -1,0 +1,256 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+const (
+	varLib = "/var/lib/urbd"
+
+	// lockLimit is how long a run waits for the agent of an interrupted one, which ends after its step.
+	lockLimit = 15 * time.Second
+)
+
+// doChange does a step of apply or destroy.
+func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
+	if s == stepInspect && resourceName.MatchString(q.Resource) {
+		r.Inspection, err = a.inspect(q)
+		return err
+	}
+	if a.survey == nil {
+		return fmt.Errorf("the step %q came before the survey", s)
+	}
+	switch s {
+	case stepState:
+		r.State, err = a.state()
+	case stepTry:
+		r.Definition, err = a.tryText(q.Text)
+	case stepExamine:
+		r.Disk, r.MetaDisk, err = a.examineNewDisk(q)
+	case stepLock:
+		err = a.takeLock()
+	case stepEnrol:
+		err = a.enrol()
+	case stepUnvote:
+		err = a.removeVotes()
+	case stepPrepare:
+		err = a.prepareDisk(q)
+	case stepWrite:
+		err = a.writeText(q.Text)
+	case stepAdjust:
+		err = a.adjust(q.SkipDisk)
+	case stepForget:
+		err = a.forgetFormerPeers()
+	case stepResize:
+		err = run(a.self, "resize", a.job.Resource)
+	case stepDown:
+		if err = errors.Join(service.RemoveHere(a.job.Resource), repeater.RemoveHere(a.job.Resource)); err == nil {
+			err = a.takeDown()
+		}
+	case stepErase:
+		r.Notes, err = a.eraseDisks(q.Wipe)
+	case stepRemove:
+		err = a.removeResource()
+	default:
+		err = fmt.Errorf("the step %q is unknown", s)
+	}
+	return err
+}
+
+func (a *agent) inspect(q *changeRequest) (*inspection, error) {
+	a.job, a.ports = request{Resource: q.Resource}, nil
+	s, _, err := a.surveyNode()
+	if err != nil {
+		return nil, err
+	}
+	a.survey = s
+	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
+		HasBackup: farcopy.Look(a.job.Resource) != nil}
+	found.Existing = ""
+	if found.Definition, err = a.definition(); err != nil {
+		return nil, err
+	}
+	if found.State, err = a.state(); err != nil {
+		return nil, err
+	}
+	if h := found.Definition.host(s.Name); h != nil {
+		found.Named = respell(found.Named, h.Volumes)
+	}
+	found.Named = respell(found.Named, attachedVolumes(found.State))
+	found.Sector, found.Room = measureAttached(found.State)
+	return found, nil
+}
+
+// respell gives the disks of v the names that the same devices have among known.
+func respell(v volume, known []volume) volume {
+	for _, k := range known {
+		if sameDevice(v.Disk, k.Disk) {
+			v.Disk = k.Disk
+		}
+		if sameDevice(v.MetaDisk, k.MetaDisk) {
+			v.MetaDisk = k.MetaDisk
+		}
+	}
+	return v
+}
+
+func (a *agent) definition() (*definition, error) {
+	conf, err := loadConfig()
+	if err != nil {
+		return nil, err
+	}
+	return define(conf, a.job.Resource)
+}
+
+// state returns nil if the resource is not up.
+func (a *agent) state() (*control.Resource, error) {
+	all, err := client.Examine("")
+	if errors.Is(err, netlink.ErrNoDaemon) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("%w. 'urbdadm health' there says what to do", err)
+	}
+	return control.FindResource(all.Resources, a.job.Resource), nil
+}
+
+// takeLock also has this process outlive the terminal's signals, so that it ends between two steps, with its input.
+func (a *agent) takeLock() (err error) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
+	if a.lock, err = os.OpenFile("/run/urbd-change."+a.job.Resource+".lock", os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	for deadline := time.Now().Add(lockLimit); ; time.Sleep(50 * time.Millisecond) {
+		if err := unix.Flock(int(a.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("another 'urbdadm apply' or 'urbdadm destroy' is at work on %s. Wait for its end", a.job.Resource)
+		}
+	}
+}
+
+func (a *agent) unit() string { return "urbd@" + a.job.Resource + ".service" }
+
+func (a *agent) unitIs(state string) bool {
+	return a.survey.Systemd && exec.Command("systemctl", "is-"+state, "--quiet", a.unit()).Run() == nil
+}
+
+// enrol comes before the node gets its file, because a later run takes a node with a file for one that is set up.
+func (a *agent) enrol() error {
+	if !a.survey.Systemd {
+		return nil
+	}
+	return run("systemctl", "enable", "urbd.service", a.unit())
+}
+
+func (a *agent) removeVotes() error {
+	dir := votes.Dir(varLib, a.job.Resource)
+	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(os.RemoveAll(dir), syncDir(filepath.Dir(dir)))
+}
+
+// adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.
+func (a *agent) adjust(skipDisk bool) error {
+	running, err := daemonResources(a.job.Resource)
+	switch {
+	case len(running) == 0 && !skipDisk && a.unitIs("enabled"):
+		return a.bringUp()
+	case err != nil && a.survey.Systemd:
+		err = run("systemctl", "start", "urbd.service")
+	case err != nil:
+		err = a.startDaemon()
+	}
+	if err != nil {
+		return err
+	}
+	if skipDisk {
+		return run(a.self, "adjust", "--skip-disk", a.job.Resource)
+	}
+	return run(a.self, "adjust", a.job.Resource)
+}
+
+// forgetFormerPeers does what adjust leaves to the administrator where there is no record, or where it was too early.
+func (a *agent) forgetFormerPeers() error {
+	d, err := a.definition()
+	if err != nil || d == nil {
+		return err
+	}
+	for deadline := time.Now().Add(connectLimit); ; time.Sleep(100 * time.Millisecond) {
+		r, err := a.state()
+		if err != nil || r == nil {
+			return err
+		}
+		ids, isSafe := formerPeers(r, d)
+		if isSafe {
+			return a.forget(ids)
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("the former nodes with the node-ids %v cannot be forgotten without ending the record. 'urbdadm health %s' there says more", ids, r.Name)
+		}
+	}
+}
+
+// formerPeers returns the node ids that the meta data know and d lacks, and whether every record outlasts their end.
+func formerPeers(r *control.Resource, d *definition) (ids []int, isSafe bool) {
+	var former, needed uint32
+	for _, dev := range r.Devices {
+		former |= dev.Facts.FormerPeers
+		if dev.Stats.Promise == recordPromise && !dev.Facts.FormerPeersDispensable {
+			needed |= dev.Facts.FormerPeers
+		}
+	}
+	for _, h := range d.Hosts {
+		former &^= 1 << h.ID
+	}
+	for id := range 32 {
+		if former&(1<<id) != 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids, former&needed == 0
+}
+
+func (a *agent) forget(ids []int) error {
+	for _, id := range ids {
+		if err := run(a.program("urbdsetup"), "forget-peer", a.job.Resource, strconv.Itoa(id), "--keep-record"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// program returns the path of a program that lies beside urbdadm.
+func (a *agent) program(name string) string { return filepath.Join(filepath.Dir(a.self), name) }
+
+// takeDown has the daemon refuse first, because systemd counts a unit as stopped even if its command has failed.
+func (a *agent) takeDown() error {
+	r, err := a.state()
+	if err == nil && r != nil {
+		err = run(a.self, "down", a.job.Resource)
+	}
+	if err == nil && (a.unitIs("enabled") || a.unitIs("active")) {
+		err = run("systemctl", "disable", "--now", a.unit())
+	}
+	return err
+}

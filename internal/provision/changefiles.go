@@ -1,0 +1,185 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/ondisk/verifies"
+	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
+)
+
+// draftFiles are the files of the machine, of which one has another text.
+type draftFiles struct {
+	config.Disk
+	path string
+	text []byte
+}
+
+func (d draftFiles) ReadFile(name string) ([]byte, error) {
+	if name == d.path {
+		return d.text, nil
+	}
+	return d.Disk.ReadFile(name)
+}
+
+// loadDraft reads the configuration as it would be with a text in the resource's file.
+func (a *agent) loadDraft(text []byte) (*config.Resources, error) {
+	s := a.survey
+	main, exists := mainFile()
+	var extra []string
+	if _, err := os.Stat(s.File); !exists {
+		main = s.File
+	} else if err != nil || s.Include != "" {
+		extra = []string{s.File}
+	}
+	tree, err := config.Load(draftFiles{path: s.File, text: text}, main, extra, nil)
+	if err != nil {
+		return nil, err
+	}
+	return tree.Resolve()
+}
+
+func (a *agent) tryText(text []byte) (*definition, error) {
+	conf, err := a.loadDraft(text)
+	if err != nil {
+		return nil, fmt.Errorf("the resource would not fit into this node's configuration: %w", err)
+	}
+	return define(conf, a.job.Resource)
+}
+
+// writeText installs a text of the resource's file, unless somebody has edited that file since the plan was made.
+func (a *agent) writeText(text []byte) error {
+	s := a.survey
+	now, err := os.ReadFile(s.File)
+	switch {
+	case err != nil && !errors.Is(err, os.ErrNotExist):
+		return err
+	case string(now) != s.Existing:
+		return fmt.Errorf("%s has changed since the plan was made, and was left as it is. Check the file", s.File)
+	}
+	if _, err := a.tryText(text); err != nil {
+		return err
+	}
+	if string(text) != s.Existing {
+		if err := replaceFile(s.File, string(text)); err != nil {
+			return err
+		}
+		s.Existing = string(text)
+	}
+	if s.Include == "" {
+		return nil
+	}
+	err = writeSynced(s.Main, os.O_APPEND, 0o644, "\n"+s.Include+"\n")
+	s.Include = ""
+	return errors.Join(err, syncDir(filepath.Dir(s.Main)))
+}
+
+// replaceFile writes a file whole or not at all. A file that exists keeps its mode and owner, and a link to it stays
+// a link. Only root may read a new one, because it holds the secret.
+func replaceFile(path, text string) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	dir := filepath.Dir(path)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	draft := filepath.Join(dir, "."+filepath.Base(path)+".new") // No include statement matches a hidden file by a pattern.
+	defer os.Remove(draft)
+	err := writeSynced(draft, os.O_TRUNC, 0o600, text)
+	if old, missing := os.Stat(path); err == nil && missing == nil {
+		owner := old.Sys().(*syscall.Stat_t)
+		err = errors.Join(os.Chown(draft, int(owner.Uid), int(owner.Gid)), os.Chmod(draft, old.Mode()))
+	}
+	if err == nil {
+		err = os.Rename(draft, path)
+	}
+	return errors.Join(err, syncDir(dir))
+}
+
+// removeResource takes away what the node remembers of a resource that is down. The file goes last, because a later run
+// goes by it.
+func (a *agent) removeResource() error {
+	name := a.job.Resource
+	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(name), verifies.Store(verifies.File(varLib, name), nil),
+		scrubbed.ForgetRecord(varLib, name)); err != nil {
+		return err
+	}
+	if d, err := a.definition(); err != nil || d == nil {
+		return err
+	}
+	path := a.survey.File
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	file := confedit.File{Text: string(text), Resource: a.job.Resource}
+	rest, err := file.Without()
+	if err != nil {
+		return err
+	}
+	if _, err := a.loadDraft([]byte(rest)); err != nil {
+		return fmt.Errorf("the configuration would not be valid without %s: %w", a.job.Resource, err)
+	}
+	if file.IsAlone() && path != a.survey.Main {
+		if isGone, err := a.removeFile(); isGone || err != nil {
+			return err
+		}
+	}
+	return replaceFile(path, rest)
+}
+
+// removeFile removes the resource's file, with what init has added to the main file for it. It leaves a file that the
+// user includes by its name in another way, because the configuration would miss it.
+func (a *agent) removeFile() (isGone bool, err error) {
+	s := a.survey
+	text, err := os.ReadFile(s.Main)
+	if err != nil {
+		return false, err
+	}
+	main := string(text)
+	if without := strings.Replace(main, fmt.Sprintf("\ninclude %q;\n", s.File), "", 1); without != main {
+		err = replaceFile(s.Main, without)
+	}
+	if _, missed := config.Load(filesWithout{path: s.File}, s.Main, nil, nil); err != nil || missed != nil {
+		return false, err
+	}
+	if err := errors.Join(os.Remove(s.File), syncDir(filepath.Dir(s.File))); err != nil {
+		return false, err
+	}
+	// An /etc/urbd.conf that includes nothing would hide a later /etc/drbd.conf. Remove fails for a folder with files.
+	if _, own := placeFor("", s.Main, nil); strings.TrimSpace(main) == own && os.Remove(resourceDir) == nil {
+		return true, os.Remove(s.Main)
+	}
+	return true, nil
+}
+
+// filesWithout are the files of the machine, as they would be without one.
+type filesWithout struct {
+	config.Disk
+	path string
+}
+
+func (f filesWithout) ReadFile(name string) ([]byte, error) {
+	if name == f.path {
+		return nil, os.ErrNotExist
+	}
+	return f.Disk.ReadFile(name)
+}
+
+func (f filesWithout) Glob(pattern string) (names []string, err error) {
+	all, err := f.Disk.Glob(pattern)
+	for _, name := range all {
+		if name != f.path {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}

@@ -1,0 +1,63 @@
+package provision
+
+import (
+	"github.com/urbd/urbd/control"
+)
+
+// changeVersion is the version of the requests of apply and destroy. A release that knows only init refuses them.
+const changeVersion = 2
+
+// These are the steps of apply and destroy. Those before stepLock change nothing.
+const (
+	stepInspect step = "inspect" // tells all that the node has of the resource
+	stepState   step = "state"   // tells what the daemon says of it
+	stepTry     step = "try"     // tells what the resource would be with another text of its file
+	stepExamine step = "examine" // tells what a new disk holds
+	stepLock    step = "lock"    // waits for the end of an earlier run, and keeps later ones out
+	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
+	stepUnvote  step = "unvote"  // removes votes that are left over from an earlier membership
+	stepPrepare step = "prepare" // makes meta data on a new disk
+	stepWrite   step = "write"   // writes the file
+	stepAdjust  step = "adjust"  // brings the resource up as the file has it
+	stepForget  step = "forget"  // forgets the nodes that have left the file
+	stepResize  step = "resize"  // grows the volume
+	stepDown    step = "down"    // takes the resource down, also for the next boot
+	stepErase   step = "erase"   // erases the meta data
+	stepRemove  step = "remove"  // removes the votes and the file
+)
+
+type changeRequest struct {
+	Resource string // stepInspect. The later steps of a session are about the same resource.
+
+	Volume   volume // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
+	Slots    uint32 // stepExamine, stepPrepare
+	Stamp    uint64 // stepPrepare: the device UUID of the meta data
+	Text     []byte // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
+	SkipDisk bool   // stepAdjust
+	Wipe     bool   // stepErase: the data go too.
+
+	Disk, MetaDisk *diskFacts // stepPrepare: what the plan has shown
+}
+
+type changeReply struct {
+	Inspection     *inspection
+	State          *control.Resource // stepState. It is nil if the resource is not up.
+	Definition     *definition       // stepTry
+	Disk, MetaDisk *diskFacts        // stepExamine
+	Notes          []string          // They are for the administrator.
+}
+
+// inspection is what a node has of a resource.
+type inspection struct {
+	survey
+	Text       []byte            // of survey.File
+	Definition *definition       // It is nil if the configuration lacks the resource.
+	State      *control.Resource // It is nil if the resource is not up.
+	HasService bool
+	HasBackup  bool   // It repeats a backup of the resource.
+	Sector     uint32 // The largest sector of the disks that are attached.
+	Room       uint64 // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+
+	// Named has the disks of the request, under the names of the configuration where these are the same devices.
+	Named volume
+}

@@ -1,0 +1,192 @@
+package provision
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/replication/forecast"
+)
+
+// show prints the plan for a person.
+func (c *change) show() {
+	fmt.Fprintf(c.out, "Plan for the resource %s:\n\n", c.resource)
+	number := 0
+	for _, s := range c.stages {
+		if s.Change == reshape.Settle && !changesNodes(s) {
+			continue
+		}
+		number++
+		fmt.Fprintf(c.out, "  %d. %s\n", number, c.stageText(s))
+		for _, text := range c.details(s) {
+			fmt.Fprintf(c.out, "     %s\n", text)
+		}
+	}
+	if number == 0 {
+		fmt.Fprintln(c.out, "  The nodes and disks stay as they are.")
+	}
+	fmt.Fprintln(c.out)
+	if c.byFile() {
+		c.showFiles()
+	}
+	if c.hasService() {
+		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
+	}
+	if c.addsQuorum {
+		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
+	}
+	if c.addsDemand {
+		fmt.Fprintln(c.out, "The resource gets 'require-encryption yes', because all nodes encrypt. Write 'require-encryption no' to do without it.")
+	}
+	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && number > 0 {
+		fmt.Fprintln(c.out, "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk.")
+	}
+	fmt.Fprintln(c.out, "All nodes are adjusted, and each step waits until the disks are UpToDate. The volume stays in use.")
+}
+
+func (c *change) stageText(s reshape.Stage) string {
+	if s.Change == reshape.Settle {
+		return fmt.Sprintf("Remove %s, which the other nodes have lost. They have quorum and current data.", strings.Join(s.Dropped, " and "))
+	}
+	t := c.targets[s.Node]
+	now, wanted := c.diskText(t.now), c.diskText(t.wanted)
+	switch s.Change {
+	case reshape.Join:
+		verb, disk := "Add "+s.Node, "no disk"
+		if t.now != nil {
+			verb = "Set " + s.Node + " up anew"
+		}
+		if wanted != "" {
+			disk = "the disk " + wanted
+		}
+		if t.wanted.Address.IsZero() {
+			return fmt.Sprintf("%s, with node-id %d and %s.", verb, t.wanted.ID, disk)
+		}
+		return fmt.Sprintf("%s, with node-id %d, the address %s and %s.", verb, t.wanted.ID, t.wanted.AddressValue(), disk)
+	case reshape.GainDisk:
+		return fmt.Sprintf("Give %s the disk %s.", s.Node, wanted)
+	case reshape.RenewDisk, reshape.ReplaceDisk:
+		if now == wanted {
+			return fmt.Sprintf("Make %s on %s a new copy.", wanted, s.Node)
+		}
+		return fmt.Sprintf("Replace the disk %s of %s by %s.", now, s.Node, wanted)
+	case reshape.LoseDisk:
+		return fmt.Sprintf("Take the disk %s away from %s, which stays as a node without a disk.", now, s.Node)
+	case reshape.Leave:
+		return fmt.Sprintf("Remove %s.", s.Node)
+	}
+	return fmt.Sprintf("Grow the volume from %s to %s.", sizeText(c.sizeOf(c.volumes[0])), sizeText(c.room()))
+}
+
+func (c *change) details(s reshape.Stage) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	for _, name := range s.Dropped {
+		if c.find(name).session == nil {
+			add("%s cannot be reached. If it comes back, run 'urbdadm destroy %s' there, which cleans only that node.", name, c.resource)
+		}
+	}
+	switch s.Change {
+	case reshape.Settle:
+		return lines
+	case reshape.Grow:
+		return []string{"Only the disk of " + s.Node + " counts as a good copy until the new space is synchronised."}
+	}
+	p, t := c.find(s.Node), c.targets[s.Node]
+	for _, d := range t.newDisks {
+		lines = append(lines, d.destroyed...)
+		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, sizeText(d.data.Size), d.slots)
+	}
+	switch s.Change {
+	case reshape.Join:
+		if add("Write %s.", p.File); p.Systemd {
+			add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", c.resource)
+		} else {
+			add("Bring the resource up. Without systemd, nothing does that at the next boot.")
+		}
+		for _, text := range p.Warnings {
+			add("Warning: %s", text)
+		}
+	case reshape.ReplaceDisk:
+		add("The volume has one good copy fewer until that has ended.")
+	case reshape.Leave:
+		add("Take the resource down there, and remove it from %s.", p.File)
+	}
+	if old := c.diskText(t.now); s.Change >= reshape.ReplaceDisk && old != "" && old != c.diskText(t.wanted) {
+		add("The old data stay on %s, and are no longer replicated.", old)
+	}
+	return lines
+}
+
+func (c *change) doneText(s reshape.Stage) string {
+	switch s.Change {
+	case reshape.Settle:
+		if len(s.Dropped) == 0 {
+			return ""
+		}
+		return "The resource goes on without " + strings.Join(s.Dropped, " and ") + "."
+	case reshape.Join:
+		return s.Node + " has joined."
+	case reshape.LoseDisk:
+		return s.Node + " has no disk any more."
+	case reshape.Leave:
+		return s.Node + " is removed."
+	case reshape.Grow:
+		return "The volume has grown. Now grow the file system on it, for example with resize2fs or xfs_growfs."
+	}
+	return "The new disk of " + s.Node + " is UpToDate."
+}
+
+// showFiles prints the lines that each node loses and gets with the lead's file.
+func (c *change) showFiles() {
+	shown := ""
+	for _, p := range c.reached() {
+		if c.targets[p.name].wanted == nil || p == c.lead || c.joins(p) {
+			continue
+		}
+		switch lines := differingLines(string(p.Text), c.finalText(p)); {
+		case string(p.Text) == c.finalText(p):
+			fmt.Fprintf(c.out, "%s has the file of %s already.\n", p.name, c.lead.name)
+		case lines == "":
+			fmt.Fprintf(c.out, "%s gets the file of %s, which has the same lines in another order or layout.\n", p.name, c.lead.name)
+		case lines == shown:
+			fmt.Fprintf(c.out, "%s gets the file of %s too.\n", p.name, c.lead.name)
+		default:
+			fmt.Fprintf(c.out, "%s gets the file of %s, which changes these lines of %s:\n%s", p.name, c.lead.name, p.File, lines)
+			shown = lines
+		}
+	}
+}
+
+var secretValue = regexp.MustCompile(`shared-secret\s+("(\\.|[^"])*"|[^\s;]+)`)
+
+// differingLines lists the lines that only one of two texts has, without the secret and without control characters.
+func differingLines(before, after string) string {
+	split := func(text string) (lines []string) {
+		for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+		return lines
+	}
+	printable := func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}
+	var b strings.Builder
+	list := func(mark string, lines, others []string) {
+		for _, line := range lines {
+			if i := slices.Index(others, line); i >= 0 {
+				others = slices.Delete(others, i, i+1)
+			} else if line != "" {
+				fmt.Fprintf(&b, "  %s %s\n", mark, strings.Map(printable, secretValue.ReplaceAllString(line, `shared-secret "..."`)))
+			}
+		}
+	}
+	list("-", split(before), split(after))
+	list("+", split(after), split(before))
+	return b.String()
+}

@@ -1,0 +1,141 @@
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/urbd/urbd/internal/remote"
+)
+
+// Destruction is what the command line of destroy asks for.
+type Destruction struct {
+	Resource string
+	Wipe     bool     // The data are overwritten.
+	Without  []string // These nodes are gone for good.
+}
+
+// Destroy undoes init on all nodes of a resource. The error says whether anything was changed.
+func Destroy(what Destruction, mode Mode, std Streams) error {
+	c := &crew{resource: what.Resource, stderr: std.Err, absent: what.Without}
+	defer c.close()
+	nodes, err := c.nodesToDestroy()
+	if err != nil {
+		return unchanged(err)
+	}
+	c.showDestruction(std.Out, nodes, what.Wipe)
+	if mode == PlanOnly {
+		return nil
+	}
+	if mode == Ask && !remote.Answers(std.In, std.Out, "To go on, type the name of the resource: ", c.resource) {
+		return unchanged(fmt.Errorf("the plan was not confirmed. Answer '%s', or add --yes in a script", c.resource))
+	}
+	if err := c.checkUnused(nodes); err != nil { // The question may have waited for hours.
+		return unchanged(err)
+	}
+	if err := destroy(std.Out, nodes, what.Wipe); err != nil {
+		return fmt.Errorf("%w\n%s is not removed completely yet. Remove the cause and repeat the same command here: it goes on where it stopped", err, c.resource)
+	}
+	return nil
+}
+
+// nodesToDestroy returns the machines that have the resource. This one is the last, so that a later run finds the others.
+func (c *crew) nodesToDestroy() (nodes []*participant, err error) {
+	if err := c.gather(nil); err != nil {
+		return nil, err
+	}
+	for _, name := range c.absent {
+		if p := c.find(name); p == nil || p == c.lead {
+			return nil, fmt.Errorf("--without: %q is none of the other nodes of %s: write the host as it stands in %s", name, c.resource, c.lead.File)
+		}
+	}
+	if err := c.lock(); err != nil {
+		return nil, err
+	}
+	for _, p := range c.all {
+		switch {
+		case p == c.lead, c.leadIsFormerNode():
+		case p.session == nil && slices.ContainsFunc(c.all, func(o *participant) bool { return hasName(o.peerNames(isConnected), p.name) }):
+			return nil, fmt.Errorf("%s runs and replicates, and may be using the volume. Make 'ssh %[1]s true' work from here, and do not leave that node out", p.name)
+		case p.session == nil && !hasName(c.absent, p.name):
+			return nil, fmt.Errorf("%s cannot be reached, and may be using the volume. Bring it back. If it is gone for good, add --without %[1]s", p.name)
+		case p.Definition != nil || p.State != nil:
+			nodes = append(nodes, p)
+		}
+	}
+	nodes = append(nodes, c.lead)
+	return nodes, c.checkUnused(nodes)
+}
+
+func (c *crew) checkUnused(nodes []*participant) error {
+	if err := c.refresh(nodes); err != nil {
+		return err
+	}
+	for _, p := range nodes {
+		if p.HasService && !c.leadIsFormerNode() {
+			return fmt.Errorf("%s has a service on %s. Run 'urbdadm service %[1]s remove' first", c.resource, p.name)
+		}
+		for _, d := range p.devices() {
+			if d.Info.IsOpen {
+				return fmt.Errorf("%s is in use on %s: /dev/drbd%d is mounted or open. Stop the programs that use it, unmount it, and take it out of /etc/fstab", c.resource, p.name, d.Minor)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *crew) showDestruction(w io.Writer, nodes []*participant, wipe bool) {
+	if c.leadIsFormerNode() {
+		fmt.Fprintf(w, "%s is no longer a node of %s. The other nodes have gone on without it, and stay as they are.\n", c.lead.name, c.resource)
+	}
+	fmt.Fprintf(w, "Plan to remove the resource %s:\n", c.resource)
+	for _, p := range nodes {
+		fmt.Fprintf(w, "\n%s\n  Take the resource down, also for the next boot.\n", p.name)
+		if p.HasBackup {
+			fmt.Fprintln(w, "  End the repeated backup. Its states stay.")
+		}
+		for _, v := range cmp.Or(p.own(), &host{}).Volumes {
+			switch {
+			case v.Disk == "":
+			case wipe:
+				fmt.Fprintf(w, "  Overwrite %s with zeroes. ITS DATA WILL BE DESTROYED.\n", v)
+			case !p.hasGoodDisk(v.Number):
+				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay, but are not known to be current or complete.\n", v)
+			default:
+				fmt.Fprintf(w, "  Erase the meta data of %s. Its data stay.\n", v)
+			}
+		}
+		fmt.Fprintf(w, "  Remove the votes, and the resource from %s.\n", p.File)
+	}
+}
+
+// destroy takes all nodes down before it erases anything. The Primary is the first: it refuses if the volume has just been
+// opened, and otherwise leaves all disks with its last write.
+func destroy(out io.Writer, nodes []*participant, wipe bool) error {
+	fmt.Fprintln(out)
+	for _, primaries := range []bool{true, false} {
+		for _, p := range nodes {
+			if p.isPrimary() != primaries {
+				continue
+			}
+			if _, err := p.do(stepDown, changeRequest{}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, p := range nodes {
+		r, err := p.do(stepErase, changeRequest{Wipe: wipe})
+		if err != nil {
+			return err
+		}
+		for _, note := range r.Notes {
+			fmt.Fprintf(out, "Warning: %s: %s\n", p.name, note)
+		}
+		if _, err := p.do(stepRemove, changeRequest{}); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%s is done.\n", p.name)
+	}
+	return nil
+}

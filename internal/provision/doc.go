@@ -1,0 +1,27 @@
+// Package provision is "urbdadm init": it sets up a new resource on all of its nodes.
+//
+//	Run --ssh HOST urbdadm init-node--> Serve, one process on each node
+//	    survey     what the node has: its name, address, configuration and disks
+//	    (the plan is made from all surveys, shown, and confirmed)
+//	    configure  writes the resource's file
+//	    start      makes meta data, starts the daemon, and brings the resource up
+//	    connect    waits for the peers
+//	    promote    on one node: declares its data the good ones
+//
+// Requests and replies are lines of JSON on the standard input and output of ssh. The
+// command line that the remote shell sees is a constant.
+//
+// Every step may be repeated. A later run takes secret, port and minor from the file that an
+// earlier run wrote, and recognises the earlier run's meta data by their device UUID.
+//
+// "urbdadm apply" and "urbdadm destroy" use the same way to the nodes, with the steps of changeprotocol.go:
+//
+//	crew.go       finds, contacts and locks the machines of a resource
+//	targets.go    what each machine has and shall have; newdisks.go judges the new disks
+//	observe.go    the facts from which package reshape plans
+//	texts.go      the files of each stage, by package confedit
+//	apply.go      carries the plan out; await.go waits for a whole cluster, changeshow.go prints
+//	destroy.go    takes a resource down and off all its machines
+//
+// changeagent.go, changedisks.go and changefiles.go are the agent's side of them.
+package provision

@@ -1,0 +1,174 @@
+package provision
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/replication/forecast"
+	"github.com/urbd/urbd/replication/md"
+)
+
+// This file turns what the daemons say into the facts that the planner needs.
+
+// noticeableRoom is the least growth of a volume, in bytes.
+const noticeableRoom = health.NoticeableRoom << 9
+
+// devices returns the volumes that run on the machine.
+func (p *participant) devices() []control.Device {
+	if p.State == nil {
+		return nil
+	}
+	return p.State.Devices
+}
+
+// goodVolumes returns the volumes of the wish of which some node has a good copy.
+func (c *change) goodVolumes() (numbers []int) {
+	for _, v := range c.lead.own().Volumes {
+		if slices.ContainsFunc(c.members(), func(p *participant) bool { return p.hasGoodDisk(v.Number) }) {
+			numbers = append(numbers, v.Number)
+		}
+	}
+	return numbers
+}
+
+func (c *change) members() []*participant {
+	return slices.DeleteFunc(slices.Clone(c.all), func(p *participant) bool { return c.targets[p.name].now == nil })
+}
+
+// allVolumes reports whether something holds on a machine for each volume that has data. It is false without such a volume.
+func (c *change) allVolumes(p *participant, holds func(*control.Device) bool) bool {
+	return p.State != nil && len(c.volumes) > 0 && !slices.ContainsFunc(c.volumes, func(number int) bool {
+		d := p.State.Device(uint32(number))
+		return d == nil || !holds(d)
+	})
+}
+
+func (c *change) isGood(p *participant) bool {
+	return c.allVolumes(p, func(d *control.Device) bool { return d.Info.DiskState == genl.UpToDate })
+}
+
+func (c *change) hasQuorum(p *participant) bool {
+	return c.allVolumes(p, func(d *control.Device) bool { return d.Info.HasQuorum })
+}
+
+// witness returns the node whose view counts where the nodes are apart.
+func (c *change) witness() *participant {
+	rank := func(p *participant) (rank int) {
+		for _, counts := range []bool{c.hasQuorum(p), p.isPrimary(), c.isGood(p), c.targets[p.name].wanted != nil, p.State != nil} {
+			if rank *= 2; counts {
+				rank++
+			}
+		}
+		return rank
+	}
+	return slices.MaxFunc(c.members(), func(a, b *participant) int { return cmp.Compare(rank(a), rank(b)) })
+}
+
+// presentWith returns the nodes that are connected to a node, also by way of others.
+func (c *change) presentWith(first *participant) (present []*participant) {
+	if first.State != nil {
+		present = append(present, first)
+	}
+	for i := 0; i < len(present); i++ {
+		for _, name := range present[i].peerNames(isConnected) {
+			if p := c.find(name); p != nil && !slices.Contains(present, p) {
+				present = append(present, p)
+			}
+		}
+	}
+	return present
+}
+
+func (c *change) observe() *reshape.Cluster {
+	witness := c.witness()
+	present := c.presentWith(witness)
+	quorum := c.lead.Definition.Quorum
+	if !c.lead.Definition.SetsQuorum && witness.State != nil && witness.State.Quorum() == genl.QuorumMajority {
+		quorum = forecast.Majority
+	}
+	cluster := &reshape.Cluster{Resource: c.resource, Quorum: quorum, Redundancy: c.lead.Definition.Redundancy,
+		HasQuorum: c.hasQuorum(witness) || len(c.volumes) == 0, Grows: c.grows()}
+	for _, p := range c.all {
+		t := c.targets[p.name]
+		n := reshape.Node{Name: p.name, Member: t.now != nil, Reachable: p.session != nil, Configured: t.now != nil && p.own() != nil,
+			Present: slices.Contains(present, p), Primary: p.isPrimary(), Disk: c.diskText(t.now),
+			Wanted: t.wanted != nil, WantedDisk: c.diskText(t.wanted), Blank: len(t.newDisks) > 0}
+		n.Good = n.Present && c.isGood(p)
+		n.Slots, n.SlotHolders = c.slotsOf(p)
+		cluster.Nodes = append(cluster.Nodes, n)
+		hasRecord := func(d control.Device) bool { return d.Stats.Promise == recordPromise }
+		cluster.HasRecord = cluster.HasRecord || n.Present && slices.ContainsFunc(p.devices(), hasRecord)
+	}
+	// Among equal changes, those that bring a copy come first.
+	slices.SortStableFunc(cluster.Nodes, func(a, b reshape.Node) int { return min(len(b.WantedDisk), 1) - min(len(a.WantedDisk), 1) })
+	return cluster
+}
+
+// diskText names the disks that a host has for the volumes with data. Adding and removing a volume is left to adjust.
+func (c *change) diskText(h *host) string {
+	numbers := c.volumes
+	if len(numbers) == 0 {
+		numbers = []int{c.lead.own().Volumes[0].Number}
+	}
+	var disks []string
+	for _, number := range numbers {
+		if v := h.volume(number); v.Disk != "" {
+			disks = append(disks, v.String())
+		}
+	}
+	return strings.Join(disks, ", ")
+}
+
+// slotsOf returns the fewest bitmap slots that a disk of a machine has, and the peers that hold one.
+func (c *change) slotsOf(p *participant) (slots int, holders []string) {
+	for _, d := range p.devices() {
+		if d.Facts.Slots > 0 && (slots == 0 || int(d.Facts.Slots) < slots) {
+			slots = int(d.Facts.Slots)
+		}
+	}
+	holdsSlot := func(d control.PeerDevice) bool { return d.Stats.Flags&uint32(md.PeerDeviceSeen) != 0 }
+	for _, name := range p.peerNames(func(conn *control.Connection) bool { return slices.ContainsFunc(conn.PeerDevices, holdsSlot) }) {
+		holders = append(holders, c.find(name).name)
+	}
+	return slots, holders
+}
+
+// sizeOf returns the bytes of a volume.
+func (c *change) sizeOf(number int) (bytes uint64) {
+	for _, p := range c.members() {
+		for _, d := range p.devices() {
+			if int(d.Volume) == number {
+				bytes = max(bytes, d.Stats.Size<<9)
+			}
+		}
+	}
+	return bytes
+}
+
+// room returns the bytes that the smallest wanted disk has for the only volume. It is 0 if a disk does not tell, or if the
+// option size has the last word.
+func (c *change) room() uint64 {
+	room := uint64(math.MaxUint64)
+	for _, p := range c.all {
+		switch t, devices := c.targets[p.name], p.devices(); {
+		case c.diskText(t.wanted) == "":
+		case slices.ContainsFunc(devices, func(d control.Device) bool { return d.Disk != nil && d.Disk.DiskSize != 0 }):
+			return 0
+		case len(t.newDisks) > 0:
+			room = min(room, t.newDisks[0].room())
+		default:
+			room = min(room, p.Room)
+		}
+	}
+	return room
+}
+
+func (c *change) grows() bool {
+	return !c.byFile() && len(c.volumes) == 1 && c.room() >= c.sizeOf(c.volumes[0])+noticeableRoom
+}

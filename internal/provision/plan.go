@@ -1,0 +1,232 @@
+package provision
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+const (
+	firstPort  = 7789
+	firstMinor = 1
+)
+
+// member is a node with what its survey has found.
+type member struct {
+	node *Node
+	*survey
+	address netip.Addr // for replication
+	ask     func(request) (*reply, error)
+}
+
+// plan is what a run will do.
+type plan struct {
+	spec    *Spec
+	members []*member
+	choices
+}
+
+// makePlan picks the addresses and choices. It does not judge the disks: checkDisks does.
+func makePlan(spec *Spec, members []*member) (*plan, error) {
+	p := &plan{spec: spec, members: members}
+	for i, m := range members {
+		if !nodeName.MatchString(m.Name) {
+			return nil, fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", m.node.Host, m.Name)
+		}
+		if at := slices.IndexFunc(members[:i], func(o *member) bool { return strings.EqualFold(o.Name, m.Name) }); at >= 0 {
+			return nil, fmt.Errorf("%s and %s both call themselves %s (uname -n): name different machines, or give one another name with hostnamectl", members[at].node.Host, m.node.Host, m.Name)
+		}
+	}
+	if i := slices.IndexFunc(members, func(m *member) bool { return !m.Encrypts }); i >= 0 {
+		return nil, errOldRelease(members[i].Name)
+	}
+	if err := p.findAddresses(); err != nil {
+		return nil, err
+	}
+	if err := p.choose(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// findAddresses takes for each node the address that was named, or the one that ssh has used.
+// The node on which init runs takes the one from which it reaches another node.
+func (p *plan) findAddresses() error {
+	var known netip.Addr
+	for _, m := range p.members {
+		m.address = cmp.Or(m.node.Address, m.Address)
+		known = cmp.Or(known, m.address)
+	}
+	for i, m := range p.members {
+		if !m.address.IsValid() && known.IsValid() {
+			r, err := m.ask(request{Step: stepAddress, Toward: known})
+			if err != nil {
+				return err
+			}
+			m.address = r.Address
+		}
+		problem := ""
+		switch {
+		case !m.address.IsGlobalUnicast():
+			problem = "cannot be reached by other machines"
+		case !slices.Contains(m.Addresses, m.address):
+			problem = "is not one of its own"
+		case m.address.Is4() != p.members[0].address.Is4():
+			problem = "is not of the same IP version as that of " + p.members[0].Name
+		case slices.ContainsFunc(p.members[:i], func(o *member) bool { return o.address == m.address }):
+			problem = "is that of another node, too"
+		default:
+			continue
+		}
+		return fmt.Errorf("%s: the address %v %s. Name the address for replication with --address %s:ADDRESS", m.node.Host, m.address, problem, m.node.name())
+	}
+	return nil
+}
+
+// choose takes secret, port and minor from an earlier run, or picks new ones.
+func (p *plan) choose() error {
+	earlier := slices.IndexFunc(p.members, func(m *member) bool { return m.Existing != "" })
+	if earlier < 0 {
+		p.choices = choices{secret: rand.Text(), port: p.spec.Port, minor: p.spec.Minor}
+	} else {
+		p.choices, _ = choicesIn(p.members[earlier].Existing)
+		if p.port = cmp.Or(p.spec.Port, p.port); p.spec.Minor >= 0 {
+			p.minor = p.spec.Minor
+		}
+	}
+	for _, m := range p.members {
+		if m.Existing != "" && m.Existing != p.configText() {
+			return fmt.Errorf("%s: %s exists already, and is not what this command would write.\n"+
+				"To finish an earlier init, repeat it with the same nodes, disks and options. For another resource, choose another name.\n"+
+				"To change %s, run 'urbdadm apply %[3]s' with the nodes and disks that it shall have", m.node.Host, m.File, p.spec.Resource)
+		}
+	}
+	var minors, ports []int
+	for _, m := range p.members {
+		if m.Existing != "" {
+			continue // The resource itself may have the port and the minor.
+		}
+		r, err := m.ask(request{Step: stepPorts, Port: cmp.Or(p.port, firstPort)})
+		if err != nil {
+			return err
+		}
+		if p.port != 0 && slices.Contains(r.Ports, p.port) {
+			return fmt.Errorf("%s: the TCP port %d is taken. Free it, or name another one with --port", m.node.Host, p.port)
+		}
+		if slices.Contains(m.Minors, p.minor) {
+			return fmt.Errorf("%s: the minor %d is taken. Free it, or name another one with --minor", m.node.Host, p.minor)
+		}
+		minors, ports = append(minors, m.Minors...), append(ports, r.Ports...)
+	}
+	if p.minor < 0 {
+		p.minor = firstFree(firstMinor, minors)
+	}
+	if p.port == 0 {
+		if p.port = firstFree(firstPort, ports); p.port >= firstPort+portsTried {
+			return fmt.Errorf("no TCP port from %d on was found that is free on all nodes: name one with --port", firstPort)
+		}
+	}
+	return nil
+}
+
+func firstFree(from int, taken []int) int {
+	for slices.Contains(taken, from) {
+		from++
+	}
+	return from
+}
+
+// prepared reports whether an earlier run has made the meta data of m.
+func (p *plan) prepared(m *member) bool {
+	return m.Disk != nil && m.carrier().Stamp == p.stamp(m.Name)
+}
+
+// inUse reports whether the disk of m has data of this resource.
+func (p *plan) inUse(m *member) bool { return p.prepared(m) && m.carrier().MetaUsed }
+
+// source returns the node whose data all others get, or nil if the resource has data already.
+func (p *plan) source() (first *member) {
+	if slices.ContainsFunc(p.members, p.inUse) {
+		return nil
+	}
+	for _, m := range p.members {
+		if m.node.Keep || first == nil && m.Disk != nil {
+			first = m
+		}
+	}
+	return first
+}
+
+// show prints the plan for a person.
+func (p *plan) show(w io.Writer) {
+	fmt.Fprintf(w, "Plan for the resource %s: a volume of %s, /dev/drbd%d on each node, TCP port %d.\n", p.spec.Resource, sizeText(p.volumeSize()), p.minor, p.port)
+	for _, m := range p.members {
+		fmt.Fprintf(w, "\n%s (%v)\n", m.Name, m.address)
+		for _, step := range p.stepsOf(m) {
+			fmt.Fprintf(w, "  %s\n", step)
+		}
+	}
+	fmt.Fprintln(w)
+	if source := p.source(); source != nil {
+		fmt.Fprintf(w, "%s becomes Primary, and its disk is copied to the other disks.\n", source.Name)
+	} else {
+		fmt.Fprintln(w, "The resource has data already. No node is promoted.")
+	}
+	if len(p.members) == 2 {
+		fmt.Fprintln(w, "Two nodes have no quorum, so a node becomes Primary only by 'urbdadm primary'.")
+	} else {
+		fmt.Fprintf(w, "After a failure, writes go on only where %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
+	}
+}
+
+func (p *plan) stepsOf(m *member) (steps []string) {
+	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
+	switch n := m.node; {
+	case m.Disk == nil:
+		add("It has no disk: it votes for quorum, and can use the volume over the network.")
+	case p.inUse(m):
+		add("%s (%s) is part of the resource already.", n.Disk, sizeText(m.Disk.Size))
+	case n.Keep:
+		add("%s (%s) holds %s, which stay.", n.Disk, sizeText(m.Disk.Size), m.Disk.Content)
+	case m.Disk.Content != "":
+		add("%s (%s) holds %s, which WILL BE DESTROYED.", n.Disk, sizeText(m.Disk.Size), m.Disk.Content)
+	default:
+		add("%s (%s) looks empty, and will be overwritten.", n.Disk, sizeText(m.Disk.Size))
+	}
+	if m.MetaDisk != nil && m.MetaDisk.Content != "" && !p.prepared(m) {
+		add("%s holds %s, which WILL BE DESTROYED.", m.node.MetaDisk, m.MetaDisk.Content)
+	}
+	if m.Existing == "" {
+		add("Write %s.", m.File)
+	}
+	if m.Include != "" {
+		add("Add to %s: %s", m.Main, m.Include)
+	}
+	if m.Disk != nil && !p.prepared(m) {
+		add("Make meta data with %d bitmap slots on %s.", p.spec.slots(), cmp.Or(m.node.MetaDisk, "the end of "+m.node.Disk))
+	}
+	switch {
+	case m.Systemd:
+		add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", p.spec.Resource)
+	case m.Running:
+		add("Bring the resource up. Without systemd, nothing does that at the next boot.")
+	default:
+		add("Start urbd, with its log in %s, and bring the resource up. Without systemd, nothing does that at the next boot.", daemonLog)
+	}
+	for _, text := range m.Warnings {
+		add("Warning: %s", text)
+	}
+	return steps
+}
+
+func sizeText(bytes uint64) string {
+	size, units := float64(bytes)/(1<<10), []string{"KiB", "MiB", "GiB", "TiB", "PiB"}
+	for ; size >= 1024 && len(units) > 1; units = units[1:] {
+		size /= 1024
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}

@@ -1,0 +1,83 @@
+package provision
+
+import "net/netip"
+
+// protocolVersion changes when a node of another release would misread a request.
+const protocolVersion = 1
+
+// step is what a node is asked to do.
+type step string
+
+const (
+	stepSurvey    step = "survey"
+	stepAddress   step = "address"
+	stepPorts     step = "ports"
+	stepConfigure step = "configure"
+	stepStart     step = "start"
+	stepConnect   step = "connect"
+	stepPromote   step = "promote"
+)
+
+type request struct {
+	Version int
+	Step    step
+
+	// For stepSurvey. The later steps of a session are about the same resource and disks.
+	Resource       string
+	Disk, MetaDisk string
+	Slots          uint32
+
+	Toward netip.Addr // stepAddress: the address of a peer
+	Port   int        // stepPorts: the first of portsTried
+	Config string     // stepConfigure: the text of the resource's file
+	Stamp  uint64     // stepStart: the device UUID of the meta data
+
+	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy
+}
+
+// portsTried is how many ports one stepPorts looks at.
+const portsTried = 1000
+
+type reply struct {
+	Error   string
+	Survey  *survey
+	Address netip.Addr // stepAddress: the node's own address on the way to the peer
+	Ports   []int      // stepPorts: those that are taken
+	Socket  string     // stepPromote: the path of the volume, if it is an NBD socket
+
+	Change *changeReply `json:",omitempty"`
+}
+
+// survey is what a node has before anything is changed.
+type survey struct {
+	Name      string       // uname -n
+	Address   netip.Addr   // at which ssh has reached the node, if it has
+	Addresses []netip.Addr // all of the node
+	Minors    []int        // taken by other resources
+	Systemd   bool
+	Running   bool     // The daemon answers.
+	Encrypts  bool     // urbdadm and the daemon know the option require-encryption.
+	Warnings  []string // What "urbdadm doctor" would say against the machine.
+
+	File     string // where the resource's configuration is or will be
+	Existing string // the text of File, if the resource is configured already
+	Main     string // the main configuration file
+	Include  string // a line that has to be added to Main, if any
+
+	Disk, MetaDisk *diskFacts // nil where the node has none
+}
+
+// diskFacts is what a block device holds.
+type diskFacts struct {
+	Size   uint64 // bytes
+	Sector uint32 // bytes of a logical block; 0 from a release that does not tell
+	Busy   bool   // It is mounted, or somebody else has claimed it.
+
+	Content       string // what its data are called; empty if none were found
+	ContentSize   uint64 // bytes from its start that the data take; 0 if that is not known
+	ContentSector uint32 // the largest sector on which the data can be used; 0 if that is not known
+
+	HasMeta  bool   // It has DRBD's meta data, valid or not.
+	Stamp    uint64 // their device UUID
+	MetaUsed bool   // They have a data generation: the volume has been used.
+}

@@ -1,0 +1,111 @@
+package provision
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// choices are the values that init picks, and that a later run has to pick again.
+type choices struct {
+	secret      string
+	port, minor int
+}
+
+var (
+	secretLine = regexp.MustCompile(`shared-secret "(\w+)";`)
+	minorLine  = regexp.MustCompile(`device minor (\d+);`)
+	portLine   = regexp.MustCompile(`address .*:(\d+);`)
+)
+
+// choicesIn reads the choices back from the file of an earlier run.
+func choicesIn(text string) (c choices, ok bool) {
+	secret, minor, port := secretLine.FindStringSubmatch(text), minorLine.FindStringSubmatch(text), portLine.FindStringSubmatch(text)
+	if secret == nil || minor == nil || port == nil {
+		return c, false
+	}
+	c.secret = secret[1]
+	c.minor, _ = strconv.Atoi(minor[1]) // A wrong number makes another text, which is refused.
+	c.port, _ = strconv.Atoi(port[1])
+	return c, true
+}
+
+// stamp is the device UUID by which the meta data of a node are known as this resource's.
+func (c choices) stamp(node string) uint64 {
+	sum := sha256.Sum256([]byte("urbdadm init\x00" + c.secret + "\x00" + node))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// These are the lines of the section "options" for two nodes, and for more.
+var (
+	pairOptions = []string{
+		"# Two nodes cannot have quorum, so an administrator chooses the Primary.",
+		"auto-promote no;"}
+	clusterOptions = []string{
+		"# Only a node that reaches most of the nodes may write. On the others, I/O waits.",
+		"quorum majority;",
+		"on-no-quorum suspend-io;"}
+)
+
+// configText is the file that all nodes get.
+func (p *plan) configText() string {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line("# Written by urbdadm init. Keep this file the same on all nodes; urbd.conf(5) explains it.")
+	line(`resource "%s" {`, p.spec.Resource)
+	line("\toptions {")
+	options := clusterOptions
+	if len(p.members) == 2 {
+		options = pairOptions
+	}
+	for _, text := range options {
+		line("\t\t%s", text)
+	}
+	if p.spec.disks() >= 3 {
+		line("\t\tquorum-minimum-redundancy majority;")
+	}
+	line("\t}")
+	line("\tnet {")
+	line("\t\tprotocol C;")
+	line("\t\tcram-hmac-alg sha256;")
+	line("\t\tshared-secret \"%s\";", p.secret)
+	line("\t\tverify-alg sha256;")
+	for _, text := range demandLines {
+		line("\t\t%s", text)
+	}
+	line("\t}")
+	var names []string
+	for id, m := range p.members {
+		names = append(names, `"`+m.Name+`"`)
+		line("\ton \"%s\" {", m.Name)
+		line("\t\tnode-id %d;", id)
+		line("\t\taddress %s;", addressText(m.address, p.port))
+		line("\t\tvolume 0 {")
+		line("\t\t\tdevice minor %d;", p.minor)
+		switch n := m.node; {
+		case n.Disk == "":
+			line("\t\t\tdisk none;")
+		case n.MetaDisk == "":
+			line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk internal;", n.Disk)
+		default:
+			line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk \"%s\";", n.Disk, n.MetaDisk)
+		}
+		line("\t\t}")
+		line("\t}")
+	}
+	line("\tconnection-mesh { hosts %s; }", strings.Join(names, " "))
+	line("}")
+	return b.String()
+}
+
+func addressText(addr netip.Addr, port int) string {
+	text := netip.AddrPortFrom(addr, uint16(port)).String()
+	if addr.Is6() {
+		return "ipv6 " + text
+	}
+	return text
+}

@@ -1,0 +1,47 @@
+package provision
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/internal/service"
+)
+
+// This file is what apply does for a resource that has a service. A node that leaves loses the service in stepDown.
+
+func (c *change) hasService() bool {
+	return slices.ContainsFunc(c.all, func(p *participant) bool { return p.isKnown && p.HasService })
+}
+
+func (c *change) checkService() error {
+	staysWithIt := func(p *participant) bool { return p.HasService && c.targets[p.name].wanted != nil }
+	switch {
+	case !c.hasService():
+		return nil
+	case len(c.stages[len(c.stages)-1].Layout) < 3:
+		return fmt.Errorf("the service of %s needs three nodes. Add a node without a disk, or run 'urbdadm service %[1]s remove' first", c.resource)
+	case !slices.ContainsFunc(c.all, staysWithIt):
+		return fmt.Errorf("no node that has the service of %s would stay. Add the new nodes first, and remove the old ones with a second command", c.resource)
+	}
+	for _, s := range c.stages {
+		if s.Change == reshape.LoseDisk && c.find(s.Node).isPrimary() {
+			return fmt.Errorf("%s is to give its disk up, but it has the service. Run 'urbdadm move %s NODE' first", s.Node, c.resource)
+		}
+	}
+	return nil
+}
+
+// spreadService gives the service to those nodes of a layout that are new, or have got or lost their disks.
+func (c *change) spreadService(layout reshape.Layout) error {
+	if !c.hasService() {
+		return nil
+	}
+	j := &service.Job{Resource: c.resource, Out: c.out, Err: c.stderr}
+	for _, m := range layout {
+		if c.targets[m.Name].wanted != nil {
+			j.Hosts = append(j.Hosts, c.find(m.Name).session.Host)
+		}
+	}
+	return j.Spread()
+}

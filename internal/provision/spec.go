@@ -1,0 +1,200 @@
+package provision
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/urbd/urbd/replication/md"
+)
+
+// Spec is the resource that the command line asks for.
+type Spec struct {
+	Resource string
+	Nodes    []*Node
+	Port     int // 0: the first that is free on all nodes
+	Minor    int // -1: the first that is free on all nodes
+
+	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
+}
+
+// Node is one machine of a Spec.
+type Node struct {
+	Host      string     // as ssh takes it, perhaps with "user@"
+	Disk      string     // empty for a node without a disk
+	MetaDisk  string     // empty for internal meta data
+	Address   netip.Addr // for replication; the zero value lets the node find it
+	Keep      bool       // The data on Disk shall stay.
+	Overwrite bool       // Whatever the disks hold may be destroyed.
+}
+
+var (
+	resourceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`)
+	// ssh may put user and host into the shell command of a ProxyCommand, so they are plain words.
+	sshHost  = regexp.MustCompile(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
+	nodeName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+)
+
+// ParseSpec reads the arguments RESOURCE HOST:DISK HOST:DISK ...
+func ParseSpec(args []string) (*Spec, error) {
+	if len(args) < 3 {
+		return nil, errors.New("name the resource and at least two nodes, as in 'init demo alpha:/dev/sdb beta:/dev/sdb'")
+	}
+	s := &Spec{Resource: args[0], Minor: -1}
+	if err := checkResourceName(s.Resource); err != nil {
+		return nil, err
+	}
+	for _, arg := range args[1:] {
+		n, err := parseNode(arg)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := s.node(n.Host); err == nil {
+			return nil, fmt.Errorf("%s is named twice: give each node one disk. More volumes can be added to the configuration later", n.Host)
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	switch {
+	case len(s.Nodes) > md.MaxNodes:
+		return nil, fmt.Errorf("a resource can have at most %d nodes: leave some out", md.MaxNodes)
+	case s.disks() < 2:
+		return nil, errors.New("at least two nodes need a disk, or nothing is replicated: name a second one, as in beta:/dev/sdb")
+	}
+	return s, nil
+}
+
+// ParseChange reads the arguments of apply, which are those of ParseSpec, or the resource alone.
+func ParseChange(args []string) (*Spec, error) {
+	switch len(args) {
+	case 0, 2:
+		return nil, errors.New("name the resource and all nodes that it shall have, as in 'apply demo alpha:/dev/sdb beta:/dev/sdb gamma:none', or the resource alone")
+	case 1:
+		return &Spec{Resource: args[0], Minor: -1}, checkResourceName(args[0])
+	}
+	return ParseSpec(args)
+}
+
+func checkResourceName(name string) error {
+	if !resourceName.MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
+		return fmt.Errorf("%q cannot be the name of a resource: use up to 64 letters, digits, '_', '.' and '-', and neither 'all' nor 'minor-N'", name)
+	}
+	return nil
+}
+
+func parseNode(arg string) (*Node, error) {
+	n := &Node{}
+	if host, path, ok := strings.Cut(arg, ":/"); ok {
+		n.Host, n.Disk = host, "/"+path
+	} else if n.Host, ok = strings.CutSuffix(arg, ":none"); !ok {
+		return nil, fmt.Errorf("%q is neither HOST:/dev/DISK nor HOST:none: write it as in alpha:/dev/sdb", arg)
+	}
+	if !sshHost.MatchString(n.Host) {
+		return nil, fmt.Errorf("%q is no host name: use a name or an address that ssh knows, perhaps with 'root@' before it", n.Host)
+	}
+	return n, checkPath(n.Disk)
+}
+
+// checkPath refuses what cannot stand between the quotes of a configuration file.
+func checkPath(path string) error {
+	if strings.ContainsAny(path, `"\`) || strings.ContainsFunc(path, unicode.IsControl) || !utf8.ValidString(path) || len(path) > 127 {
+		return fmt.Errorf("%q cannot be written into a configuration: use a name of up to 127 bytes without quotes, backslashes or control characters", path)
+	}
+	return nil
+}
+
+func (s *Spec) disks() (count int) {
+	for _, n := range s.Nodes {
+		if n.Disk != "" {
+			count++
+		}
+	}
+	return count
+}
+
+// slots is the number of bitmap slots: one for each other node, and two for later ones.
+func (s *Spec) slots() uint32 { return uint32(min(len(s.Nodes)+1, md.MaxNodes-1)) }
+
+// name is the host without a user.
+func (n *Node) name() string { return n.Host[strings.IndexByte(n.Host, '@')+1:] }
+
+func (s *Spec) node(host string) (*Node, error) {
+	for _, n := range s.Nodes {
+		if n.Host == host || n.name() == host {
+			return n, nil
+		}
+	}
+	return nil, fmt.Errorf("%q is none of the nodes on the command line: write the host as it stands there", host)
+}
+
+func (s *Spec) nodeWithDisk(host string) (*Node, error) {
+	n, err := s.node(host)
+	if err == nil && n.Disk == "" {
+		return nil, fmt.Errorf("%s has no disk: name a node that has one", host)
+	}
+	return n, err
+}
+
+// keeper returns the node whose data shall stay, or nil.
+func (s *Spec) keeper() *Node {
+	for _, n := range s.Nodes {
+		if n.Keep {
+			return n
+		}
+	}
+	return nil
+}
+
+// KeepData names the one node whose data shall stay.
+func (s *Spec) KeepData(host string) error {
+	n, err := s.nodeWithDisk(host)
+	if err != nil {
+		return err
+	}
+	if other := s.keeper(); other != nil && other != n {
+		return errors.New("the data of only one node can stay, because all disks become copies of it: give the option once")
+	}
+	n.Keep = true
+	return nil
+}
+
+// Overwrite allows that the data of a node are destroyed.
+func (s *Spec) Overwrite(host string) error {
+	n, err := s.nodeWithDisk(host)
+	if err == nil {
+		n.Overwrite = true
+	}
+	return err
+}
+
+// SetMetaDisk takes HOST:DEVICE.
+func (s *Spec) SetMetaDisk(arg string) error {
+	host, path, ok := strings.Cut(arg, ":/")
+	if !ok {
+		return fmt.Errorf("%q is not HOST:/dev/DISK: write it as in alpha:/dev/sdc", arg)
+	}
+	n, err := s.nodeWithDisk(host)
+	if err != nil {
+		return err
+	}
+	n.MetaDisk = "/" + path
+	return checkPath(n.MetaDisk)
+}
+
+// SetAddress takes HOST:ADDRESS.
+func (s *Spec) SetAddress(arg string) error {
+	for _, n := range s.Nodes {
+		text, ok := strings.CutPrefix(arg, n.Host+":")
+		if !ok {
+			text, ok = strings.CutPrefix(arg, n.name()+":")
+		}
+		if addr, err := netip.ParseAddr(text); ok && err == nil {
+			n.Address = addr.Unmap()
+			return nil
+		}
+	}
+	return fmt.Errorf("%q is not HOST:ADDRESS: write a node of the command line and an IP address, as in alpha:192.0.2.1", arg)
+}

@@ -1,0 +1,181 @@
+package provision
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/provision/confedit"
+	"github.com/urbd/urbd/internal/provision/reshape"
+)
+
+// This file makes the files of all stages before the first one begins, so that a file which cannot be edited changes nothing.
+
+func (c *change) makeTexts() error {
+	c.texts = make([]map[string]string, len(c.stages))
+	fill := c.editFiles
+	if c.byFile() {
+		fill = c.copyFile
+	}
+	if err := fill(); err != nil {
+		return err
+	}
+	return c.checkFinalTexts()
+}
+
+// changesNodes reports whether a stage changes the nodes or the disks.
+func changesNodes(s reshape.Stage) bool {
+	return s.Change != reshape.Grow && (s.Change != reshape.Settle || len(s.Dropped) > 0)
+}
+
+// copyFile has the last stage write the lead's file. The stage before it gets no texts, and so only waits. The states
+// between two changes would need files that the user has not written, and that would take the place of the user's.
+func (c *change) copyFile() (err error) {
+	if len(c.stages) > 2 || len(c.stages) == 2 && changesNodes(c.stages[0]) {
+		return fmt.Errorf("%s changes several nodes at once, which is safe only in this order:\n%s\n"+
+			"Make these changes one at a time, and run 'urbdadm apply %s' after each. Or name the nodes and disks on the command line", c.lead.File, c.changeList(), c.resource)
+	}
+	file, err := c.fileOf(c.lead)
+	if err != nil {
+		return err
+	}
+	texts := map[string]string{}
+	for _, p := range c.reached() {
+		if c.targets[p.name].wanted != nil {
+			if texts[p.name], err = file.CopyInto(string(p.Text)); err != nil {
+				return fmt.Errorf("%s: %s: %w", p.name, p.File, err)
+			}
+		}
+	}
+	c.texts[len(c.texts)-1] = texts
+	return nil
+}
+
+// editFiles edits the file of each node on its own, so that each keeps its comments. A new node gets a copy of the lead's.
+func (c *change) editFiles() (err error) {
+	files := map[*participant]confedit.File{}
+	for _, p := range c.members() {
+		if p.own() != nil {
+			if files[p], err = c.fileOf(p); err != nil {
+				return err
+			}
+		}
+	}
+	var changed []string
+	for i, stage := range c.stages {
+		changed = append(changed, stage.Node)
+		c.texts[i] = map[string]string{}
+		for _, p := range c.all {
+			if _, has := files[p]; has && (p == c.lead || slices.ContainsFunc(stage.Layout, func(m reshape.Member) bool { return m.Name == p.name })) {
+				if files[p], err = c.edit(p, files[p], stage.Layout, changed); err != nil {
+					return fmt.Errorf("%s: %s cannot be edited safely: %w.\nMake these changes by hand in the file of one node that stays, and run 'urbdadm apply %s' there after each of them:\n%s",
+						p.name, p.File, err, c.resource, c.changeList())
+				}
+				c.texts[i][p.name] = files[p].Text
+			}
+		}
+		if p := c.find(stage.Node); stage.Change == reshape.Join {
+			if c.texts[i][p.name], err = files[c.lead].CopyInto(string(p.Text)); err != nil {
+				return fmt.Errorf("%s: %s: %w", p.name, p.File, err)
+			}
+			files[p] = confedit.File{Text: c.texts[i][p.name], Resource: c.resource}
+		}
+	}
+	return c.checkSameSettings(files)
+}
+
+// edit gives a file of p the nodes of a layout. Those that are among changed have their wanted disks.
+func (c *change) edit(p *participant, file confedit.File, layout reshape.Layout, changed []string) (confedit.File, error) {
+	origin := p.Definition
+	if c.joins(p) {
+		origin = c.lead.Definition
+	}
+	var hosts []confedit.Host
+	for _, m := range layout {
+		t := c.targets[m.Name]
+		h, isChanged := t.now, slices.Contains(changed, m.Name)
+		if isChanged {
+			h = t.wanted
+		}
+		next := h.Host
+		if filed := origin.host(m.Name); filed != nil && !origin.DerivedIDs && !(isChanged && c.joins(c.find(m.Name))) {
+			next = filed.Host // A node may know another one under an address of its own.
+		}
+		v := h.volume(c.lead.own().Volumes[0].Number)
+		next.Disk, next.MetaDisk = v.Disk, v.MetaDisk
+		hosts = append(hosts, next)
+	}
+	file, err := file.WithHosts(hosts)
+	if err == nil && len(origin.Hosts) <= 2 && !origin.SetsQuorum && len(hosts) > 2 && len(c.spec.Nodes) > 2 {
+		c.addsQuorum = true
+		return file.WithOptions(pairOptions, clusterOptions)
+	}
+	return file, err
+}
+
+// checkSameSettings refuses files that differ in their options. adjust would put one node's edit into effect there alone.
+func (c *change) checkSameSettings(files map[*participant]confedit.File) error {
+	want, err := files[c.lead].Settings()
+	if err != nil {
+		return err
+	}
+	for _, p := range c.all {
+		if file, has := files[p]; has && c.targets[p.name].wanted != nil {
+			if got, err := file.Settings(); err != nil || got != want {
+				return fmt.Errorf("%s has other options for %s than %s, in %s.\nMake the files equal first: 'urbdadm apply %[2]s' takes the file of the node where you run it to all others", p.name, c.resource, c.lead.name, p.File)
+			}
+		}
+	}
+	return nil
+}
+
+// finalText returns the file that a machine has in the end.
+func (c *change) finalText(p *participant) string {
+	for _, texts := range slices.Backward(c.texts) {
+		if text, has := texts[p.name]; has {
+			return text
+		}
+	}
+	return string(p.Text)
+}
+
+// checkFinalTexts has each node say what its last file means beside the rest of its configuration.
+func (c *change) checkFinalTexts() error {
+	final := map[*participant]*definition{}
+	for _, p := range c.reached() {
+		if p != c.lead && c.targets[p.name].wanted == nil {
+			continue
+		}
+		if (c.addsDemand || c.lead.Definition.Demands) && !p.Encrypts {
+			return errOldRelease(p.name)
+		}
+		r, err := p.do(stepTry, changeRequest{Text: []byte(c.finalText(p))})
+		if err != nil {
+			return err
+		}
+		final[p] = r.Definition
+	}
+	for _, p := range c.reached() {
+		switch d := final[p]; {
+		case c.targets[p.name].wanted == nil:
+		case d == nil:
+			return fmt.Errorf("%s would not read the resource from %s. Check the include statements in %s", p.name, p.File, p.Main)
+		case c.joins(p) && d.Options != final[c.lead].Options:
+			return fmt.Errorf("%s would inherit other options for %s than %s does. Give it the same section 'common' first; 'urbdadm dump' shows it on each node", p.name, c.resource, c.lead.name)
+		case c.cluster.HasRecord && d.EndsRecord != "":
+			return fmt.Errorf("%s would get %s, which ends the record and with it the promise 'urbd'. Correct the file. If you mean that, put it on each node by hand, and run 'urbdadm adjust %s' there", p.name, d.EndsRecord, c.resource)
+		}
+	}
+	return nil
+}
+
+// changeList has a line for each change of a node.
+func (c *change) changeList() string {
+	var lines []string
+	for _, s := range c.stages {
+		if changesNodes(s) {
+			lines = append(lines, fmt.Sprintf("  %d. %s", len(lines)+1, c.stageText(s)))
+		}
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,200 @@
+package scrub
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has the two errands: it takes a repair back, and gives a lost block up.
+
+// insist repeats f while it is interrupted. An errand does not wait for long, because its administrator does.
+func insist(ctx context.Context, f func() error) (err error) {
+	for pause := firstPause; ; pause *= 2 {
+		if err = f(); !errors.Is(err, mend.ErrInterrupted) || pause > longestPause {
+			return err
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// giveUp writes zeroes over those sectors of a block that no good disk can read. Mended counts the block then.
+func (j *job) giveUp(ctx context.Context) error {
+	place := *j.s.Options.GiveUp
+	place.Offset -= place.Offset % unit.BlockSize
+	v, ok := j.view.volumeAt(place)
+	if !ok || v.Number != place.Volume {
+		return mend.ErrOutOfRange
+	}
+	copies := j.copies(v.Number)
+	return insist(ctx, func() error {
+		report, err := copies.Compare(ctx, mend.Range{Offset: place.Offset, Bytes: uint32(min(unit.BlockSize, v.Bytes-place.Offset))})
+		for _, b := range report.Blocks {
+			if err != nil || !b.IsLost() {
+				continue
+			}
+			var outcome mend.Outcome
+			if outcome, err = copies.Mend(ctx, b, mend.Policy{GiveUp: true}); outcome == mend.Mended {
+				j.s.Mended = 1
+			} else if err == nil {
+				err = mend.ErrInterrupted
+			}
+		}
+		return err
+	})
+}
+
+// withoutLostBlock returns the next version of a complete scrub, in which the block at a place is no longer lost.
+func withoutLostBlock(s control.Scrub, p control.ScrubPlace) *control.Scrub {
+	from := p.Offset - p.Offset%unit.BlockSize
+	end := from + unit.BlockSize
+	var blocks []control.ScrubBlocks
+	for _, b := range s.Blocks {
+		if !b.IsLost || b.Volume != p.Volume || b.Offset >= end || b.Offset+b.Bytes <= from {
+			blocks = append(blocks, b)
+			continue
+		}
+		before, after := b, b
+		before.Bytes = from - min(from, b.Offset)
+		after.Offset, after.Bytes = end, max(end, b.Offset+b.Bytes)-end
+		blocks = append(blocks, slices.DeleteFunc([]control.ScrubBlocks{before, after}, func(b control.ScrubBlocks) bool { return b.Bytes == 0 })...)
+	}
+	if !slices.Equal(blocks, s.Blocks) {
+		s.Blocks, s.Left, s.Step = blocks, s.Left-min(s.Left, 1), s.Step+1
+	}
+	return &s
+}
+
+// undo writes back the copies that a scrub has overwritten. Repaired counts them. Left counts the blocks that have been
+// written since, and Differing those that had several losers.
+func (j *job) undo(ctx context.Context) error {
+	j.s.Repaired, j.s.Left, j.s.Differing, j.s.Done = 0, 0, 0, 0
+	saved, err := aside(ctx, func() (savedBlocks, error) { return indexSaved(j.view.Dir, j.begunAs.Options.Undo) })
+	if err != nil {
+		return err
+	}
+	j.s.Total = uint64(len(saved.last)) * unit.BlockSize
+	blocks, failed := make(chan scrubbed.Block), make(chan error, 1)
+	readCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { failed <- saved.send(readCtx, blocks) }()
+	for {
+		select {
+		case b := <-blocks:
+			if err := j.undoBlock(ctx, b); err != nil {
+				return err
+			}
+			j.s.Done += unit.BlockSize
+			j.progress()
+		case err := <-failed:
+			if err != nil {
+				return err
+			}
+			return j.checkAllSaved(saved)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (j *job) undoBlock(ctx context.Context, b scrubbed.Block) error {
+	losers := slices.Sorted(maps.Keys(b.Losers))
+	if keep := j.s.Options.Keep; keep != nil {
+		losers = slices.DeleteFunc(losers, func(node uint8) bool { return node != *keep })
+	}
+	if len(losers) == 0 {
+		return nil // That node had the winner.
+	}
+	if slices.ContainsFunc(losers, func(node uint8) bool { return !bytes.Equal(b.Losers[node], b.Losers[losers[0]]) }) {
+		j.s.Differing++
+		return nil
+	}
+	return insist(ctx, func() error {
+		outcome, err := j.copies(b.Volume).Undo(ctx, b.Change, losers[0])
+		if outcome == mend.Mended {
+			j.s.Repaired++
+		} else if err == nil {
+			j.s.Left++
+		}
+		return err
+	})
+}
+
+// checkAllSaved returns an error if some of the saved blocks were not at hand.
+func (j *job) checkAllSaved(saved savedBlocks) error {
+	self, id := j.view.name(j.view.Self), j.s.Options.Undo
+	if missing := j.s.Saved.Nodes &^ saved.nodes; j.s.Saved.ID == id && missing != 0 && missing != nodeSet(j.view.Self) {
+		return fmt.Errorf("%s has saved blocks that %s lacks. Make %[1]s Primary, or copy its files %[3]s/%[4]d.*.blocks into the same folder on %[2]s",
+			j.view.name(first(missing&^nodeSet(j.view.Self))), self, j.view.Dir, id)
+	}
+	if len(saved.files) == 0 {
+		return fmt.Errorf("the Primary %s has no files %s/%d.*.blocks. --list-saved shows what a node has saved", self, j.view.Dir, id)
+	}
+	return saved.damage
+}
+
+// savedBlocks are the blocks that one scrub has saved, as far as this node has their files.
+type savedBlocks struct {
+	files  []scrubbed.File
+	nodes  uint32
+	last   map[control.ScrubPlace]int // Which record is the last one of each block. The repair of an earlier one came to nothing.
+	damage error
+}
+
+func indexSaved(dir string, id uint64) (saved savedBlocks, err error) {
+	if saved.files, err = scrubbed.Files(dir); err != nil {
+		return saved, err
+	}
+	saved.files = slices.DeleteFunc(saved.files, func(f scrubbed.File) bool { return f.Scrub != id })
+	for _, f := range saved.files {
+		saved.nodes |= nodeSet(f.Node)
+	}
+	saved.last = map[control.ScrubPlace]int{}
+	saved.damage, err = saved.each(func(b scrubbed.Block, record int) error {
+		saved.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] = record
+		return nil
+	})
+	return saved, err
+}
+
+// each calls f for all records that can be read, and numbers them.
+func (s savedBlocks) each(f func(b scrubbed.Block, record int) error) (damage, err error) {
+	record := 0
+	for _, file := range s.files {
+		err := file.Read(func(b scrubbed.Block) error {
+			record++
+			return f(b, record)
+		})
+		if errors.Is(err, scrubbed.ErrDamaged) {
+			damage = fmt.Errorf("%w, so some of its blocks could not be written back", err)
+		} else if err != nil {
+			return damage, err
+		}
+	}
+	return damage, nil
+}
+
+func (s savedBlocks) send(ctx context.Context, out chan<- scrubbed.Block) error {
+	_, err := s.each(func(b scrubbed.Block, record int) error {
+		if s.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] != record {
+			return nil
+		}
+		select {
+		case out <- b:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	return err
+}

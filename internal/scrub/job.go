@@ -1,0 +1,261 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
+)
+
+// This file runs a scrub from its position to its end, and waits while something keeps it from going on.
+
+const (
+	// manyBlocks is how many blocks may differ before a repair asks. Rot hits single blocks. So many are rather the work of
+	// a resync in the wrong direction, or of a write to a lower disk, and then the majority may be wrong.
+	manyBlocks = 2000
+
+	reportEvery  = 500 * time.Millisecond
+	firstPause   = 50 * time.Millisecond
+	longestPause = 2 * time.Second
+)
+
+var errManyDiffer = fmt.Errorf("more than %d blocks differ", manyBlocks)
+
+// job is a scrub or an errand while this node runs it.
+type job struct {
+	k        *Keeper
+	begunAs  *control.Scrub
+	mayWrite bool // This node is the only Primary. The keeper begins another job when that changes.
+	pacer    *pacer
+	cancel   context.CancelFunc
+	ended    chan struct{}
+
+	// These belong to the job's goroutine.
+	s          control.Scrub
+	view       View
+	reportedAt time.Time
+	file       scrubbed.File
+	// suspects are the extents in which the first pass has left blocks, from suspectsFrom on. Those before were compared by
+	// another job, so the second pass reads them all again.
+	suspects     []control.ScrubPlace
+	suspectsFrom control.ScrubPlace
+}
+
+func startJob(ctx context.Context, k *Keeper, s control.Scrub, view *View) *job {
+	j := &job{k: k, begunAs: &s, s: *fitted(s), view: *view, mayWrite: view.isOnlyPrimary(), ended: make(chan struct{}),
+		pacer: &pacer{latencies: k.res.Latencies}, suspectsFrom: s.Position}
+	j.pacer.takeRates(view)
+	if s.IsRepairing {
+		j.suspectsFrom = control.ScrubPlace{Volume: math.MaxUint32}
+	}
+	ctx, j.cancel = context.WithCancel(ctx)
+	go func() {
+		defer close(j.ended)
+		j.run(ctx)
+	}()
+	return j
+}
+
+// end ends the job, and returns how far it has come.
+func (j *job) end() control.Scrub {
+	j.cancel()
+	<-j.ended
+	if j.s.IsActive() {
+		j.s.Step++
+	}
+	return j.s
+}
+
+func (j *job) run(ctx context.Context) {
+	j.k.log.Info().Uint64("scrub", j.s.ID).RawJSON("options", encode(j.s.Options)).Uint32("volume", j.s.Position.Volume).
+		Uint64("offset", j.s.Position.Offset).Msg("scrub running")
+	var err error
+	switch o := j.s.Options; {
+	case o.Undo != 0:
+		err = j.undo(ctx)
+	case o.GiveUp != nil:
+		err = j.giveUp(ctx)
+	default:
+		err = j.scrub(ctx)
+	}
+	switch {
+	case err == nil:
+		j.s.State = control.ScrubFinished
+	case ctx.Err() != nil:
+		return
+	case errors.Is(err, errManyDiffer):
+		j.s.State, j.s.Why = control.ScrubAsking, err.Error()
+	default:
+		j.s.State, j.s.Why = control.ScrubStopped, err.Error()
+	}
+	j.s.Ended = time.Now().Unix()
+	j.report()
+	j.k.log.Info().Uint64("scrub", j.s.ID).Str("why", j.s.Why).Uint64("differing", j.s.Differing).Uint64("mended", j.s.Mended).
+		Uint64("repaired", j.s.Repaired).Uint64("left", j.s.Left).Msg("scrub " + string(j.s.State))
+}
+
+func (j *job) report() {
+	if mended := j.k.mendedAside.Swap(0); !isErrand(j.s.Options) {
+		j.s.Mended += mended
+	}
+	j.s.Step++
+	j.reportedAt = time.Now()
+	j.k.report(j.s)
+}
+
+// progress reports that the job is running, unless it has just done so.
+func (j *job) progress() {
+	wasWaiting := j.s.State != control.ScrubRunning
+	j.s.State, j.s.Why = control.ScrubRunning, ""
+	if wasWaiting || time.Since(j.reportedAt) >= reportEvery {
+		j.report()
+	}
+}
+
+// scrub runs the passes, and goes on after each error that passes.
+func (j *job) scrub(ctx context.Context) error {
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		before := j.s.Position
+		err := j.runPasses(ctx)
+		why, passes := whyWaiting(err)
+		if !passes {
+			return err
+		}
+		if j.s.Position != before {
+			pause = firstPause
+		}
+		if j.s.Why != why {
+			j.s.State, j.s.Why = control.ScrubWaiting, why
+			j.report()
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// whyWaiting reports whether an error may pass by itself, and puts it into words.
+func whyWaiting(err error) (why string, passes bool) {
+	if o, ok := errors.AsType[obstacle](err); ok {
+		return o.Error(), true
+	}
+	for _, kind := range []error{mend.ErrInterrupted, mend.ErrNoGoodDisk, mend.ErrUnsupported, mend.ErrNotPrimary, mend.ErrOutOfRange} {
+		if errors.Is(err, kind) {
+			return kind.Error(), true
+		}
+	}
+	return "", false
+}
+
+func (j *job) runPasses(ctx context.Context) error {
+	for {
+		j.view = j.k.res.View()
+		if err := j.view.checkDisks(); err != nil {
+			return err
+		}
+		if err := j.checkMany(); err != nil {
+			return err
+		}
+		v, hasMore := j.view.volumeAt(j.s.Position)
+		switch {
+		case j.s.IsRepairing && !j.mayWrite:
+			return obstacle("the repair needs exactly one Primary")
+		case hasMore:
+			if err := j.scan(ctx, v); err != nil {
+				return err
+			}
+		case j.wantsSecondPass():
+			j.beginSecondPass()
+		default:
+			j.s.State, j.s.Why = control.ScrubRunning, ""
+			return j.k.MendAside(ctx, func() bool { return false }) // A mend that is under way has to be counted first.
+		}
+	}
+}
+
+func (j *job) wantsSecondPass() bool {
+	return overwrites(j.s.Options) && j.s.HadPrimary && !j.s.IsRepairing && j.s.Left > 0
+}
+
+// checkMany also watches the second pass, which may come weeks after the first.
+func (j *job) checkMany() error {
+	if !j.s.Options.Many && (j.wantsSecondPass() && j.s.Differing > j.k.many || j.s.Repaired > j.k.many) {
+		return errManyDiffer
+	}
+	return nil
+}
+
+// beginSecondPass goes back to the first block that was left. What is left then is counted anew.
+func (j *job) beginSecondPass() {
+	var from control.ScrubPlace
+	if len(j.s.Blocks) > 0 {
+		from = j.s.Blocks[0].ScrubPlace
+		from.Offset -= from.Offset % mend.ExtentBytes
+	}
+	j.s.IsRepairing, j.s.Left, j.s.Blocks = true, 0, nil
+	j.moveTo(from)
+}
+
+func (j *job) moveTo(p control.ScrubPlace) {
+	j.s.Position = p
+	j.s.Done, j.s.Total = j.view.measure(p)
+	j.progress()
+}
+
+// save puts a change on stable storage.
+func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
+	if j.view.Dir == "" {
+		return errors.New("the daemon has no folder for saved blocks")
+	}
+	if j.file.Path == "" {
+		j.file = scrubbed.NewFile(j.view.Dir, j.s.ID, j.view.Self)
+	}
+	file := j.file
+	if _, err := aside(ctx, func() (any, error) { return nil, file.Append(scrubbed.Block{Volume: volume, Change: c}) }); err != nil {
+		return err
+	}
+	if saved := &j.s.Saved; saved.ID != j.s.ID || saved.Nodes&nodeSet(file.Node) == 0 {
+		if saved.ID != j.s.ID {
+			*saved = control.ScrubSaved{ID: j.s.ID}
+		}
+		saved.Nodes |= nodeSet(file.Node)
+		j.report()
+	}
+	return nil
+}
+
+// filePatience is for how long a job waits for the file system of the saved blocks.
+const filePatience = time.Minute
+
+// aside runs f, which may hang on a file system, and waits for it only as long as that makes sense.
+func aside[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+	var value T
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		value, err = f()
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return value, err
+	case <-time.After(filePatience):
+		return none, errors.New("the file system of the saved blocks does not answer")
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

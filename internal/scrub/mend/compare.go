@@ -1,0 +1,143 @@
+package mend
+
+import (
+	"context"
+	"slices"
+
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file finds the blocks of a range whose copies are not all readable and equal.
+
+// ExtentBytes is the size of an extent of the activity log. A mend is a write, so a crash during a mend leads to a resync
+// of its whole extent. Compare should therefore be given a whole extent: it has the disks keep all differing blocks out
+// of that resync before the first one is mended.
+const ExtentBytes = 4 << 20
+
+// fanOut is into how many parts a range is cut to narrow it down. A bad sector is read once on each level, and such a
+// read may take seconds.
+const fanOut = 16
+
+// Block is a block whose copies are not all readable and equal. It has 4 KiB, or less if no disk can read that much.
+type Block struct {
+	Range
+	Copies []look.Copy
+	Disks  int // How many disks the volume is configured to have.
+}
+
+// Report is what Compare has found.
+type Report struct {
+	Blocks []Block
+	Copies int // The fewest good disks that have taken part. It is 0 if the range is empty.
+	Disks  int // How many disks the volume is configured to have.
+}
+
+// Compare compares the copies of a range on all good disks, and changes no data. After an error the Report has the blocks
+// that were found until then.
+func (v Volume) Compare(ctx context.Context, r Range) (Report, error) {
+	var report Report
+	err := v.compareParts(ctx, r, look.Sums.MostBytes(), &report)
+	return report, err
+}
+
+func (v Volume) compareParts(ctx context.Context, r Range, size uint32, report *Report) error {
+	for _, part := range r.parts(size) {
+		if err := v.compare(ctx, part, size, report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compare looks at a part that was cut to the given size.
+func (v Volume) compare(ctx context.Context, r Range, size uint32, report *Report) error {
+	request := r.request(look.Sums)
+	request.Keeps = size == unit.BlockSize
+	seen, err := v.look(ctx, request, nil)
+	if err != nil {
+		return err
+	}
+	if report.Copies == 0 || len(seen.Copies) < report.Copies {
+		report.Copies, report.Disks = len(seen.Copies), seen.Disks
+	}
+	b := Block{r, seen.Copies, seen.Disks}
+	switch {
+	case b.isSound():
+		return nil
+	case size > unit.BlockSize:
+		for size /= fanOut; size > unit.BlockSize && r.Bytes <= size; {
+			size /= fanOut
+		}
+		return v.compareParts(ctx, r, size, report)
+	case b.IsLost() && r.Bytes > seen.Block: // Each disk may have lost another sector.
+		return v.compareParts(ctx, r, seen.Block, report)
+	case seen.HasOtherPrimary && b.Differs():
+		if lasts, err := v.lasts(ctx, b); !lasts {
+			return err
+		}
+	}
+	report.Blocks = append(report.Blocks, b)
+	return nil
+}
+
+// furtherLooks is how often a difference has to show again while another node may be writing.
+const furtherLooks = 3
+
+// lasts reports whether further looks find the same copies. A write on its way would have arrived by then.
+func (v Volume) lasts(ctx context.Context, b Block) (bool, error) {
+	for range furtherLooks {
+		seen, err := v.look(ctx, b.request(look.Sums), nil)
+		if err != nil || !slices.Equal(seen.Copies, b.Copies) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (b Block) isSound() bool { return len(b.Unreadable()) == 0 && !b.Differs() }
+
+// nodes returns the nodes whose copies meet a condition.
+func (b Block) nodes(meets func(look.Copy) bool) (nodes []uint8) {
+	for _, c := range b.Copies {
+		if meets(c) {
+			nodes = append(nodes, c.Node)
+		}
+	}
+	return nodes
+}
+
+// Unreadable returns the nodes whose disks cannot read the block.
+func (b Block) Unreadable() []uint8 { return b.nodes(func(c look.Copy) bool { return c.IsUnreadable }) }
+
+// IsLost reports whether no good disk can read the block.
+func (b Block) IsLost() bool { return len(b.Unreadable()) == len(b.Copies) }
+
+// Differs reports whether the readable copies differ.
+func (b Block) Differs() bool {
+	return slices.ContainsFunc(b.Copies, func(c look.Copy) bool { return !c.IsUnreadable && len(b.others(c)) > 0 })
+}
+
+// others returns the nodes whose copies are readable, and differ from the given one.
+func (b Block) others(from look.Copy) []uint8 {
+	return b.nodes(func(c look.Copy) bool { return !c.IsUnreadable && c.Sum != from.Sum })
+}
+
+// majority returns a copy that a majority of all configured disks has.
+func (b Block) majority() (look.Copy, bool) {
+	for _, c := range b.Copies {
+		if equal := len(b.Copies) - len(b.Unreadable()) - len(b.others(c)); !c.IsUnreadable && 2*equal > b.Disks {
+			return c, true
+		}
+	}
+	return look.Copy{}, false
+}
+
+// Outvoted returns the nodes whose copies differ from that of a majority of all configured disks. It returns none if
+// there is no such majority.
+func (b Block) Outvoted() []uint8 {
+	if winner, ok := b.majority(); ok {
+		return b.others(winner)
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package mend
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/replication/look"
+)
+
+// This file chooses the winner among the copies of a block, and writes it.
+
+// Policy says which readable copies may be overwritten. The zero value mends only unreadable ones.
+type Policy struct {
+	Repair bool   // A majority of all configured disks wins.
+	Keep   *uint8 // The copy of this node wins, if it can be read. This comes before Repair.
+	GiveUp bool   // A block that no good disk can read is written with zeroes.
+
+	// Save puts a change on stable storage before it is made. It is needed with Repair and Keep. A saved change may yet
+	// come to nothing.
+	Save func(Change) error
+}
+
+// Change is a mend that overwrites readable copies.
+type Change struct {
+	Offset uint64
+	Winner []byte
+	Losers map[uint8][]byte // By node-id.
+}
+
+// Outcome says what has become of a block.
+type Outcome uint8
+
+const (
+	Left    Outcome = iota // The policy names no winner, so nothing has changed.
+	Mended                 // The winner was written. Each disk has read it back, or is being given up.
+	Changed                // The block has changed since it was compared, so it has to be compared again.
+)
+
+// Mend mends a block that Compare has found. Only a node that is the only Primary can.
+func (v Volume) Mend(ctx context.Context, b Block, p Policy) (Outcome, error) {
+	data := make([]byte, b.Bytes)
+	winner, hasWinner := b.winner(p)
+	var err error
+	switch {
+	case hasWinner:
+		err = v.fetchAndSave(ctx, b, winner, data, p)
+	case !b.IsLost() || !p.GiveUp:
+		return Left, nil
+	}
+	if err == nil {
+		err = v.replace(ctx, b, data)
+	}
+	return outcomeOf(err)
+}
+
+func outcomeOf(err error) (Outcome, error) {
+	switch {
+	case errors.Is(err, errChanged):
+		return Changed, nil
+	case err != nil:
+		return Left, err
+	}
+	return Mended, nil
+}
+
+// winner returns the copy that the policy chooses.
+func (b Block) winner(p Policy) (look.Copy, bool) {
+	differs := b.Differs()
+	for _, c := range b.Copies {
+		if !c.IsUnreadable && (!differs || p.Keep != nil && c.Node == *p.Keep) {
+			return c, true
+		}
+	}
+	if p.Repair && p.Keep == nil {
+		return b.majority()
+	}
+	return look.Copy{}, false
+}
+
+// fetchAndSave reads the winner into data, and saves the copies that it is going to overwrite.
+func (v Volume) fetchAndSave(ctx context.Context, b Block, winner look.Copy, data []byte, p Policy) error {
+	if err := v.fetch(ctx, b.Range, winner, data); err != nil || !b.Differs() {
+		return err
+	}
+	change := Change{Offset: b.Offset, Winner: data, Losers: map[uint8][]byte{}}
+	for _, c := range b.Copies {
+		if slices.Contains(b.others(winner), c.Node) {
+			change.Losers[c.Node] = make([]byte, b.Bytes)
+			if err := v.fetch(ctx, b.Range, c, change.Losers[c.Node]); err != nil {
+				return err
+			}
+		}
+	}
+	if err := p.Save(change); err != nil {
+		return fmt.Errorf("save the block at offset %d before it is overwritten: %w", b.Offset, err)
+	}
+	return nil
+}
+
+// fetch reads a copy, and holds it against its digest. So a winner is never damaged on its way.
+func (v Volume) fetch(ctx context.Context, r Range, c look.Copy, data []byte) error {
+	request := r.request(look.Data)
+	request.From = c.Node
+	seen, err := v.look(ctx, request, data)
+	if err == nil && (seen.Copies[0].IsUnreadable || sha256.Sum256(data) != c.Sum) {
+		return errChanged
+	}
+	return err
+}
+
+// ErrNotTaken says that a block still is unreadable or differs after it was written, on a disk that has to stay.
+var ErrNotTaken = errors.New("the block was written, but not every disk reads it back: replace the disk")
+
+// replace writes a block if its copies have not changed, and reads it back.
+func (v Volume) replace(ctx context.Context, b Block, data []byte) error {
+	request := b.request(look.Sums)
+	request.Expected = b.Copies
+	if _, err := v.look(ctx, request, data); err != nil {
+		return err
+	}
+	seen, err := v.look(ctx, b.request(look.Sums), nil)
+	after := Block{b.Range, seen.Copies, seen.Disks}
+	switch {
+	case err != nil || after.isSound():
+		return err
+	case after.IsLost() || after.Differs():
+		return fmt.Errorf("mend the block at offset %d: %w", b.Offset, ErrNotTaken)
+	}
+	// Another disk can read the block. Only one disk goes at a time, so that two never give up in favour of each other.
+	request = b.request(look.Sums)
+	request.Tested = 1 << after.Unreadable()[0]
+	if _, err := v.look(ctx, request, nil); !errors.Is(err, ErrInterrupted) { // The loss of the disk drops the look.
+		return err
+	}
+	return nil
+}
+
+// Undo writes back the copy that a node had before a change, to all disks. The outcome is Changed, and nothing is
+// written, unless every good disk still has the winner.
+func (v Volume) Undo(ctx context.Context, c Change, node uint8) (Outcome, error) {
+	loser := c.Losers[node]
+	if len(loser) == 0 || len(loser) != len(c.Winner) {
+		return Left, nil
+	}
+	r := Range{c.Offset, uint32(len(loser))}
+	seen, err := v.look(ctx, r.request(look.Sums), nil)
+	if err != nil {
+		return Left, err
+	}
+	b := Block{r, seen.Copies, seen.Disks}
+	if !b.isSound() || b.Copies[0].Sum != sha256.Sum256(c.Winner) {
+		return Changed, nil
+	}
+	return outcomeOf(v.replace(ctx, b, loser))
+}

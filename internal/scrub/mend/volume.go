@@ -1,0 +1,71 @@
+package mend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file asks a volume for looks, and turns their outcomes into errors.
+
+// Volume carries out a look, and returns when it has ended. A look for Data fills data, and a look with a replacement
+// writes data. If that write fails, the outcome is look.Dropped.
+type Volume func(ctx context.Context, r look.Request, data []byte) (look.Result, error)
+
+// These errors say why a range was not compared to its end.
+var (
+	ErrInterrupted = errors.New("a role, a connection or a disk has changed meanwhile, or applications needed the range")
+	ErrNoGoodDisk  = errors.New("no UpToDate disk is in reach")
+	ErrUnsupported = errors.New("a node with an UpToDate disk runs kernel DRBD, or urbd before 0.4")
+	ErrNotPrimary  = errors.New("this node is not the only Primary")
+	ErrOutOfRange  = errors.New("the range is not whole blocks within the volume")
+)
+
+// errChanged says that a block was written after it had been compared.
+var errChanged = errors.New("the block has changed")
+
+var outcomeErrors = [...]error{look.Changed: errChanged, look.Dropped: ErrInterrupted, look.NoGoodDisk: ErrNoGoodDisk,
+	look.Unsupported: ErrUnsupported, look.NotPrimary: ErrNotPrimary, look.OutOfRange: ErrOutOfRange}
+
+// Range is a part of a volume, in bytes.
+type Range struct {
+	Offset uint64
+	Bytes  uint32
+}
+
+func (r Range) request(kind look.Kind) look.Request {
+	return look.Request{Kind: kind, Sector: unit.SectorsOf(r.Offset), Bytes: r.Bytes}
+}
+
+// parts cuts the range at each multiple of size.
+func (r Range) parts(size uint32) (parts []Range) {
+	for r.Bytes > 0 {
+		n := min(r.Bytes, size-uint32(r.Offset%uint64(size)))
+		parts = append(parts, Range{r.Offset, n})
+		r = Range{r.Offset + uint64(n), r.Bytes - n}
+	}
+	return parts
+}
+
+func (v Volume) look(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+	seen, err := v(ctx, r, data)
+	if err == nil {
+		err = outcomeErrors[seen.Outcome]
+	}
+	if err != nil {
+		return seen, fmt.Errorf("look at %d bytes at offset %d: %w", r.Bytes, r.Sector.Bytes(), err)
+	}
+	return seen, nil
+}
+
+// IsHole reports whether a range of up to 1 GiB is a hole on every good disk. It reads no data, and no write waits for
+// it. The Report has no blocks.
+func (v Volume) IsHole(ctx context.Context, r Range) (bool, Report, error) {
+	seen, err := v.look(ctx, r.request(look.Holes), nil)
+	hasData := func(c look.Copy) bool { return !c.IsHole }
+	return err == nil && !slices.ContainsFunc(seen.Copies, hasData), Report{Copies: len(seen.Copies), Disks: seen.Disks}, err
+}

@@ -1,0 +1,152 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file says when the next look may begin: it keeps the rate that the options set, and gives way to applications.
+
+const (
+	// sampleEvery is how often the latencies are fetched from the engine at most.
+	sampleEvery = 2 * time.Millisecond
+	// wake is for how long after a look a request may still be late because of it.
+	wake = 2 * time.Millisecond
+	// catchUp is how much lost time a scrub with a rate may make up for.
+	catchUp = 100 * time.Millisecond
+)
+
+// pacer lets the looks of a job begin. The lowest offset comes first, so that the disks read in order and the position
+// follows closely.
+type pacer struct {
+	latencies func(context.Context) (Latencies, error)
+
+	mu      sync.Mutex
+	volumes []Volume  // They have the rates.
+	waiting []*waiter // In the order of their offsets.
+	running int
+	endedAt time.Time // When a look has ended last.
+	dueAt   time.Time // When the rate allows the next look.
+
+	courtesy   courtesy
+	isSampling bool
+	sampled    Latencies
+	sampledAt  time.Time
+}
+
+// waiter is a look that has not begun.
+type waiter struct {
+	sector unit.Sector
+	due    chan struct{} // It is the first one, and may be able to begin.
+}
+
+func (p *pacer) takeRates(view *View) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.volumes = view.Volumes
+}
+
+// pace returns copies whose looks wait for the pacer. A look for holes reads nothing, and does not wait.
+func (p *pacer) pace(volume uint32, copies mend.Volume) mend.Volume {
+	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
+		if r.Kind != look.Holes {
+			if err := p.begin(ctx, volume, r); err != nil {
+				return look.Result{}, err
+			}
+			defer p.end()
+		}
+		return copies(ctx, r, data)
+	}
+}
+
+func (p *pacer) begin(ctx context.Context, volume uint32, r look.Request) error {
+	w := &waiter{r.Sector, make(chan struct{}, 1)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(p.waiting, w, func(a, b *waiter) int { return cmp.Compare(a.sector, b.sector) })
+	p.waiting = slices.Insert(p.waiting, i, w)
+	defer func() {
+		p.waiting = slices.DeleteFunc(p.waiting, func(x *waiter) bool { return x == w })
+		p.wakeFirst()
+	}()
+	for ctx.Err() == nil {
+		var again <-chan time.Time
+		if p.waiting[0] == w {
+			p.sample(ctx)
+			now := time.Now()
+			if p.admit(now, volume, r.Bytes) {
+				return nil
+			}
+			again = time.After(min(max(p.dueAt.Sub(now), sampleEvery), catchUp))
+		}
+		p.mu.Unlock()
+		select {
+		case <-w.due:
+		case <-again:
+		case <-ctx.Done():
+		}
+		p.mu.Lock()
+	}
+	return ctx.Err()
+}
+
+func (p *pacer) wakeFirst() {
+	if len(p.waiting) > 0 {
+		select {
+		case p.waiting[0].due <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (p *pacer) admit(now time.Time, volume, bytes uint32) bool {
+	if now.Before(p.dueAt) || p.running >= p.courtesy.allowed(now) {
+		return false
+	}
+	p.running++
+	for _, v := range p.volumes {
+		if v.Number != volume || v.Rate == 0 {
+			continue
+		}
+		if now.Sub(p.dueAt) > catchUp {
+			p.dueAt = now
+		}
+		p.dueAt = p.dueAt.Add(time.Duration(uint64(bytes) * uint64(time.Second) / v.Rate))
+	}
+	return true
+}
+
+func (p *pacer) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running--
+	p.endedAt = time.Now()
+	p.wakeFirst()
+}
+
+// sample shows courtesy the requests that were answered since the last sample. It lets go of p.mu while it asks the engine.
+func (p *pacer) sample(ctx context.Context) {
+	if p.isSampling || time.Since(p.sampledAt) < sampleEvery {
+		return
+	}
+	p.isSampling = true
+	p.mu.Unlock()
+	counts, err := p.latencies(ctx)
+	p.mu.Lock()
+	if p.isSampling = false; err != nil {
+		return // The look is going to meet the same error.
+	}
+	now := time.Now()
+	if !p.sampledAt.IsZero() {
+		isDisturbed := p.running > 0 || p.endedAt.Add(wake).After(p.sampledAt)
+		p.courtesy.observe(counts.since(&p.sampled), isDisturbed, now, now.Sub(p.sampledAt))
+	}
+	p.sampled, p.sampledAt = counts, now
+}

@@ -1,0 +1,277 @@
+package scrub
+
+import (
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+var repair = control.ScrubOptions{Repair: true}
+
+// inCluster runs a test with a clock that waits for nobody.
+func inCluster(t *testing.T, size, filled uint64, test func(*testing.T, *cluster)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newCluster(t, size, filled)) })
+}
+
+func TestHolesAreSkipped(t *testing.T) {
+	inCluster(t, 1<<40+block, 0, func(t *testing.T, c *cluster) {
+		c.change(func() { c.disks[1][300<<30+5*mib], c.disks[2][1<<40] = 1, 2 })
+		c.begin(2, repair)
+		s := c.await(1, slotComplete, control.ScrubFinished)
+		if s.Repaired != 2 || s.Left != 0 || s.Done != s.Total || c.read > 16*mib {
+			t.Errorf("%+v has read %d bytes", s, c.read)
+		}
+	})
+}
+
+// The states may still call a disk good that no longer gets all writes.
+func TestLookWithoutAllDisksDoesNotCount(t *testing.T) {
+	for _, kind := range []look.Kind{look.Holes, look.Sums} {
+		inCluster(t, 64*mib, mib, func(t *testing.T, c *cluster) {
+			c.change(func() {
+				c.disks[2][0], c.disks[2][40*mib] = 1, 1
+				c.meddle = func(r look.Request) (*look.Result, int) { return nil, map[look.Kind]int{kind: 1}[r.Kind] }
+			})
+			c.begin(0, control.ScrubOptions{})
+			time.Sleep(time.Minute)
+			if s := c.await(1, slotLatest, control.ScrubWaiting); s.Done != 0 || c.keepers[1].Scrubs().Complete != nil {
+				t.Fatalf("%+v", s)
+			}
+			c.change(func() { c.meddle = nil })
+			if s := c.await(1, slotComplete, control.ScrubFinished); s.Left != 2 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}
+
+func TestDroppedLooksAndWritesInBetween(t *testing.T) {
+	inCluster(t, 16*mib, 16*mib, func(t *testing.T, c *cluster) {
+		looks := 0
+		c.change(func() {
+			c.disks[0][block], c.disks[1][9*mib], c.disks[2][15*mib] = 1, 2, 3
+			c.meddle = func(r look.Request) (*look.Result, int) {
+				if looks++; looks%23 < 3 {
+					return &look.Result{Outcome: look.Dropped}, 0
+				}
+				if r.Expected != nil && r.Sector.Bytes() == 9*mib { // An application is quicker than the repair.
+					c.disks[0][9*mib], c.disks[1][9*mib], c.disks[2][9*mib] = 9, 9, 9
+				}
+				return nil, 0
+			}
+		})
+		c.begin(0, repair)
+		s := c.await(0, slotLatest, control.ScrubFinished)
+		if s.Differing != 3 || s.Repaired != 2 || s.Left != 0 || c.at(9*mib) != [nodes]byte{9, 9, 9} || c.at(block) != [nodes]byte{7, 7, 7} {
+			t.Fatalf("%+v", s)
+		}
+		c.begin(1, control.ScrubOptions{Undo: s.ID})
+		s = c.await(1, slotErrand, control.ScrubFinished)
+		if s.Repaired != 2 || s.Left != 1 || c.at(9*mib) != [nodes]byte{9, 9, 9} || c.at(15*mib) != [nodes]byte{3, 3, 3} {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
+func TestFailOverDuringTheRepair(t *testing.T) {
+	inCluster(t, 16*mib, 16*mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.rate, c.disks[2][0], c.disks[2][15*mib] = mib, 1, 1 })
+		c.begin(2, repair)
+		for c.at(0)[2] == 1 {
+			time.Sleep(time.Millisecond)
+		}
+		c.shutDown(0)
+		c.boot(0)
+		time.Sleep(time.Minute)
+		if s := c.await(2, slotLatest, control.ScrubWaiting); !strings.Contains(s.Why, "Primary") {
+			t.Fatalf("%+v", s)
+		}
+		c.change(func() { c.primaries = nodeSet(1) })
+		s := c.await(2, slotLatest, control.ScrubFinished)
+		if s.Left != 0 || s.Saved != (control.ScrubSaved{ID: s.ID, Nodes: nodeSet(0, 1)}) || c.at(15*mib) != [nodes]byte{7, 7, 7} {
+			t.Fatalf("%+v", s)
+		}
+		c.begin(2, control.ScrubOptions{Undo: s.ID})
+		if s := c.await(2, slotErrand, control.ScrubStopped); s.Repaired != 1 || !strings.Contains(s.Why, "node 0 has saved blocks that node 1 lacks") {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
+// The damage may also come while a repair is stopped in its second pass.
+func TestAsksWhenVeryManyBlocksDiffer(t *testing.T) {
+	for _, isLate := range []bool{false, true} {
+		inCluster(t, 12*mib, 12*mib, func(t *testing.T, c *cluster) {
+			if c.change(func() { c.rate, c.disks[2][0] = mib, 1 }); isLate {
+				c.begin(0, repair)
+				for !c.await(0, slotLatest, control.ScrubRunning).IsRepairing {
+					time.Sleep(time.Millisecond)
+				}
+				c.keepers[0].Stop()
+				synctest.Wait()
+			}
+			c.change(func() {
+				for at := uint64(0); at < 12*mib; at += mib / 2 {
+					c.rate, c.disks[2][at] = 0, 1
+				}
+			})
+			c.begin(1, repair)
+			s := c.await(1, slotLatest, control.ScrubAsking)
+			if c.at(11 * mib)[2] != 1 || !isLate && (s.Repaired > 0 || c.at(0)[2] != 1) {
+				t.Fatalf("%+v", s)
+			}
+			c.begin(1, control.ScrubOptions{Repair: true, Many: true})
+			if s = c.await(1, slotLatest, control.ScrubFinished); s.Repaired != 24 || s.Left != 0 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}
+
+func TestAllNodesReboot(t *testing.T) {
+	inCluster(t, 64*mib, 64*mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.rate = 2 * mib })
+		c.begin(0, control.ScrubOptions{})
+		time.Sleep(21 * time.Second)
+		for i := range uint8(nodes) {
+			c.shutDown(i)
+		}
+		if c.read < 38*mib || c.read > 44*mib {
+			t.Errorf("%d bytes were read in 21 s at 2 MiB/s", c.read)
+		}
+		if err := os.WriteFile(filepath.Join(c.dirs[2], recordFile), []byte(`{"version":1,"lat`), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		c.read, c.primaries = 0, nodeSet(2)
+		for i := range uint8(nodes) {
+			c.boot(i)
+		}
+		if s := c.await(1, slotComplete, control.ScrubFinished); s.Node != 2 || c.read > 48*mib {
+			t.Errorf("%+v has read %d bytes after the reboot", s, c.read)
+		}
+	})
+}
+
+// The timers of all nodes fire at once.
+func TestOneScrubAtATime(t *testing.T) {
+	for _, primaries := range []uint32{0, 1, 3} {
+		inCluster(t, 32*mib, 32*mib, func(t *testing.T, c *cluster) {
+			c.change(func() { c.rate, c.primaries, c.disks[0][0] = 8*mib, primaries, 1 })
+			for i := range uint8(nodes) {
+				c.begin(i, repair)
+			}
+			time.Sleep(time.Minute)
+			s := c.await(0, slotLatest, control.ScrubFinished)
+			for i := range uint8(nodes) {
+				if theirs := c.await(i, slotComplete, control.ScrubFinished); theirs.ScrubVersion != s.ScrubVersion {
+					t.Errorf("node %d knows %+v, and node 0 %+v", i, theirs, s)
+				}
+			}
+			if isMended := c.at(0)[0] == 7; c.read > 48*mib || isMended != (primaries == 1) || s.HadPrimary != isMended || (s.Left == 0) != isMended {
+				t.Errorf("with the Primaries %b, %+v has read %d bytes", primaries, s, c.read)
+			}
+		})
+	}
+}
+
+// The keeper has last seen its node as Primary. The repair comes after the demotion, so it only reports.
+func TestCommandOvertakesTheKeepersView(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		synctest.Wait()
+		overtake := func() {
+			c.change(func() { c.primaries, c.disks[0][0] = 0, 1 })
+			if err := c.keepers[0].Begin(repair, false); err != nil {
+				t.Error(err)
+			}
+		}
+		c.afterView.Store(&overtake)
+		c.keepers[0].Wake()
+		if s := c.await(0, slotLatest, control.ScrubFinished); s.HadPrimary || s.Left != 1 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
+func TestRecordAndSavedBlocksFollowARename(t *testing.T) {
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		c.change(func() { c.disks[1][0] = 1 })
+		c.begin(0, repair)
+		s := c.await(0, slotLatest, control.ScrubFinished)
+		c.change(func() { c.dirs[0] += "-renamed" })
+		synctest.Wait()
+		c.begin(0, control.ScrubOptions{Undo: s.ID})
+		if s := c.await(0, slotErrand, control.ScrubFinished); s.Repaired != 1 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
+
+func TestFileThatHangs(t *testing.T) {
+	c := newCluster(t, mib, mib)
+	c.shutDown(0)
+	c.dirs[0] = t.TempDir()
+	file := filepath.Join(c.dirs[0], recordFile)
+	if err := syscall.Mkfifo(file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.boot(0)
+	c.begin(0, control.ScrubOptions{})
+	c.await(1, slotComplete, control.ScrubFinished)
+	c.shutDown(0)
+	if err := os.WriteFile(file, nil, 0o600); err != nil { // That ends the read.
+		t.Fatal(err)
+	}
+}
+
+func TestEachScrubFitsIntoANote(t *testing.T) {
+	const most = math.MaxUint64
+	keep, place := uint8(255), control.ScrubPlace{Volume: math.MaxUint32, Offset: most}
+	s := control.Scrub{Options: control.ScrubOptions{Repair: true, Keep: &keep, Undo: most, GiveUp: &place}, Position: place,
+		State: control.ScrubState(strings.Repeat("<", 5000)), Why: "\x1b" + strings.Repeat("<", 5000), Done: most, Total: most, Left: most}
+	for range 100 {
+		s.Blocks = append(s.Blocks, control.ScrubBlocks{ScrubPlace: place, Bytes: most, Differs: true, Outvoted: math.MaxUint32, IsLost: true})
+	}
+	var all control.Scrubs
+	merge(&all, control.Scrubs{Complete: &s})
+	if text := encode(Note{all, true}); len(text) >= wire.MaxNote || strings.Contains(all.Complete.Why, "\x1b") {
+		t.Errorf("%d bytes: %s", len(text), text)
+	}
+}
+
+// An application has 5,000 requests a second answered. A look takes a millisecond, and makes some of them late.
+func TestCourtesy(t *testing.T) {
+	for _, x := range []struct {
+		latePerLook uint64
+		leastLooks  int // In each second.
+	}{{0, 4000}, {1, 12}, {4, 3}} {
+		var c courtesy
+		var looks int
+		var all, late uint64
+		now := time.Now()
+		for range 60_000 {
+			running := c.allowed(now)
+			var answered Latencies
+			writes := &answered[1]
+			writes.Counts[6] = min(5, x.latePerLook*uint64(running))
+			writes.Counts[3] = 5 - writes.Counts[6]
+			writes.Sum = writes.Counts[3]*200e3 + writes.Counts[6]*1600e3
+			looks, all, late, now = looks+running, all+5, late+writes.Counts[6], now.Add(time.Millisecond)
+			c.observe(answered, running > 0, now, time.Millisecond)
+		}
+		if late*200 > all || looks/60 < x.leastLooks {
+			t.Errorf("with %d late requests for each look, %d of %d were late, and %d looks ran", x.latePerLook, late, all, looks)
+		}
+		if got := c.allowed(now.Add(2 * idleAfter)); got != mostLooks {
+			t.Errorf("%d looks may run on an idle volume", got)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package scrub
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/scrubbed"
+)
+
+// This file keeps the record of a resource's scrubs in a file. Its file system may hang, so only goroutines touch it that
+// nobody waits for without a limit.
+
+const (
+	recordFile    = scrubbed.RecordFile
+	recordVersion = 1
+	closePatience = time.Second
+)
+
+// stored is the content of the file.
+type stored struct {
+	Version int               `json:"version"`
+	Stamps  map[uint32]uint64 `json:"stamps,omitempty"` // Those of the node's disks, by volume.
+	control.Scrubs
+}
+
+// isOf reports whether the record was made for one of these disks.
+func (s *stored) isOf(stamps map[uint32]uint64) bool {
+	for volume, stamp := range stamps {
+		if s.Stamps[volume] == stamp {
+			return true
+		}
+	}
+	return false
+}
+
+// store writes one record after the other, and skips those that are outdated before it gets to them.
+type store struct {
+	log zerolog.Logger
+
+	mu      sync.Mutex
+	next    func()        // The write that waits.
+	writing chan struct{} // It is closed when the writer ends, and nil while there is none.
+
+	// These belong to load, and then to the writer.
+	dir       string
+	text      []byte
+	hasWarned bool // The last write has failed, and the log says so.
+}
+
+// load returns what the file has. A file that cannot be used counts as empty, because the peers know the same.
+func (s *store) load(dir string) (record stored) {
+	s.dir = dir
+	text, err := os.ReadFile(filepath.Join(dir, recordFile))
+	if err == nil {
+		err = json.Unmarshal(text, &record)
+	}
+	if err == nil && record.Version != recordVersion {
+		err = fmt.Errorf("it has format version %d, and this urbd knows only version %d", record.Version, recordVersion)
+	}
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			s.log.Info().Err(err).Str("folder", dir).Msg("the record of the scrubs cannot be read, so this node knows only what its peers tell")
+		}
+		return stored{}
+	}
+	s.text = text
+	return record
+}
+
+// put has a record written. It must not be called before load has returned.
+func (s *store) put(dir string, record stored) {
+	record.Version = recordVersion
+	text := encode(record)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next = func() {
+		err := s.write(dir, text)
+		isLoss := err != nil && record.Latest != nil
+		if isLoss && !s.hasWarned {
+			s.log.Warn().Err(err).Msg("the record of the scrubs could not be stored, so after a reboot this node knows only what its peers tell")
+		}
+		s.hasWarned = isLoss
+	}
+	if s.writing == nil {
+		s.writing = make(chan struct{})
+		go s.writeAll()
+	}
+}
+
+func (s *store) writeAll() {
+	for {
+		s.mu.Lock()
+		next := s.next
+		if s.next = nil; next == nil {
+			close(s.writing)
+			s.writing = nil
+			s.mu.Unlock()
+			return
+		}
+		s.mu.Unlock()
+		next()
+	}
+}
+
+func (s *store) write(dir string, text []byte) error {
+	if dir == s.dir && bytes.Equal(text, s.text) {
+		return nil
+	}
+	if err := errors.Join(os.MkdirAll(dir, 0o755), s.moveTo(dir)); err != nil {
+		return err
+	}
+	f, err := os.Create(filepath.Join(dir, recordFile+".new"))
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), filepath.Join(dir, recordFile)); err != nil {
+		return err
+	}
+	s.text = text
+	folder, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(folder.Sync(), folder.Close())
+}
+
+// moveTo has the record and the saved blocks follow a resource that was renamed.
+func (s *store) moveTo(dir string) error {
+	if dir == s.dir {
+		return nil
+	}
+	entries, _ := os.ReadDir(s.dir) // There may be no folder yet.
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(s.dir, e.Name()), filepath.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	_ = os.Remove(s.dir) // An empty folder does no harm.
+	s.dir = dir
+	return nil
+}
+
+// close waits a moment for the last write, so that the next keeper of the resource finds it.
+func (s *store) close() {
+	s.mu.Lock()
+	writing := s.writing
+	s.mu.Unlock()
+	if writing != nil {
+		select {
+		case <-writing:
+		case <-time.After(closePatience):
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// protocolVersion changes when a node of another release would misread a request.
+const protocolVersion = 1
+
+// step is what a node is asked to do. Each reply has the node's state after the step.
+type step string
+
+const (
+	stepLook      step = "look"
+	stepCheck     step = "check"   // Say what speaks against Service, and what would be done for it.
+	stepInstall   step = "install" // Write Service with systemd's files, and have a promoter run.
+	stepMode      step = "mode"    // Change only the mode of the service that the node has.
+	stepRemove    step = "remove"
+	stepAttract   step = "attract" // For moveLifetime, the service is to run here.
+	stepRepel     step = "repel"   // For moveLifetime, it is to run elsewhere.
+	stepEndMove   step = "end-move"
+	stepPrimary   step = "primary"
+	stepSecondary step = "secondary"
+)
+
+// moveLifetime is how long the promoters obey a move whose command has fallen silent.
+const moveLifetime = 10 * time.Second
+
+type request struct {
+	Version  int
+	Step     step
+	Resource string
+	Service  *servicefile.Service
+	Mode     servicefile.Mode
+}
+
+// state is what a node has.
+type state struct {
+	Error string
+
+	Service *servicefile.Service // nil if it has none, or one that cannot be read
+	HasFile bool
+	Status  *servicefile.Status // nil if no promoter is at work
+	Log     string              // Status.Log
+	IsHere  bool                // The service has been started here, and has not been stopped.
+
+	Down         string // Why the resource cannot be used on the node, or "".
+	IsPrimary    bool
+	IsClient     bool // It is meant to have no disks.
+	HasGoodDisks bool
+	Connected    []string // The names of its connected peers.
+
+	Refusals, Plan []string // for stepCheck
+}
+
+// Serve answers the requests of this package until in ends. setup is the path of urbdsetup.
+func Serve(in io.Reader, out io.Writer, setup string) error {
+	return remote.Serve(in, out, func(q *request) *state {
+		s := &state{}
+		if err := s.do(q, setup); err != nil {
+			s.Error = err.Error()
+		}
+		return s
+	})
+}
+
+func (s *state) do(q *request, setup string) (err error) {
+	ctx, name := context.Background(), q.Resource
+	switch {
+	case q.Version != protocolVersion:
+		return errors.New("this node has another release of urbd: install the same one on all nodes")
+	case os.Geteuid() != 0:
+		return errors.New("ssh has not logged in as root. Run the command as root, or set the user in ~/.ssh/config")
+	case CheckName(name) != nil:
+		return CheckName(name)
+	case q.Service != nil && q.Service.Check() != nil:
+		return q.Service.Check()
+	}
+	switch q.Step {
+	case stepLook:
+	case stepCheck:
+		err = s.check(ctx, name, q.Service)
+	case stepInstall:
+		err = install(ctx, name, q.Service)
+	case stepMode:
+		err = setMode(ctx, name, q.Mode)
+	case stepRemove:
+		err = RemoveHere(name)
+	case stepAttract, stepRepel:
+		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepAttract, Until: servicefile.Now() + moveLifetime})
+	case stepEndMove:
+		err = servicefile.WriteMove(name, nil)
+	case stepPrimary, stepSecondary:
+		err = promoter.Command(ctx, setup, string(q.Step), name)
+	default:
+		return fmt.Errorf("the step %q is unknown", q.Step)
+	}
+	s.look(name)
+	return err
+}
+
+func (s *state) look(name string) {
+	s.Service, s.Status, _ = servicefile.Look(name) // The promoter reports a file that cannot be read.
+	s.HasFile, s.IsHere = servicefile.Exists(name), promoter.IsHere(name)
+	if s.Status != nil {
+		s.Log = s.Status.Log
+	}
+	r, err := promoter.Look(name)
+	if err != nil {
+		s.Down = err.Error()
+		return
+	}
+	s.IsPrimary, s.HasGoodDisks = r.Info.Role == genl.RolePrimary, promoter.HasGoodDisks(r)
+	s.IsClient = !promoter.IsCandidate(r, &servicefile.Service{})
+	for i := range r.Connections {
+		if c := &r.Connections[i]; c.Info.State == genl.Connected {
+			s.Connected = append(s.Connected, c.Net.Name)
+		}
+	}
+}
+
+func install(ctx context.Context, name string, s *servicefile.Service) error {
+	r, err := promoter.Look(name)
+	if err != nil {
+		return err
+	}
+	forSystemd := s
+	if !promoter.IsCandidate(r, s) && !promoter.IsHere(name) {
+		forSystemd = nil // Units of the same names are none of the service's business here.
+	}
+	// The file comes first, so that an interrupted run is found and can be removed. A promoter starts nothing before
+	// systemd's files agree with it, and a mode that lets it start comes only after systemd has read them.
+	if !promoter.IsHere(name) {
+		if err := servicefile.Write(name, s.InMode(servicefile.Stopped)); err != nil {
+			return err
+		}
+	}
+	if err := promoter.WriteUnitFiles(name, forSystemd); err != nil {
+		return err
+	}
+	if err := promoter.Systemctl(ctx, "enable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+		return err
+	}
+	if forSystemd != nil && !promoter.IsHere(name) {
+		if err := promoter.Systemctl(ctx, "stop", s.Units...); err != nil {
+			return err
+		}
+	}
+	if err := servicefile.Write(name, s); err != nil {
+		return err
+	}
+	return promoter.Systemctl(ctx, "start", promoter.Unit(name))
+}
+
+// setMode starts a promoter that is missing, because only a promoter stops the service.
+func setMode(ctx context.Context, name string, mode servicefile.Mode) error {
+	s, err := servicefile.Read(name)
+	if s == nil {
+		return err
+	}
+	if err := servicefile.Write(name, s.InMode(mode)); err != nil || !promoter.IsHere(name) {
+		return err
+	}
+	return promoter.Systemctl(ctx, "start", promoter.Unit(name))
+}
+
+// RemoveHere takes the service of a resource from this node, if it has one.
+func RemoveHere(name string) error {
+	ctx := context.Background()
+	if !servicefile.Exists(name) {
+		return nil
+	}
+	if err := promoter.Systemctl(ctx, "stop", promoter.Unit(name)); err != nil {
+		return err
+	}
+	if promoter.IsHere(name) {
+		return fmt.Errorf("the service has not stopped: 'journalctl -u %s' there says why", promoter.Unit(name))
+	}
+	if err := promoter.WriteUnitFiles(name, nil); err != nil {
+		return err
+	}
+	if err := promoter.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+		return err
+	}
+	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), os.Remove(servicefile.Path(name)))
+}

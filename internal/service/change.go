@@ -1,0 +1,285 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// Set makes want the service of the resource, after showing the plan.
+func (j *Job) Set(want *servicefile.Service) error {
+	defer j.close()
+	if err := j.reachAll(); err != nil {
+		return err
+	}
+	if err := check(j.nodes, want); err != nil {
+		return unchanged(err)
+	}
+	restarts := j.find(func(n *node) bool { return n.IsHere && (n.Service == nil || !n.Service.HasSameParts(want)) }) != nil
+	j.showPlan(want, restarts)
+	if goOn, err := j.confirm(); !goOn {
+		return err
+	}
+	order := j.holderFirst()
+	if restarts {
+		if err := j.stop(); err != nil {
+			return j.incomplete(err)
+		}
+	}
+	return j.start(want, order, restarts)
+}
+
+func (j *Job) incomplete(err error) error {
+	return fmt.Errorf("%w\nThe service of %s is not as you want it yet. Remove the cause and repeat the same command", err, j.Resource)
+}
+
+func check(nodes []*node, want *servicefile.Service) error {
+	var refusals []error
+	for _, n := range nodes {
+		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
+			return err
+		}
+		for _, text := range n.Refusals {
+			refusals = append(refusals, fmt.Errorf("%s: %s", n.name, text))
+		}
+	}
+	return errors.Join(refusals...)
+}
+
+func describe(out io.Writer, s *servicefile.Service) {
+	for _, m := range s.Mounts {
+		fmt.Fprintf(out, "  %s\n", strings.TrimSuffix(fmt.Sprintf("mounts volume %d on %s with %s", m.Volume, m.Dir, m.Options), " with "))
+	}
+	for _, a := range s.Addresses {
+		fmt.Fprintf(out, "  takes the address %v\n", a)
+	}
+	for _, u := range s.Units {
+		fmt.Fprintf(out, "  starts %s\n", u)
+	}
+	if s.RebootIfStuck {
+		fmt.Fprintf(out, "  is reset if the service has not stopped after %v\n", s.StopTimeout())
+	}
+}
+
+func (j *Job) showPlan(want *servicefile.Service, restarts bool) {
+	fmt.Fprintf(j.Out, "Plan for the service of %s. The node that is Primary\n", j.Resource)
+	describe(j.Out, want)
+	for _, n := range j.nodes {
+		fmt.Fprintf(j.Out, "\n%s\n", n.name)
+		for _, line := range n.Plan {
+			fmt.Fprintf(j.Out, "  %s\n", line)
+		}
+		fmt.Fprintf(j.Out, "  Write %s, and enable %s.\n", servicefile.Path(j.Resource), promoter.Unit(j.Resource))
+	}
+	fmt.Fprintln(j.Out)
+	if len(want.Units) > 0 {
+		fmt.Fprintln(j.Out, "From now on the units can be started only on the node that has the service.")
+	}
+	switch holder := j.holder(); {
+	case restarts:
+		fmt.Fprintf(j.Out, "The service is stopped on %s, and started again with its new parts.\n", holder.name)
+	case holder != nil && holder.IsHere:
+		fmt.Fprintf(j.Out, "The service stays on %s.\n", holder.name)
+	case holder != nil && holder.IsClient && !want.OnDiskless:
+		fmt.Fprintf(j.Out, "%s is Primary and has no disk. The service starts when you have run 'urbdadm secondary %s' there.\n", holder.name, j.Resource)
+	case holder != nil:
+		fmt.Fprintf(j.Out, "The service starts on %s, which is Primary.\n", holder.name)
+	}
+	fmt.Fprintln(j.Out, "When its node fails, another one takes it over.")
+}
+
+// start installs a service on all nodes, and waits until it runs. With favoursFirst the other nodes get it only when the
+// first one has had the time to take it.
+func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) error {
+	failedBefore := map[*node]int{}
+	for i, n := range order {
+		failedBefore[n] = n.failures()
+		err := n.ask(request{Step: stepInstall, Service: s})
+		if err == nil && i == 0 && favoursFirst {
+			err = n.attract()
+		}
+		if err != nil {
+			return j.incomplete(err)
+		}
+	}
+	for p := (progress{}); ; time.Sleep(lookPeriod) {
+		if err := j.lookAtAll(); err != nil {
+			return j.incomplete(err)
+		}
+		running := j.find((*node).isRunning)
+		hasSettled, isIdle := p.note(running != nil, j.find((*node).isBusy) != nil)
+		switch failed := j.find(func(n *node) bool { return n.failures() > failedBefore[n] }); {
+		case hasSettled:
+			fmt.Fprintf(j.Out, "The service of %s runs on %s.\n", j.Resource, running.name)
+			return nil
+		case failed != nil:
+			return fmt.Errorf("the service is set up, and has failed on %s: %s.\nThe nodes keep trying. Remove the cause, or run 'urbdadm service %s stop'",
+				failed.name, failed.failure(), j.Resource)
+		case isIdle:
+			return fmt.Errorf("the service is set up, and no node has started it:\n%s'urbdadm health %s' says what to do", j.summaries(), j.Resource)
+		}
+	}
+}
+
+// attract gives a node some seconds to take the service, without the pause that its earlier failures have earned it.
+func (n *node) attract() error {
+	for end := time.Now().Add(moveLifetime / 2); !n.IsHere && time.Now().Before(end); time.Sleep(lookPeriod) {
+		if err := n.do(stepAttract); err != nil {
+			return err
+		}
+	}
+	return n.do(stepEndMove)
+}
+
+// setMode returns when all promoters go by the mode. The holder comes last, so that no other node takes the service over.
+func (j *Job) setMode(mode servicefile.Mode) error {
+	for _, n := range slices.Backward(j.holderFirst()) {
+		err := n.ask(request{Step: stepMode, Mode: mode})
+		for err == nil && n.Status != nil && n.Service != nil && n.Status.Mode != n.Service.Mode {
+			time.Sleep(lookPeriod)
+			err = n.do(stepLook)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stop returns when no node has the service.
+func (j *Job) stop() error {
+	if err := j.setMode(servicefile.Stopped); err != nil {
+		return err
+	}
+	for p := (progress{}); ; time.Sleep(lookPeriod) {
+		n := j.find(func(n *node) bool { return n.IsHere || n.isBusy() })
+		if n == nil {
+			return nil
+		}
+		if _, isIdle := p.note(false, n.isBusy()); isIdle || n.Status != nil && n.Status.Stuck != "" {
+			return fmt.Errorf("the service does not stop on %s: %s. 'urbdadm health %s' there says what to do", n.name, n.summary(), j.Resource)
+		}
+		if err := j.lookAtAll(); err != nil {
+			return err
+		}
+	}
+}
+
+// SetMode pauses, stops or resumes the service.
+func (j *Job) SetMode(mode servicefile.Mode) error {
+	defer j.close()
+	if err := j.reachAll(); err != nil {
+		return err
+	}
+	s := j.service()
+	switch {
+	case s == nil:
+		return j.noService()
+	case j.DryRun:
+		fmt.Fprintf(j.Out, "The service of %s would get the mode '%s' on %s.\n", j.Resource, mode, strings.Join(j.Hosts, ", "))
+		return nil
+	case mode == servicefile.Run:
+		if err := check(j.nodes, s); err != nil {
+			return unchanged(err)
+		}
+		hasFailed := j.holder() == nil && !j.nodes[0].IsClient && j.nodes[0].failures() > 0
+		return j.start(s.InMode(mode), j.holderFirst(), hasFailed)
+	case mode == servicefile.Paused:
+		if err := j.setMode(mode); err != nil {
+			return j.incomplete(err)
+		}
+		fmt.Fprintf(j.Out, "The service of %s is paused. It stays as it is, and no node takes it over.\n", j.Resource)
+	default:
+		if err := j.stop(); err != nil {
+			return j.incomplete(err)
+		}
+		fmt.Fprintf(j.Out, "The service of %s is stopped.\n", j.Resource)
+	}
+	fmt.Fprintf(j.Out, "'urbdadm service %s resume' ends that.\n", j.Resource)
+	return nil
+}
+
+// Spread gives the service to the nodes that lack it, or lack systemd's files for it. It stays where it is.
+func (j *Job) Spread() error {
+	defer j.close()
+	for _, host := range j.Hosts {
+		if _, err := j.reach(host); err != nil {
+			return err
+		}
+	}
+	s := j.service()
+	if s == nil {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n.IsHere || n.IsPrimary && n.HasFile })
+	if err := check(others, s); err != nil {
+		return err
+	}
+	for _, n := range others {
+		isNew := !n.HasFile
+		if err := n.ask(request{Step: stepInstall, Service: s}); err != nil {
+			return err
+		}
+		if isNew {
+			fmt.Fprintf(j.Out, "%s has got the service.\n", n.name)
+		}
+	}
+	return nil
+}
+
+// Remove stops the service and takes it from all nodes, after showing the plan.
+func (j *Job) Remove() error {
+	defer j.close()
+	if err := j.reachAll(); err != nil {
+		return err
+	}
+	if j.find(func(n *node) bool { return n.HasFile }) == nil {
+		fmt.Fprintf(j.Out, "%s has no service.\n", j.Resource)
+		return nil
+	}
+	fmt.Fprintf(j.Out, "The service of %s is stopped, and removed from %s. The resource and its data stay.\n", j.Resource, strings.Join(j.Hosts, ", "))
+	if s := j.service(); s != nil && len(s.Units) > 0 {
+		fmt.Fprintf(j.Out, "Its units can then be started on every node. Those that are enabled start at the next boot: %s.\n", strings.Join(s.Units, ", "))
+	}
+	if goOn, err := j.confirm(); !goOn {
+		return err
+	}
+	for _, n := range slices.Backward(j.holderFirst()) { // The holder comes last, so that no other node takes the service over.
+		if err := n.do(stepRemove); err != nil {
+			return j.incomplete(err)
+		}
+	}
+	fmt.Fprintf(j.Out, "The service of %s is removed.\n", j.Resource)
+	return nil
+}
+
+// Show prints the service, and what it does on each node.
+func (j *Job) Show() error {
+	defer j.close()
+	var missed []error
+	for _, host := range j.Hosts {
+		if _, err := j.reach(host); err != nil {
+			missed = append(missed, err)
+		}
+	}
+	s := j.service()
+	if s == nil {
+		return errors.Join(append(missed, j.noService())...)
+	}
+	state := map[servicefile.Mode]string{servicefile.Run: "does not run", servicefile.Paused: "is paused", servicefile.Stopped: "is stopped"}[s.Mode]
+	if n := j.find((*node).isRunning); n != nil && s.Mode == servicefile.Run {
+		state = "runs on " + n.name
+	}
+	fmt.Fprintf(j.Out, "The service of %s %s.\n%s\nThe node that is Primary\n", j.Resource, state, j.summaries())
+	describe(j.Out, s)
+	if n := j.find(func(n *node) bool { return !s.Equal(n.Service) }); n != nil {
+		missed = append(missed, fmt.Errorf("%s does not have the same service as the others. Run 'urbdadm service %s resume' to give it that", n.name, j.Resource))
+	}
+	return errors.Join(missed...)
+}

@@ -1,0 +1,226 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// A Job is one run of a command.
+type Job struct {
+	Resource string
+	Hosts    []string // The nodes that take part, as ssh knows them.
+	Yes      bool     // The plan needs no confirmation.
+	DryRun   bool     // The plan is only shown.
+
+	In       io.Reader
+	Out, Err io.Writer
+
+	nodes []*node
+}
+
+// node is a host with what it has said last.
+type node struct {
+	name     string
+	resource string
+	session  *remote.Session
+	state
+}
+
+func (n *node) ask(q request) error {
+	q.Version, q.Resource = protocolVersion, n.resource
+	var now state
+	err := n.session.Ask(q, &now)
+	if err == nil {
+		n.state = now
+	}
+	return err
+}
+
+func (n *node) do(s step) error { return n.ask(request{Step: s}) }
+
+func (n *node) phase() servicefile.Phase {
+	if n.Status == nil {
+		return ""
+	}
+	return n.Status.Phase
+}
+
+// failure returns why the service has last failed on the node.
+func (n *node) failure() string {
+	if n.Log != "" {
+		return n.Status.Failure + ". It has said: " + n.Log
+	}
+	return n.Status.Failure
+}
+
+func (n *node) failures() int {
+	if n.Status == nil {
+		return 0
+	}
+	return n.Status.Failures
+}
+
+// reach starts the agent of one more host.
+func (j *Job) reach(host string) (*node, error) {
+	session, err := remote.Open(host, "service-node", j.Err)
+	if err != nil {
+		return nil, err
+	}
+	n := &node{name: host, resource: j.Resource, session: session}
+	if err := n.do(stepLook); err != nil {
+		_ = session.Close() // The first error says more.
+		return nil, err
+	}
+	j.nodes = append(j.nodes, n)
+	return n, nil
+}
+
+// reachAll starts the agents one after the other, because ssh may ask for a password.
+func (j *Job) reachAll() error {
+	for _, host := range j.Hosts {
+		if _, err := j.reach(host); errors.Is(err, remote.ErrNoSSH) {
+			return unchanged(fmt.Errorf("%w. If that node is down, add --without %s, and repeat the command when it is back", err, host))
+		} else if err != nil {
+			return unchanged(err)
+		}
+	}
+	return nil
+}
+
+func (j *Job) close() {
+	for _, n := range j.nodes {
+		_ = n.session.Close() // Every step has had its answer.
+	}
+	j.nodes = nil
+}
+
+func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
+
+func (j *Job) find(fits func(*node) bool) *node {
+	if i := slices.IndexFunc(j.nodes, fits); i >= 0 {
+		return j.nodes[i]
+	}
+	return nil
+}
+
+// holder returns the node that has the service, or else the Primary, or nil.
+func (j *Job) holder() *node {
+	return cmp.Or(j.find(func(n *node) bool { return n.IsHere }), j.find(func(n *node) bool { return n.IsPrimary }))
+}
+
+// holderFirst returns the nodes in the order in which to let them run the service, so that it stays where it is.
+func (j *Job) holderFirst() []*node {
+	holder := j.holder()
+	if holder == nil {
+		return slices.Clone(j.nodes)
+	}
+	return append([]*node{holder}, slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n == holder })...)
+}
+
+// service returns the service as its holder has it, or else as any node has it, or nil.
+func (j *Job) service() *servicefile.Service {
+	for _, n := range j.holderFirst() {
+		if n.Service != nil {
+			return n.Service
+		}
+	}
+	return nil
+}
+
+func (j *Job) noService() error {
+	return fmt.Errorf("%s has no service. Set one up with --mount, --address and --unit: 'urbdadm help service' explains them", j.Resource)
+}
+
+func (j *Job) lookAtAll() error {
+	for _, n := range j.nodes {
+		if err := n.do(stepLook); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirm reports whether the plan that has been shown is to be carried out.
+func (j *Job) confirm() (bool, error) {
+	if j.DryRun {
+		return false, nil
+	}
+	if !j.Yes && !remote.Confirmed(j.In, j.Out) {
+		return false, unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
+	}
+	fmt.Fprintln(j.Out)
+	return true, nil
+}
+
+const (
+	lookPeriod = 250 * time.Millisecond
+	// settleTime is how long a service has to run before a command calls it started. The promoter notices a unit that
+	// ends right after its start within a second.
+	settleTime = 2 * time.Second
+	// idlePatience is how long a command waits while no node works on the service.
+	idlePatience = 30 * time.Second
+)
+
+// progress tells from repeated looks whether a start has come to an end.
+type progress struct {
+	runningSince, idleSince time.Time
+}
+
+// note takes a look's result. It reports whether the service has settled, and whether nothing has happened for too long.
+func (p *progress) note(isRunning, isBusy bool) (hasSettled, isIdle bool) {
+	now := time.Now()
+	if !isRunning || p.runningSince.IsZero() {
+		p.runningSince = now
+	}
+	if isRunning || isBusy || p.idleSince.IsZero() {
+		p.idleSince = now
+	}
+	return now.Sub(p.runningSince) >= settleTime, now.Sub(p.idleSince) >= idlePatience
+}
+
+func (n *node) isRunning() bool { return n.phase() == servicefile.Running }
+
+func (n *node) isBusy() bool {
+	return n.phase() == servicefile.Starting || n.phase() == servicefile.Stopping && n.Status.Stuck == ""
+}
+
+// summary says what the service does on a node.
+func (n *node) summary() string {
+	var words []string
+	switch s := n.Status; {
+	case !n.HasFile:
+		return "does not have the service"
+	case s == nil:
+		return "its promoter does not run"
+	case s.Stuck != "":
+		words = append(words, "the stop hangs: "+s.Stuck)
+	case s.Phase == servicefile.Standby && n.IsClient && n.Service != nil && !n.Service.OnDiskless:
+		words = append(words, "no disk, left out")
+	case s.LacksAddress:
+		words = append(words, "running without the address")
+	default:
+		words = append(words, string(s.Phase))
+	}
+	if n.Status.Obstacle != "" {
+		words = append(words, n.Status.Obstacle)
+	}
+	if n.failures() > 0 {
+		words = append(words, "last failure: "+n.failure())
+	}
+	return strings.Join(words, "; ")
+}
+
+func (j *Job) summaries() (text string) {
+	for _, n := range j.nodes {
+		text += fmt.Sprintf("  %s: %s\n", n.name, n.summary())
+	}
+	return text
+}

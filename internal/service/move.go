@@ -1,0 +1,160 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// Move hands the service, or else the role of the Primary, to a node. With "" it chooses one. The first of Hosts is this
+// node, and only the nodes that are connected to it take part.
+func (j *Job) Move(to string) error {
+	defer j.close()
+	own, err := j.reach(j.Hosts[0])
+	if err == nil && own.Down != "" {
+		err = fmt.Errorf("%s", own.Down)
+	}
+	for _, host := range j.Hosts[1:] {
+		if err == nil && slices.Contains(own.Connected, host) {
+			_, err = j.reach(host)
+		}
+	}
+	if err != nil {
+		return unchanged(err)
+	}
+	s, from := j.service(), j.holder()
+	if s != nil && s.Mode == servicefile.Stopped {
+		s = nil
+	}
+	target, err := j.chooseTarget(to, s, from)
+	what := "The service of " + j.Resource
+	if s == nil {
+		what = "The role of the Primary of " + j.Resource
+	}
+	switch {
+	case err != nil:
+		return unchanged(err)
+	case target == from && (s == nil || from.isRunning()):
+		fmt.Fprintf(j.Out, "%s is on %s already.\n", what, target.name)
+		return nil
+	case j.DryRun:
+		fmt.Fprintf(j.Out, "%s would move to %s.\n", what, target.name)
+		return nil
+	case s == nil:
+		err = j.moveRole(from, target)
+	default:
+		err = j.moveService(from, target)
+	}
+	if err == nil {
+		fmt.Fprintf(j.Out, "%s is on %s now.\n", what, target.name)
+	}
+	return err
+}
+
+func (j *Job) chooseTarget(to string, s *servicefile.Service, from *node) (*node, error) {
+	if s != nil && s.Mode == servicefile.Paused {
+		return nil, fmt.Errorf("the service is paused. Run 'urbdadm service %s resume' first", j.Resource)
+	}
+	if from != nil && s != nil && from.Status == nil {
+		return nil, fmt.Errorf("the promoter on %s does not run. Run 'systemctl start %s' there", from.name, promoter.Unit(j.Resource))
+	}
+	if from == nil && s == nil && len(j.nodes) < len(j.Hosts) {
+		return nil, fmt.Errorf("no node in reach is Primary, and one that is not connected may be. 'urbdadm health %s' says whether to take over", j.Resource)
+	}
+	if to == "" {
+		if n := j.find(func(n *node) bool { return n != from && n.HasGoodDisks && j.cannotTake(n, s) == nil }); n != nil {
+			return n, nil
+		}
+		return nil, fmt.Errorf("no other node with an UpToDate disk is ready for it. 'urbdadm health %s' says why", j.Resource)
+	}
+	n := j.find(func(n *node) bool { return n.name == to })
+	switch {
+	case n == nil:
+		return nil, fmt.Errorf("%s is not connected. 'urbdadm health %s' says why", to, j.Resource)
+	case n == from:
+		return n, nil
+	}
+	return n, j.cannotTake(n, s)
+}
+
+// cannotTake says why a move to a node is not worth a try. s is nil if only the role moves.
+func (j *Job) cannotTake(n *node, s *servicefile.Service) error {
+	switch {
+	case n.Down != "":
+		return fmt.Errorf("%s: %s", n.name, n.Down)
+	case !n.IsClient && !n.HasGoodDisks:
+		return fmt.Errorf("the disk of %s is not UpToDate. Wait for it with 'urbdadm wait-sync %s'", n.name, j.Resource)
+	case s == nil:
+		return nil
+	case n.IsClient && !s.OnDiskless:
+		return fmt.Errorf("%s has no disk, and the service leaves it out. Choose another node, or set the service up with --on-diskless", n.name)
+	case n.Status == nil || n.Status.Mode != servicefile.Run:
+		return fmt.Errorf("no promoter is ready on %s. Run 'urbdadm service %s resume' to start it", n.name, j.Resource)
+	case n.Status.Obstacle != "" || n.Status.Stuck != "":
+		return fmt.Errorf("%s: %s", n.name, n.summary())
+	}
+	return nil
+}
+
+func (j *Job) moveRole(from, to *node) error {
+	if from == nil {
+		return to.do(stepPrimary)
+	}
+	if err := from.do(stepSecondary); err != nil {
+		return unchanged(err)
+	}
+	err := to.do(stepPrimary)
+	if err == nil {
+		return nil
+	}
+	if back := from.do(stepPrimary); back != nil {
+		return fmt.Errorf("%w\n%w\nNo node may be Primary now. 'urbdadm health %s' says what to do", err, back, j.Resource)
+	}
+	return fmt.Errorf("%w\n%s is Primary again", err, from.name)
+}
+
+func (j *Job) moveService(from, to *node) error {
+	defer func() {
+		for _, n := range j.nodes {
+			_ = n.do(stepEndMove) // A move also ends by itself.
+		}
+	}()
+	err := j.steer(to)
+	if err == nil || from == nil || from == to {
+		return err
+	}
+	if back := j.steer(from); back != nil {
+		return fmt.Errorf("%w\nIt could not be taken back either: %w", err, back)
+	}
+	return fmt.Errorf("%w\nThe service runs on %s again", err, from.name)
+}
+
+// steer has the promoters bring the service to a node, and waits until it runs there.
+func (j *Job) steer(to *node) error {
+	failedBefore := to.failures()
+	for p := (progress{}); ; time.Sleep(lookPeriod) {
+		for _, n := range slices.Backward(j.holderFirst()) { // The holder lets go when all others know who is next.
+			if n == to {
+				if err := n.do(stepAttract); err != nil {
+					return err
+				}
+			} else if err := n.do(stepRepel); err != nil { // The move can do without this node.
+				fmt.Fprintf(j.Err, "%v\n", err)
+				j.nodes = slices.DeleteFunc(j.nodes, func(other *node) bool { return other == n })
+			}
+		}
+		switch hasSettled, isIdle := p.note(to.isRunning(), j.find((*node).isBusy) != nil); {
+		case hasSettled:
+			return nil
+		case to.failures() > failedBefore:
+			return fmt.Errorf("the service has failed on %s: %s. 'journalctl' there says more", to.name, to.failure())
+		case isIdle:
+			return errors.New(to.name + " has not taken the service:\n" + j.summaries() + "'urbdadm health' there says why")
+		}
+		failedBefore = min(failedBefore, to.failures()) // A promoter forgets old failures.
+	}
+}

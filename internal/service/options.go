@@ -1,0 +1,81 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file reads the parts of a service as the command line has them.
+
+var resourceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+
+// CheckName refuses a resource whose name cannot be a part of the name of a unit.
+func CheckName(resource string) error {
+	if !resourceName.MatchString(resource) {
+		return fmt.Errorf("systemd cannot name a unit after %q. Give the resource a name of letters, digits, '_', '.' and '-'", resource)
+	}
+	return nil
+}
+
+var mountWord = regexp.MustCompile(`(?s)^(?:([0-9]{1,5}):)?(/.*?)(?::([^:/]*))?$`)
+
+// AddMount adds [VOLUME:]DIR[:OPTIONS] to a service. Without a number it takes the first of volumes that has no mount yet.
+func AddMount(s *servicefile.Service, word string, volumes []uint32) error {
+	parts := mountWord.FindStringSubmatch(word)
+	if parts == nil {
+		return fmt.Errorf("%q is no full path: give one such as /srv/db, 1:/srv/log or /srv/db:noatime", word)
+	}
+	m := servicefile.Mount{Dir: filepath.Clean(parts[2]), Options: parts[3]}
+	free := slices.IndexFunc(volumes, func(v uint32) bool {
+		return !slices.ContainsFunc(s.Mounts, func(m servicefile.Mount) bool { return m.Volume == v })
+	})
+	if number, err := strconv.Atoi(parts[1]); err == nil {
+		m.Volume = uint32(number)
+	} else if free >= 0 {
+		m.Volume = volumes[free]
+	} else {
+		return fmt.Errorf("no volume is left for %q: give one mount for each volume", word)
+	}
+	s.Mounts = append(s.Mounts, m)
+	return nil
+}
+
+// AddAddress adds ADDRESS/LENGTH[@INTERFACE] to a service.
+func AddAddress(s *servicefile.Service, word string) error {
+	text, link, _ := strings.Cut(word, "@")
+	prefix, err := netip.ParsePrefix(text)
+	if err != nil {
+		return fmt.Errorf("%q is no address with the length of its network: give one such as 192.0.2.10/24 or 2001:db8::10/64", word)
+	}
+	s.Addresses = append(s.Addresses, servicefile.Address{Prefix: prefix, Interface: link})
+	return nil
+}
+
+var unitSuffix = regexp.MustCompile(`\.(service|target|socket|timer|path|mount|automount|swap|device|slice|scope)$`)
+
+// AddUnit adds a unit to a service. A name without a suffix is that of a service, as it is for systemctl.
+func AddUnit(s *servicefile.Service, name string) {
+	if !unitSuffix.MatchString(name) {
+		name += ".service"
+	}
+	s.Units = append(s.Units, name)
+}
+
+// resolve follows the symbolic links in the path of a folder that need not exist yet.
+func resolve(dir string) (string, error) {
+	real, err := filepath.EvalSymlinks(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		real, err = resolve(filepath.Dir(dir))
+		real = filepath.Join(real, filepath.Base(dir))
+	}
+	return real, err
+}

@@ -1,0 +1,269 @@
+package promoter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/service/floating"
+	"github.com/urbd/urbd/internal/service/promoter/rules"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// period is the pause between two steps. It has to be well below half a lease.
+const period = 150 * time.Millisecond
+
+type promoter struct {
+	resource, setup string
+	log             zerolog.Logger
+
+	service    *servicefile.Service
+	fileErr    error // Why the service's file could not be read last.
+	machine    rules.Machine
+	daemon     daemon
+	addresses  []*floating.Address // They are known while this node has them.
+	isQuitting bool
+
+	done      chan error // It is nil while no job is under way.
+	cancelJob context.CancelFunc
+	lastError string
+
+	watched   chan string // It is nil unless the service runs.
+	stopWatch context.CancelFunc
+	ended     string
+
+	status servicefile.Status // As it was last written.
+	phase  rules.Phase        // As it was last logged.
+}
+
+// Run is the promoter of a resource. setup is the path of urbdsetup. When quit ends, Run hands the service on and
+// returns. If systemd only restarts the promoter, it returns at once, and the next promoter takes the service over.
+func Run(quit context.Context, resource, setup string, log zerolog.Logger) error {
+	s, err := servicefile.Read(resource)
+	if s == nil && err == nil {
+		err = fmt.Errorf("%s has no service on this node: run 'urbdadm service' to set one up", resource)
+	}
+	if err != nil {
+		return err
+	}
+	lock, err := lockResource(resource)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	p := &promoter{resource: resource, setup: setup, log: log, service: s}
+	p.resume()
+	restarts := make(chan bool, 1)
+	context.AfterFunc(quit, func() { restarts <- isRestarting(resource) })
+	for ticks := time.Tick(period); ; {
+		p.step()
+		if p.isQuitting && p.machine.Phase == rules.Standby && p.done == nil {
+			return servicefile.RemoveStatus(resource)
+		}
+		select {
+		case <-ticks:
+		case p.ended = <-p.watched:
+		case err := <-p.done:
+			p.finish(err)
+		case isRestart := <-restarts:
+			if isRestart {
+				return nil
+			}
+			p.isQuitting = true
+		}
+	}
+}
+
+// lockResource keeps a second promoter of the same resource away.
+func lockResource(resource string) (*os.File, error) {
+	if err := os.MkdirAll(servicefile.RunPath(resource, ""), 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(servicefile.RunPath(resource, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err == nil && unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+		f.Close()
+		return nil, fmt.Errorf("%s has a promoter already: check it with 'systemctl status %s'", resource, Unit(resource))
+	}
+	return f, err
+}
+
+// resume goes on where the last promoter of this boot has ended.
+func (p *promoter) resume() {
+	last := servicefile.ReadStatus(p.resource)
+	if last == nil {
+		last = &servicefile.Status{}
+	}
+	phase := rules.Standby
+	switch {
+	case !IsHere(p.resource):
+	case last.Phase == servicefile.Running:
+		phase = rules.Running
+	case last.Phase == servicefile.Stopping:
+		phase = rules.Halting
+	default:
+		phase = rules.Mounting
+	}
+	p.machine = rules.Resume(servicefile.Now(), phase, phase != rules.Standby && stillHasAddresses(p.service))
+	if last.Failures > 0 {
+		p.machine.Failures, p.machine.Failure = last.Failures, last.Failure+"\n"+last.Log
+	}
+}
+
+func (p *promoter) step() {
+	p.readService()
+	askedAt := servicefile.Now()
+	r, err := p.daemon.look(p.resource)
+	obstacle := p.obstacle(r, err)
+	s := p.service
+	f := rules.Facts{Wish: p.wish(), HasAddresses: len(s.Addresses) > 0, StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Ended: p.ended}
+	if r != nil {
+		f.Resource = factsOf(r, askedAt)
+		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s)
+	}
+	f.Now = servicefile.Now()
+	d := p.machine.Step(&f)
+	if err := p.tendAddresses(&d, f.Now); err != nil {
+		p.machine.Fail(f.Now, err.Error())
+	}
+	p.act(&d, r)
+	p.watchUnits()
+	p.report(obstacle)
+}
+
+// readService takes up changes of the service's file. While the service is here its parts stay those that were started.
+func (p *promoter) readService() {
+	s, err := servicefile.Read(p.resource)
+	switch p.fileErr = err; {
+	case err != nil:
+	case s == nil:
+		p.service = p.service.InMode(servicefile.Stopped)
+	case p.machine.Phase == rules.Standby || s.HasSameParts(p.service):
+		p.service = s
+	default:
+		p.service = p.service.InMode(s.Mode)
+	}
+}
+
+func (p *promoter) wish() rules.Wish {
+	switch move := servicefile.ReadMove(p.resource); {
+	case p.isQuitting || p.service.Mode == servicefile.Stopped:
+		return rules.Leave
+	case p.service.Mode == servicefile.Paused:
+		return rules.Freeze
+	case move == nil:
+		return rules.Compete
+	case move.Here:
+		return rules.Take
+	}
+	return rules.Leave
+}
+
+// obstacle says why this node would not start the service, or returns "". err is that of the look at the resource.
+func (p *promoter) obstacle(r *control.Resource, err error) string {
+	switch {
+	case err != nil:
+		return err.Error()
+	case p.fileErr != nil:
+		return fmt.Sprintf("%v. Correct the file, or repeat 'urbdadm service' with all its options", p.fileErr)
+	case Unfit(r) != "":
+		return Unfit(r)
+	case p.machine.Phase == rules.Standby && IsCandidate(r, p.service) && !HasUnitFiles(p.resource, p.service):
+		return fmt.Sprintf("systemd's files for the service are missing or were changed. Run 'urbdadm service %s resume' to write them", p.resource)
+	}
+	return ""
+}
+
+func (p *promoter) act(d *rules.Decision, r *control.Resource) {
+	if d.Reboot {
+		p.log.Error().Str("why", p.machine.Stuck).Msg("resetting the node, because the service does not stop")
+		// An orderly reboot would wait for the same things as the stop.
+		p.log.Error().Err(unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)).Msg("the reset has failed")
+	}
+	if d.Force {
+		p.log.Warn().Msg("demoting by force")
+		go func() {
+			if err := Command(context.Background(), p.setup, "secondary", "--force", p.resource); err != nil {
+				p.log.Warn().Err(err).Msg("the forced demotion has failed")
+			}
+		}()
+	}
+	if d.Cancel {
+		p.cancelJob()
+	}
+	if job := d.Begin; job != rules.NoJob {
+		ctx, cancel := context.WithCancel(context.Background())
+		w, done := worker{p.resource, p.setup, p.service, r, p.log}, make(chan error, 1)
+		p.done, p.cancelJob = done, cancel
+		go func() { done <- w.do(ctx, job) }()
+	}
+}
+
+func (p *promoter) finish(err error) {
+	p.cancelJob()
+	p.done = nil
+	if err == nil {
+		p.lastError = ""
+	} else if err.Error() != p.lastError && !errors.Is(err, context.Canceled) { // Jobs are repeated several times a second.
+		p.lastError = err.Error()
+		p.log.Warn().Err(err).Stringer("phase", p.machine.Phase).Msg("a step has failed")
+	}
+	p.machine.Done(servicefile.Now(), err)
+}
+
+// watchUnits has systemd asked about the service for as long as it runs.
+func (p *promoter) watchUnits() {
+	// The units of a paused service may be stopped and started. What was seen of them then must not count after the pause.
+	switch isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused; {
+	case isRunning && p.watched == nil:
+		ctx, cancel := context.WithCancel(context.Background())
+		p.watched, p.stopWatch = make(chan string), cancel
+		go watch(ctx, slices.Concat(mountUnits(p.service), p.service.Units), p.watched)
+	case !isRunning && p.watched != nil:
+		p.stopWatch()
+		p.watched, p.ended = nil, ""
+	}
+}
+
+// report logs what has changed, and writes the status.
+func (p *promoter) report(obstacle string) {
+	m, now := &p.machine, servicefile.Now()
+	s := servicefile.Status{At: p.status.At, Mode: p.service.Mode, Obstacle: obstacle, Stuck: m.Stuck, Failures: m.Failures}
+	s.Failure, s.Log, _ = strings.Cut(m.Failure, "\n")
+	switch {
+	case m.Phase == rules.Standby:
+		s.Phase = servicefile.Standby
+	case m.Phase < rules.Running:
+		s.Phase = servicefile.Starting
+	case m.Phase == rules.Running:
+		s.Phase, s.LacksAddress = servicefile.Running, len(p.service.Addresses) > 0 && !m.HasAddress(now)
+	default:
+		s.Phase = servicefile.Stopping
+	}
+	if m.Phase != p.phase {
+		e := p.log.Info().Stringer("from", p.phase).Stringer("to", m.Phase)
+		if m.Phase == rules.Halting {
+			e = e.Str("why", oneLine(m.Why))
+		}
+		e.Msg("service")
+		p.phase = m.Phase
+	}
+	if s.Stuck != "" && s.Stuck != p.status.Stuck {
+		p.log.Error().Str("why", s.Stuck).Msg("the service does not stop")
+	}
+	if s == p.status && now-s.At < servicefile.StatusPeriod {
+		return
+	}
+	s.At = now
+	p.status = s
+	if err := servicefile.WriteStatus(p.resource, &s); err != nil {
+		p.log.Warn().Err(err).Msg("health will not know of the service")
+	}
+}

@@ -1,0 +1,126 @@
+package promoter
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/service/promoter/rules"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// lookPatience is how long the loop waits for the daemon. The addresses have lapsed by then.
+const lookPatience = 2 * time.Second
+
+// daemon is the promoter's way to the daemon. It outlasts upgrades and crashes.
+type daemon struct{ client *netlink.Client }
+
+// look returns the resource as it is now. The error says why it cannot be used.
+func (d *daemon) look(name string) (r *control.Resource, err error) {
+	if d.client == nil {
+		if d.client, err = netlink.Dial(); err != nil {
+			return nil, fmt.Errorf("the daemon does not answer: %w", err)
+		}
+	}
+	limit := time.AfterFunc(lookPatience, d.client.Interrupt)
+	t, err := client.ConfirmPrimary(d.client, name)
+	if !limit.Stop() || err != nil {
+		d.client.Close()
+		d.client = nil
+	}
+	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
+		return nil, errors.New("the daemon is of an older release: run 'systemctl reload urbd'")
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the daemon does not answer: %w", err)
+	case len(t.Resources) == 0 || len(t.Resources[0].Devices) == 0:
+		return nil, fmt.Errorf("%s %w: run 'urbdadm up %[1]s'", name, errNotUp)
+	case t.Resources[0].Facts.Unresponsive || t.Resources[0].Facts.Recovering != "" && !isReplaced(&t.Resources[0]):
+		return nil, fmt.Errorf("the daemon does not serve %s at the moment: 'urbdadm health' says why", name)
+	}
+	return &t.Resources[0], nil
+}
+
+// isReplaced reports whether another node has been promoted in this one's place. A daemon that learns this while it takes a
+// Primary over waits until somebody demotes it.
+func isReplaced(r *control.Resource) bool {
+	return slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Facts.Replaced })
+}
+
+var errNotUp = errors.New("is not up")
+
+// Look returns a resource as a promoter would see it.
+func Look(name string) (*control.Resource, error) {
+	var d daemon
+	r, err := d.look(name)
+	if d.client != nil {
+		d.client.Close()
+	}
+	return r, err
+}
+
+// Unfit says why a resource cannot have a service, and what to do. It returns "" if it can.
+func Unfit(r *control.Resource) string {
+	cannot := r.Name + " cannot have a service, because "
+	if len(r.Connections) < 2 {
+		return cannot + "it has fewer than three nodes. Two nodes cannot tell a dead peer from a cut cable, so both would run the service. Add a tie-breaker, which needs no disk"
+	}
+	if slices.ContainsFunc(r.Connections, func(c control.Connection) bool { return c.Net.TwoPrimaries }) {
+		return cannot + "it allows two Primaries, and both would mount the volumes. Remove allow-two-primaries on all nodes, and run 'urbdadm adjust " + r.Name + "' there"
+	}
+	for i := range r.Devices {
+		if d := &r.Devices[i]; !health.HasPromise(d) {
+			why := d.Stats.NoRecord
+			if why == "" {
+				why = "it needs quorum majority, protocol C, and this release of urbd on all nodes"
+			}
+			return cannot + "it does not have the promise 'urbd' (" + why + "), so a fail-over could lose writes. 'urbdadm health " + r.Name + "' says more"
+		}
+	}
+	return ""
+}
+
+// IsCandidate reports whether a service may run on this node.
+func IsCandidate(r *control.Resource, s *servicefile.Service) bool {
+	return s.OnDiskless || slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
+}
+
+// HasGoodDisks reports whether all volumes have an UpToDate disk on this node.
+func HasGoodDisks(r *control.Resource) bool {
+	return !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.UpToDate })
+}
+
+// factsOf condenses a resource for the rules. askedAt is a time before the daemon was asked.
+func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
+	f := &rules.Resource{IsPrimary: r.Info.Role == genl.RolePrimary || isReplaced(r), IsReplaced: isReplaced(r), HasQuorum: true, ConfirmedAt: askedAt,
+		MayPromote: client.PromotionOf(r).May, HasDisk: HasGoodDisks(r)}
+	for i := range r.Devices {
+		d := &r.Devices[i]
+		f.HasQuorum = f.HasQuorum && d.Info.HasQuorum
+		f.ConfirmedAt = min(f.ConfirmedAt, askedAt-time.Duration(d.Facts.ConfirmedMsAgo)*time.Millisecond)
+		if !d.Facts.Confirmed {
+			f.ConfirmedAt = 0
+		}
+	}
+	for i := range r.Connections {
+		c := &r.Connections[i]
+		isConnected := c.Info.State == genl.Connected
+		if isConnected && c.Info.Role == genl.RolePrimary {
+			f.Primary = c.Net.Name
+		}
+		f.PrimaryIsLost = f.PrimaryIsLost || !isConnected && c.Facts.LastRole == genl.RolePrimary
+		f.PrimaryReturns = f.PrimaryReturns || c.Facts.PrimaryReturns
+		lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
+		if isConnected && !lacksDisk && c.PeerNodeID < r.Opts.NodeID {
+			f.Rank++
+		}
+	}
+	return f
+}

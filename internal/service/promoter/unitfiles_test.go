@@ -1,0 +1,38 @@
+package promoter
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+func TestOnlyOwnUnitFilesAreRemoved(t *testing.T) {
+	unitDir = t.TempDir()
+	service := func(dir string) *servicefile.Service {
+		return &servicefile.Service{Mounts: []servicefile.Mount{{Dir: dir}}, Units: []string{"app.service"}}
+	}
+	theirs := filepath.Join(unitDir, "app.service.d", "override.conf")
+	for _, err := range []error{servicefile.Replace(theirs, nil), WriteUnitFiles("db2", service("/srv/other")),
+		WriteUnitFiles("db", service("/srv/old")), WriteUnitFiles("db", service("/srv/new"))} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(unitDir, "srv-old.mount")); err == nil || !HasUnitFiles("db", service("/srv/new")) {
+		t.Error("a change has not replaced the files")
+	}
+	if err := WriteUnitFiles("db", nil); err != nil || HasUnitFiles("db", service("/srv/new")) {
+		t.Errorf("the files are not removed: %v", err)
+	}
+	if _, err := os.Stat(theirs); err != nil || !HasUnitFiles("db2", service("/srv/other")) {
+		t.Errorf("the files of others are gone: %v", err)
+	}
+}
+
+func TestOneLine(t *testing.T) {
+	if got, want := oneLine("a\x1b[2J\r\nb\xff.\n"), "a [2J b?"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+// Each benchmark measures a fixed amount of work, so run them with -benchtime 1x.
+
+// randomWrites returns the rate of writes of 4 KiB until isOver says so.
+func randomWrites(b *testing.B, volume *native.Client, depth int, isOver func() bool) float64 {
+	var count atomic.Int64
+	var all sync.WaitGroup
+	var over atomic.Bool
+	began := time.Now()
+	for range depth {
+		all.Go(func() {
+			for data := filled(byte(1+rand.N(255)), block); !over.Load(); count.Add(1) {
+				if err := volume.Do(native.Write, 0, rand.N(volume.Size/block)*block, data); err != nil {
+					b.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for !isOver() {
+		time.Sleep(20 * time.Millisecond)
+	}
+	over.Store(true)
+	all.Wait()
+	return float64(count.Load()) / time.Since(began).Seconds()
+}
+
+func median(all []float64) float64 {
+	slices.Sort(all)
+	return all[len(all)/2]
+}
+
+// startBackup returns when a first backup has its view.
+func startBackup(b *testing.B, n *native.Node, folder string) *lab.Proc {
+	p := n.Start("backup", "urbdadm", "backup", r0, folder)
+	lab.Eventually(b, patience, "the backup has its view", func() error {
+		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.Pid()))
+		for _, f := range files {
+			if to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p.Pid(), f.Name())); to == n.Disk(0).Path {
+				return nil
+			}
+		}
+		return fmt.Errorf("it has not opened the disk: %s", p.Log())
+	})
+	return p
+}
+
+func after(d time.Duration) func() bool {
+	end := time.Now().Add(d)
+	return func() bool { return time.Now().After(end) }
+}
+
+// BenchmarkViewBesideWrites is the rate of random writes on the Primary during a first backup of the Secondary, as a share
+// of their rate before and after it. Its first second is the worst, because nearly every write has to be kept then.
+func BenchmarkViewBesideWrites(b *testing.B) {
+	const mibs, rounds = 1024, 3
+	c := native.New(b, native.Options{DiskMB: mibs + 1, Dual: true})
+	volume, data := promote(b, c, 0), make([]byte, mib)
+	for at := int64(0); at < mibs*mib; at += mib {
+		_, _ = rand.NewChaCha8([32]byte{byte(at >> 20), byte(at >> 28)}).Read(data) // It never fails.
+		check(b, volume.Do(native.Write, 0, at, data))
+	}
+	for _, depth := range []int{1, 32} {
+		var first, whole, alone, seconds []float64
+		for range rounds {
+			before := randomWrites(b, volume, depth, after(2*time.Second))
+			folder := b.TempDir()
+			backup := startBackup(b, c.Nodes[1], folder)
+			began := time.Now()
+			atFirst := randomWrites(b, volume, depth, after(time.Second))
+			later := randomWrites(b, volume, depth, func() bool { return !backup.Running() })
+			took := time.Since(began).Seconds()
+			backup.Done(patience)
+			check(b, os.RemoveAll(folder))
+			syscall.Sync()
+			without := (before + randomWrites(b, volume, depth, after(2*time.Second))) / 2
+			first, whole = append(first, atFirst/without), append(whole, (atFirst+later*(took-1))/took/without)
+			alone, seconds = append(alone, without), append(seconds, took)
+		}
+		b.ReportMetric(median(alone), fmt.Sprintf("writes/s-QD%d", depth))
+		b.ReportMetric(median(whole), fmt.Sprintf("share-QD%d", depth))
+		b.ReportMetric(median(first), fmt.Sprintf("share-at-first-QD%d", depth))
+		b.ReportMetric(median(seconds), fmt.Sprintf("s-QD%d", depth))
+	}
+}

@@ -1,0 +1,101 @@
+package views
+
+import (
+	"bufio"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/engine/grains"
+)
+
+// This file hands the noted changes of a disk to the next daemon, through a file that is read once.
+
+// bequestLasts is how long the file holds. The disk is not claimed between two daemons, so anybody could write to it.
+const bequestLasts = 30 * time.Second
+
+// Handing names a disk at a moment.
+type Handing struct {
+	Disk uint64 // Its device UUID.
+	Size int64
+	At   time.Duration // The time since the boot.
+}
+
+// bequest is the first line of the file. The engine's set follows, and then the sets of the followers.
+type bequest struct {
+	Version int
+	Handing
+	Followers []storedFollower
+}
+
+type storedFollower struct {
+	follower
+	HasBetween, HasAfter bool
+}
+
+// Bequeath writes the file. recent is the set of an engine that has ended.
+func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error {
+	head, sets := bequest{Version: protocol.Version, Handing: h}, []*grains.Set{recent}
+	for _, f := range fs.all {
+		head.Followers = append(head.Followers, storedFollower{*f, f.between != nil, f.after != nil})
+		sets = append(sets, f.between, f.after)
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	err = protocol.Send(file, head)
+	for _, s := range sets {
+		if err == nil && s != nil {
+			err = s.Write(file)
+		}
+	}
+	return errors.Join(err, file.Close()) // A file that is cut short cannot be inherited.
+}
+
+// A Bequest is a file of Bequeath that has lost its name, so that no later daemon can find it.
+type Bequest struct{ file *os.File }
+
+// Claim takes the file at path. It has to be called before anything is written to the disk.
+func Claim(path string) (*Bequest, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(path); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return &Bequest{file}, nil
+}
+
+// Close frees the file.
+func (b *Bequest) Close() error { return b.file.Close() }
+
+// Inherit returns the followers, and the set that the engine has to go on with.
+func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err error) {
+	r := bufio.NewReaderSize(b.file, protocol.MaxMessage)
+	var head bequest
+	if err := protocol.Receive(r, &head); err != nil {
+		return Followers{}, nil, err
+	}
+	if age := now.At - head.At; head.Version != protocol.Version || head.Disk != now.Disk || head.Size != now.Size || age < 0 || age > bequestLasts {
+		return Followers{}, nil, errors.New("they are of another disk or release, or too old")
+	}
+	read := func(isThere bool) (s *grains.Set) {
+		if isThere && err == nil {
+			s, err = grains.Read(r, now.Size)
+		}
+		return s
+	}
+	recent = read(true)
+	for _, f := range head.Followers {
+		f.between = read(f.HasBetween)
+		f.after = read(f.HasAfter)
+		fs.all = append(fs.all, &f.follower)
+	}
+	if err != nil {
+		return Followers{}, nil, err
+	}
+	return fs, recent, nil
+}

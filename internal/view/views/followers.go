@@ -1,0 +1,63 @@
+package views
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication/engine/grains"
+)
+
+// mostFollowers bounds the memory for a volume, because each follower costs two sets. One more takes the place of the
+// follower that was last here the longest ago, whose next backup then reads everything.
+const mostFollowers = 3
+
+// Followers remembers what has changed on one disk since the views of those who come again and again. The writes since
+// the very last of these views are not here, but in the engine's set. The zero value knows of nobody.
+type Followers struct{ all []*follower }
+
+// follower has two marks, because the daemon never learns whether the last view has been stored.
+type follower struct {
+	Name         string
+	Stored, Last string      // The marks of the view that the follower had when it came last, and of the one it got then.
+	between      *grains.Set // The changes from Stored to Last, or nil if they are not known. A view may be reading it.
+	after        *grains.Set // The changes from Last to the beginning of the engine's set, or nil for none.
+}
+
+// Advance is called for each view of a follower, and takes over the set that the engine has just ended. It returns what
+// has changed since the view with the mark since, or nil if that is not known.
+func (fs *Followers) Advance(ended *grains.Set, name, since, mark string) (changes *grains.Set) {
+	if ended == nil {
+		fs.all = nil
+	}
+	var old *follower
+	if i := slices.IndexFunc(fs.all, func(f *follower) bool { return f.Name == name }); i >= 0 {
+		old = fs.all[i]
+		fs.all = slices.Delete(fs.all, i, i+1)
+	} else if len(fs.all) == mostFollowers {
+		fs.all = slices.Delete(fs.all, 0, 1)
+	}
+	for _, f := range fs.all {
+		if f.after == nil {
+			f.after = ended.Clone()
+		} else {
+			f.after.AddAll(ended)
+		}
+	}
+	switch {
+	case old == nil:
+	case since == old.Last:
+		changes = addTo(ended, old.after)
+	case since == old.Stored && old.between != nil:
+		changes = addTo(ended, old.after, old.between)
+	}
+	fs.all = append(fs.all, &follower{Name: name, Stored: since, Last: mark, between: changes})
+	return changes
+}
+
+func addTo(sum *grains.Set, others ...*grains.Set) *grains.Set {
+	for _, s := range others {
+		if s != nil {
+			sum.AddAll(s)
+		}
+	}
+	return sum
+}

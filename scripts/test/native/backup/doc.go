@@ -1,2 +1,0 @@
-// Package backup tests "urbdadm backup" and "urbdadm restore" with real daemons.
-package backup

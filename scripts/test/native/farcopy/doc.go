@@ -1,3 +1,0 @@
-// Package farcopy tests "urbdadm view" with the programs of others, and "urbdadm backup --every", on machines with real
-// daemons, a real systemd and real ssh servers.
-package farcopy

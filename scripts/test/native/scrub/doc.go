@@ -1,2 +1,0 @@
-// Package scrub tests and measures "urbdadm scrub" on real daemons. "make bench NATIVE=1 RUN=large/Scrub" runs the benchmarks.
-package scrub
