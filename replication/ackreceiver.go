@@ -9,7 +9,7 @@ import (
 )
 
 // This file does the work of DRBD's ack receiver: it handles the acks on a peer's control stream. Pings are
-// in keepalive.go.
+// in connection_keepalive.go.
 
 var ackEvents = [...]reqEvent{
 	wire.PRecvAck:    recvAckedByPeer,
@@ -35,7 +35,7 @@ func (c *Core) onBlockAck(n *Connection, p *PeerDevice, ev *Event) error {
 		r.net[n.idx] |= ackedStable
 	}
 	c.mod(r, p, ackEvents[k.Code])
-	// A conflicting write of another Primary may be waiting for this ack (conflict.go).
+	// A conflicting write of another Primary may be waiting for this ack (request_conflict.go).
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0 && c.isCluster()
 	return nil
 }

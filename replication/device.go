@@ -90,7 +90,7 @@ type Device struct {
 	habit    flushHabit
 
 	// cacheKept says that the data of our disk have lost no cache since a Primary last accepted them. It is false
-	// after a boot, and a resync passes it on. See lostcache.go.
+	// after a boot, and a resync passes it on. See disk_lost_cache.go.
 	cacheKept bool
 	unstable  unstableWrites
 	tallyNews tallyNews

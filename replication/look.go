@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file runs the looks that the shell asks for. The package look says what they promise, and lookpeer.go answers them.
+// This file runs the looks that the shell asks for. The package look says what they promise, and look_peer.go answers them.
 //
 //	hold the range, wait for our earlier writes
 //	read our disk          P_LOOK        ->  wait for earlier writes, read

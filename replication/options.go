@@ -72,7 +72,7 @@ type QuorumOpts struct {
 	Nodes      int  // A number of nodes, QuorumMajority or QuorumAll. 0 turns quorum off.
 	Redundancy int  // How many of those nodes must have UpToDate data.
 	Suspend    bool // Without quorum, I/O waits instead of failing.
-	IsDefault  bool // No option names a quorum, and the numbers are 0. defaultquorum.go says what holds then.
+	IsDefault  bool // No option names a quorum, and the numbers are 0. quorum_default.go says what holds then.
 }
 
 // Special values for the numbers of nodes in QuorumOpts.

@@ -80,7 +80,7 @@ type PeerDevice struct {
 	dirtyInSameGeneration bool
 	unrepeated            []transfer.Span // Beside two Primaries: the writes that the peer has missed, and not got again.
 	excused               bool            // The peer is away, and knows that its data are old.
-	covered               bool            // We may go on without the peer's disk by the pair's rule (pairrule.go).
+	covered               bool            // We may go on without the peer's disk by the pair's rule (quorum_pair_rule.go).
 
 	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
 	isEarlyTarget bool

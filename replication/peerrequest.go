@@ -51,14 +51,14 @@ type peerReq struct {
 	life      *transfer.Life // The resync that has asked for the block, or the verify that it belongs to. Otherwise nil.
 	kind      prKind
 	op        Op
-	proof     proof // For a verify; see crc.go.
+	proof     proof // For a verify; see resync_crc.go.
 	used      bool
 	orphan    bool // The request's connection has ended.
 	sent      bool // The request's answer has been handed to the link.
 	active    bool // The request's range is in dev.active, under the handle iv.
 	csum      bool // It is a resync request of the peer that came with a checksum.
 	thin      bool // It is a resync request of the peer that may be answered by P_RS_DEALLOCATED.
-	kept      bool // It is a resync request for a block that the target keeps; see findings.go.
+	kept      bool // It is a resync request for a block that the target keeps; see verify_findings.go.
 	mapFirst  bool // A thin request for which the map of holes is asked before the range is read.
 	held      bool // It is a resync request that waits in favour of the applications; see pace.
 	overtaken bool // A later write has made its data worthless.

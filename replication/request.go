@@ -50,14 +50,14 @@ type Request struct {
 	dagtag uint64
 	ticket actlog.Ticket
 	start  int64
-	// question is the question to the voters that a read on a Secondary waits for, or 0; see recordread.go.
+	// question is the question to the voters that a read on a Secondary waits for, or 0; see record_read.go.
 	question uint64
 	// winnerComesIn is the session with a peer that has refused this write in favour of its own. It is nil unless that
 	// winning write has yet to arrive.
 	winnerComesIn *session.Session
 	buf           BufID // The data of a read that a peer has answered.
 	errno         int32
-	folded        *folded // Earlier writes that this request stands for, or nil; see fold.go.
+	folded        *folded // Earlier writes that this request stands for, or nil; see request_log_fold.go.
 
 	prev, next int32 // The neighbours in the transfer log.
 	link       int32 // The next request in door or alWait. A request is in only one of them.

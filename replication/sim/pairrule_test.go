@@ -8,7 +8,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// These tests are of resources whose options name no quorum: pairrule.go and defaultquorum.go in the core.
+// These tests are of resources whose options name no quorum: replication/quorum_pair_rule.go and quorum_default.go in the core.
 
 func noOptions(s *stage) { s.Conf.Res.Quorum = replication.QuorumOpts{IsDefault: true, Suspend: true} }
 

@@ -15,7 +15,7 @@ import (
 
 // This file sets dirty bits toward the nodes that had no part in a write. It keeps this invariant: each block
 // in which two disks of a volume differ has a bit on one of the two, or is in the activity log of one of
-// them. So any node can resync any other. Blocks that a verify has found differ for another reason: see findings.go.
+// them. So any node can resync any other. Blocks that a verify has found differ for another reason: see verify_findings.go.
 
 // countAbsent finds the bitmap slots that belong to no configured peer but must still get bits. These are the
 // slots of former peers, and the free slots if the meta data say that they count from day 0 on, as a kernel's

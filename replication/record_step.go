@@ -14,7 +14,7 @@ import (
 )
 
 // This file runs the rules of package record for a volume. It gives them the facts, and carries their
-// reports to the peers and their votes to the shell. recordgate.go has what the rules allow and forbid.
+// reports to the peers and their votes to the shell. record_gate.go has what the rules allow and forbid.
 
 // ledger is the state that a volume keeps in order to agree on its record with the other nodes.
 type ledger struct {

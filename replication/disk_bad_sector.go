@@ -12,7 +12,7 @@ import (
 )
 
 // This file decides what a failed read of our disk means. A bad sector costs only that read, and the shell has it mended
-// from another copy (internal/scrub/mend). Errors of writes, flushes and meta data are in diskloss.go.
+// from another copy (internal/scrub/mend). Errors of writes, flushes and meta data are in disk_loss.go.
 
 // readFailed handles a read that our disk has failed. It returns true if the disk stays, and otherwise applies
 // on-io-error. isTest says that the range has just been written, so that mending it again would not help.

@@ -2,7 +2,7 @@ package replication
 
 import "github.com/urbd/urbd/transport/wire"
 
-// This file groups our own writes into epochs, and ends each epoch with a barrier. peerepoch.go has the
+// This file groups our own writes into epochs, and ends each epoch with a barrier. receiver_epoch.go has the
 // epochs that we receive.
 
 // startEpoch closes the current epoch if it has writes, and has its barrier sent at once, so that the peers
@@ -115,7 +115,7 @@ func (c *Core) flushEpoch() {
 }
 
 // epochLife is how long an epoch stays open, in ns, if only a flush would end it and it is not folded
-// (fold.go). Its writes keep their places in the transfer log that long. The time is not shorter because a
+// (request_log_fold.go). Its writes keep their places in the transfer log that long. The time is not shorter because a
 // kernel peer holds back the next writes while its disk flushes.
 const epochLife = 1e8
 

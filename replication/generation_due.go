@@ -6,7 +6,7 @@ import (
 )
 
 // This file decides whether a Primary of a cluster needs a new generation, and when it begins one.
-// newgeneration.go does the beginning.
+// generation_begin.go does the beginning.
 
 // noteIfLeftOut makes a generation due if the peer's disk has our generation and does not get our writes (rule 20).
 // A third node may have given it that generation, so none of our own states need have changed.

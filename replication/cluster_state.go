@@ -14,7 +14,7 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file has the state that the rules of a cluster work on, and small helpers for them. clusterstep.go runs
+// This file has the state that the rules of a cluster work on, and small helpers for them. cluster_step.go runs
 // the rules.
 
 // membership is what a resource knows about its cluster.

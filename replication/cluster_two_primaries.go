@@ -14,7 +14,7 @@ import (
 )
 
 // This file has what is special about two Primaries in a cluster: a second one that has no data yet, the loss
-// of one of them, and the generations that they propose. recordpair.go has what a record adds to that.
+// of one of them, and the generations that they propose. record_two_primaries.go has what a record adds to that.
 
 // This part deals with a Primary that has no data yet, while a second Primary has data and goes on writing.
 // That happens when the first one was just promoted, when its engine was replaced, or when both lost their

@@ -10,7 +10,7 @@ import (
 )
 
 // This file carries out the command resize, and moves the meta data when the backing device has changed its
-// size. The transaction of DRBD 9 is in resize9.go.
+// size. The transaction of DRBD 9 is in size_resize9.go.
 
 // pin fixes the size of a volume, or releases it. A size is fixed while the block device is in use and
 // cannot change its size. To the peers it then looks as if our disk had no more room.

@@ -13,7 +13,7 @@ import (
 )
 
 // This file handles a P_STATE in a pair: it takes the states that the peer reports, and starts what follows
-// from them. A cluster handles that packet in member.go.
+// from them. A cluster handles that packet in cluster_member.go.
 
 // onState takes the peer's P_STATE. Mirrors receive_state of 8.4.
 func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {

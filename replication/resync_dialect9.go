@@ -204,7 +204,7 @@ func verifyFound(k *wire.Packet) uint64 {
 //	target --P_FLUSH_REQUESTS--> Primary --peer acks, P_FLUSH_FORWARD--> others
 //	target <--P_FLUSH_REQUESTS_ACK-- Primary and others
 //
-// We ask only if our source or the Primary is a kernel, or if two Primaries write to the source (clusterresync.go).
+// We ask only if our source or the Primary is a kernel, or if two Primaries write to the source (resync_cluster.go).
 
 // onFlushRequests answers a P_FLUSH_REQUESTS once all peers have been told who has our writes so far. Mirrors
 // receive_flush_requests.

@@ -6,7 +6,7 @@ import "math/bits"
 //
 // Such a resource has quorum majority for as long as it has a record. A first record needs three or more nodes that are
 // all connected to each other, and all able to keep one. So the default never begins at a moment at which it would stop
-// a Primary. Without a record the pair's rule applies (pairrule.go).
+// a Primary. Without a record the pair's rule applies (quorum_pair_rule.go).
 
 // wantsRecord reports whether the options ask for a record.
 func (c *Core) wantsRecord() bool {
