@@ -1,4 +1,4 @@
-// Command urbd-sim lives random lives of pairs or clusters: one for each seed. Of
+// Command sim lives random lives of pairs or clusters: one for each seed. Of
 // a life that goes wrong it prints what is wrong, what happened before, and the
 // command that repeats it.
 package main
@@ -114,7 +114,7 @@ func numbers(name, text string) (list []int) {
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
 		if err1 != nil || err2 != nil || a > b {
-			fmt.Fprintf(os.Stderr, "urbd-sim: -%s %q: not a list like 1-5,9\n", name, text)
+			fmt.Fprintf(os.Stderr, "sim: -%s %q: not a list like 1-5,9\n", name, text)
 			os.Exit(2)
 		}
 		for ; a <= b; a++ {
@@ -142,7 +142,7 @@ func many() int {
 	start := time.Now()
 	r := &run{next: *from, end: *from + *seeds, sizes: numbers("nodes", *sizes), total: sim.Coverage{}}
 	if r.sizes != nil && !*cluster {
-		fmt.Fprintln(os.Stderr, "urbd-sim: -nodes chooses among the lives of clusters; add -cluster")
+		fmt.Fprintln(os.Stderr, "sim: -nodes chooses among the lives of clusters; add -cluster")
 		return 2
 	}
 	var wg sync.WaitGroup

@@ -30,12 +30,12 @@ func init() {
 // plantOne plants a defect for a run like any other.
 func plantOne() bool {
 	if plant == nil && (*hunting || *mutant != "") {
-		fmt.Fprintln(os.Stderr, "urbd-sim: this build has no defects to plant; use make sim-mutants or go run ./scripts/sim/mutants")
+		fmt.Fprintln(os.Stderr, "sim: this build has no defects to plant; use make sim-mutants or go run ./scripts/sim/mutants")
 		os.Exit(2)
 	}
 	if *mutant != "" && !*hunting {
 		if !slices.ContainsFunc(defects.All, func(d defects.Defect) bool { return d.Name == *mutant }) {
-			fmt.Fprintf(os.Stderr, "urbd-sim: no defect %q\n", *mutant)
+			fmt.Fprintf(os.Stderr, "sim: no defect %q\n", *mutant)
 			os.Exit(2)
 		}
 		plant(*mutant)

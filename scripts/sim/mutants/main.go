@@ -1,5 +1,5 @@
 // Mutants builds the simulator with all defects in the core and lets it look for
-// them. Its flags are those of urbd-sim.
+// them. Its flags are those of the simulator.
 package main
 
 import (
@@ -35,7 +35,7 @@ func run(args []string) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	program := filepath.Join(dir, "urbd-sim")
+	program := filepath.Join(dir, "sim")
 	if err := attached("go", "build", "-overlay", overlay, "-o", program, "./scripts/sim").Run(); err != nil {
 		return 0, fmt.Errorf("build the simulator: %w", err)
 	}

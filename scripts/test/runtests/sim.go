@@ -12,7 +12,7 @@ import (
 
 // A digest is the sum of everything that happens in a series of fixed lives. A change that is to keep behaviour keeps
 // all of them. One that corrects a defect, or makes lives different, puts the new sums here and names the reason in its
-// message; urbd-sim -digests tells which lives differ.
+// message; the flag -digests tells which lives differ.
 const (
 	livesDigest    = "ed975566b3603d1c"
 	lives9Digest   = "87ed36ebc175df32"
@@ -54,7 +54,7 @@ func simulate(t *tally) error {
 		c := command("nice", strings.Fields("-n 19 go run ./scripts/sim -k -from 1 "+s.flags)...)
 		endsWithKnown := false
 		err := t.count(s.stage, c, func(stage string, r io.Reader) { endsWithKnown = t.readLives(stage, s.digest, r) })
-		if !endsWithKnown { // A known failure makes urbd-sim exit with 1 too.
+		if !endsWithKnown { // A known failure makes the simulator exit with 1 too.
 			errs = append(errs, err)
 		}
 	}
@@ -70,7 +70,7 @@ func sweep(t *tally) error {
 		"-run", "^TestSweep$", "./replication/sim", "-sweep.cases", sweepCases))
 }
 
-// readLives counts what urbd-sim says: "seed N FAILED: ...", "never hit: ...", and in
+// readLives counts what the simulator says: "seed N FAILED: ...", "never hit: ...", and in
 // the end "N seeds, N failed, ..., digest X". It reports whether the series came to its end and had known failures.
 func (t *tally) readLives(stage, want string, r io.Reader) (endsWithKnown bool) {
 	fail := func(format string, args ...any) {

@@ -31,7 +31,7 @@ func TestOtherLives(t *testing.T) {
 func TestKnownFailures(t *testing.T) {
 	knownFailures["listed"] = map[uint64]knownFailure{3: {"it hangs", "our fault"}}
 	defer delete(knownFailures, "listed")
-	const hangs = "seed 3 FAILED: it hangs\nnode 0: Secondary\nagain: urbd-sim -seed 3\n"
+	const hangs = "seed 3 FAILED: it hangs\nnode 0: Secondary\nagain: go run ./scripts/sim -seed 3\n"
 	const end = "40 seeds, 1 failed, 2s; 9 requests, 1h simulated, digest 01\n"
 	for _, c := range []struct {
 		name, output, failure string
