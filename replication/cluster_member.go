@@ -336,6 +336,12 @@ func (d *Device) endNegotiation() {
 // attachAwaitsStoredDisk reports whether a consistent disk that a Primary is attaching has to stay Negotiating
 // until a peer has stored that its own disk is UpToDate. Our disk is going to become Inconsistent, and a power cut
 // before then would leave no good disk.
+//
+// An invalidate waits in the same way, and so does the promotion of a node whose disk is whole but not UpToDate. While
+// an invalidate waits, its disk cannot be the source for another invalidate, and its node refuses a resize and an
+// unforced detach of other disks, because each of those could take the other good disk away (promise 3). A detach does
+// not wait, because its disk stays whole. Neither does a Primary that resumes after its daemon was replaced, or a disk
+// that grows outside a transaction.
 func (d *Device) attachAwaitsStoredDisk() bool {
 	return d.disk == state.Negotiating && d.c.role == state.Primary && d.negotiated > state.Inconsistent && d.goodPeersAreUnstored()
 }

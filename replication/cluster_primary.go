@@ -150,6 +150,9 @@ func (d *Device) choose() bool {
 // knowsOfNewerData reports whether a peer's disk may lack the writes of an earlier Primary: the peer calls the disk
 // Outdated, or the record does not call its generation current. This applies only to a volume that was added to a
 // Primary, whose applications have seen no data that the peer's disk could be compared with.
+//
+// Such a Primary has answered no write in the volume, so it accepts any other generation that a peer brings. That is
+// how new-current-uuid --force-resync on a Secondary, or a peer's disk of day 0, gives the volume its first data.
 func (d *Device) knowsOfNewerData(theirs *standing.Standing) bool {
 	return d.showsNoGeneration() && (theirs.Disk == state.Outdated || !d.isCurrent(theirs.Gen))
 }

@@ -89,6 +89,9 @@ func (n *Connection) word(w wire.StateWord) wire.StateWord {
 
 // isJoining reports whether the streams are up, but the connect transaction has not been committed. No other
 // transaction reaches the peer by this connection yet.
+//
+// So the peer cannot vote on a disconnect, which then ends the connection as if it had broken. The peer would otherwise
+// be excused without having stored that it is Outdated (rule 24), and two partitions could have quorum.
 func (n *Connection) isJoining() bool { return n.usable() && n.usesTransactions() && !n.link.joined }
 
 // connectedNodes returns the nodes that we are connected to, with a committed connect transaction.

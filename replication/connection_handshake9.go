@@ -62,6 +62,9 @@ func isEndOfIntroduction(w wire.StateWord) bool { return state.Conn(w.Conn()) ==
 
 // eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is
 // left out, and joins later as a new volume does. Every volume that the peer has begins its introduction with P_SIZES.
+//
+// The removal of a volume makes a handshake begin anew that has named it. Beside a kernel, which does not say when it
+// has introduced all its volumes, the node with the additional volume waits until the transaction times out.
 func (n *Connection) eachCommonVolume(f func(*PeerDevice)) {
 	n.eachPeerDevice(func(p *PeerDevice) {
 		if !p.dev.leftPeers && (p.peerMax != 0 || !n.link.introduced) {

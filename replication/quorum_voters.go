@@ -284,6 +284,8 @@ func (n *Connection) pledgeOutdated(id twopc.ID) {
 
 // mistakesUsForOld is asked when the peer wants to leave us Outdated. It reports whether the peer is a Secondary, and
 // we have a good disk. A Secondary asks that only of disks that lack data, so it has gone by an old standing.
+//
+// We refuse, because our disk may be the only current one (promise 3). The peer then asks again without that demand.
 func (n *Connection) mistakesUsForOld() bool {
 	isGood := func(p *PeerDevice) bool { return p.dev.disk > state.Outdated }
 	return n.role == state.Secondary && n.storesPledges() && n.anyPeerDevice(isGood)

@@ -106,6 +106,10 @@ func (c *Core) endRecordsOfLostVotes() (ended bool) {
 // endRecordOfEarlierVolume runs when an administrator gives a volume its first generation. If all disks are connected and
 // none was ever used, a record can only be left over from an earlier volume with this number. No repair ends that record
 // if some of its disks have left the cluster since.
+//
+// Until then a Primary that finds such a record stands for election, and does not count as replaced. The run directory
+// passes that on to a new daemon once the volume knows the record. That daemon does not stand while it counts as
+// replaced in another volume.
 func (d *Device) endRecordOfEarlierVolume() {
 	isUsed := func(p *PeerDevice) bool { return !p.client() && !uuid.Same(p.peerStanding().Gen, uuid.JustCreated) }
 	if d.recorded() && d.unused() && d.disksDecide() && !d.anyMember(isUsed) && !d.wasReplaced() {

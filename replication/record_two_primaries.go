@@ -206,6 +206,8 @@ func (c *Core) recordsHaveRoom() bool {
 
 // namesDemotedPrimary reports whether a Primary of the record is connected as a Secondary, although its last report
 // says that it stays. The commit of a demotion arrives before that node's next report.
+//
+// A candidate does not count as a third Primary then, or its promotion would be refused without need.
 func (d *Device) namesDemotedPrimary() bool {
 	return d.anyMember(func(p *PeerDevice) bool {
 		return p.conn.role == state.Secondary && d.ledger.rules.Hosts()&p.conn.node() != 0

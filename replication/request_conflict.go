@@ -221,6 +221,8 @@ func (r *Request) bufferIsQueued() (isQueued bool) {
 
 // awaitsWinner reports whether r has lost a conflict to a peer's write that is still on its way to us. If r were
 // retried before that write arrives, r would lose again.
+//
+// The wait ends with the connection over which r was refused, because the winning write will never come then.
 func (r *Request) awaitsWinner() bool {
 	return r.winnerComesIn != nil && !r.winnerComesIn.HasEnded()
 }
@@ -256,6 +258,10 @@ func (r *Request) mustEndFirst() bool {
 // failsForQuorum reports whether a request must not begin because there is no quorum. A write that lost a
 // conflict has begun already: some disks have it and others have not. So it is repeated like any write
 // that is under way, and fails at its end.
+//
+// Without that repetition, which a forced demotion does not stop either, disks with equal stamps would differ without a
+// bit (invariants 1 and 3). The write fails even if quorum is back by then, because no generation has begun for it
+// (invariant 2).
 func (r *Request) failsForQuorum() bool { return r.dev.c.failsWithoutQuorum() && !r.ahead }
 
 // markUnrepeated sets the bits of a write that lost a conflict and fails before it was tried again.

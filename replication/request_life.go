@@ -248,6 +248,9 @@ func (c *Core) complete(r *Request) bool {
 
 // isOnLostDisk reports whether our disk had done the write before we gave the disk up. A Negotiating disk
 // gets no writes, so a write that it has done must date from before it was detached.
+//
+// Such a write does not count as completed without our disk. We would otherwise refuse that disk at its next attach,
+// although it may be the only whole one, as during a resize (promise 3).
 func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.disk <= state.Negotiating }
 
 // isLackedByGoodDisk reports whether a disk is UpToDate although it has not done the write. The write must then
@@ -365,6 +368,9 @@ func (c *Core) endAL(r *Request) {
 // backToDoor puts a request back among those that wait at the door, from where it starts again. If a peer
 // has counted the write in an epoch, the write stays in the transfer log until the peer has acknowledged
 // that epoch, and a new request takes over its tag. Mirrors the retry of drbd_req.c.
+//
+// In a cluster the write is marked toward each peer whose connection is just ending, unless that peer has reported it
+// stable. The second attempt may never happen, and the disks would then differ without a bit (invariant 1).
 func (c *Core) backToDoor(r *Request) {
 	d := r.dev
 	if c.owesBarrierAck(r) && c.reqs.left() > 0 {

@@ -122,6 +122,10 @@ func (p *PeerDevice) sendOffer() {
 // resumesFirstResync reports whether the peer's disk of day 0 is in the middle of a resync that we have offered to
 // it. A peer without tallies does not name its disk. The peer's dirty bits are then the only sign that the disk is
 // still the same.
+//
+// Any other disk of day 0 is offered every block that was ever written. All such disks have one generation, so we may
+// have cleared our bits for an earlier one whose resync was cut short, or have set none for writes that an earlier one
+// got from a third node (invariant 1).
 func (p *PeerDevice) resumesFirstResync() bool {
 	theirs := p.peerStanding()
 	return p.hasOfferedAll && theirs.Disk == state.Inconsistent && (p.conn.comparesTallies() || theirs.Is(standing.Dirty))
@@ -302,6 +306,10 @@ func (p *PeerDevice) noteSourcePosition() {
 // noteEarlyWrites notes that the writes which wait for a P_PEER_ACK may be no part of the data that a resync gives us.
 // That is so when their Primary announces other data, after an attach, an invalidate or a failed write, and when a
 // resync begins beside two Primaries.
+//
+// Such a write clears no bit when its P_PEER_ACK says that the source has it too, because that is right only if our
+// disk has done all writes since (invariant 1). After a failed write a resync also waits until its source knows who has
+// that write.
 func (d *Device) noteEarlyWrites() {
 	for w := range d.pendingWrites(nil) {
 		w.early = true

@@ -210,6 +210,9 @@ func (d *Device) discardAll(then func(ok bool)) {
 
 // markAllBlocks marks all of our disk as dirty toward the chosen peers, and toward all former peers. When the marks
 // are stored, it raises the disk's tally.
+//
+// Without the marks toward former peers the disk could become UpToDate without a copy when one of them is configured
+// again (invariant 1).
 func (d *Device) markAllBlocks(chosen func(*PeerDevice) bool, then func(ok bool)) {
 	s := d.store
 	for node := range md.MaxNodes {

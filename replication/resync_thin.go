@@ -245,6 +245,10 @@ func (c *Core) serveResync(r *peerReq, ev *Event) {
 
 // mayNotHaveCounted reports whether the requested range has a third node's write that may not be in the target's stamp.
 // The target learns that from the standing before our data, but P_RS_IS_IN_SYNC could overtake that standing.
+//
+// The source then sends the data, although the checksums are equal. The target would otherwise have the content of a
+// write that its stamp does not count (invariant 3). For the same reason a resync ends only when its target has counted
+// the writes that the source had at its start, even if no block is copied.
 func (p *PeerDevice) mayNotHaveCounted(r *peerReq) bool {
 	return p.conn.sendsStandings() && (p.rs.HasLostWriter() || p.contested(r.sector, r.end()))
 }

@@ -320,6 +320,9 @@ func (c *Core) checkPromotion(m *promotion) state.RV {
 // show a disk as UpToDate that has missed writes since, and it keeps our own disk Consistent. We would give up our
 // disk, which may be the only current one. A standing that its node has not stored yet is no safer.
 // A Primary that resumes has only new connections.
+//
+// The promotion waits for the peer's next standing. If none comes, it is refused even with --force, and disconnect
+// --force from that peer ends the wait.
 func (d *Device) reliesOnOldStanding() bool {
 	c := d.c
 	if !c.isCluster() || c.resuming || d.disk == state.UpToDate {

@@ -266,6 +266,9 @@ func (d *Device) fitUnusedDisk() {
 // sizeOfUsedDisks returns the largest size among the peers whose disks are not new, or 0 if there is none. A standing from
 // the handshake does not count, because the peer may have grown since. A resize that was committed counts even if the
 // peer has not told its new size yet.
+//
+// A new disk shrinks to this size, and does not outgrow it once its resync has begun, because it would ask for blocks
+// that its source does not have. A kernel does not say that its disk is new.
 func (d *Device) sizeOfUsedDisks() (size unit.Sector) {
 	for p := range d.members() {
 		theirs := &p.exchange().heard

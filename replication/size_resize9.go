@@ -81,6 +81,8 @@ func (d *Device) mayPropose() (state.RV, string) {
 
 // hasShrunkTo reports whether the peer's volume has the given size already, while ours is larger. A resize to that size
 // makes no new space, and only repeats a shrink that we have missed.
+//
+// So even a disk that is not UpToDate may do it. That disk gets no resync until it has the size of its source.
 func (p *PeerDevice) hasShrunkTo(size unit.Sector) bool {
 	return size != 0 && size == p.peerHad && size < p.dev.size
 }

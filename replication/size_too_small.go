@@ -41,6 +41,9 @@ func (n *Connection) endForMisfit(m misfit) {
 // hasMissedGrowth reports whether we have no disk, and the peer's disk is smaller than our volume. A Primary refuses such
 // a peer in the handshake, but our node may have been promoted since, or may have grown with its servers. A resize counts
 // from its commit on, even if the peer has not told its new size yet.
+//
+// We send such a disk no writes until it has grown, just as we send none to an Outdated disk. The connection stays,
+// because we may need that node's vote.
 func (p *PeerDevice) hasMissedGrowth() bool {
 	d, w := p.dev, p.exchange()
 	return d.disk < state.Negotiating && w.hasStanding && w.heard.Size != 0 && max(w.heard.Size, w.agreedSize) < d.size

@@ -234,6 +234,8 @@ func (r *resource) tearDownDevices(ctx context.Context, made []*volume) error {
 
 // undoPromotion cleans up after a promotion whose prepared devices could not be started. made are the
 // volumes whose block devices are new. A resource that was Primary before stays Primary.
+//
+// A new generation that the record names is kept, because the disk would otherwise cease to be current (promise 3).
 func (r *resource) undoPromotion(ctx context.Context, why error, made []*volume, was role) control.Result {
 	why = errors.Join(why, r.tearDownDevices(ctx, made))
 	if !was.primary() {

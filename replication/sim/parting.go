@@ -74,7 +74,7 @@ func (v *Volume) lostDiskInAResync84() bool {
 }
 
 // missedItsGeneration84 tells whether a node was promoted without a disk in DRBD 8.4's dialect, and was cut off before
-// it heard of the generation that its peer began for that. docs/internals/protocol-cases.md has this limit at
+// it heard of the generation that its peer began for that. docs/internals/protocol.md has this limit at
 // lostdisk.Drawn.
 func (v *Volume) missedItsGeneration84() bool {
 	d, _ := v.status()

@@ -25,4 +25,7 @@
 // disk, and no block is kept.
 //
 // A List lives as long as its disk is attached. The package is pure: no I/O and no clock.
+//
+// A full resync toward a peer ends all keeping toward it, because one of the disks may have been set back. The nodes of
+// a verify tell the other disks of each range (P_FOUND), so that those keep it too.
 package findings

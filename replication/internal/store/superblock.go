@@ -162,6 +162,9 @@ func (s *Store) HasStoredState() bool { return s.hasStored(stateFlags) }
 
 // HasStoredLogFlags reports whether an attach after a crash would treat the activity log as the superblock in memory
 // asks. Just after a Primary has attached a disk, it may not.
+//
+// A flag counts as stored only if the last completed superblock has it, and also the one that is being written, because
+// a crash may leave either.
 func (s *Store) HasStoredLogFlags() bool { return s.hasStored(logFlags) }
 
 // HasStoredGeneration reports whether an attach after a crash would find this generation.
