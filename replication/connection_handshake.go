@@ -45,14 +45,9 @@ func (c *Core) onConnUp(ev *Event) {
 
 // connected resets the state of the peer device that lasts as long as one connection.
 func (p *PeerDevice) connected() {
-	p.seq, p.peerSeq, p.peerRepl, p.syncUUID, p.unsized = 0, 0, 0, 0, 0
+	p.onConnection = onConnection{}
 	p.dev.lineage.Forget(int(p.conn.peer))
 	p.dev.before = nil // The peer is about to hear our generation, so a promotion can no longer be undone.
-	p.peerSize, p.peerMax, p.hasCached = 0, 0, false
-	p.sightings.sent = tallyBody{}
-	p.talk, p.introduced, p.attachedSince = nil, false, false
-	p.send, p.recv = bitmapSender{}, bitmapReceiver{}
-	p.leaving, p.resizing, p.grew, p.claimsGrowth, p.late = false, false, false, false, false
 }
 
 // hear records the generations that the peer has announced.

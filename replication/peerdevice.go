@@ -20,6 +20,8 @@ type PeerDevice struct {
 	conf PeerDeviceConf
 	slot int // The peer's slot in the bitmap and in the meta data, or -1 if it has none.
 
+	onConnection
+
 	repl  state.Repl
 	since int64 // When repl last changed, in the time of Event.Now.
 	// Counts the changes of repl. A callback compares it to find out whether the state for which its work
@@ -28,51 +30,33 @@ type PeerDevice struct {
 	disk        state.Disk // The state of the peer's disk, as we judge it.
 	pause       resource.Pause
 
-	sent     uuid.Announced // The generations that we last announced to the peer.
-	talk     *exchange9     // What the two nodes have exchanged in DRBD 9's dialect. Use the method exchange.
-	peerSize unit.Sector    // The size that the peer's disk offers (p_size), or 0 if unknown.
-	peerMax  uint32         // The peer's largest request, in bytes.
-	peerLim  QueueLimits
-	// peerRepl is the replication state in the peer's last P_STATE.
-	peerRepl uint8
+	sent    uuid.Announced // The generations that we last announced to the peer.
+	peerLim QueueLimits
 
 	untouchedSinceResync bool // The peer got a resync from us, and no application has written here since.
 
-	introduced    bool // The peer has been told over this connection what our disk is.
-	attachedSince bool // A disk was attached after that, before the volume was established.
-
-	considerResync            bool           // The peer was forced Primary while both disks were Inconsistent (CONSIDER_RESYNC).
-	toldToSkip                bool           // We have told the peer to skip the first resync, and its states may not show that yet.
-	resizing                  bool           // We grew, and have asked the peer to grow too.
-	sourceOfGrowth            bool           // We are the source of the new space of that resize.
-	sourceOfGrowthIfSecondary bool           // We are its source if the peer was Secondary when it heard of the resize.
-	grew                      bool           // We grew during the handshake.
-	claimsGrowth              bool           // We have asked for a resync of the space by which we grew during the handshake.
-	peerHad                   unit.Sector    // The size of the peer's volume, as it has last told us or as a resize has made it.
-	hasNewDisk                bool           // The peer said with its sizes that its disk is new.
-	owesSizes                 bool           // The peer has yet to answer our resize.
-	asked                     asked          // The peer's resize, while it waits for the shell to measure our disk.
-	news                      sizeNews       // The peer's resize, while it waits for the peer's answer to our promotion.
-	announcedAt               int64          // When we last attached a disk while the peer was connected (Event.Now).
-	late                      bool           // The volume was created, here or on the peer, after the connection was made.
-	unsized                   wire.StateWord // The P_STATE of a late volume that arrived before its sizes, or 0.
-	asksReads                 bool           // In WFSyncUUID, we have asked whether the source still reads its data stream.
-	readsOn                   int64          // When the source answered that question (Event.Now).
-	answered                  bool           // The peer has sent its generations since we connected or announced a disk.
+	considerResync            bool        // The peer was forced Primary while both disks were Inconsistent (CONSIDER_RESYNC).
+	sourceOfGrowth            bool        // We are the source of the new space of our resize (resizing).
+	sourceOfGrowthIfSecondary bool        // We are its source if the peer was Secondary when it heard of the resize.
+	peerHad                   unit.Sector // The size of the peer's volume, as it has last told us or as a resize has made it.
+	owesSizes                 bool        // The peer has yet to answer our resize.
+	asked                     asked       // The peer's resize, while it waits for the shell to measure our disk.
+	news                      sizeNews    // The peer's resize, while it waits for the peer's answer to our promotion.
+	announcedAt               int64       // When we last attached a disk while the peer was connected (Event.Now).
+	asksReads                 bool        // In WFSyncUUID, we have asked whether the source still reads its data stream.
+	readsOn                   int64       // When the source answered that question (Event.Now).
+	answered                  bool        // The peer has sent its generations since we connected or announced a disk.
 	// Both disks were equal when the last connection ended, and ours has stayed attached since (RECONNECT).
 	equalAtDisconnect bool
 	need              standing.Need // Tells the peer whether we keep quorum if it leaves. See noteNeededPeers.
-	leaving           bool          // We have agreed that the peer detaches its disk.
-	// The peer is being told that we remove the volume. It would mistake a further P_STATE for a new volume.
+	// The peer's last P_STATE said that its data may have lost a cache. This outlasts the connection, because our disk takes
+	// the doubt over at the end of a resync, and the flush before that end may return when the next connection is up.
+	cacheInDoubt bool
+	// The peer is being told that we remove the volume. It would mistake a further P_STATE for a new volume. This outlasts
+	// the connection, because a removal is never taken back, and the next connection must not hear of the volume either.
 	knowsRemoval      bool
-	detaching         bool // The peer's disk is Failed because of that detach. A pair's state word cannot say Detaching.
-	cacheInDoubt      bool // The peer's last P_STATE said that its data may have lost a cache.
-	hasLeftOursBehind bool // The peer's last P_STATE said that it has stored a generation which our lost disk lacks.
-	// Our last P_STATE said that we have stored a generation which the peer's lost disk lacks.
-	toldLeftBehind    bool
-	hasCached         bool   // Over this connection, the peer has acknowledged a write of the volume before it was stable.
-	mayHaveLostWrites bool   // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
-	syncUUID          uint64 // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
+	detaching         bool // The peer's disk is Failed because of a detach that we agreed to (leaving). A pair's state word cannot say Detaching.
+	mayHaveLostWrites bool // The peer was lost while I/O was suspended, and may have lost writes that it had acknowledged.
 
 	lastMarkedAt uint64 // The position of our stamp when we last set a bit for a write that the peer lacks.
 	// The peer missed a write while it had our current UUID. Equal UUIDs then do not prove equal data, so
@@ -80,7 +64,9 @@ type PeerDevice struct {
 	dirtyInSameGeneration bool
 	unrepeated            []transfer.Span // Beside two Primaries: the writes that the peer has missed, and not got again.
 	excused               bool            // The peer is away, and knows that its data are old.
-	covered               bool            // We may go on without the peer's disk by the pair's rule (quorum_pair_rule.go).
+	// We may go on without the peer's disk by the pair's rule. This outlasts the connection, because it matters while the
+	// peer is away, and a handshake that fails must not take it back.
+	covered bool
 
 	// The peer has become the target of the resync of new space, and our handler before-resync-source still runs.
 	isEarlyTarget bool
@@ -101,8 +87,6 @@ type PeerDevice struct {
 
 	quorumless bool // The peer is away, and has lost quorum.
 
-	seq      uint32 // Our last sequence number of writes and acks (packet_seq).
-	peerSeq  uint32
 	seqWait  []seqWaiter // Writes of the peer that overtook acks which it had sent before them.
 	seqSince int64       // Since when the first of these writes has been waiting.
 
@@ -110,9 +94,6 @@ type PeerDevice struct {
 	rs      *transfer.Resync
 	ov      *transfer.Verify
 	traffic transfer.Traffic // Their requests and answers on the present connection.
-
-	send bitmapSender
-	recv bitmapReceiver
 
 	usedAt int64 // When the peer last told of a request of its applications, Event.Now.
 
@@ -124,6 +105,40 @@ type PeerDevice struct {
 	// While we are Ahead, the time at which the resync begins. It is 0 while that time is not known, and -1
 	// when the resync is beginning.
 	aheadUntil int64
+}
+
+// onConnection is the state of a peer device that every new connection begins anew. A field about what the two nodes
+// have told each other belongs here, unless its comment in PeerDevice says why it lasts. The values stay readable after
+// a connection has ended, until the next one is up.
+type onConnection struct {
+	talk          *exchange9     // What the two nodes have exchanged in DRBD 9's dialect. Use the method exchange.
+	introduced    bool           // The peer has been told what our disk is.
+	attachedSince bool           // A disk was attached after that, before the volume was established.
+	late          bool           // The volume was created, here or on the peer, after the connection was made.
+	unsized       wire.StateWord // The P_STATE of a late volume that arrived before its sizes, or 0.
+
+	peerSize     unit.Sector // The size that the peer's disk offers (p_size), or 0 if unknown.
+	peerMax      uint32      // The peer's largest request, in bytes.
+	hasNewDisk   bool        // The peer said with its sizes that its disk is new.
+	resizing     bool        // We grew, and have asked the peer to grow too.
+	grew         bool        // We grew during the handshake.
+	claimsGrowth bool        // We have asked for a resync of the space by which we grew during the handshake.
+
+	peerRepl          uint8 // The replication state in the peer's last P_STATE.
+	hasLeftOursBehind bool  // The peer's last P_STATE said that it has stored a generation which our lost disk lacks.
+	toldLeftBehind    bool  // Our last P_STATE said that we have stored a generation which the peer's lost disk lacks.
+	toldToSkip        bool  // We have told the peer to skip the first resync, and its states may not show that yet.
+	leaving           bool  // We have agreed that the peer detaches its disk.
+	hasCached         bool  // The peer has acknowledged a write of the volume before it was stable.
+
+	seq     uint32 // Our last sequence number of writes and acks (packet_seq).
+	peerSeq uint32
+
+	sentTally tallyBody // Our last P_TALLY.
+
+	syncUUID uint64 // The UUID of a P_SYNC_UUID that arrived before our bits were set, or 0.
+	send     bitmapSender
+	recv     bitmapReceiver
 }
 
 // sizeNews is a resize of the peer that we heard of while we waited for its answer to our promotion. The

@@ -46,8 +46,7 @@ func (s *sighting) add(o sighting) {
 // disk is detached.
 type sightings struct {
 	ours, theirs sighting
-	sent         tallyBody // The last P_TALLY of this connection.
-	isIntact     bool      // The peer's last P_TALLY was of a disk, and had tallyIsIntact.
+	isIntact     bool // The peer's last P_TALLY was of a disk, and had tallyIsIntact.
 }
 
 // tallyBody is the body of a P_TALLY: the sender's own sighting, and then its last sighting of the receiver. Four
@@ -138,13 +137,13 @@ func (p *PeerDevice) sendTally() {
 	if own.Disk != 0 && d.seen.ownDisk == ownDiskIntact {
 		body[tallyFlagsAt] = tallyIsIntact
 	}
-	if body == s.sent {
+	if body == p.sentTally {
 		return
 	}
 	s.ours.add(own)
-	s.sent = body
+	p.sentTally = body
 	k := &p.sendOn(wire.Data, wire.PTally).Packet
-	k.Bytes = s.sent[:p.conn.tallySize()] // A write allocates nothing. A later tally may replace this one before the shell reads it.
+	k.Bytes = p.sentTally[:p.conn.tallySize()] // A write allocates nothing. A later tally may replace this one before the shell reads it.
 	if !p.established() {
 		k.Bytes = slices.Clone(k.Bytes)
 	}
