@@ -231,7 +231,7 @@ func (s sender) device(r *control.Resource, d *control.Device) {
 	s.flag(isClient, info.IntentionalDiskless, about...)
 	s.flag(diskless, info.DiskState == genl.Diskless && !info.IntentionalDiskless, about...)
 	s.flag(quorum, info.HasQuorum, about...)
-	if stats.Promise != "" { // A daemon of an older release does not say.
+	if stats.Promise != "" { // It is empty while no engine has the volume.
 		s.flag(promise, health.HasPromise(d), about...)
 		s.flag(promiseWanted, health.IsPromiseWanted(r, d), about...)
 	}

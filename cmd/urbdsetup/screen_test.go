@@ -11,7 +11,7 @@ import (
 // syncing is a resource of which a third is synchronised.
 func syncing(name string) control.Resource {
 	r := sample()
-	r.Name = name
+	r.Name, r.Facts.KeepsHistory = name, true
 	r.Devices[0].Stats.Size = 3 << 21
 	pd := &r.Connections[0].PeerDevices[0]
 	pd.Info = genl.PeerDeviceInfo{ReplState: genl.SyncSource, DiskState: genl.Inconsistent}
@@ -21,7 +21,7 @@ func syncing(name string) control.Resource {
 
 func inSyncAll(name string) control.Resource {
 	r := sample()
-	r.Name = name
+	r.Name, r.Facts.KeepsHistory = name, true
 	r.Connections[0].PeerDevices[0] = control.PeerDevice{Conf: control.NewPeerDeviceConf(), Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}
 	return r
 }

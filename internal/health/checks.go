@@ -29,8 +29,7 @@ type checkRule struct {
 	isMoot     func(*judge) bool // The resource has no use for the check. It may be nil.
 }
 
-func lacksFacts(j *judge) bool   { return !j.r.Facts.Examined || j.r.Facts.Unresponsive }
-func lacksHistory(j *judge) bool { return lacksFacts(j) || !j.r.Facts.KeepsHistory }
+func lacksFacts(j *judge) bool { return j.r.Facts.Unresponsive }
 
 var checkRules = []checkRule{
 	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isBlind: lacksFacts,
@@ -39,14 +38,14 @@ var checkRules = []checkRule{
 		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown}},
 	{name: "disks", text: "Every disk is attached and UpToDate.",
 		kinds: []Kind{NoGoodData, NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled}},
-	{name: "verify", text: "No verify or scrub has found a difference, and no verify was cut short.", isBlind: lacksHistory,
+	{name: "verify", text: "No verify or scrub has found a difference, and no verify was cut short.", isBlind: lacksFacts,
 		kinds: []Kind{BlocksDiffer, VerifyCutShort}},
-	{name: "scrub", text: "No scrub is overdue, and no block is known to be unreadable.", isBlind: lacksHistory,
+	{name: "scrub", text: "No scrub is overdue, and no block is known to be unreadable.", isBlind: lacksFacts,
 		kinds: []Kind{ScrubOverdue, BadSector}},
 	{name: "configuration", text: "What runs is what the configuration says, so a reboot brings the same back.",
 		isBlind: func(j *judge) bool { return j.File == nil || j.File.WhyUnknown != "" },
 		kinds:   []Kind{ConfigDiffers}},
-	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksHistory,
+	{name: "reconnect", text: "The secret and the certificates would do for the next connection.", isBlind: lacksFacts,
 		kinds: []Kind{SecretUntried, WeakSecret, Certificate, SettingsDiffer}},
 	{name: "promise", text: "The promise holds, and this node's votes can be stored and outlast a reboot.", isBlind: lacksFacts,
 		isMoot: func(j *judge) bool { return !j.needsVotes() },
@@ -59,9 +58,9 @@ var checkRules = []checkRule{
 	{name: "backup", text: "The repeated backup has a recent state, and this node's part in it has no error.",
 		isMoot: func(j *judge) bool { return j.Backup == nil },
 		kinds:  []Kind{BackupFails, BackupOld}},
-	{name: "speed", text: "No disk and no link has been slow in the last minute.", isBlind: lacksHistory,
+	{name: "speed", text: "No disk and no link has been slow in the last minute.", isBlind: lacksFacts,
 		kinds: []Kind{SlowDisk, SlowPeer, BadNetwork}},
-	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isBlind: lacksHistory,
+	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isBlind: lacksFacts,
 		kinds: []Kind{DiskErrors, UnstableLink, LoggedError}},
 }
 

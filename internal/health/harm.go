@@ -105,8 +105,6 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	switch {
 	case slices.ContainsFunc(v.peers, peer.needsUs): // It may not reach the nodes that this one reaches.
 		survivesDown = false
-	case !r.Facts.Examined && len(away) == 0 && len(v.peers) > 1: // An older daemon does not count the votes for us.
-		return nil
 	case v.Facts.OthersSurviveLoss, inOrder && survivesDown:
 		return nil
 	case len(primaries) == 0 && len(away) == 0: // No I/O stops, and waiting would change nothing.

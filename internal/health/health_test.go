@@ -23,7 +23,7 @@ type scene struct {
 // newScene is a healthy resource of two or three nodes, in which alpha is Secondary.
 func newScene(nodes int) scene {
 	conf := control.NewDiskConf()
-	r := &control.Resource{Name: "r0", Opts: control.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true},
+	r := &control.Resource{Name: "r0", Opts: control.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true},
 		Devices: []control.Device{{Disk: &conf, Stats: genl.DeviceStatistics{Size: 512 * mib},
 			Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, BackingDevPath: "/dev/sda"}}}}
 	for i, name := range []string{"beta", "gamma"}[:nodes-1] {
@@ -35,7 +35,7 @@ func newScene(nodes int) scene {
 	s := scene{Resource: r, disk: &r.Devices[0], beta: &r.Connections[0], gamma: &r.Connections[nodes-2]}
 	s.onBeta, s.onGamma = &s.beta.PeerDevices[0], &s.gamma.PeerDevices[0]
 	if nodes == 3 {
-		r.Opts.Quorum = genl.QuorumMajority
+		r.Opts.Quorum, s.disk.Stats.Promise = genl.QuorumMajority, promiseOfRecord
 		s.disk.Facts = genl.DeviceFacts{Votes: 3, VotesPresent: 3, OthersSurviveLoss: true, OthersSurviveDown: true}
 	}
 	return s
@@ -73,6 +73,7 @@ func TestJudge(t *testing.T) {
 		kinds  string
 		says   []string
 	}{
+		{"a daemon before 0.4", 2, func(s scene) { s.Facts.KeepsHistory = false; lose(s.beta, genl.Connecting, "") }, Warning, "not-checked", []string{"by way of 0.4"}},
 		{"all is well", 2, func(scene) {}, OK, "", []string{"Good copies in reach: 2 of 2"}},
 		{"a client", 3, func(s scene) { s.disk.Info.DiskState, s.disk.Info.IntentionalDiskless = genl.Diskless, true }, OK, "", []string{"2 of 2"}},
 		{"a peer is a client", 3, func(s scene) { s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false }, OK, "", []string{"2 of 2"}},
@@ -161,11 +162,11 @@ func TestJudge(t *testing.T) {
 		{"a verify is no resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.VerifyS }, Warning, "old-data", nil},
 		{"what a verify found", 2, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }, Warning, "blocks-differ", []string{"4 KiB", "on beta with those of this node, run on alpha: urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
 		{"a finding that is kept", 2, func(s scene) { s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8} }, Warning, "blocks-differ",
-			[]string{"found that 4 KiB of r0/0 differ on beta", "a reboot or a crash", "urbdadm invalidate-remote r0:beta/0 --reset-bitmap=no"}},
+			[]string{"found that 4 KiB of r0/0 differ on beta", "a reboot or a crash", "urbdadm scrub --keep NODE r0"}},
 		{"a finding while the peer is away", 2, func(s scene) {
 			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
 			s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8, FoundIsExposed: true}
-		}, Warning, "not-connected blocks-differ", []string{"after a crash may overwrite some", "Wait until beta is connected"}},
+		}, Warning, "not-connected blocks-differ", []string{"after a crash may overwrite some", "Wait until all disks are connected"}},
 		{"the Primary is not overwritten", 2, func(s scene) { s.onBeta.Stats.OutOfSync, s.beta.Info.Role = 8, genl.RolePrimary }, Warning, "blocks-differ", []string{"urbdadm invalidate r0:beta/0"}},
 		{"a short wait", 2, func(s scene) { s.disk.Facts.RequestWaitsMs = 2900 }, OK, "", nil},
 		{"a write waits for the peer", 2, func(s scene) { s.disk.Facts.RequestWaitsMs, s.onBeta.Facts.SilentMs = 12000, 12000 }, Critical, "io-waits", []string{"waited 12 s for beta's disk /dev/sdb", "42 s"}},

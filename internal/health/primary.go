@@ -110,7 +110,7 @@ func (j *judge) addLostPrimary(f *Finding, name string) {
 	}
 	isGuarded := j.allVolumes(func(v *volume) bool { return v.isGuardedByQuorum(j.r, false) })
 	switch {
-	case !j.r.Facts.MayPromote && j.r.Facts.KeepsHistory, isGuarded && !j.hasExclusiveQuorum():
+	case !j.r.Facts.MayPromote, isGuarded && !j.hasExclusiveQuorum():
 		f.Reason += " No node in reach is Primary now, and this one cannot take over."
 		return
 	case !isGuarded:

@@ -34,7 +34,7 @@ func (p peer) wantsRecord() bool { return p.connected() && p.Facts.WantsRecord }
 const withoutPromise = "Only DRBD's promise holds: after several failures in a row, a node may be promoted that lacks answered writes."
 
 func (j *judge) promise(v *volume) {
-	if HasPromise(v.Device) || v.Stats.Promise == "" { // A daemon of an older release does not say.
+	if HasPromise(v.Device) || v.Stats.Promise == "" { // It is empty while no engine has the volume.
 		return
 	}
 	f := v.finding(NoPromise, Warning, "")

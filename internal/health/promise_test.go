@@ -16,8 +16,8 @@ func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
 		says       string // It is empty if all is well.
 	}{
 		{"it holds", func(s scene) { s.disk.Stats.Promise = "urbd" }, true, ""},
-		{"an older daemon does not say", func(s scene) { s.disk.Stats.Promise = "" }, true, ""},
 		{"the daemon's reason is passed on", func(s scene) {}, false, "its options ask for, because of a reason."},
+		{"no engine has the volume yet", func(s scene) { s.disk.Stats.Promise = "" }, true, ""},
 		{"a link with protocol A", func(s scene) { s.gamma.Net.WireProtocol = genl.ProtocolA }, false, ""},
 		{"a single node", func(s scene) { s.Connections = nil }, true, ""},
 		{"only a peer wants it", func(s scene) { s.Opts.Quorum, s.onBeta.Facts.WantsRecord = 2, true }, false, "the options of beta ask for"},

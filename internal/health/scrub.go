@@ -25,9 +25,9 @@ type LastScrub struct {
 	Left      uint64 `json:"left"`
 }
 
-// canScrub reports whether this daemon knows scrubs, and no peer with a disk of the volume is known not to.
+// canScrub reports whether no peer with a disk of the volume is known to lack scrubs.
 func (j *judge) canScrub(v *volume) bool {
-	return j.r.Facts.KeepsHistory && !slices.ContainsFunc(v.peers, func(p peer) bool { return p.conn.Facts.LacksScrubs && !p.client() })
+	return !slices.ContainsFunc(v.peers, func(p peer) bool { return p.conn.Facts.LacksScrubs && !p.client() })
 }
 
 func (j *judge) scrubs() {

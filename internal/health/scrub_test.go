@@ -71,7 +71,7 @@ func TestScrubsAndBadSectors(t *testing.T) {
 	} {
 		s := newScene(c.nodes)
 		text, _ := json.Marshal(c.scrubs)
-		s.Info.Role, s.Facts.KeepsHistory, s.Facts.Scrubs = genl.RolePrimary, true, string(text)
+		s.Info.Role, s.Facts.Scrubs = genl.RolePrimary, string(text)
 		for _, change := range c.changes {
 			change(s)
 		}

@@ -50,10 +50,4 @@ func (j *judge) service() {
 		f.Advise("Stop those programs on " + j.Node + ", and unmount the volumes.")
 		j.add(f)
 	}
-	switch {
-	case !r.Facts.Examined:
-		j.note("The daemon is of an older release. It does not say whether requests wait or a resync stands still.")
-	case !r.Facts.KeepsHistory:
-		j.note("The daemon is of an older release. It does not tell of slow disks, of the network or of the errors in its log.")
-	}
 }
