@@ -10,10 +10,6 @@ MAKEFLAGS += --no-print-directory
 
 export CGO_ENABLED := 0
 
-RUN ?= .
-TIME ?= 30s
-IMAGES ?= 100000
-MUTANT_SEEDS ?= 2000
 # A build is called by its tag, or else by its release and its commit, as in 0.4+g1a2b3c4d.
 RELEASE := $(shell sed -n 's/^const Current = "\(.*\)"$$/\1/p' internal/cli/build/build.go)
 COMMIT = $(shell git describe --always --abbrev=8 --exclude='*' --dirty=.dirty 2>/dev/null)
@@ -118,103 +114,19 @@ image: ## an OCI image in out/image (ARCHES="amd64 arm64")
 demo: ## two nodes, file systems, a cut cable, a fail-over
 	@go run ./scripts/demo
 
-# --- tests
+# --- tests: docs/internals/testing.md
 
 .PHONY: test
-test: deps ## everything that a change has to pass
-	@go run ./scripts/test/runtests
+test: $(if $(filter-out build vet lint,$(or $(ONLY),all)),deps) ## everything that a change has to pass (some stages: ONLY="vet lint unit race")
+	@go run ./scripts/test/runtests $(ONLY)
 
 .PHONY: quick
 quick: ## two minutes of it: vet, tests without real daemons, a few lives
 	@go run ./scripts/test/runtests quick
 
-.PHONY: test-unit
-test-unit: ## unit, golden and property tests, import rules
-	@go run ./scripts/test/runtests unit
-
-.PHONY: race
-race: ## the same under the race detector
-	@go run ./scripts/test/runtests race
-
-.PHONY: shake
-shake: ## tests while goroutines are held up at random (PKG=./control/node RUN=regexp RACE=1)
-	@go run ./scripts/test/shake $(if $(RACE),-race) -run '$(RUN)' $(or $(PKG),./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/test/native/... ./internal/.../e2e)
-
-.PHONY: lint
-lint: ## go vet and staticcheck
-	@go run ./scripts/test/runtests vet lint
-
-.PHONY: guest-test
-guest-test: deps ## tests on real ublk (RUN=regexp KERNEL=backports)
-	@go run ./scripts/test/guesttest -run '$(RUN)'
-
-.PHONY: scenarios
-scenarios: ## situations of DRBD 9 clusters that have no test yet
-	@go run ./scripts/test/scenarios
-
-# --- beside others
-
-ROUNDS ?= 5
-ACCEL ?= tcg
-CPUS ?= 0
-OUT ?= out/bench
-QUICK_RUN := ram/C/|ram/A/randwrite-4k-QD32|virtio/C/(randwrite-4k-QD(1|32)$$|randread|fsync)
-
-.PHONY: bench
-bench: deps ## speed (QUICK=1 NATIVE=1; more: docs/internals/performance.md)
-	@$(if $(NATIVE),scripts/deps rsync time)
-	@go run ./scripts/bench -run '$(if $(QUICK),$(QUICK_RUN),$(RUN))' -rounds '$(ROUNDS)' -accel '$(ACCEL)' -cpus '$(CPUS)' -out '$(OUT)' \
-		-time '$(if $(filter file,$(origin TIME)),$(if $(QUICK),400ms,700ms),$(TIME))'
-
-.PHONY: bench-resync
-bench-resync: ## resyncs of real daemons, idle and beside writes (RUN=regexp)
-	@go test -count=1 -timeout 0 -run '^$$' -bench '$(or $(RUN),.)' -benchtime 1x ./scripts/test/native/resync
-
-.PHONY: interop
-interop: deps ## beside kernel DRBD, case by case (RUN=regexp)
-	@go run ./scripts/test/interop -run '$(RUN)'
-
-.PHONY: ecosystem
-ecosystem: ## Pacemaker, libvirt, QEMU, monitoring, LINSTOR's commands, Helm, blockstor
-	@scripts/deps pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients \
-		prometheus prometheus-node-exporter monitoring-plugins-contrib curl cryptsetup-bin
-	@go test -count=1 -v -tags ecosystem ./scripts/test/native/ecosystem
-	@GOFLAGS=-tags=ecosystem go run ./scripts/test/guesttest -timeout 30m -run '^TestUnits_OfDRBD$$|^TestEcosystem_'
-	@$(MAKE) chart-test blockstor-test
-
-KUBE_TEST = PATH="$$PATH$(if $(KUBE_BIN),:$(abspath $(KUBE_BIN)))" BLOCKSTOR='$(abspath $(BLOCKSTOR))' \
-	go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes
-
-.PHONY: chart-test
-chart-test: ## the Helm chart before helm and a kube-apiserver (KUBE_BIN=their folder)
-	@$(KUBE_TEST) -run '^TestChart$$'
-
-.PHONY: blockstor-test
-blockstor-test: ## blockstor drives urbd through a volume's life (BLOCKSTOR=its tree KUBE_BIN=DIR)
-	@$(KUBE_TEST) -run '^TestBlockstor$$'
-
-.PHONY: blockstor-e2e
-blockstor-e2e: ## blockstor's own end-to-end scenarios (the same, and SCENARIOS="name ...")
-	@scripts/deps curl iptables jq python3 socat
-	@SCENARIOS='$(SCENARIOS)' $(KUBE_TEST) -run '^TestBlockstorScenarios$$'
-
-.PHONY: utils-tests
-utils-tests: build ## drbd-utils' own command tests (SOURCE=its tree)
-	@scripts/deps clitest jq
-	@scripts/test/utils-tests '$(SOURCE)'
-
-# --- faults and chance: docs/internals/testing.md
-
-.PHONY: fuzz
-fuzz: ## each fuzz target for a while (TIME=30s RUN=regexp)
-	@go run ./scripts/test/fuzz -time '$(TIME)' -run '$(RUN)'
-
-.PHONY: crash-images
-crash-images: ## what power cuts leave of meta data (IMAGES=100000)
-	@go run ./scripts/sim -crash-images $(IMAGES)
-
 SEEDS ?= 100
 FROM ?= 0
+
 .PHONY: sim
 sim: ## fresh lives (SEEDS=100 FROM=x LEVEL=124 CLUSTER=1 SKEWED=1 AIMED=1; one: SEED=x)
 ifdef SEED
@@ -223,25 +135,32 @@ else
 	@go run ./scripts/sim $(if $(CLUSTER),-cluster $(if $(SKEWED),-skewed) $(if $(AIMED),-aimed),-full -level $(or $(LEVEL),101)) -k -from $(FROM) -seeds $(SEEDS)
 endif
 
-FAULTS ?= 2
-.PHONY: sweep
-sweep: ## every pair of faults at every packet, from where it stopped (TIME=30m FAULTS=1 SEED=x)
-	@go test -count=1 -v -timeout 0 -run '^TestSweep$$' ./replication/sim -sweep.cases 0 -sweep.faults $(FAULTS) -sweep.seed $(or $(SEED),1) \
-		-sweep.time $(if $(filter file,$(origin TIME)),30m,$(TIME)) -sweep.state '$(CURDIR)/out/sweep-$(FAULTS).json'
+# The variables of make's command line, quoted and as they were typed. They are passed as arguments, because on the way through
+# the environment make would expand the $ of a regular expression, and bash would take SECONDS for its own clock.
+GIVEN = $(foreach v,$(sort $(.VARIABLES)),$(if $(filter command line,$(origin $v)),'$v=$(subst ','\'',$(value $v))'))
 
-.PHONY: explore
-explore: ## every state of three nodes under the rules of the record
-	@go test -count=1 -v -timeout 0 -run '^TestExplore$$|^TestEachRuleIsNeeded$$|^TestFaultsComeBack$$|^TestDetours$$|^TestRandomWalks$$' \
-		./replication/internal/record -explore -walks 50000
+.PHONY: long
+long: ## a run that is too long for "make test" (JOB=storm); without JOB, the list of them
+	@go run ./scripts/test/runtests long $(GIVEN)
 
-.PHONY: story
-story: ## the real cores play the explorer's stories (one: FILE=x SEED=x TRACE=1)
-	@go test -count=1 -v -run '^TestExplorersStories$$' ./replication/sim \
-		$(if $(FILE),-story $(abspath $(FILE))) $(if $(SEED),-cluster.seed $(SEED)) $(if $(TRACE),-story.trace)
+# --- measurements: docs/internals/performance.md
 
-.PHONY: sim-mutants
-sim-mutants: ## planted defects to be found (MUTANT_SEEDS=2000)
-	@go run ./scripts/sim/mutants -mutants -seeds $(MUTANT_SEEDS)
+RUN ?= .
+ROUNDS ?= 5
+ACCEL ?= tcg
+CPUS ?= 0
+OUT ?= out/bench
+QUICK_RUN := ram/C/|ram/A/randwrite-4k-QD32|virtio/C/(randwrite-4k-QD(1|32)$$|randread|fsync)
+
+.PHONY: bench
+bench: deps ## speed (QUICK=1 NATIVE=1 RUN=regexp)
+	@$(if $(NATIVE),scripts/deps rsync time)
+	@go run ./scripts/bench -run '$(if $(QUICK),$(QUICK_RUN),$(RUN))' -rounds '$(ROUNDS)' -accel '$(ACCEL)' -cpus '$(CPUS)' -out '$(OUT)' \
+		-time '$(or $(TIME),$(if $(QUICK),400ms,700ms))'
+
+.PHONY: bench-resync
+bench-resync: ## resyncs of real daemons, idle and beside writes (RUN=regexp)
+	@go test -count=1 -timeout 0 -run '^$$' -bench '$(or $(RUN),.)' -benchtime 1x ./scripts/test/native/resync
 
 STEPS ?= 10,100,1000
 
@@ -249,54 +168,7 @@ STEPS ?= 10,100,1000
 many: ## what many resources on a node cost (STEPS=10,100,1000)
 	@URBD_MANY='$(STEPS)' go test -count=1 -v -timeout 0 -run '^TestMany$$' ./scripts/test/native/many
 
-.PHONY: storm
-storm: ## real pairs and clusters while everything breaks (SECONDS=600 SEED=x ONLY=clusters, planned, migrations, mistakes, sick or advice)
-	@URBD_STORM_ONLY='$(ONLY)' URBD_STORM_KEEP='$(KEEP)' URBD_STORM_KNOWN='$(KNOWN)' URBD_STORM_MISTAKE='$(MISTAKE)' URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestStorm$$' ./scripts/test/native/storm
-
-.PHONY: apply-storm
-apply-storm: ## real clusters under load are changed by "urbdadm apply", which is interrupted (SECONDS=600 SEED=x)
-	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestApplyStorm$$' ./internal/provision/e2e
-
-.PHONY: backup-storm
-backup-storm: ## views and backups of a real cluster under load while things break (SECONDS=600 SEED=x)
-	@URBD_STORM='$(or $(SECONDS),600)' URBD_SEED='$(SEED)' go test -count=1 -v -timeout 0 -run '^TestEveryImageIsAPrefix$$' ./internal/view/e2e
-
-# --- long runs in guests
-
-.PHONY: kill-test
-kill-test: deps ## daemons killed below file systems under load (N=200)
-	@URBD_KILLS=$(or $(N),200) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestDeath_
-
-.PHONY: move-test
-move-test: deps ## umount on one node and at once mount on the other (N=100)
-	@URBD_MOVES=$(or $(N),100) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestOpen_MountAtOnce
-
-.PHONY: service-test
-service-test: deps ## PostgreSQL as a service, while its node fails in every way (N=50)
-	@URBD_FAULTS=$(or $(N),50) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -run TestService_
-
-.PHONY: upgrade-test
-upgrade-test: deps ## daemons replaced (N=50 KERNEL=backports OTHER=commit)
-	@URBD_UPGRADES=$(or $(N),50) go run ./scripts/test/guesttest -cpus 2 -v -timeout 3h -other '$(OTHER)' -run TestUpgrade_
-
-.PHONY: container-test
-container-test: deps ## the image under runc, replaced below a file system (N=20)
-	@$(MAKE) image ARCHES=amd64
-	@URBD_IMAGE=out/image URBD_REPLACEMENTS=$(or $(N),20) go run ./scripts/test/guesttest -v -timeout 1h -run TestContainer_
-
-.PHONY: powercut-test
-powercut-test: deps ## a machine that loses power during writes (N=50)
-	@go run ./scripts/test/guesttest -cpus 2 -cuts $(or $(N),50) -timeout 5m -run TestPower_
-
-.PHONY: pressure-test
-pressure-test: deps ## a node that swaps to its own device (TIME=10m)
-	@URBD_PRESSURE=$(if $(filter $(origin TIME),file),10m,$(TIME)) go run ./scripts/test/guesttest -cpus 2 -timeout 3h -run TestMemory_
-
 # --- tools
-
-.PHONY: shell
-shell: deps ## a shell in a guest that has ublk
-	@go run ./scripts/test/guest -shell
 
 .PHONY: deps
 deps: ## install what all this needs (root)

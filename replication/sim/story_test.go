@@ -146,7 +146,7 @@ func TestExplorersStories(t *testing.T) {
 		s, name := readScript(t, path), strings.TrimSuffix(filepath.Base(path), ".txt")
 		for seed := range max(*clusterSeeds, 3) {
 			if p := s.play(seed, 0, nil); p.failure != nil {
-				t.Errorf("%s, seed %d: %s\nagain: make story FILE=replication/sim/%s SEED=%d", name, seed, p.failure.What, path, seed)
+				t.Errorf("%s, seed %d: %s\nagain: make long JOB=story FILE=replication/sim/%s SEED=%d", name, seed, p.failure.What, path, seed)
 			}
 		}
 		p := s.play(0, s.without, nil)

@@ -1,4 +1,4 @@
-# Tests of prometheus-alerts.yml, for "promtool test rules". "make ecosystem" runs them.
+# Tests of prometheus-alerts.yml, for "promtool test rules". "make long JOB=ecosystem" runs them.
 rule_files:
   - prometheus-alerts.yml
 

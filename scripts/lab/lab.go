@@ -39,7 +39,7 @@ type Lab struct {
 func New(t TB, o Options) *Lab {
 	t.Helper()
 	if !InGuest() && os.Getenv(CellEnv) == "" {
-		t.Fatalf("lab: not in a guest; run it with: make guest-test RUN=%s", t.Name())
+		t.Fatalf("lab: not in a guest; run it with: make long JOB=guest-test RUN=%s", t.Name())
 	}
 	if len(o.Nodes) == 0 {
 		o.Nodes = []string{"alice", "bob"}

@@ -13,12 +13,12 @@ import (
 	"github.com/urbd/urbd/scripts/sim/defects"
 )
 
-// plant plants a defect into the cores of this process. Only what make sim-mutants
+// plant plants a defect into the cores of this process. Only what make long JOB=sim-mutants
 // builds has any.
 var plant func(name string)
 
 var (
-	hunting = flag.Bool("mutants", false, "plant each defect and look for it: at most -seeds lives each (make sim-mutants)")
+	hunting = flag.Bool("mutants", false, "plant each defect and look for it: at most -seeds lives each (make long JOB=sim-mutants)")
 	misses  = flag.Int("misses", 1, "how many of the defects may stay hidden")
 	mutant  = flag.String("mutant", "", "plant this `defect` (with -mutants: look for those whose names contain it)")
 )
@@ -30,7 +30,7 @@ func init() {
 // plantOne plants a defect for a run like any other.
 func plantOne() bool {
 	if plant == nil && (*hunting || *mutant != "") {
-		fmt.Fprintln(os.Stderr, "sim: this build has no defects to plant; use make sim-mutants or go run ./scripts/sim/mutants")
+		fmt.Fprintln(os.Stderr, "sim: this build has no defects to plant; use make long JOB=sim-mutants or go run ./scripts/sim/mutants")
 		os.Exit(2)
 	}
 	if *mutant != "" && !*hunting {

@@ -34,7 +34,7 @@ func TestApplyStorm(t *testing.T) {
 		}
 		seed, end = lab.Seed(), end.Add(time.Duration(seconds)*time.Second)
 	}
-	t.Logf("again: make apply-storm SEED=%d", seed)
+	t.Logf("again: make long JOB=apply-storm SEED=%d", seed)
 	s := &applyStorm{workshop: newWorkshop(t, threeNodes, "alpha", "beta", "gamma", "delta", "epsilon"),
 		r: rand.New(rand.NewPCG(seed, 0)), diskMB: 32, counts: map[string]int{}}
 	for nodes, round := threeNodes, 0; round < rounds || time.Now().Before(end); round++ {

@@ -9,7 +9,7 @@ import (
 	"unsafe"
 )
 
-// This file searches all states of a small world, breadth first. "make explore" runs the large cases.
+// This file searches all states of a small world, breadth first. "make long JOB=explore" runs the large cases.
 
 var large = flag.Bool("explore", false, "search the large cases too")
 
@@ -96,7 +96,7 @@ func (s *search) expectNoFinding(t *testing.T) {
 	states, found := s.explore(0)
 	fmt.Printf("%s: %d states within terms:%d %v\n", s.name, states, moreTerms, s.bounds)
 	if found != nil {
-		t.Errorf("A promise is broken. Put these lines into a file, and play it with 'make story FILE=...':\n%v", found)
+		t.Errorf("A promise is broken. Put these lines into a file, and play it with 'make long JOB=story FILE=...':\n%v", found)
 	}
 }
 

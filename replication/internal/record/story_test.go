@@ -52,7 +52,7 @@ func (f *finding) compareWithFile(t *testing.T, name string) {
 		}
 	}
 	if have, err := os.ReadFile(path); err != nil || string(have) != f.String() {
-		t.Errorf("%s is not the story that the explorer finds. Run 'go test ./replication/internal/record -update', and then 'make story'. It finds:\n%v", path, f)
+		t.Errorf("%s is not the story that the explorer finds. Run 'go test ./replication/internal/record -update', and then 'make long JOB=story'. It finds:\n%v", path, f)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/urbd/urbd/scripts/gotool"
 )
 
-// longTests are those of which a shorter one of the same kind is here: make
-// kill-test and make powercut-test run them all.
+// longTests are those of which a shorter one of the same kind is here. The jobs
+// kill-test and powercut-test of "make long" run them all.
 const longTests = "^TestDeath_Xfs|^TestPower_Xfs"
 
 // Some things work otherwise on newer kernels than the one of the tests: what is handed

@@ -3,16 +3,20 @@
 //	go run ./scripts/test/runtests
 //	go run ./scripts/test/runtests vet lint unit
 //	go run ./scripts/test/runtests quick
+//	go run ./scripts/test/runtests long JOB=storm SECONDS=60
 //
 // Without names all stages run, whatever fails; schedule.go says which of them run beside
 // each other. Stages that are named run one after the other. Tests are counted from the
 // events of "go test -json", a test with subtests by its subtests; a vet or lint run, and a
 // package that does not build, count as one. A table says what time each stage took. The
 // last line is "N passed, N failed", and the exit status is 1 if anything failed.
+//
+// With "long" it runs a job of "make long" instead; jobs.go has their table.
 package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,6 +42,13 @@ var stages = map[string]func(*tally) error{
 }
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "long" {
+		if err := long(os.Args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, "make long:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	r := newRun()
 	// What vet and lint say is a finding: that they fetch modules must not be among it.
 	if _, err := gotool.Run(context.Background(), "mod", "download"); err != nil {

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -72,7 +74,7 @@ func (r *run) named(name string) {
 		r.stage("vet")
 		r.together("quick-unit", "quick-sim")
 	case stages[name] == nil:
-		r.total.fail(name, "no such stage")
+		r.total.fail(name, "no such stage; the stages are "+strings.Join(slices.Sorted(maps.Keys(stages)), ", ")+", unit and quick")
 	default:
 		r.stage(name)
 	}

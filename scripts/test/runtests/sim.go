@@ -62,7 +62,7 @@ func simulate(t *tally) error {
 }
 
 // sweepCases is the share of the sweep's single faults that takes two to three minutes of one core. It is
-// a number and not a time, so that a busy machine checks no less. "make sweep FAULTS=1" plays them all.
+// a number and not a time, so that a busy machine checks no less. "make long JOB=sweep FAULTS=1" plays them all.
 const sweepCases = "10000"
 
 func sweep(t *tally) error {

@@ -122,7 +122,7 @@ func (b *bundle) end(signal string) (exit int) {
 	return exit
 }
 
-// replacements is how often a container is replaced. "make container-test" asks for many, and with
+// replacements is how often a container is replaced. "make long JOB=container-test" asks for many, and with
 // that for the long forms of these tests.
 func replacements(t *testing.T) int {
 	t.Helper()

@@ -18,8 +18,7 @@ const (
 	pauseMax = 5 * time.Second
 )
 
-// times is how often each of these tests does it: make kill-test N=, make
-// upgrade-test N=.
+// times is how often each of these tests does it. The jobs kill-test and upgrade-test of "make long" set that with N.
 func times(t *testing.T, env string, otherwise int) int {
 	t.Helper()
 	text := os.Getenv(env)

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 		exit(runHog(mb, stop))
 	}
 	if !lab.InGuest() {
-		fmt.Println("scenarios run in a guest: make guest-test")
+		fmt.Println("scenarios run in a guest: make long JOB=guest-test")
 		return
 	}
 	os.Exit(m.Run())

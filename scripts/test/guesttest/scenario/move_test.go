@@ -7,7 +7,7 @@ import (
 )
 
 // A file system is unmounted on one node, and mounted on the other without a pause, as docs/internals/opening.md
-// shows it. make move-test does that 100 times, with the default options.
+// shows it. make long JOB=move-test does that 100 times, with the default options.
 func TestOpen_MountAtOnce(t *testing.T) {
 	moves, r := times(t, "URBD_MOVES", 3), resource{modules: []string{"ext4"}, sizeMB: 16}
 	if os.Getenv("URBD_MOVES") == "" {

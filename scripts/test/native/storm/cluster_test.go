@@ -386,7 +386,7 @@ func (c *cluster) report(total tally) {
 		return
 	}
 	total["clusters that FAILED"]++
-	c.t.Logf("last steps:\n%s\nagain: make storm ONLY=%s SEED=%d SECONDS=%.0f\nlogs, and all steps and states: %s",
+	c.t.Logf("last steps:\n%s\nagain: make long JOB=storm ONLY=%s SEED=%d SECONDS=%.0f\nlogs, and all steps and states: %s",
 		strings.Join(c.steps[max(0, len(c.steps)-lastSteps):], "\n"), cmp.Or(os.Getenv("URBD_STORM_ONLY"), c.part, "clusters"), c.seed, perCluster.Seconds(), c.logs)
 }
 

@@ -1,7 +1,7 @@
 // Package storm breaks pairs and clusters of the real daemon under a load that checks itself.
 //
-//	make storm SECONDS=600 SEED=7
-//	make storm ONLY=clusters
+//	make long JOB=storm SECONDS=600 SEED=7
+//	make long JOB=storm ONLY=clusters
 //
 // In each round the load runs, and network, nodes or disks break as the seed has it. Then all is
 // mended, and the disks are compared with each other and with what the load was told. Chance comes

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { native.Main(m) }
 // perPair is how long a pair lives: the next one has other options.
 const perPair = time.Minute
 
-// TestStorm is a short storm of pairs that is always the same, or what make storm asks for: then
+// TestStorm is a short storm of pairs that is always the same, or what make long JOB=storm asks for: then
 // pairs and clusters get two fifths of the time each, and advice gets the rest, unless URBD_STORM_ONLY names one part.
 // With "planned" the clusters see only planned work, with "migrations" only live migrations, and with "mistakes" only
 // the mistakes of an administrator. With "advice" an operator mends them who knows only "urbdadm health".
@@ -142,7 +142,7 @@ func (s *storm) report() {
 	if err := os.WriteFile(filepath.Join(s.logs, "steps"), []byte(all+"\n"), 0o644); err != nil {
 		s.t.Error(err)
 	}
-	s.t.Logf("again: make storm ONLY=pairs SEED=%d\n%s\nlogs and all steps: %s\nlast steps (seconds since the start):\n%s", s.seed, s.steps[0], s.logs,
+	s.t.Logf("again: make long JOB=storm ONLY=pairs SEED=%d\n%s\nlogs and all steps: %s\nlast steps (seconds since the start):\n%s", s.seed, s.steps[0], s.logs,
 		strings.Join(s.steps[max(0, len(s.steps)-lastSteps):], "\n"))
 }
 

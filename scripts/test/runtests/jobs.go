@@ -1,0 +1,169 @@
+package main
+
+// jobs are the runs of "make long": those that take too long for "make test", or that need more than this tree.
+var jobs = []job{
+	// On this machine.
+	{
+		name: "shake", about: "tests while goroutines are held up at random",
+		variables: []variable{{"PKG", "./cmd/urbd ./cmd/urbdsetup ./control/... ./scripts/test/native/... ./internal/.../e2e"}, {"RUN", "."}, {"RACE", ""}},
+		commands:  []string{"go run ./scripts/test/shake $RACE?-race -run $RUN $PKG..."},
+	},
+	{
+		name: "fuzz", about: "each fuzz target for a while",
+		variables: []variable{{"TIME", "30s"}, {"RUN", "."}},
+		commands:  []string{"go run ./scripts/test/fuzz -time $TIME -run $RUN"},
+	},
+	{
+		name: "storm", about: "real pairs and clusters while everything breaks; ONLY is pairs, clusters, planned, migrations, mistakes, sick, advice or known",
+		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}, {"ONLY", ""}, {"MISTAKE", ""}, {"KEEP", ""}, {"KNOWN", ""}},
+		commands: []string{storm + "URBD_STORM_ONLY=$ONLY URBD_STORM_MISTAKE=$MISTAKE URBD_STORM_KEEP=$KEEP URBD_STORM_KNOWN=$KNOWN " +
+			endlessTest + "-run ^TestStorm$ ./scripts/test/native/storm"},
+	},
+	{
+		name: "apply-storm", about: `real clusters under load are changed by "urbdadm apply", which is interrupted`,
+		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
+		commands:  []string{storm + endlessTest + "-run ^TestApplyStorm$ ./internal/provision/e2e"},
+	},
+	{
+		name: "backup-storm", about: "views and backups of a real cluster under load while things break",
+		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
+		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},
+	},
+	{
+		name: "scenarios", about: "lists the situations of DRBD 9 clusters that have no test yet",
+		commands: []string{"go run ./scripts/test/scenarios"},
+	},
+
+	// In the simulator and the explorer.
+	{
+		name: "crash-images", about: "what power cuts leave of meta data",
+		variables: []variable{{"IMAGES", "100000"}},
+		commands:  []string{"go run ./scripts/sim -crash-images $IMAGES"},
+	},
+	{
+		name: "sweep", about: "every pair of faults at every packet, from where the last sweep stopped",
+		variables: []variable{{"TIME", "30m"}, {"FAULTS", "2"}, {"SEED", "1"}},
+		commands: []string{endlessTest + "-run ^TestSweep$ ./replication/sim -sweep.cases 0 -sweep.faults $FAULTS -sweep.seed $SEED " +
+			"-sweep.time $TIME -sweep.state $PWD/out/sweep-$FAULTS.json"},
+	},
+	{
+		name: "explore", about: "every state of three nodes under the rules of the record",
+		commands: []string{endlessTest + "-run ^TestExplore$|^TestEachRuleIsNeeded$|^TestFaultsComeBack$|^TestDetours$|^TestRandomWalks$ " +
+			"./replication/internal/record -explore -walks 50000"},
+	},
+	{
+		name: "story", about: "the real cores play the explorer's stories, or the one in FILE",
+		variables: []variable{{"FILE", ""}, {"SEED", "0"}, {"TRACE", ""}},
+		commands:  []string{"go test -count=1 -v -run ^TestExplorersStories$ ./replication/sim -story=$FILE -cluster.seed $SEED $TRACE?-story.trace"},
+	},
+	{
+		name: "sim-mutants", about: "planted defects, which the simulator has to find",
+		variables: []variable{{"MUTANT_SEEDS", "2000"}},
+		commands:  []string{"go run ./scripts/sim/mutants -mutants -seeds $MUTANT_SEEDS"},
+	},
+
+	// In guests. KERNEL=backports boots them with the newest kernel of that suite of Debian.
+	{
+		name: "guest-test", about: "tests on real ublk",
+		variables: []variable{{"RUN", "."}, kernel},
+		commands:  []string{deps, guestTest + "-run $RUN"},
+	},
+	{
+		name: "kill-test", about: "daemons are killed below file systems under load",
+		variables: []variable{{"N", "200"}, kernel},
+		commands:  []string{deps, "env URBD_KILLS=$N " + longGuestTest + "-v -run TestDeath_"},
+	},
+	{
+		name: "move-test", about: "umount on one node, and at once mount on the other",
+		variables: []variable{{"N", "100"}, kernel},
+		commands:  []string{deps, "env URBD_MOVES=$N " + longGuestTest + "-v -run TestOpen_MountAtOnce"},
+	},
+	{
+		name: "service-test", about: "PostgreSQL as a service, while its node fails in every way",
+		variables: []variable{{"N", "50"}, kernel},
+		commands:  []string{deps, "env URBD_FAULTS=$N " + longGuestTest + "-v -run TestService_"},
+	},
+	{
+		name: "upgrade-test", about: "daemons are replaced, by those of the commit OTHER if it is given",
+		variables: []variable{{"N", "50"}, {"OTHER", ""}, kernel},
+		commands:  []string{deps, "env URBD_UPGRADES=$N " + longGuestTest + "-v -other=$OTHER -run TestUpgrade_"},
+	},
+	{
+		name: "container-test", about: "the image under runc is replaced below a file system",
+		variables: []variable{{"N", "20"}, kernel},
+		commands: []string{deps, "make image ARCHES=amd64",
+			"env URBD_IMAGE=out/image URBD_REPLACEMENTS=$N " + guestTest + "-v -timeout 1h -run TestContainer_"},
+	},
+	{
+		name: "powercut-test", about: "a machine loses power during writes",
+		variables: []variable{{"N", "50"}, kernel},
+		commands:  []string{deps, guestTest + "-cpus 2 -cuts $N -timeout 5m -run TestPower_"},
+	},
+	{
+		name: "pressure-test", about: "a node swaps to its own device",
+		variables: []variable{{"TIME", "10m"}, kernel},
+		commands:  []string{deps, "env URBD_PRESSURE=$TIME " + longGuestTest + "-run TestMemory_"},
+	},
+	{
+		name: "shell", about: "a shell in a guest that has ublk",
+		variables: []variable{kernel},
+		commands:  []string{deps, "go run ./scripts/test/guest -shell"},
+	},
+
+	// Beside other programs. KUBE_BIN is a folder with helm, kube-apiserver and etcd, and BLOCKSTOR is blockstor's source tree.
+	{
+		name: "interop", about: "beside kernel DRBD, case by case",
+		variables: []variable{{"RUN", "."}, kernel},
+		commands:  []string{deps, "go run ./scripts/test/interop -run $RUN"},
+	},
+	{
+		name: "ecosystem", about: "Pacemaker, libvirt, QEMU, monitoring and LINSTOR's commands, then chart-test and blockstor-test",
+		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}, kernel},
+		commands: []string{
+			deps + " pacemaker pacemaker-cli-utils corosync resource-agents libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients " +
+				"prometheus prometheus-node-exporter monitoring-plugins-contrib curl cryptsetup-bin",
+			"go test -count=1 -v -tags ecosystem ./scripts/test/native/ecosystem",
+			"env GOFLAGS=-tags=ecosystem " + guestTest + "-timeout 30m -run ^TestUnits_OfDRBD$|^TestEcosystem_",
+			chartTest, blockstorTest,
+		},
+	},
+	{
+		name: "chart-test", about: "the Helm chart before helm and a kube-apiserver, from the folder KUBE_BIN",
+		variables: []variable{{"KUBE_BIN", ""}},
+		commands:  []string{chartTest},
+	},
+	{
+		name: "blockstor-test", about: "blockstor, from the source tree BLOCKSTOR, drives urbd through a volume's life",
+		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}},
+		commands:  []string{blockstorTest},
+	},
+	{
+		name: "blockstor-e2e", about: "blockstor's own end-to-end scenarios: those that are known to pass, or those named in SCENARIOS",
+		variables: []variable{{"BLOCKSTOR", ""}, {"KUBE_BIN", ""}, {"SCENARIOS", ""}},
+		commands: []string{deps + " curl iptables jq python3 socat",
+			"env BLOCKSTOR=$BLOCKSTOR SCENARIOS=$SCENARIOS " + kubernetesTest + "-run ^TestBlockstorScenarios$"},
+	},
+	{
+		name: "utils-tests", about: "the command tests of drbd-utils, from its source tree SOURCE",
+		variables: []variable{{"SOURCE", ""}},
+		commands:  []string{"make build", deps + " clitest jq", "scripts/test/utils-tests $SOURCE"},
+	},
+}
+
+// The parts that several jobs have in common.
+const (
+	deps           = "scripts/deps"
+	storm          = "env URBD_STORM=$SECONDS URBD_SEED=$SEED "
+	endlessTest    = "go test -count=1 -v -timeout 0 "
+	guestTest      = "go run ./scripts/test/guesttest "
+	longGuestTest  = guestTest + "-cpus 2 -timeout 3h "
+	kubernetesTest = "go test -count=1 -v -timeout 2h -tags ecosystem ./scripts/test/native/kubernetes "
+	chartTest      = kubernetesTest + "-run ^TestChart$"
+	blockstorTest  = "env BLOCKSTOR=$BLOCKSTOR " + kubernetesTest + "-run ^TestBlockstor$"
+)
+
+// kernel appears in no command: the Makefile exports it as URBD_GUEST_KERNEL, for all of its targets.
+var kernel = variable{"KERNEL", ""}
+
+// pathVariables are made absolute, because a test runs in the folder of its package.
+var pathVariables = []string{"FILE", "BLOCKSTOR", "KUBE_BIN"}
