@@ -62,7 +62,7 @@ func TestReleasesHaveTheirNames(t *testing.T) {
 		want = append(want, []string{build.Name(commit), commit})
 	}
 	want = append(want, []string{build.Current, "this tree"})
-	if got := tableBelow(t, "docs/internals/releases.md", "Releases"); !slices.EqualFunc(got, want, slices.Equal) {
-		t.Errorf("docs/internals/releases.md has %q, and the programs have %q", got, want)
+	if got := tableBelow(t, "CHANGELOG.md", "Releases"); !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("CHANGELOG.md has %q, and the programs have %q", got, want)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// Releases are the commits that releases came from, the oldest first. docs/internals/releases.md has their names.
+// Releases are the commits that releases came from, the oldest first. CHANGELOG.md has their names.
 // This tree has to take over from each of them, and hand back to it.
 var Releases = []string{"de80b0e", "32a18c2", "7250e22c", "9bcac146"}
 
