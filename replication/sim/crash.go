@@ -64,6 +64,16 @@ const (
 
 // CrashImages simulates the life of a seed until it has checked want images, but for at most three chapters. It returns
 // the counts and the first failure, which is nil if all checks passed.
+//
+// A durable write is in an image only with all that was completed before it began. Everything else since the last flush
+// may be there or not, sector by sector. Each image has to pass these checks:
+//
+//   - It can be attached, also after a second cut during the attach.
+//   - Its UUIDs and flags are of one version.
+//   - Its activity log names the extents of before a transaction or those after it, and no more than it has slots.
+//   - Each block in which it may differ from an image of the other node has a bit on one of them. If a bit is missing,
+//     a pair with those superblocks is booted, because a full sync may be due.
+//   - A pair that is booted from images becomes equal again, and lacks nothing that was reported stable.
 func CrashImages(seed uint64, want int, log func(string)) (report CrashReport, fail *Failure) {
 	c := &crash{Story: newCrashStory(seed), rng: Rand{seed ^ 0xc4a5}, want: want, known: map[uint64]bool{}}
 	c.chance = []float64{0.03, 0.1, 0.3}[c.rng.Intn(3)]

@@ -26,7 +26,7 @@ func needPrograms(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Fatalf("%v: docs/internals/testing-ecosystem.md says where to get it, and KUBE_BIN=DIR names its folder", err)
+			t.Fatalf("%v: docs/internals/testing.md says where to get it, and KUBE_BIN=DIR names its folder", err)
 		}
 	}
 }

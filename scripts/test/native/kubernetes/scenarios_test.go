@@ -16,7 +16,7 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// scenarios are those of blockstor's tests/e2e that pass here. docs/internals/testing-ecosystem.md accounts for the others.
+// scenarios are those of blockstor's tests/e2e that pass here. docs/internals/testing.md accounts for the others.
 var scenarios = []string{
 	"affinity-controller", "auto-diskful", "clone", "evacuate", "network-partition", "no-drbd",
 	"observability-linstor-node-bridge", "recovery-discard-my-data", "recovery-down-reverses", "recovery-primary-force",

@@ -26,4 +26,18 @@
 //	promoter_test.go   the promoter, and the service that it starts
 //	ledger_test.go     every write, and the judge of every read
 //	heal_test.go       the wait for a whole cluster
+//
+// A round of a cluster fails in these cases:
+//
+//   - An answered write is missing from a read or from a disk. After a loss of power that holds for flushed writes.
+//   - A service has a new write answered after a later service has written.
+//   - The disks differ at the end, or the cluster does not heal by itself. The storm only takes back its own commands.
+//   - A daemon dies, reports a split brain, or goes on refusing opens after a forced demotion, or a command or request
+//     hangs.
+//   - A record ends, unless a new volume ends that of its predecessor, or a whole cluster lacks the promise.
+//   - A fault stays, and 21 seconds pass without a write although most voters and a healthy current disk are left.
+//   - During planned work the service sees an error, loses its Primary or waits for more than 4 seconds, a handler runs
+//     that stands for a failure, or adjust fails.
+//   - After a mistake a wrong disk is accepted, a command with a stray argument acts, or a version of a damaged block
+//     is overwritten. A node that was down may attach a disk that is too small, but that disk must not become UpToDate.
 package storm
