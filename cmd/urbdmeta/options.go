@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
@@ -141,97 +143,50 @@ func size(v string, def uint64) (uint64, error) {
 func parse(args []string) (options, []string, error) {
 	o := options{nodeID: -1, stripes: 1, stripeKB: 32, bitmapBlock: 4096, format: "auto", given: map[string]bool{}}
 	var rest []string
-	for len(args) > 0 {
-		arg := args[0]
-		args = args[1:]
-		var err error
-		switch {
-		case arg == "--":
-			return o, append(rest, args...), nil
-		case strings.HasPrefix(arg, "--"):
-			args, err = o.long(arg[2:], args)
-		case len(arg) > 1 && arg[0] == '-':
-			args, err = o.letters(arg[1:], args)
+	for s := (getopt.Scanner{Rest: args, Options: acceptedOptions}); s.More(); {
+		switch item, mistake := s.Next(); {
+		case mistake != nil:
+			return o, nil, fail(exitUsage, refuseOption(mistake))
+		case item.Name == "":
+			rest = append(rest, item.Typed)
 		default:
-			rest = append(rest, arg)
-		}
-		if err != nil {
-			return o, nil, err
+			if err := o.apply(optionNamed(item.Name), item.Value); err != nil {
+				return o, nil, err
+			}
 		}
 	}
 	return o, rest, nil
 }
 
-func (o *options) long(arg string, args []string) ([]string, error) {
-	name, value, given := strings.Cut(arg, "=")
-	opt, err := lookup(name)
+func acceptedOptions() (all []getopt.Option) {
+	for _, opt := range optionTable {
+		arg := getopt.Required
+		if opt.value == "" {
+			arg = getopt.None
+		}
+		all = append(all, getopt.Option{Name: opt.name, Short: opt.short, Arg: arg})
+	}
+	return all
+}
+
+// optionNamed takes the whole name of an option of the table.
+func optionNamed(name string) *option {
+	return &optionTable[slices.IndexFunc(optionTable, func(opt option) bool { return opt.name == name })]
+}
+
+func refuseOption(m *getopt.Mistake) *refusal.Error {
 	switch {
-	case err != nil:
-		return nil, err
-	case opt.value == "" && given:
-		return nil, fail(exitUsage, refusal.Because("option '--%s' doesn't allow an argument", opt.name).
-			Then("Leave out the '=' and the value."))
-	case opt.value != "" && !given:
-		if len(args) == 0 {
-			return nil, fail(exitUsage, refusal.Because("option '--%s' requires an argument", opt.name).
-				Then("Write it as --%s=%s.", opt.name, opt.value))
-		}
-		value, args = args[0], args[1:]
+	case m.Kind == getopt.UnknownLetter:
+		return refusal.Because("%v", m).Then("'urbdmeta --help' lists the options.")
+	case m.Kind == getopt.UnwantedValue:
+		return refusal.Because("%v", m).Then("Leave out the '=' and the value.")
+	case m.Kind == getopt.MissingValue:
+		return refusal.Because("%v", m).Then("Write it as --%s=%s.", m.Name, optionNamed(m.Name).value)
+	case m.Kind == getopt.Ambiguous && m.Name != "":
+		return refusal.Because("option '--%s' is ambiguous", m.Name).
+			Then("Write the whole name of the option. 'urbdmeta --help' lists the options.")
 	}
-	return args, o.apply(opt, value)
-}
-
-func lookup(name string) (*option, error) {
-	var found *option
-	for i := range optionTable {
-		opt := &optionTable[i]
-		switch {
-		case opt.name == name:
-			return opt, nil
-		case name == "" || !strings.HasPrefix(opt.name, name):
-		case found != nil:
-			return nil, fail(exitUsage, refusal.Because("option '--%s' is ambiguous", name).
-				Then("Write the whole name of the option. 'urbdmeta --help' lists the options."))
-		default:
-			found = opt
-		}
-	}
-	if found == nil {
-		return nil, fail(exitUsage, refusal.Because("unrecognized option '--%s'", name).Then("%s", adviseOnOption(name)))
-	}
-	return found, nil
-}
-
-func (o *options) letters(s string, args []string) ([]string, error) {
-	for i := 0; i < len(s); i++ {
-		opt := byLetter(s[i])
-		switch {
-		case opt == nil:
-			return nil, fail(exitUsage, refusal.Because("invalid option -- '%c'", s[i]).
-				Then("'urbdmeta --help' lists the options."))
-		case opt.value == "":
-			if err := o.apply(opt, ""); err != nil {
-				return nil, err
-			}
-			continue
-		case i+1 < len(s):
-			return args, o.apply(opt, s[i+1:])
-		case len(args) == 0:
-			return nil, fail(exitUsage, refusal.Because("option requires an argument -- '%c'", s[i]).
-				Then("Write it as --%s=%s.", opt.name, opt.value))
-		}
-		return args[1:], o.apply(opt, args[0])
-	}
-	return args, nil
-}
-
-func byLetter(c byte) *option {
-	for i := range optionTable {
-		if optionTable[i].short == c {
-			return &optionTable[i]
-		}
-	}
-	return nil
+	return refusal.Because("unrecognized option '--%s'", m.Name).Then("%s", adviseOnOption(m.Name))
 }
 
 func (o *options) apply(opt *option, value string) error {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/spelling"
 )
@@ -89,28 +90,26 @@ func (c *call) compat8() bool {
 
 // split sorts options from arguments, which may come in any order.
 func (c *call) split(args []string) error {
-	for i := 0; i < len(args); i++ {
-		a := args[i]
-		switch {
-		case a == "--":
-			c.args = append(c.args, args[i+1:]...)
-			return nil
-		case a == "--help":
-			return errHelp
-		case strings.HasPrefix(a, "--"):
-			used, err := c.long(a[2:], args[i+1:])
-			if err != nil {
-				return err
-			}
-			i += used
-		case len(a) > 1 && a[0] == '-' && !isNumber(a):
-			used, err := c.short(a[1:], args[i+1:])
-			if err != nil {
-				return err
-			}
-			i += used
+	takesSecret := func(word string) bool { return word == "--"+secretNotice && c.options == genl.NetOptions }
+	s := getopt.Scanner{Rest: args, Options: c.accepted, IsWord: func(word string) bool {
+		return word == "--help" || takesSecret(word) || isNumber(word)
+	}}
+	for s.More() {
+		var err error
+		switch item, mistake := s.Next(); {
+		case mistake != nil:
+			err = c.refuseOption(mistake)
+		case item.Name != "":
+			err = c.option(item.Name, item.Value)
+		case item.Typed == "--help" && !s.OptionsHaveEnded():
+			err = errHelp
+		case takesSecret(item.Typed) && !s.OptionsHaveEnded():
+			err = c.secretFromEnvironment()
 		default:
-			c.args = append(c.args, a)
+			c.args = append(c.args, item.Typed)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -125,117 +124,88 @@ const (
 	secretName   = "URBD_SHARED_SECRET"
 )
 
-// long takes --NAME[=VALUE]; it returns how many of the next words belong to it.
-func (c *call) long(text string, next []string) (int, error) {
-	name, value, hasValue := strings.Cut(text, "=")
-	if text == secretNotice && c.options == genl.NetOptions {
-		name, value, hasValue = "shared-secret", os.Getenv(secretName), true
-		if value == "" {
-			return 0, refusal.Because("option '--%s': %s is not set", text, secretName).
-				Then("Export the secret as %s, or give --shared-secret.", secretName)
+func (c *call) secretFromEnvironment() error {
+	secret := os.Getenv(secretName)
+	if secret == "" {
+		return refusal.Because("option '--%s': %s is not set", secretNotice, secretName).
+			Then("Export the secret as %s, or give --shared-secret.", secretName)
+	}
+	return c.option("shared-secret", secret)
+}
+
+// accepted lists the flags and options of the command.
+func (c *command) accepted() (all []getopt.Option) {
+	for _, f := range c.flags {
+		all = append(all, getopt.Option{Name: f.name, Short: f.short, Arg: f.arg})
+	}
+	for _, o := range c.optionList() {
+		arg := getopt.Required
+		if o.Kind == genl.Boolean {
+			arg = getopt.Optional
 		}
+		all = append(all, getopt.Option{Name: o.Name, Arg: arg})
 	}
-	full, err := c.complete(name)
-	if err != nil {
-		return 0, err
+	if c.setDefaults {
+		all = append(all, getopt.Option{Name: "set-defaults", Arg: getopt.Optional})
 	}
-	if full == "set-defaults" {
+	return all
+}
+
+func (c *command) findFlag(name string) *flag {
+	if i := slices.IndexFunc(c.flags, func(f flag) bool { return f.name == name }); i >= 0 {
+		return &c.flags[i]
+	}
+	return nil
+}
+
+func (c *command) refuseOption(m *getopt.Mistake) error {
+	cause := refusal.Because("%v", m)
+	switch m.Kind {
+	case getopt.UnknownLetter:
+		return cause.Then("Write the long name of the option, with two dashes before it.")
+	case getopt.UnknownName:
+		return cause.Then("%sCorrect the option, or leave it out.", spelling.Suggest("--", m.Name, m.Names))
+	case getopt.Ambiguous:
+		return cause.Then("Write the whole name of the option.")
+	case getopt.UnwantedValue:
+		return cause.Then("Leave out the '=' and the value.")
+	}
+	usage := "--" + m.Name + "=VALUE"
+	if c.findFlag(m.Name) == nil {
+		usage = strings.Trim(optionUsage(c.options.Find(m.Name)), "[]")
+	}
+	return refusal.Because("option '--%s' requires an argument", m.Name).Then("Write it as %s.", usage)
+}
+
+// option takes one of the accepted options, by its whole name.
+func (c *call) option(name, value string) error {
+	if name == "set-defaults" {
 		if value != "" && value != "yes" {
-			return 0, refusal.Because("option '--%s' doesn't allow an argument", full).
+			return refusal.Because("option '--%s' doesn't allow an argument", name).
 				Then("Leave out the '=' and the value, or the whole option.")
 		}
 		c.reset = true
-		return 0, nil
+		return nil
 	}
-	if i := slices.IndexFunc(c.flags, func(f flag) bool { return f.name == full }); i >= 0 {
-		return c.flag(c.flags[i], value, hasValue, next)
+	if f := c.findFlag(name); f != nil {
+		return c.flag(*f, value)
 	}
-	op := c.options.Find(full)
-	used := 0
-	if !hasValue && op.Kind != genl.Boolean {
-		if len(next) == 0 {
-			return 0, refusal.Because("option '--%s' requires an argument", full).
-				Then("Write it as %s.", strings.Trim(optionUsage(op), "[]"))
-		}
-		value, used = next[0], 1
-	}
+	op := c.options.Find(name)
 	f, err := c.options.Parse(op, value)
-	if err != nil && full == "shared-secret" {
+	if err != nil && name == "shared-secret" {
 		value = "..." // messages may end up in a log
 	}
 	if err != nil {
-		return 0, refusal.Because("Option --%s: invalid argument '%s': %v", full, value, err).
+		return refusal.Because("Option --%s: invalid argument '%s': %v", name, value, err).
 			Then("Write it as %s.", strings.Trim(optionUsage(op), "[]"))
 	}
 	c.fields = append(c.fields, f)
-	return used, nil
+	return nil
 }
 
-// complete finds the one option that begins with name.
-func (c *call) complete(name string) (string, error) {
-	var names, fit []string
-	for _, f := range c.flags {
-		names = append(names, f.name)
-	}
-	for _, o := range c.optionList() {
-		names = append(names, o.Name)
-	}
-	if c.setDefaults {
-		names = append(names, "set-defaults")
-	}
-	for _, n := range names {
-		if n == name {
-			return n, nil
-		}
-		if strings.HasPrefix(n, name) {
-			fit = append(fit, n)
-		}
-	}
-	switch len(fit) {
-	case 0:
-		return "", refusal.Because("unrecognized option '--%s'", name).
-			Then("%sCorrect the option, or leave it out.", spelling.Suggest("--", name, names))
-	case 1:
-		return fit[0], nil
-	}
-	return "", refusal.Because("option '--%s' is ambiguous; possibilities: '--%s'", name, strings.Join(fit, "' '--")).
-		Then("Write the whole name of the option.")
-}
-
-// short takes -abc, where the last may have a value.
-func (c *call) short(letters string, next []string) (int, error) {
-	for i := range len(letters) {
-		at := slices.IndexFunc(c.flags, func(f flag) bool { return f.short == letters[i] })
-		if at < 0 {
-			return 0, refusal.Because("invalid option -- '%c'", letters[i]).
-				Then("Write the long name of the option, with two dashes before it.")
-		}
-		if f := c.flags[at]; f.arg != noArg {
-			rest := letters[i+1:]
-			return c.flag(f, rest, rest != "", next)
-		}
-		if _, err := c.flag(c.flags[at], "", false, nil); err != nil {
-			return 0, err
-		}
-	}
-	return 0, nil
-}
-
-func (c *call) flag(f flag, value string, hasValue bool, next []string) (int, error) {
-	used := 0
-	switch {
-	case hasValue && f.arg == noArg:
-		return 0, refusal.Because("option '--%s' doesn't allow an argument", f.name).
-			Then("Leave out the '=' and the value.")
-	case !hasValue && f.arg == requiredArg:
-		if len(next) == 0 {
-			return 0, refusal.Because("option '--%s' requires an argument", f.name).
-				Then("Write it as --%s=VALUE.", f.name)
-		}
-		value, used = next[0], 1
-	}
+func (c *call) flag(f flag, value string) error {
 	if err := f.check(value); err != nil {
-		return 0, err
+		return err
 	}
 	if f.name == "overwrite-data-of-peer" {
 		c.fields = append(c.fields, genl.FieldValue{Number: 1, Value: true}) // --force, as it was called once
@@ -244,7 +214,7 @@ func (c *call) flag(f flag, value string, hasValue bool, next []string) (int, er
 		value = c.given[f.name] + "v" // -vv says more than -v
 	}
 	c.given[f.name] = value
-	return used, nil
+	return nil
 }
 
 // check refuses a value that the flag cannot have.
@@ -253,12 +223,12 @@ func (f flag) check(value string) error {
 	case strings.HasSuffix(f.name, "wfc-timeout"):
 		_, err := waitLimit(f.name, value)
 		return err
-	case f.arg == requiredArg && !isNumber(value):
+	case f.arg == getopt.Required && !isNumber(value):
 		return refusal.Because("Option --%s: invalid argument '%s': it is not a number", f.name, value).
 			Then("Write it as --%s=NUMBER.", f.name)
 	case f.name == "color" && !slices.Contains([]string{"", "always", "never", "auto"}, value):
 		return unknownColor(value)
-	case f.arg == optionalArg && f.name != "color" && !slices.Contains([]string{"", "yes", "no"}, value):
+	case f.arg == getopt.Optional && f.name != "color" && !slices.Contains([]string{"", "yes", "no"}, value):
 		return refusal.Because("Option --%s: invalid argument '%s': must be yes or no", f.name, value).
 			Then("Write it as --%s.", f.name)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/getopt"
 )
 
 // A command is a line of drbdsetup's command table.
@@ -27,28 +28,19 @@ type command struct {
 type flag struct {
 	name  string
 	short byte
-	arg   argRule
+	arg   getopt.Arg
 }
 
-// argRule says whether an option has a value.
-type argRule uint8
-
-const (
-	noArg argRule = iota
-	optionalArg
-	requiredArg
-)
-
 var (
-	statusFlags = []flag{{"verbose", 'v', noArg}, {"statistics", 's', noArg}, {"color", 'c', optionalArg}, {"json", 'j', noArg},
-		{"watch", 0, noArg}}
-	eventsFlags = []flag{{"timestamps", 'T', noArg}, {"statistics", 's', noArg}, {"now", 'n', noArg}, {"poll", 'p', noArg},
-		{"full", 'f', noArg}, {"color", 'c', optionalArg}, {"diff", 'i', optionalArg}, {"rcvbuf", 0, requiredArg}}
-	showFlags = []flag{{"show-defaults", 'D', noArg}, {"json", 'j', noArg}}
-	waitFlags = []flag{{"wfc-timeout", 't', requiredArg}, {"degr-wfc-timeout", 'd', requiredArg},
-		{"outdated-wfc-timeout", 'o', requiredArg}, {"wait-after-sb", 'w', optionalArg}}
-	forgetFlags = []flag{{"keep-record", 0, noArg}}
-	peerOld     = []flag{{"overwrite-data-of-peer", 'o', noArg}}
+	statusFlags = []flag{{"verbose", 'v', getopt.None}, {"statistics", 's', getopt.None}, {"color", 'c', getopt.Optional}, {"json", 'j', getopt.None},
+		{"watch", 0, getopt.None}}
+	eventsFlags = []flag{{"timestamps", 'T', getopt.None}, {"statistics", 's', getopt.None}, {"now", 'n', getopt.None}, {"poll", 'p', getopt.None},
+		{"full", 'f', getopt.None}, {"color", 'c', getopt.Optional}, {"diff", 'i', getopt.Optional}, {"rcvbuf", 0, getopt.Required}}
+	showFlags = []flag{{"show-defaults", 'D', getopt.None}, {"json", 'j', getopt.None}}
+	waitFlags = []flag{{"wfc-timeout", 't', getopt.Required}, {"degr-wfc-timeout", 'd', getopt.Required},
+		{"outdated-wfc-timeout", 'o', getopt.Required}, {"wait-after-sb", 'w', getopt.Optional}}
+	forgetFlags = []flag{{"keep-record", 0, getopt.None}}
+	peerOld     = []flag{{"overwrite-data-of-peer", 'o', getopt.None}}
 )
 
 // Names of arguments, as usage and xml-help print them.

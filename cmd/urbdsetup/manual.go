@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/manual"
 )
 
@@ -49,8 +50,8 @@ func (c *command) manual() manual.Command {
 		out.Options = append(out.Options, manual.Option{Name: o.Name, Value: "VALUE", Maybe: o.Kind == genl.Boolean, Help: cmp.Or(o.Help, manual.FlagHelp(c.name, o.Name)), Words: words, Other: inFile})
 	}
 	for _, f := range c.flags {
-		o := manual.Option{Name: f.name, Short: f.short, Maybe: f.arg == optionalArg, Help: manual.FlagHelp(c.name, f.name)}
-		if f.arg != noArg {
+		o := manual.Option{Name: f.name, Short: f.short, Maybe: f.arg == getopt.Optional, Help: manual.FlagHelp(c.name, f.name)}
+		if f.arg != getopt.None {
 			o.Value = "VALUE"
 		}
 		out.Options = append(out.Options, o)

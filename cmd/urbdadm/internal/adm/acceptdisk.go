@@ -3,13 +3,14 @@ package adm
 import (
 	"fmt"
 
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 )
 
 func init() {
 	addCommand(command{name: "accept-disk", scope: scopeVolume, calls: (*app).acceptDisk, example: "accept-disk r0/0",
 		help:  "declare that a disk which attach has refused holds the data of its detached volume",
-		extra: []cmdOption{{name: "force", arg: mayArg, help: "Accept a plain file as the device with the meta data."}}})
+		extra: []cmdOption{{name: "force", arg: getopt.Optional, help: "Accept a plain file as the device with the meta data."}}})
 }
 
 // acceptDisk leaves the administrator's word in the meta data, where the next attach finds it.

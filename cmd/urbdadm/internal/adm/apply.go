@@ -1,18 +1,21 @@
 package adm
 
-import "github.com/urbd/urbd/internal/provision"
+import (
+	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/provision"
+)
 
 func init() {
-	yes := cmdOption{name: "yes", arg: noArg, help: "Carry the plan out without asking."}
+	yes := cmdOption{name: "yes", arg: getopt.None, help: "Carry the plan out without asking."}
 	addCommand(command{name: "apply", scope: scopeNone, noConfig: true, run: (*app).applyChange,
 		usage:   "RESOURCE [HOST:{DISK|none} HOST:{DISK|none}...]",
 		help:    "give a resource exactly these nodes and disks, or this node's file, through ssh, after showing the plan and asking",
 		example: "apply demo alpha:/dev/sdb beta:/dev/sdc gamma:none",
 		extra: []cmdOption{
-			{name: "overwrite", arg: needArg, help: "Destroy the data on the new disk of this HOST."},
-			{name: "meta-disk", arg: needArg, help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},
-			{name: "address", arg: needArg, help: "Give HOST:ADDRESS to have a new node replicate over that IP address, and not over the one from which it reaches the others."},
-			{name: "port", arg: needArg, help: "Use this TCP port on the new nodes. The default is the port of the other nodes."},
+			{name: "overwrite", arg: getopt.Required, help: "Destroy the data on the new disk of this HOST."},
+			{name: "meta-disk", arg: getopt.Required, help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},
+			{name: "address", arg: getopt.Required, help: "Give HOST:ADDRESS to have a new node replicate over that IP address, and not over the one from which it reaches the others."},
+			{name: "port", arg: getopt.Required, help: "Use this TCP port on the new nodes. The default is the port of the other nodes."},
 			yes,
 		}})
 	addCommand(command{name: "destroy", scope: scopeNone, noConfig: true, run: (*app).destroyResource,
@@ -20,8 +23,8 @@ func init() {
 		help:    "remove a resource from all its nodes through ssh, after showing the plan and asking",
 		example: "destroy demo",
 		extra: []cmdOption{
-			{name: "wipe", arg: noArg, help: "Overwrite the data on all disks with zeroes."},
-			{name: "without", arg: needArg, help: "Leave out this HOST, which is gone for good."},
+			{name: "wipe", arg: getopt.None, help: "Overwrite the data on all disks with zeroes."},
+			{name: "without", arg: getopt.Required, help: "Leave out this HOST, which is gone for good."},
 			yes,
 		}})
 }

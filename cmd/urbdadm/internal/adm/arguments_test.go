@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/urbd/urbd/internal/cli/getopt"
 )
 
 // toolsThatLog is fakeTools for urbdadm under both of its names. It returns their folder, and a function that
@@ -40,7 +42,7 @@ func mistakesFor(cmd *command) (lines []string) {
 		lines = append(lines, "-- --nosuch "+good, "-- beta "+good)
 	}
 	for _, o := range cmd.options() {
-		if o.arg == mayArg && o.name != "color" || slices.Contains([]string{"size", "quorum", "protocol", "al-extents", "sync-from-peer-node-id"}, o.name) {
+		if o.arg == getopt.Optional && o.name != "color" || slices.Contains([]string{"size", "quorum", "protocol", "al-extents", "sync-from-peer-node-id"}, o.name) {
 			lines = append(lines, good+" --"+o.name+"=perhaps")
 		}
 	}

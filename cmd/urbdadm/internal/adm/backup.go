@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
 	backuplink "github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/view"
 )
@@ -27,21 +28,21 @@ func init() {
 		help:    "copy all volumes, as they are at one instant, into a folder; after the first time only what has changed",
 		example: "backup r0 vault:/srv/backup/r0 --keep-daily 14",
 		extra: []cmdOption{
-			{name: "keep-last", arg: needArg, help: "Keep so many of the newest states. The options --keep-* together replace the folder's rule, which is at first --keep-last 3 --keep-daily 7."},
-			{name: "keep-hourly", arg: needArg, help: "Keep the last state of each of so many hours."},
-			{name: "keep-daily", arg: needArg, help: "Keep the last state of each of so many days."},
-			{name: "keep-weekly", arg: needArg, help: "Keep the last state of each of so many weeks."},
-			{name: "keep-monthly", arg: needArg, help: "Keep the last state of each of so many months."},
-			{name: "force", arg: noArg, help: "Store the state even if it is older than the folder's newest, or of another volume."},
-			{name: "scratch", arg: needArg, help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
-			{name: "scratch-limit", arg: needArg, help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
-			{name: "every", arg: needArg, help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
-			{name: "without", arg: needArg, help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
-			{name: "yes", arg: noArg, help: "With --every, carry the plan out without asking."},
-			{name: "list", arg: noArg, help: "List the folder's states, and make none. The resource may be left out."},
-			{name: "json", arg: mayArg, help: "With --list, print JSON."},
-			{name: "check", arg: noArg, help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
-			{name: "state", arg: needArg, help: "With --check, take the state with this name or number, and not the newest one."},
+			{name: "keep-last", arg: getopt.Required, help: "Keep so many of the newest states. The options --keep-* together replace the folder's rule, which is at first --keep-last 3 --keep-daily 7."},
+			{name: "keep-hourly", arg: getopt.Required, help: "Keep the last state of each of so many hours."},
+			{name: "keep-daily", arg: getopt.Required, help: "Keep the last state of each of so many days."},
+			{name: "keep-weekly", arg: getopt.Required, help: "Keep the last state of each of so many weeks."},
+			{name: "keep-monthly", arg: getopt.Required, help: "Keep the last state of each of so many months."},
+			{name: "force", arg: getopt.None, help: "Store the state even if it is older than the folder's newest, or of another volume."},
+			{name: "scratch", arg: getopt.Required, help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
+			{name: "scratch-limit", arg: getopt.Required, help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
+			{name: "every", arg: getopt.Required, help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
+			{name: "without", arg: getopt.Required, help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
+			{name: "yes", arg: getopt.None, help: "With --every, carry the plan out without asking."},
+			{name: "list", arg: getopt.None, help: "List the folder's states, and make none. The resource may be left out."},
+			{name: "json", arg: getopt.Optional, help: "With --list, print JSON."},
+			{name: "check", arg: getopt.None, help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
+			{name: "state", arg: getopt.Required, help: "With --check, take the state with this name or number, and not the newest one."},
 		}})
 	addCommand(command{name: backuplink.Verb, class: classExpert, scope: scopeNone, noConfig: true, run: (*app).backupNode, usage: "[FOLDER]",
 		help: "do the far side's part of backup and restore, which run this command through ssh; with FOLDER, only there", example: backuplink.Verb + " /srv/backup"})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/manual"
 )
 
@@ -35,7 +36,7 @@ const (
 // cmdOption is an option of a lower tool that a command passes on.
 type cmdOption struct {
 	name  string
-	arg   argKind
+	arg   getopt.Arg
 	help  string   // If it is empty, manual.FlagHelp has the sentence.
 	words []string // values to choose from, if there are few
 }
@@ -62,12 +63,12 @@ type command struct {
 }
 
 // flags returns options with an optional value, as DRBD's boolean ones are.
-func flags(names ...string) []cmdOption { return withKind(mayArg, names) }
+func flags(names ...string) []cmdOption { return withKind(getopt.Optional, names) }
 
 // values returns options with a mandatory value.
-func values(names ...string) []cmdOption { return withKind(needArg, names) }
+func values(names ...string) []cmdOption { return withKind(getopt.Required, names) }
 
-func withKind(kind argKind, names []string) []cmdOption {
+func withKind(kind getopt.Arg, names []string) []cmdOption {
 	var all []cmdOption
 	for _, n := range names {
 		all = append(all, cmdOption{name: n, arg: kind})
@@ -88,9 +89,9 @@ func (c *command) options() []cmdOption {
 	var all []cmdOption
 	for _, g := range c.groups {
 		for _, o := range config.Options(g) {
-			kind, words := needArg, o.Values
+			kind, words := getopt.Required, o.Values
 			if o.Type == config.TypeBool {
-				kind, words = mayArg, []string{"yes", "no"}
+				kind, words = getopt.Optional, []string{"yes", "no"}
 			}
 			all = append(all, cmdOption{o.Name, kind, o.About(), words})
 		}
@@ -108,7 +109,7 @@ func (c *command) ownOptions() []cmdOption {
 	if harmfulCommands[c.name] == nil {
 		return c.extra
 	}
-	return append(slices.Clip(c.extra), cmdOption{name: "yes", arg: noArg})
+	return append(slices.Clip(c.extra), cmdOption{name: "yes", arg: getopt.None})
 }
 
 func findCommand(name string) *command {
@@ -187,7 +188,7 @@ func init() { // breaks the cycle from commands to help to commands
 		{name: "status", scope: scopeAny, run: (*app).status, extra: flags("statistics", "color", "json", "watch"), help: "show the status, with --watch as it changes", example: "status r0"},
 		{name: "up", scope: scopeResource, queue: queueUp, help: "create, attach and connect", example: "up r0"},
 		{name: "verify", scope: scopePeerDevice, calls: (*app).verifyCalls, help: "compare the data of two nodes", example: "verify r0:beta",
-			extra: append(values("start", "stop"), cmdOption{name: "wait", arg: mayArg, help: "Compare from the start, wait for the end, and give the result as the exit code."})},
+			extra: append(values("start", "stop"), cmdOption{name: "wait", arg: getopt.Optional, help: "Compare from the start, wait for the end, and give the result as the exit code."})},
 		{name: "wait-con-int", scope: scopeNone, run: (*app).waitConnectAll, help: "wait for all connections", example: "wait-con-int"},
 		{name: "wait-connect", scope: scopePeerDevice, calls: waitCalls("wait-connect"), groups: startup, help: "wait for the connections", example: "wait-connect r0 --wfc-timeout=30"},
 		{name: "wait-sync", scope: scopePeerDevice, calls: waitCalls("wait-sync"), groups: startup, help: "wait for the end of a resync", example: "wait-sync r0"},

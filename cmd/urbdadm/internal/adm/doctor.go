@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/config/nbdconf"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/transport/ktls"
@@ -21,7 +22,7 @@ import (
 
 func init() {
 	addCommand(command{name: "doctor", noConfig: true, usage: judgedResources, run: (*app).doctor, example: "doctor",
-		extra: []cmdOption{{name: "json", arg: mayArg, help: "Print the findings as JSON."}},
+		extra: []cmdOption{{name: "json", arg: getopt.Optional, help: "Print the findings as JSON."}},
 		help:  "check this machine, and say how to mend what is wrong; exit code 0 is OK, 1 a warning, 2 critical"})
 }
 

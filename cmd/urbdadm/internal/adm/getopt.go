@@ -2,10 +2,11 @@ package adm
 
 import (
 	"fmt"
+	"maps"
 	"slices"
-	"sort"
 	"strings"
 
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/spelling"
 )
@@ -13,38 +14,29 @@ import (
 // failure is a message for the user that needs no further words.
 func failure(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// argKind says whether a long option takes a value.
-type argKind uint8
-
-const (
-	noArg argKind = iota
-	needArg
-	mayArg // only as --option=value
-)
-
 // generalOption is an option of urbdadm itself.
 type generalOption struct {
 	long  string
 	short byte
-	arg   argKind
+	arg   getopt.Arg
 	help  string
 	set   func(o *options, value string)
 }
 
 var generalOptions = []generalOption{
-	{"stacked", 'S', noArg, "Work on the resources that are stacked on others.", func(o *options, _ string) { o.stacked = true }},
-	{"dry-run", 'd', noArg, "Print the commands that would be run, and change nothing.", func(o *options, _ string) { o.dryRun = true }},
-	{"verbose", 'v', noArg, "Print each command that is run.", func(o *options, _ string) { o.verbose++ }},
-	{"config-file", 'c', needArg, "Read this configuration file.", func(o *options, v string) { o.configFile = v }},
-	{"config-to-test", 't', needArg, "Read this file, too, and only check it.", func(o *options, v string) { o.test = append(o.test, v) }},
-	{"config-to-exclude", 'E', needArg, "Read the configuration without this file.", func(o *options, v string) { o.exclude = append(o.exclude, v) }},
-	{"drbdsetup", 's', needArg, "Run this program instead of urbdsetup.", func(o *options, v string) { o.setup = v }},
-	{"drbdmeta", 'm', needArg, "Run this program instead of urbdmeta.", func(o *options, v string) { o.meta = v }},
-	{"drbd-proxy-ctl", 'p', needArg, "This has no effect, because urbd does not drive DRBD Proxy.", func(o *options, _ string) { o.proxyCtl = true }},
-	{"sh-varname", 'n', needArg, "Also print the name of each resource as the value of this shell variable.", func(o *options, v string) { o.shVarname = v }},
-	{"version", 'V', noArg, "Print the versions as shell variables.", func(o *options, _ string) { o.version = true }},
-	{"setup-option", 'W', needArg, "Hand this word on to urbdsetup or urbdmeta.", func(o *options, v string) { o.passOn = append(o.passOn, passed{text: v}) }},
-	{"help", 'h', noArg, "Explain the command, or list all commands.", func(o *options, _ string) { o.help = true }},
+	{"stacked", 'S', getopt.None, "Work on the resources that are stacked on others.", func(o *options, _ string) { o.stacked = true }},
+	{"dry-run", 'd', getopt.None, "Print the commands that would be run, and change nothing.", func(o *options, _ string) { o.dryRun = true }},
+	{"verbose", 'v', getopt.None, "Print each command that is run.", func(o *options, _ string) { o.verbose++ }},
+	{"config-file", 'c', getopt.Required, "Read this configuration file.", func(o *options, v string) { o.configFile = v }},
+	{"config-to-test", 't', getopt.Required, "Read this file, too, and only check it.", func(o *options, v string) { o.test = append(o.test, v) }},
+	{"config-to-exclude", 'E', getopt.Required, "Read the configuration without this file.", func(o *options, v string) { o.exclude = append(o.exclude, v) }},
+	{"drbdsetup", 's', getopt.Required, "Run this program instead of urbdsetup.", func(o *options, v string) { o.setup = v }},
+	{"drbdmeta", 'm', getopt.Required, "Run this program instead of urbdmeta.", func(o *options, v string) { o.meta = v }},
+	{"drbd-proxy-ctl", 'p', getopt.Required, "This has no effect, because urbd does not drive DRBD Proxy.", func(o *options, _ string) { o.proxyCtl = true }},
+	{"sh-varname", 'n', getopt.Required, "Also print the name of each resource as the value of this shell variable.", func(o *options, v string) { o.shVarname = v }},
+	{"version", 'V', getopt.None, "Print the versions as shell variables.", func(o *options, _ string) { o.version = true }},
+	{"setup-option", 'W', getopt.Required, "Hand this word on to urbdsetup or urbdmeta.", func(o *options, v string) { o.passOn = append(o.passOn, passed{text: v}) }},
+	{"help", 'h', getopt.None, "Explain the command, or list all commands.", func(o *options, _ string) { o.help = true }},
 }
 
 // options are the general options of one invocation.
@@ -79,22 +71,17 @@ func parseArgs(args []string) (o *options, err error) {
 		o.command, o.targets = args[0], args[1:]
 		return o, nil
 	}
-	p := &argParser{o: o, rest: args}
-	for len(p.rest) > 0 {
-		arg := p.rest[0]
-		p.rest = p.rest[1:]
+	s := &getopt.Scanner{Rest: args}
+	s.Options = func() []getopt.Option { return optionsFor(firstCommand(append([]string{o.command}, s.Rest...))) }
+	for s.More() {
+		item, mistake := s.Next()
 		switch {
-		case p.noMore || arg == "-" || !strings.HasPrefix(arg, "-"):
-			p.word(arg)
-		case arg == "--":
-			p.noMore = true
-		case strings.HasPrefix(arg, "--"):
-			err = p.long(arg)
+		case mistake != nil:
+			return o, refuseOption(mistake)
+		case item.Name == "":
+			o.takeWord(item.Typed, s.OptionsHaveEnded())
 		default:
-			err = p.short(arg[1:])
-		}
-		if err != nil {
-			return o, err
+			o.takeOption(item)
 		}
 	}
 	if cmd := findCommand(o.command); cmd != nil {
@@ -115,7 +102,7 @@ func (c *command) recognise(words []passed) (out []passed) {
 			out = append(out, w)
 			continue
 		}
-		if !hasValue && known[at].arg == needArg && i+1 < len(words) {
+		if !hasValue && known[at].arg == getopt.Required && i+1 < len(words) {
 			i++
 			value = words[i].text
 			w.text += "=" + value
@@ -125,96 +112,55 @@ func (c *command) recognise(words []passed) (out []passed) {
 	return out
 }
 
-type argParser struct {
-	o      *options
-	rest   []string
-	noMore bool
-}
-
-// word takes an argument that is no option: words before the command that are no
-// command are for the lower tool.
-func (p *argParser) word(arg string) {
+// takeWord takes an argument that is no option. Words between "--" and the command are for the lower tool.
+func (o *options) takeWord(word string, optionsHaveEnded bool) {
 	switch {
-	case p.o.command != "":
-		p.o.targets = append(p.o.targets, arg)
-	case p.noMore && findCommand(arg) == nil:
-		p.o.passOn = append(p.o.passOn, passed{text: arg})
+	case o.command != "":
+		o.targets = append(o.targets, word)
+	case optionsHaveEnded && findCommand(word) == nil:
+		o.passOn = append(o.passOn, passed{text: word})
 	default:
-		p.o.command = arg
+		o.command = word
 	}
 }
 
-func (p *argParser) short(letters string) error {
-	for i := 0; i < len(letters); i++ {
-		g := shortOption(letters[i])
-		if g == nil {
-			return refusal.Because("invalid option -- '%c'", letters[i]).
-				Then("Write the long name of the option, with two dashes before it.")
-		}
-		if g.arg == noArg {
-			g.set(p.o, "")
-			continue
-		}
-		value := letters[i+1:]
-		if value == "" {
-			if len(p.rest) == 0 {
-				return refusal.Because("option requires an argument -- '%c'", letters[i]).
-					Then("Write its value behind -%c.", letters[i])
-			}
-			value, p.rest = p.rest[0], p.rest[1:]
-		}
-		g.set(p.o, value)
-		return nil
+// takeOption sets a general option, and keeps any other for the lower tool.
+func (o *options) takeOption(item getopt.Item) {
+	if at := slices.IndexFunc(generalOptions, func(g generalOption) bool { return g.long == item.Name }); at >= 0 {
+		generalOptions[at].set(o, item.Value)
+		return
 	}
-	return nil
+	text := "--" + item.Name
+	if item.HasValue {
+		text += "=" + item.Value
+	}
+	o.passOn = append(o.passOn, passed{item.Name, text, item.Value, item.Typed})
 }
 
-func shortOption(c byte) *generalOption {
-	for i := range generalOptions {
-		if generalOptions[i].short == c {
-			return &generalOptions[i]
+func refuseOption(m *getopt.Mistake) error {
+	cause := refusal.Because("%v", m)
+	switch m.Kind {
+	case getopt.UnknownLetter:
+		return cause.Then("Write the long name of the option, with two dashes before it.")
+	case getopt.UnknownName:
+		if meant := spelling.Nearest(m.Name, m.Names); meant != "" {
+			cause = refusal.Because("%v\ndid you mean '--%s'?", m, meant)
 		}
+		return cause.Then("Correct the option, or leave it out.")
+	case getopt.Ambiguous:
+		return cause.Then("Write the whole name of the option.")
+	case getopt.UnwantedValue:
+		return cause.Then("Leave out the '=' and the value.")
 	}
-	return nil
+	if m.Letter != 0 {
+		return cause.Then("Write its value behind -%c.", m.Letter)
+	}
+	return cause.Then("Write it as --%s=VALUE.", m.Name)
 }
 
-func (p *argParser) long(arg string) error {
-	name, value, hasValue := strings.Cut(arg[2:], "=")
-	cmd := p.command()
-	full, err := completeOption(name, cmd)
-	if err != nil {
-		return err
-	}
-	kind := optionKind(full, cmd)
-	switch {
-	case hasValue && kind == noArg:
-		return refusal.Because("option '--%s' doesn't allow an argument", full).
-			Then("Leave out the '=' and the value.")
-	case !hasValue && kind == needArg:
-		if len(p.rest) == 0 {
-			return refusal.Because("option '--%s' requires an argument", full).
-				Then("Write it as --%s=VALUE.", full)
-		}
-		value, hasValue, p.rest = p.rest[0], true, p.rest[1:]
-	}
-	for i := range generalOptions {
-		if generalOptions[i].long == full {
-			generalOptions[i].set(p.o, value)
-			return nil
-		}
-	}
-	text := "--" + full
-	if hasValue {
-		text += "=" + value
-	}
-	p.o.passOn = append(p.o.passOn, passed{full, text, value, arg})
-	return nil
-}
-
-// command returns the command, which may also stand behind the present option, or nil. Two commands may have different
-// options of one name.
-func (p *argParser) command() *command {
-	for _, word := range append([]string{p.o.command}, p.rest...) {
+// firstCommand returns the first command that words name, or nil.
+func firstCommand(words []string) *command {
+	for _, word := range words {
 		if cmd := findCommand(word); cmd != nil {
 			return cmd
 		}
@@ -234,82 +180,31 @@ func (c *command) option(name string) (o cmdOption, ok bool) {
 	return o, false
 }
 
-// completeOption finds the only known option that starts with name. The options of a later command count only for that
-// command, so that they make no abbreviation ambiguous that users know, such as --stat.
-func completeOption(name string, cmd *command) (string, error) {
-	all := knownOptions()
-	if slices.Contains(all, name) {
-		return name, nil
-	}
-	var match []string
-	for _, o := range all {
-		if strings.HasPrefix(o, name) && countsFor(cmd, o) {
-			match = append(match, o)
-		}
-	}
-	switch len(match) {
-	case 0:
-		if meant := spelling.Nearest(name, all); meant != "" {
-			return "", refusal.Because("unrecognized option '--%s'\ndid you mean '--%s'?", name, meant).
-				Then("Correct the option, or leave it out.")
-		}
-		return "", refusal.Because("unrecognized option '--%s'", name).
-			Then("Correct the option, or leave it out.")
-	case 1:
-		return match[0], nil
-	}
-	return "", refusal.Because("option '--%s' is ambiguous; possibilities: '--%s'", name, strings.Join(match, "' '--")).
-		Then("Write the whole name of the option.")
-}
-
-// laterCommands are those whose options must not get in the way of the abbreviations of other commands.
+// laterCommands are those whose options must not get in the way of the abbreviations of other commands, such as --stat.
 var laterCommands = []string{"scrub", "backup", "restore", "view"}
 
-// countsFor reports whether an abbreviation may stand for an option when it is given to cmd, which may be nil.
-func countsFor(cmd *command, option string) bool {
-	if _, ok := cmd.option(option); ok || slices.ContainsFunc(generalOptions, func(g generalOption) bool { return g.long == option }) {
-		return true
-	}
-	return slices.ContainsFunc(commands, func(c command) bool {
-		_, ok := c.option(option)
-		return ok && !slices.Contains(laterCommands, c.name)
-	})
-}
-
-// knownOptions lists the long options of urbdadm and of all its commands.
-func knownOptions() []string {
-	set := map[string]bool{}
-	for _, g := range generalOptions {
-		set[g.long] = true
-	}
+// optionsFor lists the options of urbdadm and of all its commands by name, as they count for cmd, which may be nil.
+// Two commands may have different options of one name.
+func optionsFor(cmd *command) []getopt.Option {
+	byName := map[string]getopt.Option{}
 	for i := range commands {
+		isLater := slices.Contains(laterCommands, commands[i].name)
 		for _, o := range commands[i].options() {
-			set[o.name] = true
-		}
-	}
-	var all []string
-	for name := range set {
-		all = append(all, name)
-	}
-	sort.Strings(all)
-	return all
-}
-
-func optionKind(name string, cmd *command) argKind {
-	if o, ok := cmd.option(name); ok {
-		return o.arg
-	}
-	for _, g := range generalOptions {
-		if g.long == name {
-			return g.arg
-		}
-	}
-	for i := range commands {
-		for _, o := range commands[i].options() {
-			if o.name == name {
-				return o.arg
+			first, isKnown := byName[o.name]
+			if !isKnown {
+				first = getopt.Option{Name: o.name, Arg: o.arg, IsExact: true}
 			}
+			first.IsExact = first.IsExact && isLater
+			byName[o.name] = first
 		}
 	}
-	return noArg
+	for _, g := range generalOptions {
+		byName[g.long] = getopt.Option{Name: g.long, Short: g.short, Arg: g.arg}
+	}
+	if cmd != nil {
+		for _, o := range slices.Backward(cmd.options()) {
+			byName[o.name] = getopt.Option{Name: o.name, Short: byName[o.name].Short, Arg: o.arg}
+		}
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b getopt.Option) int { return strings.Compare(a.Name, b.Name) })
 }

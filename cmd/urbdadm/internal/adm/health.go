@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
 	"github.com/urbd/urbd/ublk"
@@ -24,10 +25,10 @@ import (
 func init() {
 	addCommand(command{name: "health", noConfig: true, usage: judgedResources, run: (*app).health, example: "health r0",
 		extra: []cmdOption{
-			{name: "all-nodes", arg: noArg, help: "Ask all nodes through ssh, and compare the settings that must be equal."},
-			{name: "watch", arg: noArg, help: "With --all-nodes, ask again every two seconds."},
-			{name: "json", arg: mayArg, help: "Print the judgement as JSON."},
-			{name: "settings", arg: needArg, help: "Add to the JSON the settings that --all-nodes compares. A secret is shown as its digest with this SALT."}},
+			{name: "all-nodes", arg: getopt.None, help: "Ask all nodes through ssh, and compare the settings that must be equal."},
+			{name: "watch", arg: getopt.None, help: "With --all-nodes, ask again every two seconds."},
+			{name: "json", arg: getopt.Optional, help: "Print the judgement as JSON."},
+			{name: "settings", arg: getopt.Required, help: "Add to the JSON the settings that --all-nodes compares. A secret is shown as its digest with this SALT."}},
 		help: "say what is wrong, what is at risk and what to do; exit code 0 is OK, 1 a warning, 2 critical"})
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/cli/build"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/spelling"
 	"github.com/urbd/urbd/internal/health"
 )
@@ -81,7 +82,7 @@ func (a *app) helpGeneral() {
 	fmt.Fprintf(a.stdout, "\nGENERAL OPTIONS:\n")
 	for _, g := range generalOptions {
 		value, short := "", ""
-		if g.arg == needArg {
+		if g.arg == getopt.Required {
 			value, short = "=...", " ..."
 		}
 		fmt.Fprintf(a.stdout, "  %-33s%s\n", fmt.Sprintf("--%s%s, -%c%s", g.long, value, g.short, short), g.help)

@@ -3,6 +3,7 @@ package adm
 import (
 	"strconv"
 
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/provision"
 )
 
@@ -12,14 +13,14 @@ func init() {
 		help:    "set up a new resource on all its nodes through ssh, after showing the plan and asking",
 		example: "init demo alpha:/dev/sdb beta:/dev/sdb gamma:none",
 		extra: []cmdOption{
-			{name: "keep-data", arg: needArg, help: "Keep the data on the disk of this HOST, and copy them over the other disks."},
-			{name: "overwrite", arg: needArg, help: "Destroy the data on the disk of this HOST. With --keep-data for the same HOST, destroy only those on its meta disk."},
-			{name: "meta-disk", arg: needArg, help: "Give HOST:DEVICE to put the meta data of that node on a device of their own, and not on the end of its disk."},
-			{name: "address", arg: needArg, help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
-			{name: "port", arg: needArg, help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
-			{name: "minor", arg: needArg, help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
-			{name: "print", arg: noArg, help: "Print the configuration, and change nothing."},
-			{name: "yes", arg: noArg, help: "Carry the plan out without asking."},
+			{name: "keep-data", arg: getopt.Required, help: "Keep the data on the disk of this HOST, and copy them over the other disks."},
+			{name: "overwrite", arg: getopt.Required, help: "Destroy the data on the disk of this HOST. With --keep-data for the same HOST, destroy only those on its meta disk."},
+			{name: "meta-disk", arg: getopt.Required, help: "Give HOST:DEVICE to put the meta data of that node on a device of their own, and not on the end of its disk."},
+			{name: "address", arg: getopt.Required, help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
+			{name: "port", arg: getopt.Required, help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
+			{name: "minor", arg: getopt.Required, help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
+			{name: "print", arg: getopt.None, help: "Print the configuration, and change nothing."},
+			{name: "yes", arg: getopt.None, help: "Carry the plan out without asking."},
 		}})
 	addCommand(command{name: "init-node", class: classExpert, scope: scopeNone, noConfig: true, run: (*app).initNode,
 		help: "do one node's part of init, apply or destroy, which run this command through ssh", example: "init-node"})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/manual"
 )
 
@@ -38,7 +39,7 @@ func (a *app) manual() *manual.Program {
 	}}
 	for _, g := range generalOptions {
 		o := manual.Option{Name: g.long, Short: g.short, Help: g.help}
-		if g.arg == needArg {
+		if g.arg == getopt.Required {
 			o.Value = "VALUE"
 		}
 		p.Options = append(p.Options, o)
@@ -64,9 +65,9 @@ func (c *command) manual() manual.Command {
 		out.Help += " It takes options of the " + config.Options(g)[0].Section.String() + " section, see urbd.conf(5)."
 	}
 	for _, o := range c.options() {
-		opt := manual.Option{Name: o.name, Help: o.help, Words: o.words, Maybe: o.arg == mayArg && o.words != nil,
+		opt := manual.Option{Name: o.name, Help: o.help, Words: o.words, Maybe: o.arg == getopt.Optional && o.words != nil,
 			Other: !slices.ContainsFunc(c.extra, func(x cmdOption) bool { return x.name == o.name })}
-		if o.arg == needArg || opt.Maybe {
+		if o.arg == getopt.Required || opt.Maybe {
 			opt.Value = "VALUE"
 		}
 		out.Options = append(out.Options, opt)

@@ -10,14 +10,15 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/health"
 )
 
 func init() {
 	addCommand(command{name: "may-stop", noConfig: true, usage: judgedResources, run: (*app).mayStop, example: "may-stop --wait",
 		extra: []cmdOption{
-			{name: "wait", arg: mayArg, help: "Wait until this node may be stopped."},
-			{name: "json", arg: mayArg, help: "Print the answer as JSON."}},
+			{name: "wait", arg: getopt.Optional, help: "Wait until this node may be stopped."},
+			{name: "json", arg: getopt.Optional, help: "Print the answer as JSON."}},
 		help: "say whether this node can be stopped without harm; exit code 0 is yes, 1 no, 2 not known"})
 }
 

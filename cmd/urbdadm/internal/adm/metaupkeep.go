@@ -1,12 +1,16 @@
 package adm
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/urbd/urbd/internal/cli/getopt"
+)
 
 func init() {
-	force := cmdOption{name: "force", arg: mayArg, help: "Answer every question with yes."}
+	force := cmdOption{name: "force", arg: getopt.Optional, help: "Answer every question with yes."}
 	addCommand(command{name: "add-slots", scope: scopeVolume, calls: (*app).addSlots,
 		help: "add bitmap slots to the meta data of a detached volume, so that more nodes can have a disk", example: "add-slots r0 --max-peers=3",
-		extra: []cmdOption{{name: "max-peers", arg: needArg, help: "Make this many slots. The default is one for each other node that has a disk."}, force}})
+		extra: []cmdOption{{name: "max-peers", arg: getopt.Required, help: "Make this many slots. The default is one for each other node that has a disk."}, force}})
 	addCommand(command{name: "clear-unknown-flags", class: classExpert, scope: scopeVolume, calls: metaCalls("clear-unknown-flags"),
 		help: "clear the feature flags that a later version left in the meta data of a detached volume", example: "clear-unknown-flags r0",
 		extra: []cmdOption{force}})

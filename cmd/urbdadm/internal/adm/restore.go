@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/cli/getopt"
 )
 
 func init() {
@@ -20,9 +21,9 @@ func init() {
 		help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
 		example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
 		extra: []cmdOption{
-			{name: "state", arg: needArg, help: "Take the state with this name or number, and not the newest one."},
-			{name: "volume", arg: needArg, help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
-			{name: "yes", arg: noArg, help: "Overwrite without asking."},
+			{name: "state", arg: getopt.Required, help: "Take the state with this name or number, and not the newest one."},
+			{name: "volume", arg: getopt.Required, help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
+			{name: "yes", arg: getopt.None, help: "Overwrite without asking."},
 		}})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
@@ -26,18 +27,18 @@ import (
 func init() {
 	addCommand(command{name: "scrub", scope: scopeResource, noConfig: true, usage: "{all|RESOURCE...}", run: (*app).scrub, example: "scrub r0 --repair",
 		extra: []cmdOption{
-			{name: "repair", arg: noArg, help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
-			{name: "keep", arg: needArg, help: "Where the copies differ, take that of this NODE, and save the others. With --undo, bring back this node's copy."},
-			{name: "yes", arg: noArg, help: "Do not ask, however many blocks differ."},
-			{name: "restart", arg: noArg, help: "Begin at the start, and not where the last scrub was stopped."},
-			{name: "if-due", arg: noArg, help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
-			{name: "status", arg: noArg, help: "Show the present and the last scrub, and begin none."},
-			{name: "json", arg: mayArg, help: "With --status, print JSON."},
-			{name: "stop", arg: noArg, help: "Stop the scrub. The next one goes on at the same place."},
-			{name: "undo", arg: noArg, help: "Write back the blocks that the last repair has saved, unless they have been written since."},
-			{name: "id", arg: needArg, help: "With --undo, take back the scrub with this ID, and not the last one."},
-			{name: "list-saved", arg: noArg, help: "List the repairs whose blocks this node has saved. With --verbose, list the blocks."},
-			{name: "give-up", arg: needArg, help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
+			{name: "repair", arg: getopt.None, help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
+			{name: "keep", arg: getopt.Required, help: "Where the copies differ, take that of this NODE, and save the others. With --undo, bring back this node's copy."},
+			{name: "yes", arg: getopt.None, help: "Do not ask, however many blocks differ."},
+			{name: "restart", arg: getopt.None, help: "Begin at the start, and not where the last scrub was stopped."},
+			{name: "if-due", arg: getopt.None, help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
+			{name: "status", arg: getopt.None, help: "Show the present and the last scrub, and begin none."},
+			{name: "json", arg: getopt.Optional, help: "With --status, print JSON."},
+			{name: "stop", arg: getopt.None, help: "Stop the scrub. The next one goes on at the same place."},
+			{name: "undo", arg: getopt.None, help: "Write back the blocks that the last repair has saved, unless they have been written since."},
+			{name: "id", arg: getopt.Required, help: "With --undo, take back the scrub with this ID, and not the last one."},
+			{name: "list-saved", arg: getopt.None, help: "List the repairs whose blocks this node has saved. With --verbose, list the blocks."},
+			{name: "give-up", arg: getopt.Required, help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
 		help: "compare all copies and mend them; exit code 0 is equal or mended, 1 differences remain, 2 not finished"})
 }
 

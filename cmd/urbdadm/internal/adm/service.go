@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/promoter"
@@ -19,14 +20,14 @@ func init() {
 		help:    "set up mounts, addresses and units that move to another node when theirs fails, or show them",
 		example: "service db --mount /srv/db --address 192.0.2.10/24 --unit postgresql@15-main",
 		extra: []cmdOption{
-			{name: "mount", arg: needArg, help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
-			{name: "address", arg: needArg, help: "Move this IP address with the service: ADDRESS/LENGTH[@INTERFACE]."},
-			{name: "unit", arg: needArg, help: "Start this unit of systemd. Several units start in the order in which they are given."},
-			{name: "on-diskless", arg: noArg, help: "Let a node without a disk run the service when no node with a disk does."},
-			{name: "stop-timeout", arg: needArg, help: "Demote by force when a stop has taken so many seconds. The default is 120."},
-			{name: "reboot-if-stuck", arg: noArg, help: "Reset a node at once, without a shutdown, if the forced demotion does not end the stop either."},
-			{name: "without", arg: needArg, help: "Leave out this NODE, which is down. Repeat the command when it is back."},
-			{name: "yes", arg: noArg, help: "Carry the plan out without asking."},
+			{name: "mount", arg: getopt.Required, help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
+			{name: "address", arg: getopt.Required, help: "Move this IP address with the service: ADDRESS/LENGTH[@INTERFACE]."},
+			{name: "unit", arg: getopt.Required, help: "Start this unit of systemd. Several units start in the order in which they are given."},
+			{name: "on-diskless", arg: getopt.None, help: "Let a node without a disk run the service when no node with a disk does."},
+			{name: "stop-timeout", arg: getopt.Required, help: "Demote by force when a stop has taken so many seconds. The default is 120."},
+			{name: "reboot-if-stuck", arg: getopt.None, help: "Reset a node at once, without a shutdown, if the forced demotion does not end the stop either."},
+			{name: "without", arg: getopt.Required, help: "Leave out this NODE, which is down. Repeat the command when it is back."},
+			{name: "yes", arg: getopt.None, help: "Carry the plan out without asking."},
 		}})
 	addCommand(command{name: "move", scope: scopeNone, noConfig: true, run: (*app).move, usage: "RESOURCE [NODE]", example: "move db beta",
 		help: "hand the service, or else the role of the Primary, to another node, and take it back if that fails"})

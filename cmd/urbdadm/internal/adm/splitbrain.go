@@ -18,6 +18,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/splitbrain"
@@ -40,16 +41,16 @@ func init() {
 	c.run, c.usage, c.example = (*app).splitBrain, "RESOURCE [--keep NODE]", "split-brain r0 --keep beta"
 	c.help = "show a split brain, or repair it with --keep on the node that gives way. Run by the daemon, or as drbdadm, it runs the handler split-brain"
 	c.extra = []cmdOption{
-		{name: "keep", arg: needArg, help: "Take the data of this NODE, after saving the blocks that will be overwritten here."},
-		{name: "save-to", arg: needArg, help: "Save the blocks in this folder, and not in " + savedBlocksDir + "."},
+		{name: "keep", arg: getopt.Required, help: "Take the data of this NODE, after saving the blocks that will be overwritten here."},
+		{name: "save-to", arg: getopt.Required, help: "Save the blocks in this folder, and not in " + savedBlocksDir + "."},
 	}
 	findCommand("before-resync-target").run = (*app).beforeResyncTarget
 	addCommand(command{name: "split-brain-image", scope: scopeNone, noConfig: true, run: (*app).splitBrainImage,
 		usage: "SAVED-BLOCKS IMAGE", example: "split-brain-image " + savedBlocksDir + "/r0-0-20260102-150405.000.blocks /var/tmp/r0.img",
 		help: "build an image of the side that 'split-brain --keep' has discarded, from its saved blocks and the volume as it is now",
 		extra: []cmdOption{
-			{name: "base", arg: needArg, help: "Read the volume from this device or file, such as a snapshot, and not from this node's lower disk."},
-			{name: "force", arg: noArg, help: "Build the image even if later writes to the volume may show in it."},
+			{name: "base", arg: getopt.Required, help: "Read the volume from this device or file, such as a snapshot, and not from this node's lower disk."},
+			{name: "force", arg: getopt.None, help: "Build the image even if later writes to the volume may show in it."},
 		}})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/view"
 	"github.com/urbd/urbd/internal/view/viewer"
 )
@@ -15,8 +16,8 @@ func init() {
 		help:    "run a command that reads all volumes as they were at one instant, through NBD",
 		example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 		extra: []cmdOption{
-			{name: "scratch", arg: needArg, help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
-			{name: "scratch-limit", arg: needArg, help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
+			{name: "scratch", arg: getopt.Required, help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
+			{name: "scratch-limit", arg: getopt.Required, help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
 		}})
 }
 

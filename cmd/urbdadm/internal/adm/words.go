@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 )
 
@@ -152,12 +153,12 @@ func (c *command) checkValue(p passed) error {
 	options := c.options()
 	at := slices.IndexFunc(options, func(o cmdOption) bool { return o.name == p.name })
 	switch {
-	case at < 0 && p.value != "", at >= 0 && options[at].arg == noArg && p.value != "":
+	case at < 0 && p.value != "", at >= 0 && options[at].arg == getopt.None && p.value != "":
 		return invalid("it takes none")
 	case at < 0, p.name == "color":
-	case options[at].arg == needArg && p.value == "":
+	case options[at].arg == getopt.Required && p.value == "":
 		return refusal.Because("option '--%s' requires an argument", p.name).Then("Write it as --%s=VALUE.", p.name)
-	case options[at].arg == mayArg && !slices.Contains([]string{"", "yes", "no"}, p.value):
+	case options[at].arg == getopt.Optional && !slices.Contains([]string{"", "yes", "no"}, p.value):
 		return invalid("must be yes or no")
 	}
 	return nil
