@@ -1,12 +1,12 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // copyTools is "urbd copy-tools DIR". It puts the tools that lie beside this program into a folder,
@@ -21,9 +21,9 @@ func copyTools(dir string) error {
 	}
 	for _, name := range []string{"urbdadm", "urbdsetup", "urbdmeta"} {
 		from := filepath.Join(filepath.Dir(self), name)
-		err := replaceFile(filepath.Join(dir, name), func(next string) error { return copyProgram(from, next) })
+		err := copyProgram(from, filepath.Join(dir, name))
 		if err == nil {
-			err = replaceFile(filepath.Join(dir, "drbd"+strings.TrimPrefix(name, "urbd")), func(next string) error { return os.Symlink(name, next) })
+			err = atomicfile.Symlink(name, filepath.Join(dir, "drbd"+strings.TrimPrefix(name, "urbd")))
 		}
 		if err != nil {
 			return fmt.Errorf("copy %s to %s: %w", name, dir, err)
@@ -32,27 +32,11 @@ func copyTools(dir string) error {
 	return nil
 }
 
-// replaceFile has create make a file, which then takes the place of path in one step: the old
-// program may be running, or about to be started.
-func replaceFile(path string, create func(next string) error) error {
-	next := path + ".new"
-	_ = os.Remove(next) // An earlier copy may have been cut short.
-	if err := create(next); err != nil {
-		return err
-	}
-	return os.Rename(next, path)
-}
-
+// copyProgram replaces a program in one step: the old one may be running, or about to be started.
 func copyProgram(from, to string) error {
-	in, err := os.Open(from)
+	program, err := os.ReadFile(from)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Sync(), out.Close())
+	return atomicfile.Write(to, program, 0o755)
 }

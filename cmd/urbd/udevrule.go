@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // udevRule keeps udev, and so LVM and mdadm, from looking into the device of a Secondary.
@@ -27,7 +29,7 @@ func offerUdevRule(self string, log zerolog.Logger) {
 func copyUdevRule(self, dir string) error {
 	rule, err := os.ReadFile(filepath.Join(filepath.Dir(self), "../lib/udev/rules.d", udevRule))
 	if err == nil {
-		err = replaceFile(filepath.Join(dir, udevRule), func(next string) error { return os.WriteFile(next, rule, 0o644) })
+		err = atomicfile.WriteVolatile(filepath.Join(dir, udevRule), rule, 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("copy %s to %s: %w", udevRule, dir, err)

@@ -56,7 +56,7 @@ type lender struct {
 // the place of this one in a single step. So during an upgrade a tool's request waits in the port, as
 // any other does.
 func (s *Server) Lend(runDir string) (io.Closer, error) {
-	path, next := filepath.Join(runDir, lenderName), filepath.Join(runDir, "admin.new")
+	path, next := filepath.Join(runDir, lenderName), filepath.Join(runDir, "admin.next")
 	_ = os.Remove(next) // If that fails, the next line says so.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: next, Net: "unix"})
 	if err != nil {

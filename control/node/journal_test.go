@@ -27,7 +27,7 @@ func TestJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := strings.Replace(strings.Replace(string(good), journal.BootID(), "another", 1), `"Name": "r"`, `"Name": "old"`, 1)
-	for name, text := range map[string]string{"bad.json": string(good[:len(good)/2]), "wrong.json": string(good), "old.json": old, "x.json.new": "{"} {
+	for name, text := range map[string]string{"bad.json": string(good[:len(good)/2]), "wrong.json": string(good), "old.json": old, "x.json.new": "{", ".x.json123": "{"} {
 		if err := os.WriteFile(res(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestJournal(t *testing.T) {
 	if tree := n.Snapshot(); len(tree) != 1 || tree[0].Name != "r" || tree[0].Devices[0].Info.DiskState != genl.UpToDate {
 		t.Errorf("%+v", tree)
 	}
-	for _, gone := range []string{"res/bad.json", "res/old.json", "res/x.json.new", "dev/ublkb7", "minors/7", "notes/old"} {
+	for _, gone := range []string{"res/bad.json", "res/old.json", "res/x.json.new", "res/.x.json123", "dev/ublkb7", "minors/7", "notes/old"} {
 		if n.exists(gone) {
 			t.Errorf("%s is left", gone)
 		}

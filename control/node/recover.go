@@ -65,10 +65,7 @@ func (n *Node) sweepFiles(records []journal.Record) {
 			}
 		}
 	}
-	files, _ := filepath.Glob(n.runPath("res", "*"+journal.HalfWritten))
-	for _, f := range files {
-		_ = os.Remove(f)
-	}
+	journal.RemoveDrafts(n.runPath("res"))
 }
 
 func (r *resource) rebuildInTurn(ctx context.Context) error {

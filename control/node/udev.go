@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
-	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // writeUdevFile writes the file from which the udev rules learn the names of a device, and whether udev
@@ -22,11 +21,7 @@ func (r *resource) writeUdevFile(v *volume) error {
 	if !v.dev.systemdReady {
 		text += "SYSTEMD_READY=0\n"
 	}
-	next := r.n.runPath("dev", utoa(v.minor)+journal.HalfWritten) // udev may be reading the file.
-	if err := os.WriteFile(next, []byte(text), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(next, r.udevFile(v))
+	return atomicfile.WriteVolatile(r.udevFile(v), []byte(text), 0o644) // udev may be reading the file.
 }
 
 // updateUdevRole keeps the role in the udev files up to date, for the next udev event that anybody

@@ -70,7 +70,7 @@ func (a *agent) do(q *request, r *reply) (err error) {
 		r.Ports = a.takenPorts(q.Port)
 	case q.Step == stepConfigure:
 		if a.survey.Existing == "" || a.survey.Include != "" {
-			err = writeConfig(a.survey, q.Config)
+			err = a.writeConfig([]byte(q.Config))
 		}
 	case q.Step == stepStart:
 		if err = a.makeMeta(q.Stamp); err == nil {

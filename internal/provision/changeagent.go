@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/ondisk/votes"
@@ -167,7 +168,7 @@ func (a *agent) removeVotes() error {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(os.RemoveAll(dir), syncDir(filepath.Dir(dir)))
+	return errors.Join(os.RemoveAll(dir), atomicfile.SyncDir(filepath.Dir(dir)))
 }
 
 // adjust enables no unit that is not enabled, because a cluster manager may be the one who starts the resource.

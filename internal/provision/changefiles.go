@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
@@ -68,40 +68,14 @@ func (a *agent) writeText(text []byte) error {
 		return err
 	}
 	if string(text) != s.Existing {
-		if err := replaceFile(s.File, string(text)); err != nil {
+		if err := atomicfile.Edit(s.File, text); err != nil {
 			return err
 		}
 		s.Existing = string(text)
 	}
-	if s.Include == "" {
-		return nil
-	}
-	err = writeSynced(s.Main, os.O_APPEND, 0o644, "\n"+s.Include+"\n")
+	err = addInclude(s)
 	s.Include = ""
-	return errors.Join(err, syncDir(filepath.Dir(s.Main)))
-}
-
-// replaceFile writes a file whole or not at all. A file that exists keeps its mode and owner, and a link to it stays
-// a link. Only root may read a new one, because it holds the secret.
-func replaceFile(path, text string) error {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	draft := filepath.Join(dir, "."+filepath.Base(path)+".new") // No include statement matches a hidden file by a pattern.
-	defer os.Remove(draft)
-	err := writeSynced(draft, os.O_TRUNC, 0o600, text)
-	if old, missing := os.Stat(path); err == nil && missing == nil {
-		owner := old.Sys().(*syscall.Stat_t)
-		err = errors.Join(os.Chown(draft, int(owner.Uid), int(owner.Gid)), os.Chmod(draft, old.Mode()))
-	}
-	if err == nil {
-		err = os.Rename(draft, path)
-	}
-	return errors.Join(err, syncDir(dir))
+	return err
 }
 
 // removeResource takes away what the node remembers of a resource that is down. The file goes last, because a later run
@@ -133,7 +107,7 @@ func (a *agent) removeResource() error {
 			return err
 		}
 	}
-	return replaceFile(path, rest)
+	return atomicfile.Edit(path, []byte(rest))
 }
 
 // removeFile removes the resource's file, with what init has added to the main file for it. It leaves a file that the
@@ -146,12 +120,12 @@ func (a *agent) removeFile() (isGone bool, err error) {
 	}
 	main := string(text)
 	if without := strings.Replace(main, fmt.Sprintf("\ninclude %q;\n", s.File), "", 1); without != main {
-		err = replaceFile(s.Main, without)
+		err = atomicfile.Edit(s.Main, []byte(without))
 	}
 	if _, missed := config.Load(filesWithout{path: s.File}, s.Main, nil, nil); err != nil || missed != nil {
 		return false, err
 	}
-	if err := errors.Join(os.Remove(s.File), syncDir(filepath.Dir(s.File))); err != nil {
+	if err := errors.Join(os.Remove(s.File), atomicfile.SyncDir(filepath.Dir(s.File))); err != nil {
 		return false, err
 	}
 	// An /etc/urbd.conf that includes nothing would hide a later /etc/drbd.conf. Remove fails for a folder with files.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 const resourceDir = "/etc/urbd.d"
@@ -23,16 +24,13 @@ func mainFile() (path string, exists bool) {
 	return config.DefaultFiles[0], false
 }
 
-// loadConfig reads this node's configuration, and the files in extra with it.
-func loadConfig(extra ...string) (*config.Resources, error) {
+// loadConfig reads this node's configuration.
+func loadConfig() (*config.Resources, error) {
 	main, exists := mainFile()
 	if !exists {
-		if len(extra) == 0 {
-			return &config.Resources{}, nil
-		}
-		main, extra = extra[0], extra[1:]
+		return &config.Resources{}, nil
 	}
-	tree, err := config.Load(config.Disk{}, main, extra, nil)
+	tree, err := config.Load(config.Disk{}, main, nil, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -65,45 +63,29 @@ func placeFor(resource, main string, text []byte) (file, include string) {
 
 // writeConfig installs the text of the resource, if the node's configuration is valid with it.
 // Only root may read the file, because it holds the secret.
-func writeConfig(s *survey, text string) error {
-	if err := os.MkdirAll(filepath.Dir(s.File), 0o755); err != nil {
-		return err
-	}
-	draft := s.File + ".new"
-	defer os.Remove(draft)
-	if err := writeSynced(draft, os.O_TRUNC, 0o600, text); err != nil {
-		return err
-	}
-	if _, err := loadConfig(draft); err != nil {
+func (a *agent) writeConfig(text []byte) error {
+	s := a.survey
+	if _, err := a.loadDraft(text); err != nil {
 		return fmt.Errorf("the resource does not fit into this node's configuration: %w", err)
 	}
-	if err := os.Rename(draft, s.File); err != nil {
+	if err := atomicfile.MakeDir(filepath.Dir(s.File)); err != nil {
 		return err
 	}
-	if err := syncDir(filepath.Dir(s.File)); err != nil {
+	if err := atomicfile.Write(s.File, text, 0o600); err != nil {
 		return err
 	}
-	if s.Include != "" {
-		if err := writeSynced(s.Main, os.O_APPEND, 0o644, "\n"+s.Include+"\n"); err != nil {
-			return err
-		}
-	}
-	return syncDir(filepath.Dir(s.Main))
+	return addInclude(s)
 }
 
-func writeSynced(path string, flag int, mode os.FileMode, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flag, mode)
+// addInclude appends the line that the main file lacks, if there is one.
+func addInclude(s *survey) error {
+	if s.Include == "" {
+		return nil
+	}
+	f, err := os.OpenFile(s.Main, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(text)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	_, err = f.WriteString("\n" + s.Include + "\n")
+	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(s.Main)))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
@@ -119,23 +120,12 @@ func (s *store) write(dir string, text []byte) error {
 	if err := errors.Join(os.MkdirAll(dir, 0o755), s.moveTo(dir)); err != nil {
 		return err
 	}
-	f, err := os.Create(filepath.Join(dir, recordFile+".new"))
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), filepath.Join(dir, recordFile)); err != nil {
+	s.text = nil // After a failure the file may have either text.
+	if err := atomicfile.Write(filepath.Join(dir, recordFile), text, 0o644); err != nil {
 		return err
 	}
 	s.text = text
-	folder, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return nil
 }
 
 // moveTo has the record and the saved blocks follow a resource that was renamed.

@@ -8,8 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -162,22 +162,7 @@ func (r *rescue) appendPart(ctx context.Context, which part, data io.ReaderAt, b
 			}
 		}
 	}
-	return errors.Join(writeRecord(out, uint64(which), nil), out.Flush(), file.Sync(), syncFolders(filepath.Dir(r.path)))
-}
-
-// syncFolders makes the name of a new file stable, and those of new folders above it.
-func syncFolders(path string) error {
-	for range 3 {
-		dir, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(dir.Sync(), dir.Close()); err != nil && !errors.Is(err, syscall.EINVAL) { // Some file systems cannot sync a folder.
-			return err
-		}
-		path = filepath.Dir(path)
-	}
-	return nil
+	return errors.Join(writeRecord(out, uint64(which), nil), out.Flush(), file.Sync(), atomicfile.SyncParents(r.path, 3))
 }
 
 // checkRoom refuses if blocks of that many bytes do not fit below dir.

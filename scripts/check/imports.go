@@ -21,6 +21,7 @@ var rules = []rule{
 	{dir: "internal/digests", pure: true},
 	{dir: "replication/look", allow: []string{"replication/unit"}, pure: true},
 	{dir: "replication/engine/grains", pure: true},
+	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -117,6 +118,10 @@ const (
 	zerolog = "github.com/rs/zerolog/..."
 )
 
+// chores are at the bottom of the table: each does one thing that many packages need, and every package that is
+// not pure may import them.
+var chores = []string{"internal/atomicfile"}
+
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",
 	"replication/actlog", "replication/md", "replication/internal/...",
@@ -167,7 +172,7 @@ func (r rule) complaint(f *goFile, path string) string {
 			return "a pure package gets time, chance, files and sockets as events"
 		}
 		return ""
-	case ours && (test || local == f.dir || matchAny(r.allow, local)):
+	case ours && (test || local == f.dir || matchAny(r.allow, local) || !r.pure && matchAny(chores, local)):
 		return ""
 	case !ours && (matchAny(r.allow, path) || test && matchAny(testModules, path)):
 		return ""

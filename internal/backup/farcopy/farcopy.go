@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -144,7 +145,7 @@ func write(path string, value any) error {
 	if err != nil {
 		return err
 	}
-	return servicefile.Replace(path, append(text, '\n'))
+	return atomicfile.Publish(path, append(text, '\n'))
 }
 
 // Write replaces the schedule of a resource, and makes the new file stable.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/view"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -118,12 +119,7 @@ func (f *file) Finish() error {
 	if err := os.Rename(f.Name(), f.path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(f.path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
+	return atomicfile.SyncDir(filepath.Dir(f.path))
 }
 
 func (f *file) Close() error {

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
@@ -120,21 +121,15 @@ func (b *Book) write(n note) error {
 	if err := b.makeDir(); err != nil {
 		return err
 	}
-	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
-		return err
-	}
-	if err := syncPath(file + ".new"); err != nil {
-		return err
-	}
-	if err := os.Rename(file+".new", file); err != nil {
+	if err := atomicfile.Write(file, text, 0o600); err != nil {
 		return err
 	}
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	if b.all != nil {
 		b.all[n.volume] = &n
 	}
-	b.mu.Unlock()
-	return syncPath(b.dir)
+	return nil
 }
 
 func (b *Book) makeDir() error {
@@ -144,16 +139,7 @@ func (b *Book) makeDir() error {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		return err
 	}
-	return errors.Join(syncPath(filepath.Dir(b.dir)), syncPath(filepath.Dir(filepath.Dir(b.dir))))
-}
-
-// syncPath makes a file or a folder stable.
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return atomicfile.SyncParents(b.dir, 2)
 }
 
 // remove deletes the note of a volume. The next write makes that stable.

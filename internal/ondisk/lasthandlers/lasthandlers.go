@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // NotRun is the line with which urbdadm ends when it cannot tell which handler to run. The daemon looks for
@@ -68,18 +70,7 @@ func replace(file string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(file), ".new")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.WriteVolatile(file, text, 0o600)
 }
 
 // CountMentions returns how often the text of a configuration names each of the handlers outside its comments.

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/ondisk/signature"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -37,18 +38,7 @@ func name(dir string, minor int) string {
 
 // Write replaces the note of minor in dir, and makes the new note stable. It writes nothing if the note is unchanged,
 // as it is at nearly every attach.
-func (n Note) Write(dir string, minor int) error { return n.write(dir, minor, syncPath) }
-
-// syncPath makes a file or a folder stable.
-func syncPath(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
-
-func (n Note) write(dir string, minor int, sync func(path string) error) error {
+func (n Note) Write(dir string, minor int) error {
 	text := fmt.Sprintf("%d\t%s\n", n.Size, n.Device)
 	if n.UUID != 0 {
 		text += fmt.Sprintf("uuid:\t%016X\n", n.UUID)
@@ -56,25 +46,10 @@ func (n Note) write(dir string, minor int, sync func(path string) error) error {
 	if old, err := os.ReadFile(name(dir, minor)); err == nil && string(old) == text {
 		return nil
 	}
-	_, err := os.Stat(dir)
-	dirIsNew := err != nil
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := atomicfile.MakeDir(dir); err != nil {
 		return err
 	}
-	tmp := name(dir, minor) + ".new"
-	if err := os.WriteFile(tmp, []byte(text), 0o644); err != nil {
-		return err
-	}
-	if err := sync(tmp); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, name(dir, minor)); err != nil {
-		return err
-	}
-	if err := sync(dir); err != nil || !dirIsNew {
-		return err
-	}
-	return sync(filepath.Join(dir, ".."))
+	return atomicfile.Write(name(dir, minor), []byte(text), 0o644)
 }
 
 // Read returns the note of minor in the first of dirs that has one.

@@ -1,31 +1,27 @@
 package lastknown
 
 import (
-	"fmt"
+	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 )
 
-// A new note is synced before it replaces the old note, and its folder afterwards. An unchanged note costs no sync.
-func TestWriteIsDurable(t *testing.T) {
+// An unchanged note is not written again, and so costs no flush.
+func TestOnlyAChangedNoteIsWritten(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "lib", "urbd")
-	for _, c := range []struct {
-		size uint64
-		want []string // Each entry names what was synced, and the size that a reader found at that time.
-	}{
-		{1, []string{"drbd-minor-7.lkbd.new 0", "urbd 1", "lib 1"}},
-		{1, nil},
-		{2, []string{"drbd-minor-7.lkbd.new 1", "urbd 2"}},
-	} {
-		var got []string
-		err := Note{Size: c.size, Device: "disk"}.write(dir, 7, func(path string) error {
-			n, _ := Read(7, dir)
-			got = append(got, fmt.Sprint(filepath.Base(path), " ", n.Size))
-			return nil
-		})
-		if err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("size %d: synced %q, want %q: %v", c.size, got, c.want, err)
+	write := func(size uint64) os.FileInfo {
+		err := Note{Size: size, Device: "disk"}.Write(dir, 7)
+		info, missing := os.Stat(name(dir, 7))
+		if n, _ := Read(7, dir); err != nil || missing != nil || n.Size != size {
+			t.Fatalf("size %d: read %+v: %v, %v", size, n, err, missing)
 		}
+		return info
+	}
+	first := write(1)
+	if !os.SameFile(first, write(1)) {
+		t.Error("an unchanged note was replaced")
+	}
+	if os.SameFile(first, write(2)) {
+		t.Error("a changed note was written in place")
 	}
 }

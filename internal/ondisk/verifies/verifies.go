@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // A Verify compares one volume with one peer.
@@ -48,16 +50,8 @@ func Store(file string, all []Verify) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+	if err := atomicfile.MakeDir(filepath.Dir(file)); err != nil {
 		return err
 	}
-	f, err := os.Create(file + ".new")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
+	return atomicfile.Write(file, text, 0o644)
 }

@@ -29,6 +29,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 const (
@@ -233,20 +235,7 @@ func write(file string, flags int, b []byte) error {
 }
 
 // syncParents flushes the directories that Store may have made: the resource's, votes, and the two above.
-func syncParents(file string) error {
-	for range 4 {
-		file = filepath.Dir(file)
-		dir, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		// A read-only file system has nothing to flush, and some of them refuse to.
-		if err := errors.Join(dir.Sync(), dir.Close()); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EROFS) {
-			return err
-		}
-	}
-	return nil
-}
+func syncParents(file string) error { return atomicfile.SyncParents(file, 4) }
 
 // Rename gives the votes of a resource to its new name. Votes of an earlier resource of that name are dropped.
 func Rename(varLib, from, to string) error {

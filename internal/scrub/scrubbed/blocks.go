@@ -33,6 +33,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/scrub/mend"
 )
 
@@ -113,7 +114,7 @@ func (f File) Append(b Block) error {
 	end, err := out.Seek(0, io.SeekEnd)
 	if err == nil && end == 0 {
 		_, err = out.Write(binary.BigEndian.AppendUint16([]byte(magic), version))
-		err = errors.Join(err, syncParents(f.Path))
+		err = errors.Join(err, atomicfile.SyncParents(f.Path, 4)) // Append may have made these folders.
 	}
 	if err == nil {
 		_, err = out.Write(b.encode())
@@ -129,22 +130,6 @@ func checkRoom(dir string) error {
 	}
 	if size := uint64(st.Bsize); st.Bavail*size < min(st.Blocks*size/20, 256<<20) {
 		return fmt.Errorf("the file system of %s is nearly full", dir)
-	}
-	return nil
-}
-
-// syncParents flushes the folders that Append may have made or changed.
-func syncParents(file string) error {
-	for range 4 {
-		file = filepath.Dir(file)
-		dir, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		// A read-only file system above ours has nothing to flush, and some of them refuse to.
-		if err := errors.Join(dir.Sync(), dir.Close()); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EROFS) {
-			return err
-		}
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -47,7 +48,7 @@ func (w worker) do(ctx context.Context, job rules.Job) error {
 func Device(d *control.Device) string { return fmt.Sprint("/dev/drbd", d.Minor) }
 
 func (w worker) mount(ctx context.Context) error {
-	if err := servicefile.Replace(permitPath(w.resource), nil); err != nil {
+	if err := atomicfile.Publish(permitPath(w.resource), nil); err != nil {
 		return err
 	}
 	for _, m := range w.service.Mounts {

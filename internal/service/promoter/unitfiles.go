@@ -10,6 +10,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/unit"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -115,7 +116,7 @@ func WriteUnitFiles(resource string, s *servicefile.Service) error {
 		}
 	}
 	for path, text := range wanted {
-		if err := servicefile.Replace(path, []byte(text)); err != nil {
+		if err := atomicfile.Publish(path, []byte(text)); err != nil {
 			return err
 		}
 	}

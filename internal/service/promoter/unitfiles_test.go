@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -14,7 +15,7 @@ func TestOnlyOwnUnitFilesAreRemoved(t *testing.T) {
 		return &servicefile.Service{Mounts: []servicefile.Mount{{Dir: dir}}, Units: []string{"app.service"}}
 	}
 	theirs := filepath.Join(unitDir, "app.service.d", "override.conf")
-	for _, err := range []error{servicefile.Replace(theirs, nil), WriteUnitFiles("db2", service("/srv/other")),
+	for _, err := range []error{atomicfile.Publish(theirs, nil), WriteUnitFiles("db2", service("/srv/other")),
 		WriteUnitFiles("db", service("/srv/old")), WriteUnitFiles("db", service("/srv/new"))} {
 		if err != nil {
 			t.Fatal(err)

@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
@@ -58,7 +60,7 @@ func Read(resource string) (*Service, error) {
 }
 
 // Write replaces the service of a resource, and makes the new file stable.
-func Write(resource string, s *Service) error { return Replace(Path(resource), encode(s)) }
+func Write(resource string, s *Service) error { return atomicfile.Publish(Path(resource), encode(s)) }
 
 func encode(value any) []byte {
 	text, err := json.MarshalIndent(value, "", "  ")
@@ -84,30 +86,4 @@ func read[T any](path string) (*T, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return value, nil
-}
-
-// Replace writes a file that everybody may read. A reader, also one after a power cut, finds the old or the new content.
-func Replace(path string, content []byte) error { return replace(path, content, 0o644) }
-
-func replace(path string, content []byte, mode fs.FileMode) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(dir, ".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	folder, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
 }

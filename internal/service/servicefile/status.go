@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // Now returns the time since the boot, by CLOCK_BOOTTIME. The daemon and all files in RunDir go by this clock.
@@ -81,9 +83,10 @@ func Look(resource string) (*Service, *Status, error) {
 func WriteStatus(resource string, s *Status) error {
 	var err error
 	if s.Failure != "" {
-		err = replace(RunPath(resource, "failure.log"), []byte(s.Log), 0o600)
+		log := RunPath(resource, "failure.log")
+		err = errors.Join(atomicfile.MakeDir(filepath.Dir(log)), atomicfile.Write(log, []byte(s.Log), 0o600))
 	}
-	return errors.Join(err, Replace(RunPath(resource, "status.json"), encode(s)))
+	return errors.Join(err, atomicfile.Publish(RunPath(resource, "status.json"), encode(s)))
 }
 
 // RemoveStatus says that the promoter has ended.
@@ -107,7 +110,7 @@ func ReadMove(resource string) *Move {
 func WriteMove(resource string, m *Move) error {
 	path := RunPath(resource, "move.json")
 	if m != nil {
-		return Replace(path, encode(m))
+		return atomicfile.Publish(path, encode(m))
 	}
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err

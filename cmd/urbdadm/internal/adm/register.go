@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // runDir holds run-time state: among it, links that say which configuration file
@@ -39,13 +41,8 @@ func (a *app) register(targets []target) {
 }
 
 func registerAs(link, file string) {
-	if old, err := os.Readlink(link); err == nil && old == file {
-		return
-	}
-	temporary := link + ".new"
-	_ = os.Remove(temporary)
-	if os.Symlink(file, temporary) == nil {
-		_ = os.Rename(temporary, link)
+	if old, err := os.Readlink(link); err != nil || old != file {
+		_ = atomicfile.Symlink(file, link) // See register.
 	}
 }
 

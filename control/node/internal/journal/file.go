@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/urbd/urbd/internal/atomicfile"
 )
 
 // BootID returns the kernel's identity of this boot, or "" if it cannot be read.
@@ -18,9 +20,6 @@ func BootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// HalfWritten is the suffix of a file in the run directory while it is being written.
-const HalfWritten = ".new"
-
 // Write replaces the file of a record atomically. It does not sync the file: the run directory is in
 // memory, and a crash of the machine ends the devices too.
 func Write(file string, k Record) error {
@@ -29,7 +28,7 @@ func Write(file string, k Record) error {
 	if err != nil {
 		return err
 	}
-	return replace(file, text)
+	return atomicfile.WriteVolatile(file, text, 0o600)
 }
 
 // WriteJSON replaces a file of the run directory in one step.
@@ -38,14 +37,7 @@ func WriteJSON(file string, v any) error {
 	if err != nil {
 		return err
 	}
-	return replace(file, text)
-}
-
-func replace(file string, text []byte) error {
-	if err := os.WriteFile(file+HalfWritten, text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(file+HalfWritten, file)
+	return atomicfile.WriteVolatile(file, text, 0o600)
 }
 
 // ReadAll reads the records that an earlier daemon of this boot has left. A file that cannot be read
@@ -92,6 +84,16 @@ func Read(file string) (k Record, err error) {
 
 // garbled is the suffix that the file of an unreadable record gets.
 const garbled = ".garbled"
+
+// RemoveDrafts removes what a daemon has left among the records because it was killed while it wrote one.
+func RemoveDrafts(dir string) {
+	entries, _ := os.ReadDir(dir) // A draft that stays does no harm.
+	for _, e := range entries {
+		if ext := filepath.Ext(e.Name()); ext != ".json" && ext != garbled {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}
 
 // setAside renames an unreadable record, so that the next daemon does not try it again.
 func setAside(file string, why error) error {
