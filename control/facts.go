@@ -8,6 +8,10 @@ import (
 )
 
 // examiner is a Backend that can explain its states.
+//
+// Facts are gathered only when somebody asks: each engine then looks at its requests, votes and sizes (Core.Facts). The
+// path of a write pays one store for that, the time at which the disk got the operation, and compares that time when
+// the disk or a peer answers.
 type examiner interface {
 	// Examine is Snapshot with the Facts filled in: of one resource, or of all if name is empty.
 	Examine(name string) []Resource

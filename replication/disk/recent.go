@@ -1,6 +1,8 @@
 package disk
 
 // recentWrites is a ring with the offsets of the latest writes to a data device. Only the engine's thread writes it.
+//
+// The samples of a data disk include those places, because they tell a clone of the disk from an earlier copy.
 type recentWrites struct {
 	at    [16]uint64
 	count uint64

@@ -14,4 +14,7 @@
 //
 // A note can only lead to a refusal if the node knows the stamp or the disk. So lost notes refuse nothing, and an
 // administrator overrules a note by a new stamp (AcceptedStamp), without writing to the folder.
+//
+// DRBD keeps the device UUID and does not use it. Since accept-disk writes only that field, it works also where
+// /var/lib/urbd is read-only or out of sight.
 package knowndisks

@@ -11,4 +11,8 @@
 // systemd starts, orders and watches the mounts and units, by the files of unitfiles.go. Those let a unit start only
 // while the promoter's permit exists, so neither a boot nor the upgrade of a package starts it on a Secondary. The permit
 // also tells the next promoter that the service is here.
+//
+// An address lives on the Primary's lease. The promoter has an idle Primary ask for the lease of a read, and gives the
+// address a lifetime in the kernel that ends before a successor takes it. Promoters never talk to each other, because
+// the record decides who wins.
 package promoter

@@ -4,6 +4,13 @@
 //
 // The package is pure. A Node is a comparable value, and is changed only by its methods. The caller
 // carries reports between the nodes, stores votes, and supplies the time.
+//
+// A record names a generation, and not a set of disks. A disk already stores its generation, so it needs no second mark
+// of being current, and the meta data stay DRBD's. A generation is agreed on before any disk takes it, so no data ever
+// have to be discarded.
+//
+// A record ends only by an administrator's act. No node can tell a disk that is gone from one that is out of sight, so
+// the lack of a current disk or of votes leads to a refusal, and not to a repair.
 package record
 
 import (
