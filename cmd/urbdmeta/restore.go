@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -26,7 +27,7 @@ func (c *call) parseDump() (*mdfile.Image, error) {
 		defer f.Close()
 		in = io.Reader(f)
 	}
-	img, err := mdfile.Parse(in)
+	img, err := mdfile.Parse(textfile.NewReader(in))
 	var bad *mdfile.ParseError
 	if errors.As(err, &bad) {
 		return nil, fail(exitBadInput, refusal.Because("%v", err).

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // Limits of DRBD's scanner.
@@ -83,13 +84,9 @@ type opened struct {
 	pos     Pos // of the brace
 }
 
-// newLexer reads UTF-8, with or without a byte-order mark.
+// newLexer takes a file as the user has saved it.
 func newLexer(file string, src []byte) *lexer {
-	l := &lexer{file: file, src: strings.TrimPrefix(string(src), "\ufeff"), line: 1}
-	if strings.HasPrefix(l.src, "\xff\xfe") || strings.HasPrefix(l.src, "\xfe\xff") || len(l.src) > 1 && (l.src[0] == 0) != (l.src[1] == 0) {
-		fail(l.pos(), refusal.Because("Parse error: the file is UTF-16 text: save it as UTF-8").
-			Then("Convert it with: iconv -f UTF-16 -t UTF-8 %s", file))
-	}
+	l := &lexer{file: file, src: string(textfile.Decode(src)), line: 1}
 	if !strings.Contains(l.src, "\n") { // lines may end with a carriage return alone
 		l.src = strings.ReplaceAll(l.src, "\r", "\n")
 	}
@@ -178,8 +175,13 @@ func (l *lexer) scan() token {
 		return token{kind: tokEOF, text: l.unclosed(), pos: pos}
 	}
 	switch c := l.src[l.off]; {
-	case isWordByte(c):
-		return token{kind: tokWord, text: l.word(pos), pos: pos}
+	case isWordByte(c), c == 0:
+		word := l.word(pos)
+		if !l.eof() && l.src[l.off] == 0 {
+			fail(pos, refusal.Because("Parse error: the file has NUL bytes, as UTF-16 text has: save it as UTF-8").
+				Then("Convert it with: iconv -f UTF-16 -t UTF-8 %s", l.file))
+		}
+		return token{kind: tokWord, text: word, pos: pos}
 	case c == '"':
 		return token{kind: tokString, text: l.quoted(pos), pos: pos}
 	case strings.IndexByte("{};:[]", c) >= 0:

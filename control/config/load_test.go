@@ -35,7 +35,9 @@ func TestEncodings(t *testing.T) {
 					text = append(text, byte(u>>8), byte(u))
 				}
 			}
-			if _, err := Parse("f", text); err == nil || !strings.Contains(err.Error(), "f:1: Parse error: the file is UTF-16 text: save it as UTF-8") {
+			tree, err := Parse("f", text)
+			if mark != "" && (err != nil || len(tree.Resources) != 1) ||
+				mark == "" && (err == nil || !strings.Contains(err.Error(), "f:1: Parse error: the file has NUL bytes, as UTF-16 text has: save it as UTF-8")) {
 				t.Errorf("%s endian, mark %q: %v", order, mark, err)
 			}
 		}

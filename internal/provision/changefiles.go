@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // draftFiles are the files of the machine, of which one has another text.
@@ -114,13 +115,16 @@ func (a *agent) removeResource() error {
 // user includes by its name in another way, because the configuration would miss it.
 func (a *agent) removeFile() (isGone bool, err error) {
 	s := a.survey
-	text, err := os.ReadFile(s.Main)
+	stored, err := os.ReadFile(s.Main)
 	if err != nil {
 		return false, err
 	}
-	main := string(text)
+	main := string(textfile.Decode(stored))
 	if without := strings.Replace(main, fmt.Sprintf("\ninclude %q;\n", s.File), "", 1); without != main {
-		err = atomicfile.Edit(s.Main, []byte(without))
+		if stored, err = textfile.EncodeLike(stored, []byte(without)); err != nil {
+			return false, fmt.Errorf("%s: %w", s.Main, err)
+		}
+		err = atomicfile.Edit(s.Main, stored)
 	}
 	if _, missed := config.Load(filesWithout{path: s.File}, s.Main, nil, nil); err != nil || missed != nil {
 		return false, err

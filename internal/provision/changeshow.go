@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/urbd/urbd/internal/provision/reshape"
+	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/forecast"
 )
 
@@ -162,10 +163,10 @@ func (c *change) showFiles() {
 
 var secretValue = regexp.MustCompile(`shared-secret\s+("(\\.|[^"])*"|[^\s;]+)`)
 
-// differingLines lists the lines that only one of two texts has, without the secret and without control characters.
+// differingLines lists the lines that only one of two files has, without the secret and without control characters.
 func differingLines(before, after string) string {
 	split := func(text string) (lines []string) {
-		for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		for line := range strings.FieldsFuncSeq(string(textfile.Decode([]byte(text))), func(r rune) bool { return r == '\n' || r == '\r' }) {
 			lines = append(lines, strings.TrimSpace(line))
 		}
 		return lines

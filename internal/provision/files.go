@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 const resourceDir = "/etc/urbd.d"
@@ -82,10 +83,18 @@ func addInclude(s *survey) error {
 	if s.Include == "" {
 		return nil
 	}
+	before, err := os.ReadFile(s.Main)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	after, err := textfile.EncodeLike(before, fmt.Appendf(nil, "%s\n%s\n", textfile.Decode(before), s.Include))
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.Main, err)
+	}
 	f, err := os.OpenFile(s.Main, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString("\n" + s.Include + "\n")
+	_, err = f.Write(after[len(before):])
 	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(s.Main)))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -89,7 +90,7 @@ func (a *agent) surveyConfig(s *survey) error {
 		return fmt.Errorf("correct the configuration that this node has first: %w", err)
 	}
 	s.Main, _ = mainFile()
-	text, err := os.ReadFile(s.Main)
+	text, err := textfile.Read(s.Main)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -22,6 +22,7 @@ var rules = []rule{
 	{dir: "replication/look", allow: []string{"replication/unit"}, pure: true},
 	{dir: "replication/engine/grains", pure: true},
 	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
+	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -120,7 +121,7 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile"}
+var chores = []string{"internal/atomicfile", "internal/textfile"}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

@@ -7,8 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
+
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // ConfigFiles are where tlshd looks for its configuration, in its order.
@@ -28,7 +29,7 @@ type role struct {
 // Load reads the first of some configuration files of tlshd that is there, and what it names.
 func Load(keys Keys, files ...string) (*Credentials, error) {
 	for _, file := range files {
-		text, err := os.ReadFile(file)
+		text, err := textfile.Read(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -90,7 +91,7 @@ func readPEM[T any](file, kind string, parse func([]byte) (T, error)) (all []T, 
 	if file == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

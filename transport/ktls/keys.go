@@ -1,11 +1,13 @@
 package ktls
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
 
+	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/transport/keyring"
 )
 
@@ -42,9 +44,19 @@ func fromFiles(certificate, key string) (tls.Certificate, error) {
 	if certificate == "" || key == "" {
 		return tls.Certificate{}, errors.New("set x509.certificate and x509.private_key")
 	}
-	own, err := tls.LoadX509KeyPair(certificate, key)
+	own, err := loadKeyPair(certificate, key)
 	if err != nil {
 		err = fmt.Errorf("load %s with %s: %w", certificate, key, err)
 	}
 	return own, err
+}
+
+// loadKeyPair is tls.LoadX509KeyPair for files as users save them.
+func loadKeyPair(certificateFile, keyFile string) (tls.Certificate, error) {
+	certificate, err1 := textfile.Read(certificateFile)
+	key, err2 := textfile.Read(keyFile)
+	if err := cmp.Or(err1, err2); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(certificate, key)
 }

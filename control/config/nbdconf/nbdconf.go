@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // File is where the daemon looks for the file.
@@ -49,10 +51,9 @@ func Problems(file string) (all []string) {
 	return all
 }
 
-// Lines splits the file into lines of words, without comments. Editors of other systems begin
-// a file with a byte-order mark, and end lines with CR or CR LF.
-func Lines(text []byte) (lines [][]string) {
-	plain := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(text))
+// Lines splits the file into lines of words, without comments. Editors of other systems end lines with CR or CR LF.
+func Lines(file []byte) (lines [][]string) {
+	plain := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(file)))
 	for line := range strings.SplitSeq(plain, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		lines = append(lines, strings.Fields(line))
@@ -66,6 +67,9 @@ var volumeWord = regexp.MustCompile(`^(\*|[A-Za-z0-9+._-]+(/[0-9]+)?)$`)
 func LineProblem(words []string) string {
 	if len(words) == 0 || volumeWord.MatchString(words[0]) {
 		return ""
+	}
+	if strings.Contains(words[0], "\x00") {
+		return "the line has no effect: it has NUL bytes, as UTF-16 text has. Save the file as UTF-8"
 	}
 	return fmt.Sprintf("the line has no effect: it begins with %q instead of RESOURCE, RESOURCE/VOLUME or *", words[0])
 }

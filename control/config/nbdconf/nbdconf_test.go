@@ -9,7 +9,8 @@ import (
 )
 
 func TestLines(t *testing.T) {
-	for _, text := range []string{"a # x\nb/1 mode=600", "\ufeffa # x\r\nb/1 mode=600", "a # x\rb/1 mode=600"} {
+	for _, text := range []string{"a # x\nb/1 mode=600", "\ufeffa # x\r\nb/1 mode=600", "a # x\rb/1 mode=600",
+		"\xfe\xff\x00" + strings.Join(strings.Split("a\r\nb/1 mode=600", ""), "\x00")} {
 		if got := fmt.Sprintf("%q", Lines([]byte(text))); got != `[["a"] ["b/1" "mode=600"]]` {
 			t.Errorf("%q is read as %s", text, got)
 		}

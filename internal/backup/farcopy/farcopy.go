@@ -18,6 +18,7 @@ import (
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // Dir has the schedules, and RunDir has the statuses. Only tests change them.
@@ -117,27 +118,16 @@ type Backup struct {
 // Look returns nil if the resource has no schedule on this node.
 func Look(resource string) *Backup {
 	b := &Backup{}
-	if b.Unreadable = read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
+	if b.Unreadable = textfile.ReadJSON(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
 		return nil
 	} else if b.Unreadable == nil {
 		b.Unreadable = b.Check()
 	}
 	var status Status
-	if read(statusPath(resource), &status) == nil && status.Folder == b.Folder {
+	if textfile.ReadJSON(statusPath(resource), &status) == nil && status.Folder == b.Folder {
 		b.Status, b.IsAtWork = status, servicefile.Now()-status.At < statusLifetime
 	}
 	return b
-}
-
-func read(path string, into any) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
 }
 
 func write(path string, value any) error {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // NotRun is the line with which urbdadm ends when it cannot tell which handler to run. The daemon looks for
@@ -73,11 +74,11 @@ func replace(file string, text []byte) error {
 	return atomicfile.WriteVolatile(file, text, 0o600)
 }
 
-// CountMentions returns how often the text of a configuration names each of the handlers outside its comments.
-// The text need not be valid.
-func CountMentions(text []byte, handlers []string) map[string]int {
+// CountMentions returns how often a file of the configuration names each of the handlers outside its comments.
+// The file need not be valid.
+func CountMentions(file []byte, handlers []string) map[string]int {
 	counts := map[string]int{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(textfile.Decode(file))) {
 		if before, _, _ := strings.Cut(line, "#"); !strings.Contains(before, `"`) { // In a string, # begins no comment.
 			line = before
 		}

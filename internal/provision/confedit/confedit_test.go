@@ -72,13 +72,13 @@ resource r{on a{node-id 0;address 10.0.0.1:7789;device minor 1;disk /dev/x;meta-
 // savings are the ways in which editors save a text.
 var savings = map[string]func(string) string{
 	"LF":   func(s string) string { return s },
-	"CRLF": func(s string) string { return byteOrderMark + strings.ReplaceAll(s, "\n", "\r\n") },
+	"CRLF": func(s string) string { return "\ufeff" + strings.ReplaceAll(s, "\n", "\r\n") },
 	"CR":   func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
 }
 
 func hostsOf(t *testing.T, f File) (hosts []Host) {
 	t.Helper()
-	r, err := f.meaning()
+	r, err := f.decode().meaning()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, f.Text)
 	}
@@ -118,7 +118,7 @@ func TestWithHosts_AnyChanges(t *testing.T) {
 						t.Fatalf("%s, %s, seed %d: %q is lost:\n%s", style, saving, seed, kept, f.Text)
 					}
 				}
-				if plain := strings.ReplaceAll(strings.TrimPrefix(f.Text, byteOrderMark), newline(f.Text), "\n"); save(plain) != f.Text {
+				if plain := strings.ReplaceAll(strings.TrimPrefix(f.Text, "\ufeff"), newline(f.Text), "\n"); save(plain) != f.Text {
 					t.Fatalf("%s, %s, seed %d: the line ends are mixed: %q", style, saving, seed, f.Text)
 				}
 			}
@@ -201,6 +201,50 @@ func TestCopyInto(t *testing.T) {
 		if got, err := (File{c[0], "r"}).CopyInto(c[1]); got != c[2] || (err != nil) != (c[2] == "") {
 			t.Errorf("%q into %q: %q, %v", c[0], c[1], got, err)
 		}
+	}
+}
+
+// inUTF16 saves a text of ASCII as Windows does.
+func inUTF16(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+}
+
+func TestEditsKeepTheEncoding(t *testing.T) {
+	clean := File{styles["shared disk, no ids, no mesh"], "r"}
+	edits := map[string]func(File) (string, error){
+		"Without":  File.Without,
+		"CopyInto": func(f File) (string, error) { return File{"resource r { }", "r"}.CopyInto(f.Text) },
+		"WithHosts": func(f File) (string, error) {
+			f, err := f.WithHosts(append(hostsOf(t, f), newHost(2, "/dev/y")))
+			return f.Text, err
+		},
+		"WithOptions": func(f File) (string, error) {
+			f, err := f.WithOptions(nil, []string{"quorum off;"})
+			return f.Text, err
+		},
+		"WithNetOptions": func(f File) (string, error) {
+			f, err := f.WithNetOptions([]string{"protocol C;"})
+			return f.Text, err
+		},
+	}
+	inLatin1 := strings.NewReplacer("head", "t\xeate", `"a;`, "\"\xe4;").Replace
+	for name, edit := range edits {
+		want, err := edit(clean)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for _, save := range []func(string) string{inUTF16, inLatin1, func(text string) string { return "\ufeff" + inLatin1(text) }} {
+			if got, err := edit(File{save(clean.Text), "r"}); got != save(want) || err != nil {
+				t.Errorf("%s: %v\n got %q\nwant %q", name, err, got, save(want))
+			}
+		}
+	}
+	if _, err := (File{inLatin1(clean.Text), "r"}).CopyInto(inUTF16(clean.Text)); err == nil || !strings.Contains(err.Error(), "UTF-16") {
+		t.Errorf("a secret in Latin-1 into a file in UTF-16: %v", err)
+	}
+	odd := File{strings.Replace(clean.Text, "/dev/x", "\"/dev/\xe4\"", 1), "r"}
+	if _, err := edits["WithHosts"](odd); err == nil || !strings.Contains(err.Error(), "not UTF-8") {
+		t.Errorf("with a disk in Latin-1: %v", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/urbd/urbd/control/config"
 )
@@ -34,7 +35,7 @@ func HostOf(h *config.Host) Host {
 
 // WithHosts returns the file with exactly these hosts. An error says what keeps the file from being edited.
 func (f File) WithHosts(hosts []Host) (File, error) {
-	before, err := f.meaning()
+	before, err := f.decode().meaning()
 	if err != nil {
 		return f, err
 	}
@@ -55,7 +56,7 @@ func (f File) WithHosts(hosts []Host) (File, error) {
 	if err := checkEditable(before, nodesChange); err != nil {
 		return f, err
 	}
-	e := &editor{File: f, before: before}
+	e := &editor{decoded: f.decode(), before: before}
 	for _, h := range hosts {
 		if old := before.Host(h.Name, func(config.Address) bool { return false }); old != nil {
 			e.changeHost(old, h, nodesChange)
@@ -69,11 +70,14 @@ func (f File) WithHosts(hosts []Host) (File, error) {
 	if len(hosts) > 2 && len(before.Section.Meshes)+len(before.Section.Connections) == 0 {
 		e.addMesh()
 	}
-	return e.File, e.verify(hosts)
+	if err := e.verify(hosts); err != nil {
+		return f, err
+	}
+	return f.with(e.Text)
 }
 
 // meaning returns the resource as it would be without the rest of the configuration.
-func (f File) meaning() (*config.Resource, error) {
+func (f decoded) meaning() (*config.Resource, error) {
 	s := f.section()
 	if s == nil {
 		return nil, f.errNoSection()
@@ -105,6 +109,8 @@ func checkEditable(r *config.Resource, nodesChange bool) error {
 			return errors.New("the resource has several volumes")
 		case h.Volumes[0].MetaIndex >= 0:
 			return errors.New("its meta data are in a numbered place of a meta disk")
+		case !utf8.ValidString(h.Name + h.Volumes[0].Disk + h.Volumes[0].MetaDisk): // The nodes exchange these names as JSON.
+			return errors.New("it has the name of a host or a disk that is not UTF-8")
 		case nodesChange && h.Section.Proxy != nil:
 			return errors.New("it has a proxy section")
 		}
@@ -122,7 +128,7 @@ func checkEditable(r *config.Resource, nodesChange bool) error {
 
 // editor changes a file step by step.
 type editor struct {
-	File
+	decoded
 	before *config.Resource
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Settings returns the options of the resource in a form that does not depend on comments, layout or hosts.
 func (f File) Settings() (string, error) {
-	r, err := f.meaning()
+	r, err := f.decode().meaning()
 	if err != nil {
 		return "", err
 	}
@@ -19,7 +19,7 @@ func (f File) Settings() (string, error) {
 // WithOptions returns the file with the lines of add in its section "options". They take the place of the lines of drop
 // if the file has exactly those, and are an addition otherwise. An option that the user has set keeps its value.
 func (f File) WithOptions(drop, add []string) (File, error) {
-	r, err := f.meaning()
+	r, err := f.decode().meaning()
 	if err != nil {
 		return f, err
 	}
@@ -27,29 +27,31 @@ func (f File) WithOptions(drop, add []string) (File, error) {
 		name, _, _ := strings.Cut(line, " ")
 		return slices.ContainsFunc(r.Options, func(s config.Setting) bool { return s.Option.Name == name })
 	})
-	e := &editor{File: f, before: r}
+	e := &editor{decoded: f.decode(), before: r}
 	if options := e.section().section("options"); options == nil {
 		e.Text = insertInto(e.Text, e.section(), braced("options", e.indent(), add)...)
 	} else {
 		e.Text = insertInto(e.Text, options, add...)
 		e.dropLines(e.section().section("options").span, drop)
 	}
-	_, err = e.meaning()
-	return e.File, err
+	if _, err := e.meaning(); err != nil {
+		return f, err
+	}
+	return f.with(e.Text)
 }
 
 // WithNetOptions returns the file with more lines in the resource's section "net".
 func (f File) WithNetOptions(add []string) (File, error) {
-	if f.section() == nil {
-		return f, f.errNoSection()
+	e := &editor{decoded: f.decode()}
+	if e.section() == nil {
+		return f, e.errNoSection()
 	}
-	e := &editor{File: f}
 	if net := e.section().section("net"); net == nil {
 		e.Text = insertInto(e.Text, e.section(), braced("net", e.indent(), add)...)
 	} else {
 		e.Text = insertInto(e.Text, net, add...)
 	}
-	return e.File, nil
+	return f.with(e.Text)
 }
 
 // dropLines removes lines that follow each other within a span, whatever their indentation is.

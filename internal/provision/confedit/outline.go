@@ -5,8 +5,6 @@ import (
 	"strings"
 )
 
-const byteOrderMark = "\ufeff"
-
 // span is the bytes of a text from start up to end.
 type span struct{ start, end int }
 
@@ -32,7 +30,7 @@ type scanner struct {
 
 // outline returns a section whose body is the whole text.
 func outline(text string) *statement {
-	s := &scanner{text: text, at: len(text) - len(strings.TrimPrefix(text, byteOrderMark))}
+	s := &scanner{text: text}
 	return &statement{span: span{0, len(text)}, isSection: true, body: s.body()}
 }
 

@@ -13,7 +13,7 @@ func isBlank(text string) bool { return strings.Trim(text, " \t\r\n") == "" }
 
 // indentOf returns the white space before a place, and whether nothing else stands before it in its line.
 func indentOf(text string, at int) (indent string, isFirst bool) {
-	before := strings.TrimPrefix(text[lineStart(text, at):at], byteOrderMark)
+	before := text[lineStart(text, at):at]
 	return before[:len(before)-len(strings.TrimLeft(before, " \t"))], isBlank(before)
 }
 

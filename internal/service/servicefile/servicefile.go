@@ -8,7 +8,6 @@
 package servicefile
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
@@ -72,18 +72,11 @@ func encode(value any) []byte {
 
 // read returns nil if there is no such file.
 func read[T any](path string) (*T, error) {
-	text, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	case bytes.IndexByte(text, 0) >= 0:
-		return nil, fmt.Errorf("%s has NUL bytes, as a file in UTF-16 has: write it in UTF-8", path)
-	}
 	value := new(T)
-	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), value); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if err := textfile.ReadJSON(path, value); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
 	return value, nil
 }

@@ -25,7 +25,8 @@ func TestFileIsReadAsEditorsSaveIt(t *testing.T) {
 	clean := string(encode(example()))
 	for text, complaint := range map[string]string{
 		clean: "", "\uFEFF" + strings.ReplaceAll(clean, "\n", "\r\n"): "",
-		"\xff\xfe{\x00}\x00": "UTF-16", clean[:20]: "db.service.json", `{"mode":"run"}`: "empty",
+		"\xfe\xff\x00" + strings.Join(strings.Split(clean, ""), "\x00"): "", "{\x00}\x00": "UTF-16",
+		strings.Replace(clean, "/", "/\xe9", 1): "Latin-1", clean[:20]: "db.service.json", `{"mode":"run"}`: "empty",
 	} {
 		if err := os.WriteFile(Path("db"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)

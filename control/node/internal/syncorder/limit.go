@@ -2,13 +2,13 @@ package syncorder
 
 import (
 	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/textfile"
 )
 
 // This file limits how many volumes of a node synchronise at once, as the parameter max_parallel_resyncs
@@ -21,7 +21,7 @@ const limitFile = "max_parallel_resyncs"
 func (o *Order) Limit() int {
 	cfg := &o.cfg
 	path := filepath.Join(cfg.RunDir, limitFile)
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil || len(text) == 0 {
 		return cfg.MaxResyncs
 	}
