@@ -29,8 +29,6 @@ type daemon struct {
 	crashed bool      // the one before did, by itself
 	port    *os.File  // the admin socket; nil before the first term
 	lender  io.Closer // lends netlink sockets to tools in other network namespaces
-
-	varLib string // The folder for what has to outlast a reboot.
 }
 
 // newDaemon prepares the process, which may mean to run the program once more.
@@ -59,7 +57,7 @@ func newDaemon(o options) (*daemon, error) {
 	}
 	self, err := os.Executable()
 	offerUdevRule(self, log)
-	return &daemon{o: o, log: log, book: book, self: self, varLib: "/var/lib/urbd", crashed: reportCrashes(o.runDir, log)}, err
+	return &daemon{o: o, log: log, book: book, self: self, crashed: reportCrashes(o.runDir, log)}, err
 }
 
 // run is the life of the daemon. from, if there is one, serves the resources now.
@@ -86,7 +84,7 @@ func run(o options, from *predecessor) error {
 // serve is one term of service: it takes over what is there, and ends when ctx does
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
-	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: d.varLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
+	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: "/var/lib/urbd", Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
 		WritesQuorumOff: quorumOffInFiles(d.log), LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {

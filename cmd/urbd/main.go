@@ -124,8 +124,6 @@ func main() {
 		exit(hold.Serve())
 	case command == "run-handler" && len(args) == 1:
 		exit(umh.Serve(os.Stdin))
-	case command == startOlder && len(args) > 3:
-		exit(becomeOlder(args[1], args[2], args[3:]))
 	case command == "upgrade":
 		exit(upgrade(args[1:], os.Stdout, os.Stderr))
 	case command == "nbd-device":

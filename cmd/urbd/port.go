@@ -64,14 +64,6 @@ func (d *daemon) listen(ctl *control.Control) error {
 	return nil
 }
 
-// releasePort is for a successor that binds the port itself.
-func (d *daemon) releasePort() {
-	if d.port != nil {
-		_ = d.port.Close() // a socket: nothing is lost that its sender does not notice
-		d.port = nil
-	}
-}
-
 // strangerEvery is how often a daemon whose port a stranger has tries again.
 const strangerEvery = 100 * time.Millisecond
 

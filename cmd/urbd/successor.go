@@ -8,14 +8,12 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/internal/cli/build"
-	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
 // takeOver is the command by which a daemon starts its successor. The two talk
@@ -48,13 +46,16 @@ const (
 type hello struct {
 	Version string
 	Formats []int
-	Port    bool   `json:",omitempty"` // it takes the admin socket from us; else it binds the port
 	Err     string `json:",omitempty"`
 
-	Namespaces   bool `json:",omitempty"` // it keeps connections in the network namespaces of their paths
+	// Every successor since 0.3 says all four, and has to go on doing so, because a daemon of 0.4 goes by them.
+	// That daemon deletes the node's votes after a hello without Votes.
+	Port         bool `json:",omitempty"` // It takes the admin socket from its predecessor.
+	Namespaces   bool `json:",omitempty"` // It keeps connections in the network namespaces of their paths.
 	TwoPrimaries bool `json:",omitempty"` // Its resyncs lose no write of two Primaries.
 	Votes        bool `json:",omitempty"` // It keeps the node's votes up to date.
-	Encrypts     bool `json:",omitempty"` // It knows the option require-encryption.
+
+	Encrypts bool `json:",omitempty"` // It knows the option require-encryption.
 }
 
 type done struct {
@@ -75,21 +76,12 @@ type successor struct {
 
 // startSuccessor runs program beside us until it is ready to take over.
 func startSuccessor(d *daemon, program string) (*successor, error) {
-	args := append([]string{takeOver}, d.o.args()...)
-	s, err := startAs(d, exec.Command(program, args...))
-	if silent := (*noHello)(nil); errors.As(err, &silent) {
-		s, err = startAs(d, olderCommand(d.o.runDir, program, args))
-	}
-	return s, err
-}
-
-func startAs(d *daemon, cmd *exec.Cmd) (*successor, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(fds[0]), "successor"), os.NewFile(uintptr(fds[1]), "daemon")
-	s := &successor{d: d, line: newLine(ours), cmd: cmd}
+	s := &successor{d: d, line: newLine(ours), cmd: exec.Command(program, append([]string{takeOver}, d.o.args()...)...)}
 	s.cmd.Stdout, s.cmd.Stderr, s.cmd.ExtraFiles = os.Stdout, os.Stderr, []*os.File{theirs}
 	err = s.cmd.Start()
 	_ = theirs.Close() // the child has it
@@ -101,17 +93,10 @@ func startAs(d *daemon, cmd *exec.Cmd) (*successor, error) {
 	}
 	s.hello.Version = build.Name(s.hello.Version)
 	if err := s.fits(); err != nil {
-		return nil, errors.Join(err, s.end())
+		_ = s.end() // it fails as it was killed
+		return nil, err
 	}
 	return s, nil
-}
-
-// noHello is a program that ended without a word.
-type noHello struct{ how fmt.Stringer }
-
-func (e *noHello) Error() string {
-	return fmt.Sprintf("it ended (%v) before it was ready: it is not urbd, one that is too old to take over "+
-		"(then: systemctl restart urbd, with that program in place), or the daemon's log says what is wrong", e.how)
 }
 
 // notReady says why there was no hello.
@@ -121,7 +106,10 @@ func (s *successor) notReady(why error) error {
 	case errors.Is(why, os.ErrDeadlineExceeded):
 		return fmt.Errorf("it did not say within %v that it is ready, and was killed: is it urbd?", readyPatience)
 	case isEOF(why):
-		return &noHello{s.cmd.ProcessState}
+		if err := refuseOlderProgram(s.cmd.Path); err != nil {
+			return err
+		}
+		return fmt.Errorf("it ended (%v) before it was ready: it is not urbd, or the daemon's log says what is wrong", s.cmd.ProcessState)
 	}
 	return fmt.Errorf("it is not urbd: %w", why)
 }
@@ -134,7 +122,7 @@ func (s *successor) fits() error {
 		return fmt.Errorf("urbd %s does not understand what urbd %s has in %s (format %d, it knows %v): "+
 			"take the resources down first, or go by a version between the two", s.hello.Version, version, s.d.o.runDir, format, s.hello.Formats)
 	}
-	return nil
+	return refuseOlderSuccessor(&s.hello)
 }
 
 // end kills the process, if it has not ended, and waits until it is gone.
@@ -173,25 +161,11 @@ func (s *successor) succeed(closing error) bool {
 	return true
 }
 
-// dropVotes deletes the node's votes if the successor keeps none. The record would not hear of that daemon's
-// writes. After the next upgrade it would call a disk current that has missed them, and let it be promoted.
-func (s *successor) dropVotes() error {
-	if s.hello.Votes {
-		return nil
-	}
-	if err := votes.RemoveAll(s.d.varLib); err != nil {
-		return fmt.Errorf("urbd %s keeps no votes, and the old ones could not be deleted (%w): "+
-			"delete %s before the next upgrade, or an old disk may be promoted then", s.hello.Version, err, votes.Dir(s.d.varLib, ""))
-	}
-	return nil
-}
-
 // letGo says that it is the successor's turn, and gives it the admin port.
 func (s *successor) letGo() error {
-	if s.hello.Port && s.d.port != nil {
+	if s.d.port != nil {
 		return s.line.give(struct{}{}, s.d.port)
 	}
-	s.d.releasePort()
 	return s.line.say(struct{}{})
 }
 
@@ -204,10 +178,6 @@ func (s *successor) handedOver(is *done, err error) {
 	if err != nil {
 		is.Waits = fmt.Sprintf("the new daemon has not said that it serves (%v), and the old one cannot go on because a disk hangs: "+
 			"look at urbdadm status, and start the daemon if none runs", err)
-	}
-	if err := s.dropVotes(); err != nil {
-		s.d.log.Error().Err(err).Msg("stale votes")
-		is.Waits = strings.TrimSpace(is.Waits + "\n" + err.Error()) // The command prints this, and fails.
 	}
 	if err := errors.Join(notify("MAINPID="+strconv.Itoa(pid)+"\nREADY=1"), notifyDone()); err != nil {
 		s.d.log.Warn().Err(err).Msg("notify systemd")
@@ -231,7 +201,10 @@ func runSuccessor(o options) error {
 	_ = shareMounts() // while fd outlives an exec; what is wrong newDaemon says
 	unix.CloseOnExec(fd)
 	p := &predecessor{newLine(os.NewFile(fd, "predecessor"))}
-	err := run(o, p)
+	err := refuseOlderDaemon()
+	if err == nil {
+		err = run(o, p)
+	}
 	if err != nil {
 		_ = p.say(done{Err: err.Error()}) // it may have gone, or known better
 	}
@@ -239,7 +212,7 @@ func runSuccessor(o options) error {
 }
 
 // await says that we are ready and waits for our turn. It returns the admin socket, if
-// the other one knows how to hand it over.
+// the other one has it.
 func (p *predecessor) await(ctx context.Context) (port *os.File, err error) {
 	if err := p.say(hello{Version: version, Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true, Encrypts: true}); err != nil {
 		return nil, err

@@ -26,10 +26,10 @@ is resynchronised. A program that does not start, or fails before it serves, is
 taken out again. While a Primary elsewhere is synchronised from this node alone,
 it waits 10 s, and then refuses. It also refuses if a connection that is up now
 could not be made again, for example because a certificate has expired, if a
-Primary cannot store its vote, if a hung disk would hold up the hand-over, or if
-one of the two versions could lose a write beside two Primaries.
+Primary cannot store its vote, or if a hung disk would hold up the hand-over.
 
-It can be an older version, too, if that one knows "urbd upgrade".
+PROGRAM can be an older version, too. But nothing is handed over from or to a
+release before 0.4: go by way of 0.4.
 
 Example:
   install -m 755 bin/urbd /usr/local/sbin/urbd
@@ -44,7 +44,7 @@ Options:
 type order struct {
 	Program  string
 	Dev, Ino uint64 // of the program, since the daemon may see other mounts
-	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes, hung disks and for two Primaries.
+	Force    bool   `json:",omitempty"` // It overrides the refusals for connections, votes and hung disks.
 }
 
 type answer struct {
@@ -59,7 +59,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
 	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
-	force := f.Bool("force", false, "Upgrade although connections could not be made again, I/O would wait for a vote or a disk, or two Primaries are at risk.")
+	force := f.Bool("force", false, "Upgrade although connections could not be made again, or I/O would wait for a vote or a disk.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)
 		f.PrintDefaults()
@@ -78,10 +78,8 @@ func upgrade(args []string, out, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if !*force {
-		if err := checkForOlderDaemon(); err != nil {
-			return fmt.Errorf("%s: not upgraded: %w", program, err)
-		}
+	if err := refuseOlderDaemon(); err != nil {
+		return fmt.Errorf("%s: not upgraded: %w", program, err)
 	}
 	a, err := ask(o.runDir, program, *force)
 	switch {
@@ -105,7 +103,7 @@ func ask(runDir, program string, force bool) (a answer, err error) {
 	}
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: doorPath(runDir), Net: "unix"})
 	if err != nil {
-		return a, fmt.Errorf("no urbd that can hand over runs here (%w): if none runs, systemctl start urbd; if an older one does, systemctl restart urbd", err)
+		return a, fmt.Errorf("no urbd that can hand over runs here (%w): if none runs, systemctl start urbd; otherwise systemctl restart urbd", err)
 	}
 	defer conn.Close()
 	if err := sendOrder(conn, order{program, st.Dev, st.Ino, force}); err != nil {
@@ -137,7 +135,6 @@ type served interface {
 	Reconnectable() error
 	CheckVoteStore() error
 	CheckHungDisks() error
-	InOtherNamespaces() bool
 }
 
 // door is where the daemon hears of upgrades: a socket for root.
@@ -220,7 +217,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 	if err != nil {
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
-	if err := errors.Join(x.keepsConnections(o, &s.hello), x.keepsTwoPrimaries(o, &s.hello)); err != nil {
+	if err := x.keepsConnections(o, &s.hello); err != nil {
 		_ = s.end() // it fails as it was killed
 		return answer{Err: fmt.Sprintf("not upgraded, urbd %s serves on: %v", version, err)}
 	}
@@ -236,7 +233,7 @@ func (x *door) obey(o *order, told <-chan struct{}) answer {
 // keepsConnections refuses a successor that is ready if connections would stay down after it has
 // taken over. This is checked last, so that the verdict is fresh.
 func (x *door) keepsConnections(o *order, h *hello) error {
-	why := errors.Join(beyondSuccessor(h, x.node.Snapshot()), x.node.Reconnectable(), x.staysInNamespaces(h))
+	why := errors.Join(unmetDemands(h, x.node.Snapshot()), x.node.Reconnectable())
 	if why != nil && o.Force {
 		x.d.log.Warn().Err(why).Msg("upgrade --force: these connections may stay down")
 		return nil
@@ -255,28 +252,6 @@ func (x *door) keepsServing(o *order) error {
 		return nil
 	}
 	return fmt.Errorf("%w. I/O would wait after the upgrade. Mend that, and repeat the command. 'urbd upgrade --force' goes on all the same", why)
-}
-
-// keepsTwoPrimaries refuses a successor that could lose a write of two Primaries.
-func (x *door) keepsTwoPrimaries(o *order, h *hello) error {
-	if h.TwoPrimaries {
-		return nil
-	}
-	why := refuseTwoPrimaries("urbd "+h.Version, x.node.Snapshot())
-	if why != nil && o.Force {
-		x.d.log.Warn().Err(why).Msg("upgrade --force: verify these resources afterwards")
-		return nil
-	}
-	return why
-}
-
-// staysInNamespaces refuses a successor that would make all connections in its own network
-// namespace.
-func (x *door) staysInNamespaces(h *hello) error {
-	if h.Namespaces || !x.node.InOtherNamespaces() {
-		return nil
-	}
-	return fmt.Errorf("urbd %s makes no connections in other network namespaces than its own", h.Version)
 }
 
 func (x *door) bequeath(s *successor) bool {

@@ -14,7 +14,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control/node"
-	"github.com/urbd/urbd/internal/ondisk/votes"
 )
 
 // TestMain plays successors of several kinds.
@@ -29,9 +28,6 @@ func TestMain(m *testing.M) {
 		greedy()
 		os.Exit(0)
 	}
-	if len(os.Args) > 1 && os.Args[1] == startOlder {
-		main()
-	}
 	if len(os.Args) > 1 && os.Args[1] == takeOver {
 		play(os.Getenv("URBD_TEST_SUCCESSOR"))
 		os.Exit(3)
@@ -42,7 +38,7 @@ func TestMain(m *testing.M) {
 // play is the life of a successor up to its death or an answer.
 func play(kind string) {
 	p := &predecessor{newLine(os.NewFile(3, "predecessor"))}
-	is := hello{Version: "test", Formats: []int{format}}
+	is := hello{Version: "9bcac146", Formats: []int{format}, Port: true, Namespaces: true, TwoPrimaries: true, Votes: true} // as 0.4 says it
 	switch kind {
 	case "talks nonsense":
 		_, _ = p.conn.WriteString("hello\n")
@@ -51,8 +47,13 @@ func play(kind string) {
 		_ = p.say(is)
 	case "cannot":
 		_ = p.say(done{Err: "it has no legs"})
-	case "dies", "fails", "serves", "keeps votes":
-		is.Votes = kind == "keeps votes"
+	case "is 0.3":
+		is.Version = "7250e22c"
+		_ = p.say(is)
+	case "keeps no votes":
+		is.Version, is.Votes = "custom", false
+		_ = p.say(is)
+	case "dies", "fails", "serves":
 		_ = p.say(is)
 		var word struct{}
 		if p.hear(&word, 10*time.Second) != nil || kind == "dies" {
@@ -70,7 +71,7 @@ func play(kind string) {
 
 func testDaemon(t *testing.T) *daemon {
 	t.Helper()
-	return &daemon{o: options{runDir: t.TempDir(), logFormat: "json", logLevel: "info"}, log: zerolog.Nop(), varLib: t.TempDir()}
+	return &daemon{o: options{runDir: t.TempDir(), logFormat: "json", logLevel: "info"}, log: zerolog.Nop()}
 }
 
 // What is not ready to take over is refused, with the reason, while the daemon serves.
@@ -78,6 +79,8 @@ func TestUnfitSuccessors(t *testing.T) {
 	for kind, want := range map[string]string{
 		"talks nonsense": "it is not urbd",
 		"too new":        "does not understand what urbd",
+		"is 0.3":         "urbd 0.3 is older than 0.4",
+		"keeps no votes": "urbd custom is older than 0.4",
 		"cannot":         "it has no legs",
 		"is silent":      "exit status 3",
 	} {
@@ -133,31 +136,6 @@ func TestSuccessorOfAStuckDaemonFails(t *testing.T) {
 	_ = s.end()
 	if a := <-verdict; !strings.Contains(a.Waits, "it has no arms") {
 		t.Errorf("the command is told %+v", a)
-	}
-}
-
-// The votes are deleted only when a successor that keeps none has taken over.
-func TestVotesAfterSuccession(t *testing.T) {
-	for kind, kept := range map[string]bool{"dies": true, "fails": true, "keeps votes": true, "serves": false} {
-		t.Setenv("URBD_TEST_SUCCESSOR", kind)
-		d := testDaemon(t)
-		file := votes.File(d.varLib, "r0", 1, 0)
-		if err := votes.Store(t.Context(), file, []byte("a vote")); err != nil {
-			t.Fatal(err)
-		}
-		s, err := startSuccessor(d, os.Args[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		told := make(chan struct{})
-		close(told)
-		s.verdict, s.told = make(chan answer, 1), told
-		if s.succeed(nil) {
-			_ = s.end()
-		}
-		if vote, err := votes.Load(file); (vote != nil) != kept || err != nil {
-			t.Errorf("after a successor that %s the vote is %q, %v", kind, vote, err)
-		}
 	}
 }
 

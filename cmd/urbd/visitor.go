@@ -52,7 +52,7 @@ func receiveOrder(c *net.UnixConn) (o order, err error) {
 	if err := raw.Control(func(fd uintptr) { who, refused = netlink.UnixPeer(int(fd)) }); err != nil {
 		return o, err
 	}
-	if proof := handedFile(rights[:rn]); proof != nil { // Tools of older versions bring none.
+	if proof := handedFile(rights[:rn]); proof != nil { // A sender that cannot make one is judged by its process.
 		defer proof.Close()
 		if who.UID == 0 {
 			refused = netlink.CheckProof(proof)

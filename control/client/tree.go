@@ -55,10 +55,10 @@ func Load(client *netlink.Client, name string) (*Tree, error) {
 }
 
 // LoadFacts is Load with the Facts of all objects, from a single look at each resource. A daemon
-// of an older release has none to give: then Facts.Examined of the resources is false.
+// before 0.3 has none to give. Its resources are returned without them, so that health can name them in its finding.
 func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
 	tr, err := loadAtOnce(client, genl.CmdGetFacts, name)
-	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
+	if isUnknownCommand(err) {
 		return Load(client, name)
 	}
 	return tr, err
@@ -68,7 +68,16 @@ func LoadFacts(client *netlink.Client, name string) (*Tree, error) {
 // lease, and a later call finds their answer in the Facts. It does not say whether block devices are open, and has
 // nothing about the log or the folder of the votes.
 func ConfirmPrimary(client *netlink.Client, name string) (*Tree, error) {
-	return loadAtOnce(client, genl.CmdConfirmPrimary, name)
+	tr, err := loadAtOnce(client, genl.CmdConfirmPrimary, name)
+	if isUnknownCommand(err) {
+		return nil, ErrOlderDaemon
+	}
+	return tr, err
+}
+
+func isUnknownCommand(err error) bool {
+	refused, ok := errors.AsType[*netlink.Error](err)
+	return ok && errors.Is(refused.Errno, errors.ErrUnsupported)
 }
 
 func loadAtOnce(client *netlink.Client, cmd genl.Command, name string) (*Tree, error) {

@@ -132,14 +132,3 @@ func (r *resource) removePaths(ended func(control.Path) bool) control.Result {
 	}
 	return control.OK()
 }
-
-// InOtherNamespaces reports whether a connection that is to be up has a path in another network
-// namespace than the daemon's.
-func (n *Node) InOtherNamespaces() bool {
-	for _, r := range n.resourceList() {
-		if slices.ContainsFunc(r.wantedPorts(), func(local netip.AddrPort) bool { return n.namespaces.Lookup(local) != nil }) {
-			return true
-		}
-	}
-	return false
-}

@@ -7,9 +7,19 @@ import (
 	"os/exec"
 )
 
-// Releases are the commits that releases came from, the oldest first. CHANGELOG.md has their names.
-// This tree has to take over from each of them, and hand back to it.
-var Releases = []string{"de80b0e", "32a18c2", "7250e22c", "9bcac146"}
+// These are the commits that releases came from.
+const (
+	Release01 = "de80b0e"
+	Release02 = "32a18c2"
+	Release03 = "7250e22c"
+	Release04 = "9bcac146"
+)
+
+// Releases lists them, the oldest first. CHANGELOG.md has their names. This tree has to open what any of them has stored.
+var Releases = []string{Release01, Release02, Release03, Release04}
+
+// Upgradable are the releases that this tree has to run beside, take over from, and hand back to.
+var Upgradable = Releases[3:]
 
 // HasCommit tells whether the checkout has a commit: a shallow one may not.
 func HasCommit(commit string) bool {

@@ -125,8 +125,15 @@ func (p *Params) transportFlags() (flags uint32) {
 // release drops it here, and the two nodes would disagree.
 const features84 = wire.Features84 | wire.FFFindings
 
+// errPeerBefore04 is no Refused, so that the nodes connect by themselves once the peer is upgraded.
+var errPeerBefore04 = errors.New("the peer runs urbd 0.2 or 0.3, and this release connects to none before 0.4. Upgrade the peer to 0.4")
+
 // agree finds the level that both sides offer.
 func (p *Params) agree(f *wire.Features) (wire.Level, error) {
+	// 0.1 has no flag of urbd's own, and is treated as the DRBD 8.4 whose protocol it speaks.
+	if f.Flags&wire.FFStanding != 0 && f.Flags&wire.FFFindings == 0 {
+		return wire.Level{}, errPeerBefore04
+	}
 	high := f.ProtocolMax
 	if high == 0 {
 		high = f.ProtocolMin

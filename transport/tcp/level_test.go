@@ -14,7 +14,7 @@ func TestLevelOfPair(t *testing.T) {
 		"9.0":                  {86, 117, wire.Features84, 101, wire.Features84},
 		"9.3":                  {118, 124, 0x3ff, 124, wire.Features84 | wire.FF2PCV2},
 		"ours, of a pair":      {100, 124, ours | wire.FFPair, 101, wire.Features84 | wire.FFFindings},
-		"ours, released":       {100, 101, wire.Features84, 101, wire.Features84},
+		"urbd 0.1":             {100, 101, wire.Features84, 101, wire.Features84},
 		"ours, other node-ids": {100, 124, ours, 101, wire.Features84 | wire.FFFindings},
 		"ours":                 {100, 124, ours, 124, ours},
 	} {
@@ -45,5 +45,18 @@ func TestLevelOfPair(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A peer of 0.2 or 0.3 is turned away in such a way that the next try follows. One of 0.4 is taken.
+func TestPeerBefore04(t *testing.T) {
+	const of02 = wire.Features84 | wire.FF2PCV2 | wire.FFStanding
+	const of03 = of02 | wire.FFRecord | wire.FFSplit | wire.FFTally | wire.FFLeftBehind
+	const of04 = of03 | wire.FFFindings | wire.FFLooks
+	for flags, want := range map[uint32]error{of02: errPeerBefore04, of03: errPeerBefore04, of03 | wire.FFPair: errPeerBefore04, of04: nil} {
+		p := Params{MinVersion: 100, MaxVersion: 124, Features: of04, NodeID: 1, PeerNodeID: 2}
+		if _, err := p.agree(&wire.Features{ProtocolMin: 100, ProtocolMax: 124, Flags: flags, Sender: 2, Receiver: 1}); err != want {
+			t.Errorf("flags %#x: %v, want %v", flags, err, want)
+		}
 	}
 }

@@ -49,6 +49,19 @@ func Name(version string) string {
 	return version
 }
 
+// byCommit matches the versions that programs before 0.4 have without a tag: their commit, or "devel".
+var byCommit = regexp.MustCompile(`^([0-9a-f]{7,40}(-dirty)?|devel)$`)
+
+// before04 matches the names and tags of the releases before 0.4.
+var before04 = regexp.MustCompile(`^v?0\.[0-3]\b`)
+
+// IsBefore04 reports whether the version that another program has given is that of a build before release 0.4.
+// Later builds name their release, so a commit that is no release counts as older.
+func IsBefore04(version string) bool {
+	name := Name(version)
+	return before04.MatchString(name) || byCommit.MatchString(name)
+}
+
 // Revision returns the commit, and when it was made; "" where nobody recorded it.
 func Revision() (revision, at string) {
 	info, ok := debug.ReadBuildInfo()

@@ -254,15 +254,3 @@ func Rename(varLib, from, to string) error {
 	}
 	return syncParents(filepath.Join(Dir(varLib, to), "any"))
 }
-
-// RemoveAll deletes the votes of all resources. They do not come back after a power cut.
-func RemoveAll(varLib string) error {
-	all := Dir(varLib, "")
-	if _, err := os.Lstat(all); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err := os.RemoveAll(all); err != nil {
-		return err
-	}
-	return syncParents(all)
-}

@@ -6,18 +6,13 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/scripts/gotool"
+	"github.com/urbd/urbd/scripts/test/native"
 )
 
 // init writes the demand for encryption. apply adds it only when no node has the daemon of 0.4.
 func TestApply_Demand(t *testing.T) {
-	const release04, demand = "9bcac146", "require-encryption yes;"
-	if !gotool.HasCommit(release04) {
-		t.Skip("this checkout does not have the commit of the release " + release04)
-	}
-	released := t.TempDir()
-	if err := gotool.BuildPrograms(t.Context(), released, release04); err != nil {
-		t.Fatal(err)
-	}
+	const demand = "require-encryption yes;"
+	released := native.Release(t, gotool.Release04)
 	w := newWorkshop(t, threeNodes, "alpha", "beta", "gamma")
 	alpha, gamma := w.Nodes[0], w.Nodes[2]
 	w.edit(demand, "", w.Nodes...)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/cli/terminal/terminaltest"
-	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
@@ -259,24 +257,6 @@ func TestReadOnlyVarLib(t *testing.T) {
 	}
 	alpha.Shell("mount -o remount,bind,rw /var/lib/urbd")
 	scrub(t, beta, "r0 --keep alpha", 0, "Going on at", "repaired: 1 block")
-}
-
-func TestBesideAnOlderRelease(t *testing.T) {
-	const release = "7250e22c" // 0.3
-	if !gotool.HasCommit(release) {
-		t.Skip("this checkout does not have the commit of the release " + release)
-	}
-	dir := t.TempDir()
-	if err := gotool.BuildPrograms(t.Context(), dir, release); err != nil {
-		t.Fatal(err)
-	}
-	c := native.New(t, native.Options{DiskMB: 16, Program: filepath.Join(dir, "urbd"), NoTimeouts: true})
-	alpha, beta := c.Nodes[0], c.Nodes[1]
-	alpha.Program = ""
-	alpha.Restart()
-	c.InSync()
-	scrub(t, alpha, "r0", 2, "beta runs kernel DRBD or urbd before 0.4", "urbdadm verify")
-	scrub(t, beta, "r0", 2, "older than 0.4")
 }
 
 // typeAtShell types a command at an interactive bash on a node, and types reply if the question appears. It returns all

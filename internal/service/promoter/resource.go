@@ -34,10 +34,9 @@ func (d *daemon) look(name string) (r *control.Resource, err error) {
 		d.client.Close()
 		d.client = nil
 	}
-	if refused, ok := errors.AsType[*netlink.Error](err); ok && errors.Is(refused.Errno, errors.ErrUnsupported) {
-		return nil, errors.New("the daemon is of an older release: run 'systemctl reload urbd'")
-	}
 	switch {
+	case errors.Is(err, client.ErrOlderDaemon):
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("the daemon does not answer: %w", err)
 	case len(t.Resources) == 0 || len(t.Resources[0].Devices) == 0:

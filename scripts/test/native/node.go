@@ -94,6 +94,17 @@ func (n *Node) TryUpgradeTo(program string) (string, error) {
 	if program != "" {
 		command = append(command, program)
 	}
+	return n.tryUpgrade(command...)
+}
+
+// TryUpgradeBy is TryUpgradeTo with the next daemon's own command, which is what its package runs.
+func (n *Node) TryUpgradeBy(program string) (string, error) {
+	n.t.Helper()
+	return n.tryUpgrade(program, "upgrade")
+}
+
+func (n *Node) tryUpgrade(command ...string) (string, error) {
+	n.t.Helper()
 	text, err := n.Try(command...)
 	_, heir, isHandedOver := strings.Cut(text, "handed over to")
 	if err != nil && !isHandedOver {

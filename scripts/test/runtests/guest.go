@@ -27,7 +27,7 @@ func guest(t *tally, free *os.File) error {
 	}
 	args := []string{"run", "./scripts/test/guesttest", "-json", "-timeout", hungGuest, "-skip", longTests}
 	var released []string // their daemons are upgraded, and taken back to, below a mounted file system
-	for _, commit := range gotool.Releases {
+	for _, commit := range gotool.Upgradable {
 		if gotool.HasCommit(commit) {
 			released = append(released, commit)
 		} else {

@@ -100,8 +100,7 @@ func TestOpen_Reader(t *testing.T) {
 	c.b.Run(compare...)
 }
 
-// The released daemon has devices on Primaries only, and knows no auto-promote. Both nodes go
-// back to it and come again, below a file system that promoted one of them.
+// Both nodes go back to a release and come again, below a file system that has promoted one of them.
 func TestUpgrade_Opened(t *testing.T) {
 	versions := thereAndBack(t)
 	c := newPair(t, resource{modules: []string{"ext4"}})

@@ -3,12 +3,12 @@ package cluster
 import (
 	"bytes"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
@@ -16,7 +16,6 @@ import (
 const (
 	checkedSecret = `cram-hmac-alg sha256; shared-secret "only for this test";`
 	demand        = "require-encryption yes;"
-	release04     = "9bcac146"
 )
 
 // awaitEncrypted waits until the nodes have all their connections encrypted, or none.
@@ -144,7 +143,7 @@ func TestWeakSecrets(t *testing.T) {
 
 // Nodes of 0.4 are upgraded one by one under load. They encrypt as soon as both ends can, and no write fails.
 func TestUpgradeToEncryption(t *testing.T) {
-	released := filepath.Join(release(t, release04), "urbd")
+	released := versionIn(native.Release(t, gotool.Release04)).daemon
 	for _, c := range []struct {
 		name, net, more string
 		nodes           int

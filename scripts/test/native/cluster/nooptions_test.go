@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -78,7 +78,7 @@ func TestNoOptions_ThreeNodesFailOver(t *testing.T) {
 }
 
 func TestNoOptions_Upgrade(t *testing.T) {
-	released := filepath.Join(release(t, release04), "urbd")
+	released := versionIn(native.Release(t, gotool.Release04)).daemon
 	t.Run("rolling", func(t *testing.T) { rollingUpgradeWithoutOptions(t, released) })
 	t.Run("lone Primary", func(t *testing.T) { upgradeOfLonePrimary(t, released) })
 	t.Run("no adjust", func(t *testing.T) { upgradeWithoutAdjust(t, released) })

@@ -3,22 +3,29 @@ package cluster
 import (
 	"bytes"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
 // This file takes clusters with quorum from a release to this version and back. No story may cost an answered
-// write or a full resync. If the release keeps a record, no story may end that either.
+// write, a full resync or a vote, and none may end the record.
 
 // thisVersion is the value of Node.Program for the daemon under test.
 const thisVersion = ""
 
+func TestScenario_upgrade(t *testing.T) {
+	for _, commit := range gotool.Upgradable {
+		t.Run(commit, func(t *testing.T) { playRollingUpgrades(t, versionIn(native.Release(t, commit)).daemon) })
+	}
+}
+
 // playRollingUpgrades plays each story in each layout. released is the path of the release's daemon.
-func playRollingUpgrades(t *testing.T, released string, keepsRecord bool) {
+func playRollingUpgrades(t *testing.T, released string) {
 	layouts := []struct {
 		name     string
 		diskless []string
@@ -39,12 +46,11 @@ func playRollingUpgrades(t *testing.T, released string, keepsRecord bool) {
 		for _, story := range stories {
 			t.Run(layout.name+"/"+story.name, func(t *testing.T) {
 				r := newRolling(t, native.Options{Program: released, Diskless: layout.diskless, Dual: story.dual})
-				r.releaseKeepsRecord, r.checkSameRecord = keepsRecord, func() {}
-				if keepsRecord {
-					r.checkSameRecord = watchRecord(t, r.Cluster)
-				}
+				r.checkSameRecord = watchRecord(t, r.Cluster)
+				checkIdleVotes := r.addIdleVotes()
 				story.play(r)
 				r.checkSameRecord()
+				checkIdleVotes()
 				r.checkNoFullResync()
 			})
 		}
@@ -59,8 +65,7 @@ type rolling struct {
 	load     native.Load
 	loads    uint64 // The number of loads that were started, which is the seed of the next one.
 
-	releaseKeepsRecord bool
-	checkSameRecord    func() // It does nothing if the release keeps no record.
+	checkSameRecord func() // It is called after each node's turn.
 }
 
 // The load stays in the first extent of the activity log. Behind it each disk has a block of its own, which
@@ -79,6 +84,25 @@ func newRolling(t *testing.T, o native.Options) *rolling {
 		writeBehindDaemon(t, n, filledBlock(byte(1+i)), ownBlock)
 	}
 	return r
+}
+
+// addIdleVotes gives each node the vote of a resource that is down. The function that it returns fails if one has changed.
+// The vote of a resource that is written is stored anew within a moment, which would hide that it was deleted.
+func (r *rolling) addIdleVotes() (check func()) {
+	const vote = "the vote of a resource that is down"
+	fileOf := func(n *native.Node) string { return votes.File(n.Root("/var/lib/urbd"), "idle", 0, 0) }
+	for _, n := range r.Nodes {
+		if err := votes.Store(r.t.Context(), fileOf(n), []byte(vote)); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	return func() {
+		for _, n := range r.Nodes {
+			if got, err := votes.Load(fileOf(n)); string(got) != vote || err != nil {
+				r.t.Errorf("%s has lost %s: %q, %v", n.Name, vote, got, err)
+			}
+		}
+	}
 }
 
 // writeBehindDaemon changes the first disk of a node without the knowledge of its daemon.
@@ -163,7 +187,7 @@ func (r *rolling) nodeByNode(replace func(*native.Node)) {
 	for _, program := range r.programs {
 		r.startLoad(0)
 		r.replaceAll(program, replace)
-		r.awaitRecordUnder(program)
+		promiseIs(r.t, r.Cluster, "urbd")
 	}
 }
 
@@ -180,56 +204,16 @@ func (r *rolling) replaceAll(program string, replace func(*native.Node)) {
 	r.endLoad(0)
 }
 
-// awaitRecordUnder waits for the promise of a record if the daemon that all nodes run keeps one.
-func (r *rolling) awaitRecordUnder(program string) {
-	if program == thisVersion || r.releaseKeepsRecord {
-		promiseIs(r.t, r.Cluster, "urbd")
-	}
-}
-
 // twoPrimaries replaces each daemon while the first two nodes are Primary and write. Before the way back, the
-// second one is promoted anew, so that a record names both. If a third node has a disk, that is refused beside a
-// release without a record.
+// second one is promoted anew, so that a record names both.
 func (r *rolling) twoPrimaries() {
-	if len(r.WithDisk()) > 2 && !r.releaseKeepsRecord {
-		r.refusedBesideTwoPrimaries()
-		return
-	}
 	for _, program := range r.programs {
 		r.promote(1)
 		r.startLoad(0)
 		r.startLoad(1)
 		r.replaceAll(program, r.handOver)
 		r.Nodes[1].Run("urbdadm", "secondary", r0)
-		r.awaitRecordUnder(program)
-	}
-}
-
-// refusedBesideTwoPrimaries has a second Primary in each version. No node may be upgraded until that one is demoted.
-func (r *rolling) refusedBesideTwoPrimaries() {
-	second := r.Nodes[1]
-	for _, program := range r.programs {
-		r.promote(1)
-		r.startLoad(0)
-		for _, n := range r.Nodes {
-			advice := `run "urbdadm secondary r0" on ` + second.Name
-			if n == second {
-				advice = `run "urbdadm secondary r0" on this node`
-			} else {
-				n.Await("the second Primary", func(s *native.Status) bool { return s.Peers[second.Name].Role == "Primary" })
-			}
-			n.Program = program
-			daemon := n.Daemon()
-			if _, err := n.TryUpgradeTo(program); err == nil || !strings.Contains(err.Error(), advice) || n.Daemon() != daemon {
-				r.t.Fatalf("%s: an upgrade to the daemon %q beside two Primaries: %v", n.Name, program, err)
-			}
-		}
-		second.Run("urbdadm", "secondary", r0)
-		r.Each(func(n *native.Node) {
-			n.Await("the demotion", func(s *native.Status) bool { return n == second || s.Peers[second.Name].Role == "Secondary" })
-		})
-		r.replaceAll(program, r.handOver)
-		r.awaitRecordUnder(program)
+		promiseIs(r.t, r.Cluster, "urbd")
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,39 +13,32 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// savedBlocks has each version repair a split brain. The other version then makes an image of the side that gave way,
-// from the blocks that were saved. dir has the programs of the release.
-func savedBlocks(t *testing.T, dir string) {
-	type version struct{ daemon, adm string }
-	released, this := version{filepath.Join(dir, "urbd"), filepath.Join(dir, "urbdadm")}, version{thisVersion, "urbdadm"}
-	for name, v := range map[string][2]version{"upgrade": {released, this}, "way back": {this, released}} {
-		t.Run(name, func(t *testing.T) {
-			const discarded, kept = 0x11, 0x22
-			saves, reads := v[0], v[1]
-			c, a, b := two(t, native.Options{Program: saves.daemon})
-			splitBrain(t, c, discarded, kept)
-			file := keepSecondNode(t, c, saves.adm)
-			bothDisksHold(t, c, kept)
+// savedBlocks has one version repair a split brain. The other version then makes an image of the side that gave way,
+// from the blocks that were saved.
+func savedBlocks(t *testing.T, saves, reads version) {
+	const discarded, kept = 0x11, 0x22
+	c, a, _ := two(t, native.Options{Program: saves.daemon})
+	splitBrain(t, c, discarded, kept)
+	file := keepSecondNode(t, c, saves.adm)
+	bothDisksHold(t, c, kept)
 
-			for _, n := range []*native.Node{a, b} {
-				n.Program = reads.daemon
-				handOver(t, n)
-				c.InSync()
-			}
-			build := []string{reads.adm, "split-brain-image", file, "/run/image"}
-			if reads == this { // The release has noted no checksum of the volume.
-				a.Fails(build...)
-				build = append(build, "--force")
-			}
-			a.Run(build...)
-			image, err := os.ReadFile(a.Root("/run/image"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.HasPrefix(image, filledBlock(discarded)) {
-				t.Errorf("the image of %d bytes does not begin with the block that was given up", len(image))
-			}
-		})
+	c.Each(func(n *native.Node) {
+		n.Program = reads.daemon
+		n.Restart()
+	})
+	c.InSync()
+	build := []string{reads.adm, "split-brain-image", file, "/run/image"}
+	if reads == thisTree { // The release has noted no checksum of the volume.
+		a.Fails(build...)
+		build = append(build, "--force")
+	}
+	a.Run(build...)
+	image, err := os.ReadFile(a.Root("/run/image"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.HasPrefix(image, filledBlock(discarded)) {
+		t.Errorf("the image of %d bytes does not begin with the block that was given up", len(image))
 	}
 }
 

@@ -12,83 +12,61 @@ import (
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// release builds the programs of a release, and returns their folder.
-func release(t *testing.T, commit string) string {
-	t.Helper()
-	if !gotool.HasCommit(commit) {
-		t.Skip("this checkout does not have the commit of the release " + commit)
-	}
-	dir := t.TempDir()
-	if err := gotool.BuildPrograms(t.Context(), dir, commit); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+// A version is the daemon and the urbdadm of a release, or of this tree.
+type version struct{ daemon, adm string }
+
+var thisTree = version{thisVersion, "urbdadm"}
+
+func versionIn(dir string) version {
+	return version{filepath.Join(dir, "urbd"), filepath.Join(dir, "urbdadm")}
 }
 
-// A pair of the first release is upgraded node by node, and so goes over to DRBD 9's dialect.
-// Resyncs go both ways between the versions. The released daemon is never Primary: for that it
-// needs ublk, and has it in the guests' TestUpgrade_.
-func TestScenario_upgrade(t *testing.T) {
-	released := filepath.Join(release(t, gotool.Releases[0]), "urbd")
-	c, a, b := two(t, native.Options{Program: released})
-	upgrade := func(n *native.Node) {
-		n.Program = ""
-		n.Restart()
-	}
-	upgrade(b)
-	c.InSync()
-	b.Run("urbdadm", "invalidate", r0)
-	lab.Eventually(t, 30*time.Second, "a full resync from the released node", func() error {
-		if f := b.Figures(0); f.Received != f.Size || f.Replication != "Established" {
-			return fmt.Errorf("%+v", f)
-		}
-		return nil
-	})
-
-	b.Run("urbdadm", "primary", r0)
-	var load native.Load
-	for i, level := range []string{"protocol version 101", "protocol version 12"} {
-		a.Run("urbdadm", "down", r0)
-		b.Await("the leave of its peer", (*native.Status).Alone)
-		load.Start(b, native.Minor(1, 0), uint64(i))
-		load.Await(t)
-		load.End(t)
-		missed := b.Figures(0).OutOfSync
-		if i == 1 {
-			upgrade(a)
-		}
-		a.Run("urbdadm", "up", r0)
-		c.Compare(&load, b, native.Minor(1, 0))
-		if got := a.Figures(0).Received; got == 0 || got > missed {
-			t.Errorf("at %s: %d KiB were missed, and %d copied", level, missed, got)
-		}
-		if log := a.Daemon().Log(); !strings.Contains(log, level) {
-			t.Errorf("no %s:\n%s", level, log)
-		}
-	}
-}
-
-// withoutRecord is the only release with clusters that keeps no record.
-const withoutRecord = "32a18c2"
-
-// Each later release has clusters and sockets, and so can be Primary here.
-func TestReleases(t *testing.T) {
-	for _, commit := range gotool.Releases[1:] {
+// Each release since 0.4 and this tree open what the other has stored, and work in one cluster.
+func TestStoredByRelease(t *testing.T) {
+	for _, commit := range gotool.Upgradable {
 		t.Run(commit, func(t *testing.T) {
-			dir := release(t, commit)
-			released, keepsRecord := filepath.Join(dir, "urbd"), commit != withoutRecord
-			t.Run("stored data", func(t *testing.T) { storedData(t, dir) })
-			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, released) })
-			if keepsRecord {
-				t.Run("votes/upgrade", func(t *testing.T) { storedVotes(t, released, thisVersion) })
-				t.Run("votes/way back", func(t *testing.T) { storedVotes(t, thisVersion, released) })
-				t.Run("saved blocks", func(t *testing.T) { savedBlocks(t, dir) })
-			} else {
-				t.Run("stale votes", func(t *testing.T) { staleVotes(t, released) })
-			}
-			playRollingUpgrades(t, released, keepsRecord)
+			dir := native.Release(t, commit)
+			released := versionIn(dir)
+			t.Run("meta data", func(t *testing.T) { storedData(t, dir) })
+			t.Run("findings", func(t *testing.T) { storedFindings(t, dir) })
+			t.Run("verify", func(t *testing.T) { verifyAcrossVersions(t, released.daemon) })
+			t.Run("votes/upgrade", func(t *testing.T) { storedVotes(t, released.daemon, thisVersion) })
+			t.Run("votes/way back", func(t *testing.T) { storedVotes(t, thisVersion, released.daemon) })
+			t.Run("saved blocks/upgrade", func(t *testing.T) { savedBlocks(t, released, thisTree) })
+			t.Run("saved blocks/way back", func(t *testing.T) { savedBlocks(t, thisTree, released) })
 		})
 	}
+}
+
+// awaitDifference waits until the verify has ended on each of the nodes, and has left so many KiB out of sync.
+func awaitDifference(t *testing.T, kib int64, nodes ...*native.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		lab.Eventually(t, time.Minute, "the result of the verify", func() error {
+			if f := n.Figures(0); f.Replication != "Established" || f.OutOfSync != kib {
+				return fmt.Errorf("%s has %+v", n.Name, f)
+			}
+			return nil
+		})
+	}
+}
+
+// storedFindings has a release's verify find a block. This tree must know it as a finding, which no reconnect copies.
+func storedFindings(t *testing.T, dir string) {
+	c := madeBy(t, dir, "v09", native.Options{Net: "verify-alg sha256;"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	writeBehindDaemon(t, a, filledBlock(0x33), 0)
+	a.Run("urbdadm", "verify", r0)
+	awaitDifference(t, 4, a, b)
+	restartAsThisTree(c)
+
+	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
+	awaitDifference(t, 4, a, b)
+	if text := a.Run("urbdsetup", "status", "--json", r0); !strings.Contains(text, `"found-by-verify": 4`) {
+		t.Errorf("the finding is not known as one:\n%s", text)
+	}
+	a.Run("urbdadm", "invalidate-remote", r0, "--reset-bitmap=no")
+	bothDisksHold(t, c, 0x33)
 }
 
 // verifyAcrossVersions has each version start a verify with the other. Each verify must find one more block.
@@ -105,14 +83,7 @@ func verifyAcrossVersions(t *testing.T, released string) {
 		}
 		writeBehindDaemon(t, source, damage, int64(i+1)<<20)
 		source.Run("urbdadm", "verify", r0+":"+disks[1-i].Name)
-		for _, n := range disks {
-			lab.Eventually(t, time.Minute, "the result of the verify by "+source.Name, func() error {
-				if f := n.Figures(0); f.Replication != "Established" || f.OutOfSync != int64(4*(i+1)) {
-					return fmt.Errorf("%s has %+v", n.Name, f)
-				}
-				return nil
-			})
-		}
+		awaitDifference(t, int64(4*(i+1)), disks...)
 	}
 }
 
@@ -140,53 +111,12 @@ func storedVotes(t *testing.T, from, to string) {
 	}
 }
 
-// staleVotes takes all nodes back to a release while the resource is down, so that no node sees the record end.
-// One disk misses a write under that release. After the next upgrade it meets only the tie-breaker.
-func staleVotes(t *testing.T, released string) {
-	c, a, b, tieBreaker := withTieBreaker(t, native.Options{More: majority})
-	if err := promoteAndWrite(c, 0, 0x11); err != nil {
-		t.Fatal(err)
-	}
-	promiseIs(t, c, "urbd")
-	a.Run("urbdadm", "secondary", r0)
-	for _, n := range c.Nodes {
-		n.Run("urbdadm", "down", r0)
-	}
-	c.Each(func(n *native.Node) {
-		n.Program = released
-		handOver(t, n)
-		n.Run("urbdadm", "up", r0)
-	})
-	c.InSync()
-	a.Await("quorum", func(s *native.Status) bool { return s.Quorum["0"] == "yes" })
-	b.Kill()
-	a.Await("the loss of the other disk", apart(b))
-	lab.Eventually(t, time.Minute, "a write to one disk", func() error { return promoteAndWrite(c, 0, 0x22) })
-	a.Kill()
-	tieBreaker.Kill()
-
-	for _, n := range c.Nodes[1:] {
-		n.Program = thisVersion
-		reboot(t, n)
-	}
-	b.Await("the tie-breaker", func(s *native.Status) bool {
-		return !apart(tieBreaker)(s) && s.Peers[tieBreaker.Name].Role == "Secondary"
-	})
-	neverReadsOther(t, c, 1, 0x22)
-	if text := b.Run("urbdsetup", "status", "--json", r0); !strings.Contains(text, `"promise": "drbd"`) {
-		t.Errorf("a record has outlasted the older daemons: %s", text)
-	}
-	a.Program = thisVersion
-	reboot(t, a)
-	bothDisksHold(t, c, 0x22)
-	promiseIs(t, c, "urbd")
-}
-
 // storedData has each version read the meta data that the other one left, with the bits of a
 // peer that was away. All commands come from the tools of the version that the daemon is not.
 func storedData(t *testing.T, dir string) {
 	released := filepath.Join(dir, "urbd")
-	c, a, b := two(t, native.Options{Program: released})
+	c := madeBy(t, dir, "v09", native.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
 	minor := native.Minor(0, 0)
 	var load native.Load
 	for i, next := range []struct{ daemon, adm string }{{"", filepath.Join(dir, "urbdadm")}, {released, "urbdadm"}} {
