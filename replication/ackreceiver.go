@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/urbd/urbd/replication/state"
@@ -90,6 +91,9 @@ func (c *Core) onBarrierAck(n *Connection, _ *PeerDevice, ev *Event) error {
 	return c.releaseEpoch(n, swap32(ev.Packet.Barrier), ev.Packet.SetSize)
 }
 
+// errBarrierAck is wrapped by the error of a barrier ack that does not match what we sent.
+var errBarrierAck = errors.New("barrier ack")
+
 // releaseEpoch applies a barrier ack, which says that the oldest unreported epoch is stable on the peer. It
 // returns an error unless number and size match that epoch as we sent it. Mirrors tl_release.
 func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
@@ -103,7 +107,7 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 		if first < 0 {
 			first = i
 			if r.epoch != number {
-				return fmt.Errorf("barrier ack for epoch %d, expected %d", number, r.epoch)
+				return fmt.Errorf("%w for epoch %d, expected %d", errBarrierAck, number, r.epoch)
 			}
 		}
 		if r.epoch != number {
@@ -115,10 +119,10 @@ func (c *Core) releaseEpoch(n *Connection, number, size uint32) error {
 		}
 	}
 	if first < 0 {
-		return fmt.Errorf("barrier ack for epoch %d, but nothing waits for one", number)
+		return fmt.Errorf("%w for epoch %d, but nothing waits for one", errBarrierAck, number)
 	}
 	if count+others != size {
-		return fmt.Errorf("barrier ack for %d writes of epoch %d, %d were sent", size, number, count+others)
+		return fmt.Errorf("%w for %d writes of epoch %d, %d were sent", errBarrierAck, size, number, count+others)
 	}
 	if !c.isCluster() {
 		c.ackPeer9(n, first, count)

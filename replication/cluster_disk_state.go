@@ -285,7 +285,7 @@ func (p *PeerDevice) hasOnlyUs() bool {
 // both nodes conflict.
 func (p *PeerDevice) judgePeer() {
 	if why := p.rivals(); why != "" {
-		p.conn.fail(state.NetworkFailure, why)
+		p.conn.connectAnew(why)
 		return
 	}
 	if disk := p.view(); disk != p.disk {

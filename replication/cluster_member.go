@@ -180,7 +180,7 @@ func (p *PeerDevice) nextRepl(was state.Repl) state.Repl {
 		return state.Established
 	case cluster.TargetHasEnded(p.repl, was, is):
 		if p.repl.Syncing() {
-			p.report("source")
+			p.reportAsSource()
 			p.exchange().resyncServed = true
 			p.dev.store.WriteBitmap(nil)
 		}
@@ -240,7 +240,7 @@ func (p *PeerDevice) followPeersResync(was state.Repl) {
 	case p.repl == state.Behind && was == state.Ahead && is.Syncing():
 		p.startTarget9()
 	case was.IsSource() && is == state.Established && p.repl != state.Established && p.source() && (p.repl != state.WFBitMapT || p.exchange().offer.Replied):
-		p.conn.fail(state.NetworkFailure, "the source has left the resync: connecting anew")
+		p.conn.connectAnew("the source has left the resync: connecting anew")
 	case was == state.WFBitMapS && is == state.Established && !p.exchange().offer.Replied:
 		p.exchange().offer.Received, p.recv = false, bitmapReceiver{}
 	case was == state.WFBitMapT && is == state.Established && p.conn.tradesOffers():
@@ -303,7 +303,7 @@ func (c *Core) expireDiscards() {
 		}
 		n.discardOnce = false
 		if n.usable() {
-			n.fail(state.NetworkFailure, "the data to be discarded are gone: connecting anew without discard-my-data")
+			n.connectAnew("the data to be discarded are gone: connecting anew without discard-my-data")
 		}
 	}
 }
@@ -353,7 +353,7 @@ func (d *Device) dropUnstoredPeers() {
 		if due := p.answerDue(max(p.announcedAt, d.place.askedAt)); due > d.c.now {
 			d.c.wake(due)
 		} else if p.disk == state.UpToDate {
-			p.conn.fail(state.Timeout, "the peer does not store the state of its disk")
+			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not store the state of its disk")
 		}
 	}
 }

@@ -279,11 +279,11 @@ func (d *Device) answerTimer() {
 		case due > d.c.now:
 			d.c.wake(due)
 		case owesStanding:
-			p.conn.fail(state.Timeout, "the peer does not say whether it has the Primary's data")
+			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not say whether it has the Primary's data")
 		case owesVote && voteDue > d.c.now:
 			d.c.wake(voteDue)
 		case owesVote:
-			p.conn.fail(state.Timeout, "the peer does not store its vote")
+			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not store its vote")
 		}
 	}
 }

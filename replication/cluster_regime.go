@@ -92,7 +92,7 @@ func (c *Core) outgrowPair() {
 	}
 	for _, n := range c.connections() {
 		if n != nil && n.running && n.wasOnlyConnection && (!n.usable() || !n.allowsThirdNode()) {
-			n.fail(state.NetworkFailure, "the resource has a third node: connecting anew")
+			n.connectAnew("the resource has a third node: connecting anew")
 		}
 	}
 	c.becomeCluster()

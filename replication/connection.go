@@ -17,7 +17,8 @@ type Connection struct {
 	net  NetConf
 
 	state             state.Conn
-	want              state.Conn // The state to go to once the streams are closed: StandAlone or Connecting.
+	want              state.Conn  // The state to go to once the streams are closed: StandAlone or Connecting.
+	wantCause         state.Cause // With wantWhy, the reason for going to StandAlone.
 	wantWhy           string
 	role              state.Role // The peer's role.
 	frozen            bool       // I/O waits until the peer is back or has been fenced.

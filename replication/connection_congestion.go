@@ -23,7 +23,7 @@ func (p *PeerDevice) maybePullAhead() {
 	}
 	c.startEpoch()
 	if net.OnCongestion == OCDisconnect {
-		p.conn.giveUp("congested")
+		p.conn.giveUp(state.CauseCongested, "congested")
 		return
 	}
 	c.request("congested", func(s *resource.State) { p.of(s).Move(state.Ahead) })

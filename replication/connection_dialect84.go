@@ -21,7 +21,7 @@ func (n *Connection) refusesThirdNode84() bool {
 	if n.allowsThirdNode() || n.c.peersConfigured() <= 1 {
 		return false
 	}
-	n.giveUp(fmt.Sprintf("Peer presented agreed protocol version %d, but this resource has more than one peer", n.version))
+	n.giveUp(state.CauseDialects, fmt.Sprintf("Peer presented agreed protocol version %d, but this resource has more than one peer", n.version))
 	return true
 }
 

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -32,12 +33,12 @@ func (c *cluster9) free() bool { return !c.twoPC.Busy() && len(c.twoPC.Out) == 0
 // link9 is the state that a connection keeps for DRBD 9's dialect.
 type link9 struct {
 	ack     lateAck
-	joined  bool   // The connect transaction has been committed.
-	met     bool   // A connect transaction has been committed at least once since this core began (RECONNECT).
-	refused string // Why the peer's data and ours cannot be connected, or "".
-	failing bool   // We are about to end the connection, and do not vote on it.
-	tagged  bool   // The peer has been told our dagtag over this connection.
-	dagtag  uint64 // Our dagtag as the peer knows it.
+	joined  bool      // The connect transaction has been committed.
+	met     bool      // A connect transaction has been committed at least once since this core began (RECONNECT).
+	refused objection // Why the peer's data and ours cannot be connected.
+	failing bool      // We are about to end the connection, and do not vote on it.
+	tagged  bool      // The peer has been told our dagtag over this connection.
+	dagtag  uint64    // Our dagtag as the peer knows it.
 
 	introduced bool // The peer has said that it has told us of all its volumes.
 
@@ -176,7 +177,7 @@ func (c *Core) onPacket9(n *Connection, ev *Event) bool {
 		err = take(c, n, p, ev)
 	}
 	if err != nil {
-		n.fail(state.ProtocolError, fmt.Sprintf("packet %v: %v", k.Code, err))
+		n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("packet %v: %v", k.Code, err))
 	}
 	if k.Code != wire.PPeerAck && k.Code != wire.PDagtag || !n.sendsStandings() && k.Code == wire.PDagtag {
 		c.markRulesDue()
@@ -241,11 +242,8 @@ func (p *PeerDevice) onPairState9(w wire.StateWord) error {
 
 // onDisconnect9 takes a P_DISCONNECT, with which the peer gives up the connection.
 func (c *Core) onDisconnect9(n *Connection, _ *PeerDevice, _ *Event) error {
-	why := n.link.refused
-	if why == "" {
-		why = "the peer has given up the connection"
-	}
-	n.giveUp(why)
+	o := cmp.Or(n.link.refused, objection{state.CausePeerGivesUp, "the peer has given up the connection"})
+	n.giveUp(o.cause, o.why)
 	return nil
 }
 

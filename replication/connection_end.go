@@ -35,7 +35,7 @@ func (c *Core) disconnect(cmd *Command) {
 	}
 	if cmd.Force || !n.usable() || n.isJoining() {
 		n.leaving = append(n.leaving, cmd.ID)
-		n.leave("disconnect")
+		n.leave()
 		return
 	}
 	rv := c.states().MayDisconnect(int(n.idx))
@@ -89,7 +89,7 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 					})
 				})
 			}
-			n.leave("disconnect")
+			n.leave()
 		case w.OutdatesSelf && peerWas == state.Primary && n.role == state.Secondary:
 			c.disconnect(cmd) // The peer has been demoted in the meantime.
 		case rv == state.SSPrimaryNOP && !w.OutdatesPeer && !w.OutdatesSelf:
@@ -106,18 +106,19 @@ func (c *Core) askDisconnect(n *Connection, cmd *Command, w twopc.Request) {
 }
 
 // leave ends a connection for good, because an administrator has asked for that.
-func (n *Connection) leave(why string) {
+func (n *Connection) leave() {
+	const why = "disconnect"
 	if n.state == state.Disconnecting {
 		return
 	}
 	if n.state.Lost() || n.state == state.Unconnected || !n.running {
-		n.want, n.wantWhy = state.StandAlone, why
+		n.want, n.wantCause, n.wantWhy = state.StandAlone, state.CauseDisconnect, why
 		if !n.running {
 			n.reconnectOrStandAlone()
 		}
 		return
 	}
-	n.giveUp(why)
+	n.giveUp(state.CauseDisconnect, why)
 	n.refused = false
 }
 
@@ -131,11 +132,11 @@ func (c *Core) onConnDown(ev *Event) {
 	n.session.End()
 	n.running, n.chunks = false, 0
 	isFailedHandshake := n.state != state.Connecting && n.want == state.Connecting && !n.link.joined
-	to, why := n.stateAfterBreak(ev), ev.Why
+	to, cause, why := n.stateAfterBreak(ev), ev.Cause, ev.Why
 	if n.awaitsCloseAfterRefusal() {
-		to, why = state.Disconnecting, n.wantWhy
+		to, cause, why = state.Disconnecting, n.wantCause, n.wantWhy
 	}
-	c.request(why, func(s *resource.State) { n.of(s).Move(to) })
+	c.requestFor(cause, why, func(s *resource.State) { n.of(s).Move(to) })
 	n.eachPeerDevice(func(p *PeerDevice) { p.endSeqWait() })
 	c.orphanPeerReqs(n)
 	n.flushReceived()
@@ -258,7 +259,7 @@ func (n *Connection) stateAfterBreak(ev *Event) state.Conn {
 func (n *Connection) reconnectOrStandAlone() {
 	c := n.c
 	if n.want == state.StandAlone || n.state == state.Disconnecting {
-		c.request(n.wantWhy, func(s *resource.State) {
+		c.requestFor(n.wantCause, n.wantWhy, func(s *resource.State) {
 			if n.state != state.StandAlone {
 				n.of(s).Move(state.Disconnecting)
 				n.of(s).Move(state.StandAlone)
@@ -296,33 +297,36 @@ func (n *Connection) start(why string) {
 // fail drops the connection because of something that the peer did or failed to do. The connection is then
 // tried again. to is one of the states that a broken connection passes through. Mirrors
 // conn_request_state(NS(conn, C_PROTOCOL_ERROR)) and similar calls.
-func (n *Connection) fail(to state.Conn, why string) {
+func (n *Connection) fail(to state.Conn, cause state.Cause, why string) {
 	if !n.running || n.state == state.Disconnecting || n.state.Lost() {
 		return
 	}
 	n.session.End()
-	n.c.request(why, func(s *resource.State) { n.of(s).Move(to) })
+	n.c.requestFor(cause, why, func(s *resource.State) { n.of(s).Move(to) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnDrop, n.idx, why})
 }
 
+// connectAnew drops a connection on which nothing has failed, because only another handshake can settle something.
+func (n *Connection) connectAnew(why string) { n.fail(state.NetworkFailure, state.CauseAnew, why) }
+
 // giveUp ends the connection and leaves it StandAlone. Packets that are already queued are still sent.
 // Mirrors conn_request_state(NS(conn, C_DISCONNECTING)).
-func (n *Connection) giveUp(why string) {
+func (n *Connection) giveUp(cause state.Cause, why string) {
 	if n.state == state.StandAlone {
 		return
 	}
-	n.want, n.wantWhy = state.StandAlone, why
+	n.want, n.wantCause, n.wantWhy = state.StandAlone, cause, why
 	n.refused = n.refused || n.c.resuming
 	if n.state == state.Disconnecting {
 		return
 	}
 	n.session.End()
-	n.c.request(why, func(s *resource.State) { n.of(s).Move(state.Disconnecting) })
+	n.c.requestFor(cause, why, func(s *resource.State) { n.of(s).Move(state.Disconnecting) })
 	if n.running {
 		n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, why})
 		return
 	}
-	n.c.request(why, func(s *resource.State) { n.of(s).Move(state.StandAlone) })
+	n.c.requestFor(cause, why, func(s *resource.State) { n.of(s).Move(state.StandAlone) })
 }
 
 // reconnect starts the next attempt once all writes of the last connection have reached our disk. Otherwise

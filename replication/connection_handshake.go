@@ -28,7 +28,7 @@ func (c *Core) onConnUp(ev *Event) {
 		return
 	}
 	if !n.allowsCluster() && !c.becomePair() {
-		n.fail(state.NetworkFailure, "a data generation is being begun: connecting anew")
+		n.connectAnew("a data generation is being begun: connecting anew")
 		return
 	}
 	if n.allowsCluster() {
@@ -57,7 +57,7 @@ func (p *PeerDevice) hear(said uuid.Announced) {
 	p.answered = true
 	fresh := !p.established() || !p.disk.HasData() // The peer is connecting, or is attaching a disk.
 	if fresh && d.disk < state.Negotiating && c.inUse() && !d.peerHasExposedData(&said) {
-		n.giveUp(fmt.Sprintf("Can only connect to data with current UUID=%016X", d.lineage.Exposed()))
+		n.giveUp(state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", d.lineage.Exposed()))
 		return
 	}
 	link := uuid.Link{Version: n.version, Features: n.features, ResolveConflicts: n.resolve}
@@ -122,7 +122,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 	was := p.gen()
 	if !p.established() && !sameGen(was, p.sent.Gen) {
 		// The peer compares with the generations that we announced, and those have changed since.
-		n.fail(state.ProtocolError, "the data generation changed during the handshake")
+		n.fail(state.ProtocolError, state.CauseProtocolError, "the data generation changed during the handshake")
 		return out, false
 	}
 	out = p.compare(&in)
@@ -142,7 +142,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 	}
 	if out.Action != uuid.Disconnect && !p.peerConcludes(&in, out.Result) {
 		if !c.resuming || !out.Verdict.Result.IsSplitBrain() {
-			n.fail(state.ProtocolError, "the peer does not know our role")
+			n.fail(state.ProtocolError, state.CauseProtocolError, "the peer does not know our role")
 			return out, false
 		}
 		partAsSplitBrain(&out)
@@ -155,7 +155,7 @@ func (p *PeerDevice) handshake(w wire.StateWord, real state.Disk, role state.Rol
 		return out, false
 	case uuid.Retry:
 		n.refused = n.refused || c.resuming
-		n.fail(state.ProtocolError, out.Reason.String())
+		n.fail(state.ProtocolError, causeOf(out.Reason), out.Reason.String())
 		return out, false
 	}
 	return out, true
@@ -176,6 +176,25 @@ func (p *PeerDevice) handshakeInput(real state.Disk, role state.Role) uuid.Input
 			AfterSB2Pri: uuid.Policy(n.net.AfterSB2P), AlwaysASBP: n.net.AlwaysASBP, RRConflict: conflict},
 		DryRun: n.net.Tentative || n.session.IsDryRun(), Attaching: d.disk == state.Negotiating,
 	}
+}
+
+// causeOf returns the cause that stands for the reason of a failed handshake.
+func causeOf(r uuid.Reason) state.Cause {
+	switch r {
+	case uuid.ReasonUnrelated:
+		return state.CauseUnrelatedData
+	case uuid.ReasonNeedProtocol, uuid.ReasonNeedFeatures:
+		return state.CauseHandshakeNeedsMore
+	case uuid.ReasonSplitBrain:
+		return state.CauseSplitBrain
+	case uuid.ReasonInconsistentSource:
+		return state.CauseInconsistentSource
+	case uuid.ReasonPrimaryTarget:
+		return state.CausePrimaryIsTarget
+	case uuid.ReasonDryRun:
+		return state.CauseDryRun
+	}
+	return state.CauseNone
 }
 
 // partAsSplitBrain changes the outcome of a handshake into a disconnect for split brain.
@@ -214,12 +233,12 @@ func (p *PeerDevice) giveUpHandshake(out uuid.Outcome, theirs bool) {
 	d, c := p.dev, p.dev.c
 	switch {
 	case d.disk == state.Negotiating && p.established():
-		c.request(out.Reason.String(), func(s *resource.State) { d.of(s).Move(state.Failed) })
+		c.requestFor(causeOf(out.Reason), out.Reason.String(), func(s *resource.State) { d.of(s).Move(state.Failed) })
 	case theirs: // The peer comes to the same result when it hears from us, and stays without a disk.
 		p.sendUUIDs(0)
 		p.sendState()
 	default:
-		p.conn.giveUp(out.Reason.String())
+		p.conn.giveUp(causeOf(out.Reason), out.Reason.String())
 	}
 }
 
@@ -246,27 +265,27 @@ func (c *Core) helpers(h uuid.Helpers, d *Device, n *Connection) {
 // receive_protocol.
 func (c *Core) onProtocol(n *Connection, _ *PeerDevice, ev *Event) error {
 	q := ev.Packet.Protocol
-	differs := func(what string) error {
-		n.giveUp("incompatible " + what + " settings")
+	differs := func(cause state.Cause, what string) error {
+		n.giveUp(cause, "incompatible "+what+" settings")
 		return nil
 	}
 	mirror := func(v uint32) uint32 { return uint32(uuid.Policy(v).Mirror()) }
 	two := q.TwoPrimaries != 0
 	switch {
 	case Protocol(q.Protocol) != n.net.Protocol:
-		return differs("protocol")
+		return differs(state.CauseProtocolDiffers, "protocol")
 	case mirror(q.AfterSB0P) != n.net.AfterSB0P:
-		return differs("after-sb-0pri")
+		return differs(state.CauseAfterSB0PriDiffers, "after-sb-0pri")
 	case mirror(q.AfterSB1P) != n.net.AfterSB1P:
-		return differs("after-sb-1pri")
+		return differs(state.CauseAfterSB1PriDiffers, "after-sb-1pri")
 	case mirror(q.AfterSB2P) != n.net.AfterSB2P:
-		return differs("after-sb-2pri")
+		return differs(state.CauseAfterSB2PriDiffers, "after-sb-2pri")
 	case q.ConnFlags&wire.CFDiscardMyData != 0 && n.discardOnce:
-		return differs("discard-my-data")
+		return differs(state.CauseBothDiscard, "discard-my-data")
 	case two != n.net.TwoPrimaries:
-		return differs("allow-two-primaries")
+		return differs(state.CauseTwoPrimariesDiffers, "allow-two-primaries")
 	case q.IntegrityAlg != n.net.IntegrityAlg:
-		return differs("data-integrity-alg")
+		return differs(state.CauseIntegrityAlgDiffers, "data-integrity-alg")
 	}
 	n.session.ProtocolAccepted(q.ConnFlags&wire.CFDiscardMyData != 0, q.ConnFlags&wire.CFDryRun != 0)
 	return nil
@@ -293,9 +312,9 @@ func (c *Core) onSyncParam(n *Connection, p *PeerDevice, ev *Event) error {
 	if !p.established() {
 		switch {
 		case q.VerifyAlg != n.net.VerifyAlg:
-			n.giveUp(fmt.Sprintf("Different verify-alg settings. me=%q peer=%q", n.net.VerifyAlg, q.VerifyAlg))
+			n.giveUp(state.CauseVerifyAlgDiffers, fmt.Sprintf("Different verify-alg settings. me=%q peer=%q", n.net.VerifyAlg, q.VerifyAlg))
 		case q.CSumsAlg != n.net.CsumsAlg:
-			n.giveUp(fmt.Sprintf("Different csums-alg settings. me=%q peer=%q", n.net.CsumsAlg, q.CSumsAlg))
+			n.giveUp(state.CauseCsumsAlgDiffers, fmt.Sprintf("Different csums-alg settings. me=%q peer=%q", n.net.CsumsAlg, q.CSumsAlg))
 		}
 		return nil
 	}

@@ -78,7 +78,7 @@ func (c *Core) voteOnConnect(n *Connection) {
 	if !c.nine.twoPC.Awaits(int(n.peer)) || n.link.failing {
 		return // Our vote on this connection is not due, for example because another transaction is running.
 	}
-	all, why := true, ""
+	all, conflict := true, objection{}
 	n.eachCommonVolume(func(p *PeerDevice) { all = all && p.exchange().connectState != 0 })
 	if !all || n.anyPeerDevice((*PeerDevice).excuseIsStored) {
 		return
@@ -87,44 +87,42 @@ func (c *Core) voteOnConnect(n *Connection) {
 		return
 	}
 	if n.anyPeerDevice((*PeerDevice).switchToCurrentData) {
-		n.fail(state.NetworkFailure, "our disk has turned out to be old: connecting anew")
+		n.connectAnew("our disk has turned out to be old: connecting anew")
 		return
 	}
 	n.eachCommonVolume(func(p *PeerDevice) {
 		p.exposeNewerGeneration()
 		p.finishInterruptedGeneration()
-		if r := p.conflictReason(); why == "" {
-			why = r
-		}
+		conflict = cmp.Or(conflict, p.objection())
 	})
-	if why != "" && c.isCluster() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
-		n.fail(state.NetworkFailure, "our generation has changed during the handshake: connecting anew")
+	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).hasLeftToldGeneration) {
+		n.connectAnew("our generation has changed during the handshake: connecting anew")
 		return
 	}
-	if why != "" && c.isCluster() && n.anyPeerDevice((*PeerDevice).learnThatDiskIsCurrent) {
-		n.fail(state.NetworkFailure, "our disk has turned out to be UpToDate: connecting anew")
+	if conflict.stands() && c.isCluster() && n.anyPeerDevice((*PeerDevice).learnThatDiskIsCurrent) {
+		n.connectAnew("our disk has turned out to be UpToDate: connecting anew")
 		return
 	}
-	if c.isCluster() && n.waitsForDemotion(why) {
+	if c.isCluster() && n.waitsForDemotion(conflict) {
 		return
 	}
 	if c.isReplaced() { // The peer may need to connect to our successor, and could not beside us.
-		n.failAfterPeer("another node has been promoted since: connecting anew once this one is Secondary")
+		n.failAfterPeer(state.CauseAnew, "another node has been promoted since: connecting anew once this one is Secondary")
 		return
 	}
-	if why == uuid.ReasonPrimaryTarget.String() && uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect {
+	if conflict.cause == state.CausePrimaryIsTarget && uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect {
 		n.refused = n.refused || c.resuming
-		n.fail(state.NetworkFailure, why+": connecting anew")
+		n.fail(state.NetworkFailure, conflict.cause, conflict.why+": connecting anew")
 		return
 	}
-	temporary := misfit{why: why, mayGrow: true}
+	temporary := misfit{objection: conflict, mayGrow: true}
 	if n.anyPeerDevice(func(p *PeerDevice) bool { return p.exchange().misfit == temporary }) {
 		n.endForMisfit(temporary)
 		return
 	}
 	vote := twopc.Yes
-	n.link.refused = why
-	if why != "" {
+	n.link.refused = conflict
+	if conflict.stands() {
 		vote = twopc.No
 	} else if id := c.nine.twoPC.Tally().ID; id.Initiator == int(n.peer) {
 		n.link.pledge = pledge{id: id, connects: true}
@@ -147,26 +145,26 @@ func (p *PeerDevice) hasLeftToldGeneration() bool {
 func (c *Core) waitsAsPrimary() bool { return c.susp&(SuspQuorum|SuspNoData) != 0 || c.resuming }
 
 // waitsForDemotion handles a Primary that meets another Primary, or newer data. If the options say so, it
-// breaks the connection so that it is tried again instead of being given up, and returns true. why describes
-// the conflict, and may be empty.
-func (n *Connection) waitsForDemotion(why string) bool {
+// breaks the connection so that it is tried again instead of being given up, and returns true. conflict is the
+// zero value if the handshake has found none.
+func (n *Connection) waitsForDemotion(conflict objection) bool {
 	c, meetsRival, meetsNewerData := n.c, false, false
 	n.eachCommonVolume(func(p *PeerDevice) {
 		rival := state.Role(p.exchange().connectState.Role()) == state.Primary || p.peerStanding().Writers&^c.self() != 0
 		meetsRival = meetsRival || rival && !n.allowsTwoPrimaries()
 		meetsNewerData = meetsNewerData || p.isPastExposed()
 	})
-	meetsNewerData = meetsNewerData || c.rivalGivesWay() && why == uuid.ReasonPrimaryTarget.String()
+	meetsNewerData = meetsNewerData || c.rivalGivesWay() && conflict.cause == state.CausePrimaryIsTarget
 	outrun := meetsRival || meetsNewerData
 	// If the record has not replaced us and the peer has no newer data, the rival Primary has to give way.
 	staysByRecord := c.hasRecord() && n.keepsRecords() && !c.isReplaced() && !meetsNewerData
-	hasOutrunPeer := why == uuid.ReasonInconsistentSource.String()
+	hasOutrunPeer := conflict.cause == state.CauseInconsistentSource
 	// Without a conflict the peer may only be finishing the writes of a lost Primary, and the transaction decides.
-	isRetried := uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect || c.rivalGivesWay() && (why != "" || c.cfg.Options.ForceSecondary)
-	why = cmp.Or(why, "others have gone on without this Primary") + ": connecting anew"
+	isRetried := uuid.Policy(n.net.RRConflict) == uuid.ASBRetryConnect || c.rivalGivesWay() && (conflict.stands() || c.cfg.Options.ForceSecondary)
+	cause, why := cmp.Or(conflict.cause, state.CauseAnew), cmp.Or(conflict.why, "others have gone on without this Primary")+": connecting anew"
 	switch {
 	case !c.inUse() && hasOutrunPeer && c.rivalGivesWay():
-		n.failAfterPeer(why) // A refusal could reach that Primary before the states that make it give way.
+		n.failAfterPeer(cause, why) // A refusal could reach that Primary before the states that make it give way.
 		return true
 	case !c.inUse() && n.told == state.Primary && outrun:
 		// We are Secondary by now, but the peer still judges us as the Primary that we announced.
@@ -177,18 +175,18 @@ func (n *Connection) waitsForDemotion(why string) bool {
 	case !isRetried:
 		return false
 	case c.cfg.NodeID > n.peer:
-		n.failAfterPeer(why)
+		n.failAfterPeer(cause, why)
 		return true
 	}
-	n.fail(state.NetworkFailure, why)
+	n.fail(state.NetworkFailure, cause, why)
 	return true
 }
 
 // failAfterPeer ends a connection when the peer has had the time to read what we have told it. A peer that
 // has begun the transaction judges after us, and may be the Primary that has to give way.
-func (n *Connection) failAfterPeer(why string) {
+func (n *Connection) failAfterPeer(cause state.Cause, why string) {
 	n.link.failing = true
-	n.afterInSession(n.pingTimeout(), func() { n.fail(state.NetworkFailure, why) })
+	n.afterInSession(n.pingTimeout(), func() { n.fail(state.NetworkFailure, cause, why) })
 }
 
 // voteOnPendingConnects casts our vote on a connection whose peer had sent all its states before the transaction began
@@ -201,47 +199,52 @@ func (c *Core) voteOnPendingConnects() {
 	}
 }
 
-// conflictReason returns the reason why the volume cannot be connected to the peer's, or "" if it can.
-func (p *PeerDevice) conflictReason() string {
+// An objection is a reason why two nodes cannot be connected. The zero value means that there is none.
+type objection struct {
+	cause state.Cause
+	why   string
+}
+
+func (o objection) stands() bool { return o.cause != state.CauseNone }
+
+// objection returns the reason why the volume cannot be connected to the peer's, if there is one.
+func (p *PeerDevice) objection() objection {
 	c, w := p.dev.c, p.exchange().connectState
 	role := state.Role(w.Role())
-	if why := p.exchange().misfit.why; why != "" {
-		return why
+	if m := p.exchange().misfit; m.stands() {
+		return m.objection
 	}
 	if p.dev.isLeftBehind() && (role == state.Primary || p.hasOtherPrimary()) {
-		return "the other Primary has gone on without this one: run 'secondary --force' here"
+		return objection{state.CauseLeftBehind, "the other Primary has gone on without this one: run 'secondary --force' here"}
 	}
 	if role == state.Primary && c.inUse() && !p.conn.allowsTwoPrimaries() {
-		return "Multiple primaries not allowed by config"
+		return objection{state.CauseTwoPrimaries, "Multiple primaries not allowed by config"}
 	}
 	real, err := p.peerDiskOf(w.Disk())
 	if err != nil {
-		return err.Error()
+		return objection{state.CauseProtocolError, err.Error()}
 	}
 	if c.isCluster() && real >= state.Inconsistent && p.dev.disk != state.UpToDate && p.isPastExposed() {
-		return fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.lineage.Exposed())
+		return objection{state.CausePeerLacksData, fmt.Sprintf("Can only connect to data with current UUID=%016X", p.dev.lineage.Exposed())}
 	}
 	if p.exchange().said == nil || real < state.Negotiating || p.dev.disk < state.Negotiating {
-		return ""
+		return objection{}
 	}
 	out := p.handshakeOutcome(real, role)
 	if out.Action != uuid.Disconnect && out.Action != uuid.Retry {
-		return ""
+		return objection{}
 	}
 	c.helpers(out.Helpers, p.dev, p.conn)
-	return out.Reason.String()
+	return objection{causeOf(out.Reason), out.Reason.String()}
 }
 
 // refuse9 gives up a connection to a peer whose data cannot be connected to ours. It sends P_DISCONNECT and
 // leaves the closing to the peer, because a peer that found the streams closed first would try again.
 func (n *Connection) refuse9() {
-	why := n.link.refused
-	if why == "" {
-		why = "the peer refuses to connect"
-	}
+	o := cmp.Or(n.link.refused, objection{state.CausePeerRefuses, "the peer refuses to connect"})
 	n.send(wire.Data).Packet.Code = wire.PDisconnect
-	n.want, n.wantWhy = state.StandAlone, why
-	n.afterInSession(n.pingTimeout(), func() { n.giveUp(why) })
+	n.want, n.wantCause, n.wantWhy = state.StandAlone, o.cause, o.why
+	n.afterInSession(n.pingTimeout(), func() { n.giveUp(o.cause, o.why) })
 }
 
 // joined completes a connection whose transaction has been committed. The states that the peer sent during
@@ -258,17 +261,17 @@ func (n *Connection) joined() {
 			p.late = true // The peer does not have this volume yet.
 			return
 		}
-		if m := p.exchange().misfit; m.why != "" { // The peer told its sizes anew after our vote.
+		if m := p.exchange().misfit; m.stands() { // The peer told its sizes anew after our vote.
 			n.endForMisfit(m)
 			return
 		}
 		if said := p.exchange().said; n.comparesDirtyBits() && !(c.isCluster() && n.sendsStandings()) && said != nil && uuid.Same(said.Current, p.sent.Current) &&
 			p.sent.DirtyBits == 0 && p.exchange().told.Flags&uuid9.BitsUntold == 0 && p.weight() > 0 && !p.syncsGrowthInPlace() {
-			n.fail(state.NetworkFailure, "blocks were written since the peer heard that none differ: connecting anew")
+			n.connectAnew("blocks were written since the peer heard that none differ: connecting anew")
 			return
 		}
 		if err := p.connectCommitted(p.exchange().connectState); err != nil {
-			n.fail(state.ProtocolError, err.Error())
+			n.fail(state.ProtocolError, state.CauseProtocolError, err.Error())
 		}
 	})
 	n.session.HandshakeEnded()

@@ -125,7 +125,7 @@ func (n *Connection) pingTimers() int64 {
 		if c.now < end {
 			return end
 		}
-		n.fail(state.NetworkFailure, "PingAck did not arrive in time.")
+		n.fail(state.NetworkFailure, state.CauseTimeout, "PingAck did not arrive in time.")
 		return 0
 	}
 	if due := s.PingDue(pace); c.now < due {
@@ -145,7 +145,7 @@ func (n *Connection) ackTimer() int64 {
 	if end == 0 || n.c.now < end {
 		return end
 	}
-	n.fail(state.Timeout, "Remote failed to finish a request in time")
+	n.fail(state.Timeout, state.CauseTimeout, "Remote failed to finish a request in time")
 	return 0
 }
 

@@ -95,7 +95,7 @@ func (p *PeerDevice) acceptStateAfterSizes() {
 			return
 		}
 		if err := c.onState(n, p, &Event{Packet: &wire.Packet{State: p.unsized}}); err != nil {
-			n.fail(state.ProtocolError, err.Error())
+			n.fail(state.ProtocolError, state.CauseProtocolError, err.Error())
 		}
 	})
 }
@@ -115,7 +115,7 @@ func (n *Connection) refuseGone(k *wire.Packet) {
 
 // removed notes that the peer has removed its volume.
 func (p *PeerDevice) removed() {
-	p.dev.c.request("the peer removes the volume", func(s *resource.State) {
+	p.dev.c.requestFor(state.CausePeerRemovesVolume, "the peer removes the volume", func(s *resource.State) {
 		p.of(s).Move(state.Off)
 		p.of(s).Disk = state.DUnknown
 	})
@@ -151,7 +151,7 @@ func (d *Device) leavePeers(agreed, heard func()) {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.introduced && p.conn.isJoining() { // No transaction reaches that peer yet.
-			p.conn.fail(state.NetworkFailure, "a volume was removed during the handshake: connecting anew")
+			p.conn.connectAnew("a volume was removed during the handshake: connecting anew")
 		}
 		if p != nil && p.established() && p.conn.usable() {
 			asked++

@@ -140,7 +140,7 @@ func (d *Device) restartHandshake() {
 		}
 		p.attachedSince = true
 		if p.conn.usesTransactions() && !p.conn.link.joined {
-			p.conn.fail(state.NetworkFailure, attachedInHandshake)
+			p.conn.connectAnew(attachedInHandshake)
 		}
 	}
 }
@@ -404,7 +404,7 @@ func (p *PeerDevice) attachTimer() int64 {
 	if p.dev.c.now < end {
 		return end
 	}
-	p.conn.fail(state.NetworkFailure, "no answer to the disk that was attached: connecting anew")
+	p.conn.connectAnew("no answer to the disk that was attached: connecting anew")
 	return 0
 }
 

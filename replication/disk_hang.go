@@ -105,7 +105,7 @@ func (d *Device) leaveHungDisks() {
 		case !p.saysDiskHangs() || !n.net.hasDefaultTimeouts() || !p.wantsData() && !p.isGoodCopy():
 		case every(c.vols, (*Device).reachesWorkingDisk) && c.keepsQuorumWithout(n.node()):
 			n.hangs.add(c.now)
-			n.fail(state.Timeout, "the peer's disk has completed nothing for 5 seconds")
+			n.fail(state.Timeout, state.CauseTimeout, "the peer's disk has completed nothing for 5 seconds")
 		default:
 			stays = true
 		}

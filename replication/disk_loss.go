@@ -166,7 +166,7 @@ func (c *Core) flushDone(ev *Event) {
 	n := c.conns[id.conn()]
 	if d.flushResult(ev.Errno) != 0 {
 		if n != nil && n.in.touched(d) {
-			n.fail(state.NetworkFailure, "the disk could not be flushed")
+			n.fail(state.NetworkFailure, state.CauseDiskError, "the disk could not be flushed")
 		}
 		d.ioError(true)
 		d.localDone()
@@ -191,7 +191,7 @@ func (d *Device) lastFlushDone(errno int32) {
 	errno = d.flushResult(errno)
 	for _, n := range d.c.connections() {
 		if errno != 0 && n != nil && n.in.touched(d) {
-			n.fail(state.NetworkFailure, "the disk failed before it was flushed")
+			n.fail(state.NetworkFailure, state.CauseDiskError, "the disk failed before it was flushed")
 		}
 	}
 	d.localDone()

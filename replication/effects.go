@@ -210,7 +210,9 @@ type Transition struct {
 	Vol      int // -1 if the change is about no volume.
 	Conn     int // -1 if the change is about no connection.
 	From, To uint8
-	Why      string
+	// Cause is named for every end of a connection, and for the few other changes that a program has to tell apart.
+	Cause state.Cause
+	Why   string // The same for people. No program decides by it.
 }
 
 // Names returns the names of both states as DRBD prints them.

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -20,7 +21,7 @@ const (
 	EvPacket                // Conn, Stream, Packet, Buf. A packet has arrived. Its bulk payload, if any, is in Buf.
 	EvSent                  // ID. TCP has taken an Outbound that has an ID, so its buffer is free again.
 	EvConnUp                // Conn, Version, Features, Resolve. Both streams are up, the features are agreed, and the peer is authenticated.
-	EvConnDown              // Conn, Down, Why. Both streams are closed, and have no I/O in flight.
+	EvConnDown              // Conn, Down, Cause, Why. Both streams are closed, and have no I/O in flight.
 	EvCommand               // Cmd. A command has been given.
 	EvHandlerDone           // ID, Errno (the exit code). A Handler has ended.
 )
@@ -94,6 +95,7 @@ type Event struct {
 	Features uint32
 	Resolve  bool // This side accepted the control stream, and so has RESOLVE_CONFLICTS.
 	Down     Down
+	Cause    state.Cause
 	Why      string
 
 	Cmd *Command

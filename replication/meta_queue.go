@@ -96,7 +96,7 @@ func (d *Device) metaFlushDone(errno int32) {
 func (d *Device) metaError() {
 	if d.disk > state.Failed {
 		d.errors++
-		d.c.request("meta data I/O error", func(s *resource.State) { d.of(s).Move(state.Failed) })
+		d.c.requestFor(state.CauseMetaDataError, "meta data I/O error", func(s *resource.State) { d.of(s).Move(state.Failed) })
 		if d.conf.OnIOError == EPCallHelper {
 			d.c.runHandler("local-io-error", d, nil)
 		}

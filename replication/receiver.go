@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/urbd/urbd/replication/internal/interval"
@@ -136,7 +137,7 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = (*Core).onLookReply
 	}
 	if handler == nil {
-		n.fail(state.ProtocolError, fmt.Sprintf("unexpected packet %v", code))
+		n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("unexpected packet %v", code))
 		return
 	}
 	var p *PeerDevice
@@ -146,17 +147,21 @@ func (c *Core) handlePacket(ev *Event) {
 			if isWrite(code) {
 				n.refuseGone(ev.Packet)
 			} else if !mayOutliveVolume(code) {
-				n.fail(state.ProtocolError, fmt.Sprintf("packet %v for volume %d, which is not configured here", code, ev.Packet.Volume))
+				n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("packet %v for volume %d, which is not configured here", code, ev.Packet.Volume))
 			}
 			return
 		}
 	}
 	if !n.session.KnowsProtocol() && ev.Stream == wire.Data && code != wire.PProtocol {
-		n.fail(state.ProtocolError, fmt.Sprintf("packet %v before P_PROTOCOL", code))
+		n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("packet %v before P_PROTOCOL", code))
 		return
 	}
 	if err := handler(c, n, p, ev); err != nil {
-		n.fail(state.ProtocolError, fmt.Sprintf("packet %v: %v", code, err))
+		cause := state.CauseProtocolError
+		if errors.Is(err, errBarrierAck) {
+			cause = state.CauseWrongBarrierAck
+		}
+		n.fail(state.ProtocolError, cause, fmt.Sprintf("packet %v: %v", code, err))
 		return
 	}
 	if p != nil && ev.Stream == wire.Control && code != wire.PStateChgReply { // That packet has no sequence number.

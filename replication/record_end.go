@@ -36,7 +36,7 @@ func (d *Device) endRecordIfDue() {
 		d.endRecord(d.recordObstacle())
 	case why == record.LeftOver:
 		l.rules.DropLeftOverVote()
-		d.noteEndOfRecord("the vote is dropped, because the other nodes keep another record")
+		d.noteEndOfRecord(state.CauseNone, "the vote is dropped, because the other nodes keep another record")
 	default:
 		d.endRecord(endTexts[why])
 	}
@@ -64,15 +64,20 @@ func (d *Device) recordSurroundings() record.Surroundings {
 }
 
 // endRecord has the cluster go by DRBD's rules until a Primary makes a new record.
-func (d *Device) endRecord(why string) {
+func (d *Device) endRecord(why string) { d.endRecordFor(state.CauseRecordEnded, why) }
+
+// endRecordByForce ends the record because an administrator insists on a promotion that it forbids.
+func (d *Device) endRecordByForce() { d.endRecordFor(state.CauseRecordForced, "primary --force") }
+
+func (d *Device) endRecordFor(cause state.Cause, why string) {
 	if d.ledger.rules.InForce() {
 		d.ledger.rules.End()
-		d.noteEndOfRecord("the record has ended: " + why)
+		d.noteEndOfRecord(cause, "the record has ended: "+why)
 	}
 }
 
-func (d *Device) noteEndOfRecord(text string) {
-	d.traceRecord(text)
+func (d *Device) noteEndOfRecord(cause state.Cause, text string) {
+	d.traceRecord(cause, text)
 	d.c.followQuorum()
 	d.c.markRulesDue()
 }
@@ -96,7 +101,7 @@ func (d *Device) hasLostTooManyVotes() bool {
 func (c *Core) endRecordsOfLostVotes() (ended bool) {
 	for _, d := range c.vols {
 		if d.hasLostTooManyVotes() && !c.isReplaced() {
-			d.endRecord("primary --force")
+			d.endRecordByForce()
 			ended = true
 		}
 	}

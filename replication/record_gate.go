@@ -378,7 +378,7 @@ func (c *Core) judgeElection(m *promotion) state.RV {
 		case !d.recorded():
 		case elected && d.reachesCurrentData() && !(m.cmd.Force && m.raised[d]):
 		case m.cmd.Force:
-			d.endRecord("primary --force")
+			d.endRecordByForce()
 		case elected:
 			return state.SSNoUpToDateDisk
 		default:

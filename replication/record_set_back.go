@@ -172,7 +172,7 @@ func (c *Core) onTally(n *Connection, p *PeerDevice, ev *Event) error {
 	case theirs.IsBehind(s.theirs.Tally) && n.link.joined:
 		// The peer has attached a disk, and does not know yet that the disk was set back. The next handshake tells the
 		// peer.
-		n.fail(state.NetworkFailure, "the peer's disk was set back to an older image: connecting anew")
+		n.connectAnew("the peer's disk was set back to an older image: connecting anew")
 	case theirs.Disk != d.store.Name():
 		// A disk with our own disk's name is a copy, and is not remembered. If it were copied once more, it
 		// would have a lower count than before, and would pass for a disk that was set back.
@@ -195,7 +195,7 @@ func (d *Device) mendSetBack(witness *PeerDevice, seen sighting) {
 	}
 	for _, p := range d.peerDevices() {
 		if p != nil && p.conn.usable() && !disk.KeepsConnection(p.established(), p == witness) {
-			p.conn.fail(state.NetworkFailure, "our disk was set back to an older image: connecting anew")
+			p.conn.connectAnew("our disk was set back to an older image: connecting anew")
 		}
 	}
 	d.traceSetBack(witness, keepsState)

@@ -58,7 +58,7 @@ func (d *Device) startLedger(stored []byte) {
 		var err error
 		vote, err = record.DecodeVote(stored)
 		if err != nil {
-			d.traceRecord("the stored vote is ignored, because " + err.Error())
+			d.traceRecord(state.CauseNone, "the stored vote is ignored, because "+err.Error())
 		}
 	}
 	d.ledger.rules = record.Start(int(c.cfg.NodeID), vote, c.rng^uint64(d.vol)<<8^uint64(c.nextMark), c.now)
@@ -66,8 +66,8 @@ func (d *Device) startLedger(stored []byte) {
 	d.ledger.unserved = d.ledger.added && d.takesPart()
 }
 
-func (d *Device) traceRecord(why string) {
-	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StRecord, Vol: int(d.vol), Conn: -1, From: uint8(d.ledger.traced), To: uint8(d.promise()), Why: why})
+func (d *Device) traceRecord(cause state.Cause, why string) {
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StRecord, Vol: int(d.vol), Conn: -1, From: uint8(d.ledger.traced), To: uint8(d.promise()), Cause: cause, Why: why})
 	d.ledger.traced = d.promise()
 }
 
@@ -270,9 +270,9 @@ func (d *Device) stepRecord() {
 	d.leaveBlockedPartner()
 	d.dropPeersOwingWrites()
 	if l.traced == PromiseRecord && !l.rules.InForce() {
-		d.traceRecord("a peer has ended the record")
+		d.traceRecord(state.CauseRecordEnded, "a peer has ended the record")
 	} else if l.traced != PromiseRecord && d.recorded() {
-		d.traceRecord("the nodes keep a record")
+		d.traceRecord(state.CauseNone, "the nodes keep a record")
 	}
 }
 

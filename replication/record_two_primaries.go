@@ -68,7 +68,7 @@ func (d *Device) leaveOtherPrimarysNodes() {
 	l.leftBehind = d.isLeftBehind()
 	for p := range d.members() {
 		if isNews || l.verdict.replaced && p.hasOtherPrimary() {
-			p.conn.fail(state.NetworkFailure, "the other Primary has gone on without this one: connecting anew")
+			p.conn.connectAnew("the other Primary has gone on without this one: connecting anew")
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (d *Device) leaveBlockedPartner() {
 		l.blocksUntil = c.now + blockingPatience
 		c.whenOrAt(l.blocksUntil, func() bool { return l.blocksUntil == 0 }, c.markRulesDue)
 	case c.now >= l.blocksUntil:
-		p.conn.fail(state.NetworkFailure, "this Primary has no quorum, and holds up the writes of the other one: connecting anew")
+		p.conn.connectAnew("this Primary has no quorum, and holds up the writes of the other one: connecting anew")
 	}
 }
 
@@ -130,7 +130,7 @@ func (d *Device) dropPeersOwingWrites() {
 	l.owedSince = cmp.Or(l.owedSince, c.now)
 	for p := range d.members() {
 		if p.owesPartnersWrites() && c.now >= p.answerDue(l.owedSince) {
-			p.conn.fail(state.Timeout, "the peer does not finish the last writes of the other Primary")
+			p.conn.fail(state.Timeout, state.CauseTimeout, "the peer does not finish the last writes of the other Primary")
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (p *PeerDevice) seqTimer() int64 {
 	if end := p.seqSince + int64(n.net.PingTimeo)*1e8; n.c.now < end {
 		return end
 	}
-	n.fail(state.Timeout, "Timed out waiting for missing ack packets; disconnecting")
+	n.fail(state.Timeout, state.CauseTimeout, "Timed out waiting for missing ack packets; disconnecting")
 	return 0
 }
 
@@ -288,6 +288,6 @@ func (n *Connection) conflictTimer() int64 {
 	if n.c.now < end {
 		return end
 	}
-	n.fail(state.Timeout, "The peer does not finish an epoch with concurrent writes")
+	n.fail(state.Timeout, state.CauseTimeout, "The peer does not finish an epoch with concurrent writes")
 	return 0
 }

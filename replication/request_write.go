@@ -115,7 +115,7 @@ func (d *Device) markMissed(r *Request) {
 func (p *PeerDevice) sendWrite(r *Request) {
 	n := p.conn
 	if why, ok := n.takes(r); !ok {
-		n.fail(state.NetworkFailure, why)
+		n.fail(state.NetworkFailure, state.CauseRequestTooLarge, why)
 		return
 	}
 	n.enterEpoch(r.epoch, true)

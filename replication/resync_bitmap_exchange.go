@@ -149,7 +149,7 @@ func (p *PeerDevice) bitmapTimer() int64 {
 		p.askWhetherReads()
 		return now + bitmapPatience
 	}
-	n.fail(state.NetworkFailure, "the exchange of bitmaps does not get on: connecting anew")
+	n.fail(state.NetworkFailure, state.CauseBitmapsStall, "the exchange of bitmaps does not get on: connecting anew")
 	return 0
 }
 

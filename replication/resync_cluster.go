@@ -354,7 +354,7 @@ func (p *PeerDevice) endResyncIfCaughtUp() {
 // state. After a single pass it lacks the latest writes, so it stays Inconsistent in its old generation.
 func (p *PeerDevice) finishTargetInCluster() {
 	d, w := p.dev, p.exchange()
-	p.report("target")
+	p.reportAsTarget()
 	w.resyncFailed = p.rs.Failed() > 0
 	w.stopgap.passed = w.heard.Says(standing.SinglePass)
 	isEqual, disk := !w.resyncFailed && !w.stopgap.passed, p.disk

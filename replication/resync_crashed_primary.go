@@ -30,7 +30,7 @@ func (p *PeerDevice) isAheadAfterCrash(peerRole state.Role) bool {
 // every fail-over into a split brain.
 func (p *PeerDevice) beginGenerationAfterCrash() {
 	d, n := p.dev, p.conn
-	n.fail(state.NetworkFailure, "the peer may lack our last writes before the crash: connecting anew")
+	n.connectAnew("the peer may lack our last writes before the crash: connecting anew")
 	d.newCurrentFor(nodes.Of(int(n.peer)), d.c.random(), nil)
 }
 
@@ -55,6 +55,6 @@ func (p *PeerDevice) yieldsToCrashedPrimary() bool {
 	}
 	d.lineage.DropBitmap(int(n.peer))
 	d.store.Sync(nil)
-	n.fail(state.NetworkFailure, "the peer has crashed as Primary and is to be the source: connecting anew")
+	n.connectAnew("the peer has crashed as Primary and is to be the source: connecting anew")
 	return true
 }

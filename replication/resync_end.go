@@ -76,7 +76,7 @@ func (p *PeerDevice) endWithoutUs() {
 		p.dropCoarseMarks()
 		p.finishResync()
 	default: // The target may have sent its report before this resync began.
-		p.conn.fail(state.NetworkFailure, "blocks are out of sync that the target did not ask for: connecting anew")
+		p.conn.connectAnew("blocks are out of sync that the target did not ask for: connecting anew")
 	}
 }
 
@@ -98,7 +98,7 @@ func (p *PeerDevice) finishResync() {
 		d.lineage.FinishSource(int(p.conn.peer))
 		d.store.GenerationsChanged()
 	}
-	p.report("source")
+	p.reportAsSource()
 	lacks := rs.HasBlocksLeft(p.weight())
 	if !failed && p.recordsEnd() {
 		rs.BeginStoringEnd(true) // This comes before the change, or listeners would see the resync end twice.
@@ -169,7 +169,7 @@ func (p *PeerDevice) finishTargetAt(left uint32) {
 	d, c, s := p.dev, p.dev.c, p.rs
 	failed, lapses := s.Failed(), d.lapses
 	source, _ := d.lineage.Heard(int(p.conn.peer))
-	p.report("target")
+	p.reportAsTarget()
 	if failed == 0 {
 		s.BeginStoringEnd(false)
 	}

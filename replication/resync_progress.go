@@ -88,12 +88,22 @@ func (c *Core) dropVerify(p *PeerDevice) {
 	}
 }
 
+func (p *PeerDevice) reportAsSource() { p.report("source", state.CauseNone) }
+
+func (p *PeerDevice) reportAsTarget() {
+	cause := state.CauseTargetSynced
+	if p.rs.Failed() > 0 {
+		cause = state.CauseTargetLacksBlocks
+	}
+	p.report("target", cause)
+}
+
 // report traces the figures of a resync that ended.
-func (p *PeerDevice) report(as string) {
+func (p *PeerDevice) report(as string, cause state.Cause) {
 	c := p.dev.c
 	s := p.rs.Progress(c.now, p.weight())
 	ms := max((c.now-s.Started-s.Paused)/1e6, 1)
-	c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx),
+	c.out.Trace = append(c.out.Trace, Transition{Kind: StSyncDone, Vol: int(p.dev.vol), Conn: int(p.conn.idx), Cause: cause,
 		Why: fmt.Sprintf("Resync done as %s (total %d.%03d sec; paused %d sec; %d K/sec), %d blocks failed",
 			as, ms/1000, ms%1000, s.Paused/1e9, s.Total*4*1000/uint64(ms), s.Failed)})
 	if p.rs.IsByChecksum() || s.Equal > 0 {

@@ -101,7 +101,7 @@ func (p *PeerDevice) beforeResync(name string, then func()) {
 		switch {
 		case session.HasEnded() || p.replChanges != moves:
 		case exit != 0 && !(name == "before-resync-source" && exit == oldTools):
-			n.giveUp(fmt.Sprintf("%s handler returned %d, dropping connection", name, exit))
+			n.giveUp(state.CauseHandler, fmt.Sprintf("%s handler returned %d, dropping connection", name, exit))
 		default:
 			then()
 		}
@@ -167,7 +167,7 @@ func (p *PeerDevice) aheadTimer() int64 {
 	case c.now >= p.aheadUntil && p.dev.disk == state.Inconsistent:
 		// The resync would make the peer's disk Inconsistent too. A handshake finds a better source, if there is one.
 		p.aheadUntil = -1
-		p.conn.fail(state.NetworkFailure, "the disk is Inconsistent, and cannot be the source of a resync: connecting anew")
+		p.conn.connectAnew("the disk is Inconsistent, and cannot be the source of a resync: connecting anew")
 		return 0
 	case c.now >= p.aheadUntil:
 		p.aheadUntil = -1

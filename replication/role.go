@@ -57,7 +57,7 @@ func (c *Core) forceQuorum(cmd *Command) {
 	for _, d := range c.vols {
 		if !d.quorate {
 			d.excuseAbsentPeers()
-			d.endRecord("primary --force")
+			d.endRecordByForce()
 		}
 	}
 	c.request("primary --force", func(*resource.State) {})
@@ -666,7 +666,7 @@ func (c *Core) raiseDisks(cmd *Command) bool {
 	answer := c.replyWhenStored(cmd, state.SSSuccess)
 	for _, d := range poor {
 		if c.isCluster() {
-			d.endRecord("primary --force")
+			d.endRecordByForce()
 			d.promotedInCluster(true)
 		} else {
 			d.newCurrent(c.random(), d.fullSyncToPeers)

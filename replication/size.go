@@ -232,7 +232,7 @@ func (p *PeerDevice) syncGrowth(peerRole state.Role, peerDisk state.Disk) {
 		if rv.OK() && p.mayFullSync(true).OK() {
 			p.startInvalidated(true, true)
 		} else if rv.OK() || p.repl == state.Established {
-			n.fail(state.NetworkFailure, "the volume grew: connecting anew")
+			n.connectAnew("the volume grew: connecting anew")
 		}
 	})
 }
@@ -348,7 +348,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 		s = &fitting
 	} else if shown != 0 && block > shown {
 		// The peer is not refused for good, because the reason ends when our device is no longer in use.
-		n.giveUp(fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, shown))
+		n.giveUp(state.CauseBlockSize, fmt.Sprintf("The peer needs a logical block size of %d, our device is in use with %d", block, shown))
 		return nil
 	}
 	p.peerLim = limitsOf(s)
@@ -376,7 +376,7 @@ func (c *Core) onSizes(n *Connection, p *PeerDevice, ev *Event) error {
 	losesData := next < d.size && (d.disk >= state.Outdated || c.isCluster() && d.anyMember(needsMore))
 	if losesData && (!p.established() || p.disk == state.Diskless) {
 		d.userSize, d.conf.DiskSize = was, optionBefore
-		p.refuseSize(misfit{why: fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)})
+		p.refuseSize(misfit{objection: objection{state.CausePeerDiskTooSmall, fmt.Sprintf("The peer's disk size is too small! (%d < %d sectors)", next, d.size)}})
 		return nil
 	}
 	if losesData && p.shrinksOnlyByTransaction() { // The packet is older than a growth, or the peer has missed that growth.
@@ -427,8 +427,8 @@ func (c *Core) sizeWithoutDisk(p *PeerDevice, s *wire.Sizes) error {
 	}
 	if next < d.size && c.role == state.Primary {
 		p.refuseSize(misfit{
-			why:     fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size),
-			mayGrow: c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
+			objection: objection{state.CausePeerDeviceSmaller, fmt.Sprintf("The peer's device is smaller (%d < %d sectors) than ours in use", next, d.size)},
+			mayGrow:   c.isCluster() && p.conn.sendsStandings() && minNonZero(s.DSize, s.USize) >= d.size,
 		})
 		return nil
 	}
@@ -469,7 +469,7 @@ func (p *PeerDevice) resizedByPeer(change sizeChange, sync bool) {
 			source = p.givesNewSpace()
 		}
 		if p.isWorseDisk(source) {
-			p.conn.fail(state.NetworkFailure, "the worse disk would be the source of new space: connecting anew")
+			p.conn.connectAnew("the worse disk would be the source of new space: connecting anew")
 			return
 		}
 		p.resyncAfterGrow(source)

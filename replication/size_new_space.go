@@ -80,7 +80,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 		}
 		if q.repl == state.WFBitMapS && d.c.isCluster() && q.conn.sendsStandings() {
 			// The peer may have changed its size before our bitmap arrived, and would wait for the rest of it.
-			q.conn.fail(state.NetworkFailure, "the size changed during an exchange of bitmaps: connecting anew")
+			q.conn.connectAnew("the size changed during an exchange of bitmaps: connecting anew")
 			continue
 		}
 		q.sendSizes(false, dds)
@@ -102,7 +102,7 @@ func (p *PeerDevice) followedSizes9(change sizeChange, dds uint16) {
 func (d *Device) repeatHandshakes(except *PeerDevice) {
 	for _, q := range d.peerDevices() {
 		if q != nil && q != except && q.introduced && q.conn.usable() && !q.conn.link.joined && q.conn.sendsStandings() {
-			q.conn.fail(state.NetworkFailure, "the size of the volume has changed during the handshake: connecting anew")
+			q.conn.connectAnew("the size of the volume has changed during the handshake: connecting anew")
 		}
 	}
 }

@@ -284,7 +284,7 @@ func (d *Device) commitSize(o *twopc.Out) {
 	if size == 0 || size > anyRoom || size < d.size && d.c.inUse() || disk && (size > d.maxSize || d.store.IsMoving()) {
 		for _, p := range d.peerDevices() {
 			if p != nil && p.conn.usable() {
-				p.conn.fail(state.ProtocolError, fmt.Sprintf("volume %d can't follow node %d from %d to %d sectors", d.vol, o.Initiator, d.size, size))
+				p.conn.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("volume %d can't follow node %d from %d to %d sectors", d.vol, o.Initiator, d.size, size))
 			}
 		}
 		return

@@ -6,7 +6,7 @@ import "github.com/urbd/urbd/replication/state"
 
 // misfit says why the size of a peer's volume keeps us from using it. The zero value means that the size fits.
 type misfit struct {
-	why string
+	objection
 	// mayGrow is true if the peer's disk has the room, and has only missed a resize. It grows when it meets another disk.
 	mayGrow bool
 }
@@ -30,12 +30,12 @@ func (p *PeerDevice) refuseSize(m misfit) {
 // because the cluster has to become whole by itself (promise 3). Any other peer is given up.
 func (n *Connection) endForMisfit(m misfit) {
 	if !m.mayGrow {
-		n.giveUp(m.why)
+		n.giveUp(m.cause, m.why)
 		return
 	}
 	release := n.holdReconnect()
 	n.c.whenOrAt(n.c.now+misfitPause, func() bool { return false }, func() { release(true) })
-	n.fail(state.NetworkFailure, m.why+": connecting anew until it has grown")
+	n.fail(state.NetworkFailure, m.cause, m.why+": connecting anew until it has grown")
 }
 
 // hasMissedGrowth reports whether we have no disk, and the peer's disk is smaller than our volume. A Primary refuses such

@@ -93,7 +93,7 @@ func (p *PeerDevice) afterInPair(m *peerDeviceChange) {
 		p.sendState()
 	}
 	if m.isTakenForUpToDate() && n.usable() {
-		n.fail(state.NetworkFailure, "the peer has no disk, and does not know that ours is Outdated: connecting anew")
+		n.connectAnew("the peer has no disk, and does not know that ours is Outdated: connecting anew")
 	}
 }
 

@@ -16,6 +16,11 @@ import (
 //
 // Mirrors begin_state_change ... sanitize_state ... after_state_ch.
 func (c *Core) request(why string, edit func(*resource.State)) {
+	c.requestFor(state.CauseNone, why, edit)
+}
+
+// requestFor is request for a change whose cause somebody outside the core has to know.
+func (c *Core) requestFor(cause state.Cause, why string, edit func(*resource.State)) {
 	if c.changing {
 		panic("replication: a state change within another: " + why)
 	}
@@ -26,7 +31,7 @@ func (c *Core) request(why string, edit func(*resource.State)) {
 	c.new.Sanitize84(&c.old)
 	c.install(&c.new)
 	c.changing = false
-	c.trace(why)
+	c.trace(cause, why)
 	c.noteStates()
 	ch := change{}
 	c.old.CopyTo(&ch.old)
@@ -121,11 +126,11 @@ func (c *Core) install(s *resource.State) {
 }
 
 // trace lists each state that has changed in Effects.Trace.
-func (c *Core) trace(why string) {
+func (c *Core) trace(cause state.Cause, why string) {
 	old, is := &c.old, &c.new
 	add := func(k StateKind, vol, conn int, from, to uint8) {
 		if from != to {
-			c.out.Trace = append(c.out.Trace, Transition{k, vol, conn, from, to, why})
+			c.out.Trace = append(c.out.Trace, Transition{k, vol, conn, from, to, cause, why})
 		}
 	}
 	add(StRole, -1, -1, uint8(old.Role), uint8(is.Role))

@@ -44,7 +44,7 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 		return nil
 	}
 	if p.attachedSince && !p.established() && !p.late {
-		n.fail(state.NetworkFailure, attachedInHandshake)
+		n.connectAnew(attachedInHandshake)
 		return nil
 	}
 	if p.predatesSkip(w) {
@@ -89,22 +89,22 @@ func (c *Core) onState(n *Connection, p *PeerDevice, ev *Event) error {
 			}
 			if p.mustClaim(role, real) {
 				p.claimBitmapFrom(state.Outdated)
-				n.fail(state.NetworkFailure, "the volume grew: connecting anew")
+				n.connectAnew("the volume grew: connecting anew")
 				return nil
 			}
 			if p.mustClaimVerified(role, real) {
 				p.claimBitmap()
-				n.fail(state.NetworkFailure, "blocks that a verify found are out of sync: connecting anew")
+				n.connectAnew("blocks that a verify found are out of sync: connecting anew")
 				return nil
 			}
 			if p.yieldClaim(role) {
-				n.fail(state.NetworkFailure, "both nodes are to be the source of blocks that are out of sync: connecting anew")
+				n.connectAnew("both nodes are to be the source of blocks that are out of sync: connecting anew")
 				return nil
 			}
 			if d := p.dev; d.replayed && p.weight() > 0 && c.role == state.Primary && p.gen().Bitmap == 0 {
 				d.replayed = false
 				d.newCurrentFor(d.lacking()|nodes.Of(int(n.peer)), c.random(), nil)
-				n.fail(state.NetworkFailure, "our activity log was applied: connecting anew")
+				n.connectAnew("our activity log was applied: connecting anew")
 				return nil
 			}
 		case uuid.BecomeSource:
@@ -150,7 +150,7 @@ func (p *PeerDevice) refuseUnexpectedDisk(disk state.Disk) bool {
 			return false
 		}
 	}
-	p.conn.giveUp("the peer has a disk, and is configured here as having none (bitmap no): correct the configuration and adjust")
+	p.conn.giveUp(state.CauseConfiguration, "the peer has a disk, and is configured here as having none (bitmap no): correct the configuration and adjust")
 	return true
 }
 
@@ -215,7 +215,7 @@ func (p *PeerDevice) adopt(w wire.StateWord, role state.Role, real state.Disk, n
 	d, c, n := p.dev, p.dev.c, p.conn
 	p.peerRepl = w.Conn()
 	if role == state.Primary && c.inUse() && !n.net.TwoPrimaries {
-		n.giveUp("Multiple primaries not allowed by config")
+		n.giveUp(state.CauseTwoPrimaries, "Multiple primaries not allowed by config")
 		return
 	}
 	missed := next == state.Established && p.weight() > 0 // We were Ahead.
@@ -280,7 +280,7 @@ func (c *Core) abortResend(n *Connection) {
 			d.newCurrentUUID(nil)
 		}
 	}
-	n.fail(state.ProtocolError, "the peer may lack data since I/O was suspended")
+	n.fail(state.ProtocolError, state.CauseProtocolError, "the peer may lack data since I/O was suspended")
 }
 
 // enterSync installs the peer's states and enters WFBitMapS or WFBitMapT, or stays Established, as the

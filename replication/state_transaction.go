@@ -115,10 +115,10 @@ func (c *Core) rivalGivesWay() bool { return c.mayBeUnderRecord() }
 // while the two nodes were connecting. The connection is given up only if neither of them will give way (rule 28).
 func (n *Connection) leaveRival() {
 	if n.c.rivalGivesWay() {
-		n.fail(state.NetworkFailure, "the peer is Primary too: connecting anew")
+		n.connectAnew("the peer is Primary too: connecting anew")
 		return
 	}
-	n.giveUp("Multiple primaries not allowed by config")
+	n.giveUp(state.CauseTwoPrimaries, "Multiple primaries not allowed by config")
 }
 
 // certainPrimaries returns the nodes that either end of a new connection knows to be Primary, and not merely asking
@@ -301,7 +301,7 @@ func (c *Core) transactionTimer() int64 {
 				c.markRulesDue()
 			}
 			if initiator != nil && initiator.usable() && !c.isCluster() { // The peer may still make the change without us.
-				initiator.fail(state.Timeout, "the peer did not tell how its change has ended: connecting anew")
+				initiator.fail(state.Timeout, state.CauseAnew, "the peer did not tell how its change has ended: connecting anew")
 			}
 			c.out.Trace = append(c.out.Trace, Transition{Kind: StTimedOut, Vol: -1, Conn: -1, Why: "twopc-timeout"})
 		}

@@ -168,7 +168,7 @@ func (c *Core) applyCommittedChange(m *twopc.Message) {
 				p.peerRepl = said // A kernel may announce the start of the resync before its commit.
 			}
 			if rv := p.grant(w); !rv.OK() && (w.Want == twopc.WantFullSyncSource || w.Want == twopc.WantFullSyncTarget) && !c.isCluster() {
-				n.fail(state.NetworkFailure, "a resync that was agreed on can't begin here: connecting anew")
+				n.connectAnew("a resync that was agreed on can't begin here: connecting anew")
 			}
 		})
 	}
@@ -203,10 +203,10 @@ func (c *Core) leftPrimary(left bool) {
 // peerTransactionAborted handles the abort of another node's transaction.
 func (c *Core) peerTransactionAborted(m *twopc.Out) {
 	n := c.connOf(uint8(m.Initiator))
-	if n != nil && m.Change.Link == twopc.Connects && n.link.refused != "" {
-		n.giveUp(n.link.refused)
+	if n != nil && m.Change.Link == twopc.Connects && n.link.refused.stands() {
+		n.giveUp(n.link.refused.cause, n.link.refused.why)
 	} else if m.Why == twopc.Retry && m.Change.Link == twopc.Connects && c.concerns(n, &m.Message) && n.usable() {
 		// The peer may believe that the connection was made.
-		n.fail(state.Timeout, "the peer did not tell how connecting has ended")
+		n.fail(state.Timeout, state.CauseTimeout, "the peer did not tell how connecting has ended")
 	}
 }

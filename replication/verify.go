@@ -45,7 +45,7 @@ func (p *PeerDevice) startVerify(cmd *Command) {
 			if rv.OK() {
 				p.becomeVerifyS(cmd)
 			} else if p.established() && p.conn.usable() {
-				p.conn.fail(state.NetworkFailure, "the peer is VerifyT, but the verify can't begin any more")
+				p.conn.fail(state.NetworkFailure, state.CauseProtocolError, "the peer is VerifyT, but the verify can't begin any more")
 			}
 		case rv == state.SSUnknownError:
 			rv = state.SSNeedConnection

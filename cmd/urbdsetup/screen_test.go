@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // syncing is a resource of which a third is synchronised.
@@ -29,7 +30,7 @@ func inSyncAll(name string) control.Resource {
 func TestScreen(t *testing.T) {
 	lost := inSyncAll("lost")
 	lost.Connections[0].Info.State = genl.Connecting
-	lost.Connections[0].Facts.Reason = "connection refused"
+	lost.Connections[0].Facts = genl.ConnectionFacts{Cause: state.CauseNobodyListens, Reason: "connection refused"}
 	all := []control.Resource{inSyncAll("fine"), syncing("half"), lost}
 	s := &screen{width: 100, height: 20}
 	want := `now   resources: 3, to look at: 1, being mended: 1

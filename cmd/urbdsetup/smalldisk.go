@@ -33,7 +33,7 @@ func (w *waiter) tellOfSmallDisks() (found bool) {
 				w.toldOfSmallDisk[c.PeerNodeID] = true
 				w.live.Set("")
 				fmt.Fprintf(w.t.err, "%s: %s cannot be connected: %s\n", r.Name, c.Net.Name, c.Facts.Reason)
-				w.t.advise(health.NextStepFor(c.Facts.Reason, r.Name, &c))
+				w.t.advise(health.NextStepFor(r.Name, &c))
 			}
 		}
 	}

@@ -1,5 +1,7 @@
 package genl
 
+import "github.com/urbd/urbd/replication/state"
+
 // The sets of this file are urbd's own. They explain the states that DRBD's sets report, and are
 // sent only in answer to CmdGetFacts. Amounts are in sectors, and dates in seconds since 1970.
 
@@ -33,6 +35,8 @@ type ResourceFacts struct {
 
 	// Encrypts says that the daemon encrypts without certificates, and knows the option require-encryption.
 	Encrypts bool `nla:"32,encrypts"`
+	// LocalFlush says that the daemon answers a flush without its peers, and so keeps no record.
+	LocalFlush bool `nla:"40,local_flush"`
 }
 
 // DeviceFacts explain the state of a volume on this node.
@@ -120,6 +124,9 @@ type ConnectionFacts struct {
 	// SecretIsPublic says that it is the secret of the example that urbd was shipped with until 0.4.
 	SecretIsUnchecked bool `nla:"32,secret_is_unchecked"`
 	SecretIsPublic    bool `nla:"33,secret_is_public"`
+
+	// Cause is what Reason says, for programs. A daemon of 0.4 sends only Reason.
+	Cause state.Cause `nla:"40,cause"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
@@ -126,7 +127,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 	r.dialings[peer] = d
 	r.mu.Unlock()
 	if len(d.plan.paths) == 0 {
-		return nil, false, &engine.Refused{Why: fmt.Sprintf("connection to node %d: no path", peer)}
+		return nil, false, &engine.Refused{Cause: state.CauseConfiguration, Why: fmt.Sprintf("connection to node %d: no path", peer)}
 	}
 
 	var took route.Path
@@ -199,7 +200,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),
-		Trouble: func(err error) { r.noteWhyNotConnected(peer, err.Error()) },
+		Trouble: func(err error) { r.noteWhyNotConnected(peer, bind.CauseOf(err), err.Error()) },
 		Log:     r.log.With().EmbedObject(r.peerFields(uint32(peer))).Logger(),
 	}
 }

@@ -41,6 +41,7 @@ func (r *resource) explainSmallDisk(out *control.Resource, c *control.Connection
 		told := said.Volumes[uint16(d.Volume)]
 		isFinal := c.Info.State == genl.StandAlone || c.Info.State != genl.Connected && told.Disk > state.Inconsistent
 		if room := d.Facts.Room; isFinal && room != 0 && room < uint64(told.Size) {
+			c.Facts.Cause = state.CauseOwnDiskTooSmall
 			c.Facts.Reason = fitNetlink(health.OwnDiskTooSmall(room, r.volumeName(d.Volume)+" on "+c.Net.Name, uint64(told.Size)))
 			return
 		}

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/urbd/urbd/control"
@@ -11,6 +10,7 @@ import (
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -50,6 +50,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	r.reviewCertificates()
 	out := r.snapshotOf(s, used, r.socketPaths())
 	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, Encrypts: true, MayPromote: x != nil && s.MayWrite.OK()}
+	out.Facts.LocalFlush = r.n.cfg.LocalFlush
 	addSecretFacts(&out)
 	out.Facts.Scrubs = r.scrubFacts()
 	r.addCutVerifies(&out)
@@ -83,7 +84,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 		c := &out.Connections[i]
 		said := x.Said[uint8(c.PeerNodeID)]
 		c.Facts.LastRole, c.Facts.PrimaryReturns = genl.Role(said.Role), said.PrimaryReturns
-		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Reason, &c.Net, &said.Protocol))
+		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Cause, &c.Net, &said.Protocol))
 		addLinkFacts(&c.Facts, x.Links[uint8(c.PeerNodeID)])
 		c.Facts.SecretIsUntried = c.Info.State == genl.Connected && r.hasNewSecret(c)
 		r.explainSmallDisk(&out, c, said)
@@ -156,23 +157,23 @@ func addBadSectorFacts(r *control.Resource, s *replication.DeviceStatus) {
 }
 
 // bothValues names our value and the peer's, if a connection was refused because a setting differs.
-func bothValues(reason string, ours *control.NetConf, theirs *wire.Protocol) string {
+func bothValues(cause state.Cause, ours *control.NetConf, theirs *wire.Protocol) string {
 	if theirs.Protocol == 0 {
 		return ""
 	}
 	letter := func(protocol uint32) string { return string(rune('A' + protocol - genl.ProtocolA)) }
 	for _, setting := range []struct {
-		name        string
+		cause       state.Cause
 		here, there any
 	}{
-		{"protocol", letter(ours.WireProtocol), letter(theirs.Protocol)},
-		{"after-sb-0pri", uuid.Policy(ours.AfterSB0P), uuid.Policy(theirs.AfterSB0P)},
-		{"after-sb-1pri", uuid.Policy(ours.AfterSB1P), uuid.Policy(theirs.AfterSB1P)},
-		{"after-sb-2pri", uuid.Policy(ours.AfterSB2P), uuid.Policy(theirs.AfterSB2P)},
-		{"allow-two-primaries", ours.TwoPrimaries, theirs.TwoPrimaries != 0},
-		{"data-integrity-alg", fmt.Sprintf("%q", ours.IntegrityAlg), fmt.Sprintf("%q", theirs.IntegrityAlg)},
+		{state.CauseProtocolDiffers, letter(ours.WireProtocol), letter(theirs.Protocol)},
+		{state.CauseAfterSB0PriDiffers, uuid.Policy(ours.AfterSB0P), uuid.Policy(theirs.AfterSB0P)},
+		{state.CauseAfterSB1PriDiffers, uuid.Policy(ours.AfterSB1P), uuid.Policy(theirs.AfterSB1P)},
+		{state.CauseAfterSB2PriDiffers, uuid.Policy(ours.AfterSB2P), uuid.Policy(theirs.AfterSB2P)},
+		{state.CauseTwoPrimariesDiffers, ours.TwoPrimaries, theirs.TwoPrimaries != 0},
+		{state.CauseIntegrityAlgDiffers, fmt.Sprintf("%q", ours.IntegrityAlg), fmt.Sprintf("%q", theirs.IntegrityAlg)},
 	} {
-		if strings.Contains(reason, "incompatible "+setting.name+" settings") {
+		if cause == setting.cause {
 			return fmt.Sprintf(": %v here, %v on %s", setting.here, setting.there, ours.Name)
 		}
 	}

@@ -89,7 +89,7 @@ func levelOf(t replication.Transition) zerolog.Level {
 	switch conn := state.Conn(t.To); {
 	case t.Kind == replication.StWritesLost, t.Kind == replication.StSetBack:
 		return zerolog.ErrorLevel
-	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Why != "disconnect"),
+	case t.Kind == replication.StConn && (conn.Lost() || conn == state.Disconnecting && t.Cause != state.CauseDisconnect),
 		t.Kind == replication.StDisk && state.Disk(t.To) == state.Failed:
 		return zerolog.WarnLevel
 	case t.Kind == replication.StVoteLost, t.Kind == replication.StDiskHangs, t.Kind == replication.StBadSector && t.From == 0,

@@ -2,7 +2,6 @@ package node
 
 import (
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/control"
@@ -20,9 +19,10 @@ const briefConnection = 5 * time.Second
 // trouble is what the daemon remembers of a connection that is down, in order to tell the administrator.
 // All but partedAt and breaks is forgotten when the connection is up again.
 type trouble struct {
-	why        string // Why the connection is not up.
-	apartSince uint64 // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
-	splitSince uint64 // When a split brain was first found. This is kept if why changes later.
+	cause      state.Cause // Why the connection is not up.
+	why        string      // The same for people.
+	apartSince uint64      // When the connection ended, in seconds since 1970; 0 if this daemon did not see it end.
+	splitSince uint64      // When a split brain was first found. This is kept if why changes later.
 
 	// partedAt is when the nodes last replicated to each other, in seconds since 1970. They have to
 	// connect in order to find a split brain, and such a connection does not count.
@@ -42,10 +42,8 @@ type breaks struct {
 	why   string
 }
 
-func isBreak(to state.Conn, why string) bool {
-	isOnPurpose := strings.Contains(why, "connecting anew")
-	wasClosed := strings.Contains(why, syscall.ECONNRESET.Error()) || strings.Contains(why, syscall.EPIPE.Error())
-	return (to == state.Timeout || to == state.NetworkFailure || to == state.ProtocolError) && !isOnPurpose && !wasClosed
+func isBreak(to state.Conn, cause state.Cause) bool {
+	return (to == state.Timeout || to == state.NetworkFailure || to == state.ProtocolError) && cause.IsFault()
 }
 
 func (b breaks) lately(now time.Time) breaks {
@@ -63,16 +61,16 @@ func (r *resource) noteConnection(t replication.Transition) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.troubles[peer%maxNodes].note(state.Conn(t.From), state.Conn(t.To), t.Why, time.Now())
+	r.troubles[peer%maxNodes].note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())
 }
 
 // note records one change of the connection's state.
-func (kept *trouble) note(from, to state.Conn, why string, at time.Time) {
-	now, split := uint64(at.Unix()), strings.Contains(why, health.SplitBrainReason)
-	twoPrimaries := strings.Contains(why, health.TwoPrimariesReason)
+func (kept *trouble) note(from, to state.Conn, cause state.Cause, why string, at time.Time) {
+	now, split := uint64(at.Unix()), cause == state.CauseSplitBrain
+	twoPrimaries := cause == state.CauseTwoPrimaries
 	if from == state.Connected {
 		kept.apartSince = now
-		if isBreak(to, why) {
+		if isBreak(to, cause) {
 			kept.breaks = breaks{kept.breaks.lately(at).count + 1, at, why}
 		}
 		peerMayHaveRefused := kept.partedAt != 0 && to.Lost() && at.Sub(kept.connectedAt) < briefConnection
@@ -85,7 +83,7 @@ func (kept *trouble) note(from, to state.Conn, why string, at time.Time) {
 		*kept = trouble{partedAt: kept.partedAt, connectedAt: at, breaks: kept.breaks}
 	case from == state.Disconnecting: // The transition before this one had the reason.
 	case why != "" && (to.Lost() || to == state.Disconnecting || to == state.StandAlone):
-		kept.why = why
+		kept.cause, kept.why = cause, why
 		if kept.splitSince == 0 && split {
 			kept.splitSince = now
 		}
@@ -96,20 +94,21 @@ func (kept *trouble) note(from, to state.Conn, why string, at time.Time) {
 }
 
 // noteWhyNotConnected stores why an attempt to connect to a peer has failed.
-func (r *resource) noteWhyNotConnected(peer uint8, why string) {
+func (r *resource) noteWhyNotConnected(peer uint8, cause state.Cause, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.troubles[peer%maxNodes].why = why
+	kept := &r.troubles[peer%maxNodes]
+	kept.cause, kept.why = cause, why
 }
 
 // addTrouble adds to a snapshot why the connection is not up, and what to do. r.mu is held.
 func (r *resource) addTrouble(c *control.Connection) {
 	kept := &r.troubles[c.PeerNodeID%maxNodes]
-	c.Facts = genl.ConnectionFacts{Reason: fitNetlink(kept.why), ApartSince: kept.apartSince, SplitBrainSince: kept.splitSince}
+	c.Facts = genl.ConnectionFacts{Cause: kept.cause, Reason: fitNetlink(kept.why), ApartSince: kept.apartSince, SplitBrainSince: kept.splitSince}
 	broken := kept.breaks.lately(time.Now())
 	c.Facts.Breaks, c.Facts.LastBreak = broken.count, fitNetlink(broken.why)
 	c.Stats.Why = c.Facts.Reason
-	if next := health.NextStepFor(kept.why, r.name(), c); next != "" {
+	if next := health.NextStepFor(r.name(), c); next != "" {
 		c.Stats.Why = fitNetlink(strings.TrimRight(kept.why, "!. ") + ". " + next)
 	}
 }

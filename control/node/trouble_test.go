@@ -78,29 +78,45 @@ func TestApartSince(t *testing.T) {
 	type connection struct {
 		begins, ends int64
 		to           state.Conn
-		why          string
+		cause        state.Cause
 	}
-	long, finds := connection{100, 1000, state.NetworkFailure, "PingAck"}, connection{9000, 9001, state.Disconnecting, "Split-Brain"}
+	long, finds := connection{100, 1000, state.NetworkFailure, state.CauseTimeout}, connection{9000, 9001, state.Disconnecting, state.CauseSplitBrain}
 	for name, c := range map[string]struct {
 		history []connection
 		want    uint64
 	}{
-		"no split brain":          {[]connection{long, {2000, 2001, state.BrokenPipe, "EOF"}}, 2001},
+		"no split brain":          {[]connection{long, {2000, 2001, state.BrokenPipe, state.CausePeerCloses}}, 2001},
 		"a split brain":           {[]connection{long, finds}, 1000},
-		"it is found twice":       {[]connection{long, finds, {9500, 9500, state.Disconnecting, "Split-Brain"}}, 1000},
-		"the peer found it first": {[]connection{long, {8000, 8001, state.BrokenPipe, "EOF"}, finds}, 1000},
-		"together in between":     {[]connection{long, {2000, 3000, state.BrokenPipe, "EOF"}, finds}, 3000},
-		"two Primaries meet":      {[]connection{long, {8000, 8000, state.Disconnecting, "Multiple primaries"}}, 1000},
-		"two Primaries met first": {[]connection{long, {8000, 8000, state.Disconnecting, "Multiple primaries"}, finds}, 1000},
+		"it is found twice":       {[]connection{long, finds, {9500, 9500, state.Disconnecting, state.CauseSplitBrain}}, 1000},
+		"the peer found it first": {[]connection{long, {8000, 8001, state.BrokenPipe, state.CausePeerCloses}, finds}, 1000},
+		"together in between":     {[]connection{long, {2000, 3000, state.BrokenPipe, state.CausePeerCloses}, finds}, 3000},
+		"two Primaries meet":      {[]connection{long, {8000, 8000, state.Disconnecting, state.CauseTwoPrimaries}}, 1000},
+		"two Primaries met first": {[]connection{long, {8000, 8000, state.Disconnecting, state.CauseTwoPrimaries}, finds}, 1000},
 		"before this daemon":      {[]connection{finds}, 0},
 	} {
 		var kept trouble
 		for _, k := range c.history {
-			kept.note(state.Connecting, state.Connected, "connected", time.Unix(k.begins, 0))
-			kept.note(state.Connected, k.to, k.why, time.Unix(k.ends, 0))
+			kept.note(state.Connecting, state.Connected, state.CauseNone, "connected", time.Unix(k.begins, 0))
+			kept.note(state.Connected, k.to, k.cause, "any words", time.Unix(k.ends, 0))
 		}
 		if kept.apartSince != c.want {
 			t.Errorf("%s: apart since %d, want %d", name, kept.apartSince, c.want)
+		}
+	}
+}
+
+// A connection counts as broken only if something has failed, whatever the text says.
+func TestBreaksGoByCause(t *testing.T) {
+	for cause, want := range map[state.Cause]uint32{
+		state.CauseTimeout: 1, state.CauseNetwork: 1, state.CauseNoRouteToHost: 1,
+		state.CauseAnew: 0, state.CausePeerCloses: 0, state.CauseTwoPrimaries: 0,
+	} {
+		for _, why := range []string{"any words", "connecting anew", "connection reset by peer"} {
+			var kept trouble
+			kept.note(state.Connected, state.NetworkFailure, cause, why, time.Now())
+			if kept.breaks.count != want {
+				t.Errorf("cause %d with the text %q: %d breaks, want %d", cause, why, kept.breaks.count, want)
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 func (j *judge) connections() {
@@ -93,7 +94,7 @@ func (j *judge) paths(c *control.Connection) {
 // inSplitBrain reports whether a split brain with the peer was found, and this node has not given
 // up its data since.
 func inSplitBrain(r *control.Resource, c *control.Connection) bool {
-	found := c.Facts.SplitBrainSince != 0 || strings.Contains(c.Stats.Why, SplitBrainReason)
+	found := c.Facts.SplitBrainSince != 0 || c.Facts.Cause == state.CauseSplitBrain
 	hasData := slices.ContainsFunc(r.Devices, func(d control.Device) bool { return d.Info.DiskState != genl.Inconsistent })
 	return c.Info.State != genl.Connected && found && hasData
 }
@@ -103,7 +104,7 @@ func inSplitBrain(r *control.Resource, c *control.Connection) bool {
 // nodes refuse each other for their roles, before they compare their data.
 func WroteBesidePrimary(r *control.Resource, c *control.Connection) bool {
 	wrote := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Conf.Bitmap && p.Stats.Owed() > 0 })
-	return c.Info.State != genl.Connected && strings.Contains(c.Facts.Reason, TwoPrimariesReason) && wrote && unguarded(r, c)
+	return c.Info.State != genl.Connected && c.Facts.Cause == state.CauseTwoPrimaries && wrote && unguarded(r, c)
 }
 
 // unguarded reports whether neither quorum nor fencing keeps two nodes from writing apart.
@@ -130,18 +131,19 @@ func (j *judge) twoWriters(c *control.Connection) {
 
 // remedy returns what to do about a connection that is down.
 func (j *judge) remedy(c *control.Connection) remedy {
-	r, isKnown := remedyFor(reasonOf(c))
+	r, isKnown := remedyFor(c)
 	isPrimary := j.r.Info.Role == genl.RolePrimary
 	hasWritten := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Stats.Owed() > 0 })
 	tracksWrites := j.allVolumes((*volume).good) && !slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !p.Conf.Bitmap })
-	switch isAboutRoles := r.has == TwoPrimariesReason || slices.Equal(r.commands, giveWay); {
+	bothWerePrimary := c.Facts.Cause == state.CauseTwoPrimaries
+	switch isAboutRoles := bothWerePrimary || c.Facts.Cause == state.CausePrimaryIsTarget; {
 	case isAboutRoles && !isPrimary:
 		return remedy{do: "This node is not Primary any more, so the nodes can connect.", commands: adjustBoth}
-	case r.has == TwoPrimariesReason && tracksWrites && !hasWritten:
+	case bothWerePrimary && tracksWrites && !hasWritten:
 		return remedy{do: "This node has written nothing since it parted from PEER, so it can give way. Stop its applications first.", commands: giveWay}
-	case r.has == TwoPrimariesReason:
+	case bothWerePrimary:
 		return remedy{do: "Both nodes were Primary. See whether PEER can give way, and connect again.", commands: slices.Concat(askPeer, adjustBoth[:1])}
-	case isStandAlone(c) && (!isKnown || slices.Equal(r.commands, askPeer)):
+	case isStandAlone(c) && (!isKnown || c.Facts.Cause == state.CauseNobodyListens):
 		return remedy{commands: []string{"HERE urbdadm connect RESOURCE:PEER"}}
 	}
 	return r
@@ -188,9 +190,9 @@ func whyAbsent(c *control.Connection) string {
 	if c.Facts.ApartSince != 0 {
 		text = c.Net.Name + " has not been connected since " + date(c.Facts.ApartSince)
 	}
-	switch reason := reasonOf(c); reason {
-	case "":
-	case disconnectReason:
+	switch reason := reasonOf(c); {
+	case reason == "":
+	case c.Facts.Cause == state.CauseDisconnect:
 		text += ": the command 'disconnect' ended the connection"
 	default:
 		text += ": " + reason

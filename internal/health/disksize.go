@@ -2,22 +2,16 @@ package health
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
-
-// tooSmallReason is a part of the reason of every connection that a disk keeps down because the disk is too small.
-const tooSmallReason = "too small"
-
-// ownDiskTooSmall begins the reason of a connection if that disk is on this node.
-const ownDiskTooSmall = "the disk here is " + tooSmallReason
 
 // IsDownForSmallDisk reports whether a connection cannot come up because a disk is too small. What we know of a
 // peer's disk counts only until the connection is tried again.
 func IsDownForSmallDisk(c *control.Connection) bool {
-	return strings.Contains(c.Facts.Reason, ownDiskTooSmall) || c.Info.State <= genl.Disconnecting && strings.Contains(c.Facts.Reason, tooSmallReason)
+	return c.Facts.Cause == state.CauseOwnDiskTooSmall || c.Info.State <= genl.Disconnecting && c.Facts.Cause == state.CausePeerDiskTooSmall
 }
 
 // SizeNeeded returns how many sectors a disk must hold to be attached to a volume, or 0 if any size will do.
@@ -37,12 +31,12 @@ func SizeNeeded(r *control.Resource, number uint32, blank bool) uint64 {
 
 // TooSmall says that a disk with room for so many sectors cannot hold a volume, and names both sizes.
 func TooSmall(disk string, room uint64, volume string, size uint64) string {
-	return disk + " is " + tooSmallReason + ": " + bothSizes(room, volume, size)
+	return disk + " is too small: " + bothSizes(room, volume, size)
 }
 
 // OwnDiskTooSmall is the reason of a connection whose peer has a volume that the disk on this node cannot hold.
 func OwnDiskTooSmall(room uint64, volume string, size uint64) string {
-	return ownDiskTooSmall + ": " + bothSizes(room, volume, size)
+	return TooSmall("the disk here", room, volume, size)
 }
 
 func bothSizes(room uint64, volume string, size uint64) string {

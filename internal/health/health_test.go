@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 const mib = 1 << 11 // in sectors
@@ -41,13 +42,13 @@ func newScene(nodes int) scene {
 	return s
 }
 
-func lose(c *control.Connection, state genl.Conn, reason string) {
-	c.Info, c.Facts.Reason = genl.ConnectionInfo{State: state}, reason
+func lose(c *control.Connection, conn genl.Conn, cause state.Cause) {
+	c.Info, c.Facts.Cause, c.Facts.Reason = genl.ConnectionInfo{State: conn}, cause, wordings[cause]
 	c.PeerDevices[0].Info = genl.PeerDeviceInfo{ReplState: genl.Off, DiskState: genl.DUnknown}
 }
 
 func (s scene) loseGamma() {
-	lose(s.gamma, genl.Connecting, "i/o timeout")
+	lose(s.gamma, genl.Connecting, state.CauseNoAnswer)
 	s.disk.Facts, s.onBeta.Facts.Decisive = genl.DeviceFacts{Votes: 3, VotesPresent: 2}, true
 }
 
@@ -73,31 +74,31 @@ func TestJudge(t *testing.T) {
 		kinds  string
 		says   []string
 	}{
-		{"a daemon before 0.4", 2, func(s scene) { s.Facts.KeepsHistory = false; lose(s.beta, genl.Connecting, "") }, Warning, "not-checked", []string{"by way of 0.4"}},
+		{"a daemon before 0.4", 2, func(s scene) { s.Facts.KeepsHistory = false; lose(s.beta, genl.Connecting, state.CauseNone) }, Warning, "not-checked", []string{"by way of 0.4"}},
 		{"all is well", 2, func(scene) {}, OK, "", []string{"Good copies in reach: 2 of 2"}},
 		{"a client", 3, func(s scene) { s.disk.Info.DiskState, s.disk.Info.IntentionalDiskless = genl.Diskless, true }, OK, "", []string{"2 of 2"}},
 		{"a peer is a client", 3, func(s scene) { s.onGamma.Info.DiskState, s.onGamma.Conf.Bitmap = genl.Diskless, false }, OK, "", []string{"2 of 2"}},
 		{"a client is away", 3, func(s scene) { s.loseGamma(); s.onGamma.Conf.Bitmap = false }, Warning, "not-connected", []string{"no copy is missing"}},
-		{"nobody listens", 2, func(s scene) { lose(s.beta, genl.Connecting, "connection refused") }, Warning, "not-connected",
+		{"nobody listens", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseNobodyListens) }, Warning, "not-connected",
 			[]string{"Run on beta: urbdadm health r0", "only good copy", "split brain"}},
-		{"the port is taken", 2, func(s scene) { lose(s.beta, genl.Connecting, "address already in use") }, Warning, "not-connected", []string{"ss -ltnp"}},
-		{"disconnected", 2, func(s scene) { lose(s.beta, genl.StandAlone, "disconnect") }, Warning, "not-connected", []string{"urbdadm connect r0:beta"}},
+		{"the port is taken", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CausePortInUse) }, Warning, "not-connected", []string{"ss -ltnp"}},
+		{"disconnected", 2, func(s scene) { lose(s.beta, genl.StandAlone, state.CauseDisconnect) }, Warning, "not-connected", []string{"urbdadm connect r0:beta"}},
 		{"two Primaries meet, and this one has written", 2, func(s scene) {
-			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
+			lose(s.beta, genl.StandAlone, state.CauseTwoPrimaries)
 			s.onBeta.Stats.OutOfSync = 3 * mib
 		}, Critical, "split-brain", []string{"were both Primary", "Here 3 MiB", "urbdadm split-brain r0"}},
 		{"two Primaries meet, and this one has not written", 2, func(s scene) {
-			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
+			lose(s.beta, genl.StandAlone, state.CauseTwoPrimaries)
 			s.Info.Role = genl.RolePrimary
 		}, Warning, "not-connected", []string{"has written nothing", "Run on alpha: urbdadm secondary r0"}},
-		{"two Primaries have met, and this one has given way", 2, func(s scene) { lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config") },
+		{"two Primaries have met, and this one has given way", 2, func(s scene) { lose(s.beta, genl.StandAlone, state.CauseTwoPrimaries) },
 			Warning, "not-connected", []string{"not Primary any more", "Run on alpha: urbdadm adjust r0. Then on beta: urbdadm adjust r0"}},
 		{"two Primaries meet under quorum", 3, func(s scene) {
-			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
+			lose(s.beta, genl.StandAlone, state.CauseTwoPrimaries)
 			s.onBeta.Stats.OutOfSync, s.Info.Role = 3*mib, genl.RolePrimary
 		}, Warning, "replaced-primary", []string{"Run on beta: urbdadm secondary --force r0"}},
 		{"the link is cut on the target of a resync", 2, func(s scene) {
-			lose(s.beta, genl.Connecting, "")
+			lose(s.beta, genl.Connecting, state.CauseNone)
 			s.disk.Info.DiskState, s.onBeta.Stats.OutOfSync = genl.Inconsistent, 3*mib
 		}, Critical, "not-connected", []string{"The disk here is Inconsistent"}},
 		{"the target of a resync reaches a third node", 3, func(s scene) {
@@ -110,10 +111,13 @@ func TestJudge(t *testing.T) {
 		}, Critical, "not-connected", []string{"because only old data are in reach"}},
 		{"the last node goes on alone", 3, func(s scene) {
 			s.loseGamma()
-			lose(s.beta, genl.Connecting, "i/o timeout")
+			lose(s.beta, genl.Connecting, state.CauseNoAnswer)
 			s.disk.Facts.VotesPresent, s.onBeta.Facts.Decisive = 1, false
 		}, Warning, "not-connected", []string{"the absent nodes cannot go on without this one"}},
-		{"the Primary of a pair is gone", 2, func(s scene) { lose(s.beta, genl.Connecting, ""); s.beta.Facts.LastRole = genl.RolePrimary },
+		{"the Primary of a pair is gone", 2, func(s scene) {
+			lose(s.beta, genl.Connecting, state.CauseNone)
+			s.beta.Facts.LastRole = genl.RolePrimary
+		},
 			Warning, "no-primary", []string{"Taking over is not safe while beta may still write"}},
 		{"a whole cluster depends on one node", 3, func(s scene) { s.onBeta.Facts.Decisive = true }, Warning, "no-fail-over", []string{"would lose quorum with beta"}},
 		{"the options make it depend on each", 3, func(s scene) { s.onBeta.Facts.Decisive, s.Opts.Quorum = true, genl.QuorumAll }, OK, "", []string{"losing beta stops I/O"}},
@@ -138,19 +142,22 @@ func TestJudge(t *testing.T) {
 			s.disk.Stats.Promise, s.disk.Facts.RequestWaitsMs, s.onGamma.Facts.SilentMs = "urbd", 4000, 4000
 		}, Warning, "io-waits", []string{"for gamma's disk /dev/sdb or its folder of votes"}},
 		{"the old Primary is back with another secret", 3, func(s scene) {
-			lose(s.gamma, genl.StandAlone, "Authentication of peer failed")
+			lose(s.gamma, genl.StandAlone, state.CauseAuthentication)
 			s.Info.Role, s.gamma.Facts.LastRole = genl.RolePrimary, genl.RolePrimary
 		}, Warning, "not-connected", []string{"Make shared-secret"}},
 		{"an error was logged", 2, func(s scene) { s.Facts.Logged = `{"text":"journal: no space","count":2,"counts":true}` }, Warning, "logged-error", []string{"no space", "2 times"}},
 		{"a split brain stays the reason", 2, func(s scene) {
-			lose(s.beta, genl.Connecting, "connection refused")
+			lose(s.beta, genl.Connecting, state.CauseNobodyListens)
 			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
 			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
 		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run on alpha: 'urbdadm split-brain r0 --keep beta'"}},
-		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, OwnDiskTooSmall(200*mib, "r0/0", 256*mib)) }, Critical, "not-connected",
+		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, state.CauseOwnDiskTooSmall) }, Critical, "not-connected",
 			[]string{"The disk here is blank", "200 MiB", "256 MiB", "Grow the disk on this node"}},
 		{"a blank disk beside old data", 2, func(s scene) { s.blank(); s.onBeta.Info.DiskState = genl.Outdated }, Critical, "no-good-data", []string{"is blank", "beta has data"}},
-		{"no slot", 2, func(s scene) { lose(s.beta, genl.StandAlone, ""); s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1 }, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
+		{"no slot", 2, func(s scene) {
+			lose(s.beta, genl.StandAlone, state.CauseNone)
+			s.onBeta.Facts.NoSlot, s.disk.Facts.Slots = true, 1
+		}, Warning, "no-bitmap-slot", []string{"add-slots r0 --max-peers=2"}},
 		{"a limited resync", 2, func(s scene) { s.resync(); s.onBeta.Conf.CMaxRate = 2048 }, Warning, "resync", []string{"about 3 minutes", "limited by c-max-rate, which is 2 MiB/s"}},
 		{"a resync gives way", 2, func(s scene) { s.resync(); s.onBeta.Facts.Yielding = true }, Warning, "resync", []string{"c-min-rate"}},
 		{"a resync waits for the peer", 2, func(s scene) { s.resync(); s.onBeta.Facts.StandsStillMs = 15000 }, Warning, "resync-stalled", []string{"no progress for 15 s: it waits for beta's disk /dev/sdb"}},
@@ -164,7 +171,7 @@ func TestJudge(t *testing.T) {
 		{"a finding that is kept", 2, func(s scene) { s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8} }, Warning, "blocks-differ",
 			[]string{"found that 4 KiB of r0/0 differ on beta", "a reboot or a crash", "urbdadm scrub --keep NODE r0"}},
 		{"a finding while the peer is away", 2, func(s scene) {
-			lose(s.beta, genl.StandAlone, "Multiple primaries not allowed by config")
+			lose(s.beta, genl.StandAlone, state.CauseTwoPrimaries)
 			s.onBeta.Stats = genl.PeerDeviceStatistics{OutOfSync: 8, Found: 8, OnlyFound: 8, FoundIsExposed: true}
 		}, Warning, "not-connected blocks-differ", []string{"after a crash may overwrite some", "Wait until all disks are connected"}},
 		{"the Primary is not overwritten", 2, func(s scene) { s.onBeta.Stats.OutOfSync, s.beta.Info.Role = 8, genl.RolePrimary }, Warning, "blocks-differ", []string{"urbdadm invalidate r0:beta/0"}},
@@ -177,7 +184,7 @@ func TestJudge(t *testing.T) {
 		{"no vote to spare", 3, scene.loseGamma, Warning, "not-connected", []string{"2 of 3 votes and none to spare: losing beta stops I/O"}},
 		{"no quorum", 3, func(s scene) {
 			s.loseGamma()
-			lose(s.beta, genl.Connecting, "i/o timeout")
+			lose(s.beta, genl.Connecting, state.CauseNoAnswer)
 			s.disk.Info.HasQuorum, s.disk.Facts.VotesPresent = false, 1
 		}, Critical, "not-connected", []string{"1 of 3 votes", "beta and gamma may be off"}},
 		{"a vote is not stored", 3, func(s scene) { s.onBeta.Facts.VoteUnstored = true }, Warning, "votes-unwritable", []string{"cannot be stored on beta, and does not count"}},
@@ -198,7 +205,7 @@ func TestJudge(t *testing.T) {
 		}, Critical, "no-good-data", []string{"configure it again and attach it"}},
 		{"a Secondary is cut off", 3, func(s scene) {
 			s.loseGamma()
-			lose(s.beta, genl.StandAlone, "disconnect")
+			lose(s.beta, genl.StandAlone, state.CauseDisconnect)
 			s.disk.Info.HasQuorum, s.Info.SuspQuorum = false, true
 		}, Critical, "not-connected not-connected", []string{"may fall behind", "Run on alpha: urbdadm connect r0:beta"}},
 		{"a Primary is cut off", 3, func(s scene) {
@@ -212,7 +219,7 @@ func TestJudge(t *testing.T) {
 		{"no disk", 2, func(s scene) { s.disk.Info.DiskState = genl.Diskless }, Warning, "no-disk", []string{"urbdadm attach r0/0"}},
 		{"the peer has no disk", 2, func(s scene) { s.onBeta.Info.DiskState = genl.Diskless }, Warning, "peer-no-disk", []string{"only good copy", "Run on beta: urbdadm attach r0/0"}},
 		{"two new disks", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.DiskState = genl.Inconsistent, genl.Inconsistent }, Critical, "no-good-data", []string{"If the disks are new, run 'urbdadm primary --force r0'"}},
-		{"old data", 2, func(s scene) { s.disk.Info.DiskState = genl.Outdated; lose(s.beta, genl.Connecting, "") }, Critical, "not-connected", []string{"The disk here is Outdated", "Run on beta: urbdadm health r0"}},
+		{"old data", 2, func(s scene) { s.disk.Info.DiskState = genl.Outdated; lose(s.beta, genl.Connecting, state.CauseNone) }, Critical, "not-connected", []string{"The disk here is Outdated", "Run on beta: urbdadm health r0"}},
 		{"a disk has not grown", 2, func(s scene) { s.disk.Facts.Room, s.onBeta.Facts.Room = 600*mib, 512*mib }, OK, "", []string{"room for 600 MiB", "beta's disk /dev/sdb last offered 512 MiB: grow it"}},
 		{"the thread hangs", 2, func(s scene) { s.Facts.Unresponsive = true }, Critical, "unresponsive", nil},
 	} {
@@ -297,7 +304,7 @@ func TestHarms(t *testing.T) {
 		{"one of two other disks hangs", 3, func(s scene) { s.onBeta.Facts.SilentMs = 4000 }, MayStop, ""},
 		{"one of two sources", 3, scene.resync, MayStop, ""},
 		{"the target of a resync", 2, func(s scene) { s.disk.Info.DiskState, s.onBeta.Info.ReplState = genl.Inconsistent, genl.SyncTarget }, MayStop, ""},
-		{"the peer is away", 2, func(s scene) { lose(s.beta, genl.Connecting, "") }, HarmOfDown, "until beta is connected"},
+		{"the peer is away", 2, func(s scene) { lose(s.beta, genl.Connecting, state.CauseNone) }, HarmOfDown, "until beta is connected"},
 		{"the disk of a client", 2, func(s scene) { betaWrites(s); s.onBeta.Info.DiskState, s.onBeta.Conf.Bitmap = genl.Diskless, false }, MayStop, "I/O on beta would stop"},
 		{"the deciding vote", 3, func(s scene) { betaWrites(s); s.loseGamma() }, HarmOfDown, "beta would lose quorum for r0/0, and I/O there would stop. That lasts until gamma is connected"},
 		{"a Primary that reaches more nodes", 3, sparedByBeta, MayStop, "cannot tell whether beta would keep quorum for r0/0 if this node just vanished. The others keep quorum if this node leaves in order first: urbdadm down r0"},

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 func TestPairRule(t *testing.T) {
@@ -27,7 +28,7 @@ func TestPairRule(t *testing.T) {
 		{"three nodes with a record", 3, func(s scene) { s.Opts.Quorum, s.disk.Stats.Promise = genl.QuorumOff, "urbd" }, noFailOver, false},
 		{"three nodes without a record", 3, withoutRecord, "because a connection does not use protocol C", true},
 		{"a lost Primary", 2, func(s scene) {
-			lose(s.beta, genl.Connecting, "i/o timeout")
+			lose(s.beta, genl.Connecting, state.CauseNoAnswer)
 			s.beta.Facts.LastRole = genl.RolePrimary
 		}, "Only when you know that it is off, run 'urbdadm primary --force r0'", true},
 	} {

@@ -3,10 +3,10 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // This file judges a Primary that is lost, and one that is back after another node has taken its place.
@@ -74,10 +74,10 @@ func (j *judge) replacedHere() {
 // isOldPrimary reports whether a peer was refused as a Primary, and has no right to that role.
 func (j *judge) isOldPrimary(c *control.Connection) bool {
 	// A third node is only told that the connection is given up.
-	_, hasOtherReason := remedyFor(c.Facts.Reason)
+	_, hasOtherReason := remedyFor(c)
 	wasPrimary := c.Facts.MetAsPrimary || isStandAlone(c) && c.Facts.LastRole == genl.RolePrimary
-	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && c.Facts.Reason != disconnectReason
-	wasRefused := strings.Contains(c.Facts.Reason, TwoPrimariesReason) || leftAsPrimary
+	leftAsPrimary := wasPrimary && !c.Net.TwoPrimaries && !hasOtherReason && !hasUnnamedCause(c) && c.Facts.Cause != state.CauseDisconnect
+	wasRefused := c.Facts.Cause == state.CauseTwoPrimaries || leftAsPrimary
 	return wasRefused && j.rightfulPrimary() != ""
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -63,7 +62,7 @@ func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
 	unwilling := v.names(func(p peer) bool { return p.connected() && !p.wantsRecord() })
 	f.causes = []cause{ofKind(VotesUnwritable)}
 	switch primaries := len(primaryPeers(j.r)) + count(j.r.Info.Role == genl.RolePrimary); {
-	case strings.Contains(v.Stats.NoRecord, "flushes do not wait"):
+	case j.r.Facts.LocalFlush:
 		f.Advise("Start the daemon on " + j.Node + " without URBD_LOCAL_FLUSH.")
 	case len(unwilling) > 0:
 		f.Advise(fmt.Sprintf("Check that %s can keep a record: that needs a current urbd, 'quorum majority' and protocol C.", list(unwilling, "and")), j.askOn(unwilling[0]))

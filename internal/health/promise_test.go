@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 func TestPromiseIsJudgedWhereItIsWanted(t *testing.T) {
@@ -55,7 +56,7 @@ func TestHarmOfPromotion(t *testing.T) {
 		{"it has left Outdated", func(s scene) { s.beta.Facts.LastRole, s.onBeta.Stats.Flags = genl.RoleUnknown, genl.MDFPeerOutdated }, false, false},
 	} {
 		s := newScene(2)
-		lose(s.beta, genl.Connecting, "i/o timeout")
+		lose(s.beta, genl.Connecting, state.CauseNoAnswer)
 		s.beta.Facts.LastRole, s.Opts.QuorumOffSet = genl.RolePrimary, true
 		c.change(s)
 		if harms := HarmOfPromotion(s.Resource, c.force); (len(harms) > 0) != c.warns {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 func TestScrubsAndBadSectors(t *testing.T) {
@@ -64,7 +65,7 @@ func TestScrubsAndBadSectors(t *testing.T) {
 		{name: "a bad sector was mended", nodes: 2, changes: changes{func(s scene) { s.disk.Facts.BadPlaces = 3 }}, kinds: "disk-errors", commands: "dmesg"},
 		{name: "a resync stands at a bad sector", nodes: 2, changes: changes{badSector, scene.resync, func(s scene) { s.onBeta.Stats.OutOfSync = 8 }}, kinds: "bad-sector", says: giveUp},
 		{name: "a resync goes past it", nodes: 2, changes: changes{badSector, scene.resync}, kinds: "resync bad-sector", never: "give-up"},
-		{name: "a disk that is away may have the block", nodes: 2, changes: changes{badSector, func(s scene) { lose(s.beta, genl.Connecting, "i/o timeout") }},
+		{name: "a disk that is away may have the block", nodes: 2, changes: changes{badSector, func(s scene) { lose(s.beta, genl.Connecting, state.CauseNoAnswer) }},
 			kinds: "not-connected bad-sector", commands: "*", says: "Bring the disk of beta back"},
 		{name: "no disk can read the block", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, changes: changes{badSector}, kinds: "bad-sector", says: giveUp},
 		{name: "the same after a reboot", nodes: 2, scrubs: control.Scrubs{Complete: ended(1, lost)}, kinds: "bad-sector", says: giveUp},

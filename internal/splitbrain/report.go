@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -49,7 +50,7 @@ func isSplit(c *control.Connection) bool {
 }
 
 func refusedForRoles(c *control.Connection) bool {
-	return c.Info.State != genl.Connected && strings.Contains(c.Facts.Reason, health.TwoPrimariesReason)
+	return c.Info.State != genl.Connected && c.Facts.Cause == state.CauseTwoPrimaries
 }
 
 // reportTwoWriters tells of nodes that have refused each other before they could compare their data.

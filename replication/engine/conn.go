@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 	"golang.org/x/sys/unix"
 )
@@ -92,7 +93,7 @@ func (c *conn) dial() {
 	c.attempt++
 	c.dropped = false
 	if c.e.cfg.Peers == nil || c.e.stopping {
-		c.tellDown(replication.DownRefused, "no way to connect")
+		c.tellDown(replication.DownRefused, state.CauseConfiguration, "no way to connect")
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -121,13 +122,13 @@ func (c *conn) dialed(attempt uint32, s *Streams, err error) {
 	switch {
 	case c.dropped:
 		_ = s.close() // The core no longer wants these streams.
-		c.tellDown(replication.DownDropped, "")
+		c.tellDown(replication.DownDropped, state.CauseNone, "")
 	case err == nil:
 		c.up(s)
 	case errors.As(err, &refused):
-		c.tellDown(replication.DownRefused, refused.Why)
+		c.tellDown(replication.DownRefused, refused.Cause, refused.Why)
 	default:
-		c.tellDown(replication.DownNetwork, err.Error())
+		c.tellDown(replication.DownNetwork, state.CauseNetwork, err.Error())
 	}
 }
 
@@ -137,7 +138,7 @@ func (c *conn) up(s *Streams) {
 	link, err := c.e.cfg.Peers.Link(c.e.ring, c.node, s, c, c)
 	if err != nil {
 		c.streams, err = nil, errors.Join(err, s.close())
-		c.tellDown(replication.DownNetwork, err.Error())
+		c.tellDown(replication.DownNetwork, state.CauseNetwork, err.Error())
 		return
 	}
 	c.link = link
@@ -199,15 +200,15 @@ func (c *conn) Sent(cookie uint64) {
 }
 
 // Down implements LinkEvents.
-func (c *conn) Down(r replication.Down, why string) {
+func (c *conn) Down(r replication.Down, cause state.Cause, why string) {
 	c.link, c.streams = nil, nil
 	c.e.listIdlers()
-	c.tellDown(r, why)
+	c.tellDown(r, cause, why)
 }
 
-func (c *conn) tellDown(r replication.Down, why string) {
+func (c *conn) tellDown(r replication.Down, cause state.Cause, why string) {
 	ev := c.e.event(replication.EvConnDown)
-	ev.Conn, ev.Down, ev.Why = c.idx, r, why
+	ev.Conn, ev.Down, ev.Cause, ev.Why = c.idx, r, cause, why
 	c.e.step()
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
@@ -113,7 +114,7 @@ type LinkEvents interface {
 	Packet(s wire.Stream, p *wire.Packet, buf uint32)
 	Sent(cookie uint64)
 	// Down says that the Link has ended: its descriptors are closed, and nothing is in flight.
-	Down(r replication.Down, why string)
+	Down(r replication.Down, cause state.Cause, why string)
 }
 
 // Buffers gives a Link memory for payloads. The memory is page aligned and off the Go heap.
@@ -144,7 +145,10 @@ type Peers interface {
 }
 
 // Refused is the error of a Dial that must not be repeated. The connection becomes StandAlone.
-type Refused struct{ Why string }
+type Refused struct {
+	Cause state.Cause
+	Why   string
+}
 
 func (r *Refused) Error() string { return "connection refused for good: " + r.Why }
 

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -42,9 +41,9 @@ func (s *saga) judgeGivenUp(n *Node, t *replication.Transition) {
 	if t.Kind != replication.StConn || state.Conn(t.To) != state.StandAlone || !s.promised || s.garble != nil {
 		return
 	}
-	isAskedFor := t.Why == "disconnect" || strings.Contains(t.Why, "handler returned")
-	followsPeer := t.Why == "the peer has given up the connection" // The peer's reason is judged on the peer.
-	if isAskedFor || followsPeer || s.mayBeRefusedForSize(t.Why) {
+	isAskedFor := t.Cause == state.CauseDisconnect || t.Cause == state.CauseHandler
+	followsPeer := t.Cause == state.CausePeerGivesUp // The peer's reason is judged on the peer.
+	if isAskedFor || followsPeer || s.mayBeRefusedForSize(t.Cause) {
 		return
 	}
 	s.failf("node %d gives up a connection without need: %s\n%s", n.ID, t.Why, s.Dump())

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -133,19 +132,19 @@ func (s *saga) transition(n *Node, t *replication.Transition) {
 	case t.Kind == replication.StOutrun:
 		s.giveWay(n, t.Conn < 0)
 	case s.garble != nil: // Garbled packets are meant to break connections.
-	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || strings.Contains(t.Why, "does not get on")):
+	case t.Kind == replication.StTimedOut, t.Kind == replication.StConn && (state.Conn(t.To) == state.ProtocolError || t.Cause == state.CauseBitmapsStall):
 		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump()) // A successful retry would hide the defect.
-	case t.Kind == replication.StConn && s.promised && isRefusal(t.Why) && !s.mayBeRefusedForSize(t.Why):
+	case t.Kind == replication.StConn && s.promised && isRefusal(t) && !s.mayBeRefusedForSize(t.Cause):
 		s.failf("node %d gives up a connection, although a replaced Primary gives way by itself: %s\n%s", n.ID, t.Why, s.Dump())
-	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord && strings.Contains(t.Why, "ended") &&
-		s.isPromised(n.volume(uint16(t.Vol))):
-		s.recordEnded(n, t.Why)
+	case t.Kind == replication.StRecord && replication.Promise(t.To) != replication.PromiseRecord &&
+		(t.Cause == state.CauseRecordEnded || t.Cause == state.CauseRecordForced) && s.isPromised(n.volume(uint16(t.Vol))):
+		s.recordEnded(n, t)
 	case t.Kind == replication.StDisk:
 		n.volume(uint16(t.Vol)).awaitsInvalidation = false
 	case t.Kind == replication.StOutOfSync:
 		n.volume(uint16(t.Vol)).verifyFound = true
 	case t.Kind == replication.StSyncDone:
-		n.volume(uint16(t.Vol)).noteResyncEnd(t.Why)
+		n.volume(uint16(t.Vol)).noteResyncEnd(t.Cause)
 	case t.Kind == replication.StCurrentUUID:
 		s.descent.begun(n.volume(uint16(t.Vol)))
 		s.noteGenerationWithoutRecord(n.volume(uint16(t.Vol)))
@@ -181,13 +180,13 @@ func (s *saga) oustOthers(n *Node) {
 
 // recordEnded judges the end of a record. In a guarded life a record ends only by the operator's primary --force. The
 // oracle goes on demanding every answered write.
-func (s *saga) recordEnded(n *Node, why string) {
+func (s *saga) recordEnded(n *Node, t *replication.Transition) {
 	s.promised, s.awaitsRecord = false, true
 	s.endDiskErrors() // failDisk relied on the record. Without a record, disks that fail together need an operator.
-	s.Cover[why]++
+	s.Cover[t.Why]++
 	switch {
-	case n != s.forced || !strings.HasSuffix(why, "primary --force"):
-		s.failf("node %d: %s\n%s", n.ID, why, s.Dump())
+	case n != s.forced || t.Cause != state.CauseRecordForced:
+		s.failf("node %d: %s\n%s", n.ID, t.Why, s.Dump())
 	case s.mayMigrateUnderRecord():
 		panic(twoPrimariesWithoutRecord)
 	}
@@ -225,9 +224,7 @@ func (n *Node) replicates(o *Node) bool {
 }
 
 // isRefusal reports whether a connection ends for good because two Primaries have met.
-func isRefusal(why string) bool {
-	reasons := []string{"the peer refuses to connect", "Multiple primaries not allowed", "the other Primary has gone on", "Can only connect to data",
-		"I shall become SyncTarget"}
-	isReason := func(r string) bool { return strings.HasPrefix(why, r) }
-	return slices.ContainsFunc(reasons, isReason) && !strings.HasSuffix(why, "connecting anew")
+func isRefusal(t *replication.Transition) bool {
+	causes := []state.Cause{state.CausePeerRefuses, state.CauseTwoPrimaries, state.CauseLeftBehind, state.CausePeerLacksData, state.CausePrimaryIsTarget}
+	return slices.Contains(causes, t.Cause) && !state.Conn(t.To).Lost()
 }

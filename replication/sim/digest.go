@@ -10,8 +10,8 @@ import (
 // digest is a checksum of the effects that the cores asked for, in order. Two lives with the same digest count as the
 // same life, so a change that must not alter behaviour has to keep the digest.
 //
-// It covers every effect, and the bytes of every packet. It leaves out the texts for people, and the values of IOIDs,
-// which mean nothing outside the core.
+// It covers every effect, and the bytes of every packet. It leaves out the texts for people, the causes of changes,
+// and the values of IOIDs, which mean nothing outside the core.
 type digest uint64
 
 // add mixes words into the digest. It applies FNV-1a to whole words, and folds the high bits into the low bits.

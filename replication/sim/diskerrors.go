@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -97,9 +96,9 @@ func (s *saga) anyDiskFails() bool {
 }
 
 // noteResyncEnd remembers whether the last resync to a disk has left blocks out.
-func (v *Volume) noteResyncEnd(why string) {
-	if strings.HasPrefix(why, "Resync done as target") {
-		v.resyncFailed = !strings.HasSuffix(why, ", 0 blocks failed")
+func (v *Volume) noteResyncEnd(cause state.Cause) {
+	if cause == state.CauseTargetSynced || cause == state.CauseTargetLacksBlocks {
+		v.resyncFailed = cause == state.CauseTargetLacksBlocks
 	}
 }
 

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
@@ -119,9 +118,8 @@ func (s *saga) noteUnequalSizes(t *replication.Transition) {
 // if a resize has not reached all nodes, or if the peer's disk is of day 0 and larger than this node's backing device.
 // The refused node does not hear the reason, so any refusal by a peer counts shortly after noteUnequalSizes has seen
 // a node of another size.
-func (s *saga) mayBeRefusedForSize(why string) bool {
-	reasons := []string{"the peer refuses to connect", "The peer's disk size is too small", "The peer's device is smaller"}
-	isRefused := slices.ContainsFunc(reasons, func(r string) bool { return strings.HasPrefix(why, r) })
+func (s *saga) mayBeRefusedForSize(cause state.Cause) bool {
+	isRefused := cause == state.CausePeerRefuses || cause == state.CausePeerDiskTooSmall || cause == state.CausePeerDeviceSmaller
 	return s.now < s.sizesExcusedUntil && (s.Conf.Disk.DiskSize != 0 || s.preset != 0) && isRefused
 }
 

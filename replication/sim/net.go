@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -128,7 +129,7 @@ func (p *peer) down(why replication.Down, text string) {
 		}
 		p.started, p.ending = false, false
 		n.tracef("connection down (%s)", text)
-		n.step(&replication.Event{Kind: replication.EvConnDown, Conn: p.idx, Down: why, Why: text})
+		n.step(&replication.Event{Kind: replication.EvConnDown, Conn: p.idx, Down: why, Cause: state.CauseNetwork, Why: text})
 	})
 }
 

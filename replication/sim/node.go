@@ -9,7 +9,6 @@ import (
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/replication/uuid"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -315,7 +314,7 @@ func (n *Node) transition(t *replication.Transition) {
 	if t.Kind == replication.StBadSector && n.w.mendsBadSectors {
 		n.volume(uint16(t.Vol)).mendBadSectors()
 	}
-	if t.Kind == replication.StConn && n.w.garble == nil && strings.Contains(t.Why, "barrier ack for") {
+	if t.Kind == replication.StConn && n.w.garble == nil && t.Cause == state.CauseWrongBarrierAck {
 		n.w.failf("node %d: %s", n.ID, t.Why) // A reconnect would hide the wrong barrier ack.
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.UpToDate {
@@ -331,7 +330,7 @@ func (n *Node) transition(t *replication.Transition) {
 	}
 	if t.Kind == replication.StDisk && state.Disk(t.From) == state.UpToDate {
 		v := n.volume(uint16(t.Vol))
-		v.metaFailed, v.forgotten = t.Why == "meta data I/O error", false
+		v.metaFailed, v.forgotten = t.Cause == state.CauseMetaDataError, false
 		if n.peerLostCache && state.Disk(t.To) <= state.Failed {
 			n.w.cacheLost() // The peer's disk, which has lost its cache, is now the only copy.
 		}
@@ -351,7 +350,7 @@ func (n *Node) transition(t *replication.Transition) {
 	if t.Kind == replication.StRole && state.Role(t.To) == state.Secondary && n.Demoted != nil {
 		n.Demoted()
 	}
-	n.unrelated = n.unrelated || t.Why == uuid.ReasonUnrelated.String()
+	n.unrelated = n.unrelated || t.Cause == state.CauseUnrelatedData
 	if t.Kind == replication.StDisk && state.Disk(t.To) == state.Diskless {
 		n.volume(uint16(t.Vol)).detached() // The daemon closes the disk at this point.
 	}

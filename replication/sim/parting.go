@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"strings"
-
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/md/mdfile"
 	"github.com/urbd/urbd/replication/state"
@@ -15,8 +13,8 @@ import (
 // refused fails the life if tr shows that n refuses its peer's data without a valid reason. The transition names no
 // volume, so a reason in any volume is enough here. splitReported asks for a reason in the volume concerned.
 func (t *truths) refused(n *Node, tr *replication.Transition) {
-	split := tr.Why == uuid.ReasonSplitBrain.String()
-	if !split && !strings.HasPrefix(tr.Why, "Can only connect to data") {
+	split := tr.Cause == state.CauseSplitBrain
+	if !split && tr.Cause != state.CausePeerLacksData {
 		return
 	}
 	for vol, x := range t.vols {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
@@ -63,5 +62,7 @@ func (s *saga) awaitsForcedDemotion(n *Node) bool {
 	if !s.resuming[n] || s.Conf.Res.ForceSecondary {
 		return false
 	}
-	return strings.Contains(s.Try(n, replication.Command{Kind: replication.CmdPrimary}).Text, "Run 'secondary --force' here")
+	isRefused := !s.Try(n, replication.Command{Kind: replication.CmdPrimary}).Code.OK()
+	isReplaced := func(d replication.DeviceStatus) bool { return d.Replaced }
+	return isRefused && n.Core != nil && slices.ContainsFunc(n.Core.Status().Devices, isReplaced)
 }

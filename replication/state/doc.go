@@ -11,4 +11,6 @@
 //
 // On the wire Conn and Repl share one number space: Repl continues where Conn
 // ends (Connected and Off are both 9).
+//
+// A Cause is our own, and not DRBD's. It says why a state has changed.
 package state

@@ -29,10 +29,7 @@ type Encryption struct {
 	Joins []byte
 }
 
-var (
-	errPeerInClear = errors.New("the peer does not encrypt, and 'require-encryption yes' demands that")
-	errOtherSecret = &Refused{"Authentication of peer failed: its answer does not fit the shared-secret that we have"}
-)
+var errOtherSecret = refuse(ErrAuthentication, "Authentication of peer failed: its answer does not fit the shared-secret that we have")
 
 // kernelTLS knows whether the kernel can carry an encrypted stream. That takes less time than a relay does.
 type kernelTLS struct {

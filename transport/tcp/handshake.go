@@ -29,7 +29,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 	}
 	theirs, err := a.features(ctx)
 	if errors.Is(err, unix.EIO) { // an alert: a client is through before the server has judged it
-		return nil, fmt.Errorf("TLS handshake: the peer has broken it off, its log says why: %w", err)
+		return nil, fail(ErrTLSHandshake, "TLS handshake: the peer has broken it off, its log says why: %w", err)
 	}
 	if err == nil && a.p.Encryption != nil {
 		theirs, err = a.encryptIfOffered(ctx, theirs)
@@ -60,7 +60,7 @@ func (a *attempt) handshake(ctx context.Context) (*Result, error) {
 func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (*wire.Features, error) {
 	if theirs.Flags&wire.FFEncrypts == 0 {
 		if e := a.p.Encryption; e.Demanded || e.Joins != nil {
-			return nil, errPeerInClear
+			return nil, ErrPeerInClear
 		}
 		return theirs, nil
 	}
@@ -69,7 +69,7 @@ func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (
 		theirs, err = a.features(ctx)
 	}
 	if err != nil && a.lacksSecret {
-		return nil, fmt.Errorf("authentication: the peer has a shared-secret, and we have none: %w", err)
+		return nil, fail(ErrAuthentication, "authentication: the peer has a shared-secret, and we have none: %w", err)
 	}
 	return theirs, err
 }
@@ -88,13 +88,13 @@ func (a *attempt) features(ctx context.Context) (*wire.Features, error) {
 		return nil, err
 	}
 	if h.Code != wire.PConnectionFeatures {
-		return nil, refuse("expected ConnectionFeatures packet, received: %v (0x%04x)", h.Code, uint16(h.Code))
+		return nil, refuse(ErrWrongPacket, "expected ConnectionFeatures packet, received: %v (0x%04x)", h.Code, uint16(h.Code))
 	}
 	var got wire.Packet
 	if err := a.body(ctx, h, wire.Level{}, &got); err != nil {
 		var bad *wire.Error
 		if errors.As(err, &bad) {
-			return nil, refuse("expected ConnectionFeatures length: 72, received: %d", h.Length)
+			return nil, refuse(ErrWrongPacket, "expected ConnectionFeatures length: 72, received: %d", h.Length)
 		}
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 		high = f.ProtocolMin
 	}
 	if p.MaxVersion < f.ProtocolMin || p.MinVersion > high {
-		return wire.Level{}, refuse("incompatible DRBD dialects: I support %d-%d, peer supports %d-%d",
+		return wire.Level{}, refuse(ErrDialects, "incompatible DRBD dialects: I support %d-%d, peer supports %d-%d",
 			p.MinVersion, p.MaxVersion, f.ProtocolMin, high)
 	}
 	l := wire.Level{Version: min(p.MaxVersion, high), Features: p.Features & f.Flags}
@@ -155,10 +155,10 @@ func (p *Params) agree(f *wire.Features) (wire.Level, error) {
 		p.MaxVersion, p.Features = level84, p.Features&features84
 		return l, fmt.Errorf("peer supports %d-%d, and I none of %d-%d: offering %d at most", f.ProtocolMin, high, level84+1, level118-1, level84)
 	case l.Version > level84 && l.Version < level118:
-		return l, refuse("incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
+		return l, refuse(ErrDialects, "incompatible DRBD dialects: I support %d-%d without %d-%d, peer supports %d-%d",
 			p.MinVersion, p.MaxVersion, level84+1, level118-1, f.ProtocolMin, high)
 	case l.Version < level110 && p.Connections > 1:
-		return l, refuse("Peer supports protocols %d-%d, but multiple connections are only supported in protocol 110 and above",
+		return l, refuse(ErrDialects, "Peer supports protocols %d-%d, but multiple connections are only supported in protocol 110 and above",
 			f.ProtocolMin, high)
 	case l.Version >= level110 && (f.Sender != uint32(p.PeerNodeID) || f.Receiver != uint32(p.NodeID)):
 		if may84 && l.Has(wire.FFStanding) { // a pair that was set up where node-ids did not count
@@ -183,11 +183,11 @@ func (a *attempt) authenticate(ctx context.Context, l wire.Level, alg string) er
 	st, err := auth.New(auth.Params{Alg: alg, Secret: a.p.Secret, Version: l.Version,
 		Self: uint32(a.p.NodeID), Peer: uint32(a.p.PeerNodeID)}, challenge)
 	if err != nil {
-		return refuse("%v", err)
+		return refuse(ErrParams, "%v", err)
 	}
 	err = a.prove(ctx, l, st)
 	if errors.Is(err, auth.ErrStandAlone) {
-		return refuse("Authentication of peer failed: %s", reason(err, auth.ErrStandAlone))
+		return refuse(ErrAuthentication, "Authentication of peer failed: %s", reason(err, auth.ErrStandAlone))
 	}
 	if errors.Is(err, auth.ErrRetry) {
 		return fmt.Errorf("authenticate peer: %s", reason(err, auth.ErrRetry))
@@ -264,7 +264,7 @@ func (a *attempt) header(ctx context.Context, l wire.Level) (wire.Header, error)
 		return wire.Header{}, err
 	}
 	if bytes.HasPrefix(b, []byte{0x16, 0x03}) { // a record of type handshake
-		return wire.Header{}, errors.New("the peer begins a TLS handshake, and we do not have 'tls yes'")
+		return wire.Header{}, fail(ErrTLSHandshake, "the peer begins a TLS handshake, and we do not have 'tls yes'")
 	}
 	return wire.DecodeHeader(b, l, wire.Data)
 }

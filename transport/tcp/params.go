@@ -1,7 +1,6 @@
 package tcp
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -71,13 +70,6 @@ type Result struct {
 // Level is how packets look on the connection.
 func (r *Result) Level() wire.Level { return wire.Level{Version: r.Version, Features: r.Features} }
 
-// Refused is an end for good: the connection goes StandAlone.
-type Refused struct{ Why string }
-
-func (r *Refused) Error() string { return r.Why }
-
-func refuse(format string, args ...any) error { return &Refused{fmt.Sprintf(format, args...)} }
-
 // withDefaults returns p with what was left out.
 func (p Params) withDefaults() Params {
 	def := func(d *time.Duration, v time.Duration) {
@@ -105,19 +97,19 @@ func (p *Params) check() error {
 	for _, path := range p.Paths {
 		switch {
 		case !path.Local.IsValid() || !path.Remote.IsValid():
-			return refuse("address %v or peer address %v is missing", path.Local, path.Remote)
+			return refuse(ErrParams, "address %v or peer address %v is missing", path.Local, path.Remote)
 		case network(path.Local) != network(path.Remote):
-			return refuse("address %v and peer address %v are of different families", path.Local, path.Remote)
+			return refuse(ErrParams, "address %v and peer address %v are of different families", path.Local, path.Remote)
 		}
 	}
 	switch {
 	case p.CramAlg == "":
 		return nil
 	case p.Secret == "":
-		return refuse("cram-hmac-alg %s without a shared-secret", p.CramAlg)
+		return refuse(ErrParams, "cram-hmac-alg %s without a shared-secret", p.CramAlg)
 	}
 	if err := auth.Check(p.CramAlg); err != nil {
-		return refuse("%v", err)
+		return refuse(ErrParams, "%v", err)
 	}
 	return nil
 }

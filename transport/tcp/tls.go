@@ -36,7 +36,7 @@ func (a *attempt) secure(ctx context.Context) error {
 	}
 	both.Wait()
 	if err := context.Cause(ctx); err != nil {
-		return fmt.Errorf("TLS handshake with %s: %w", o.Peer, err)
+		return fail(ErrTLSHandshake, "TLS handshake with %s: %w", o.Peer, err)
 	}
 	if o.Met != nil {
 		byRole := map[bool][]*x509.Certificate{accepted[0]: shown[0], accepted[1]: shown[1]}

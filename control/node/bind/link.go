@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/tcp"
@@ -30,15 +31,15 @@ type TCP struct {
 func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 	p, err := t.Params(node)
 	if err != nil {
-		return nil, &engine.Refused{Why: err.Error()}
+		return nil, &engine.Refused{Cause: state.CauseConfiguration, Why: err.Error()}
 	}
 	r, err := t.Connector.Dial(ctx, p)
 	var refused *tcp.Refused
 	switch {
 	case errors.As(err, &refused):
-		return nil, &engine.Refused{Why: refused.Why}
+		return nil, &engine.Refused{Cause: CauseOf(refused), Why: refused.Why}
 	case err != nil && ctx.Err() == nil: // The error is not the network's, so trying again would not help.
-		return nil, &engine.Refused{Why: err.Error()}
+		return nil, &engine.Refused{Cause: CauseOf(err), Why: err.Error()}
 	case err != nil:
 		return nil, err
 	}
@@ -86,18 +87,19 @@ func (e *linkEvents) Down(_ *transport.Link, r transport.Down, err error) {
 	if err != nil {
 		why = err.Error()
 	}
-	e.ev.Down(downOf(r), why)
+	down, cause := downOf(r, err)
+	e.ev.Down(down, cause, why)
 }
 
 // downOf translates the reason why a link has ended into the core's terms.
-func downOf(r transport.Down) replication.Down {
+func downOf(r transport.Down, err error) (replication.Down, state.Cause) {
 	switch r {
 	case transport.DownEOF:
-		return replication.DownEOF
+		return replication.DownEOF, state.CausePeerCloses
 	case transport.DownNetwork:
-		return replication.DownNetwork
+		return replication.DownNetwork, CauseOf(err)
 	case transport.DownProtocol:
-		return replication.DownProtocol
+		return replication.DownProtocol, state.CauseProtocolError
 	}
-	return replication.DownDropped
+	return replication.DownDropped, state.CauseNone // The core has named the cause itself.
 }

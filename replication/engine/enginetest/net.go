@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -351,7 +352,7 @@ func (l *link) finish() {
 	if err != nil {
 		panic(err)
 	}
-	l.ev.Down(l.reason, l.why)
+	l.ev.Down(l.reason, state.CauseNetwork, l.why)
 }
 
 // Pause is engine.Link.

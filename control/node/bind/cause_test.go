@@ -1,0 +1,51 @@
+package bind
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/tcp"
+	"github.com/urbd/urbd/transport/tcp/tcptest"
+)
+
+// firstTrouble dials until the dialer has something to say.
+func firstTrouble(p tcp.Params) (trouble error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	p.Trouble = func(err error) {
+		if trouble == nil {
+			trouble = err
+		}
+		cancel()
+	}
+	if _, err := new(tcp.Connector).Dial(ctx, p); trouble == nil {
+		return err
+	}
+	return trouble
+}
+
+func TestCausesOfTheDialer(t *testing.T) {
+	taken, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	busy := netip.MustParseAddrPort(taken.Addr().String())
+	_, late := (&net.Dialer{Deadline: time.Unix(1, 0)}).Dial("tcp4", busy.String())
+	for want, err := range map[state.Cause]error{
+		state.CauseNobodyListens: firstTrouble(tcp.Params{Local: tcptest.Addr(t), Remote: tcptest.Addr(t)}),
+		state.CausePortInUse:     firstTrouble(tcp.Params{Local: busy, Remote: tcptest.Addr(t)}),
+		state.CauseConfiguration: firstTrouble(tcp.Params{}),
+		state.CauseNoAnswer:      late,
+		state.CauseNetwork:       errors.New("connection refused"), // Words alone are no cause.
+	} {
+		if got := CauseOf(err); got != want {
+			t.Errorf("%v: cause %d, want %d", err, got, want)
+		}
+	}
+}
