@@ -31,21 +31,22 @@ type volumeRange struct {
 	Bytes  uint32 `json:"bytes"`
 }
 
-// mends is how mendLoop is woken.
+// mends is how mendLoop is woken, and how it takes turns with a scrub.
 type mends struct {
 	due   chan struct{}    // Our disk has a new bad sector, or a role or a disk has changed.
 	asked chan volumeRange // The ranges that peers want mended.
+	turns mend.Turns
 }
 
 func newMends() mends {
-	return mends{due: make(chan struct{}, 1), asked: make(chan volumeRange, mostAskedMends)}
+	return mends{due: make(chan struct{}, 1), asked: make(chan volumeRange, mostAskedMends), turns: mend.NewTurns()}
 }
 
 // copiesOf returns the copies of a volume, as the present engine reaches them.
 func (r *resource) copiesOf(vol int) mend.Volume {
-	return func(ctx context.Context, q look.Request, data []byte) (look.Result, error) {
+	return r.mends.turns.Of(func(ctx context.Context, q look.Request, data []byte) (look.Result, error) {
 		return r.currentEngine().Look(ctx, vol, q, data)
-	}
+	})
 }
 
 // noteForMends wakes mendLoop after a change that gives it work, or that may let it do what it could not.

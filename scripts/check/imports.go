@@ -86,7 +86,7 @@ var rules = []rule{
 	{dir: "internal/provision", allow: toolParts},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "internal/scrub", allow: []string{"control", "internal/scrub/...", "replication/look", "replication/unit", zerolog}},
-	{dir: "internal/scrub/mend", allow: []string{"replication/look", "replication/unit"}},
+	{dir: "internal/scrub/mend", allow: []string{"golang.org/x/sync/semaphore", "replication/look", "replication/unit"}},
 	{dir: "internal/scrub/scrubbed", allow: []string{"internal/scrub/mend", unix}},
 	{dir: "internal/service", allow: toolParts},
 	{dir: "internal/service/floating", allow: []string{"github.com/mdlayher/arp", "github.com/mdlayher/ndp", "github.com/vishvananda/netlink", unix}},

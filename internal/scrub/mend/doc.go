@@ -1,6 +1,6 @@
 // Package mend compares the copies of a range of a volume, and mends those that are unreadable or outvoted.
 //
-// It is built on looks (package look), and has no state. Several calls may run at once. These rules decide a block:
+// It is built on looks (package look), and remembers nothing. Several calls may run at once. These rules decide a block:
 //
 //  1. If all readable copies agree, an unreadable one is mended from them.
 //  2. Among copies that differ, only a majority of all configured disks wins, or the node that an administrator names.
