@@ -99,22 +99,6 @@ func (c *Controller) SetParams(ctx context.Context, id int, p uapi.Params) error
 	return c.do(ctx, uapi.CmdSetParams, forDev(id, 0), bytesOf(&p))
 }
 
-// GetParams returns the parameters as the driver has them, and the device
-// numbers once the disk is there.
-func (c *Controller) GetParams(ctx context.Context, id int) (uapi.Params, error) {
-	p := uapi.Params{Len: uint32(unsafe.Sizeof(uapi.Params{}))}
-	err := c.do(ctx, uapi.CmdGetParams, forDev(id, 0), bytesOf(&p))
-	return p, err
-}
-
-// Affinity returns the CPUs that submit to a queue.
-func (c *Controller) Affinity(ctx context.Context, id int, queue uint16) (unix.CPUSet, error) {
-	var set unix.CPUSet
-	cmd := forDev(id, uint64(queue))
-	err := c.do(ctx, uapi.CmdGetQueueAffinity, cmd, bytesOf(&set))
-	return set, err
-}
-
 // Start makes the disk. It waits until every tag is fetched, and kernels before
 // 6.19 read the partition table inside it: the queues must be served meanwhile.
 // pid is the process that opened /dev/ublkcN.
@@ -127,11 +111,6 @@ func (c *Controller) Start(ctx context.Context, id, pid int) error {
 // they are lost, unless ClaimDisk had them written.
 func (c *Controller) Stop(ctx context.Context, id int) error {
 	return c.do(ctx, uapi.CmdStopDev, forDev(id, 0), nil)
-}
-
-// TryStop is Stop that fails with EBUSY while the disk is open (kernel 7.0).
-func (c *Controller) TryStop(ctx context.Context, id int) error {
-	return c.optional(ctx, uapi.FSafeStopDev, uapi.CmdTryStopDev, forDev(id, 0))
 }
 
 // Delete removes the device, stopping it first if need be. It returns when the
@@ -204,17 +183,6 @@ func awaitWorkers() {
 // 6.12 deliver what is new even before, as soon as every tag is fetched.
 func (c *Controller) EndRecovery(ctx context.Context, id, pid int) error {
 	return c.do(ctx, uapi.CmdEndUserRecovery, forDev(id, uint64(pid)), nil)
-}
-
-// Quiesce ends delivery to this server (kernel 6.16). Tags that are idle at that moment
-// come home with ABORT; one that we own is armed again when it is completed, and stays so
-// until the ring is closed or Quiesce is called again. timeout 0 is for ever.
-//
-// It is for idle devices. The driver takes the commands back beside the server's thread,
-// and before 7.3 a COMMIT_AND_FETCH that runs meanwhile may lose its command to that
-// before io_uring knows that it can be cancelled: the kernel then uses freed memory.
-func (c *Controller) Quiesce(ctx context.Context, id int, timeout time.Duration) error {
-	return c.optional(ctx, uapi.FQuiesce, uapi.CmdQuiesceDev, forDev(id, uint64(timeout.Milliseconds())))
 }
 
 // UpdateSize resizes a live disk (kernel 6.16). sectors: 512 bytes.

@@ -96,19 +96,19 @@ func TestControllerContext(t *testing.T) {
 }
 
 func TestNoDriver(t *testing.T) {
-	if _, err := os.Stat(controlPath); err == nil {
-		has, err := Probe(t.Context())
-		if err != nil || has(uapi.FCmdIoctlEncode) != Yes || has(1<<63) != No {
-			t.Errorf("probe: %v", err)
+	c, err := NewController()
+	if _, missing := os.Stat(controlPath); missing != nil {
+		if !errors.Is(err, ErrNoDriver) || !strings.Contains(err.Error(), "modprobe ublk_drv") || !strings.Contains(err.Error(), "CONFIG_BLK_DEV_UBLK") {
+			t.Errorf("without the driver: %v", err)
 		}
 		return
 	}
-	has, err := Probe(t.Context())
-	if !errors.Is(err, ErrNoDriver) || !strings.Contains(err.Error(), "modprobe ublk_drv") || !strings.Contains(err.Error(), "CONFIG_BLK_DEV_UBLK") {
-		t.Errorf("probe: %v", err)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if a := has(uapi.FUserRecovery); a != Unknown || a.String() != "could not tell" {
-		t.Errorf("has: %v", a)
+	defer c.Close()
+	if f, err := c.Features(t.Context()); err != nil || !f.Has(uapi.FCmdIoctlEncode) || f.Has(1<<63) {
+		t.Errorf("features %v, %v", f, err)
 	}
 }
 
@@ -123,11 +123,11 @@ func TestRecoveryFlags(t *testing.T) {
 
 func TestFlagNames(t *testing.T) {
 	for flags, want := range map[uint64]string{
-		0:                             "",
-		uapi.FUserRecovery:            "USER_RECOVERY (kernel 6.1)",
-		uapi.FUpdateSize | 1<<40:      "UPDATE_SIZE (kernel 6.16), bit 40",
-		uapi.FNoAutoPartScan:          "NO_AUTO_PART_SCAN (kernel 7.0)",
-		uapi.FQuiesce | uapi.FBatchIO: "QUIESCE (kernel 6.16), BATCH_IO (kernel 7.0)",
+		0:                        "",
+		uapi.FUserRecovery:       "USER_RECOVERY (kernel 6.1)",
+		uapi.FUpdateSize | 1<<40: "UPDATE_SIZE (kernel 6.16), bit 40",
+		uapi.FNoAutoPartScan:     "NO_AUTO_PART_SCAN (kernel 7.0)",
+		1<<12 | 1<<15:            "QUIESCE (kernel 6.16), BATCH_IO (kernel 7.0)",
 	} {
 		if got := FlagNames(flags); got != want {
 			t.Errorf("%#x: %q, want %q", flags, got, want)

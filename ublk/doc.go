@@ -33,5 +33,5 @@
 // ublktest is all of this in one small server.
 //
 //	Add -> DEAD --Start--> LIVE --Stop--> DEAD --Delete--> gone
-//	                       LIVE --server dies, Quiesce--> QUIESCED --EndRecovery--> LIVE
+//	                       LIVE --server dies--> QUIESCED --EndRecovery--> LIVE
 package ublk

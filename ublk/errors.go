@@ -73,10 +73,6 @@ func (e *CommandError) hint() string {
 		return " (its server still holds it)"
 	case key{uapi.CmdStartUserRecovery, unix.EINVAL}, key{uapi.CmdEndUserRecovery, unix.EINVAL}:
 		return " (not added for recovery, or not quiesced)"
-	case key{uapi.CmdTryStopDev, unix.EBUSY}:
-		return " (it is open)"
-	case key{uapi.CmdQuiesceDev, unix.EBUSY}:
-		return " (requests were still out at the timeout)"
 	}
 	return ""
 }
@@ -84,8 +80,6 @@ func (e *CommandError) hint() string {
 // commandName is the command's name in linux/ublk_cmd.h.
 func commandName(op uapi.CmdOp) string {
 	switch op {
-	case uapi.CmdGetQueueAffinity:
-		return "GET_QUEUE_AFFINITY"
 	case uapi.CmdGetDevInfo:
 		return "GET_DEV_INFO"
 	case uapi.CmdAddDev:
@@ -98,8 +92,6 @@ func commandName(op uapi.CmdOp) string {
 		return "START_DEV"
 	case uapi.CmdStopDev:
 		return "STOP_DEV"
-	case uapi.CmdTryStopDev:
-		return "TRY_STOP_DEV"
 	case uapi.CmdSetParams:
 		return "SET_PARAMS"
 	case uapi.CmdGetParams:
@@ -112,8 +104,6 @@ func commandName(op uapi.CmdOp) string {
 		return "GET_FEATURES"
 	case uapi.CmdUpdateSize:
 		return "UPDATE_SIZE"
-	case uapi.CmdQuiesceDev:
-		return "QUIESCE_DEV"
 	}
 	return fmt.Sprintf("command %#x", uint32(op))
 }

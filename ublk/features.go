@@ -12,37 +12,9 @@ import (
 	"github.com/urbd/urbd/ublk/uapi"
 )
 
-// Answer is what a probe found.
-type Answer uint8
-
-// Answers.
-const (
-	Unknown Answer = iota // could not tell: see the error
-	No
-	Yes
-)
-
-func (a Answer) String() string { return [...]string{"could not tell", "no", "yes"}[a] }
-
 // Features is what the driver said of itself.
 type Features struct {
 	Mask uint64 // uapi.F*
-}
-
-// Probe asks this machine's driver once, for a report: every Answer is Unknown
-// beside an error.
-func Probe(ctx context.Context) (has func(flag uint64) Answer, err error) {
-	unknown := func(uint64) Answer { return Unknown }
-	c, err := NewController()
-	if err != nil {
-		return unknown, err
-	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	f, err := c.Features(ctx)
-	if err != nil {
-		return unknown, err
-	}
-	return f.Has, nil
 }
 
 // Features asks the driver once (GET_FEATURES) and keeps the answer. Features
@@ -69,12 +41,7 @@ func (c *Controller) Features(ctx context.Context) (Features, error) {
 }
 
 // Has reports whether the driver knows all of flags.
-func (f Features) Has(flags uint64) Answer {
-	if f.Mask&flags == flags {
-		return Yes
-	}
-	return No
-}
+func (f Features) Has(flags uint64) bool { return f.Mask&flags == flags }
 
 // Need is an ErrUnsupported that names what is missing of flags, or nil.
 func (f Features) Need(flags uint64) error {

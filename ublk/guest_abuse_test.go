@@ -52,7 +52,7 @@ func TestGuestAbuseControl(t *testing.T) {
 	}
 	o = bare
 	o.Flags = uapi.FUserRecoveryFailIO | uapi.FUserRecovery
-	if f, _ := c.Features(ctx); f.Has(uapi.FUserRecoveryFailIO) == ublk.No {
+	if f, _ := c.Features(ctx); !f.Has(uapi.FUserRecoveryFailIO) {
 		_, err = c.Add(ctx, o)
 		want(t, "a feature that the driver lacks", err, ublk.ErrUnsupported)
 	}

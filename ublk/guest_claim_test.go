@@ -55,15 +55,6 @@ func TestGuestClaim(t *testing.T) {
 	c := controller(t)
 	s := start(t, c, options(&ublktest.RAM{Data: make([]byte, 32*mib)}, 32*mib))
 	path := s.Path()
-	o := ublk.NewOpeners()
-	defer o.Close()
-	used := func(want bool) {
-		t.Helper()
-		if got := o.InUse([]string{path}); got[path] != want {
-			t.Errorf("in use: %v, want %v", got, want)
-		}
-	}
-	used(false)
 
 	t.Run("open", func(t *testing.T) {
 		sleep := exec.Command("sleep", "1000")
@@ -87,30 +78,24 @@ func TestGuestClaim(t *testing.T) {
 			t.Fatal(err)
 		}
 		run(t, "mount", path, dir)
-		used(true)
 		_, err := claimDisk(t, path)
 		var b *ublk.BusyError
 		if !errors.As(err, &b) || len(b.Holders) != 1 || b.Holders[0].How != "mounted on "+dir {
 			t.Errorf("mounted: %v", err)
 		}
 		run(t, "umount", dir)
-		used(false)
 	})
 	t.Run("swap", func(t *testing.T) {
 		run(t, "mkswap", path)
 		run(t, "swapon", path)
-		used(true)
 		busy(t, path, "swap", "swap", 0)
 		run(t, "swapoff", path)
-		used(false)
 	})
 	t.Run("device mapper", func(t *testing.T) {
 		_ = exec.Command("modprobe", "dm_mod").Run() // or built in
 		run(t, "dmsetup", "create", "over", "--noudevsync", "--table", "0 65536 linear "+path+" 0")
 		busy(t, path, "dm-0", "holder", 0)
-		used(true)
 		run(t, "dmsetup", "remove", "--noudevsync", "over")
-		used(false)
 	})
 
 	claim, err := claimDisk(t, path)

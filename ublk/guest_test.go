@@ -120,12 +120,12 @@ func TestGuestFeatures(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("%#x: %v", f.Mask, f)
-	if f.Has(uapi.FUserRecovery|uapi.FUserRecoveryReissue|uapi.FCmdIoctlEncode) != ublk.Yes {
+	if !f.Has(uapi.FUserRecovery | uapi.FUserRecoveryReissue | uapi.FCmdIoctlEncode) {
 		t.Error("a feature that urbd needs is missing")
 	}
-	if f.Has(uapi.FSafeStopDev) == ublk.No {
-		if err := c.TryStop(deadline(t), 0); !errors.Is(err, ublk.ErrUnsupported) {
-			t.Errorf("TryStop without the feature: %v", err)
+	if !f.Has(uapi.FUpdateSize) {
+		if err := c.UpdateSize(deadline(t), 0, 4096); !errors.Is(err, ublk.ErrUnsupported) {
+			t.Errorf("UpdateSize without the feature: %v", err)
 		}
 	}
 }
@@ -145,15 +145,17 @@ func TestGuestLife(t *testing.T) {
 	if err != nil || major != p.Devt.DiskMajor || minor != p.Devt.DiskMinor {
 		t.Errorf("sysfs says %d:%d, %v; GET_PARAMS %+v", major, minor, err, p.Devt)
 	}
-	l, err := ublk.LowerLimits(s.Path())
-	if err != nil || l.LogicalBlock != 512 || l.PhysicalBlock != 4096 || l.MaxIO != 128<<10 || !l.VolatileCache || l.MaxDiscard != 1<<30 {
-		t.Errorf("limits of the disk: %+v, %v", l, err)
+	for name, want := range map[string]string{
+		"logical_block_size": "512", "physical_block_size": "4096", "max_sectors_kb": "128",
+		"write_cache": "write back", "discard_max_bytes": "1073741824",
+	} {
+		got, err := os.ReadFile(fmt.Sprintf("/sys/block/ublkb%d/queue/%s", s.ID(), name))
+		if strings.TrimSpace(string(got)) != want {
+			t.Errorf("%s of the disk is %q, %v; want %s", name, got, err, want)
+		}
 	}
 	if ids, err := ublk.List(); err != nil || len(ids) != 1 || ids[0] != s.ID() {
 		t.Errorf("list %v, %v", ids, err)
-	}
-	if _, err := c.Affinity(deadline(t), s.ID(), 0); err != nil {
-		t.Error(err)
 	}
 	fio(t, s.Path(), "--rw=randrw", "--bs=4k", "--iodepth=32", "--size=8m")
 	stop(t, s)
@@ -169,11 +171,10 @@ func TestGuestVerifyRAM(t *testing.T) {
 	c := controller(t)
 	for _, tt := range []struct {
 		name   string
-		swap   bool
 		queues uint16
-	}{{"one queue", false, 1}, {"buffers swapped", true, 1}, {"two queues", false, 2}} {
+	}{{"one queue", 1}, {"two queues", 2}} {
 		t.Run(tt.name, func(t *testing.T) {
-			o := options(&ublktest.RAM{Data: make([]byte, 64*mib), Swap: tt.swap}, 64*mib)
+			o := options(&ublktest.RAM{Data: make([]byte, 64*mib)}, 64*mib)
 			o.Add.Queues = tt.queues
 			s := start(t, c, o)
 			defer stop(t, s)

@@ -1,15 +1,8 @@
 package ublk
 
 import (
-	"errors"
 	"fmt"
 	"math/bits"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/ublk/uapi"
 )
@@ -33,87 +26,6 @@ type Limits struct {
 
 // page is the largest logical block and the smallest request the driver takes.
 const page = 4096
-
-// LowerLimits reads the limits of the block device at path from sysfs, those of
-// the whole disk if it is a partition.
-func LowerLimits(path string) (Limits, error) {
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		return Limits{}, fmt.Errorf("limits of %s: %w", path, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return Limits{}, fmt.Errorf("limits of %s: not a block device", path)
-	}
-	dir := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev))
-	dir, err := filepath.EvalSymlinks(dir)
-	if err != nil {
-		return Limits{}, fmt.Errorf("limits of %s: %w", path, err)
-	}
-	return readLimits(dir)
-}
-
-// readLimits reads a disk's or partition's directory in sysfs.
-func readLimits(dir string) (Limits, error) {
-	queue := filepath.Join(dir, "queue")
-	if _, err := os.Stat(filepath.Join(dir, "partition")); err == nil {
-		queue = filepath.Join(filepath.Dir(dir), "queue")
-	}
-	r := attrReader{dir: queue}
-	l := Limits{
-		LogicalBlock:       uint32(r.number("logical_block_size")),
-		PhysicalBlock:      uint32(r.number("physical_block_size")),
-		IOMin:              uint32(r.number("minimum_io_size")),
-		IOOpt:              uint32(r.number("optimal_io_size")),
-		MaxIO:              uint32(r.number("max_sectors_kb")) << 10,
-		DiscardGranularity: uint32(r.number("discard_granularity")),
-		MaxDiscard:         r.number("discard_max_bytes"),
-		MaxWriteZeroes:     r.number("write_zeroes_max_bytes"),
-		VolatileCache:      r.text("write_cache") == "write back",
-		Rotational:         r.number("rotational") != 0,
-	}
-	ro := attrReader{dir: dir}
-	l.ReadOnly = ro.number("ro") != 0
-	return l, errors.Join(r.err, ro.err)
-}
-
-// attrReader reads attributes and keeps the first error.
-type attrReader struct {
-	dir string
-	err error
-}
-
-func (r *attrReader) text(name string) string {
-	b, err := os.ReadFile(filepath.Join(r.dir, name))
-	if err != nil && r.err == nil {
-		r.err = fmt.Errorf("queue limits: %w", err)
-	}
-	return strings.TrimSpace(string(b))
-}
-
-func (r *attrReader) number(name string) uint64 {
-	s := r.text(name)
-	n, err := strconv.ParseUint(s, 10, 64)
-	if err != nil && r.err == nil {
-		r.err = fmt.Errorf("queue limits: %s: %w", filepath.Join(r.dir, name), err)
-	}
-	return n
-}
-
-// Stack returns the limits of a disk over both l and under: what both can do.
-// Discard, write-zeroes, cache and medium stay l's, since a peer without TRIM
-// is sent zeroes, and each node flushes its own cache.
-func (l Limits) Stack(under Limits) Limits {
-	l.LogicalBlock = max(l.LogicalBlock, under.LogicalBlock)
-	l.PhysicalBlock = max(l.PhysicalBlock, under.PhysicalBlock)
-	l.IOMin = max(l.IOMin, under.IOMin)
-	l.IOOpt = max(l.IOOpt, under.IOOpt)
-	l.DiscardGranularity = max(l.DiscardGranularity, under.DiscardGranularity)
-	if l.MaxIO == 0 || under.MaxIO != 0 && under.MaxIO < l.MaxIO {
-		l.MaxIO = under.MaxIO
-	}
-	l.ReadOnly = l.ReadOnly || under.ReadOnly
-	return l
-}
 
 // BufBytes is the max_io_buf_bytes for ADD_DEV: at most want, and no request
 // that the disk below would have to split. At least a page.

@@ -1,82 +1,10 @@
 package ublk
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/urbd/urbd/ublk/uapi"
 )
-
-// sysfs makes a disk's directory with a partition in it.
-func sysfs(t *testing.T, attrs map[string]string) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "sda")
-	for _, d := range []string{"queue", "sda1"} {
-		if err := os.MkdirAll(filepath.Join(dir, d), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for name, text := range attrs {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
-var ssd = map[string]string{
-	"ro": "0", "sda1/ro": "1", "sda1/partition": "1",
-	"queue/logical_block_size": "512", "queue/physical_block_size": "4096",
-	"queue/minimum_io_size": "4096", "queue/optimal_io_size": "0",
-	"queue/max_sectors_kb": "1280", "queue/discard_granularity": "4096",
-	"queue/discard_max_bytes": "2147450880", "queue/write_zeroes_max_bytes": "0",
-	"queue/write_cache": "write back", "queue/rotational": "0",
-}
-
-func TestReadLimits(t *testing.T) {
-	dir := sysfs(t, ssd)
-	want := Limits{
-		LogicalBlock: 512, PhysicalBlock: 4096, IOMin: 4096, MaxIO: 1280 << 10,
-		DiscardGranularity: 4096, MaxDiscard: 2147450880, VolatileCache: true,
-	}
-	got, err := readLimits(dir)
-	if d := cmp.Diff(want, got); d != "" || err != nil {
-		t.Errorf("disk: %v %s", err, d)
-	}
-	want.ReadOnly = true
-	got, err = readLimits(filepath.Join(dir, "sda1"))
-	if d := cmp.Diff(want, got); d != "" || err != nil {
-		t.Errorf("partition: %v %s", err, d)
-	}
-	if err := os.Remove(filepath.Join(dir, "queue/write_cache")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := readLimits(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("missing attribute: %v", err)
-	}
-	if _, err := LowerLimits(dir); err == nil {
-		t.Error("a directory has limits")
-	}
-}
-
-func TestStack(t *testing.T) {
-	l := Limits{LogicalBlock: 512, PhysicalBlock: 512, IOMin: 512, MaxIO: 1 << 20, MaxDiscard: 1 << 20, VolatileCache: true}
-	peer := Limits{LogicalBlock: 4096, PhysicalBlock: 4096, MaxIO: 128 << 10, ReadOnly: true}
-	want := Limits{LogicalBlock: 4096, PhysicalBlock: 4096, IOMin: 512, MaxIO: 128 << 10, MaxDiscard: 1 << 20, VolatileCache: true, ReadOnly: true}
-	if d := cmp.Diff(want, l.Stack(peer)); d != "" {
-		t.Error(d)
-	}
-	if d := cmp.Diff(l, l.Stack(Limits{})); d != "" {
-		t.Errorf("stacked on nothing: %s", d)
-	}
-	if got := (Limits{}).Stack(peer).MaxIO; got != peer.MaxIO {
-		t.Errorf("diskless: largest request %d", got)
-	}
-}
 
 func TestBufBytes(t *testing.T) {
 	for _, tt := range []struct{ lower, want, got uint32 }{

@@ -15,8 +15,8 @@ import (
 // Registry is our own table of block device numbers. The numbers of
 // /dev/ublkbN come from the kernel; the major and minors that an admin knows a
 // volume by (DRBD: 147, its minor) are kept here, by the rules of
-// register_blkdev and add_disk: one owner each, refused when taken, free again
-// when released. For use from any goroutine.
+// register_blkdev and add_disk: one owner each, and refused when taken. A minor
+// is free again when it is removed. For use from any goroutine.
 type Registry struct {
 	mu     sync.Mutex
 	majors map[uint32]*major
@@ -70,22 +70,6 @@ func (g *Registry) Register(number uint32, name string) (uint32, error) {
 	return number, nil
 }
 
-// Unregister frees a major. name must be its owner's. EBUSY while minors are in
-// use; a wrong number or name is our bug, as in the kernel.
-func (g *Registry) Unregister(number uint32, name string) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	m := g.majors[number]
-	if m == nil || m.name != name {
-		panic(fmt.Sprintf("ublk: unregister of major %d, which is not %s's", number, name))
-	}
-	if len(m.minors) > 0 {
-		return fmt.Errorf("unregister major %d: %w: %d of its minors are in use", number, unix.EBUSY, len(m.minors))
-	}
-	delete(g.majors, number)
-	return nil
-}
-
 // Add puts a disk behind a minor. EBUSY when it is taken.
 func (g *Registry) Add(number, minor uint32, d Disk) error {
 	g.mu.Lock()
@@ -127,21 +111,6 @@ func (g *Registry) Disk(number, minor uint32) (Disk, bool) {
 	}
 	d, ok := m.minors[minor]
 	return d, ok
-}
-
-// Find returns our numbers for the kernel's, as somebody who stats a mounted
-// /dev/ublkbN has them.
-func (g *Registry) Find(kernelMajor, kernelMinor uint32) (number, minor uint32, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for number, m := range g.majors {
-		for minor, d := range m.minors {
-			if d.KernelMajor == kernelMajor && d.KernelMinor == kernelMinor {
-				return number, minor, true
-			}
-		}
-	}
-	return 0, 0, false
 }
 
 // ReserveKernel takes the majors that the kernel's own drivers have now, except

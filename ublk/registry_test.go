@@ -27,10 +27,6 @@ func TestMajors(t *testing.T) {
 	if _, err := g.Register(512, "beyond"); !errors.Is(err, unix.EINVAL) {
 		t.Errorf("512: %v", err)
 	}
-	if err := g.Unregister(254, "other"); err != nil {
-		t.Error(err)
-	}
-	mustRegister(0, "again", 254)
 	for range 251 {
 		if _, err := g.Register(0, "filler"); err != nil {
 			t.Fatal(err)
@@ -59,28 +55,14 @@ func TestMinors(t *testing.T) {
 	if got, ok := g.Disk(147, 0); !ok || got != d {
 		t.Errorf("Disk = %+v, %v", got, ok)
 	}
-	if major, minor, ok := g.Find(259, 7); major != 147 || minor != 0 || !ok {
-		t.Errorf("Find = %d:%d, %v", major, minor, ok)
-	}
-	if err := g.Unregister(147, "drbd"); !errors.Is(err, unix.EBUSY) {
-		t.Errorf("unregistered with a minor in use: %v", err)
-	}
 	g.Remove(147, 0)
 	if _, ok := g.Disk(147, 0); ok {
 		t.Error("still there")
-	}
-	if _, _, ok := g.Find(259, 7); ok {
-		t.Error("found what was removed")
-	}
-	if err := g.Unregister(147, "drbd"); err != nil {
-		t.Error(err)
 	}
 }
 
 func TestRegistryPanics(t *testing.T) {
 	for name, f := range map[string]func(g *Registry){
-		"unregister a free major":   func(g *Registry) { _ = g.Unregister(9, "x") },
-		"unregister somebody else":  func(g *Registry) { _ = g.Unregister(147, "x") },
 		"minor of a free major":     func(g *Registry) { _ = g.Add(9, 0, Disk{}) },
 		"remove a minor that isn't": func(g *Registry) { g.Remove(147, 5) },
 	} {

@@ -141,23 +141,6 @@ func (h *hold) letGo() error {
 	return err
 }
 
-// Unseal makes the disk of device id writable if a claim helper was killed before it
-// could do that. Run it in a helper process.
-func Unseal(id int) error {
-	if !Sealed(id) {
-		return nil
-	}
-	fd, err := unix.Open(BlockPath(id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("make %s writable: %w", BlockPath(id), err)
-	}
-	defer unix.Close(fd)
-	if err := unix.IoctlSetPointerInt(fd, unix.BLKROSET, 0); err != nil {
-		return fmt.Errorf("make %s writable: %w", BlockPath(id), err)
-	}
-	return nil
-}
-
 // Sealed tells whether the disk of device id is read-only.
 func Sealed(id int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/sys/block/ublkb%d/ro", id))

@@ -1,9 +1,6 @@
 package queue
 
 import (
-	"fmt"
-	"unsafe"
-
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -17,24 +14,20 @@ type pool struct {
 	reserve int    // buffers that stay populated, from the first
 	dirty   []bool // by buffer: touched since it was given back
 	idle    []bool // by buffer: giveBack's own
-	spare   []int  // buffers that nobody has, a stack
 
 	referred bool // I/O that was given up refers to some of it: it stays mapped
 }
 
 func newPool(cfg Config) (*pool, error) {
-	n := int(cfg.Depth) + cfg.Spare
+	n := int(cfg.Depth)
 	mem, err := uring.NewMem(n*cfg.MaxIOBytes, uring.MemOptions{LockOnFault: true, DontFork: true, SmallPages: true})
 	if err != nil {
 		return nil, err
 	}
-	p := &pool{mem: mem, size: cfg.MaxIOBytes, reserve: min(cfg.Reserve, n), dirty: make([]bool, n), idle: make([]bool, n), spare: make([]int, 0, n)}
+	p := &pool{mem: mem, size: cfg.MaxIOBytes, reserve: min(cfg.Reserve, n), dirty: make([]bool, n), idle: make([]bool, n)}
 	if err := mem.Populate(0, p.reserve*p.size); err != nil {
 		_ = mem.Close() // the first error says more
 		return nil, err
-	}
-	for i := n - 1; i >= int(cfg.Depth); i-- {
-		p.spare = append(p.spare, i)
 	}
 	return p, nil
 }
@@ -42,33 +35,6 @@ func newPool(cfg Config) (*pool, error) {
 // buffer returns the i-th.
 func (p *pool) buffer(i int) []byte {
 	return p.mem.Bytes()[i*p.size : (i+1)*p.size : (i+1)*p.size]
-}
-
-// index returns which buffer b is, or -1 for memory from elsewhere.
-func (p *pool) index(b []byte) int {
-	off := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(p.mem.Addr())
-	if off >= uintptr(len(p.dirty)*p.size) {
-		return -1
-	}
-	return int(off) / p.size
-}
-
-func (p *pool) take() []byte {
-	if len(p.spare) == 0 {
-		return nil
-	}
-	i := p.spare[len(p.spare)-1]
-	p.spare = p.spare[:len(p.spare)-1]
-	p.dirty[i] = true
-	return p.buffer(i)
-}
-
-func (p *pool) put(b []byte) {
-	i := p.index(b)
-	if i < 0 || len(p.spare) == cap(p.spare) {
-		panic(fmt.Sprintf("ublk: recycled buffer %d is not one of this queue's", i))
-	}
-	p.spare = append(p.spare, i)
 }
 
 func (p *pool) close() error {
@@ -115,9 +81,6 @@ func (q *Queue) GiveBack() (int, error) {
 		if r := &q.reqs[i]; r.place != owned && r.bufID >= 0 {
 			q.bufs.idle[r.bufID] = true
 		}
-	}
-	for _, i := range q.bufs.spare {
-		q.bufs.idle[i] = true
 	}
 	return q.bufs.giveBack()
 }

@@ -29,7 +29,6 @@ type Config struct {
 	Depth      uint16 // tags
 	MaxIOBytes int    // max_io_buf_bytes: the size of a buffer
 	Reserve    int    // buffers populated from the start and never given back; 0: 16
-	Spare      int    // buffers beyond one per tag, for CompleteWithBuffer
 }
 
 // defaultReserve is how many requests never wait for a page.
@@ -53,12 +52,12 @@ type Queue struct {
 	reqs  []Request     // by tag
 	bufs  *pool
 
-	nArmed, nOwned, nGone int
-	err                   error // the first refusal of a command
-	told                  bool  // Drained was called
+	nGone int
+	err   error // the first refusal of a command
+	told  bool  // Drained was called
 }
 
-// New reserves the queue's memory: address space for Depth + Spare buffers, locked
+// New reserves the queue's memory: address space for Depth buffers, locked
 // when touched, with the first Reserve of them populated. It plugs the queue into
 // ring but issues no command yet.
 func New(ring *uring.Ring, sink Sink, cfg Config) (*Queue, error) {
@@ -141,7 +140,6 @@ func (q *Queue) mapDescs() (err error) {
 // arm sends the tag to the kernel.
 func (q *Queue) arm(r *Request, op uapi.CmdOp, res int32) {
 	r.place = armed
-	q.nArmed++
 	addr := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(r.buf))))
 	q.port.command(op, uapi.IOCmd{QID: q.cfg.ID, Tag: r.Tag, Result: res, Addr: addr},
 		uring.MakeToken(q.kind, uint8(op), r.Gen, uint32(r.Tag)))
@@ -155,37 +153,11 @@ func (q *Queue) Complete(tag uint16, res int32) {
 	if r.place != owned {
 		panic(fmt.Sprintf("ublk: tag %d of queue %d completed, but it is not ours", tag, q.cfg.ID))
 	}
-	q.nOwned--
 	if r.Data != nil && r.bufID >= 0 {
 		q.bufs.dirty[r.bufID] = true
 	}
 	q.arm(r, uapi.IOCommitAndFetchReq, r.result(res))
 }
-
-// CompleteWithBuffer is Complete with another buffer for the tag: a READ's data
-// must be at its start, and the tag's next WRITE lands in it, so it must be
-// off-heap with a capacity of MaxIOBytes. The tag's old buffer becomes the
-// caller's and is returned whole; Recycle takes it, or it goes into a later
-// CompleteWithBuffer.
-func (q *Queue) CompleteWithBuffer(tag uint16, res int32, buf []byte) (old []byte) {
-	if cap(buf) < q.cfg.MaxIOBytes {
-		panic(fmt.Sprintf("ublk: buffer of %d bytes for queue %d, which needs %d", cap(buf), q.cfg.ID, q.cfg.MaxIOBytes))
-	}
-	r := &q.reqs[tag]
-	old = r.buf
-	r.buf = buf[:q.cfg.MaxIOBytes:q.cfg.MaxIOBytes]
-	r.bufID = q.bufs.index(buf)
-	q.Complete(tag, res)
-	return old
-}
-
-// TakeSpare returns a buffer of MaxIOBytes that no tag has, or nil: then wait
-// for a Recycle.
-func (q *Queue) TakeSpare() []byte { return q.bufs.take() }
-
-// Recycle takes back a buffer that came from TakeSpare or CompleteWithBuffer
-// and that nothing uses any more.
-func (q *Queue) Recycle(buf []byte) { q.bufs.put(buf) }
 
 // completions is the queue as the ring sees it.
 type completions Queue
@@ -198,11 +170,9 @@ func (c *completions) Complete(t uring.Token, res int32, _ uint32) {
 	if r.place != armed || r.Gen != t.Gen() {
 		panic(fmt.Sprintf("ublk: queue %d: completion %v for a tag that is not with the kernel", q.cfg.ID, t))
 	}
-	q.nArmed--
 	if res == uapi.IOResOK {
 		d := q.descs[t.Index()]
 		r.load(&d)
-		q.nOwned++
 		q.sink.Request(q, r)
 		return
 	}
@@ -244,18 +214,6 @@ func (q *Queue) Request(tag uint16) *Request { return &q.reqs[tag] }
 
 // ID returns the queue's number within its device.
 func (q *Queue) ID() uint16 { return q.cfg.ID }
-
-// Depth returns the number of tags.
-func (q *Queue) Depth() int { return len(q.reqs) }
-
-// MaxIOBytes returns the size of a buffer.
-func (q *Queue) MaxIOBytes() int { return q.cfg.MaxIOBytes }
-
-// Owned returns how many requests wait for their Complete.
-func (q *Queue) Owned() int { return q.nOwned }
-
-// InKernel returns how many tags have a command in the kernel.
-func (q *Queue) InKernel() int { return q.nArmed }
 
 // Err returns the first refusal of a command: it takes its tag out of use and
 // is fatal for the device, but the other tags are served on.

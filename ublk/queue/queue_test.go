@@ -90,12 +90,12 @@ func newQueue(t testing.TB, cfg Config) (*Queue, *driver, *sink) {
 	return q, d, s
 }
 
-var small = Config{Depth: 4, MaxIOBytes: 8192, Reserve: 1, Spare: 2}
+var small = Config{Depth: 4, MaxIOBytes: 8192, Reserve: 1}
 
 func TestLife(t *testing.T) {
 	q, d, s := newQueue(t, small)
 	q.FetchAll()
-	if len(d.armed) != 4 || q.InKernel() != 4 {
+	if len(d.armed) != 4 || q.count(armed) != 4 {
 		t.Fatalf("%d tags armed", len(d.armed))
 	}
 	for tag, c := range d.armed {
@@ -110,8 +110,8 @@ func TestLife(t *testing.T) {
 	if !slices.Equal(s.got, []uint16{2}) || r.Sector != 77 || r.Sectors != 1 || !r.FUA() || r.Op != uapi.OpWrite || string(r.Data) != string(payload) {
 		t.Fatalf("delivered %v: %v", s.got, r)
 	}
-	if q.Owned() != 1 || q.InKernel() != 3 {
-		t.Errorf("owned %d, in kernel %d", q.Owned(), q.InKernel())
+	if q.count(owned) != 1 || q.count(armed) != 3 {
+		t.Errorf("owned %d, in kernel %d", q.count(owned), q.count(armed))
 	}
 	q.Complete(2, 0)
 	if c := d.armed[2]; c.op != uapi.IOCommitAndFetchReq || c.Result != 512 {
@@ -168,38 +168,6 @@ func TestResults(t *testing.T) {
 	}
 }
 
-func TestSwap(t *testing.T) {
-	q, d, _ := newQueue(t, small)
-	q.FetchAll()
-	d.deliver(0, uapi.IODesc{OpFlags: uapi.OpWrite, NrSectors: 8}, []byte("kept"))
-	spare := q.TakeSpare()
-	if spare == nil || len(spare) != 8192 {
-		t.Fatalf("spare of %d bytes", len(spare))
-	}
-	old := q.CompleteWithBuffer(0, 0, spare)
-	if string(old[:4]) != "kept" || d.armed[0].Addr != uint64(uintptr(unsafe.Pointer(&spare[0]))) {
-		t.Errorf("swapped to %#x, old %q", d.armed[0].Addr, old[:4])
-	}
-	d.deliver(0, uapi.IODesc{OpFlags: uapi.OpWrite, NrSectors: 8}, []byte("next"))
-	if string(old[:4]) != "kept" || string(q.Request(0).Data[:4]) != "next" {
-		t.Error("the next write landed in the old buffer")
-	}
-	q.Recycle(old)
-	if a, b, c := q.TakeSpare(), q.TakeSpare(), q.TakeSpare(); a == nil || b == nil || c != nil {
-		t.Error("two spare buffers expected")
-	}
-
-	foreign, err := uring.NewMem(16384, uring.MemOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer foreign.Close()
-	q.Recycle(q.CompleteWithBuffer(0, 0, foreign.Bytes()[100:]))
-	if q.TakeSpare() == nil {
-		t.Error("the buffer that a foreign one replaced is not spare")
-	}
-}
-
 func TestRefusals(t *testing.T) {
 	q, d, s := newQueue(t, small)
 	q.FetchAll()
@@ -223,8 +191,6 @@ func TestPanics(t *testing.T) {
 		"complete while armed":  func(q *Queue, _ *driver) { q.Complete(1, 0) },
 		"short read":            func(q *Queue, _ *driver) { q.Complete(0, 512) },
 		"complete twice":        func(q *Queue, _ *driver) { q.Complete(0, 0); q.Complete(0, 0) },
-		"small buffer":          func(q *Queue, _ *driver) { q.CompleteWithBuffer(0, 0, make([]byte, 4096)) },
-		"recycle foreign":       func(q *Queue, _ *driver) { q.Recycle(make([]byte, 8192)) },
 		"completion of a ghost": func(q *Queue, _ *driver) { (*completions)(q).Complete(uring.MakeToken(0, 0, 9, 1), 0, 0) },
 		"request beyond buffer": func(_ *Queue, d *driver) {
 			d.deliver(1, uapi.IODesc{OpFlags: uapi.OpRead, NrSectors: 17}, nil)
@@ -246,7 +212,7 @@ func TestPanics(t *testing.T) {
 
 func TestGiveBack(t *testing.T) {
 	const size = 8192
-	q, d, _ := newQueue(t, Config{Depth: 8, MaxIOBytes: size, Reserve: 2, Spare: 2})
+	q, d, _ := newQueue(t, Config{Depth: 8, MaxIOBytes: size, Reserve: 2})
 	q.FetchAll()
 	want := func(what string, n int) {
 		t.Helper()
@@ -259,8 +225,7 @@ func TestGiveBack(t *testing.T) {
 	for tag := range uint16(8) {
 		d.deliver(tag, uapi.IODesc{OpFlags: uapi.OpWrite, NrSectors: size / 512}, data)
 	}
-	copy(q.TakeSpare(), data) // in somebody's hands
-	want("all in use", 9)
+	want("all in use", 8)
 	for _, tag := range []uint16{0, 2, 3, 6} {
 		q.Complete(tag, 0)
 	}
@@ -268,7 +233,7 @@ func TestGiveBack(t *testing.T) {
 	if err != nil || freed != 3*size {
 		t.Errorf("gave back %d, %v", freed, err)
 	}
-	want("four of eight idle", 6)
+	want("four of eight idle", 5)
 	if freed, err := q.GiveBack(); freed != 0 || err != nil {
 		t.Errorf("gave back %d again, %v", freed, err)
 	}
@@ -282,7 +247,7 @@ func TestGiveBack(t *testing.T) {
 // who has each tag.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		cfg := Config{Depth: uint16(rapid.IntRange(1, 8).Draw(rt, "depth")), MaxIOBytes: 4096, Spare: 1}
+		cfg := Config{Depth: uint16(rapid.IntRange(1, 8).Draw(rt, "depth")), MaxIOBytes: 4096}
 		s := &sink{}
 		d := &driver{descs: make([]uapi.IODesc, cfg.Depth), armed: map[uint16]command{}}
 		q, err := build(s, cfg, d.descs)
@@ -322,8 +287,8 @@ func TestModel(t *testing.T) {
 				d.finish(pick(rt, keys(d.armed)), uapi.IOResAbort)
 			},
 			"": func(rt *rapid.T) {
-				if q.Owned() != len(ours) || q.InKernel() != len(d.armed) {
-					rt.Fatalf("owned %d of %d, in kernel %d of %d", q.Owned(), len(ours), q.InKernel(), len(d.armed))
+				if q.count(owned) != len(ours) || q.count(armed) != len(d.armed) {
+					rt.Fatalf("owned %d of %d, in kernel %d of %d", q.count(owned), len(ours), q.count(armed), len(d.armed))
 				}
 				if home := len(ours)+len(d.armed) == 0; home != (s.drained == 1) {
 					rt.Fatalf("all home %v, drained %d", home, s.drained)
@@ -383,4 +348,14 @@ func BenchmarkRequest(b *testing.B) {
 	for b.Loop() {
 		(*completions)(q).Complete(p.t, 0, 0)
 	}
+}
+
+// count returns how many tags are in the place p.
+func (q *Queue) count(p place) (n int) {
+	for i := range q.reqs {
+		if q.reqs[i].place == p {
+			n++
+		}
+	}
+	return n
 }

@@ -1,5 +1,5 @@
-// Package uapi is the kernel ABI of ublk, include/uapi/linux/ublk_cmd.h, as of
-// kernel 7.0 where newer commands only added to it. Everything is in native
+// Package uapi is what urbd uses of the kernel ABI of ublk,
+// include/uapi/linux/ublk_cmd.h, as of kernel 7.0. Everything is in native
 // byte order; sectors are 512 bytes.
 package uapi
 
@@ -19,7 +19,6 @@ const (
 
 // Control commands, sent to /dev/ublk-control.
 const (
-	CmdGetQueueAffinity  CmdOp = iocRead | ctrlCmd | 0x01
 	CmdGetDevInfo        CmdOp = iocRead | ctrlCmd | 0x02
 	CmdAddDev            CmdOp = iocReadWrite | ctrlCmd | 0x04
 	CmdDelDev            CmdOp = iocReadWrite | ctrlCmd | 0x05
@@ -29,42 +28,25 @@ const (
 	CmdGetParams         CmdOp = iocRead | ctrlCmd | 0x09
 	CmdStartUserRecovery CmdOp = iocReadWrite | ctrlCmd | 0x10
 	CmdEndUserRecovery   CmdOp = iocReadWrite | ctrlCmd | 0x11
-	CmdGetDevInfo2       CmdOp = iocRead | ctrlCmd | 0x12
 	CmdGetFeatures       CmdOp = iocRead | ctrlCmd | 0x13
 	CmdDelDevAsync       CmdOp = iocRead | ctrlCmd | 0x14
 	CmdUpdateSize        CmdOp = iocReadWrite | ctrlCmd | 0x15 // 6.16
-	CmdQuiesceDev        CmdOp = iocReadWrite | ctrlCmd | 0x16 // 6.16
-	CmdTryStopDev        CmdOp = iocReadWrite | ctrlCmd | 0x17 // 7.0
 )
 
 // I/O commands, sent to /dev/ublkcN.
 const (
 	IOFetchReq          CmdOp = iocReadWrite | ioCmd | 0x20
 	IOCommitAndFetchReq CmdOp = iocReadWrite | ioCmd | 0x21
-	IONeedGetData       CmdOp = iocReadWrite | ioCmd | 0x22
 )
 
 // Feature flags, UBLK_F_*: in DevInfo.Flags a wish and its answer, from
 // GET_FEATURES what the driver knows.
 const (
-	FSupportZeroCopy     = 1 << 0
-	FURingCmdCompInTask  = 1 << 1
-	FNeedGetData         = 1 << 2
 	FUserRecovery        = 1 << 3
 	FUserRecoveryReissue = 1 << 4
-	FUnprivilegedDev     = 1 << 5
 	FCmdIoctlEncode      = 1 << 6
-	FUserCopy            = 1 << 7
-	FZoned               = 1 << 8
 	FUserRecoveryFailIO  = 1 << 9
 	FUpdateSize          = 1 << 10
-	FAutoBufReg          = 1 << 11
-	FQuiesce             = 1 << 12
-	FPerIODaemon         = 1 << 13
-	FBufRegOffDaemon     = 1 << 14
-	FBatchIO             = 1 << 15
-	FIntegrity           = 1 << 16
-	FSafeStopDev         = 1 << 17
 	FNoAutoPartScan      = 1 << 18
 )
 
@@ -94,7 +76,6 @@ const (
 	IOMeta              = 1 << 11
 	IOFUA               = 1 << 13
 	IONoUnmap           = 1 << 15 // write-zeroes must keep the space allocated
-	IOSwap              = 1 << 16
 )
 
 // Results of an I/O command beside -errno, UBLK_IO_RES_*.
@@ -107,7 +88,6 @@ const (
 // Limits of the driver.
 const (
 	MaxQueueDepth = 4096
-	MaxNrQueues   = 4096
 	MaxIOBufBytes = 32 << 20
 
 	// MaxDiscardSectors keeps nr_sectors x 512 inside 32 bits, UINT_MAX >> 9.
@@ -116,12 +96,9 @@ const (
 
 // Parameter groups, UBLK_PARAM_TYPE_*.
 const (
-	ParamTypeBasic    = 1 << 0
-	ParamTypeDiscard  = 1 << 1
-	ParamTypeDevt     = 1 << 2 // read only
-	ParamTypeZoned    = 1 << 3
-	ParamTypeDMAAlign = 1 << 4 // 6.15
-	ParamTypeSegment  = 1 << 5 // 6.15
+	ParamTypeBasic   = 1 << 0
+	ParamTypeDiscard = 1 << 1
+	ParamTypeDevt    = 1 << 2 // read only
 )
 
 // Attributes of the basic group, UBLK_ATTR_*.
@@ -203,12 +180,6 @@ type ParamZoned struct {
 	MaxActiveZones       uint32
 	MaxZoneAppendSectors uint32
 	Reserved             [20]uint8
-}
-
-// ParamDMAAlign is struct ublk_param_dma_align.
-type ParamDMAAlign struct {
-	Alignment uint32 // mask
-	Pad       uint32
 }
 
 // Params is struct ublk_params as of 6.12. Len is its size, also in the question

@@ -69,7 +69,6 @@ func TestCommandNumbers(t *testing.T) {
 		name      string
 		got, want CmdOp
 	}{
-		{"GET_QUEUE_AFFINITY", CmdGetQueueAffinity, 0x80207501},
 		{"GET_DEV_INFO", CmdGetDevInfo, 0x80207502},
 		{"ADD_DEV", CmdAddDev, 0xc0207504},
 		{"DEL_DEV", CmdDelDev, 0xc0207505},
@@ -79,15 +78,11 @@ func TestCommandNumbers(t *testing.T) {
 		{"GET_PARAMS", CmdGetParams, 0x80207509},
 		{"START_USER_RECOVERY", CmdStartUserRecovery, 0xc0207510},
 		{"END_USER_RECOVERY", CmdEndUserRecovery, 0xc0207511},
-		{"GET_DEV_INFO2", CmdGetDevInfo2, 0x80207512},
 		{"GET_FEATURES", CmdGetFeatures, 0x80207513},
 		{"DEL_DEV_ASYNC", CmdDelDevAsync, 0x80207514},
 		{"UPDATE_SIZE", CmdUpdateSize, 0xc0207515},
-		{"QUIESCE_DEV", CmdQuiesceDev, 0xc0207516},
-		{"TRY_STOP_DEV", CmdTryStopDev, 0xc0207517},
 		{"FETCH_REQ", IOFetchReq, 0xc0107520},
 		{"COMMIT_AND_FETCH_REQ", IOCommitAndFetchReq, 0xc0107521},
-		{"NEED_GET_DATA", IONeedGetData, 0xc0107522},
 	} {
 		if tt.got != tt.want {
 			t.Errorf("%s: %#x, want %#x", tt.name, uint32(tt.got), uint32(tt.want))

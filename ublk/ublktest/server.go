@@ -275,7 +275,7 @@ func (e *engine) setup() error {
 	}
 	for id := range e.info.NrHWQueues {
 		q, err := queue.New(e.ring, e, queue.Config{
-			CharFD: e.fd, ID: id, Depth: e.info.QueueDepth, MaxIOBytes: int(e.info.MaxIOBufBytes), Spare: 1,
+			CharFD: e.fd, ID: id, Depth: e.info.QueueDepth, MaxIOBytes: int(e.info.MaxIOBufBytes),
 		})
 		if err != nil {
 			return err

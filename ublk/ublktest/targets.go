@@ -26,7 +26,6 @@ func (Null) Close() error { return nil }
 // RAM keeps the data in memory that the caller owns, across servers.
 type RAM struct {
 	Data []byte // as long as the disk
-	Swap bool   // give each tag another buffer at every commit and poison the old one
 }
 
 // Open does nothing.
@@ -44,10 +43,6 @@ func (t *RAM) Request(q *queue.Queue, r *queue.Request) {
 	at := t.Data[r.Sector<<9:][:uint64(r.Sectors)<<9]
 	switch r.Op {
 	case uapi.OpRead:
-		if t.Swap {
-			t.readSwap(q, r, at)
-			return
-		}
 		copy(r.Data, at)
 	case uapi.OpWrite:
 		copy(at, r.Data)
@@ -58,17 +53,6 @@ func (t *RAM) Request(q *queue.Queue, r *queue.Request) {
 		return
 	}
 	q.Complete(r.Tag, 0)
-}
-
-// readSwap answers from the spare buffer and makes the tag's old one the spare.
-func (t *RAM) readSwap(q *queue.Queue, r *queue.Request, at []byte) {
-	buf := q.TakeSpare()
-	copy(buf, at)
-	old := q.CompleteWithBuffer(r.Tag, 0, buf)
-	for i := range old {
-		old[i] = 0xa5
-	}
-	q.Recycle(old)
 }
 
 // File serves a file or block device through the ring.

@@ -68,23 +68,6 @@ type timespec struct {
 	sec, nsec int64
 }
 
-// bufRingEntry is struct io_uring_buf. In entry 0 resv is the ring's tail.
-type bufRingEntry struct {
-	addr uint64
-	len  uint32
-	bid  uint16
-	resv uint16
-}
-
-// bufReg is struct io_uring_buf_reg.
-type bufReg struct {
-	ringAddr    uint64
-	ringEntries uint32
-	bgid        uint16
-	flags       uint16
-	resv        [3]uint64
-}
-
 // rsrcRegister is struct io_uring_rsrc_register.
 type rsrcRegister struct {
 	nr    uint32
@@ -92,13 +75,6 @@ type rsrcRegister struct {
 	resv2 uint64
 	data  uint64
 	tags  uint64
-}
-
-// rsrcUpdate is struct io_uring_rsrc_update.
-type rsrcUpdate struct {
-	offset uint32
-	resv   uint32
-	data   uint64
 }
 
 // The kernel's sizes and the offsets that matter, checked by the compiler.
@@ -115,16 +91,12 @@ var (
 	_ [16]byte  = [unsafe.Sizeof(cqe{})]byte{}
 	_ [24]byte  = [unsafe.Sizeof(geteventsArg{})]byte{}
 	_ [16]byte  = [unsafe.Sizeof(timespec{})]byte{}
-	_ [16]byte  = [unsafe.Sizeof(bufRingEntry{})]byte{}
-	_ [40]byte  = [unsafe.Sizeof(bufReg{})]byte{}
 	_ [32]byte  = [unsafe.Sizeof(rsrcRegister{})]byte{}
-	_ [16]byte  = [unsafe.Sizeof(rsrcUpdate{})]byte{}
 )
 
 // IORING_SETUP_*.
 const (
 	setupCQSize       = 1 << 3
-	setupRDisabled    = 1 << 6
 	setupSubmitAll    = 1 << 7
 	setupTaskrunFlag  = 1 << 9
 	setupSQE128       = 1 << 10
@@ -163,18 +135,9 @@ const (
 
 // IORING_REGISTER_*.
 const (
-	regBuffers       = 0
-	regUnregBufs     = 1
-	regFilesUpdate   = 6
-	regEnableRings   = 12
-	regFiles2        = 13
 	regBuffers2      = 15
 	regBuffersUpdate = 16
-	regUnregFiles    = 3
 	regWorkersCPUs   = 17
-	regWorkers       = 19
-	regPbufRing      = 22
-	regUnregPbuf     = 23
 )
 
 const rsrcRegisterSparse = 1
@@ -182,63 +145,39 @@ const rsrcRegisterSparse = 1
 // IORING_OP_*.
 const (
 	opNop           = 0
-	opReadv         = 1
-	opWritev        = 2
 	opFsync         = 3
 	opReadFixed     = 4
 	opWriteFixed    = 5
 	opPollAdd       = 6
-	opPollRemove    = 7
 	opSendMsg       = 9
 	opRecvMsg       = 10
 	opTimeout       = 11
 	opTimeoutRemove = 12
-	opAccept        = 13
 	opAsyncCancel   = 14
-	opLinkTimeout   = 15
 	opConnect       = 16
 	opFallocate     = 17
-	opClose         = 19
 	opRead          = 22
 	opWrite         = 23
 	opSend          = 26
 	opRecv          = 27
-	opShutdown      = 34
 	opURingCmd      = 46
 )
 
 // IOSQE_*.
 const (
-	sqeFixedFile      = 1 << 0
 	sqeLink           = 1 << 2
-	sqeHardLink       = 1 << 3
 	sqeAsync          = 1 << 4
-	sqeBufferSelect   = 1 << 5
 	sqeCQESkipSuccess = 1 << 6
 )
 
-// Flags that ride in SQE.ioprio.
-const (
-	recvPollFirst   = 1 << 0 // IORING_RECVSEND_POLL_FIRST
-	recvMultishot   = 1 << 1 // IORING_RECV_MULTISHOT
-	acceptMultishot = 1 << 0 // IORING_ACCEPT_MULTISHOT
-)
+// recvPollFirst is IORING_RECVSEND_POLL_FIRST, which rides in SQE.ioprio.
+const recvPollFirst = 1 << 0
 
 const (
 	fsyncDatasync = 1      // IORING_FSYNC_DATASYNC
-	pollMultishot = 1      // IORING_POLL_ADD_MULTI, in len
 	cancelAll     = 1 << 0 // IORING_ASYNC_CANCEL_ALL
 	cancelFD      = 1 << 1 // IORING_ASYNC_CANCEL_FD
 )
 
-// Flags of a completion, IORING_CQE_F_*.
-const (
-	CQEBuffer       = 1 << 0 // a provided buffer was used, see BufferID
-	CQEMore         = 1 << 1 // the submission lives on, more completions follow
-	CQESockNonempty = 1 << 2
-	CQENotif        = 1 << 3
-	cqeBufferShift  = 16
-)
-
-// BufferID returns the provided buffer that a completion with CQEBuffer used.
-func BufferID(flags uint32) uint16 { return uint16(flags >> cqeBufferShift) }
+// CQESockNonempty in the flags of a completion says that the socket has more to read (IORING_CQE_F_SOCK_NONEMPTY).
+const CQESockNonempty = 1 << 2

@@ -5,8 +5,8 @@
 //	handler <--Complete(t, res, flags)-- Ring.Dispatch <-- completion queue
 //
 // A Ring belongs to one OS thread: the goroutine that makes it must be locked
-// to its thread (runtime.LockOSThread) before New, or before Enable where the
-// ring is made disabled, and every method but Waker.Wake is called from there.
+// to its thread (runtime.LockOSThread) before New, and every method but
+// Waker.Wake is called from there.
 // Whoever wants completions plugs in as a Handler and gets a Kind, which it
 // puts into the Tokens of its submissions.
 //

@@ -20,10 +20,9 @@ type MemOptions struct {
 // Mem is page-aligned anonymous memory outside of the Go heap. The kernel may
 // hold its address for as long as the Mem is open. It is zero at first.
 type Mem struct {
-	b      []byte
-	locked bool
-	used   int // what Carve handed out
-	fixed  *region
+	b     []byte
+	used  int // what Carve handed out
+	fixed *region
 }
 
 // NewMem maps size bytes, rounded up to whole pages.
@@ -77,7 +76,6 @@ func (m *Mem) lock(onFault bool) error {
 	if _, _, errno := unix.Syscall(unix.SYS_MLOCK2, uintptr(m.Addr()), uintptr(len(m.b)), flags); errno != 0 {
 		return errno
 	}
-	m.locked = true
 	return nil
 }
 

@@ -22,7 +22,6 @@ type Options struct {
 	Entries   uint32 // submission queue, a power of two; 0: 1024
 	CQEntries uint32 // completion queue, for all that can be in flight; 0: 4 x Entries
 	SQE128    bool   // 128-byte SQEs, which ublk's control commands need
-	Disabled  bool   // made here, owned by the thread that calls Enable
 }
 
 // Stats counts since New.
@@ -63,17 +62,15 @@ type Ring struct {
 	ringMem   []byte
 	sqeMem    []byte
 	waitMem   []byte
-	bufRings  []*BufRing
 	noSQArray bool
 }
 
 // waitArg is what system calls reach through a second pointer: off-heap, since
 // a stack may move.
 type waitArg struct {
-	arg  geteventsArg
-	ts   timespec
-	file int32
-	buf  unix.Iovec // of memory off the heap
+	arg geteventsArg
+	ts  timespec
+	buf unix.Iovec // of memory off the heap
 }
 
 // New makes a ring for the calling thread, which must be locked.
@@ -101,9 +98,6 @@ func (r *Ring) setup(o Options) (*params, error) {
 	flags := uint32(setupCQSize | setupSubmitAll | setupSingleIssuer | setupDeferTaskrun | setupTaskrunFlag | setupNoSQArray)
 	if o.SQE128 {
 		flags |= setupSQE128
-	}
-	if o.Disabled {
-		flags |= setupRDisabled
 	}
 	p := &params{cqEntries: o.CQEntries, flags: flags}
 	fd, errno := sysSetup(o.Entries, p)
@@ -185,23 +179,12 @@ func (r *Ring) point(p *params) {
 	r.wait.arg.ts = uint64(uintptr(unsafe.Pointer(&r.wait.ts)))
 }
 
-// Enable makes the calling thread the owner of a ring made Disabled.
-func (r *Ring) Enable() error {
-	if errno := sysRegister(r.fd, regEnableRings, nil, 0); errno != 0 {
-		return fmt.Errorf("io_uring: enable ring: %w", errno)
-	}
-	return nil
-}
-
 // Close unmaps and closes the ring. The kernel cancels what is in flight, but
 // not before this thread or the process lets go of it: buffers stay in use
 // until then, so drain first. A second Close does nothing.
 func (r *Ring) Close() error {
 	var errs []error
 	r.keep(false)
-	for _, b := range r.bufRings {
-		errs = append(errs, b.Close())
-	}
 	for _, mem := range []*[]byte{&r.ringMem, &r.sqeMem, &r.waitMem} {
 		if *mem != nil {
 			errs = append(errs, unix.Munmap(*mem))
@@ -381,6 +364,3 @@ func (r *Ring) Undispatched() bool {
 
 // Stats returns the counters.
 func (r *Ring) Stats() Stats { return r.stats }
-
-// FD returns the ring's descriptor, for messages between rings.
-func (r *Ring) FD() int { return r.fd }

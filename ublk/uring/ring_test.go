@@ -129,60 +129,11 @@ func TestFile(t *testing.T) {
 		t.Error("read differs from what was written")
 	}
 	step(r.SQE().Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 4096, 4096), 0)
-	iov := CarveSlice[unix.Iovec](mem, 2)
-	iov[0].Base, iov[1].Base = &in[0], &in[4096]
-	iov[0].SetLen(4096)
-	iov[1].SetLen(4096)
-	step(r.SQE().Readv(fd, iov, 4096, 0), 8192)
+	step(r.SQE().Read(fd, in, 4096, 0), 8192)
 	if !bytes.Equal(in[:4096], make([]byte, 4096)) || !bytes.Equal(in[4096:], out[4096:]) {
 		t.Error("punched hole: wrong contents")
 	}
-	step(r.SQE().Writev(fd, iov, 0, 0), 8192)
 	step(r.SQE().Read(-1, in, 0, 0), -int32(unix.EBADF))
-}
-
-func TestFixed(t *testing.T) {
-	r, h := newRing(t, Options{Entries: 8})
-	f, err := os.OpenFile(filepath.Join(t.TempDir(), "f"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if err := r.RegisterFiles(4); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.SetFile(2, int(f.Fd())); err != nil {
-		t.Fatal(err)
-	}
-	mem := newMem(t, 1<<16, MemOptions{Populate: true})
-	iov := CarveSlice[unix.Iovec](mem, 1)
-	iov[0].Base = &mem.Bytes()[0]
-	iov[0].SetLen(len(mem.Bytes()))
-	if err := r.RegisterBuffers(iov); err != nil {
-		t.Fatal(err)
-	}
-	out, in := mem.Carve(512, 512), mem.Carve(512, 512)
-	copy(out, "fixed file, fixed buffer")
-	r.Reserve(2)
-	r.SQE().WriteFixed(2, out, 0, 0, 0).FixedFile().Link().SetToken(h.token(1, 0))
-	r.SQE().ReadFixed(2, in, 0, 0, 0).FixedFile().SetToken(h.token(2, 0))
-	for _, c := range await(t, r, h, 2) {
-		if c.res != 512 {
-			t.Errorf("%v: %d", c.t, c.res)
-		}
-	}
-	if !bytes.Equal(in, out) {
-		t.Errorf("read %q", in[:32])
-	}
-	if err := r.SetFile(2, -1); err != nil {
-		t.Error(err)
-	}
-	if err := r.UnregisterFiles(); err != nil {
-		t.Error(err)
-	}
-	if err := r.UnregisterBuffers(); err != nil {
-		t.Error(err)
-	}
 }
 
 // TestFullSubmissionQueue fills more SQEs than there are: none may get lost.
@@ -313,9 +264,10 @@ func TestCancelAndPoll(t *testing.T) {
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
 		t.Fatal(err)
 	}
+	defer unix.Close(p[0])
 	defer unix.Close(p[1])
 	r.SQE().PollAdd(p[0], unix.POLLIN).SetToken(h.token(1, 0))
-	r.SQE().PollMultishot(p[0], unix.POLLIN).SetToken(h.token(1, 1))
+	r.SQE().PollAdd(p[0], unix.POLLIN).SetToken(h.token(1, 1))
 	r.SQE().Cancel(h.token(1, 0)).SetToken(h.token(2, 0))
 	await(t, r, h, 2) // or the second cancel counts the first poll again
 	r.SQE().CancelFD(p[0]).SetToken(h.token(2, 1))
@@ -327,11 +279,6 @@ func TestCancelAndPoll(t *testing.T) {
 		if c.res != want {
 			t.Errorf("%v = %d, want %d", c.t, c.res, want)
 		}
-	}
-	h.got = nil
-	r.SQE().Close(p[0]).SetToken(h.token(3, 0))
-	if c := await(t, r, h, 1)[0]; c.res != 0 {
-		t.Errorf("close = %d", c.res)
 	}
 }
 
@@ -383,34 +330,15 @@ func TestDetach(t *testing.T) {
 	r.Attach(gone)
 }
 
-// TestDisabled makes a ring on one thread and uses it on another.
-func TestDisabled(t *testing.T) {
-	r, err := New(Options{Entries: 8, Disabled: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+// A ring belongs to the thread that made it.
+func TestForeignThread(t *testing.T) {
+	r, _ := newRing(t, Options{Entries: 8})
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread()
-		done <- func() error {
-			if err := r.Enable(); err != nil {
-				return err
-			}
-			r.SQE().Nop()
-			if err := r.SubmitAndWait(1, time.Second); err != nil {
-				return err
-			}
-			if r.Dispatch() != 1 {
-				return errors.New("no completion")
-			}
-			return nil
-		}()
+		r.SQE().Nop()
+		done <- r.SubmitAndWait(1, time.Second)
 	}()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	r.SQE().Nop()
-	if err := r.SubmitAndWait(1, time.Second); !errors.Is(err, unix.EEXIST) {
+	if err := <-done; !errors.Is(err, unix.EEXIST) {
 		t.Errorf("a foreign thread submitted: %v", err)
 	}
 	if err := r.Close(); err != nil {
@@ -452,7 +380,7 @@ func TestReserve(t *testing.T) {
 		t.Errorf("%d entries pending after Reserve", n)
 	}
 	r.SQE().Nop().Link().SetToken(h.token(0, 6))
-	r.SQE().Nop().HardLink().SetToken(h.token(0, 7))
+	r.SQE().Nop().Link().SetToken(h.token(0, 7))
 	r.SQE().Nop().SkipSuccess().SetToken(h.token(0, 9))
 	r.SQE().Nop().SetToken(h.token(0, 8))
 	await(t, r, h, 9)

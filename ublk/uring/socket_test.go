@@ -2,7 +2,6 @@ package uring
 
 import (
 	"bytes"
-	"fmt"
 	"testing"
 	"unsafe"
 
@@ -45,8 +44,10 @@ func TestSendRecv(t *testing.T) {
 	}
 	h.got = nil
 	r.SQE().Send(a, head, unix.MSG_NOSIGNAL).SetToken(h.token(2, 1))
-	r.SQE().Shutdown(a, unix.SHUT_WR).SetToken(h.token(3, 0))
-	await(t, r, h, 2)
+	await(t, r, h, 1)
+	if err := unix.Shutdown(a, unix.SHUT_WR); err != nil {
+		t.Fatal(err)
+	}
 	h.got = nil
 	r.SQE().Recv(b, in, unix.MSG_WAITALL).SetToken(h.token(1, 1))
 	if c := await(t, r, h, 1)[0]; c.res != 8 {
@@ -58,7 +59,7 @@ func TestSendRecv(t *testing.T) {
 	}
 }
 
-func TestAcceptConnect(t *testing.T) {
+func TestConnect(t *testing.T) {
 	r, h := newRing(t, Options{Entries: 8})
 	l, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -84,75 +85,13 @@ func TestAcceptConnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(c)
-	r.SQE().AcceptMultishot(l, unix.SOCK_CLOEXEC).SetToken(h.token(1, 0))
 	r.SQE().Connect(c, unsafe.Pointer(sa), unix.SizeofSockaddrInet4).SetToken(h.token(2, 0))
-	for _, g := range await(t, r, h, 2) {
-		switch {
-		case g.t.Op() == 2 && g.res != 0:
-			t.Errorf("connect = %d", g.res)
-		case g.t.Op() == 1 && (g.res < 0 || g.flags&CQEMore == 0):
-			t.Errorf("accept = %d, flags %#x", g.res, g.flags)
-		case g.t.Op() == 1:
-			unix.Close(int(g.res))
-		}
+	if g := await(t, r, h, 1)[0]; g.res != 0 {
+		t.Fatalf("connect = %d", g.res)
 	}
-}
-
-// TestRecvMultishot streams through a small group of provided buffers,
-// recycling them in batches and arming again whenever the kernel stops.
-func TestRecvMultishot(t *testing.T) {
-	const messages = 5000
-	r, h := newRing(t, Options{Entries: 8, CQEntries: 64})
-	a, b := socketpair(t)
-	br, err := r.NewBufRing(3, 8, 256, MemOptions{Populate: true})
+	accepted, _, err := unix.Accept4(l, unix.SOCK_CLOEXEC)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var want, got bytes.Buffer
-	for i := range messages {
-		fmt.Fprintf(&want, "message %d;", i)
-	}
-	sent := make(chan error, 1)
-	go func() {
-		_, err := unix.Write(a, want.Bytes())
-		unix.Shutdown(a, unix.SHUT_WR)
-		sent <- err
-	}()
-	rearmed, closed := 0, false
-	h.hook = func(c completion) {
-		if c.res > 0 {
-			id := BufferID(c.flags)
-			got.Write(br.Buffer(id, int(c.res)))
-			br.Recycle(id)
-		}
-		if c.flags&CQEMore == 0 {
-			closed = c.res == 0
-			if !closed {
-				rearmed++
-				br.Publish()
-				r.SQE().RecvMultishot(b, br.Group(), 0).SetToken(h.token(0, 0))
-			}
-		}
-	}
-	r.SQE().RecvMultishot(b, br.Group(), 0).SetToken(h.token(0, 0))
-	for !closed {
-		if err := r.SubmitAndWait(1, -1); err != nil {
-			t.Fatal(err)
-		}
-		r.Dispatch()
-		br.Publish()
-	}
-	if err := <-sent; err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got.Bytes(), want.Bytes()) {
-		t.Errorf("received %d bytes, sent %d, equal: false", got.Len(), want.Len())
-	}
-	t.Logf("%d bytes, armed again %d times, %d enters", got.Len(), rearmed, r.Stats().Enters)
-	if err := br.Close(); err != nil {
-		t.Error(err)
-	}
-	if _, err := r.NewBufRing(3, 8, 256, MemOptions{}); err != nil {
-		t.Errorf("the group's number is not free again: %v", err)
-	}
+	unix.Close(accepted)
 }

@@ -15,15 +15,9 @@ import (
 // SetToken says whose completion this is.
 func (s *SQE) SetToken(t Token) *SQE { s.userData = uint64(t); return s }
 
-// FixedFile makes fd an index into the registered files.
-func (s *SQE) FixedFile() *SQE { s.flags |= sqeFixedFile; return s }
-
 // Link starts the next SQE only after this one succeeded (IOSQE_IO_LINK). Take
 // room for the whole chain with Ring.Reserve first.
 func (s *SQE) Link() *SQE { s.flags |= sqeLink; return s }
-
-// HardLink starts the next SQE after this one, whatever its result.
-func (s *SQE) HardLink() *SQE { s.flags |= sqeHardLink; return s }
 
 // Async sends the operation to a worker thread at once.
 func (s *SQE) Async() *SQE { s.flags |= sqeAsync; return s }
@@ -68,18 +62,6 @@ func (s *SQE) WriteFixed(fd int, buf []byte, off int64, flags int, index uint16)
 	s.Write(fd, buf, off, flags)
 	s.opcode, s.bufIndex = opWriteFixed, index
 	return s
-}
-
-// Readv reads into iov at byte offset off.
-func (s *SQE) Readv(fd int, iov []unix.Iovec, off int64, flags int) *SQE {
-	s.opFlags = uint32(flags)
-	return s.rw(opReadv, fd, unsafe.Pointer(unsafe.SliceData(iov)), len(iov), uint64(off))
-}
-
-// Writev writes iov at byte offset off.
-func (s *SQE) Writev(fd int, iov []unix.Iovec, off int64, flags int) *SQE {
-	s.opFlags = uint32(flags)
-	return s.rw(opWritev, fd, unsafe.Pointer(unsafe.SliceData(iov)), len(iov), uint64(off))
 }
 
 // Fsync makes the file's data durable, and its metadata too unless datasync.
@@ -132,53 +114,15 @@ func (s *SQE) RecvMsg(fd int, msg *unix.Msghdr, flags int) *SQE {
 	return s.rw(opRecvMsg, fd, unsafe.Pointer(msg), 1, 0)
 }
 
-// RecvBuffer receives once into a buffer of the group, which the completion
-// names (CQEBuffer, BufferID).
-func (s *SQE) RecvBuffer(fd int, group uint16, flags int) *SQE {
-	s.opFlags = uint32(flags)
-	s.flags |= sqeBufferSelect
-	s.bufIndex = group
-	return s.rw(opRecv, fd, nil, 0, 0)
-}
-
-// RecvMultishot is RecvBuffer again and again, until a completion comes without
-// CQEMore (an error such as -ENOBUFS, 0 for a closed peer, or the kernel's
-// whim): then submit it once more.
-func (s *SQE) RecvMultishot(fd int, group uint16, flags int) *SQE {
-	s.ioprio = recvMultishot
-	return s.RecvBuffer(fd, group, flags)
-}
-
-// Accept accepts one connection; the result is its descriptor. flags: SOCK_*.
-func (s *SQE) Accept(fd int, flags int) *SQE {
-	s.opFlags = uint32(flags)
-	return s.rw(opAccept, fd, nil, 0, 0)
-}
-
-// AcceptMultishot accepts until a completion comes without CQEMore.
-func (s *SQE) AcceptMultishot(fd int, flags int) *SQE {
-	s.ioprio = acceptMultishot
-	return s.Accept(fd, flags)
-}
-
 // Connect connects to a raw socket address of n bytes.
 func (s *SQE) Connect(fd int, addr unsafe.Pointer, n int) *SQE {
 	return s.rw(opConnect, fd, addr, 0, uint64(n))
 }
 
-// Shutdown is shutdown(2).
-func (s *SQE) Shutdown(fd int, how int) *SQE { return s.rw(opShutdown, fd, nil, how, 0) }
-
 // PollAdd waits for events (POLLIN, ...); the result is what came.
 func (s *SQE) PollAdd(fd int, events uint32) *SQE {
 	s.opFlags = events
 	return s.rw(opPollAdd, fd, nil, 0, 0)
-}
-
-// PollMultishot is PollAdd until a completion comes without CQEMore.
-func (s *SQE) PollMultishot(fd int, events uint32) *SQE {
-	s.opFlags = events
-	return s.rw(opPollAdd, fd, nil, pollMultishot, 0)
 }
 
 // Cancel cancels all submissions that carry t. The result is their number or
@@ -196,9 +140,6 @@ func (s *SQE) CancelFD(fd int) *SQE {
 	return s.rw(opAsyncCancel, fd, nil, 0, 0)
 }
 
-// Close closes fd.
-func (s *SQE) Close(fd int) *SQE { return s.rw(opClose, fd, nil, 0, 0) }
-
 // Timeout completes with -ETIME after ts, or with 0 once count other
 // completions came (count 0: never). It ends the thread's wait whatever its flags
 // say: see Timer for one that doesn't. A loop's own deadline belongs into
@@ -212,11 +153,6 @@ func (s *SQE) TimeoutRemove(t Token) *SQE {
 	s.rw(opTimeoutRemove, -1, nil, 0, 0)
 	s.addr = uint64(t)
 	return s
-}
-
-// LinkTimeout cancels the linked SQE before it after ts.
-func (s *SQE) LinkTimeout(ts *unix.Timespec) *SQE {
-	return s.rw(opLinkTimeout, -1, unsafe.Pointer(ts), 1, 0)
 }
 
 // URingCmd is a driver's own command; fill its argument through Cmd.

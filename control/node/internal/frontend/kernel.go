@@ -51,7 +51,7 @@ func OpenKernel(ctx context.Context, self string, log zerolog.Logger) (Driver, e
 
 func (k *kernel) Close() error { return errors.Join(k.users.Close(), k.Controller.Close()) }
 
-func (k *kernel) CanResize() bool { return k.features.Has(uapi.FUpdateSize) == ublk.Yes }
+func (k *kernel) CanResize() bool { return k.features.Has(uapi.FUpdateSize) }
 
 func (k *kernel) Open(ctx context.Context, info *uapi.DevInfo) (engine.OpenQueue, func(), error) {
 	fd, err := ublk.OpenChar(ctx, int(info.DevID))

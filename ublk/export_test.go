@@ -1,0 +1,16 @@
+package ublk
+
+import (
+	"context"
+	"unsafe"
+
+	"github.com/urbd/urbd/ublk/uapi"
+)
+
+// GetParams returns the parameters as the driver has them, and the device
+// numbers once the disk is there.
+func (c *Controller) GetParams(ctx context.Context, id int) (uapi.Params, error) {
+	p := uapi.Params{Len: uint32(unsafe.Sizeof(uapi.Params{}))}
+	err := c.do(ctx, uapi.CmdGetParams, forDev(id, 0), bytesOf(&p))
+	return p, err
+}
