@@ -1,9 +1,11 @@
-package uuid
+package uuid_test
 
 import (
 	"fmt"
 	"slices"
 	"testing"
+
+	. "github.com/urbd/urbd/replication/uuid"
 
 	"github.com/urbd/urbd/replication/internal/lostdisk"
 )

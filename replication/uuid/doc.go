@@ -12,7 +12,7 @@
 // older generation. Once a resync has removed the differences, the bitmap UUID moves into the history.
 //
 // The rules here are those of protocol levels below 110 (DRBD 8.4), which have one peer, one bitmap UUID and two
-// history entries. The per-peer rules of levels 110 and up are implemented elsewhere, behind the interface Rules.
+// history entries. The per-peer rules of levels 110 and up are in replication/internal/uuid9.
 //
 // The package is pure: it uses no I/O, no clock and no randomness. The caller supplies new UUIDs, which must be 64
 // random bits. All changes are made in memory. The caller must write the superblock before it does anything that

@@ -98,14 +98,6 @@ func (g *Gen) NewCurrent(random uint64, primary bool) (lost bool) {
 	return lost
 }
 
-// AdminNewCurrent implements the command new-current-uuid (drbd_adm_new_c_uuid). It moves the bitmap UUID, if any,
-// into the history, and then starts a new generation. The caller decides in which order it clears the bitmap and
-// tells the peer. See SkipSync for --clear-bitmap.
-func (g *Gen) AdminNewCurrent(random uint64, primary bool) {
-	g.MoveBitmap(0)
-	g.NewCurrent(random, primary)
-}
-
 // SkipSync finishes new-current-uuid --clear-bitmap on the node that ran the command, after the node has sent
 // P_UUIDS with FlagSkipInitialSync. It drops the bitmap UUID (JustCreated) without keeping it in the history.
 func (g *Gen) SkipSync() { g.Bitmap = 0 }

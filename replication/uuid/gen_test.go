@@ -1,7 +1,10 @@
-package uuid
+package uuid_test
 
 import (
 	"testing"
+
+	. "github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/replication/uuid/uuidtest"
 
 	"github.com/urbd/urbd/replication/state"
 )
@@ -23,7 +26,7 @@ func TestPrimitives(t *testing.T) {
 		{"set bitmap", func(g *Gen) { g.SetBitmap(genE | 1) }, Gen{genA | 1, genE, [2]uint64{genC, genD}}},
 		{"new current", func(g *Gen) { g.Bitmap = 0; g.NewCurrent(genE, true) }, Gen{genE | 1, genA | 1, [2]uint64{genC, genD}}},
 		{"new current, Secondary", func(g *Gen) { g.Bitmap = 0; g.NewCurrent(genE|1, false) }, Gen{genE, genA | 1, [2]uint64{genC, genD}}},
-		{"new-current-uuid", func(g *Gen) { g.AdminNewCurrent(genE, false) }, Gen{genE, genA | 1, [2]uint64{genB | 1, genC}}},
+		{"new-current-uuid", func(g *Gen) { g.MoveBitmap(0); g.NewCurrent(genE, false) }, Gen{genE, genA | 1, [2]uint64{genB | 1, genC}}},
 		{"start source", func(g *Gen) { g.StartSource(genE) }, Gen{genA | 1, genB + SyncOffset | 1, [2]uint64{genB | 1, genC}}},
 		{"start source, just created", func(g *Gen) { g.Bitmap = JustCreated; g.StartSource(genE) }, Gen{genA | 1, genE, [2]uint64{JustCreated, genC}}},
 		{"start source, no bitmap UUID", func(g *Gen) { g.Bitmap = 0; g.StartSource(genE) }, Gen{genA | 1, genE, [2]uint64{genC, genD}}},
@@ -62,29 +65,29 @@ func TestWantsNewCurrent(t *testing.T) {
 	const up, unknown, outdated, failed = state.UpToDate, state.DUnknown, state.Outdated, state.Failed
 	for _, tc := range []struct {
 		name          string
-		before, after View
+		before, after uuidtest.View
 		bitmap        uint64
 		want          bool
 	}{
-		{"Primary loses its peer", View{true, false, up, up}, View{true, false, up, unknown}, 0, true},
-		{"Primary loses a sync target", View{true, false, up, state.Inconsistent}, View{true, false, up, unknown}, 0, true},
-		{"generation open already", View{true, false, up, up}, View{true, false, up, unknown}, genA, false},
-		{"Secondary loses its peer", View{false, true, up, up}, View{false, false, up, unknown}, 0, false},
-		{"own disk not UpToDate", View{true, false, state.Consistent, up}, View{true, false, state.Consistent, unknown}, 0, false},
-		{"peer's disk fails", View{true, false, up, up}, View{true, false, up, failed}, 0, true},
-		{"Primary peer's disk fails", View{false, true, up, up}, View{false, true, up, failed}, 0, true},
-		{"peer becomes Outdated", View{true, false, up, up}, View{true, false, up, outdated}, 0, true},
-		{"lost peer is outdated", View{true, false, up, unknown}, View{true, false, up, outdated}, 0, true},
-		{"lost peer comes back diskless", View{true, false, up, unknown}, View{true, false, up, state.Diskless}, 0, true},
-		{"lost peer comes back", View{true, false, up, unknown}, View{true, false, up, up}, 0, false},
-		{"outdated peer gets lost", View{true, false, up, outdated}, View{true, false, up, unknown}, 0, false},
-		{"diskless peer gets lost", View{true, false, up, state.Diskless}, View{true, false, up, unknown}, 0, false},
-		{"diskless peer becomes Primary", View{false, false, up, state.Diskless}, View{false, true, up, state.Diskless}, 0, true},
-		{"diskless Primary stays", View{false, true, up, state.Diskless}, View{false, true, up, state.Diskless}, 0, false},
-		{"diskless peer becomes Primary, generation open", View{false, false, up, state.Diskless}, View{false, true, up, state.Diskless}, genA, false},
-		{"peer with disk becomes Primary", View{false, false, up, up}, View{false, true, up, up}, 0, false},
+		{"Primary loses its peer", view(true, false, up, up), view(true, false, up, unknown), 0, true},
+		{"Primary loses a sync target", view(true, false, up, state.Inconsistent), view(true, false, up, unknown), 0, true},
+		{"generation open already", view(true, false, up, up), view(true, false, up, unknown), genA, false},
+		{"Secondary loses its peer", view(false, true, up, up), view(false, false, up, unknown), 0, false},
+		{"own disk not UpToDate", view(true, false, state.Consistent, up), view(true, false, state.Consistent, unknown), 0, false},
+		{"peer's disk fails", view(true, false, up, up), view(true, false, up, failed), 0, true},
+		{"Primary peer's disk fails", view(false, true, up, up), view(false, true, up, failed), 0, true},
+		{"peer becomes Outdated", view(true, false, up, up), view(true, false, up, outdated), 0, true},
+		{"lost peer is outdated", view(true, false, up, unknown), view(true, false, up, outdated), 0, true},
+		{"lost peer comes back diskless", view(true, false, up, unknown), view(true, false, up, state.Diskless), 0, true},
+		{"lost peer comes back", view(true, false, up, unknown), view(true, false, up, up), 0, false},
+		{"outdated peer gets lost", view(true, false, up, outdated), view(true, false, up, unknown), 0, false},
+		{"diskless peer gets lost", view(true, false, up, state.Diskless), view(true, false, up, unknown), 0, false},
+		{"diskless peer becomes Primary", view(false, false, up, state.Diskless), view(false, true, up, state.Diskless), 0, true},
+		{"diskless Primary stays", view(false, true, up, state.Diskless), view(false, true, up, state.Diskless), 0, false},
+		{"diskless peer becomes Primary, generation open", view(false, false, up, state.Diskless), view(false, true, up, state.Diskless), genA, false},
+		{"peer with disk becomes Primary", view(false, false, up, up), view(false, true, up, up), 0, false},
 	} {
-		if got := WantsNewCurrent(tc.before, tc.after, tc.bitmap); got != tc.want {
+		if got := uuidtest.WantsNewCurrent(tc.before, tc.after, tc.bitmap); got != tc.want {
 			t.Errorf("%s: %v; want %v", tc.name, got, tc.want)
 		}
 	}
@@ -123,36 +126,6 @@ func TestSkipsSync(t *testing.T) {
 	}
 }
 
-func TestExposed(t *testing.T) {
-	var p Pair
-	if !p.Expose(genA|1) || p.Expose(genA|1) || !p.MayExpose(genA) || p.MayExpose(genB) {
-		t.Errorf("exposed %016X", p.Exposed)
-	}
-	p.Attach(Gen{Current: genA}, true)
-	p.NewCurrent(genB, true)
-	p.Detach()
-	if p.Current() != 0 || !p.MayExpose(genB) {
-		t.Errorf("after detach: current %016X, exposed %016X", p.Current(), p.Exposed)
-	}
-}
-
-func TestPairNeedsPeer(t *testing.T) {
-	for name, do := range map[string]func(*Pair){
-		"handshake":     func(p *Pair) { p.Handshake(0, new(Input)) },
-		"finish target": func(p *Pair) { p.FinishTarget(0, false) },
-		"skip sync":     func(p *Pair) { p.AcceptSkipSync(false) },
-	} {
-		func() {
-			defer func() {
-				if recover() == nil {
-					t.Errorf("%s before the peer announced anything: no panic", name)
-				}
-			}()
-			do(new(Pair))
-		}()
-	}
-}
-
 // TestOverChanges: b finished its resync, a did not notice and wrote on, b was
 // promoted.
 func TestOverChanges(t *testing.T) {
@@ -167,4 +140,8 @@ func TestOverChanges(t *testing.T) {
 			t.Errorf("%d bits: %v, %v; want %v", tc.dirty, va, vb, tc.want)
 		}
 	}
+}
+
+func view(primary, peerPrimary bool, disk, peerDisk state.Disk) uuidtest.View {
+	return uuidtest.View{Primary: primary, PeerPrimary: peerPrimary, Disk: disk, PeerDisk: peerDisk}
 }

@@ -74,14 +74,8 @@ type Outcome struct {
 	// OverChanges is true if the target's generation is an ancestor of the source's, but the target's bitmap marks
 	// changes of its own. See Verdict.OverChanges. The caller decides whether to resync anyway, as DRBD does.
 	OverChanges bool
-	// ByDisks is true if the disk states decided the direction, rather than the generations.
-	ByDisks bool
 	// Solved says whether a policy or discard-my-data has solved a split brain.
 	Solved Solution
-	// Primaries is the number of Primaries in a split brain. It is set only if an after-sb policy was consulted.
-	Primaries int
-	// Violated is true if we become a resync target as Primary (rr-conflict violently).
-	Violated bool
 }
 
 // Solution says how a split brain was solved.
@@ -161,7 +155,7 @@ func (h *handshake) byDisks() {
 		return
 	}
 	full := h.out.Result.IsFull() || h.out.Result == SplitBrainDisconnect
-	h.out.Result, h.out.ByDisks = TargetBitmap, true
+	h.out.Result = TargetBitmap
 	if mine > state.Inconsistent {
 		h.out.Result = SourceBitmap
 	}
@@ -239,7 +233,6 @@ func (h *handshake) conflict() bool {
 func (h *handshake) primaryAsTarget() bool {
 	switch h.in.Policies.RRConflict {
 	case ASBViolently:
-		h.out.Violated = true
 		return false
 	case ASBCallHelper:
 		h.out.Helpers |= HelperPriLost

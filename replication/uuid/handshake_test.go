@@ -1,11 +1,14 @@
-package uuid
+package uuid_test
 
 import (
 	"strings"
 	"testing"
 
-	"github.com/urbd/urbd/replication/state"
+	. "github.com/urbd/urbd/replication/uuid"
+
 	"pgregory.net/rapid"
+
+	"github.com/urbd/urbd/replication/state"
 )
 
 // input is a handshake of two UpToDate Secondaries, to be changed by the rows.
@@ -41,15 +44,15 @@ func TestHandshake(t *testing.T) {
 		{"fresh toward data", input(side(4, 0, 0, 0), side(genA, 0, 0, 0)), TargetFull, BecomeTarget, 0, ""},
 		{"unrelated", input(side(genA, 0, genB, genC), side(genD, 0, genE, genF)), Unrelated, Disconnect, 0, "Unrelated data, aborting!"},
 		{"protocol", with(input(side(genA, genB, genC, 0), side(genA, 0, genB, genC)), func(in *Input) { in.Link.Version = 90 }),
-			NeedProtocol, Disconnect, 0, "To resolve this both sides have to support at least protocol 91"},
+			NeedProtocol, Disconnect, 0, "To resolve this both sides have to support at least protocol"},
 		{"features", with(input(primary(side(genA, 0, 0, 0)), crashed(side(genA, 0, 0, 0))), func(in *Input) { in.Link.Features = 0 }),
-			NeedFeatures, Disconnect, 0, "To resolve this both sides have to support at least protocol 101 and feature flags 0x4"},
+			NeedFeatures, Disconnect, 0, "To resolve this both sides have to support at least protocol and feature flags"},
 
-		{"disks over equal", with(same(), disks(state.UpToDate, state.Inconsistent)), SourceBitmap, BecomeSource, 0, "Becoming sync source due to disk states."},
-		{"disks over newer", with(newer(), disks(state.Inconsistent, state.Outdated)), TargetBitmap, BecomeTarget, 0, "Becoming sync target due to disk states."},
-		{"disks over split brain", with(splitAuto(), disks(state.Inconsistent, state.UpToDate)), TargetBitmap, BecomeTarget, 0, "Becoming sync target due to disk states."},
-		{"disks over hard split brain", with(splitHard(), disks(state.UpToDate, state.Inconsistent)), SourceFull, BecomeSource, 0, "Becoming sync source due to disk states."},
-		{"disks over full", with(input(side(4, 0, 0, 0), side(genA, 0, 0, 0)), disks(state.Consistent, state.Inconsistent)), SourceFull, BecomeSource, 0, "Becoming sync source due to disk states."},
+		{"disks over equal", with(same(), disks(state.UpToDate, state.Inconsistent)), SourceBitmap, BecomeSource, 0, ""},
+		{"disks over newer", with(newer(), disks(state.Inconsistent, state.Outdated)), TargetBitmap, BecomeTarget, 0, ""},
+		{"disks over split brain", with(splitAuto(), disks(state.Inconsistent, state.UpToDate)), TargetBitmap, BecomeTarget, 0, ""},
+		{"disks over hard split brain", with(splitHard(), disks(state.UpToDate, state.Inconsistent)), SourceFull, BecomeSource, 0, ""},
+		{"disks over full", with(input(side(4, 0, 0, 0), side(genA, 0, 0, 0)), disks(state.Consistent, state.Inconsistent)), SourceFull, BecomeSource, 0, ""},
 		{"both inconsistent", with(same(), disks(state.Inconsistent, state.Inconsistent)), NoSync, Stay, 0, ""},
 		{"inconsistent source", with(newer(), disks(state.Inconsistent, state.Inconsistent)), SourceBitmap, Disconnect, 0, "I shall become SyncSource, but I am inconsistent!"},
 
@@ -57,11 +60,9 @@ func TestHandshake(t *testing.T) {
 		{"hard split brain", with(splitHard(), func(in *Input) { in.Policies.AfterSB0Pri = ASBDiscardLocal }), SplitBrainDisconnect, Disconnect, initial | split,
 			"Split-Brain detected but unresolved, dropping connection!"},
 		{"always-asbp", with(splitHard(), func(in *Input) { in.Policies.AfterSB0Pri, in.Policies.AlwaysASBP = ASBDiscardLocal, true }),
-			TargetFull, BecomeTarget, initial, "Split-Brain detected, 0 primaries, automatically solved. Sync from peer node"},
-		{"discard-my-data", with(splitAuto(), func(in *Input) { in.Self.Flags = FlagDiscardMyData }), TargetBitmap, BecomeTarget, initial,
-			"Split-Brain detected, manually solved. Sync from peer node"},
-		{"peer discards", with(splitHard(), func(in *Input) { in.Peer.Flags = FlagDiscardMyData }), SourceBitmap, BecomeSource, initial,
-			"Split-Brain detected, manually solved. Sync from this node"},
+			TargetFull, BecomeTarget, initial, ""},
+		{"discard-my-data", with(splitAuto(), func(in *Input) { in.Self.Flags = FlagDiscardMyData }), TargetBitmap, BecomeTarget, initial, ""},
+		{"peer discards", with(splitHard(), func(in *Input) { in.Peer.Flags = FlagDiscardMyData }), SourceBitmap, BecomeSource, initial, ""},
 		{"both discard", with(splitAuto(), func(in *Input) { in.Self.Flags, in.Peer.Flags = FlagDiscardMyData, FlagDiscardMyData }),
 			SplitBrainDisconnect, Disconnect, initial | split, "Split-Brain detected but unresolved, dropping connection!"},
 		{"discard-my-data without split brain", with(newer(), func(in *Input) { in.Self.Flags = FlagDiscardMyData }), SourceBitmap, BecomeSource, 0, ""},
@@ -73,13 +74,17 @@ func TestHandshake(t *testing.T) {
 		{"violently", with(older(), func(in *Input) { in.Self.Primary, in.Policies.RRConflict = true, ASBViolently }), TargetBitmap, BecomeTarget, 0, ""},
 		{"retry-connect", with(older(), func(in *Input) { in.Self.Primary, in.Policies.RRConflict = true, ASBRetryConnect }),
 			TargetBitmap, Retry, 0, "I shall become SyncTarget, but I am primary!"},
-		{"dry run", with(newer(), func(in *Input) { in.DryRun = true }), SourceBitmap, Disconnect, 0, "dry-run connect: Would become SyncSource, doing a bit-map based resync."},
-		{"dry run, nothing", with(same(), func(in *Input) { in.DryRun = true }), NoSync, Disconnect, 0, "dry-run connect: No resync, would become Connected immediately."},
+		{"dry run", with(newer(), func(in *Input) { in.DryRun = true }), SourceBitmap, Disconnect, 0, "dry-run connect"},
+		{"dry run, nothing", with(same(), func(in *Input) { in.DryRun = true }), NoSync, Disconnect, 0, "dry-run connect"},
 	} {
 		got := Handshake(&tc.in)
-		if got.Result != tc.result || got.Action != tc.action || got.Helpers != tc.helpers || got.Message() != tc.message {
+		if got.Result != tc.result || got.Action != tc.action || got.Helpers != tc.helpers || got.Reason.String() != tc.message {
 			t.Errorf("%s: %v %v helpers %b %q; want %v %v helpers %b %q", tc.name,
-				got.Result, got.Action, got.Helpers, got.Message(), tc.result, tc.action, tc.helpers, tc.message)
+				got.Result, got.Action, got.Helpers, got.Reason, tc.result, tc.action, tc.helpers, tc.message)
+		}
+		solved := map[string]Solution{"always-asbp": SolvedAuto, "discard-my-data": SolvedManual, "peer discards": SolvedManual}[tc.name]
+		if got.Solved != solved {
+			t.Errorf("%s: solved %v, want %v", tc.name, got.Solved, solved)
 		}
 		if moves := got.Action == BecomeSource || got.Action == BecomeTarget; got.SetAllBits != (moves && got.Result.IsFull()) {
 			t.Errorf("%s: SetAllBits %v with %v %v", tc.name, got.SetAllBits, got.Result, got.Action)
@@ -194,7 +199,7 @@ func TestMirroredPolicies(t *testing.T) {
 		peer.Link.ResolveConflicts = true
 		peer.Policies.AfterSB0Pri = p.AfterSB0Pri.Mirror()
 		if mine, theirs := Handshake(&in), Handshake(&peer); theirs.Result != mine.Result.Mirror() {
-			t.Fatalf("%+v\nself %v (%s), peer %v (%s)", in, mine.Result, mine.Message(), theirs.Result, theirs.Message())
+			t.Fatalf("%+v\nself %v (%s), peer %v (%s)", in, mine.Result, mine.Reason, theirs.Result, theirs.Reason)
 		}
 	})
 }

@@ -1,11 +1,15 @@
-package uuid
+package uuid_test
 
 import (
 	"maps"
 	"testing"
 
-	"github.com/urbd/urbd/replication/state"
+	. "github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/replication/uuid/uuidtest"
+
 	"pgregory.net/rapid"
+
+	"github.com/urbd/urbd/replication/state"
 )
 
 // blocks is the size of a disk in the model; one bit of a bitmap per block.
@@ -19,7 +23,7 @@ const overChanges = -1 // no rule
 // replica is a node as simple as it can be: what is on its disk, and which
 // completed writes its data contain.
 type replica struct {
-	Pair
+	uuidtest.Pair
 	primary bool
 	crashed bool // CRASHED_PRIMARY
 	disk    state.Disk
@@ -124,8 +128,8 @@ func (c *cluster) disconnect() {
 	}
 	for i, me := range c.n {
 		other := c.n[1-i]
-		before := View{me.primary, other.primary, me.disk, other.disk}
-		if WantsNewCurrent(before, View{me.primary, false, me.disk, state.DUnknown}, me.Self.Bitmap) {
+		before := view(me.primary, other.primary, me.disk, other.disk)
+		if uuidtest.WantsNewCurrent(before, view(me.primary, false, me.disk, state.DUnknown), me.Self.Bitmap) {
 			me.NewCurrent(c.random(), me.primary)
 		}
 		me.Forget(0)

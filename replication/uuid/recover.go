@@ -6,10 +6,8 @@ func (h *handshake) recover() Result {
 	in := h.in
 	switch {
 	case in.Self.Primary && in.Peer.Primary:
-		h.out.Primaries = 2
 		return h.recover2p()
 	case in.Self.Primary || in.Peer.Primary:
-		h.out.Primaries = 1
 		return h.recover1p()
 	}
 	return h.recover0p()

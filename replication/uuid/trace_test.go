@@ -1,4 +1,4 @@
-package uuid
+package uuid_test
 
 import (
 	"bufio"
@@ -6,6 +6,9 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	. "github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/replication/uuid/uuidtest"
 
 	"github.com/urbd/urbd/replication/state"
 )
@@ -58,7 +61,7 @@ func loadTrace(t *testing.T, path string) map[string]map[string]Gen {
 // out.
 func TestTrace84(t *testing.T) {
 	trace := loadTrace(t, "../../testdata/uuid/uuid-trace-8.4.11.jsonl")
-	var a, b Pair
+	var a, b uuidtest.Pair
 	check := func(step string) {
 		t.Helper()
 		checkGen(t, step+" a", a.Self, trace[step]["a"])
@@ -71,7 +74,7 @@ func TestTrace84(t *testing.T) {
 	connect(t, &a, &b, Stay, 10)
 	a.AdminNewCurrent(trace["00"]["a"].Current, false)
 	b.Hear(0, Announced{Gen: a.Self, Flags: FlagSkipInitialSync})
-	if !v101.SkipsSync(b.Self, b.heard.Flags) {
+	if heard, _ := b.Heard(0); !v101.SkipsSync(b.Self, heard.Flags) {
 		t.Fatalf("00: b does not skip the initial sync: %v", b.Self)
 	}
 	b.AcceptSkipSync(false)
@@ -80,11 +83,11 @@ func TestTrace84(t *testing.T) {
 	check("00")
 
 	// 01: a loses b
-	before := View{Primary: true, Disk: state.UpToDate, PeerDisk: state.UpToDate}
-	lost := View{Primary: true, Disk: state.UpToDate, PeerDisk: state.DUnknown}
+	before := uuidtest.View{Primary: true, Disk: state.UpToDate, PeerDisk: state.UpToDate}
+	lost := uuidtest.View{Primary: true, Disk: state.UpToDate, PeerDisk: state.DUnknown}
 	disconnect := func(step string) {
 		t.Helper()
-		if !WantsNewCurrent(before, lost, a.Self.Bitmap) {
+		if !uuidtest.WantsNewCurrent(before, lost, a.Self.Bitmap) {
 			t.Fatalf("%s: a keeps its generation", step)
 		}
 		a.NewCurrent(trace[step]["a"].Current, true)
@@ -95,7 +98,7 @@ func TestTrace84(t *testing.T) {
 	check("01")
 	check("02")
 	check("03")
-	if WantsNewCurrent(before, lost, a.Self.Bitmap) {
+	if uuidtest.WantsNewCurrent(before, lost, a.Self.Bitmap) {
 		t.Error("03: a generation of our own is open, another would lose its start")
 	}
 
@@ -129,7 +132,7 @@ func checkGen(t *testing.T, what string, got, want Gen) {
 }
 
 // connect exchanges the UUIDs and runs the handshake on both.
-func connect(t *testing.T, a, b *Pair, want Action, rule int) {
+func connect(t *testing.T, a, b *uuidtest.Pair, want Action, rule int) {
 	t.Helper()
 	a.Hear(0, Announced{Gen: b.Self})
 	b.Hear(0, Announced{Gen: a.Self})

@@ -35,8 +35,6 @@ type table struct {
 	claims [nodeIDs]uint64 // The bitmap UUID that Claim last set toward each peer.
 }
 
-var _ uuid.Rules = (*Lineage)(nil)
-
 // Add notes that a peer has been configured. The first peer gets the bitmap UUID that was kept for it. Each
 // other peer gets the given one, which comes from the meta data.
 func (o *own) Add(peer int, bitmap uint64) {

@@ -7,15 +7,16 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
+	"github.com/urbd/urbd/replication/uuid/uuidtest"
 )
 
-// With one peer a table is uuid.Pair, whatever happens, whenever that peer is configured.
+// With one peer a table is uuidtest.Pair, whatever happens, whenever that peer is configured.
 func TestOnePeerIsAPair(t *testing.T) {
 	const peer = 3
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		random := func() uint64 { return rng.Uint64() | 1<<40 }
-		var one uuid.Pair
+		var one uuidtest.Pair
 		var all table
 		if seed%2 == 0 {
 			all.Add(peer, 0)

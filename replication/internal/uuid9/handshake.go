@@ -26,9 +26,7 @@ func Handshake(l *Link, self, peer *Said, in *uuid.Input) (uuid.Outcome, Verdict
 		s = s.certain(in.Self.Primary, in.Peer.Primary)
 	}
 	s = l.discards(s, in)
-	out := uuid.Decide(in, results[s])
-	out.ByDisks = byDisks
-	return out, v
+	return uuid.Decide(in, results[s]), v
 }
 
 // Toward returns the generations that concern one other node, in the form that 8.4 uses.
