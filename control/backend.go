@@ -137,30 +137,6 @@ type PeerDeviceBackend interface {
 	StartOV(ctx context.Context, p PeerVolume, r genl.StartOVParms) Result
 }
 
-// NewDiskConf returns the defaults of attach.
-func NewDiskConf() (c DiskConf) {
-	genl.DiskOptions.SetDefaults(&c)
-	return c
-}
-
-// NewDeviceConf returns the defaults of new-minor.
-func NewDeviceConf() (c DeviceConf) {
-	genl.DeviceOptions.SetDefaults(&c)
-	return c
-}
-
-// NewNetConf returns the defaults of new-peer.
-func NewNetConf() (c NetConf) {
-	genl.NetOptions.SetDefaults(&c)
-	return c
-}
-
-// NewResourceOpts returns the defaults of new-resource.
-func NewResourceOpts() (o ResourceOpts) {
-	genl.ResourceOptions.SetDefaults(&o)
-	return o
-}
-
 // NewPeerDeviceConf returns the defaults of a peer device.
 func NewPeerDeviceConf() PeerDeviceConf { return peerDeviceDefaults() }
 

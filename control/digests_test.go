@@ -8,7 +8,8 @@ import (
 
 // TestDriverNames: LINSTOR writes the names that /proc/crypto has for drivers.
 func TestDriverNames(t *testing.T) {
-	c := NewNetConf()
+	var c NetConf
+	genl.NetOptions.SetDefaults(&c)
 	c.CRAMHMACAlg, c.IntegrityAlg, c.CSumsAlg, c.VerifyAlg = "sha512-generic", "crc32c-intel", "sha1-ni", "crct10dif-pclmul"
 	if r := checkNetConf(&c); !r.Succeeded() {
 		t.Errorf("%+v", r)

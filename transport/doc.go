@@ -19,5 +19,5 @@
 // With Options.Lanes each stream is spread over several sockets: spread.go.
 //
 // Making the connection (listening, crossed connects, features, authentication)
-// is package tcp's; memlink is a fake of the Link without sockets.
+// is package tcp's.
 package transport

@@ -95,3 +95,6 @@ func TestAlertRules(t *testing.T) {
 		}
 	}
 }
+
+// histograms are the metrics of that type.
+var histograms = []*metric{requestTimes, ackTimes}

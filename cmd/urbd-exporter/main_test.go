@@ -25,7 +25,7 @@ import (
 
 // sample is a Primary that synchronises its peer.
 func sample() control.Resource {
-	netConf := control.NewNetConf()
+	netConf := controltest.NewNetConf()
 	netConf.Name, netConf.TLS = "beta", true
 	return control.Resource{
 		Name: "r0", Info: genl.ResourceInfo{Role: genl.RolePrimary},

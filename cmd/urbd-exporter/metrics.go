@@ -118,9 +118,6 @@ var (
 	tlsWarning     = gauge("urbd_tls_warning", "Whether status warns about TLS, as it does 30 days before a certificate ends", ofConnection)
 )
 
-// histograms are the metrics that are some.
-var histograms = []*metric{requestTimes, ackTimes}
-
 // sender passes on values.
 type sender chan<- prometheus.Metric
 

@@ -59,16 +59,16 @@ func addr(s string) genl.Addr { return genl.Addr{AddrPort: netip.MustParseAddrPo
 // sample is the resource of drbd-utils' own unit tests: a Secondary that is
 // SyncSource of volume 0.
 func sample() control.Resource {
-	opts := control.NewResourceOpts()
+	opts := controltest.NewResourceOpts()
 	opts.NodeID = 4
-	net := control.NewNetConf()
+	net := controltest.NewNetConf()
 	net.Name = "some-peer"
-	disk := control.NewDiskConf()
+	disk := controltest.NewDiskConf()
 	disk.BackingDev, disk.MetaDev, disk.MetaDevIdx = "/dev/sda", "/dev/sda", genl.MetaFlexInternal
 	return control.Resource{
 		Name: "some-resource", Opts: opts, Info: genl.ResourceInfo{Role: genl.RoleSecondary},
 		Devices: []control.Device{{
-			Volume: 0, Minor: 1000, Conf: control.NewDeviceConf(), Disk: &disk,
+			Volume: 0, Minor: 1000, Conf: controltest.NewDeviceConf(), Disk: &disk,
 			Info:  genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, BackingDevPath: "/dev/sda"},
 			Stats: genl.DeviceStatistics{Size: 10, Read: 20, Write: 30, ALWrites: 40, BMWrites: 50, UpperPending: 60, LowerPending: 70},
 		}},

@@ -30,7 +30,6 @@ type stream struct {
 	seq    uint32 // of the last event that the model includes
 	daemon int    // the process that numbered it
 	batch  []note // of one resource, not yet complete
-	events bool   // the multicast group was joined
 
 	early  int            // How many of the next events came before the end of the dump.
 	unread *netlink.Event // The first event of the next daemon, after errNextDaemon.
@@ -47,7 +46,6 @@ func (s *stream) subscribe(rcvbuf int) error {
 		return refusal.Because("unable to join drbd events multicast group: %w: CAP_NET_ADMIN is needed", unix.EPERM).
 			Then("Run the command as root. 'urbdsetup events2 --now' works for everybody.")
 	}
-	s.events = err == nil
 	return err
 }
 

@@ -151,9 +151,6 @@ func (c Command) info() commandInfo {
 	return commandInfo{}
 }
 
-// Known reports whether the family has a message of this number.
-func (c Command) Known() bool { return c.info().kind != 0 }
-
 // Kind returns what sort of message c is, 0 if it is unknown.
 func (c Command) Kind() Kind { return c.info().kind }
 

@@ -145,31 +145,6 @@ func (m *Message) PutPaths(paths []PathParms) {
 	})
 }
 
-// Paths reads what PutPaths wrote. An address without its partner is ignored.
-func (m *Message) Paths() ([]PathParms, error) {
-	var out []PathParms
-	var mine Addr
-	for _, data := range m.nests(NestPathParms) {
-		attrs, err := Attrs(data)
-		if err != nil {
-			return nil, &AttrError{Nest: NestPathParms, Reason: err.Error()}
-		}
-		for _, a := range attrs {
-			addr, reason := parseSockaddr(a.Value)
-			switch num := a.Attr.Type & typeMask; {
-			case reason != "":
-				return nil, &AttrError{NestPathParms, "addr", reason}
-			case num == 1:
-				mine = addr
-			case num == 2 && mine.IsValid():
-				out = append(out, PathParms{mine, addr})
-				mine = Addr{}
-			}
-		}
-	}
-	return out, nil
-}
-
 // ConnectParms is struct connect_parms.
 type ConnectParms struct {
 	Tentative     bool `nla:"1,tentative"`

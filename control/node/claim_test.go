@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 )
 
@@ -67,7 +68,7 @@ func TestWritingWaitsForQuorum(t *testing.T) {
 	n := loneNode(t)
 	ctx := context.Background()
 	must(t, "primary", n.Primary(ctx, "r", false))
-	opts := control.NewResourceOpts()
+	opts := controltest.NewResourceOpts()
 	opts.NodeID, opts.Quorum = n.id, 2
 	must(t, "resource-options", n.ResourceOpts(ctx, "r", opts))
 	must(t, "asking the resource", n.change(ctx, "r", func(r *resource) control.Result {

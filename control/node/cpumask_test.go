@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 )
 
@@ -39,7 +39,7 @@ func TestParseCPUMask(t *testing.T) {
 func TestCPUMask(t *testing.T) {
 	n := newTestNode(t, 0)
 	ctx := context.Background()
-	o := control.NewResourceOpts()
+	o := controltest.NewResourceOpts()
 	o.CPUMask = "1"
 	before := threadsOn(t, 0)
 	must(t, "new-resource", n.NewResource(ctx, "r", o))

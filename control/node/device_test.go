@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine/enginetest"
@@ -124,14 +125,14 @@ func TestDemotionRefused(t *testing.T) {
 func TestSecondVolumeFails(t *testing.T) {
 	n := loneNode(t)
 	ctx := context.Background()
-	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, control.NewDeviceConf()))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, controltest.NewDeviceConf()))
 	if r := n.Primary(ctx, "r", false); r.Succeeded() { // The new volume is Diskless, and has no data.
 		t.Errorf("%+v", r)
 	}
 	must(t, "del-minor", n.DelMinor(ctx, 101))
 	other := newTestNode(t, 0)
-	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, control.NewDeviceConf()))
-	c := control.NewDiskConf()
+	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, controltest.NewDeviceConf()))
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = other.file, other.file, genl.MetaInternal
 	n.ublk.mu.Lock()
 	n.ublk.devs[101] = &fakeDevice{} // This device belongs to another server.

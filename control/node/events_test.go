@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -29,13 +30,13 @@ func TestEventsOfShortLives(t *testing.T) {
 		}
 	})
 	ctx := context.Background()
-	disk := control.NewDiskConf()
+	disk := controltest.NewDiskConf()
 	disk.BackingDev, disk.MetaDev, disk.MetaDevIdx = n.file, n.file, genl.MetaInternal
-	opts := control.NewResourceOpts()
+	opts := controltest.NewResourceOpts()
 	opts.NodeID = 0
 	for range 5 {
 		must(t, "new-resource", n.NewResource(ctx, "r", opts))
-		must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+		must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, controltest.NewDeviceConf()))
 		must(t, "attach", n.Attach(ctx, 100, disk))
 		must(t, "detach", n.Detach(ctx, 100, genl.DetachParms{}))
 		must(t, "del-minor", n.DelMinor(ctx, 100))
@@ -55,10 +56,10 @@ func TestEventsOfShortLives(t *testing.T) {
 func TestEventsNeverHoldUpTheEngine(t *testing.T) {
 	n := newTestNode(t, 0)
 	ctx := context.Background()
-	opts := control.NewResourceOpts()
+	opts := controltest.NewResourceOpts()
 	opts.NodeID = 0
 	must(t, "new-resource", n.NewResource(ctx, "r", opts))
-	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, controltest.NewDeviceConf()))
 	n.Published("r", func() {})
 	var lost, suspended bool // The publisher's mu guards them.
 	n.Subscribe(func(batch []control.Event) {
@@ -89,12 +90,12 @@ func TestEventsNeverHoldUpTheEngine(t *testing.T) {
 func TestEventsWaitForTheDeviceOfANewSize(t *testing.T) {
 	n := newTestNode(t, 0)
 	ctx := context.Background()
-	disk := control.NewDiskConf()
+	disk := controltest.NewDiskConf()
 	disk.BackingDev, disk.MetaDev, disk.MetaDevIdx = n.file, n.file, genl.MetaInternal
-	opts := control.NewResourceOpts()
+	opts := controltest.NewResourceOpts()
 	opts.NodeID = 0
 	must(t, "new-resource", n.NewResource(ctx, "r", opts))
-	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, control.NewDeviceConf()))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 100, 0, controltest.NewDeviceConf()))
 	must(t, "attach", n.Attach(ctx, 100, disk))
 	r := n.find("r")
 	if err := r.takeTurn(ctx); err != nil { // So the devices cannot be looked after yet.

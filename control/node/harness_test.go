@@ -15,12 +15,13 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/control/node/bind/bindtest"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/replication/actlog"
-	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/ublk/uapi"
@@ -89,7 +90,7 @@ func newTestNode(t *testing.T, id uint32) *testNode {
 		t.Fatal(err)
 	}
 	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
-	if err := bind.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, shape); err != nil {
+	if err := bindtest.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, shape); err != nil {
 		t.Fatal(err)
 	}
 	n := &testNode{t: t, dir: dir, file: file, id: id, ublk: newFakeUblk()}
@@ -137,13 +138,13 @@ func (n *testNode) pv() control.PeerVolume { return control.PeerVolume{Peer: n.p
 func (n *testNode) up(mine, peers netip.AddrPort) {
 	n.t.Helper()
 	ctx := context.Background()
-	o := control.NewResourceOpts()
+	o := controltest.NewResourceOpts()
 	o.NodeID = n.id
 	must(n.t, "new-resource", n.NewResource(ctx, "r", o))
-	must(n.t, "new-minor", n.NewMinor(ctx, "r", 100+n.id, 0, control.NewDeviceConf()))
-	must(n.t, "new-peer", n.NewPeer(ctx, n.peer(), control.NewNetConf()))
+	must(n.t, "new-minor", n.NewMinor(ctx, "r", 100+n.id, 0, controltest.NewDeviceConf()))
+	must(n.t, "new-peer", n.NewPeer(ctx, n.peer(), controltest.NewNetConf()))
 	must(n.t, "new-path", n.NewPath(ctx, n.peer(), control.Path{MyAddr: genl.Addr{AddrPort: mine}, PeerAddr: genl.Addr{AddrPort: peers}}))
-	c := control.NewDiskConf()
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = n.file, n.file, genl.MetaInternal
 	must(n.t, "attach", n.Attach(ctx, 100+n.id, c))
 	must(n.t, "connect", n.Connect(ctx, n.peer(), genl.ConnectParms{}))
@@ -161,7 +162,7 @@ func (n *testNode) down() {
 	must(n.t, "del-minor", n.DelMinor(ctx, 100+n.id))
 	must(n.t, "del-peer", n.DelPeer(ctx, n.peer()))
 	must(n.t, "del-resource", n.DelResource(ctx, "r"))
-	if disk.Held(n.file) || n.exists("res", "r.json") || n.exists("notes", "r") || n.exists("minors", fmt.Sprint(100+n.id)) {
+	if locksOn(n.file) > 0 || n.exists("res", "r.json") || n.exists("notes", "r") || n.exists("minors", fmt.Sprint(100+n.id)) {
 		n.t.Error("something is left after down")
 	}
 }

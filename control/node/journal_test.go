@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
@@ -63,7 +64,7 @@ func TestJournal(t *testing.T) {
 // options say so.
 func TestRecordWithTLS(t *testing.T) {
 	r := &resource{log: testLog(t, "0"), n: &Node{}}
-	k := journal.Connection{Peer: 1, Net: control.NewNetConf(), Paths: make([]control.Path, 1)}
+	k := journal.Connection{Peer: 1, Net: controltest.NewNetConf(), Paths: make([]control.Path, 1)}
 	k.Net.TLS = true
 	r.load(journal.Record{Conns: []journal.Connection{k}})
 	if len(r.conns) != 1 || r.conns[0].net.TLS {

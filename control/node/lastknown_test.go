@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
 
 // attachAgain attaches the disk of n as an administrator does.
 func (n *testNode) attachAgain() control.Result {
-	c := control.NewDiskConf()
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = n.file, n.file, genl.MetaInternal
 	return n.Attach(context.Background(), 100+n.id, c)
 }
@@ -54,10 +55,10 @@ func TestAttachOfAnotherNode(t *testing.T) {
 	n.up(tcptest.Addr(t), tcptest.Addr(t))
 	n.down()
 	n.id = 1
-	ctx, o := context.Background(), control.NewResourceOpts()
+	ctx, o := context.Background(), controltest.NewResourceOpts()
 	o.NodeID = 1
 	must(t, "new-resource", n.NewResource(ctx, "r", o))
-	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 0, control.NewDeviceConf()))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 101, 0, controltest.NewDeviceConf()))
 	r := n.attachAgain()
 	if r.Code != genl.ErrMDInvalid || !strings.Contains(r.Info[0], "meta-data: 0, config: 1") || !strings.Contains(r.Info[0], "write 'node-id 0;'") {
 		t.Errorf("%+v", r)
@@ -74,7 +75,7 @@ func TestAttachWithInternalMetaData(t *testing.T) {
 	if err := os.WriteFile(empty, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := control.NewDiskConf()
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = n.file, empty, genl.MetaFlexExternal
 	r := n.Attach(context.Background(), 100, c)
 	if r.Code != genl.ErrMDInvalid || !strings.HasPrefix(r.Info[0], "There are meta data") || !strings.Contains(r.Info[0], "write 'meta-disk internal;'") {

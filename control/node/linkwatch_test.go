@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 )
 
@@ -80,7 +81,7 @@ func nodeWaitingForPeer(t *testing.T, id uint32, mine, peers netip.AddrPort) *No
 	noError(t, err)
 	t.Cleanup(func() { noError(t, n.Close()) })
 	ctx, peer := context.Background(), control.Peer{Resource: "r", NodeID: 1 - id}
-	o, c := control.NewResourceOpts(), control.NewNetConf()
+	o, c := controltest.NewResourceOpts(), controltest.NewNetConf()
 	o.NodeID, c.ConnectInt = id, 60
 	must(t, "new-resource", n.NewResource(ctx, "r", o))
 	must(t, "new-peer", n.NewPeer(ctx, peer, c))

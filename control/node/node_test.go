@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
@@ -195,11 +196,11 @@ func (n *testNode) upAndDown(ctx context.Context, many int) {
 	name := func(i int) string { return fmt.Sprintf("r%d", i) }
 	peers := tcptest.Addr(n.t)
 	for i := range many {
-		o := control.NewResourceOpts()
+		o := controltest.NewResourceOpts()
 		must(n.t, "new-resource", n.NewResource(ctx, name(i), o))
-		must(n.t, "new-minor", n.NewMinor(ctx, name(i), uint32(i), 0, control.NewDeviceConf()))
+		must(n.t, "new-minor", n.NewMinor(ctx, name(i), uint32(i), 0, controltest.NewDeviceConf()))
 		p := control.Peer{Resource: name(i), NodeID: 1}
-		must(n.t, "new-peer", n.NewPeer(ctx, p, control.NewNetConf()))
+		must(n.t, "new-peer", n.NewPeer(ctx, p, controltest.NewNetConf()))
 		must(n.t, "new-path", n.NewPath(ctx, p, control.Path{MyAddr: genl.Addr{AddrPort: tcptest.Addr(n.t)}, PeerAddr: genl.Addr{AddrPort: peers}}))
 		must(n.t, "connect", n.Connect(ctx, p, genl.ConnectParms{}))
 	}

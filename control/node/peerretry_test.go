@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
@@ -27,7 +27,7 @@ func TestRefused(t *testing.T) {
 	ctx := context.Background()
 	secret := func(n *testNode, text string) {
 		t.Helper()
-		conf := control.NewNetConf()
+		conf := controltest.NewNetConf()
 		conf.CRAMHMACAlg, conf.SharedSecret = "sha256", text
 		must(t, "net-options", n.NetOpts(ctx, n.peer(), conf))
 	}

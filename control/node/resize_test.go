@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/replication"
@@ -305,7 +305,7 @@ func TestRefusedResizeLeavesNoOldMetaData(t *testing.T) {
 		t.Error("the first place still has a superblock")
 	}
 	b.enlarge()
-	c := control.NewDiskConf()
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = b.file, b.file, genl.MetaInternal
 	must(t, "attach", b.Attach(ctx, 101, c))
 	if found := b.Snapshot()[0].Devices[0].Stats.CurrentUUID; found|1 != newest|1 {
@@ -387,7 +387,7 @@ func bothGrowDetached(t *testing.T, secondLeaves bool) {
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}
-		c := control.NewDiskConf()
+		c := controltest.NewDiskConf()
 		c.BackingDev, c.MetaDev, c.MetaDevIdx = n.file, n.file, genl.MetaInternal
 		must(t, "attach", n.Attach(ctx, 100+n.id, c))
 	}

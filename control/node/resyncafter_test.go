@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/control/node/bind/bindtest"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
@@ -22,23 +24,23 @@ import (
 func (n *testNode) upTwo(mine, peers netip.AddrPort) {
 	n.t.Helper()
 	ctx := context.Background()
-	o := control.NewResourceOpts()
+	o := controltest.NewResourceOpts()
 	o.NodeID = n.id
 	must(n.t, "new-resource", n.NewResource(ctx, "r", o))
-	must(n.t, "new-peer", n.NewPeer(ctx, n.peer(), control.NewNetConf()))
+	must(n.t, "new-peer", n.NewPeer(ctx, n.peer(), controltest.NewNetConf()))
 	must(n.t, "new-path", n.NewPath(ctx, n.peer(), control.Path{MyAddr: genl.Addr{AddrPort: mine}, PeerAddr: genl.Addr{AddrPort: peers}}))
 	second := filepath.Join(n.dir, "second")
 	if err := os.WriteFile(second, bytes.Repeat([]byte{byte(0xa0 + n.id)}, testSize), 0o600); err != nil {
 		n.t.Fatal(err)
 	}
 	shape := md.Shape{MaxPeers: 1, Ring: actlog.Ring{Stripes: 1, StripeBlocks: 8}, BytesPerBit: 4096}
-	if err := bind.Create(bind.Place{Data: second, Placement: md.Internal}, md.V09, shape); err != nil {
+	if err := bindtest.Create(bind.Place{Data: second, Placement: md.Internal}, md.V09, shape); err != nil {
 		n.t.Fatal(err)
 	}
 	for vol, file := range []string{n.file, second} {
 		minor := uint32(100*(vol+1)) + n.id
-		must(n.t, "new-minor", n.NewMinor(ctx, "r", minor, uint32(vol), control.NewDeviceConf()))
-		c := control.NewDiskConf()
+		must(n.t, "new-minor", n.NewMinor(ctx, "r", minor, uint32(vol), controltest.NewDeviceConf()))
+		c := controltest.NewDiskConf()
 		c.BackingDev, c.MetaDev, c.MetaDevIdx = file, file, genl.MetaInternal
 		if vol == 1 {
 			c.ResyncAfter = int32(100 + n.id)

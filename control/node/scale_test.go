@@ -16,8 +16,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/control/node/bind/bindtest"
 	"github.com/urbd/urbd/control/node/internal/frontend"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
@@ -114,15 +116,15 @@ func (f *farm) addResource(size int64) time.Duration {
 	if err := os.Truncate(file, size); err != nil {
 		f.t.Fatal(err)
 	}
-	if err := bind.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}); err != nil {
+	if err := bindtest.Create(bind.Place{Data: file, Placement: md.Internal}, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}); err != nil {
 		f.t.Fatal(err)
 	}
 	name, minor := fmt.Sprintf("r%d", i), uint32(i)
 	p := control.Peer{Resource: name, NodeID: 1}
-	f.must("new-resource", f.node.NewResource(ctx, name, control.NewResourceOpts()))
-	f.must("new-minor", f.node.NewMinor(ctx, name, minor, 0, control.NewDeviceConf()))
-	f.must("new-peer", f.node.NewPeer(ctx, p, control.NewNetConf()))
-	c := control.NewDiskConf()
+	f.must("new-resource", f.node.NewResource(ctx, name, controltest.NewResourceOpts()))
+	f.must("new-minor", f.node.NewMinor(ctx, name, minor, 0, controltest.NewDeviceConf()))
+	f.must("new-peer", f.node.NewPeer(ctx, p, controltest.NewNetConf()))
+	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = file, file, genl.MetaInternal
 	start := time.Now()
 	f.must("attach", f.node.Attach(ctx, minor, c))

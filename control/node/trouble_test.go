@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
@@ -60,7 +60,7 @@ func TestWhy(t *testing.T) {
 	leftOverRetry(t, a.find("r"), 1)
 
 	for i, n := range []*testNode{a, b} { // Now they are refused for another reason, which replaces the old one.
-		conf := control.NewNetConf()
+		conf := controltest.NewNetConf()
 		conf.CRAMHMACAlg, conf.SharedSecret = "sha256", []string{"one", "another"}[i]
 		must(t, "net-options", n.NetOpts(ctx, n.peer(), conf))
 		must(t, "connect", n.Connect(ctx, n.peer(), genl.ConnectParms{}))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/ublk"
 )
@@ -15,8 +16,8 @@ func TestMinorsComeAndGo(t *testing.T) {
 	n := loneNode(t)
 	ctx := context.Background()
 	for range 20 {
-		must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, control.NewDeviceConf()))
-		if r := n.NewMinor(ctx, "r", 102, 1, control.NewDeviceConf()); r.Succeeded() {
+		must(t, "new-minor", n.NewMinor(ctx, "r", 101, 1, controltest.NewDeviceConf()))
+		if r := n.NewMinor(ctx, "r", 102, 1, controltest.NewDeviceConf()); r.Succeeded() {
 			t.Fatal("the same volume twice")
 		}
 		must(t, "del-minor", n.DelMinor(ctx, 101))
@@ -72,7 +73,7 @@ func TestOtherMinor(t *testing.T) {
 	must(t, "peer-device-options", n.PeerDeviceOpts(ctx, n.pv(), o))
 	must(t, "detach", n.Detach(ctx, 100, genl.DetachParms{}))
 	must(t, "del-minor", n.DelMinor(ctx, 100))
-	must(t, "new-minor", n.NewMinor(ctx, "r", 200, 0, control.NewDeviceConf()))
+	must(t, "new-minor", n.NewMinor(ctx, "r", 200, 0, controltest.NewDeviceConf()))
 	p := n.Snapshot()[0].Connections[0].PeerDevices[0]
 	if p.Minor != 200 || p.Conf != control.NewPeerDeviceConf() {
 		t.Errorf("%+v", p)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -23,12 +24,12 @@ type scene struct {
 
 // newScene is a healthy resource of two or three nodes, in which alpha is Secondary.
 func newScene(nodes int) scene {
-	conf := control.NewDiskConf()
-	r := &control.Resource{Name: "r0", Opts: control.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true},
+	conf := controltest.NewDiskConf()
+	r := &control.Resource{Name: "r0", Opts: controltest.NewResourceOpts(), Info: genl.ResourceInfo{Role: genl.RoleSecondary}, Facts: genl.ResourceFacts{Examined: true, KeepsHistory: true},
 		Devices: []control.Device{{Disk: &conf, Stats: genl.DeviceStatistics{Size: 512 * mib},
 			Info: genl.DeviceInfo{DiskState: genl.UpToDate, HasQuorum: true, BackingDevPath: "/dev/sda"}}}}
 	for i, name := range []string{"beta", "gamma"}[:nodes-1] {
-		c := control.Connection{PeerNodeID: uint32(i + 1), Net: control.NewNetConf(), Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
+		c := control.Connection{PeerNodeID: uint32(i + 1), Net: controltest.NewNetConf(), Info: genl.ConnectionInfo{State: genl.Connected, Role: genl.RoleSecondary},
 			PeerDevices: []control.PeerDevice{{Conf: control.NewPeerDeviceConf(), Info: genl.PeerDeviceInfo{ReplState: genl.Established, DiskState: genl.UpToDate}}}}
 		c.Net.Name = name
 		r.Connections = append(r.Connections, c)

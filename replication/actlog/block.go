@@ -60,11 +60,6 @@ func checksum(block []byte) uint32 {
 	return ^crc32.Update(crc, castagnoli(), block[offCRC+4:])
 }
 
-// EncodeInitialised writes a block without a transaction, and without a tally.
-//
-// Deprecated: Use Tally.EncodeInitialised, which keeps the tally of the disk.
-func EncodeInitialised(dst []byte) { Tally{}.EncodeInitialised(dst) }
-
 // kind is what a block of the ring turns out to be.
 type kind uint8
 

@@ -236,12 +236,6 @@ func (l *Log) put(e unit.Extent) {
 // Used returns how many extents requests hold (act_log->used).
 func (l *Log) Used() int { return l.used }
 
-// Active reports whether a request holds e.
-func (l *Log) Active(e unit.Extent) bool {
-	i := l.find(e)
-	return i != none && l.slots[i].refs > 0
-}
-
 // Idle reports whether no slot is in use and no transaction is pending or in flight. The log may then be replaced by
 // a log of another size.
 func (l *Log) Idle() bool {

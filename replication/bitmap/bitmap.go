@@ -185,23 +185,6 @@ func (b *Bitmap) Count(slot int, first, end unit.Bit) (n uint64) {
 	return n
 }
 
-// CopySlot overwrites one slot with a copy of another (drbd_bm_copy_slot). This is how a new peer gets its bits from
-// a day-0 slot, which has no owner and has marked every write. CopySlot may wait for memory.
-func (b *Bitmap) CopySlot(from, to int) {
-	b.checkSlot(from)
-	b.checkSlot(to)
-	for first := unit.Bit(0); from != to && first < b.bits; {
-		end, set := b.Run(from, first)
-		b.MakeRoom()
-		if set {
-			b.Set(to, first, end)
-		} else {
-			b.Clear(to, first, end)
-		}
-		first = end
-	}
-}
-
 // Resize changes the number of bits, in every slot. Bits that are new become
 // set if setNew, clear otherwise; bits beyond the new end are dropped.
 //
@@ -238,4 +221,16 @@ func (b *Bitmap) check(slot int, first, end unit.Bit) {
 	if first > end || end > b.bits {
 		panic(fmt.Sprintf("bitmap: bits [%d, %d) of %d", first, end, b.bits))
 	}
+}
+
+// valid returns the mask of the bits of word w that exist.
+func (b *Bitmap) valid(w int) uint64 {
+	first := unit.Bit(w) << wordShift
+	switch {
+	case first >= b.bits:
+		return 0
+	case b.bits-first >= wordBits:
+		return ^uint64(0)
+	}
+	return 1<<(b.bits-first) - 1
 }

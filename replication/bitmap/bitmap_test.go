@@ -2,13 +2,12 @@ package bitmap
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
-	"github.com/urbd/urbd/replication/unit"
 	"pgregory.net/rapid"
+
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // model is the dumb bitmap: one bool per bit.
@@ -83,11 +82,6 @@ func TestAgainstModel(t *testing.T) {
 				if got, want := b.Clear(s, first, end), m.fill(s, first, end, false); got != want {
 					t.Fatalf("Clear = %d, want %d", got, want)
 				}
-			},
-			"copy": func(t *rapid.T) {
-				from, to := slot(t), slot(t)
-				b.CopySlot(from, to)
-				copy(m[to], m[from])
 			},
 			"find": func(t *rapid.T) {
 				s := slot(t)
@@ -210,31 +204,6 @@ func TestPagesOf(t *testing.T) {
 	}
 }
 
-// TestMergeWords sends a bitmap in chunks as P_BITMAP does and compares.
-func TestMergeWords(t *testing.T) {
-	const bits = 4086 // 64 words, the last one short
-	a, b := New(bits, 2, nil), New(bits, 1, nil)
-	rnd := rand.New(rand.NewPCG(1, 2))
-	for range 500 {
-		i := unit.Bit(rnd.IntN(bits))
-		a.Set(1, i, i+1)
-	}
-	for at := 0; at < a.Words(); at += 10 {
-		b.MergeWords(0, at, a.AppendWords(nil, 1, at, min(10, a.Words()-at)))
-	}
-	for i := range unit.Bit(bits) {
-		if a.Test(1, i) != b.Test(0, i) {
-			t.Fatalf("bit %d differs", i)
-		}
-	}
-	beyond := binary.LittleEndian.AppendUint64(nil, ^uint64(0))
-	was := b.Weight(0)
-	fresh := b.MergeWords(0, 63, beyond)
-	if b.Weight(0) != was+fresh || b.Weight(0) > bits || b.Count(0, 0, bits) != b.Weight(0) {
-		t.Fatal("bits beyond the end were merged")
-	}
-}
-
 func TestRun(t *testing.T) {
 	b := New(200, 1, nil)
 	b.Set(0, 3, 70)
@@ -255,7 +224,6 @@ func TestOutOfRangePanics(t *testing.T) {
 		"slot":  func() { b.Set(2, 0, 1) },
 		"range": func() { b.Set(0, 99, 101) },
 		"order": func() { b.Clear(0, 2, 1) },
-		"words": func() { b.AppendWords(nil, 0, 1, 2) },
 		"page":  func() { b.EncodePage(1, make([]byte, PageSize)) },
 		"twice": func() { b.BeginWrite(0, make([]byte, PageSize)); b.BeginWrite(0, make([]byte, PageSize)) },
 	} {

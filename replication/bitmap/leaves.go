@@ -115,9 +115,6 @@ func (b *Bitmap) MakeRoom() {
 	}
 }
 
-// Leaves returns how many chunks have a leaf, of 4 KiB, because their set bits were not one run.
-func (b *Bitmap) Leaves() int { return b.leaves.used }
-
 // Coarse reports whether slot may have more bits set than necessary, because no leaf was available. A slot stays
 // coarse until all its bits are clear.
 func (b *Bitmap) Coarse(slot int) bool { return b.dirs[slot].coarse }

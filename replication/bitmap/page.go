@@ -48,14 +48,6 @@ func (b *Bitmap) Pages() int { return b.pages.dirty.n }
 // and whether there is one.
 func (b *Bitmap) NextDirty(from int) (page int, ok bool) { return b.pages.dirty.next(from) }
 
-// NextDirtySet returns the first page at or after from in which bits were set
-// that are not on disk, and whether there is one. These pages have to be stable
-// before the activity log may forget their extents.
-func (b *Bitmap) NextDirtySet(from int) (page int, ok bool) { return b.pages.set.next(from) }
-
-// Dirty reports whether page differs from the disk.
-func (b *Bitmap) Dirty(page int) bool { return b.pages.dirty.test(page) }
-
 // DirtySet reports whether bits were set in page that are not on disk.
 func (b *Bitmap) DirtySet(page int) bool { return b.pages.set.test(page) }
 

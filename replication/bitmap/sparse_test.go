@@ -75,21 +75,16 @@ func (x *trial) step() {
 	end := min(x.b.Bits(), first+unit.Bit(x.IntN(2<<x.IntN(13))))
 	shortages, weight := x.b.Shortages(), x.b.Weight(slot)
 	switch k := x.IntN(20); {
-	case k < 9:
+	case k < 10:
 		x.m.fill(slot, first, end, true)
 		if n := x.b.Set(slot, first, end); weight+n != x.b.Weight(slot) {
 			x.Fatalf("seed %d: Set says %d, the weight went from %d to %d", x.seed, n, weight, x.b.Weight(slot))
 		}
-	case k < 16:
+	case k < 17:
 		x.m.fill(slot, first, end, false)
 		if n := x.b.Clear(slot, first, end); weight-n != x.b.Weight(slot) {
 			x.Fatalf("seed %d: Clear says %d, the weight went from %d to %d", x.seed, n, weight, x.b.Weight(slot))
 		}
-	case k == 16:
-		from := x.IntN(x.b.Slots())
-		x.b.CopySlot(from, slot)
-		copy(x.m[slot], x.m[from])
-		first, end = 0, x.b.Bits()
 	case k == 17:
 		x.resize(unit.Bit(1+x.IntN(12000)), slot == 0)
 		first, end = 0, x.b.Bits()

@@ -76,17 +76,6 @@ func Open(path string, readOnly bool) (*File, error) {
 	return f, nil
 }
 
-// Held tells whether this process has the device behind path open.
-func Held(path string) bool {
-	var st unix.Stat_t
-	if unix.Stat(path, &st) != nil {
-		return false
-	}
-	table.Lock()
-	defer table.Unlock()
-	return table.files[keyOf(&st)] != nil
-}
-
 // Share opens the file once more, whatever its path leads to by now. The result has to be closed too.
 func (f *File) Share() (*File, error) {
 	table.Lock()
@@ -246,17 +235,3 @@ func (f *File) Size() int64 { return f.size.Load() }
 
 // Limits returns what the device can do.
 func (f *File) Limits() Limits { return f.limits }
-
-// Block tells whether it is a block device.
-func (f *File) Block() bool { return f.block }
-
-// Direct tells whether I/O bypasses the page cache.
-func (f *File) Direct() bool { return f.direct }
-
-// ReadOnly tells whether it was opened for reading only.
-func (f *File) ReadOnly() bool { return f.ro }
-
-// Device returns major and minor of a block device.
-func (f *File) Device() (major, minor uint32) {
-	return unix.Major(f.key.dev), unix.Minor(f.key.dev)
-}

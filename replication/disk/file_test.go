@@ -23,13 +23,13 @@ func TestOpenIsShared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g != f || !Held(link) {
+	if g != f || !isInTable(link) {
 		t.Error("one file by two names is not shared")
 	}
 	if err := g.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if !Held(f.Path()) {
+	if !isInTable(f.Path()) {
 		t.Error("closed while somebody has it")
 	}
 }
@@ -110,8 +110,8 @@ func TestFileSystemIgnoresDirectIO(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if got := newFile(t, dir, 1<<20).Direct(); got != want {
-			t.Errorf("under %s Direct returns %v, want %v", options, got, want)
+		if got := newFile(t, dir, 1<<20).direct; got != want {
+			t.Errorf("under %s direct is %v, want %v", options, got, want)
 		}
 	}
 }
@@ -119,8 +119,8 @@ func TestFileSystemIgnoresDirectIO(t *testing.T) {
 func TestLoopLimits(t *testing.T) {
 	f := openFile(t, newLoop(t, 8<<20))
 	l := f.Limits()
-	if f.Size() != 8<<20 || !f.Block() || !f.Direct() {
-		t.Errorf("size %d, block %v, direct %v", f.Size(), f.Block(), f.Direct())
+	if f.Size() != 8<<20 || !f.block || !f.direct {
+		t.Errorf("size %d, block %v, direct %v", f.Size(), f.block, f.direct)
 	}
 	if l.LogicalBlock < 512 || l.PhysicalBlock < l.LogicalBlock || l.MaxIO < 4096 || l.MaxIO > maxPart || l.MaxHW == 0 || l.Requests == 0 || l.MemAlign == 0 {
 		t.Errorf("%+v", l)
@@ -185,4 +185,15 @@ func TestRefresh(t *testing.T) {
 	if err := f.Refresh(); err != nil || f.Size() != 2<<20 {
 		t.Errorf("size %d, %v", f.Size(), err)
 	}
+}
+
+// isInTable tells whether this process has the device behind path open.
+func isInTable(path string) bool {
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil {
+		return false
+	}
+	table.Lock()
+	defer table.Unlock()
+	return table.files[keyOf(&st)] != nil
 }

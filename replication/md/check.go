@@ -1,8 +1,6 @@
 package md
 
 import (
-	"fmt"
-
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -70,15 +68,6 @@ func (sb *Superblock) checkNode(node int) error {
 func (sb *Superblock) CheckShrink(size, configured unit.Sector) error {
 	if sb.Flags&Consistent != 0 && size < sb.EffectiveSize && sb.EffectiveSize != configured && size != configured {
 		return refuse(Shrunk, "%d sectors were agreed, %d are left", sb.EffectiveSize, size)
-	}
-	return nil
-}
-
-// CheckClean returns the error with which a node refuses unclean meta data that
-// it cannot replay itself.
-func (sb *Superblock) CheckClean() error {
-	if sb.Unclean() {
-		return &Error{Problem: Unclean, Detail: fmt.Sprintf("apply the activity log first: flags %#08x", uint32(sb.Flags))}
 	}
 	return nil
 }

@@ -83,9 +83,6 @@ func TestOtherDevice(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := sb.CheckClean(); !errors.As(err, &bad) || bad.Code() != 165 {
-		t.Errorf("unclean: %v", err)
-	}
 }
 
 func TestAllocateSlot(t *testing.T) {

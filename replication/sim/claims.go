@@ -58,10 +58,7 @@ var boldClaims = []string{
 // event RESEND, so that event is never counted.
 var notClaimed = []string{"RESEND"}
 
-// Unmet returns the claimed cases that never happened in a run at protocol level 101.
-func Unmet(c Coverage) []string { return UnmetAt(101, c) }
-
-// UnmetAt is Unmet for lives at a protocol level.
+// UnmetAt returns the claimed cases that never happened in a run of lives at a protocol level.
 func UnmetAt(level uint32, c Coverage) (unmet []string) {
 	all := slices.Clone(boldClaims)
 	for i := range ventures {

@@ -117,16 +117,6 @@ func (c *Cluster) Joined(n *Node) bool {
 	})
 }
 
-// lost reports whether n is not connected to o, as n sees it.
-func (c *Cluster) lost(n, o *Node) bool {
-	for _, x := range n.Core.Status().Conns {
-		if x.Peer == o.ID {
-			return x.State != state.Connected
-		}
-	}
-	return true
-}
-
 // InSync reports whether all running nodes say that they replicate with each other, and that their disks are UpToDate
 // with no block out of sync.
 func (c *Cluster) InSync() bool {
@@ -164,24 +154,6 @@ func (c *Cluster) Quiet() bool {
 		}
 	}
 	return true
-}
-
-// IO does n requests on a Primary and waits for their end.
-func (c *Cluster) IO(node *Node, n int) {
-	for n > 0 {
-		if c.request(node.vols[c.rng.Intn(len(node.vols))]) != nil {
-			n--
-		}
-		c.Run(c.rng.Between(0, 200e3))
-	}
-	c.Wait(60*Second, "requests are answered", func() bool {
-		for _, v := range node.vols {
-			if v.Busy() > 0 {
-				return false
-			}
-		}
-		return true
-	})
 }
 
 // request submits a random request, and returns nil if Submit does not take it. Flushes and FUA are used only under

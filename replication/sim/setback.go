@@ -31,28 +31,6 @@ func (n *Node) restore(all images) {
 	}
 }
 
-// snapshot is a copy of a whole machine: its disks, and its folder of votes.
-type snapshot struct {
-	disks images
-	votes []voteFile // By the position of the volume.
-}
-
-func (n *Node) takeSnapshot() snapshot {
-	all := snapshot{disks: n.takeImages()}
-	for _, v := range n.vols {
-		all.votes = append(all.votes, voteFile{data: v.vote.data, sightings: v.vote.sightings})
-	}
-	return all
-}
-
-// restoreSnapshot puts a snapshot back. The node must not be running.
-func (n *Node) restoreSnapshot(all snapshot) {
-	n.restore(all.disks)
-	for i, v := range n.vols {
-		v.vote.data, v.vote.sightings = all.votes[i].data, all.votes[i].sightings
-	}
-}
-
 // checkVoteKept fails the life if a node is about to replace a sound vote of the present record with a new one, although
 // nothing was ever restored there (rule 42).
 func (v *Volume) checkVoteKept(next []byte) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/bitmap"
@@ -54,12 +55,6 @@ type tag struct {
 	busy bool
 	op   *operation
 	mem  []uint64
-}
-
-// AddVolume gives a node a disk of data and meta-data sectors, with fresh meta
-// data of version v.
-func (n *Node) AddVolume(num uint16, data unit.Sector, v md.Version, peers uint32) *Volume {
-	return n.AddVolumeAt(num, data, v, peers, MetaPlace{})
 }
 
 // Attach does what the daemon does to attach: it flushes the disk, reads the meta data, applies
@@ -228,10 +223,4 @@ func (v *Volume) Repl() state.Repl {
 	}
 	_, p := v.status()
 	return p.Repl
-}
-
-// OutOfSync returns the dirty sectors toward the first peer.
-func (v *Volume) OutOfSync() uint64 {
-	_, p := v.status()
-	return p.OutOfSync
 }

@@ -98,9 +98,6 @@ func (w *World) atTime(at int64, f func()) {
 	w.queue.push(event{(max(at, w.now) + grain - 1) / grain * grain, w.seq, f})
 }
 
-// Now returns the time in ns.
-func (w *World) Now() int64 { return w.now }
-
 // step handles one event. It returns false if there is none before end.
 func (w *World) step(end int64) bool {
 	if len(w.queue) == 0 || w.queue[0].at > w.now || w.rng.Chance(0.3) {

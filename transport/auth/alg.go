@@ -10,8 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"maps"
-	"slices"
 
 	"github.com/urbd/urbd/internal/digests"
 )
@@ -34,9 +32,6 @@ var algorithms = map[string]func() hash.Hash{
 	"sha3-384": func() hash.Hash { return sha3.New384() },
 	"sha3-512": func() hash.Hash { return sha3.New512() },
 }
-
-// Names are those of all algorithms, sorted.
-func Names() []string { return slices.Sorted(maps.Keys(algorithms)) }
 
 // Check returns an error that wraps ErrUnknownAlg unless alg can be used as
 // cram-hmac-alg.

@@ -12,8 +12,6 @@ import (
 	"fmt"
 	"hash"
 	"hash/crc32"
-	"maps"
-	"slices"
 
 	"github.com/urbd/urbd/internal/digests"
 )
@@ -59,9 +57,6 @@ var algorithms = map[string]func() *Digest{
 	"sha3-384": func() *Digest { return &Digest{hash: sha3.New384()} },
 	"sha3-512": func() *Digest { return &Digest{hash: sha3.New512()} },
 }
-
-// Names are those of all algorithms, sorted.
-func Names() []string { return slices.Sorted(maps.Keys(algorithms)) }
 
 // New returns the digest of that name, or an error that wraps ErrUnknown. It may be
 // that of a kernel's driver.

@@ -14,11 +14,6 @@ import (
 // bound. It does not listen meanwhile: a peer that tries is refused by the kernel, as by
 // DRBD's.
 
-// Keep is KeepFor for the owner nil.
-//
-// Deprecated: Use KeepFor, which lets several users keep their own addresses.
-func (c *Connector) Keep(addrs []netip.AddrPort) { c.KeepFor(nil, addrs) }
-
 // KeepFor says at which local addresses an owner has connections, in place of what it said before. The owner is any
 // comparable value. A port stays ours while nobody waits there, as long as some owner keeps it.
 // The time that this takes does not grow with the number of owners.

@@ -15,7 +15,7 @@ func TestKeep(t *testing.T) {
 	a, b := quick(t)
 	ctx := testContext(t)
 	var ca, cb Connector
-	ca.Keep([]netip.AddrPort{a.Local})
+	ca.KeepFor(nil, []netip.AddrPort{a.Local})
 	for range 3 {
 		ra, rb := make(chan node, 1), make(chan node, 1)
 		go side(ctx, &ca, a, ra)
@@ -30,7 +30,7 @@ func TestKeep(t *testing.T) {
 		}
 	}
 	ca.KeepFor("another owner", []netip.AddrPort{a.Local})
-	ca.Keep(nil)
+	ca.KeepFor(nil, nil)
 	if l, err := net.Listen("tcp4", a.Local.String()); err == nil {
 		_ = l.Close()
 		t.Fatal("the port was given up while another owner keeps it")

@@ -102,3 +102,22 @@ func TestHotPacketsDoNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+// Info returns the catalogue's line for c.
+func Info(c Code) (r Row, ok bool) {
+	if p := rowOf(c); p != nil {
+		return *p, true
+	}
+	return Row{}, false
+}
+
+// Table returns all assigned numbers in ascending order.
+func Table() []Code {
+	var all []Code
+	for c := range packets {
+		if packets[c].Name != "" {
+			all = append(all, Code(c))
+		}
+	}
+	return append(all, PInitialMeta, PInitialData, PConnectionFeatures)
+}

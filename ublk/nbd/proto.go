@@ -51,7 +51,6 @@ const (
 	repInvalid     = 1<<31 + 3
 	repUnknown     = 1<<31 + 6
 	repShutdown    = 1<<31 + 7
-	repTooBig      = 1<<31 + 9
 )
 
 // Kinds of information in a repInfo.

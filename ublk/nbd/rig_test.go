@@ -168,3 +168,6 @@ func check(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
+
+// Path is where clients connect.
+func (s *Server) Path() string { return s.cfg.Path }

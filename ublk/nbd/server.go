@@ -77,9 +77,6 @@ func (s *Server) NotifyLoss(f func(who Client, why error)) {
 	s.lost = f
 }
 
-// Path is where clients connect.
-func (s *Server) Path() string { return s.cfg.Path }
-
 // Attach makes the queue of the engine whose thread calls it. The server has one queue
 // at a time, which takes clients from Resume on: until then they wait.
 func (s *Server) Attach(r *uring.Ring, sink Sink) (*Queue, error) {

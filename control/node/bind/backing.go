@@ -183,22 +183,3 @@ func (b *Backing) Close() error {
 	b.Data, b.Meta, b.memory, b.bitmap = nil, nil, nil, nil
 	return errors.Join(errs...)
 }
-
-// Create writes fresh meta data, as create-md does, on a device that nobody
-// has open.
-func Create(p Place, v md.Version, shape md.Shape) error {
-	path := p.Meta
-	if path == "" {
-		path = p.Data
-	}
-	f, err := disk.Open(path, false)
-	if err != nil {
-		return err
-	}
-	shape.Placement, shape.Capacity = p.Placement, uint64(f.Size())
-	sb, err := md.New(v, shape)
-	if err == nil {
-		_, err = mdfile.Create(mdfile.Place{Device: f, Placement: p.Placement, Capacity: shape.Capacity}, sb)
-	}
-	return errors.Join(err, f.Close())
-}

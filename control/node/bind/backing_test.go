@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/control/node/bind/bindtest"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
@@ -19,7 +20,7 @@ func TestOpenBackingFlushesTheData(t *testing.T) {
 	n, dir := &node{t: t}, t.TempDir()
 	place := bind.Place{Data: filepath.Join(dir, "data"), Meta: filepath.Join(dir, "meta"), Placement: md.FlexExternal, Unlocked: true}
 	n.check(os.WriteFile(place.Meta, make([]byte, 1<<20), 0o600))
-	n.check(bind.Create(place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
+	n.check(bindtest.Create(place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
 	n.check(os.WriteFile(place.Data, make([]byte, 1<<20), 0o600))
 	data, err := os.Open(place.Data)
 	n.check(err)

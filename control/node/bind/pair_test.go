@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/control/node/bind/bindtest"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/engine"
@@ -55,7 +56,7 @@ func (n *node) newDisk() {
 	n.check(os.WriteFile(path, nil, 0o600))
 	n.check(os.Truncate(path, lowerSize))
 	n.place = bind.Place{Data: path, Placement: md.Internal, Node: int(n.id), Unlocked: os.Geteuid() != 0}
-	n.check(bind.Create(n.place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
+	n.check(bindtest.Create(n.place, md.V09, md.Shape{MaxPeers: 1, Ring: actlog.DefaultRing, BytesPerBit: 4096}))
 }
 
 func (n *node) check(err error) {

@@ -4,23 +4,19 @@ import (
 	"errors"
 	"fmt"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/ublk/queue"
 	"github.com/urbd/urbd/ublk/uapi"
 	"github.com/urbd/urbd/ublk/uring"
-	"golang.org/x/sys/unix"
 )
 
-// Queue returns the function with which an engine begins to serve the hardware queue of a ublk device.
+// QueueBehind returns the function with which an engine begins to serve the hardware queue of a ublk device.
 // cfg.CharFD is the open character device. The engine then owns that descriptor, and closes it when the
-// queue is drained or the engine has ended.
-func Queue(cfg queue.Config) engine.OpenQueue {
-	return QueueBehind(cfg, func(sink queue.Sink) queue.Sink { return sink })
-}
-
-// QueueBehind is Queue with another sink in front of the engine's. front is given the engine's sink,
+// queue is drained or the engine has ended. front is given the engine's sink,
 // on the engine's thread, and returns the sink that gets the requests first.
 func QueueBehind(cfg queue.Config, front func(queue.Sink) queue.Sink) engine.OpenQueue {
 	return func(r *uring.Ring, ev engine.QueueEvents) (engine.Queue, error) {

@@ -32,12 +32,6 @@ type Controller struct {
 // Init allocates the plan. It must be called before the controller is used.
 func (c *Controller) Init() { c.plan = make([]int64, maxSteps) }
 
-// Restart forgets everything, for the next resync.
-func (c *Controller) Restart() {
-	clear(c.plan)
-	*c = Controller{plan: c.plan}
-}
-
 // PerTick converts a rate in KiB/s to sectors per tick.
 func PerTick(kib uint32) int64 { return int64(kib) * 2 / 10 * tenths }
 

@@ -61,7 +61,8 @@ func TestControllerKeepsToItsLimits(t *testing.T) {
 	if n := c.Next(&o, 0, 1<<30, 0); n != 0 {
 		t.Errorf("%d sectors with far too many on their way", n)
 	}
-	c.Restart()
+	c = Controller{}
+	c.Init()
 	if n := c.Next(&Options{Rate: 1000, PlanAhead: 20, FillTarget: 1}, 0, 0, 0); n != 200 {
 		t.Errorf("a resync begins with %d sectors a tick, not at its rate", n)
 	}

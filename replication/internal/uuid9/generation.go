@@ -60,22 +60,6 @@ func (t *Table) rotate(c *Cluster, weak nodes.Set, draw func() uint64) (behind n
 	return behind
 }
 
-// NewCurrent begins a generation if some node will lack what is written from now on. After a forced
-// promotion the caller passes the Inconsistent peers, which then count as such nodes. The new generation
-// must be on disk before its first write is completed. draw returns random numbers.
-func (t *Table) NewCurrent(c *Cluster, inconsistent nodes.Set, draw func() uint64) (begun bool) {
-	first := t.dayZero()
-	if t.rotate(c, inconsistent, draw) == 0 && !first {
-		return false
-	}
-	was := t.Current
-	t.setCurrent(draw())
-	if first {
-		t.push(was)
-	}
-	return true
-}
-
 // Receive adopts a generation that a Primary has begun for itself and for all nodes that are not weak.
 func (t *Table) Receive(c *Cluster, current uint64, weak nodes.Set, upToDate bool, draw func() uint64) {
 	if upToDate {

@@ -191,3 +191,29 @@ func TestHandshakesFindTheNewer(t *testing.T) {
 		}
 	}
 }
+
+// NewCurrent begins a generation if some node will lack what is written from now on. After a forced
+// promotion the caller passes the Inconsistent peers, which then count as such nodes. The new generation
+// must be on disk before its first write is completed. draw returns random numbers.
+func (t *Table) NewCurrent(c *Cluster, inconsistent nodes.Set, draw func() uint64) (begun bool) {
+	first := t.dayZero()
+	if t.rotate(c, inconsistent, draw) == 0 && !first {
+		return false
+	}
+	was := t.Current
+	t.setCurrent(draw())
+	if first {
+		t.push(was)
+	}
+	return true
+}
+
+// dayZero reports whether the volume has only ever had one generation.
+func (t *Table) dayZero() bool {
+	for _, p := range t.Peers {
+		if p.Bitmap != 0 {
+			return false
+		}
+	}
+	return !noData(t.Current) && t.History == [Nodes]uint64{}
+}

@@ -91,13 +91,3 @@ func contains(history *[Nodes]uint64, v uint64) bool {
 	}
 	return false
 }
-
-// dayZero reports whether the volume has only ever had one generation.
-func (t *Table) dayZero() bool {
-	for _, p := range t.Peers {
-		if p.Bitmap != 0 {
-			return false
-		}
-	}
-	return !noData(t.Current) && t.History == [Nodes]uint64{}
-}

@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 )
 
 // The order of resyncs follows the options, over several hops and resources.
 func TestResyncOrder(t *testing.T) {
 	dev := func(minor uint32, after int32, repl genl.Repl, dep uint32) control.Resource {
-		c := control.NewDiskConf()
+		c := controltest.NewDiskConf()
 		c.ResyncAfter = after
 		return control.Resource{Name: string(rune('a' + minor)), Devices: []control.Device{{Minor: minor, Disk: &c,
 			Info: genl.DeviceInfo{DiskState: genl.UpToDate}}},

@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/urbd/urbd/scripts/lab"
 )
 
 // urbd drives a daemon by urbdsetup. Every daemon has a network namespace of its own,
@@ -142,9 +140,6 @@ func (n *Node) StartDaemon() {
 		n.daemon = n.Node.StartDaemon(30*time.Second, "urbd", program("urbd"), "--log-format", "console")
 	}
 }
-
-// Daemon is the process of urbd; nil on a kernel node.
-func (n *Node) Daemon() *lab.Proc { return n.daemon }
 
 func (urbd) state(n *Node) (State, error) {
 	v, err := n.look()
