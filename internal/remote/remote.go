@@ -2,12 +2,13 @@
 //
 //	Open --ssh HOST urbdadm VERB--> Serve
 //
-// Requests and replies are lines of JSON on the standard input and output of ssh. The command line that the remote shell
-// sees is a constant, so no name or path is ever taken for a command.
+// Requests and replies are lines of JSON on the standard input and output of ssh. A command that needs no agent calls SSH
+// itself, which is the only place that runs ssh.
 package remote
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,15 +21,12 @@ import (
 // replyMark begins each reply. A login script may print other lines.
 const replyMark = "urbd-init-reply "
 
-// ErrNoSSH says that a node was not reached, or has been lost.
-var ErrNoSSH = errors.New("ssh has failed")
-
 // A Session is the way to the agent of one node. It lasts for the whole run, so that ssh asks for a password only once.
 type Session struct {
 	Host    string
 	IsLocal bool // The agent runs on this machine, without ssh.
 
-	process *exec.Cmd
+	process Command
 	in      io.WriteCloser
 	out     *bufio.Reader
 }
@@ -40,13 +38,7 @@ func isThisMachine(host string) bool {
 	return err == nil && (host == own || host == short)
 }
 
-// SSH returns the command that runs "urbdadm verb" on a host. verb has to be a constant.
-func SSH(host, verb string) *exec.Cmd {
-	command := `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm ` + verb + `'`
-	return exec.Command("ssh", "-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "--", host, command)
-}
-
-// Open starts "urbdadm verb" on a host, which may be written as user@host. verb has to be a constant.
+// Open starts "urbdadm verb" on a host, which may be written as user@host.
 func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 	name := host[strings.LastIndexByte(host, '@')+1:]
 	s = &Session{Host: host, IsLocal: isThisMachine(name) && os.Geteuid() == 0}
@@ -55,9 +47,9 @@ func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 		if err != nil {
 			return nil, err
 		}
-		s.process = exec.Command(self, verb)
+		s.process = Command{exec.Command(self, verb)}
 	} else {
-		s.process = SSH(host, verb)
+		s.process = SSH(context.Background(), host, Lasting, verb)
 	}
 	s.process.Stderr = stderr
 	if s.in, err = s.process.StdinPipe(); err != nil {
@@ -102,14 +94,12 @@ func (s *Session) Ask(request, reply any) error {
 
 // lost explains why the agent has ended.
 func (s *Session) lost() error {
-	const sshFailed, notFound = 255, 127
 	err := s.Close()
-	exit, _ := errors.AsType[*exec.ExitError](err)
 	switch {
-	case exit != nil && exit.ExitCode() == sshFailed:
+	case errors.Is(err, ErrNoSSH):
 		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.Host, ErrNoSSH)
-	case exit != nil && exit.ExitCode() == notFound:
-		return fmt.Errorf("%s: urbdadm was not found there: install urbd on every node", s.Host)
+	case errors.Is(err, ErrNoUrbdadm):
+		return fmt.Errorf("%s: %w", s.Host, ErrNoUrbdadm)
 	}
 	return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). Install the same release of urbd on every node", s.Host, err)
 }

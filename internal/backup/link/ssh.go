@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"time"
 
 	"github.com/urbd/urbd/internal/remote"
@@ -17,7 +16,7 @@ const Verb = "backup-node"
 
 // Dial starts a server on a host. Only the host's name is on the command line of ssh.
 func Dial(ctx context.Context, host string, stderr io.Writer) (*Client, error) {
-	ssh := remote.SSH(host, Verb)
+	ssh := remote.SSH(context.WithoutCancel(ctx), host, remote.Lasting, Verb) // awaitEnd ends it.
 	theirIn, ourOut, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -29,7 +28,7 @@ func Dial(ctx context.Context, host string, stderr io.Writer) (*Client, error) {
 		return nil, err
 	}
 	defer theirOut.Close()
-	ssh.Stdin, ssh.Stdout, ssh.Stderr, ssh.WaitDelay = theirIn, theirOut, stderr, time.Second
+	ssh.Stdin, ssh.Stdout, ssh.Stderr = theirIn, theirOut, stderr
 	if err := ssh.Start(); err != nil {
 		ourIn.Close()
 		ourOut.Close()
@@ -39,21 +38,20 @@ func Dial(ctx context.Context, host string, stderr io.Writer) (*Client, error) {
 }
 
 // awaitEnd gives the server some time to note how far it has come, and explains the exit code of ssh.
-func awaitEnd(ssh *exec.Cmd, host string, isSilent bool) error {
-	const sshFailed, notFound = 255, 127
+func awaitEnd(ssh remote.Command, host string, isSilent bool) error {
 	grace := 10 * time.Second
 	if isSilent {
 		grace = 0
 	}
 	defer time.AfterFunc(grace, func() { _ = ssh.Process.Kill() }).Stop() // It may have ended just now.
-	exit, hasFailed := errors.AsType[*exec.ExitError](ssh.Wait())
+	err := ssh.Wait()
 	switch {
-	case !hasFailed:
+	case err == nil:
 		return nil
-	case exit.ExitCode() == sshFailed:
+	case errors.Is(err, remote.ErrNoSSH):
 		return fmt.Errorf("%w. 'ssh %s true' has to work from here", remote.ErrNoSSH, host)
-	case exit.ExitCode() == notFound:
+	case errors.Is(err, remote.ErrNoUrbdadm):
 		return fmt.Errorf("urbdadm was not found on %s: install it there", host)
 	}
-	return fmt.Errorf("urbdadm has ended on %s without an answer (%v). Check that it knows 'urbdadm backup', and repeat the command", host, exit)
+	return fmt.Errorf("urbdadm has ended on %s without an answer (%v). Check that it knows 'urbdadm backup', and repeat the command", host, err)
 }

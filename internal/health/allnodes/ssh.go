@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/remote"
 )
 
 // patience is how long a node may take. Its own health waits 9 seconds for a daemon that is frozen.
@@ -22,28 +23,23 @@ const patience = 25 * time.Second
 func AskThroughSSH(ctx context.Context, node string, resources []string, salt string) (*health.NodeReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	command := `sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm "$@"' sh health --json --settings=` + salt
-	for _, name := range resources {
-		command += " '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-	}
-	ssh := exec.CommandContext(ctx, "ssh", "-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "--", node, command)
+	ssh := remote.SSH(ctx, node, remote.Unattended(10*time.Second), append([]string{"health", "--json", "--settings=" + salt}, resources...)...)
 	var out, errs bytes.Buffer
-	ssh.Stdout, ssh.Stderr, ssh.WaitDelay = &out, &errs, time.Second
+	ssh.Stdout, ssh.Stderr = &out, &errs
 	err := ssh.Run() // The exit code of health is its level, so only a missing report is a failure.
 	if report := findReport(out.String()); report != nil {
 		return report, nil
 	}
-	const sshFailed, notFound = 255, 127
 	said, _, _ := strings.Cut(strings.TrimSpace(errs.String()), "\n")
 	said = strings.TrimRight(said, ".\r")
-	switch exit, _ := errors.AsType[*exec.ExitError](err); {
+	switch {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("it has not answered within %v. Check that it is running", patience)
 	case errors.Is(err, exec.ErrNotFound):
 		return nil, errors.New("the program ssh was not found here. Install it")
-	case exit != nil && exit.ExitCode() == sshFailed:
+	case errors.Is(err, remote.ErrNoSSH):
 		return nil, fmt.Errorf("%s. Check that it is running. 'ssh %s true' has to work from here, as root and without a password", cmp.Or(said, "ssh has failed"), node)
-	case exit != nil && exit.ExitCode() == notFound:
+	case errors.Is(err, remote.ErrNoUrbdadm):
 		return nil, errors.New("urbdadm was not found there. Install urbd on every node")
 	}
 	return nil, fmt.Errorf("urbdadm has given no report there (%s). Install the same release of urbd on every node", cmp.Or(said, fmt.Sprint(err)))

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
@@ -21,6 +21,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/splitbrain"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -249,9 +250,11 @@ func (n *repairNode) ConnectKept(ctx context.Context) error {
 			return failure("the name %q is not passed to a shell", word)
 		}
 	}
-	remote := fmt.Sprintf(`sh -c 'PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm connect %s:%s'`, n.t.res.Name, n.t.host.Name)
-	out, err := exec.CommandContext(ctx, "ssh", "-nT", "-o", "BatchMode=yes", "-o", "ConnectTimeout=5", "--", n.kept, remote).CombinedOutput()
-	if first, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n"); err != nil && first != "" {
+	var out strings.Builder
+	ssh := remote.SSH(ctx, n.kept, remote.Unattended(5*time.Second), "connect", n.t.res.Name+":"+n.t.host.Name)
+	ssh.Stdout, ssh.Stderr = &out, &out
+	err := ssh.Run()
+	if first, _, _ := strings.Cut(strings.TrimSpace(out.String()), "\n"); err != nil && first != "" {
 		return failure("%s", strings.TrimSpace(first))
 	}
 	return err

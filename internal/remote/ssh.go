@@ -1,0 +1,82 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// These errors say why urbdadm has not run on a node. Each command has its own words for what to do then.
+var (
+	ErrNoSSH     = errors.New("ssh has failed") // The node was not reached, or has been lost.
+	ErrNoUrbdadm = errors.New("urbdadm was not found there: install urbd on every node")
+)
+
+// A Manner says how ssh treats a node that does not let it in at once.
+type Manner struct{ options []string }
+
+// Lasting is for a connection that is kept for a whole run. ssh may ask for a password, and notices a node that is gone.
+var Lasting = Manner{[]string{"-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"}}
+
+// Unattended asks for no password, and gives up if there is no connection within a time.
+func Unattended(connect time.Duration) Manner {
+	return Manner{[]string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%d", connect/time.Second)}}
+}
+
+// SSH returns the command that runs urbdadm with args on a host, which may be written as user@host. No shell takes an
+// argument for anything but one word. The end of ctx kills ssh.
+func SSH(ctx context.Context, host string, manner Manner, args ...string) Command {
+	script := `PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm`
+	for _, arg := range args {
+		script += " " + quote(arg)
+	}
+	// The login shell may be of any kind, so all that it does is to start sh.
+	words := append(append([]string{"-T"}, manner.options...), "--", host, "sh -c "+quote(script))
+	ssh := exec.CommandContext(ctx, "ssh", words...)
+	ssh.WaitDelay = time.Second // A master of shared connections outlives ssh, and may keep its output open.
+	return Command{ssh}
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.:/=-]+$`)
+
+func quote(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// A Command is a run of urbdadm on a node. The errors of Wait and Run keep their texts, and errors.Is finds ErrNoSSH
+// or ErrNoUrbdadm in them.
+type Command struct{ *exec.Cmd }
+
+// Run starts the command and waits for its end.
+func (c Command) Run() error {
+	if err := c.Start(); err != nil {
+		return err
+	}
+	return c.Wait()
+}
+
+// Wait waits for the end of the command.
+func (c Command) Wait() error {
+	err := c.Cmd.Wait()
+	if errors.Is(err, exec.ErrWaitDelay) { // ssh itself has succeeded.
+		return nil
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exitError{exit}
+	}
+	return err
+}
+
+type exitError struct{ *exec.ExitError }
+
+func (e exitError) Is(cause error) bool {
+	const sshFailed, notFound = 255, 127
+	return cause == ErrNoSSH && e.ExitCode() == sshFailed || cause == ErrNoUrbdadm && e.ExitCode() == notFound
+}
