@@ -77,7 +77,7 @@ func run(o options, from *predecessor) error {
 			return nil
 		}
 		from = nil // it failed: we go on
-		d.log.Error().Msg("the successor failed: back in service")
+		d.log.Error().EmbedObject(logbook.Note).Msg("the successor failed: back in service")
 	}
 }
 

@@ -238,7 +238,7 @@ func newLog(o options, book *logbook.Book) (zerolog.Logger, error) {
 	switch o.logFormat {
 	case "json":
 	case "console":
-		w = zerolog.ConsoleWriter{Out: os.Stderr, NoColor: true, TimeFormat: "15:04:05.000"}
+		w = zerolog.ConsoleWriter{Out: os.Stderr, NoColor: true, TimeFormat: "15:04:05.000", FieldsExclude: logbook.Fields}
 	default:
 		return zerolog.Nop(), fmt.Errorf("log format %q is neither json nor console", o.logFormat)
 	}

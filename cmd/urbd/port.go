@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/health/logbook"
 )
 
 // enter makes us the daemon of this run directory and network namespace: only one gets
@@ -70,7 +71,8 @@ const strangerEvery = 100 * time.Millisecond
 // outlast waits for the port until whoever has it lets go. The resources are served
 // meanwhile; nobody can administer them.
 func (d *daemon) outlast(ctx context.Context, ctl *control.Control, taken *netlink.PortTaken) error {
-	d.log.Error().Err(taken).Msg("urbdadm and urbdsetup cannot reach this daemon until that process, which is not root's, has ended")
+	d.log.Error().EmbedObject(logbook.Note).Err(taken).
+		Msg("urbdadm and urbdsetup cannot reach this daemon until that process, which is not root's, has ended")
 	t := time.NewTicker(strangerEvery)
 	defer t.Stop()
 	for {

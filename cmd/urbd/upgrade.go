@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/health/logbook"
 )
 
 const upgradeUsage = `Usage: urbd upgrade [options] [PROGRAM]
@@ -190,7 +191,7 @@ func (x *door) visitor(c *net.UnixConn) {
 	defer close(told)
 	a := x.obey(&o, told)
 	if a.Err != "" {
-		x.d.log.Error().Str("program", o.Program).Str("why", a.Err).Msg("no upgrade")
+		x.d.log.Error().EmbedObject(logbook.Note).Str("program", o.Program).Str("why", a.Err).Msg("no upgrade")
 	}
 	_ = json.NewEncoder(c).Encode(a) // who asked may have gone
 }

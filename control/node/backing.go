@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -303,7 +304,8 @@ func (r *resource) releaseBacking(ctx context.Context, e *engine.Engine, v *volu
 // closes the device. It closes the channel detached at once, because the volume already has no disk.
 func (r *resource) closeHungBacking(e *engine.Engine, v *volume, b *bind.Backing, hangs *engine.Hanging, detached chan<- struct{}) {
 	log := r.log.With().Uint32("volume", v.number).Str("device", b.Data.Path()).Logger()
-	log.Warn().Msg("the backing device hangs: it stays open until the I/O that it has has ended. Another one can be attached")
+	log.Warn().EmbedObject(logbook.Shown).
+		Msg("the backing device hangs: it stays open until the I/O that it has has ended. Another one can be attached")
 	defer r.listAsHung(v)()
 	r.removeMinorFile(v)
 	close(detached)

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -161,7 +162,7 @@ const statusPatience = 5 * time.Second
 // logUnresponsive logs where the thread of an engine is stuck that does not answer. Nothing in the
 // resource makes progress without that thread.
 func (r *resource) logUnresponsive(e *engine.Engine) {
-	ev := r.log.Error().Dur("after", statusPatience).Int("thread", e.Thread())
+	ev := r.log.Error().EmbedObject(logbook.Note).Dur("after", statusPatience).Int("thread", e.Thread())
 	for _, name := range []string{"syscall", "wchan", "stack"} {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/%s", e.Thread(), name))
 		if err == nil {
@@ -180,7 +181,8 @@ func (r *resource) onEngineDied(err error) {
 // onDiskError logs the error with which the kernel has failed a request to a disk. The log entry for the change of
 // the disk's state does not name that error.
 func (r *resource) onDiskError(vol uint16, meta bool, err error) {
-	r.log.Warn().Uint16("volume", vol).Bool("meta_data", meta).Err(err).Msg("the lower disk has failed a request")
+	r.log.Warn().EmbedObject(logbook.Finding.About(logbook.DiskError).Then("Look for the disk's errors with dmesg, and replace it if it has any.")).
+		Uint16("volume", vol).Bool("meta_data", meta).Err(err).Msg("the lower disk has failed a request")
 }
 
 // onRefusedRequest logs a request that was failed with EIO because it had crashed two engines.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
@@ -142,6 +143,7 @@ func (r *resource) demoteOutdatedPrimary(byRecord bool) {
 		return r.demote(r.life, true)
 	})
 	if !res.Succeeded() {
-		r.log.Error().Strs("why", res.Info).Msg("on-suspended-primary-outdated: secondary --force failed, and is tried again at the next connect")
+		r.log.Error().EmbedObject(logbook.Note).Strs("why", res.Info).
+			Msg("on-suspended-primary-outdated: secondary --force failed, and is tried again at the next connect")
 	}
 }

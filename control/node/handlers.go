@@ -41,11 +41,11 @@ func (h *handlers) Run(k replication.Handler) int {
 	if end.Exit >= umh.NotRun {
 		lvl = zerolog.WarnLevel
 	}
-	ev := r.log.WithLevel(lvl).Err(err).Str("handler", k.Name).Int("exit", end.Exit)
+	ev := r.log.WithLevel(lvl).EmbedObject(logbook.Shown).Err(err).Str("handler", k.Name).Int("exit", end.Exit)
 	if end.Output != "" {
 		ev = ev.Str("output", end.Output)
 	}
-	ev.Msg("handler ended")
+	ev.Msg("handler ended") // judgeHandler logs a failure once more, for health.
 	r.judgeHandler(k.Name, end.Exit)
 	if c != nil && strings.HasPrefix(k.Name, "before-resync-") {
 		r.noteResyncHandler(c, wasNotRun(&end))
@@ -62,6 +62,8 @@ func wasNotRun(end *umh.End) bool {
 // notExecutable is the lowest exit code with which a shell says that a program did not come to its own end.
 const notExecutable = 126
 
+var failedHandler = logbook.Finding.About(logbook.Handler).Then("Correct the section 'handlers' of the configuration, or the program that it names.")
+
 // judgeHandler logs an error if a handler could not be run, or if fence-peer has not fenced. Other exit codes are a
 // handler's way to say no.
 func (r *resource) judgeHandler(name string, exit int) {
@@ -69,7 +71,7 @@ func (r *resource) judgeHandler(name string, exit int) {
 	isFencing := name == "fence-peer"
 	switch {
 	case exit >= notExecutable, isFencing && (exit < firstFenced || exit > lastFenced):
-		r.log.Error().Str("why", fmt.Sprintf("%s has ended with the exit code %d", name, exit)).Msg("a handler has failed")
+		r.log.Error().EmbedObject(failedHandler).Str("why", fmt.Sprintf("%s has ended with the exit code %d", name, exit)).Msg("a handler has failed")
 	case isFencing:
 		r.n.cfg.Logbook.Forget(r.name(), logbook.Handler)
 	}

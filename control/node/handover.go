@@ -99,7 +99,7 @@ func (r *resource) noteAbsent() {
 	}
 	r.mu.Unlock()
 	if err := r.writeJournal(); err != nil {
-		r.log.Error().Err(err).Msg("journal")
+		r.log.Error().EmbedObject(failedJournal).Err(err).Msg("journal")
 	}
 }
 

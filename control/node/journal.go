@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -126,7 +127,7 @@ func (r *resource) journalWithoutTurn() {
 		return
 	}
 	if err := r.writeRecord(); err != nil {
-		r.log.Error().Err(err).Msg("journal")
+		r.log.Error().EmbedObject(failedJournal).Err(err).Msg("journal")
 	}
 }
 
@@ -136,7 +137,10 @@ func (r *resource) removeRecord() {
 	defer r.journalMu.Unlock()
 	for _, f := range []string{r.journalFile(), r.notebookFile()} {
 		if err := os.Remove(f); err != nil && !errors.Is(err, os.ErrNotExist) {
-			r.log.Warn().Err(err).Msg("journal")
+			r.log.Warn().EmbedObject(failedJournal).Err(err).Msg("journal")
 		}
 	}
 }
+
+// failedJournal marks the lines of the log which say that the journal could not be written.
+var failedJournal = logbook.Finding.Then("Make /run/urbd writable, with room to spare, before the daemon is restarted.")

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/md"
@@ -138,7 +139,9 @@ func (r *resource) rememberSize(v *volume, size unit.Sector) {
 
 func (r *resource) warnIfNotNoted(v *volume, err error) {
 	if err != nil {
-		r.log.Warn().Err(err).Uint32("volume", v.number).Msg("the disk of the volume could not be noted, so the next attach may not recognise a wrong one")
+		r.log.Warn().EmbedObject(logbook.Finding.About(logbook.StateFile).Then("Make /var/lib/urbd writable, with room to spare.")).
+			Err(err).Uint32("volume", v.number).
+			Msg("the disk of the volume could not be noted, so the next attach may not recognise a wrong one")
 	}
 }
 
@@ -188,6 +191,7 @@ func (r *resource) renameKnownDisks(from, to string) {
 		return
 	}
 	if err := r.n.knownDisks.Rename(from, to); err != nil {
-		r.log.Warn().Err(err).Msg("the notes of the resource's disks have not followed it to its new name")
+		r.log.Warn().EmbedObject(logbook.Finding.About(logbook.StateFile)).Err(err).
+			Msg("the notes of the resource's disks have not followed it to its new name")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/actlog"
 	"github.com/urbd/urbd/replication/md"
@@ -75,7 +76,7 @@ func (r *resource) onPeerResize(x replication.Resize) {
 			return
 		}
 		if res := r.resize(ctx, v, &genl.ResizeParms{}, true); !res.Succeeded() {
-			r.log.Warn().Uint32("volume", v.number).Strs("why", res.Info).Msg("the peer resizes the volume, and we don't")
+			r.log.Warn().EmbedObject(logbook.Finding).Uint32("volume", v.number).Strs("why", res.Info).Msg("the peer resizes the volume, and we don't")
 			r.declinePeerResize(x.Vol, res.Code == genl.SSNotSupported) // That is the code of refusedResize.
 		}
 	})

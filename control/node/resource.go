@@ -257,7 +257,7 @@ func (r *resource) connectionAt(s *replication.Status, index int) *connection {
 // commitChange writes a change of the configuration to the journal, and publishes it.
 func (r *resource) commitChange() control.Result {
 	if err := r.writeJournal(); err != nil {
-		r.log.Error().Err(err).Msg("journal: a restarted daemon would not know of this change")
+		r.log.Error().EmbedObject(failedJournal).Err(err).Msg("journal: a restarted daemon would not know of this change")
 	}
 	r.publish()
 	r.n.publisher.kick()

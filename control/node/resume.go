@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/frontend"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
@@ -268,7 +269,7 @@ func (r *resource) adoptDevices(ctx context.Context) {
 			continue
 		}
 		if err := r.takeOver(ctx, v); err != nil {
-			r.log.Warn().Err(err).Uint32("volume", v.number).Msg("block device not taken over")
+			r.log.Warn().EmbedObject(logbook.Finding).Err(err).Uint32("volume", v.number).Msg("block device not taken over")
 		}
 	}
 	if err := r.deleteStaleDevices(ctx); err != nil {

@@ -26,7 +26,7 @@ func (r *resource) journalDemotion(d *demotion) {
 	r.demotion = d
 	r.mu.Unlock()
 	if err := r.writeJournal(); err != nil {
-		r.log.Error().Err(err).Msg("journal: a restarted daemon could take the wrong role")
+		r.log.Error().EmbedObject(failedJournal).Err(err).Msg("journal: a restarted daemon could take the wrong role")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/certs"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/transport/ktls"
 )
 
@@ -122,7 +123,7 @@ func (r *resource) reviewCertificates() {
 		s.expires, s.warning = expiry.At, warning
 		r.mu.Unlock()
 		if warning != "" && r.n.certificates.WarningDue(warning, now) {
-			r.log.Warn().EmbedObject(r.peerFields(c.peer)).Msg("TLS: " + warning)
+			r.log.Warn().EmbedObject(logbook.Shown).EmbedObject(r.peerFields(c.peer)).Msg("TLS: " + warning)
 		}
 	}
 }

@@ -65,7 +65,11 @@ var kindNames = map[replication.StateKind]string{
 }
 
 func (r *resource) logTransition(t replication.Transition) {
-	ev := r.log.WithLevel(levelOf(t))
+	level := levelOf(t)
+	ev := r.log.WithLevel(level)
+	if level >= zerolog.WarnLevel {
+		ev = ev.EmbedObject(markOf(t.Kind))
+	}
 	if t.Vol >= 0 {
 		ev = ev.Int("volume", t.Vol)
 	}
@@ -97,6 +101,15 @@ func levelOf(t replication.Transition) zerolog.Level {
 		return zerolog.WarnLevel
 	}
 	return zerolog.InfoLevel
+}
+
+// markOf says what it means for health if a change is logged as a warning or an error.
+func markOf(kind replication.StateKind) logbook.Mark {
+	switch kind {
+	case replication.StConn, replication.StDisk, replication.StRecord, replication.StVoteLost, replication.StWritesLost:
+		return logbook.Shown
+	}
+	return logbook.Note
 }
 
 // nodeOf returns the node-id of the connection that has this index in the core, according to the last

@@ -126,7 +126,8 @@ func (r *resource) logStalls(c *replication.ConnStatus) {
 				kept.stalled = map[int]bool{}
 			}
 			kept.stalled[p.Vol] = true
-			r.log.Warn().Int("volume", p.Vol).EmbedObject(r.peerFields(uint32(c.Peer))).Stringer("state", p.Repl).Stringer("for", still.Round(time.Second)).
+			r.log.Warn().EmbedObject(logbook.Shown).Int("volume", p.Vol).EmbedObject(r.peerFields(uint32(c.Peer))).
+				Stringer("state", p.Repl).Stringer("for", still.Round(time.Second)).
 				Msg("the resync or verify makes no progress: 'urbdadm health' says what it waits for")
 		}
 	}

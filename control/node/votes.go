@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -28,7 +29,7 @@ func (r *resource) loadVote(volume uint32) []byte {
 	vote, err := votes.Load(r.voteFile(volume))
 	r.hasVoteFile = r.hasVoteFile || vote != nil
 	if err != nil {
-		r.log.Error().Err(err).Uint32("volume", volume).
+		r.log.Error().EmbedObject(logbook.Note).Err(err).Uint32("volume", volume).
 			Msg("the stored vote cannot be used. This node votes again as soon as most of the other voters have admitted it; connect it to them")
 	}
 	return vote
@@ -59,7 +60,7 @@ func (r *resource) storeVote(e *engine.Engine, x replication.StoreVote) {
 	r.hasVoteFile = r.hasVoteFile || err == nil
 	r.voteMu.Unlock()
 	if isNews && err != nil && r.life.Err() == nil {
-		r.log.Error().Err(err).Int("volume", x.Vol).
+		r.log.Error().EmbedObject(logbook.Shown).Err(err).Int("volume", x.Vol).
 			Msg("the vote could not be stored, so this node does not count for quorum. Make the directory writable; urbd tries again every second")
 	}
 	// An error means that the engine has ended, and nobody waits for the answer.
@@ -114,6 +115,6 @@ func (r *resource) renameVotes(from, to string) {
 		return
 	}
 	if err := votes.Rename(r.n.cfg.VarLib, from, to); err != nil {
-		r.log.Warn().Err(err).Msg("the votes of the resource have not followed it to its new name")
+		r.log.Warn().EmbedObject(logbook.Finding.About(logbook.StateFile)).Err(err).Msg("the votes of the resource have not followed it to its new name")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
@@ -47,7 +48,7 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case errors.As(err, &refused) && !p.Renewal:
-			p.Log.Error().Str("why", refused.Why).Msg("Discarding network configuration.")
+			p.Log.Error().EmbedObject(logbook.Shown).Str("why", refused.Why).Msg("Discarding network configuration.")
 			return nil, refused
 		}
 		level := zerolog.WarnLevel
@@ -56,7 +57,7 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 		}
 		last = err.Error()
 		p.trouble(err)
-		p.Log.WithLevel(level).Err(err).Msg("connection attempt failed, trying again")
+		p.Log.WithLevel(level).EmbedObject(logbook.Shown).Err(err).Msg("connection attempt failed, trying again")
 		sleep(ctx, min(retryAfter, p.ConnectInt))
 	}
 }

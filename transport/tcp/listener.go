@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/transport/route"
 	"golang.org/x/sys/unix"
 )
@@ -85,7 +86,7 @@ func (l *listener) run() {
 		case errors.Is(err, unix.EINVAL): // it rests, or did a moment ago
 			l.awaitWake()
 		case err != nil: // out of descriptors, say
-			l.log.Warn().Err(err).Msg("accept failed")
+			l.log.Warn().EmbedObject(logbook.Finding.Then("Check the daemon's limit on open files.")).Err(err).Msg("accept failed")
 			time.Sleep(100 * time.Millisecond)
 		default:
 			l.dispatch(c)
@@ -112,7 +113,7 @@ func (l *listener) dispatch(c *net.TCPConn) {
 	_ = c.Close() // it brought nothing yet
 	if !known && time.Since(l.noted) > time.Second {
 		l.noted = time.Now()
-		l.log.Warn().Stringer("from", route.Plain(source(c).Addr())).Msg("Closing unexpected connection")
+		l.log.Warn().EmbedObject(logbook.Note.About(logbook.Stranger)).Stringer("from", route.Plain(source(c).Addr())).Msg("Closing unexpected connection")
 	}
 }
 

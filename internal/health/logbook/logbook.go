@@ -1,7 +1,7 @@
 // Package logbook keeps the warnings and errors that the daemon logs, so that "urbdadm health" can tell of them. A
 // Book is a second writer of the log. Every new warning or error therefore reaches health without further code.
 //
-//	zerolog --JSON lines--> Book.Write --rules.go--> entries --Encode, netlink, Decode--> health
+//	zerolog --JSON lines, each with its Mark--> Book.Write --> entries --Encode, netlink, Decode--> health
 package logbook
 
 import (
@@ -52,6 +52,8 @@ type Book struct {
 type line struct {
 	Level, Message, Resource string
 	Error, Why, Hint, From   any
+	Weight, Next             string
+	Topic                    Topic
 }
 
 // Write takes one line of the log in zerolog's JSON. It never fails: a line that is not understood is still in the log.
@@ -65,12 +67,12 @@ func (b *Book) Write(text []byte) (int, error) {
 }
 
 func (b *Book) add(l *line, now time.Time) {
-	r := ruleOf(l.Level, l.Message)
-	if r.weight == shownByState {
+	if l.Weight == Shown.weight {
 		return
 	}
-	e := Entry{Topic: r.topic, Text: l.text(), Next: r.next, Count: 1, Last: now.Unix(), message: l.Message, isError: r.weight == finding}
-	if r.topic == Stranger {
+	isError := l.Weight == Finding.weight || l.Weight == "" && l.Level == "error"
+	e := Entry{Topic: l.Topic, Text: l.text(), Next: l.Next, Count: 1, Last: now.Unix(), message: l.Message, isError: isError}
+	if l.Topic == Stranger {
 		e.From, _ = l.From.(string)
 	}
 	b.mu.Lock()

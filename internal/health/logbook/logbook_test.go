@@ -2,22 +2,22 @@ package logbook
 
 import (
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 func TestWhatReachesHealth(t *testing.T) {
 	var b Book
 	for _, text := range []string{
 		`{"level":"info","resource":"r0","message":"role"}`,
-		`{"level":"warn","resource":"r0","message":"connection state"}`,
+		`{"level":"warn","weight":"shown","resource":"r0","message":"connection state"}`,
 		`{"level":"error","resource":"r0","error":"first","message":"a new kind of error"}`,
 		`{"level":"error","resource":"r0","error":"second","why":["a","b"],"message":"a new kind of error"}`,
-		`{"level":"warn","resource":"r0","from":"10.0.0.9","message":"Closing unexpected connection"}`,
+		`{"level":"warn","weight":"note","topic":"stranger","resource":"r0","from":"10.0.0.9","message":"Closing unexpected connection"}`,
 		`{"level":"warn","message":"mlockall"}`,
 		`{"level":"error","message":"the last daemon crashed"}`,
 		`{"level":"error","resource":"r1","message":"of another resource"}`,
@@ -60,25 +60,30 @@ func TestAFloodOfWarningsHidesNoError(t *testing.T) {
 	}
 }
 
-// A message that is reworded must not lose its rule.
-func TestEveryRuleHasItsMessage(t *testing.T) {
-	var source strings.Builder
-	for _, folder := range []string{"cmd/urbd", "control/node", "transport/tcp"} {
-		err := filepath.WalkDir("../../../"+folder, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-				return err
+// A line counts by its level and its Mark, whatever its message is.
+func TestRewordingChangesNoEntry(t *testing.T) {
+	for _, c := range []struct {
+		level zerolog.Level
+		mark  Mark
+		want  []Entry
+	}{
+		{zerolog.WarnLevel, Mark{}, []Entry{{}}},
+		{zerolog.ErrorLevel, Mark{}, []Entry{{Counts: true}}},
+		{zerolog.ErrorLevel, Shown, nil},
+		{zerolog.ErrorLevel, Note.About(Stranger), []Entry{{Topic: Stranger}}},
+		{zerolog.WarnLevel, Finding.About(DiskError).Then("Replace it."), []Entry{{Topic: DiskError, Next: "Replace it.", Counts: true}}},
+	} {
+		for _, message := range []string{"any words", "connection state", "journal", "a handler has failed"} {
+			var b Book
+			log := zerolog.New(&b)
+			log.WithLevel(c.level).EmbedObject(c.mark).Msg(message)
+			var got []Entry
+			for _, e := range Decode(Encode(b.Entries("r0", true, time.Now()))) {
+				got = append(got, Entry{Topic: e.Topic, Next: e.Next, Counts: e.Counts})
 			}
-			text, err := os.ReadFile(path)
-			source.Write(text)
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, r := range rules {
-		if !strings.Contains(source.String(), `"`+r.begins) {
-			t.Errorf("the daemon logs nothing that begins with %q: change the rule in rules.go with the message", r.begins)
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%v with %+v and the message %q: %+v, want %+v", c.level, c.mark, message, got, c.want)
+			}
 		}
 	}
 }

@@ -1,0 +1,65 @@
+package logbook
+
+import "github.com/rs/zerolog"
+
+// A Topic marks the entries that health relates to a state, or that end when their cause is mended.
+type Topic string
+
+// The topics.
+const (
+	DiskError Topic = "disk-error" // A lower disk has failed a request.
+	Stranger  Topic = "stranger"   // A listener has turned away an address that no path has.
+	Handler   Topic = "handler"    // A handler could not be run, or has not fenced.
+	StateFile Topic = "state-file" // A file in /var/lib/urbd could not be written.
+)
+
+// A Mark says what a warning or an error means for health. The call that logs the line adds it:
+//
+//	log.Warn().EmbedObject(logbook.Finding.About(logbook.DiskError)).Msg("the lower disk has failed a request")
+//
+// Without a Mark, an error is a Finding and a warning is a Note.
+type Mark struct {
+	weight string
+	topic  Topic
+	next   string
+}
+
+// The three weights.
+var (
+	// Shown makes no entry, because health sees the trouble itself for as long as it lasts.
+	Shown = Mark{weight: "shown"}
+	// Note is listed, and does not count: no copy and no service is at risk, or health sees what is left of the trouble.
+	Note = Mark{weight: "note"}
+	// Finding counts against the health of the resource, for as long as Lately says.
+	Finding = Mark{weight: "finding"}
+)
+
+// Fields are the fields that a Mark adds to a line. A log for people may leave them out.
+var Fields = []string{weightField, topicField, nextField}
+
+const weightField, topicField, nextField = "weight", "topic", "next"
+
+// About returns m with a topic.
+func (m Mark) About(topic Topic) Mark {
+	m.topic = topic
+	return m
+}
+
+// Then returns m with what an administrator should do.
+func (m Mark) Then(next string) Mark {
+	m.next = next
+	return m
+}
+
+// MarshalZerologObject implements zerolog.LogObjectMarshaler. The zero Mark adds nothing.
+func (m Mark) MarshalZerologObject(e *zerolog.Event) {
+	if m.weight != "" {
+		e.Str(weightField, m.weight)
+	}
+	if m.topic != "" {
+		e.Str(topicField, string(m.topic))
+	}
+	if m.next != "" {
+		e.Str(nextField, m.next)
+	}
+}
