@@ -1,0 +1,22 @@
+package servicefile
+
+import (
+	"net/netip"
+	"reflect"
+	"testing"
+)
+
+// The programs of 0.4 have written the files in testdata/0.4, after "urbdadm service demo --mount /srv/db:noatime
+// --address 10.77.0.100/24 --unit app --on-diskless --stop-timeout 120 --reboot-if-stuck".
+func TestStoredBy04(t *testing.T) {
+	defer func(dir, runDir string) { Dir, RunDir = dir, runDir }(Dir, RunDir)
+	Dir, RunDir = "testdata/0.4/etc", "testdata/0.4/run"
+	want := &Service{Mode: Run, Mounts: []Mount{{Dir: "/srv/db", Options: "noatime"}}, Units: []string{"app.service"},
+		Addresses: []Address{{Prefix: netip.MustParsePrefix("10.77.0.100/24")}}, OnDiskless: true, StopSeconds: 120, RebootIfStuck: true}
+	if s, err := Read("demo"); err != nil || !reflect.DeepEqual(s, want) {
+		t.Errorf("the service is read as %+v, %v", s, err)
+	}
+	if s := ReadStatus("demo"); s == nil || s.Mode != Run || s.Phase != Running || s.At == 0 {
+		t.Errorf("the status is read as %+v", s)
+	}
+}
