@@ -30,7 +30,7 @@ func (t *tool) warnOfIdleOptions(c *call) {
 	}
 	for _, o := range c.options.Options {
 		given := slices.ContainsFunc(c.fields, func(f genl.FieldValue) bool { return f.Number == o.Field })
-		if given && strings.HasPrefix(o.Help, "(no effect yet)") {
+		if given && o.IsIdle {
 			fmt.Fprintf(t.err, "option '--%s' is not implemented yet and has no effect\n", o.Name)
 		}
 	}

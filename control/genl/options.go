@@ -37,7 +37,7 @@ func fromTable(g option.Group, nest Nest, empty func() Set, more ...Option) *Opt
 }
 
 func fromRow(row *option.Option) Option {
-	o := Option{Name: row.Name, Field: row.Attr.Code, Min: row.Min, Max: row.Max, Unit: row.Counts, Fixed: row.CreateOnly, Help: row.About()}
+	o := Option{Name: row.Name, Field: row.Attr.Code, Min: row.Min, Max: row.Max, Unit: row.Counts, Fixed: row.CreateOnly, IsIdle: !row.Implemented, Help: row.About()}
 	for i, name := range row.Values {
 		o.Symbols = append(o.Symbols, Symbol{name, row.Code(i)})
 	}

@@ -18,7 +18,8 @@ import (
 )
 
 // NotRun is the line with which urbdadm ends when it cannot tell which handler to run. The daemon looks for
-// it, because a handler may end with any exit code that urbdadm uses.
+// it, because a handler may end with any exit code that urbdadm uses. The two programs may be of different releases, so
+// this line is a part of their protocol, and must not be reworded.
 const NotRun = "The handler was not run."
 
 // Note is what is remembered of one resource.

@@ -83,24 +83,22 @@ func HasEnded(u dbus.UnitStatus) bool {
 	return (u.ActiveState == "inactive" || u.ActiveState == "failed") && u.JobId == 0
 }
 
-const hasEnded = " has ended, or was stopped"
-
 // firstEnded explains why the first of some units has ended. It returns "" if none has. A second line of the
-// explanation has the last words of the unit.
-func firstEnded(ctx context.Context, units []string) (string, error) {
-	states, err := States(ctx, units...)
+// explanation has the last words of the unit. isInactive is true if the unit is merely inactive, and has not failed.
+func firstEnded(ctx context.Context, units []string) (why string, isInactive bool) {
+	states, _ := States(ctx, units...) // While systemd does not answer, nothing is known to have ended.
 	for _, u := range states {
 		switch {
 		case !HasEnded(u):
 		case u.LoadState != "loaded":
-			return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState), nil
+			return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState), false
 		case u.ActiveState == "inactive":
-			return u.Name + hasEnded, nil
+			return u.Name + " has ended, or was stopped", true
 		default:
-			return explainFailure(ctx, u.Name), nil
+			return explainFailure(ctx, u.Name), false
 		}
 	}
-	return "", err
+	return "", false
 }
 
 func explainFailure(ctx context.Context, unit string) string {
@@ -127,7 +125,7 @@ func start(ctx context.Context, units []string) error {
 	}
 	err := Systemctl(ctx, "start", units...)
 	// If a unit is merely inactive, systemctl knows better why: another unit that it needs may have failed.
-	if why, _ := firstEnded(ctx, units); why != "" && (err == nil || !strings.HasSuffix(why, hasEnded)) {
+	if why, isInactive := firstEnded(ctx, units); why != "" && (err == nil || !isInactive) {
 		return errors.New(why)
 	}
 	return err
@@ -148,7 +146,7 @@ func stop(ctx context.Context, units []string) error {
 // watchPeriod is how often systemd is asked whether the service still runs.
 const watchPeriod = time.Second
 
-// watch sends the result of firstEnded until ctx ends. While systemd does not answer, nothing is known to have ended.
+// watch sends the result of firstEnded until ctx ends.
 func watch(ctx context.Context, units []string, to chan<- string) {
 	for {
 		why, _ := firstEnded(ctx, units)
