@@ -6,8 +6,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -80,13 +82,9 @@ func (d devSet) openMount(h Holder) *os.File {
 		return nil
 	}
 	var st unix.Statx_t
-	if unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) == nil {
-		text, _ := os.ReadFile(proc + "/mountinfo")
-		for line := range strings.Lines(string(text)) {
-			if strings.HasPrefix(line, fmt.Sprint(st.Mnt_id, " ")) && len(d.mountsIn(line)) > 0 {
-				return f
-			}
-		}
+	if unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) == nil &&
+		slices.ContainsFunc(d.mounts(proc+"/mountinfo"), func(m *mountinfo.Info) bool { return uint64(m.ID) == st.Mnt_id }) {
+		return f
 	}
 	_ = f.Close() // it was only looked at
 	return nil

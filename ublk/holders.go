@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -46,16 +47,6 @@ func Holders(path string) ([]Holder, error) {
 		all = append(all, found...)
 	}
 	return all, nil
-}
-
-// Mounts lists where this process sees the disk at path, or one of its partitions,
-// mounted, in the order of the mounts.
-func Mounts(path string) ([]string, error) {
-	devs, err := numbers(path)
-	if err != nil {
-		return nil, err
-	}
-	return devs.mounts("/proc/self/mountinfo"), nil
 }
 
 // devSet are the numbers of a disk and its partitions.
@@ -128,8 +119,8 @@ func processes(devs devSet) ([]Holder, error) {
 			continue // ended meanwhile, a kernel thread, or known
 		}
 		seen[ns] = true
-		for _, where := range devs.mounts(dir + "/mountinfo") {
-			found = append(found, process(pid, "mounted on "+where))
+		for _, m := range devs.mounts(dir + "/mountinfo") {
+			found = append(found, process(pid, "mounted on "+m.Mountpoint))
 		}
 	}
 	return found, nil
@@ -151,32 +142,21 @@ func (d devSet) openIn(proc string) bool {
 	return false
 }
 
-// mounts lists where the disk is mounted according to a mountinfo file.
-func (d devSet) mounts(path string) []string {
-	b, err := os.ReadFile(path)
+// mounts lists the mounts of the disk in a mountinfo file. The file of a process that has ended has none.
+func (d devSet) mounts(path string) []*mountinfo.Info {
+	f, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
-	return d.mountsIn(string(b))
-}
-
-func (d devSet) mountsIn(text string) (where []string) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		sep := slices.Index(f, "-")
-		if sep < 5 || len(f) < sep+3 {
-			continue
-		}
-		dev, ok := parseDev(f[2])
+	defer f.Close()
+	found, _ := mountinfo.GetMountsFromReader(f, func(m *mountinfo.Info) (skip, stop bool) {
 		// A file system with numbers of its own (btrfs) names its source.
-		if ok && slices.Contains(d, dev) || d.isNode(unescape(f[sep+2])) {
-			where = append(where, unescape(f[4]))
-		}
-	}
-	return where
+		return !slices.Contains(d, unix.Mkdev(uint32(m.Major), uint32(m.Minor))) && !d.isNode(m.Source), false
+	})
+	return found
 }
 
-// unescape undoes the octal escapes of mountinfo and swaps.
+// unescape undoes the octal escapes of /proc/swaps.
 func unescape(s string) string {
 	if !strings.Contains(s, `\`) {
 		return s

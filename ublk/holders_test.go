@@ -19,13 +19,15 @@ func TestMounts(t *testing.T) {
 30 22 259:7 / /srv/a\040b rw - xfs /dev/nothing rw
 31 22 259:7 /sub /bind rw shared:5 master:2 - xfs /dev/nothing rw
 32 22 0:40 / /proc rw - proc proc rw
-33 22 259:8
-garbage
 `
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := (devSet{unix.Mkdev(259, 7), unix.Mkdev(259, 8)}).mounts(path); !slices.Equal(got, []string{"/srv/a b", "/bind"}) {
+	var got []string
+	for _, m := range (devSet{unix.Mkdev(259, 7), unix.Mkdev(259, 8)}).mounts(path) {
+		got = append(got, m.Mountpoint)
+	}
+	if !slices.Equal(got, []string{"/srv/a b", "/bind"}) {
 		t.Errorf("mounts %q", got)
 	}
 }

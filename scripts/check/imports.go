@@ -56,7 +56,7 @@ var rules = []rule{
 	{dir: "replication/sim", allow: []string{"internal/scrub/mend", "replication/...", "transport/wire"}},
 	{dir: "transport", allow: []string{"transport/...", "internal/digests", "internal/health/logbook", "replication/unit", "ublk/uring", unix, zerolog}},
 	{dir: "ublk/queue", allow: []string{"ublk/uapi", "ublk/uring", unix}},
-	{dir: "ublk", allow: []string{"ublk/...", unix, zerolog}},
+	{dir: "ublk", allow: []string{"ublk/...", mountinfo, unix, zerolog}},
 
 	// Chores, and the daemon's own files.
 	{dir: "internal", allow: []string{"internal/...", "replication/..."}},
@@ -82,7 +82,7 @@ var rules = []rule{
 	{dir: "internal/backup/farcopy", allow: []string{"internal/..."}},
 	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/backup/farcopy", "internal/health/logbook", "internal/service/servicefile", "replication/forecast", "replication/state"}},
 	{dir: "internal/health/allnodes", allow: toolParts},
-	{dir: "internal/health/machine", allow: []string{"ublk/uring", unix}},
+	{dir: "internal/health/machine", allow: []string{"ublk/uring", mountinfo, unix}},
 	{dir: "internal/provision", allow: toolParts},
 	{dir: "internal/provision/reshape", allow: []string{"replication/forecast"}, pure: true},
 	{dir: "internal/scrub", allow: []string{"control", "internal/scrub/...", "replication/look", "replication/unit", zerolog}},
@@ -98,11 +98,11 @@ var rules = []rule{
 
 	// The daemon, which wires all this together.
 	{dir: "control/node/bind", allow: []string{"internal/proc/memory", "replication/...", "transport/...", "ublk/...", unix, zerolog}},
-	{dir: "control/node/openers", allow: []string{"replication", "replication/state", "ublk/...", unix}},
+	{dir: "control/node/openers", allow: []string{"replication", "replication/state", "ublk/...", mountinfo, unix}},
 	{dir: "control/node/internal/certs", allow: []string{"transport/ktls"}},
 	{dir: "control/node/internal/journal", allow: []string{"control", "replication/unit"}},
 	{dir: "control/node/internal/linkwatch", allow: []string{nl, unix, zerolog}},
-	{dir: "control/node/internal/netns", allow: []string{"control/node/internal/journal", "transport/route", unix}},
+	{dir: "control/node/internal/netns", allow: []string{"control/node/internal/journal", "transport/route", mountinfo, unix}},
 	{dir: "control/node/internal/syncorder", allow: []string{"control", "control/genl", "replication", zerolog}},
 	{dir: "control/node/internal/frontend", allow: []string{"control/config/nbdconf", "control/node/bind", "control/node/internal/netns", "control/node/openers",
 		"internal/health/machine", "internal/proc/hold", "replication/engine", "ublk/...", unix, zerolog}},
@@ -114,9 +114,10 @@ var rules = []rule{
 }
 
 const (
-	nl      = "github.com/vishvananda/netlink/nl"
-	unix    = "golang.org/x/sys/unix"
-	zerolog = "github.com/rs/zerolog/..."
+	nl        = "github.com/vishvananda/netlink/nl"
+	mountinfo = "github.com/moby/sys/mountinfo"
+	unix      = "golang.org/x/sys/unix"
+	zerolog   = "github.com/rs/zerolog/..."
 )
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is

@@ -1,9 +1,9 @@
 package openers
 
 import (
-	"os"
-	"strings"
+	"fmt"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,14 +25,15 @@ func (m *mountTable) points() map[string][]string {
 	if m.isUnchanged() {
 		return m.byDevice
 	}
-	text, err := os.ReadFile(mountInfo)
+	all, err := mountinfo.GetMounts(nil)
 	if err != nil {
 		m.close() // The next call tries again.
 	}
 	m.byDevice = map[string][]string{}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.SplitN(line, " ", 6); len(f) == 6 && !strings.HasPrefix(f[2], "0:") {
-			m.byDevice[f[2]] = append(m.byDevice[f[2]], unescape.Replace(f[4]))
+	for _, mount := range all {
+		if mount.Major != 0 {
+			device := fmt.Sprintf("%d:%d", mount.Major, mount.Minor)
+			m.byDevice[device] = append(m.byDevice[device], mount.Mountpoint)
 		}
 	}
 	return m.byDevice
@@ -56,5 +57,3 @@ func (m *mountTable) close() {
 		m.watching = false
 	}
 }
-
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)

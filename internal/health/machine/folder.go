@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -90,23 +91,13 @@ func mountIDOf(file string) (id uint64, found bool) {
 	return stat.Mnt_id, err == nil && stat.Mask&unix.STATX_MNT_ID != 0
 }
 
-// mount is a line of /proc/self/mountinfo.
-type mount struct {
-	numbers      string // MAJOR:MINOR
-	kind, source string
-	options      []string // Those of the file system.
-}
-
-func (p placeFinder) mountOf(file string) (m mount, found bool) {
+func (p placeFinder) mountOf(file string) (m *mountinfo.Info, found bool) {
 	id, found := p.mountID(file)
-	for line := range strings.Lines(p.read("proc/self/mountinfo")) {
-		before, behind, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " - ")
-		ofMount, ofSystem := strings.Fields(before), strings.Split(behind, " ") // The source may be empty.
-		if found && len(ofMount) > 2 && len(ofSystem) > 2 && ofMount[0] == strconv.FormatUint(id, 10) {
-			return mount{ofMount[2], ofSystem[0], ofSystem[1], strings.Split(ofSystem[2], ",")}, true
-		}
+	all, _ := mountinfo.GetMountsFromReader(strings.NewReader(p.read("proc/self/mountinfo")), nil) // What cannot be read is not known.
+	if at := slices.IndexFunc(all, func(m *mountinfo.Info) bool { return uint64(m.ID) == id }); found && at >= 0 {
+		return all[at], true
 	}
-	return m, false
+	return nil, false
 }
 
 // mostLayers ends the search where a path leads back to itself, as when an overlay covers its own upper layer.
@@ -118,26 +109,27 @@ func (p placeFinder) volatilePlace(file string, depth int) string {
 	switch {
 	case !found || depth > mostLayers:
 		return ""
-	case slices.Contains([]string{"tmpfs", "ramfs", "devtmpfs", "rootfs", "hugetlbfs"}, m.kind):
-		return m.kind + ", which is in memory"
-	case m.kind == "overlay":
+	case slices.Contains([]string{"tmpfs", "ramfs", "devtmpfs", "rootfs", "hugetlbfs"}, m.FSType):
+		return m.FSType + ", which is in memory"
+	case m.FSType == "overlay":
 		return p.volatileOverlay(m, depth)
 	}
-	if link, err := fs.ReadLink(p.Root, "sys/dev/block/"+m.numbers); err == nil {
+	if link, err := fs.ReadLink(p.Root, fmt.Sprintf("sys/dev/block/%d:%d", m.Major, m.Minor)); err == nil {
 		return p.volatileDevice(path.Base(link), depth)
 	}
 	// A file system such as btrfs has numbers of its own, and only its source names the device.
-	if device, err := filepath.EvalSymlinks(m.source); err == nil && strings.HasPrefix(device, "/dev/") {
+	if device, err := filepath.EvalSymlinks(m.Source); err == nil && strings.HasPrefix(device, "/dev/") {
 		return p.volatileDevice(path.Base(device), depth)
 	}
 	return ""
 }
 
-func (p placeFinder) volatileOverlay(m mount, depth int) string {
-	if slices.Contains(m.options, "volatile") || slices.Contains(m.options, "fsync=volatile") {
+func (p placeFinder) volatileOverlay(m *mountinfo.Info, depth int) string {
+	options := strings.Split(m.VFSOptions, ",")
+	if slices.Contains(options, "volatile") || slices.Contains(options, "fsync=volatile") {
 		return "an overlay with the option volatile, which ignores flushes"
 	}
-	for _, option := range m.options {
+	for _, option := range options {
 		upper, isUpper := strings.CutPrefix(option, "upperdir=")
 		if !isUpper {
 			continue
@@ -146,7 +138,7 @@ func (p placeFinder) volatileOverlay(m mount, depth int) string {
 			upper = plain
 		}
 		below, inSight := p.mountOf(upper)
-		if !inSight || below.kind == "overlay" { // No overlay can be an upper layer, so the path means something else here.
+		if !inSight || below.FSType == "overlay" { // No overlay can be an upper layer, so the path means something else here.
 			return "an overlay whose upper layer is out of sight, like the files of a container that end with it"
 		}
 		if place := p.volatilePlace(upper, depth+1); place != "" {

@@ -7,7 +7,6 @@
 package netns
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -100,8 +100,14 @@ func (id ID) IsAbandoned() bool {
 	}
 	// A namespace may have a name outside of /run/netns, and such a name appears among the mounts. If the mounts
 	// cannot be read, the search in Enter may have failed as well, so the namespace does not count as abandoned.
-	mounts, err := os.ReadFile("/proc/1/mountinfo")
-	return err == nil && !bytes.Contains(mounts, fmt.Appendf(nil, " net:[%d] ", id.Inode))
+	table, err := os.Open("/proc/1/mountinfo")
+	if err != nil {
+		return false
+	}
+	defer table.Close()
+	root := fmt.Sprintf("net:[%d]", id.Inode)
+	names, err := mountinfo.GetMountsFromReader(table, func(m *mountinfo.Info) (skip, stop bool) { return m.Root != root, false })
+	return err == nil && len(names) == 0
 }
 
 func (id ID) enterAt(path string) (leave func(), err error) {
