@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file explains the blocks that a disk cannot read, and says which of them the daemon mends.
@@ -32,7 +33,7 @@ func (j *judge) unreadableHere(v *volume) {
 	first := v.Unreadable()[0]
 	offset := first.Offset / blockBytes * blockBytes
 	f := v.finding(BadSector, Warning, "")
-	f.Reason = fmt.Sprintf("This node's disk %s cannot read %s of %s at offset %d.", v.Info.BackingDevPath, Amount(first.Bytes>>9), v.target(), first.Offset)
+	f.Reason = fmt.Sprintf("This node's disk %s cannot read %s of %s at offset %d.", v.Info.BackingDevPath, prose.Size(first.Bytes), v.target(), first.Offset)
 	if n := v.Facts.UnreadableCount; n > 1 {
 		f.Reason += fmt.Sprintf(" That is the first of %d such places.", n)
 	}
@@ -112,7 +113,7 @@ func (j *judge) unreadableInScrub(v *volume) {
 	f := v.finding(BadSector, Warning, "")
 	f.OfScrub = true
 	f.Reason = fmt.Sprintf("The scrub that ended at %s could not read %s of %s at offset %d on %s.",
-		date(uint64(j.lastWordOfScrubs().Ended)), Amount(b.Bytes>>9), v.target(), b.Offset, list(j.namesOf(b.Unreadable), "and"))
+		date(uint64(j.lastWordOfScrubs().Ended)), prose.Size(b.Bytes), v.target(), b.Offset, list(j.namesOf(b.Unreadable), "and"))
 	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
 	if b.IsLost {
 		f.Risk = riskOfLostBlock

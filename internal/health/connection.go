@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -122,7 +123,7 @@ func (j *judge) twoWriters(c *control.Connection) {
 	if c.Facts.ApartSince != 0 {
 		text += " They have been apart since " + date(c.Facts.ApartSince) + "."
 	}
-	text += fmt.Sprintf(" Here %s have changed. If %s has written too, that is a split brain.", Amount(ours), name)
+	text += fmt.Sprintf(" Here %s have changed. If %s has written too, that is a split brain.", prose.Sectors(ours), name)
 	f := Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
 		Risk: "The changes of one side must be given up, and every further write there adds to that loss."}
 	f.Advise("This command shows what a node has written, and names the repair.", j.adm("split-brain", j.r.Name), Adm(name, "split-brain", j.r.Name))
@@ -219,9 +220,9 @@ func (j *judge) riskWithout(c *control.Connection) string {
 	switch { // The bitmap says where two disks differ, and not which of them is behind.
 	case missed == 0:
 	case worst.good():
-		risk += fmt.Sprintf(" %s lacks %s so far.", c.Net.Name, Amount(missed))
+		risk += fmt.Sprintf(" %s lacks %s so far.", c.Net.Name, prose.Sectors(missed))
 	case worst.Info.DiskState == genl.Inconsistent:
-		risk += fmt.Sprintf(" This node lacks %s.", Amount(missed))
+		risk += fmt.Sprintf(" This node lacks %s.", prose.Sectors(missed))
 	}
 	if unguarded(j.r, c) {
 		risk += " Without quorum or fencing, writing on both sides leads to a split brain."
@@ -242,9 +243,9 @@ func (j *judge) splitBrain(c *control.Connection) {
 	for i := range c.PeerDevices {
 		ours, theirs = ours+c.PeerDevices[i].Stats.Owed(), theirs+c.PeerDevices[i].Facts.PeerChanged
 	}
-	text += fmt.Sprintf(" Here %s have changed, and this node is %v.", Amount(ours), j.r.Info.Role)
+	text += fmt.Sprintf(" Here %s have changed, and this node is %v.", prose.Sectors(ours), j.r.Info.Role)
 	if role := c.Facts.LastRole; role != genl.RoleUnknown {
-		text += fmt.Sprintf(" When they last spoke, %s had changed %s and was %v.", name, Amount(theirs), role)
+		text += fmt.Sprintf(" When they last spoke, %s had changed %s and was %v.", name, prose.Sectors(theirs), role)
 	}
 	j.add(Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
 		Commands: []Command{}, // Only an administrator can choose whose changes are given up.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -40,7 +41,7 @@ func OwnDiskTooSmall(room uint64, volume string, size uint64) string {
 }
 
 func bothSizes(room uint64, volume string, size uint64) string {
-	return fmt.Sprintf("it has room for %s (%d KiB), and %s has %s (%d KiB)", Amount(room), room/2, volume, Amount(size), size/2)
+	return fmt.Sprintf("it has room for %s (%d KiB), and %s has %s (%d KiB)", prose.Sectors(room), room/2, volume, prose.Sectors(size), size/2)
 }
 
 // AdviseLargerDisk is the next step after TooSmall.

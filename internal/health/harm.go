@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // A Harm is what a step would cost: I/O stops, or the only good copy is taken away.
@@ -186,5 +187,5 @@ func HarmOfResize(r *control.Resource, number uint32, size uint64) []Harm {
 		return nil
 	}
 	return []Harm{{Resource: r.Name, Until: "Shrink the file system on it first.",
-		Reason: fmt.Sprintf("%s/%d would shrink from %s to %s, and the data beyond that would be lost.", r.Name, number, Amount(d.Stats.Size), Amount(size))}}
+		Reason: fmt.Sprintf("%s/%d would shrink from %s to %s, and the data beyond that would be lost.", r.Name, number, prose.Sectors(d.Stats.Size), prose.Sectors(size))}}
 }

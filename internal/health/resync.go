@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // isSource reports whether this node gives data to the peer in a resync, or is about to.
@@ -60,7 +61,7 @@ func (j *judge) resync(v *volume, p peer) {
 	case isTarget(repl):
 		what = fmt.Sprintf("The resync of %s from %s to this node", v.target(), p.name())
 	}
-	f.Reason = fmt.Sprintf("%s has %s to go.", what, Amount(p.left()))
+	f.Reason = fmt.Sprintf("%s has %s to go.", what, prose.Sectors(p.left()))
 	f.Mending = true
 	f.Advise(nextNothing)
 	switch {
@@ -68,7 +69,7 @@ func (j *judge) resync(v *volume, p peer) {
 		f.Reason = fmt.Sprintf("The link to %s is too slow for the writes to %s, so they are not replicated for now (on-congestion pull-ahead).", p.name(), v.target())
 		f.Doing = "The daemon notes the changed blocks, and starts a resync when the link is free."
 	case p.paused():
-		f.Kind, f.Reason = ResyncPaused, fmt.Sprintf("%s is paused with %s to go.", what, Amount(p.left()))
+		f.Kind, f.Reason = ResyncPaused, fmt.Sprintf("%s is paused with %s to go.", what, prose.Sectors(p.left()))
 		j.explainPause(v, p, &f)
 	case v.standsAtBadSector(p):
 		f.Kind, f.Mending, f.causes = ResyncStalled, false, []cause{ofKind(BadSector).of(v)}
@@ -94,7 +95,7 @@ func speed(p peer) string {
 	if p.remaining() == 0 {
 		return "It runs, and its speed is not known yet."
 	}
-	return fmt.Sprintf("It runs at %s/s, and ends in about %s.", Amount(p.rate()), span(p.remaining()))
+	return fmt.Sprintf("It runs at %s/s, and ends in about %s.", prose.Sectors(p.rate()), span(p.remaining()))
 }
 
 func (j *judge) explainPause(v *volume, p peer, f *Finding) {
@@ -119,7 +120,7 @@ func (j *judge) stallCause(v *volume, p peer) string {
 	case !p.Info.ReplState.Syncing():
 		return "it has not begun, and may wait for the handler before-resync-source or before-resync-target"
 	case p.Stats.ResyncFailed != 0:
-		return Amount(p.Stats.ResyncFailed) + " could not be read or written"
+		return prose.Sectors(p.Stats.ResyncFailed) + " could not be read or written"
 	case isTarget(p.Info.ReplState): // Only the sender's TCP knows whether the data are on their way.
 		return "no data come from " + p.name()
 	}
@@ -139,10 +140,10 @@ func explainLimit(v *volume, p peer, f *Finding) {
 	switch {
 	case p.rate() == 0:
 	case limit != 0 && p.rate() >= limit*3/4:
-		f.Doing += fmt.Sprintf(" It is limited by %s, which is %s/s.", option, Amount(limit))
+		f.Doing += fmt.Sprintf(" It is limited by %s, which is %s/s.", option, prose.Sectors(limit))
 		f.Next += fmt.Sprintf(" For more speed, raise %s in the disk section on both nodes, then run on both: urbdadm adjust %s", option, v.resource)
 	case p.Facts.Yielding:
-		f.Doing += fmt.Sprintf(" It gives way to the applications on this node, down to c-min-rate, which is %s/s.", Amount(2*uint64(p.Conf.CMinRate)))
+		f.Doing += fmt.Sprintf(" It gives way to the applications on this node, down to c-min-rate, which is %s/s.", prose.Sectors(2*uint64(p.Conf.CMinRate)))
 		f.Next += " For more speed at the cost of the applications, raise c-min-rate, then run here: urbdadm adjust " + v.resource
 	case limit == 0:
 		f.Doing += fmt.Sprintf(" No option of this node limits it: the disks, the network, or applications or options on %s set the pace.", p.name())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file tells what the scrubs of a resource have found and when one is overdue, and advises scrubs.
@@ -57,7 +58,7 @@ func resultOf(s *control.Scrub) string {
 }
 
 func progressOf(s *control.Scrub) string {
-	text := fmt.Sprintf("The scrub that began at %s has done %s of %s", date(uint64(s.Begun)), Amount(s.Done>>9), Amount(s.Total>>9))
+	text := fmt.Sprintf("The scrub that began at %s has done %s of %s", date(uint64(s.Begun)), prose.Size(s.Done), prose.Size(s.Total))
 	switch s.State {
 	case control.ScrubRunning:
 		return text + ", and runs."

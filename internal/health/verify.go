@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file explains the blocks in which a verify has found two disks to differ.
@@ -19,10 +20,10 @@ func (j *judge) foundByVerify(v *volume) {
 	}
 	first := peers[0]
 	f := v.finding(BlocksDiffer, Warning, first.name())
-	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s", Amount(first.Stats.Found), v.target(), first.name())
+	f.Reason = fmt.Sprintf("A verify has found that %s of %s differ on %s", prose.Sectors(first.Stats.Found), v.target(), first.name())
 	exposed := first
 	for _, p := range peers[1:] {
-		f.Reason += fmt.Sprintf(", and %s on %s", Amount(p.Stats.Found), p.name())
+		f.Reason += fmt.Sprintf(", and %s on %s", prose.Sectors(p.Stats.Found), p.name())
 		f.Peers = append(f.AllPeers(), p.name())
 		if p.Stats.FoundIsExposed {
 			exposed = p
@@ -54,7 +55,7 @@ func whatKeepsBothVersions(p peer) string {
 func (j *judge) markedAsDifferent(v *volume, p peer) Finding {
 	f := v.finding(BlocksDiffer, Warning, p.name())
 	f.Reason = fmt.Sprintf("%s of %s are marked as different on %s, as a verify with kernel DRBD or an older urbd leaves them. Both disks count as UpToDate.",
-		Amount(p.Stats.Owed()), v.target(), p.name())
+		prose.Sectors(p.Stats.Owed()), v.target(), p.name())
 	f.Doing = "The daemon cannot know which side is right. The next resync copies these blocks in its own direction, also after a broken link or a reboot."
 	f.Risk = "Applications may read other data after a failover, and the right version may be overwritten."
 	f.Advise(j.stepsToChoose(v, p))
@@ -103,11 +104,11 @@ func NotesOnDifferences(r *control.Resource) (notes []string) {
 		for _, p := range v.peers {
 			if p.Stats.Found != 0 {
 				notes = append(notes, fmt.Sprintf("A verify has found that %s of %s differ on %s. %s While this node is stopped, its version is out of reach. See: urbdadm health %s",
-					Amount(p.Stats.Found), v.target(), p.name(), whatKeepsBothVersions(p), r.Name))
+					prose.Sectors(p.Stats.Found), v.target(), p.name(), whatKeepsBothVersions(p), r.Name))
 			}
 			if p.Stats.Owed() != 0 && p.Info.ReplState == genl.Established && p.good() && v.good() {
 				notes = append(notes, fmt.Sprintf("%s of %s are marked as different on %s. The resync after a stop may overwrite either version, so choose one first. See: urbdadm health %s",
-					Amount(p.Stats.Owed()), v.target(), p.name(), r.Name))
+					prose.Sectors(p.Stats.Owed()), v.target(), p.name(), r.Name))
 			}
 		}
 	}

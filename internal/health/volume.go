@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // volume is a volume on this node, together with the same volume on all peers.
@@ -354,7 +355,7 @@ func (j *judge) size(v *volume) {
 	if size == 0 || room < size+NoticeableRoom {
 		return
 	}
-	text := fmt.Sprintf("%s has %s, although the disk %s here has room for %s.", v.target(), Amount(size), v.Info.BackingDevPath, Amount(room))
+	text := fmt.Sprintf("%s has %s, although the disk %s here has room for %s.", v.target(), prose.Sectors(size), v.Info.BackingDevPath, prose.Sectors(room))
 	if v.Disk != nil && v.Disk.DiskSize != 0 {
 		j.note("%s The option 'size' limits it.", text)
 		return
@@ -367,7 +368,7 @@ func (j *judge) size(v *volume) {
 	switch len(small) {
 	case 0:
 	case 1:
-		text += fmt.Sprintf(" %s last offered %s: grow it.", j.peerDisk(v, small[0]), Amount(small[0].Facts.Room))
+		text += fmt.Sprintf(" %s last offered %s: grow it.", j.peerDisk(v, small[0]), prose.Sectors(small[0].Facts.Room))
 	default:
 		text += " At least one other disk has not grown, and 'urbdadm health --all-nodes " + v.resource + "' names it."
 	}

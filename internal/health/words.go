@@ -6,15 +6,6 @@ import (
 	"time"
 )
 
-// Amount writes a number of 512-byte sectors for people.
-func Amount(sectors uint64) string {
-	size, units := float64(sectors)/2, []string{"KiB", "MiB", "GiB", "TiB", "PiB"}
-	for size >= 1024 && len(units) > 1 {
-		size, units = size/1024, units[1:]
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
-}
-
 // span writes a duration for people.
 func span(d time.Duration) string {
 	switch {

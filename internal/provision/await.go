@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
@@ -45,7 +46,7 @@ func (c *change) await(s reshape.Step) error {
 		}
 		if time.Since(reported) > reportPeriod {
 			if reported = time.Now(); owed > 0 {
-				missing += ", and " + sizeText(owed) + " are left to copy"
+				missing += ", and " + prose.Size(owed) + " are left to copy"
 			}
 			fmt.Fprintf(c.out, "Waiting: %s.\n", missing)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
 	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/forecast"
@@ -79,7 +80,7 @@ func (c *change) stageText(s reshape.Stage) string {
 	case reshape.Leave:
 		return fmt.Sprintf("Remove %s.", s.Node)
 	}
-	return fmt.Sprintf("Grow the volume from %s to %s.", sizeText(c.sizeOf(c.volumes[0])), sizeText(c.room()))
+	return fmt.Sprintf("Grow the volume from %s to %s.", prose.Size(c.sizeOf(c.volumes[0])), prose.Size(c.room()))
 }
 
 func (c *change) details(s reshape.Stage) (lines []string) {
@@ -98,7 +99,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	p, t := c.find(s.Node), c.targets[s.Node]
 	for _, d := range t.newDisks {
 		lines = append(lines, d.destroyed...)
-		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, sizeText(d.data.Size), d.slots)
+		add("%s (%s) gets meta data with %d bitmap slots, and is overwritten with a copy of the volume.", d.Disk, prose.Size(d.data.Size), d.slots)
 	}
 	switch s.Change {
 	case reshape.Join:

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/urbd/urbd/internal/prose"
 )
 
 const (
@@ -163,7 +165,7 @@ func (p *plan) source() (first *member) {
 
 // show prints the plan for a person.
 func (p *plan) show(w io.Writer) {
-	fmt.Fprintf(w, "Plan for the resource %s: a volume of %s, /dev/drbd%d on each node, TCP port %d.\n", p.spec.Resource, sizeText(p.volumeSize()), p.minor, p.port)
+	fmt.Fprintf(w, "Plan for the resource %s: a volume of %s, /dev/drbd%d on each node, TCP port %d.\n", p.spec.Resource, prose.Size(p.volumeSize()), p.minor, p.port)
 	for _, m := range p.members {
 		fmt.Fprintf(w, "\n%s (%v)\n", m.Name, m.address)
 		for _, step := range p.stepsOf(m) {
@@ -189,13 +191,13 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	case m.Disk == nil:
 		add("It has no disk: it votes for quorum, and can use the volume over the network.")
 	case p.inUse(m):
-		add("%s (%s) is part of the resource already.", n.Disk, sizeText(m.Disk.Size))
+		add("%s (%s) is part of the resource already.", n.Disk, prose.Size(m.Disk.Size))
 	case n.Keep:
-		add("%s (%s) holds %s, which stay.", n.Disk, sizeText(m.Disk.Size), m.Disk.Content)
+		add("%s (%s) holds %s, which stay.", n.Disk, prose.Size(m.Disk.Size), m.Disk.Content)
 	case m.Disk.Content != "":
-		add("%s (%s) holds %s, which WILL BE DESTROYED.", n.Disk, sizeText(m.Disk.Size), m.Disk.Content)
+		add("%s (%s) holds %s, which WILL BE DESTROYED.", n.Disk, prose.Size(m.Disk.Size), m.Disk.Content)
 	default:
-		add("%s (%s) looks empty, and will be overwritten.", n.Disk, sizeText(m.Disk.Size))
+		add("%s (%s) looks empty, and will be overwritten.", n.Disk, prose.Size(m.Disk.Size))
 	}
 	if m.MetaDisk != nil && m.MetaDisk.Content != "" && !p.prepared(m) {
 		add("%s holds %s, which WILL BE DESTROYED.", m.node.MetaDisk, m.MetaDisk.Content)
@@ -221,12 +223,4 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 		add("Warning: %s", text)
 	}
 	return steps
-}
-
-func sizeText(bytes uint64) string {
-	size, units := float64(bytes)/(1<<10), []string{"KiB", "MiB", "GiB", "TiB", "PiB"}
-	for ; size >= 1024 && len(units) > 1; units = units[1:] {
-		size /= 1024
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -162,7 +163,7 @@ func (r *Repair) saveOwnBlocks(ctx context.Context, before *control.Resource) er
 		if err := errors.Join(r.hold.holdBack(disk.Volume), r.saveDetached(ctx, s, ownBlocks)); err != nil {
 			return err
 		}
-		fmt.Fprintf(r.Out, "Saved %s that %s had changed to %s.\n", sizeText(s.saved.Weight(0)*unit.BlockSize), r.Self, s.path)
+		fmt.Fprintf(r.Out, "Saved %s that %s had changed to %s.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Self, s.path)
 		r.rescues, r.held = append(r.rescues, s), append(r.held, s)
 	}
 	return nil
@@ -177,7 +178,7 @@ func (r *Repair) savePeerBlocks(ctx context.Context) error {
 		if err := r.saveDetached(ctx, s, peerBlocks); err != nil {
 			return err
 		}
-		fmt.Fprintf(r.Out, "Saved %s more, which only %s had changed.\n", sizeText(s.saved.Weight(0)*unit.BlockSize), r.Kept)
+		fmt.Fprintf(r.Out, "Saved %s more, which only %s had changed.\n", prose.Size(s.saved.Weight(0)*unit.BlockSize), r.Kept)
 		if err := r.hold.release(s.disk.Volume); err != nil {
 			return err
 		}

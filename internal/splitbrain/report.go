@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -61,7 +61,7 @@ func reportTwoWriters(w io.Writer, r *control.Resource, c *control.Connection, s
 	if c.Facts.ApartSince != 0 {
 		fmt.Fprintf(w, "Apart since %s.\n", dateText(c.Facts.ApartSince))
 	}
-	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, sizeText(own), r.Info.Role)
+	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, prose.Size(own), r.Info.Role)
 	fmt.Fprintf(w, "To see how much %s wrote, run there: urbdadm health %s\n", peer, r.Name)
 	fmt.Fprintf(w, "If %s wrote nothing, run 'urbdadm secondary %s' there and 'urbdadm connect %[2]s' on both nodes. Nothing is lost then.\n", peer, r.Name)
 	reportChoice(w, r.Name, self, peer)
@@ -76,8 +76,8 @@ func reportSplit(w io.Writer, r *control.Resource, c *control.Connection, self s
 	} else {
 		fmt.Fprintf(w, "Apart since before this node's daemon was started. The split brain was found at %s.\n", dateText(c.Facts.SplitBrainSince))
 	}
-	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, sizeText(own), r.Info.Role)
-	amount := sizeText(theirs)
+	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, prose.Size(own), r.Info.Role)
+	amount := prose.Size(theirs)
 	if len(c.PeerDevices) > 1 && slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Facts.PeerChanged == 0 }) {
 		amount = "at least " + amount // The connection may have ended before the peer told of all volumes.
 	}
@@ -103,12 +103,4 @@ func changed(c *control.Connection) (own, peers uint64) {
 
 func dateText(seconds uint64) string {
 	return time.Unix(int64(seconds), 0).Format("2006-01-02 15:04:05 MST")
-}
-
-func sizeText(bytes uint64) string {
-	size, units := float64(bytes)/(1<<10), []string{"KiB", "MiB", "GiB", "TiB", "PiB"}
-	for ; size >= 1024 && len(units) > 1; units = units[1:] {
-		size /= 1024
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -170,7 +171,7 @@ func checkRoom(dir string, bytes uint64) error {
 	need := bytes + bytes/unit.BlockSize*recordHead + unit.BlockSize
 	free, err := freeBytes(dir)
 	if err == nil && free < need {
-		return fmt.Errorf("%s has room for %s, and the blocks that will be overwritten take %s. Make room, or name another folder with --save-to", dir, sizeText(free), sizeText(need))
+		return fmt.Errorf("%s has room for %s, and the blocks that will be overwritten take %s. Make room, or name another folder with --save-to", dir, prose.Size(free), prose.Size(need))
 	}
 	return err
 }

@@ -24,6 +24,7 @@ var rules = []rule{
 	{dir: "internal/atomicfile", allow: []string{"github.com/google/renameio/v2"}},
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
+	{dir: "internal/prose"},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -122,7 +123,7 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile", "internal/textfile"}
+var chores = []string{"internal/atomicfile", "internal/prose", "internal/textfile"}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

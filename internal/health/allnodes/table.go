@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // The roles of rows that have no volume.
@@ -55,7 +56,7 @@ func (o *Overview) Table() string {
 		if r.IsClient {
 			disk = "none"
 		}
-		fmt.Fprintf(w, "%s/%d\t%s\t%s\t%s\t%s\t%d of %d\n", r.Resource, r.Number, r.Node, r.Role, disk, health.Amount(r.Bytes>>9), r.GoodCopies, r.Copies)
+		fmt.Fprintf(w, "%s/%d\t%s\t%s\t%s\t%s\t%d of %d\n", r.Resource, r.Number, r.Node, r.Role, disk, prose.Size(r.Bytes), r.GoodCopies, r.Copies)
 	}
 	_ = w.Flush() // A Builder takes everything.
 	return text.String()
@@ -67,7 +68,7 @@ func smallDisks(rows []Row) (notes []string) {
 	for _, r := range rows {
 		isSmall := r.Volume != nil && r.RoomBytes != 0 && !hasSpareRoom(r)
 		if isSmall && slices.ContainsFunc(rows, func(other Row) bool { return hasSpareRoom(other) && other.Number == r.Number }) {
-			notes = append(notes, fmt.Sprintf("The disk of %s has room for only %s of %s/%d, and another one has more.", r.Node, health.Amount(r.RoomBytes>>9), r.Resource, r.Number))
+			notes = append(notes, fmt.Sprintf("The disk of %s has room for only %s of %s/%d, and another one has more.", r.Node, prose.Size(r.RoomBytes), r.Resource, r.Number))
 		}
 	}
 	return notes

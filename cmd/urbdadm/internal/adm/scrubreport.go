@@ -12,7 +12,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
 
@@ -54,7 +54,7 @@ func amountOf(bytes uint64) string {
 	if bytes < 1024 {
 		return fmt.Sprintf("%d bytes", bytes)
 	}
-	return health.Amount(bytes / 512)
+	return prose.Size(bytes)
 }
 
 func blocksOf(n uint64) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
-	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file has "verify": which pairs of disks it compares, and how --wait turns their results into an exit code.
@@ -111,7 +111,7 @@ func (a *app) awaitVerifies(name string, calls []*call) (*control.Resource, erro
 		if !isRunning {
 			return r, nil
 		}
-		progress.Set(fmt.Sprintf("The verify of %s has %s to go.", name, health.Amount(left)))
+		progress.Set(fmt.Sprintf("The verify of %s has %s to go.", name, prose.Sectors(left)))
 		time.Sleep(pause)
 	}
 }
@@ -137,14 +137,14 @@ func (a *app) reportVerify(r *control.Resource, c *call) (code int) {
 	case !r.Facts.KeepsHistory:
 		code, text = exitVerifyIncomplete, "The daemon is of an older release, which does not tell the result."
 	case f.VerifyFound != 0:
-		code, text = exitVerifyDiffers, health.Amount(f.VerifyFound)+" differ."
+		code, text = exitVerifyDiffers, prose.Sectors(f.VerifyFound)+" differ."
 		if !f.VerifyIsThrough || f.VerifySkipped != 0 {
 			text += " Not all blocks were compared."
 		}
 	case !f.VerifyIsThrough:
 		code, text = exitVerifyIncomplete, "The verify was cut short."
 	case f.VerifySkipped != 0:
-		code, text = exitVerifyIncomplete, health.Amount(f.VerifySkipped)+" were skipped, because they could not be read or were being written. The rest is equal."
+		code, text = exitVerifyIncomplete, prose.Sectors(f.VerifySkipped)+" were skipped, because they could not be read or were being written. The rest is equal."
 	case a.has("start") || a.has("stop"):
 		text = "The disks are equal in that range."
 	}
