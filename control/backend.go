@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // Options of the objects, with DRBD's names and units. NewXxxConf give defaults.
@@ -29,17 +30,19 @@ type (
 type Result struct {
 	Code genl.RetCode
 	Info []string
+	// Cause is named only if Code stands for several things that need different advice.
+	Cause state.Cause
 }
 
 // OK is success, with remarks if there are any.
-func OK(info ...string) Result { return Result{genl.NoError, info} }
+func OK(info ...string) Result { return Result{Code: genl.NoError, Info: info} }
 
 // Code is an answer that needs no words beyond the code's own.
 func Code(c genl.RetCode) Result { return Result{Code: c} }
 
 // Fail is an answer with one line of explanation.
 func Fail(c genl.RetCode, format string, args ...any) Result {
-	return Result{c, []string{fmt.Sprintf(format, args...)}}
+	return Result{Code: c, Info: []string{fmt.Sprintf(format, args...)}}
 }
 
 // Succeeded reports whether the request was carried out.

@@ -104,7 +104,7 @@ func (c *Control) Do(ctx context.Context, from netlink.Peer, m *genl.Message) (*
 	}
 	reply.Word = uint32(int32(r.Code))
 	if len(r.Info) > 0 {
-		reply.Put(&genl.CfgReply{InfoText: r.Info})
+		reply.Put(&genl.CfgReply{InfoText: r.Info, Cause: r.Cause})
 	}
 	return reply, nil
 }

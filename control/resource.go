@@ -118,7 +118,7 @@ func (q *request) forgetPeer() Result {
 		return q.decoded(err)
 	}
 	if r := q.checkPeerID(uint32(p.PeerNodeID)); !r.Succeeded() {
-		return Result{genl.ErrInvalidPeerNodeID, r.Info}
+		return Result{Code: genl.ErrInvalidPeerNodeID, Info: r.Info}
 	}
 	if q.res.Connection(uint32(p.PeerNodeID)) != nil {
 		return Code(genl.ErrNetConfigured)

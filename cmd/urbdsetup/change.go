@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // change sends the request of a command and prints what the daemon thinks of it.
@@ -94,7 +95,7 @@ func (t *tool) verdict(c *call, reply *genl.Message) int {
 	var lines []string
 	switch code := reply.Code(); {
 	case !code.OK():
-		lines = t.refusalLines(c, code, info.InfoText)
+		lines = t.refusalLines(c, code, &info)
 	case len(info.InfoText) == 0:
 	case t.underDRBDName():
 		lines = append([]string{"warnings from kernel:"}, info.InfoText...)
@@ -108,12 +109,12 @@ func (t *tool) verdict(c *call, reply *genl.Message) int {
 }
 
 // refusalLines is DRBD's line about a code, then the cause as the daemon gave it, then the next step.
-func (t *tool) refusalLines(c *call, code genl.RetCode, info []string) []string {
-	object, cause := c.object(), news(code, info)
+func (t *tool) refusalLines(c *call, code genl.RetCode, info *genl.CfgReply) []string {
+	object, cause := c.object(), news(code, info.InfoText)
 	text := failure(object, code)
 	firstLine, _, _ := strings.Cut(text, "\n")
 	// These two go on to name DRBD's command. It would also be wrong to advise new meta data where there are some.
-	if code == genl.ErrMDInvalid && foundMetaData(info) || !t.underDRBDName() && (code == genl.ErrMDInvalid || code == genl.ErrMDUnclean) {
+	if code == genl.ErrMDInvalid && mayHaveMetaData(info) || !t.underDRBDName() && (code == genl.ErrMDInvalid || code == genl.ErrMDUnclean) {
 		text = firstLine
 	}
 	lines := []string{text}
@@ -153,11 +154,10 @@ func news(code genl.RetCode, lines []string) (out []string) {
 	return out
 }
 
-// foundMetaData reports whether the daemon, which refused with ErrMDInvalid, has found meta data:
-// its own words then differ from those of the code.
-func foundMetaData(info []string) bool {
-	none, _, _ := strings.Cut(genl.ErrMDInvalid.Text(), "\n")
-	return len(info) > 0 && !strings.HasPrefix(info[0], none)
+// mayHaveMetaData reports whether the daemon, which refused with ErrMDInvalid, has more to say than that code, and has
+// not said that the disk has no meta data.
+func mayHaveMetaData(info *genl.CfgReply) bool {
+	return len(info.InfoText) > 0 && info.Cause != state.CauseNoMetaData
 }
 
 // failure is drbdsetup's line about a code.

@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/md"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // TestUp runs what urbdadm up runs, and looks at what came of it.
@@ -183,7 +184,11 @@ func TestAdviceToCreate(t *testing.T) {
 	f := serve(t, r)
 	for problem := md.NoSignature; problem <= md.Shrunk; problem++ {
 		bad := &md.Error{Problem: problem, Detail: "what was found"}
-		f.Answer("Attach", control.Fail(genl.RetCode(bad.Code()), "%v", bad))
+		res := control.Fail(genl.RetCode(bad.Code()), "%v", bad)
+		if problem == md.NoSignature {
+			res.Cause = state.CauseNoMetaData
+		}
+		f.Answer("Attach", res)
 		code, _, err := run("", "attach", "1000", "/dev/x", "/dev/x", "internal")
 		said := bad.Error()
 		if text, _, _ := strings.Cut(genl.RetCode(bad.Code()).Text(), "\n"); strings.HasPrefix(said, text) {

@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/spelling"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // nextSteps has, for each refusal, the cause in plain words and the next step. It is printed below
@@ -211,13 +212,16 @@ func adviseOnError(err error) string {
 }
 
 // nextStep returns what to do about a refusal, or "" if the daemon has said so in info.
-func (t *tool) nextStep(c *call, code genl.RetCode, info []string) string {
+func (t *tool) nextStep(c *call, code genl.RetCode, info *genl.CfgReply) string {
 	text := nextSteps[code]
-	if slices.ContainsFunc(info, func(line string) bool { return strings.Contains(line, "urbdadm ") }) {
+	if slices.ContainsFunc(info.InfoText, func(line string) bool { return strings.Contains(line, "urbdadm ") }) {
 		return ""
 	}
-	if code == genl.ErrMDInvalid && foundMetaData(info) {
+	switch {
+	case info.Cause == state.CauseUnusableMetaData:
 		text = "The disk has meta data that cannot be used. Do not overwrite them before you know why. Look at them: urbdadm dump-md VOLUME"
+	case code == genl.ErrMDInvalid && mayHaveMetaData(info):
+		text = "Check that it is the right disk. Before you make new meta data, look whether it has any: urbdadm dump-md VOLUME"
 	}
 	if !strings.Contains(text, "RESOURCE") && !strings.Contains(text, "VOLUME") {
 		return text

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // runOwn calls the tool by its own name, and returns the exit code and standard error.
@@ -48,6 +49,16 @@ func TestNextStep(t *testing.T) {
 	f.Answer("Outdate", control.Fail(genl.ErrMDInvalid, "the meta data are of another node"))
 	if _, text := runOwn("outdate", "1000"); strings.Contains(text, "create-md") {
 		t.Errorf("meta data that are there are to be overwritten: %q", text)
+	}
+	for cause, want := range map[state.Cause]string{
+		state.CauseNoMetaData: "urbdadm create-md", state.CauseUnusableMetaData: "Do not overwrite them", state.CauseNone: "look whether it has any",
+	} {
+		for _, words := range []string{"any words", "No valid meta-data signature found."} {
+			f.Answer("Outdate", control.Result{Code: genl.ErrMDInvalid, Info: []string{words}, Cause: cause})
+			if _, text := runOwn("outdate", "1000"); !strings.Contains(text, want) {
+				t.Errorf("cause %d with the text %q: %q", cause, words, text)
+			}
+		}
 	}
 	f.Answer("Primary", control.Code(genl.SSTwoPrimaries))
 	if _, text := runOwn("primary", "some-resource"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "some-peer is Primary") {

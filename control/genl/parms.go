@@ -1,5 +1,7 @@
 package genl
 
+import "github.com/urbd/urbd/replication/state"
+
 // CfgContext is struct drbd_cfg_context: which object a message is about. Volume
 // and PeerNodeID are NoVolume and NoNode if the message does not name them.
 type CfgContext struct {
@@ -62,6 +64,8 @@ func (m *Message) Context() (CfgContext, error) {
 // CfgReply is struct drbd_cfg_reply: lines that say why.
 type CfgReply struct {
 	InfoText []string `nla:"1,info_text"`
+	// Cause is urbd's own. It tells apart what one return code stands for. A daemon of 0.4 names none.
+	Cause state.Cause `nla:"40,cause,omitzero"`
 }
 
 // SetRoleParms is struct set_role_parms.

@@ -167,7 +167,14 @@ func openFailed(err error) control.Result {
 	}
 	switch {
 	case errors.As(err, &bad):
-		return control.Fail(genl.RetCode(bad.Code()), "%v", err)
+		res := control.Fail(genl.RetCode(bad.Code()), "%v", err)
+		if res.Code == genl.ErrMDInvalid {
+			res.Cause = state.CauseUnusableMetaData
+		}
+		if bad.Problem == md.NoSignature {
+			res.Cause = state.CauseNoMetaData
+		}
+		return res
 	case errors.Is(err, unix.ENOMEM):
 		return control.Fail(genl.ErrNoMemBitmap, "%v", err)
 	case errors.Is(err, unix.EBUSY):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 )
 
 // Each thing that can be wrong with a backing device leads to DRBD's code for it.
@@ -36,6 +37,7 @@ func TestAttachRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := newTestNode(t, 0).file
+	causes := map[string]state.Cause{blank: state.CauseNoMetaData, shrunk: state.CauseNoMetaData}
 	for _, c := range []struct {
 		what, data, meta string
 		code             genl.RetCode
@@ -56,8 +58,8 @@ func TestAttachRefused(t *testing.T) {
 			conf.MetaDev, conf.MetaDevIdx = c.meta, genl.MetaFlexExternal
 		}
 		locks := locksOn(c.data) // The test itself holds the busy device.
-		if r := n.Attach(ctx, 101, conf); r.Code != c.code || len(r.Info) != 1 {
-			t.Errorf("%s: %v %q, want %v", c.what, r.Code, r.Info, c.code)
+		if r := n.Attach(ctx, 101, conf); r.Code != c.code || len(r.Info) != 1 || r.Cause != causes[c.data] {
+			t.Errorf("%s: %v %q with cause %d, want %v", c.what, r.Code, r.Info, r.Cause, c.code)
 		}
 		if locksOn(c.data) != locks {
 			t.Errorf("%s: it is held", c.what)

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
 
@@ -78,7 +79,7 @@ func TestAttachWithInternalMetaData(t *testing.T) {
 	c := controltest.NewDiskConf()
 	c.BackingDev, c.MetaDev, c.MetaDevIdx = n.file, empty, genl.MetaFlexExternal
 	r := n.Attach(context.Background(), 100, c)
-	if r.Code != genl.ErrMDInvalid || !strings.HasPrefix(r.Info[0], "There are meta data") || !strings.Contains(r.Info[0], "write 'meta-disk internal;'") {
+	if r.Code != genl.ErrMDInvalid || r.Cause != state.CauseUnusableMetaData || !strings.HasPrefix(r.Info[0], "There are meta data") || !strings.Contains(r.Info[0], "write 'meta-disk internal;'") {
 		t.Errorf("%+v", r)
 	}
 	must(t, "attach", n.attachAgain())

@@ -3,7 +3,7 @@ package state
 // A Cause says why a state has changed, above all why a connection has ended or was refused. Whoever makes the
 // change names the cause. Programs decide by the cause alone; the text that goes with it is only shown.
 //
-// The daemon tells the causes of connections to the tools, which may be of another release. So a number never
+// The daemon tells causes to the tools, which may be of another release. So a number never
 // changes its meaning, and a reader must expect numbers that it does not know.
 type Cause uint32
 
@@ -56,7 +56,7 @@ const (
 	CauseAuthentication      Cause = 53
 )
 
-// Something has failed. A cause that is added here belongs in IsFault.
+// Something has failed. IsFault knows the first and the last of these.
 const (
 	CauseNetwork          Cause = 70 // A socket has failed, and none of the next six causes fits.
 	CauseNobodyListens    Cause = 71 // ECONNREFUSED
@@ -71,6 +71,12 @@ const (
 	CauseWrongBarrierAck  Cause = 80 // A barrier ack does not match the epoch that we sent.
 	CauseDiskError        Cause = 81 // Our disk has failed, and the peer must not count on what it has acknowledged.
 	CauseRequestTooLarge  Cause = 82 // The peer cannot take a request of our applications.
+)
+
+// A command was refused with a return code that stands for several things.
+const (
+	CauseNoMetaData       Cause = 100 // The disk has no meta data.
+	CauseUnusableMetaData Cause = 101 // The disk has meta data, and they cannot be used.
 )
 
 // These are causes of other changes than the end of a connection. They stay within the daemon.
