@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
 )
 
@@ -107,7 +108,7 @@ func (s *screen) resource(r *control.Resource, wrong []health.Finding) []string 
 		}
 		said = slices.DeleteFunc(said, func(text string) bool { return text == risk })
 		risk = f.Risk
-		for _, line := range health.Wrap(strings.Join(said, " "), s.width-7) {
+		for _, line := range terminal.Wrap(strings.Join(said, " "), s.width-7) {
 			fmt.Fprintf(&text, "    %s %s\n", mark, line)
 			mark = " "
 		}

@@ -2,9 +2,11 @@ package client
 
 import (
 	"errors"
+	"slices"
 	"syscall"
 	"time"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/netlink"
 )
 
@@ -31,4 +33,17 @@ func examineWithin(name string, patience time.Duration) (tree *Tree, err error) 
 		return nil, ErrSilent
 	}
 	return tree, err
+}
+
+// ExamineNamed does Examine for the named resources, or without names for all.
+func ExamineNamed(names ...string) ([]control.Resource, error) {
+	only := ""
+	if len(names) == 1 {
+		only = names[0]
+	}
+	t, err := Examine(only)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(t.Resources, func(r control.Resource) bool { return len(names) > 0 && !slices.Contains(names, r.Name) }), nil
 }

@@ -236,6 +236,21 @@ func (c *Connection) From(h *Host, name string) *Connection {
 	return &own
 }
 
+// Link is a connection as one of its hosts sees it.
+type Link struct {
+	*Connection
+	Side int // That host's own.
+	Peer *Host
+}
+
+// LinksOf returns the connections of h. node is the machine, of several that a stacked host may be.
+func (r *Resource) LinksOf(h *Host, node string) (all []Link) {
+	for _, c := range r.ConnectionsOf(h) {
+		all = append(all, Link{c.From(h, node), c.Side(h), c.Peer(h)})
+	}
+	return all
+}
+
 // ConnectionsOf returns the connections of h in the order of the configuration.
 func (r *Resource) ConnectionsOf(h *Host) []*Connection {
 	var out []*Connection

@@ -48,19 +48,3 @@ func count(is bool) int {
 	}
 	return 0
 }
-
-// Wrap breaks a text between words into lines of at most width bytes. A longer word stays whole.
-func Wrap(text string, width int) (lines []string) {
-	line := ""
-	for word := range strings.FieldsSeq(text) {
-		switch {
-		case line == "":
-			line = word
-		case len(line)+1+len(word) > width:
-			lines, line = append(lines, line), word
-		default:
-			line += " " + word
-		}
-	}
-	return append(lines, line)
-}

@@ -17,3 +17,11 @@ func Size(bytes uint64) string {
 
 // Sectors is Size for a number of 512-byte sectors.
 func Sectors(sectors uint64) string { return Size(sectors * 512) }
+
+// Bytes is Size for a number that may be below 1 KiB, and is then written as it is.
+func Bytes(bytes uint64) string {
+	if bytes < 1024 {
+		return fmt.Sprintf("%d bytes", bytes)
+	}
+	return Size(bytes)
+}

@@ -19,6 +19,7 @@ import (
 // refusing are the packages whose errors an administrator reads.
 var refusing = []string{"control/config", "cmd/urbdsetup", "cmd/urbdmeta",
 	"cmd/urbdadm/internal/adm", "internal/health/allnodes", "internal/provision", "internal/provision/reshape", "internal/splitbrain",
+	"internal/verb", "internal/backup/verbs", "internal/health/verbs", "internal/provision/verbs", "internal/scrub/verbs", "internal/service/verbs", "internal/view/verbs",
 	"internal/remote", "internal/backup/repeater", "internal/service", "internal/service/servicefile"}
 
 // advisedElsewhere lists the messages that need no next step of their own, each by a part of its
@@ -86,7 +87,7 @@ func unadvisedExits(list []ast.Stmt) (messages []string) {
 
 var (
 	toStderr    = regexp.MustCompile(`^fmt\.Fprint\w*\([\w.]*(err|Err),`)
-	failureCode = regexp.MustCompile(`^(exit\w+|[1-9][0-9]*)$`)
+	failureCode = regexp.MustCompile(`^(exit\w+|verb\.Exit\w+|[1-9][0-9]*)$`)
 )
 
 func isFailure(e ast.Expr) bool {

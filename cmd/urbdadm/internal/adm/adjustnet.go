@@ -31,18 +31,18 @@ func (d *differ) connections(fresh map[int]bool) {
 	for _, k := range links {
 		surplus = slices.DeleteFunc(surplus, func(c *config.ConnectionSection) bool {
 			if inTheWay(c, k) {
-				ousted[k.peer.NodeID] = append(ousted[k.peer.NodeID], c)
+				ousted[k.Peer.NodeID] = append(ousted[k.Peer.NodeID], c)
 			}
 			return inTheWay(c, k)
 		})
 	}
-	rankOf := func(k link) int { return rank(append(ousted[k.peer.NodeID], running[k.peer.NodeID])...) }
-	slices.SortStableFunc(links, func(a, b link) int { return rankOf(a) - rankOf(b) })
+	rankOf := func(k config.Link) int { return rank(append(ousted[k.Peer.NodeID], running[k.Peer.NodeID])...) }
+	slices.SortStableFunc(links, func(a, b config.Link) int { return rankOf(a) - rankOf(b) })
 	var turns []*turn
 	lost := false
 	for _, k := range links {
-		t, breaks := d.connection(k, running[k.peer.NodeID], fresh)
-		for _, c := range ousted[k.peer.NodeID] {
+		t, breaks := d.connection(k, running[k.Peer.NodeID], fresh)
+		for _, c := range ousted[k.Peer.NodeID] {
 			t.add(stageNetPrepDown, d.delPeer(c))
 			breaks = true
 		}
@@ -63,13 +63,13 @@ func (d *differ) delPeer(c *config.ConnectionSection) *call {
 
 // inTheWay reports whether a surplus connection has the name or a path that k needs, as it has when a
 // peer gets another node id. The daemon refuses k until that connection is gone.
-func inTheWay(c *config.ConnectionSection, k link) bool {
-	if name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name")); name != "" && name == k.peer.Name {
+func inTheWay(c *config.ConnectionSection, k config.Link) bool {
+	if name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name")); name != "" && name == k.Peer.Name {
 		return true
 	}
 	return slices.ContainsFunc(c.Paths, func(has *config.PathSection) bool {
 		return slices.ContainsFunc(k.Paths, func(wanted *config.Path) bool {
-			return plain(has.Local) == plain(wanted.Ends[k.side].Address) && plain(has.Remote) == plain(wanted.Remote(k.side))
+			return plain(has.Local) == plain(wanted.Ends[k.Side].Address) && plain(has.Remote) == plain(wanted.Remote(k.Side))
 		})
 	})
 }
@@ -112,16 +112,16 @@ func (d *differ) surplus() []*config.ConnectionSection {
 	}
 	wanted := d.t.local.links()
 	return slices.DeleteFunc(slices.Clone(d.run.Connections), func(c *config.ConnectionSection) bool {
-		return slices.ContainsFunc(wanted, func(k link) bool { return k.peer.NodeID == c.PeerNodeID })
+		return slices.ContainsFunc(wanted, func(k config.Link) bool { return k.Peer.NodeID == c.PeerNodeID })
 	})
 }
 
 // connection returns what makes c the connection k, and whether that interrupts it. c is
 // nil if there is none. One whose transport differs has to be made anew.
-func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]bool) (t *turn, interrupts bool) {
+func (d *differ) connection(k config.Link, c *config.ConnectionSection, fresh map[int]bool) (t *turn, interrupts bool) {
 	t = &turn{}
 	if c != nil && !sameIn(k.Net, c.Net, "transport", "load-balance-paths") {
-		t.add(stageNetPrepDown, setup(d.t.res.Name, "del-peer", d.t.res.Name, k.id()))
+		t.add(stageNetPrepDown, setup(d.t.res.Name, "del-peer", d.t.res.Name, peerID(k)))
 		c, interrupts = nil, true
 	}
 	if c == nil {
@@ -134,9 +134,9 @@ func (d *differ) connection(k link, c *config.ConnectionSection, fresh map[int]b
 	if switchesTLS {
 		at = stageNetPrepUp // where a failure is fatal: the connect behind it would be in clear
 	}
-	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.peer.Name}
+	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.Peer.Name}
 	if wanted := append(config.List{name}, k.Net...); !same(wanted, c.Net, config.GroupNet) {
-		args := append([]string{res, k.id(), "--set-defaults"}, k.name()...)
+		args := append([]string{res, peerID(k), "--set-defaults"}, peerName(k)...)
 		list := known(changeable(k.Net), c.Net)
 		t.add(at, setup(res, "net-options", append(args, optionArgs(list)...)...))
 	}
@@ -166,7 +166,7 @@ func standAlone(c *config.ConnectionSection) bool {
 
 // waitFor waits for the peer of k, as long as a living one may need. That it doesn't come
 // is no reason not to go on.
-func (d *differ) waitFor(k link) *call {
+func (d *differ) waitFor(k config.Link) *call {
 	tenths := 0
 	for _, name := range []string{"socket-check-timeout", "ping-timeout"} {
 		if text, set := k.Net.Get(config.Find(config.SectionNet, name)); set && tenths == 0 {
@@ -174,7 +174,7 @@ func (d *differ) waitFor(k link) *call {
 		}
 	}
 	seconds := itoa(max(2*tenths/10, 1))
-	return setup(d.t.res.Name, "wait-connect-connection", d.t.res.Name, k.id(),
+	return setup(d.t.res.Name, "wait-connect-connection", d.t.res.Name, peerID(k),
 		"--wfc-timeout", seconds, "--degr-wfc-timeout", seconds, "--outdated-wfc-timeout", seconds).tolerant()
 }
 
@@ -194,7 +194,7 @@ func sameIn(wanted config.List, have *config.Settings, names ...string) bool {
 	return true
 }
 
-func (d *differ) peerDevices(k link, c *config.ConnectionSection, fresh map[int]bool, t *turn) {
+func (d *differ) peerDevices(k config.Link, c *config.ConnectionSection, fresh map[int]bool, t *turn) {
 	have := map[int]*config.Settings{}
 	for _, v := range c.Volumes {
 		have[v.VNR] = v.Disk
@@ -209,18 +209,18 @@ func (d *differ) peerDevices(k link, c *config.ConnectionSection, fresh map[int]
 		if same(list, is, config.GroupPeerDevice) && sameRateLimit(list, is) && !unfinished {
 			continue
 		}
-		args := append([]string{d.t.res.Name, k.id(), itoa(v.VNR), "--set-defaults"}, optionArgs(known(list, is))...)
+		args := append([]string{d.t.res.Name, peerID(k), itoa(v.VNR), "--set-defaults"}, optionArgs(known(list, is))...)
 		t.add(stagePeerDevice, setup(d.t.res.Name, "peer-device-options", args...))
 	}
 }
 
 // paths queues new and surplus paths. If none of the running paths stays, or anyway, the
 // connection has to be interrupted; paths reports that.
-func (d *differ) paths(k link, c *config.ConnectionSection, t *turn, anyway bool) (interrupted bool) {
+func (d *differ) paths(k config.Link, c *config.ConnectionSection, t *turn, anyway bool) (interrupted bool) {
 	type pair struct{ here, there config.Address }
 	wanted, surplus := map[pair]bool{}, []pair(nil)
 	for _, p := range k.Paths {
-		wanted[pair{plain(p.Ends[k.side].Address), plain(p.Remote(k.side))}] = true
+		wanted[pair{plain(p.Ends[k.Side].Address), plain(p.Remote(k.Side))}] = true
 	}
 	for _, p := range c.Paths {
 		if at := (pair{plain(p.Local), plain(p.Remote)}); wanted[at] {
@@ -231,19 +231,19 @@ func (d *differ) paths(k link, c *config.ConnectionSection, t *turn, anyway bool
 	}
 	interrupted = anyway || len(surplus) > 0 && len(surplus) == len(c.Paths)
 	if interrupted && !standAlone(c) {
-		t.add(stageNetDisconnect, setup(d.t.res.Name, "disconnect", d.t.res.Name, k.id()))
+		t.add(stageNetDisconnect, setup(d.t.res.Name, "disconnect", d.t.res.Name, peerID(k)))
 	}
 	for _, at := range surplus {
-		del := pathCall("del-path", d.t, k.id(), at.here, at.there)
+		del := pathCall("del-path", d.t, peerID(k), at.here, at.there)
 		if !interrupted && !standAlone(c) { // it may be the one in use, which show does not tell
 			again := *del
-			del.or(setup(d.t.res.Name, "disconnect", d.t.res.Name, k.id()), &again, d.a.connect(d.t, k)).hideElse = true
+			del.or(setup(d.t.res.Name, "disconnect", d.t.res.Name, peerID(k)), &again, d.a.connect(d.t, k)).hideElse = true
 		}
 		t.add(stageNetPrepDown, del)
 	}
 	for _, p := range k.Paths {
-		if at := (pair{p.Ends[k.side].Address, p.Remote(k.side)}); wanted[pair{plain(at.here), plain(at.there)}] {
-			t.add(stageNetPath, pathCall("new-path", d.t, k.id(), at.here, at.there))
+		if at := (pair{p.Ends[k.Side].Address, p.Remote(k.Side)}); wanted[pair{plain(at.here), plain(at.there)}] {
+			t.add(stageNetPath, pathCall("new-path", d.t, peerID(k), at.here, at.there))
 		}
 	}
 	return interrupted

@@ -17,6 +17,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/transport/ktls"
 )
 
@@ -63,10 +64,10 @@ func (a *app) usageError(err error, command string) int {
 	}
 	fmt.Fprintf(a.stderr, "%s: %v\n", a.name, err)
 	a.advise(nextStep(err, ""))
-	a.advise(nothingDone)
+	a.advise(verb.NothingDone)
 	fmt.Fprintf(a.stderr, "try '%s %s'\n", a.name, hint)
-	if command == "scrub" { // Its code 1 says that the copies differ.
-		return exitNotFinished
+	if cmd := findCommand(command); cmd != nil && cmd.usageCode != 0 {
+		return cmd.usageCode
 	}
 	return exitUsage
 }
@@ -333,7 +334,7 @@ func (a *app) checkAddresses(targets []target) (complaint string) {
 func (a *app) runCommand(cmd *command) int {
 	if cmd.scope == scopeNone {
 		if !a.goesOnAfterMistake(cmd) && !a.areConfigured(cmd, a.opts.targets) {
-			a.advise(nothingDone)
+			a.advise(verb.NothingDone)
 			return exitUsage
 		}
 		if len(a.opts.targets) > 0 {
@@ -344,15 +345,15 @@ func (a *app) runCommand(cmd *command) int {
 	targets, code := a.targets(cmd)
 	a.many = len(targets) >= manyTargets
 	if code != 0 && len(targets) == 0 {
-		a.advise(nothingDone)
+		a.advise(verb.NothingDone)
 		return code
 	}
 	if code != 0 && !a.goesOnAfterMistake(cmd) {
-		fmt.Fprintln(a.stderr, nothingDone) // Also as drbdadm, because DRBD's tool would have gone on.
+		fmt.Fprintln(a.stderr, verb.NothingDone) // Also as drbdadm, because DRBD's tool would have gone on.
 		return code
 	}
 	if code := a.checkTargets(cmd, targets); code != 0 {
-		a.advise(nothingDone)
+		a.advise(verb.NothingDone)
 		return code
 	}
 	if complaint := a.verifyFor(cmd, targets); complaint != "" {

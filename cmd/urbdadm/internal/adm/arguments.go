@@ -8,12 +8,11 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // A command checks all its arguments before its first step. This file has the exceptions that scripts for DRBD rely
 // on, and guesses what somebody meant by an argument that names no resource. words.go checks the options.
-
-const nothingDone = "Nothing was done."
 
 // onlyAsk are the commands that change nothing, beside those for shell scripts. onlyAdd are those that give up neither
 // data nor service unless they get an option.
@@ -73,12 +72,12 @@ func (a *app) areConfigured(cmd *command, args []string) bool {
 // connection, and whatever stands beside "all". The commands themselves explain a resource that they do not find.
 func (a *app) checkJudged(cmd *command) bool {
 	besideAll := slices.Contains(a.opts.targets, "all")
-	ignored := slices.DeleteFunc(slices.Clone(a.opts.targets), func(arg string) bool { return arg == "all" || !besideAll && resourceOf(arg) == arg })
+	ignored := slices.DeleteFunc(slices.Clone(a.opts.targets), func(arg string) bool { return arg == "all" || !besideAll && verb.ResourceOf(arg) == arg })
 	if len(ignored) == 0 || a.loadIfConfigured() != nil || a.conf == nil {
 		return true
 	}
 	// A resource that urbdsetup has made is in no configuration.
-	ignored = slices.DeleteFunc(ignored, func(arg string) bool { return !besideAll && a.conf.Find(resourceOf(arg)) == nil })
+	ignored = slices.DeleteFunc(ignored, func(arg string) bool { return !besideAll && a.conf.Find(verb.ResourceOf(arg)) == nil })
 	return a.areConfigured(cmd, ignored)
 }
 
@@ -87,15 +86,12 @@ func (a *app) checkOwnWords(cmd *command) int {
 	switch {
 	case cmd.usage == "" && len(a.opts.targets) > 0:
 		return a.usageError(failure("%s takes no arguments: leave '%s' out", cmd.name, a.opts.targets[0]), cmd.name)
-	case cmd.usage == judgedResources && !a.checkJudged(cmd):
-		a.advise(nothingDone)
-		return exitNotKnown
+	case cmd.usage == verb.JudgedResources && !a.checkJudged(cmd):
+		a.advise(verb.NothingDone)
+		return verb.ExitNotKnown
 	}
 	return 0
 }
-
-// judgedResources is the usage of health, may-stop and doctor.
-const judgedResources = "[RESOURCE...]"
 
 // sizeWord matches a size as people write it. Its groups are the number and the first letter of the unit.
 var sizeWord = regexp.MustCompile(`^(?:size=)?([0-9]+)([kKmMgGtTs]?)(?:i?[bB])?$`)

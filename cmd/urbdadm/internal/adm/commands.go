@@ -51,6 +51,9 @@ type command struct {
 	extra   []cmdOption
 	example string
 	help    string
+	details string // What the help of a feature's verb says beyond that line. tasks.go has this for the other commands.
+
+	usageCode int // The exit code of a wrong command line, if it is not exitUsage.
 
 	noConfig bool   // It runs without a configuration file: a.conf is nil, and a.opts.targets are its own words.
 	usage    string // Its arguments in help and manual, where they are no resources.

@@ -76,7 +76,7 @@ func perLink(name string) func(*app, target) []*call {
 	return func(a *app, t target) []*call {
 		var out []*call
 		for _, k := range t.links() {
-			out = append(out, setup(t.res.Name, name, append([]string{t.res.Name, k.id()}, a.passOn()...)...))
+			out = append(out, setup(t.res.Name, name, append([]string{t.res.Name, peerID(k)}, a.passOn()...)...))
 		}
 		return out
 	}
@@ -88,7 +88,7 @@ func perPeerDevice(name string) func(*app, target) []*call {
 		var out []*call
 		for _, v := range t.volumes() {
 			for _, k := range t.links() {
-				out = append(out, setup(t.res.Name, name, append([]string{t.res.Name, k.id(), itoa(v.VNR)}, a.passOn()...)...))
+				out = append(out, setup(t.res.Name, name, append([]string{t.res.Name, peerID(k), itoa(v.VNR)}, a.passOn()...)...))
 			}
 		}
 		return out
@@ -140,18 +140,18 @@ func (a *app) newPeers(t target) []*call {
 	return out
 }
 
-func (a *app) newPeer(t target, k link) *call {
-	args := append([]string{t.res.Name, k.id()}, k.name()...)
+func (a *app) newPeer(t target, k config.Link) *call {
+	args := append([]string{t.res.Name, peerID(k)}, peerName(k)...)
 	return setup(t.res.Name, "new-peer", append(args, a.override(k.Net)...)...)
 }
 
 // name is the option that names the connection, unless the file has it, as the output of
 // show does.
-func (k link) name() []string {
+func peerName(k config.Link) []string {
 	if _, written := k.Net.Get(config.Find(config.SectionNet, "_name")); written {
 		return nil
 	}
-	return []string{"--_name=" + k.peer.Name}
+	return []string{"--_name=" + k.Peer.Name}
 }
 
 // changeable returns the net options that may change while the connection is there.
@@ -162,7 +162,7 @@ func changeable(list config.List) config.List {
 func (a *app) netOptions(t target) []*call {
 	var out []*call
 	for _, k := range t.links() {
-		args := append([]string{t.res.Name, k.id()}, k.name()...)
+		args := append([]string{t.res.Name, peerID(k)}, peerName(k)...)
 		out = append(out, setup(t.res.Name, "net-options", append(args, a.override(changeable(k.Net))...)...))
 	}
 	return out
@@ -174,7 +174,7 @@ func pathCalls(name string) func(*app, target) []*call {
 		var out []*call
 		for _, k := range t.links() {
 			for _, p := range k.Paths {
-				out = append(out, pathCall(name, t, k.id(), p.Ends[k.side].Address, p.Remote(k.side)))
+				out = append(out, pathCall(name, t, peerID(k), p.Ends[k.Side].Address, p.Remote(k.Side)))
 			}
 		}
 		return out
@@ -191,7 +191,7 @@ func (a *app) peerDeviceOptions(t target) []*call {
 	var out []*call
 	for _, v := range t.volumes() {
 		for _, k := range t.links() {
-			args := []string{t.res.Name, k.id(), itoa(v.VNR)}
+			args := []string{t.res.Name, peerID(k), itoa(v.VNR)}
 			out = append(out, setup(t.res.Name, "peer-device-options", append(args, a.override(k.PeerDevice(t.host, v.VNR))...)...))
 		}
 	}
@@ -206,8 +206,8 @@ func (a *app) connectCalls(t target) []*call {
 	return out
 }
 
-func (a *app) connect(t target, k link) *call {
-	args := append([]string{t.res.Name, k.id()}, a.passed("tentative", "discard-my-data")...)
+func (a *app) connect(t target, k config.Link) *call {
+	args := append([]string{t.res.Name, peerID(k)}, a.passed("tentative", "discard-my-data")...)
 	return setup(t.res.Name, "connect", args...)
 }
 
@@ -270,7 +270,7 @@ func (a *app) roleCalls(t target) []*call {
 	if t.onlyK == nil {
 		return []*call{setup(t.res.Name, "role", t.res.Name)}
 	}
-	c := setup(t.res.Name, "peer-role", t.res.Name, t.onlyK.id())
+	c := setup(t.res.Name, "peer-role", t.res.Name, peerID(*t.onlyK))
 	c.name = "role" // its failure is an answer, too
 	return []*call{c}
 }
@@ -316,8 +316,8 @@ func (a *app) createMD(t target) []*call {
 func withDisk(t target, vnr int) []string {
 	var ids []string
 	for _, k := range t.local.links() {
-		if v := k.peer.Volume(vnr); v != nil && !v.Diskless() {
-			ids = append(ids, k.id())
+		if v := k.Peer.Volume(vnr); v != nil && !v.Diskless() {
+			ids = append(ids, peerID(k))
 		}
 	}
 	if len(ids) == 0 {
@@ -351,23 +351,16 @@ func diskfulPeers(t target) int {
 }
 
 // option returns the value of an option that the user gave, or "".
-func (a *app) option(name string) string {
-	for _, p := range a.opts.passOn {
-		if p.name == name {
-			return p.value
-		}
-	}
-	return ""
-}
+func (a *app) option(name string) string { return a.given().First(name) }
 
 func (a *app) forgetPeer(t target) []*call {
 	var out []*call
 	for _, k := range t.links() {
 		var offline []*call
 		for _, v := range t.disks() {
-			offline = append(offline, meta(t.res.Name, v, []string{"--node-id=" + k.id()}, "forget-peer", a.passOn()...))
+			offline = append(offline, meta(t.res.Name, v, []string{"--node-id=" + peerID(k)}, "forget-peer", a.passOn()...))
 		}
-		out = append(out, setup(t.res.Name, "forget-peer", t.res.Name, k.id()).or(offline...)) // it knows no --force
+		out = append(out, setup(t.res.Name, "forget-peer", t.res.Name, peerID(k)).or(offline...)) // it knows no --force
 	}
 	return out
 }
@@ -379,8 +372,8 @@ func generationCalls(name string) func(*app, target) []*call {
 		var out []*call
 		for _, v := range t.disks() {
 			for _, k := range t.links() {
-				offline := meta(t.res.Name, v, []string{"--node-id=" + k.id()}, name, a.passOn()...)
-				out = append(out, setup(t.res.Name, name, t.res.Name, k.id(), itoa(v.VNR)).or(offline))
+				offline := meta(t.res.Name, v, []string{"--node-id=" + peerID(k)}, name, a.passOn()...)
+				out = append(out, setup(t.res.Name, name, t.res.Name, peerID(k), itoa(v.VNR)).or(offline))
 			}
 		}
 		return out
@@ -392,7 +385,7 @@ func (a *app) invalidate(t target) []*call {
 	for _, v := range t.disks() {
 		args := append([]string{itoa(v.Minor)}, a.passed("sync-from-peer-node-id", "reset-bitmap")...)
 		if t.onlyK != nil && a.option("sync-from-peer-node-id") == "" {
-			args = append(args, "--sync-from-peer-node-id="+t.onlyK.id())
+			args = append(args, "--sync-from-peer-node-id="+peerID(*t.onlyK))
 		}
 		offline := meta(t.res.Name, v, nil, "invalidate", a.passed("force")...)
 		out = append(out, setup(t.res.Name, "invalidate", args...).or(offline).unless(11, 16, 17))
@@ -438,7 +431,7 @@ func (a *app) checkResize(t target) []*call {
 func (a *app) setGI(t target) []*call {
 	var out []*call
 	for _, k := range t.links() {
-		out = append(out, meta(t.res.Name, t.only, []string{"--node-id=" + k.id()}, "set-gi", a.passOn()...))
+		out = append(out, meta(t.res.Name, t.only, []string{"--node-id=" + peerID(k)}, "set-gi", a.passOn()...))
 	}
 	return out
 }
@@ -451,9 +444,9 @@ func waitCalls(name string) func(*app, target) []*call {
 			return []*call{setup(t.res.Name, name+"-resource", append([]string{t.res.Name}, opts...)...)}
 		}
 		if t.only == nil {
-			return []*call{setup(t.res.Name, name+"-connection", append([]string{t.res.Name, t.onlyK.id()}, opts...)...)}
+			return []*call{setup(t.res.Name, name+"-connection", append([]string{t.res.Name, peerID(*t.onlyK)}, opts...)...)}
 		}
-		return []*call{setup(t.res.Name, name+"-volume", append([]string{t.res.Name, t.onlyK.id(), itoa(t.only.VNR)}, opts...)...)}
+		return []*call{setup(t.res.Name, name+"-volume", append([]string{t.res.Name, peerID(*t.onlyK), itoa(t.only.VNR)}, opts...)...)}
 	}
 }
 

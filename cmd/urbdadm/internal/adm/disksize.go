@@ -6,10 +6,12 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -72,7 +74,7 @@ func (a *app) newShape(t target) md.Shape {
 // whyTooSmall says why the disks of v cannot hold the running volume with meta data of a shape. It returns "" if they
 // can, or if that is not known.
 func whyTooSmall(t target, v *config.Volume, shape md.Shape, blank bool) string {
-	running, err := examine([]string{t.res.Name})
+	running, err := client.ExamineNamed(t.res.Name)
 	if err != nil || len(running) == 0 {
 		return ""
 	}
@@ -88,7 +90,7 @@ func (a *app) warnOfFormerSize(t target, v *config.Volume) {
 	if a.underDRBDName() {
 		return
 	}
-	was := knowndisks.Open(varLib).Sectors(knownAs(t, v))
+	was := knowndisks.Open(verb.VarLib).Sectors(knownAs(t, v))
 	if why := compareSizes(t, v, a.newShape(t), was); why != "" {
 		fmt.Fprintf(a.stderr, "Warning: %s, as far as this node knows. Unless the resource is made anew on all nodes, its peers will refuse this disk.\n", why)
 	}
@@ -106,7 +108,7 @@ func (a *app) defaultSlots(t target, v *config.Volume) int {
 	if a.underDRBDName() {
 		return needed
 	}
-	book := knowndisks.Open(varLib)
+	book := knowndisks.Open(verb.VarLib)
 	before := book.Slots(knownAs(t, v))
 	if int(before) <= needed {
 		return needed

@@ -127,22 +127,22 @@ func isSameDevice(one, other string) bool {
 func (d *drift) connections() {
 	links := d.t.links()
 	for _, c := range d.run.Connections {
-		if !slices.ContainsFunc(links, func(k link) bool { return k.peer.NodeID == c.PeerNodeID }) {
+		if !slices.ContainsFunc(links, func(k config.Link) bool { return k.Peer.NodeID == c.PeerNodeID }) {
 			name, _ := listOf(c.Net).Get(config.Find(config.SectionNet, "_name"))
 			d.differs("The daemon has the peer %s (node-id %d), and the configuration has not.", name, c.PeerNodeID)
 		}
 	}
 	for _, k := range links {
-		if c := d.run.connection(k.peer.NodeID); c != nil {
+		if c := d.run.connection(k.Peer.NodeID); c != nil {
 			d.connection(k, c)
 		} else {
-			d.differs("%s is in the configuration, but the daemon has no such peer, so it gets nothing from this node.", k.peer.Name)
+			d.differs("%s is in the configuration, but the daemon has no such peer, so it gets nothing from this node.", k.Peer.Name)
 		}
 	}
 }
 
-func (d *drift) connection(k link, c *config.ConnectionSection) {
-	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.peer.Name}
+func (d *drift) connection(k config.Link, c *config.ConnectionSection) {
+	name := config.Setting{Option: config.Find(config.SectionNet, "_name"), Value: k.Peer.Name}
 	names := differingOptions(append(config.List{name}, k.Net...), c.Net, config.GroupNet)
 	_, hasSecret := k.Net.Get(config.Find(config.SectionNet, "shared-secret"))
 	if hasSecret && c.Net != nil && slices.Contains(c.Net.Unknown, "shared-secret") {
@@ -158,14 +158,14 @@ func (d *drift) connection(k link, c *config.ConnectionSection) {
 			names = append(names, "c-max-rate")
 		}
 	}
-	d.options("The connection to "+k.peer.Name, slices.Compact(slices.Sorted(slices.Values(names))))
+	d.options("The connection to "+k.Peer.Name, slices.Compact(slices.Sorted(slices.Values(names))))
 	isRunning := func(p *config.Path) bool {
 		return slices.ContainsFunc(c.Paths, func(is *config.PathSection) bool {
-			return plain(is.Local) == plain(p.Ends[k.side].Address) && plain(is.Remote) == plain(p.Remote(k.side))
+			return plain(is.Local) == plain(p.Ends[k.Side].Address) && plain(is.Remote) == plain(p.Remote(k.Side))
 		})
 	}
 	if len(c.Paths) != len(k.Paths) || slices.ContainsFunc(k.Paths, func(p *config.Path) bool { return !isRunning(p) }) {
-		d.differs("The connection to %s runs with other addresses than are configured.", k.peer.Name)
+		d.differs("The connection to %s runs with other addresses than are configured.", k.Peer.Name)
 	}
 }
 
@@ -184,7 +184,7 @@ func (d *drift) handlers() {
 		}
 	}
 	fencing := config.Find(config.SectionNet, "fencing")
-	fences := func(k link) bool {
+	fences := func(k config.Link) bool {
 		policy, _ := k.Net.Get(fencing)
 		return !fencing.Same(policy, fencing.Default)
 	}
@@ -199,8 +199,8 @@ func (d *drift) addresses(isLocal func(config.Address) bool) {
 	for _, k := range d.t.links() {
 		var missing []string
 		for _, p := range k.Paths {
-			if own := p.Ends[k.side].Address; !isLocal(own) {
-				missing = append(missing, fmt.Sprintf("A path to %s begins at %s, and this machine does not have that address.", k.peer.Name, own.Addr))
+			if own := p.Ends[k.Side].Address; !isLocal(own) {
+				missing = append(missing, fmt.Sprintf("A path to %s begins at %s, and this machine does not have that address.", k.Peer.Name, own.Addr))
 			}
 		}
 		if len(missing) < len(k.Paths) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/replication/forecast"
 )
@@ -30,7 +31,7 @@ func (a *app) dismissFormerPeers(done []*plan) (code int) {
 	}
 	var running []control.Resource
 	if len(names) > 0 {
-		running, _ = examine(names) // Without an answer nobody is forgotten, and the reminder is printed.
+		running, _ = client.ExamineNamed(names...) // Without an answer nobody is forgotten, and the reminder is printed.
 	}
 	for _, p := range done {
 		var forgotten uint32

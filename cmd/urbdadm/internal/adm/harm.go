@@ -1,12 +1,12 @@
 package adm
 
 import (
-	"bufio"
+	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
@@ -43,7 +43,7 @@ var harmfulCommands = map[string]func(a *app, t target, r *control.Resource) []h
 
 func (t target) peerIDs() (ids []uint32) {
 	for _, k := range t.links() {
-		ids = append(ids, uint32(k.peer.NodeID))
+		ids = append(ids, uint32(k.Peer.NodeID))
 	}
 	return ids
 }
@@ -78,9 +78,7 @@ func (a *app) confirmHarm(cmd *command, targets []target) bool {
 	if !harmful || a.has("yes") || a.underDRBDName() || !terminal.Typed(a.stdin) {
 		return true
 	}
-	fmt.Fprintf(a.stderr, "Run '%s' all the same? [yes/No] ", cmd.name)
-	reply, _ := bufio.NewReader(a.stdin).ReadString('\n') // The end of the input is a no.
-	if reply = strings.ToLower(strings.TrimSpace(reply)); reply == "yes" || reply == "y" {
+	if terminal.IsYes(context.Background(), a.stdin, a.stderr, fmt.Sprintf("Run '%s' all the same?", cmd.name)) {
 		return true
 	}
 	fmt.Fprintln(a.stderr, "Nothing was changed. --yes skips this question.")
@@ -97,14 +95,14 @@ func (a *app) warnOfHarm(cmd *command, targets []target) (harmful bool) {
 	for _, t := range targets {
 		names = append(names, t.res.Name)
 	}
-	running, err := examine(slices.Compact(names))
+	running, err := client.ExamineNamed(slices.Compact(names)...)
 	if err != nil {
 		return false // The command itself says what is wrong with the daemon.
 	}
 	for _, t := range targets {
 		if r := control.FindResource(running, t.res.Name); r != nil {
 			for _, h := range harmsOf(a, t, r) {
-				labelled(a.stderr, "warning", h.String())
+				terminal.Labelled(a.stderr, "warning", h.String())
 				harmful = true
 			}
 		}

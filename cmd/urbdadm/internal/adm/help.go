@@ -9,7 +9,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/spelling"
-	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
 // Version is the version that the build has given to the program.
@@ -99,8 +99,8 @@ func (a *app) helpCommand(c *command) int {
 	}
 	fmt.Fprintf(a.stdout, "\nUSAGE: %s %s [OPTION...]%s\n", a.name, c.name, targets)
 	fmt.Fprintf(a.stdout, "\n%s: %s.\n", c.name, c.help)
-	if text := details[c.name]; text != "" {
-		fmt.Fprintf(a.stdout, "\n%s\n", strings.Join(health.Wrap(text, 79), "\n"))
+	if text := cmp.Or(c.details, details[c.name]); text != "" {
+		fmt.Fprintf(a.stdout, "\n%s\n", strings.Join(terminal.Wrap(text, 79), "\n"))
 	}
 	if arguments := scopeArguments[c.scope]; arguments != nil && c.usage == "" {
 		a.helpTable("Arguments", arguments)

@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -52,7 +53,7 @@ func (a *app) manual() *manual.Program {
 
 func (c *command) manual() manual.Command {
 	out := manual.Command{Name: c.name, Help: c.help + ".", Hidden: !c.isMain()}
-	if text := details[c.name]; text != "" {
+	if text := cmp.Or(c.details, details[c.name]); text != "" {
 		out.Help += " " + text
 	}
 	if c.scope != scopeNone {
@@ -95,7 +96,7 @@ func (a *app) objects(name string) (all []string) {
 		}
 		if c.scope == scopeConnection || c.scope == scopePeerDevice {
 			for _, k := range t.links() {
-				all = append(all, t.res.Name+":"+k.peer.Name)
+				all = append(all, t.res.Name+":"+k.Peer.Name)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/spelling"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // This file adds the next step to the refusals that urbdadm words as drbdadm does. urbdsetup and
@@ -54,7 +55,7 @@ func nextStep(err error, otherwise string) string {
 // adviceOnTarget says what to write in place of an argument that cmd has refused.
 func (a *app) adviceOnTarget(cmd *command, arg string) string {
 	const tryAsRoot = "Files that only root can read were left out, so try the command as root."
-	name := resourceOf(arg)
+	name := verb.ResourceOf(arg)
 	res := a.conf.Find(name)
 	switch guess := a.adviceOnSlip(cmd, arg); {
 	case arg == "all" && len(a.all()) > 0:
@@ -80,7 +81,7 @@ func (a *app) adviceOnTarget(cmd *command, arg string) string {
 	whole := target{local: local{res, a.hostOf(res), a.node}}
 	parts := volumeNames(whole)
 	for _, k := range whole.links() {
-		parts = append(parts, name+":"+k.peer.Name)
+		parts = append(parts, name+":"+k.Peer.Name)
 	}
 	return fmt.Sprintf("On this node %s has these volumes and connections: %s.", name, strings.Join(parts, ", "))
 }

@@ -183,7 +183,7 @@ func (p *plan) checkOptions() error {
 		return p.refusalAs(p.t.res.Name, r.Code, cmp.Or(strings.Join(r.Info, "; "), "its options do not go together"), "Correct the configuration at %v.", p.t.res.Section.Pos)
 	}
 	for _, k := range p.t.links() {
-		if p.onPeer("new-peer", k.peer.NodeID) || p.onPeer("net-options", k.peer.NodeID) {
+		if p.onPeer("new-peer", k.Peer.NodeID) || p.onPeer("net-options", k.Peer.NodeID) {
 			if err := check(genl.NetOptions, k.Net, map[string]string{"_name": "peer"}); err != nil {
 				return err
 			}

@@ -110,8 +110,8 @@ func keepsBitmap(list config.List) bool { return bitmapOf(list) != "no" }
 
 // addsDiskfulPeer reports whether the plan gives v a peer with a disk that it does not have now.
 func (p *plan) addsDiskfulPeer(v *config.Volume) bool {
-	return slices.ContainsFunc(p.t.links(), func(k link) bool {
-		c := p.before.connection(k.peer.NodeID)
+	return slices.ContainsFunc(p.t.links(), func(k config.Link) bool {
+		c := p.before.connection(k.Peer.NodeID)
 		return keepsBitmap(k.PeerDevice(p.t.host, v.VNR)) && (c == nil || !keepsBitmap(peerDeviceOf(c, v.VNR)))
 	})
 }
@@ -120,7 +120,7 @@ func (p *plan) addsDiskfulPeer(v *config.Volume) bool {
 func (p *plan) peersOf(v *config.Volume) map[int]bool {
 	peers := map[int]bool{}
 	for _, k := range p.t.local.links() {
-		peers[k.peer.NodeID] = keepsBitmap(k.PeerDevice(p.t.host, v.VNR))
+		peers[k.Peer.NodeID] = keepsBitmap(k.PeerDevice(p.t.host, v.VNR))
 	}
 	return peers
 }

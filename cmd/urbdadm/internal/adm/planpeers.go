@@ -238,8 +238,8 @@ func (p *plan) lacksCopiesBesideNewcomers(d deviceSnapshot, away []int, redundan
 		}
 	}
 	for _, k := range p.t.local.links() {
-		isKnown := func(c peerSnapshot) bool { return c.ID == k.peer.NodeID }
-		if v := k.peer.Volume(d.Volume); v != nil && !v.Diskless() && !slices.ContainsFunc(s.Connections, isKnown) {
+		isKnown := func(c peerSnapshot) bool { return c.ID == k.Peer.NodeID }
+		if v := k.Peer.Volume(d.Volume); v != nil && !v.Diskless() && !slices.ContainsFunc(s.Connections, isKnown) {
 			all, anyJoins = append(all, forecast.Present), true
 		}
 	}
@@ -292,11 +292,11 @@ func voteOf(client, there, excused bool, disk string) forecast.Node {
 func (p *plan) farEndChanges(id int) bool {
 	c := p.before.connection(id)
 	for _, k := range p.t.local.links() {
-		if k.peer.NodeID != id || c == nil {
+		if k.Peer.NodeID != id || c == nil {
 			continue
 		}
 		stays := func(path *config.Path) bool {
-			return slices.ContainsFunc(c.Paths, func(now *config.PathSection) bool { return plain(now.Remote) == plain(path.Remote(k.side)) })
+			return slices.ContainsFunc(c.Paths, func(now *config.PathSection) bool { return plain(now.Remote) == plain(path.Remote(k.Side)) })
 		}
 		return !slices.ContainsFunc(k.Paths, stays) || !sameTLS(k.Net, c.Net) || !sameIn(k.Net, c.Net, "transport", "load-balance-paths", "protocol", "shared-secret")
 	}

@@ -19,10 +19,10 @@ func (a *app) warnOfChangingDisks(t target) {
 	if a.opts.dryRun || a.underDRBDName() {
 		return
 	}
-	running, _ := examine([]string{t.res.Name}) // suspend-io has just reached the daemon. The next command tells if it is gone.
+	running, _ := client.ExamineNamed(t.res.Name) // suspend-io has just reached the daemon. The next command tells if it is gone.
 	for i := range running {
 		if why := whyDisksChange(&running[i]); why != "" {
-			labelled(a.stderr, "warning", why)
+			terminal.Labelled(a.stderr, "warning", why)
 		}
 	}
 }

@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // Exit codes of drbdadm.
 const (
-	exitUsage   = 1
+	exitUsage   = verb.ExitFailed
 	exitConfig  = 10
-	exitExecute = 20 // a child could not be run, or took too long
+	exitExecute = verb.ExitExecute
 )
 
 // defaultPatience is how long calls may take, in seconds, unless the global
@@ -392,9 +393,9 @@ func (a *app) configuredEnv(t target) []string {
 		env = append(env, "DRBD_NODE_ID_"+itoa(h.NodeID)+"="+h.Name)
 	}
 	if links := t.local.links(); len(links) == 1 && len(links[0].Paths) > 0 {
-		there := links[0].Paths[0].Remote(links[0].side)
-		env = append(env, "DRBD_PEER="+links[0].peer.Name, "DRBD_PEERS="+links[0].peer.Name,
-			"DRBD_PEER_NODE_ID="+links[0].id(), "DRBD_PEER_AF="+there.Family, "DRBD_PEER_ADDRESS="+there.Addr)
+		there := links[0].Paths[0].Remote(links[0].Side)
+		env = append(env, "DRBD_PEER="+links[0].Peer.Name, "DRBD_PEERS="+links[0].Peer.Name,
+			"DRBD_PEER_NODE_ID="+peerID(links[0]), "DRBD_PEER_AF="+there.Family, "DRBD_PEER_ADDRESS="+there.Addr)
 	}
 	return env
 }

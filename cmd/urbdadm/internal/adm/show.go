@@ -88,7 +88,7 @@ func (a *app) shIP(targets []target) int {
 		for range t.volumes() {
 			for _, k := range t.links() {
 				for _, p := range k.Paths {
-					fmt.Fprintln(a.stdout, p.Ends[k.side].Address.Addr)
+					fmt.Fprintln(a.stdout, p.Ends[k.Side].Address.Addr)
 				}
 			}
 		}

@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/control"
@@ -20,15 +18,16 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/splitbrain"
+	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/replication/md"
 )
 
 const (
-	varLib         = "/var/lib/urbd"
-	savedBlocksDir = varLib + "/split-brain"
+	savedBlocksDir = verb.VarLib + "/split-brain"
 
 	// inHandlerEnv is set for the split-brain handler, whose program may run
 	// "urbdadm split-brain" to describe the situation. That must not run the handler again.
@@ -116,10 +115,6 @@ func (a *app) report(err error) int {
 	return exitUsage
 }
 
-func interruptible() (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-}
-
 // warnOfVolatileFolder warns if a repair would save its blocks where a reboot takes them away, and reports whether it
 // has. Scripts get this warning too.
 func (a *app) warnOfVolatileFolder(cmd *command) bool {
@@ -132,7 +127,7 @@ func (a *app) warnOfVolatileFolder(cmd *command) bool {
 	}
 	why := machine.WhyVolatile(dir)
 	if why != "" {
-		labelled(a.stderr, "warning", fmt.Sprintf("The blocks that are saved in %s do not outlast a reboot, because %s. "+
+		terminal.Labelled(a.stderr, "warning", fmt.Sprintf("The blocks that are saved in %s do not outlast a reboot, because %s. "+
 			"They are the only copy of this node's changes. Name a folder on a local disk with --save-to, or copy the files there afterwards.", dir, why))
 	}
 	return why != ""
@@ -158,11 +153,11 @@ func (a *app) repairSplitBrain(t target) error {
 	if kept.selectPeer(keep) != nil {
 		return failure("'%s' is no peer of this node in %s. 'urbdadm split-brain %[2]s' names the nodes", keep, t.res.Name)
 	}
-	node.kept = kept.onlyK.peer.Name
-	repair := &splitbrain.Repair{Node: node, Resource: t.res.Name, Self: t.host.Name, Kept: node.kept, KeptID: kept.onlyK.peer.NodeID,
+	node.kept = kept.onlyK.Peer.Name
+	repair := &splitbrain.Repair{Node: node, Resource: t.res.Name, Self: t.host.Name, Kept: node.kept, KeptID: kept.onlyK.Peer.NodeID,
 		RunDir: runDir, SaveTo: dir, DryRun: a.opts.dryRun, Out: a.stdout}
 	for _, v := range t.disks() {
-		if theirs := kept.onlyK.peer.Volume(v.VNR); theirs == nil || theirs.Diskless() {
+		if theirs := kept.onlyK.Peer.Volume(v.VNR); theirs == nil || theirs.Diskless() {
 			return failure("%s has no disk for volume %d: name a node of its side that has one", keep, v.VNR)
 		}
 		disk := splitbrain.Disk{Volume: v.VNR, Data: v.Disk, Meta: v.MetaDevice(), Placement: md.FlexExternal}
@@ -176,7 +171,7 @@ func (a *app) repairSplitBrain(t target) error {
 	if len(repair.Disks) == 0 {
 		return failure("this node has no disk for %s, and so has nothing to give up. Make it Secondary, and run 'urbdadm connect %[1]s'", t.res.Name)
 	}
-	ctx, stop := interruptible()
+	ctx, stop := verb.Interruptible()
 	defer stop()
 	return repair.Run(ctx)
 }
@@ -291,7 +286,7 @@ func (a *app) buildImage(blocks, image string) error {
 		fmt.Fprintf(a.stdout, "%s would be built from %s and %s.\n", image, base, blocks)
 		return nil
 	}
-	ctx, stop := interruptible()
+	ctx, stop := verb.Interruptible()
 	defer stop()
 	built, err := saved.BuildImage(ctx, base, image, a.has("force"))
 	if err != nil {

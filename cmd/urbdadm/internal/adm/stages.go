@@ -80,10 +80,10 @@ func (a *app) queueNew(t target, s *stages, reset bool) {
 }
 
 // queueNewPeer queues a connection with its paths, options, and the connecting.
-func (a *app) queueNewPeer(t target, k link, s *stages, reset bool) {
+func (a *app) queueNewPeer(t target, k config.Link, s *stages, reset bool) {
 	s.add(stageNetPrepUp, a.newPeer(t, k))
 	for _, p := range k.Paths {
-		s.add(stageNetPath, pathCall("new-path", t, k.id(), p.Ends[k.side].Address, p.Remote(k.side)))
+		s.add(stageNetPath, pathCall("new-path", t, peerID(k), p.Ends[k.Side].Address, p.Remote(k.Side)))
 	}
 	volumes := k.VolumesOf(t.host)
 	if reset {
@@ -96,12 +96,12 @@ func (a *app) queueNewPeer(t target, k link, s *stages, reset bool) {
 }
 
 // queuePeerDevice queues the options of a peer device, if there are any.
-func (a *app) queuePeerDevice(t target, k link, v *config.Volume, s *stages, reset bool) {
+func (a *app) queuePeerDevice(t target, k config.Link, v *config.Volume, s *stages, reset bool) {
 	list := k.PeerDevice(t.host, v.VNR)
 	if len(list) == 0 {
 		return
 	}
-	args := []string{t.res.Name, k.id(), itoa(v.VNR)}
+	args := []string{t.res.Name, peerID(k), itoa(v.VNR)}
 	if reset {
 		args = append(args, "--set-defaults")
 	}
@@ -109,11 +109,4 @@ func (a *app) queuePeerDevice(t target, k link, v *config.Volume, s *stages, res
 }
 
 // has reports whether the user gave a flag.
-func (a *app) has(name string) bool {
-	for _, p := range a.opts.passOn {
-		if p.name == name {
-			return p.value != "no"
-		}
-	}
-	return false
-}
+func (a *app) has(name string) bool { return a.given().Has(name) }

@@ -16,29 +16,17 @@ type local struct {
 	node string // this machine, of several that a stacked host may be
 }
 
-// link is a connection as this node sees it.
-type link struct {
-	*config.Connection
-	side int // ours
-	peer *config.Host
-}
+func (l local) links() []config.Link { return l.res.LinksOf(l.host, l.node) }
 
-func (l local) links() []link {
-	var out []link
-	for _, c := range l.res.ConnectionsOf(l.host) {
-		out = append(out, link{c.From(l.host, l.node), c.Side(l.host), c.Peer(l.host)})
-	}
-	return out
-}
-
-func (k link) id() string { return itoa(k.peer.NodeID) }
+// peerID is the node-id of a peer, as the lower tools take it.
+func peerID(k config.Link) string { return itoa(k.Peer.NodeID) }
 
 // target is what one argument names: a resource, or part of it.
 type target struct {
 	local
 	name  string         // as typed
 	only  *config.Volume // nil: all volumes
-	onlyK *link          // nil: all connections
+	onlyK *config.Link   // nil: all connections
 }
 
 // implied tells whether the resource has one volume that nobody numbered: it is
@@ -63,9 +51,9 @@ func (t target) disks() []*config.Volume {
 	return out
 }
 
-func (t target) links() []link {
+func (t target) links() []config.Link {
 	if t.onlyK != nil {
-		return []link{*t.onlyK}
+		return []config.Link{*t.onlyK}
 	}
 	return t.local.links()
 }
@@ -104,7 +92,7 @@ func (a *app) find(arg string) (target, error) {
 
 func (t *target) selectPeer(peer string) error {
 	for _, k := range t.local.links() {
-		if k.peer.Name == peer || k.peer.Is(peer) || k.Section != nil && k.Section.Name == peer {
+		if k.Peer.Name == peer || k.Peer.Is(peer) || k.Section != nil && k.Section.Name == peer {
 			t.onlyK = &k
 			return nil
 		}
@@ -138,12 +126,9 @@ func (a *app) meansAll() bool { return len(a.opts.targets) > 0 && a.opts.targets
 
 // all returns every resource of this node that the mode of operation is about:
 // the stacked ones with --stacked, else the others.
-func (a *app) all() []target {
-	var out []target
-	for _, res := range a.conf.List {
-		if h := a.hostOf(res); h != nil && (h.Lower != nil) == a.opts.stacked {
-			out = append(out, target{local{res, h, a.node}, res.Name, nil, nil})
-		}
+func (a *app) all() (out []target) {
+	for _, l := range a.configuration().All() {
+		out = append(out, targetOf(l))
 	}
 	return out
 }

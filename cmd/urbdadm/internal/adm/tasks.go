@@ -112,28 +112,12 @@ var details = map[string]string{
 	"verify": "The volume stays in use. Nodes without a disk are left out. Without --wait the command only begins the comparison, and " +
 		"'urbdadm health' has the result later. With --wait the exit code is 0 if the disks are equal, 1 if blocks differ, and 2 if the verify " +
 		"was cut short or has skipped blocks. A verify that cannot begin ends with 10 or more.",
-	"adjust": "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
-	"apply": "It adds, replaces and removes nodes and disks until the resource has exactly those that you name, and grows the volume if all disks have room. " +
-		"The volume stays in use. Without nodes, it takes this node's file of the resource to all other nodes. Repeat the command if it was interrupted.",
-	"destroy": "It asks for the name of the resource. The disks lose their meta data and keep their data, so a file system on them can be mounted directly.",
-	"scrub": "It works from any node, and the volumes stay in use. It mends unreadable sectors, and overwrites a readable copy only with --repair " +
-		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
-	"view": "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
-		"that of volume 1. The exit code is that of the command, or 125 if the view could not be opened or has failed.",
-	"backup": "It works on any node with a good disk, best on a Secondary, and the volumes stay in use. HOST needs only urbdadm and ssh. " +
-		"The exit code is 0 if the state is stored, 2 if the folder is damaged, 3 if another sender has it, 4 if this node is not fit, " +
-		"5 if the folder belongs to another volume, and 1 for any other failure.",
-	"restore": "A file or a disk begins with / or ./, and any other word names a resource. It asks before it overwrites anything, and refuses a disk " +
-		"that is in use or has DRBD's meta data. The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
+	"adjust":     "Run it on every node after you have changed the file there. With --dry-run it prints the steps and changes nothing.",
 	"create-md":  "The disk counts as empty afterwards, and gets its data from a peer. Run 'urbdadm adjust' to attach it.",
 	"detach":     "A Primary goes on with the disk of a peer. 'urbdadm attach' takes the disk back, and copies what it has missed.",
 	"disconnect": "The node stays StandAlone until 'urbdadm connect' or 'urbdadm adjust'.",
 	"invalidate": "It acts on the node where you type it, and copies the whole volume unless you give --reset-bitmap=no.",
 	"primary":    "It is refused while another node is Primary, or without quorum or good data. --force gives up whatever the other nodes have that this one lacks.",
 	"resize":     "Grow the lower disk on every node first, and run this command on one node. Then grow the file system.",
-	"service": "With --mount, --address and --unit, each of which may be repeated, it shows its plan, asks, and sets up all nodes through ssh. " +
-		"With only the resource it shows the service. pause leaves the service as it is, whatever happens, so that you can work on its units. " +
-		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes and the promise.",
-	"move":       "Type it on any node. Without NODE it chooses a node with an UpToDate disk. The service does not return by itself.",
 	"suspend-io": "It holds the I/O of this node's applications until 'urbdadm resume-io'. For a snapshot, run it on the Primary.",
 }

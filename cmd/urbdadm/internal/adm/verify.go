@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/prose"
@@ -37,9 +38,9 @@ func (a *app) verifyCalls(t target) []*call {
 	var all, withDisks []*call
 	for _, v := range t.volumes() {
 		for _, k := range t.links() {
-			c := setup(t.res.Name, "verify", append([]string{t.res.Name, k.id(), itoa(v.VNR)}, words...)...)
+			c := setup(t.res.Name, "verify", append([]string{t.res.Name, peerID(k), itoa(v.VNR)}, words...)...)
 			all = append(all, c)
-			if theirs := k.peer.Volume(v.VNR); !v.Diskless() && theirs != nil && !theirs.Diskless() {
+			if theirs := k.Peer.Volume(v.VNR); !v.Diskless() && theirs != nil && !theirs.Diskless() {
 				withDisks = append(withDisks, c)
 			}
 		}
@@ -94,7 +95,7 @@ func (a *app) awaitVerifies(name string, calls []*call) (*control.Resource, erro
 	progress := terminal.NewLine(a.stderr)
 	defer progress.Set("")
 	for pause := firstVerifyPause; ; pause = min(2*pause, longestVerifyPause) {
-		running, err := examine([]string{name})
+		running, err := client.ExamineNamed(name)
 		if err != nil {
 			return nil, err
 		}

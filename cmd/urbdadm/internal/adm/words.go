@@ -172,10 +172,10 @@ func (a *app) checkSource(t target) error {
 	}
 	var peers []string
 	for _, k := range t.links() {
-		if k.peer.NodeID == id {
+		if k.Peer.NodeID == id {
 			return nil
 		}
-		peers = append(peers, fmt.Sprintf("%s has %d", k.peer.Name, k.peer.NodeID))
+		peers = append(peers, fmt.Sprintf("%s has %d", k.Peer.Name, k.Peer.NodeID))
 	}
 	return refusal.Because("%s has no peer with the node-id %d.", t.name, id).Then("Correct --sync-from-peer-node-id: %s.", strings.Join(peers, ", "))
 }

@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"context"
@@ -9,27 +9,30 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/verb"
 )
 
-func init() {
-	addCommand(command{name: "restore", scope: scopeNone, noConfig: true, run: (*app).restore, usage: "[HOST:]FOLDER {FILE|DISK|RESOURCE}",
-		help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
-		example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
-		extra: []cmdOption{
-			{name: "state", arg: getopt.Required, help: "Take the state with this name or number, and not the newest one."},
-			{name: "volume", arg: getopt.Required, help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
-			{name: "yes", arg: getopt.None, help: "Overwrite without asking."},
-		}})
-}
+var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "[HOST:]FOLDER {FILE|DISK|RESOURCE}",
+	Help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
+	Example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
+	Details: "A file or a disk begins with / or ./, and any other word names a resource. It asks before it overwrites anything, and refuses a disk " +
+		"that is in use or has DRBD's meta data. The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
+	Options: []verb.Option{
+		{Name: "state", Arg: getopt.Required, Help: "Take the state with this name or number, and not the newest one."},
+		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
+		{Name: "yes", Arg: getopt.None, Help: "Overwrite without asking."},
+	}}
 
 // restoreCall is one run of the command restore.
 type restoreCall struct {
-	a          *app
+	*verb.Call
 	place      backup.Place
 	to         string
 	only       *int // It is the volume of --volume.
@@ -42,32 +45,32 @@ type restoreCall struct {
 	overwrites bool
 }
 
-func (a *app) restore([]target) int {
-	c := &restoreCall{a: a}
-	if err := c.readWords(); err != nil {
-		return a.usageError(err, "restore")
+func (c command) restore() int {
+	r := &restoreCall{Call: c.Call}
+	if err := r.readWords(); err != nil {
+		return c.UsageError(err)
 	}
-	ctx, stop := interruptible()
+	ctx, stop := verb.Interruptible()
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return a.reportBackup(ctx, adviseOnDamage(c.run(ctx)))
+	return c.reportBackup(ctx, adviseOnDamage(r.run(ctx)))
 }
 
 // readWords takes a target for a path if it begins like one. So the files that happen to exist decide nothing.
 func (c *restoreCall) readWords() (err error) {
-	words := c.a.opts.targets
+	words := c.Words
 	if len(words) != 2 || words[1] == "" {
-		return failure("give a folder and a target, as in: %s restore vault:/srv/backup/r0 ./r0.img", c.a.name)
+		return fmt.Errorf("give a folder and a target, as in: %s restore vault:/srv/backup/r0 ./r0.img", c.Program)
 	}
 	c.to = words[1]
 	c.isResource = !strings.HasPrefix(c.to, "/") && !strings.HasPrefix(c.to, "./") && !strings.HasPrefix(c.to, "../")
-	if c.isResource && c.to != resourceOf(c.to) {
-		return failure("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", c.to)
+	if c.isResource && c.to != verb.ResourceOf(c.to) {
+		return fmt.Errorf("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", c.to)
 	}
-	if text := c.a.option("volume"); text != "" {
+	if text := c.First("volume"); text != "" {
 		number, err := strconv.Atoi(text)
 		if err != nil {
-			return failure("'%s' is no number of a volume: 'urbdadm backup --list' shows the volumes", text)
+			return fmt.Errorf("'%s' is no number of a volume: 'urbdadm backup --list' shows the volumes", text)
 		}
 		c.only = &number
 	}
@@ -76,7 +79,7 @@ func (c *restoreCall) readWords() (err error) {
 }
 
 func (c *restoreCall) run(ctx context.Context) (err error) {
-	if c.from, err = c.place.Open(ctx, c.a.option("state"), c.a.stderr); err != nil {
+	if c.from, err = c.place.Open(ctx, c.First("state"), c.Err); err != nil {
 		return err
 	}
 	defer c.from.Close()
@@ -96,17 +99,17 @@ func (c *restoreCall) run(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w. Nothing was changed", err)
 	}
-	if c.a.opts.dryRun {
-		fmt.Fprintf(c.a.stdout, "%s would get %s.\n", c.to, c.what())
+	if c.DryRun {
+		fmt.Fprintf(c.Out, "%s would get %s.\n", c.to, c.what())
 		return nil
 	}
-	if c.overwrites && !c.a.has("yes") && !c.confirm(ctx) {
-		return failure("Nothing was changed. Add --yes to overwrite %s without this question", c.to)
+	if c.overwrites && !c.Has("yes") && !c.confirm(ctx) {
+		return fmt.Errorf("Nothing was changed. Add --yes to overwrite %s without this question", c.to)
 	}
 	if err := c.write(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.a.stdout, "%s now has %s.\n", c.to, c.what())
+	fmt.Fprintf(c.Out, "%s now has %s.\n", c.to, c.what())
 	return nil
 }
 
@@ -114,11 +117,11 @@ func (c *restoreCall) chooseVolumes() error {
 	c.state = c.from.State()
 	switch c.volumes = c.state.Volumes; {
 	case c.only != nil && c.state.Volume(*c.only) == nil:
-		return failure("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", c.state.Name(), *c.only)
+		return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", c.state.Name(), *c.only)
 	case c.only != nil:
 		c.volumes = []folder.Volume{*c.state.Volume(*c.only)}
 	case !c.isResource && len(c.volumes) > 1:
-		return failure("the state %s has %d volumes, and %s takes one: choose it with --volume", c.state.Name(), len(c.volumes), c.to)
+		return fmt.Errorf("the state %s has %d volumes, and %s takes one: choose it with --volume", c.state.Name(), len(c.volumes), c.to)
 	}
 	return nil
 }
@@ -132,8 +135,8 @@ func (c *restoreCall) what() string {
 }
 
 func (c *restoreCall) openPath() error {
-	if owner := c.a.resourceOnDisk(c.to); owner != "" {
-		return failure("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", c.to, owner)
+	if owner := c.resourceOnDisk(c.to); owner != "" {
+		return fmt.Errorf("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", c.to, owner)
 	}
 	t, exists, err := restore.OpenPath(c.to, c.volumes[0].Size)
 	if err == nil {
@@ -144,20 +147,21 @@ func (c *restoreCall) openPath() error {
 
 // resourceOnDisk returns the resource that the configuration has on a disk. The disk itself does not tell if its meta data
 // are on another one. The far side of a backup may have no configuration.
-func (a *app) resourceOnDisk(path string) string {
+func (c *restoreCall) resourceOnDisk(path string) string {
 	info, err := os.Stat(path)
-	if err != nil || a.findNode() != nil || a.loadIfConfigured() != nil || a.conf == nil {
+	if err != nil {
 		return ""
 	}
+	conf, _ := c.LoadConfig() // A wrong one has no resources.
 	isSame := func(path string) bool {
 		other, err := os.Stat(path)
 		return err == nil && (os.SameFile(info, other) ||
 			info.Mode().Type() == os.ModeDevice && other.Mode().Type() == os.ModeDevice && info.Sys().(*syscall.Stat_t).Rdev == other.Sys().(*syscall.Stat_t).Rdev)
 	}
-	for _, t := range a.all() {
-		for _, v := range t.disks() {
-			if isSame(v.Disk) || isSame(v.MetaDevice()) {
-				return t.res.Name
+	for _, t := range conf.All() {
+		for _, v := range t.Host.Volumes {
+			if !v.Diskless() && (isSame(v.Disk) || isSame(v.MetaDevice())) {
+				return t.Res.Name
 			}
 		}
 	}
@@ -165,26 +169,26 @@ func (a *app) resourceOnDisk(path string) string {
 }
 
 func (c *restoreCall) openResource(ctx context.Context) error {
-	running, err := examine([]string{c.to})
+	running, err := client.ExamineNamed(c.to)
 	res := control.FindResource(running, c.to)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s is taken for a resource, because it does not begin with / or ./: %w", c.to, err)
 	case res == nil:
-		return failure("no resource %s is up on this node. Write ./%[1]s if you mean a file", c.to)
+		return fmt.Errorf("no resource %s is up on this node. Write ./%[1]s if you mean a file", c.to)
 	case res.Info.Role != genl.RolePrimary:
-		return failure("this node is not the Primary of %s. Run the command there, or run 'urbdadm primary %[1]s' first", c.to)
+		return fmt.Errorf("this node is not the Primary of %s. Run the command there, or run 'urbdadm primary %[1]s' first", c.to)
 	}
 	c.overwrites = true
 	for _, v := range c.volumes {
 		var t restore.Target
 		switch d := res.Device(uint32(v.Number)); {
 		case d == nil:
-			err = failure("%s has no volume %d. Add it, or choose another one with --volume", c.to, v.Number)
+			err = fmt.Errorf("%s has no volume %d. Add it, or choose another one with --volume", c.to, v.Number)
 		case d.Facts.Clients != "":
-			err = failure("volume %d of %s is in use by %s. Stop that first", v.Number, c.to, d.Facts.Clients)
+			err = fmt.Errorf("volume %d of %s is in use by %s. Stop that first", v.Number, c.to, d.Facts.Clients)
 		case d.Info.IsOpen:
-			err = failure("volume %d of %s is in use. Stop what has it open, or unmount it", v.Number, c.to)
+			err = fmt.Errorf("volume %d of %s is in use. Stop what has it open, or unmount it", v.Number, c.to)
 		case d.Stats.Socket != "":
 			t, err = restore.OpenSocket(ctx, d.Stats.Socket, v.Size)
 		default:
@@ -204,13 +208,13 @@ func (c *restoreCall) confirm(ctx context.Context) bool {
 	if c.isResource {
 		where = ", on all its nodes"
 	}
-	labelled(c.a.stderr, "warning", fmt.Sprintf("The data of %s are overwritten with %s%s.", c.to, c.what(), where))
-	return c.a.isYes(ctx, "Go on?")
+	terminal.Labelled(c.Err, "warning", fmt.Sprintf("The data of %s are overwritten with %s%s.", c.to, c.what(), where))
+	return c.IsYes(ctx, "Go on?")
 }
 
 // write checks the state before it overwrites anything in place. A file is replaced only at the end.
 func (c *restoreCall) write(ctx context.Context) error {
-	bar := newCopyBar(c.a.stderr, c.state.Resource)
+	bar := newCopyBar(c.Err, c.state.Resource)
 	defer bar.clear()
 	info, err := os.Stat(c.to)
 	isInPlace := c.isResource || err == nil && !info.Mode().IsRegular()
@@ -224,7 +228,7 @@ func (c *restoreCall) write(ctx context.Context) error {
 		err := restore.Volume(ctx, c.from, v, c.targets[i], func(done, total int64) { bar.show(step, done, total) })
 		if err != nil && isInPlace {
 			bar.clear()
-			labelled(c.a.stderr, "warning", fmt.Sprintf("%s has only a part of the state. Do not use it before a restore has run to its end.", c.to))
+			terminal.Labelled(c.Err, "warning", fmt.Sprintf("%s has only a part of the state. Do not use it before a restore has run to its end.", c.to))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", step, err)

@@ -1,7 +1,6 @@
-package adm
+package verbs
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,31 +15,33 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/verb"
 )
 
-// This file has the command scrub. The daemons do the work, and the command follows it. scrubreport.go has its texts.
+// This file has the command scrub. The daemons do the work, and the command follows it. report.go has its texts.
 
-func init() {
-	addCommand(command{name: "scrub", scope: scopeResource, noConfig: true, usage: "{all|RESOURCE...}", run: (*app).scrub, example: "scrub r0 --repair",
-		extra: []cmdOption{
-			{name: "repair", arg: getopt.None, help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
-			{name: "keep", arg: getopt.Required, help: "Where the copies differ, take that of this NODE, and save the others. With --undo, bring back this node's copy."},
-			{name: "yes", arg: getopt.None, help: "Do not ask, however many blocks differ."},
-			{name: "restart", arg: getopt.None, help: "Begin at the start, and not where the last scrub was stopped."},
-			{name: "if-due", arg: getopt.None, help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
-			{name: "status", arg: getopt.None, help: "Show the present and the last scrub, and begin none."},
-			{name: "json", arg: getopt.Optional, help: "With --status, print JSON."},
-			{name: "stop", arg: getopt.None, help: "Stop the scrub. The next one goes on at the same place."},
-			{name: "undo", arg: getopt.None, help: "Write back the blocks that the last repair has saved, unless they have been written since."},
-			{name: "id", arg: getopt.Required, help: "With --undo, take back the scrub with this ID, and not the last one."},
-			{name: "list-saved", arg: getopt.None, help: "List the repairs whose blocks this node has saved. With --verbose, list the blocks."},
-			{name: "give-up", arg: getopt.Required, help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
-		help: "compare all copies and mend them; exit code 0 is equal or mended, 1 differences remain, 2 not finished"})
-}
+var scrubVerb = verb.Verb{Name: "scrub", TakesResources: true, UsageCode: exitNotFinished, Usage: "{all|RESOURCE...}", Run: run(command.scrub), Example: "scrub r0 --repair",
+	Details: "It works from any node, and the volumes stay in use. It mends unreadable sectors, and overwrites a readable copy only with --repair " +
+		"or --keep. Ctrl-C stops it, and the same command goes on at that place.",
+	Options: []verb.Option{
+		{Name: "repair", Arg: getopt.None, Help: "Overwrite the copies that a majority of all disks outvotes, after saving them."},
+		{Name: "keep", Arg: getopt.Required, Help: "Where the copies differ, take that of this NODE, and save the others. With --undo, bring back this node's copy."},
+		{Name: "yes", Arg: getopt.None, Help: "Do not ask, however many blocks differ."},
+		{Name: "restart", Arg: getopt.None, Help: "Begin at the start, and not where the last scrub was stopped."},
+		{Name: "if-due", Arg: getopt.None, Help: "Do nothing if a scrub is under way or has ended within 14 days. This is for a timer."},
+		{Name: "status", Arg: getopt.None, Help: "Show the present and the last scrub, and begin none."},
+		{Name: "json", Arg: getopt.Optional, Help: "With --status, print JSON."},
+		{Name: "stop", Arg: getopt.None, Help: "Stop the scrub. The next one goes on at the same place."},
+		{Name: "undo", Arg: getopt.None, Help: "Write back the blocks that the last repair has saved, unless they have been written since."},
+		{Name: "id", Arg: getopt.Required, Help: "With --undo, take back the scrub with this ID, and not the last one."},
+		{Name: "list-saved", Arg: getopt.None, Help: "List the repairs whose blocks this node has saved. With --verbose, list the blocks."},
+		{Name: "give-up", Arg: getopt.Required, Help: "Write zeroes over the block at this OFFSET in bytes, if no good disk can read it."}},
+	Help: "compare all copies and mend them; exit code 0 is equal or mended, 1 differences remain, 2 not finished"}
 
 // The exit codes of scrub.
 const (
@@ -55,8 +56,7 @@ const (
 	scrubLongestPoll = 500 * time.Millisecond
 )
 
-// scrubModes are the options that choose what the command does, each with the options that it takes beside.
-var scrubModes = map[string][]string{
+var scrubModes = verb.Modes{
 	"":           {"repair", "keep", "yes", "restart"},
 	"if-due":     {"repair", "yes"},
 	"status":     {"json"},
@@ -66,18 +66,22 @@ var scrubModes = map[string][]string{
 	"give-up":    {"yes"},
 }
 
-func (a *app) scrub([]target) int {
-	mode, err := a.scrubMode()
+func (c command) scrub() int {
+	mode, err := c.scrubMode()
 	if err != nil {
-		return a.usageError(err, "scrub")
+		return c.UsageError(err)
 	}
-	resources, err := a.resourcesToScrub(mode)
+	node, err := c.Node()
+	var resources []control.Resource
+	if err == nil {
+		resources, err = c.resourcesToScrub(mode)
+	}
 	if err != nil {
-		a.report(err)
+		c.Report(err)
 		return exitNotFinished
 	}
-	if a.has("json") {
-		return a.printScrubsAsJSON(resources)
+	if c.Has("json") {
+		return c.printScrubsAsJSON(resources)
 	}
 	// Only Ctrl-C stops a scrub. One whose terminal is lost, or whose machine shuts down, has to go on.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -85,9 +89,9 @@ func (a *app) scrub([]target) int {
 	context.AfterFunc(ctx, stop)
 	worst := exitEqual
 	for i := range resources {
-		code, err := (&scrubCall{a: a, res: &resources[i]}).run(ctx, mode)
+		code, err := (&scrubCall{Call: c.Call, node: node, res: &resources[i]}).run(ctx, mode)
 		if err != nil {
-			a.report(fmt.Errorf("%s: %w", resources[i].Name, err))
+			c.Report(fmt.Errorf("%s: %w", resources[i].Name, err))
 			code = exitNotFinished
 		}
 		if worst = max(worst, code); ctx.Err() != nil {
@@ -98,44 +102,31 @@ func (a *app) scrub([]target) int {
 }
 
 // scrubMode checks that the options fit together, and returns the one that chooses what is done.
-func (a *app) scrubMode() (mode string, _ error) {
-	for _, p := range a.opts.passOn {
-		if _, isMode := scrubModes[p.name]; isMode {
-			mode = p.name
-		}
+func (c command) scrubMode() (string, error) {
+	mode, err := c.Mode(scrubModes)
+	if err != nil {
+		return "", err
 	}
-	for _, p := range a.opts.passOn {
-		switch {
-		case p.name == mode || slices.Contains(scrubModes[mode], p.name):
-		case mode == "":
-			return "", failure("--%s needs %s: add that, or leave it out", p.name, map[string]string{"json": "--status", "id": "--undo"}[p.name])
-		default:
-			return "", failure("--%s does not go with --%s: leave one of them out", p.name, mode)
-		}
-	}
-	args := a.opts.targets
+	args := c.Words
 	switch isOne := len(args) == 1 && args[0] != "all"; {
 	case len(args) == 0 && mode != "status" && mode != "list-saved":
-		return "", failure("name a resource, or 'all'")
+		return "", errors.New("name a resource, or 'all'")
 	case len(args) > 1 && slices.Contains(args, "all"):
-		return "", failure("'all' stands beside other names: leave either out")
-	case !isOne && (mode == "undo" || mode == "give-up" || a.option("keep") != ""):
-		return "", failure("--keep, --undo and --give-up are for one resource at a time: name it")
+		return "", errors.New("'all' stands beside other names: leave either out")
+	case !isOne && (mode == "undo" || mode == "give-up" || c.First("keep") != ""):
+		return "", errors.New("--keep, --undo and --give-up are for one resource at a time: name it")
 	}
 	for _, arg := range args {
-		if arg != resourceOf(arg) && (mode != "give-up" || strings.Contains(arg, ":")) {
-			return "", failure("a scrub takes all volumes and all nodes of a resource: write '%s' for '%s'", resourceOf(arg), arg)
+		if arg != verb.ResourceOf(arg) && (mode != "give-up" || strings.Contains(arg, ":")) {
+			return "", fmt.Errorf("a scrub takes all volumes and all nodes of a resource: write '%s' for '%s'", verb.ResourceOf(arg), arg)
 		}
 	}
 	return mode, nil
 }
 
-func (a *app) resourcesToScrub(mode string) ([]control.Resource, error) {
-	if err := a.findNode(); err != nil {
-		return nil, err
-	}
-	names := a.namedResources()
-	running, err := examine(names)
+func (c command) resourcesToScrub(mode string) ([]control.Resource, error) {
+	names := c.NamedResources()
+	running, err := client.ExamineNamed(names...)
 	if errors.Is(err, netlink.ErrNoDaemon) && mode == "if-due" && names == nil {
 		return nil, nil // A timer also fires on a node that serves nothing.
 	} else if err != nil {
@@ -143,19 +134,20 @@ func (a *app) resourcesToScrub(mode string) ([]control.Resource, error) {
 	}
 	for _, name := range names {
 		if control.FindResource(running, name) == nil {
-			return nil, failure("%s is not up on this node: 'urbdadm status' lists the resources that are. Nothing was done", name)
+			return nil, fmt.Errorf("%s is not up on this node: 'urbdadm status' lists the resources that are. Nothing was done", name)
 		}
 	}
 	if len(running) == 0 && mode == "" {
-		return nil, failure("no resource is up on this node: 'urbdadm up all' brings them up")
+		return nil, errors.New("no resource is up on this node: 'urbdadm up all' brings them up")
 	}
 	return running, nil
 }
 
 // scrubCall is the command for one resource.
 type scrubCall struct {
-	a   *app
-	res *control.Resource
+	*verb.Call
+	node string // The name of this one.
+	res  *control.Resource
 }
 
 func (c *scrubCall) run(ctx context.Context, mode string) (code int, err error) {
@@ -179,7 +171,7 @@ func (c *scrubCall) run(ctx context.Context, mode string) (code int, err error) 
 	switch {
 	case err != nil:
 		return 0, err
-	case c.a.opts.dryRun:
+	case c.DryRun:
 		c.say("The daemon would carry out '%s'.", c.commandFor(o))
 		return exitEqual, nil
 	case o.GiveUp != nil && !c.confirmGivingUp(ctx, *o.GiveUp):
@@ -205,13 +197,13 @@ func (c *scrubCall) ask(p *genl.ScrubParms) (control.Scrubs, error) {
 	refused, isRefused := errors.AsType[*netlink.Error](err)
 	switch {
 	case isRefused && refused.Errno == unix.EOPNOTSUPP:
-		return control.Scrubs{}, failure("the daemon of this node is older than 0.4, and knows no scrubs. Run 'urbd upgrade'")
+		return control.Scrubs{}, errors.New("the daemon of this node is older than 0.4, and knows no scrubs. Run 'urbd upgrade'")
 	case isRefused && refused.Errno == unix.EPERM:
-		return control.Scrubs{}, failure("only root may begin or stop a scrub. Repeat the command with sudo")
+		return control.Scrubs{}, errors.New("only root may begin or stop a scrub. Repeat the command with sudo")
 	case err != nil:
 		return control.Scrubs{}, err
 	case reply.Code() == genl.ErrResNotKnown:
-		return control.Scrubs{}, failure("it is no longer up. Run the command on another node, or after 'urbdadm up %s'", c.res.Name)
+		return control.Scrubs{}, fmt.Errorf("it is no longer up. Run the command on another node, or after 'urbdadm up %s'", c.res.Name)
 	}
 	var answer control.Resource
 	var said genl.CfgReply
@@ -227,11 +219,11 @@ func (c *scrubCall) ask(p *genl.ScrubParms) (control.Scrubs, error) {
 }
 
 func (c *scrubCall) options(mode string) (o control.ScrubOptions, err error) {
-	o.Repair, o.Many = c.a.has("repair"), c.a.has("yes")
-	if name := c.a.option("keep"); name != "" {
+	o.Repair, o.Many = c.Has("repair"), c.Has("yes")
+	if name := c.First("keep"); name != "" {
 		node, ok := c.nodeNamed(name)
 		if !ok {
-			return o, failure("'%s' is no node of this resource: 'urbdadm status %s' names the peers, and this node is %s", name, c.res.Name, c.a.node)
+			return o, fmt.Errorf("'%s' is no node of this resource: 'urbdadm status %s' names the peers, and this node is %s", name, c.res.Name, c.node)
 		}
 		o.Keep, o.Repair = &node, false
 	}
@@ -250,65 +242,50 @@ func (c *scrubCall) nodeNamed(name string) (node uint8, ok bool) {
 			return uint8(k.PeerNodeID), true
 		}
 	}
-	short, _, _ := strings.Cut(c.a.node, ".")
-	return uint8(c.res.Opts.NodeID), strings.EqualFold(name, c.a.node) || strings.EqualFold(name, short)
+	short, _, _ := strings.Cut(c.node, ".")
+	return uint8(c.res.Opts.NodeID), strings.EqualFold(name, c.node) || strings.EqualFold(name, short)
 }
 
 func (c *scrubCall) scrubToUndo() (uint64, error) {
-	if text := c.a.option("id"); text != "" {
+	if text := c.First("id"); text != "" {
 		id, err := strconv.ParseUint(text, 10, 64)
 		if err != nil || id == 0 {
-			return 0, failure("'%s' is no ID of a scrub: 'urbdadm scrub %s --list-saved' lists them", text, c.res.Name)
+			return 0, fmt.Errorf("'%s' is no ID of a scrub: 'urbdadm scrub %s --list-saved' lists them", text, c.res.Name)
 		}
 		return id, nil
 	}
 	if last := c.res.Scrubs().Latest; last != nil && last.Saved.ID != 0 {
 		return last.Saved.ID, nil
 	}
-	return 0, failure("no scrub is known to have overwritten a block. 'urbdadm scrub %s --list-saved' lists what this node has saved", c.res.Name)
+	return 0, fmt.Errorf("no scrub is known to have overwritten a block. 'urbdadm scrub %s --list-saved' lists what this node has saved", c.res.Name)
 }
 
 func (c *scrubCall) placeToGiveUp() (*control.ScrubPlace, error) {
-	offset, err := strconv.ParseUint(c.a.option("give-up"), 10, 64)
+	offset, err := strconv.ParseUint(c.First("give-up"), 10, 64)
 	if err != nil {
-		return nil, failure("'%s' is no offset. Give it in bytes, as 'urbdadm health' prints it", c.a.option("give-up"))
+		return nil, fmt.Errorf("'%s' is no offset. Give it in bytes, as 'urbdadm health' prints it", c.First("give-up"))
 	}
-	_, volume, isNamed := strings.Cut(c.a.opts.targets[0], "/")
+	_, volume, isNamed := strings.Cut(c.Words[0], "/")
 	for _, d := range c.res.Devices {
-		if itoa(int(d.Volume)) == volume || !isNamed && len(c.res.Devices) == 1 {
+		if strconv.Itoa(int(d.Volume)) == volume || !isNamed && len(c.res.Devices) == 1 {
 			return &control.ScrubPlace{Volume: d.Volume, Offset: offset}, nil
 		}
 	}
-	return nil, failure("name one of its volumes, as in: urbdadm scrub %s/VOLUME --give-up %d", c.res.Name, offset)
+	return nil, fmt.Errorf("name one of its volumes, as in: urbdadm scrub %s/VOLUME --give-up %d", c.res.Name, offset)
 }
 
 // isAtShell reports whether a person has typed the command, and can be asked.
-func (c *scrubCall) isAtShell() bool { return terminal.Is(c.a.stderr) && terminal.Typed(c.a.stdin) }
+func (c *scrubCall) isAtShell() bool { return terminal.Is(c.Err) && terminal.Typed(c.In) }
 
-func (a *app) isYes(ctx context.Context, question string) bool {
-	fmt.Fprintf(a.stderr, "%s [yes/No] ", question)
-	replies := make(chan string, 1)
-	go func() {
-		reply, _ := bufio.NewReader(a.stdin).ReadString('\n') // The end of the input is a no.
-		replies <- strings.ToLower(strings.TrimSpace(reply))
-	}()
-	select {
-	case reply := <-replies:
-		return reply == "yes" || reply == "y"
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// confirmGivingUp asks only a person, as confirmHarm does.
+// confirmGivingUp asks only a person.
 func (c *scrubCall) confirmGivingUp(ctx context.Context, p control.ScrubPlace) bool {
-	if c.a.has("yes") || !c.isAtShell() {
+	if c.Has("yes") || !c.isAtShell() {
 		return true
 	}
-	labelled(c.a.stderr, "warning", fmt.Sprintf("What no good disk can read of the block %s is overwritten with zeroes on all disks. "+
+	terminal.Labelled(c.Err, "warning", fmt.Sprintf("What no good disk can read of the block %s is overwritten with zeroes on all disks. "+
 		"The file that has this block is damaged then, and reads of it no longer fail. A disk that is away or Inconsistent may still have the data.", c.place(p)))
-	if !c.a.isYes(ctx, "Give the block up?") {
-		fmt.Fprintln(c.a.stderr, "Nothing was changed. --yes skips this question.")
+	if !c.IsYes(ctx, "Give the block up?") {
+		fmt.Fprintln(c.Err, "Nothing was changed. --yes skips this question.")
 		return false
 	}
 	return true
@@ -320,7 +297,7 @@ func (c *scrubCall) stop() error {
 	case err != nil:
 	case !all.Latest.IsActive() && !all.Errand.IsActive():
 		c.say("No scrub is under way.")
-	case c.a.opts.dryRun:
+	case c.DryRun:
 		c.say("The scrub would be stopped.")
 	default:
 		if all, err = c.ask(&genl.ScrubParms{Stop: true}); err == nil {
@@ -347,7 +324,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 			c.say("No scrub is due: the last one ended at %s.", dateOf(last.Ended))
 			return false, nil
 		}
-		others, err := examine(nil)
+		others, err := client.ExamineNamed()
 		if err != nil {
 			return false, err
 		}
@@ -361,7 +338,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 		if !said {
 			c.say("Waiting for the scrub of %s.", others[i].Name)
 		}
-		if _, _, err := (&scrubCall{a: c.a, res: &others[i]}).follow(ctx, false); ctx.Err() != nil {
+		if _, _, err := (&scrubCall{Call: c.Call, node: c.node, res: &others[i]}).follow(ctx, false); ctx.Err() != nil {
 			return false, errors.Join(err, ctx.Err())
 		}
 	}
@@ -369,7 +346,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 
 func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) (int, error) {
 	isErrand := o.Undo != 0 || o.GiveUp != nil
-	for anew := c.a.has("restart"); ; anew, o.Many = false, true {
+	for anew := c.Has("restart"); ; anew, o.Many = false, true {
 		before, err := c.ask(nil)
 		if err != nil {
 			return 0, err
@@ -396,7 +373,7 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 			return c.printErrand(s), nil
 		}
 		code := c.printScrub(s)
-		if s.State != control.ScrubAsking || !c.isAtShell() || !c.a.isYes(ctx, "Repair all the same?") {
+		if s.State != control.ScrubAsking || !c.isAtShell() || !c.IsYes(ctx, "Repair all the same?") {
 			return code, nil
 		}
 	}
@@ -404,7 +381,7 @@ func (c *scrubCall) beginAndFollow(ctx context.Context, o control.ScrubOptions) 
 
 // follow shows the progress of the latest scrub or errand until it ends or has waited for long. isOver is false after Ctrl-C.
 func (c *scrubCall) follow(ctx context.Context, isErrand bool) (s *control.Scrub, isOver bool, err error) {
-	bar := progressBar{line: terminal.NewLine(c.a.stderr)}
+	bar := progressBar{line: terminal.NewLine(c.Err)}
 	defer bar.line.Set("")
 	for poll, seenRunning := scrubFirstPoll, time.Now(); ; poll = min(poll*5/4, scrubLongestPoll) {
 		all, err := c.ask(nil)
@@ -417,7 +394,7 @@ func (c *scrubCall) follow(ctx context.Context, isErrand bool) (s *control.Scrub
 		// After a restart the daemon knows the resource and its scrub again only a moment later.
 		switch isLate := time.Since(seenRunning) > scrubPatience; {
 		case s == nil && isLate && err == nil:
-			return nil, true, failure("this node no longer knows of the scrub. Check it with 'urbdadm health'")
+			return nil, true, errors.New("this node no longer knows of the scrub. Check it with 'urbdadm health'")
 		case s == nil && isLate:
 			return nil, true, err
 		case s == nil:

@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"bytes"
@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // A read of a hung disk cannot be interrupted, and the process that has issued it cannot end, not even by SIGKILL.
 // So doctor leaves each read to a child. That child stays until the disk answers, and doctor does not wait for it.
 
-func init() {
-	addCommand(command{name: "look-at-disk", class: classExpert, scope: scopeNone, noConfig: true, run: (*app).lookAtDisk, usage: "DEVICE",
-		help: "read the start of a lower disk for doctor, which runs this command", example: "look-at-disk /dev/sdb"})
-}
+var lookAtDiskVerb = verb.Verb{Name: "look-at-disk", IsExpert: true, Run: run(command.lookAtDisk), Usage: "DEVICE",
+	Help: "read the start of a lower disk for doctor, which runs this command", Example: "look-at-disk /dev/sdb"}
 
 // diskPatience is how long a lower disk may take for one read.
 const diskPatience = 5 * time.Second
@@ -30,16 +29,16 @@ type diskLook struct {
 	Error string
 }
 
-func (a *app) lookAtDisk([]target) int {
-	if len(a.opts.targets) != 1 || a.opts.targets[0] == "" || a.opts.targets[0][0] != '/' {
-		return a.usageError(failure("look-at-disk takes one device: give its whole path"), "look-at-disk")
+func (c command) lookAtDisk() int {
+	if len(c.Words) != 1 || c.Words[0] == "" || c.Words[0][0] != '/' {
+		return c.UsageError(errors.New("look-at-disk takes one device: give its whole path"))
 	}
-	disk, err := machine.LookAtDisk(a.opts.targets[0])
+	disk, err := machine.LookAtDisk(c.Words[0])
 	look := diskLook{Disk: disk}
 	if err != nil {
 		look.Error = err.Error()
 	}
-	a.printJSON(look)
+	c.PrintJSON(look)
 	return 0
 }
 
@@ -77,12 +76,14 @@ func lookAtDiskInChild(path string) (machine.LowerDisk, error) {
 
 // lowerDisks reads the disks of all targets. It reads several at once, so that the disks of one hung controller do
 // not each take their own diskPatience.
-func lowerDisks(targets []target) (disks []machine.LowerDisk, unreadable []machine.Finding) {
+func lowerDisks(targets []verb.Local) (disks []machine.LowerDisk, unreadable []machine.Finding) {
 	const atOnce = 16
 	var volumes, paths []string
 	for _, t := range targets {
-		for _, v := range t.disks() {
-			volumes, paths = append(volumes, fmt.Sprintf("%s/%d", t.res.Name, v.VNR)), append(paths, v.Disk)
+		for _, v := range t.Host.Volumes {
+			if !v.Diskless() {
+				volumes, paths = append(volumes, fmt.Sprintf("%s/%d", t.Res.Name, v.VNR)), append(paths, v.Disk)
+			}
 		}
 	}
 	disks = make([]machine.LowerDisk, len(paths))

@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"context"
@@ -14,12 +14,13 @@ import (
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/prose"
 )
 
-func bytesOf(n int64) string { return amountOf(uint64(max(n, 0))) }
+func bytesOf(n int64) string { return prose.Bytes(uint64(max(n, 0))) }
 
-func (a *app) printBackup(o backup.Options, r backup.Result) {
-	fmt.Fprintf(a.stdout, "%s: stored the state %s in %s.\n", o.Resource, r.Name, o.Place)
+func (c command) printBackup(o backup.Options, r backup.Result) {
+	fmt.Fprintf(c.Out, "%s: stored the state %s in %s.\n", o.Resource, r.Name, o.Place)
 	text := fmt.Sprintf("Read the changes (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
 	if r.HasReadAll {
 		text = fmt.Sprintf("Read everything (%s), stored %s", bytesOf(r.Read), bytesOf(r.Changed))
@@ -27,7 +28,7 @@ func (a *app) printBackup(o backup.Options, r backup.Result) {
 	if o.Place.Host != "" {
 		text += ", sent " + bytesOf(r.Sent)
 	}
-	fmt.Fprintf(a.stdout, "%s. States in the folder: %d.\n", text, r.Kept)
+	fmt.Fprintf(c.Out, "%s. States in the folder: %d.\n", text, r.Kept)
 }
 
 // checkOwner refuses a state of another resource than the one that was named, if one was.
@@ -38,18 +39,18 @@ func checkOwner(o backup.Options, s folder.State) error {
 	return nil
 }
 
-func (a *app) listStates(ctx context.Context, o backup.Options) error {
-	l, err := o.Place.List(ctx, a.stderr)
+func (c command) listStates(ctx context.Context, o backup.Options) error {
+	l, err := o.Place.List(ctx, c.Err)
 	if err == nil && len(l.States) > 0 {
 		err = checkOwner(o, l.States[len(l.States)-1])
 	}
 	if err != nil {
 		return err
 	}
-	if a.has("json") {
-		return printStatesAsJSON(a.stdout, l)
+	if c.Has("json") {
+		return printStatesAsJSON(c.Out, l)
 	}
-	table := tabwriter.NewWriter(a.stdout, 0, 0, 2, ' ', 0)
+	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES")
 	for _, s := range l.States {
 		var volumes []string
@@ -92,8 +93,8 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 	return encoder.Encode(states)
 }
 
-func (a *app) checkState(ctx context.Context, o backup.Options) error {
-	r, err := o.Place.Open(ctx, a.option("state"), a.stderr)
+func (c command) checkState(ctx context.Context, o backup.Options) error {
+	r, err := o.Place.Open(ctx, c.First("state"), c.Err)
 	if err != nil {
 		return adviseOnDamage(err)
 	}
@@ -102,12 +103,12 @@ func (a *app) checkState(ctx context.Context, o backup.Options) error {
 	if err := checkOwner(o, s); err != nil {
 		return err
 	}
-	bar := newCopyBar(a.stderr, s.Resource)
+	bar := newCopyBar(c.Err, s.Resource)
 	err = r.Check(ctx, func(done, total int64) { bar.show("checking", done, total) })
 	if bar.clear(); err != nil {
 		return adviseOnDamage(fmt.Errorf("%s: %w", o.Place, err))
 	}
-	fmt.Fprintf(a.stdout, "%s: every block of the state %s fits its hash.\n", s.Resource, s.Name())
+	fmt.Fprintf(c.Out, "%s: every block of the state %s fits its hash.\n", s.Resource, s.Name())
 	return nil
 }
 

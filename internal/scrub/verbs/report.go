@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"errors"
@@ -14,16 +14,17 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/verb"
 )
 
 // This file puts scrubs into words.
 
 func (c *scrubCall) say(format string, args ...any) {
-	fmt.Fprintf(c.a.stdout, "%s: %s\n", c.res.Name, fmt.Sprintf(format, args...))
+	fmt.Fprintf(c.Out, "%s: %s\n", c.res.Name, fmt.Sprintf(format, args...))
 }
 
 func (c *scrubCall) detail(label, format string, args ...any) {
-	labelled(c.a.stdout, label, fmt.Sprintf(format, args...))
+	terminal.Labelled(c.Out, label, fmt.Sprintf(format, args...))
 }
 
 func (c *scrubCall) name(node uint8) string {
@@ -31,7 +32,7 @@ func (c *scrubCall) name(node uint8) string {
 		return k.Net.Name
 	}
 	if uint32(node) == c.res.Opts.NodeID {
-		return c.a.node
+		return c.node
 	}
 	return fmt.Sprintf("node %d", node)
 }
@@ -49,13 +50,6 @@ func (c *scrubCall) place(p control.ScrubPlace) string {
 }
 
 func dateOf(seconds int64) string { return time.Unix(seconds, 0).Format(time.DateTime) }
-
-func amountOf(bytes uint64) string {
-	if bytes < 1024 {
-		return fmt.Sprintf("%d bytes", bytes)
-	}
-	return prose.Size(bytes)
-}
 
 func blocksOf(n uint64) string {
 	if n == 1 {
@@ -94,7 +88,7 @@ func (c *scrubCall) printBeginning(before, now *control.Scrub) {
 	case before != nil && before.ID == now.ID:
 		c.say("Going on at %s with the scrub that began at %s.", percentOf(now), dateOf(now.Begun))
 	default:
-		c.say("Comparing all copies of %s.", amountOf(now.Total))
+		c.say("Comparing all copies of %s.", prose.Bytes(now.Total))
 	}
 }
 
@@ -133,19 +127,19 @@ func exitCodeOf(s *control.Scrub) int {
 	return exitEqual
 }
 
-func (a *app) printScrubsAsJSON(resources []control.Resource) (worst int) {
+func (c command) printScrubsAsJSON(resources []control.Resource) (worst int) {
 	all := map[string]control.Scrubs{}
 	for _, r := range resources {
 		all[r.Name] = r.Scrubs()
 		worst = max(worst, exitCodeOf(latestOf(all[r.Name])))
 	}
-	a.printJSON(all)
+	c.PrintJSON(all)
 	return worst
 }
 
 // printScrub says what has become of a scrub and what to do, and returns its exit code.
 func (c *scrubCall) printScrub(s *control.Scrub) int {
-	how := percentOf(s) + " of " + amountOf(s.Total)
+	how := percentOf(s) + " of " + prose.Bytes(s.Total)
 	if s.IsRepairing {
 		how += " in its second pass, which repairs"
 	}
@@ -158,9 +152,9 @@ func (c *scrubCall) printScrub(s *control.Scrub) int {
 	case s.State != control.ScrubFinished:
 		c.say("The scrub is not finished. It has stopped at %s: %s.", how, s.Why)
 	case s.Left == 0:
-		c.say("All copies are equal. The scrub of %s ended at %s, after %v.", amountOf(s.Total), dateOf(s.Ended), took)
+		c.say("All copies are equal. The scrub of %s ended at %s, after %v.", prose.Bytes(s.Total), dateOf(s.Ended), took)
 	default:
-		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), amountOf(s.Total), dateOf(s.Ended), took)
+		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), dateOf(s.Ended), took)
 	}
 	if s.Mended > 0 {
 		c.detail("mended", "%s that a disk could not read", blocksOf(s.Mended))
@@ -193,7 +187,7 @@ func (c *scrubCall) printLeft(s *control.Scrub) {
 			faults = append(faults, "the copies differ, and none has a majority")
 		}
 		listed += (b.Bytes + 4095) / 4096
-		c.detail("left", "%s %s: %s", amountOf(b.Bytes), c.place(b.ScrubPlace), strings.Join(faults, "; "))
+		c.detail("left", "%s %s: %s", prose.Bytes(b.Bytes), c.place(b.ScrubPlace), strings.Join(faults, "; "))
 	}
 	if s.Left > listed {
 		c.detail("left", "%s more", blocksOf(s.Left-listed))
@@ -279,7 +273,7 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 
 // listSaved lists the files of saved blocks on this node.
 func (c *scrubCall) listSaved() (failed error) {
-	files, err := scrubbed.Files(scrubbed.Dir(varLib, c.res.Name))
+	files, err := scrubbed.Files(scrubbed.Dir(verb.VarLib, c.res.Name))
 	if err != nil {
 		return err
 	}
@@ -296,7 +290,7 @@ func (c *scrubCall) listSaved() (failed error) {
 				set |= 1 << node
 			}
 			count, losers = count+1, losers|set
-			if c.a.opts.verbose > 0 {
+			if c.IsVerbose {
 				lines = append(lines, fmt.Sprintf("%s, from %s", c.place(control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}), c.names(set)))
 			}
 			return nil
@@ -331,7 +325,7 @@ func (p *progressBar) show(resource string, s *control.Scrub) {
 		text += "  waiting: " + s.Why
 	} else if s.Done > p.from.Done && took > 1 {
 		rate := float64(s.Done-p.from.Done) / took
-		text += fmt.Sprintf("  %s/s  %v left", amountOf(uint64(rate)), time.Duration(min(float64(s.Total-min(s.Done, s.Total))/rate, 1e8))*time.Second)
+		text += fmt.Sprintf("  %s/s  %v left", prose.Bytes(uint64(rate)), time.Duration(min(float64(s.Total-min(s.Done, s.Total))/rate, 1e8))*time.Second)
 	}
 	if s.IsRepairing {
 		text += fmt.Sprintf("  %d repaired", s.Repaired)

@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"errors"
@@ -11,22 +11,21 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/verb"
 )
 
-func init() {
-	addCommand(command{name: "may-stop", noConfig: true, usage: judgedResources, run: (*app).mayStop, example: "may-stop --wait",
-		extra: []cmdOption{
-			{name: "wait", arg: getopt.Optional, help: "Wait until this node may be stopped."},
-			{name: "json", arg: getopt.Optional, help: "Print the answer as JSON."}},
-		help: "say whether this node can be stopped without harm; exit code 0 is yes, 1 no, 2 not known"})
-}
+var mayStopVerb = verb.Verb{Name: "may-stop", Usage: verb.JudgedResources, Run: run(command.mayStop), Example: "may-stop --wait",
+	Options: []verb.Option{
+		{Name: "wait", Arg: getopt.Optional, Help: "Wait until this node may be stopped."},
+		{Name: "json", Arg: getopt.Optional, Help: "Print the answer as JSON."}},
+	Help: "say whether this node can be stopped without harm; exit code 0 is yes, 1 no, 2 not known"}
 
-// The exit codes of may-stop.
+// The exit codes of may-stop, beside verb.ExitNotKnown.
 const (
 	exitMayStop   = 0
 	exitMustStay  = 1
-	exitNotKnown  = 2
 	mayStopPeriod = time.Second // How often --wait asks.
 	mayStopRemind = time.Minute // How often --wait says again what it waits for.
 )
@@ -38,17 +37,17 @@ type stopAnswer struct {
 	Notes   []string      `json:"notes"`
 }
 
-func (a *app) mayStop([]target) int {
+func (c command) mayStop() int {
 	var said time.Time
 	for {
-		answer, err := a.judgeStop(a.namedResources())
+		answer, err := c.judgeStop(c.NamedResources())
 		switch {
 		case err != nil && (said.IsZero() || !errors.Is(err, netlink.ErrNoDaemon) && !errors.Is(err, netlink.ErrGone) && !errors.Is(err, client.ErrSilent)):
-			fmt.Fprintf(a.stderr, "It is not known whether this node may be stopped: %v\n", err)
-			return exitNotKnown
+			fmt.Fprintf(c.Err, "It is not known whether this node may be stopped: %v\n", err)
+			return verb.ExitNotKnown
 		case err != nil: // The daemon is being replaced while we wait.
-		case answer.MayStop || !a.has("wait"):
-			a.printStop(answer)
+		case answer.MayStop || !c.Has("wait"):
+			c.printStop(answer)
 			if !answer.MayStop {
 				return exitMustStay
 			}
@@ -56,16 +55,16 @@ func (a *app) mayStop([]target) int {
 		case time.Since(said) >= mayStopRemind:
 			said = time.Now()
 			for _, h := range answer.Harms {
-				labelled(a.stderr, "waiting", h.String())
+				terminal.Labelled(c.Err, "waiting", h.String())
 			}
 		}
 		time.Sleep(mayStopPeriod)
 	}
 }
 
-func (a *app) judgeStop(names []string) (stopAnswer, error) {
+func (c command) judgeStop(names []string) (stopAnswer, error) {
 	answer := stopAnswer{Harms: []health.Harm{}, Notes: []string{}}
-	running, err := examine(names)
+	running, err := client.ExamineNamed(names...)
 	if err != nil {
 		return answer, fmt.Errorf("ask the daemon: %w. 'urbdadm health' says what to do", err)
 	}
@@ -74,7 +73,7 @@ func (a *app) judgeStop(names []string) (stopAnswer, error) {
 			continue
 		}
 		// A misspelt name must not pass for a resource that is down.
-		if err := a.loadIfConfigured(); err != nil || a.conf == nil || a.conf.Find(name) == nil {
+		if conf, _ := c.LoadConfig(); conf.Resources == nil || conf.Find(name) == nil {
 			return answer, fmt.Errorf("%s is neither up nor in the configuration. 'urbdadm sh-resources' lists the names", name)
 		}
 		answer.Notes = append(answer.Notes, name+" is not up on this node.")
@@ -97,20 +96,20 @@ func (a *app) judgeStop(names []string) (stopAnswer, error) {
 	return answer, nil
 }
 
-func (a *app) printStop(answer stopAnswer) {
+func (c command) printStop(answer stopAnswer) {
 	switch {
-	case a.has("json"):
-		a.printJSON(answer)
+	case c.Has("json"):
+		c.PrintJSON(answer)
 		return
 	case answer.MayStop:
-		fmt.Fprintln(a.stdout, "Yes, this node may be stopped: no other node needs its data or its vote.")
+		fmt.Fprintln(c.Out, "Yes, this node may be stopped: no other node needs its data or its vote.")
 	default:
-		fmt.Fprintln(a.stdout, "No, this node should not be stopped now.")
+		fmt.Fprintln(c.Out, "No, this node should not be stopped now.")
 	}
 	for _, h := range answer.Harms {
-		labelled(a.stdout, "reason", h.String())
+		terminal.Labelled(c.Out, "reason", h.String())
 	}
 	for _, text := range answer.Notes {
-		labelled(a.stdout, "note", text)
+		terminal.Labelled(c.Out, "note", text)
 	}
 }

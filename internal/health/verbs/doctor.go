@@ -1,4 +1,4 @@
-package adm
+package verbs
 
 import (
 	"errors"
@@ -15,29 +15,29 @@ import (
 	"github.com/urbd/urbd/control/config/nbdconf"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/transport/ktls"
 )
 
-func init() {
-	addCommand(command{name: "doctor", noConfig: true, usage: judgedResources, run: (*app).doctor, example: "doctor",
-		extra: []cmdOption{{name: "json", arg: getopt.Optional, help: "Print the findings as JSON."}},
-		help:  "check this machine, and say how to mend what is wrong; exit code 0 is OK, 1 a warning, 2 critical"})
-}
+var doctorVerb = verb.Verb{Name: "doctor", Usage: verb.JudgedResources, Run: run(command.doctor), Example: "doctor",
+	Options: []verb.Option{{Name: "json", Arg: getopt.Optional, Help: "Print the findings as JSON."}},
+	Help:    "check this machine, and say how to mend what is wrong; exit code 0 is OK, 1 a warning, 2 critical"}
 
-func (a *app) doctor([]target) int {
+func (c command) doctor() int {
 	m := machine.This()
 	findings := m.VitalChecks()
 	if os.Geteuid() != 0 {
 		findings = append(findings, machine.Finding{Check: "rights", Problem: "The checks were made without the rights that the daemon has, so some may be wrong.", Remedy: "Run them as root."})
 	}
-	targets, configuration := a.doctorTargets()
+	conf, confErr := c.LoadConfig()
+	targets, configuration := c.doctorTargets(conf, confErr)
 	volumes := 0
-	if a.conf != nil {
-		for _, t := range a.all() {
-			volumes += len(t.volumes())
-		}
+	for _, t := range conf.All() {
+		volumes += len(t.Host.Volumes)
 	}
 	daemon, err := client.Examine("")
 	if err != nil {
@@ -55,15 +55,15 @@ func (a *app) doctor([]target) int {
 	for _, f := range findings {
 		level = max(level, levelOf(f))
 	}
-	if a.has("json") {
-		a.printJSON(map[string]any{"level": level, "findings": findings})
+	if c.Has("json") {
+		c.PrintJSON(map[string]any{"level": level, "findings": findings})
 		return int(level)
 	}
-	fmt.Fprintf(a.stdout, "%v: %s\n", level, [...]string{"Nothing is wrong with this machine.", "urbd can run on this machine, but see the warnings.", "Something keeps resources from working on this machine."}[level])
+	fmt.Fprintf(c.Out, "%v: %s\n", level, [...]string{"Nothing is wrong with this machine.", "urbd can run on this machine, but see the warnings.", "Something keeps resources from working on this machine."}[level])
 	for _, f := range findings {
-		labelled(a.stdout, strings.ToLower(levelOf(f).String()), f.Fine+f.Problem)
+		terminal.Labelled(c.Out, strings.ToLower(levelOf(f).String()), f.Fine+f.Problem)
 		if f.Remedy != "" {
-			labelled(a.stdout, "remedy", f.Remedy)
+			terminal.Labelled(c.Out, "remedy", f.Remedy)
 		}
 	}
 	return int(level)
@@ -80,25 +80,25 @@ func levelOf(f machine.Finding) health.Level {
 }
 
 // doctorTargets returns the resources to be checked, and what is to be said of the configuration.
-func (a *app) doctorTargets() (targets []target, findings []machine.Finding) {
+func (c command) doctorTargets(conf verb.Config, err error) (targets []verb.Local, findings []machine.Finding) {
 	wrong := func(problem, remedy string) {
 		findings = append(findings, machine.Finding{Check: "configuration", Fatal: true, Problem: problem, Remedy: remedy})
 	}
-	if err := a.loadIfConfigured(); err != nil {
+	if err != nil {
 		wrong(fmt.Sprintf("The configuration cannot be used: %v", err), "Correct it, and check it: urbdadm dump")
 		return nil, findings
 	}
-	if a.conf == nil {
+	if conf.Resources == nil {
 		return nil, []machine.Finding{machine.Fine("configuration", "There is no configuration yet, so disks, ports and certificates were not checked.")}
 	}
-	if len(a.namedResources()) == 0 {
-		targets = a.all()
-		if len(targets) == 0 && len(a.conf.List) > 0 {
-			wrong("No resource of the configuration names this host, "+a.node+".", "The name behind 'on' must be what 'uname -n' prints.")
+	if len(c.NamedResources()) == 0 {
+		targets = conf.All()
+		if len(targets) == 0 && len(conf.List) > 0 {
+			wrong("No resource of the configuration names this host, "+conf.Node+".", "The name behind 'on' must be what 'uname -n' prints.")
 		}
 	}
-	for _, name := range a.namedResources() {
-		if t, err := a.find(name); err != nil {
+	for _, name := range c.NamedResources() {
+		if t, err := c.Find(name); err != nil {
 			wrong(err.Error(), "Check the name: urbdadm sh-resources")
 		} else {
 			targets = append(targets, t)
@@ -120,16 +120,16 @@ func socketFileFindings() (findings []machine.Finding) {
 }
 
 // connected reports whether the daemon has a connection of a resource up.
-func connected(r *control.Resource, k link) bool {
+func connected(r *control.Resource, k config.Link) bool {
 	if r == nil {
 		return false
 	}
-	c := r.Connection(uint32(k.peer.NodeID))
+	c := r.Connection(uint32(k.Peer.NodeID))
 	return c != nil && c.Info.State == genl.Connected
 }
 
 // portFindings tries the ports of all connections that are not up.
-func portFindings(targets []target, running []control.Resource) (findings []machine.Finding) {
+func portFindings(targets []verb.Local, running []control.Resource) (findings []machine.Finding) {
 	const atOnce = 256
 	var tries []func() machine.Finding
 	working, checked := 0, map[string]bool{}
@@ -141,21 +141,21 @@ func portFindings(targets []target, running []control.Resource) (findings []mach
 		}
 	}
 	for _, t := range targets {
-		r := control.FindResource(running, t.res.Name)
-		for _, k := range t.links() {
+		r := control.FindResource(running, t.Res.Name)
+		for _, k := range t.Links() {
 			if connected(r, k) {
 				working++
 				continue
 			}
 			for _, p := range k.Paths {
-				own, peer := p.Ends[k.side].Address.HostPort(), p.Remote(k.side).HostPort()
+				own, peer := p.Ends[k.Side].Address.HostPort(), p.Remote(k.Side).HostPort()
 				if !checked[own] {
 					checked[own] = true
-					if f := machine.OwnPort(t.res.Name, own); f.Problem != "" {
+					if f := machine.OwnPort(t.Res.Name, own); f.Problem != "" {
 						findings = append(findings, f)
 					}
 				}
-				tries = append(tries, func() machine.Finding { return machine.PeerPort(k.peer.Name+" of "+t.res.Name, own, peer) })
+				tries = append(tries, func() machine.Finding { return machine.PeerPort(k.Peer.Name+" of "+t.Res.Name, own, peer) })
 			}
 		}
 	}
@@ -180,20 +180,20 @@ func portFindings(targets []target, running []control.Resource) (findings []mach
 const certificateNotice = 30 * 24 * time.Hour
 
 // certificateFindings checks our own certificates, and adds what the daemon has seen of the peers'.
-func certificateFindings(targets []target, running []control.Resource) (findings []machine.Finding) {
+func certificateFindings(targets []verb.Local, running []control.Resource) (findings []machine.Finding) {
 	const renew = "Put a certificate with this host's name, its key and the authority's certificate into the files that /etc/tlshd.conf names."
 	problem := func(fatal bool, remedy, format string, args ...any) []machine.Finding {
 		return append(findings, machine.Finding{Check: "certificates", Fatal: fatal, Problem: fmt.Sprintf(format, args...), Remedy: remedy})
 	}
 	encrypted, fromFiles := false, false
 	for _, t := range targets {
-		for _, k := range t.links() {
+		for _, k := range t.Links() {
 			if on, _ := k.Net.Get(config.Find(config.SectionNet, "tls")); on == "yes" {
 				inKeyring, _ := k.Net.Get(config.Find(config.SectionNet, "tls-certificate"))
 				encrypted, fromFiles = true, fromFiles || inKeyring == ""
 			}
 		}
-		if r := control.FindResource(running, t.res.Name); r != nil {
+		if r := control.FindResource(running, t.Res.Name); r != nil {
 			for _, c := range r.Connections {
 				if c.Stats.TLSWarning != "" {
 					findings = problem(false, "Renew that certificate on the node that shows it.", "TLS of %s to %s: %s", r.Name, c.Net.Name, c.Stats.TLSWarning)
@@ -204,7 +204,7 @@ func certificateFindings(targets []target, running []control.Resource) (findings
 	if !encrypted {
 		return append(findings, machine.Fine("certificates", "No connection is configured with TLS."))
 	}
-	if err := kernelTLS(); err != nil {
+	if err := ktls.Available(); err != nil {
 		findings = problem(true, "Load the module with 'modprobe tls', or boot a kernel with CONFIG_TLS.", "The kernel cannot encrypt: %v.", err)
 	}
 	if !fromFiles {
@@ -222,4 +222,26 @@ func certificateFindings(targets []target, running []control.Resource) (findings
 		return problem(false, renew, "The certificate %s ends on %s.", end.Subject, end.At.Format(time.DateOnly))
 	}
 	return append(findings, machine.Fine("certificates", "This node's certificates are valid until %s.", end.At.Format(time.DateOnly)))
+}
+
+// voteFindings is doctor's check of the folder of the votes. It goes by what the daemon has seen, if one has answered.
+func voteFindings(ofNode genl.ResourceFacts, running []control.Resource) (findings []machine.Finding) {
+	seenBy := "the daemon"
+	if ofNode.VoteFolder == "" {
+		folder := votes.Dir(verb.VarLib, "")
+		ofNode = genl.ResourceFacts{VoteFolder: verb.VarLib, VotesUnwritable: machine.WhyUnwritable(folder), VotesVolatile: machine.WhyVolatile(folder)}
+		seenBy = "this command"
+	}
+	ofNode.VotesGone = false
+	wrong := health.OfVoteFolder("", ofNode)
+	for _, r := range running {
+		wrong = append(wrong, health.OfVoteFolder(r.Name, genl.ResourceFacts{VoteFolder: ofNode.VoteFolder, VotesGone: r.Facts.VotesGone})...)
+	}
+	for _, f := range wrong {
+		findings = append(findings, machine.Finding{Check: "votes", Problem: f.Reason + " That matters for resources with 'quorum majority'.", Remedy: f.Next})
+	}
+	if len(findings) == 0 {
+		return []machine.Finding{machine.Fine("votes", "Votes can be stored in %s and outlast a reboot, as %s sees that folder.", ofNode.VoteFolder, seenBy)}
+	}
+	return findings
 }

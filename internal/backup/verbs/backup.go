@@ -1,0 +1,206 @@
+package verbs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	backuplink "github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/verb"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// This file has the commands backup and backup-node. report.go has their texts.
+
+var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RESOURCE [HOST:]FOLDER",
+	Help:    "copy all volumes, as they are at one instant, into a folder; after the first time only what has changed",
+	Example: "backup r0 vault:/srv/backup/r0 --keep-daily 14",
+	Details: "It works on any node with a good disk, best on a Secondary, and the volumes stay in use. HOST needs only urbdadm and ssh. " +
+		"The exit code is 0 if the state is stored, 2 if the folder is damaged, 3 if another sender has it, 4 if this node is not fit, " +
+		"5 if the folder belongs to another volume, and 1 for any other failure.",
+	Options: []verb.Option{
+		{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest states. The options --keep-* together replace the folder's rule, which is at first --keep-last 3 --keep-daily 7."},
+		{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last state of each of so many hours."},
+		{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last state of each of so many days."},
+		{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last state of each of so many weeks."},
+		{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last state of each of so many months."},
+		{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the folder's newest, or of another volume."},
+		{Name: "scratch", Arg: getopt.Required, Help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
+		{Name: "scratch-limit", Arg: getopt.Required, Help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
+		{Name: "every", Arg: getopt.Required, Help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
+		{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
+		{Name: "yes", Arg: getopt.None, Help: "With --every, carry the plan out without asking."},
+		{Name: "list", Arg: getopt.None, Help: "List the folder's states, and make none. The resource may be left out."},
+		{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
+		{Name: "check", Arg: getopt.None, Help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
+		{Name: "state", Arg: getopt.Required, Help: "With --check, take the state with this name or number, and not the newest one."},
+	}}
+
+var backupNodeVerb = verb.Verb{Name: backuplink.Verb, IsExpert: true, Run: run(command.backupNode), Usage: "[FOLDER]",
+	Help: "do the far side's part of backup and restore, which run this command through ssh; with FOLDER, only there", Example: backuplink.Verb + " /srv/backup"}
+
+// The exit codes of backup and restore. Any other failure has verb.ExitFailed.
+const (
+	exitBackupDamaged = 2
+	exitBackupBusy    = 3
+	exitBackupNotFit  = 4
+	exitBackupForeign = 5
+)
+
+var backupModes = verb.Modes{
+	"":      {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "force", "scratch", "scratch-limit"},
+	"every": {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit", "without", "yes"},
+	"list":  {"json"},
+	"check": {"state"},
+}
+
+func (c command) backup() int {
+	mode, err := c.Mode(backupModes)
+	if err != nil {
+		return c.UsageError(err)
+	}
+	if mode == "every" {
+		return c.repeatBackup()
+	}
+	o, err := c.backupOptions(mode)
+	if err != nil {
+		return c.UsageError(err)
+	}
+	ctx, stop := verb.Interruptible()
+	defer stop()
+	context.AfterFunc(ctx, stop) // A second signal ends the program at once, which harms no state.
+	switch mode {
+	case "list":
+		err = c.listStates(ctx, o)
+	case "check":
+		err = c.checkState(ctx, o)
+	default:
+		err = c.backUp(ctx, o)
+	}
+	return c.reportBackup(ctx, err)
+}
+
+// backupOptions reads the command line. The resource may be missing only where the folder is just read.
+func (c command) backupOptions(mode string) (o backup.Options, err error) {
+	words := c.Words
+	switch {
+	case len(words) == 2:
+		o.Resource = words[0]
+	case len(words) != 1 || mode != "list" && mode != "check":
+		return o, fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
+	}
+	if o.Resource == "all" || o.Resource != verb.ResourceOf(o.Resource) {
+		return o, fmt.Errorf("a folder has all volumes of one resource: name that resource in place of '%s'", o.Resource)
+	}
+	if o.Place, err = backup.ParsePlace(words[len(words)-1]); err != nil {
+		return o, err
+	}
+	if o.Keep, err = c.keepOptions(); err != nil {
+		return o, err
+	}
+	if text := c.First("scratch-limit"); text != "" {
+		if o.ScratchLimit, err = genl.ParseSize(text, '1'); err != nil || o.ScratchLimit <= 0 {
+			return o, fmt.Errorf("'%s' is no size: write it like 500M or 10G", text)
+		}
+	}
+	o.Force, o.Scratch, o.Stderr, o.OpenView = c.Has("force"), c.First("scratch"), c.Err, view.Open
+	o.Node, err = c.Node()
+	return o, err
+}
+
+// keepOptions returns nil if the folder's rule is to stay.
+func (c command) keepOptions() (*backup.Keep, error) {
+	var k backup.Keep
+	counts := map[string]*int{"keep-last": &k.Last, "keep-hourly": &k.Hourly, "keep-daily": &k.Daily, "keep-weekly": &k.Weekly, "keep-monthly": &k.Monthly}
+	isGiven := false
+	for _, p := range c.Options {
+		if count := counts[p.Name]; count != nil {
+			n, err := strconv.Atoi(p.Value)
+			if err != nil {
+				return nil, fmt.Errorf("'%s' is no number: give --%s a number of states", p.Value, p.Name)
+			}
+			*count, isGiven = n, true
+		}
+	}
+	if !isGiven {
+		return nil, nil
+	}
+	return &k, k.Check()
+}
+
+func (c command) backUp(ctx context.Context, o backup.Options) error {
+	// A slip in the name must not leave a new folder behind.
+	running, err := client.ExamineNamed(o.Resource)
+	if err != nil {
+		return fmt.Errorf("%w: %w", backup.ErrNotFit, err)
+	} else if control.FindResource(running, o.Resource) == nil {
+		return fmt.Errorf("%w: %s is not up here. 'urbdadm status' lists the resources that are", backup.ErrNotFit, o.Resource)
+	}
+	if c.DryRun {
+		fmt.Fprintf(c.Out, "%s would be backed up to %s.\n", o.Resource, o.Place)
+		return nil
+	}
+	bar := newCopyBar(c.Err, o.Resource)
+	o.Progress = func(step backup.Step, done, total int64) { bar.show(string(step), done, total) }
+	r, err := backup.Run(ctx, o)
+	bar.clear()
+	if err == nil {
+		c.printBackup(o, r)
+	}
+	return err
+}
+
+// reportBackup prints an error of backup or restore, and returns the exit code.
+func (c command) reportBackup(ctx context.Context, err error) int {
+	if err != nil && ctx.Err() != nil && (errors.Is(err, context.Cause(ctx)) || errors.Is(err, ctx.Err())) {
+		err = fmt.Errorf("%s: the command was interrupted. Repeat it to finish the work", c.Program)
+	}
+	switch code := c.Report(err); {
+	case errors.Is(err, backup.ErrDamaged):
+		return exitBackupDamaged
+	case errors.Is(err, backup.ErrBusy):
+		return exitBackupBusy
+	case errors.Is(err, backup.ErrNotFit):
+		return exitBackupNotFit
+	case errors.Is(err, backup.ErrForeign):
+		return exitBackupForeign
+	default:
+		return code
+	}
+}
+
+func (c command) backupNode() int {
+	base := strings.Join(c.Words, "")
+	switch {
+	case len(c.Words) > 1 || len(c.Words) == 1 && !filepath.IsAbs(base):
+		return c.UsageError(errors.New("give one folder with its whole path, or none"))
+	case terminal.Is(os.Stdout):
+		return c.UsageError(fmt.Errorf("this command is for urbdadm to run through ssh. Run '%s backup' on a node", c.Program))
+	}
+	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP) // The folder is put in order also when the sender has gone.
+	if backuplink.Serve(withDeadlines(os.Stdin), withDeadlines(os.Stdout), base, backuplink.Patience) != nil {
+		return verb.ExitFailed // The sender prints the error.
+	}
+	return 0
+}
+
+// withDeadlines returns a file for the same pipe whose reads and writes can time out.
+func withDeadlines(f *os.File) *os.File {
+	fd, err := syscall.Dup(int(f.Fd()))
+	if err != nil || syscall.SetNonblock(fd, true) != nil {
+		return f
+	}
+	return os.NewFile(uintptr(fd), f.Name())
+}

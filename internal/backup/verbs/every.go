@@ -1,0 +1,128 @@
+package verbs
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/verb"
+)
+
+// This file has "backup --every", and the two commands behind it.
+
+var repeaterNodeVerb = verb.Verb{Name: "repeater-node", IsExpert: true, Run: run(command.repeaterNode),
+	Help: "do one node's part of backup --every, which runs this command through ssh", Example: "repeater-node"}
+
+var repeaterVerb = verb.Verb{Name: "repeater", IsExpert: true, Run: run(command.repeater), Usage: "RESOURCE",
+	Help: "repeat the backup of a resource whenever it is this node's turn; the unit urbd-backup@ runs this command", Example: "repeater db"}
+
+func (c command) repeatBackup() int {
+	want, err := c.wantedSchedule()
+	if err != nil {
+		return c.UsageError(err)
+	}
+	t, hosts, code := c.OnAllNodes()
+	if code != 0 {
+		return code
+	}
+	if err := service.CheckName(t.Res.Name); err != nil {
+		return c.UsageError(err)
+	}
+	isLeftOut := map[string]bool{}
+	for _, h := range t.Res.Hosts {
+		// A node that has given its disks up may still have a schedule to remove.
+		isLeftOut[h.Name] = want != nil && !slices.ContainsFunc(h.Volumes, func(v *config.Volume) bool { return !v.Diskless() })
+	}
+	for _, p := range c.Options {
+		if p.Name == "without" {
+			host, err := verb.HostAmong(t.Res.Name, hosts, p.Value)
+			if err != nil {
+				return c.UsageError(fmt.Errorf("--without: %w", err))
+			}
+			isLeftOut[host] = true
+		}
+	}
+	j := &repeater.Job{Resource: t.Res.Name, Hosts: slices.DeleteFunc(hosts, func(host string) bool { return isLeftOut[host] }),
+		Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
+	switch {
+	case len(j.Hosts) == 0:
+		return c.UsageError(errors.New("--without names all nodes with disks: leave it out for those that are up"))
+	case want == nil:
+		return c.Report(j.Remove())
+	}
+	return c.Report(j.Set(want))
+}
+
+// wantedSchedule returns nil for "--every off".
+func (c command) wantedSchedule() (*farcopy.Schedule, error) {
+	s := &farcopy.Schedule{Options: map[string]string{}}
+	for _, p := range c.Options {
+		if slices.Contains(backupModes[""], p.Name) {
+			s.Options[p.Name] = p.Value
+		}
+	}
+	if c.First("every") == "off" {
+		if len(c.Words) != 1 || len(s.Options) > 0 {
+			return nil, errors.New("--every off takes only the resource: leave the rest out")
+		}
+		return nil, nil
+	}
+	o, err := c.backupOptions("every")
+	if err != nil {
+		return nil, err
+	}
+	s.Folder = o.Place.String()
+	switch texts := s.Folder + o.Scratch; {
+	case o.Place.Host == "" && !filepath.IsAbs(o.Place.Path), o.Scratch != "" && !filepath.IsAbs(o.Scratch):
+		return nil, errors.New("a unit has no working folder: give each folder on the nodes with its whole path")
+	case !utf8.ValidString(texts) || strings.ContainsFunc(texts, unicode.IsControl):
+		return nil, errors.New("the schedule cannot hold the name of that folder: choose one in UTF-8 and without control characters")
+	}
+	s.Seconds, err = farcopy.ParsePeriod(c.First("every"))
+	return s, err
+}
+
+func (c command) repeaterNode() int {
+	if err := repeater.Serve(c.In, c.Out); err != nil {
+		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm backup --every' instead.")
+	}
+	return 0
+}
+
+func (c command) repeater() int {
+	if len(c.Words) != 1 || c.DryRun {
+		return c.UsageError(errors.New("repeater takes one resource and has no dry run: give just the name"))
+	}
+	name := c.Words[0]
+	if err := service.CheckName(name); err != nil {
+		return c.UsageError(err)
+	}
+	b := farcopy.Look(name)
+	if b == nil {
+		return c.UsageError(fmt.Errorf("%s is missing. Run 'urbdadm backup' with --every to set the backup up", farcopy.Path(name)))
+	} else if b.Unreadable != nil {
+		return c.Report(b.Unreadable)
+	}
+	// The schedule has the words of a command line, and is read as one.
+	c.Words = []string{name, b.Folder}
+	for _, option := range slices.Sorted(maps.Keys(b.Options)) {
+		c.Options = append(c.Options, verb.Given{Name: option, Value: b.Options[option]})
+	}
+	o, err := c.backupOptions("every")
+	if err != nil {
+		return c.Report(fmt.Errorf("%s: %w", farcopy.Path(name), err))
+	}
+	ctx, stop := verb.Interruptible()
+	defer stop()
+	repeater.Run(ctx, b, o, c.JournalLog())
+	return 0
+}

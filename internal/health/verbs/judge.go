@@ -1,0 +1,286 @@
+package verbs
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/health/allnodes"
+	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/verb"
+	"github.com/urbd/urbd/ublk"
+)
+
+// This file gathers what package health needs to judge the resources of this node, and judges what concerns the node as a whole.
+
+// judgement is one look at this node.
+type judgement struct {
+	*verb.Call
+	conf verb.Config
+}
+
+// judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
+func (c command) judge(names []string, salt string) health.NodeReport {
+	j := judgement{Call: c.Call}
+	var confErr error
+	var loading sync.WaitGroup
+	loading.Go(func() { j.conf, confErr = c.LoadConfig() }) // With many resources both take their time.
+	resources, daemonErr := client.ExamineNamed(names...)
+	loading.Wait()
+	answer := health.NodeReport{Node: j.conf.Node, Problems: []string{}, Commands: []health.Command{}, Resources: []health.Report{}}
+	j.judgeConfiguration(&answer, confErr, len(resources))
+	if daemonErr != nil {
+		var start []health.Command
+		if !errors.Is(daemonErr, client.ErrSilent) {
+			start = append(start, health.Command{Node: j.conf.Node, Args: []string{"systemctl", "start", "urbd"}})
+		}
+		answer.AddProblem(health.Critical, daemonProblem(daemonErr), start...)
+		answer.Summary = "The daemon does not answer."
+		return answer
+	}
+	compare := j.comparer(resources, confErr)
+	for i := range resources {
+		r, t := &resources[i], j.conf.Local(resources[i].Name)
+		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
+			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
+			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
+		report := health.Judge(r, in)
+		if len(names) > 0 || j.IsVerbose {
+			report.Notes = append([]string{}, slices.Concat(holderNotes(r), report.Notes, j.configNotes(t))...) // JSON has a list, never null.
+		}
+		answer.Resources = append(answer.Resources, report)
+		if salt != "" {
+			j.addSettings(&answer, r, t, salt)
+		}
+	}
+	answer.Resources = append(answer.Resources, j.notUp(names, resources)...)
+	answer.SumUp()
+	if len(answer.Problems) > 0 {
+		answer.Summary = "The configuration is wrong. " + answer.Summary
+	}
+	return answer
+}
+
+// judgeConfiguration adds what is wrong with the configuration as a whole. up is the number of resources that run.
+func (j judgement) judgeConfiguration(answer *health.NodeReport, err error, up int) {
+	isOurs := func(r *config.Resource) bool { return j.conf.HostOf(r) != nil }
+	switch {
+	case errors.Is(err, os.ErrPermission) && up > 0: // Each resource says that it was not compared.
+	case errors.Is(err, os.ErrPermission):
+		answer.AddProblem(health.Warning, fmt.Sprintf("It is not known whether a resource should be up: %v. Ask again as root.", err))
+	case err != nil:
+		answer.AddProblem(health.Warning, fmt.Sprintf("The configuration cannot be used, so no resource would come up at the next boot: %v. 'urbdadm sh-nop' says how to correct it.", err))
+	case up == 0 && j.conf.Resources != nil && len(j.conf.List) > 0 && !slices.ContainsFunc(j.conf.List, isOurs):
+		answer.AddProblem(health.Warning, fmt.Sprintf("No resource of the configuration has a host named %s, so this node holds no copy. "+
+			"If the host was renamed, give it its name back, or correct 'on' in the configuration of all nodes. Then run here: urbdadm up all", j.conf.Node))
+	}
+}
+
+// comparer returns a function that holds a running resource against the configuration. The function returns nil on a
+// node that has none, or one that is wrong as a whole.
+func (j judgement) comparer(resources []control.Resource, confErr error) func(name string) *health.Comparison {
+	unknown := func(err error) func(string) *health.Comparison {
+		return func(string) *health.Comparison { return &health.Comparison{WhyUnknown: err.Error()} }
+	}
+	switch {
+	case errors.Is(confErr, os.ErrPermission):
+		return unknown(confErr)
+	case j.conf.Resources == nil || len(resources) == 0:
+		return func(string) *health.Comparison { return nil }
+	case slices.ContainsFunc(resources, func(r control.Resource) bool { return r.Facts.Unresponsive }):
+		return unknown(errors.New("a thread of the daemon does not answer. Name one resource, or ask again later"))
+	}
+	which := "all"
+	if len(resources) == 1 {
+		which = resources[0].Name
+	}
+	compare, err := j.Compare(which)
+	if err != nil {
+		return unknown(err)
+	}
+	return compare
+}
+
+func (j judgement) addSettings(answer *health.NodeReport, r *control.Resource, t verb.Local, salt string) {
+	own, nodes := j.conf.Node, []string(nil)
+	if t.Res != nil {
+		own = t.Host.Name
+		for _, h := range t.Res.Hosts {
+			nodes = append(nodes, h.Name)
+		}
+	}
+	if os.Geteuid() != 0 { // The daemon has not told us the secrets.
+		salt = ""
+	}
+	if answer.Settings == nil {
+		answer.Settings = map[string]map[string]string{}
+	}
+	answer.Settings[r.Name] = allnodes.Settings(r, own, nodes, salt)
+	answer.Settings[r.Name]["the service"] = serviceText(r.Name)
+}
+
+// daemonProblem explains why the daemon could not be asked, and what to do.
+func daemonProblem(err error) string {
+	if errors.Is(err, client.ErrSilent) {
+		return fmt.Sprintf("Asking the daemon failed: %v. It may be stopped by a signal, frozen with its control group, or short of CPU time, and then the I/O of its volumes waits. "+
+			"Look at it with 'systemctl status urbd' and 'ps -o pid,stat,wchan -C urbd'. 'systemctl kill -s KILL urbd' has it replaced, and loses no data.", err)
+	}
+	return fmt.Sprintf("Asking the daemon failed: %v. Nothing is replicated, and I/O of volumes that are in use waits for the next daemon. "+
+		"Start it with 'systemctl start urbd'. If that fails, see 'journalctl -u urbd' and 'urbdadm doctor'.", err)
+}
+
+// notUp returns the reports of the named resources that are not up. Without names it goes by the configuration.
+func (j judgement) notUp(names []string, resources []control.Resource) (reports []health.Report) {
+	isUp := map[string]bool{}
+	for i := range resources {
+		isUp[resources[i].Name] = true
+	}
+	level := health.Critical
+	if len(names) == 0 && j.conf.Resources != nil {
+		level = health.Warning
+		for _, res := range j.conf.List {
+			if h := j.conf.HostOf(res); h != nil && (h.Lower != nil) == j.conf.IsStacked || h == nil && j.renamedFrom(res) != "" {
+				names = append(names, res.Name)
+			}
+		}
+	}
+	for _, name := range names {
+		if !isUp[name] {
+			reports = append(reports, j.down(name, level))
+		}
+	}
+	return reports
+}
+
+func (j judgement) down(name string, level health.Level) health.Report {
+	report := health.Down(j.conf.Node, name, level)
+	if j.conf.Resources == nil || j.conf.Local(name).Res != nil {
+		return report
+	}
+	f := &report.Findings[0]
+	if res := j.conf.Find(name); res != nil && j.renamedFrom(res) != "" {
+		f.Reason = fmt.Sprintf("This host is named %s, and the configuration of %s gives its address to %s.", j.conf.Node, name, j.renamedFrom(res))
+		f.Advise("Give this host its name back, or correct 'on' in the configuration of all nodes.", health.Adm(j.conf.Node, "up", name))
+		return report
+	}
+	f.Reason = fmt.Sprintf("Neither the daemon nor the configuration of this node has a resource %s.", name)
+	f.Advise("Check the name.", health.Adm(j.conf.Node, "sh-resources"))
+	return report
+}
+
+// renamedFrom returns the name of a host of the resource that has an address of this machine, or "".
+func (j judgement) renamedFrom(res *config.Resource) string {
+	for _, h := range res.Hosts {
+		// Every machine has the loopback address, behind which a proxy may listen.
+		if ip := net.ParseIP(h.Address.Addr); ip != nil && !ip.IsLoopback() && j.conf.IsLocal(h.Address) {
+			return h.Name
+		}
+	}
+	return ""
+}
+
+// peerDisk returns the path that the configuration gives the disk of a peer, or "".
+func peerDisk(t verb.Local, peer string, volume uint32) string {
+	if t.Res == nil {
+		return ""
+	}
+	for _, k := range t.Links() {
+		if v := k.Peer.Volume(int(volume)); k.Peer.Name == peer && v != nil && !v.Diskless() {
+			return v.Disk
+		}
+	}
+	return ""
+}
+
+// configNotes are the remarks about the configuration, such as options without effect, that may
+// concern a resource: all but those in files that hold only other resources.
+func (j judgement) configNotes(t verb.Local) (notes []string) {
+	if t.Res == nil {
+		return nil
+	}
+	for _, w := range j.Remarks() {
+		ofAnother := slices.ContainsFunc(j.conf.List, func(r *config.Resource) bool { return r.Section.Body.File == w.Pos.File })
+		if w.Pos.File == t.Res.Section.Body.File || w.Pos.File == j.conf.Tree.File || !ofAnother {
+			notes = append(notes, w.String())
+		}
+	}
+	return notes
+}
+
+// holderPatience is how long the search for the users of a block device may take. It looks at the
+// files of all processes, and one of those may hang.
+const holderPatience = time.Second
+
+// holderNotes say who uses the volumes of a resource.
+func holderNotes(r *control.Resource) (notes []string) {
+	for i := range r.Devices {
+		d := &r.Devices[i]
+		if !d.Info.IsOpen {
+			continue
+		}
+		who := d.Facts.Clients
+		if d.Stats.Socket == "" {
+			who = blockDeviceHolders(d.Minor)
+		}
+		notes = append(notes, fmt.Sprintf("%s/%d is in use by %s.", r.Name, d.Volume, cmp.Or(who, "a program that cannot be named from here")))
+	}
+	return notes
+}
+
+func blockDeviceHolders(minor uint32) string {
+	found := make(chan string, 1)
+	go func() {
+		var names []string
+		path, _ := filepath.EvalSymlinks(fmt.Sprintf("/dev/drbd%d", minor))
+		holders, _ := ublk.Holders(path) // Without an answer the note says that nobody can be named.
+		for _, h := range holders {
+			if h.Comm != "urbd" {
+				names = append(names, fmt.Sprintf("%s (pid %d, %s)", h.Comm, h.PID, h.How))
+			}
+		}
+		found <- strings.Join(names, ", ")
+	}()
+	select {
+	case names := <-found:
+		return names
+	case <-time.After(holderPatience):
+		return ""
+	}
+}
+
+func serviceOf(resource string) *health.Service { return health.ServiceOf(servicefile.Look(resource)) }
+
+// serviceText is the service of a resource as "health --all-nodes" compares it.
+func serviceText(resource string) string {
+	s, _ := servicefile.Read(resource) // The node's own health tells of a file that cannot be read.
+	if s == nil {
+		return "none"
+	}
+	text, _ := json.Marshal(s) // It has been read as JSON.
+	return string(text)
+}
+
+// configuresPromise reports whether the configuration of a resource asks for the promise.
+func configuresPromise(t verb.Local) bool {
+	if t.Res == nil {
+		return false
+	}
+	quorum, isSet := t.Res.Options.Get(config.Find(config.SectionOptions, "quorum"))
+	return isSet && strings.EqualFold(quorum, "majority") && !slices.ContainsFunc(t.Links(), func(k config.Link) bool {
+		protocol, _ := k.Net.Get(config.Find(config.SectionNet, "protocol"))
+		return !strings.EqualFold(cmp.Or(protocol, "C"), "C")
+	})
+}

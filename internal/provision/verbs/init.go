@@ -1,0 +1,96 @@
+package verbs
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/provision"
+	"github.com/urbd/urbd/internal/verb"
+)
+
+var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
+	Usage:   "RESOURCE HOST:{DISK|none} HOST:{DISK|none}...",
+	Help:    "set up a new resource on all its nodes through ssh, after showing the plan and asking",
+	Example: "init demo alpha:/dev/sdb beta:/dev/sdb gamma:none",
+	Options: []verb.Option{
+		{Name: "keep-data", Arg: getopt.Required, Help: "Keep the data on the disk of this HOST, and copy them over the other disks."},
+		{Name: "overwrite", Arg: getopt.Required, Help: "Destroy the data on the disk of this HOST. With --keep-data for the same HOST, destroy only those on its meta disk."},
+		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own, and not on the end of its disk."},
+		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
+		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
+		{Name: "minor", Arg: getopt.Required, Help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
+		{Name: "print", Arg: getopt.None, Help: "Print the configuration, and change nothing."},
+		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
+	}}
+
+var initNodeVerb = verb.Verb{Name: "init-node", IsExpert: true, Run: run(command.initNode),
+	Help: "do one node's part of init, apply or destroy, which run this command through ssh", Example: "init-node"}
+
+func (c command) initResource() int {
+	spec, err := c.initSpec()
+	if err != nil {
+		return c.UsageError(err)
+	}
+	if err := provision.Run(spec, c.planMode(), c.streams()); err != nil {
+		return c.Report(err)
+	}
+	return 0
+}
+
+func (c command) planMode() provision.Mode {
+	switch {
+	case c.Has("print"):
+		return provision.Print
+	case c.DryRun:
+		return provision.PlanOnly
+	case c.Has("yes"):
+		return provision.Yes
+	}
+	return provision.Ask
+}
+
+func (c command) streams() provision.Streams {
+	return provision.Streams{In: c.In, Out: c.Out, Err: c.Err}
+}
+
+func (c command) initSpec() (*provision.Spec, error) {
+	if c.ConfigFile != "" {
+		return nil, errors.New("init writes into the configuration of each node and takes no --config-file: leave it out. --print prints the resource for a file of your own")
+	}
+	spec, err := provision.ParseSpec(c.Words)
+	if err != nil {
+		return nil, err
+	}
+	return spec, c.readNodeOptions(spec)
+}
+
+func (c command) readNodeOptions(spec *provision.Spec) (err error) {
+	for _, p := range c.Options {
+		switch p.Name {
+		case "keep-data":
+			err = spec.KeepData(p.Value)
+		case "overwrite":
+			err = spec.Overwrite(p.Value)
+		case "meta-disk":
+			err = spec.SetMetaDisk(p.Value)
+		case "address":
+			err = spec.SetAddress(p.Value)
+		case "port":
+			spec.Port, err = verb.NumberWithin(p.Value, 1, 65535)
+		case "minor":
+			spec.Minor, err = verb.NumberWithin(p.Value, 0, 1<<20-1)
+		}
+		if err != nil {
+			return fmt.Errorf("--%s: %w", p.Name, err)
+		}
+	}
+	return nil
+}
+
+func (c command) initNode() int {
+	if err := provision.Serve(c.In, c.Out); err != nil {
+		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm init' instead.")
+	}
+	return 0
+}

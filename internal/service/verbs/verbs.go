@@ -1,0 +1,14 @@
+// Package verbs has urbdadm's verbs service, move, service-node and promoter.
+package verbs
+
+import "github.com/urbd/urbd/internal/verb"
+
+// All are the verbs of this feature.
+var All = []verb.Verb{serviceVerb, moveVerb, serviceNodeVerb, promoterVerb}
+
+// command is one run of one of them.
+type command struct{ *verb.Call }
+
+func run(f func(command) int) func(*verb.Call) int {
+	return func(c *verb.Call) int { return f(command{c}) }
+}
