@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 // line is the socket pair's end.
@@ -81,12 +83,8 @@ func (l *line) take(v any, d time.Duration) (*os.File, error) {
 
 // handedFile returns the file that came with a message, or nil.
 func handedFile(rights []byte) *os.File {
-	msgs, err := unix.ParseSocketControlMessage(rights)
-	if err != nil || len(msgs) == 0 {
-		return nil
-	}
-	fds, err := unix.ParseUnixRights(&msgs[0])
-	if err != nil || len(fds) == 0 {
+	fds := unixsock.Descriptors(rights)
+	if len(fds) == 0 {
 		return nil
 	}
 	return os.NewFile(uintptr(fds[0]), "netlink")

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"time"
+
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 const probeUsage = `Usage: urbd probe [options] live|ready
@@ -86,24 +88,12 @@ type probes struct {
 func openProbes(runDir string, node interface{ Ready() error }) (*probes, error) {
 	p := &probes{node: node}
 	_ = os.Remove(probePath(runDir)) // If that fails, the next line says so.
-	l, err := net.Listen("unix", probePath(runDir))
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: probePath(runDir), Net: "unix"})
 	if err != nil {
 		return p, err
 	}
 	p.listener = l
-	go func() {
-		for {
-			c, err := l.Accept()
-			switch {
-			case errors.Is(err, net.ErrClosed):
-				return
-			case err != nil: // The daemon is out of descriptors, for example.
-				time.Sleep(100 * time.Millisecond)
-			default:
-				go p.answer(c)
-			}
-		}
-	}()
+	go unixsock.AcceptAll(l, func(c *net.UnixConn) { go p.answer(c) })
 	return p, os.Chmod(probePath(runDir), 0o600)
 }
 

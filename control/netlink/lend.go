@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 // A tool in another network namespace cannot send to the daemon's port. It connects to a Unix socket
@@ -69,19 +70,7 @@ func (s *Server) Lend(runDir string) (io.Closer, error) {
 	s.lender.mu.Lock()
 	s.lender.borrowers = map[uint32]*net.UnixConn{}
 	s.lender.mu.Unlock()
-	go func() {
-		for {
-			c, err := l.AcceptUnix()
-			switch {
-			case errors.Is(err, net.ErrClosed):
-				return
-			case err != nil: // The daemon is out of descriptors, for example.
-				time.Sleep(100 * time.Millisecond)
-			default:
-				s.lender.serve(c)
-			}
-		}
-	}()
+	go unixsock.AcceptAll(l, s.lender.serve)
 	return l, nil
 }
 
@@ -144,15 +133,10 @@ func (l *lender) close() {
 }
 
 func peerUID(c *net.UnixConn) uint32 {
-	uid := nobody
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-				uid = cred.Uid
-			}
-		})
+	if who := unixsock.Peer(c); who != nil {
+		return who.Uid
 	}
-	return uid
+	return nobody
 }
 
 // sender is the key under which the context of a request has its Peer.
@@ -242,9 +226,7 @@ func receiveLent(conn *net.UnixConn) (*socket, *socketList, error) {
 	}
 	var fds []int
 	if err == nil {
-		if msgs, _ := unix.ParseSocketControlMessage(rights[:n]); len(msgs) == 1 {
-			fds, _ = unix.ParseUnixRights(&msgs[0])
-		}
+		fds = unixsock.Descriptors(rights[:n])
 	}
 	if len(fds) != 2 {
 		for _, fd := range fds {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication/engine/grains"
 )
@@ -108,10 +109,7 @@ func (f *frozen) takeDisks() error {
 		if err != nil || marker[0] == protocol.NoMoreDisks {
 			return err
 		}
-		var fds []int
-		if messages, _ := unix.ParseSocketControlMessage(rights[:n]); len(messages) == 1 {
-			fds, _ = unix.ParseUnixRights(&messages[0])
-		}
+		fds := unixsock.Descriptors(rights[:n])
 		if len(fds) != 1 {
 			return errors.New("a disk has not arrived. This process may have too many open files")
 		}

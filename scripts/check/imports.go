@@ -25,6 +25,7 @@ var rules = []rule{
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
 	{dir: "internal/prose"},
+	{dir: "internal/unixsock", allow: []string{unix}},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -128,7 +129,7 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile", "internal/prose", "internal/textfile"}
+var chores = []string{"internal/atomicfile", "internal/prose", "internal/textfile", "internal/unixsock"}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -314,17 +315,10 @@ func (s *Server) forget(who *Client) {
 
 // peer is the process that connected.
 func peer(c *net.UnixConn) int {
-	pid := 0
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return 0
+	if who := unixsock.Peer(c); who != nil {
+		return int(who.Pid)
 	}
-	_ = raw.Control(func(fd uintptr) {
-		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			pid = int(cred.Pid)
-		}
-	})
-	return pid
+	return 0
 }
 
 // enter gives the queue a copy of the client's socket, or has it wait for the next server.

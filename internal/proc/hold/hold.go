@@ -17,6 +17,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/urbd/urbd/internal/unixsock"
 )
 
 // Holder is a process that keeps what it is given.
@@ -138,7 +140,7 @@ func Serve() error {
 		if err != nil {
 			return err
 		}
-		if uid, err := visitor(c); err == nil && uid == os.Getuid() {
+		if who := unixsock.Peer(c); who != nil && int(who.Uid) == os.Getuid() {
 			_, _, err = c.WriteMsgUnix([]byte{0}, syscall.UnixRights(0), nil)
 			return errors.Join(err, c.Close())
 		}
@@ -168,20 +170,6 @@ func closeWithPath(l net.Listener) {
 			}
 		}
 	}()
-}
-
-func visitor(c *net.UnixConn) (uid int, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	err2 := raw.Control(func(fd uintptr) {
-		var cred *syscall.Ucred
-		if cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
-			uid = int(cred.Uid)
-		}
-	})
-	return uid, errors.Join(err, err2)
 }
 
 // takePatience is how long a holder may take to answer.
@@ -237,17 +225,10 @@ func receive(c *net.UnixConn) (files []*os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	msgs, err := syscall.ParseSocketControlMessage(rights[:rn])
-	for i := range msgs {
-		fds, err := syscall.ParseUnixRights(&msgs[i])
-		if err != nil {
-			return files, err
-		}
-		for _, fd := range fds {
-			files = append(files, os.NewFile(uintptr(fd), "kept"))
-		}
+	for _, fd := range unixsock.Descriptors(rights[:rn]) {
+		files = append(files, os.NewFile(uintptr(fd), "kept"))
 	}
-	return files, err
+	return files, nil
 }
 
 // fileConn makes a connection of a file, which it closes.

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/engine/grains"
@@ -55,32 +56,14 @@ func Listen(runDir string, open func(protocol.Request) (*Opened, error)) (*net.U
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	go func() {
-		for {
-			c, err := l.AcceptUnix()
-			switch {
-			case errors.Is(err, net.ErrClosed):
-				return
-			case err != nil: // The daemon is out of descriptors, for example.
-				time.Sleep(100 * time.Millisecond)
-			case !isRoot(c):
-				_ = c.Close()
-			default:
-				go serve(c, open)
-			}
+	go unixsock.AcceptAll(l, func(c *net.UnixConn) {
+		if who := unixsock.Peer(c); who != nil && who.Uid == 0 {
+			go serve(c, open)
+		} else {
+			_ = c.Close()
 		}
-	}()
+	})
 	return l, nil
-}
-
-func isRoot(c *net.UnixConn) (is bool) {
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-			is = err == nil && who.Uid == 0
-		})
-	}
-	return is
 }
 
 // serve is the life of one connection. It has nobody to tell if that connection fails, because only the owner cares.
