@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
@@ -72,12 +71,11 @@ func freeze(path string) (frozen []*os.File, err error) {
 
 // openMount returns nil if h is no mount, or one that has gone or lies below another.
 func (d devSet) openMount(h Holder) *os.File {
-	where, mounted := strings.CutPrefix(h.How, "mounted on ")
-	if !mounted {
+	if h.Mount == "" {
 		return nil
 	}
 	proc := fmt.Sprintf("/proc/%d", h.PID)
-	f, err := os.OpenFile(proc+"/root"+where, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	f, err := os.OpenFile(proc+"/root"+h.Mount, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil
 	}

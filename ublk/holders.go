@@ -21,6 +21,7 @@ type Holder struct {
 	PID   int       // 0 for the kernel's own
 	Comm  string    // the process's name; "swap", or the name of the stacked device
 	How   string    // "open", "mounted on /srv", "swap", "holder"
+	Mount string    // where the disk is mounted, "" if this is no mount
 	Since time.Time // not before: the process's start, zero if it has none
 }
 
@@ -120,7 +121,9 @@ func processes(devs devSet) ([]Holder, error) {
 		}
 		seen[ns] = true
 		for _, m := range devs.mounts(dir + "/mountinfo") {
-			found = append(found, process(pid, "mounted on "+m.Mountpoint))
+			h := process(pid, "mounted on "+m.Mountpoint)
+			h.Mount = m.Mountpoint
+			found = append(found, h)
 		}
 	}
 	return found, nil

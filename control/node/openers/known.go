@@ -110,7 +110,7 @@ func (d *disk) knownUsers() []ublk.Holder {
 		}
 	}
 	for _, where := range d.mounts {
-		users = append(users, ublk.Holder{Comm: "mount", How: "mounted on " + where})
+		users = append(users, ublk.Holder{Comm: "mount", How: "mounted on " + where, Mount: where})
 	}
 	return users
 }
