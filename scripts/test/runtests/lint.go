@@ -1,42 +1,113 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 )
 
-// staticcheck is installed once per version into the user's cache directory: it
-// is a tool, and go.mod lists what the programs are made of.
-const (
-	staticcheck        = "honnef.co/go/tools/cmd/staticcheck"
-	staticcheckVersion = "v0.8.2"
+// A tool is installed once per version into the user's cache directory, because go.mod lists only what the programs are
+// made of.
+type tool struct{ pkg, version string }
+
+var (
+	staticcheck = tool{"honnef.co/go/tools/cmd/staticcheck", "v0.8.2"}
+	deadcode    = tool{"golang.org/x/tools/cmd/deadcode", "v0.53.0"}
 )
+
+func vet(t *tally) error {
+	return eachModule(func(m goModule) error {
+		var errs []error
+		for _, args := range m.passes() {
+			errs = append(errs, t.check("vet", m.in(rarelyCollecting(command("go", append([]string{"vet"}, args...)...)))))
+		}
+		return errors.Join(errs...)
+	})
+}
 
 func lint(t *tally) error {
-	bin, err := linter()
+	bin, err := staticcheck.install()
 	if err != nil {
 		return err
 	}
-	return t.check("staticcheck", lowPriority(bin, "./..."))
+	return eachModule(func(m goModule) error {
+		var errs []error
+		for _, args := range m.passes() {
+			errs = append(errs, t.check("staticcheck", m.in(lowPriority(bin, args...))))
+		}
+		return errors.Join(append(errs, t.findDeadCode(m))...)
+	})
 }
 
-// linter returns the path of the pinned staticcheck.
-func linter() (string, error) {
+// findDeadCode fails on a function that no program reaches. For test code it is enough that a test reaches it.
+//
+// deadcode takes each exported method for live if its type may reach reflection, so it does not find all unused methods.
+func (t *tally) findDeadCode(m goModule) error {
+	bin, err := deadcode.install()
+	if err != nil {
+		return err
+	}
+	for _, withTests := range []bool{false, true} {
+		args, name := []string{"./..."}, "deadcode: no program reaches these; delete them, or move them into test code"
+		if withTests {
+			args, name = []string{"-test", "-tags", strings.Join(m.tags(), ","), "./..."}, "deadcode: no program and no test reaches these"
+		}
+		c := m.in(lowPriority(bin, args...))
+		c.Stderr = os.Stderr
+		out, err := c.Output()
+		if t.spent(c); err != nil {
+			t.fail("deadcode", err.Error())
+			return err
+		}
+		var dead []string
+		for line := range strings.Lines(string(out)) {
+			file, _, _ := strings.Cut(line, ":")
+			if withTests || !isTestCode(path.Join(m.dir, file)) {
+				dead = append(dead, line)
+			}
+		}
+		if len(dead) > 0 {
+			t.fail(name, strings.Join(dead, ""))
+		} else {
+			t.passed++
+		}
+	}
+	return nil
+}
+
+// isTestCode tells whether a file that is no test may serve tests alone: it is in a package named ...test, or in scripts.
+func isTestCode(file string) bool {
+	return strings.HasSuffix(path.Dir(file), "test") || strings.HasPrefix(file, "scripts/")
+}
+
+// install returns the path of the tool's program.
+func (o tool) install() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(cache, "urbd", "staticcheck-"+staticcheckVersion)
-	bin := filepath.Join(dir, "staticcheck")
+	name := path.Base(o.pkg)
+	dir := filepath.Join(cache, "urbd", name+"-"+o.version)
+	bin := filepath.Join(dir, name)
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
-	fmt.Printf("lint: installing staticcheck %s into %s\n", staticcheckVersion, dir)
-	c := command("go", "install", staticcheck+"@"+staticcheckVersion)
-	c.Env = append(c.Env, "GOBIN="+dir)
-	if out, err := c.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("install staticcheck: %w\n%s", err, out)
+	fmt.Printf("lint: installing %s %s into %s\n", name, o.version, dir)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
 	}
-	return bin, nil
+	staging, err := os.MkdirTemp(dir, "") // Another stage may want the tool meanwhile, and must not find half of it.
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(staging)
+	c := command("go", "install", o.pkg+"@"+o.version)
+	c.Env = append(c.Env, "GOBIN="+staging)
+	if out, err := c.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("install %s: %w\n%s", name, err, out)
+	}
+	return bin, os.Rename(filepath.Join(staging, name), bin)
 }

@@ -91,10 +91,6 @@ func build(t *tally) error {
 	return os.Setenv(gotool.BuiltEnv, built)
 }
 
-func vet(t *tally) error {
-	return t.check("vet", rarelyCollecting(command("go", "vet", "./...")))
-}
-
 // command runs with this process's environment, without cgo. Tests that draw do it from
 // fixed seeds: the same commit gets the same verdict twice.
 func command(name string, args ...string) *exec.Cmd {
