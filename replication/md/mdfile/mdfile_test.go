@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/replication/actlog"
+	"github.com/urbd/urbd/replication/bitmap"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdtest"
 	"github.com/urbd/urbd/replication/unit"
@@ -280,7 +281,7 @@ func TestWords(t *testing.T) {
 			t.Fatal(err)
 		}
 		for s := range b.Slots() {
-			if err := compareWords(f.words(s), b.AppendWords(nil, s, 0, b.Words())); err != nil {
+			if err := compareWords(f.words(s), slotBytes(b, s)); err != nil {
 				t.Fatalf("%d slots, slot %d: %v", slots+1, s, err)
 			}
 		}
@@ -379,3 +380,14 @@ func TestMoveBeforeSize(t *testing.T) {
 }
 
 func bitmapsOf(dump string) string { return dump[strings.Index(dump, "la-size-sect"):] }
+
+// slotBytes returns the bits of a slot as little-endian words of 64 bits.
+func slotBytes(b *bitmap.Bitmap, slot int) []byte {
+	all := make([]byte, (b.Bits()+63)/64*8)
+	for i := range b.Bits() {
+		if b.Test(slot, i) {
+			all[i/8] |= 1 << (i % 8)
+		}
+	}
+	return all
+}
