@@ -13,6 +13,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
 // Holder is one user of a disk: a process with a descriptor, a mount, swap, or
@@ -170,30 +172,11 @@ func unescape(s string) string {
 // process describes pid.
 func process(pid int, how string) Holder {
 	h := Holder{PID: pid, Comm: "?", How: how}
-	dir := filepath.Join("/proc", strconv.Itoa(pid))
-	if b, err := os.ReadFile(dir + "/comm"); err == nil {
-		h.Comm = strings.TrimSpace(string(b))
-	}
-	if b, err := os.ReadFile(dir + "/stat"); err == nil {
-		h.Since = startTime(string(b))
+	var up unix.Timespec
+	if p, ok := procfs.ProcessOf(pid); ok && unix.ClockGettime(unix.CLOCK_BOOTTIME, &up) == nil {
+		h.Comm, h.Since = p.Name, time.Now().Add(p.Started-time.Duration(up.Nano()))
 	}
 	return h
-}
-
-// startTime reads field 22 of /proc/PID/stat, in ticks since boot.
-func startTime(stat string) time.Time {
-	const ticksPerSecond = 100 // USER_HZ
-	f := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	if len(f) < 20 {
-		return time.Time{}
-	}
-	ticks, err := strconv.ParseInt(f[19], 10, 64)
-	var up unix.Timespec
-	if err != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &up) != nil {
-		return time.Time{}
-	}
-	age := time.Duration(up.Nano()) - time.Duration(ticks)*(time.Second/ticksPerSecond)
-	return time.Now().Add(-age)
 }
 
 // swaps looks for the disk among the swap areas.

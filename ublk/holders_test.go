@@ -43,8 +43,8 @@ func TestStartTime(t *testing.T) {
 	if d := time.Since(h.Since); d < -time.Second || d > 10*time.Second {
 		t.Errorf("%v: started %v ago", h, d)
 	}
-	if !startTime("1 (x) S").IsZero() {
-		t.Error("a short line has a start time")
+	if h := process(-1, "open"); !h.Since.IsZero() {
+		t.Errorf("%v does not exist, and has a start time", h)
 	}
 }
 

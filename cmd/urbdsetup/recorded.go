@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
 // Without DRBD's module no resource exists, so drbdsetup reports "down" and its kin as done. urbd's
@@ -37,7 +38,7 @@ func checkNotRecorded(c *call) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // Without it, every record counts.
+	boot := procfs.BootID() // Without it, every record counts.
 	for _, file := range files {
 		name, isRecord := strings.CutSuffix(file.Name(), ".json")
 		byMinor := c.minor != genl.NoMinor
@@ -52,7 +53,7 @@ func checkNotRecorded(c *call) error {
 		if err != nil {
 			return fmt.Errorf("the record of %s in %s: %w", name, dir, err)
 		}
-		if len(boot) > 0 && r.BootID != strings.TrimSpace(string(boot)) {
+		if boot != "" && r.BootID != boot {
 			continue
 		}
 		if !byMinor || slices.Contains(r.Volumes, struct{ Minor uint32 }{c.minor}) {

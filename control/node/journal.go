@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/internal/journal"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -17,7 +18,7 @@ func (r *resource) record() journal.Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	role := r.journalledRole()
-	k := journal.Record{BootID: journal.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true,
+	k := journal.Record{BootID: procfs.BootID(), Name: r.name(), Opts: r.opts, Suspend: r.suspended, Votes: r.n.keepsVotes(), TellsUnset: true,
 		Primary: role.primary(), Opened: role == openedPrimary, Forced: role == forcedSecondary}
 	for _, v := range r.volumes {
 		x := journal.Volume{Number: v.number, Minor: v.minor, Conf: v.conf, Disk: v.disk, Tag: v.tag, Exposed: v.exposed,

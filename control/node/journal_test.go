@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
 
@@ -27,7 +28,7 @@ func TestJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := strings.Replace(strings.Replace(string(good), journal.BootID(), "another", 1), `"Name": "r"`, `"Name": "old"`, 1)
+	old := strings.Replace(strings.Replace(string(good), procfs.BootID(), "another", 1), `"Name": "r"`, `"Name": "old"`, 1)
 	for name, text := range map[string]string{"bad.json": string(good[:len(good)/2]), "wrong.json": string(good), "old.json": old, "x.json.new": "{", ".x.json123": "{"} {
 		if err := os.WriteFile(res(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

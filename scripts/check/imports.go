@@ -26,6 +26,7 @@ var rules = []rule{
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
 	{dir: "internal/prose"},
 	{dir: "internal/unixsock", allow: []string{unix}},
+	{dir: "internal/proc/procfs"},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -129,7 +130,7 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile", "internal/prose", "internal/textfile", "internal/unixsock"}
+var chores = []string{"internal/atomicfile", "internal/proc/procfs", "internal/prose", "internal/textfile", "internal/unixsock"}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
 // This file hears of opens and closes of the disks' nodes in /dev. Unlike inotify, fanotify names the
@@ -79,17 +81,17 @@ const mostOpeners = 64
 // heard notes that a process has opened or closed a disk. pid is 0 for a process outside our pid
 // namespace. The daemon's children are its helpers, and no users.
 func (t *Tracker) heard(d *disk, pid int, mask uint64) {
-	name, parent := nameAndParent(pid)
-	if parent == os.Getpid() {
+	process, exists := procfs.ProcessOf(pid)
+	if process.Parent == os.Getpid() {
 		return
 	}
 	d.unsure = true
 	t.stir()
-	if mask&unix.FAN_OPEN != 0 && name != "" {
+	if mask&unix.FAN_OPEN != 0 && exists {
 		if len(d.openers) >= mostOpeners && len(d.openers)%mostOpeners == 0 {
 			d.lookAtUsers()
 		}
-		d.openers[pid] = &opener{pid: pid, name: name, heard: time.Now()}
+		d.openers[pid] = &opener{pid: pid, name: process.Name, heard: time.Now()}
 	}
 	if o := d.openers[pid]; o != nil && mask&unix.FAN_CLOSE != 0 {
 		o.closed = true

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/ublk"
 )
 
@@ -65,19 +65,6 @@ func isDescriptorOf(fd string, dev uint64) bool {
 	return err == nil && strings.HasPrefix(to, "/dev/") && unix.Stat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK && st.Rdev == dev
 }
 
-// nameAndParent returns "" and 0 for a process that has ended.
-func nameAndParent(pid int) (name string, parent int) {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	stat := string(text)
-	from, to := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
-	fields := strings.Fields(stat[to+1:])
-	if from < 0 || to < from || len(fields) < 2 {
-		return "", 0
-	}
-	parent, _ = strconv.Atoi(fields[1])
-	return stat[from+1 : to], parent
-}
-
 func numbers(dev uint64) string { return fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev)) }
 
 // lookAtUsers brings holders and writable up to date, except for mounts.
@@ -105,8 +92,8 @@ func (d *disk) hasKnownUser() bool { return len(d.holders) > 0 || len(d.mounts) 
 func (d *disk) knownUsers() []ublk.Holder {
 	users := slices.Clone(d.holders)
 	for i, u := range users {
-		if name, _ := nameAndParent(u.PID); name != "" {
-			users[i].Comm = name
+		if process, exists := procfs.ProcessOf(u.PID); exists {
+			users[i].Comm = process.Name
 		}
 	}
 	for _, where := range d.mounts {

@@ -1,15 +1,15 @@
 package terminal
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
 // Typed reports whether a person has typed this program's command at an interactive shell, and can
@@ -42,20 +42,13 @@ type process struct {
 }
 
 func processOf(pid int) (p process, ok bool) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	begin, end := bytes.IndexByte(stat, '('), bytes.LastIndexByte(stat, ')')
-	if err != nil || begin < 0 || end < begin {
-		return p, false
-	}
-	fields := strings.Fields(string(stat[end+1:])) // The state, the parent and the process group come first.
+	stat, ok := procfs.ProcessOf(pid)
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil || len(fields) < 3 {
+	if !ok || err != nil {
 		return p, false
 	}
-	p.name, p.args = string(stat[begin+1:end]), strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
-	p.parent, _ = strconv.Atoi(fields[1])
-	p.group, _ = strconv.Atoi(fields[2])
-	return p, true
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:]
+	return process{name: stat.Name, args: args, parent: stat.Parent, group: stat.Group}, true
 }
 
 // interactiveShell reports whether a program is a shell that was given neither a script nor a command.

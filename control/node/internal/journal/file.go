@@ -9,16 +9,8 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/proc/procfs"
 )
-
-// BootID returns the kernel's identity of this boot, or "" if it cannot be read.
-func BootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
-}
 
 // Write replaces the file of a record atomically. It does not sync the file: the run directory is in
 // memory, and a crash of the machine ends the devices too.
@@ -47,7 +39,7 @@ func ReadAll(dir string) (out []Record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	boot := BootID()
+	boot := procfs.BootID()
 	var errs []error
 	for _, f := range files {
 		k, err := Read(f)
