@@ -13,9 +13,8 @@ import (
 
 // endTexts has what the log says for each reason. recordObstacle has the texts for record.Obstacle.
 var endTexts = map[record.Reason]string{
-	record.OlderPeer: "it names two Primaries, and a peer runs an older urbd",
-	record.Fencing:   "the fence-peer handler answers for the voters that are away",
-	record.SetBack:   "all its disks are connected, and all were set back alike or have new meta data",
+	record.Fencing: "the fence-peer handler answers for the voters that are away",
+	record.SetBack: "all its disks are connected, and all were set back alike or have new meta data",
 }
 
 // endRecordIfDue ends the record if rule 15 has a reason for that.

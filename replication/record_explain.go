@@ -5,7 +5,6 @@ import (
 	"math/bits"
 
 	"github.com/urbd/urbd/replication/internal/nodes"
-	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/internal/uuid9"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/uuid"
@@ -136,15 +135,16 @@ func (d *Device) explainMinority() string {
 // explainLackOfRoom explains why this node is not promoted beside the Primary: see makeRoomForSecondPrimary.
 func (c *Core) explainLackOfRoom() string {
 	const forcing = " 'primary --force' would end the record, and give up the promise that one writer is left when the Primaries lose each other."
+	var primaries nodes.Set
 	for _, d := range c.vols {
 		switch {
 		case d.takesPart() && !d.recorded():
 			return fmt.Sprintf("Volume %d has no record yet, and a record cannot be made beside two Primaries. Connect all nodes, and try again.", d.vol) + forcing
-		case d.recorded() && d.ledger.rules.Newest().Pairing == record.Together:
-			return fmt.Sprintf("The node-ids %v are Primary, and a record names two at most. Demote one of them.", listOf(d.ledger.rules.Newest().Primaries())) + forcing
+		case d.recorded():
+			primaries |= d.ledger.rules.Newest().Primaries()
 		}
 	}
-	return "A peer runs an urbd whose records name only one Primary. Upgrade that peer." + forcing
+	return fmt.Sprintf("The node-ids %v are Primary, and a record names two at most. Demote one of them.", listOf(primaries)) + forcing
 }
 
 // nodeWithNewestDisk returns the node-id of the connected whole disk that has the latest generation and the best state.

@@ -340,12 +340,6 @@ func (p *PeerDevice) sendReport(stream wire.Stream) {
 	if stream == wire.Control && report == r.sent {
 		return
 	}
-	// An older urbd is told that a record with two Primaries has ended. If that urbd has no vote, it adopts the record
-	// from the first report, and notices the end only in the next. So the first report is sent twice.
-	if !r.sends && report.Newest.Pairing == record.Together {
-		d.c.reports++
-		p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)
-	}
 	d.c.reports++
 	r.sent, r.sends = report, true
 	p.sendOn(stream, wire.PVote).Packet.Bytes = report.Encode(d.c.reports)

@@ -173,8 +173,8 @@ func (d *Device) lostPartner() {
 	}
 }
 
-// This part is about a Primary that the record cannot name: a third Primary, or a second Primary in a cluster with an
-// older urbd. Only primary --force makes such a Primary, and it ends the record.
+// This part is about a Primary that the record cannot name: a third Primary, or a second one beside a volume
+// without a record. Only primary --force makes such a Primary, and it ends the record.
 
 // primaryToJoin returns the connection to a Primary beside which this node may be promoted, or nil. A Primary that
 // has been replaced is never returned, because joining it may end the record, and without the record it could go on

@@ -96,12 +96,12 @@ func TestRequestOfADeadDiskDoesNotHang(t *testing.T) {
 			s.do(nB, command{Kind: replication.CmdResumeIO})
 		})
 	})
-	t.Run("older peer", func(t *testing.T) { withDyingDisk(t, succeeds, olderPeer) })
+	t.Run("peer that is not told", func(t *testing.T) { withDyingDisk(t, succeeds, withoutLeftBehind) })
 }
 
-// Beside an older peer the request succeeds although the peer never hears of the failure. The manual's advice then
+// Beside a peer without FFLeftBehind, such as a kernel, the request succeeds although the peer never hears of the failure. The manual's advice then
 // saves the write: the disk is invalidated before the nodes connect.
-func TestDeadDiskIsInvalidatedBesideAnOlderPeer(t *testing.T) {
+func TestDeadDiskIsInvalidatedBesideAPeerThatIsNotTold(t *testing.T) {
 	withDyingDisk(t, func(s *stage, die func() *operation) {
 		s.cues[diskFails] = s.link(nA, nB).Cut
 		s.ends(die(), 0)
@@ -110,9 +110,9 @@ func TestDeadDiskIsInvalidatedBesideAnOlderPeer(t *testing.T) {
 		s.start(nA)
 		s.are(state.UpToDate, nA)
 		s.do(nA, command{Kind: replication.CmdInvalidate})
-	}, olderPeer)
+	}, withoutLeftBehind)
 }
 
-func olderPeer(s *stage) {
+func withoutLeftBehind(s *stage) {
 	s.prepare = func() { s.link(nA, nB).Features &^= wire.FFLeftBehind }
 }

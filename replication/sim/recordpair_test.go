@@ -6,7 +6,6 @@ import (
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/internal/record"
 	"github.com/urbd/urbd/replication/state"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // These tests are of two Primaries under a record: rules 29 to 33 in docs/internals/protocol.md.
@@ -49,7 +48,7 @@ func TestRecord_Migration(t *testing.T) {
 		s.write(to, 4, 2)
 		s.promises(replication.PromiseRecord, from, to)
 		vote, err := record.DecodeVote(s.vol(from).vote.data)
-		s.expect(err == nil && vote.Record.Pairing == record.Alone, "an older urbd could not read the vote with %v: %v", &vote.Record, err)
+		s.expect(err == nil && vote.Record.Pairing == record.Alone, "the vote still names two Primaries: %v: %v", &vote.Record, err)
 	})
 }
 
@@ -116,42 +115,6 @@ func TestRecord_TwoPrimariesMeetAgain(t *testing.T) {
 		}
 		s.never("record 2 -> ")
 	}, suspending, twoPrimaries)
-}
-
-// A peer's records name only one Primary. The record ends when that peer comes, and a later second Primary needs force.
-func TestRecord_TwoPrimariesBesideAnOlderPeer(t *testing.T) {
-	for _, isLate := range []bool{false, true} {
-		play(t, 3, func(s *stage) {
-			s.primary(nA)
-			s.kill(nC)
-			if isLate {
-				s.primary(nB)
-				s.write(nB, 0, 1)
-			}
-			s.eachLink(s.Nodes[nC], func(l *link) { l.Features &^= wire.FFCounters })
-			s.received = func(_ *Node, p *wire.Packet) {
-				if p.Code != wire.PVote {
-					return
-				}
-				own, _ := record.DecodeVote(s.vol(nC).vote.data)
-				if report, _, _ := record.DecodeReport(p.Bytes); report.Identity == own.Identity {
-					clear(p.Bytes[record.ReportSizeWithoutPair:])
-				}
-			}
-			s.start(nC)
-			s.are(state.UpToDate, nC)
-			if !isLate {
-				s.promises(replication.PromiseRecord, nA, nB, nC)
-				s.refusesWith(nB, "Upgrade that peer")
-				s.do(nB, byForce)
-			}
-			s.write(nA, 1, 1)
-			s.write(nB, 2, 1)
-			s.promises(replication.PromiseDRBD, nA, nB, nC)
-			s.secondary(nA)
-			s.promises(replication.PromiseRecord, nA, nB, nC)
-		}, majority, twoPrimaries)
-	}
 }
 
 // The link between two Primaries breaks under a write of each, and is back before either has been replaced.

@@ -27,7 +27,7 @@ type layout struct {
 	redundant bool // quorum-minimum-redundancy is majority, and requests wait for quorum where else they fail.
 	yielding  bool // Requests wait for quorum, and a Primary that was replaced gives way under force-secondary.
 
-	unrecorded bool // The nodes keep no record, as beside an older urbd.
+	unrecorded bool // The nodes keep no record, as beside kernel DRBD.
 }
 
 func layouts() (all []*layout) {

@@ -8,17 +8,14 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 )
 
-// This file has the bytes of reports and votes. All numbers are big-endian. Both begin with the fields that
-// every version knows, and have those about two Primaries behind them.
+// This file has the bytes of reports and votes. All numbers are big-endian. Both have the fields about two
+// Primaries behind the others.
 
 // ReportSize is the size of a P_VOTE without counters.
 const ReportSize = 272
 
 // countersSize is what they add. Both nodes have to know of them.
 const countersSize = 40
-
-// ReportSizeWithoutPair is how much of that an older urbd knows. It sends zeroes in the rest.
-const ReportSizeWithoutPair = 249
 
 // coder encodes or decodes fields, one after the other, so that one list of fields serves both directions.
 // left is the part of the buffer that it has not used yet, and reads is true if it decodes.
@@ -64,7 +61,7 @@ func (c *coder) flag(v *bool) {
 	c.left = c.left[1:]
 }
 
-// code moves the fields of a record that every version knows, in their order.
+// code moves the fields of a record, except for those about two Primaries, in their order.
 func (r *Record) code(c *coder) {
 	c.u64(&r.Lineage)
 	r.Position.code(c)
@@ -87,13 +84,13 @@ func (r *Record) codePair(c *coder) {
 
 // packet is what a P_VOTE has beside the report.
 type packet struct {
-	serial uint64
-
-	// endedForOlder stands where an older urbd reads Report.Ended. Such a node would take a record of two
-	// Primaries for a record of one, so it is told that the lineage of that record has ended.
-	endedForOlder uint64
-	flags         uint8 // The lowest bit says that the sender knows of two Primaries, and Report.flags follow.
+	serial   uint64
+	reserved uint64 // It is sent as zero, and ignored. 0.4 sends other values.
+	flags    uint8  // It has alwaysSet, and Report.flags in the bits above that.
 }
+
+// alwaysSet is the lowest bit of packet.flags. Every release that sends a P_VOTE sets it.
+const alwaysSet = 1
 
 func (r *Report) flags() [7]*bool {
 	return [...]*bool{&r.Stays, &r.Joins, &r.IsSecond, &r.Counts, &r.Consent.Stable, &r.Consent.NoData, &r.StartsOver}
@@ -105,7 +102,7 @@ func (r *Report) code(c *coder, p *packet) {
 	c.u64((*uint64)(&r.Promised))
 	c.u64((*uint64)(&r.Kept))
 	r.Has.code(c)
-	c.u64(&p.endedForOlder)
+	c.u64(&p.reserved)
 	r.Newest.code(c)
 	c.u64((*uint64)(&r.Claims))
 	c.flag(&r.Serves)
@@ -134,10 +131,7 @@ func (r *Report) code(c *coder, p *packet) {
 
 // Encode returns the body of a P_VOTE. Of two reports the one with the higher serial number is the later one.
 func (r *Report) Encode(serial uint64) []byte {
-	p := packet{serial: serial, endedForOlder: r.Ended, flags: 1}
-	if r.Newest.Pairing == Together {
-		p.endedForOlder = r.Newest.Lineage
-	}
+	p := packet{serial: serial, flags: alwaysSet}
 	for i, flag := range r.flags() {
 		if *flag {
 			p.flags |= 2 << i
@@ -162,15 +156,14 @@ func DecodeReport(b []byte) (r Report, serial uint64, err error) {
 	for i, flag := range r.flags() {
 		*flag = p.flags&(2<<i) != 0
 	}
-	if r.IsOlder = p.flags&1 == 0; r.IsOlder {
-		r.Ended = p.endedForOlder
+	if p.flags&alwaysSet == 0 {
+		return r, p.serial, errors.New("it lacks the fields about two Primaries")
 	}
 	return r, p.serial, r.Newest.check()
 }
 
-// A vote has the first size while its record has one Primary, so an older urbd can read it. It has the
-// second while the record names two, and an older urbd then counts it as lost. Vote.Disk follows unless it is
-// zero. The file of a vote keeps those bytes where an older urbd does not look (internal/ondisk/votes).
+// A vote has the first size while its record has one Primary, and the second while the record names two. Vote.Disk
+// follows unless it is zero. The file of a vote has a place of its own for those bytes (internal/ondisk/votes).
 const (
 	voteSize         = 193
 	voteSizeWithPair = voteSize + 2

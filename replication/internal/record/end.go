@@ -10,12 +10,11 @@ type Reason uint8
 
 // Reasons.
 const (
-	NoReason  Reason = iota // The record stays.
-	Obstacle                // The options or a peer allow no record.
-	OlderPeer               // The record has two Primaries, and a peer does not know what that means.
-	Fencing                 // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
-	SetBack                 // All disks were set back alike, or have new meta data.
-	LeftOver                // Only our vote has this record. It is dropped, and nobody is told of an end.
+	NoReason Reason = iota // The record stays.
+	Obstacle               // The options or a peer allow no record.
+	Fencing                // The Primary goes on with a minority of the voters, because a handler has fenced a peer.
+	SetBack                // All disks were set back alike, or have new meta data.
+	LeftOver               // Only our vote has this record. It is dropped, and nobody is told of an end.
 )
 
 // Surroundings are what rule 15 needs to know about the rest of the node.
@@ -58,8 +57,6 @@ func (e *Ending) Judge(n *Node, s *Surroundings) (why Reason, ask bool) {
 		return Obstacle, false
 	case !s.CountsMajority:
 		return NoReason, false
-	case n.meetsOlderPeer():
-		return OlderPeer, false
 	case s.Fenced && !s.Replaced && !n.reachesMostVoters(s.Members):
 		return Fencing, false
 	}
@@ -112,6 +109,3 @@ func (n *Node) ofOtherLineages(peers nodes.Set) (foreign nodes.Set) {
 func (n *Node) CouldCount(among, members nodes.Set) bool {
 	return IsMajority(among&^n.Lost(members), n.newest.Voters)
 }
-
-// meetsOlderPeer reports whether the record has two Primaries, and a peer does not know what that means.
-func (n *Node) meetsOlderPeer() bool { return n.newest.Pairing == Together && n.pair.older != 0 }

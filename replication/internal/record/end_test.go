@@ -37,7 +37,6 @@ func candidate(c *endCase)         { c.InUse, c.Candidate = false, true }
 func noPeers(c *endCase)           { c.Members = 0 }
 func onlyB(c *endCase)             { c.Members = nodes.Of(1) }
 func twoPrimaries(c *endCase)      { c.node.newest.Pairing, c.node.newest.Second = Together, 1 }
-func cIsOlder(c *endCase)          { c.node.pair.older = nodes.Of(2) }
 func bWasPromoted(c *endCase)      { c.node.newest.Primary, c.Replaced = 1, c.InUse }
 func fenced(c *endCase)            { c.Fenced = true }
 func bLostItsVote(c *endCase)      { c.node.peers.identities[1]++ }
@@ -71,11 +70,9 @@ func TestWhenARecordEnds(t *testing.T) {
 		{"a candidate that is alone has an obstacle", changes{obstacle, noPeers, candidate}, Obstacle},
 		{"a connected Secondary has an obstacle", changes{obstacle, secondary}, Obstacle},
 		{"a Secondary that is alone has an obstacle", changes{obstacle, secondary, noPeers}, NoReason},
-		{"a Secondary has not been given quorum majority yet", changes{otherQuorum, secondary, noPeers, twoPrimaries, cIsOlder}, NoReason},
+		{"a Secondary has not been given quorum majority yet", changes{otherQuorum, secondary, noPeers, twoPrimaries}, NoReason},
 
-		{"two Primaries meet an older urbd", changes{twoPrimaries, cIsOlder}, OlderPeer},
-		{"one Primary meets an older urbd", changes{cIsOlder}, NoReason},
-		{"two Primaries meet no older urbd", changes{twoPrimaries}, NoReason},
+		{"two Primaries", changes{twoPrimaries}, NoReason},
 
 		{"a Primary was replaced under the record", changes{bWasPromoted}, NoReason},
 

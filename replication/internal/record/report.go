@@ -30,7 +30,6 @@ type Report struct {
 	Mesh nodes.Set // The nodes in the sender's configuration, or 0 if its options allow no record.
 
 	// The remaining fields are about two Primaries.
-	IsOlder  bool // The sender knows of none of them, nor of a second Primary in a record.
 	Stays    bool // The sender is Primary, or was so until its daemon was replaced, and has not been replaced.
 	Joins    bool // It wants to work in the receiver's term.
 	IsSecond bool // It works in the term of another node.
@@ -105,7 +104,7 @@ func (n *Node) learn(r *Report) {
 	case n.InForce() && r.Ended == n.newest.Lineage:
 		n.End()
 	case n.InForce() && theirs.Exists() && theirs.Lineage != n.newest.Lineage && theirs.Lineage != n.vote.Ended:
-		if r.Serves && (r.Stays || r.IsOlder) && !n.serves() { // A mere candidate may have the left-over vote itself.
+		if r.Serves && r.Stays && !n.serves() { // A mere candidate may have the left-over vote itself.
 			n.DropLeftOverVote()
 		}
 	}

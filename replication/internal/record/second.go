@@ -21,7 +21,7 @@ type Consent struct {
 	Stable bool   // Next is stable on all disks that get the sender's writes.
 	NoData bool   // The sender's applications see no data at present.
 	Fresh  uint64 // The sender wants to begin this generation after Gen, or it is 0.
-	Misses uint32 // The set of nodes with which the sender does not replicate. An older urbd names none.
+	Misses uint32 // The set of nodes with which the sender does not replicate.
 }
 
 // pair is what a node keeps for the case of two Primaries.
@@ -44,7 +44,6 @@ type pair struct {
 	agree      nodes.Set // The peers whose last report has our newest record.
 	count      nodes.Set // The peers that report Counts.
 	second     nodes.Set // The peers that report IsSecond.
-	older      nodes.Set // The peers that know of no second Primary.
 	theirs     Consent   // What the second Primary has told us.
 }
 
@@ -288,7 +287,7 @@ func (n *Node) loyalSecond() int {
 func (n *Node) hearPair(peer int, r *Report) {
 	p := &n.pair
 	p.stay, p.join, p.count = with(p.stay, peer, r.Stays), with(p.join, peer, r.Joins), with(p.count, peer, r.Counts)
-	p.second, p.older = with(p.second, peer, r.IsSecond), with(p.older, peer, r.IsOlder)
+	p.second = with(p.second, peer, r.IsSecond)
 	p.agree = with(p.agree, peer, r.Newest.Position == n.newest.Position)
 	if n.partner().Has(peer) {
 		p.theirs = r.Consent
@@ -298,7 +297,7 @@ func (n *Node) hearPair(peer int, r *Report) {
 // losePair forgets that when the connection has ended.
 func (n *Node) losePair(peer int) {
 	p := &n.pair
-	for _, set := range [...]*nodes.Set{&p.stay, &p.join, &p.count, &p.second, &p.older, &p.agree} {
+	for _, set := range [...]*nodes.Set{&p.stay, &p.join, &p.count, &p.second, &p.agree} {
 		*set &^= nodes.Of(peer)
 	}
 	if n.partner().Has(peer) {
@@ -311,8 +310,8 @@ func (n *Node) losePair(peer int) {
 func (n *Node) Hosts() nodes.Set { return n.newest.Primaries() & n.pair.stay }
 
 // MayBeSecond reports whether the record could name this node beside the Primary that it has. That needs a
-// free place, and peers that know of second Primaries.
+// free place.
 func (n *Node) MayBeSecond() bool {
 	isFull := n.newest.Pairing == Together && n.Hosts() == n.newest.Primaries()
-	return n.InForce() && !isFull && n.pair.older == 0
+	return n.InForce() && !isFull
 }

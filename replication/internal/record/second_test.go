@@ -119,9 +119,9 @@ func TestFormerPrimaryTendsTheVoters(t *testing.T) {
 	}
 }
 
-// These are the released layouts, which binary.Append turns into the bytes of an older urbd.
+// These are the released layouts, which binary.Append turns into the bytes that a release stores and sends.
 type (
-	olderRecord struct {
+	releasedRecord struct {
 		Lineage    uint64
 		Position   Position
 		Primary    uint8
@@ -129,27 +129,30 @@ type (
 		Voters     nodes.Set
 		Identities [maxNodes]Identity
 	}
-	olderVote struct {
+	releasedVote struct {
 		Identity Identity
 		Promised Term
 		Ended    uint64
-		Record   olderRecord
+		Record   releasedRecord
 	}
-	olderReport struct {
+	releasedReport struct {
 		Serial                      uint64
 		Identity                    Identity
 		Promised, Kept              Term
 		Has                         Position
-		Ended                       uint64
-		Newest                      olderRecord
+		Reserved                    uint64
+		Newest                      releasedRecord
 		Claims                      Term
 		Serves, Loyal, Free, Broken bool
 		Ask, Grant                  uint32
 		Mesh                        nodes.Set
+		Pairing, Second, Flags      uint8
+		Ended, Fresh                uint64
+		Misses                      uint32
 	}
 )
 
-func olderBytes(t *testing.T, v any) []byte {
+func bytesOf(t *testing.T, v any) []byte {
 	b, err := binary.Append(nil, binary.BigEndian, v)
 	if err != nil {
 		t.Fatal(err)
@@ -159,20 +162,24 @@ func olderBytes(t *testing.T, v any) []byte {
 
 func TestReleasedLayouts(t *testing.T) {
 	r := Record{Lineage: 3, Position: Position{4, 5}, Primary: 1, Gen: 6, Next: 8, Voters: three, Identities: [maxNodes]Identity{9, 11, 13}}
-	old := olderRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
-	vote, stored := Vote{9, 14, 15, r, Disk{}}, olderBytes(t, olderVote{9, 14, 15, old})
+	old := releasedRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, r.Identities}
+	vote, stored := Vote{9, 14, 15, r, Disk{}}, bytesOf(t, releasedVote{9, 14, 15, old})
 	if got, err := DecodeVote(stored); got != vote || err != nil || !bytes.Equal(vote.Encode(), stored) {
-		t.Errorf("an older vote is read as %v, %v, and written as %x", got, err, vote.Encode())
+		t.Errorf("a released vote is read as %v, %v, and written as %x", got, err, vote.Encode())
 	}
 
 	report := Report{Identity: 9, Promised: 14, Kept: 16, Has: Position{17, 18}, Ended: 15, Newest: r, Claims: 19, Serves: true, Free: true, Ask: 20, Grant: 21, Mesh: 22}
-	sent := olderBytes(t, olderReport{7, 9, 14, 16, Position{17, 18}, 15, old, 19, true, false, true, false, 20, 21, 22})
-	if got := report.Encode(7)[:ReportSizeWithoutPair]; !bytes.Equal(got, sent) {
-		t.Errorf("an older urbd gets %x, want %x", got, sent)
+	sent := releasedReport{7, 9, 14, 16, Position{17, 18}, 0, old, 19, true, false, true, false, 20, 21, 22, 0, 0, 1, 15, 0, 0}
+	if got, want := report.Encode(7), bytesOf(t, sent); !bytes.Equal(got, want) {
+		t.Errorf("the report is sent as %x, want %x", got, want)
 	}
-	report.IsOlder = true
-	if got, _, err := DecodeReport(append(sent, make([]byte, ReportSize-len(sent))...)); got != report || err != nil {
-		t.Errorf("an older report is read as %v, %v", got, err)
+	sent.Reserved = r.Lineage // 0.4 sends that beside two Primaries.
+	if got, _, err := DecodeReport(bytesOf(t, sent)); got != report || err != nil {
+		t.Errorf("a report of 0.4 is read as %v, %v", got, err)
+	}
+	sent.Flags = 0
+	if got, _, err := DecodeReport(bytesOf(t, sent)); err == nil {
+		t.Errorf("a report without the fields about two Primaries is read as %v", got)
 	}
 }
 
@@ -185,10 +192,6 @@ func TestEncodingOfTwoPrimaries(t *testing.T) {
 	}
 	if got, err := DecodeVote(vote.Encode()); got != vote || vote.Record.Pairing != Together || err != nil {
 		t.Errorf("the vote came back as %v, %v", got, err)
-	}
-	var older olderReport
-	if _, err := binary.Decode(report.Encode(7), binary.BigEndian, &older); err != nil || older.Ended != report.Newest.Lineage {
-		t.Errorf("an older urbd is not told that the record has ended: %+v, %v", older, err)
 	}
 	vote.Record.Second = vote.Record.Primary
 	if _, err := DecodeVote(vote.Encode()); err == nil {

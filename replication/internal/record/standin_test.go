@@ -17,15 +17,11 @@ func voteWithStandIn(stays, other, standIn int) Vote {
 	return Vote{Identity: 9, Promised: r.Term, Record: r}
 }
 
-// readAsOlder reads a stored vote in the layout of release 0.3, and refuses what that release refuses.
-func readAsOlder(t *testing.T, stored []byte) (v olderVote) {
+// fieldsOf returns the fields of a stored vote, without an eye for the stand-in among them.
+func fieldsOf(t *testing.T, stored []byte) (v releasedVote) {
 	t.Helper()
 	if n, err := binary.Decode(stored, binary.BigEndian, &v); err != nil || n != len(stored) {
-		t.Fatalf("0.3 reads %d of the vote's %d bytes: %v", n, len(stored), err)
-	}
-	r := &v.Record
-	if v.Identity == 0 || r.Position.Term > v.Promised || r.Lineage == 0 || r.Position.Term == 0 || r.Gen == 0 || r.Voters == 0 || r.Voters>>maxNodes != 0 || r.Primary > Nobody {
-		t.Fatalf("0.3 refuses %+v", v)
+		t.Fatalf("the fields have %d of the vote's %d bytes: %v", n, len(stored), err)
 	}
 	return v
 }
@@ -34,13 +30,13 @@ func TestStandIn_StoredForm(t *testing.T) {
 	vote := voteWithStandIn(0, 2, 1)
 	r := &vote.Record
 	words := [maxNodes]Identity{0: 9, 1: 0xFFFF_000D, 2: 11, 3: 1<<8 | 2, 4: 1, 5: 4, 6: 5}
-	want := olderBytes(t, olderVote{9, r.Term, 0, olderRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, words}})
+	want := bytesOf(t, releasedVote{9, r.Term, 0, releasedRecord{r.Lineage, r.Position, r.Primary, r.Gen, r.Next, r.Voters, words}})
 	if got := vote.Encode(); !bytes.Equal(got, want) {
 		t.Errorf("the vote is stored as\n%x, want\n%x", got, want)
 	}
 }
 
-// Wherever the voters lie, both releases read them, and the stand-in outlasts a store by 0.3.
+// Wherever the voters lie, they keep their places, and the stand-in is stored and sent beside them.
 func TestStandIn_AnyNodeIDs(t *testing.T) {
 	for stays := range maxNodes {
 		for other := range maxNodes {
@@ -49,11 +45,11 @@ func TestStandIn_AnyNodeIDs(t *testing.T) {
 					continue
 				}
 				vote := voteWithStandIn(stays, other, standIn)
-				old := readAsOlder(t, vote.Encode())
+				old := fieldsOf(t, vote.Encode())
 				if r := &old.Record; r.Voters != vote.Record.Voters || r.Identities[stays] != 9 || r.Identities[other] != 11 {
-					t.Fatalf("0.3 reads %v as %+v", &vote.Record, r)
+					t.Fatalf("%v is stored as %+v", &vote.Record, r)
 				}
-				if got, err := DecodeVote(olderBytes(t, old)); got != vote || err != nil {
+				if got, err := DecodeVote(bytesOf(t, old)); got != vote || err != nil {
 					t.Fatalf("%v is read as %v: %v", &vote.Record, &got.Record, err)
 				}
 				report := Report{Identity: 9, Newest: vote.Record}
@@ -65,17 +61,17 @@ func TestStandIn_AnyNodeIDs(t *testing.T) {
 	}
 }
 
-// Release 0.3 copies the words of a stand-in into its own later records. They must not count there.
+// A vote that 0.3 has stored may have the words of a stand-in in a later record. They must not count there.
 func TestStandIn_EndsWithLaterRecordOfOlderRelease(t *testing.T) {
-	for name, change := range map[string]func(*olderRecord){
-		"the next number":        func(r *olderRecord) { r.Position.Number++ },
-		"another owner":          func(r *olderRecord) { r.Position.Term++ },
-		"a much later term":      func(r *olderRecord) { r.Position.Term += 1 << 32 },
-		"the stand-in is added":  func(r *olderRecord) { r.Position.Number, r.Voters, r.Identities[1] = 6, three, 13 },
-		"the voter is taken out": func(r *olderRecord) { r.Position.Number, r.Voters, r.Identities[2] = 6, nodes.Of(0), 0 },
+	for name, change := range map[string]func(*releasedRecord){
+		"the next number":        func(r *releasedRecord) { r.Position.Number++ },
+		"another owner":          func(r *releasedRecord) { r.Position.Term++ },
+		"a much later term":      func(r *releasedRecord) { r.Position.Term += 1 << 32 },
+		"the stand-in is added":  func(r *releasedRecord) { r.Position.Number, r.Voters, r.Identities[1] = 6, three, 13 },
+		"the voter is taken out": func(r *releasedRecord) { r.Position.Number, r.Voters, r.Identities[2] = 6, nodes.Of(0), 0 },
 	} {
 		vote := voteWithStandIn(0, 2, 1)
-		old := readAsOlder(t, vote.Encode())
+		old := fieldsOf(t, vote.Encode())
 		change(&old.Record)
 		old.Promised = old.Record.Position.Term
 		want := Record{Lineage: 3, Position: old.Record.Position, Gen: 6, Voters: old.Record.Voters}
@@ -84,7 +80,7 @@ func TestStandIn_EndsWithLaterRecordOfOlderRelease(t *testing.T) {
 				want.Identities[node] = old.Record.Identities[node]
 			}
 		}
-		if got, err := DecodeVote(olderBytes(t, old)); got.Record != want || err != nil {
+		if got, err := DecodeVote(bytesOf(t, old)); got.Record != want || err != nil {
 			t.Errorf("%s: the record is %+v, want %+v: %v", name, got.Record, want, err)
 		}
 	}
