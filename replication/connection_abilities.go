@@ -83,15 +83,13 @@ func (n *Connection) tellsOfUncountedBits() bool { return n.peerIsUrbd() }
 // tellsStableWrites reports whether the ack of a write says that the write needs no flush (wire.AckStable).
 func (n *Connection) tellsStableWrites() bool { return n.peerIsUrbd() }
 
-// tellsOfLostCaches reports whether a P_STATE may have wire.StateCacheInDoubt. An older urbd ignores that flag, and
-// never sets it.
+// tellsOfLostCaches reports whether a P_STATE may have wire.StateCacheInDoubt.
 func (n *Connection) tellsOfLostCaches() bool { return n.peerIsUrbd() }
 
-// endsIntroduction reports whether the nodes say when they have told each other of all their volumes. An older urbd
-// never says so.
+// endsIntroduction reports whether the nodes say when they have told each other of all their volumes.
 func (n *Connection) endsIntroduction() bool { return n.peerIsUrbd() }
 
-// tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk. An older urbd ignores that flag.
+// tellsOfNewDisks reports whether a P_SIZES may have wire.DDSFNewDisk.
 func (n *Connection) tellsOfNewDisks() bool { return n.peerIsUrbd() && n.c.isCluster() }
 
 // echoesVerifyIDs reports whether the peer's refusal of a verify request carries that request's block id at every level.

@@ -57,7 +57,7 @@ func (n *Connection) introduce9() {
 }
 
 // isEndOfIntroduction reports whether a P_STATE of the whole resource ends the peer's introduction, after the P_STATE
-// packets of all volumes. The packet repeats the peer's role, which is all that an older urbd reads from it.
+// packets of all volumes.
 func isEndOfIntroduction(w wire.StateWord) bool { return state.Conn(w.Conn()) == state.Connecting }
 
 // eachCommonVolume calls f for the volumes that a connect transaction is about. A volume that only one node has is

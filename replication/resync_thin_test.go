@@ -74,7 +74,7 @@ func TestThinTargetWritesOnlyData(t *testing.T) {
 	}
 }
 
-// Beside a kernel or an older urbd, no request is larger than before, whatever the answers are.
+// Beside a kernel, no request is larger than before, whatever the answers are.
 func TestThinTargetBesideOlderSource(t *testing.T) {
 	r := newRig(t)
 	r.target(rigBits)

@@ -23,7 +23,7 @@ type ResourceFacts struct {
 	// VotesGone says that the votes which were stored for the resource are no longer in the folder.
 	VotesGone bool `nla:"7,votes_gone"`
 
-	// KeepsHistory says that the daemon tells of errors and slowness that are over. An older release does not.
+	// KeepsHistory says that the daemon tells of errors and slowness that are over. A daemon before 0.4 does not.
 	KeepsHistory bool `nla:"8,keeps_history"`
 	// Logged has the warnings and errors that the daemon has logged, as one JSON object on each line.
 	Logged string `nla:"9,logged,max=4096"`

@@ -17,8 +17,9 @@ import (
 //  1. A Client joins proofGroup. The kernel allows that only with CAP_NET_ADMIN over the
 //     network namespace, and shows the groups of each socket to everybody. That works
 //     wherever the sender runs, also where the daemon cannot see its process.
-//  2. Older tools do not join. The daemon looks for the process that has the socket open and
-//     has the stamped pid, and reads the rights of that process.
+//  2. For a sender that has not joined, the daemon looks for the process that has the socket open
+//     and has the stamped pid, and reads the rights of that process. Root of a user namespace
+//     that does not own the network cannot join, even if the daemon runs in that namespace too.
 //
 // A request may wait in the daemon's socket while its sender ends and another program binds
 // the same port id. A Client therefore draws its port id at random, so that nobody can leave

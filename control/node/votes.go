@@ -101,8 +101,8 @@ func (r *resource) storeSightings(e *engine.Engine, x replication.StoreVote) {
 	_, _ = e.Command(r.life, &replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: true, Unstored: err != nil})
 }
 
-// awaitVoteStore waits for a call of storeVote that began before the resource was stopped. An older urbd that takes
-// over does not wait for that call, so the call could otherwise overwrite a later vote of that urbd.
+// awaitVoteStore waits for a call of storeVote that began before the resource was stopped. The call could
+// otherwise overwrite a later vote of the daemon that takes over.
 func (r *resource) awaitVoteStore() {
 	r.voteMu.Lock()
 	defer r.voteMu.Unlock()

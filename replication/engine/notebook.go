@@ -33,8 +33,8 @@ type Notebook struct {
 	vols    []uint16 // The number of the volume at each place.
 	depth   int
 	shown   []shownNote
-	unseen  []uint64     // Shown.Unseen of each entry of shown. These follow shown in the file, and older versions cut them off.
-	writes  []writesNote // The unstable writes of each entry of shown. Older versions cut these off too.
+	unseen  []uint64     // Shown.Unseen of each entry of shown. These follow shown in the file.
+	writes  []writesNote // The unstable writes of each entry of shown.
 	doubted []uint32     // The number plus 1 of each volume whose data may have lost a cache. A free entry is 0.
 	taking  *note        // The entry of live that is between begin and taken.
 }
@@ -52,7 +52,7 @@ type shownNote struct {
 const shownSet = 0x6e776f68
 
 // shownEnded marks the last note of a Primary that has been demoted. The next engine resumes from that note only if the
-// demotion could not be written to the journal. Older versions ignore it.
+// demotion could not be written to the journal.
 const shownEnded = 0x64646e65
 
 var _ [16]byte = [unsafe.Sizeof(shownNote{})]byte{}
@@ -63,7 +63,7 @@ type writesNote struct {
 	unstable uint32
 	lost     uint16 // 1 for Shown.WritesLost.
 	alone    uint8  // 1 for Shown.WroteAlone.
-	added    uint8  // 1 for Shown.Added. It is kept here because older versions leave no stale value in this note.
+	added    uint8  // 1 for Shown.Added.
 }
 
 // note is one request in the file.

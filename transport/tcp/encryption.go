@@ -14,7 +14,7 @@ import (
 )
 
 // This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel or
-// an older urbd notices nothing. If both feature packets have wire.FFEncrypts, a TLS handshake follows on the data
+// urbd 0.4 notices nothing. If both feature packets have wire.FFEncrypts, a TLS handshake follows on the data
 // stream, in which Params.Secret authenticates the peer. The feature packets are then exchanged again, because anybody
 // could have changed the first ones.
 //

@@ -12,12 +12,12 @@ import (
 
 // This file stores votes on a full Btrfs, which writes each change to a new place. It overwrites in place only a file
 // that has the flag FS_NOCOW_FL and a block of its own. A file of one sector cannot keep a block, because Btrfs moves its
-// bytes among the meta data. But 0.3 reads no file of another size.
+// bytes among the meta data. But one sector is the format of a vote's file.
 //
 // So each vote on Btrfs has two spare files of one block. If there is no room, the vote is written into a spare, which
 // is cut to one sector and takes the place of the vote's file. The block that this frees makes the next spare, unless
 // another program takes it first. The last spare is therefore not cut, and is overwritten in place until there is room
-// again. Until then 0.3 would count that vote as lost, which is safe.
+// again.
 //
 // A snapshot shares the blocks of the spares, and they cannot be overwritten in place while it exists.
 

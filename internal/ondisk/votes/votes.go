@@ -13,7 +13,7 @@
 //	bytes 508 to 511  the CRC-32C of all bytes before them
 //
 // The annex is what a vote remembers of its node's disk. Callers get it as the last 16 bytes of a vote of more than 195
-// bytes. The length in the file leaves it out, so 0.3 reads the vote without it, and drops it with its next store.
+// bytes. The length in the file leaves it out, and a file that 0.3 has stored has none.
 package votes
 
 import (
@@ -71,7 +71,7 @@ func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 		return nil, err
 	}
 	if !IsSightings(filepath.Base(file)) {
-		keepSpares(file) // An older urbd has made none.
+		keepSpares(file) // A vote that 0.3 has stored has none.
 	}
 	unlock()
 	f, err := os.Open(file)

@@ -179,8 +179,8 @@ func TestRenameRefusesNamesOfOtherFolders(t *testing.T) {
 	}
 }
 
-// 7250e22c takes a vote that is longer than 195 bytes for a lost one, so the annex must lie beyond the stated length.
-func TestAnnexIsHiddenFromOlderReaders(t *testing.T) {
+// The stated length leaves the annex out, as in the files of 0.4.
+func TestAnnexLiesBeyondTheStatedLength(t *testing.T) {
 	for _, length := range []int{193, 195} {
 		vote := strings.Repeat("v", length) + "sixteen of annex"
 		file := stored(t, t.TempDir(), vote)

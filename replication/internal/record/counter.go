@@ -28,7 +28,7 @@ func (c Counts) lack(seen uint64) bool {
 }
 
 // Counters is what a node keeps on stable storage for rule 42. It is stored apart from the vote, so no record waits
-// for it, and an older urbd leaves it as it is.
+// for it, and urbd 0.4 leaves it as it is.
 type Counters struct {
 	Own OwnCounter
 

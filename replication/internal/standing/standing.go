@@ -78,7 +78,7 @@ type ResyncFlags uint8
 
 // Each flag describes how the sender stands toward a resync with the receiver.
 const (
-	KnowsFlags ResyncFlags = 1 << iota // The sender acts on the other flags of this type.
+	KnowsFlags ResyncFlags = 1 << iota // The sender acts on the other flags of this type. A kernel does not.
 	// The sender has no source that can make its disk UpToDate. It takes a single pass from the receiver, or
 	// the receiver's Outdated data.
 	MakesDo
@@ -117,15 +117,15 @@ type Standing struct {
 	Next uint64
 
 	// Superseded is the receiver's generation if the sender knows that the cluster has gone on from it,
-	// and 0 otherwise. Older versions send zeroes here and ignore what they receive.
+	// and 0 otherwise.
 	Superseded uint64
 
 	// Queued is the receiver's generation if the sender is being synchronised with a newer one, and is going
-	// to pass that on. Otherwise it is 0. Older versions treat this field and the next one like Superseded.
+	// to pass that on. Otherwise it is 0.
 	Queued uint64
 	Resync ResyncFlags
 
-	Need Need // Older versions treat this field like Superseded too.
+	Need Need
 }
 
 // Need is a Primary's word on whether it keeps its quorum if the receiver leaves it in order. The receiver
@@ -134,7 +134,7 @@ type Need uint8
 
 // The values of Need.
 const (
-	NeedUntold Need = iota // The sender is no Primary with quorum, or is an older version.
+	NeedUntold Need = iota // The sender is no Primary with quorum.
 	Spared
 	Needed
 )

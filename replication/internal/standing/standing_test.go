@@ -65,8 +65,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// A node of an older release sends no resync flags. It must be neither asked for nor offered a resync that it
-// does not know.
+// The standing that we assume for a kernel has no resync flags. Such a node must be neither asked for
+// nor offered a resync that it does not know.
 func TestStopgapNeedsBothNodes(t *testing.T) {
 	sources := []Standing{{Disk: state.Outdated, Flags: Firm}, {Disk: state.UpToDate, Flags: Firm | Follows, Writers: 4}}
 	for _, source := range sources {

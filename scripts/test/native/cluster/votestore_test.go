@@ -50,7 +50,7 @@ func TestVotes_FullBtrfs(t *testing.T) {
 	}
 	n.Shell("rm /run/btrfs/fill; sync -f /run/btrfs")
 	if size := store(8); size != 512 {
-		t.Errorf("with room the file has %d bytes, which 0.3 does not read", size)
+		t.Errorf("with room the file has %d bytes, and not one sector", size)
 	}
 }
 
