@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/prose"
@@ -31,7 +32,7 @@ func Report(w io.Writer, r *control.Resource, self string) {
 		return
 	}
 	if !r.Facts.Examined {
-		fmt.Fprintln(w, "The daemon is of an earlier release, and does not tell of a split brain. Run 'urbd upgrade'.")
+		fmt.Fprintf(w, "It is not known whether %s has a split brain, because %v.\n", r.Name, client.ErrOlderDaemon)
 		return
 	}
 	fmt.Fprintf(w, "%s: no split brain is known on %s.\n", r.Name, self)

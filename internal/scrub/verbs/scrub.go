@@ -182,22 +182,22 @@ func (c *scrubCall) run(ctx context.Context, mode string) (code int, err error) 
 
 // ask sends a command to the daemon, or with nil only a question. It returns what the daemon knows afterwards.
 func (c *scrubCall) ask(p *genl.ScrubParms) (control.Scrubs, error) {
-	client, err := netlink.Dial()
+	daemon, err := netlink.Dial()
 	if err != nil {
 		return control.Scrubs{}, err
 	}
-	defer client.Close()
+	defer daemon.Close()
 	m := genl.NewMessage(genl.CmdGetScrubs, genl.NoMinor, 0)
 	m.PutContext(genl.Named(c.res.Name))
 	if p != nil {
 		m.Command = genl.CmdScrub
 		m.Put(p)
 	}
-	reply, err := client.Do(m)
+	reply, err := daemon.Do(m)
 	refused, isRefused := errors.AsType[*netlink.Error](err)
 	switch {
 	case isRefused && refused.Errno == unix.EOPNOTSUPP:
-		return control.Scrubs{}, errors.New("the daemon of this node is older than 0.4, and knows no scrubs. Run 'urbd upgrade'")
+		return control.Scrubs{}, client.ErrOlderDaemon
 	case isRefused && refused.Errno == unix.EPERM:
 		return control.Scrubs{}, errors.New("only root may begin or stop a scrub. Repeat the command with sudo")
 	case err != nil:
