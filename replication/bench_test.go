@@ -35,7 +35,7 @@ func newTwins(tb testing.TB, net NetConf, cache bool) (a, b *twin) {
 		t.peer = twins[1-i]
 		t.events, t.doing = make([]Event, 0, 4096), make([]Event, 0, 4096)
 		t.packets, t.with = make([]wire.Packet, 0, 4096), make([]wire.Packet, 0, 4096)
-		t.c = New(Config{Name: "r0", NodeID: uint8(i), Seed: uint64(i + 1), Depth: 128, Version: 101, Report: true})
+		t.c = New(Config{Name: "r0", NodeID: uint8(i), Seed: uint64(i + 1), Depth: 128, Report: true})
 		t.command(Command{Kind: CmdNewVolume})
 		t.command(Command{Kind: CmdNewPeer, Peer: uint8(1 - i), Net: &net})
 		t.attach(tb, cache, 1-i)

@@ -148,16 +148,15 @@ func (cmd *Command) dds() (dds uint16) {
 // opened, checked and read everything: it has flushed the backing device, applied the activity log (as drbdmeta
 // apply-al does) and loaded Bitmap.
 type Attach struct {
-	Super    md.Superblock
-	Layout   md.Layout
-	Bitmap   *bitmap.Bitmap
-	Limits   QueueLimits
-	Conf     DiskConf
-	Pages    []byte      // Page-aligned memory for meta-data writes, at least MetaPages pages. The core owns it until the detach.
-	MaxSize  unit.Sector // The usable size of the device, in sectors.
-	Spare    []uint64    // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
-	ReadOnly bool
-	Tally    actlog.Tally // What the activity log on disk has counted.
+	Super   md.Superblock
+	Layout  md.Layout
+	Bitmap  *bitmap.Bitmap
+	Limits  QueueLimits
+	Conf    DiskConf
+	Pages   []byte       // Page-aligned memory for meta-data writes, at least MetaPages pages. The core owns it until the detach.
+	MaxSize unit.Sector  // The usable size of the device, in sectors.
+	Spare   []uint64     // Optional memory for a larger bitmap. Without it, a growing bitmap finds its own.
+	Tally   actlog.Tally // What the activity log on disk has counted.
 }
 
 // MetaPages is how many 4 KiB pages Attach.Pages needs.

@@ -43,7 +43,7 @@ func TestShownLimits(t *testing.T) {
 		"granules below a block": {own: none, disk: state.UpToDate, conn: heard(wire.Features84), peer: peer, zeroes: mib, gran: 4096},
 	} {
 		t.Run(name, func(t *testing.T) {
-			core := New(Config{Name: "r0", NodeID: 0, Seed: 7, Depth: 8, Version: 101})
+			core := New(Config{Name: "r0", NodeID: 0, Seed: 7, Depth: 8})
 			d := &Device{c: core, limits: c.own, disk: c.disk}
 			if c.conn != nil {
 				core.conns[0], core.nconn = c.conn, 1

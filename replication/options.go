@@ -126,21 +126,17 @@ const (
 
 // DiskConf is the disk section of a volume.
 type DiskConf struct {
-	OnIOError         OnIOError
-	DiskSize          unit.Sector // The size option. 0 means as large as possible.
-	ALExtents         uint32
-	ALUpdates         bool
-	MDFlushes         bool
-	DiskFlushes       bool
-	DiskBarrier       bool
-	DiskDrain         bool
-	DiscardZeroes     bool // discard-zeroes-if-aligned
-	DisableWriteSame  bool
-	ReadBalancing     uint8
-	RSDiscardGran     uint32
-	DiskTimeout       uint32 // 0.1 s, 0 = none
-	ResyncAfterMinor  int32
-	IgnorePeerMaxBIOs bool
+	OnIOError     OnIOError
+	DiskSize      unit.Sector // The size option. 0 means as large as possible.
+	ALExtents     uint32
+	ALUpdates     bool
+	MDFlushes     bool
+	DiskFlushes   bool
+	DiskDrain     bool
+	DiscardZeroes bool // discard-zeroes-if-aligned
+	ReadBalancing uint8
+	RSDiscardGran uint32
+	DiskTimeout   uint32 // 0.1 s, 0 = none
 
 	// ALGrowsTo is 0 where al-extents is set. Otherwise a volume with more than ALExtents extents
 	// gets an activity log of its own size, up to so many slots.
@@ -150,7 +146,7 @@ type DiskConf struct {
 // DefaultDiskConf has DRBD's defaults.
 func DefaultDiskConf() DiskConf {
 	return DiskConf{OnIOError: EPDetach, ALExtents: 1237, ALUpdates: true, MDFlushes: true,
-		DiskFlushes: true, DiskDrain: true, DiscardZeroes: true, ResyncAfterMinor: -1}
+		DiskFlushes: true, DiskDrain: true, DiscardZeroes: true}
 }
 
 // discardBy returns the operation, and its MayUnmap, that the disk performs for a discard or a write of
@@ -210,7 +206,6 @@ type Config struct {
 	Seed    uint64 // Seeds the generator of UUIDs. It must be random, and differ at every start.
 	Options ResOpts
 	Depth   uint32 // The tags per volume, which is the most requests that ublk can have outstanding.
-	Version uint32 // The highest protocol level that is offered.
 
 	// AskSize makes the core ask through Effects.Resize before it follows a peer's resize.
 	AskSize bool

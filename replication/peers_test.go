@@ -141,7 +141,7 @@ func BenchmarkBarrierAck(b *testing.B) {
 
 // backlog is a core with two peers, the first of which owes so many barrier acks.
 func backlog(b *testing.B, behind int) *Core {
-	c := New(Config{Name: "r0", Seed: 7, Depth: 4096, Version: 101})
+	c := New(Config{Name: "r0", Seed: 7, Depth: 4096})
 	net := DefaultNetConf()
 	c.Step(&Event{Kind: EvCommand, Cmd: &Command{Kind: CmdNewVolume}})
 	for i := range 2 {

@@ -216,9 +216,7 @@ const (
 
 	ackedStable // The peer's ack said that the write needs no flush.
 
-	localMask = localPending | localCompleted | localOK | localAborted
-	netMask   = netPending | netQueued | netSent | netOK | netDone | netSIS
-	expMask   = expRecvAck | expWriteAck | expBarrAck
+	netMask = netPending | netQueued | netSent | netOK | netDone | netSIS
 )
 
 // reqEvent is what can happen to a request. Names are those of enum

@@ -81,7 +81,7 @@ func newRig(t *testing.T) *rig {
 
 // start makes the core with a volume, its disk and the peer.
 func (r *rig) start(opts ResOpts) {
-	r.c = New(Config{Name: "r0", NodeID: 0, Seed: 7, Options: opts, Depth: 32, Version: 101, LocalFlush: !r.flushAll})
+	r.c = New(Config{Name: "r0", NodeID: 0, Seed: 7, Options: opts, Depth: 32, LocalFlush: !r.flushAll})
 	r.command(Command{Kind: CmdNewVolume})
 	for i := range max(r.peers, 1) {
 		r.command(Command{Kind: CmdNewPeer, Peer: uint8(rigPeer + i), Net: &r.net})

@@ -13,7 +13,6 @@ import (
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
-	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file makes the snapshots of a core that status, events and metrics are built from.
@@ -32,7 +31,6 @@ type Status struct {
 	Cluster     bool     // The resource runs the rules of a cluster and not those of a pair.
 	MayRead     state.RV // The answer that an open for reading would get.
 	MayWrite    state.RV // The answer that an open for writing would get, unless a peer objects.
-	WriteOrder  string
 	Devices     []DeviceStatus
 	Conns       []ConnStatus
 }
@@ -72,7 +70,6 @@ type ConnStatus struct {
 	Peer       uint8
 	State      state.Conn
 	Role       state.Role
-	Protocol   Protocol
 	Version    uint32
 	Features   uint32
 	Congested  bool
@@ -107,12 +104,10 @@ type PeerDeviceStatus struct {
 	RSSame     uint64
 	OV         VerifyStatus
 	LastVerify VerifyOutcome
-	Started    int64   // When the resync started, in the time of Event.Now.
-	Paused     int64   // For how many ns it was paused.
-	Rate       uint64  // The speed of the last seconds, in KiB/s.
-	Want       uint64  // The speed that the controller aims at, in KiB/s.
-	Done       float64 // percent
-	Remaining  int64   // The ns until the end at the speed Rate, or -1 if unknown.
+	Started    int64  // When the resync started, in the time of Event.Now.
+	Paused     int64  // For how many ns it was paused.
+	Rate       uint64 // The speed of the last seconds, in KiB/s.
+	Want       uint64 // The speed that the controller aims at, in KiB/s.
 
 	// SparesUs says that the peer keeps its quorum if this node leaves in order, and NeedsUs says that it does not.
 	// Only a Primary that runs urbd reports this.
@@ -210,7 +205,7 @@ func (s *ConnStatus) rewind(o history.Object) {
 		if p := &s.Devices[i]; p.Vol == int(o.Vol) {
 			p.show(o)
 			if !p.Repl.Syncing() {
-				p.RSTotal, p.RSLeft, p.Rate, p.Done = 0, 0, 0, 0 // The resync had not begun yet.
+				p.RSTotal, p.RSLeft, p.Rate = 0, 0, 0 // The resync had not begun yet.
 			}
 		}
 	}
@@ -271,7 +266,7 @@ func (c *Core) Shown(i int) (vol uint16, is Shown, ok bool) {
 }
 
 func (n *Connection) status() ConnStatus {
-	s := ConnStatus{Index: n.idx, Peer: n.peer, Protocol: n.net.Protocol, MetAsPrimary: n.metAsPrimary}
+	s := ConnStatus{Index: n.idx, Peer: n.peer, MetAsPrimary: n.metAsPrimary}
 	s.show(n.object())
 	if n.usable() {
 		s.Version, s.Features = n.version, n.features
@@ -286,7 +281,7 @@ func (n *Connection) status() ConnStatus {
 
 func (p *PeerDevice) status() PeerDeviceStatus {
 	s := PeerDeviceStatus{Vol: int(p.dev.vol), BitmapUUID: p.gen().Bitmap, Sent: p.sentSect, Received: p.recvSect,
-		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8, Remaining: -1}
+		Pending: uint64(p.pending), Unacked: uint64(p.unacked), OutOfSync: p.weight() * 8}
 	s.show(p.object())
 	p.findingsStatus(&s)
 	if p.established() && p.conn.role == state.Primary && p.conn.sendsStandings() {
@@ -313,9 +308,6 @@ func (p *PeerDevice) status() PeerDeviceStatus {
 	return s
 }
 
-// Level returns the agreed protocol level of the connection, in the form that the codec needs.
-func (s *ConnStatus) Level() wire.Level { return wire.Level{Version: s.Version, Features: s.Features} }
-
 // findingsStatus adds what verifies have found. During a resync OutOfSync stands for the work that is left, so it
 // does not count them then.
 func (p *PeerDevice) findingsStatus(s *PeerDeviceStatus) {
@@ -341,10 +333,7 @@ func (p *PeerDevice) verifyStatus(s *PeerDeviceStatus) {
 // showProgress fills in the figures of a resync or a verify that has so many blocks left.
 func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
 	s.RSTotal, s.RSLeft, s.RSFailed, s.RSSame = r.Total, left, r.Failed, r.Equal
-	s.Started, s.Paused, s.Want, s.Rate, s.Remaining = r.Started, r.Paused, r.Want, r.Rate, r.Remaining
-	if r.Total > 0 {
-		s.Done = 100 * float64(r.Total-min(r.Total, left)) / float64(r.Total)
-	}
+	s.Started, s.Paused, s.Want, s.Rate = r.Started, r.Paused, r.Want, r.Rate
 }
 
 // This part answers an administrator who asks why a resource is as it is. It only reads the core.

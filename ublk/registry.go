@@ -30,10 +30,7 @@ type major struct {
 
 // Disk is what stands behind a minor.
 type Disk struct {
-	Name        string // what its owner calls it, for messages
-	ID          int    // N of /dev/ublkbN
-	KernelMajor uint32 // the kernel's own numbers of /dev/ublkbN
-	KernelMinor uint32
+	Name string // what its owner calls it, for messages
 }
 
 // Limits of a number: BLKDEV_MAJOR_MAX, MINORBITS; and where the kernel starts

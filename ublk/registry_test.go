@@ -42,7 +42,7 @@ func TestMinors(t *testing.T) {
 	if _, err := g.Register(147, "drbd"); err != nil {
 		t.Fatal(err)
 	}
-	d := Disk{Name: "r0/0", ID: 3, KernelMajor: 259, KernelMinor: 7}
+	d := Disk{Name: "r0/0"}
 	if err := g.Add(147, 0, d); err != nil {
 		t.Error(err)
 	}

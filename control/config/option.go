@@ -11,15 +11,6 @@ type (
 	// urbdsetup take it. The disk section alone holds options of three groups.
 	Group = option.Group
 
-	// Type is how the value of an option is written.
-	Type = option.Type
-
-	// Unit is what a number without suffix counts, and what the server is told.
-	Unit = option.Unit
-
-	// Attr is the netlink attribute that carries an option.
-	Attr = option.Attr
-
 	// Option is one row of the option table.
 	Option = option.Option
 )
@@ -49,19 +40,10 @@ const (
 
 // The types of DRBD's option tables.
 const (
-	TypeNumber   = option.TypeNumber
-	TypeBool     = option.TypeBool
-	TypeEnum     = option.TypeEnum
-	TypeString   = option.TypeString
-	TypeSymbolic = option.TypeSymbolic
-	TypeMinor    = option.TypeMinor
-)
-
-// Units of a bare number. A suffix always counts bytes, or 512-byte sectors.
-const (
-	UnitOne    = option.UnitOne
-	UnitKiB    = option.UnitKiB
-	UnitSector = option.UnitSector
+	TypeBool   = option.TypeBool
+	TypeEnum   = option.TypeEnum
+	TypeString = option.TypeString
+	TypeMinor  = option.TypeMinor
 )
 
 // Find returns the option called name in section s, or nil.

@@ -156,14 +156,12 @@ const (
 	MDFALClean           uint32 = 1 << 7
 	MDFALDisabled        uint32 = 1 << 8
 	MDFPrimaryLostQuorum uint32 = 1 << 9
-	MDFHaveQuorum        uint32 = 1 << 10
 
 	MDFPeerConnected  uint32 = 1 << 0
 	MDFPeerOutdated   uint32 = 1 << 1
 	MDFPeerFencing    uint32 = 1 << 2
 	MDFPeerFullSync   uint32 = 1 << 3
 	MDFPeerDeviceSeen uint32 = 1 << 4
-	MDFNodeExists     uint32 = 1 << 16
 )
 
 // NotificationHeader is struct drbd_notification_header.

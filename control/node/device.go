@@ -182,8 +182,7 @@ func (r *resource) attachQueue(ctx context.Context, driver frontend.Driver, v *v
 	return nil
 }
 
-// registerDevice marks a device as live, and adds it to the registry with the numbers that the kernel gave
-// it.
+// registerDevice marks a device as live, and adds it to the registry.
 func (r *resource) registerDevice(driver frontend.Driver, v *volume) error {
 	major, minor, err := driver.WentLive(v.dev.id)
 	if err != nil {
@@ -193,7 +192,7 @@ func (r *resource) registerDevice(driver frontend.Driver, v *volume) error {
 	if v.dev.registered {
 		return nil
 	}
-	d := ublk.Disk{Name: fmt.Sprintf("%s/%d", r.name(), v.number), ID: v.dev.id, KernelMajor: major, KernelMinor: minor}
+	d := ublk.Disk{Name: fmt.Sprintf("%s/%d", r.name(), v.number)}
 	if err := r.n.registry.Add(r.n.major, v.minor, d); err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func (r *resource) startEngine() error {
 	_, _ = rand.Read(seed[:]) // It never fails.
 	core := replication.New(replication.Config{
 		Name: r.name(), NodeID: uint8(r.opts.NodeID), Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), Version: 101, AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
+		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
 		KeepsVotes: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
 	notebook, err := engine.OpenNotebook(r.notebookFile(), notedVolumes, int(r.n.cfg.Depth), !r.noCrashSuspected)

@@ -52,10 +52,10 @@ func (r *resource) diskConf(volume uint32, c *control.DiskConf) replication.Disk
 	return replication.DiskConf{
 		OnIOError: replication.OnIOError(c.OnIOError), DiskSize: unit.Sector(c.DiskSize),
 		ALExtents: c.ALExtents, ALGrowsTo: r.logGrowsTo(volume, c), ALUpdates: c.ALUpdates, MDFlushes: c.MDFlushes,
-		DiskFlushes: c.DiskFlushes, DiskBarrier: c.DiskBarrier, DiskDrain: c.DiskDrain,
-		DiscardZeroes: c.DiscardZeroesIfAligned, DisableWriteSame: c.DisableWriteSame,
+		DiskFlushes: c.DiskFlushes, DiskDrain: c.DiskDrain,
+		DiscardZeroes: c.DiscardZeroesIfAligned,
 		ReadBalancing: uint8(c.ReadBalancing), RSDiscardGran: c.RSDiscardGranularity,
-		DiskTimeout: c.DiskTimeout, ResyncAfterMinor: c.ResyncAfter,
+		DiskTimeout: c.DiskTimeout,
 	}
 }
 

@@ -109,7 +109,7 @@ func (n *node) snapshot() map[int]content {
 func (n *node) open(o view.Options) (view.View, error) {
 	isKnown := o.Since == fmt.Sprint(o.Follower, n.views)
 	n.views++
-	v := &fakeView{info: view.Info{Resource: o.Resource, Time: n.now, Mark: fmt.Sprint(o.Follower, n.views), HasQuorum: n.hasQuorum}}
+	v := &fakeView{info: view.Info{Time: n.now, Mark: fmt.Sprint(o.Follower, n.views), HasQuorum: n.hasQuorum}}
 	for _, number := range slices.Sorted(maps.Keys(n.volumes)) {
 		c := *n.volumes[number]
 		v.volumes = append(v.volumes, &fakeVolume{content: c, n: n, number: number, used: slices.Sorted(maps.Keys(c.seeds)),

@@ -87,7 +87,7 @@ func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	case len(answer.Volumes) != len(f.volumes):
 		return nil, fmt.Errorf("the daemon has sent %d disks for %d volumes", len(f.volumes), len(answer.Volumes))
 	}
-	f.info = Info{Resource: o.Resource, Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum}
+	f.info = Info{Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum}
 	for i, said := range answer.Volumes {
 		v := f.volumes[i]
 		v.number, v.size, v.lineage = said.Number, said.Size, lineageOf(said)

@@ -27,7 +27,6 @@ type Options struct {
 
 // Info says of which instant a view is.
 type Info struct {
-	Resource  string
 	Time      time.Time
 	Mark      string // It names this view in the Options.Since of a later one. It is empty without a follower.
 	HasQuorum bool   // It is also true for a resource that does not use quorum.

@@ -3,8 +3,9 @@ package disk
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 // Complete is uring.Handler: a part came back.
@@ -55,7 +56,6 @@ func (d *Device) again(l *lane, res int32) bool {
 	}
 	l.off += uint64(res)
 	l.n -= uint64(res)
-	d.stats.Short++
 	d.send(l)
 	return true
 }

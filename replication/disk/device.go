@@ -22,9 +22,7 @@ type Options struct {
 
 // Stats of a Device count since it was made.
 type Stats struct {
-	Ops    uint64 // operations asked for
 	Parts  uint64 // submissions for them
-	Short  uint64 // transfers that had to go on
 	Again  uint64 // submissions the kernel wanted to see again
 	Errors uint64 // operations that failed
 }
@@ -160,9 +158,6 @@ func (d *Device) flush(id uint64, f *File) {
 
 // InFlight returns how many operations were not yet reported.
 func (d *Device) InFlight() int { return d.busy }
-
-// Stats returns the counters.
-func (d *Device) Stats() Stats { return d.stats }
 
 // Close takes the Device off the ring. Nothing may be in flight.
 func (d *Device) Close() error {

@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 // This file has the two operations that keep a resync thin: FindHole on the source, and Clear on the target.
@@ -77,7 +78,6 @@ func (d *Device) submitSurveyed(o *op, s stage) {
 		return
 	}
 	d.busy++
-	d.stats.Ops++
 	o.stage, o.all = s, span{o.off, o.off + o.n}
 	if q := &d.surveys; !q.known.hasMap && time.Now().Before(q.expires) {
 		d.afterSurvey(o, false)

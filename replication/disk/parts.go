@@ -5,8 +5,9 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/ublk/uring"
 )
 
 // maxTries bounds how often a part that the kernel wants to see again is
@@ -41,7 +42,6 @@ func (d *Device) start(id uint64, f *File, c code, off, n uint64) *op {
 // submit queues o and hands to the kernel what it takes.
 func (d *Device) submit(o *op) {
 	d.busy++
-	d.stats.Ops++
 	if o.errno != 0 || (o.n == 0 && o.code != opFlush) {
 		o.code = opNop
 	}

@@ -51,37 +51,28 @@ func (e *Engine) Status(ctx context.Context) (*replication.Status, error) {
 // not block.
 func (e *Engine) Post(f func()) { e.box.post(f) }
 
-// Stats returns the counters.
-func (e *Engine) Stats(ctx context.Context) (Stats, error) {
-	return call(ctx, e, func(reply chan<- Stats) { reply <- e.counters() })
-}
-
 // Stats are counters that begin at 0 when the engine starts.
 type Stats struct {
 	Turns     uint64 // rounds of the loop
 	Enters    uint64 // io_uring_enter calls
-	SQEs      uint64 // submissions
-	CQEs      uint64 // completions
 	Dropped   uint64 // completions without a handler
-	Wakes     uint64 // commands that had to wake the thread
 	Steps     uint64 // events given to the core
 	Requests  uint64 // requests of ublk
 	Completed uint64
 	DiskIOs   uint64
-	MetaIOs   uint64
-	Packets   uint64 // packets sent
-	Received  uint64
 	Starved   uint64 // disk operations that waited for a buffer
-	Hungry    uint64 // payloads that found no buffer
 	Paused    uint64 // times that a data stream was paused
 	FreePages uint32 // payload memory that is free, 4 KiB pages
-	IOFlusher bool   // PR_SET_IO_FLUSHER is in force
+}
+
+// Stats returns the counters. Tests and benchmarks of other packages ask for them, and only the engine's thread may read them.
+func (e *Engine) Stats(ctx context.Context) (Stats, error) {
+	return call(ctx, e, func(reply chan<- Stats) { reply <- e.counters() })
 }
 
 func (e *Engine) counters() Stats {
 	s, r := e.stats, e.ring.Stats()
-	s.Enters, s.SQEs, s.CQEs, s.Dropped = r.Enters, r.SQEs, r.CQEs, r.Dropped
-	s.Wakes = e.waker.Wakes()
+	s.Enters, s.Dropped = r.Enters, r.Dropped
 	s.FreePages = e.pool.freePages
 	return s
 }

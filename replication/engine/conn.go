@@ -5,10 +5,11 @@ import (
 	"errors"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/wire"
-	"golang.org/x/sys/unix"
 )
 
 // This file dials connections, and passes the events of their links to the core.
@@ -178,7 +179,6 @@ func (c *conn) Packet(s wire.Stream, p *wire.Packet, buf uint32) {
 	if alg := replication.PayloadSum(p); alg != "" && buf != 0 {
 		ev.Sum = c.e.sum(alg)(c.e.scratch[:0], c.e.pool.mem(buf)[:p.DataLen])
 	}
-	c.e.stats.Received++
 	if c.e.starting {
 		panic("engine: a link told of a packet while it was given one")
 	}
@@ -224,7 +224,6 @@ func (c *conn) Get(n uint32) (id uint32, mem []byte, ok bool) {
 		return id, mem[:n], true
 	}
 	c.hungry, c.asleep = true, true
-	c.e.stats.Hungry++
 	return 0, nil, false
 }
 

@@ -54,8 +54,6 @@ func (e *Engine) start(fx *replication.Effects) {
 	e.starting = false
 	e.stats.Completed += uint64(len(fx.Complete))
 	e.stats.DiskIOs += uint64(len(fx.Disk))
-	e.stats.MetaIOs += uint64(len(fx.Meta))
-	e.stats.Packets += uint64(len(fx.Send))
 }
 
 // memory returns the first n bytes of the buffer that r refers to.

@@ -70,7 +70,7 @@ func (e *Engine) thread(ready, ended chan<- error) {
 func (e *Engine) setup() error {
 	// An allocation of this thread must never wait for writes to our own device. The call needs
 	// CAP_SYS_RESOURCE, which the daemon has and tests do without.
-	e.stats.IOFlusher = unix.Prctl(unix.PR_SET_IO_FLUSHER, 1, 0, 0, 0) == nil
+	_ = unix.Prctl(unix.PR_SET_IO_FLUSHER, 1, 0, 0, 0)
 	o := e.cfg.Ring
 	if o.Entries == 0 {
 		o.Entries, o.CQEntries = 1024, 4096

@@ -168,7 +168,6 @@ func (c *crash) look() {
 // survivor holds the data and the images of meta data that a power cut may leave, for one order of a node's writes.
 type survivor struct {
 	v      *Volume
-	meta   cut
 	data   map[unit.Sector][]uint64
 	images []*attached
 }
@@ -178,7 +177,7 @@ type survivor struct {
 func (c *crash) survivors(v *Volume) []survivor {
 	var all []survivor
 	for _, m := range v.meta.cuts() {
-		s := survivor{v: v, meta: m, data: m.data}
+		s := survivor{v: v, data: m.data}
 		if v.meta != v.disk {
 			s.data = v.disk.cutAt(0, nil).data
 		}

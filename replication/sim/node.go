@@ -54,7 +54,6 @@ type Node struct {
 	deaf    bool                 // The node does not read its data streams.
 	lastCmd *replication.Command // This is the last command that Story.again may repeat.
 
-	fences       int          // The fence-peer handler has run this many times.
 	fenceLingers int64        // The fence-peer handler ends this long after it has done its work.
 	Fence        func() int32 // Fence plays the fence-peer handler, and returns its exit code.
 	before       *Rand        // before draws the duration of before-resync handlers; nil means 0.
@@ -123,7 +122,7 @@ func (n *Node) Start(opts replication.ResOpts) {
 		panic("sim: node started twice")
 	}
 	n.Core = replication.New(replication.Config{Name: "r0", NodeID: n.ID, Seed: n.w.rng.Uint64(), Options: opts,
-		Depth: depth, Version: 101, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
+		Depth: depth, Seen: n.seen, LocalFlush: n.w.localFlush, KeepsVotes: true, Report: n.w.reports,
 		AskOpeners: n.shell != nil, AskSize: n.shell != nil, AskAccess: n.servesReaders})
 	n.replies = map[uint64]*Pending{}
 	n.tickAt, n.stale, n.resumed, n.lacksVolume = 0, false, false, false
@@ -466,7 +465,6 @@ func (n *Node) handler(h replication.Handler) {
 		})
 		return
 	}
-	n.fences++
 	n.w.after(n.w.rng.Between(1e6, 50e6), func() {
 		if n.life != life {
 			return

@@ -29,7 +29,6 @@ var fileSystems = map[string]fileSystem{
 // cluster is the two nodes, whoever of them is Primary.
 type cluster struct {
 	s           *stage
-	lab         *lab.Lab
 	alpha, beta *node
 	tree        tree
 	fs          fileSystem
@@ -43,7 +42,7 @@ func play(s *stage, dir, kind string, t tree) {
 	}
 	s.act("two nodes, alpha and beta: network, host name, files and a ram disk of %d MiB each", diskMB)
 	l := lab.New(s, lab.Options{Nodes: []string{"alpha", "beta"}, Kind: lab.RAM, DiskMB: diskMB, Modules: []string{"ublk_drv", kind}})
-	c := &cluster{s: s, lab: l, tree: t, fs: fs}
+	c := &cluster{s: s, tree: t, fs: fs}
 	c.alpha, c.beta = newNode(s, l, dir, "alpha"), newNode(s, l, dir, "beta")
 	c.up()
 	c.initialSync()

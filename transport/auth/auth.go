@@ -99,9 +99,6 @@ func (s *State) OnResponse(response []byte) error {
 	return nil
 }
 
-// Done reports whether the peer was authenticated and has our response.
-func (s *State) Done() bool { return s.done }
-
 // ResponseSize returns the size of a P_AUTH_RESPONSE in bytes, both ways.
 func (s *State) ResponseSize() int { return s.size }
 

@@ -190,3 +190,6 @@ func TestParams(t *testing.T) {
 		t.Error("secret of 65 bytes: no error")
 	}
 }
+
+// Done reports whether the peer was authenticated and has our response.
+func (s *State) Done() bool { return s.done }

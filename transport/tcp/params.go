@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
 	"github.com/urbd/urbd/transport/auth"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
@@ -66,9 +67,6 @@ type Result struct {
 
 	Lanes *lanes.Bundle // owns the descriptors where the load is balanced, else nil
 }
-
-// Level is how packets look on the connection.
-func (r *Result) Level() wire.Level { return wire.Level{Version: r.Version, Features: r.Features} }
 
 // withDefaults returns p with what was left out.
 func (p Params) withDefaults() Params {

@@ -17,9 +17,10 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/transport/wire"
-	"golang.org/x/sys/unix"
 )
 
 // stretched is a millisecond, or more where everything is emulated, beside other guests:
@@ -666,3 +667,6 @@ func TestSocketOptions(t *testing.T) {
 	}
 	connected(t, na, nb)
 }
+
+// Level is how packets look on the connection.
+func (r *Result) Level() wire.Level { return wire.Level{Version: r.Version, Features: r.Features} }

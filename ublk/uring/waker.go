@@ -85,9 +85,6 @@ func (w *Waker) Sleep() { w.sleeping.Store(1) }
 // Awake says that the wait is over or was not needed.
 func (w *Waker) Awake() { w.sleeping.Store(0) }
 
-// Wakes returns how often Wake had to use the eventfd.
-func (w *Waker) Wakes() uint64 { return w.wakes.Load() }
-
 // Close cancels the read, waits for it, and frees what the waker holds. It runs
 // the ring, so completions of others are dispatched too.
 func (w *Waker) Close() error {

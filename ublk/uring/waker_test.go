@@ -70,3 +70,6 @@ func TestWakerCloseWhileWoken(t *testing.T) {
 		wg.Wait()
 	}
 }
+
+// Wakes returns how often Wake had to use the eventfd.
+func (w *Waker) Wakes() uint64 { return w.wakes.Load() }

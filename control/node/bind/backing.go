@@ -148,7 +148,7 @@ func (b *Backing) load(p Place, conf replication.DiskConf) error {
 	}
 	b.Attach = &replication.Attach{
 		Super: b.MD.Super, Layout: b.MD.Layout, Bitmap: b.bitmap, Limits: Limits(b.Data),
-		Conf: conf, Pages: pages, MaxSize: size, ReadOnly: p.ReadOnly, Tally: b.MD.Tally(),
+		Conf: conf, Pages: pages, MaxSize: size, Tally: b.MD.Tally(),
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (n *node) ctx() context.Context {
 // start runs an engine with a volume and a connection.
 func (n *node) start(peers engine.Peers) {
 	n.t.Helper()
-	core := replication.New(replication.Config{Name: "r0", NodeID: n.id, Seed: uint64(n.id) + 1, Depth: 64, Version: 101})
+	core := replication.New(replication.Config{Name: "r0", NodeID: n.id, Seed: uint64(n.id) + 1, Depth: 64})
 	var err error
 	n.e, err = engine.Start(engine.Config{Name: "r0", Core: core, Peers: peers, Unlocked: os.Geteuid() != 0, Tracer: n.trace, Digest: bind.Digest,
 		Died: func(err error) { panic(err) }})

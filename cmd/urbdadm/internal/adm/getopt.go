@@ -168,18 +168,6 @@ func firstCommand(words []string) *command {
 	return nil
 }
 
-// option returns the option of c that has a name. c may be nil.
-func (c *command) option(name string) (o cmdOption, ok bool) {
-	if c != nil {
-		for _, o := range c.options() {
-			if o.name == name {
-				return o, true
-			}
-		}
-	}
-	return o, false
-}
-
 // laterCommands are those whose options must not get in the way of the abbreviations of other commands, such as --stat.
 var laterCommands = []string{"scrub", "backup", "restore", "view"}
 

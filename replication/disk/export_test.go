@@ -1,0 +1,4 @@
+package disk
+
+// Stats returns the counters.
+func (d *Device) Stats() Stats { return d.stats }
