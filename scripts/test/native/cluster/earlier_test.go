@@ -81,6 +81,7 @@ func metaDataOfFirstRelease(t *testing.T, dir, format string) {
 		t.Fatalf("4 KiB were marked, and alpha has %+v", f)
 	}
 	c.Nodes[1].Run("urbdadm", "up", r0)
+	awaitDifference(t, 0, c.Nodes...)
 	bothDisksHold(t, c, 0x11)
 	if got := a.Figures(0).Received + c.Nodes[1].Figures(0).Received; got != 4 { // Either disk may be the source.
 		t.Errorf("4 KiB were marked, and %d copied", got)

@@ -38,11 +38,11 @@ func TestStoredByRelease(t *testing.T) {
 	}
 }
 
-// awaitDifference waits until the verify has ended on each of the nodes, and has left so many KiB out of sync.
+// awaitDifference waits until each of the nodes replicates without a verify or a resync, and has so many KiB out of sync.
 func awaitDifference(t *testing.T, kib int64, nodes ...*native.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		lab.Eventually(t, time.Minute, "the result of the verify", func() error {
+		lab.Eventually(t, time.Minute, fmt.Sprint(kib, " KiB out of sync"), func() error {
 			if f := n.Figures(0); f.Replication != "Established" || f.OutOfSync != kib {
 				return fmt.Errorf("%s has %+v", n.Name, f)
 			}
@@ -66,6 +66,7 @@ func storedFindings(t *testing.T, dir string) {
 		t.Errorf("the finding is not known as one:\n%s", text)
 	}
 	a.Run("urbdadm", "invalidate-remote", r0, "--reset-bitmap=no")
+	awaitDifference(t, 0, a, b)
 	bothDisksHold(t, c, 0x33)
 }
 
