@@ -76,6 +76,8 @@ type Scrub struct {
 	Left      uint64 `json:"left,omitempty"`      // The copies still differ, or one is still unreadable.
 	// Blocks are the first of those that are left. Neighbours with the same fault are joined.
 	Blocks []ScrubBlocks `json:"blocks,omitempty"`
+	// Outvoted has the nodes that differ from a majority in any block that is left, listed or not.
+	Outvoted uint32 `json:"outvoted,omitempty"`
 
 	// Saved is the last scrub that has overwritten readable copies. That may be an earlier one than this.
 	Saved ScrubSaved `json:"saved,omitzero"`
@@ -104,6 +106,15 @@ type ScrubBlocks struct {
 type ScrubSaved struct {
 	ID    uint64 `json:"id"`    // The scrub that has saved them.
 	Nodes uint32 `json:"nodes"` // The nodes that have files of them.
+}
+
+// ListsAllLeft reports whether Blocks has every block that is left.
+func (s *Scrub) ListsAllLeft() bool {
+	var listed uint64
+	for _, b := range s.Blocks {
+		listed += (b.Bytes + 4095) / 4096
+	}
+	return listed >= s.Left
 }
 
 // IsActive reports whether the scrub goes on without a further command. s may be nil.

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/replication/internal/history"
 	"github.com/urbd/urbd/replication/internal/lineage"
 	"github.com/urbd/urbd/replication/internal/nodes"
@@ -340,14 +342,15 @@ func (s *PeerDeviceStatus) showProgress(r transfer.Progress, left uint64) {
 
 // VolumeFacts are what explains the state of a volume, beyond its Status.
 type VolumeFacts struct {
-	Vol       int
-	Room      unit.Sector // How large the volume could be on our disk; 0 without a disk.
-	Slots     int         // The bitmap slots of the meta data, one for each peer with a disk.
-	FreeSlots int
-	Votes     Votes
-	Replaced  bool // This node is Primary, but the record names another node.
-	Former    FormerPeers
-	Peers     []PeerFacts
+	Vol         int
+	Room        unit.Sector // How large the volume could be on our disk; 0 without a disk.
+	Slots       int         // The bitmap slots of the meta data, one for each peer with a disk.
+	FreeSlots   int
+	Votes       Votes
+	Replaced    bool // This node is Primary, but the record names another node.
+	MayBeBehind bool // Another node may have completed writes that are not on their way to our disk.
+	Former      FormerPeers
+	Peers       []PeerFacts
 
 	WritesLost   bool // Answered writes may have been lost with a volatile cache, so flushes fail.
 	VoteUnstored bool // This node is a voter, and does not count because it fails to store its vote.
@@ -407,6 +410,7 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		if c.countsVotes() {
 			f.Votes = d.countVotes()
 		}
+		f.MayBeBehind = f.Replaced || d.mayBeBehind()
 		for _, p := range d.peerDevices() {
 			if p != nil {
 				f.Peers = append(f.Peers, p.facts(now))
@@ -415,6 +419,23 @@ func (c *Core) Facts(now int64) []VolumeFacts {
 		all = append(all, f)
 	}
 	return all
+}
+
+// mayBeBehind goes by what would keep us from being promoted. With "quorum off" nothing would, and every absent disk counts
+// that may have good data.
+func (d *Device) mayBeBehind() bool {
+	c := d.c
+	followsPrimary := slices.ContainsFunc(d.peerDevices(), func(p *PeerDevice) bool { return p != nil && p.established() && p.conn.role == state.Primary })
+	isUnaccounted := func(p *PeerDevice) bool {
+		return p != nil && !p.conn.obeysPairRule() && !p.client() && !p.established() && (p.disk < state.Inconsistent || p.disk > state.Outdated)
+	}
+	switch {
+	case c.countsVotes():
+		return !d.quorate
+	case c.role == state.Primary || followsPrimary:
+		return false
+	}
+	return c.uncovered() != 0 || slices.ContainsFunc(d.peerDevices(), isUnaccounted)
 }
 
 func (p *PeerDevice) facts(now int64) PeerFacts {

@@ -19,7 +19,7 @@ import (
 // This file opens frozen views, and hands the noted changes of each disk to the next daemon.
 
 func (n *Node) serveViews() {
-	l, err := views.Listen(n.cfg.RunDir, n.openView)
+	l, err := views.Listen(n.cfg.RunDir, views.Daemon{Open: n.openView, Mend: n.mendForView})
 	if err != nil {
 		n.cfg.Log.Warn().Err(err).Msg("views and backups will not work")
 		return
@@ -29,19 +29,47 @@ func (n *Node) serveViews() {
 	n.viewListener = l
 }
 
-func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
-	r := n.find(request.Resource)
+func (n *Node) viewedResource(name string) (*resource, error) {
+	r := n.find(name)
 	if r == nil {
 		return nil, errors.New("it is not up on this node")
 	}
 	if !r.isServing() {
 		return nil, errors.New("the daemon is still taking it over. Try again")
 	}
+	return r, nil
+}
+
+func (n *Node) mendForView(name string, unreadable protocol.Place) error {
+	r, err := n.viewedResource(name)
+	if err != nil {
+		return err
+	}
+	return r.mendForView(unreadable)
+}
+
+func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
+	r, err := n.viewedResource(request.Resource)
+	var doubted []protocol.Place
+	if err == nil && !request.Force {
+		ctx, cancel := context.WithTimeout(r.life, settlePatience)
+		defer cancel()
+		if doubted, err = r.doubtedBlocks(ctx); err == nil {
+			err = r.hearFromPeers(ctx)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
 	o, err := r.beginView(request)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.describeView(o); err != nil {
+	o.Answer.Doubted = doubted
+	if err = r.describeView(o); err == nil && !request.Force {
+		err = checkPresent(o)
+	}
+	if err != nil {
 		go o.Close() // It may wait for a disk that hangs.
 		return nil, err
 	}

@@ -76,8 +76,24 @@ type Result struct {
 	Kept       int   // So many states does the folder have now.
 }
 
+// mostMends is how often a backup begins again because a bad sector that it has met was mended.
+const mostMends = 8
+
 // Run makes one backup.
-func Run(ctx context.Context, o Options) (r Result, err error) {
+func Run(ctx context.Context, o Options) (Result, error) {
+	for mends := 0; ; mends++ {
+		r, err := o.runOnce(ctx)
+		switch {
+		case errors.Is(err, view.ErrMended) && mends < mostMends && ctx.Err() == nil:
+		case errors.Is(err, view.ErrMended), errors.Is(err, view.ErrUnreadable):
+			return r, fmt.Errorf("%w: %w", ErrNotFit, err)
+		default:
+			return r, err
+		}
+	}
+}
+
+func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	// Nearly all memory is buffers without pointers, so a collection costs little, and the usual pace would double that memory.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	// A goroutine that waits for a disk keeps its share of the runtime for a while, and with few CPUs that leaves one idle.
@@ -145,7 +161,7 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
 	q := folder.Request{Keep: o.Keep, Force: o.Force, Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
-	s := &sender{w: w, progress: o.progressOf(Copying), result: r}
+	s := &sender{w: w, progress: o.progressOf(Copying), result: r, doubted: info.Doubted}
 	for _, volume := range v.Volumes() {
 		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
 		s.total += volume.Size()
@@ -163,7 +179,7 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 
 // openView opens a view whose changes are all that the folder lacks.
 func (o *Options) openView(status folder.Status) (view.View, error) {
-	options := view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Once: true}
+	options := view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Once: true, Force: o.Force}
 	if status.Newest != nil && !o.Force {
 		options.Since = status.Newest.Mark
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -21,6 +22,8 @@ type sender struct {
 	done, total int64 // done has the bytes of the volumes that are behind.
 	result      *Result
 	spare       []*job
+	doubted     map[int][]view.Range // It is that of the view.
+	stored      int64                // The folder has only zeroes of the present volume from this block on.
 }
 
 // A job is one batch on its way.
@@ -42,17 +45,21 @@ func (s *sender) newJob(wanted []block.Run) *job {
 	return j
 }
 
-func (s *sender) sendVolume(ctx context.Context, v view.Volume) error {
+func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 	stored, err := s.w.BeginVolume()
 	if err != nil {
 		return err
 	}
+	s.stored = stored
 	changes, isKnown := v.Changes()
 	s.result.HasReadAll = s.result.HasReadAll || !isKnown
 	var queue []*job
 	defer func() {
 		for _, j := range queue {
-			<-j.ended // No read may outlast the view.
+			// No read may outlast the view. A mend breaks the view, so other reads may have failed before the one that tells of it.
+			if other := <-j.ended; errors.Is(other, view.ErrMended) && errors.Is(err, view.ErrBroken) {
+				err = other
+			}
 		}
 	}()
 	putUntil := func(length int) (err error) {
@@ -93,7 +100,24 @@ func (s *sender) put(v view.Volume, j *job) error {
 	if len(j.batch.Runs) == 0 {
 		return nil
 	}
+	if err := s.checkUndoubted(v, j.batch.Runs); err != nil {
+		return err
+	}
 	return s.w.Put(&j.batch)
+}
+
+// checkUndoubted refuses to replace a stored block by one of two copies that differ. The folder is the third vote then, and a
+// node whose copy it has is fit.
+func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
+	for _, d := range s.doubted[v.Number()] {
+		for _, r := range changed {
+			if from := max(r.First*block.Size, d.Offset); from < min(min(r.End(), s.stored)*block.Size, d.End()) {
+				return fmt.Errorf("%w: a scrub has found that the disks differ at offset %d of volume %d, and this one also differs from the folder. "+
+					"Use another node, or choose a copy with 'urbdadm scrub --keep NODE'", ErrNotFit, from, v.Number())
+			}
+		}
+	}
+	return nil
 }
 
 // batches cuts the changes of a volume into lists of at most block.PerBatch blocks. A hole counts as one block.

@@ -197,7 +197,7 @@ func (j *job) beginSecondPass() {
 		from = j.s.Blocks[0].ScrubPlace
 		from.Offset -= from.Offset % mend.ExtentBytes
 	}
-	j.s.IsRepairing, j.s.Left, j.s.Blocks = true, 0, nil
+	j.s.IsRepairing, j.s.Left, j.s.Blocks, j.s.Outvoted = true, 0, nil, 0
 	j.moveTo(from)
 }
 

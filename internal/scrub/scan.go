@@ -246,6 +246,7 @@ func mendBlock(ctx context.Context, copies mend.Volume, b mend.Block, policy men
 func (j *job) list(volume uint32, b mend.Block) {
 	next := control.ScrubBlocks{ScrubPlace: control.ScrubPlace{Volume: volume, Offset: b.Offset}, Bytes: uint64(b.Bytes),
 		Differs: b.Differs(), Outvoted: nodeSet(b.Outvoted()...), Unreadable: nodeSet(b.Unreadable()...), IsLost: b.IsLost()}
+	j.s.Outvoted |= next.Outvoted
 	if n := len(j.s.Blocks); n > 0 {
 		last := &j.s.Blocks[n-1]
 		follower := *last

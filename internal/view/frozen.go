@@ -14,6 +14,7 @@ import (
 
 // frozen is a View and its connection to the daemon.
 type frozen struct {
+	resource  string
 	conn      *net.UnixConn
 	info      Info
 	volumes   []*volume

@@ -22,7 +22,7 @@ import (
 const DefaultScratch = "/var/tmp"
 
 // answerPatience is how long the daemon may take for an answer.
-const answerPatience = time.Minute
+const answerPatience = 90 * time.Second
 
 // Open asks the daemon of this machine for a view. URBD_RUN_DIR names its run directory, if that is not /run/urbd.
 func Open(o Options) (View, error) {
@@ -42,7 +42,7 @@ func open(o Options) (*frozen, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &frozen{conn: conn, broken: make(chan struct{}), received: make(chan struct{}), readsOnce: o.Once}
+	f := &frozen{resource: o.Resource, conn: conn, broken: make(chan struct{}), received: make(chan struct{}), readsOnce: o.Once}
 	in, err := f.greet(o, room)
 	if err != nil {
 		return nil, errors.Join(err, conn.Close(), f.closeFiles())
@@ -67,10 +67,32 @@ func dial() (*net.UnixConn, error) {
 	return conn, err
 }
 
+// tell tells the daemon of a place that its disk has not read, and waits until that is mended.
+func tell(resource string, at protocol.Place, patience time.Duration) error {
+	conn, err := dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(patience)) // It fails only on a closed connection.
+	if err := protocol.Send(conn, protocol.Request{Version: protocol.Version, Resource: resource, Unreadable: &at}); err != nil {
+		return err
+	}
+	in := bufio.NewReaderSize(conn, protocol.MaxMessage)
+	var answer protocol.Answer
+	if _, err = in.ReadSlice(protocol.NoMoreDisks); err == nil {
+		err = protocol.Receive(in, &answer)
+	}
+	if err == nil && !answer.IsMended { // A daemon of 0.4 answers with a view.
+		err = errors.New(cmp.Or(answer.Refusal, "'urbdadm scrub "+resource+"' mends it"))
+	}
+	return err
+}
+
 // greet sends the request, and takes all of the answer.
 func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	_ = f.conn.SetDeadline(time.Now().Add(answerPatience)) // It fails only on a closed connection.
-	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since, Once: o.Once})
+	err := protocol.Send(f.conn, protocol.Request{Version: protocol.Version, Resource: o.Resource, Follower: o.Follower, Since: o.Since, Once: o.Once, Force: o.Force})
 	if err == nil {
 		err = f.takeDisks()
 	}
@@ -87,7 +109,10 @@ func (f *frozen) greet(o Options, room *room) (*bufio.Reader, error) {
 	case len(answer.Volumes) != len(f.volumes):
 		return nil, fmt.Errorf("the daemon has sent %d disks for %d volumes", len(f.volumes), len(answer.Volumes))
 	}
-	f.info = Info{Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum}
+	f.info = Info{Time: answer.Time, Mark: answer.Mark, HasQuorum: answer.HasQuorum, Doubted: map[int][]Range{}}
+	for _, p := range answer.Doubted {
+		f.info.Doubted[p.Volume] = append(f.info.Doubted[p.Volume], Range{p.Offset, p.Length})
+	}
 	for i, said := range answer.Volumes {
 		v := f.volumes[i]
 		v.number, v.size, v.lineage = said.Number, said.Size, lineageOf(said)

@@ -23,6 +23,9 @@ type Options struct {
 	// Once promises that the caller reads only what Volume.Changes lists, and calls Volume.Release as it goes on. Less has
 	// to be kept then. Such a reader also gives way to applications.
 	Once bool
+
+	// Force opens the view although its data may be old, or a scrub has found wrong blocks on the disk.
+	Force bool
 }
 
 // Info says of which instant a view is.
@@ -30,6 +33,9 @@ type Info struct {
 	Time      time.Time
 	Mark      string // It names this view in the Options.Since of a later one. It is empty without a follower.
 	HasQuorum bool   // It is also true for a resource that does not use quorum.
+
+	// Doubted has, for each volume's number, the ranges in which the disks differ and none is known to be right.
+	Doubted map[int][]Range
 }
 
 // A View has all volumes of a resource as they were at one instant. Its methods, and those of its volumes, may be called

@@ -7,12 +7,10 @@ import (
 	"iter"
 	"os"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/view/protocol"
-	"github.com/urbd/urbd/replication/disk"
 	"github.com/urbd/urbd/replication/engine/grains"
 )
 
@@ -45,7 +43,7 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 		v.view.courtesy.giveWay(v.view.broken)
 	}
 	if err := v.readDisk(p, offset); err != nil {
-		return 0, errors.Join(v.view.Err(), fmt.Errorf("read the disk of volume %d at offset %d: %w", v.number, offset, err))
+		return 0, err
 	}
 	if err := v.view.sync(); err != nil {
 		return 0, err
@@ -76,43 +74,20 @@ func (v *volume) checkKept(offset, end int64) error {
 	return nil
 }
 
-func (v *volume) readDisk(p []byte, offset int64) error {
-	defer v.view.courtesy.noteRead(time.Now())
-	whole, skip := p, offset%alignment
-	if skip != 0 || !isAligned(p) {
-		whole = Buffer((int(skip) + len(p) + alignment - 1) &^ (alignment - 1))
-		defer copy(p, whole[skip:])
-	}
-	for done := 0; done < int(skip)+len(p); { // The disk may end within the last 4 KiB.
-		n, err := unix.Pread(int(v.disk.Fd()), whole[done:], offset-skip+int64(done))
-		switch {
-		case err == unix.EINTR:
-			continue
-		case err != nil:
-			return err
-		case n == 0:
-			return io.ErrUnexpectedEOF
-		}
-		done += n
-	}
-	return nil
-}
-
 // Extent asks the disk first and the scratch file afterwards, as a read does.
 func (v *volume) Extent(offset, limit int64) (length int64, isHole bool, err error) {
 	end := offset + min(limit, v.size-offset)
 	if offset < 0 || end <= offset {
 		return 0, false, io.EOF
 	}
-	fd := int(v.disk.Fd())
-	data, err := disk.Seek(fd, offset, unix.SEEK_DATA)
+	data, err := v.seek(offset, unix.SEEK_DATA)
 	if errors.Is(err, io.EOF) {
 		data = end
 	} else if err != nil { // The disk cannot tell.
 		return end - offset, false, v.view.Err()
 	}
 	if data == offset {
-		if hole, err := disk.Seek(fd, offset, unix.SEEK_HOLE); err == nil && hole > offset {
+		if hole, err := v.seek(offset, unix.SEEK_HOLE); err == nil && hole > offset {
 			end = min(end, hole)
 		}
 		return end - offset, false, v.view.Err()

@@ -94,7 +94,7 @@ func TestBackup_GoesByGenerations(t *testing.T) {
 	c.Each(func(n *native.Node) { n.Await("the loss of the peer", (*native.Status).Alone) })
 	write(t, c, 0, 0, noise(2, block))
 	adm(t, alpha, "", "backup r0 "+folder, 0)
-	adm(t, beta, "", "backup r0 "+folder, 4, "earlier generation")
+	adm(t, beta, "", "backup r0 "+folder, 4, "may be old")
 	beta.Run("urbdadm", "primary", "--force", r0)
 	use(t, c, 1, 0, func(client *native.Client) { check(t, client.Do(native.Write, 0, 0, noise(3, block))) })
 	adm(t, beta, "", "backup r0 "+folder, 5, "split brain")

@@ -49,6 +49,7 @@ func TestViewFailsAndTheVolumeGoesOn(t *testing.T) {
 	c := native.New(t, native.Options{Nodes: threeNodes, More: majority, Faults: true, NoTimeouts: true})
 	volume, beta := promote(t, c, 0), c.Nodes[1]
 	write(t, volume, 0, 1, 48*mib)
+	var v view.View
 	for _, f := range []struct {
 		why   string
 		limit int64
@@ -67,6 +68,11 @@ func TestViewFailsAndTheVolumeGoesOn(t *testing.T) {
 		}},
 		{"disk of volume 0", 0, func() {
 			check(t, beta.Disk(0).Fault().Set(fault.DiskFault{Hang: true}))
+			read := make(chan error)
+			go func() {
+				_, err := v.Volumes()[0].ReadAt(make([]byte, block), 8*mib)
+				read <- err
+			}()
 			written := make(chan error)
 			go func() { written <- volume.Do(native.Write, 0, 0, filled(3, block)) }()
 			lab.Eventually(t, patience, "the write is held", func() error {
@@ -77,6 +83,9 @@ func TestViewFailsAndTheVolumeGoesOn(t *testing.T) {
 			})
 			beta.Run("urbdadm", "detach", "--force", r0)
 			check(t, <-written)
+			if err := <-read; !errors.Is(err, view.ErrBroken) {
+				t.Errorf("a read of the hung disk has ended with %v", err)
+			}
 			check(t, beta.Disk(0).Fault().Set(fault.DiskFault{}))
 			beta.Run("urbdadm", "attach", r0)
 		}},
@@ -85,7 +94,7 @@ func TestViewFailsAndTheVolumeGoesOn(t *testing.T) {
 			write(t, volume, 0, 3, block)
 		}},
 	} {
-		v := openView(t, beta, view.Options{ScratchLimit: f.limit})
+		v = openView(t, beta, view.Options{ScratchLimit: f.limit})
 		f.cause()
 		fails(t, v, f.why)
 		write(t, volume, 0, 4, mib)

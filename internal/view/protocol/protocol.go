@@ -39,8 +39,20 @@ const (
 type Request struct {
 	Version                   int
 	Resource, Follower, Since string
-	Once                      bool
+	Once, Force               bool
+
+	// Unreadable asks for no view, but for a mend of that place. The Answer has IsMended or a Refusal.
+	Unreadable *Place
 }
+
+// Place is a range of a volume, in bytes.
+type Place struct {
+	Volume         int
+	Offset, Length int64
+}
+
+// MendPatience is how long the daemon waits for a mend. Each look at a bad sector may take many seconds.
+const MendPatience = 5 * time.Minute
 
 // Answer describes the view, or has only a Refusal.
 type Answer struct {
@@ -49,6 +61,8 @@ type Answer struct {
 	Mark      string
 	HasQuorum bool
 	Volumes   []Volume
+	Doubted   []Place
+	IsMended  bool
 }
 
 // Volume is a volume in an Answer.

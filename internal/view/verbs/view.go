@@ -20,6 +20,7 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "RESOURCE 
 	Options: []verb.Option{
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
+		{Name: "force", Arg: getopt.None, Help: "Open the view although this node's data may be old, or a scrub has found wrong blocks in them."},
 	}}
 
 func (c command) view() int {
@@ -52,6 +53,7 @@ func (c command) viewOptions() (o view.Options, words []string, err error) {
 		return o, nil, fmt.Errorf("give a resource and a command, as in: urbdadm %s", c.Verb.Example)
 	}
 	o.Resource, words, o.Scratch = c.Words[0], c.Words[1:], c.First("scratch")
+	o.Force = c.Has("force")
 	if strings.ContainsAny(o.Resource, "/:") {
 		return o, nil, fmt.Errorf("a view has all volumes of a resource on this node: write '%s' for '%s'", verb.ResourceOf(o.Resource), o.Resource)
 	}

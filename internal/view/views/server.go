@@ -45,8 +45,14 @@ func (o *Opened) closeDisks() {
 	o.Disks = nil
 }
 
+// Daemon is what the socket asks of the daemon.
+type Daemon struct {
+	Open func(protocol.Request) (*Opened, error)
+	Mend func(resource string, unreadable protocol.Place) error
+}
+
 // Listen serves views in a run directory until the result is closed. Views that are open then end with their engines.
-func Listen(runDir string, open func(protocol.Request) (*Opened, error)) (*net.UnixListener, error) {
+func Listen(runDir string, daemon Daemon) (*net.UnixListener, error) {
 	path := filepath.Join(runDir, protocol.Socket)
 	_ = os.Remove(path) // If that fails, the next line says so.
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -58,7 +64,7 @@ func Listen(runDir string, open func(protocol.Request) (*Opened, error)) (*net.U
 	}
 	go unixsock.AcceptAll(l, func(c *net.UnixConn) {
 		if who := unixsock.Peer(c); who != nil && who.Uid == 0 {
-			go serve(c, open)
+			go serve(c, daemon)
 		} else {
 			_ = c.Close()
 		}
@@ -67,7 +73,7 @@ func Listen(runDir string, open func(protocol.Request) (*Opened, error)) (*net.U
 }
 
 // serve is the life of one connection. It has nobody to tell if that connection fails, because only the owner cares.
-func serve(c *net.UnixConn, open func(protocol.Request) (*Opened, error)) {
+func serve(c *net.UnixConn, daemon Daemon) {
 	defer c.Close()
 	in := bufio.NewReader(c)
 	var request protocol.Request
@@ -79,12 +85,18 @@ func serve(c *net.UnixConn, open func(protocol.Request) (*Opened, error)) {
 		err = errors.New("the daemon is of another release than this program. Run urbd upgrade")
 	case len(request.Follower) > protocol.MaxName || len(request.Since) > protocol.MaxName:
 		err = fmt.Errorf("the name of a follower or of a view is longer than %d bytes", protocol.MaxName)
+	case request.Unreadable != nil:
+		err = daemon.Mend(request.Resource, *request.Unreadable)
 	default:
-		o, err = open(request)
+		o, err = daemon.Open(request)
 	}
-	if err != nil {
+	if o == nil {
+		answer := protocol.Answer{IsMended: err == nil}
+		if err != nil {
+			answer.Refusal = err.Error()
+		}
 		_, _ = c.Write([]byte{protocol.NoMoreDisks})
-		_ = protocol.Send(c, protocol.Answer{Refusal: err.Error()})
+		_ = protocol.Send(c, answer)
 		return
 	}
 	if err := o.answer(c); err == nil {

@@ -1,0 +1,134 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/internal/view/views"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file brings what the daemon knows about its disks to those who read them through a view, and back.
+
+// hearFromPeers has every good disk in reach answer, or its connection end. A Secondary learns only at its next ping that it
+// is cut off, and its Primary may have gone on by then.
+func (r *resource) hearFromPeers(ctx context.Context) error {
+	s := r.status()
+	if s.Role == state.Primary || len(s.Devices) == 0 {
+		return nil
+	}
+	if _, err := r.currentEngine().Look(ctx, s.Devices[0].Vol, look.Request{Kind: look.Holes, Bytes: unit.BlockSize}, nil); err != nil {
+		return fmt.Errorf("it is not known whether this node has the present data, because its peers do not answer: %w. See urbdadm health", err)
+	}
+	return nil
+}
+
+// checkPresent refuses a view whose data were perhaps old at its instant.
+func checkPresent(o *views.Opened) error {
+	switch {
+	case !o.Answer.HasQuorum:
+		return errors.New("this node has no quorum, so its data may be old. Use a node that has quorum")
+	case slices.ContainsFunc(o.View.Facts, func(f replication.VolumeFacts) bool { return f.MayBeBehind }):
+		return errors.New("another node may have gone on without this one, so its data may be old. " +
+			"Use the Primary, or connect the nodes. If the others are lost, --force takes the data as they are")
+	}
+	return nil
+}
+
+// doubtedBlocks looks again at the blocks in which the last scrubs have left differences, because applications may have written
+// them since. It refuses a disk that is outvoted, and returns the blocks in which no disk is known to be right.
+func (r *resource) doubtedBlocks(ctx context.Context) (doubted []protocol.Place, _ error) {
+	self, known := r.status().NodeID, r.scrubs.Scrubs()
+	outvoted := fmt.Errorf("a scrub has found wrong blocks on this node's disk. Use another node, or run 'urbdadm scrub %s --repair'", r.name())
+	scrubs := []*control.Scrub{known.Complete}
+	if known.Latest != nil && (known.Complete == nil || known.Latest.ID > known.Complete.ID) {
+		scrubs = append(scrubs, known.Latest)
+	}
+	for _, s := range scrubs {
+		if s == nil {
+			continue
+		}
+		if s.Outvoted&(1<<self) != 0 && !s.ListsAllLeft() {
+			return nil, outvoted
+		}
+		for _, listed := range s.Blocks {
+			wasOutvoted := listed.Outvoted&(1<<self) != 0
+			if !listed.Differs || listed.Outvoted != 0 && !wasOutvoted {
+				continue
+			}
+			place := protocol.Place{Volume: int(listed.Volume), Offset: int64(listed.Offset), Length: int64(listed.Bytes)}
+			switch isCompared, differs := r.compareAgain(ctx, place); {
+			case wasOutvoted && (differs || !isCompared):
+				return nil, outvoted
+			case differs: // Without a second disk in reach, this copy is the best that a backup can get.
+				doubted = append(doubted, place)
+			}
+		}
+	}
+	return doubted, nil
+}
+
+// compareAgain reports whether at least two disks were compared at a place, and whether they differ.
+func (r *resource) compareAgain(ctx context.Context, p protocol.Place) (isCompared, differs bool) {
+	const mostCompared = 4 * mend.ExtentBytes // A view does not wait for more, and goes by the beginning.
+	report, err := r.copiesOf(p.Volume).Compare(ctx, mend.Range{Offset: uint64(p.Offset), Bytes: uint32(min(p.Length, mostCompared))})
+	return err == nil && report.Copies > 1 && p.Length <= mostCompared, slices.ContainsFunc(report.Blocks, mend.Block.Differs)
+}
+
+// mendForView takes a place that the owner of a view could not read, and returns when it is mended. The look makes the core
+// meet the bad sector, and the mend then goes its usual way.
+func (r *resource) mendForView(p protocol.Place) error {
+	ctx, cancel := context.WithTimeout(r.life, protocol.MendPatience)
+	defer cancel()
+	if p.Offset < 0 || p.Length <= 0 {
+		return errors.New("that is no place in a volume")
+	}
+	s := r.status()
+	i := slices.IndexFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Vol == p.Volume })
+	if i < 0 || uint64(p.Offset) >= s.Devices[i].Size.Bytes() {
+		return errors.New("the volume has changed meanwhile")
+	}
+	first, end := unit.Outward(unit.SectorsOf(uint64(p.Offset)), unit.SectorsOf(uint64(min(p.Length, 8*mend.ExtentBytes)+unit.SectorSize-1)))
+	span := look.Span{From: first.Sector(), End: min(end.Sector(), s.Devices[i].Size)}
+	report, err := r.copiesOf(p.Volume).Compare(ctx, mend.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
+	switch {
+	case err != nil && !errors.Is(err, mend.ErrInterrupted):
+		return err
+	case slices.ContainsFunc(report.Blocks, mend.Block.IsLost):
+		return fmt.Errorf("no disk in reach can read it. See 'urbdadm health %s'", r.name())
+	case slices.ContainsFunc(report.Blocks, mend.Block.Differs):
+		return fmt.Errorf("the other copies differ there. Run 'urbdadm scrub %s'", r.name())
+	}
+	return r.awaitReadable(ctx, p.Volume, span)
+}
+
+func (r *resource) awaitReadable(ctx context.Context, volume int, span look.Span) error {
+	overlaps := func(bad look.Span) bool { return bad.From < span.End && span.From < bad.End }
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		s := r.status()
+		isBad := slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
+			return d.Vol == volume && slices.ContainsFunc(d.Unreadable, overlaps)
+		})
+		hasPrimary := s.Role == state.Primary || slices.ContainsFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
+		switch {
+		case !isBad:
+			return nil
+		case !hasPrimary:
+			return errors.New("it is mended as soon as a node is Primary. Until then, use another node")
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return fmt.Errorf("it is not mended yet: %w. See 'urbdadm health %s'", ctx.Err(), r.name())
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package view
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+	"github.com/urbd/urbd/replication/disk"
+)
+
+// This file reads the lower disk, which may fail or hang. The daemon hears of both.
+
+// These errors say that the disk could not read a block.
+var (
+	// ErrMended says that the block has since been written again from another copy. A new view can read it.
+	ErrMended = errors.New("the bad sector has been mended meanwhile, so repeat the command")
+	// ErrUnreadable says that it could not be mended.
+	ErrUnreadable = errors.New("the disk has a bad sector")
+)
+
+// diskPatience is how long the disk may take for one request.
+const diskPatience = 30 * time.Second
+
+// ask runs a system call on the disk. No signal ends such a call while the disk hangs, so it is left behind if the view
+// fails or the patience ends. It may write to its buffer later, when no read of this view succeeds any more.
+func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
+	if err := v.view.Err(); err != nil {
+		return err
+	}
+	raw, err := v.disk.SyscallConn()
+	if err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		if closed := raw.Control(func(fd uintptr) { err = call(int(fd)) }); closed != nil {
+			err = closed
+		}
+		ended <- err
+	}()
+	patience := time.NewTimer(diskPatience)
+	defer patience.Stop()
+	select {
+	case err := <-ended:
+		return err
+	case <-v.view.broken:
+		return v.view.err
+	case <-patience.C:
+		_ = tell(v.view.resource, at, time.Second) // The daemon then waits for the disk too, and gives it up.
+		return v.view.fail(fmt.Errorf("the disk of volume %d has not answered for %v. See 'urbdadm health %s'", v.number, diskPatience, v.view.resource))
+	}
+}
+
+func (v *volume) readDisk(p []byte, offset int64) error {
+	defer v.view.courtesy.noteRead(time.Now())
+	whole, skip := p, offset%alignment
+	isDirect := skip == 0 && isAligned(p)
+	if !isDirect {
+		whole = Buffer((int(skip) + len(p) + alignment - 1) &^ (alignment - 1))
+	}
+	at := protocol.Place{Volume: v.number, Offset: offset, Length: int64(len(p))}
+	err := v.ask(at, func(fd int) error { return readAtLeast(fd, whole, offset-skip, int(skip)+len(p)) })
+	switch {
+	case err == nil && !isDirect:
+		copy(p, whole[skip:])
+	case err == nil, errors.Is(err, ErrBroken):
+	case errors.Is(err, unix.EIO), errors.Is(err, unix.ENODATA), errors.Is(err, unix.EILSEQ), errors.Is(err, unix.EBADMSG):
+		return v.haveMended(at)
+	default:
+		return errors.Join(v.view.Err(), fmt.Errorf("read the disk of volume %d at offset %d: %w", v.number, offset, err))
+	}
+	return err
+}
+
+// readAtLeast stops after the bytes that are needed, because the disk may end within the last 4 KiB.
+func readAtLeast(fd int, p []byte, offset int64, needed int) error {
+	for done := 0; done < needed; {
+		n, err := unix.Pread(fd, p[done:], offset+int64(done))
+		switch {
+		case err == unix.EINTR:
+			continue
+		case err != nil:
+			return err
+		case n == 0:
+			return io.ErrUnexpectedEOF
+		}
+		done += n
+	}
+	return nil
+}
+
+// haveMended returns the error of a read that the disk has failed. The mend is a write over a block whose old content cannot
+// be kept, so this view does not survive it.
+func (v *volume) haveMended(at protocol.Place) error {
+	what := fmt.Sprintf("read the %d bytes at offset %d of volume %d", at.Length, at.Offset, at.Volume)
+	if err := tell(v.view.resource, at, protocol.MendPatience+answerPatience); err != nil {
+		return fmt.Errorf("%s: %w: %w", what, ErrUnreadable, err)
+	}
+	return fmt.Errorf("%s: %w", what, ErrMended)
+}
+
+func (v *volume) seek(offset int64, whence int) (int64, error) {
+	found := make(chan int64, 1)
+	err := v.ask(protocol.Place{Volume: v.number, Offset: offset, Length: alignment}, func(fd int) error {
+		at, err := disk.Seek(fd, offset, whence)
+		found <- at
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return <-found, nil
+}
