@@ -101,6 +101,9 @@ func (c *Core) tryPeerReq(r *peerReq) bool {
 		c.startPeerRead(r)
 		return true
 	}
+	if r.kind == prRSWrite && c.isCluster() {
+		r.p.tellKernelTargets(r)
+	}
 	d.local++
 	if r.mergeable() {
 		d.queueDiscard(r)

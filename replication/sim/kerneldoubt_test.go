@@ -203,3 +203,21 @@ func TestKernelThatHasBeenPromotedSinceIsNotInvalidated(t *testing.T) {
 		s.expect(s.written(nC) == 1, "the Primary has been overwritten")
 	}, majority, allLikeKernels)
 }
+
+// B's offer to C has to wait, because C does not reach B's Primary. B misses a write meanwhile, and gets it by a resync.
+func TestKernelThatHasOurBitmapHearsWhatAResyncBringsUs(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.cut(nC, nA, nB)
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.heal(nB, nC)
+		s.await("B's offer", func() bool { return s.peer(nB, nC).Repl == state.WFBitMapS })
+		s.leave(nA, nB)
+		s.write(nA, 7, 1)
+		s.heal(nA, nB)
+		s.are(state.UpToDate, nB)
+		s.secondary(nA)
+		s.are(state.UpToDate, nC)
+		s.equal(nB, nC)
+	}, allLikeKernels)
+}
