@@ -169,6 +169,12 @@ func (p *PeerDevice) reconcile(ourDagtag, itsDagtag uint64) {
 	d.c.markRulesDue()
 }
 
+// mayHaveUndone reports whether the peer is a kernel that got the write over an earlier connection. A resync within our
+// generation may have overwritten it since, and no stamp would show that.
+func (p *PeerDevice) mayHaveUndone(r *Request) bool {
+	return p.conn.decidesResyncsItself() && r.dagtag <= p.conn.dagtagAtLoss
+}
+
 // This part has what we ask of kernel nodes, and what we tell them.
 
 // tellKernel sends a kernel peer what has changed. A kernel assumes that what it hears is on stable storage,

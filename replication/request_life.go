@@ -257,7 +257,9 @@ func (r *Request) isOnLostDisk() bool { return r.local&localOK != 0 && r.dev.dis
 // be repeated before it is answered, because the new generation has not left that disk behind (rule 20). This
 // happens if two Primaries lose each other and meet again while the write waits for that generation.
 func (r *Request) isLackedByGoodDisk() bool {
-	lacks := func(p *PeerDevice) bool { return p.disk == state.UpToDate && r.net[p.conn.idx]&netOK == 0 }
+	lacks := func(p *PeerDevice) bool {
+		return p.disk == state.UpToDate && (r.net[p.conn.idx]&netOK == 0 || p.mayHaveUndone(r))
+	}
 	return r.dev.disk == state.UpToDate && r.local&localOK == 0 || r.dev.anyMember(lacks)
 }
 

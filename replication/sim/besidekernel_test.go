@@ -116,3 +116,27 @@ func TestDisklessPrimaryFollowsTheGenerationOfAKernelPrimary(t *testing.T) {
 		s.are(state.UpToDate, nA)
 	}, twoPrimaries, clients(nC), allLikeKernels)
 }
+
+// The Primary C has no disk. A has done its write, which still waits for B. A is overwritten while it is away for a
+// moment, and is back before C gives up on B.
+func TestWriteThatAKernelGotBeforeAReconnectIsRepeated(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nC)
+		s.write(nC, 0, 1)
+		s.cut(nA, nB)
+		s.link(nC, nB).Cut()
+		op := s.submit(nC, replication.OpWrite, 7)
+		s.submit(nC, replication.OpFlush, 0)
+		s.Run(2e8)
+		s.differ(nA, nB)
+		s.cut(nC, nA)
+		s.kill(nB)
+		s.start(nB)
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.heal(nA, nB)
+		s.are(state.UpToDate, nA, nB)
+		s.heal(nC, nA)
+		s.ends(op, 0)
+		s.differ(nA, nB)
+	}, majority, suspending, clients(nC), allLikeKernels, func(s *stage) { s.Conf.Net.PingTimeo = 100 })
+}
