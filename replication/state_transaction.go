@@ -264,7 +264,7 @@ func (c *Core) ownTransactionEnded(o *twopc.Out) {
 		}
 		left := a.w.Want == twopc.WantDisconnect && a.n.partInOrder()
 		a.n.answered(state.SSSuccess)
-		c.leftPrimary(left)
+		a.n.leftPrimary(left)
 	case o.Why == twopc.Retry:
 		c.retryTransactionLater(a, meets)
 	case meets != nil:

@@ -181,15 +181,22 @@ func (n *Connection) peerLeftInOrder() {
 	n.session.End()
 	n.c.request("peer disconnects", func(s *resource.State) { n.of(s).Move(state.TearDown) })
 	n.c.out.Conn = append(n.c.out.Conn, ConnOp{ConnStop, n.idx, "the peer disconnects"})
-	n.c.leftPrimary(primary)
+	n.leftPrimary(primary)
 }
 
 // leftPrimary outdates our disks if left is true, which means that a Primary goes on without us. Between two
 // urbd nodes that form a pair, callers pass false at every protocol level: there only a fencing policy
 // outdates a disk.
-func (c *Core) leftPrimary(left bool) {
+func (n *Connection) leftPrimary(left bool) {
+	c := n.c
 	if !left || c.role == state.Primary {
 		return
+	}
+	if c.isCluster() && c.countsVotes() && !n.storesPledges() {
+		for _, d := range c.vols {
+			d.place.excusedBy |= n.node() // A kernel excuses us without a pledge; see cluster.Departure.
+			d.askForStandings()
+		}
 	}
 	c.request("left a Primary", func(s *resource.State) {
 		for _, d := range c.vols {

@@ -140,3 +140,16 @@ func TestWriteThatAKernelGotBeforeAReconnectIsRepeated(t *testing.T) {
 		s.differ(nA, nB)
 	}, majority, suspending, clients(nC), allLikeKernels, func(s *stage) { s.Conf.Net.PingTimeo = 100 })
 }
+
+// A is promoted while its disconnect from B waits for its turn, so B has pledged nothing. A excuses B all the same, and
+// B must not become UpToDate for a Primary without a disk.
+func TestDiskThatAKernelHasExcusedStaysOutdated(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.use(nA, 0, 1)
+		s.Nodes[nA].Command(promotion)
+		s.leave(nA, nB, nC)
+		s.are(state.Outdated, nB)
+		s.refuses(nC, promotion)
+		s.are(state.Outdated, nB)
+	}, majority, clients(nC), allLikeKernels)
+}
