@@ -153,3 +153,16 @@ func TestDiskThatAKernelHasExcusedStaysOutdated(t *testing.T) {
 		s.are(state.Outdated, nB)
 	}, majority, clients(nC), allLikeKernels)
 }
+
+// B reaches only C, the Primary without a disk. It misses A's writes, so C must not read from it.
+func TestDiskThatMissesOneOfTwoKernelPrimariesIsOutdated(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.primary(nC)
+		s.cut(nA, nB)
+		s.are(state.Outdated, nB)
+		s.write(nA, 0, 1)
+		s.ends(s.submit(nC, replication.OpRead, 0), 0)
+		s.secondary(nC) // Beside two kernel Primaries a third node gets no resync.
+	}, twoPrimaries, clients(nC), allLikeKernels)
+}

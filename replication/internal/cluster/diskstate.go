@@ -61,6 +61,9 @@ func JudgeDisk(s *Secondary) (v Verdict, decided bool) {
 		v = Verdict{Disk: state.Outdated, Why: "a node goes on without our vote"}
 	case s.Rechecks:
 		v = inDoubt(s.Disk, "this node was Primary without quorum")
+	case s.HasPrimary && !s.Primary.HasStamps && s.PrimaryOutOfReach && !s.PrimaryLost:
+		// A kernel does not say that a second Primary writes beside it, so its word cannot show what the disk misses.
+		v = Verdict{Disk: state.Outdated, Why: "a Primary writes that is not connected"}
 	case s.HasPrimary:
 		v = s.Primary.judge(s.Disk)
 		if v.Follows && !s.Primary.Followed && s.Unflushed {
