@@ -216,9 +216,6 @@ func (d *Device) verdictAtRest() cluster.Verdict {
 		if d.isRecordedSuccessor(mine.Gen, theirs.Shown) {
 			theirs.Shown = mine.Gen // Applications that wait for the record's Gen accept its Next too (rule 21).
 		}
-		if d.c.resuming && p.conn.decidesResyncsItself() {
-			theirs.Writers &^= d.c.self() // A kernel names us because we show it the role Primary. We do not write yet.
-		}
 		switch survey.Add(&mine, &theirs, p.saysItIsInUse()) {
 		case cluster.Postpone:
 			return cluster.Verdict{Disk: d.disk}

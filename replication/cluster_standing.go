@@ -94,6 +94,9 @@ func (p *PeerDevice) peerStanding() standing.Standing {
 	if n.sendsStandings() { // The peer has yet to hear that the resource is a cluster.
 		return said.Bare()
 	}
+	if n.c.resuming {
+		said.Writers &^= n.c.self() // A kernel names us because we show it the role Primary. We do not write yet.
+	}
 	return w.kernel.Standing(&said)
 }
 

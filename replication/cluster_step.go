@@ -69,6 +69,7 @@ func (d *Device) runVolumeRules() {
 	d.judgeDisk()
 	for p := range d.members() {
 		p.followDiskless()
+		p.giveUpOffer()
 		p.judgePeer()
 		p.noteLeftBehind()
 		p.trustFollower()

@@ -232,6 +232,9 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 	kernelpeer.Sender{Stable: d.stable(), Writers: d.place.writers, Weak: d.weak(),
 		BitsCount: willCompare && isDoubted && p.weight() > 0,
 		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
+	if u.Flags&wire.UUIDFlagInconsistent != 0 && p.conn.decidesResyncsItself() {
+		u.Flags &^= wire.UUIDFlagCrashedPrimary // Under protocol A and B a kernel would choose our disk as the source.
+	}
 	if d.c.resuming && !p.established() && p.conn.decidesResyncsItself() {
 		// We compare as Primary, but our first P_STATE says Secondary. This flag leads the kernel to our result.
 		u.Flags = u.Flags&^wire.UUIDFlagReconnect | wire.UUIDFlagPrimaryLostQuorum
@@ -268,6 +271,16 @@ func (p *PeerDevice) askKernel() {
 		w.kernel.Decide(kernelpeer.FromPeer)
 		p.sendState()
 		p.sendUUIDs(kernelpeer.FlagsAsk)
+	}
+}
+
+// giveUpOffer drops the decision to resync a kernel of our generation if our disk has become Inconsistent since, as a
+// Primary's does after an attach. Each node would otherwise wait for the other's bitmap.
+func (p *PeerDevice) giveUpOffer() {
+	d, w := p.dev, p.exchange()
+	isNeededAsSource := d.disk == state.Inconsistent && d.source() == nil && w.claimedDisk == state.UpToDate
+	if w.kernel.Resync == kernelpeer.ToPeer && isNeededAsSource && uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
+		w.kernel.Decide(kernelpeer.NoResync)
 	}
 }
 

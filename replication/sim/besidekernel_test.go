@@ -117,6 +117,30 @@ func TestDisklessPrimaryFollowsTheGenerationOfAKernelPrimary(t *testing.T) {
 	}, twoPrimaries, clients(nC), allLikeKernels)
 }
 
+// The minimum redundancy keeps the next daemon of A from becoming Primary until its disk has been synchronised.
+func TestResumingPrimaryTakesAResyncFromAKernel(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.do(nA, command{Kind: replication.CmdInvalidate})
+		s.syncs(nB, nA)
+		s.replaceEngine(s.Nodes[nA])
+		s.are(state.UpToDate, nA, nB)
+		s.await("the next daemon is Primary", func() bool { s.resumeAll(); return s.Nodes[nA].open() })
+	}, suspending, redundant, slowly, clients(nC), allLikeKernels)
+}
+
+// A Primary attaches a disk with marked blocks in the generation of its peer, and the disk becomes Inconsistent.
+func TestPrimaryThatAttachesInOneGenerationGetsAResyncFromAKernel(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.await("the detach", s.vol(nA).Detach(true).OK)
+		s.await("the attach", s.vol(nA).Attach(s.Conf.Disk).OK)
+		s.are(state.UpToDate, nA, nB)
+	}, clients(nC), allLikeKernels, func(s *stage) { s.Conf.Net.Protocol = replication.ProtocolB })
+}
+
 // The Primary C has no disk. A has done its write, which still waits for B. A is overwritten while it is away for a
 // moment, and is back before C gives up on B.
 func TestWriteThatAKernelGotBeforeAReconnectIsRepeated(t *testing.T) {

@@ -78,5 +78,6 @@ type Marks struct {
 func (m *Mirror) Forgets(mine, theirs *standing.Standing, marks Marks) bool {
 	sameData := min(mine.Disk, theirs.Disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen)
 	accountedFor := !marks.Pending || mine.IsSureOf(marks.Last)
-	return sameData && m.Resync == NoResync && !marks.InSameGeneration && accountedFor
+	isResyncDue := m.Resync == ToPeer || m.WillSyncUs()
+	return sameData && !isResyncDue && !marks.InSameGeneration && accountedFor
 }
