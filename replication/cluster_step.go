@@ -72,6 +72,7 @@ func (d *Device) runVolumeRules() {
 		p.giveUpOffer()
 		p.judgePeer()
 		p.noteLeftBehind()
+		p.trustSource()
 		p.trustFollower()
 		p.forgetIfEqual()
 		p.expireChoice()

@@ -66,6 +66,7 @@ func (p *PeerDevice) hearKernel(u *wire.UUIDs110) {
 	if !p.established() || !d.attached() {
 		return
 	}
+	w.kernel.HearBits(u)
 	how := says.Comparison(d.stable() && p.repl == state.Established)
 	if how == kernelpeer.AnswerFirst {
 		p.sendUUIDs(kernelpeer.FlagResync)
@@ -165,7 +166,9 @@ func (p *PeerDevice) reconcile(ourDagtag, itsDagtag uint64) {
 		return
 	}
 	equal := w.kernel.Reconcile(ourDagtag, itsDagtag)
-	p.dirtyInSameGeneration = p.dirtyInSameGeneration && !equal
+	if equal && d.leaders() == 0 { // The dagtags say nothing of the writes of a second Primary.
+		p.dirtyInSameGeneration = false
+	}
 	d.c.markRulesDue()
 }
 
@@ -184,7 +187,7 @@ func (p *PeerDevice) tellKernel() {
 	if !d.stateIsOnDisk() || d.disk == state.Attaching || d.disk == state.Negotiating {
 		return
 	}
-	if d.attached() && (p.descentIsNews() || p.stabilityIsNews()) {
+	if d.attached() && (p.descentIsNews() || p.stabilityIsNews() || p.bitsAreNews()) {
 		p.sendUUIDs(0)
 	}
 	if kernelpeer.StateIsNews(w.word, p.word(uint8(p.repl))) {
@@ -206,6 +209,13 @@ func (d *Device) stable() bool { return d.c.role == state.Primary || d.place.wri
 // stabilityIsNews reports whether the result of stable differs from what we last told the peer.
 func (p *PeerDevice) stabilityIsNews() bool {
 	return p.dev.stable() != (p.exchange().told.Flags&wire.UUIDFlagStable != 0)
+}
+
+// bitsAreNews reports whether a kernel with a consistent disk has yet to hear that we have bits toward it, or that they
+// are gone. A resync between us says that by itself.
+func (p *PeerDevice) bitsAreNews() bool {
+	isAtRest := p.isWholeKernel() && p.repl == state.Established && p.dev.disk > state.Inconsistent
+	return isAtRest && p.exchange().kernel.BitsAreNews(p.announced(0).DirtyBits > 0)
 }
 
 // weak returns the nodes that do not get our writes. DRBD calls them weak nodes.
@@ -234,6 +244,9 @@ func (p *PeerDevice) clusterFlags(u *wire.UUIDs110) {
 		InUse:     d.place.leads || d.place.follows, Synchronous: p.conn.net.Protocol == ProtocolC}.Describe(u)
 	if u.Flags&wire.UUIDFlagInconsistent != 0 && p.conn.decidesResyncsItself() {
 		u.Flags &^= wire.UUIDFlagCrashedPrimary // Under protocol A and B a kernel would choose our disk as the source.
+	}
+	if p.established() {
+		p.exchange().kernel.TellBits(u)
 	}
 	if d.c.resuming && !p.established() && p.conn.decidesResyncsItself() {
 		// We compare as Primary, but our first P_STATE says Secondary. This flag leads the kernel to our result.
@@ -382,5 +395,7 @@ func (p *PeerDevice) bitmapIsComplete() bool {
 	if p.repl != state.Established {
 		return p.repl == state.SyncSource || p.repl == state.PausedSyncS
 	}
-	return p.disk == state.UpToDate && !p.dirtyInSameGeneration && p.exchange().kernel.Resync == kernelpeer.NoResync && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
+	kernel := &p.exchange().kernel
+	mayDiffer := p.dirtyInSameGeneration || kernel.HasBits() || kernel.Resync != kernelpeer.NoResync
+	return p.disk == state.UpToDate && !mayDiffer && uuid.Same(p.peerStanding().Gen, p.dev.lineage.Current())
 }

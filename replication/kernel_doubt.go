@@ -33,8 +33,7 @@ func (p *PeerDevice) settleDoubt() {
 	if !p.isDoubtedKernel() || !isIdle || d.disk != state.UpToDate || p.ov.HasMarked() || !p.conn.invalidatesByBitmap() {
 		return
 	}
-	mine, theirs := p.ourStanding(), p.peerStanding()
-	direction := w.kernel.Remedy(&mine, &theirs, c.now)
+	direction := w.kernel.Remedy(p.between(), c.now)
 	if direction == kernelpeer.NoResync {
 		return
 	}
@@ -51,8 +50,12 @@ func (p *PeerDevice) isRemedyObsolete() bool {
 	if asked == kernelpeer.NoResync {
 		return false
 	}
-	mine, theirs := p.ourStanding(), p.peerStanding()
-	return !p.isDoubtedKernel() || kernelpeer.DirectionBetween(&mine, &theirs) != asked
+	return !p.isDoubtedKernel() || p.exchange().kernel.DirectionBetween(p.between(), p.dev.c.now) != asked
+}
+
+// between collects what decides the direction of a resync with a doubted kernel.
+func (p *PeerDevice) between() *kernelpeer.Between {
+	return &kernelpeer.Between{Mine: p.ourStanding(), Theirs: p.peerStanding(), PeerIsLower: p.conn.peer < p.dev.c.cfg.NodeID}
 }
 
 // runRulesAt makes the cluster's rules due at a time.
@@ -72,19 +75,20 @@ func (p *PeerDevice) doubtOnMeeting() {
 func (p *PeerDevice) doubtThirdNodes() {
 	d, w := p.dev, p.exchange()
 	end := kernelpeer.ResyncEnd{InOneGeneration: uuid.Same(d.lineage.Current(), w.said.Current),
-		SourceReports: p.conn.needsExtentReports() && d.place.writers == 0}
+		SourceIsKernel: p.conn.needsExtentReports(), ThirdWrites: d.place.writers&^p.conn.node() != 0}
 	for _, q := range d.peerDevices() {
 		if q == nil {
 			continue
 		}
 		doubt := kernelpeer.NoDoubt
 		if q != p && q.isWholeKernel() {
-			doubt = w.kernel.DoubtAfter(end, q.isDoubtedKernel())
+			wasDoubted := q.isDoubtedKernel() && !q.exchange().kernel.IsLeftToSource()
+			doubt = w.kernel.DoubtAfter(end, kernelpeer.Third{WasDoubted: wasDoubted, IsBehind: q.disk != state.UpToDate})
 			q.exchange().kernel.ForgetWitness()
 		}
 		q.dirtyInSameGeneration = doubt != kernelpeer.NoDoubt
-		if doubt == kernelpeer.DoubtUnlessNamed {
-			d.c.runRulesAt(q.exchange().kernel.AwaitWord(p.conn.peer, d.c.now))
+		if doubt == kernelpeer.DoubtUnlessNamed || doubt == kernelpeer.DoubtForAWhile {
+			d.c.runRulesAt(q.exchange().kernel.AwaitWord(doubt, p.conn.peer, d.c.now))
 		}
 	}
 	p.trustNamedNodes()
@@ -96,7 +100,7 @@ func (c *Core) onPeersInSync(_ *Connection, p *PeerDevice, ev *Event) error {
 	if p == nil || !c.isCluster() {
 		return nil
 	}
-	p.exchange().kernel.HearInSync(nodes.Set(ev.Packet.Nodes))
+	p.exchange().kernel.HearInSync(nodes.Set(ev.Packet.Nodes), c.self())
 	if p.dev.source() == nil {
 		p.trustNamedNodes()
 	}
@@ -114,16 +118,48 @@ func (p *PeerDevice) trustNamedNodes() {
 	}
 }
 
-// trustFollower ends our doubt of a kernel that follows the same Primary as we do. If that Primary has a good disk, it
-// is the only source for its peers, and each of them settles its own doubts with it.
-func (p *PeerDevice) trustFollower() {
-	d, w := p.dev, p.exchange()
-	if !p.isDoubtedKernel() || w.kernel.HasMissedLastWrite() || !d.place.follows {
+// trustSource ends a doubt that we have left to the source of our last resync, once that source has had time to settle it.
+func (p *PeerDevice) trustSource() {
+	kernel := &p.exchange().kernel
+	if !kernel.IsLeftToSource() {
 		return
 	}
-	if leader := d.directLeader(); leader != nil && leader != p && !leader.isDoubtedKernel() && w.heard.Writers == leader.conn.node() {
+	var upToDate nodes.Set
+	for q := range p.dev.members() {
+		upToDate |= q.conn.node().If(q.disk == state.UpToDate)
+	}
+	if kernel.ReviewSource(upToDate, p.dev.c.now) {
 		p.dirtyInSameGeneration = false
 	}
+}
+
+// trustFollower ends our doubt of a kernel that follows the same Primary as we do. If that Primary has a good disk, it
+// is the only source for its peers, and each of them settles its own doubts with it.
+//
+// A node goes on saying that it follows until it notices that its link to the Primary is dead. So the doubt ends only when
+// both have said so for longer than that takes.
+func (p *PeerDevice) trustFollower() {
+	c, kernel := p.dev.c, &p.exchange().kernel
+	if !p.conn.decidesResyncsItself() {
+		return
+	}
+	patience := int64(p.conn.net.PingInt)*1e9 + 2*int64(p.conn.net.PingTimeo)*1e8
+	hasEnded, until := kernel.NoteFollowing(p.isDoubtedKernel() && p.followsOurPrimary(), c.now, patience)
+	if hasEnded {
+		p.dirtyInSameGeneration = false
+	} else if until != 0 {
+		c.runRulesAt(until)
+	}
+}
+
+// followsOurPrimary reports whether we follow a third node that is Primary with a good disk and has no doubts about us,
+// and the peer names that node as its only writer.
+func (p *PeerDevice) followsOurPrimary() bool {
+	leader := p.dev.directLeader()
+	if !p.dev.place.follows || leader == nil || leader == p {
+		return false
+	}
+	return !leader.isDoubtedKernel() && p.exchange().heard.Writers == leader.conn.node()
 }
 
 // noteKernelJoins is called when a kernel's disk connects or is being synchronised. If the disk then turns out to have

@@ -221,3 +221,71 @@ func TestKernelThatHasOurBitmapHearsWhatAResyncBringsUs(t *testing.T) {
 		s.equal(nB, nC)
 	}, allLikeKernels)
 }
+
+// A's last write reaches no peer, and all nodes crash. A then meets both peers at about the same time, and may be
+// overwritten by one just after it has overwritten the other. Two versions of the block are then being passed on.
+func TestKernelsThatPassOnDifferentBlocksEndEqual(t *testing.T) {
+	for i := range 9 {
+		a, b, c := i%3, (i+1)%3, (i+2)%3
+		play(t, 3, func(s *stage) {
+			s.primary(a)
+			s.write(a, 0, 1+i/3) // This varies the times at which the nodes meet.
+			s.link(a, b).Cut()
+			s.link(a, c).Cut()
+			s.submit(a, replication.OpWrite, 7)
+			s.Run(1e7)
+			for n := range 3 {
+				s.kill(n)
+			}
+			s.start(b)
+			s.start(c)
+			s.Run(Second)
+			s.differ(a, b)
+			s.link(a, b).Heal()
+			s.link(a, c).Heal()
+			s.start(a)
+		}, majority, allLikeKernels)
+	}
+}
+
+// B has not noticed yet that it has lost the Primary A, and still says that it follows. C gets a write that B lacks by a
+// resync, and has to pass it on when A is gone.
+func TestKernelThatHasNotNoticedItsLossIsStillDoubted(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.cut(nC, nA)
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.link(nA, nB).Cut()
+		s.submit(nA, replication.OpWrite, 7)
+		s.Run(1e7)
+		s.replaceEngine(s.Nodes[nA])
+		s.heal(nA, nC)
+		s.await("C follows A", func() bool { return s.vol(nC).Disk() == state.UpToDate })
+		s.differ(nB, nC)
+		s.cut(nA, nC)
+		s.Run(30 * Second)
+		s.equal(nB, nC)
+		s.heal(nA, nB, nC)
+		s.await("the next daemon is Primary", func() bool { s.resumeAll(); return s.Nodes[nA].open() })
+	}, majority, suspending, allLikeKernels)
+}
+
+// The Primary D has no disk, and its failed write has reached only A. C gets that write from A, who cannot say which nodes
+// are equal while D is Primary. A is out of reach when B comes back.
+func TestKernelThatIsBehindIsDoubtedAfterAResync(t *testing.T) {
+	play(t, 4, func(s *stage) {
+		s.primary(nD)
+		s.write(nD, 0, 1)
+		s.link(nD, nB).Cut()
+		s.link(nD, nC).Cut()
+		s.ends(s.submit(nD, replication.OpWrite, 7), errIO)
+		s.are(state.Outdated, nB, nC)
+		s.heal(nC, nD)
+		s.are(state.UpToDate, nC)
+		s.differ(nB, nC)
+		s.cut(nA, nB)
+		s.heal(nB, nD)
+		s.are(state.UpToDate, nB)
+		s.equal(nB, nC)
+	}, redundant, quorumOfAll, clients(nD), allLikeKernels)
+}

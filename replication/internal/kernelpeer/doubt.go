@@ -3,6 +3,7 @@ package kernelpeer
 import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file decides when two UpToDate disks of one generation may differ, and which way the blocks are copied then.
@@ -11,14 +12,24 @@ import (
 type doubts struct {
 	asks      int       // How often we have asked the kernel for a resync that settles a doubt.
 	asked     Direction // The direction of the last of those requests, while it is unanswered.
+	copiedAt  int64     // When the kernel last granted such a request, or 0.
 	notBefore int64     // We make no request before this time.
 	witness   nodes.Set // Until then this source of our last resync may still say that the kernel is equal to it.
+	lapses    bool      // If the witness keeps its good disk until then, our doubt ends without its word.
 
 	// These describe the last resync from the kernel.
 	wasAgreed bool      // A node has asked for it. It does not follow from a comparison of the disks.
 	named     nodes.Set // The nodes that the kernel has named in P_PEERS_IN_SYNC.
 
+	trustAt         int64 // When our doubt ends if the kernel and we go on following one Primary, or 0.
+	missedMeanwhile bool  // The kernel has missed a write since trustAt was set.
+
 	missedLastWrite bool // The kernel lacks the last write of a third node, and has not been synchronised since.
+
+	// A resync marks its blocks on the target alone, so our own bitmap cannot show that a third node has changed the
+	// kernel's disk. The nodes learn that from the number of dirty bits in each other's P_UUIDS110.
+	hasBits  bool // The kernel has announced bits toward us, and nothing has shown since that they are gone.
+	toldBits bool // We have announced bits toward the kernel.
 }
 
 const (
@@ -26,31 +37,50 @@ const (
 	// target, so each resync leaves a doubt for the next one. At the limit the bits stay set until the next connection.
 	mostAsks = 16
 
-	firstPause = 1e8 // How long we wait after a refusal of the first request. It doubles with each request.
-	wordDelay  = 1e9 // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
+	// A doubt that comes back within this time after we have settled it shows that blocks are being passed round.
+	circleTime = 60e9
+
+	firstPause = 1e8  // How long we wait after a refusal of the first request. It doubles with each request.
+	settleTime = 10e9 // How long a source gets to begin the resyncs that settle its own doubts.
+	wordDelay  = 1e9  // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
 )
 
 // Remedy returns the direction of the resync that we ask for to settle a doubt, or NoResync if we have to wait.
-func (m *Mirror) Remedy(mine, theirs *standing.Standing, now int64) Direction {
+func (m *Mirror) Remedy(b *Between, now int64) Direction {
 	mayAsk := m.asked == NoResync && m.asks < mostAsks && now >= m.notBefore
 	if !mayAsk || m.Resync != NoResync {
 		return NoResync
 	}
-	return DirectionBetween(mine, theirs)
+	return m.DirectionBetween(b, now)
+}
+
+// Between describes us and a kernel, both with UpToDate disks of one generation.
+type Between struct {
+	Mine, Theirs standing.Standing
+	PeerIsLower  bool // The kernel's node-id is lower than ours.
 }
 
 // DirectionBetween returns the way in which blocks may be copied between two UpToDate disks. A Primary with a good disk is
 // the only source for its peers, so nothing is copied between two of its followers.
-func DirectionBetween(mine, theirs *standing.Standing) Direction {
+//
+// Without such a Primary we pass our blocks on, because an administrator may have chosen them. Other nodes may be passing
+// theirs on at the same time. If the doubt comes back, the lower node-id is therefore the source, which ends any circle.
+func (m *Mirror) DirectionBetween(b *Between, now int64) Direction {
+	mine, theirs := &b.Mine, &b.Theirs
+	isBack := m.copiedAt != 0 && now-m.copiedAt < circleTime
 	switch {
 	case mine.Writers != theirs.Writers || mine.TwoWrite():
 		return NoResync
 	case theirs.Is(standing.Leads):
 		return FromPeer
-	case mine.Is(standing.Leads) || !mine.Is(standing.Direct):
+	case mine.Is(standing.Leads):
 		return ToPeer
+	case mine.Is(standing.Direct):
+		return NoResync
+	case isBack && b.PeerIsLower:
+		return FromPeer
 	}
-	return NoResync
+	return ToPeer
 }
 
 // BeginAsking notes that we ask for that resync.
@@ -61,8 +91,11 @@ func (m *Mirror) Asked() Direction { return m.asked }
 
 // EndAsking notes the answer, and returns when we may ask again.
 func (m *Mirror) EndAsking(granted bool, now int64) int64 {
-	m.asked, m.notBefore, m.witness = NoResync, now, 0
-	if !granted {
+	m.asked, m.notBefore = NoResync, now
+	m.ForgetWitness()
+	if granted {
+		m.copiedAt = now
+	} else {
 		m.notBefore += firstPause << m.asks
 	}
 	m.asks++
@@ -75,16 +108,39 @@ func (m *Mirror) AgreeToBeTarget() { m.wasAgreed = true }
 // BeginTarget notes that a resync from the kernel begins.
 func (m *Mirror) BeginTarget() { m.named = 0 }
 
-// HearInSync takes the nodes of a P_PEERS_IN_SYNC.
-func (m *Mirror) HearInSync(same nodes.Set) { m.named |= same }
+// HearInSync takes the nodes of a P_PEERS_IN_SYNC. self is our own node. A kernel names it when it has dropped bits toward us.
+func (m *Mirror) HearInSync(same, self nodes.Set) {
+	m.named |= same
+	m.hasBits = m.hasBits && same&self == 0
+}
 
 // HasNamed reports whether the kernel has called a node equal to itself since our last resync from it began.
 func (m *Mirror) HasNamed(node uint8) bool { return m.named.Has(int(node)) }
 
+// announcesBits reports whether a P_UUIDS110 says that a consistent disk has bits toward its receiver.
+func announcesBits(u *wire.UUIDs110) bool {
+	return u.DirtyBits > 0 && u.Flags&wire.UUIDFlagInconsistent == 0
+}
+
+// HearBits takes a P_UUIDS110 that the kernel has sent over an established connection. The bits that a kernel announces
+// when it connects do not count, because it drops them in silence if no resync follows.
+func (m *Mirror) HearBits(u *wire.UUIDs110) { m.hasBits = announcesBits(u) }
+
+// TellBits notes a P_UUIDS110 that we send over an established connection.
+func (m *Mirror) TellBits(u *wire.UUIDs110) { m.toldBits = announcesBits(u) }
+
+// BitsAreNews reports whether the kernel has yet to hear that we have bits toward it, or that we have none any more.
+func (m *Mirror) BitsAreNews(weHaveBits bool) bool { return weHaveBits != m.toldBits }
+
+// HasBits reports whether the kernel knows of blocks in which its disk may differ from ours. We must not call such a
+// kernel equal to the target of our resync, because the two would drop their bits toward each other.
+func (m *Mirror) HasBits() bool { return m.hasBits }
+
 // ResyncEnd describes a resync of our disk that has just ended.
 type ResyncEnd struct {
 	InOneGeneration bool // Our disk had the source's generation before.
-	SourceReports   bool // The source names each node that it takes for equal in P_PEERS_IN_SYNC.
+	SourceIsKernel  bool // The source names each node that it takes for equal in P_PEERS_IN_SYNC.
+	ThirdWrites     bool // A third node is Primary. The source may then name no node at all.
 }
 
 // Doubt says whether our disk may differ from that of a third kernel after a resync.
@@ -94,32 +150,63 @@ type Doubt uint8
 const (
 	NoDoubt          Doubt = iota
 	DoubtUnlessNamed       // We are as equal to a third disk as the source is, and the source says whether it is.
+	DoubtForAWhile         // The source may not say so, but it passes on its own blocks. We do that only if the source is lost.
 	DoubtAnyway
 )
 
-// DoubtAfter returns the doubt of a third kernel that a resync from this peer leaves. wasDoubted says that we doubted
-// that kernel before. If a comparison within one generation has caused the resync, the source has just met us, and may
-// not know yet how it stands with the other nodes. A resync that was asked for must not leave that much doubt, or the
-// nodes would pass its blocks round for ever.
-func (m *Mirror) DoubtAfter(end ResyncEnd, wasDoubted bool) Doubt {
+// Third describes a third kernel with a consistent disk.
+type Third struct {
+	WasDoubted bool // We doubted it before the resync.
+	IsBehind   bool // Its disk is not UpToDate, so it may lack writes that the source has.
+}
+
+// DoubtAfter returns the doubt of a third kernel that a resync from this peer leaves. If a comparison within one
+// generation has caused the resync, the source has just met us, and may not know yet how it stands with the other nodes.
+// A resync that was asked for must not leave that much doubt, or the nodes would pass its blocks round for ever.
+func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 	switch {
-	case end.InOneGeneration && (wasDoubted || !m.wasAgreed):
+	case end.InOneGeneration && (third.WasDoubted || !m.wasAgreed):
 		return DoubtAnyway
-	case end.SourceReports:
+	case end.SourceIsKernel && !end.ThirdWrites:
 		return DoubtUnlessNamed
+	case third.IsBehind:
+		return DoubtAnyway
+	case end.SourceIsKernel:
+		return DoubtForAWhile
 	}
 	return NoDoubt
 }
 
 // AwaitWord puts off our request until the source of our resync has had time to name the kernel. It returns the end of
-// that time.
-func (m *Mirror) AwaitWord(source uint8, now int64) int64 {
-	m.witness, m.notBefore = nodes.Of(int(source)), now+wordDelay
+// that time. doubt is DoubtUnlessNamed or DoubtForAWhile.
+func (m *Mirror) AwaitWord(doubt Doubt, source uint8, now int64) int64 {
+	m.witness, m.lapses, m.notBefore = nodes.Of(int(source)), doubt == DoubtForAWhile, now+wordDelay
+	if m.lapses {
+		m.notBefore = now + settleTime
+	}
 	return m.notBefore
 }
 
-// ForgetWitness notes that another resync has changed our disk since AwaitWord.
-func (m *Mirror) ForgetWitness() { m.witness = 0 }
+// IsLeftToSource reports whether our doubt is a DoubtForAWhile.
+func (m *Mirror) IsLeftToSource() bool { return m.lapses }
+
+// ReviewSource follows a DoubtForAWhile, and reports whether it has just ended. upToDate are the peers with an UpToDate
+// disk. If the source is not among them, the doubt becomes ours to settle.
+func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
+	switch {
+	case upToDate&m.witness == 0 || m.missedLastWrite:
+		m.notBefore = now
+	case now < m.notBefore:
+		return false
+	default:
+		hasEnded = true
+	}
+	m.ForgetWitness()
+	return hasEnded
+}
+
+// ForgetWitness ends the wait that AwaitWord has begun, because another resync has changed our disk or is about to.
+func (m *Mirror) ForgetWitness() { m.witness, m.lapses = 0, false }
 
 // AwaitsWordOf reports whether our doubt of the kernel ends if the source names it.
 func (m *Mirror) AwaitsWordOf(source uint8, now int64) bool {
@@ -127,7 +214,23 @@ func (m *Mirror) AwaitsWordOf(source uint8, now int64) bool {
 }
 
 // NoteWrite notes whether the kernel has missed the latest write of a third node.
-func (m *Mirror) NoteWrite(missed bool) { m.missedLastWrite = missed }
+func (m *Mirror) NoteWrite(missed bool) {
+	m.missedLastWrite, m.missedMeanwhile = missed, m.missedMeanwhile || missed
+}
 
-// HasMissedLastWrite reports whether the kernel has lost its Primary, although it may not know that yet.
-func (m *Mirror) HasMissedLastWrite() bool { return m.missedLastWrite }
+// NoteFollowing notes whether a doubted kernel and we both follow one Primary with a good disk. The doubt ends when that
+// has been so for the time patience, without a write that the kernel has missed. If such a wait begins now, until is its end.
+func (m *Mirror) NoteFollowing(bothFollow bool, now, patience int64) (hasEnded bool, until int64) {
+	switch {
+	case !bothFollow:
+		m.trustAt = 0
+	case now < m.trustAt:
+	case m.trustAt == 0 || m.missedMeanwhile:
+		m.trustAt, m.missedMeanwhile = now+patience, false
+		return false, m.trustAt
+	default:
+		m.trustAt = 0
+		return true, 0
+	}
+	return false, 0
+}

@@ -69,6 +69,7 @@ type Reaction struct {
 // HearState follows a P_STATE of the kernel.
 func (m *Mirror) HearState(n StateNews) Reaction {
 	m.lostItsPrimary = n.Disk == state.Consistent && (m.lostItsPrimary || n.DiskBefore == state.UpToDate)
+	m.hasBits = m.hasBits && !n.ReplBefore.Syncing()
 	attaches := n.Disk == state.Negotiating && n.DiskBefore != n.Disk
 	raisedByForce := n.DiskBefore < state.UpToDate && n.Disk == state.UpToDate && !n.ReplBefore.Syncing()
 	forcesUs := raisedByForce && n.Role == state.Primary && n.OurDisk == state.Inconsistent
@@ -138,5 +139,6 @@ func (m *Mirror) Reconcile(ourDagtag, itsDagtag uint64) (equal bool) {
 	} else if more < 0 {
 		m.Decide(FromPeer)
 	}
+	m.hasBits = m.hasBits && more != 0
 	return more == 0
 }
