@@ -48,7 +48,10 @@ func (p *PeerDevice) followKernelState(meets bool, before state.Disk, was state.
 	if does.AwaitsBitmap {
 		w.kernel.Decide(kernelpeer.ToPeer)
 	}
-	if w.claimedDisk == state.Inconsistent && !uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
+	if before == state.Inconsistent && w.claimedDisk > before {
+		p.reviewDoubtAt(w.kernel.AwaitWordAgain(d.c.now))
+	}
+	if w.claimedDisk == state.Inconsistent && before != w.claimedDisk && !uuid.Same(p.peerStanding().Gen, d.lineage.Current()) {
 		p.dirtyInSameGeneration = false // The disk gets our generation from some source, and all that it lacks with it.
 	}
 }

@@ -18,6 +18,11 @@ func (p *PeerDevice) isWholeKernel() bool {
 	return p.established() && p.conn.decidesResyncsItself() && p.exchange().claimedDisk > state.Inconsistent
 }
 
+// isInconsistentKernel reports whether the peer is a connected kernel whose disk is Inconsistent.
+func (p *PeerDevice) isInconsistentKernel() bool {
+	return p.established() && p.conn.decidesResyncsItself() && p.exchange().claimedDisk == state.Inconsistent
+}
+
 // isDoubtedKernel reports whether the peer is a kernel with an UpToDate disk of our generation, which we doubt.
 func (p *PeerDevice) isDoubtedKernel() bool {
 	return p.dirtyInSameGeneration && p.isWholeKernel() && p.disk == state.UpToDate && p.weight() > 0 &&
@@ -39,7 +44,7 @@ func (p *PeerDevice) settleDoubt() {
 	}
 	w.kernel.BeginAsking(direction)
 	p.agreeOnResync(direction == kernelpeer.ToPeer, true, func() {}, func(rv state.RV) {
-		c.runRulesAt(w.kernel.EndAsking(rv.OK(), c.now))
+		p.reviewDoubtAt(w.kernel.EndAsking(rv.OK(), c.now))
 	})
 }
 
@@ -58,8 +63,13 @@ func (p *PeerDevice) between() *kernelpeer.Between {
 	return &kernelpeer.Between{Mine: p.ourStanding(), Theirs: p.peerStanding(), PeerIsLower: p.conn.peer < p.dev.c.cfg.NodeID}
 }
 
-// runRulesAt makes the cluster's rules due at a time.
-func (c *Core) runRulesAt(at int64) { c.whenOrAt(at, func() bool { return false }, c.markRulesDue) }
+// reviewDoubtAt makes the cluster's rules due when a wait for the kernel ends, or is replaced by another one. A time of 0
+// stands for no wait.
+func (p *PeerDevice) reviewDoubtAt(at int64) {
+	if c, kernel := p.dev.c, &p.exchange().kernel; at != 0 {
+		c.whenOrAt(at, func() bool { return !kernel.WaitsUntil(at) }, c.markRulesDue)
+	}
+}
 
 // doubtOnMeeting is called when we compare generations with a kernel. If its disk has come to our generation out of our
 // sight, the generation says nothing of writes that only one of the two disks has.
@@ -81,14 +91,17 @@ func (p *PeerDevice) doubtThirdNodes() {
 			continue
 		}
 		doubt := kernelpeer.NoDoubt
-		if q != p && q.isWholeKernel() {
-			wasDoubted := q.isDoubtedKernel() && !q.exchange().kernel.IsLeftToSource()
-			doubt = w.kernel.DoubtAfter(end, kernelpeer.Third{WasDoubted: wasDoubted, IsBehind: q.disk != state.UpToDate})
+		if q != p && (q.isWholeKernel() || q.isInconsistentKernel()) {
+			doubt = w.kernel.DoubtAfter(end, kernelpeer.Third{
+				WasDoubted: q.isDoubtedKernel() && !q.exchange().kernel.IsLeftToSource(),
+				IsBehind:   q.isWholeKernel() && q.disk != state.UpToDate,
+				IsTarget:   q.isInconsistentKernel(),
+			})
 			q.exchange().kernel.ForgetWitness()
 		}
 		q.dirtyInSameGeneration = doubt != kernelpeer.NoDoubt
 		if doubt == kernelpeer.DoubtUnlessNamed || doubt == kernelpeer.DoubtForAWhile {
-			d.c.runRulesAt(q.exchange().kernel.AwaitWord(doubt, p.conn.peer, d.c.now))
+			q.reviewDoubtAt(q.exchange().kernel.AwaitWord(doubt, p.conn.peer, d.c.now))
 		}
 	}
 	p.trustNamedNodes()
@@ -111,7 +124,7 @@ func (c *Core) onPeersInSync(_ *Connection, p *PeerDevice, ev *Event) error {
 func (p *PeerDevice) trustNamedNodes() {
 	c := p.dev.c
 	for q := range p.dev.members() {
-		if q.exchange().kernel.AwaitsWordOf(p.conn.peer, c.now) && p.exchange().kernel.HasNamed(q.conn.peer) {
+		if q.exchange().kernel.AwaitsWordOf(p.conn.peer, q.isInconsistentKernel(), c.now) && p.exchange().kernel.HasNamed(q.conn.peer) {
 			q.dirtyInSameGeneration = false
 			c.markRulesDue()
 		}
@@ -147,9 +160,8 @@ func (p *PeerDevice) trustFollower() {
 	hasEnded, until := kernel.NoteFollowing(p.isDoubtedKernel() && p.followsOurPrimary(), c.now, patience)
 	if hasEnded {
 		p.dirtyInSameGeneration = false
-	} else if until != 0 {
-		c.runRulesAt(until)
 	}
+	p.reviewDoubtAt(until)
 }
 
 // followsOurPrimary reports whether we follow a third node that is Primary with a good disk and has no doubts about us,

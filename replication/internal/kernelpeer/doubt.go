@@ -10,7 +10,8 @@ import (
 
 // doubts is the part of a Mirror that these decisions need. Times are in ns.
 type doubts struct {
-	asks      int       // How often we have asked the kernel for a resync that settles a doubt.
+	copies    int       // How often the kernel has granted a resync that settles a doubt.
+	refusals  int       // How often it has refused one since.
 	asked     Direction // The direction of the last of those requests, while it is unanswered.
 	copiedAt  int64     // When the kernel last granted such a request, or 0.
 	notBefore int64     // We make no request before this time.
@@ -33,21 +34,22 @@ type doubts struct {
 }
 
 const (
-	// mostAsks limits the requests on one connection. In a ring of four or more nodes no source reaches all peers of its
-	// target, so each resync leaves a doubt for the next one. At the limit the bits stay set until the next connection.
+	// mostAsks limits the granted requests on one connection, and the refused ones in a row. In a ring of four or more
+	// nodes no source reaches all peers of its target, so each resync leaves a doubt for the next one. At the limit the
+	// bits stay set until the next connection.
 	mostAsks = 16
 
 	// A doubt that comes back within this time after we have settled it shows that blocks are being passed round.
 	circleTime = 60e9
 
-	firstPause = 1e8  // How long we wait after a refusal of the first request. It doubles with each request.
+	firstPause = 1e8  // How long we wait after a refusal. It doubles with each refusal in a row.
 	settleTime = 10e9 // How long a source gets to begin the resyncs that settle its own doubts.
 	wordDelay  = 1e9  // How long after a resync we wait for the source's last P_PEERS_IN_SYNC.
 )
 
 // Remedy returns the direction of the resync that we ask for to settle a doubt, or NoResync if we have to wait.
 func (m *Mirror) Remedy(b *Between, now int64) Direction {
-	mayAsk := m.asked == NoResync && m.asks < mostAsks && now >= m.notBefore
+	mayAsk := m.asked == NoResync && max(m.copies, m.refusals) < mostAsks && now >= m.notBefore
 	if !mayAsk || m.Resync != NoResync {
 		return NoResync
 	}
@@ -94,11 +96,11 @@ func (m *Mirror) EndAsking(granted bool, now int64) int64 {
 	m.asked, m.notBefore = NoResync, now
 	m.ForgetWitness()
 	if granted {
-		m.copiedAt = now
+		m.copies, m.refusals, m.copiedAt = m.copies+1, 0, now
 	} else {
-		m.notBefore += firstPause << m.asks
+		m.notBefore += firstPause << m.refusals
+		m.refusals++
 	}
-	m.asks++
 	return m.notBefore
 }
 
@@ -154,10 +156,11 @@ const (
 	DoubtAnyway
 )
 
-// Third describes a third kernel with a consistent disk.
+// Third describes a third kernel that has a disk.
 type Third struct {
 	WasDoubted bool // We doubted it before the resync.
-	IsBehind   bool // Its disk is not UpToDate, so it may lack writes that the source has.
+	IsBehind   bool // Its disk is consistent but not UpToDate, so it may lack writes that the source has.
+	IsTarget   bool // Its disk is Inconsistent. Its own source may have other data than ours.
 }
 
 // DoubtAfter returns the doubt of a third kernel that a resync from this peer leaves. If a comparison within one
@@ -165,7 +168,7 @@ type Third struct {
 // A resync that was asked for must not leave that much doubt, or the nodes would pass its blocks round for ever.
 func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 	switch {
-	case end.InOneGeneration && (third.WasDoubted || !m.wasAgreed):
+	case end.InOneGeneration && !third.IsTarget && (third.WasDoubted || !m.wasAgreed):
 		return DoubtAnyway
 	case end.SourceIsKernel && !end.ThirdWrites:
 		return DoubtUnlessNamed
@@ -180,12 +183,25 @@ func (m *Mirror) DoubtAfter(end ResyncEnd, third Third) Doubt {
 // AwaitWord puts off our request until the source of our resync has had time to name the kernel. It returns the end of
 // that time. doubt is DoubtUnlessNamed or DoubtForAWhile.
 func (m *Mirror) AwaitWord(doubt Doubt, source uint8, now int64) int64 {
-	m.witness, m.lapses, m.notBefore = nodes.Of(int(source)), doubt == DoubtForAWhile, now+wordDelay
+	m.witness, m.lapses = nodes.Of(int(source)), doubt == DoubtForAWhile
+	return m.AwaitWordAgain(now)
+}
+
+// AwaitWordAgain begins the wait of AwaitWord anew when the kernel's own resync has ended, because the source cannot have
+// named it any earlier. It returns the end of that wait, or 0 if we are not waiting.
+func (m *Mirror) AwaitWordAgain(now int64) int64 {
+	if m.witness == 0 {
+		return 0
+	}
+	m.notBefore = now + wordDelay
 	if m.lapses {
 		m.notBefore = now + settleTime
 	}
 	return m.notBefore
 }
+
+// WaitsUntil reports whether one of our waits still ends at that time.
+func (m *Mirror) WaitsUntil(at int64) bool { return at == m.notBefore || at == m.trustAt }
 
 // IsLeftToSource reports whether our doubt is a DoubtForAWhile.
 func (m *Mirror) IsLeftToSource() bool { return m.lapses }
@@ -209,8 +225,9 @@ func (m *Mirror) ReviewSource(upToDate nodes.Set, now int64) (hasEnded bool) {
 func (m *Mirror) ForgetWitness() { m.witness, m.lapses = 0, false }
 
 // AwaitsWordOf reports whether our doubt of the kernel ends if the source names it.
-func (m *Mirror) AwaitsWordOf(source uint8, now int64) bool {
-	return m.witness.Has(int(source)) && now < m.notBefore && !m.missedLastWrite
+// isTarget says that the kernel's disk is Inconsistent.
+func (m *Mirror) AwaitsWordOf(source uint8, isTarget bool, now int64) bool {
+	return m.witness.Has(int(source)) && (isTarget || now < m.notBefore) && !m.missedLastWrite
 }
 
 // NoteWrite notes whether the kernel has missed the latest write of a third node.

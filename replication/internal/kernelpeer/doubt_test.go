@@ -95,3 +95,38 @@ func TestFollowerThatMissesAWriteIsTrustedLater(t *testing.T) {
 		t.Error("the doubt does not end")
 	}
 }
+
+func TestDoubtAfter(t *testing.T) {
+	fromKernel, besideWriter := ResyncEnd{SourceIsKernel: true}, ResyncEnd{SourceIsKernel: true, ThirdWrites: true}
+	afterMeeting := ResyncEnd{SourceIsKernel: true, InOneGeneration: true}
+	for _, c := range []struct {
+		name  string
+		end   ResyncEnd
+		third Third
+		want  Doubt
+	}{
+		{"the source names equal nodes", fromKernel, Third{}, DoubtUnlessNamed},
+		{"the source has just met us", afterMeeting, Third{}, DoubtAnyway},
+		{"the third node is a target too", afterMeeting, Third{IsTarget: true}, DoubtUnlessNamed},
+		{"the source may name nobody", besideWriter, Third{}, DoubtForAWhile},
+		{"the third disk is behind", besideWriter, Third{IsBehind: true}, DoubtAnyway},
+		{"the source is urbd", ResyncEnd{}, Third{}, NoDoubt},
+	} {
+		if got := new(Mirror).DoubtAfter(c.end, c.third); got != c.want {
+			t.Errorf("%s: doubt %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestKernelThatIsATargetMayBeNamedLate(t *testing.T) {
+	const source = 1
+	var m Mirror
+	late := 2 * m.AwaitWord(DoubtUnlessNamed, source, 0)
+	if !m.AwaitsWordOf(source, true, late) {
+		t.Error("the word does not count during the kernel's resync")
+	}
+	end := m.AwaitWordAgain(late)
+	if !m.AwaitsWordOf(source, false, end-1) || m.AwaitsWordOf(source, false, end) {
+		t.Error("the wait does not begin anew when that resync ends")
+	}
+}

@@ -78,6 +78,7 @@ type Marks struct {
 func (m *Mirror) Forgets(mine, theirs *standing.Standing, marks Marks) bool {
 	sameData := min(mine.Disk, theirs.Disk) == state.UpToDate && uuid.Same(mine.Gen, theirs.Gen)
 	accountedFor := !marks.Pending || mine.IsSureOf(marks.Last)
-	isResyncDue := m.Resync == ToPeer || m.WillSyncUs()
+	hasOtherSource := mine.Is(standing.Follows|standing.Direct) && !theirs.Is(standing.Leads) // We would decline its offer.
+	isResyncDue := m.Resync == ToPeer || m.WillSyncUs() && !hasOtherSource
 	return sameData && !isResyncDue && !marks.InSameGeneration && accountedFor
 }
