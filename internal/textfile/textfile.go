@@ -6,12 +6,9 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
@@ -36,23 +33,6 @@ func Read(path string) ([]byte, error) {
 		return nil, err
 	}
 	return Decode(file), nil
-}
-
-// ReadJSON is Read and json.Unmarshal. It refuses bytes that are not UTF-8, which Unmarshal would replace in silence.
-func ReadJSON(path string, into any) error {
-	text, err := Read(path)
-	if err != nil {
-		return err
-	}
-	for i, line := range bytes.Split(text, []byte("\n")) {
-		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
-			return fmt.Errorf("%s:%d: the line has bytes of another encoding, such as Latin-1 or UTF-16: write the file in UTF-8", path, i+1)
-		}
-	}
-	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
 }
 
 const mark = "\ufeff"

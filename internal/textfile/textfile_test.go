@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -39,23 +37,6 @@ func TestNoByteIsLostInUTF16(t *testing.T) {
 	} {
 		if file, err := EncodeLike([]byte(model), []byte(text)); !errors.Is(err, errEncoding) {
 			t.Errorf("%q like %q: %q, %v", text, model, file, err)
-		}
-	}
-}
-
-func TestReadJSON(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "f.json")
-	for file, complaint := range map[string]string{
-		"\ufeff\"é\"\r\n":              "",
-		"\xff\xfe\"\x00\xe9\x00\"\x00": "",
-		"\n\"\xe9\"":                   "f.json:2: the line has bytes of another encoding",
-		"\"\x00a\x00\"\x00":            "UTF-16",
-		"\"é":                          "f.json: unexpected end",
-	} {
-		var got string
-		err := errors.Join(os.WriteFile(path, []byte(file), 0o600), ReadJSON(path, &got))
-		if complaint == "" && (err != nil || got != "é") || complaint != "" && (err == nil || !strings.Contains(err.Error(), complaint)) {
-			t.Errorf("%q: %q, %v", file, got, err)
 		}
 	}
 }

@@ -25,6 +25,7 @@ var rules = []rule{
 	{dir: "internal/textfile", allow: []string{"golang.org/x/text/..."}},
 	{dir: "internal/health/logbook", allow: []string{zerolog}},
 	{dir: "internal/prose"},
+	{dir: "internal/stored", allow: []string{"sigs.k8s.io/json"}},
 	{dir: "internal/unixsock", allow: []string{unix}},
 	{dir: "internal/proc/procfs"},
 	{dir: "ublk/uapi"},
@@ -130,7 +131,7 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile", "internal/proc/procfs", "internal/prose", "internal/textfile", "internal/unixsock"}
+var chores = []string{"internal/atomicfile", "internal/proc/procfs", "internal/prose", "internal/stored", "internal/textfile", "internal/unixsock"}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

@@ -5,20 +5,20 @@
 package farcopy
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
+
 	"github.com/urbd/urbd/internal/service/servicefile"
-	"github.com/urbd/urbd/internal/textfile"
 )
 
 // Dir has the schedules, and RunDir has the statuses. Only tests change them.
@@ -32,6 +32,11 @@ func Path(resource string) string { return filepath.Join(Dir, resource+".backup.
 
 func statusPath(resource string) string { return filepath.Join(RunDir, resource+".json") }
 
+var (
+	scheduleFile = stored.Kind{IsIndented: true, Next: "Repeat 'urbdadm backup' with --every and all its other options"}
+	statusFile   = stored.Kind{IsIndented: true, Next: "Remove it. The unit writes it again"}
+)
+
 // Unit returns the name of the unit that repeats the backup of a resource.
 func Unit(resource string) string { return "urbd-backup@" + resource + ".service" }
 
@@ -41,6 +46,9 @@ type Schedule struct {
 	Seconds int64             `json:"every-seconds"`
 	Options map[string]string `json:"options,omitempty"` // The other options of the command, by their names.
 }
+
+// optionNames are the keys of Schedule.Options. To pass over another one would be to act on a part of a rule.
+var optionNames = []string{"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit"}
 
 const longestPeriod = 366 * 86400 // It is in seconds.
 
@@ -86,6 +94,11 @@ func (s *Schedule) Check() error {
 	if s.Folder == "" || s.Seconds < 1 || s.Seconds > longestPeriod {
 		return errors.New("the folder is missing, or the period is out of range: give one from a second to 366 days")
 	}
+	for name := range s.Options {
+		if !slices.Contains(optionNames, name) {
+			return fmt.Errorf("the option %.64q is unknown", name)
+		}
+	}
 	return nil
 }
 
@@ -118,33 +131,30 @@ type Backup struct {
 // Look returns nil if the resource has no schedule on this node.
 func Look(resource string) *Backup {
 	b := &Backup{}
-	if b.Unreadable = textfile.ReadJSON(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
+	if b.Unreadable = scheduleFile.Read(Path(resource), &b.Schedule); errors.Is(b.Unreadable, fs.ErrNotExist) {
 		return nil
-	} else if b.Unreadable == nil {
-		b.Unreadable = b.Check()
+	} else if err := b.Check(); b.Unreadable == nil && err != nil {
+		b.Unreadable = scheduleFile.Refuse(Path(resource), err)
 	}
 	var status Status
-	if textfile.ReadJSON(statusPath(resource), &status) == nil && status.Folder == b.Folder {
+	if statusFile.Read(statusPath(resource), &status) == nil && status.Folder == b.Folder {
 		b.Status, b.IsAtWork = status, servicefile.Now()-status.At < statusLifetime
 	}
 	return b
 }
 
-func write(path string, value any) error {
-	text, err := json.MarshalIndent(value, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Publish(path, append(text, '\n'))
+// CheckStatus returns the error of a status file that cannot be used. Such a file counts as missing.
+func CheckStatus(resource string) []error {
+	return stored.Refusals(statusFile.Read(statusPath(resource), &Status{}))
 }
 
 // Write replaces the schedule of a resource, and makes the new file stable.
-func Write(resource string, s *Schedule) error { return write(Path(resource), s) }
+func Write(resource string, s *Schedule) error { return scheduleFile.Write(Path(resource), s) }
 
 // WriteStatus replaces the status of a resource's unit.
 func WriteStatus(resource string, s Status) error {
 	s.At = servicefile.Now()
-	return write(statusPath(resource), s)
+	return statusFile.Write(statusPath(resource), s)
 }
 
 // Remove removes both files of a resource.

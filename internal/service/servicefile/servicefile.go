@@ -8,16 +8,13 @@
 package servicefile
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/urbd/urbd/internal/atomicfile"
-	"github.com/urbd/urbd/internal/textfile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
@@ -48,32 +45,27 @@ func Resources() (names []string) {
 	return names
 }
 
+var serviceFile = stored.Kind{IsIndented: true,
+	Next: "Repeat 'urbdadm service' with all its options. If you have edited the file on purpose, correct it and remove its key \"checksum\""}
+
 // Read returns the service of a resource, or nil if it has none.
 func Read(resource string) (*Service, error) {
-	s, err := read[Service](Path(resource))
+	s, err := read[Service](serviceFile, Path(resource))
 	if s != nil {
 		if err := s.Check(); err != nil {
-			return nil, fmt.Errorf("%s: %w", Path(resource), err)
+			return nil, serviceFile.Refuse(Path(resource), err)
 		}
 	}
 	return s, err
 }
 
 // Write replaces the service of a resource, and makes the new file stable.
-func Write(resource string, s *Service) error { return atomicfile.Publish(Path(resource), encode(s)) }
-
-func encode(value any) []byte {
-	text, err := json.MarshalIndent(value, "", "  ")
-	if err != nil {
-		panic(err)
-	}
-	return append(text, '\n')
-}
+func Write(resource string, s *Service) error { return serviceFile.Write(Path(resource), s) }
 
 // read returns nil if there is no such file.
-func read[T any](path string) (*T, error) {
+func read[T any](kind stored.Kind, path string) (*T, error) {
 	value := new(T)
-	if err := textfile.ReadJSON(path, value); errors.Is(err, fs.ErrNotExist) {
+	if err := kind.Read(path, value); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

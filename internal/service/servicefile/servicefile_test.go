@@ -1,6 +1,7 @@
 package servicefile
 
 import (
+	"encoding/json"
 	"net/netip"
 	"os"
 	"slices"
@@ -22,11 +23,13 @@ func TestFileIsReadAsEditorsSaveIt(t *testing.T) {
 	if err := Write("db", example()); err != nil || !Exists("db") || !slices.Equal(Resources(), []string{"db"}) {
 		t.Fatalf("%v, %v", Resources(), err)
 	}
-	clean := string(encode(example()))
+	withoutChecksum, _ := json.MarshalIndent(example(), "", "  ")
+	clean := string(withoutChecksum)
 	for text, complaint := range map[string]string{
 		clean: "", "\uFEFF" + strings.ReplaceAll(clean, "\n", "\r\n"): "",
 		"\xfe\xff\x00" + strings.Join(strings.Split(clean, ""), "\x00"): "", "{\x00}\x00": "UTF-16",
 		strings.Replace(clean, "/", "/\xe9", 1): "Latin-1", clean[:20]: "db.service.json", `{"mode":"run"}`: "empty",
+		strings.Replace(clean, "mounts", "mountr", 1): `unknown key "mountr"`,
 	} {
 		if err := os.WriteFile(Path("db"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)

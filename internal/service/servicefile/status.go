@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/urbd/urbd/internal/stored"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
@@ -60,11 +62,20 @@ func (s *Status) IsFresh() bool { return s != nil && Now()-s.At < statusLifetime
 // RunPath returns the path of a file in the folder of a resource's promoter.
 func RunPath(resource, name string) string { return filepath.Join(RunDir, resource, name) }
 
+var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written again when it is needed"}
+
+// CheckRunFiles returns an error for each file of a resource's promoter that cannot be used. Such a file counts as missing.
+func CheckRunFiles(resource string) []error {
+	_, errStatus := read[Status](runFile, RunPath(resource, "status.json"))
+	_, errMove := read[Move](runFile, RunPath(resource, "move.json"))
+	return stored.Refusals(errStatus, errMove)
+}
+
 // ReadStatus returns the last status of a promoter, or nil if there is none that can be read.
 func ReadStatus(resource string) *Status {
-	s, _ := read[Status](RunPath(resource, "status.json"))
+	s, _ := read[Status](runFile, RunPath(resource, "status.json"))
 	if s != nil && s.Failure != "" {
-		log, _ := os.ReadFile(RunPath(resource, "failure.log"))
+		log, _ := runFile.ReadBytes(RunPath(resource, "failure.log"))
 		s.Log = string(log)
 	}
 	return s
@@ -86,7 +97,7 @@ func WriteStatus(resource string, s *Status) error {
 		log := RunPath(resource, "failure.log")
 		err = errors.Join(atomicfile.MakeDir(filepath.Dir(log)), atomicfile.Write(log, []byte(s.Log), 0o600))
 	}
-	return errors.Join(err, atomicfile.Publish(RunPath(resource, "status.json"), encode(s)))
+	return errors.Join(err, runFile.Write(RunPath(resource, "status.json"), s))
 }
 
 // RemoveStatus says that the promoter has ended.
@@ -100,7 +111,7 @@ type Move struct {
 
 // ReadMove returns the move that is under way, or nil.
 func ReadMove(resource string) *Move {
-	if m, _ := read[Move](RunPath(resource, "move.json")); m != nil && Now() < m.Until {
+	if m, _ := read[Move](runFile, RunPath(resource, "move.json")); m != nil && Now() < m.Until {
 		return m
 	}
 	return nil
@@ -110,7 +121,7 @@ func ReadMove(resource string) *Move {
 func WriteMove(resource string, m *Move) error {
 	path := RunPath(resource, "move.json")
 	if m != nil {
-		return atomicfile.Publish(path, encode(m))
+		return runFile.Write(path, m)
 	}
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
