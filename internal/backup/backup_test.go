@@ -394,17 +394,19 @@ func TestLargeVolumeTakesLittleMemory(t *testing.T) {
 
 func TestParsePlace(t *testing.T) {
 	for text, want := range map[string]Place{
-		"/srv/a:b":                {"", "/srv/a:b"},
-		"./a:b":                   {"", "./a:b"},
-		"vault:a b; $(c):d":       {"vault", "a b; $(c):d"},
-		"me@vault.example:/a":     {"me@vault.example", "/a"},
-		"me@[2001:db8::1]:/a":     {"me@2001:db8::1", "/a"},
-		"-oProxyCommand=x:/a":     {},
-		"vault;x:/a":              {},
-		"vault:":                  {},
-		":/a":                     {},
-		"":                        {},
-		strings.Repeat("a", 5000): {},
+		"/srv/a:b":                       {"", "/srv/a:b"},
+		"./a:b":                          {"", "./a:b"},
+		"vault:a b; $(c):d":              {"vault", "a b; $(c):d"},
+		"me@vault.example:/a":            {"me@vault.example", "/a"},
+		"me@[2001:db8::1]:/a":            {"me@2001:db8::1", "/a"},
+		"-oProxyCommand=x:/a":            {},
+		"vault;x:/a":                     {},
+		"vault:":                         {},
+		":/a":                            {},
+		"":                               {},
+		strings.Repeat("a", 5000):        {},
+		strings.Repeat("é", 255) + ":/a": {strings.Repeat("é", 255), "/a"},
+		strings.Repeat("a", 256) + ":/a": {},
 	} {
 		got, err := ParsePlace(text)
 		if got != want || (err != nil) != (want == Place{}) || err == nil && got.String() != text {

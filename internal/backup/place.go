@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
@@ -22,8 +23,12 @@ type Place struct {
 
 var (
 	bracketed = regexp.MustCompile(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
-	hostName  = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@+-]{0,254}$`)
+	hostName  = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@+-]*$`)
 )
+
+// maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile, and each
+// start of urbdadm would pay for that.
+const maxHostName = 255
 
 // ParsePlace reads [HOST:]FOLDER. As for scp, a colon behind a slash is a part of the path, and an IPv6 address has brackets.
 func ParsePlace(text string) (Place, error) {
@@ -33,7 +38,7 @@ func ParsePlace(text string) (Place, error) {
 		host, path = m[1]+m[2], m[3]
 	}
 	if isFar && !strings.Contains(host, "/") {
-		if p = (Place{host, path}); !hostName.MatchString(host) {
+		if p = (Place{host, path}); !hostName.MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
 			return Place{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
 		}
 		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.
