@@ -296,7 +296,9 @@ func (p *PeerDevice) view() state.Disk {
 	answered := p.conn.sendsStandings() && !p.silent()
 	follows := answered && theirs.Is(standing.Follows) && theirs.Writers&d.c.self() != 0
 	if p.conn.decidesResyncsItself() {
-		follows = w.kernel.Resync != kernelpeer.ToPeer
+		// A disk that choose passes over must not serve us either, or writes would be answered without a new generation.
+		isPassedOver := !d.place.leads && d.c.anyUnreachable(theirs.Writers)
+		follows = w.kernel.Resync != kernelpeer.ToPeer && !isPassedOver
 	}
 	return cluster.JudgePeerDisk(&cluster.PeerDisk{Claimed: theirs.Disk, Judged: p.disk, Repl: p.repl,
 		InUse: d.c.inUse(), Resuming: d.c.resuming, Leads: d.place.leads,

@@ -97,6 +97,10 @@ func (p *PeerDevice) peerStanding() standing.Standing {
 	if n.c.resuming {
 		said.Writers &^= n.c.self() // A kernel names us because we show it the role Primary. We do not write yet.
 	}
+	if n.c.role == state.Primary {
+		// A kernel does not repeat its list of writers when we take the place of one that is lost.
+		said.Writers &= n.c.cluster.knownPrimaries | n.c.connectedNodes() | n.c.self()
+	}
 	return w.kernel.Standing(&said)
 }
 

@@ -190,3 +190,20 @@ func TestDiskThatMissesOneOfTwoKernelPrimariesIsOutdated(t *testing.T) {
 		s.secondary(nC) // Beside two kernel Primaries a third node gets no resync.
 	}, twoPrimaries, clients(nC), allLikeKernels)
 }
+
+// B is promoted as soon as A is lost, and uses C's disk, which has got further. C still names A as its writer.
+func TestSuccessorThatUsesAKernelsDiskBeginsAGeneration(t *testing.T) {
+	play(t, 3, func(s *stage) {
+		s.primary(nA)
+		s.write(nA, 0, 1)
+		s.link(nA, nB).Cut()
+		s.submit(nA, replication.OpWrite, 7)
+		s.Run(1e7)
+		s.link(nA, nC).Cut()
+		s.Nodes[nA].Kill(true)
+		before := s.vol(nC).gen()
+		s.primary(nB)
+		s.write(nB, 1, 1)
+		s.expect(s.vol(nC).gen() != before, "a write that A lacks was answered in A's generation")
+	}, majority, allLikeKernels)
+}
