@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file is urbd-scrub.timer for containers, which have neither systemd nor a shell.
@@ -58,7 +59,7 @@ func scrubMonthly(ctx context.Context, out io.Writer, spread time.Duration, scru
 		next = time.Now().Add(firstScrubPause)
 	}
 	for ; ; next = nextScrubNight(time.Now(), spread) {
-		fmt.Fprintf(out, "The resources that are due will be scrubbed at %s.\n", next.Format(time.DateTime+" MST"))
+		fmt.Fprintf(out, "The resources that are due will be scrubbed at %s.\n", prose.DateWithZone(next.Unix()))
 		select {
 		case <-ctx.Done():
 			return

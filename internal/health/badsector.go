@@ -70,14 +70,14 @@ func (j *judge) explainOnlyCopy(v *volume, f *Finding, offset uint64) {
 	mayHaveIt := v.names(func(p peer) bool { return !p.client() && !isSource(p.Info.ReplState) })
 	runs := v.names(func(p peer) bool { return isSource(p.Info.ReplState) && !v.standsAtBadSector(p) })
 	if stands := v.names(v.standsAtBadSector); len(stands) > 0 {
-		f.Reason += fmt.Sprintf(" The resync to %s cannot end without that block.", list(stands, "and"))
+		f.Reason += fmt.Sprintf(" The resync to %s cannot end without that block.", prose.List(stands, "and"))
 		f.Risk += " " + v.risk()
 	}
 	switch {
 	case len(mayHaveIt) > 0:
-		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", list(mayHaveIt, "or"), j.stepsToGiveUp(v, offset)))
+		f.Advise(fmt.Sprintf("Bring the disk of %s back: it may have the block. Only if that disk is lost for good: %s", prose.List(mayHaveIt, "or"), j.stepsToGiveUp(v, offset)))
 	case len(runs) > 0:
-		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon mends it afterwards.", list(runs, "and")))
+		f.Advise(fmt.Sprintf("Wait for the resync to %s. If that disk has the block, the daemon mends it afterwards.", prose.List(runs, "and")))
 	default:
 		f.Advise(j.stepsToGiveUp(v, offset))
 	}
@@ -113,7 +113,7 @@ func (j *judge) unreadableInScrub(v *volume) {
 	f := v.finding(BadSector, Warning, "")
 	f.OfScrub = true
 	f.Reason = fmt.Sprintf("The scrub that ended at %s could not read %s of %s at offset %d on %s.",
-		date(uint64(j.lastWordOfScrubs().Ended)), prose.Size(b.Bytes), v.target(), b.Offset, list(j.namesOf(b.Unreadable), "and"))
+		prose.Date(uint64(j.lastWordOfScrubs().Ended)), prose.Size(b.Bytes), v.target(), b.Offset, prose.List(j.namesOf(b.Unreadable), "and"))
 	f.Doing, f.Risk = "This finding stays until the next scrub, even if the block has been written since.", "That block has fewer copies than the others."
 	if b.IsLost {
 		f.Risk = riskOfLostBlock

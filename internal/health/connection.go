@@ -82,10 +82,10 @@ func (j *judge) paths(c *control.Connection) {
 	switch {
 	case len(idle) == 0:
 	case !c.Net.LoadBalancePaths:
-		j.note("Of the paths to %s, that to %s stands by. It is tried only when the connection breaks.", c.Net.Name, list(idle, "and that to"))
+		j.note("Of the paths to %s, that to %s stands by. It is tried only when the connection breaks.", c.Net.Name, prose.List(idle, "and that to"))
 	default:
 		f := Finding{Kind: PathDown, Level: Warning, Peer: c.Net.Name, Doing: "The daemon uses the other paths.",
-			Reason: fmt.Sprintf("The connection to %s is to use all its paths, and does not reach %s.", c.Net.Name, list(idle, "or")),
+			Reason: fmt.Sprintf("The connection to %s is to use all its paths, and does not reach %s.", c.Net.Name, prose.List(idle, "or")),
 			Risk:   "The connection is slower, and has fewer paths to fall back on, than you have configured."}
 		f.Advise("Check that network. load-balance-paths also needs the same option on the peer, and no 'tls yes'.", j.adm("doctor", j.r.Name))
 		j.add(f)
@@ -121,7 +121,7 @@ func (j *judge) twoWriters(c *control.Connection) {
 	}
 	text := fmt.Sprintf("%s and %s were both Primary when they met again.", j.Node, name)
 	if c.Facts.ApartSince != 0 {
-		text += " They have been apart since " + date(c.Facts.ApartSince) + "."
+		text += " They have been apart since " + prose.Date(c.Facts.ApartSince) + "."
 	}
 	text += fmt.Sprintf(" Here %s have changed. If %s has written too, that is a split brain.", prose.Sectors(ours), name)
 	f := Finding{Kind: SplitBrain, Level: Critical, Peer: name, Reason: text, Doing: "The daemon refuses the connection, so that neither side is overwritten.",
@@ -168,7 +168,7 @@ func (j *judge) notConnected(absent []*control.Connection) {
 		f.Doing = "The connection is StandAlone: the daemon does not try to connect."
 	} else if e, found := j.stranger(first.Facts.ApartSince); found {
 		f.Reason += " " + turnedAway(e)
-		text = fmt.Sprintf("If %s is an address of %s, make the addresses in the configuration the same on both nodes. %s", e.From, list(names, "or"), text)
+		text = fmt.Sprintf("If %s is an address of %s, make the addresses in the configuration the same on both nodes. %s", e.From, prose.List(names, "or"), text)
 	}
 	if j.isHeldByDisk(first) {
 		f.causes = append(f.causes, ofKind(IOWaits).here())
@@ -189,7 +189,7 @@ func (j *judge) isHeldByDisk(c *control.Connection) bool {
 func whyAbsent(c *control.Connection) string {
 	text := c.Net.Name + " is not connected"
 	if c.Facts.ApartSince != 0 {
-		text = c.Net.Name + " has not been connected since " + date(c.Facts.ApartSince)
+		text = c.Net.Name + " has not been connected since " + prose.Date(c.Facts.ApartSince)
 	}
 	switch reason := reasonOf(c); {
 	case reason == "":
@@ -235,9 +235,9 @@ func (j *judge) splitBrain(c *control.Connection) {
 	text := fmt.Sprintf("Split brain: %s and %s have each gone on without the other.", j.Node, name)
 	switch {
 	case c.Facts.ApartSince != 0:
-		text += " They have been apart since " + date(c.Facts.ApartSince) + "."
+		text += " They have been apart since " + prose.Date(c.Facts.ApartSince) + "."
 	case c.Facts.SplitBrainSince != 0:
-		text += " That was found at " + date(c.Facts.SplitBrainSince) + "."
+		text += " That was found at " + prose.Date(c.Facts.SplitBrainSince) + "."
 	}
 	var ours, theirs uint64
 	for i := range c.PeerDevices {

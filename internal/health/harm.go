@@ -69,7 +69,7 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 	}
 	h := Harm{Resource: v.resource, Reason: "This node has the only good copy of " + v.target() + " that is in reach." + also}
 	if len(primaries) > 0 {
-		h.Reason += " I/O on " + list(primaries, "and") + " would stop."
+		h.Reason += " I/O on " + prose.List(primaries, "and") + " would stop."
 	}
 	var soonest time.Duration
 	for _, p := range v.peers {
@@ -81,12 +81,12 @@ func (v *volume) takesOnlyCopy(also string) []Harm {
 	switch targets, away := v.names(func(p peer) bool { return isSource(p.Info.ReplState) }), v.awayDisks(); {
 	case len(v.goodPeers()) > 0:
 		h.Seconds = 0
-		h.Until = fmt.Sprintf("The disk of %s counts as UpToDate, but does not answer. See: urbdadm health %s", list(v.goodPeers(), "and"), v.resource)
+		h.Until = fmt.Sprintf("The disk of %s counts as UpToDate, but does not answer. See: urbdadm health %s", prose.List(v.goodPeers(), "and"), v.resource)
 	case soonest != 0:
 	case len(targets) > 0:
-		h.Until = fmt.Sprintf("That lasts until the resync to %s has ended, which makes no progress at the moment.", list(targets, "or"))
+		h.Until = fmt.Sprintf("That lasts until the resync to %s has ended, which makes no progress at the moment.", prose.List(targets, "or"))
 	case len(away) > 0:
-		h.Until = fmt.Sprintf("That lasts until %s is connected and UpToDate.", list(away, "or"))
+		h.Until = fmt.Sprintf("That lasts until %s is connected and UpToDate.", prose.List(away, "or"))
 	default:
 		h.Until = "That lasts until a peer has a disk that is UpToDate."
 	}
@@ -113,17 +113,17 @@ func (v *volume) takesQuorum(r *control.Resource, inOrder bool) []Harm {
 	}
 	h := Harm{Resource: r.Name, Reason: "The other nodes would lose quorum for " + v.target() + ", and none of them could become Primary."}
 	if len(primaries) > 0 {
-		h.Reason = fmt.Sprintf("%s would lose quorum for %s, and I/O there would stop.", list(primaries, "and"), v.target())
+		h.Reason = fmt.Sprintf("%s would lose quorum for %s, and I/O there would stop.", prose.List(primaries, "and"), v.target())
 	}
 	h.Until = "That lasts until more nodes are UpToDate, or the options ask for fewer."
 	if v.Facts.OthersSurviveLoss {
-		h.Until = fmt.Sprintf("That lasts until %s is connected to the other nodes too.", list(primaries, "and"))
+		h.Until = fmt.Sprintf("That lasts until %s is connected to the other nodes too.", prose.List(primaries, "and"))
 	}
 	if len(away) > 0 {
 		h.Until = fmt.Sprintf("That lasts until %s connected again.", are(away))
 	}
 	if survivesDown && !v.Facts.OthersSurviveDown { // The Primary knows more than this node, and tells only of a node that leaves in order.
-		h.Reason = fmt.Sprintf("This node cannot tell whether %s would keep quorum for %s if this node just vanished.", list(primaries, "and"), v.target())
+		h.Reason = fmt.Sprintf("This node cannot tell whether %s would keep quorum for %s if this node just vanished.", prose.List(primaries, "and"), v.target())
 	}
 	if survivesDown {
 		h.Until = fmt.Sprintf("The others keep quorum if this node leaves in order first: urbdadm down %s", r.Name)
@@ -168,9 +168,9 @@ func HarmOfDisconnect(r *control.Resource, ids []uint32, force bool) (all []Harm
 		alone := v.Facts.Votes != 0 && v.Info.HasQuorum && len(v.names(goes)) > 1 && !slices.ContainsFunc(v.peers, stays) && !v.wouldKeepQuorumAlone(r)
 		switch {
 		case primary && !v.good() && !goodStays && len(v.goodPeers()) > 0:
-			harm("This node is Primary and reads %s from %s. I/O here would stop.", v.target(), list(v.goodPeers(), "and"))
+			harm("This node is Primary and reads %s from %s. I/O here would stop.", v.target(), prose.List(v.goodPeers(), "and"))
 		case v.good() && len(v.goodPeers()) == 0 && len(cutOff) > 0:
-			harm("This node has the only good copy of %s that is in reach. I/O on %s would stop.", v.target(), list(cutOff, "and"))
+			harm("This node has the only good copy of %s that is in reach. I/O on %s would stop.", v.target(), prose.List(cutOff, "and"))
 		case primary && !excused && (len(decisive) > 0 || alone):
 			harm("This node is Primary and would lose quorum for %s. I/O here would stop.", v.target())
 		case slices.ContainsFunc(v.peers, func(p peer) bool { return goes(p) && p.primary() }):

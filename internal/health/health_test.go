@@ -9,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -151,7 +152,7 @@ func TestJudge(t *testing.T) {
 			lose(s.beta, genl.Connecting, state.CauseNobodyListens)
 			s.beta.Facts.SplitBrainSince, s.beta.Facts.ApartSince, s.beta.Facts.LastRole = 2000, 1000, genl.RolePrimary
 			s.onBeta.Stats.OutOfSync, s.onBeta.Facts.PeerChanged = 3*mib, 20*mib
-		}, Critical, "split-brain", []string{"apart since " + date(1000), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run on alpha: 'urbdadm split-brain r0 --keep beta'"}},
+		}, Critical, "split-brain", []string{"apart since " + prose.Date(uint64(1000)), "Here 3 MiB", "beta had changed 20 MiB and was Primary", "run on alpha: 'urbdadm split-brain r0 --keep beta'"}},
 		{"a blank disk, and the peer is away", 2, func(s scene) { s.blank(); lose(s.beta, genl.StandAlone, state.CauseOwnDiskTooSmall) }, Critical, "not-connected",
 			[]string{"The disk here is blank", "200 MiB", "256 MiB", "Grow the disk on this node"}},
 		{"a blank disk beside old data", 2, func(s scene) { s.blank(); s.onBeta.Info.DiskState = genl.Outdated }, Critical, "no-good-data", []string{"is blank", "beta has data"}},

@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file judges disks and links by how they have fared lately, and passes on what the daemon has logged.
@@ -97,7 +98,7 @@ func (j *judge) slowPeer(c *control.Connection) {
 // logged turns the daemon's warnings and errors into findings, and lists those that are none.
 func (j *judge) logged() {
 	for _, e := range j.log {
-		text := fmt.Sprintf("At %s the daemon has logged: %s", date(uint64(e.Last)), sentence(e.Text))
+		text := fmt.Sprintf("At %s the daemon has logged: %s", prose.Date(uint64(e.Last)), sentence(e.Text))
 		if e.Topic == logbook.Stranger {
 			text = turnedAway(e)
 		}
@@ -109,7 +110,7 @@ func (j *judge) logged() {
 			continue
 		}
 		f := Finding{Kind: LoggedError, Level: Warning, Reason: text, Lately: true, Risk: "The error may come again.",
-			Doing: "The daemon goes on. If the error is not repeated, this finding ends at " + date(uint64(e.Last)+uint64(logbook.Lately/time.Second)) + "."}
+			Doing: "The daemon goes on. If the error is not repeated, this finding ends at " + prose.Date(uint64(e.Last)+uint64(logbook.Lately/time.Second)) + "."}
 		look := j.journal()
 		switch e.Topic {
 		case logbook.DiskError:
@@ -128,7 +129,7 @@ func (j *judge) logged() {
 }
 
 func turnedAway(e logbook.Entry) string {
-	return fmt.Sprintf("At %s a connection from %s was turned away, because no path has that address.", date(uint64(e.Last)), e.From)
+	return fmt.Sprintf("At %s a connection from %s was turned away, because no path has that address.", prose.Date(uint64(e.Last)), e.From)
 }
 
 // stranger returns the entry of an address that a listener has turned away since a date.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -102,7 +103,7 @@ func (j *judge) addLostPrimary(f *Finding, name string) {
 	first := j.volumes[0]
 	f.Reason += fmt.Sprintf(" %s was Primary.", name)
 	if followers := first.names(peer.followsPrimary); len(followers) > 0 {
-		f.Reason += fmt.Sprintf(" A Primary still reaches %s, so do not take over.", list(followers, "and"))
+		f.Reason += fmt.Sprintf(" A Primary still reaches %s, so do not take over.", prose.List(followers, "and"))
 		return
 	}
 	if j.adviseForcedTakeOver(f, name) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file judges whether a resource has urbd's promise, and whether its votes are safe.
@@ -45,7 +46,7 @@ func (j *judge) promise(v *volume) {
 		f.Doing = "The daemon makes a record, and so gives the promise, as soon as nothing stands in its way."
 		j.adviseTowardPromise(v, &f)
 	case len(wanting) > 0:
-		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that the options of %s ask for, because on this node %s", v.target(), list(wanting, "and"), why))
+		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that the options of %s ask for, because on this node %s", v.target(), prose.List(wanting, "and"), why))
 		f.Advise("Give all nodes 'quorum majority' and protocol C, or all of them the options of this node, and adjust each one that you have changed.", j.adm("adjust", v.resource))
 	case j.IsPromiseConfigured != nil && j.IsPromiseConfigured(v.resource) && len(v.peers) > 0:
 		f.Reason = sentence(fmt.Sprintf("%s lacks the promise that its configuration asks for, because it runs with other options: %s", v.target(), why))
@@ -65,9 +66,9 @@ func (j *judge) adviseTowardPromise(v *volume, f *Finding) {
 	case j.r.Facts.LocalFlush:
 		f.Advise("Start the daemon on " + j.Node + " without URBD_LOCAL_FLUSH.")
 	case len(unwilling) > 0:
-		f.Advise(fmt.Sprintf("Check that %s can keep a record: that needs a current urbd, 'quorum majority' and protocol C.", list(unwilling, "and")), j.askOn(unwilling[0]))
+		f.Advise(fmt.Sprintf("Check that %s can keep a record: that needs a current urbd, 'quorum majority' and protocol C.", prose.List(unwilling, "and")), j.askOn(unwilling[0]))
 	case len(v.away()) > 0:
-		f.Advise(fmt.Sprintf("Bring %s back: a first record needs all nodes.", list(v.away(), "and")))
+		f.Advise(fmt.Sprintf("Bring %s back: a first record needs all nodes.", prose.List(v.away(), "and")))
 		f.causes = append(f.causes, absence)
 	case primaries > 1:
 		f.Advise("On all Primaries but one, run: urbdadm secondary " + v.resource)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file says which commands would end the promise, and when a promotion would make a split brain.
@@ -21,7 +22,7 @@ func endOfPromise(r *control.Resource, fits func(*volume) bool, reason, until st
 	if len(names) == 0 {
 		return nil
 	}
-	return []Harm{{Resource: r.Name, Reason: fmt.Sprintf(reason, list(names, "and")), Until: until}}
+	return []Harm{{Resource: r.Name, Reason: fmt.Sprintf(reason, prose.List(names, "and")), Until: until}}
 }
 
 const untilNewRecord = "Only DRBD's promise then holds until all nodes are connected and have made a new record."

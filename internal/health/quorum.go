@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/forecast"
 )
 
@@ -51,7 +52,7 @@ func (j *judge) unstoredVotes(v *volume) {
 		return
 	}
 	f := v.finding(VotesUnwritable, Warning, "")
-	f.Reason = fmt.Sprintf("The vote for %s cannot be stored on %s, and does not count for quorum.", v.target(), list(names, "and"))
+	f.Reason = fmt.Sprintf("The vote for %s cannot be stored on %s, and does not count for quorum.", v.target(), prose.List(names, "and"))
 	f.Doing, f.Risk = "The daemon tries every second to store the votes.", "Quorum has fewer votes to spare than you have configured."
 	node := j.Node
 	if f.Peers = v.names(func(p peer) bool { return p.Facts.VoteUnstored }); !v.Facts.VoteUnstored {
@@ -67,13 +68,13 @@ func (j *judge) unstoredVotes(v *volume) {
 func (j *judge) spareVotes(v *volume) {
 	lost := v.nodesWithLostVote()
 	if len(lost) > 0 {
-		j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), list(lost, "and"))
+		j.note("The vote for %s has been lost on %s, and does not count for quorum until the other voters have admitted a new one.", v.target(), prose.List(lost, "and"))
 	}
 	switch decisive := v.names(func(p peer) bool { return p.Facts.Decisive }); {
 	case v.Facts.Votes == 0:
 		return
 	case len(decisive) > 0:
-		j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), v.votes(), list(decisive, "or"))
+		j.note("%s has quorum with %s and none to spare: losing %s stops I/O.", v.target(), v.votes(), prose.List(decisive, "or"))
 	case j.r.Facts.VotesUnwritable != "": // The core learns of that only when it has a vote to store.
 		j.note("%s has quorum with %s. This node could not store its vote for a fail-over.", v.target(), v.votes())
 	case v.Facts.VotesPresent > 1:
@@ -83,7 +84,7 @@ func (j *judge) spareVotes(v *volume) {
 	}
 	if fatal := j.unplannedFatalLosses(v); len(fatal) > 0 {
 		f := v.finding(NoFailOver, Warning, "")
-		f.Reason = fmt.Sprintf("%s would lose quorum with %s, although its options allow for the loss of one node.", v.target(), list(fatal, "or"))
+		f.Reason = fmt.Sprintf("%s would lose quorum with %s, although its options allow for the loss of one node.", v.target(), prose.List(fatal, "or"))
 		f.Doing, f.Risk = "The daemon admits the votes of connected nodes as soon as it can.", "The loss of that one node would stop I/O."
 		f.Advise("If this lasts, compare the nodes.", j.adm("health", "--all-nodes", v.resource))
 		if former := v.Facts.FormerPeers; former != 0 {
@@ -170,7 +171,7 @@ func (j *judge) noQuorum(v *volume) {
 	}
 	lacks := v.target() + " has no quorum on this node"
 	hasMostVotes := 2*v.Facts.VotesPresent > v.Facts.Votes
-	switch lost := list(v.nodesWithLostVote(), "and"); {
+	switch lost := prose.List(v.nodesWithLostVote(), "and"); {
 	case lost != "" && len(v.away()) == 0:
 		f.Reason = fmt.Sprintf("%s, and its vote has been lost on %s.", lacks, lost)
 		f.Risk = "Nobody knows which disk was written last. Writes are lost if they are only on a disk that was replaced or is not attached."

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/state"
 )
 
@@ -90,7 +91,7 @@ func (r remedy) fill(resource, node string, peers []string) (text string, comman
 			}
 		}
 	}
-	names := list(peers, "and")
+	names := prose.List(peers, "and")
 	text = r.do
 	if len(peers) > 1 {
 		text = strings.ReplaceAll(text, "PEER is", "PEER are")

@@ -34,7 +34,7 @@ func (j *judge) canScrub(v *volume) bool {
 func (j *judge) scrubs() {
 	if s := j.scrubbed.Complete; s != nil {
 		j.report.LastScrub = &LastScrub{s.Ended, s.Differing, s.Mended, s.Repaired, s.Left}
-		j.note("The last complete scrub ended at %s. %s", date(uint64(s.Ended)), resultOf(s))
+		j.note("The last complete scrub ended at %s. %s", prose.Date(uint64(s.Ended)), resultOf(s))
 	} else if j.wantsScrubs() {
 		j.note("No scrub of %s has been complete yet.", j.r.Name)
 	}
@@ -58,7 +58,7 @@ func resultOf(s *control.Scrub) string {
 }
 
 func progressOf(s *control.Scrub) string {
-	text := fmt.Sprintf("The scrub that began at %s has done %s of %s", date(uint64(s.Begun)), prose.Size(s.Done), prose.Size(s.Total))
+	text := fmt.Sprintf("The scrub that began at %s has done %s of %s", prose.Date(uint64(s.Begun)), prose.Size(s.Done), prose.Size(s.Total))
 	switch s.State {
 	case control.ScrubRunning:
 		return text + ", and runs."
@@ -80,7 +80,7 @@ func (j *judge) overdueScrub() {
 	if !j.wantsScrubs() || j.Now.Sub(time.Unix(since, 0)) < ScrubPatience {
 		return
 	}
-	f := Finding{Kind: ScrubOverdue, Level: Warning, Reason: fmt.Sprintf("A scrub is overdue. "+reason, j.r.Name, date(uint64(since))),
+	f := Finding{Kind: ScrubOverdue, Level: Warning, Reason: fmt.Sprintf("A scrub is overdue. "+reason, j.r.Name, prose.Date(uint64(since))),
 		Doing: "The daemon begins no scrub by itself.", Risk: "A disk may have gone bad unnoticed, and may be the one that is left when another fails.",
 		causes: []cause{ofKind(NoDisk, OldData, PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled)}}
 	for _, v := range j.volumes {
@@ -126,7 +126,7 @@ func (j *judge) differencesOfScrub(v *volume) {
 	f := v.finding(BlocksDiffer, Warning, "")
 	f.OfScrub = true
 	f.Reason = fmt.Sprintf("The scrub that ended at %s has found copies of %s that differ, first at offset %d. Blocks that it has left: %d.",
-		date(uint64(s.Ended)), v.target(), blocks[0].Offset, s.Left)
+		prose.Date(uint64(s.Ended)), v.target(), blocks[0].Offset, s.Left)
 	var outvoted uint32
 	for _, b := range blocks {
 		outvoted |= b.Outvoted

@@ -3,6 +3,7 @@ package health
 import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // This file judges who can read a connection, and who can take the place of a peer.
@@ -25,7 +26,7 @@ func (j *judge) secrets() {
 	j.weakSecret(unchecked, "is not checked if the peer does not encrypt, because cram-hmac-alg is not set",
 		"See that all nodes have the same secret, and add 'cram-hmac-alg sha256;' to the section 'net' on all of them.")
 	if len(inClear) > 0 {
-		j.note("The data cross the network to %s in clear text. Encryption needs urbd 0.5 or later on both nodes, and no 'tls no' on either.", list(inClear, "and"))
+		j.note("The data cross the network to %s in clear text. Encryption needs urbd 0.5 or later on both nodes, and no 'tls no' on either.", prose.List(inClear, "and"))
 	}
 }
 
@@ -37,7 +38,7 @@ func (j *judge) weakSecret(peers []string, flaw, remedy string) {
 	if len(peers) == 0 {
 		return
 	}
-	f := Finding{Kind: WeakSecret, Level: Critical, Peer: peers[0], Reason: "The shared-secret for " + list(peers, "and") + " " + flaw + ".",
+	f := Finding{Kind: WeakSecret, Level: Critical, Peer: peers[0], Reason: "The shared-secret for " + prose.List(peers, "and") + " " + flaw + ".",
 		Doing: "The daemon connects all the same.", Risk: "Whoever can use a peer's address can read and overwrite the volume.",
 		Next: remedy + " Then run on each node: urbdadm adjust " + j.r.Name, Commands: []Command{}} // No command edits the files.
 	if len(peers) > 1 {

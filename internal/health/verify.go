@@ -72,7 +72,7 @@ func (j *judge) stepsToChoose(v *volume, p peer) string {
 	switch differing := v.names(func(p peer) bool { return p.Stats.Found != 0 || p.good() && p.Stats.Owed() != 0 }); {
 	case len(differing) > 1:
 		next = fmt.Sprintf("This node differs from %s, so its own disk is likely the wrong one. Verify those with each other. If they are equal, make this node Secondary, and %s",
-			list(differing, "and"), overwriteOurs)
+			prose.List(differing, "and"), overwriteOurs)
 	case v.copies() > 2:
 		next = "Verify both with a third disk first, and overwrite only the disk that differs from the two others. " + next
 	}
@@ -90,7 +90,7 @@ func (j *judge) cutVerify(v *volume, p peer) {
 		return
 	}
 	f := v.finding(VerifyCutShort, Warning, p.name())
-	f.Reason = fmt.Sprintf("The verify of %s with %s that began at %s was cut short.", v.target(), p.name(), date(p.Facts.CutVerifyBegun))
+	f.Reason = fmt.Sprintf("The verify of %s with %s that began at %s was cut short.", v.target(), p.name(), prose.Date(p.Facts.CutVerifyBegun))
 	f.Doing, f.Risk = "The daemon does not take a verify up again.", "A part of the volume was not compared."
 	f.causes = []cause{absence.about(p.name()), ofKind(NoDisk, OldData, NoGoodData).of(v), ofKind(PeerNoDisk, PeerOldData, Resync, ResyncPaused, ResyncStalled).about(p.name()).of(v)}
 	f.Advise("", j.adm("verify", "--start=0", v.targetOn(p)))

@@ -229,7 +229,7 @@ func (j *judge) adviseOnHungDisk(v *volume, f *Finding) {
 	case len(v.goodPeers()) > 0:
 		f.Advise("Look for errors of the disk with dmesg, and go on without it.", detach)
 	case len(held) > 0 && j.r.Info.Role != genl.RolePrimary: // The disk of a Primary may have writes that no other has.
-		f.Doing += fmt.Sprintf(" It cannot connect to %s before the disk has answered.", list(held, "or"))
+		f.Doing += fmt.Sprintf(" It cannot connect to %s before the disk has answered.", prose.List(held, "or"))
 		f.Advise("Look for errors of the disk with dmesg, and let go of it, so that this node can connect.", detach)
 	default:
 		f.Advise("Do not detach the disk: no other good copy is in reach. Look for its errors.", j.dmesg())
@@ -273,7 +273,7 @@ func (j *judge) ownDisk(v *volume) {
 		f.causes, f.effect = []cause{replacement, absence, ofKind(ReplacedPrimary)}, fmt.Sprintf("The data of %s on this node stay %v until then.", v.target(), state)
 	}
 	if state := v.Info.DiskState; f.Kind == NoDisk && !f.Mending && len(v.goodPeers()) > 0 && state == genl.Diskless {
-		f.Doing = "The daemon reads and writes the volume through " + list(v.goodPeers(), "and") + "."
+		f.Doing = "The daemon reads and writes the volume through " + prose.List(v.goodPeers(), "and") + "."
 	}
 	j.add(f)
 }
@@ -294,12 +294,12 @@ func (j *judge) noGoodData(v *volume) {
 	case v.blank() && len(withData) > 0:
 		f.Advise(fmt.Sprintf("%s has data.", withData[0]), j.askOn(withData[0]))
 	case len(v.awayDisks()) > 0:
-		f.Advise(fmt.Sprintf("Bring %s back.", list(v.awayDisks(), "or")))
+		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.awayDisks(), "or")))
 		if !v.blank() && v.Info.DiskState > genl.Inconsistent && !slices.ContainsFunc(v.peers, peer.followsPrimary) {
 			f.Risk += " " + lastResort
 		}
 	case len(v.away()) > 0 && len(withData) > 0: // A Primary without a disk keeps the disks from knowing that they are current.
-		f.Advise(fmt.Sprintf("Bring %s back.", list(v.away(), "or")))
+		f.Advise(fmt.Sprintf("Bring %s back.", prose.List(v.away(), "or")))
 		f.causes = append(f.causes, absence)
 	case HasPromise(v.Device) && (!v.blank() || len(withData) > 0):
 		f.Doing = "The daemon promotes no node, because no configured disk is known to have the last writes."

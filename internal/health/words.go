@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/urbd/urbd/internal/prose"
 )
 
 // span writes a duration for people.
@@ -19,27 +21,15 @@ func span(d time.Duration) string {
 
 func milliseconds(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// date writes seconds since 1970 in the local time zone.
-func date(seconds uint64) string { return time.Unix(int64(seconds), 0).Format(time.DateTime) }
-
 // sentence ends a text with a full stop.
 func sentence(text string) string { return strings.TrimRight(text, "!. ") + "." }
-
-// list joins names as a sentence does: "a, b and c".
-func list(names []string, conjunction string) string {
-	last := len(names) - 1
-	if last < 1 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
-}
 
 // are is "a is" or "a and b are".
 func are(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " is"
 	}
-	return list(names, "and") + " are"
+	return prose.List(names, "and") + " are"
 }
 
 func count(is bool) int {

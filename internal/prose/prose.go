@@ -4,6 +4,7 @@ package prose
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Size writes a number of bytes in the largest unit from KiB on that leaves a number of at least 1, with one decimal.
@@ -24,4 +25,23 @@ func Bytes(bytes uint64) string {
 		return fmt.Sprintf("%d bytes", bytes)
 	}
 	return Size(bytes)
+}
+
+// List joins names as a sentence does: "a, b and c".
+func List(names []string, conjunction string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
+}
+
+// Date writes seconds since 1970 in the local time zone.
+func Date[Seconds int64 | uint64](seconds Seconds) string {
+	return time.Unix(int64(seconds), 0).Format(time.DateTime)
+}
+
+// DateWithZone is Date with the name of the zone, for a time that is compared with another node's.
+func DateWithZone[Seconds int64 | uint64](seconds Seconds) string {
+	return time.Unix(int64(seconds), 0).Format(time.DateTime + " MST")
 }

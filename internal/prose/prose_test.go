@@ -1,6 +1,9 @@
 package prose
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSize(t *testing.T) {
 	for bytes, want := range map[uint64]string{
@@ -8,6 +11,14 @@ func TestSize(t *testing.T) {
 	} {
 		if got := Size(bytes); got != want || Sectors(bytes/512) != want {
 			t.Errorf("%d bytes are %q, and as sectors %q; want %q", bytes, got, Sectors(bytes/512), want)
+		}
+	}
+}
+
+func TestList(t *testing.T) {
+	for names, want := range map[string]string{"": "", "a": "a", "a b": "a or b", "a b c": "a, b or c"} {
+		if got := List(strings.Fields(names), "or"); got != want {
+			t.Errorf("%q, want %q", got, want)
 		}
 	}
 }

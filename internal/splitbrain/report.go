@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
@@ -60,7 +59,7 @@ func reportTwoWriters(w io.Writer, r *control.Resource, c *control.Connection, s
 	own, _ := changed(c)
 	fmt.Fprintf(w, "%s: probably a split brain. %s and %s were both Primary when they met again.\n", r.Name, self, peer)
 	if c.Facts.ApartSince != 0 {
-		fmt.Fprintf(w, "Apart since %s.\n", dateText(c.Facts.ApartSince))
+		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.ApartSince))
 	}
 	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, prose.Size(own), r.Info.Role)
 	fmt.Fprintf(w, "To see how much %s wrote, run there: urbdadm health %s\n", peer, r.Name)
@@ -73,9 +72,9 @@ func reportSplit(w io.Writer, r *control.Resource, c *control.Connection, self s
 	own, theirs := changed(c)
 	fmt.Fprintf(w, "%s: split brain. %s and %s have both changed the data while they were apart.\n", r.Name, self, peer)
 	if c.Facts.ApartSince != 0 {
-		fmt.Fprintf(w, "Apart since %s.\n", dateText(c.Facts.ApartSince))
+		fmt.Fprintf(w, "Apart since %s.\n", prose.DateWithZone(c.Facts.ApartSince))
 	} else {
-		fmt.Fprintf(w, "Apart since before this node's daemon was started. The split brain was found at %s.\n", dateText(c.Facts.SplitBrainSince))
+		fmt.Fprintf(w, "Apart since before this node's daemon was started. The split brain was found at %s.\n", prose.DateWithZone(c.Facts.SplitBrainSince))
 	}
 	fmt.Fprintf(w, "%s wrote %s and is %v.\n", self, prose.Size(own), r.Info.Role)
 	amount := prose.Size(theirs)
@@ -100,8 +99,4 @@ func changed(c *control.Connection) (own, peers uint64) {
 		peers += p.Facts.PeerChanged * unit.SectorSize
 	}
 	return own, peers
-}
-
-func dateText(seconds uint64) string {
-	return time.Unix(int64(seconds), 0).Format("2006-01-02 15:04:05 MST")
 }

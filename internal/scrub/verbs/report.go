@@ -42,14 +42,12 @@ func (c *scrubCall) names(set uint32) string {
 	for ; set != 0; set &= set - 1 {
 		all = append(all, c.name(uint8(bits.TrailingZeros32(set))))
 	}
-	return strings.Replace(strings.Join(all, " and "), " and ", ", ", max(len(all)-2, 0))
+	return prose.List(all, "and")
 }
 
 func (c *scrubCall) place(p control.ScrubPlace) string {
 	return fmt.Sprintf("at offset %d of volume %d", p.Offset, p.Volume)
 }
-
-func dateOf(seconds int64) string { return time.Unix(seconds, 0).Format(time.DateTime) }
 
 func blocksOf(n uint64) string {
 	if n == 1 {
@@ -84,9 +82,9 @@ func (c *scrubCall) commandFor(o control.ScrubOptions) string {
 func (c *scrubCall) printBeginning(before, now *control.Scrub) {
 	switch {
 	case before.IsActive():
-		c.say("Following '%s', which is under way on %s since %s.", c.commandFor(now.Options), c.name(now.Node), dateOf(now.Begun))
+		c.say("Following '%s', which is under way on %s since %s.", c.commandFor(now.Options), c.name(now.Node), prose.Date(now.Begun))
 	case before != nil && before.ID == now.ID:
-		c.say("Going on at %s with the scrub that began at %s.", percentOf(now), dateOf(now.Begun))
+		c.say("Going on at %s with the scrub that began at %s.", percentOf(now), prose.Date(now.Begun))
 	default:
 		c.say("Comparing all copies of %s.", prose.Bytes(now.Total))
 	}
@@ -104,7 +102,7 @@ func (c *scrubCall) printStatus(all control.Scrubs) int {
 	}
 	code := c.printScrub(latest)
 	if last := all.Complete; last != nil && last.ID != latest.ID {
-		c.detail("before", "The last complete scrub ended at %s. It mended %s, repaired %d and left %d.", dateOf(last.Ended), blocksOf(last.Mended), last.Repaired, last.Left)
+		c.detail("before", "The last complete scrub ended at %s. It mended %s, repaired %d and left %d.", prose.Date(last.Ended), blocksOf(last.Mended), last.Repaired, last.Left)
 	}
 	return code
 }
@@ -146,15 +144,15 @@ func (c *scrubCall) printScrub(s *control.Scrub) int {
 	took := time.Duration(max(s.Ended-s.Begun, 1)) * time.Second
 	switch {
 	case s.State == control.ScrubRunning:
-		c.say("A scrub is running on %s since %s, and is at %s.", c.name(s.Node), dateOf(s.Begun), how)
+		c.say("A scrub is running on %s since %s, and is at %s.", c.name(s.Node), prose.Date(s.Begun), how)
 	case s.State == control.ScrubWaiting:
 		c.say("The scrub is not finished. It waits at %s: %s.", how, s.Why)
 	case s.State != control.ScrubFinished:
 		c.say("The scrub is not finished. It has stopped at %s: %s.", how, s.Why)
 	case s.Left == 0:
-		c.say("All copies are equal. The scrub of %s ended at %s, after %v.", prose.Bytes(s.Total), dateOf(s.Ended), took)
+		c.say("All copies are equal. The scrub of %s ended at %s, after %v.", prose.Bytes(s.Total), prose.Date(s.Ended), took)
 	default:
-		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), dateOf(s.Ended), took)
+		c.say("Differences remain in %s. The scrub of %s ended at %s, after %v.", blocksOf(s.Left), prose.Bytes(s.Total), prose.Date(s.Ended), took)
 	}
 	if s.Mended > 0 {
 		c.detail("mended", "%s that a disk could not read", blocksOf(s.Mended))
@@ -296,7 +294,7 @@ func (c *scrubCall) listSaved() (failed error) {
 			return nil
 		})
 		failed = errors.Join(failed, err)
-		c.say("The scrub with the ID %d has saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), dateOf(f.Begun.Unix()), f.Path)
+		c.say("The scrub with the ID %d has saved %s of %s at %s in %s.", f.Scrub, blocksOf(count), c.names(losers), prose.Date(f.Begun.Unix()), f.Path)
 		for _, line := range lines {
 			c.detail("block", "%s", line)
 		}

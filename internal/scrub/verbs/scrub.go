@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -321,7 +322,7 @@ func (c *scrubCall) awaitTurn(ctx context.Context) (isDue bool, err error) {
 		}
 		// A date in the future comes from a wrong clock, and must not put scrubs off for years.
 		if last := all.Complete; last != nil && time.Since(time.Unix(last.Ended, 0)).Abs() < control.ScrubInterval {
-			c.say("No scrub is due: the last one ended at %s.", dateOf(last.Ended))
+			c.say("No scrub is due: the last one ended at %s.", prose.Date(last.Ended))
 			return false, nil
 		}
 		others, err := client.ExamineNamed()

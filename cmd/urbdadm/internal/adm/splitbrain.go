@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/splitbrain"
 	"github.com/urbd/urbd/internal/verb"
@@ -292,7 +293,7 @@ func (a *app) buildImage(blocks, image string) error {
 	if err != nil {
 		return failure("no image was built: %w", err)
 	}
-	when := saved.Saved.Local().Format("2006-01-02 15:04:05 MST")
+	when := prose.DateWithZone(saved.Saved.Unix())
 	what := fmt.Sprintf("%s is volume %d of %s as %s had it at %s", image, saved.Volume, saved.Resource, saved.Node, when)
 	if built.IsExact {
 		fmt.Fprintf(a.stdout, "%s. Its checksum is the one that the volume had.\n", what)
