@@ -15,6 +15,7 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/series"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -140,8 +141,7 @@ func (c *call) confirmed(question string) bool {
 		return false
 	}
 	fmt.Fprint(c.stderr, "[need to type 'yes' to confirm] ")
-	var answer string
-	_, _ = fmt.Fscanln(c.stdin, &answer)
+	answer, _ := terminal.Answer(c.stdin)
 	fmt.Fprintln(c.stderr)
 	return answer == "yes"
 }

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
 // Destruction is what the command line of destroy asks for.
@@ -28,7 +28,7 @@ func Destroy(what Destruction, mode Mode, std Streams) error {
 	if mode == PlanOnly {
 		return nil
 	}
-	if mode == Ask && !remote.Answers(std.In, std.Out, "To go on, type the name of the resource: ", c.resource) {
+	if mode == Ask && !terminal.Answers(std.In, std.Out, "To go on, type the name of the resource: ", c.resource) {
 		return unchanged(fmt.Errorf("the plan was not confirmed. Answer '%s', or add --yes in a script", c.resource))
 	}
 	if err := c.checkUnused(nodes); err != nil { // The question may have waited for hours.

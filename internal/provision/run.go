@@ -6,7 +6,7 @@ import (
 	"io"
 	"net/netip"
 
-	"github.com/urbd/urbd/internal/remote"
+	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
 // Mode says how far Run goes.
@@ -82,7 +82,7 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 
 func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
-func confirmed(std Streams) bool { return remote.Confirmed(std.In, std.Out) }
+func confirmed(std Streams) bool { return terminal.Confirmed(std.In, std.Out) }
 
 // carryOut does each step on all nodes before the next one. So no disk is written before every
 // node has accepted the configuration, and no data are copied before all nodes are connected.

@@ -128,18 +128,3 @@ func Serve[Request, Reply any](in io.Reader, out io.Writer, answer func(*Request
 		}
 	}
 }
-
-// Confirmed asks whether a plan that has been shown is to be carried out.
-func Confirmed(in io.Reader, out io.Writer) bool {
-	return Answers(in, out, "Go on? Type 'yes': ", "yes")
-}
-
-// Answers asks a question, and reports whether the answer is want.
-func Answers(in io.Reader, out io.Writer, question, want string) bool {
-	fmt.Fprint(out, "\n"+question)
-	answer, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil { // The input has ended, and nobody has ended the line.
-		fmt.Fprintln(out)
-	}
-	return strings.TrimSpace(answer) == want
-}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -153,7 +154,7 @@ func (j *Job) confirm() (bool, error) {
 	if j.DryRun {
 		return false, nil
 	}
-	if !j.Yes && !remote.Confirmed(j.In, j.Out) {
+	if !j.Yes && !terminal.Confirmed(j.In, j.Out) {
 		return false, unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
 	}
 	fmt.Fprintln(j.Out)

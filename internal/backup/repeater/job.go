@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -67,7 +68,7 @@ func (j *Job) carryOut(s step, schedule *farcopy.Schedule, result string) error 
 	if j.DryRun {
 		return nil
 	}
-	if !j.Yes && !remote.Confirmed(j.In, j.Out) {
+	if !j.Yes && !terminal.Confirmed(j.In, j.Out) {
 		return unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
 	}
 	for _, n := range j.nodes {

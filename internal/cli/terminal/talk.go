@@ -1,8 +1,6 @@
 package terminal
 
 import (
-	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -33,20 +31,4 @@ func Wrap(text string, width int) (lines []string) {
 		}
 	}
 	return append(lines, line)
-}
-
-// IsYes asks a question. The end of the input, and that of ctx, is a no.
-func IsYes(ctx context.Context, in io.Reader, out io.Writer, question string) bool {
-	fmt.Fprintf(out, "%s [yes/No] ", question)
-	replies := make(chan string, 1)
-	go func() {
-		reply, _ := bufio.NewReader(in).ReadString('\n')
-		replies <- strings.ToLower(strings.TrimSpace(reply))
-	}()
-	select {
-	case reply := <-replies:
-		return reply == "yes" || reply == "y"
-	case <-ctx.Done():
-		return false
-	}
 }

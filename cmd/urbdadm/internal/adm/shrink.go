@@ -1,13 +1,12 @@
 package adm
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
-	"strings"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/ondisk/signature"
 )
 
@@ -16,7 +15,6 @@ func (a *app) confirmShrinking(targets []target) bool {
 	if a.opts.dryRun || a.has("yes") {
 		return true
 	}
-	answers := bufio.NewScanner(a.stdin)
 	for _, t := range targets {
 		for _, v := range t.disks() {
 			loss := lossByResize(v, a.option("size"))
@@ -24,7 +22,7 @@ func (a *app) confirmShrinking(targets []target) bool {
 				continue
 			}
 			fmt.Fprintf(a.stderr, "%s: %s\nShrink the file system first. To destroy its end, type 'yes' or give --yes: ", t.res.Name, loss)
-			if !answers.Scan() || strings.TrimSpace(answers.Text()) != "yes" {
+			if answer, _ := terminal.Answer(a.stdin); answer != "yes" {
 				fmt.Fprintln(a.stderr, "\nNothing was changed.")
 				return false
 			}
