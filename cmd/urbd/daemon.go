@@ -15,6 +15,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/health/machine"
 )
@@ -84,7 +85,7 @@ func run(o options, from *predecessor) error {
 // serve is one term of service: it takes over what is there, and ends when ctx does
 // or, with an heir, when one is ready. Block devices stay then, and wait.
 func (d *daemon) serve(ctx context.Context, from *predecessor) (*successor, error) {
-	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: "/var/lib/urbd", Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
+	n, err := node.New(node.Config{RunDir: d.o.runDir, VarLib: folders.VarLib, Sockets: "/etc/urbd-nbd.conf", Self: d.self, Adm: usermodeHelper(d.self, d.log), Log: d.log, Logbook: d.book, Crashed: d.crashed,
 		WritesQuorumOff: quorumOffInFiles(d.log), LocalFlush: os.Getenv(localFlush) == "1", MaxResyncs: maxResyncs(d.log), BlockDevicesOnly: os.Getenv("URBD_BLOCK_DEVICES_ONLY") == "1"})
 	d.crashed = false // what comes back to us in another term left it as planned
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/urbd/urbd/control/node"
 	"github.com/urbd/urbd/control/node/openers"
 	"github.com/urbd/urbd/internal/cli/spelling"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/proc/hold"
 	"github.com/urbd/urbd/internal/proc/umh"
@@ -184,7 +185,7 @@ func tuneDisk(id, timeout string) error {
 
 // flags are the options that the daemon and its successor have.
 func (o *options) flags(f *flag.FlagSet) {
-	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
+	f.StringVar(&o.runDir, "run-dir", folders.Run, "The running daemon keeps its state in this folder.")
 	f.StringVar(&o.logFormat, "log-format", "json", "Write the log as json, or as console for people to read.")
 	f.StringVar(&o.logLevel, "log-level", "info", "Log from this level on: trace, debug, info, warn or error.")
 	f.BoolVar(&o.version, "version", false, "Print the version and exit.")

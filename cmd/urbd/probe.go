@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
@@ -38,7 +39,7 @@ func probePath(runDir string) string { return filepath.Join(runDir, "probe.sock"
 func probe(args []string, out, errs io.Writer) error {
 	f := flag.NewFlagSet("urbd probe", flag.ContinueOnError)
 	f.SetOutput(errs)
-	runDir := f.String("run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
+	runDir := f.String("run-dir", folders.Run, "The running daemon keeps its state in this folder.")
 	timeout := f.Duration("timeout", 20*time.Second, "Wait this long for the answer.")
 	f.Usage = func() {
 		fmt.Fprint(errs, probeUsage)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/logbook"
 )
 
@@ -59,7 +60,7 @@ func upgrade(args []string, out, errs io.Writer) error {
 	var o options
 	f := flag.NewFlagSet("urbd upgrade", flag.ContinueOnError)
 	f.SetOutput(errs)
-	f.StringVar(&o.runDir, "run-dir", "/run/urbd", "The running daemon keeps its state in this folder.")
+	f.StringVar(&o.runDir, "run-dir", folders.Run, "The running daemon keeps its state in this folder.")
 	force := f.Bool("force", false, "Upgrade although connections could not be made again, or I/O would wait for a vote or a disk.")
 	f.Usage = func() {
 		fmt.Fprint(errs, upgradeUsage)

@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/series"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -72,7 +73,7 @@ func main() {
 }
 
 func newEnv(argv []string) *env {
-	return &env{argv: argv, runDir: "/run/urbd", varLib: []string{"/var/lib/urbd", "/var/lib/drbd"}, now: time.Now}
+	return &env{argv: argv, runDir: folders.Run, varLib: []string{folders.VarLib, folders.DRBDVarLib}, now: time.Now}
 }
 
 // main runs the command line and returns the exit code.

@@ -11,6 +11,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -106,9 +107,6 @@ func udev(t *tool, c *call) int {
 	return exitOK
 }
 
-// lastKnownDir is where sizes of backing disks are remembered.
-const lastKnownDir = "/var/lib/urbd"
-
 // checkResize remembers the size of the backing disk for the meta data tool, which
 // looks for internal meta data there after the disk has grown offline.
 func checkResize(t *tool, c *call) int {
@@ -119,9 +117,9 @@ func checkResize(t *tool, c *call) int {
 	if d.Disk == nil {
 		return t.noDisk(r, d)
 	}
-	if err := noteSize(lastKnownDir, int(d.Minor), d.Disk.BackingDev, md.Placement(d.Disk.MetaDevIdx)); err != nil {
+	if err := noteSize(folders.VarLib, int(d.Minor), d.Disk.BackingDev, md.Placement(d.Disk.MetaDevIdx)); err != nil {
 		return t.refuse(exitUsage, refusal.Because("%s: remember the size of %s: %w", c.object(), d.Disk.BackingDev, err).
-			Then("%s", refusal.Next(err, "Check that "+lastKnownDir+" is a folder that can be written, and repeat the command.")))
+			Then("%s", refusal.Next(err, "Check that "+folders.VarLib+" is a folder that can be written, and repeat the command.")))
 	}
 	return exitOK
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/proc/procfs"
 )
 
@@ -29,7 +30,7 @@ type resourceRecord struct {
 // checkNotRecorded returns an error if the next daemon would bring back the object of a call, or if
 // the run directory can't tell.
 func checkNotRecorded(c *call) error {
-	runDir := cmp.Or(os.Getenv(netlink.RunDirVariable), "/run/urbd")
+	runDir := cmp.Or(os.Getenv(netlink.RunDirVariable), folders.Run)
 	if runDir == "none" {
 		return nil
 	}

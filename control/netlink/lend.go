@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/unixsock"
 )
 
@@ -35,8 +36,7 @@ import (
 const RunDirVariable = "URBD_RUN_DIR"
 
 const (
-	defaultRunDir = "/run/urbd"
-	lenderName    = "admin.sock"
+	lenderName = "admin.sock"
 	// lentGroup marks a socket as lent. Nothing is sent to the group, and membership gives no rights.
 	lentGroup = 30
 	// borrowPatience is how long a tool waits for a daemon that has accepted its connection.
@@ -188,7 +188,7 @@ func SenderGone(ctx context.Context) (gone, known bool) {
 
 // dialRunDir opens a client with a socket that the daemon of the run directory lends.
 func dialRunDir() (*Client, error) {
-	dir := cmp.Or(os.Getenv(RunDirVariable), defaultRunDir)
+	dir := cmp.Or(os.Getenv(RunDirVariable), folders.Run)
 	if dir == "none" {
 		return nil, ErrNoDaemon
 	}

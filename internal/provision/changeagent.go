@@ -19,13 +19,13 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/service"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 const (
-	varLib = "/var/lib/urbd"
 
 	// lockLimit is how long a run waits for the agent of an interrupted one, which ends after its step.
 	lockLimit = 15 * time.Second
@@ -164,7 +164,7 @@ func (a *agent) enrol() error {
 }
 
 func (a *agent) removeVotes() error {
-	dir := votes.Dir(varLib, a.job.Resource)
+	dir := votes.Dir(folders.VarLib, a.job.Resource)
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

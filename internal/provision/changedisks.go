@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -159,7 +160,7 @@ func (a *agent) eraseVolume(h *host, v volume, wipe bool) (whyNot string, err er
 	if err != nil {
 		return "no meta data can be read there", nil
 	}
-	_, err = knowndisks.Open(varLib).Admit(&knowndisks.Candidate{
+	_, err = knowndisks.Open(folders.VarLib).Admit(&knowndisks.Candidate{
 		Volume: knowndisks.Volume{Resource: a.job.Resource, NodeID: uint32(h.ID), Number: uint32(v.Number)}, Minor: uint32(v.Minor),
 		Path: v.Disk, MetaPath: carrier.Name(), Data: knowndisks.IdentityOf(v.Disk), Meta: knowndisks.IdentityOf(carrier.Name()),
 		Disk: disks.data, MetaData: f, HasDisk: func(knowndisks.Volume) bool { return false }})

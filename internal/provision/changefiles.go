@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
 	"github.com/urbd/urbd/internal/provision/confedit"
@@ -83,8 +84,8 @@ func (a *agent) writeText(text []byte) error {
 // goes by it.
 func (a *agent) removeResource() error {
 	name := a.job.Resource
-	if err := errors.Join(a.removeVotes(), knowndisks.Open(varLib).Forget(name), verifies.Store(verifies.File(varLib, name), nil),
-		scrubbed.ForgetRecord(varLib, name)); err != nil {
+	if err := errors.Join(a.removeVotes(), knowndisks.Open(folders.VarLib).Forget(name), verifies.Store(verifies.File(folders.VarLib, name), nil),
+		scrubbed.ForgetRecord(folders.VarLib, name)); err != nil {
 		return err
 	}
 	if d, err := a.definition(); err != nil || d == nil {

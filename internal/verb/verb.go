@@ -42,6 +42,3 @@ const (
 
 // NothingDone ends the refusal of a command line.
 const NothingDone = "Nothing was done."
-
-// VarLib is the folder of what a node stores beside the meta data.
-const VarLib = "/var/lib/urbd"

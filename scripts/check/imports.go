@@ -28,6 +28,7 @@ var rules = []rule{
 	{dir: "internal/stored", allow: []string{"sigs.k8s.io/json"}},
 	{dir: "internal/unixsock", allow: []string{unix}},
 	{dir: "internal/proc/procfs"},
+	{dir: "internal/folders"},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -131,7 +132,10 @@ const (
 
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
-var chores = []string{"internal/atomicfile", "internal/proc/procfs", "internal/prose", "internal/stored", "internal/textfile", "internal/unixsock"}
+var chores = []string{
+	"internal/atomicfile", "internal/folders", "internal/proc/procfs", "internal/prose", "internal/stored",
+	"internal/textfile", "internal/unixsock",
+}
 
 var pureParts = []string{
 	"replication/unit", "replication/state", "replication/uuid", "replication/bitmap",

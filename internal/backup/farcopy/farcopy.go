@@ -16,15 +16,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urbd/urbd/internal/stored"
-
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the schedules, and RunDir has the statuses. Only tests change them.
 var (
 	Dir    = "/etc/urbd.d"
-	RunDir = "/run/urbd/backup"
+	RunDir = folders.Run + "/backup"
 )
 
 // Path returns where the schedule of a resource is.

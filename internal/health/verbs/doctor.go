@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/ondisk/votes"
@@ -228,8 +229,8 @@ func certificateFindings(targets []verb.Local, running []control.Resource) (find
 func voteFindings(ofNode genl.ResourceFacts, running []control.Resource) (findings []machine.Finding) {
 	seenBy := "the daemon"
 	if ofNode.VoteFolder == "" {
-		folder := votes.Dir(verb.VarLib, "")
-		ofNode = genl.ResourceFacts{VoteFolder: verb.VarLib, VotesUnwritable: machine.WhyUnwritable(folder), VotesVolatile: machine.WhyVolatile(folder)}
+		folder := votes.Dir(folders.VarLib, "")
+		ofNode = genl.ResourceFacts{VoteFolder: folders.VarLib, VotesUnwritable: machine.WhyUnwritable(folder), VotesVolatile: machine.WhyVolatile(folder)}
 		seenBy = "this command"
 	}
 	ofNode.VotesGone = false

@@ -12,9 +12,9 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
-	"github.com/urbd/urbd/internal/verb"
 )
 
 // This file puts scrubs into words.
@@ -271,7 +271,7 @@ func (c *scrubCall) printErrand(s *control.Scrub) int {
 
 // listSaved lists the files of saved blocks on this node.
 func (c *scrubCall) listSaved() (failed error) {
-	files, err := scrubbed.Files(scrubbed.Dir(verb.VarLib, c.res.Name))
+	files, err := scrubbed.Files(scrubbed.Dir(folders.VarLib, c.res.Name))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/urbd/urbd/internal/folders"
 )
 
 // A Service is what runs on the Primary of a resource. Its parts start in the order of the fields, and stop in reverse.
@@ -87,7 +89,7 @@ var (
 )
 
 // systemDirs would take the node down if a volume were mounted on them.
-var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/var", "/var/lib", "/var/lib/urbd", "/etc/urbd.d"}
+var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/var", "/var/lib", folders.VarLib, "/etc/urbd.d"}
 
 // Check refuses what cannot be written into systemd's files, or cannot work.
 func (s *Service) Check() error {

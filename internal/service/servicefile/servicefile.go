@@ -14,13 +14,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/stored"
 )
 
 // Dir has the files of the services, and RunDir has a folder for each promoter. Only tests change them.
 var (
 	Dir    = "/etc/urbd.d"
-	RunDir = "/run/urbd/service"
+	RunDir = folders.Run + "/service"
 )
 
 const suffix = ".service.json"

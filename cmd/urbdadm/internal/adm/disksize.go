@@ -9,9 +9,9 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
-	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/replication/uuid"
@@ -90,7 +90,7 @@ func (a *app) warnOfFormerSize(t target, v *config.Volume) {
 	if a.underDRBDName() {
 		return
 	}
-	was := knowndisks.Open(verb.VarLib).Sectors(knownAs(t, v))
+	was := knowndisks.Open(folders.VarLib).Sectors(knownAs(t, v))
 	if why := compareSizes(t, v, a.newShape(t), was); why != "" {
 		fmt.Fprintf(a.stderr, "Warning: %s, as far as this node knows. Unless the resource is made anew on all nodes, its peers will refuse this disk.\n", why)
 	}
@@ -108,7 +108,7 @@ func (a *app) defaultSlots(t target, v *config.Volume) int {
 	if a.underDRBDName() {
 		return needed
 	}
-	book := knowndisks.Open(verb.VarLib)
+	book := knowndisks.Open(folders.VarLib)
 	before := book.Slots(knownAs(t, v))
 	if int(before) <= needed {
 		return needed

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/uuid"
@@ -64,10 +65,10 @@ func (p *plan) checkDisks() error {
 
 // mayHaveGrown reports whether the disk of v may have had another size when it was attached last.
 func mayHaveGrown(v *config.Volume) bool {
-	if _, err := os.Stat("/var/lib/urbd"); err != nil {
+	if _, err := os.Stat(folders.VarLib); err != nil {
 		return true // We may run in a container that does not see the daemon's notes.
 	}
-	note, ok := lastknown.Read(v.Minor, "/var/lib/urbd", "/var/lib/drbd")
+	note, ok := lastknown.Read(v.Minor, folders.VarLib, folders.DRBDVarLib)
 	if !ok {
 		return false
 	}

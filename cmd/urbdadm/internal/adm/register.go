@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/folders"
 )
 
 // runDir holds run-time state: among it, links that say which configuration file
 // a running resource came from.
-var runDir = "/run/urbd"
+var runDir = folders.Run
 
 // linkOf is the link to the configuration of a resource, or of a device as
 // handlers are told of it: minor-N.

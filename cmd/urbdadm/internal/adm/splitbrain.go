@@ -19,6 +19,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
@@ -28,7 +29,7 @@ import (
 )
 
 const (
-	savedBlocksDir = verb.VarLib + "/split-brain"
+	savedBlocksDir = folders.VarLib + "/split-brain"
 
 	// inHandlerEnv is set for the split-brain handler, whose program may run
 	// "urbdadm split-brain" to describe the situation. That must not run the handler again.

@@ -1,0 +1,11 @@
+// Package folders names the folders in which the daemon and the tools look for each other's files.
+package folders
+
+const (
+	// Run has what lasts until a reboot, unless the daemon was given another run directory.
+	Run = "/run/urbd"
+	// VarLib has what a node stores beside the meta data.
+	VarLib = "/var/lib/urbd"
+	// DRBDVarLib is where DRBD's tools have noted the sizes of disks. urbd only reads there.
+	DRBDVarLib = "/var/lib/drbd"
+)
