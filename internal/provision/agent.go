@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/remote"
 )
 
@@ -167,10 +169,10 @@ func (a *agent) startDaemon() error {
 	}
 }
 
-func run(program string, args ...string) error {
-	out, err := exec.Command(program, args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("'%s %s' failed (%w):\n%s", filepath.Base(program), strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+// run runs a program, and its error has all lines of the output, because a person waits for it.
+func run(name string, args ...string) error {
+	if f, hasFailed := errors.AsType[*program.Failure](program.Run(context.Background(), name, args...)); hasFailed {
+		return fmt.Errorf("'%s' failed (%w):\n%s", f.Line, f.Err, strings.TrimSpace(f.Output))
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strconv"
@@ -152,7 +151,7 @@ func (a *agent) takeLock() (err error) {
 func (a *agent) unit() string { return "urbd@" + a.job.Resource + ".service" }
 
 func (a *agent) unitIs(state string) bool {
-	return a.survey.Systemd && exec.Command("systemctl", "is-"+state, "--quiet", a.unit()).Run() == nil
+	return a.survey.Systemd && run("systemctl", "is-"+state, "--quiet", a.unit()) == nil
 }
 
 // enrol comes before the node gets its file, because a later run takes a node with a file for one that is set up.

@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/textfile"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -51,8 +52,7 @@ func (a *agent) surveyNode() (s *survey, isUp bool, err error) {
 		addr, _ := netip.ParseAddr(words[2]) // Without an address, the plan asks for one.
 		s.Address = addr.Unmap()
 	}
-	_, err = os.Stat("/run/systemd/system")
-	s.Systemd = err == nil
+	s.Systemd = program.HasSystemd()
 	if err := a.surveyConfig(s); err != nil {
 		return nil, false, err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -101,7 +102,7 @@ func (s *state) do(q *request, setup string) (err error) {
 	case stepEndMove:
 		err = servicefile.WriteMove(name, nil)
 	case stepPrimary, stepSecondary:
-		err = promoter.Command(ctx, setup, string(q.Step), name)
+		err = program.Run(ctx, setup, string(q.Step), name)
 	default:
 		return fmt.Errorf("the step %q is unknown", q.Step)
 	}
@@ -148,18 +149,18 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 	if err := promoter.WriteUnitFiles(name, forSystemd); err != nil {
 		return err
 	}
-	if err := promoter.Systemctl(ctx, "enable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := program.Systemctl(ctx, "enable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
 	if forSystemd != nil && !promoter.IsHere(name) {
-		if err := promoter.Systemctl(ctx, "stop", s.Units...); err != nil {
+		if err := program.Systemctl(ctx, "stop", s.Units...); err != nil {
 			return err
 		}
 	}
 	if err := servicefile.Write(name, s); err != nil {
 		return err
 	}
-	return promoter.Systemctl(ctx, "start", promoter.Unit(name))
+	return program.Systemctl(ctx, "start", promoter.Unit(name))
 }
 
 // setMode starts a promoter that is missing, because only a promoter stops the service.
@@ -171,7 +172,7 @@ func setMode(ctx context.Context, name string, mode servicefile.Mode) error {
 	if err := servicefile.Write(name, s.InMode(mode)); err != nil || !promoter.IsHere(name) {
 		return err
 	}
-	return promoter.Systemctl(ctx, "start", promoter.Unit(name))
+	return program.Systemctl(ctx, "start", promoter.Unit(name))
 }
 
 // RemoveHere takes the service of a resource from this node, if it has one.
@@ -180,7 +181,7 @@ func RemoveHere(name string) error {
 	if !servicefile.Exists(name) {
 		return nil
 	}
-	if err := promoter.Systemctl(ctx, "stop", promoter.Unit(name)); err != nil {
+	if err := program.Systemctl(ctx, "stop", promoter.Unit(name)); err != nil {
 		return err
 	}
 	if promoter.IsHere(name) {
@@ -189,7 +190,7 @@ func RemoveHere(name string) error {
 	if err := promoter.WriteUnitFiles(name, nil); err != nil {
 		return err
 	}
-	if err := promoter.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
+	if err := program.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
 	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), os.Remove(servicefile.Path(name)))

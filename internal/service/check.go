@@ -10,6 +10,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/floating"
 	"github.com/urbd/urbd/internal/service/promoter"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -33,7 +34,7 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 	if why := promoter.Unfit(r); why != "" {
 		return fmt.Errorf("%s", why)
 	}
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
+	if !program.HasSystemd() {
 		return errors.New("this node does not run systemd, which a service needs. Use a cluster manager instead")
 	}
 	own, err := promoter.States(ctx, promoter.Unit(name))

@@ -11,9 +11,9 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
-	"github.com/urbd/urbd/internal/service/promoter"
 )
 
 // protocolVersion changes when a node of another release would misread a request.
@@ -82,7 +82,7 @@ func (q *request) do(ctx context.Context) error {
 }
 
 func check(ctx context.Context, resource string, s *farcopy.Schedule) error {
-	if err := promoter.Systemctl(ctx, "cat", farcopy.Unit(resource)); err != nil {
+	if err := program.Systemctl(ctx, "cat", farcopy.Unit(resource)); err != nil {
 		return fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
 	}
 	place, err := backup.ParsePlace(s.Folder)
@@ -100,17 +100,17 @@ func install(ctx context.Context, resource string, s *farcopy.Schedule) error {
 	unit := farcopy.Unit(resource)
 	if old := farcopy.Look(resource); old == nil || !old.Equal(s) {
 		// The stop comes first, so that no unit runs with the old schedule if this command is interrupted.
-		if err := promoter.Systemctl(ctx, "stop", unit); err != nil {
+		if err := program.Systemctl(ctx, "stop", unit); err != nil {
 			return err
 		}
 		if err := farcopy.Write(resource, s); err != nil {
 			return err
 		}
 	}
-	if err := promoter.Systemctl(ctx, "enable", unit); err != nil {
+	if err := program.Systemctl(ctx, "enable", unit); err != nil {
 		return err
 	}
-	return promoter.Systemctl(ctx, "start", unit)
+	return program.Systemctl(ctx, "start", unit)
 }
 
 // RemoveHere ends the repeated backup of a resource on this node, if it has one. The folder stays as it is.
@@ -119,7 +119,7 @@ func RemoveHere(resource string) error {
 		return nil
 	}
 	for _, verb := range []string{"stop", "disable"} {
-		if err := promoter.Systemctl(context.Background(), verb, farcopy.Unit(resource)); err != nil {
+		if err := program.Systemctl(context.Background(), verb, farcopy.Unit(resource)); err != nil {
 			return err
 		}
 	}

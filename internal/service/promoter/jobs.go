@@ -13,6 +13,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -29,7 +30,7 @@ type worker struct {
 func (w worker) do(ctx context.Context, job rules.Job) error {
 	switch job {
 	case rules.Promote:
-		return Command(ctx, w.setup, "primary", w.resource)
+		return program.Run(ctx, w.setup, "primary", w.resource)
 	case rules.Mount:
 		return w.mount(ctx)
 	case rules.StartUnits:
@@ -76,7 +77,7 @@ func (w worker) unmount(ctx context.Context) error {
 		}
 		for _, pid := range holdersOf(m.Dir) {
 			name, _ := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "comm"))
-			w.log.Warn().Int("pid", pid).Str("program", oneLine(string(name))).Str("dir", m.Dir).Msg("killing a program that keeps a file system busy")
+			w.log.Warn().Int("pid", pid).Str("program", program.OneLine(string(name))).Str("dir", m.Dir).Msg("killing a program that keeps a file system busy")
 			_ = unix.Kill(pid, unix.SIGKILL) // It may have ended.
 		}
 	}
@@ -84,7 +85,7 @@ func (w worker) unmount(ctx context.Context) error {
 }
 
 func (w worker) demote(ctx context.Context) error {
-	if err := Command(ctx, w.setup, "secondary", w.resource); err != nil {
+	if err := program.Run(ctx, w.setup, "secondary", w.resource); err != nil {
 		if _, gone := Look(w.resource); !errors.Is(gone, errNotUp) {
 			return err
 		}

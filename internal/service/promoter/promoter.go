@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/floating"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
@@ -190,7 +191,7 @@ func (p *promoter) act(d *rules.Decision, r *control.Resource) {
 	if d.Force {
 		p.log.Warn().Msg("demoting by force")
 		go func() {
-			if err := Command(context.Background(), p.setup, "secondary", "--force", p.resource); err != nil {
+			if err := program.Run(context.Background(), p.setup, "secondary", "--force", p.resource); err != nil {
 				p.log.Warn().Err(err).Msg("the forced demotion has failed")
 			}
 		}()
@@ -250,7 +251,7 @@ func (p *promoter) report(obstacle string) {
 	if m.Phase != p.phase {
 		e := p.log.Info().Stringer("from", p.phase).Stringer("to", m.Phase)
 		if m.Phase == rules.Halting {
-			e = e.Str("why", oneLine(m.Why))
+			e = e.Str("why", program.OneLine(m.Why))
 		}
 		e.Msg("service")
 		p.phase = m.Phase

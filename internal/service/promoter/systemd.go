@@ -5,42 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/coreos/go-systemd/v22/dbus"
+
+	"github.com/urbd/urbd/internal/proc/program"
 )
 
 // systemdPatience limits a question to systemd, which answers none while it reloads.
 const systemdPatience = 20 * time.Second
-
-// Command runs a program. Its error has what the program said.
-func Command(ctx context.Context, program string, args ...string) error {
-	c := exec.CommandContext(ctx, program, args...)
-	c.WaitDelay = time.Second
-	if out, err := c.CombinedOutput(); err != nil {
-		return fmt.Errorf("'%s %s' has failed (%w): %s", filepath.Base(program), strings.Join(args, " "), err, oneLine(string(out)))
-	}
-	return nil
-}
-
-// oneLine makes the output of a program short, and harmless for a terminal.
-func oneLine(text string) string {
-	const longest = 500
-	words := strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	line := []rune(strings.Join(words, " "))
-	return strings.TrimRight(string(line[:min(len(line), longest)]), ".")
-}
-
-// Systemctl has systemd do something with units, and waits for the end. It does nothing if there are none.
-func Systemctl(ctx context.Context, verb string, units ...string) error {
-	if len(units) == 0 {
-		return nil
-	}
-	return Command(ctx, "systemctl", append([]string{verb, "--"}, units...)...)
-}
 
 // askSystemd connects to systemd's own socket, which is there also without a bus and during a shutdown.
 func askSystemd(ctx context.Context, ask func(context.Context, *dbus.Conn) error) error {
@@ -112,7 +85,7 @@ func explainFailure(ctx context.Context, unit string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // The service is down meanwhile.
 	defer cancel()
 	log, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=3", "--output=cat", "_SYSTEMD_UNIT="+unit).Output()
-	return text + "\n" + oneLine(string(log))
+	return text + "\n" + program.OneLine(string(log))
 }
 
 // start starts units in the order that their files give, and checks that they all stay.
@@ -120,10 +93,10 @@ func start(ctx context.Context, units []string) error {
 	states, _ := States(ctx, units...) // The start says what is wrong with systemd.
 	for _, u := range states {
 		if u.ActiveState == "failed" {
-			_ = Systemctl(ctx, "reset-failed", u.Name) // Its limit of starts may have been hit.
+			_ = program.Systemctl(ctx, "reset-failed", u.Name) // Its limit of starts may have been hit.
 		}
 	}
-	err := Systemctl(ctx, "start", units...)
+	err := program.Systemctl(ctx, "start", units...)
 	// If a unit is merely inactive, systemctl knows better why: another unit that it needs may have failed.
 	if why, isInactive := firstEnded(ctx, units); why != "" && (err == nil || !isInactive) {
 		return errors.New(why)
@@ -133,7 +106,7 @@ func start(ctx context.Context, units []string) error {
 
 // stop returns nil when all units are down, however they got there.
 func stop(ctx context.Context, units []string) error {
-	failed := Systemctl(ctx, "stop", units...)
+	failed := program.Systemctl(ctx, "stop", units...)
 	states, err := States(ctx, units...)
 	for _, u := range states {
 		if !HasEnded(u) {

@@ -31,9 +31,3 @@ func TestOnlyOwnUnitFilesAreRemoved(t *testing.T) {
 		t.Errorf("the files of others are gone: %v", err)
 	}
 }
-
-func TestOneLine(t *testing.T) {
-	if got, want := oneLine("a\x1b[2J\r\nb\xff.\n"), "a [2J b?"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
