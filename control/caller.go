@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // callerInterval is how often it is looked whether somebody still waits for an answer.
@@ -18,10 +19,8 @@ func whileAlive(ctx context.Context, pid int32) (context.Context, context.Cancel
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		for {
-			select {
-			case <-ctx.Done():
+			if pause.For(ctx, callerInterval) != nil {
 				return
-			case <-time.After(callerInterval):
 			}
 			if callerGone(ctx, pid) {
 				cancel()

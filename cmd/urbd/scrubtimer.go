@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 )
 
@@ -60,10 +61,8 @@ func scrubMonthly(ctx context.Context, out io.Writer, spread time.Duration, scru
 	}
 	for ; ; next = nextScrubNight(time.Now(), spread) {
 		fmt.Fprintf(out, "The resources that are due will be scrubbed at %s.\n", prose.DateWithZone(next.Unix()))
-		select {
-		case <-ctx.Done():
+		if pause.For(ctx, time.Until(next)) != nil {
 			return
-		case <-time.After(time.Until(next)):
 		}
 		if err := scrub(); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			fmt.Fprintf(out, "The scrub has ended with: %v. 'urbdadm health' says what to do.\n", err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 	"github.com/urbd/urbd/replication/unit"
@@ -18,11 +19,11 @@ import (
 
 // insist repeats f while it is interrupted. An errand does not wait for long, because its administrator does.
 func insist(ctx context.Context, f func() error) (err error) {
-	for pause := firstPause; ; pause *= 2 {
-		if err = f(); !errors.Is(err, mend.ErrInterrupted) || pause > longestPause {
+	for delay := firstPause; ; delay *= 2 {
+		if err = f(); !errors.Is(err, mend.ErrInterrupted) || delay > longestPause {
 			return err
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := pause.For(ctx, delay); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/look"
 )
@@ -165,7 +166,7 @@ func (m member) Send(_ context.Context, node uint8, n Note) error {
 func (m member) Copies(uint32) mend.Volume { return m.look }
 
 func (m member) look(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
-	if err := sleep(ctx, 100*time.Microsecond); err != nil {
+	if err := pause.For(ctx, 100*time.Microsecond); err != nil {
 		return look.Result{}, err
 	}
 	c := m.c

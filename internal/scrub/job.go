@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
 )
@@ -119,7 +120,7 @@ func (j *job) progress() {
 
 // scrub runs the passes, and goes on after each error that passes.
 func (j *job) scrub(ctx context.Context) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for delay := firstPause; ; delay = min(2*delay, longestPause) {
 		before := j.s.Position
 		err := j.runPasses(ctx)
 		why, passes := whyWaiting(err)
@@ -127,13 +128,13 @@ func (j *job) scrub(ctx context.Context) error {
 			return err
 		}
 		if j.s.Position != before {
-			pause = firstPause
+			delay = firstPause
 		}
 		if j.s.Why != why {
 			j.s.State, j.s.Why = control.ScrubWaiting, why
 			j.report()
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := pause.For(ctx, delay); err != nil {
 			return err
 		}
 	}
@@ -248,14 +249,5 @@ func aside[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 		return none, errors.New("the file system of the saved blocks does not answer")
 	case <-ctx.Done():
 		return none, ctx.Err()
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/unit"
@@ -62,12 +63,12 @@ func (j *job) scan(ctx context.Context, v Volume) error {
 func (j *job) copies(volume uint32) mend.Volume {
 	paced := j.pacer.pace(volume, j.k.res.Copies(volume))
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
-		for pause := firstPause; ; pause *= 2 {
+		for delay := firstPause; ; delay *= 2 {
 			seen, err := paced(ctx, r, data)
-			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || pause > longestPause {
+			if err != nil || seen.Outcome != look.Dropped || r.Expected != nil || r.Tested != 0 || delay > longestPause {
 				return seen, err
 			}
-			if err := sleep(ctx, pause); err != nil {
+			if err := pause.For(ctx, delay); err != nil {
 				return seen, err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -276,10 +277,8 @@ func (r *Repair) poll(ctx context.Context, done func(*control.Resource, *control
 		if ok, err := done(now, c); ok || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if pause.For(ctx, pollEvery) != nil {
 			return context.Cause(ctx)
-		case <-time.After(pollEvery):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/wire"
@@ -142,7 +143,7 @@ func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.
 			return lanes.Sockets{res.Data, res.Control}, nil
 		}
 		p.Log.Debug().Err(err).Stringer("to", path.Remote).Msg("path not joined")
-		sleep(ctx, min(retryAfter, p.ConnectInt))
+		_ = pause.For(ctx, min(retryAfter, p.ConnectInt))
 	}
 	return lanes.Sockets{}, ctx.Err()
 }

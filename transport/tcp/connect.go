@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/internal/health/logbook"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/transport/ktls"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
 	"github.com/urbd/urbd/transport/wire"
-	"golang.org/x/sys/unix"
 )
 
 // retryAfter is what DRBD waits after a failed attempt.
@@ -58,7 +60,7 @@ func (c *Connector) Dial(ctx context.Context, p Params) (*Result, error) {
 		last = err.Error()
 		p.trouble(err)
 		p.Log.WithLevel(level).EmbedObject(logbook.Shown).Err(err).Msg("connection attempt failed, trying again")
-		sleep(ctx, min(retryAfter, p.ConnectInt))
+		_ = pause.For(ctx, min(retryAfter, p.ConnectInt))
 	}
 }
 

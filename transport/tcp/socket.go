@@ -130,13 +130,3 @@ func within(ctx context.Context, c *net.TCPConn, d time.Duration, do func() erro
 	}
 	return nil
 }
-
-// sleep waits for d, or the end of ctx.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}

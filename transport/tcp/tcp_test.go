@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -111,7 +112,7 @@ func pair(ctx context.Context, a, b Params, later time.Duration) (na, nb node) {
 	var ca, cb Connector
 	ra, rb := make(chan node, 1), make(chan node, 1)
 	go side(ctx, &ca, a, ra)
-	sleep(ctx, later)
+	_ = pause.For(ctx, later)
 	go side(ctx, &cb, b, rb)
 	return <-ra, <-rb
 }

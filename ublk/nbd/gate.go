@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pause"
 )
 
 // Gate decides whether a client may use the export; its error is what the client is told. It
@@ -66,10 +68,8 @@ func whileConnected(ctx context.Context, c *net.UnixConn) (context.Context, cont
 	}
 	go func() {
 		for raw, err := c.SyscallConn(); err == nil; err = raw.Control(look) {
-			select {
-			case <-ctx.Done():
+			if pause.For(ctx, hangUpInterval) != nil {
 				return
-			case <-time.After(hangUpInterval):
 			}
 		}
 	}()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/service/promoter"
 )
 
@@ -38,21 +39,12 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.L
 	var pulse sync.WaitGroup
 	defer pulse.Wait()
 	pulse.Go(func() {
-		for wait(ctx, farcopy.StatusPeriod) {
+		for pause.For(ctx, farcopy.StatusPeriod) == nil {
 			r.publish(func(*farcopy.Status) {})
 		}
 	})
-	for wait(ctx, r.step(ctx)) {
+	for pause.For(ctx, r.step(ctx)) == nil {
 	}
-}
-
-// wait reports whether the time has passed before ctx has ended.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // step looks at the folder, and sends a state if it is our turn. It returns how long to wait then.

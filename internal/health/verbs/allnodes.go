@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -47,10 +48,8 @@ func (c command) healthOfAllNodes(names []string) int {
 		if !c.Has("watch") {
 			return int(level)
 		}
-		select {
-		case <-ctx.Done():
+		if pause.For(ctx, watchPeriod) != nil {
 			return int(level)
-		case <-time.After(watchPeriod):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/verb"
 )
@@ -404,9 +405,7 @@ func (c *scrubCall) follow(ctx context.Context, isErrand bool) (s *control.Scrub
 		default:
 			bar.show(c.res.Name, s)
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if pause.For(ctx, poll) != nil {
 			return s, false, nil
 		}
 	}
