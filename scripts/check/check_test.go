@@ -6,7 +6,9 @@ import (
 	"go/format"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -22,21 +24,24 @@ type tree struct {
 	files []*goFile
 }
 
+var readTree = sync.OnceValues(func() (tr tree, err error) {
+	if tr.top, err = root(); err != nil {
+		return tr, err
+	}
+	if tr.names, err = files(tr.top); err != nil {
+		return tr, err
+	}
+	tr.files, err = parse(tr.top, tr.names)
+	return tr, err
+})
+
 func load(t *testing.T) tree {
 	t.Helper()
-	top, err := root()
+	tr, err := readTree()
 	if err != nil {
 		t.Fatal(err)
 	}
-	names, err := files(top)
-	if err != nil {
-		t.Fatal(err)
-	}
-	parsed, err := parse(top, names)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tree{top, names, parsed}
+	return tree{tr.top, slices.Clone(tr.names), slices.Clone(tr.files)} // A test may filter its lists in place.
 }
 
 func TestImports(t *testing.T) {
