@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/unixsock"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication/engine/grains"
@@ -55,7 +56,7 @@ func open(o Options) (*frozen, error) {
 func dial() (*net.UnixConn, error) {
 	dir := os.Getenv("URBD_RUN_DIR")
 	if dir == "" || dir == "none" {
-		dir = "/run/urbd"
+		dir = folders.Run
 	}
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: filepath.Join(dir, protocol.Socket), Net: "unix"})
 	switch {
