@@ -30,6 +30,10 @@ var (
 	ErrForeign = folder.ErrForeign
 	// ErrDamaged says that a state is not as it was stored.
 	ErrDamaged = folder.ErrDamaged
+	// ErrVanished says that the folder of the earlier backups is not there.
+	ErrVanished = folder.ErrVanished
+	// ErrOldReceiver says that the other machine has a release that cannot do what is asked.
+	ErrOldReceiver = link.ErrOldReceiver
 )
 
 // Keep says which states stay.
@@ -41,9 +45,17 @@ type Options struct {
 	Node     string // The name of this node, which is stored with the state.
 	Place    Place
 
-	Keep   *Keep         // If it is not nil, it is the folder's rule from now on.
-	MinAge time.Duration // Nothing is done while the newest state is younger.
-	Force  bool          // The folder takes the state though that is older than its newest, or of another volume.
+	Keep    *Keep         // If it is not nil, it is the folder's rule from now on.
+	MinAge  time.Duration // Nothing is done while the newest state is younger.
+	Force   bool          // The folder takes the state though that is older than its newest, or of another volume.
+	AnyDate bool          // The folder takes the state though its newest has a later date.
+
+	// No folder is begun where an earlier backup has had one, unless Anew is true.
+	FolderID string // If it is not empty, it is the ID that the folder had.
+	Memory   string // If it is not empty, this node notes the IDs of its folders there.
+	Anew     bool
+
+	Attachments map[string][]byte // These small files are stored with the state.
 
 	Scratch      string // This and ScratchLimit are as in view.Options.
 	ScratchLimit int64
@@ -60,7 +72,7 @@ type Step string
 const (
 	Checking Step = "checking the folder"
 	Copying  Step = "copying"
-	Pruning  Step = "pruning"
+	Pruning  Step = "reading back and pruning"
 )
 
 // Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
@@ -74,16 +86,25 @@ type Result struct {
 	Changed    int64 // In these bytes the state differs from what the folder had.
 	Sent       int64 // These bytes went to another machine.
 	Kept       int   // So many states does the folder have now.
+
+	FolderID string
+	Healed   bool     // The state before was damaged, and this one is whole.
+	Damaged  []string // These states of the folder are damaged.
 }
 
 // mostMends is how often a backup begins again because a bad sector that it has met was mended.
 const mostMends = 8
 
-// Run makes one backup.
+// errStoredOnDamage says that the read-back has found damage in the state that was just stored.
+var errStoredOnDamage = fmt.Errorf("%w", ErrDamaged)
+
+// Run makes one backup. If that turns out to stand on damaged blocks, it makes a second one, which heals them.
 func Run(ctx context.Context, o Options) (Result, error) {
-	for mends := 0; ; mends++ {
+	for mends, mayHeal := 0, true; ; mends++ {
 		r, err := o.runOnce(ctx)
 		switch {
+		case errors.Is(err, errStoredOnDamage) && mayHeal && ctx.Err() == nil:
+			mayHeal = false
 		case errors.Is(err, view.ErrMended) && mends < mostMends && ctx.Err() == nil:
 		case errors.Is(err, view.ErrMended), errors.Is(err, view.ErrUnreadable):
 			return r, fmt.Errorf("%w: %w", ErrNotFit, err)
@@ -98,11 +119,15 @@ func (o Options) runOnce(ctx context.Context) (r Result, err error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	// A goroutine that waits for a disk keeps its share of the runtime for a while, and with few CPUs that leaves one idle.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), window+2)))
-	w, err := o.Place.openWriter(ctx, o.Stderr)
+	known, err := o.expectedID()
+	if err != nil {
+		return r, err
+	}
+	w, err := o.Place.openWriter(ctx, known, o.Stderr)
 	if err != nil {
 		return r, o.Place.explain(err)
 	}
-	err = o.run(ctx, w, &r)
+	err = o.run(ctx, w, known, &r)
 	if c, isFar := w.(*link.Client); isFar {
 		r.Sent = c.Sent()
 	}
@@ -123,12 +148,18 @@ func (o *Options) progressOf(step Step) folder.Progress {
 	}
 }
 
-func (o *Options) run(ctx context.Context, w writer, r *Result) error {
+func (o *Options) run(ctx context.Context, w writer, known string, r *Result) error {
 	status := w.Status()
+	// Another folder with states is judged by those, because disks may take turns.
+	if known != "" && status.ID != known && status.Newest == nil {
+		return ErrVanished
+	}
+	r.FolderID = status.ID
+	o.remember(status.ID)
 	if newest := status.Newest; newest != nil && newest.Resource == o.Resource {
 		r.Newest, r.Name = newest.Time, newest.Name()
 		// A date far in the future comes from a wrong clock, and must be refused aloud.
-		if time.Since(newest.Time).Abs() < o.MinAge {
+		if time.Since(newest.Time).Abs() < o.MinAge && newest.Damage == "" {
 			return nil
 		}
 	}
@@ -143,9 +174,15 @@ func (o *Options) run(ctx context.Context, w writer, r *Result) error {
 		return err
 	}
 	r.Newest, r.Name, r.IsNew, r.Changed = state.Time, state.Name(), true, state.Changed
-	if r.Kept, err = w.Prune(o.progressOf(Pruning)); err != nil {
-		return fmt.Errorf("the state %s is stored, but earlier ones could not be removed: %w", r.Name, err)
+	left, err := w.Prune(ctx, o.progressOf(Pruning))
+	switch {
+	case err != nil:
+		return fmt.Errorf("the state %s is stored, but could not be read back, or earlier ones could not be removed: %w", r.Name, err)
+	case left.Damage != "":
+		return fmt.Errorf("%w: %s: %s. Check the disk of the folder", errStoredOnDamage, r.Name, left.Damage)
 	}
+	r.Kept, r.Damaged = left.Kept, left.Damaged
+	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
 	return nil
 }
 
@@ -160,13 +197,14 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 	if !info.HasQuorum {
 		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
 	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
+	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Attachments: o.Attachments,
+		Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
 	s := &sender{w: w, progress: o.progressOf(Copying), result: r, doubted: info.Doubted}
 	for _, volume := range v.Volumes() {
 		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
 		s.total += volume.Size()
 	}
-	if err := w.Begin(q); err != nil {
+	if err := w.Begin(ctx, q); err != nil {
 		return err
 	}
 	for _, volume := range v.Volumes() {

@@ -188,7 +188,7 @@ func TestRefusals(t *testing.T) {
 		}
 		expectState(t, p, "", stored)
 
-		w, err := p.openWriter(t.Context(), nil)
+		w, err := p.openWriter(t.Context(), "", nil)
 		must(t, err)
 		if _, err := n.try(p, func(o *Options) { o.OpenView = nil }); !errors.Is(err, ErrBusy) {
 			t.Errorf("a second sender gets %v", err)

@@ -73,18 +73,20 @@ func (p Place) explain(err error) error {
 type writer interface {
 	Status() folder.Status
 	Verify(context.Context, folder.Progress) error
-	Begin(folder.Request) error
+	Alive() error
+	Begin(context.Context, folder.Request) error
 	BeginVolume() (stored int64, err error)
 	Compare([]block.Run, block.Hash) ([]block.Hash, error)
 	Put(*block.Batch) error
 	Commit() (folder.State, error)
-	Prune(folder.Progress) (kept int, err error)
+	Prune(context.Context, folder.Progress) (folder.Pruned, error)
 	Close() error
 }
 
 // Reader is a folder.Reader here or on another machine.
 type Reader interface {
 	State() folder.State
+	Attachments() (map[string][]byte, error)
 	Check(context.Context, folder.Progress) error
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
 	Close() error
@@ -121,20 +123,13 @@ func (p Place) connect(ctx context.Context, stderr io.Writer, first func(*link.C
 	return c, nil
 }
 
-func (p Place) openWriter(ctx context.Context, stderr io.Writer) (writer, error) {
+// openWriter is folder.OpenWriter.
+func (p Place) openWriter(ctx context.Context, known string, stderr io.Writer) (writer, error) {
 	if p.Host != "" {
-		return p.connect(ctx, stderr, func(c *link.Client) error { return c.NewWriter(p.Path) })
+		return p.connect(ctx, stderr, func(c *link.Client) error { return c.OpenWriter(p.Path, known) })
 	}
-	dir, err := confined.OpenDir("", p.Path, true)
-	if err != nil {
-		return nil, err
-	}
-	w, err := folder.NewWriter(dir)
-	if err != nil {
-		dir.Close()
-		return nil, err
-	}
-	return localWriter{w, dir}, nil
+	w, dir, err := folder.OpenWriter("", p.Path, known)
+	return localWriter{w, dir}, err
 }
 
 // Open opens the state that has a name or a number, or with "" the newest one. ssh writes its messages to stderr.
@@ -155,22 +150,63 @@ func (p Place) Open(ctx context.Context, state string, stderr io.Writer) (Reader
 	return localReader{r, dir}, nil
 }
 
+// Do carries out an order. progress may be nil.
+func (p Place) Do(ctx context.Context, o folder.Order, progress folder.Progress, stderr io.Writer) (out folder.Outcome, err error) {
+	if progress == nil {
+		progress = func(_, _ int64) {}
+	}
+	if p.Host == "" {
+		out, err = folder.Do(ctx, "", p.Path, o, progress)
+		return out, p.explain(err)
+	}
+	c, err := p.connect(ctx, stderr, func(c *link.Client) (err error) {
+		out, err = c.Do(p.Path, o, progress)
+		return err
+	})
+	if err != nil {
+		return out, p.explain(err)
+	}
+	return out, c.Close()
+}
+
 // List returns what the folder holds. It does not wait for a sender.
-func (p Place) List(ctx context.Context, stderr io.Writer) (l folder.Listing, err error) {
-	if p.Host != "" {
-		c, err := p.connect(ctx, stderr, func(c *link.Client) (err error) {
-			l, err = c.List(p.Path)
-			return err
-		})
-		if err != nil {
-			return l, p.explain(err)
-		}
-		return l, c.Close()
+func (p Place) List(ctx context.Context, stderr io.Writer) (folder.Listing, error) {
+	out, err := p.Do(ctx, folder.Order{Task: folder.Look}, nil, stderr)
+	return out.Listing, err
+}
+
+// Create makes the folder if it is missing, and returns its ID. A receiver of 0.4 makes nothing, and tells no ID.
+func (p Place) Create(ctx context.Context, stderr io.Writer) (id string, _ error) {
+	out, err := p.Do(ctx, folder.Order{Task: folder.Create}, nil, stderr)
+	if errors.Is(err, ErrOldReceiver) || errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
+		return "", nil
 	}
-	dir, err := confined.OpenDir("", p.Path, false)
-	if err == nil {
-		defer dir.Close()
-		l, err = folder.List(dir)
-	}
-	return l, p.explain(err)
+	return out.ID, err
+}
+
+// Hold keeps a state, which is named as for Open, until holder releases it. It works beside a sender.
+func (p Place) Hold(ctx context.Context, state, holder string, stderr io.Writer) (folder.State, error) {
+	out, err := p.Do(ctx, folder.Order{Task: folder.Hold, State: state, Holder: holder}, nil, stderr)
+	return out.State, err
+}
+
+// Release ends the hold of holder, if there is one. With "" it ends all holds of the state.
+func (p Place) Release(ctx context.Context, state, holder string, stderr io.Writer) error {
+	_, err := p.Do(ctx, folder.Order{Task: folder.Release, State: state, Holder: holder}, nil, stderr)
+	return err
+}
+
+// Suspect leaves the mark of a failed check, so that no state counts as whole until the next backup has read and healed them.
+func (p Place) Suspect(ctx context.Context, state string, stderr io.Writer) error {
+	_, err := p.Do(ctx, folder.Order{Task: folder.Suspect, State: state}, nil, stderr)
+	return err
+}
+
+// Care says how a folder is tended.
+type Care = folder.Care
+
+// Tend reads states back and prunes, without a new state.
+func (p Place) Tend(ctx context.Context, care Care, stderr io.Writer) (folder.Listing, error) {
+	out, err := p.Do(ctx, folder.Order{Task: folder.Tend, Care: care}, nil, stderr)
+	return out.Listing, err
 }

@@ -98,7 +98,7 @@ func (s *sender) put(v view.Volume, j *job) error {
 	s.progress(s.done+end, s.total)
 	s.spare = append(s.spare, j)
 	if len(j.batch.Runs) == 0 {
-		return nil
+		return s.w.Alive()
 	}
 	if err := s.checkUndoubted(v, j.batch.Runs); err != nil {
 		return err

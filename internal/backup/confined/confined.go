@@ -39,6 +39,7 @@ type Change struct {
 type Dir struct {
 	root    *os.Root
 	Observe func(Change) // If it is not nil, it is told of each change. It must not keep Data.
+	Guard   func() error // If it is not nil, it is asked before each change, and its error forbids that change.
 }
 
 // New returns the Dir of root, and takes root over.
@@ -46,6 +47,16 @@ func New(root *os.Root) *Dir { return &Dir{root: root} }
 
 // Close lets the folder go. Its open files stay open.
 func (d *Dir) Close() error { return d.root.Close() }
+
+// change makes a change by calling do, if the guard allows it.
+func (d *Dir) change(c Change, do func() error) error {
+	if d.Guard != nil {
+		if err := d.Guard(); err != nil {
+			return err
+		}
+	}
+	return d.note(c, do())
+}
 
 func (d *Dir) note(c Change, err error) error {
 	if err == nil && d.Observe != nil {
@@ -71,10 +82,16 @@ func (d *Dir) Edit(name string) (*File, error) { return d.open(name, os.O_RDWR) 
 func (d *Dir) EditOrCreate(name string) (*File, error) { return d.open(name, os.O_RDWR|os.O_CREATE) }
 
 // Create makes a file that must not exist yet.
-func (d *Dir) Create(name string) (*File, error) {
-	f, err := d.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
-	return f, d.note(Change{Op: Create, Name: name}, err)
+func (d *Dir) Create(name string) (f *File, err error) {
+	err = d.change(Change{Op: Create, Name: name}, func() (err error) {
+		f, err = d.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
+		return err
+	})
+	return f, err
 }
+
+// ErrIrregular says that something else is in the place of a file.
+var ErrIrregular = errors.New("no plain file")
 
 func (d *Dir) open(name string, flags int) (*File, error) {
 	file, err := d.root.OpenFile(name, flags|unix.O_NONBLOCK, 0o600) // The open of a named pipe would wait for ever.
@@ -83,7 +100,7 @@ func (d *Dir) open(name string, flags int) (*File, error) {
 	}
 	info, err := file.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is no plain file", file.Name())
+		err = fmt.Errorf("%s is %w", file.Name(), ErrIrregular)
 	}
 	if err != nil {
 		file.Close()
@@ -113,12 +130,12 @@ func (d *Dir) List(name string) ([]string, error) {
 
 // Mkdir makes a folder.
 func (d *Dir) Mkdir(name string) error {
-	return d.note(Change{Op: Mkdir, Name: name}, d.root.Mkdir(name, 0o700))
+	return d.change(Change{Op: Mkdir, Name: name}, func() error { return d.root.Mkdir(name, 0o700) })
 }
 
 // Rename gives a file or a folder another name, which it may take from a file.
 func (d *Dir) Rename(from, to string) error {
-	return d.note(Change{Op: Rename, Name: from, To: to}, d.root.Rename(from, to))
+	return d.change(Change{Op: Rename, Name: from, To: to}, func() error { return d.root.Rename(from, to) })
 }
 
 // Remove removes a file, or a folder with all that is in it. It need not exist.
@@ -126,7 +143,7 @@ func (d *Dir) Remove(name string) error {
 	if d.Lacks(name) {
 		return nil
 	}
-	return d.note(Change{Op: Remove, Name: name}, d.root.RemoveAll(name))
+	return d.change(Change{Op: Remove, Name: name}, func() error { return d.root.RemoveAll(name) })
 }
 
 // Sync makes the names in a folder durable.
@@ -149,14 +166,17 @@ func (f *File) Stat() (fs.FileInfo, error) { return f.file.Stat() }
 func (f *File) ReadAt(b []byte, offset int64) (int, error) { return f.file.ReadAt(b, offset) }
 
 // WriteAt is that of os.File.
-func (f *File) WriteAt(b []byte, offset int64) (int, error) {
-	n, err := f.file.WriteAt(b, offset)
-	return n, f.dir.note(Change{Op: Write, Name: f.name, Offset: offset, Data: b}, err)
+func (f *File) WriteAt(b []byte, offset int64) (n int, err error) {
+	err = f.dir.change(Change{Op: Write, Name: f.name, Offset: offset, Data: b}, func() (err error) {
+		n, err = f.file.WriteAt(b, offset)
+		return err
+	})
+	return n, err
 }
 
 // Truncate is that of os.File.
 func (f *File) Truncate(length int64) error {
-	return f.dir.note(Change{Op: Truncate, Name: f.name, Offset: length}, f.file.Truncate(length))
+	return f.dir.change(Change{Op: Truncate, Name: f.name, Offset: length}, func() error { return f.file.Truncate(length) })
 }
 
 // Sync makes the file's content durable.
@@ -170,6 +190,9 @@ func (f *File) Backdate() {
 
 // Free gives the room of a range back to the file system, if that can take it. The range has no certain content afterwards.
 func (f *File) Free(offset, length int64) {
+	if f.dir.Guard != nil && f.dir.Guard() != nil {
+		return
+	}
 	err := unix.Fallocate(int(f.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, length)
 	if err == nil && f.dir.Observe != nil {
 		f.dir.Observe(Change{Op: Write, Name: f.name, Offset: offset, Data: make([]byte, length)})
@@ -193,7 +216,7 @@ func (f *File) TryLock(isExclusive bool) (bool, error) {
 		lock = unix.Flock_t{Type: unix.F_WRLCK}
 	}
 	switch err := unix.FcntlFlock(f.file.Fd(), unix.F_OFD_SETLK, &lock); err {
-	case nil:
+	case nil, unix.ENOLCK, unix.EOPNOTSUPP, unix.ENOSYS: // Where nobody can lock, nobody else has.
 		return true, nil
 	case unix.EAGAIN, unix.EACCES:
 		return false, nil

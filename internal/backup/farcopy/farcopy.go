@@ -48,7 +48,7 @@ type Schedule struct {
 }
 
 // optionNames are the keys of Schedule.Options. To pass over another one would be to act on a part of a rule.
-var optionNames = []string{"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit"}
+var optionNames = []string{"keep-last", "keep-minutely", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit"}
 
 const longestPeriod = 366 * 86400 // It is in seconds.
 

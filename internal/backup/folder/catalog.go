@@ -1,29 +1,36 @@
 package folder
 
 import (
-	"encoding/json"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 const (
-	// format is the version of the folder's format. A program refuses a folder that has a later one.
-	format = 1
+	// A program refuses a folder of a later format than it knows. The two formats differ only in that: 0.4 knows the first, and
+	// passes over all keys that are new.
+	plainFormat   = 1
+	guardedFormat = 2
 
 	catalogFile = "catalog.json"
 	lockFile    = "lock"
 	layersDir   = "layers"
-	// These two are written first, and then renamed.
+	// reserveFile takes room that is given up when a full folder needs its next catalog.
+	reserveFile = "reserve"
+	// nextCatalog begins the name under which a catalog is written.
 	nextCatalog = "catalog.new"
-	spareDir    = layersDir + "/state.new"
 
 	// MaxCatalog bounds the catalog, in bytes.
 	MaxCatalog = 32 << 20
@@ -33,6 +40,12 @@ var (
 	layerName = regexp.MustCompile(`^[0-9]{1,19}-[0-9]{1,5}$`)
 	stateName = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
 )
+
+var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the states"}
+
+// spareName returns a name for something that is written first and then renamed, or renamed first and then removed. No name is
+// used twice, because NFS may keep an earlier one, and because a sender that has lost the folder may still know it.
+func spareName() string { return layersDir + "/spare." + rand.Text() }
 
 func imagePath(name string) string  { return layersDir + "/" + name + ".qcow2" }
 func hashesPath(name string) string { return layersDir + "/" + name + ".hashes" }
@@ -49,6 +62,10 @@ type catalog struct {
 	Unfinished []unfinished `json:"unfinished,omitempty"`
 	Merging    string       `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
 	LastLayer  int64        `json:"lastLayer"`         // The highest number in the name of a layer so far.
+
+	ReadBack readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
+
+	suspects []string // The files that say that a check has failed.
 }
 
 // A layer is an image with the blocks in which a volume differs from the layer's parent, and a file with their hashes.
@@ -58,6 +75,9 @@ type layer struct {
 	Hashes string `json:"hashes"` // It is the name with which the layer began, because a merge renames only the image.
 	Length int64  `json:"length"` // It is that of the image, in bytes.
 	Stamp  string `json:"stamp"`  // It is what stampOf returned when the files were last known to be right.
+
+	IsBroken  bool      `json:"broken,omitempty"`   // Its tables or hashes are damaged, so nothing is merged with it.
+	Postponed time.Time `json:"postponed,omitzero"` // When its merge was last put off.
 }
 
 // unfinished is how far the first copy of a volume has come.
@@ -83,35 +103,104 @@ func stampOf(dir *confined.Dir, l *layer) (stamp string, _ error) {
 // ErrNoCatalog says that no backup has begun in a folder.
 var ErrNoCatalog = errors.New("it has no " + catalogFile + ", so it holds no backup. Check the name of the folder")
 
+// readStored reads a file with a checksum.
+func readStored(dir *confined.Dir, kind stored.Kind, name string, into any) error {
+	file, err := dir.Open(name)
+	if errors.Is(err, confined.ErrIrregular) {
+		err = kind.Refuse(name, errors.New("it is no plain file"))
+	} else if err == nil {
+		defer file.Close()
+		var text []byte
+		if text, err = kind.ReadAll(name, io.NewSectionReader(file, 0, kind.Limit+1)); err == nil {
+			err = kind.Decode(name, text, into)
+		}
+	}
+	if refused, is := errors.AsType[*stored.Error](err); is && refused.IsOfLaterRelease {
+		refused.Next = "Install that release"
+	} else if is && !errors.Is(err, syscall.ESTALE) {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return err
+}
+
+// writeNew makes a durable file.
+func writeNew(dir *confined.Dir, name string, content []byte) error {
+	file, err := dir.Create(name)
+	if err != nil {
+		return err
+	}
+	if _, err = file.WriteAt(content, 0); err == nil {
+		err = file.Sync()
+	}
+	if err = errors.Join(err, file.Close()); err != nil {
+		_ = dir.Remove(name) // The next sweep tries again.
+	}
+	return err
+}
+
+// withReserve repeats do with the room of the reserve if the file system is full.
+func withReserve(dir *confined.Dir, do func() error) error {
+	err := do()
+	if confined.IsFull(err) && !dir.Lacks(reserveFile) && dir.Remove(reserveFile) == nil && dir.Sync(".") == nil {
+		return do()
+	}
+	return err
+}
+
+// fillReserve sees to it that the reserve has room for two catalogs and the tables of a merge.
+func fillReserve(dir *confined.Dir) error {
+	catalog, err := dir.Stat(catalogFile)
+	if err != nil {
+		return err
+	}
+	if info, err := dir.Stat(reserveFile); err == nil && info.Size() >= 2*catalog.Size()+64<<10 {
+		return nil
+	}
+	noise := make([]byte, 3*catalog.Size()+128<<10)
+	rand.Read(noise) // A file system that compresses would not store zeroes.
+	if err := dir.Remove(reserveFile); err != nil {
+		return err
+	}
+	return writeNew(dir, reserveFile, noise)
+}
+
+func refuseCatalog(why error) error {
+	return fmt.Errorf("%w: %w", ErrDamaged, catalogKind.Refuse(catalogFile, why))
+}
+
+// readCatalog reads the catalog, and the notes beside it.
 func readCatalog(dir *confined.Dir) (*catalog, error) {
-	file, err := dir.Open(catalogFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, ErrNoCatalog
-	} else if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.NewSectionReader(file, 0, MaxCatalog))
-	if err != nil {
-		return nil, err
-	}
 	c := &catalog{}
-	err = json.Unmarshal(text, c)
-	if c.Format > format {
-		return nil, fmt.Errorf("the folder has format %d, and this urbdadm knows only format %d. Install a later release of urbd", c.Format, format)
+	err := readStored(dir, catalogKind, catalogFile, c)
+	if errors.Is(err, syscall.ESTALE) { // A sender on another client of NFS has just replaced it.
+		err = readStored(dir, catalogKind, catalogFile, c)
 	}
-	if err == nil {
-		err = c.check()
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, ErrNoCatalog
+	case err != nil:
+		return nil, err
+	case c.Format > guardedFormat:
+		return nil, fmt.Errorf("the folder has format %d, and this urbdadm knows only the formats up to %d. Install a later release of urbd", c.Format, guardedFormat)
 	}
-	if err != nil {
-		return nil, damaged("%s: %v. Choose another folder for new backups; qemu-img reads the states of this one without that file", catalogFile, err)
+	if err := c.check(); err != nil {
+		return nil, refuseCatalog(err)
 	}
-	return c, nil
+	return c, c.readNotes(dir)
+}
+
+// neededFormat keeps 0.4 out for as long as it would remove a state that is needed.
+func (c *catalog) neededFormat() int {
+	isHurt := len(c.suspects) > 0 || c.newest() != nil && c.newest().Damage != ""
+	if isHurt || c.Keep.Minutely > 0 || slices.ContainsFunc(c.States, func(s State) bool { return s.isHeld() }) {
+		return guardedFormat
+	}
+	return plainFormat
 }
 
 // check makes sure that the layers form chains, and that all names lead somewhere.
 func (c *catalog) check() error {
-	if c.Format != format || c.ID == "" || len(c.ID) > 64 {
+	if c.Format < plainFormat || c.ID == "" || len(c.ID) > 64 {
 		return errors.New("it is no catalog of a backup")
 	}
 	hasChild := map[string]bool{}
@@ -120,6 +209,9 @@ func (c *catalog) check() error {
 		parentHasChild, hasParent := hasChild[l.Parent]
 		if isTaken || !layerName.MatchString(l.Name) || !layerName.MatchString(l.Hashes) || l.Parent != "" && (!hasParent || parentHasChild) {
 			return fmt.Errorf("the layer %.64q does not fit the others", l.Name)
+		}
+		if layerNumber(l.Name) > c.LastLayer {
+			return fmt.Errorf("the layer %s has not been made yet", l.Name)
 		}
 		if hasChild[l.Name] = false; l.Parent != "" {
 			hasChild[l.Parent] = true
@@ -142,36 +234,34 @@ func (c *catalog) check() error {
 		if err := c.States[i].Check(); err != nil {
 			return err
 		}
+		if i > 0 && c.States[i].Number <= c.States[i-1].Number {
+			return fmt.Errorf("the state %d is out of order", c.States[i].Number)
+		}
 	}
 	return c.Keep.Check()
 }
 
+// layerNumber returns the first number in the name of a layer.
+func layerNumber(name string) int64 {
+	text, _, _ := strings.Cut(name, "-")
+	number, _ := strconv.ParseInt(text, 10, 64) // One that is too large gives the largest number.
+	return number
+}
+
 func (c *catalog) write(dir *confined.Dir) error {
+	c.Format = c.neededFormat()
 	if err := c.check(); err != nil {
 		panic(fmt.Sprintf("backup: the next catalog is wrong: %v", err))
 	}
-	text, err := json.Marshal(c)
+	text, err := catalogKind.Encode(c)
 	if err != nil {
+		return fmt.Errorf("%s: %w. Keep fewer states", catalogFile, err)
+	}
+	next := nextCatalog + "." + rand.Text()
+	if err := withReserve(dir, func() error { return writeNew(dir, next, text) }); err != nil {
 		return err
 	}
-	if len(text) >= MaxCatalog {
-		return fmt.Errorf("%s would have more than %d MiB. Keep fewer states", catalogFile, MaxCatalog>>20)
-	}
-	if err := dir.Remove(nextCatalog); err != nil {
-		return err
-	}
-	file, err := dir.Create(nextCatalog)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	if _, err := file.WriteAt(append(text, '\n'), 0); err != nil {
-		return err
-	}
-	if err := file.Sync(); err != nil {
-		return err
-	}
-	if err := dir.Rename(nextCatalog, catalogFile); err != nil {
+	if err := dir.Rename(next, catalogFile); err != nil {
 		return err
 	}
 	return dir.Sync(".")
@@ -193,6 +283,16 @@ func find[T any](list []T, is func(T) bool) *T {
 
 func (c *catalog) layer(name string) *layer {
 	return find(c.Layers, func(l layer) bool { return l.Name == name })
+}
+
+// chainOf returns the layers from top down to the base.
+func (c *catalog) chainOf(top string) (layers []*layer) {
+	for i, l := range slices.Backward(c.Layers) {
+		if l.Name == top {
+			layers, top = append(layers, &c.Layers[i]), l.Parent
+		}
+	}
+	return layers
 }
 
 func (c *catalog) childOf(name string) *layer {

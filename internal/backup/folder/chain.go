@@ -1,7 +1,9 @@
 package folder
 
 import (
+	"cmp"
 	"math/bits"
+	"slices"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
@@ -20,8 +22,7 @@ func openChain(dir *confined.Dir, top string) (c chain, _ error) {
 		if err == nil {
 			c = append(c, l)
 		}
-		// A layer that is smaller than its parent would hide blocks from QEMU that we see.
-		if err == nil && (len(c) > longestChain || len(c) > 1 && l.image.Size > c[len(c)-2].image.Size) {
+		if err == nil && (len(c) > longestChain || !c[max(len(c)-2, 0):].fits()) {
 			err = damaged("%s does not fit the layers above it", imagePath(name))
 		}
 		if err != nil {
@@ -30,6 +31,11 @@ func openChain(dir *confined.Dir, top string) (c chain, _ error) {
 		}
 	}
 	return c, nil
+}
+
+// fits reports whether no layer is smaller than its parent. That would hide blocks from QEMU that we see.
+func (c chain) fits() bool {
+	return slices.IsSortedFunc(c, func(a, b *layerFiles) int { return cmp.Compare(b.image.Size, a.image.Size) })
 }
 
 func (c chain) close() {
@@ -141,4 +147,9 @@ func (p *piece) read(data []byte, hashes []block.Hash) error {
 		return p.layer.explain(err)
 	}
 	return p.layer.readHashes(hashes, p.at)
+}
+
+// misfit is the error for a block of the piece that has rotted.
+func (p *piece) misfit(number int64) error {
+	return damaged("the block at byte %d, which is in %s, does not fit its hash", number*block.Size, imagePath(p.layer.Name))
 }

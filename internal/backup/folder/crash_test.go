@@ -61,7 +61,7 @@ func store(dir *confined.Dir, c content, at time.Time, keep Keep, stopAt int64) 
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	err = errors.Join(w.Verify(context.Background(), noProgress),
-		w.Begin(Request{Keep: &keep, Source: Source{Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}}))
+		w.Begin(context.Background(), Request{Keep: &keep, Source: Source{Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}}))
 	if _, begun := w.BeginVolume(); err != nil || begun != nil {
 		return errors.Join(err, begun)
 	}
@@ -89,7 +89,7 @@ func store(dir *confined.Dir, c content, at time.Time, keep Keep, stopAt int64) 
 		}
 	}
 	if _, err = w.Commit(); err == nil {
-		_, err = w.Prune(noProgress)
+		_, err = w.Prune(context.Background(), noProgress)
 	}
 	return err
 }
@@ -186,7 +186,7 @@ func checkGoesOn(path string, made map[time.Time]content, at time.Time, withQEMU
 		return fmt.Errorf("the next backup: %w", err)
 	}
 	files, _ := filepath.Glob(path + "/*/*")
-	if len(files) != 3 {
+	if len(files) != 4 {
 		return fmt.Errorf("one state has these files: %v", files)
 	}
 	if layers, _ := filepath.Glob(path + "/layers/*.qcow2"); withQEMU {
@@ -326,7 +326,7 @@ func TestLongestChain(t *testing.T) {
 		top = l.Name
 	}
 	s := &State{Source: Source{Time: at, Volumes: []Volume{{Size: c.size, Layer: top}}}}
-	if err := errors.Join(publish(dir, s), qemuCompares(path+"/"+s.Name()+"/volume0.qcow2", c)); err != nil {
+	if err := errors.Join(new(catalog).publish(dir, s, nil), qemuCompares(path+"/"+s.Name()+"/volume0.qcow2", c)); err != nil {
 		t.Error(err)
 	}
 }

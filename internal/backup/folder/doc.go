@@ -4,11 +4,13 @@
 //	          |                                        |
 //	layers/17-0.qcow2  <----------------------  layers/18-0.qcow2                     the blocks
 //
-// A Writer adds a state and removes those that are not kept. A Reader reads one state, also while a Writer is at work.
+// A Writer adds a state, reads it back, and removes those that nobody needs. A Reader reads one state, also while a Writer is at
+// work. Do has all that needs no volume: holds, the mark of a failed check, pruning alone, and the repair of the catalog.
 //
-// Three things hold at every moment, and so also after a kill or a power cut:
+// Four things hold at every moment, and so also after a kill or a power cut:
 //
-//  1. A state's folder has its name only while the state is whole and durable.
+//  1. A state's folder has its name only while the state is durable.
 //  2. The catalog lists only such states.
 //  3. A layer that a state reads changes only in blocks which a layer above it hides from that state.
+//  4. A whole state is removed only after what the next one adds to it has been read back.
 package folder

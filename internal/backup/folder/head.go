@@ -3,9 +3,11 @@ package folder
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/qcow2"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // A head is the image by which other programs open a volume of a state. It has the volume's size and no block. So a layer can
@@ -17,16 +19,57 @@ func headOf(v *Volume) qcow2.Header {
 	return qcow2.Header{Size: v.Size, Backing: "../" + imagePath(v.Layer)}
 }
 
+// MaxAttachments bounds the attachments of a state, in bytes. Each counts with its name, and with 16 bytes more.
+const MaxAttachments = 128 << 10
+
+const recordFile = "state.json"
+
+var recordKind = stored.Kind{Limit: 1 << 20, Next: "The volumes of that state do not depend on it"}
+
+// A record lies beside the heads. It has the state's attachments, and what is needed to make the catalog again.
+type record struct {
+	Folder      string            `json:"folder"`
+	Keep        Keep              `json:"keep"`
+	State       State             `json:"state"`
+	Attachments map[string][]byte `json:"attachments,omitempty"`
+}
+
+// dirOf returns the folder that has the heads of a state.
+func dirOf(dir *confined.Dir, s *State) string {
+	if s.Renamed != "" && dir.Lacks(s.Name()) {
+		return s.Renamed
+	}
+	return s.Name()
+}
+
+// readAttachments returns nil for a state that 0.4 has stored.
+func readAttachments(dir *confined.Dir, s *State) (map[string][]byte, error) {
+	var r record
+	path := dirOf(dir, s) + "/" + recordFile
+	switch err := readStored(dir, recordKind, path, &r); {
+	case errors.Is(err, fs.ErrNotExist) && s.Attached == 0:
+		return nil, nil
+	case err != nil:
+		return nil, asDamage(path, err)
+	case r.State.Name() != s.Name():
+		return nil, damaged("%s is that of another state", path)
+	}
+	return r.Attachments, nil
+}
+
 // publish makes the folder of a state whose layers are durable.
-func publish(dir *confined.Dir, s *State) error {
-	if err := dir.Remove(spareDir); err != nil {
+func (c *catalog) publish(dir *confined.Dir, s *State, attachments map[string][]byte) error {
+	s.Attached = len(attachments)
+	text, err := recordKind.Encode(record{c.ID, c.Keep, State{Number: s.Number, Source: s.Source, Changed: s.Changed, Attached: s.Attached}, attachments})
+	if err != nil {
 		return err
 	}
-	if err := dir.Mkdir(spareDir); err != nil {
+	spare := spareName()
+	if err := dir.Mkdir(spare); err != nil {
 		return err
 	}
 	for i := range s.Volumes {
-		file, err := dir.Create(headPath(spareDir, &s.Volumes[i]))
+		file, err := dir.Create(headPath(spare, &s.Volumes[i]))
 		if err != nil {
 			return err
 		}
@@ -34,27 +77,22 @@ func publish(dir *confined.Dir, s *State) error {
 			return err
 		}
 	}
-	if err := errors.Join(dir.Sync(spareDir), dir.Sync(layersDir)); err != nil {
+	if err := errors.Join(writeNew(dir, spare+"/"+recordFile, text), dir.Sync(spare), dir.Sync(layersDir)); err != nil {
 		return err
 	}
-	if err := dir.Rename(spareDir, s.Name()); err != nil {
+	if err := dir.Rename(spare, s.Name()); err != nil {
 		return err
 	}
 	return dir.Sync(".")
 }
 
-// withdraw removes the folder of a state in one step.
-func withdraw(dir *confined.Dir, name string) error {
-	if err := dir.Remove(spareDir); err != nil {
-		return err
+// withdraw takes the folder of a state away in one step, and returns where it is now.
+func withdraw(dir *confined.Dir, name string) (string, error) {
+	spare := spareName()
+	if err := withReserve(dir, func() error { return dir.Rename(name, spare) }); err != nil {
+		return "", err
 	}
-	if err := dir.Rename(name, spareDir); err != nil {
-		return err
-	}
-	if err := dir.Sync("."); err != nil {
-		return err
-	}
-	return dir.Remove(spareDir)
+	return spare, dir.Sync(".")
 }
 
 // heads are the open heads of a state.
@@ -80,7 +118,7 @@ func lockHeads(dir *confined.Dir, s *State, isExclusive bool) (h heads, err erro
 		open = dir.Edit
 	}
 	for i := range s.Volumes {
-		path := headPath(s.Name(), &s.Volumes[i])
+		path := headPath(dirOf(dir, s), &s.Volumes[i])
 		file, err := open(path)
 		if err != nil {
 			return h, asDamage(path, err)

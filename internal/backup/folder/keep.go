@@ -2,24 +2,27 @@ package folder
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 )
 
 const (
 	// MaxKept bounds the states that a Keep may ask for, and so the length of a chain of layers.
 	MaxKept = 400
-	// maxStates leaves room for states that stay because they are in use.
+	// maxStates leaves room for states that stay because they are held or in use.
 	maxStates = MaxKept + 50
 )
 
-// Keep says which states stay. Last counts the newest states. Each other field counts the last hours, days, weeks or months that
+// Keep says which states stay. Last counts the newest states. Each other field counts the last minutes, hours, days, weeks or months that
 // have a state, in UTC, and keeps the last state of each. The newest state always stays.
 type Keep struct {
-	Last    int `json:"last"`
-	Hourly  int `json:"hourly"`
-	Daily   int `json:"daily"`
-	Weekly  int `json:"weekly"`
-	Monthly int `json:"monthly"`
+	Last     int `json:"last"`
+	Minutely int `json:"minutely,omitempty"`
+	Hourly   int `json:"hourly"`
+	Daily    int `json:"daily"`
+	Weekly   int `json:"weekly"`
+	Monthly  int `json:"monthly"`
 }
 
 // DefaultKeep is the rule of a folder that has not been given one.
@@ -27,7 +30,7 @@ var DefaultKeep = Keep{Last: 3, Daily: 7}
 
 // Check refuses a rule that keeps too much.
 func (k Keep) Check() error {
-	counts := []int{k.Last, k.Hourly, k.Daily, k.Weekly, k.Monthly}
+	counts := []int{k.Last, k.Minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly}
 	sum := 0
 	for _, n := range counts {
 		if sum += n; n < 0 || n > MaxKept || sum > MaxKept {
@@ -37,7 +40,31 @@ func (k Keep) Check() error {
 	return nil
 }
 
-// kept returns the numbers of the states that stay. states are sorted from the oldest to the newest.
+// String returns the options that set the rule.
+func (k Keep) String() string {
+	minutely := ""
+	if k.Minutely > 0 {
+		minutely = fmt.Sprintf(" --keep-minutely %d", k.Minutely)
+	}
+	return fmt.Sprintf("--keep-last %d%s --keep-hourly %d --keep-daily %d --keep-weekly %d --keep-monthly %d", k.Last, minutely, k.Hourly, k.Daily, k.Weekly, k.Monthly)
+}
+
+// needed returns the numbers of the states that somebody needs. A damaged state never takes the place of a whole one.
+func (k Keep) needed(states []State) map[int64]bool {
+	needed := k.kept(states)
+	maps.Copy(needed, k.kept(slices.DeleteFunc(slices.Clone(states), func(s State) bool { return s.Damage != "" })))
+	if whole := lastWhole(states); whole != nil {
+		needed[whole.Number] = true
+	}
+	for _, s := range states {
+		if s.isHeld() {
+			needed[s.Number] = true
+		}
+	}
+	return needed
+}
+
+// kept returns the numbers of the states that the rule counts. states are sorted from the oldest to the newest.
 func (k Keep) kept(states []State) map[int64]bool {
 	byFormat := func(layout string) func(*State) string {
 		return func(s *State) string { return s.Time.UTC().Format(layout) }
@@ -49,6 +76,7 @@ func (k Keep) kept(states []State) map[int64]bool {
 		period func(*State) string
 	}{
 		{max(k.Last, 1), (*State).Name},
+		{k.Minutely, byFormat(time.DateOnly + " 15:04")},
 		{k.Hourly, byFormat(time.DateOnly + " 15")},
 		{k.Daily, byFormat(time.DateOnly)},
 		{k.Weekly, byWeek},

@@ -19,7 +19,28 @@ type layerFiles struct {
 	layer
 	image        *qcow2.Image
 	data, hashes *confined.File
-	unwritten    int64 // The bytes since the last write-back.
+	out          *growingFile // It is data, for all writes.
+	unwritten    int64        // The bytes since the last write-back.
+}
+
+// A growingFile is made longer before it is written to. XFS allocates ahead of a write behind the end of a file, and the next
+// such write would turn that room into a part of the file.
+type growingFile struct {
+	*confined.File
+	length int64
+}
+
+func (f *growingFile) WriteAt(b []byte, offset int64) (int, error) {
+	const step = 64 << 20
+	if end := offset + int64(len(b)); end > f.length {
+		_ = f.Truncate((end/step + 1) * step) // Near the limit of a file's size this fails, and the write may still fit.
+	}
+	return f.File.WriteAt(b, offset)
+}
+
+func (f *growingFile) Truncate(length int64) error {
+	f.length = length
+	return f.File.Truncate(length)
 }
 
 // asDamage tells a file that is gone, short or malformed from a failure of the machine.
@@ -29,7 +50,7 @@ func asDamage(path string, err error) error {
 		return damaged("%s is missing", path)
 	case errors.Is(err, io.EOF):
 		return damaged("%s is too short", path)
-	case errors.Is(err, qcow2.ErrMalformed):
+	case errors.Is(err, qcow2.ErrMalformed), errors.Is(err, confined.ErrIrregular):
 		return damaged("%s: %v", path, err)
 	}
 	return err
@@ -63,7 +84,12 @@ func editLayer(dir *confined.Dir, listed layer) (_ *layerFiles, err error) {
 	if l.data, err = dir.Edit(imagePath(l.Name)); err != nil {
 		return nil, l.explain(err)
 	}
-	if l.image, err = qcow2.Edit(l.data, l.Length); err != nil {
+	info, err := l.data.Stat()
+	if err != nil {
+		return nil, err
+	}
+	l.out = &growingFile{l.data, info.Size()}
+	if l.image, err = qcow2.Edit(l.out, l.Length); err != nil {
 		return nil, l.explain(err)
 	}
 	if l.hashes, err = dir.Edit(hashesPath(l.Hashes)); err != nil {
@@ -81,7 +107,8 @@ func createLayer(dir *confined.Dir, name, parent string, size int64) (_ *layerFi
 	if l.hashes, err = dir.Create(hashesPath(name)); err != nil {
 		return nil, err
 	}
-	l.image = qcow2.Create(l.data, l.header(size))
+	l.out = &growingFile{File: l.data}
+	l.image = qcow2.Create(l.out, l.header(size))
 	return l, nil
 }
 
@@ -160,7 +187,7 @@ func (l *layerFiles) writeAt(at int64, data []byte, hashes []block.Hash) error {
 	if len(hashes) == 0 {
 		return nil
 	}
-	if _, err := l.data.WriteAt(data, at); err != nil {
+	if _, err := l.out.WriteAt(data, at); err != nil {
 		return err
 	}
 	if l.unwritten += int64(len(data)); l.unwritten >= writeBackEvery {

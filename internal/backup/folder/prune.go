@@ -1,204 +1,252 @@
 package folder
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
+	"syscall"
 
-	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/qcow2"
 )
 
 // recover brings the folder in line with its catalog.
 func (w *Writer) recover() error {
 	c := w.catalog
+	if err := c.checkAgainst(w.dir); err != nil {
+		return err
+	}
 	if w.dir.Lacks(layersDir) {
 		if err := w.dir.Mkdir(layersDir); err != nil {
 			return err
 		}
 	}
-	// A Writer that was killed may have left names that are visible and not yet durable. We are about to rely on them.
-	if err := errors.Join(w.dir.Sync(layersDir), w.dir.Sync(".")); err != nil {
-		return err
-	}
 	if err := w.sweep(); err != nil {
 		return err
 	}
 	if c.Merging != "" {
-		if err := w.merge(false, func(_, _ int64) {}); err != nil {
+		if err := w.finishMerge(false, func(_, _ int64) {}); err != nil {
 			return err
 		}
 	}
-	newest := c.newest()
-	if newest == nil {
-		return nil
-	}
-	if w.dir.Lacks(newest.Name()) {
-		if err := publish(w.dir, newest); err != nil {
-			return err
+	// An administrator has removed these states. The next pruning frees the room of those that nobody needs.
+	isRemoved := func(s State) bool { return w.dir.Lacks(dirOf(w.dir, &s)) }
+	for i := range c.States {
+		if s := &c.States[i]; (s == c.newest() || s.isHeld()) && isRemoved(*s) {
+			if err := withReserve(w.dir, func() error { return c.publish(w.dir, s, nil) }); err != nil {
+				return err
+			}
 		}
 	}
-	// An administrator has removed these states. The next pruning frees their room.
-	c.States = slices.DeleteFunc(c.States, func(s State) bool { return w.dir.Lacks(s.Name()) })
+	c.States = slices.DeleteFunc(c.States, isRemoved)
 	return nil
 }
 
-// sweep removes the states and layers that the catalog does not list. The states go first, because they need the layers.
-func (w *Writer) sweep() error {
-	isListed := map[string]bool{}
-	for _, s := range w.catalog.States {
-		isListed[s.Name()] = true
-	}
-	for _, l := range w.catalog.Layers {
-		isListed[imagePath(l.Name)], isListed[hashesPath(l.Hashes)] = true, true
-	}
-	names, err := w.dir.List(".")
+// numberOf returns the number in the name of a state's folder.
+func numberOf(name string) int64 {
+	number, _ := strconv.ParseInt(name[strings.LastIndexByte(name, '-')+1:], 10, 64) // One that is too large gives the largest number.
+	return number
+}
+
+// checkAgainst refuses a catalog that the folder's files contradict, before anything is removed on its word. A checksum does
+// not tell an earlier copy of the catalog, and 0.4 writes none.
+func (c *catalog) checkAgainst(dir *confined.Dir) error {
+	names, err := dir.List(".")
 	if err != nil {
 		return err
 	}
+	next := int64(1)
+	if newest := c.newest(); newest != nil {
+		next = newest.Number + 1
+	}
 	for _, name := range names {
-		if stateName.MatchString(name) && !isListed[name] {
-			if err := withdraw(w.dir, name); err != nil {
-				return err
+		isRenamed := slices.ContainsFunc(c.States, func(s State) bool { return s.Renamed == name })
+		if stateName.MatchString(name) && (numberOf(name) > next && !isRenamed || isRenamed && !c.ReadBack.IsOn) {
+			return refuseCatalog(fmt.Errorf("it does not list %s", name))
+		}
+	}
+	if c.ReadBack.IsOn {
+		return nil
+	}
+	for _, s := range c.States {
+		for _, v := range s.Volumes {
+			path := headPath(dirOf(dir, &s), &v)
+			if h, err := readHeader(dir, path); err == nil && h.Backing != headOf(&v).Backing {
+				return refuseCatalog(fmt.Errorf("it does not fit %s", path))
 			}
 		}
 	}
-	if names, err = w.dir.List(layersDir); err != nil {
-		return err
-	}
-	for _, name := range names {
-		if path := layersDir + "/" + name; !isListed[path] {
-			if err := w.dir.Remove(path); err != nil {
-				return err
-			}
+	for _, l := range c.Layers {
+		h, err := readHeader(dir, imagePath(l.Name))
+		if err == nil && h != l.header(h.Size) && (c.Merging == "" || l.Parent != c.Merging) {
+			return refuseCatalog(fmt.Errorf("it does not fit %s", imagePath(l.Name)))
 		}
 	}
 	return nil
 }
 
-func (w *Writer) prune(progress Progress) error {
-	if err := w.dropStates(); err != nil {
-		return err
+func readHeader(dir *confined.Dir, path string) (qcow2.Header, error) {
+	file, err := dir.Open(path)
+	if err != nil {
+		return qcow2.Header{}, err
 	}
-	c := w.catalog
-	for {
-		used := c.usedLayers()
-		unused := find(c.Layers, func(l layer) bool { return !used[l.Name] })
-		if unused == nil {
-			return nil
-		}
-		c.Merging = unused.Name
-		if err := c.write(w.dir); err != nil {
-			return err
-		}
-		if err := w.merge(true, progress); err != nil {
-			return err
-		}
+	defer file.Close()
+	image, err := qcow2.Open(file)
+	if err != nil {
+		return qcow2.Header{}, err
 	}
+	return image.Header, nil
 }
 
-// dropStates removes the states that are not kept, and the layers that no state reads any more. A state stays while a program
-// has it open, and if somebody has written to it.
-func (w *Writer) dropStates() error {
-	c := w.catalog
-	kept := c.Keep.kept(c.States)
-	var staying []State
-	for _, s := range c.States {
-		if !kept[s.Number] {
-			heads, err := lockHeads(w.dir, &s, true)
-			if err == nil {
-				defer heads.close()
-				continue
-			}
-			if !errors.Is(err, errInUse) && !errors.Is(err, ErrDamaged) {
+// isHidden reports whether a name is one under which NFS or FUSE keeps a removed file for as long as it is open.
+func isHidden(name string) bool {
+	return strings.HasPrefix(name, ".nfs") || strings.HasPrefix(name, ".fuse_hidden")
+}
+
+// sweep removes the states, layers and notes that the catalog does not list. The states go first, because they need the layers.
+func (w *Writer) sweep() error {
+	// A Writer that has failed may have left names that are visible and not yet durable. We are about to rely on them.
+	if err := errors.Join(w.dir.Sync(layersDir), w.dir.Sync(".")); err != nil {
+		return err
+	}
+	unlisted, err := w.catalog.unlisted(w.dir)
+	if err != nil {
+		return err
+	}
+	for _, path := range unlisted {
+		if stateName.MatchString(path) {
+			if path, err = withdraw(w.dir, path); err != nil {
 				return err
 			}
 		}
-		staying = append(staying, s)
+		// On a share, a folder stays while somebody has one of its files open.
+		if err := w.dir.Remove(path); err != nil && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, syscall.EBUSY) {
+			return err
+		}
 	}
-	states, layers := len(c.States), len(c.Layers)
-	c.States = staying
-	isRead := c.usedLayers()
-	for _, l := range slices.Backward(c.Layers) {
-		isRead[l.Parent] = isRead[l.Parent] || isRead[l.Name]
+	return nil
+}
+
+// unlisted returns the paths of all that is ours and has no place in the catalog. The layers are last.
+func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
+	isListed := map[string]bool{}
+	for _, s := range c.States {
+		isListed[s.Name()], isListed[s.Renamed] = true, true
 	}
-	c.Layers = slices.DeleteFunc(c.Layers, func(l layer) bool { return !isRead[l.Name] })
-	if len(c.States) == states && len(c.Layers) == layers {
-		return nil
+	for _, l := range c.Layers {
+		isListed[imagePath(l.Name)], isListed[hashesPath(l.Hashes)] = true, true
 	}
-	if err := c.write(w.dir); err != nil {
+	paths, err := dir.List(".")
+	if err != nil {
+		return nil, err
+	}
+	paths = slices.DeleteFunc(paths, func(name string) bool {
+		if number, _, isNote := noted(name); isNote {
+			return c.state(number) != nil
+		}
+		return isListed[name] || !stateName.MatchString(name) && !strings.HasPrefix(name, nextCatalog)
+	})
+	names, err := dir.List(layersDir)
+	for _, name := range names {
+		if path := layersDir + "/" + name; !isListed[path] && !isHidden(name) {
+			paths = append(paths, path)
+		}
+	}
+	return paths, err
+}
+
+// takeBack frees the room of a state that has not been committed, but for the part of a first copy that the catalog lists.
+func (w *Writer) takeBack() (err error) {
+	c, err := readCatalog(w.dir)
+	if err != nil {
 		return err
+	}
+	w.catalog = c
+	for _, u := range c.Unfinished {
+		file, err := w.dir.Edit(imagePath(u.Layer))
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(file.Truncate(c.layer(u.Layer).Length), file.Close()); err != nil {
+			return err
+		}
 	}
 	return w.sweep()
 }
 
-// merge copies the blocks of a child into the layer c.Merging, which is the top of no state, and then puts that layer in the
-// child's place. It costs what the child holds, however large the layer is. The child hides every block that is written, so all
-// states stay whole, and an interrupted merge is just repeated.
-//
-// isWatched is false in that case: the layer's stamp then cannot tell our writes from those of somebody else.
-func (w *Writer) merge(isWatched bool, progress Progress) error {
+func (w *Writer) prune(ctx context.Context, progress Progress) error {
 	c := w.catalog
-	parent, child := *c.layer(c.Merging), c.childOf(c.Merging)
-	for _, l := range []*layer{&parent, child} {
-		stamp, err := stampOf(w.dir, l)
-		isWatched = isWatched && err == nil && stamp == l.Stamp
-	}
-	if isRenamed := w.dir.Lacks(imagePath(parent.Name)); !isRenamed {
-		if err := w.copyDown(child.Name, parent, progress); err != nil {
-			return err
-		}
-		if err := w.dir.Rename(imagePath(parent.Name), imagePath(child.Name)); err != nil {
-			return err
-		}
-		if err := w.dir.Sync(layersDir); err != nil {
-			return err
-		}
-	}
-	info, err := w.dir.Stat(imagePath(child.Name))
-	if err != nil {
-		return asDamage(imagePath(child.Name), err)
-	}
-	spare := hashesPath(child.Hashes)
-	*child = layer{Name: child.Name, Parent: parent.Parent, Hashes: parent.Hashes, Length: info.Size()}
-	if isWatched {
-		if child.Stamp, err = stampOf(w.dir, child); err != nil {
-			return err
-		}
-	}
-	c.dropLayer(parent.Name)
-	c.Merging = ""
-	if err := c.write(w.dir); err != nil {
+	if err := c.readNotes(w.dir); err != nil {
 		return err
 	}
-	return w.dir.Remove(spare)
+	if len(c.suspects) > 0 { // A check has just failed.
+		if err := w.readAll(ctx, progress); err != nil {
+			return err
+		}
+	}
+	// A state that goes may be the last one without some damage that nobody has seen yet.
+	needed, heirs := c.Keep.needed(c.States), map[int64]bool{}
+	for i := 1; i < len(c.States); i++ {
+		if before, s := &c.States[i-1], &c.States[i]; !needed[before.Number] && before.Damage == "" && s.Damage == "" {
+			heirs[s.Number] = true
+		}
+	}
+	if _, err := w.readAdditions(ctx, heirs, progress); err != nil {
+		return err
+	}
+	if err := w.dropStates(); err != nil {
+		return err
+	}
+	return w.mergeUnused(progress)
 }
 
-// copyDown copies the hashes as they are stored, so a block that has rotted is still found afterwards.
-func (w *Writer) copyDown(child string, parent layer, progress Progress) error {
-	from, err := readLayer(w.dir, child)
-	if err != nil {
-		return err
-	}
-	defer from.close()
-	to, err := editLayer(w.dir, parent)
-	if err != nil {
-		return err
-	}
-	defer to.close()
-	to.image.Grow(from.image.Size)
-	data, hashes := make([]byte, block.PerBatch*block.Size), make([]block.Hash, block.PerBatch)
-	err = chain{from}.walk(0, from.image.Size/block.Size, func(p piece) error {
-		progress(p.First*block.Size, from.image.Size)
-		if p.IsZero {
-			return to.zero(p.First, p.End())
+// dropStates removes the states that nobody needs, and the layers that no state reads any more. A state also stays while a
+// program has it open, and if somebody has written to it.
+func (w *Writer) dropStates() error {
+	c := w.catalog
+	var locked heads
+	defer func() { locked.close() }()
+	states, layers := c.States, c.Layers
+	needed := c.Keep.needed(states)
+	for _, s := range states {
+		if needed[s.Number] {
+			continue
 		}
-		data, hashes := data[:p.Count*block.Size], hashes[:p.Count]
-		if err := p.read(data, hashes); err != nil {
+		heads, err := lockHeads(w.dir, &s, true)
+		if needed[s.Number] = err != nil; err == nil {
+			locked = append(locked, heads...)
+		} else if !errors.Is(err, errInUse) && !isDamage(err) {
 			return err
 		}
-		return to.write(p.First, data, hashes)
-	})
-	if err != nil {
-		return err
 	}
-	return to.sync()
+	for isListed, isSettled := true, false; !isSettled; isListed = false {
+		c.States = slices.DeleteFunc(slices.Clone(states), func(s State) bool { return !needed[s.Number] })
+		isRead := c.usedLayers()
+		for _, l := range slices.Backward(layers) {
+			isRead[l.Parent] = isRead[l.Parent] || isRead[l.Name]
+		}
+		c.Layers = slices.DeleteFunc(slices.Clone(layers), func(l layer) bool { return !isRead[l.Name] })
+		if isListed && len(c.States) == len(states) && len(c.Layers) == len(layers) {
+			return nil
+		}
+		if err := c.write(w.dir); err != nil {
+			return err
+		}
+		// A hold that has come meanwhile brings its state back.
+		if err := (&catalog{States: states}).readNotes(w.dir); err != nil {
+			return err
+		}
+		isSettled = true
+		for _, s := range states {
+			if s.isHeld() && !needed[s.Number] {
+				needed[s.Number], isSettled = true, false
+			}
+		}
+	}
+	locked.close() // A share cannot remove the folder of an open file. A Reader that comes now finds its state unlisted.
+	locked = nil
+	return w.sweep()
 }

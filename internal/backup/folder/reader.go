@@ -1,10 +1,14 @@
 package folder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"syscall"
+	"time"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
@@ -15,24 +19,53 @@ type Progress func(done, total int64)
 
 // Listing is what a folder holds.
 type Listing struct {
+	ID     string  `json:"id"` // It tells the folder from any other. A receiver of 0.4 does not send it.
 	Keep   Keep    `json:"keep"`
 	States []State `json:"states"` // The oldest is first.
-	IsBusy bool    `json:"busy"`   // A sender has the folder.
+	IsBusy bool    `json:"busy"`   // A sender has the folder, and makes progress.
+
+	ReadsBack bool      `json:"readsBack"`         // The states are read back, which 0.4 does not do.
+	ReadBack  time.Time `json:"readBack,omitzero"` // When the last pass over all stored blocks has ended.
 }
 
 // List reads what a folder holds.
 func List(dir *confined.Dir) (Listing, error) {
-	// The lock is looked at first. So the states are those after a sender that has just ended.
-	isBusy := false
-	if lock, err := dir.Open(lockFile); err == nil {
-		isBusy = lock.IsLocked()
-		lock.Close()
-	}
+	// The senders are looked at first. So the states are those after a sender that has just ended.
+	isBusy := hasSender(dir)
 	c, err := readCatalog(dir)
 	if err != nil {
 		return Listing{}, err
 	}
-	return Listing{c.Keep, c.States, isBusy}, nil
+	l := Listing{c.ID, c.Keep, c.States, isBusy, c.ReadBack.IsOn, c.ReadBack.Ended}
+	// States share their blocks, so one failed check puts all in doubt until the next backup has read them.
+	for i := range l.States {
+		if s := &l.States[i]; len(c.suspects) > 0 {
+			s.Whole, l.ReadsBack = time.Time{}, true
+			if slices.Contains(c.suspects, suspectName(s)) {
+				s.Damage = cmp.Or(s.Damage, "a check has failed")
+			}
+		}
+	}
+	return l, nil
+}
+
+// LastWhole returns the newest state that was seen whole, or nil. Where 0.4 keeps the folder, that is the newest state.
+func (l Listing) LastWhole() *State {
+	if last := len(l.States) - 1; !l.ReadsBack && last >= 0 && l.States[last].Damage == "" {
+		return &l.States[last]
+	}
+	return lastWhole(l.States)
+}
+
+// Removes returns the states that go with the rule k and would stay with the folder's own, once there is a state of the time
+// next. With the zero time there is no such state.
+func (l Listing) Removes(k Keep, next time.Time) []State {
+	states := slices.Clone(l.States)
+	if !next.IsZero() && len(states) > 0 {
+		states = append(states, State{Number: states[len(states)-1].Number + 1, Source: Source{Time: next}, Whole: next})
+	}
+	before, after := l.Keep.needed(states), k.needed(states)
+	return slices.DeleteFunc(states, func(s State) bool { return !before[s.Number] || after[s.Number] })
 }
 
 // A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.
@@ -91,6 +124,9 @@ func whileUnsettled(dir *confined.Dir, open func(*catalog) error) error {
 // State describes the state that is read.
 func (r *Reader) State() State { return r.state }
 
+// Attachments returns what the sender has stored beside the volumes.
+func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachments(r.dir, &r.state) }
+
 // Close lets the state go.
 func (r *Reader) Close() error {
 	r.heads.close()
@@ -123,18 +159,11 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	if v == nil {
 		return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", r.state.Name(), volume)
 	}
-	var layers chain
-	err := whileUnsettled(r.dir, func(*catalog) (err error) {
-		layers, err = openChain(r.dir, v.Layer)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer layers.close()
 	g := &gatherer{data: make([]byte, block.PerBatch*block.Size), take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
-	if err = layers.walk(0, block.Count(v.Size), g.add); err == nil {
-		err = g.flush()
+	err := r.gather(g, v)
+	// NFS takes an open file away when a sender on another client has merged it.
+	for before := int64(-1); errors.Is(err, syscall.ESTALE) && g.next > before; err = r.gather(g, v) {
+		before, g.batch = g.next, block.Batch{}
 	}
 	if err == nil && g.sum != v.Sum {
 		err = damaged("the blocks are not those that were stored")
@@ -145,6 +174,23 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	return err
 }
 
+// gather opens the layers of a volume, and gives g the blocks that it has not handed on yet.
+func (r *Reader) gather(g *gatherer, v *Volume) error {
+	var layers chain
+	err := whileUnsettled(r.dir, func(*catalog) (err error) {
+		layers, err = openChain(r.dir, v.Layer)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer layers.close()
+	if err := layers.walk(g.next, block.Count(v.Size), g.add); err != nil {
+		return err
+	}
+	return g.flush()
+}
+
 // A gatherer reads pieces, holds them against their hashes, and hands them on in batches.
 type gatherer struct {
 	take   func(*block.Batch) error
@@ -152,6 +198,7 @@ type gatherer struct {
 	data   []byte // The batch's data are the start of it.
 	stored [block.PerBatch]block.Hash
 	sum    block.Hash
+	next   int64 // The blocks below this one have been handed on.
 }
 
 func (g *gatherer) add(p piece) error {
@@ -167,13 +214,15 @@ func (g *gatherer) add(p piece) error {
 	at, stored := len(b.Hashes), g.stored[:p.Count]
 	b.Runs, b.Hashes = block.Append(b.Runs, p.Run), append(b.Hashes, stored...)
 	b.Data = g.data[:len(b.Hashes)*block.Size]
-	if err := p.read(b.Data[at*block.Size:], stored); err != nil {
+	if err := p.read(b.Data[at*block.Size:], stored); isDamage(err) && !errors.Is(err, ErrDamaged) {
+		return damaged("%v", err)
+	} else if err != nil {
 		return err
 	}
 	block.HashAll(b.Hashes[at:], p.First, b.Data[at*block.Size:])
 	for i := range stored {
 		if stored[i] != b.Hashes[at+i] {
-			return damaged("the block at byte %d, which is in %s, does not fit its hash", (p.First+int64(i))*block.Size, imagePath(p.layer.Name))
+			return p.misfit(p.First + int64(i))
 		}
 	}
 	return nil
@@ -184,6 +233,7 @@ func (g *gatherer) flush() error {
 		return nil
 	}
 	g.sum.Toggle(g.batch.Hashes...)
+	g.next = g.batch.End()
 	err := g.take(&g.batch)
 	g.batch = block.Batch{Runs: g.batch.Runs[:0], Hashes: g.batch.Hashes[:0]}
 	return err

@@ -1,6 +1,7 @@
 package folder
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -45,6 +46,36 @@ type State struct {
 	Number int64 `json:"number"` // The states of a folder are counted from 1.
 	Source
 	Changed int64 `json:"changed"` // The bytes in which it differed from the state before.
+
+	Attached int       `json:"attached,omitempty"` // The number of its attachments.
+	Whole    time.Time `json:"whole,omitzero"`     // When it was last seen whole. It is zero while that is open, and after damage.
+	Damage   string    `json:"damage,omitempty"`   // What is known to be wrong with it.
+
+	// These two are what the names in the folder say. The catalog's copy is never believed.
+	Holds   []string `json:"holds,omitempty"`   // Those who need the state, such as Pin.
+	Renamed string   `json:"renamed,omitempty"` // A folder of another name that has the state's heads.
+}
+
+func (s *State) isHeld() bool { return len(s.Holds) > 0 || s.Renamed != "" }
+
+func lastWhole(states []State) *State {
+	for i, s := range slices.Backward(states) {
+		if !s.Whole.IsZero() && s.Damage == "" {
+			return &states[i]
+		}
+	}
+	return nil
+}
+
+// IsOf returns ErrForeign unless the state has the data of these volumes, in this generation, an earlier or a later one.
+func (s *State) IsOf(resource string, volumes []Volume) error {
+	if s.Resource != resource {
+		return fmt.Errorf("%w: it has the resource %q. Choose another folder", ErrForeign, s.Resource)
+	}
+	if err := (&Source{Time: s.Time, Volumes: volumes}).follows(s); errors.Is(err, ErrForeign) {
+		return err
+	}
+	return nil
 }
 
 // Name is that of the state's folder.
@@ -70,7 +101,9 @@ func Choose(states []State, word string) (State, error) {
 	if word == "" {
 		return states[len(states)-1], nil
 	}
-	i := slices.IndexFunc(states, func(s State) bool { return s.Name() == word || strconv.FormatInt(s.Number, 10) == word })
+	i := slices.IndexFunc(states, func(s State) bool {
+		return s.Name() == word || s.Renamed == word || strconv.FormatInt(s.Number, 10) == word
+	})
 	if i < 0 {
 		return State{}, fmt.Errorf("the folder has no state %.64q: 'urbdadm backup --list' shows the states", word)
 	}

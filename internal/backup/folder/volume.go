@@ -1,6 +1,7 @@
 package folder
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,7 +23,8 @@ type volumeWriter struct {
 
 	old    chain // It has what the folder had before, below the block stored.
 	stored int64
-	next   int64 // Blocks below this one have been put.
+	rotten map[int64]bool // These blocks of old have to be sent again.
+	next   int64          // Blocks below this one have been put.
 
 	overlay, base       *layerFiles // Either may be nil.
 	overlaySum, baseSum block.Hash  // The exclusive or of the two is the volume's sum.
@@ -39,15 +41,24 @@ func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
 	}()
 	size := (v.Size + qcow2.ClusterSize - 1) &^ (qcow2.ClusterSize - 1)
 	begun := find(w.catalog.Unfinished, func(u unfinished) bool { return u.Volume == v.Number })
-	switch before := w.catalog.newest().Volume(v.Number); {
-	case before != nil:
+	before := w.catalog.newest().Volume(v.Number)
+	switch found := w.findings[v.Number]; {
+	case before != nil && found.broken == nil:
 		v.old, err = openChain(w.dir, before.Layer)
-		v.stored, v.overlaySum = v.old.blocks(), before.Sum
+		v.stored, v.overlaySum, v.rotten = v.old.blocks(), before.Sum, found.rotten
 	case begun != nil:
-		err = v.resume(*begun, size)
+		if err = v.resume(*begun, size); errors.Is(err, ErrDamaged) {
+			v.close()
+			*v = volumeWriter{w: w, Volume: volume, checkpointed: v.checkpointed}
+			v.base, err = v.newLayer("", size)
+			return v, err
+		}
 	default:
 		v.base, err = v.newLayer("", size)
 		return v, err
+	}
+	if err == nil && len(v.old) >= longestChain {
+		err = errors.New("the folder has had no room to merge its layers. Make room, and run 'urbdadm backup --prune'")
 	}
 	if err == nil {
 		v.overlay, err = v.newLayer(v.old[0].Name, max(size, v.old[0].image.Size))
@@ -57,7 +68,7 @@ func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
 
 func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
 	if v.base, err = editLayer(v.w.dir, *v.w.catalog.layer(u.Layer)); err != nil {
-		return fmt.Errorf("%w. Choose another folder", err)
+		return err
 	}
 	v.base.image.Grow(size)
 	if err := v.base.image.Cut(u.Blocks); err != nil {
@@ -114,6 +125,11 @@ func (v *volumeWriter) storedHashes(runs []block.Run) ([]block.Hash, error) {
 		})
 		if err != nil {
 			return nil, err
+		}
+		for i := range r.Count {
+			if v.rotten[r.First+i] {
+				rest[i] = block.Hash{1} // No data have this hash.
+			}
 		}
 		rest = rest[r.Count:]
 	}
@@ -222,11 +238,8 @@ func (v *volumeWriter) listLayers() (err error) {
 		if l == nil {
 			continue
 		}
-		// Nobody has watched over the part of a first copy that an earlier run has left, so the next run reads it.
-		if isResumed := l == v.base && v.overlay != nil; !isResumed {
-			if l.Stamp, err = stampOf(v.w.dir, &l.layer); err != nil {
-				return err
-			}
+		if l.Stamp, err = stampOf(v.w.dir, &l.layer); err != nil {
+			return err
 		}
 		v.w.catalog.putLayer(l.layer)
 		v.Layer = l.Name

@@ -5,8 +5,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
@@ -14,29 +17,54 @@ import (
 
 // Status is what a sender has to know before it opens its view.
 type Status struct {
-	ID     string `json:"id"`
-	Newest *State `json:"newest"` // It is nil if there is no state yet.
+	ID      string `json:"id"`
+	Newest  *State `json:"newest"`  // It is nil if there is no state yet. It has no Mark if the sender has to read everything.
+	Release int    `json:"release"` // It is 0 from a receiver of 0.4, and 1 from later ones.
 }
 
 // A Request asks for a new state.
 type Request struct {
 	Source
-	Keep  *Keep `json:"keep"`  // If it is not nil, it is the folder's rule from now on.
-	Force bool  `json:"force"` // The state is taken though it is older, or of another volume.
+	Keep    *Keep `json:"keep"`              // If it is not nil, it is the folder's rule from now on.
+	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
+	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
+
+	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the state.
+}
+
+// CheckAttachments refuses attachments that are past the limit.
+func (q *Request) CheckAttachments() error {
+	size := 0
+	for name, content := range q.Attachments {
+		size += len(name) + len(content) + 16
+	}
+	if size > MaxAttachments {
+		return fmt.Errorf("a state takes %d KiB of files beside its volumes, and these have %d KiB", MaxAttachments>>10, size>>10)
+	}
+	return nil
+}
+
+// Pruned is what is left after Prune.
+type Pruned struct {
+	Kept    int      `json:"kept"`    // So many states does the folder have.
+	Damaged []string `json:"damaged"` // These of them are damaged.
+	Damage  string   `json:"damage"`  // It is that of the newest state.
 }
 
 // A Writer adds one state to a folder, which it has for itself until Close. Its methods are called in this order:
 //
 //	Verify, Begin, for each volume (BeginVolume, any number of Compare and Put), Commit, Prune
 //
-// Compare may be called from several goroutines, and beside Put. A call out of order or past a limit is an error, because it
+// Compare and Alive may be called from several goroutines, and beside Put. A call out of order or past a limit is an error, because it
 // may come from another machine. After an error only Close is of use.
 type Writer struct {
-	dir  *confined.Dir
-	lock *confined.File
+	dir   *confined.Dir
+	lease *lease
 
 	mu         sync.Mutex
 	catalog    *catalog
+	mustHeal   bool            // The folder was in doubt from the start, so the sender compares every block.
+	findings   map[int]finding // What Verify has found in each volume of the newest state.
 	isVerified bool
 	request    *Request
 	volume     *volumeWriter
@@ -46,27 +74,44 @@ type Writer struct {
 
 var errOutOfOrder = errors.New("the sender's requests are out of order. Install the same release of urbd on both sides")
 
-// NewWriter locks a folder, which may be empty, and finishes what an interrupted Writer has left.
+// OpenWriter is NewWriter for the folder at a path, as in confined.OpenDir. known is the ID that the folder had at the last
+// backup. Unless it is empty, no folder is begun. The caller closes the Dir after the Writer.
+func OpenWriter(base, path, known string) (*Writer, *confined.Dir, error) {
+	dir, err := confined.OpenDir(base, path, known == "")
+	if known != "" && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, ErrVanished
+	} else if err != nil {
+		return nil, nil, err
+	}
+	var w *Writer
+	if err = checkIsOurs(dir); known != "" && dir.Lacks(catalogFile) && !errors.Is(err, ErrDamaged) {
+		err = ErrVanished
+	} else if err == nil {
+		w, err = NewWriter(dir)
+	}
+	if err != nil {
+		dir.Close()
+		return nil, nil, err
+	}
+	return w, dir, nil
+}
+
+// NewWriter takes a folder, which may be empty, and finishes what an interrupted Writer has left.
 func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 	if err := checkIsOurs(dir); err != nil {
 		return nil, err
 	}
 	w := &Writer{dir: dir}
-	if w.lock, err = dir.EditOrCreate(lockFile); err != nil {
+	if w.lease, err = takeLease(dir); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			w.lock.Close()
+			w.lease.release()
 		}
 	}()
-	if isLocked, err := w.lock.TryLock(true); err != nil {
-		return nil, err
-	} else if !isLocked {
-		return nil, fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
-	}
 	if w.catalog, err = readCatalog(dir); errors.Is(err, ErrNoCatalog) {
-		w.catalog = &catalog{Format: format, ID: rand.Text(), Keep: DefaultKeep}
+		w.catalog = &catalog{ID: rand.Text(), Keep: DefaultKeep, ReadBack: readBack{IsOn: true}}
 		err = w.catalog.write(dir)
 	}
 	if err != nil {
@@ -75,6 +120,8 @@ func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 	if err := w.recover(); err != nil {
 		return nil, err
 	}
+	newest := w.catalog.newest()
+	w.mustHeal = newest != nil && (newest.Damage != "" || len(w.catalog.suspects) > 0)
 	return w, nil
 }
 
@@ -84,8 +131,11 @@ func checkIsOurs(dir *confined.Dir) error {
 	if err != nil || !dir.Lacks(catalogFile) {
 		return err
 	}
+	if slices.Contains(names, layersDir) {
+		return refuseCatalog(errors.New("it is missing"))
+	}
 	for _, name := range names {
-		if !slices.Contains([]string{lockFile, nextCatalog, "lost+found"}, name) {
+		if name != lockFile && name != "lost+found" && !strings.HasPrefix(name, nextCatalog) && !leaseName.MatchString(name) && !isHidden(name) {
 			return fmt.Errorf("the folder holds %q, and no backup. Choose a folder that is new or empty", name)
 		}
 	}
@@ -96,12 +146,17 @@ func checkIsOurs(dir *confined.Dir) error {
 func (w *Writer) Status() Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := Status{ID: w.catalog.ID}
+	s := Status{ID: w.catalog.ID, Release: 1}
 	if newest := w.catalog.newest(); newest != nil {
-		s.Newest = new(*newest)
+		if s.Newest = new(*newest); w.mustHeal {
+			s.Newest.Mark = ""
+		}
 	}
 	return s
 }
+
+// Alive says that the sender makes progress, although it may have nothing to store. Without that it loses the folder.
+func (w *Writer) Alive() error { return w.lease.renew() }
 
 // step runs do under the mutex, unless the Writer is spent. A failure spends it.
 func (w *Writer) step(do func() error) error {
@@ -110,80 +165,50 @@ func (w *Writer) step(do func() error) error {
 	if w.isSpent {
 		return errOutOfOrder
 	}
-	err := do()
+	err := w.Alive()
+	if err == nil {
+		err = do()
+	}
 	w.isSpent = w.isSpent || err != nil
+	if confined.IsFull(err) {
+		return fmt.Errorf("%w. Make room there, or keep fewer states: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
+	}
 	return err
 }
 
-// Verify makes sure that nobody has changed the newest state. It reads that state only if a file's size or times are not as
-// they were left, as in a folder that has been copied. It then frees the room of states that have been removed by hand,
-// because the new state may need that room.
+// Verify reads all states if the newest one is in doubt: after a failed check, or if a file's size or times are not as they
+// were left, as in a folder that has been copied. It then frees the room of states that have been removed by hand, because
+// the new state may need that room.
 func (w *Writer) Verify(ctx context.Context, progress Progress) error {
 	return w.step(func() error {
 		if w.isVerified {
 			return errOutOfOrder
 		}
 		w.isVerified = true
-		if err := w.verifyNewest(ctx, progress); err != nil {
-			return err
+		if w.mustHeal || w.isNewestChanged() {
+			if err := w.readAll(ctx, progress); err != nil {
+				return err
+			}
 		}
-		return w.prune(progress)
+		return w.prune(ctx, progress)
 	})
 }
 
-func (w *Writer) verifyNewest(ctx context.Context, progress Progress) error {
+func (w *Writer) isNewestChanged() bool {
 	newest := w.catalog.newest()
 	if newest == nil {
-		return nil
+		return false
 	}
-	heads, err := lockHeads(w.dir, newest, false)
-	if errors.Is(err, ErrDamaged) {
-		return fmt.Errorf("%w. If nobody needs what was written there, remove the folder %s, and the next backup makes it again as it was", err, newest.Name())
-	} else if err != nil {
-		return err
-	}
-	defer heads.close()
-	stamps, err := w.changedStamps(newest)
-	if err == nil && len(stamps) > 0 {
-		err = (&Reader{dir: w.dir, state: *newest}).Check(ctx, progress)
-	}
-	if errors.Is(err, ErrDamaged) {
-		return fmt.Errorf("%w. Choose another folder for new backups", err)
-	} else if err != nil || len(stamps) == 0 {
-		return err
-	}
-	for l, stamp := range stamps {
-		l.Stamp = stamp
-	}
-	return w.catalog.write(w.dir)
-}
-
-// changedStamps returns the present stamps of those layers of a state whose stamps are not the listed ones.
-func (w *Writer) changedStamps(s *State) (map[*layer]string, error) {
-	stamps := map[*layer]string{}
-	for _, v := range s.Volumes {
-		for l := w.catalog.layer(v.Layer); l != nil; l = w.catalog.layer(l.Parent) {
-			stamp, err := stampOf(w.dir, l)
-			if err != nil {
-				return nil, err
-			}
-			if stamp == l.Stamp {
-				continue
-			}
-			// A merge would take the clusters behind the listed length for its own.
-			if info, err := w.dir.Stat(imagePath(l.Name)); err != nil {
-				return nil, err
-			} else if info.Size() != l.Length {
-				return nil, damaged("%s has %d bytes in place of %d", imagePath(l.Name), info.Size(), l.Length)
-			}
-			stamps[l] = stamp
+	for _, v := range newest.Volumes {
+		if !w.isAsLeft(w.catalog.chainOf(v.Layer)...) {
+			return true
 		}
 	}
-	return stamps, nil
+	return checkFolderOf(w.dir, newest) != nil
 }
 
-// Begin decides whether the folder takes a state.
-func (w *Writer) Begin(q Request) error {
+// Begin decides whether the folder takes a state. A new rule holds at once, so that it makes room for that state.
+func (w *Writer) Begin(ctx context.Context, q Request) error {
 	return w.step(func() error {
 		if !w.isVerified || w.request != nil {
 			return errOutOfOrder
@@ -191,9 +216,22 @@ func (w *Writer) Begin(q Request) error {
 		if err := w.admit(&q); err != nil {
 			return err
 		}
+		c := w.catalog
+		if q.Keep != nil && *q.Keep != c.Keep {
+			c.Keep = *q.Keep
+			if err := w.prune(ctx, func(_, _ int64) {}); err != nil {
+				return err
+			}
+		}
+		if newest := c.newest(); newest != nil && newest.Damage != "" && !w.mustHeal && !q.Force {
+			return damaged("%s: %s. Find out what has written to the folder. The next backup stores a whole state again", newest.Name(), newest.Damage)
+		}
+		if len(c.States) >= maxStates {
+			return fmt.Errorf("the folder has %d states, because some are pinned, in use or have been written to. Unpin or remove those that you do not need", len(c.States))
+		}
 		q.Volumes = slices.Clone(q.Volumes)
 		w.request = &q
-		return nil
+		return fillReserve(w.dir)
 	})
 }
 
@@ -207,13 +245,16 @@ func (w *Writer) admit(q *Request) error {
 			return err
 		}
 	}
+	if err := q.CheckAttachments(); err != nil {
+		return err
+	}
 	switch {
-	case len(c.States) >= maxStates:
-		return fmt.Errorf("the folder has %d states, because some are in use or have been written to. Remove the folders of those that you do not need", len(c.States))
 	case q.Force:
 		return nil
 	case c.Resource != "" && c.Resource != q.Resource:
 		return fmt.Errorf("%w: it has the resource %q. Choose another folder, or add --force if the resource has been renamed", ErrForeign, c.Resource)
+	case c.newest() != nil && q.AnyDate:
+		return (&Source{Time: c.newest().Time, Volumes: q.Volumes}).follows(c.newest())
 	case c.newest() != nil:
 		return q.follows(c.newest())
 	}
@@ -297,34 +338,48 @@ func (w *Writer) Commit() (s State, err error) {
 				return err
 			}
 		}
-		if err := publish(w.dir, &s); err != nil {
+		if err := c.publish(w.dir, &s, w.request.Attachments); err != nil {
 			return err
 		}
 		c.Resource, c.States, c.Unfinished = s.Resource, append(c.States, s), nil
-		if w.request.Keep != nil {
-			c.Keep = *w.request.Keep
+		if err := c.write(w.dir); err != nil {
+			return err
 		}
 		w.request, w.finished = nil, nil
-		return c.write(w.dir)
+		return nil
 	})
 	return s, err
 }
 
-// Prune removes the states that are not to be kept, and returns how many are left.
-func (w *Writer) Prune(progress Progress) (kept int, err error) {
+// Prune reads the new state back, and a part of the others. It then removes the states that nobody needs.
+func (w *Writer) Prune(ctx context.Context, progress Progress) (Pruned, error) {
+	return w.pruneAfter(ctx, w.catalog.ReadBack.due(time.Now()), progress)
+}
+
+// pruneAfter is Prune with the number of bytes that are read of the earlier states.
+func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress Progress) (p Pruned, err error) {
 	err = w.step(func() error {
 		if !w.isVerified || w.request != nil {
 			return errOutOfOrder
 		}
 		w.isSpent = true
-		err := w.prune(progress)
-		kept = len(w.catalog.States)
-		return err
+		if err := w.readBack(ctx, bytes, progress); err != nil {
+			return err
+		}
+		if err := w.prune(ctx, progress); err != nil {
+			return err
+		}
+		for _, s := range w.catalog.States {
+			if p.Kept, p.Damage = p.Kept+1, s.Damage; s.Damage != "" {
+				p.Damaged = append(p.Damaged, s.Name())
+			}
+		}
+		return nil
 	})
-	return kept, err
+	return p, err
 }
 
-// Close notes how far a first copy has come, and gives up the folder.
+// Close notes how far a first copy has come, frees the room of any other state that has failed, and gives up the folder.
 func (w *Writer) Close() (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -334,6 +389,12 @@ func (w *Writer) Close() (err error) {
 		}
 		w.volume.close()
 	}
-	w.volume, w.isSpent = nil, true
-	return errors.Join(err, w.lock.Close())
+	if w.request != nil {
+		_ = w.takeBack() // The next Writer does the same, and says why it cannot.
+	}
+	w.volume, w.request, w.isSpent = nil, nil, true
+	_ = fillReserve(w.dir) // The next state is not begun without it.
+	w.lease.release()
+	_ = settleFormat(w.dir) // Whoever has the folder now does that too.
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -21,8 +22,8 @@ import (
 // MaxPath bounds the name of a folder, in bytes.
 const MaxPath = 4095
 
-// A Client has the methods of a folder's Writer or Reader, for a folder on another machine. One of NewWriter, NewReader and
-// List is its first call.
+// A Client has the methods of a folder's Writer or Reader, for a folder on another machine. One of OpenWriter, NewReader and
+// Do is its first call.
 type Client struct {
 	in  *os.File
 	out *frameWriter
@@ -38,6 +39,7 @@ type Client struct {
 	err     error
 	unwatch func() bool
 
+	steps  atomic.Uint64
 	status folder.Status
 	state  folder.State
 }
@@ -70,7 +72,7 @@ func NewClient(ctx context.Context, in, out *os.File, patience time.Duration, en
 			c.err = err
 		}
 	}()
-	go c.out.beat(patience, c.ended, func() []byte { return nil })
+	go c.out.beat(patience, c.ended, func() []byte { return binary.BigEndian.AppendUint64(nil, c.steps.Load()) })
 	return c
 }
 
@@ -153,13 +155,18 @@ func decodeFailure(payload []byte) error {
 	if err := json.Unmarshal(payload, f); err != nil {
 		return malformed("%.200v", err)
 	}
-	f.Text = strings.Map(func(r rune) rune { // The text goes to a terminal.
+	f.Text = printable(f.Text)
+	return f
+}
+
+// printable is for a text that goes to a terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
 		return r
-	}, f.Text)
-	return f
+	}, text)
 }
 
 func (c *Client) firstWaiter(isAnswered bool) *waiter {

@@ -40,7 +40,7 @@ const (
 	kindFailure                 // The payload is a failure, in JSON.
 	kindCompare                 // The payload is a digest and runs.
 	kindBlocks                  // The payload is a digest, runs, and their data compressed with zstd.
-	kindBeat                    // It is a sign of life. That of the server has two numbers, its progress.
+	kindBeat                    // It is a sign of life. That of the server has two numbers, its progress. That of the client counts its steps.
 )
 
 // The longest payloads. Only an answer may be as long as a catalog, so a receiver never takes more than maxPayload.
@@ -56,6 +56,10 @@ type call struct {
 	State   string          `json:"state,omitempty"`
 	Volume  int             `json:"volume,omitempty"`
 	Request *folder.Request `json:"request,omitempty"`
+
+	// A receiver of 0.4 passes over these. So it takes each order for a List, whose answer gives it away.
+	Known string       `json:"known,omitempty"`
+	Order folder.Order `json:"order,omitzero"`
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.
@@ -63,7 +67,7 @@ const maxCall = 256 << 10
 
 // refusals are the errors that keep their identity on the way.
 var refusals = map[string]error{"busy": folder.ErrBusy, "older": folder.ErrOlder, "foreign": folder.ErrForeign, "damaged": folder.ErrDamaged,
-	"no-catalog": folder.ErrNoCatalog, "not-made": confined.ErrNotMade}
+	"no-catalog": folder.ErrNoCatalog, "not-made": confined.ErrNotMade, "vanished": folder.ErrVanished}
 
 type failure struct {
 	Text    string `json:"text"`

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/folder"
@@ -9,32 +10,48 @@ import (
 
 // The methods in this file do what those of the same names in package folder do. They end with the context of NewClient.
 
-// List is folder.List.
-func (c *Client) List(path string) (l folder.Listing, err error) {
-	if err := c.call(call{Method: "List", Folder: []byte(path)}, waiter{}, &l); err != nil {
-		return l, err
+// ErrOldReceiver says that the other machine has a release that cannot do what is asked.
+var ErrOldReceiver = errors.New("its urbdadm is of release 0.4, which has no pins, marks or rules for minutes, and prunes only in a backup. Upgrade urbd there")
+
+// Do is folder.Do.
+func (c *Client) Do(path string, o folder.Order, progress folder.Progress) (out folder.Outcome, err error) {
+	if err := c.call(call{Method: "List", Folder: []byte(path), Order: o}, waiter{progress: progress}, &out); err != nil {
+		return out, err
 	}
-	for i := range l.States {
-		if err := checkState(&l.States[i]); err != nil {
-			return folder.Listing{}, err
+	if out.ID == "" && o.Task != folder.Look {
+		return folder.Outcome{}, ErrOldReceiver
+	}
+	for i := range out.States {
+		if err := checkState(&out.States[i]); err != nil {
+			return folder.Outcome{}, err
 		}
 	}
-	return l, nil
+	return out, nil
 }
 
 func checkState(s *folder.State) error {
 	if err := s.Check(); err != nil {
 		return malformed("%v", err)
 	}
+	s.Damage = printable(s.Damage)
+	for i := range s.Holds {
+		s.Holds[i] = printable(s.Holds[i])
+	}
 	return nil
 }
 
-// NewWriter is folder.NewWriter.
-func (c *Client) NewWriter(path string) error {
-	if err := c.call(call{Method: "NewWriter", Folder: []byte(path)}, waiter{}, &c.status); err != nil || c.status.Newest == nil {
+// OpenWriter is folder.OpenWriter.
+func (c *Client) OpenWriter(path, known string) error {
+	if err := c.call(call{Method: "NewWriter", Folder: []byte(path), Known: known}, waiter{}, &c.status); err != nil || c.status.Newest == nil {
 		return err
 	}
 	return checkState(c.status.Newest)
+}
+
+// Alive is that of folder.Writer. The next sign of life tells the server.
+func (c *Client) Alive() error {
+	c.steps.Add(1)
+	return nil
 }
 
 // Status is that of folder.Writer.
@@ -46,7 +63,13 @@ func (c *Client) Verify(_ context.Context, progress folder.Progress) error {
 }
 
 // Begin is that of folder.Writer.
-func (c *Client) Begin(q folder.Request) error {
+func (c *Client) Begin(_ context.Context, q folder.Request) error {
+	if q.Keep != nil && q.Keep.Minutely > 0 && c.status.Release == 0 {
+		return ErrOldReceiver // It would follow the rest of the rule.
+	}
+	if err := q.CheckAttachments(); err != nil {
+		return err
+	}
 	return c.call(call{Method: "Begin", Request: &q}, waiter{}, nil)
 }
 
@@ -87,9 +110,17 @@ func (c *Client) Commit() (s folder.State, err error) {
 }
 
 // Prune is that of folder.Writer.
-func (c *Client) Prune(progress folder.Progress) (kept int, err error) {
-	err = c.call(call{Method: "Prune"}, waiter{progress: progress}, &kept)
-	return kept, err
+func (c *Client) Prune(_ context.Context, progress folder.Progress) (p folder.Pruned, err error) {
+	if c.status.Release == 0 {
+		err = c.call(call{Method: "Prune"}, waiter{progress: progress}, &p.Kept)
+		return p, err
+	}
+	err = c.call(call{Method: "ReadBackAndPrune"}, waiter{progress: progress}, &p)
+	p.Damage = printable(p.Damage)
+	for i := range p.Damaged {
+		p.Damaged[i] = printable(p.Damaged[i])
+	}
+	return p, err
 }
 
 // NewReader is folder.NewReader.
@@ -102,6 +133,14 @@ func (c *Client) NewReader(path, state string) error {
 
 // State is that of folder.Reader.
 func (c *Client) State() folder.State { return c.state }
+
+// Attachments is that of folder.Reader.
+func (c *Client) Attachments() (files map[string][]byte, err error) {
+	if c.state.Attached > 0 { // A receiver of 0.4 does not know the call.
+		err = c.call(call{Method: "Attachments"}, waiter{}, &files)
+	}
+	return files, err
+}
 
 // Check is that of folder.Reader. The blocks stay on the other machine.
 func (c *Client) Check(_ context.Context, progress folder.Progress) error {

@@ -2,6 +2,7 @@ package link
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -21,10 +22,12 @@ type server struct {
 	base string
 	out  *frameWriter
 
-	dir    *confined.Dir
-	writer *folder.Writer
-	reader *folder.Reader
+	hasOpened bool
+	dir       *confined.Dir
+	writer    *folder.Writer
+	reader    *folder.Reader
 
+	steps       []byte // It is the payload of the client's last sign of life.
 	packer      packer
 	unpacker    unpacker
 	done, total atomic.Int64
@@ -80,7 +83,9 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 		switch {
 		case err == io.EOF:
 			return nil
-		case err != nil, k == kindBeat:
+		case err != nil:
+		case k == kindBeat:
+			err = s.noteSteps(payload)
 		case k == kindCall:
 			err = s.answer(ctx, payload)
 		case k == kindCompare && s.writer != nil:
@@ -94,6 +99,15 @@ func (s *server) serve(ctx context.Context, in *frameReader) error {
 			return err
 		}
 	}
+}
+
+// noteSteps keeps the folder for a client that makes progress. A client of 0.4 does not count its steps, and keeps it anyway.
+func (s *server) noteSteps(steps []byte) error {
+	if s.writer == nil || len(steps) > 0 && bytes.Equal(steps, s.steps) {
+		return nil
+	}
+	s.steps = append(s.steps[:0], steps...)
+	return s.writer.Alive()
 }
 
 func (s *server) compare(payload []byte) error {
@@ -126,12 +140,12 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 	}
 	var result any
 	switch {
-	case s.dir == nil:
-		result, err = s.open(c)
+	case !s.hasOpened:
+		result, err = s.open(ctx, c)
 	case s.writer != nil:
 		result, err = s.write(ctx, c)
 	case s.reader != nil:
-		err = s.read(ctx, c)
+		result, err = s.read(ctx, c)
 	default:
 		err = outOfPlace(c)
 	}
@@ -147,30 +161,32 @@ func (s *server) answer(ctx context.Context, payload []byte) (err error) {
 
 func outOfPlace(c call) error { return malformed("the call %.64q is out of place", c.Method) }
 
-func (s *server) open(c call) (_ any, err error) {
+func (s *server) open(ctx context.Context, c call) (_ any, err error) {
 	if c.Method != "NewWriter" && c.Method != "NewReader" && c.Method != "List" {
 		return nil, outOfPlace(c)
 	}
 	if len(c.Folder) == 0 || len(c.Folder) > MaxPath {
 		return nil, malformed("the name of a folder cannot have %d bytes", len(c.Folder))
 	}
-	if s.dir, err = confined.OpenDir(s.base, string(c.Folder), c.Method == "NewWriter"); err != nil {
-		return nil, err
-	}
-	switch c.Method {
+	s.hasOpened = true
+	switch path := string(c.Folder); c.Method {
 	case "NewWriter":
-		if s.writer, err = folder.NewWriter(s.dir); err != nil {
+		if s.writer, s.dir, err = folder.OpenWriter(s.base, path, c.Known); err != nil {
 			return nil, err
 		}
 		return s.writer.Status(), nil
 	case "NewReader":
+		if s.dir, err = confined.OpenDir(s.base, path, false); err != nil {
+			return nil, err
+		}
 		if s.reader, err = folder.NewReader(s.dir, c.State); err != nil {
 			return nil, err
 		}
 		s.out.waitForEver() // A restore takes no blocks while it fills a hole with zeroes, and it keeps no sender out.
 		return s.reader.State(), nil
+	default:
+		return folder.Do(ctx, s.base, path, c.Order, s.progress)
 	}
-	return folder.List(s.dir)
 }
 
 func (s *server) write(ctx context.Context, c call) (any, error) {
@@ -178,23 +194,28 @@ func (s *server) write(ctx context.Context, c call) (any, error) {
 	case c.Method == "Verify":
 		return nil, s.writer.Verify(ctx, s.progress)
 	case c.Method == "Begin" && c.Request != nil:
-		return nil, s.writer.Begin(*c.Request)
+		return nil, s.writer.Begin(ctx, *c.Request)
 	case c.Method == "BeginVolume":
 		return s.writer.BeginVolume()
 	case c.Method == "Commit":
 		return s.writer.Commit()
-	case c.Method == "Prune":
-		return s.writer.Prune(s.progress)
+	case c.Method == "ReadBackAndPrune":
+		return s.writer.Prune(ctx, s.progress)
+	case c.Method == "Prune": // A sender of 0.4 takes only a number.
+		p, err := s.writer.Prune(ctx, s.progress)
+		return p.Kept, err
 	}
 	return nil, outOfPlace(c)
 }
 
-func (s *server) read(ctx context.Context, c call) error {
+func (s *server) read(ctx context.Context, c call) (any, error) {
 	switch c.Method {
+	case "Attachments":
+		return s.reader.Attachments()
 	case "Check":
-		return s.reader.Check(ctx, s.progress)
+		return nil, s.reader.Check(ctx, s.progress)
 	case "Read":
-		return s.reader.Read(ctx, c.Volume, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
+		return nil, s.reader.Read(ctx, c.Volume, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
 	}
-	return outOfPlace(c)
+	return nil, outOfPlace(c)
 }

@@ -184,7 +184,7 @@ func TestVanishedServerIsGivenUp(t *testing.T) {
 	io.WriteString(serverOut, "Welcome\n"+greeting)
 	c := NewClient(context.Background(), clientIn, clientOut, 100*time.Millisecond, func(bool) error { return nil })
 	defer c.Close()
-	if err := c.NewWriter("r0"); !errors.Is(err, ErrSilent) {
+	if err := c.OpenWriter("r0", ""); !errors.Is(err, ErrSilent) {
 		t.Errorf("the client gets %v", err)
 	}
 }

@@ -15,7 +15,7 @@ func Create(file File, h Header) *Image {
 //
 // An edit that was interrupted may have left any of its writes in the file. It can be repeated, with the same calls of Set in
 // the same order: each then takes the same cluster as before, so none is lost and none is taken twice. For any other edit,
-// call Cut first.
+// call Cut or Undo first.
 func Edit(file File, length int64) (*Image, error) {
 	im, err := Open(file)
 	if err != nil {
@@ -122,6 +122,53 @@ func (im *Image) Cut(block int64) error {
 		}
 	}
 	return im.Flush()
+}
+
+// Undo takes back the clusters that an interrupted edit has taken, so that another edit may follow. It needs no room. Each
+// block that the edit has set may have any content afterwards. Call Grow before, as the edit did, and Flush afterwards.
+func (im *Image) Undo() error {
+	if err := im.file.Truncate(im.Length()); err != nil {
+		return err
+	}
+	for table := range im.l1Entries() {
+		if err := im.load(table * tableEntries); err != nil {
+			return err
+		}
+		if im.tableAt == 0 {
+			if err := im.erase(l1At+table*8, 8); err != nil {
+				return err
+			}
+			continue
+		}
+		for cluster := table * tableEntries; cluster < (table+1)*tableEntries; cluster++ {
+			e, err := im.Entry(cluster)
+			if err != nil {
+				return err
+			}
+			if at, _ := decodeOffset(im.page[cluster%pageEntries*entrySize:]); at != e.At {
+				im.put(cluster, e)
+			}
+		}
+	}
+	if err := im.erase(countTableAt, ClusterSize); err != nil {
+		return err
+	}
+	return im.erase(countsAt((im.clusters-1)/countsPerPage), ClusterSize)
+}
+
+// erase writes zeroes over those pages of a range that have anything else, and so fills no hole.
+func (im *Image) erase(at, length int64) error {
+	page, zeroes := make([]byte, min(length, pageSize)), make([]byte, min(length, pageSize))
+	for end := at + length; at < end; at += pageSize {
+		err := readOrZero(im.file, page, at)
+		if err == nil && !bytes.Equal(page, zeroes) {
+			_, err = im.file.WriteAt(zeroes, at)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // countsAt returns the offset of a block of reference counts.

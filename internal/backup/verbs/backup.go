@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
@@ -18,6 +20,7 @@ import (
 	backuplink "github.com/urbd/urbd/internal/backup/link"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/internal/view"
 )
@@ -32,20 +35,26 @@ var backupVerb = verb.Verb{Name: "backup", Run: run(command.backup), Usage: "RES
 		"5 if the folder belongs to another volume, and 1 for any other failure.",
 	Options: []verb.Option{
 		{Name: "keep-last", Arg: getopt.Required, Help: "Keep so many of the newest states. The options --keep-* together replace the folder's rule, which is at first --keep-last 3 --keep-daily 7."},
+		{Name: "keep-minutely", Arg: getopt.Required, Help: "Keep the last state of each of so many minutes."},
 		{Name: "keep-hourly", Arg: getopt.Required, Help: "Keep the last state of each of so many hours."},
 		{Name: "keep-daily", Arg: getopt.Required, Help: "Keep the last state of each of so many days."},
 		{Name: "keep-weekly", Arg: getopt.Required, Help: "Keep the last state of each of so many weeks."},
 		{Name: "keep-monthly", Arg: getopt.Required, Help: "Keep the last state of each of so many months."},
 		{Name: "force", Arg: getopt.None, Help: "Store the state even if it is older than the folder's newest, or of another volume."},
+		{Name: "anew", Arg: getopt.None, Help: "Begin a new folder where that of the earlier backups is lost for good."},
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the old content of blocks that are written meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Give the backup up when those blocks take more than this SIZE, such as 10G."},
 		{Name: "every", Arg: getopt.Required, Help: "Have the nodes repeat the backup with this PERIOD, such as 30s, 15m, 6h or 1d. 'off' ends that, and needs no folder."},
 		{Name: "without", Arg: getopt.Required, Help: "With --every, leave out this NODE, which is down. Repeat the command when it is back."},
-		{Name: "yes", Arg: getopt.None, Help: "With --every, carry the plan out without asking."},
+		{Name: "yes", Arg: getopt.None, Help: "Do not ask before the plan of --every is carried out, or before a new rule removes states."},
 		{Name: "list", Arg: getopt.None, Help: "List the folder's states, and make none. The resource may be left out."},
 		{Name: "json", Arg: getopt.Optional, Help: "With --list, print JSON."},
 		{Name: "check", Arg: getopt.None, Help: "Read a state and hold it against its hashes, and make none. The resource may be left out."},
 		{Name: "state", Arg: getopt.Required, Help: "With --check, take the state with this name or number, and not the newest one."},
+		{Name: "pin", Arg: getopt.Required, Help: "Keep the STATE with this name or number whatever the rule says, and make none. The resource may be left out."},
+		{Name: "unpin", Arg: getopt.Required, Help: "Leave this STATE to the rule again, also if a restore holds it, and make none. The resource may be left out."},
+		{Name: "prune", Arg: getopt.None, Help: "Remove the states that the rule does not keep, also on a full disk, and make none. It takes --keep-*. The resource may be left out."},
+		{Name: "repair", Arg: getopt.None, Help: "Make the folder's damaged catalog again from its states, and make no state."},
 	}}
 
 var backupNodeVerb = verb.Verb{Name: backuplink.Verb, IsExpert: true, Run: run(command.backupNode), Usage: "[FOLDER]",
@@ -59,11 +68,20 @@ const (
 	exitBackupForeign = 5
 )
 
+var keepNames = []string{"keep-last", "keep-minutely", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly"}
+
+// roundOptions are the options that each round of a repeated backup takes.
+var roundOptions = slices.Concat(keepNames, []string{"scratch", "scratch-limit"})
+
 var backupModes = verb.Modes{
-	"":      {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "force", "scratch", "scratch-limit"},
-	"every": {"keep-last", "keep-hourly", "keep-daily", "keep-weekly", "keep-monthly", "scratch", "scratch-limit", "without", "yes"},
-	"list":  {"json"},
-	"check": {"state"},
+	"":       slices.Concat(roundOptions, []string{"force", "anew", "yes"}),
+	"every":  slices.Concat(roundOptions, []string{"without", "anew", "yes"}),
+	"list":   {"json"},
+	"check":  {"state"},
+	"pin":    nil,
+	"unpin":  nil,
+	"prune":  slices.Concat(keepNames, []string{"yes"}),
+	"repair": nil,
 }
 
 func (c command) backup() int {
@@ -86,19 +104,25 @@ func (c command) backup() int {
 		err = c.listStates(ctx, o)
 	case "check":
 		err = c.checkState(ctx, o)
+	case "pin", "unpin":
+		err = c.pinState(ctx, o, mode)
+	case "prune":
+		err = c.pruneFolder(ctx, o)
+	case "repair":
+		err = c.repairCatalog(ctx, o)
 	default:
 		err = c.backUp(ctx, o)
 	}
 	return c.reportBackup(ctx, err)
 }
 
-// backupOptions reads the command line. The resource may be missing only where the folder is just read.
+// backupOptions reads the command line. The resource may be missing only where the folder names it.
 func (c command) backupOptions(mode string) (o backup.Options, err error) {
 	words := c.Words
 	switch {
 	case len(words) == 2:
 		o.Resource = words[0]
-	case len(words) != 1 || mode != "list" && mode != "check":
+	case len(words) != 1 || mode == "" || mode == "every" || mode == "repair":
 		return o, fmt.Errorf("give a resource and a folder, as in: %s backup r0 vault:/srv/backup/r0", c.Program)
 	}
 	if o.Resource == "all" || o.Resource != verb.ResourceOf(o.Resource) {
@@ -116,6 +140,7 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 		}
 	}
 	o.Force, o.Scratch, o.Stderr, o.OpenView = c.Has("force"), c.First("scratch"), c.Err, view.Open
+	o.Anew, o.Memory = c.Has("anew"), folders.VarLib+"/backup-folders"
 	o.Node, err = c.Node()
 	return o, err
 }
@@ -123,7 +148,8 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 // keepOptions returns nil if the folder's rule is to stay.
 func (c command) keepOptions() (*backup.Keep, error) {
 	var k backup.Keep
-	counts := map[string]*int{"keep-last": &k.Last, "keep-hourly": &k.Hourly, "keep-daily": &k.Daily, "keep-weekly": &k.Weekly, "keep-monthly": &k.Monthly}
+	counts := map[string]*int{"keep-last": &k.Last, "keep-minutely": &k.Minutely, "keep-hourly": &k.Hourly,
+		"keep-daily": &k.Daily, "keep-weekly": &k.Weekly, "keep-monthly": &k.Monthly}
 	isGiven := false
 	for _, p := range c.Options {
 		if count := counts[p.Name]; count != nil {
@@ -147,6 +173,18 @@ func (c command) backUp(ctx context.Context, o backup.Options) error {
 		return fmt.Errorf("%w: %w", backup.ErrNotFit, err)
 	} else if control.FindResource(running, o.Resource) == nil {
 		return fmt.Errorf("%w: %s is not up here. 'urbdadm status' lists the resources that are", backup.ErrNotFit, o.Resource)
+	}
+	if o.Keep != nil {
+		l, err := o.Place.Look(ctx, c.Err)
+		if err == nil && !o.Force {
+			err = checkOwnerOfAll(o, l)
+		}
+		if err == nil {
+			err = c.confirmRule(l, *o.Keep, time.Now())
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if c.DryRun {
 		fmt.Fprintf(c.Out, "%s would be backed up to %s.\n", o.Resource, o.Place)

@@ -66,7 +66,7 @@ func (c command) repeatBackup() int {
 func (c command) wantedSchedule() (*farcopy.Schedule, error) {
 	s := &farcopy.Schedule{Options: map[string]string{}}
 	for _, p := range c.Options {
-		if slices.Contains(backupModes[""], p.Name) {
+		if slices.Contains(roundOptions, p.Name) {
 			s.Options[p.Name] = p.Value
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 func bytesOf(n int64) string { return prose.Bytes(uint64(max(n, 0))) }
@@ -29,6 +31,12 @@ func (c command) printBackup(o backup.Options, r backup.Result) {
 		text += ", sent " + bytesOf(r.Sent)
 	}
 	fmt.Fprintf(c.Out, "%s. States in the folder: %d.\n", text, r.Kept)
+	if r.Healed {
+		fmt.Fprintf(c.Err, "The state before was damaged, and this one is whole again. Check the disk of %s.\n", o.Place)
+	}
+	if len(r.Damaged) > 0 {
+		fmt.Fprintf(c.Err, "These earlier states are damaged: %s. 'urbdadm backup --list %s' says how.\n", strings.Join(r.Damaged, ", "), o.Place)
+	}
 }
 
 // checkOwner refuses a state of another resource than the one that was named, if one was.
@@ -39,30 +47,70 @@ func checkOwner(o backup.Options, s folder.State) error {
 	return nil
 }
 
-func (c command) listStates(ctx context.Context, o backup.Options) error {
-	l, err := o.Place.List(ctx, c.Err)
-	if err == nil && len(l.States) > 0 {
-		err = checkOwner(o, l.States[len(l.States)-1])
+func checkOwnerOfAll(o backup.Options, l folder.Listing) error {
+	if len(l.States) == 0 {
+		return nil
 	}
+	return checkOwner(o, l.States[len(l.States)-1])
+}
+
+func (c command) listOwn(ctx context.Context, o backup.Options) (folder.Listing, error) {
+	l, err := o.Place.List(ctx, c.Err)
+	if err != nil {
+		return l, err
+	}
+	return l, checkOwnerOfAll(o, l)
+}
+
+func (c command) listStates(ctx context.Context, o backup.Options) error {
+	l, err := c.listOwn(ctx, o)
 	if err != nil {
 		return err
 	}
 	if c.Has("json") {
 		return printStatesAsJSON(c.Out, l)
 	}
-	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES")
+	return printStates(c.Out, l)
+}
+
+func printStates(out io.Writer, l folder.Listing) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "STATE\tRESOURCE\tFROM\tCHANGED\tVOLUMES\tNOTES")
 	for _, s := range l.States {
 		var volumes []string
 		for _, v := range s.Volumes {
 			volumes = append(volumes, fmt.Sprintf("%d: %s", v.Number, bytesOf(v.Size)))
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Resource, s.Node, bytesOf(s.Changed), strings.Join(volumes, ", "))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Resource, s.Node, bytesOf(s.Changed), strings.Join(volumes, ", "), notesOn(s))
 	}
-	k := l.Keep
-	fmt.Fprintf(table, "\nThe folder's rule is --keep-last %d --keep-hourly %d --keep-daily %d --keep-weekly %d --keep-monthly %d.\n",
-		k.Last, k.Hourly, k.Daily, k.Weekly, k.Monthly)
+	fmt.Fprintf(table, "\nThe folder's rule is %v.\n", l.Keep)
+	if !l.ReadBack.IsZero() {
+		fmt.Fprintf(table, "The last pass over all stored blocks ended at %s.\n", l.ReadBack.UTC().Format(time.RFC3339))
+	}
 	return table.Flush()
+}
+
+func notesOn(s folder.State) string {
+	var notes []string
+	for _, holder := range s.Holds {
+		if holder == folder.Pin {
+			notes = append(notes, "pinned")
+		} else {
+			notes = append(notes, "held by "+holder)
+		}
+	}
+	if s.Renamed != "" {
+		notes = append(notes, fmt.Sprintf("kept as %q", s.Renamed))
+	}
+	switch {
+	case s.Damage != "":
+		notes = append(notes, "damaged: "+s.Damage)
+	case s.Whole.IsZero():
+		notes = append(notes, "not read back yet")
+	default:
+		notes = append(notes, "whole")
+	}
+	return strings.Join(notes, ", ")
 }
 
 // printStatesAsJSON has types of its own, so that the folder's format can change and this output stay.
@@ -79,6 +127,11 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 		Node     string    `json:"node"`
 		Changed  int64     `json:"changed-bytes"`
 		Volumes  []volume  `json:"volumes"`
+		Whole    time.Time `json:"seen-whole,omitzero"`
+		Damage   string    `json:"damage,omitempty"`
+		IsPinned bool      `json:"pinned"`
+		Holds    []string  `json:"held-by,omitempty"`
+		Renamed  string    `json:"kept-as,omitempty"`
 	}
 	states := []state{}
 	for _, s := range l.States {
@@ -86,7 +139,8 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 		for _, v := range s.Volumes {
 			volumes = append(volumes, volume{v.Number, v.Size})
 		}
-		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes})
+		states = append(states, state{s.Name(), s.Number, s.Time, s.Resource, s.Node, s.Changed, volumes,
+			s.Whole, s.Damage, slices.Contains(s.Holds, folder.Pin), s.Holds, s.Renamed})
 	}
 	encoder := json.NewEncoder(out)
 	encoder.SetIndent("", "  ")
@@ -94,30 +148,54 @@ func printStatesAsJSON(out io.Writer, l folder.Listing) error {
 }
 
 func (c command) checkState(ctx context.Context, o backup.Options) error {
-	r, err := o.Place.Open(ctx, c.First("state"), c.Err)
-	if err != nil {
+	word := c.First("state")
+	s, err := c.readState(ctx, o, word)
+	if !errors.Is(err, backup.ErrDamaged) {
+		return err
+	}
+	if s.Number != 0 {
+		word = s.Name()
+	}
+	if c.DryRun {
 		return adviseOnDamage(err)
 	}
+	if failure := o.Place.Suspect(ctx, word, c.Err); errors.Is(failure, backup.ErrDamaged) {
+		return failure // It is the catalog that is damaged.
+	} else if failure != nil {
+		return refusal.Because("%w", err).Then("The folder could not be told (%v), so make new backups in another one.", failure)
+	}
+	return adviseOnDamage(err)
+}
+
+// readState returns the state also after an error, if it could be opened.
+func (c command) readState(ctx context.Context, o backup.Options, word string) (s folder.State, _ error) {
+	r, err := o.Place.Open(ctx, word, c.Err)
+	if err != nil {
+		return s, err
+	}
 	defer r.Close()
-	s := r.State()
+	s = r.State()
 	if err := checkOwner(o, s); err != nil {
-		return err
+		return s, err
 	}
 	bar := newCopyBar(c.Err, s.Resource)
 	err = r.Check(ctx, func(done, total int64) { bar.show("checking", done, total) })
-	if bar.clear(); err != nil {
-		return adviseOnDamage(fmt.Errorf("%s: %w", o.Place, err))
+	if bar.clear(); err == nil {
+		_, err = r.Attachments()
+	}
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", o.Place, err)
 	}
 	fmt.Fprintf(c.Out, "%s: every block of the state %s fits its hash.\n", s.Resource, s.Name())
-	return nil
+	return s, nil
 }
 
 // adviseOnDamage adds the next step to an error of a command that reads a state.
 func adviseOnDamage(err error) error {
-	if !errors.Is(err, backup.ErrDamaged) {
+	if !errors.Is(err, backup.ErrDamaged) || stored.IsRefused(err) {
 		return err
 	}
-	return refusal.Because("%w", err).Then("Make new backups in another folder. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
+	return refusal.Because("%w", err).Then("The next backup stores a whole state again. Try another state with --state, or save what is left of this one with 'qemu-img convert'.")
 }
 
 // copyBar shows on a terminal how far each step of a backup or a restore has come.

@@ -1,0 +1,207 @@
+package folder
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	mathrand "math/rand/v2"
+	"regexp"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/confined"
+)
+
+// A lease gives one Writer the folder. A lock cannot: on a share it may stay on the client, and a process that hangs keeps it.
+//
+// Each contender makes an empty file, and then looks for those of others. The owner touches its file while it makes progress,
+// and changes nothing in the folder unless that has just succeeded. So whoever removes the file has the folder a moment later.
+type lease struct {
+	dir  *confined.Dir
+	name string
+	file *confined.File // It is locked, which shows within its confined.Dir.LockScope that its process lives.
+	lock *confined.File // It keeps a sender of 0.4 out.
+
+	mu      sync.Mutex
+	renewed time.Time
+}
+
+const (
+	// leaseTerm is for how long a sender may make no progress.
+	leaseTerm = 2 * time.Minute
+	// renewEvery is for how long an owner relies on its last touch.
+	renewEvery = 250 * time.Millisecond
+)
+
+// leaseName has the scope of the owner's locks.
+var leaseName = regexp.MustCompile(`^sender-([0-9a-z]+)-[0-9A-Z]+$`)
+
+var (
+	errTaken   = fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
+	errLocked  = fmt.Errorf("%w", errTaken) // The other one has no lease, and so is of 0.4.
+	errEvicted = fmt.Errorf("%w, because this one has made no progress for %v. Repeat the command", ErrBusy, leaseTerm)
+)
+
+// takeLease also guards all changes of dir, until the lease is released.
+func takeLease(dir *confined.Dir) (*lease, error) {
+	scope, err := dir.LockScope()
+	if err != nil {
+		return nil, err
+	}
+	for tries := 1; ; tries++ {
+		l := &lease{dir: dir, name: "sender-" + scope + "-" + rand.Text()}
+		if err = l.contend(scope); err == nil {
+			dir.Guard = l.renew
+			return l, nil
+		}
+		if l.release(); !errors.Is(err, ErrBusy) || tries == 4 {
+			return nil, err
+		}
+		time.Sleep(mathrand.N(50 * time.Millisecond)) // Two that have come at once have both stepped back.
+	}
+}
+
+func (l *lease) contend(scope string) error {
+	err := withReserve(l.dir, func() (err error) {
+		l.file, err = l.dir.Create(l.name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := l.file.TryLock(true); err != nil {
+		return err
+	}
+	own, err := l.file.Stat()
+	if err != nil {
+		return err
+	}
+	rivals, err := findRivals(l.dir, scope, l.name, own.ModTime()) // So only the clock of the file system counts.
+	if err != nil {
+		return err
+	}
+	if err := l.evict(rivals); err != nil {
+		return err
+	}
+	if l.lock, err = l.dir.EditOrCreate(lockFile); err != nil {
+		return err
+	}
+	if isLocked, err := l.lock.TryLock(true); err != nil {
+		return err
+	} else if !isLocked {
+		return errLocked
+	}
+	if err = l.renew(); err == errEvicted {
+		return errTaken
+	}
+	return err
+}
+
+// evict removes the leases of others, unless one is at work.
+func (l *lease) evict(rivals []rival) error {
+	mayWake := false
+	for _, r := range rivals {
+		if r.isAtWork() {
+			return errTaken
+		}
+	}
+	for _, r := range rivals {
+		if mayWake = mayWake || !r.isDead; r.isLocked {
+			if err := l.dir.Remove(lockFile); err != nil {
+				return err
+			}
+		}
+		if err := l.dir.Remove(r.name); err != nil {
+			return err
+		}
+	}
+	if mayWake {
+		time.Sleep(4 * renewEvery)
+	}
+	return nil
+}
+
+// A rival is the lease of another Writer.
+type rival struct {
+	name                     string
+	isLocked, isDead, isIdle bool
+}
+
+func (r rival) isAtWork() bool { return !r.isDead && !r.isIdle }
+
+func findRivals(dir *confined.Dir, scope, own string, now time.Time) (rivals []rival, _ error) {
+	names, err := dir.List(".")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		match := leaseName.FindStringSubmatch(name)
+		if match == nil || name == own {
+			continue
+		}
+		var info fs.FileInfo
+		isLocked := false
+		file, err := dir.Open(name) // An open has NFS ask its server for the times.
+		if err == nil {
+			info, err = file.Stat()
+			isLocked = file.IsLocked()
+			file.Close()
+		}
+		if isGone(err) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		rivals = append(rivals, rival{name, isLocked, !isLocked && match[1] == scope, now.Sub(info.ModTime()).Abs() > leaseTerm})
+	}
+	return rivals, nil
+}
+
+func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESTALE) }
+
+// hasSender reports whether a Writer is known to be at work. It changes nothing.
+func hasSender(dir *confined.Dir) bool {
+	scope, _ := dir.LockScope() // Without one, no rival counts as dead.
+	rivals, _ := findRivals(dir, scope, "", time.Now())
+	for _, r := range rivals {
+		if r.isAtWork() {
+			return true
+		}
+	}
+	lock, err := dir.Open(lockFile)
+	if err != nil {
+		return false
+	}
+	defer lock.Close()
+	return len(rivals) == 0 && lock.IsLocked()
+}
+
+// renew fails if the folder has been taken away.
+func (l *lease) renew() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now().Round(0) // The monotonic clock stands still while a machine sleeps.
+	if now.Sub(l.renewed).Abs() < renewEvery {
+		return nil
+	}
+	if err := l.dir.Touch(l.name); isGone(err) {
+		return errEvicted
+	} else if err != nil {
+		return err
+	}
+	l.renewed = now
+	return nil
+}
+
+func (l *lease) release() {
+	l.dir.Guard = nil
+	if l.lock != nil {
+		l.lock.Close()
+	}
+	if l.file != nil {
+		l.file.Close()           // NFS would keep an open file under another name.
+		_ = l.dir.Remove(l.name) // If it stays, it is dead or becomes idle.
+	}
+}

@@ -1,0 +1,180 @@
+package folder
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/confined"
+)
+
+// A note is an empty file beside the catalog, whose name says something of a state. So it takes no room, cannot be damaged,
+// and is made while a sender has the folder.
+
+// Pin is the holder of the states that the user has pinned.
+const Pin = "pin"
+
+var (
+	holderName = regexp.MustCompile(`^[A-Za-z0-9_.@-]{1,128}$`)
+	noteName   = regexp.MustCompile(`^(hold|suspect)-([0-9]{1,18})(?:-([A-Za-z0-9_.@-]{1,128}))?$`)
+	backedBy   = regexp.MustCompile(`\.\./` + layersDir + `/([0-9]+-[0-9]+)\.qcow2`)
+)
+
+func holdName(s *State, holder string) string { return fmt.Sprintf("hold-%d-%s", s.Number, holder) }
+func suspectName(s *State) string             { return fmt.Sprintf("suspect-%d", s.Number) }
+
+// noted returns the number of the state that a note is about.
+func noted(name string) (number int64, holder string, isNote bool) {
+	match := noteName.FindStringSubmatch(name)
+	if match == nil || (match[1] == "hold") != (match[3] != "") {
+		return 0, "", false
+	}
+	number, _ = strconv.ParseInt(match[2], 10, 64) // It has too few digits to fail.
+	return number, match[3], true
+}
+
+func (c *catalog) state(number int64) *State {
+	return find(c.States, func(s State) bool { return s.Number == number })
+}
+
+// readNotes fills in what the names in the folder say of the states.
+func (c *catalog) readNotes(dir *confined.Dir) error {
+	names, err := dir.List(".")
+	if err != nil {
+		return err
+	}
+	slices.Sort(names)
+	isOurs := map[string]bool{catalogFile: true, lockFile: true, layersDir: true, reserveFile: true}
+	c.suspects = nil
+	for i := range c.States {
+		s := &c.States[i]
+		s.Holds, s.Renamed, isOurs[s.Name()] = nil, "", true
+	}
+	for _, name := range names {
+		number, holder, isNote := noted(name)
+		switch s := c.state(number); {
+		case isNote && s != nil && holder != "":
+			s.Holds = append(s.Holds, holder)
+		case isNote && s != nil:
+			c.suspects = append(c.suspects, name)
+		case !isNote && !isOurs[name]:
+			if err := c.noteRenamed(dir, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// noteRenamed finds the states that the images in a folder stand on. It goes by their text, because QEMU may have written to them.
+func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
+	files, err := dir.List(name)
+	if info, statErr := dir.Stat(name); statErr != nil || !info.IsDir() || isGone(err) || errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	for _, file := range slices.DeleteFunc(files, func(file string) bool { return !strings.HasSuffix(file, ".qcow2") }) {
+		head, err := dir.Open(name + "/" + file)
+		if isGone(err) || errors.Is(err, confined.ErrIrregular) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		start := make([]byte, 4096)
+		_, err = head.ReadAt(start, 0)
+		if head.Close(); err != nil && err != io.EOF && !errors.Is(err, syscall.ESTALE) {
+			return err
+		}
+		match := backedBy.FindSubmatch(start)
+		for i := 0; match != nil && i < len(c.States); i++ {
+			if s := &c.States[i]; slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Layer == string(match[1]) }) {
+				s.Renamed = name
+			}
+		}
+	}
+	return err
+}
+
+func makeNote(dir *confined.Dir, name string) error {
+	return withReserve(dir, func() error {
+		file, err := dir.Create(name)
+		if err == nil {
+			err = file.Close()
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		return dir.Sync(".")
+	})
+}
+
+func chooseIn(dir *confined.Dir, word string) (State, error) {
+	c, err := readCatalog(dir)
+	if err != nil {
+		return State{}, err
+	}
+	return Choose(c.States, word)
+}
+
+// hold looks at the catalog after it has made its note, and dropStates at the notes after it has written the catalog. So one of
+// them sees the other.
+func hold(dir *confined.Dir, s State, holder string) error {
+	if !holderName.MatchString(holder) {
+		return fmt.Errorf("%.64q cannot hold a state: a name has up to 128 letters, digits and signs of _.@-", holder)
+	}
+	err := makeNote(dir, holdName(&s, holder))
+	if err == nil {
+		_, err = chooseIn(dir, s.Name())
+	}
+	if err == nil {
+		err = settleFormat(dir)
+	}
+	for tries := 0; err == errLocked && tries < 50; tries++ {
+		time.Sleep(100 * time.Millisecond)
+		if _, err = chooseIn(dir, s.Name()); err == nil {
+			err = settleFormat(dir)
+		}
+	}
+	if err != nil && !slices.Contains(s.Holds, holder) {
+		_ = dir.Remove(holdName(&s, holder)) // A hold too many harms nothing.
+	}
+	return err
+}
+
+// release ends the hold of one holder, or with "" those of all.
+func release(dir *confined.Dir, s State, holder string) error {
+	for _, h := range s.Holds {
+		if holder == "" || holder == h {
+			if err := dir.Remove(holdName(&s, h)); err != nil {
+				return err
+			}
+		}
+	}
+	_ = settleFormat(dir) // The next Writer lets 0.4 in again.
+	return dir.Sync(".")
+}
+
+// settleFormat gives the catalog the format that its notes need. If a Writer has the folder, that one does it when it ends.
+func settleFormat(dir *confined.Dir) error {
+	c, err := readCatalog(dir)
+	if err != nil || c.Format == c.neededFormat() {
+		return err
+	}
+	l, err := takeLease(dir)
+	if err == errTaken {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer l.release()
+	if c, err = readCatalog(dir); err != nil {
+		return err
+	}
+	return c.write(dir)
+}

@@ -1,0 +1,407 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/qcow2"
+)
+
+// readBack is how far the pass over all stored blocks has come. It goes by the blocks of the volumes, and takes each in all
+// states, so no merge and no new state sets it back.
+type readBack struct {
+	IsOn   bool      `json:"on"` // A release that reads back has kept the folder since 0.4 last did.
+	Volume int       `json:"volume,omitempty"`
+	Block  int64     `json:"block,omitempty"`
+	Moved  time.Time `json:"moved,omitzero"` // When it last went on.
+	Ended  time.Time `json:"ended,omitzero"` // When it last came to its end.
+}
+
+// due returns how many bytes a backup reads of the earlier states.
+func (r readBack) due(now time.Time) int64 {
+	const least, perSecond = 16 << 20, 1 << 20
+	if r.Moved.IsZero() {
+		return least
+	}
+	return least + perSecond*int64(max(now.Sub(r.Moved), 0)/time.Second)
+}
+
+// readBack reads the states that have never been read, and about so many bytes of the others.
+func (w *Writer) readBack(ctx context.Context, bytes int64, progress Progress) error {
+	c := w.catalog
+	unread, mayInherit := map[int64]bool{}, false
+	for i, s := range c.States {
+		if s.Whole.IsZero() && s.Damage == "" {
+			unread[s.Number] = true
+			mayInherit = mayInherit || i > 0 && c.States[i-1].Damage != ""
+		}
+	}
+	c.ReadBack.IsOn = true
+	if mayInherit || len(unread) == len(c.States) {
+		return w.readAll(ctx, progress)
+	}
+	if isWhole, err := w.readAdditions(ctx, unread, progress); err != nil || !isWhole {
+		return err
+	}
+	if bytes > 0 {
+		if err := w.readOn(ctx, bytes, progress); err != nil {
+			return err
+		}
+	}
+	for i := range c.States {
+		if s := &c.States[i]; unread[s.Number] && s.Damage == "" {
+			s.Whole = time.Now().UTC()
+		}
+	}
+	return c.write(w.dir)
+}
+
+// readAdditions reads what some states add to those before them. If that is damaged, it reads all states to see which are hit.
+func (w *Writer) readAdditions(ctx context.Context, numbers map[int64]bool, progress Progress) (isWhole bool, _ error) {
+	if len(numbers) == 0 {
+		return true, nil
+	}
+	s := w.newSurvey(ctx, progress)
+	s.only = numbers
+	if err := s.readWhole(); err != nil {
+		return false, err
+	}
+	if len(s.damage) > 0 {
+		return false, w.readAll(ctx, progress)
+	}
+	return true, nil
+}
+
+// readAll reads every stored block once, and notes of each state whether it is whole.
+func (w *Writer) readAll(ctx context.Context, progress Progress) error {
+	c, s := w.catalog, w.newSurvey(ctx, progress)
+	for i := range c.Layers {
+		c.Layers[i].Stamp, _ = stampOf(w.dir, &c.Layers[i]) // The survey finds a file that is missing.
+		c.Layers[i].IsBroken = false
+	}
+	if err := s.readWhole(); err != nil {
+		return err
+	}
+	for i := range c.States {
+		c.States[i].Damage = ""
+	}
+	s.mark()
+	c.endPass()
+	suspects := c.suspects
+	w.findings, c.suspects = s.newest, nil
+	if err := c.write(w.dir); err != nil {
+		return err
+	}
+	for _, name := range suspects {
+		if err := w.dir.Remove(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *catalog) endPass() {
+	now := time.Now().UTC()
+	c.ReadBack = readBack{IsOn: true, Moved: now, Ended: now}
+	for i := range c.States {
+		if s := &c.States[i]; s.Damage == "" {
+			s.Whole = now
+		}
+	}
+}
+
+// readOn goes on with the pass. At its end it holds all tables against the sums, which reads the hashes and no block.
+func (w *Writer) readOn(ctx context.Context, bytes int64, progress Progress) error {
+	const window = 32 * qcow2.ClusterBlocks
+	c, s := w.catalog, w.newSurvey(ctx, progress)
+	defer s.mark()
+	at := &c.ReadBack
+	at.Moved, s.total, s.withSums = time.Now().UTC(), bytes, false
+	isStopped := false
+	err := s.eachVolume(func(number int, parts []part, all chain) error {
+		if number < at.Volume || isStopped {
+			return nil
+		} else if number > at.Volume {
+			at.Volume, at.Block = number, 0
+		}
+		end := int64(0)
+		for _, l := range all {
+			end = max(end, l.image.Size/block.Size)
+		}
+		for at.Block < end {
+			used, err := all.skip(at.Block / qcow2.ClusterBlocks)
+			if err != nil && !isDamage(err) {
+				return err
+			} else if err == nil && used*qcow2.ClusterBlocks > at.Block {
+				at.Block = used * qcow2.ClusterBlocks
+				continue
+			}
+			if isStopped = s.done >= bytes; isStopped {
+				return nil
+			}
+			if err := s.readParts(parts, at.Block, at.Block+window); err != nil {
+				return err
+			}
+			at.Block += window
+		}
+		return nil
+	})
+	if err != nil || isStopped {
+		return err
+	}
+	s.withData, s.withSums = false, true
+	if err := s.readWhole(); err != nil {
+		return err
+	}
+	s.mark()
+	c.endPass()
+	return nil
+}
+
+// A survey reads states for a Writer, and collects what is wrong with them.
+type survey struct {
+	*Writer
+	ctx                context.Context
+	progress           Progress
+	only               map[int64]bool // If it is not nil, only what these states add is read.
+	withData, withSums bool
+	done, total        int64 // They are in bytes.
+
+	damage map[int64]error // The key is the number of a state.
+	newest map[int]finding // The key is the number of a volume.
+
+	data           []byte
+	stored, actual [block.PerBatch]block.Hash
+}
+
+// A finding is what is wrong with one volume of a state.
+type finding struct {
+	broken error          // Its tables, its hashes or whole files are damaged, so nothing can be built on it.
+	rotten map[int64]bool // Only the data of these blocks are damaged.
+	rot    error          // It describes one block that has rotted.
+}
+
+// mostRotten bounds the memory of a finding. A volume with more counts as broken.
+const mostRotten = 1 << 16
+
+// A part is what one volume of a state adds to the state below it in its chain.
+type part struct {
+	state         *State
+	volume, below *Volume // below is nil at the bottom of a chain.
+	listed        []*layer
+	own, rest     chain
+	unopened      error
+}
+
+func (w *Writer) newSurvey(ctx context.Context, progress Progress) *survey {
+	s := &survey{Writer: w, ctx: ctx, progress: progress, withData: true, withSums: true, damage: map[int64]error{}, newest: map[int]finding{},
+		data: make([]byte, block.PerBatch*block.Size)}
+	for _, state := range w.catalog.States {
+		s.total += state.Changed
+	}
+	return s
+}
+
+// mark notes the damage in the catalog.
+func (s *survey) mark() {
+	for number, err := range s.damage {
+		state := s.catalog.state(number)
+		state.Whole, state.Damage = time.Time{}, strings.TrimPrefix(err.Error(), ErrDamaged.Error()+": ")
+	}
+}
+
+// checkFolderOf looks at the files in the folder of a state.
+func checkFolderOf(dir *confined.Dir, s *State) error {
+	heads, err := lockHeads(dir, s, false)
+	if err == nil {
+		heads.close()
+	} else if !errors.Is(err, errInUse) {
+		return err
+	}
+	_, err = readAttachments(dir, s)
+	return err
+}
+
+func (s *survey) readWhole() error {
+	for i := range s.catalog.States {
+		if state := &s.catalog.States[i]; s.only == nil || s.only[state.Number] {
+			if err := checkFolderOf(s.dir, state); isDamage(err) {
+				s.damage[state.Number] = err
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return s.eachVolume(func(_ int, parts []part, _ chain) error { return s.readParts(parts, 0, math.MaxInt64) })
+}
+
+// eachVolume opens the layers of one volume at a time, and calls do with its parts from the oldest state to the newest.
+func (s *survey) eachVolume(do func(number int, parts []part, all chain) error) error {
+	byVolume, tops := map[int][]part{}, map[string]*Volume{}
+	for i := range s.catalog.States {
+		state := &s.catalog.States[i]
+		for j := range state.Volumes {
+			v := &state.Volumes[j]
+			if tops[v.Layer] = v; s.only == nil || s.only[state.Number] {
+				byVolume[v.Number] = append(byVolume[v.Number], part{state: state, volume: v})
+			}
+		}
+	}
+	for _, number := range slices.Sorted(maps.Keys(byVolume)) {
+		opened, parts := map[string]*layerFiles{}, byVolume[number]
+		for i := range parts {
+			s.open(&parts[i], tops, opened)
+		}
+		all := chain(slices.Collect(maps.Values(opened)))
+		err := do(number, parts, all)
+		if all.close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *survey) open(p *part, tops map[string]*Volume, opened map[string]*layerFiles) {
+	for i, l := range s.catalog.chainOf(p.volume.Layer) {
+		if i > 0 && p.below == nil {
+			p.below = tops[l.Name]
+		}
+		if p.below == nil {
+			p.listed = append(p.listed, l)
+		}
+		if opened[l.Name] == nil {
+			files, err := readListed(s.dir, l)
+			if err != nil {
+				p.unopened = err
+				return
+			}
+			if opened[l.Name] = files; p.below == nil { // The disk is to answer, and not the cache.
+				files.data.WriteBack()
+				files.hashes.WriteBack()
+			}
+		}
+		if p.below == nil {
+			p.own = append(p.own, opened[l.Name])
+		} else {
+			p.rest = append(p.rest, opened[l.Name])
+		}
+	}
+}
+
+// readListed opens a layer, and holds it against the catalog.
+func readListed(dir *confined.Dir, listed *layer) (_ *layerFiles, err error) {
+	l, err := readLayer(dir, listed.Name)
+	if err != nil {
+		return nil, err
+	}
+	defer l.closeAfter(&err)
+	info, err := l.data.Stat()
+	switch {
+	case err != nil:
+		return nil, err
+	case l.Parent != listed.Parent || l.Hashes != listed.Hashes:
+		return nil, l.explain(qcow2.ErrMalformed)
+	case info.Size() != listed.Length: // A merge would take the clusters behind the listed length for its own.
+		return nil, damaged("%s has %d bytes in place of %d", imagePath(l.Name), info.Size(), listed.Length)
+	}
+	return l, nil
+}
+
+// readParts reads the blocks between from and to. A state inherits the damage of the one below it, but for the blocks that it
+// has anew.
+func (s *survey) readParts(parts []part, from, to int64) error {
+	findings := map[*Volume]finding{}
+	for _, p := range parts {
+		f := findings[p.below]
+		delete(findings, p.below)
+		if f.broken == nil {
+			if f.broken = s.readPart(&p, from, to, &f); f.broken != nil && !isDamage(f.broken) {
+				return f.broken
+			}
+		}
+		switch {
+		case f.broken != nil:
+			s.damage[p.state.Number] = f.broken
+			for _, l := range p.listed {
+				l.IsBroken = true
+			}
+		case len(f.rotten) > 0:
+			s.damage[p.state.Number] = f.rot
+		}
+		if findings[p.volume] = f; p.state == s.catalog.newest() {
+			s.newest[p.volume.Number] = f
+		}
+	}
+	return nil
+}
+
+func (s *survey) readPart(p *part, from, to int64, f *finding) error {
+	if p.unopened != nil {
+		return p.unopened
+	}
+	if all := slices.Concat(p.own, p.rest); !all.fits() || p.own.blocks() < block.Count(p.volume.Size) {
+		return p.own[0].explain(qcow2.ErrMalformed)
+	}
+	var sum block.Hash
+	if p.below != nil {
+		sum = p.below.Sum
+	}
+	toggle := func(next piece) error {
+		if next.IsZero {
+			return nil
+		}
+		err := next.layer.readHashes(s.stored[:next.Count], next.at)
+		sum.Toggle(s.stored[:next.Count]...)
+		return err
+	}
+	err := p.own.walk(from, to, func(next piece) error {
+		for number := next.First; len(f.rotten) > 0 && number < next.End(); number++ {
+			delete(f.rotten, number)
+		}
+		err := errors.Join(context.Cause(s.ctx), s.Alive(), toggle(next))
+		if err == nil && s.withData && !next.IsZero {
+			err = s.readPiece(next, f)
+		}
+		if err == nil && s.withSums {
+			err = p.rest.walk(next.First, next.End(), toggle)
+		}
+		return err
+	})
+	if err == nil && s.withSums && sum != p.volume.Sum {
+		return damaged("%s does not have the blocks that were stored", imagePath(p.volume.Layer))
+	}
+	return err
+}
+
+// readPiece holds the blocks of a piece against s.stored.
+func (s *survey) readPiece(p piece, f *finding) error {
+	data, actual := s.data[:p.Count*block.Size], s.actual[:p.Count]
+	s.done += int64(len(data))
+	s.progress(s.done, max(s.total, s.done))
+	if _, err := p.layer.data.ReadAt(data, p.at); isDamage(p.layer.explain(err)) {
+		clear(actual)
+	} else if err != nil {
+		return err
+	} else {
+		block.HashAll(actual, p.First, data)
+	}
+	for i := range p.Count {
+		if actual[i] == s.stored[i] {
+			continue
+		}
+		if f.rotten == nil {
+			f.rotten = map[int64]bool{}
+		}
+		if f.rotten[p.First+i], f.rot = true, p.misfit(p.First+i); len(f.rotten) > mostRotten {
+			return f.rot
+		}
+	}
+	return nil
+}

@@ -1,0 +1,190 @@
+package folder
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+)
+
+// A folder whose name begins with asideDir gets what a repair cannot list, and the damaged catalog. So a repair removes nothing.
+const asideDir = "unlisted"
+
+var headName = regexp.MustCompile(`^volume([0-9]{1,5})\.qcow2$`)
+
+// repair makes the catalog again from the folders of the states.
+func repair(dir *confined.Dir, resource string) error {
+	if dir.Lacks(layersDir) {
+		return ErrNoCatalog
+	}
+	l, err := takeLease(dir)
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	c, err := readCatalog(dir)
+	if err == nil {
+		err = c.checkAgainst(dir)
+	}
+	if err == nil {
+		return errors.New(catalogFile + " is whole, and needs no repair. Damaged blocks are healed by the next backup")
+	} else if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNoCatalog) {
+		return err
+	}
+	c, isRuleKnown, err := rebuild(dir, resource)
+	if err != nil {
+		return err
+	}
+	if err := c.check(); err != nil {
+		return damaged("%v. Choose another folder for new backups; qemu-img reads the states of this one", err)
+	}
+	// The rule may have been another one, so it must not remove what is there.
+	kept := c.Keep.kept(c.States)
+	for _, s := range c.States {
+		if !isRuleKnown || !kept[s.Number] {
+			if err := makeNote(dir, holdName(&s, Pin)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := c.readNotes(dir); err != nil {
+		return err
+	}
+	if err := c.setAside(dir); err != nil {
+		return err
+	}
+	return c.write(dir)
+}
+
+func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, _ error) {
+	names, err := dir.List(".")
+	if err != nil {
+		return nil, false, err
+	}
+	var records []record
+	for _, name := range names {
+		if r, err := recordOf(dir, name, resource); err == nil {
+			records = append(records, r)
+		} else if !isDamage(err) {
+			return nil, false, err
+		}
+	}
+	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.State.Number, b.State.Number) })
+	records = slices.CompactFunc(records, func(a, b record) bool { return a.State.Number == b.State.Number })
+	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: DefaultKeep, ReadBack: readBack{IsOn: true}}
+	for _, r := range records {
+		if err := c.adopt(dir, r.State, r.Folder == ""); err != nil && !isDamage(err) {
+			return nil, false, err
+		}
+		if isRuleKnown = r.Folder != ""; isRuleKnown {
+			c.ID, c.Keep = r.Folder, r.Keep
+		}
+	}
+	return c, isRuleKnown, nil
+}
+
+// recordOf reads the record in a folder. If there is none, it makes one from the name and the heads, with no Folder and no sums.
+func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
+	files, err := dir.List(name)
+	if err != nil {
+		files = nil // It is no folder of a state.
+	}
+	files = slices.DeleteFunc(files, func(file string) bool { return !headName.MatchString(file) })
+	if len(files) == 0 {
+		return r, damaged("%s has no heads", name)
+	}
+	if err := readStored(dir, recordKind, name+"/"+recordFile, &r); err == nil || !errors.Is(err, ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
+		return r, err
+	}
+	if !stateName.MatchString(name) {
+		return r, fmt.Errorf("nothing tells which state %q is. Give that folder its first name again, or move it elsewhere", name)
+	}
+	s := &r.State
+	s.Number, s.Resource = numberOf(name), resource
+	if s.Time, err = time.Parse("2006-01-02T150405Z", name[:18]); err != nil {
+		return r, damaged("%v", err)
+	}
+	for _, file := range files {
+		h, err := readHeader(dir, name+"/"+file)
+		match := backedBy.FindStringSubmatch(h.Backing)
+		if err != nil || match == nil {
+			return r, cmp.Or(asDamage(file, err), damaged("%s stands on no layer", file))
+		}
+		number, _ := strconv.Atoi(headName.FindStringSubmatch(file)[1]) // It has only digits.
+		s.Volumes = append(s.Volumes, Volume{Number: number, Size: h.Size, Layer: match[1]})
+	}
+	slices.SortFunc(s.Volumes, func(a, b Volume) int { return cmp.Compare(a.Number, b.Number) })
+	return r, nil
+}
+
+// adopt lists a state and its layers, if all of them open. The layers get no stamp, so the next backup reads them.
+func (c *catalog) adopt(dir *confined.Dir, s State, needsSums bool) error {
+	var found []layer
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		layers, err := openChain(dir, v.Layer)
+		if err != nil {
+			return err
+		}
+		if needsSums {
+			v.Sum, err = layers.sum()
+		}
+		for _, l := range slices.Backward(layers) {
+			info, statErr := l.data.Stat()
+			if err = cmp.Or(err, statErr); err == nil {
+				found = append(found, layer{Name: l.Name, Parent: l.Parent, Hashes: l.Hashes, Length: info.Size()})
+			}
+		}
+		if layers.close(); err != nil {
+			return err
+		}
+	}
+	for _, l := range found {
+		c.putLayer(l)
+		c.LastLayer = max(c.LastLayer, layerNumber(l.Name))
+	}
+	c.Resource, c.States = s.Resource, append(c.States, s)
+	return nil
+}
+
+// sum returns the exclusive or of the stored hashes of all blocks.
+func (c chain) sum() (sum block.Hash, err error) {
+	var hashes [block.PerBatch]block.Hash
+	err = c.walk(0, c.blocks(), func(p piece) (err error) {
+		if !p.IsZero {
+			err = p.layer.readHashes(hashes[:p.Count], p.at)
+			sum.Toggle(hashes[:p.Count]...)
+		}
+		return err
+	})
+	return sum, err
+}
+
+// setAside moves all that a sweep would remove, and the old catalog.
+func (c *catalog) setAside(dir *confined.Dir) error {
+	aside := asideDir + "-" + rand.Text()[:6]
+	if err := errors.Join(dir.Mkdir(aside), dir.Mkdir(aside+"/"+layersDir)); err != nil {
+		return err
+	}
+	unlisted, err := c.unlisted(dir)
+	if err != nil {
+		return err
+	}
+	if !dir.Lacks(catalogFile) {
+		unlisted = append(unlisted, catalogFile)
+	}
+	for _, path := range unlisted {
+		if err := dir.Rename(path, aside+"/"+path); err != nil {
+			return err
+		}
+	}
+	return errors.Join(dir.Sync(aside+"/"+layersDir), dir.Sync(aside), dir.Sync(layersDir), dir.Sync("."))
+}

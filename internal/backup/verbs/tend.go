@@ -1,0 +1,107 @@
+package verbs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/cli/terminal"
+)
+
+// This file has the modes of backup that change a folder and make no state.
+
+// confirmRule names the states that a new rule would remove, and asks. next is as for folder.Listing.Removes.
+func (c command) confirmRule(l folder.Listing, rule backup.Keep, next time.Time) error {
+	lost := l.Removes(rule, next)
+	if len(lost) == 0 {
+		return nil
+	}
+	fmt.Fprintf(c.Out, "The options replace the folder's whole rule.\n  So far:      %v\n  From now on: %v\nThat removes these states:\n", l.Keep, rule)
+	for _, s := range lost {
+		fmt.Fprintf(c.Out, "  %s\n", s.Name())
+	}
+	if c.DryRun || c.Has("yes") || terminal.Confirmed(c.In, c.Out) {
+		return nil
+	}
+	return errors.New("the new rule was not confirmed, and nothing was changed. Give all options that the rule is to have, or answer 'yes', or add --yes in a script")
+}
+
+func (c command) pinState(ctx context.Context, o backup.Options, mode string) error {
+	l, err := c.listOwn(ctx, o)
+	if err != nil {
+		return err
+	}
+	s, err := folder.Choose(l.States, c.First(mode))
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", o.Place, err)
+	case c.DryRun:
+		fmt.Fprintf(c.Out, "The state %s would be %sned.\n", s.Name(), mode)
+		return nil
+	case mode == "pin":
+		if _, err = o.Place.Hold(ctx, s.Name(), folder.Pin, c.Err); err == nil {
+			fmt.Fprintf(c.Out, "The state %s is pinned, and stays until 'urbdadm backup --unpin %d %s'.\n", s.Name(), s.Number, o.Place)
+		}
+		return err
+	}
+	// A restore loses its hold only when nothing else was meant.
+	holder, staying := "", []string(nil)
+	if slices.Contains(s.Holds, folder.Pin) {
+		holder, staying = folder.Pin, slices.DeleteFunc(s.Holds, func(h string) bool { return h == folder.Pin })
+	}
+	if err := o.Place.Release(ctx, s.Name(), holder, c.Err); err != nil {
+		return err
+	}
+	switch {
+	case len(staying) > 0:
+		fmt.Fprintf(c.Out, "The state %s is unpinned, but %s still holds it. Repeat the command to end that too.\n", s.Name(), staying[0])
+	case s.Renamed != "":
+		fmt.Fprintf(c.Out, "The state %s is unpinned, but stays for as long as the folder %q is there.\n", s.Name(), s.Renamed)
+	default:
+		fmt.Fprintf(c.Out, "The state %s is unpinned, and goes by the folder's rule.\n", s.Name())
+	}
+	return nil
+}
+
+func (c command) pruneFolder(ctx context.Context, o backup.Options) error {
+	l, err := c.listOwn(ctx, o)
+	if err == nil && o.Keep != nil {
+		err = c.confirmRule(l, *o.Keep, time.Time{})
+	}
+	if err != nil {
+		return err
+	}
+	if c.DryRun {
+		fmt.Fprintf(c.Out, "%s would be pruned.\n", o.Place)
+		return nil
+	}
+	if l, err = o.Place.Tend(ctx, backup.Care{Keep: o.Keep, Frees: true}, c.Err); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "%s is pruned. States in the folder: %d.\n", o.Place, len(l.States))
+	return nil
+}
+
+func (c command) repairCatalog(ctx context.Context, o backup.Options) error {
+	if c.DryRun {
+		fmt.Fprintf(c.Out, "The catalog of %s would be made again, if it is damaged.\n", o.Place)
+		return nil
+	}
+	out, err := o.Place.Do(ctx, folder.Order{Task: folder.Repair, Resource: o.Resource}, nil, c.Err)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "The catalog is made again. The old one, and all that belongs to no state, is in a folder unlisted-* there.\n\n")
+	if err := printStates(c.Out, out.Listing); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.Out, "Check that rule. The states that it might remove are pinned. The next backup reads everything.")
+	if last := len(out.States) - 1; last >= 0 && out.States[last].Node == "" {
+		fmt.Fprintln(c.Out, "Nothing tells any more of which volume the newest state is, so that backup needs --force.")
+	}
+	return nil
+}
