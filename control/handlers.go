@@ -26,6 +26,7 @@ var handlers = map[genl.Command]handler{
 	genl.CmdForgetPeer:     {(*request).forgetPeer, false},
 	genl.CmdScrub:          {(*request).scrub, false},
 	genl.CmdGetScrubs:      {(*request).scrub, false},
+	genl.CmdRestore:        {(*request).restore, false},
 
 	genl.CmdNewMinor:    {(*request).newMinor, true},
 	genl.CmdDelMinor:    {(*request).delMinor, false},

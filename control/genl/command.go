@@ -59,6 +59,7 @@ const (
 	CmdGetScrubs    Command = 131 // urbd's own: only ResourceFacts.Scrubs, for a tool that follows a scrub
 
 	CmdConfirmPrimary Command = 132 // urbd's own: CmdGetFacts for a promoter, after a Primary has asked for its leases
+	CmdRestore        Command = 133 // urbd's own: notes that a restore begins or is over
 )
 
 // Need says what the context of a request must name.
@@ -142,6 +143,7 @@ var commands = [...]commandInfo{
 	CmdScrub:             {"SCRUB", KindChange, NeedResource},
 	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
 	CmdConfirmPrimary:    {"CONFIRM_PRIMARY", KindDump, NeedNothing},
+	CmdRestore:           {"RESTORE", KindChange, NeedResource},
 }
 
 func (c Command) info() commandInfo {

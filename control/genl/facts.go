@@ -37,6 +37,8 @@ type ResourceFacts struct {
 	Encrypts bool `nla:"32,encrypts"`
 	// LocalFlush says that the daemon answers a flush without its peers, and so keeps no record.
 	LocalFlush bool `nla:"40,local_flush"`
+	// Restore is what the node knows of the last restore, in JSON. control.Resource.Restore decodes it.
+	Restore string `nla:"41,restore,max=16384"`
 }
 
 // DeviceFacts explain the state of a volume on this node.

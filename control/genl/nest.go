@@ -49,6 +49,7 @@ const (
 	NestConnectionFacts   Nest = 68
 	NestPeerDeviceFacts   Nest = 69
 	NestScrubParms        Nest = 70
+	NestRestoreParms      Nest = 71
 )
 
 var nestNames = [...]string{
@@ -92,6 +93,7 @@ var nestNames = [...]string{
 	NestConnectionFacts:      "connection_facts",
 	NestPeerDeviceFacts:      "peer_device_facts",
 	NestScrubParms:           "scrub_parms",
+	NestRestoreParms:         "restore_parms",
 }
 
 func (n Nest) known() bool { return int(n) < len(nestNames) && nestNames[n] != "" }

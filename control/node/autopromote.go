@@ -31,6 +31,9 @@ func (n *Node) admitClient(ctx context.Context, minor uint32, who nbd.Client) er
 	if r == nil {
 		return errGone
 	}
+	if err := r.refuseHalfRestored(minor); err != nil {
+		return err
+	}
 	err := r.open(ctx, minor, !who.ReadOnly, fmt.Sprintf("%s (pid %d)", who.Name, who.PID), r.openPatience())
 	if err != nil && r.life.Err() != nil {
 		// The client is not refused: it is about to go to the next daemon, together with the socket.
@@ -199,6 +202,9 @@ func (r *resource) tryOpen(minor uint32, write bool, who string) control.Result 
 	}
 	if r.hasDroppedDevice() {
 		return control.Fail(genl.ErrInvalidRequest, "its devices are being taken away from their users: try again")
+	}
+	if err := r.refuseHalfRestored(minor); err != nil {
+		return control.Fail(genl.ErrInvalidRequest, "%v", err)
 	}
 	if res := r.refuseIfBlank(); !res.Succeeded() {
 		return res

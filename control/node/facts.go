@@ -53,6 +53,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	out.Facts.LocalFlush = r.n.cfg.LocalFlush
 	addSecretFacts(&out)
 	out.Facts.Scrubs = r.scrubFacts()
+	out.Facts.Restore = r.restoreFacts(s)
 	r.addCutVerifies(&out)
 	if back, why := r.recoveryState(); back != nil {
 		select {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -19,6 +20,7 @@ type topic byte
 const (
 	topicBadSector topic = 1 // A volumeRange that the Primary is asked to mend.
 	topicScrub     topic = 2 // A scrub.Note.
+	topicRestore   topic = 3 // An unfinished.Note.
 )
 
 // sendNote sends a note to a peer.
@@ -42,6 +44,11 @@ func (r *resource) onNote(from uint8, note []byte) {
 		var n scrub.Note
 		if json.Unmarshal(text, &n) == nil {
 			r.scrubs.Take(from, n)
+		}
+	case topicRestore:
+		var n unfinished.Note
+		if json.Unmarshal(text, &n) == nil {
+			r.restores.Take(from, n)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/frontend"
+	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/scrub"
 	"github.com/urbd/urbd/internal/view/views"
 	"github.com/urbd/urbd/replication"
@@ -56,6 +57,7 @@ type resource struct {
 	mends        mends
 	mendLoopOnce sync.Once
 	scrubs       *scrub.Keeper
+	restores     *unfinished.Keeper
 
 	mu               sync.Mutex // It guards the fields from here to sealChanged.
 	opts             control.ResourceOpts
@@ -142,6 +144,7 @@ func (n *Node) newResource(name string) *resource {
 	r.loadVerifies()
 	r.scrubs = scrub.NewKeeper(scrubbedResource{r}, r.log)
 	r.spawn(func() { r.scrubs.Run(r.life) })
+	r.startRestoreKeeper()
 	r.spawn(r.reconcileLoop)
 	return r
 }
@@ -262,6 +265,7 @@ func (r *resource) commitChange() control.Result {
 	r.publish()
 	r.n.publisher.kick()
 	r.scrubs.Wake()
+	r.restores.Wake()
 	return control.OK()
 }
 

@@ -23,6 +23,7 @@ func (r *resource) onTransitions(list []replication.Transition, lost uint64) {
 		r.logTransition(t)
 		r.noteForMends(t)
 		r.noteForScrubs(t)
+		r.noteForRestores(t)
 		if t.Kind == replication.StConn {
 			r.noteConnection(t)
 		}

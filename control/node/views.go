@@ -61,6 +61,10 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 	if err != nil {
 		return nil, err
 	}
+	restored := r.lastRestore()
+	if restored.IsUnfinished() {
+		return nil, errors.New(restored.Refusal(r.name()))
+	}
 	o, err := r.beginView(request)
 	if err != nil {
 		return nil, err
@@ -68,6 +72,9 @@ func (n *Node) openView(request protocol.Request) (*views.Opened, error) {
 	o.Answer.Doubted = doubted
 	if err = r.describeView(o); err == nil && !request.Force {
 		err = checkPresent(o)
+	}
+	if err == nil {
+		err = r.checkNoRestoreSince(restored)
 	}
 	if err != nil {
 		go o.Close() // It may wait for a disk that hangs.

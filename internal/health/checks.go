@@ -33,7 +33,7 @@ func lacksFacts(j *judge) bool { return j.r.Facts.Unresponsive }
 
 var checkRules = []checkRule{
 	{name: "service", text: "The daemon answers, and no I/O waits or fails.", isBlind: lacksFacts,
-		kinds: []Kind{NotUp, Unresponsive, Suspended, IOFails, WritesLost, IOWaits, ReplacedPrimary, NoPrimary}},
+		kinds: []Kind{NotUp, Unresponsive, Suspended, IOFails, WritesLost, IOWaits, ReplacedPrimary, NoPrimary, RestoreUnfinished}},
 	{name: "nodes", text: "Every peer is connected, over all paths that are meant to be in use.",
 		kinds: []Kind{NotConnected, NoBitmapSlot, SplitBrain, PathDown}},
 	{name: "disks", text: "Every disk is attached and UpToDate.",

@@ -63,6 +63,8 @@ const (
 
 	BackupFails Kind = "backup-fails"
 	BackupOld   Kind = "backup-old"
+
+	RestoreUnfinished Kind = "restore-unfinished"
 )
 
 // A Finding is one cause of trouble. Its texts are full sentences.

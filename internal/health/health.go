@@ -143,6 +143,7 @@ func Judge(r *control.Resource, in Context) Report {
 		}
 	}
 	j.pairRule()
+	j.restore()
 	j.scrubs()
 	j.voteFolder()
 	j.configuration()

@@ -60,7 +60,7 @@ func (j *judge) promoter() {
 		j.add(f)
 	case s.Status.Obstacle != "":
 		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Obstacle), Doing: doingNothing, Risk: noFailOver,
-			causes: []cause{ofKind(NoPromise, Unresponsive)}}
+			causes: []cause{ofKind(NoPromise, Unresponsive, RestoreUnfinished)}}
 		f.Advise("Remove that cause.")
 		j.add(f)
 	}

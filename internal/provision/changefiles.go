@@ -9,6 +9,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
 	"github.com/urbd/urbd/internal/ondisk/verifies"
@@ -85,7 +86,7 @@ func (a *agent) writeText(text []byte) error {
 func (a *agent) removeResource() error {
 	name := a.job.Resource
 	if err := errors.Join(a.removeVotes(), knowndisks.Open(folders.VarLib).Forget(name), verifies.Store(verifies.File(folders.VarLib, name), nil),
-		scrubbed.ForgetRecord(folders.VarLib, name)); err != nil {
+		scrubbed.ForgetRecord(folders.VarLib, name), unfinished.Forget(folders.VarLib, name)); err != nil {
 		return err
 	}
 	if d, err := a.definition(); err != nil || d == nil {

@@ -87,6 +87,7 @@ var rules = []rule{
 	{dir: "internal/verb", allow: []string{"control/config", "internal/cli/...", "internal/health", zerolog}},
 	{dir: "internal/backup", allow: toolParts},
 	{dir: "internal/backup/farcopy", allow: []string{"internal/..."}},
+	{dir: "internal/backup/unfinished", allow: []string{"control", zerolog}},
 	{dir: "internal/backup/verbs", allow: toolParts},
 	{dir: "internal/health", allow: []string{"control", "control/genl", "internal/backup/farcopy", "internal/health/logbook", "internal/service/servicefile", "replication/forecast", "replication/state"}},
 	{dir: "internal/health/allnodes", allow: toolParts},

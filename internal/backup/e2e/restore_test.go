@@ -4,8 +4,13 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
 )
 
@@ -90,6 +95,14 @@ func TestRestore_Refusals(t *testing.T) {
 	adm(t, beta, "", from+"r0 --yes", 1, "not the Primary")
 	use(t, c, 0, 1, func(*native.Client) { adm(t, alpha, "", from+"r0 --yes", 1, "volume 1 of r0 is in use") })
 
+	reader, err := os.Open(dir + "/image")
+	check(t, err)
+	var where unix.Statfs_t
+	if check(t, unix.Statfs(dir, &where)); where.Type == unix.EXT4_SUPER_MAGIC || where.Type == unix.TMPFS_MAGIC {
+		adm(t, alpha, "", from+dir+"/image --volume 0 --yes", 1, "in use")
+	}
+	check(t, reader.Close())
+
 	spare := alpha.Disk(2).Path
 	holder, err := os.OpenFile(spare, os.O_EXCL, 0)
 	check(t, err)
@@ -116,12 +129,65 @@ func TestRestore_Refusals(t *testing.T) {
 
 func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	c, folder, want := backedUp(t)
-	alpha, file := c.Nodes[0], t.TempDir()+"/image"
-	check(t, os.WriteFile(file, []byte("precious"), 0o600))
-	alpha.Fails(killedAt("fsync", "1", "restore "+folder+" "+file+" --volume 0 --yes")...)
-	expectStart(t, file, []byte("precious"))
+	alpha, beta, dir := c.Nodes[0], c.Nodes[1], t.TempDir()
+	file, disk := dir+"/image", alpha.Disk(2).Path
+	from, backUp := "restore "+folder+" ", "backup r0 "+folder+" --keep-last 1 --yes"
 
-	alpha.Fails(killedAt("writev", "2", "restore "+folder+" r0 --yes")...)
-	adm(t, alpha, "", "restore "+folder+" r0 --yes", 0)
+	check(t, os.WriteFile(file, []byte("precious"), 0o600))
+	alpha.Fails(killedAt("pwrite64", "2", from+file+" --volume 0 --yes")...)
+	expectStart(t, file, []byte("precious"))
+	check(t, os.WriteFile(disk, noise(7, 16*mib), 0))
+	alpha.Fails(killedAt("fallocate", "1", from+disk+" --volume 1 --yes")...)
+	expectStart(t, disk, make([]byte, mib)) // Nothing finds a file system there.
+	adm(t, alpha, "", "health", 1, "to "+file+" has not ended", "to "+disk+" has not ended")
+	adm(t, beta, "", backUp, 0, "States in the folder: 2")
+	adm(t, alpha, "", from+file+" --volume 0 --yes", 0, "takes the same state")
+	expectStart(t, file, want[0])
+	if left, _ := filepath.Glob(dir + "/*"); len(left) != 1 {
+		t.Errorf("these files are left: %v", left)
+	}
+	adm(t, alpha, "", from+disk+" --volume 1 --yes", 0, "takes the same state")
+	expectStart(t, disk, want[1])
+
+	alpha.Fails(killedAt("writev", "2", from+"r0 --state 1 --yes")...)
+	expectUnfinished := func(n *native.Node) {
+		t.Helper()
+		adm(t, n, "", "health r0", 2, "has not ended", "--state "+statesIn(t, n, folder)[0].Name)
+		adm(t, n, "", backUp+" --force", 4, "has only a part")
+		adm(t, n, "", "view r0 --force -- true", 125, "has only a part")
+		if client, err := native.Dial(n.Socket(native.Minor(slices.Index(c.Nodes, n), 0))); err == nil {
+			client.Close()
+			t.Errorf("%s lets a client use half a volume", n.Name)
+		}
+	}
+	c.Each(expectUnfinished)
+
+	// Each node knows it from its own file, and the other one goes on.
+	beta.Run("urbdadm", "down", r0)
+	alpha.Run("urbdadm", "down", r0)
+	beta.Run("urbdadm", "up", r0)
+	expectUnfinished(beta)
+	alpha.Run("urbdadm", "up", r0)
+	c.InSync()
+	beta.Run("urbdadm", "primary", r0)
+	adm(t, beta, "", from+"r0 --state 2 --volume 0 --yes", 1, "volume 1 of r0 has only a part")
+	adm(t, beta, "", from+"r0 --volume 0 --yes", 0, "takes the same state", "volume 1 is still unfinished")
+	adm(t, beta, "", from+"r0 --yes", 0, "takes the same state")
+	beta.Run("urbdadm", "secondary", r0)
+	alpha.Run("urbdadm", "primary", r0)
 	expectVolumes(t, c, want)
+	adm(t, alpha, "", backUp, 0, "States in the folder: 1")
+
+	alpha.Fails(killedAt("writev", "2", from+"r0 --yes")...)
+	lab.Eventually(t, patience, "the end of the killed client", func() error {
+		_, err := alpha.Try("urbdadm", "--dry-run", "restore", "--give-up", r0)
+		return err
+	})
+	adm(t, beta, "", "restore --give-up r0 --yes", 1, "not the Primary")
+	adm(t, alpha, "no\n", "restore --give-up r0", 1, "count as whole")
+	adm(t, alpha, "yes\n", "restore --give-up r0", 0, "is given up")
+	adm(t, beta, "", backUp, 0, "States in the folder: 1")
+	if text := alpha.Run("sh", "-c", "urbdadm health || true"); strings.Contains(text, "has not ended") {
+		t.Errorf("a restore is still remembered:\n%s", text)
+	}
 }

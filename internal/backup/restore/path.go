@@ -1,49 +1,112 @@
 package restore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/view"
 	"github.com/urbd/urbd/replication/md"
 )
 
-// OpenPath opens a file, which need not exist, or a disk, for a volume of size bytes. It refuses one that has DRBD's meta data,
-// because the other nodes would not hear of what is written there.
-func OpenPath(path string, size int64) (_ Target, exists bool, _ error) {
-	info, err := os.Stat(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		t, err := newFile(path, size, nil)
-		return t, false, err
-	case err != nil:
-		return nil, false, err
-	case !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeDevice:
-		return nil, true, fmt.Errorf("%s is neither a plain file nor a disk. Name a file, a disk or a resource", path)
+// A Path is a Destination that is a file, which need not exist, or a disk. A note on this machine remembers the restore.
+type Path struct {
+	unfinished.Path
+	Exists bool
+
+	name   string // As the user has written it.
+	info   fs.FileInfo
+	varLib string
+	stderr io.Writer
+}
+
+// FindPath looks at a path, and for its note below varLib.
+func FindPath(name, varLib string, stderr io.Writer) (_ *Path, err error) {
+	p := &Path{name: name, varLib: varLib, stderr: stderr}
+	if p.info, err = os.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	if has, err := hasMetaData(path); err != nil {
-		return nil, true, err
-	} else if has {
-		return nil, true, fmt.Errorf("%s has DRBD's meta data, so it belongs to a resource. Restore to that resource on its Primary, or run 'urbdadm wipe-md' first", path)
+	if p.Target, err = filepath.Abs(name); err != nil {
+		return nil, err
 	}
-	if !info.Mode().IsRegular() {
-		t, err := OpenDisk(path, size)
-		return t, true, err
+	if p.Exists = p.info != nil; p.Exists {
+		p.Target, err = filepath.EvalSymlinks(p.Target)
+	} else if dir, missing := filepath.EvalSymlinks(filepath.Dir(p.Target)); missing == nil {
+		p.Target = filepath.Join(dir, filepath.Base(p.Target))
 	}
-	if path, err = filepath.EvalSymlinks(path); err != nil {
-		return nil, true, err
+	if err == nil {
+		p.Restore, err = unfinished.ReadPath(varLib, p.Target)
 	}
-	t, err := newFile(path, size, info)
-	return t, true, err
+	return p, err
+}
+
+// Last implements Destination.
+func (p *Path) Last() control.Restore { return p.Restore }
+
+// IsInPlace implements Destination.
+func (p *Path) IsInPlace() bool { return p.Exists && !p.info.Mode().IsRegular() }
+
+// Remember implements Destination. A rescue system may have no place for the note, and that must not stop a restore.
+func (p *Path) Remember(_ context.Context, next control.Restore) error {
+	p.Restore = next
+	if err := p.Write(p.varLib); err != nil && next.IsUnfinished() {
+		terminal.Labelled(p.stderr, "warning", fmt.Sprintf("This restore cannot be remembered: %v. If you have to repeat it, add --state %s.", err, next.State))
+	} else if left, _ := unfinished.ReadPath(p.varLib, p.Target); err != nil && left.IsUnfinished() {
+		return err
+	}
+	return nil
+}
+
+// CheckIdle refuses a path that a restore is writing. It removes what a killed one has left beside a file.
+func (p *Path) CheckIdle() error {
+	if !p.IsInPlace() {
+		return removePartial(p.Target)
+	}
+	t, err := openDisk(p.Target, 0)
+	if err != nil {
+		return err
+	}
+	return t.Close()
+}
+
+// Open implements Destination, for one volume. It refuses a path that has DRBD's meta data, because the other nodes would
+// not hear of what is written there.
+func (p *Path) Open(_ context.Context, volumes []folder.Volume) ([]Target, error) {
+	if p.IsInPlace() && p.info.Mode().Type() != fs.ModeDevice {
+		return nil, fmt.Errorf("%s is neither a plain file nor a disk. Name a file, a disk or a resource", p.name)
+	}
+	if p.Exists {
+		if has, err := hasMetaData(p.Target); err != nil {
+			return nil, err
+		} else if has {
+			return nil, fmt.Errorf("%s has DRBD's meta data, so it belongs to a resource. Restore to that resource on its Primary, or run 'urbdadm wipe-md' first", p.name)
+		}
+	}
+	var t Target
+	var err error
+	if p.IsInPlace() {
+		t, err = openDisk(p.name, volumes[0].Size)
+	} else {
+		t, err = newFile(p.Target, volumes[0].Size, p.info)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return []Target{t}, nil
 }
 
 // hasMetaData looks for a superblock of any version at both ends. It reads past the page cache, as the daemon writes.
@@ -83,15 +146,60 @@ type file struct {
 	path string
 }
 
+// partialOf is the same for each restore to a path, so that killed ones do not fill the file system.
+func partialOf(path string) string {
+	return filepath.Join(filepath.Dir(path), "urbd-restore-"+unfinished.Key(path)+".partial")
+}
+
+func removePartial(path string) error {
+	f, err := os.OpenFile(partialOf(path), os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+		return fmt.Errorf("another restore is writing %s. Wait for its end, or interrupt it", path)
+	}
+	return os.Remove(f.Name())
+}
+
+// isHeld reports whether a loop device or another program has a file open. Only then does the kernel refuse a lease
+// in this way.
+func isHeld(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var where unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &where) != nil || !slices.Contains(leasingFileSystems, uint32(where.Type)) {
+		return false
+	}
+	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+	return errors.Is(err, unix.EAGAIN)
+}
+
+// leasingFileSystems give a lease on each file that nobody else has open. Network file systems refuse one for other reasons too.
+var leasingFileSystems = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
+
 // newFile takes the owner and the mode from the file that is to be replaced, unless that is nil.
 func newFile(path string, size int64, replaced fs.FileInfo) (Target, error) {
-	if whole, err := filepath.Abs(path); err == nil && strings.HasPrefix(whole, "/dev/") && !strings.HasPrefix(whole, "/dev/shm/") {
+	if strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/") {
 		return nil, fmt.Errorf("there is no disk %s. 'lsblk' lists the disks", path)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "urbd-restore-*.partial")
+	if replaced != nil && isHeld(path) {
+		return nil, fmt.Errorf("%s is in use, and its user would go on with the old data. Stop what has it open, or unmount it", path)
+	}
+	if err := removePartial(path); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(partialOf(path), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_EX) // Some file systems have no locks.
 	t := &file{f, path}
 	if err = f.Truncate(size); err == nil && replaced != nil {
 		owner := replaced.Sys().(*syscall.Stat_t)
@@ -126,48 +234,3 @@ func (f *file) Close() error {
 	_ = os.Remove(f.Name()) // After Finish it is gone.
 	return f.File.Close()
 }
-
-// A disk is written in place. What lies behind the volume's end stays as it is.
-type disk struct{ *os.File }
-
-// OpenDisk opens a block device, which nobody can mount until Close.
-func OpenDisk(path string, size int64) (Target, error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|unix.O_EXCL, 0)
-	if errors.Is(err, unix.EBUSY) {
-		return nil, fmt.Errorf("%s is in use. Stop what has it open, or unmount it", path)
-	} else if err != nil {
-		return nil, err
-	}
-	has, err := f.Seek(0, io.SeekEnd)
-	if err == nil && has < size {
-		err = tooSmall(path, has, size)
-	}
-	if err != nil {
-		f.Close()
-		return nil, err
-	}
-	return disk{f}, nil
-}
-
-func (d disk) Write(data []byte, offset int64) error {
-	_, err := d.WriteAt(data, offset)
-	return err
-}
-
-var zeroes [1 << 20]byte
-
-// Zero frees the range on a disk that then reads zeroes there. It writes short ranges, which the page cache joins with their
-// neighbours.
-func (d disk) Zero(offset, length int64) error {
-	if length > int64(len(zeroes)) && unix.Fallocate(int(d.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, length) == nil {
-		return nil
-	}
-	for end := offset + length; offset < end; offset += int64(len(zeroes)) {
-		if err := d.Write(zeroes[:min(end-offset, int64(len(zeroes)))], offset); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d disk) Finish() error { return d.Sync() }

@@ -1,4 +1,9 @@
-// Package restore writes a volume of a state to a file, to a disk, or to an NBD socket.
+// Package restore writes a volume of a state to a file, to a disk, or to a resource.
+//
+//	Job: hold the state, check it, remember the beginning --> Volume --> Target: a file, a disk or an NBD socket
+//	     then remember the end, and release the state
+//
+// Package unfinished has the memory of a restore that has not ended.
 package restore
 
 import (

@@ -38,8 +38,8 @@ type socket struct {
 	unanswered int
 }
 
-// OpenSocket connects to a volume's NBD socket. The connection ends with ctx, because the volume's I/O may be suspended.
-func OpenSocket(ctx context.Context, path string, size int64) (Target, error) {
+// openSocket connects to a volume's NBD socket. The connection ends with ctx, because the volume's I/O may be suspended.
+func openSocket(ctx context.Context, path string, size int64) (Target, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
 	if err != nil {
 		return nil, err

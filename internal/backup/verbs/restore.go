@@ -2,20 +2,21 @@ package verbs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 
-	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
-	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup"
-	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/restore"
+	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -23,144 +24,205 @@ var restoreVerb = verb.Verb{Name: "restore", Run: run(command.restore), Usage: "
 	Help:    "write a state of a backup to a file, to a disk, or to a resource on its Primary",
 	Example: "restore vault:/srv/backup/r0 /var/tmp/r0.img --state 17",
 	Details: "A file or a disk begins with / or ./, and any other word names a resource. It asks before it overwrites anything, and refuses a disk " +
-		"that is in use or has DRBD's meta data. The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
+		"that is in use or has DRBD's meta data. A restore that has not ended is remembered, and the same command goes on with the same state. " +
+		"The exit code is 0 if the state is written, 2 if it is damaged, and 1 for any other failure.",
 	Options: []verb.Option{
 		{Name: "state", Arg: getopt.Required, Help: "Take the state with this name or number, and not the newest one."},
 		{Name: "volume", Arg: getopt.Required, Help: "Take only the volume with this NUMBER. A file or a disk needs this if the state has several."},
-		{Name: "yes", Arg: getopt.None, Help: "Overwrite without asking."},
+		{Name: "give-up", Arg: getopt.None, Help: "Forget an unfinished restore, and take the target as it is. The folder may be left out."},
+		{Name: "yes", Arg: getopt.None, Help: "Overwrite, or give up, without asking."},
 	}}
+
+var restoreModes = verb.Modes{"": {"state", "volume", "yes"}, "give-up": {"yes"}}
 
 // restoreCall is one run of the command restore.
 type restoreCall struct {
-	*verb.Call
-	place      backup.Place
-	to         string
-	only       *int // It is the volume of --volume.
-	isResource bool
+	command
+	job restore.Job
 
-	from       backup.Reader
-	state      folder.State
-	volumes    []folder.Volume
-	targets    []restore.Target // There is one for each volume.
-	overwrites bool
+	// One of these is the job's destination.
+	resource *restore.Resource
+	path     *restore.Path
 }
 
 func (c command) restore() int {
-	r := &restoreCall{Call: c.Call}
-	if err := r.readWords(); err != nil {
+	r := &restoreCall{command: c}
+	mode, err := c.Mode(restoreModes)
+	if err == nil {
+		err = r.readWords(mode)
+	}
+	if err != nil {
 		return c.UsageError(err)
 	}
 	ctx, stop := verb.Interruptible()
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return c.reportBackup(ctx, adviseOnDamage(r.run(ctx)))
+	bar := newCopyBar(c.Err, r.job.Name)
+	r.job.Stderr, r.job.Progress = c.Err, bar.showOrClear
+	switch err = r.findDestination(); {
+	case err != nil:
+		err = fmt.Errorf("%w. Nothing was changed", err)
+	case mode == "give-up":
+		err = r.giveUp(ctx)
+	default:
+		err = r.run(ctx)
+	}
+	bar.clear()
+	return c.reportBackup(ctx, adviseOnDamage(err))
 }
 
-// readWords takes a target for a path if it begins like one. So the files that happen to exist decide nothing.
-func (c *restoreCall) readWords() (err error) {
-	words := c.Words
-	if len(words) != 2 || words[1] == "" {
+// showOrClear is show for a restore.Job, which clears the line before it prints.
+func (b *copyBar) showOrClear(step string, done, total int64) {
+	if step == "" {
+		b.clear()
+	}
+	b.show(step, done, total)
+}
+
+// isPath takes a target for a path if it begins like one. So the files that happen to exist decide nothing.
+func isPath(target string) bool {
+	return strings.HasPrefix(target, "/") || strings.HasPrefix(target, "./") || strings.HasPrefix(target, "../")
+}
+
+func (c *restoreCall) readWords(mode string) (err error) {
+	words, j := c.Words, &c.job
+	if len(words) != 2 && (len(words) != 1 || mode != "give-up") || words[len(words)-1] == "" {
 		return fmt.Errorf("give a folder and a target, as in: %s restore vault:/srv/backup/r0 ./r0.img", c.Program)
 	}
-	c.to = words[1]
-	c.isResource = !strings.HasPrefix(c.to, "/") && !strings.HasPrefix(c.to, "./") && !strings.HasPrefix(c.to, "../")
-	if c.isResource && c.to != verb.ResourceOf(c.to) {
-		return fmt.Errorf("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", c.to)
+	j.Name, j.Word = words[len(words)-1], c.First("state")
+	if !isPath(j.Name) && j.Name != verb.ResourceOf(j.Name) {
+		return fmt.Errorf("'%s' is neither a resource nor a path. Write ./ before a file, or choose a volume with --volume", j.Name)
 	}
 	if text := c.First("volume"); text != "" {
 		number, err := strconv.Atoi(text)
 		if err != nil {
 			return fmt.Errorf("'%s' is no number of a volume: 'urbdadm backup --list' shows the volumes", text)
 		}
-		c.only = &number
+		j.Volume = &number
 	}
-	c.place, err = backup.ParsePlace(words[0])
+	if j.Node, err = c.Node(); err == nil && mode != "give-up" {
+		j.Place, err = backup.ParsePlace(words[0])
+	}
 	return err
 }
 
-func (c *restoreCall) run(ctx context.Context) (err error) {
-	if c.from, err = c.place.Open(ctx, c.First("state"), c.Err); err != nil {
-		return err
-	}
-	defer c.from.Close()
-	defer func() {
-		for _, t := range c.targets {
-			t.Close()
+func (c *restoreCall) findDestination() (err error) {
+	j := &c.job
+	if isPath(j.Name) {
+		if c.path, err = restore.FindPath(j.Name, notesDir(), c.Err); err == nil {
+			j.To, j.Holder = c.path, restore.HolderFor(unfinished.Key(c.path.Target), j.Node)
 		}
-	}()
-	if err := c.chooseVolumes(); err != nil {
 		return err
 	}
-	if c.isResource {
-		err = c.openResource(ctx)
-	} else {
-		err = c.openPath()
+	switch c.resource, err = restore.FindResource(j.Name, c.Err); {
+	case errors.Is(err, restore.ErrNotUp):
+		return fmt.Errorf("no resource %s is up on this node. Write ./%[1]s if you mean a file", j.Name)
+	case err != nil:
+		return fmt.Errorf("%s is taken for a resource, because it does not begin with / or ./: %w", j.Name, err)
 	}
-	if err != nil {
+	j.To, j.Holder = c.resource, restore.HolderFor(j.Name, j.Node)
+	return nil
+}
+
+// notesDir is where a restore to a file or a disk is remembered. The far side of a backup needs no root.
+func notesDir() string {
+	if home, err := os.UserHomeDir(); err == nil && os.Geteuid() != 0 {
+		return filepath.Join(home, ".local", "state", "urbd")
+	}
+	return folders.VarLib
+}
+
+func (c *restoreCall) run(ctx context.Context) error {
+	j := &c.job
+	defer j.Close()
+	if err := j.Choose(ctx); err != nil {
+		return err
+	}
+	if err := c.open(ctx); err != nil {
 		return fmt.Errorf("%w. Nothing was changed", err)
 	}
 	if c.DryRun {
-		fmt.Fprintf(c.Out, "%s would get %s.\n", c.to, c.what())
+		fmt.Fprintf(c.Out, "%s would get %s.\n", j.Name, j.What())
 		return nil
 	}
-	if c.overwrites && !c.Has("yes") && !c.confirm(ctx) {
-		return fmt.Errorf("Nothing was changed. Add --yes to overwrite %s without this question", c.to)
+	warning := fmt.Sprintf("The data of %s are overwritten with %s.", j.Name, j.What())
+	if c.resource != nil {
+		warning = strings.TrimSuffix(warning, ".") + ", on all its nodes."
 	}
-	if err := c.write(ctx); err != nil {
+	if (c.resource != nil || c.path.Exists) && !c.confirm(ctx, warning) {
+		return fmt.Errorf("Nothing was changed. Add --yes to overwrite %s without this question", j.Name)
+	}
+	if err := j.Write(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s now has %s.\n", c.to, c.what())
-	return nil
-}
-
-func (c *restoreCall) chooseVolumes() error {
-	c.state = c.from.State()
-	switch c.volumes = c.state.Volumes; {
-	case c.only != nil && c.state.Volume(*c.only) == nil:
-		return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", c.state.Name(), *c.only)
-	case c.only != nil:
-		c.volumes = []folder.Volume{*c.state.Volume(*c.only)}
-	case !c.isResource && len(c.volumes) > 1:
-		return fmt.Errorf("the state %s has %d volumes, and %s takes one: choose it with --volume", c.state.Name(), len(c.volumes), c.to)
+	j.Progress("", 0, 0)
+	fmt.Fprintf(c.Out, "%s now has %s.\n", j.Name, j.What())
+	if left := j.To.Last(); left.IsUnfinished() {
+		terminal.Labelled(c.Err, "warning", fmt.Sprintf("The restore of volume %d is still unfinished.", left.Volumes[0]))
 	}
 	return nil
 }
 
-func (c *restoreCall) what() string {
-	text := fmt.Sprintf("the state %s of %s", c.state.Name(), c.state.Resource)
-	if len(c.volumes) < len(c.state.Volumes) {
-		return fmt.Sprintf("volume %d of %s", c.volumes[0].Number, text)
+func (c *restoreCall) open(ctx context.Context) error {
+	j := &c.job
+	if c.path == nil {
+		return j.Open(ctx)
 	}
-	return text
+	if len(j.Volumes) > 1 {
+		return fmt.Errorf("the state %s has %d volumes, and %s takes one: choose it with --volume", j.State.Name(), len(j.Volumes), j.Name)
+	}
+	if owner := c.resourceOnDisk(j.Name); owner != "" {
+		return fmt.Errorf("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", j.Name, owner)
+	}
+	if owner := resourceOfDevice(j.Name); owner != "" {
+		return fmt.Errorf("%s is a volume of %s, whose nodes have to know of the restore. Name %[2]s as the target, with --volume if it has several", j.Name, owner)
+	}
+	return j.Open(ctx)
 }
 
-func (c *restoreCall) openPath() error {
-	if owner := c.resourceOnDisk(c.to); owner != "" {
-		return fmt.Errorf("%s is a lower disk of %s, whose other nodes would not hear of the new data. Run 'urbdadm restore' with %[2]s as the target, on its Primary", c.to, owner)
+func (c *restoreCall) giveUp(ctx context.Context) error {
+	j, last := &c.job, c.job.To.Last()
+	if !last.IsUnfinished() {
+		fmt.Fprintf(c.Out, "No restore to %s is unfinished.\n", j.Name)
+		return nil
 	}
-	t, exists, err := restore.OpenPath(c.to, c.volumes[0].Size)
-	if err == nil {
-		c.targets, c.overwrites = append(c.targets, t), exists
+	var err error
+	if c.resource != nil {
+		err = c.resource.CheckIdle()
+	} else {
+		err = c.path.CheckIdle()
 	}
-	return err
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w. Nothing was changed", err)
+	case c.DryRun:
+		fmt.Fprintf(c.Out, "The restore to %s would be given up.\n", j.Name)
+		return nil
+	case j.To.IsInPlace() && !c.confirm(ctx, j.Name+" may have a mix of two states, which no file system survives. It will count as whole, also for backups and services."):
+		return errors.New("Nothing was changed. Add --yes to give the restore up without this question")
+	}
+	if err := j.GiveUp(ctx); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "The restore to %s is given up.\n", j.Name)
+	return nil
+}
+
+// isSameDisk reports whether two paths name one file or one block device.
+func isSameDisk(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && (os.SameFile(x, y) ||
+		x.Mode().Type() == os.ModeDevice && y.Mode().Type() == os.ModeDevice && x.Sys().(*syscall.Stat_t).Rdev == y.Sys().(*syscall.Stat_t).Rdev)
 }
 
 // resourceOnDisk returns the resource that the configuration has on a disk. The disk itself does not tell if its meta data
 // are on another one. The far side of a backup may have no configuration.
 func (c *restoreCall) resourceOnDisk(path string) string {
-	info, err := os.Stat(path)
-	if err != nil {
-		return ""
-	}
 	conf, _ := c.LoadConfig() // A wrong one has no resources.
-	isSame := func(path string) bool {
-		other, err := os.Stat(path)
-		return err == nil && (os.SameFile(info, other) ||
-			info.Mode().Type() == os.ModeDevice && other.Mode().Type() == os.ModeDevice && info.Sys().(*syscall.Stat_t).Rdev == other.Sys().(*syscall.Stat_t).Rdev)
-	}
 	for _, t := range conf.All() {
 		for _, v := range t.Host.Volumes {
-			if !v.Diskless() && (isSame(v.Disk) || isSame(v.MetaDevice())) {
+			if !v.Diskless() && (isSameDisk(path, v.Disk) || isSameDisk(path, v.MetaDevice())) {
 				return t.Res.Name
 			}
 		}
@@ -168,71 +230,27 @@ func (c *restoreCall) resourceOnDisk(path string) string {
 	return ""
 }
 
-func (c *restoreCall) openResource(ctx context.Context) error {
-	running, err := client.ExamineNamed(c.to)
-	res := control.FindResource(running, c.to)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%s is taken for a resource, because it does not begin with / or ./: %w", c.to, err)
-	case res == nil:
-		return fmt.Errorf("no resource %s is up on this node. Write ./%[1]s if you mean a file", c.to)
-	case res.Info.Role != genl.RolePrimary:
-		return fmt.Errorf("this node is not the Primary of %s. Run the command there, or run 'urbdadm primary %[1]s' first", c.to)
+// resourceOfDevice returns the resource that serves a block device.
+func resourceOfDevice(path string) string {
+	if info, err := os.Stat(path); err != nil || info.Mode().Type() != os.ModeDevice {
+		return ""
 	}
-	c.overwrites = true
-	for _, v := range c.volumes {
-		var t restore.Target
-		switch d := res.Device(uint32(v.Number)); {
-		case d == nil:
-			err = fmt.Errorf("%s has no volume %d. Add it, or choose another one with --volume", c.to, v.Number)
-		case d.Facts.Clients != "":
-			err = fmt.Errorf("volume %d of %s is in use by %s. Stop that first", v.Number, c.to, d.Facts.Clients)
-		case d.Info.IsOpen:
-			err = fmt.Errorf("volume %d of %s is in use. Stop what has it open, or unmount it", v.Number, c.to)
-		case d.Stats.Socket != "":
-			t, err = restore.OpenSocket(ctx, d.Stats.Socket, v.Size)
-		default:
-			t, err = restore.OpenDisk(fmt.Sprintf("/dev/drbd%d", d.Minor), v.Size)
+	running, _ := client.ExamineNamed() // The far side of a backup has no daemon.
+	for _, r := range running {
+		for _, d := range r.Devices {
+			if isSameDisk(path, fmt.Sprintf("/dev/drbd%d", d.Minor)) {
+				return r.Name
+			}
 		}
-		if err != nil {
-			return err
-		}
-		c.targets = append(c.targets, t)
 	}
-	return nil
+	return ""
 }
 
 // confirm asks also where no person may be, so a script has to say --yes.
-func (c *restoreCall) confirm(ctx context.Context) bool {
-	where := ""
-	if c.isResource {
-		where = ", on all its nodes"
+func (c *restoreCall) confirm(ctx context.Context, warning string) bool {
+	if c.Has("yes") {
+		return true
 	}
-	terminal.Labelled(c.Err, "warning", fmt.Sprintf("The data of %s are overwritten with %s%s.", c.to, c.what(), where))
+	terminal.Labelled(c.Err, "warning", warning)
 	return c.IsYes(ctx, "Go on?")
-}
-
-// write checks the state before it overwrites anything in place. A file is replaced only at the end.
-func (c *restoreCall) write(ctx context.Context) error {
-	bar := newCopyBar(c.Err, c.state.Resource)
-	defer bar.clear()
-	info, err := os.Stat(c.to)
-	isInPlace := c.isResource || err == nil && !info.Mode().IsRegular()
-	if isInPlace {
-		if err := c.from.Check(ctx, func(done, total int64) { bar.show("checking", done, total) }); err != nil {
-			return fmt.Errorf("%s: %w. Nothing was changed", c.place, err)
-		}
-	}
-	for i, v := range c.volumes {
-		step := fmt.Sprintf("restoring volume %d", v.Number)
-		err := restore.Volume(ctx, c.from, v, c.targets[i], func(done, total int64) { bar.show(step, done, total) })
-		if err != nil && isInPlace {
-			bar.clear()
-			terminal.Labelled(c.Err, "warning", fmt.Sprintf("%s has only a part of the state. Do not use it before a restore has run to its end.", c.to))
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", step, err)
-		}
-	}
-	return nil
 }

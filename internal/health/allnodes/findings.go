@@ -143,7 +143,7 @@ func withoutHearsay(all []Finding, answers map[string]answer) (kept []Finding) {
 }
 
 // ofWholeCluster are the kinds that all nodes report together.
-var ofWholeCluster = []health.Kind{health.NoQuorum, health.NoGoodData, health.NoPromise, health.NoFailOver, health.ScrubOverdue, health.BackupOld}
+var ofWholeCluster = []health.Kind{health.NoQuorum, health.NoGoodData, health.NoPromise, health.NoFailOver, health.ScrubOverdue, health.RestoreUnfinished, health.BackupOld}
 
 func haveOneCause(a, b *Finding) bool {
 	family := func(f *Finding) health.Kind {

@@ -71,6 +71,9 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 	if len(answer.Problems) > 0 {
 		answer.Summary = "The configuration is wrong. " + answer.Summary
 	}
+	if len(names) == 0 {
+		addRestores(&answer)
+	}
 	return answer
 }
 

@@ -67,6 +67,9 @@ func Look(name string) (*control.Resource, error) {
 
 // Unfit says why a resource cannot have a service, and what to do. It returns "" if it can.
 func Unfit(r *control.Resource) string {
+	if last := r.Restore(); last.IsUnfinished() {
+		return last.Refusal(r.Name)
+	}
 	cannot := r.Name + " cannot have a service, because "
 	if len(r.Connections) < 2 {
 		return cannot + "it has fewer than three nodes. Two nodes cannot tell a dead peer from a cut cable, so both would run the service. Add a tie-breaker, which needs no disk"

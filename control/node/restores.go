@@ -1,0 +1,139 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup/unfinished"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/state"
+)
+
+// This file connects a resource with the keeper that remembers an unfinished restore.
+
+// SetRestore notes that a restore of a resource begins, or is over.
+func (n *Node) SetRestore(name string, next control.Restore) control.Result {
+	r := n.find(name)
+	if r == nil {
+		return control.Code(genl.ErrResNotKnown)
+	}
+	if err := r.restores.Set(r.restoreView(r.status()), next); err != nil {
+		return control.Fail(genl.ErrInvalidRequest, "%v", err)
+	}
+	return control.OK()
+}
+
+// AdmitRestorer lets the command that goes on with a restore connect to the resource's sockets.
+func (n *Node) AdmitRestorer(name string, admits bool) control.Result {
+	r := n.find(name)
+	if r == nil {
+		return control.Code(genl.ErrResNotKnown)
+	}
+	r.restores.Admit(admits)
+	return control.OK()
+}
+
+func (r *resource) startRestoreKeeper() {
+	r.restores = unfinished.NewKeeper(restoredResource{r}, r.n.cfg.VarLib, r.name(), r.log)
+	go r.restores.Run(r.life)
+	r.spawn(func() {
+		<-r.life.Done()
+		r.restores.AwaitEnd()
+	})
+}
+
+// lastRestore returns the record of the resource's last restore. The caller does not hold r.mu.
+func (r *resource) lastRestore() control.Restore { return r.restores.Current(r.diskStamps()) }
+
+// refuseHalfRestored returns why an application must not use a minor, or nil.
+func (r *resource) refuseHalfRestored(minor uint32) error {
+	last := r.lastRestore()
+	isHalf := func(v *volume) bool { return v.minor == minor && last.Has(int(v.number)) }
+	if !last.IsUnfinished() || !slices.ContainsFunc(r.volumeList(), isHalf) || r.restores.IsAdmitting() {
+		return nil
+	}
+	return errors.New(last.Refusal(r.name()))
+}
+
+// checkNoRestoreSince refuses a view whose instant may lie within a restore. before is the record from before that instant.
+func (r *resource) checkNoRestoreSince(before control.Restore) error {
+	switch now := r.lastRestore(); {
+	case now.IsUnfinished():
+		return errors.New(now.Refusal(r.name()))
+	case now.Turn != before.Turn:
+		return errors.New("a restore has only just ended. Try again")
+	}
+	return nil
+}
+
+func (r *resource) restoreFacts(s *replication.Status) string {
+	text, err := json.Marshal(r.restores.Facts(r.restoreView(s)))
+	if err != nil {
+		panic(fmt.Sprintf("node: the record of the restore: %v", err))
+	}
+	return string(text)
+}
+
+// noteForRestores wakes the keeper after a change that concerns it.
+func (r *resource) noteForRestores(t replication.Transition) {
+	switch t.Kind {
+	case replication.StConn:
+		if state.Conn(t.From) == state.Connected || state.Conn(t.To) == state.Connected {
+			r.restores.Regreet()
+		}
+	case replication.StRole, replication.StPeerRole, replication.StDisk, replication.StPeerDisk, replication.StRepl:
+		r.restores.Wake()
+	}
+}
+
+// restoredResource is an unfinished.Resource.
+type restoredResource struct{ r *resource }
+
+func (x restoredResource) View() unfinished.View { return x.r.restoreView(x.r.status()) }
+
+func (x restoredResource) Send(ctx context.Context, node uint8, n unfinished.Note) error {
+	return x.r.sendNote(ctx, node, topicRestore, n)
+}
+
+// diskStamps also has the disks that have been detached, because they may come back.
+func (r *resource) diskStamps() unfinished.Stamps {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	stamps := unfinished.Stamps{}
+	for _, v := range r.volumes {
+		if v.disk != nil || v.stamp != 0 {
+			stamps[v.number] = v.stamp
+		}
+	}
+	return stamps
+}
+
+func (r *resource) restoreView(s *replication.Status) unfinished.View {
+	view := unfinished.View{Name: r.name(), IsPrimary: s.Role == state.Primary, Stamps: r.diskStamps()}
+	for i := range s.Conns {
+		if c := &s.Conns[i]; c.State == state.Connected {
+			p := unfinished.Peer{Node: c.Peer, Name: fmt.Sprint("node ", c.Peer), Vouches: vouches(s, c)}
+			if name := r.peerNames[c.Peer%maxNodes].Load(); name != nil {
+				p.Name = *name
+			}
+			view.Peers = append(view.Peers, p)
+		}
+	}
+	return view
+}
+
+// vouches reports whether each volume has the peer's data here, or has no data that could be used without a resync.
+func vouches(s *replication.Status, c *replication.ConnStatus) bool {
+	return !slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
+		isLevel := func(p replication.PeerDeviceStatus) bool {
+			isCurrent := p.Disk == state.UpToDate || c.Role == state.Primary
+			return p.Vol == d.Vol && (p.Repl == state.Established && isCurrent && d.Disk == state.UpToDate || p.Repl == state.SyncTarget)
+		}
+		return d.Disk != state.Diskless && !slices.ContainsFunc(c.Devices, isLevel)
+	})
+}

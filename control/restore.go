@@ -1,0 +1,88 @@
+package control
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// Restore is the last restore of a backup into a resource. The same JSON is in the facts, in the notes between daemons and
+// in a file on each node with a disk.
+type Restore struct {
+	// Turn orders the versions of this record. It is 0 if there has been no restore.
+	Turn int64 `json:"turn,omitempty"`
+	// Volumes have only a part of the state. There are none once the restore has ended, or has been given up.
+	Volumes []int `json:"volumes,omitempty"`
+
+	Node   string `json:"node,omitempty"`    // Where the command was given.
+	Folder string `json:"folder,omitempty"`  // [HOST:]FOLDER, as that node reaches it.
+	State  string `json:"state,omitempty"`   // The name of the state.
+	Holder string `json:"holder,omitempty"`  // The name under which the folder holds the state, if it does.
+	IsPart bool   `json:"is-part,omitempty"` // The command has named one volume of several.
+
+	// Doubt says why this node does not know whether a restore is unfinished. It is neither stored nor taken from a peer.
+	Doubt string `json:"doubt,omitempty"`
+}
+
+// IsUnfinished reports whether a volume must not be taken for whole.
+func (r Restore) IsUnfinished() bool { return len(r.Volumes) > 0 || r.Doubt != "" }
+
+// Has reports whether this volume must not be taken for whole.
+func (r Restore) Has(volume int) bool { return slices.Contains(r.Volumes, volume) || r.Doubt != "" }
+
+// Refusal says why nobody may use the resource, and what to do. It is for a restore that is unfinished.
+func (r Restore) Refusal(resource string) string {
+	what := cmp.Or(r.Doubt, fmt.Sprintf("a restore of the state %s has not ended, so %s has only a part of it", r.State, resource))
+	return fmt.Sprintf("%s. 'urbdadm health %s' says how to finish the restore, or to give it up", what, resource)
+}
+
+// RestoreFacts are what a node knows of the last restore, and who else knows it.
+type RestoreFacts struct {
+	Restore
+	IsStored   bool   `json:"is-stored,omitempty"` // This node's file has this version, or the node needs no file.
+	StoreError string `json:"store-error,omitempty"`
+	// Awaited are the connected peers that have not answered this version yet. Silent are those that have never spoken of
+	// restores, as kernel DRBD and urbd 0.4 do not.
+	Awaited []string `json:"awaited,omitempty"`
+	Silent  []string `json:"silent,omitempty"`
+}
+
+// Restore decodes Facts.Restore. It is the zero value without the facts, and from a daemon of 0.4.
+func (r *Resource) Restore() (f RestoreFacts) {
+	if json.Unmarshal([]byte(r.Facts.Restore), &f) != nil {
+		return RestoreFacts{}
+	}
+	return f
+}
+
+// restoreKeeper is a Backend that remembers restores. Its methods return at once.
+type restoreKeeper interface {
+	// SetRestore makes next the version that follows the one whose Turn it has.
+	SetRestore(resource string, next Restore) Result
+	// AdmitRestorer lets clients of the NBD sockets in for a few seconds although a restore is unfinished, or ends that.
+	AdmitRestorer(resource string, admits bool) Result
+}
+
+// restore answers CmdRestore.
+func (q *request) restore() Result {
+	backend, ok := q.backend.(restoreKeeper)
+	if !ok {
+		return Fail(genl.ErrInvalidRequest, "this daemon remembers no restores")
+	}
+	var p genl.RestoreParms
+	_, err := q.m.Get(&p)
+	if r := q.decoded(err); !r.Succeeded() {
+		return r
+	}
+	if p.Record == "" {
+		return backend.AdmitRestorer(q.res.Name, p.Admits)
+	}
+	var next Restore
+	if err := json.Unmarshal([]byte(p.Record), &next); err != nil {
+		return Fail(genl.ErrInvalidRequest, "the record of the restore: %v", err)
+	}
+	return backend.SetRestore(q.res.Name, next)
+}

@@ -1,0 +1,99 @@
+package restore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// headSize covers the places where file systems, volume managers and partition tables have their signatures.
+const headSize = 1 << 20
+
+// A disk is written in place. What lies behind the volume's end stays as it is.
+//
+// Nobody can keep a program from opening a block device. So the disk's head is erased first and written last, and
+// until the restore has ended nothing finds a file system there to mount.
+type disk struct {
+	*os.File
+	head     []byte
+	isErased bool
+}
+
+// openDisk opens a block device, which nobody can mount until Close.
+func openDisk(path string, size int64) (Target, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|unix.O_EXCL, 0)
+	if errors.Is(err, unix.EBUSY) {
+		return nil, fmt.Errorf("%s is in use. Stop what has it open, or unmount it", path)
+	} else if err != nil {
+		return nil, err
+	}
+	has, err := f.Seek(0, io.SeekEnd)
+	if err == nil && has < size {
+		err = tooSmall(path, has, size)
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return &disk{File: f, head: make([]byte, min(size, headSize))}, nil
+}
+
+// writeHead makes the head stable as it is in memory.
+func (d *disk) writeHead() error {
+	if _, err := d.WriteAt(d.head, 0); err != nil {
+		return err
+	}
+	return d.Sync()
+}
+
+// withinHead returns how many bytes of a range lie in the head. The first call erases the head on the disk.
+func (d *disk) withinHead(offset, length int64) (_ int64, err error) {
+	if !d.isErased {
+		err = d.writeHead()
+		d.isErased = err == nil
+	}
+	return min(max(int64(len(d.head))-offset, 0), length), err
+}
+
+func (d *disk) Write(data []byte, offset int64) error {
+	kept, err := d.withinHead(offset, int64(len(data)))
+	if err != nil {
+		return err
+	}
+	if kept > 0 {
+		copy(d.head[offset:], data)
+	}
+	_, err = d.WriteAt(data[kept:], offset+kept)
+	return err
+}
+
+var zeroes [1 << 20]byte
+
+// Zero frees the range on a disk that then reads zeroes there. It writes short ranges, which the page cache joins with their
+// neighbours.
+func (d *disk) Zero(offset, length int64) error {
+	kept, err := d.withinHead(offset, length)
+	if err != nil {
+		return err
+	}
+	offset, length = offset+kept, length-kept
+	if length > int64(len(zeroes)) && unix.Fallocate(int(d.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, length) == nil {
+		return nil
+	}
+	for end := offset + length; offset < end; offset += int64(len(zeroes)) {
+		if err := d.Write(zeroes[:min(end-offset, int64(len(zeroes)))], offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *disk) Finish() error {
+	if err := d.Sync(); err != nil {
+		return err
+	}
+	return d.writeHead()
+}

@@ -1,0 +1,309 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/cli/terminal"
+)
+
+// A Destination is a resource, a disk or a file, together with the memory of a restore to it that has not ended.
+type Destination interface {
+	// Last returns that memory.
+	Last() control.Restore
+	// Remember replaces it, and returns when that is stable.
+	Remember(context.Context, control.Restore) error
+	// Open returns a target for each volume, and changes nothing.
+	Open(context.Context, []folder.Volume) ([]Target, error)
+	// IsInPlace reports whether the first write destroys what the destination had.
+	IsInPlace() bool
+}
+
+// A Job is one run of a restore. Its steps are Choose, Open and Write, and Close follows in any case.
+type Job struct {
+	Place  backup.Place
+	Word   string // It names the state. Without it, the job takes that of an unfinished restore, or else the newest.
+	Volume *int   // If it is not nil, only this volume is restored.
+
+	To     Destination
+	Name   string // That of the destination, for messages.
+	Node   string // The name of this machine.
+	Holder string // The folder holds the state under this name until the end. Without it, nothing is written into the folder.
+
+	IsChecked bool // The caller has just checked the state.
+	Progress  func(step string, done, total int64)
+	Stderr    io.Writer
+
+	// Choose sets these.
+	State   folder.State
+	Volumes []folder.Volume
+
+	from    backup.Reader
+	targets []Target
+}
+
+// Choose opens the state.
+func (j *Job) Choose(ctx context.Context) (err error) {
+	last, word := j.To.Last(), j.Word
+	goesOn := word == "" && last.State != "" && last.IsUnfinished()
+	if goesOn {
+		word = last.State
+	}
+	if j.from, err = j.Place.Open(ctx, word, j.Stderr); err != nil {
+		if j.from = nil; goesOn {
+			return fmt.Errorf("%w.\nAn unfinished restore to %s has begun with that state, from %s. Name that folder, or choose another state with --state", err, j.Name, last.Folder)
+		}
+		return err
+	}
+	j.State = j.from.State()
+	if j.Volumes = j.State.Volumes; j.Volume != nil {
+		if j.State.Volume(*j.Volume) == nil {
+			return fmt.Errorf("the state %s has no volume %d: 'urbdadm backup --list' shows the volumes", j.State.Name(), *j.Volume)
+		}
+		j.Volumes = []folder.Volume{*j.State.Volume(*j.Volume)}
+	}
+	if left := j.leftOf(last); len(left) > 0 && last.State != j.State.Name() {
+		return fmt.Errorf("volume %d of %s has only a part of the state %s, and this command would not write it. Finish that restore first, or run 'urbdadm restore --give-up %[2]s'",
+			left[0], j.Name, last.State)
+	}
+	if goesOn {
+		fmt.Fprintf(j.Stderr, "The restore of the state %s to %s has not ended, so this one takes the same state.\n", last.State, j.Name)
+	}
+	return nil
+}
+
+// leftOf returns the volumes of an unfinished restore that this job does not write. A file or a disk has only one.
+func (j *Job) leftOf(last control.Restore) []int {
+	if _, isPath := j.To.(*Path); isPath {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(last.Volumes), func(number int) bool {
+		return slices.ContainsFunc(j.Volumes, func(v folder.Volume) bool { return v.Number == number })
+	})
+}
+
+// What names what the job writes.
+func (j *Job) What() string {
+	text := fmt.Sprintf("the state %s of %s", j.State.Name(), j.State.Resource)
+	if len(j.Volumes) < len(j.State.Volumes) {
+		return fmt.Sprintf("volume %d of %s", j.Volumes[0].Number, text)
+	}
+	return text
+}
+
+// Open opens the destination.
+func (j *Job) Open(ctx context.Context) (err error) {
+	j.targets, err = j.To.Open(ctx, j.Volumes)
+	return err
+}
+
+// Close lets the state and the destination go.
+func (j *Job) Close() {
+	closeAll(j.targets)
+	if j.from != nil {
+		j.from.Close()
+	}
+	j.targets, j.from = nil, nil
+}
+
+func closeAll(targets []Target) {
+	for _, t := range targets {
+		t.Close()
+	}
+}
+
+// Write holds the state, checks it before anything is overwritten in place, and writes it.
+func (j *Job) Write(ctx context.Context) error {
+	before := j.To.Last()
+	begun := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Folder: absolute(j.Place), State: j.State.Name(), IsPart: j.Volume != nil}
+	left := begun
+	for _, v := range j.Volumes {
+		begun.Volumes = append(slices.Clone(begun.Volumes), v.Number)
+	}
+	begun.Holder = j.hold(ctx, before)
+	left.Holder = begun.Holder
+	if err := j.begin(ctx, begun); err != nil {
+		return j.withdraw(ctx, before, begun, err)
+	}
+	for i, v := range j.Volumes {
+		step := fmt.Sprintf("restoring volume %d", v.Number)
+		err := Volume(ctx, j.from, v, j.targets[i], func(done, total int64) { j.Progress(step, done, total) })
+		switch {
+		case err == nil:
+		case !j.To.IsInPlace() && errors.Is(err, backup.ErrDamaged): // No repetition would end this restore.
+			return j.withdraw(ctx, before, begun, fmt.Errorf("%s: %w", step, err))
+		default:
+			j.suspect(ctx, err)
+			j.warnOfRest(begun)
+			return fmt.Errorf("%s: %w", step, err)
+		}
+	}
+	ctx, cancel := tidying(ctx)
+	defer cancel()
+	if err := j.To.Remember(ctx, left); err != nil {
+		return fmt.Errorf("the state is written, but the restore still counts as unfinished: %w", err)
+	}
+	if !left.IsUnfinished() {
+		j.release(ctx, begun, before)
+	}
+	return nil
+}
+
+func (j *Job) begin(ctx context.Context, begun control.Restore) error {
+	if j.To.IsInPlace() && !j.IsChecked {
+		if err := j.from.Check(ctx, func(done, total int64) { j.Progress("checking", done, total) }); err != nil {
+			return fmt.Errorf("%s: %w", j.Place, err)
+		}
+	}
+	return j.To.Remember(ctx, begun)
+}
+
+// withdraw ends a job that has overwritten nothing.
+func (j *Job) withdraw(ctx context.Context, before, begun control.Restore, why error) error {
+	j.suspect(ctx, why)
+	isInterrupted := ctx.Err() != nil
+	ctx, cancel := tidying(ctx)
+	defer cancel()
+	if now := j.To.Last(); now.State != before.State || !slices.Equal(now.Volumes, before.Volumes) {
+		if err := j.To.Remember(ctx, before); err != nil {
+			return errors.Join(why, err)
+		}
+	}
+	switch isStillNeeded := before.IsUnfinished() && before.State == begun.State; {
+	case isStillNeeded || begun.Holder == "":
+	case isInterrupted:
+		j.warn("The folder keeps the state %s, so that you can repeat the command with --state %d. 'urbdadm backup --unpin %[2]d %s' ends that.", begun.State, j.State.Number, j.Place)
+	default:
+		if err := j.Place.Release(ctx, begun.State, begun.Holder, j.Stderr); err != nil {
+			j.warnOfHold(begun, err)
+		}
+	}
+	return fmt.Errorf("%w. Nothing was changed", why)
+}
+
+// tidying returns a context for what follows the work, also after an interrupt.
+func tidying(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
+}
+
+// hold returns the holder of the state, or "". A folder that cannot be written must not stop a restore.
+func (j *Job) hold(ctx context.Context, before control.Restore) string {
+	if j.Holder == "" {
+		return ""
+	}
+	holder := j.Holder
+	if before.IsUnfinished() && before.State == j.State.Name() {
+		holder = cmp.Or(before.Holder, holder)
+	}
+	if _, err := j.Place.Hold(ctx, j.State.Name(), holder, j.Stderr); err != nil && ctx.Err() == nil {
+		j.warn("The folder keeps the state only while this command runs, because the state could not be held: %v.", err)
+		return ""
+	}
+	return holder
+}
+
+// release ends the hold of this restore, that of the one which it has replaced, and those that interrupted checks have left.
+func (j *Job) release(ctx context.Context, ended, replaced control.Restore) {
+	if j.Holder == "" {
+		return
+	}
+	listing, err := j.Place.List(ctx, j.Stderr)
+	for _, s := range listing.States {
+		for _, holder := range s.Holds {
+			isReplaced := replaced.IsUnfinished() && s.Name() == replaced.State && holder == replaced.Holder
+			if isReplaced || holder == j.Holder || s.Name() == ended.State && holder == ended.Holder {
+				err = errors.Join(err, j.Place.Release(ctx, s.Name(), holder, j.Stderr))
+			}
+		}
+	}
+	if err != nil && ended.Holder != "" {
+		j.warnOfHold(ended, err)
+	}
+	if replaced.IsUnfinished() && !slices.ContainsFunc(listing.States, func(s folder.State) bool { return s.Name() == replaced.State }) {
+		j.releaseElsewhere(ctx, replaced)
+	}
+}
+
+// releaseElsewhere ends a hold in the folder that the record names.
+func (j *Job) releaseElsewhere(ctx context.Context, r control.Restore) {
+	if r.Holder == "" {
+		return
+	}
+	place, err := backup.ParsePlace(r.Folder)
+	if err == nil {
+		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
+	}
+	if err != nil && place.Host == "" && r.Node != j.Node { // The folder is not one that the nodes share.
+		place.Host = r.Node
+		err = place.Release(ctx, r.State, r.Holder, j.Stderr)
+	}
+	if err != nil {
+		j.warnOfHold(r, err)
+	}
+}
+
+// GiveUp has the destination count as whole, as it is. It needs neither Place nor Choose.
+func (j *Job) GiveUp(ctx context.Context) error {
+	last := j.To.Last()
+	if err := j.To.Remember(ctx, control.Restore{}); err != nil {
+		return err
+	}
+	j.releaseElsewhere(ctx, last)
+	return nil
+}
+
+// suspect has the next backup look at a state that was found damaged.
+func (j *Job) suspect(ctx context.Context, why error) {
+	if j.Holder != "" && errors.Is(why, backup.ErrDamaged) {
+		_ = j.Place.Suspect(ctx, j.State.Name(), j.Stderr) // The user hears of the damage in any case.
+	}
+}
+
+func (j *Job) warnOfRest(begun control.Restore) {
+	next := fmt.Sprintf("Repeat the command, which goes on with the state %s, or run 'urbdadm restore --give-up %s'.", begun.State, j.Name)
+	if j.To.IsInPlace() {
+		j.warn("%s has only a part of the state. Do not use it before a restore has run to its end. %s", j.Name, next)
+	} else {
+		j.warn("%s is as it was. %s", j.Name, next)
+	}
+}
+
+func (j *Job) warnOfHold(r control.Restore, err error) {
+	j.warn("The folder may still hold the state: %v. 'urbdadm backup --unpin %s %s' on %s ends that.", err, r.State, r.Folder, r.Node)
+}
+
+func (j *Job) warn(format string, args ...any) {
+	j.Progress("", 0, 0)
+	terminal.Labelled(j.Stderr, "warning", fmt.Sprintf(format, args...))
+}
+
+// absolute returns a folder as other commands find it. The record has to fit into a note, so a very long name is cut.
+func absolute(p backup.Place) string {
+	if whole, err := filepath.Abs(p.Path); err == nil && p.Host == "" {
+		p.Path = whole
+	}
+	return fmt.Sprintf("%.400s", strings.ToValidUTF8(p.String(), "?"))
+}
+
+// HolderFor returns the name under which a node holds a state for a destination.
+func HolderFor(destination, node string) string {
+	plain := func(text string) string {
+		return fmt.Sprintf("%.56s", strings.Map(func(r rune) rune {
+			if r == '.' || r == '-' || '0' <= r && r <= '9' || 'A' <= r && r <= 'Z' || 'a' <= r && r <= 'z' {
+				return r
+			}
+			return '_'
+		}, text))
+	}
+	return "restore-" + plain(destination) + "@" + plain(node)
+}

@@ -1,0 +1,217 @@
+package restore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/cli/terminal"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// ErrNotUp says that the daemon does not have a resource.
+var ErrNotUp = errors.New("is not up on this node")
+
+// A Resource is a Destination of which this node is Primary. The daemons of all its nodes remember the restore.
+type Resource struct {
+	name   string
+	stderr io.Writer
+	now    *control.Resource
+	last   control.Restore
+}
+
+// FindResource asks the daemon for a resource.
+func FindResource(name string, stderr io.Writer) (*Resource, error) {
+	r := &Resource{name: name, stderr: stderr}
+	if err := r.look(); err != nil {
+		return nil, err
+	}
+	r.last = r.now.Restore().Restore
+	return r, nil
+}
+
+func (r *Resource) look() error {
+	running, err := client.ExamineNamed(r.name)
+	if r.now = control.FindResource(running, r.name); err == nil && r.now == nil {
+		return fmt.Errorf("%s %w", r.name, ErrNotUp)
+	}
+	return err
+}
+
+// Last implements Destination.
+func (r *Resource) Last() control.Restore { return r.last }
+
+// IsInPlace implements Destination.
+func (r *Resource) IsInPlace() bool { return true }
+
+// CheckIdle refuses a resource whose restore cannot be given up here and now.
+func (r *Resource) CheckIdle() error {
+	for _, d := range r.now.Devices {
+		if slices.Contains(r.last.Volumes, int(d.Volume)) && d.Info.IsOpen {
+			return fmt.Errorf("volume %d of %s is in use, perhaps by the restore itself. 'urbdadm health %[2]s' names the user. Stop that first", d.Volume, r.name)
+		}
+	}
+	return r.checkRole()
+}
+
+func (r *Resource) checkRole() error {
+	if r.now.Info.Role != genl.RolePrimary {
+		return fmt.Errorf("this node is not the Primary of %s. Run the command there, or run 'urbdadm primary %[1]s' first", r.name)
+	}
+	return nil
+}
+
+// CheckFree refuses a resource that cannot take these volumes now, whatever their sizes are.
+func (r *Resource) CheckFree(volumes []folder.Volume) error {
+	if err := r.look(); err != nil {
+		return err
+	}
+	if s, _ := servicefile.Read(r.name); s != nil && s.Mode == servicefile.Run && !r.last.IsUnfinished() { // A damaged file starts nothing.
+		return fmt.Errorf("%s is in use by its service. Run 'urbdadm service %[1]s stop' and 'urbdadm primary %[1]s' first", r.name)
+	}
+	if err := r.checkRole(); err != nil {
+		return err
+	}
+	for _, v := range volumes {
+		switch d := r.now.Device(uint32(v.Number)); {
+		case d == nil:
+			return fmt.Errorf("%s has no volume %d. Add it, or choose another one with --volume", r.name, v.Number)
+		case d.Facts.Clients != "":
+			return fmt.Errorf("volume %d of %s is in use by %s. Stop that first", v.Number, r.name, d.Facts.Clients)
+		case d.Info.IsOpen:
+			return fmt.Errorf("volume %d of %s is in use. Stop what has it open, or unmount it", v.Number, r.name)
+		}
+	}
+	return nil
+}
+
+// Open implements Destination.
+func (r *Resource) Open(ctx context.Context, volumes []folder.Volume) (targets []Target, err error) {
+	if err := r.CheckFree(volumes); err != nil {
+		return nil, err
+	}
+	if r.last.IsUnfinished() {
+		if err := r.ask(&genl.RestoreParms{Admits: true}); err != nil {
+			return nil, err
+		}
+		defer func() { _ = r.ask(&genl.RestoreParms{}) }() // The admission also lapses by itself.
+	}
+	for _, v := range volumes {
+		var t Target
+		if d := r.now.Device(uint32(v.Number)); d.Stats.Socket != "" {
+			t, err = openSocket(ctx, d.Stats.Socket, v.Size)
+		} else {
+			t, err = openDisk(fmt.Sprintf("/dev/drbd%d", d.Minor), v.Size)
+		}
+		if err != nil {
+			closeAll(targets)
+			return nil, err
+		}
+		targets = append(targets, t)
+	}
+	return targets, nil
+}
+
+// How long Remember waits for the daemons.
+const (
+	answerPatience = time.Minute
+	// greetingPatience is for a peer that has not spoken of restores. One that knows them does that as soon as it connects.
+	greetingPatience = 3 * time.Second
+)
+
+// Remember implements Destination. It returns when this node and its connected peers have stored the record.
+func (r *Resource) Remember(ctx context.Context, next control.Restore) error {
+	if err := r.look(); err != nil {
+		return err
+	}
+	isBeginning := next.IsUnfinished()
+	for _, d := range r.now.Devices { // A socket takes further clients, and the check of the state has taken its time.
+		if isNew := next.Has(int(d.Volume)) && !r.last.Has(int(d.Volume)); isNew && strings.Contains(d.Facts.Clients, "), ") {
+			return fmt.Errorf("volume %d of %s has come into use by one of these: %s. Stop that first", d.Volume, r.name, d.Facts.Clients)
+		}
+	}
+	if r.now.Facts.Restore == "" {
+		if isBeginning {
+			r.warn("The daemon is of an earlier release, and would not remember an unfinished restore. Let no backup run meanwhile.")
+		}
+		return nil
+	}
+	next.Turn = r.last.Turn
+	text, err := json.Marshal(next)
+	if err == nil {
+		err = r.ask(&genl.RestoreParms{Record: string(text)})
+	}
+	if err != nil {
+		return err
+	}
+	return r.awaitStored(ctx, isBeginning)
+}
+
+// awaitStored fails only for a beginning. A node that has missed the end is on the safe side, and hears of it later.
+func (r *Resource) awaitStored(ctx context.Context, isBeginning bool) error {
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		if err := r.look(); err != nil {
+			return err
+		}
+		f, waited := r.now.Restore(), time.Since(began)
+		r.last = f.Restore
+		var trouble error
+		switch isLate := waited > answerPatience; {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case f.StoreError != "":
+			trouble = fmt.Errorf("the daemon cannot store its record of the restore: %s. Mend that file system", f.StoreError)
+		case isLate && !f.IsStored:
+			trouble = fmt.Errorf("the daemon has not stored its record of the restore within %v. Check the file system of /var/lib/urbd", answerPatience)
+		case isLate && len(f.Awaited) > 0:
+			trouble = fmt.Errorf("%s has not stored its record of the restore within %v. Check it with 'urbdadm health', or disconnect it", f.Awaited[0], answerPatience)
+		case !f.IsStored || len(f.Awaited) > 0 || isBeginning && len(f.Silent) > 0 && waited < greetingPatience:
+			continue
+		case isBeginning && len(f.Silent) > 0:
+			r.warn("Kernel DRBD and urbd 0.4 would not remember an unfinished restore. Let no backup run meanwhile on: %s.", strings.Join(f.Silent, ", "))
+		}
+		if trouble != nil && !isBeginning {
+			r.warn("The restore is over, but %v.", trouble)
+			return nil
+		}
+		return trouble
+	}
+}
+
+func (r *Resource) warn(format string, args ...any) {
+	terminal.Labelled(r.stderr, "warning", fmt.Sprintf(format, args...))
+}
+
+func (r *Resource) ask(p *genl.RestoreParms) error {
+	daemon, err := netlink.Dial()
+	if err != nil {
+		return err
+	}
+	defer daemon.Close()
+	m := genl.NewMessage(genl.CmdRestore, genl.NoMinor, 0)
+	m.PutContext(genl.Named(r.name))
+	m.Put(p)
+	reply, err := daemon.Do(m)
+	if refused, is := errors.AsType[*netlink.Error](err); is && refused.Errno == unix.EPERM {
+		return errors.New("only root may restore a resource. Repeat the command with sudo")
+	} else if err != nil || reply.Code().OK() {
+		return err
+	}
+	var said genl.CfgReply
+	if _, err := reply.Get(&said); err != nil || len(said.InfoText) == 0 {
+		return fmt.Errorf("the daemon has refused the record of the restore (%v). Check %s with 'urbdadm health'", reply.Code(), r.name)
+	}
+	return errors.New(strings.Join(said.InfoText, " "))
+}

@@ -1,0 +1,87 @@
+package unfinished
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// A record is the content of a resource's file.
+type record struct {
+	Stamps  Stamps          `json:"stamps"`
+	Restore control.Restore `json:"restore"`
+}
+
+var recordFile = stored.Kind{}
+
+func recordPath(varLib, resource string) string {
+	return filepath.Join(varLib, "restore", resource+".json")
+}
+
+// Forget removes the file of a resource that is gone.
+func Forget(varLib, resource string) error { return remove(recordPath(varLib, resource)) }
+
+func remove(path string) error {
+	if err := os.Remove(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(path))
+}
+
+// A Path is an unfinished restore to a file or to a disk. Its Restore has no turn.
+type Path struct {
+	Target  string          `json:"target"` // The whole path, without symbolic links.
+	Restore control.Restore `json:"restore"`
+}
+
+var pathFile = stored.Kind{Next: "Remove it, and name the state with --state if you repeat the restore", IsIndented: true}
+
+func pathsDir(varLib string) string { return filepath.Join(varLib, "restore", "paths") }
+
+// Key stands for a target in the names of files and holders.
+func Key(target string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(target))) }
+
+func pathOf(varLib, target string) string {
+	return filepath.Join(pathsDir(varLib), Key(target)+".json")
+}
+
+// ReadPath returns the unfinished restore to a target, or the zero value.
+func ReadPath(varLib, target string) (control.Restore, error) {
+	var p Path
+	err := pathFile.Read(pathOf(varLib, target), &p)
+	if !stored.IsRefused(err) { // A user who cannot look into the folder has not written to it either.
+		err = nil
+	}
+	return p.Restore, err
+}
+
+// Write makes the note stable, or removes it if the restore is over.
+func (p Path) Write(varLib string) error {
+	if !p.Restore.IsUnfinished() {
+		return remove(pathOf(varLib, p.Target))
+	}
+	return pathFile.Write(pathOf(varLib, p.Target), p)
+}
+
+// Paths returns all unfinished restores to files and disks, and the errors of the notes that are refused.
+func Paths(varLib string) (all []Path, refusals []error) {
+	names, _ := filepath.Glob(filepath.Join(pathsDir(varLib), "*.json")) // The pattern is valid.
+	for _, name := range names {
+		var p Path
+		if err := pathFile.Read(name, &p); err == nil {
+			all = append(all, p)
+		} else if stored.IsRefused(err) {
+			refusals = append(refusals, err)
+		}
+	}
+	return all, refusals
+}

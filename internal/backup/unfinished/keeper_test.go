@@ -1,0 +1,172 @@
+package unfinished
+
+import (
+	"context"
+	"os"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/stored/storedtest"
+)
+
+// node is a keeper whose steps the test takes.
+type node struct {
+	*Keeper
+	t     *testing.T
+	id    uint8
+	dir   string
+	view  View
+	peers map[uint8]*node
+}
+
+func newNode(t *testing.T, id uint8, stamps Stamps) *node {
+	n := &node{t: t, id: id, dir: t.TempDir(), view: View{Name: "r0", Stamps: stamps}}
+	n.boot()
+	return n
+}
+
+func (n *node) boot() {
+	n.Keeper, n.peers, n.view.Peers, n.view.IsPrimary = NewKeeper(n, n.dir, n.view.Name, zerolog.Nop()), map[uint8]*node{}, nil, false
+	n.load()
+	n.Wake()
+}
+
+func (n *node) View() View { return n.view }
+
+func (n *node) Send(_ context.Context, to uint8, note Note) error {
+	n.peers[to].Take(n.id, note)
+	return nil
+}
+
+func connect(a, b *node, vouches bool) {
+	for _, pair := range [][2]*node{{a, b}, {b, a}} {
+		n, peer := pair[0], pair[1]
+		n.peers[peer.id], n.view.Peers = peer, []Peer{{Node: peer.id, Name: "peer", Vouches: vouches}}
+		n.Regreet()
+	}
+	settle(a, b)
+}
+
+func cut(nodes ...*node) {
+	for _, n := range nodes {
+		n.view.Peers = nil
+		n.Regreet()
+	}
+	settle(nodes...)
+}
+
+// settle takes steps until no keeper has work.
+func settle(nodes ...*node) {
+	for rounds, isBusy := 0, true; isBusy; rounds++ {
+		if isBusy = false; rounds > 20 {
+			nodes[0].t.Fatal("the keepers do not stop talking")
+		}
+		for _, n := range nodes {
+			select {
+			case <-n.due:
+				n.step(context.Background())
+				isBusy = true
+			default:
+			}
+		}
+	}
+}
+
+func (n *node) set(volumes ...int) {
+	n.t.Helper()
+	n.view.IsPrimary = true
+	if err := n.Set(n.view, control.Restore{Turn: n.Current(n.view.Stamps).Turn, Volumes: volumes, State: "s"}); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) expect(isUnfinished bool, when string) {
+	n.t.Helper()
+	if got := n.Current(n.view.Stamps); got.IsUnfinished() != isUnfinished {
+		n.t.Fatalf("%s, node %d has %+v", when, n.id, got)
+	}
+}
+
+func restoringPair(t *testing.T) (a, b *node) {
+	a, b = newNode(t, 0, Stamps{0: 1}), newNode(t, 1, Stamps{0: 2})
+	connect(a, b, true)
+	a.set(0)
+	settle(a)
+	if f := a.Facts(a.view); !f.IsStored || len(f.Awaited) != 1 {
+		t.Fatalf("before the peer has stored the beginning, the facts are %+v", f)
+	}
+	settle(a, b)
+	if f := a.Facts(a.view); !f.IsStored || len(f.Awaited)+len(f.Silent) > 0 {
+		t.Fatalf("after the peer's answer, the facts are %+v", f)
+	}
+	return a, b
+}
+
+func TestKeeper_ANodeThatWasCutOffHasToCatchUp(t *testing.T) {
+	a, b := restoringPair(t)
+	cut(a, b)
+	a.set()
+	settle(a)
+	b.boot()
+	b.expect(true, "after a crash")
+	connect(a, b, false)
+	a.expect(false, "beside a node with the old record")
+	b.expect(true, "before the resync")
+	connect(a, b, true)
+	b.boot()
+	b.expect(false, "after the resync and a crash")
+}
+
+func TestKeeper_TheRecordBelongsToTheData(t *testing.T) {
+	a, b := restoringPair(t)
+	cut(a, b)
+	b.view.Stamps = Stamps{0: 3}
+	b.boot()
+	b.expect(false, "with new meta data")
+	connect(a, b, false)
+	b.boot()
+	b.expect(true, "with a copy of the half")
+
+	b.view.Name = "r1"
+	settle(b)
+	b.boot()
+	b.expect(true, "under a new name")
+
+	client := newNode(t, 2, nil)
+	connect(a, client, true)
+	client.expect(true, "without a disk")
+	cut(a, client)
+	client.expect(false, "with neither a disk nor a peer")
+}
+
+func TestKeeper_ADamagedFileCountsAsUnfinished(t *testing.T) {
+	a, b := restoringPair(t)
+	a.set()
+	settle(a, b)
+	cut(a, b)
+	path := recordPath(b.dir, "r0")
+	storedtest.Damage(t, path, func() (r record, err error) {
+		err = recordFile.Read(path, &r)
+		return r, err
+	})
+	if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	b.boot()
+	settle(b)
+	b.expect(true, "with a damaged file")
+	connect(a, b, true)
+	a.expect(false, "beside a node in doubt")
+	b.boot()
+	b.expect(false, "after the peer has told")
+}
+
+func TestPath_IsNotTrustedBlindly(t *testing.T) {
+	dir := t.TempDir()
+	if err := (Path{"/dev/sdz", control.Restore{Volumes: []int{0}, State: "s"}}).Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	storedtest.Damage(t, pathOf(dir, "/dev/sdz"), func() (control.Restore, error) { return ReadPath(dir, "/dev/sdz") })
+}

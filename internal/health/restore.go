@@ -1,0 +1,60 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+)
+
+// This file judges a restore that has not ended.
+
+func (j *judge) restore() {
+	last, name := j.r.Restore().Restore, j.r.Name
+	if !last.IsUnfinished() {
+		return
+	}
+	f := Finding{Kind: RestoreUnfinished, Level: Critical, Doing: "The daemon refuses backups, views and new clients, and no service is started.",
+		Risk: "Programs would take a mix of two states for their data."}
+	giveUp := fmt.Sprintf("'urbdadm restore --give-up %s' on the Primary takes the data as they are.", name)
+	if last.Doubt != "" {
+		f.Reason = sentence(last.Doubt)
+		f.Advise("A peer with the same data answers that when it connects. Otherwise restore a backup, or decide that none is unfinished: " + giveUp)
+		j.add(f)
+		return
+	}
+	f.Reason = fmt.Sprintf("The restore of the state %s from %s, which was begun on %s, has not ended.", last.State, last.Folder, last.Node)
+	primary, commands := j.Node, []Command(nil)
+	if peers := primaryPeers(j.r); j.r.Info.Role != genl.RolePrimary && len(peers) > 0 {
+		primary = peers[0]
+	} else if j.r.Info.Role != genl.RolePrimary {
+		commands = append(commands, j.adm("primary", name))
+	}
+	if strings.HasPrefix(last.Folder, "/") && primary != last.Node {
+		last.Folder = last.Node + ":" + last.Folder
+	}
+	f.Advise(giveUp+" To finish the restore, wait for its command, or repeat that if it has ended.", slices.Concat(commands, repeatRestore(primary, last, name))...)
+	j.add(f)
+}
+
+// repeatRestore returns the commands that go on with a restore.
+func repeatRestore(node string, last control.Restore, target string) (commands []Command) {
+	words := []string{"restore", last.Folder, target, "--state", last.State}
+	if !last.IsPart {
+		return []Command{Adm(node, words...)}
+	}
+	for _, volume := range last.Volumes {
+		commands = append(commands, Adm(node, slices.Concat(words, []string{"--volume", strconv.Itoa(volume)})...))
+	}
+	return commands
+}
+
+// AddRestore adds the problem of a restore to a file or a disk that has not ended.
+func (n *NodeReport) AddRestore(target string, last control.Restore) {
+	text := fmt.Sprintf("The restore of the state %s to %s has not ended. 'urbdadm restore --give-up %[2]s' forgets it. To finish it, wait for its command, or repeat that if it has ended.", last.State, target)
+	commands := repeatRestore(n.Node, last, target)
+	n.AddProblem(Warning, adviceText(text, commands), commands...)
+}
