@@ -95,15 +95,17 @@ type Result struct {
 // mostMends is how often a backup begins again because a bad sector that it has met was mended.
 const mostMends = 8
 
-// errStoredOnDamage says that the read-back has found damage in the state that was just stored.
-var errStoredOnDamage = fmt.Errorf("%w", ErrDamaged)
+// metDamage is damage that has come to light only while a state was stored or read back. The folder has noted it.
+type metDamage struct{ error }
+
+func (m metDamage) Unwrap() error { return m.error }
 
 // Run makes one backup. If that turns out to stand on damaged blocks, it makes a second one, which heals them.
 func Run(ctx context.Context, o Options) (Result, error) {
 	for mends, mayHeal := 0, true; ; mends++ {
 		r, err := o.runOnce(ctx)
 		switch {
-		case errors.Is(err, errStoredOnDamage) && mayHeal && ctx.Err() == nil:
+		case errors.As(err, new(metDamage)) && mayHeal && ctx.Err() == nil:
 			mayHeal = false
 		case errors.Is(err, view.ErrMended) && mends < mostMends && ctx.Err() == nil:
 		case errors.Is(err, view.ErrMended), errors.Is(err, view.ErrUnreadable):
@@ -179,7 +181,7 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	case err != nil:
 		return fmt.Errorf("the state %s is stored, but could not be read back, or earlier ones could not be removed: %w", r.Name, err)
 	case left.Damage != "":
-		return fmt.Errorf("%w: %s: %s. Check the disk of the folder", errStoredOnDamage, r.Name, left.Damage)
+		return metDamage{fmt.Errorf("%w: %s: %s. Check the disk of the folder", ErrDamaged, r.Name, left.Damage)}
 	}
 	r.Kept, r.Damaged = left.Kept, left.Damaged
 	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
@@ -204,11 +206,13 @@ func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *R
 		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
 		s.total += volume.Size()
 	}
-	if err := w.Begin(ctx, q); err != nil {
+	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
 		return err
 	}
 	for _, volume := range v.Volumes() {
-		if err := s.sendVolume(ctx, volume); err != nil {
+		if err := s.sendVolume(ctx, volume); errors.Is(err, ErrDamaged) {
+			return metDamage{err}
+		} else if err != nil {
 			return err
 		}
 	}

@@ -74,7 +74,7 @@ type writer interface {
 	Status() folder.Status
 	Verify(context.Context, folder.Progress) error
 	Alive() error
-	Begin(context.Context, folder.Request) error
+	Begin(context.Context, folder.Request, folder.Progress) error
 	BeginVolume() (stored int64, err error)
 	Compare([]block.Run, block.Hash) ([]block.Hash, error)
 	Put(*block.Batch) error

@@ -38,11 +38,48 @@ func TestBackup_StoresOnlyChanges(t *testing.T) {
 	}
 	adm(t, beta, "", "backup --check r0 "+folder+" --state 6", 0, "every block")
 	adm(t, beta, "", "backup --list "+folder, 0, "Z-7  r0        beta", "--keep-last 3")
+	// A new rule asks before it removes states.
+	before := statesIn(t, beta, folder)
+	adm(t, beta, "", "--dry-run backup r0 "+folder+" --keep-monthly 12", 0, before[1].Name, before[2].Name)
+	adm(t, beta, "no\n", "backup r0 "+folder+" --keep-monthly 12", 1, before[2].Name, "nothing was changed")
+	adm(t, beta, "", "backup --pin 5 "+folder, 0, "is pinned")
+	adm(t, beta, "yes\n", "backup --prune "+folder+" --keep-last 1", 0, before[1].Name, "States in the folder: 2.")
+	// A damaged catalog is refused, and made again.
+	beta.Run("sed", "-i", `s/"states"/"stater"/`, folder+"/catalog.json")
+	adm(t, beta, "", "backup r0 "+folder, 2, "catalog.json cannot be used", "--repair")
+	adm(t, beta, "", "backup --repair r0 "+folder, 0, "Z-5  r0        alpha", "pinned")
+	beta.Run("mv", folder, folder+".away")
+	adm(t, beta, "", "backup r0 "+folder, 1, "--anew")
+	beta.Run("mv", folder+".away", folder)
+	adm(t, beta, "", "backup r0 "+folder, 0)
+	fillAndFree(t, c)
 	// A terminal gets a bar.
 	beta.Shell("mkdir -p /dev/pts; mount -t devpts -o newinstance own /dev/pts; ln -sf pts/ptmx /dev/ptmx")
 	if out := beta.Run("script", "-qec", "urbdadm backup --check "+folder, "/dev/null"); !strings.Contains(out, "r0: checking [") {
 		t.Errorf("a terminal shows %q", out)
 	}
+}
+
+// fillAndFree backs up into a file system that has no room for any data twice, and that others fill to its last block.
+func fillAndFree(t *testing.T, c *native.Cluster) {
+	beta, disk := c.Nodes[1], t.TempDir()
+	line := "backup r0 " + disk + "/r0"
+	beta.Run("mount", "-t", "tmpfs", "-o", "size=17600k", "small", disk)
+	adm(t, beta, "", line+" --keep-last 2", 0)
+	write(t, c, 0, 8*mib, noise(20, 6*mib))
+	for range 3 {
+		adm(t, beta, "", line, 0)
+	}
+	write(t, c, 0, 0, noise(21, 2*mib))
+	adm(t, beta, "", line, 0)
+	write(t, c, 0, 2*mib, noise(22, 2*mib))
+	adm(t, beta, "", line, 1, "no space left", "--prune")
+	beta.Shell("! cat /dev/zero > " + disk + "/other")
+	adm(t, beta, "", "backup --prune "+disk+"/r0 --keep-last 1 --yes", 0, "States in the folder: 1.")
+	beta.Run("rm", disk+"/other")
+	adm(t, beta, "", line, 0, "stored 2")
+	adm(t, beta, "", "backup --check "+disk+"/r0", 0)
+	beta.Run("umount", disk)
 }
 
 func TestBackup_Refusals(t *testing.T) {
@@ -81,6 +118,8 @@ func TestBackup_Refusals(t *testing.T) {
 	adm(t, alpha, "", "backup r0 "+folder, 2, "does not fit its hash")
 	adm(t, alpha, "", "backup --check "+folder, 2, "does not fit its hash")
 	adm(t, alpha, "", "restore "+folder+" r0 --yes", 2, "Nothing was changed")
+	adm(t, alpha, "", "backup r0 "+folder, 0, "whole again")
+	adm(t, alpha, "", "backup --check "+folder, 0)
 }
 
 // Without quorum, only the generations tell that a node has been left behind, or has gone its own way.

@@ -63,7 +63,8 @@ type catalog struct {
 	Merging    string       `json:"merging,omitempty"` // The layer that may have got a part of its child's blocks.
 	LastLayer  int64        `json:"lastLayer"`         // The highest number in the name of a layer so far.
 
-	ReadBack readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
+	IsTrusted bool     `json:"trusted,omitempty"` // It has been held against the files, and has had a checksum ever since.
+	ReadBack  readBack `json:"readBack,omitzero"` // It is zero in a catalog of 0.4.
 
 	suspects []string // The files that say that a check has failed.
 }

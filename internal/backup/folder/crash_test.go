@@ -22,8 +22,10 @@ import (
 )
 
 var (
-	powerCuts = flag.Int("cuts", 1, "power cuts that are drawn after each step")
-	qemuEvery = flag.Int("qemu", 16, "qemu-img reads each so many of the folders")
+	powerCuts    = flag.Int("cuts", 1, "power cuts that are drawn after each step")
+	qemuEvery    = flag.Int("qemu", 16, "qemu-img reads each so many of the folders")
+	seed         = flag.Uint64("seed", 1, "it chooses the bytes that are changed")
+	changedBytes = flag.Int("bytes", 3, "so many bytes of each file are changed")
 )
 
 // content is a volume, with the byte of which each block is full.
@@ -61,7 +63,7 @@ func store(dir *confined.Dir, c content, at time.Time, keep Keep, stopAt int64) 
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	err = errors.Join(w.Verify(context.Background(), noProgress),
-		w.Begin(context.Background(), Request{Keep: &keep, Source: Source{Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}}))
+		w.Begin(context.Background(), Request{Keep: &keep, Source: Source{Resource: "r0", Time: at, Volumes: []Volume{{Size: c.size}}}}, noProgress))
 	if _, begun := w.BeginVolume(); err != nil || begun != nil {
 		return errors.Join(err, begun)
 	}

@@ -19,6 +19,7 @@ func (w *Writer) recover() error {
 	if err := c.checkAgainst(w.dir); err != nil {
 		return err
 	}
+	c.IsTrusted = true
 	if w.dir.Lacks(layersDir) {
 		if err := w.dir.Mkdir(layersDir); err != nil {
 			return err
@@ -64,14 +65,25 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 	}
 	for _, name := range names {
 		isRenamed := slices.ContainsFunc(c.States, func(s State) bool { return s.Renamed == name })
-		if stateName.MatchString(name) && (numberOf(name) > next && !isRenamed || isRenamed && !c.ReadBack.IsOn) {
+		if stateName.MatchString(name) && (numberOf(name) > next && !isRenamed || isRenamed && !c.IsTrusted) {
 			return refuseCatalog(fmt.Errorf("it does not list %s", name))
 		}
 	}
-	if c.ReadBack.IsOn {
+	if c.IsTrusted {
 		return nil
 	}
+	// 0.4 prunes after each backup, so only one state can be left over, unless a digit of the rule has changed.
+	needed, leftOver := c.Keep.needed(c.States), 0
 	for _, s := range c.States {
+		if !needed[s.Number] {
+			if heads, err := lockHeads(dir, &s, true); err == nil {
+				heads.close()
+				leftOver++
+			}
+		}
+		if leftOver > 1 {
+			return refuseCatalog(fmt.Errorf("its rule, %v, does not fit its states", c.Keep))
+		}
 		for _, v := range s.Volumes {
 			path := headPath(dirOf(dir, &s), &v)
 			if h, err := readHeader(dir, path); err == nil && h.Backing != headOf(&v).Backing {

@@ -365,6 +365,7 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 		for number := next.First; len(f.rotten) > 0 && number < next.End(); number++ {
 			delete(f.rotten, number)
 		}
+		s.progress(s.done, max(s.total, s.done))
 		err := errors.Join(context.Cause(s.ctx), s.Alive(), toggle(next))
 		if err == nil && s.withData && !next.IsZero {
 			err = s.readPiece(next, f)
@@ -384,7 +385,6 @@ func (s *survey) readPart(p *part, from, to int64, f *finding) error {
 func (s *survey) readPiece(p piece, f *finding) error {
 	data, actual := s.data[:p.Count*block.Size], s.actual[:p.Count]
 	s.done += int64(len(data))
-	s.progress(s.done, max(s.total, s.done))
 	if _, err := p.layer.data.ReadAt(data, p.at); isDamage(p.layer.explain(err)) {
 		clear(actual)
 	} else if err != nil {

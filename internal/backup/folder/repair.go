@@ -79,7 +79,7 @@ func rebuild(dir *confined.Dir, resource string) (c *catalog, isRuleKnown bool, 
 	}
 	slices.SortFunc(records, func(a, b record) int { return cmp.Compare(a.State.Number, b.State.Number) })
 	records = slices.CompactFunc(records, func(a, b record) bool { return a.State.Number == b.State.Number })
-	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: DefaultKeep, ReadBack: readBack{IsOn: true}}
+	c = &catalog{Format: plainFormat, ID: rand.Text(), Keep: DefaultKeep, IsTrusted: true, ReadBack: readBack{IsOn: true}}
 	for _, r := range records {
 		if err := c.adopt(dir, r.State, r.Folder == ""); err != nil && !isDamage(err) {
 			return nil, false, err

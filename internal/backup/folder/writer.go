@@ -66,6 +66,7 @@ type Writer struct {
 	mustHeal   bool            // The folder was in doubt from the start, so the sender compares every block.
 	findings   map[int]finding // What Verify has found in each volume of the newest state.
 	isVerified bool
+	isClosed   bool
 	request    *Request
 	volume     *volumeWriter
 	finished   []*volumeWriter
@@ -170,6 +171,9 @@ func (w *Writer) step(do func() error) error {
 		err = do()
 	}
 	w.isSpent = w.isSpent || err != nil
+	if newest := w.catalog.newest(); errors.Is(err, ErrDamaged) && w.request != nil && newest != nil {
+		_ = makeNote(w.dir, suspectName(newest)) // Without the note, the next backup meets the same damage and tries again.
+	}
 	if confined.IsFull(err) {
 		return fmt.Errorf("%w. Make room there, or keep fewer states: 'urbdadm backup --prune FOLDER' takes the options --keep-*", err)
 	}
@@ -208,7 +212,7 @@ func (w *Writer) isNewestChanged() bool {
 }
 
 // Begin decides whether the folder takes a state. A new rule holds at once, so that it makes room for that state.
-func (w *Writer) Begin(ctx context.Context, q Request) error {
+func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error {
 	return w.step(func() error {
 		if !w.isVerified || w.request != nil {
 			return errOutOfOrder
@@ -219,7 +223,7 @@ func (w *Writer) Begin(ctx context.Context, q Request) error {
 		c := w.catalog
 		if q.Keep != nil && *q.Keep != c.Keep {
 			c.Keep = *q.Keep
-			if err := w.prune(ctx, func(_, _ int64) {}); err != nil {
+			if err := w.prune(ctx, progress); err != nil {
 				return err
 			}
 		}
@@ -383,6 +387,10 @@ func (w *Writer) pruneAfter(ctx context.Context, bytes int64, progress Progress)
 func (w *Writer) Close() (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.isClosed {
+		return nil
+	}
+	w.isClosed = true
 	if w.volume != nil {
 		if !w.isSpent {
 			err = w.volume.checkpoint()

@@ -63,14 +63,14 @@ func (c *Client) Verify(_ context.Context, progress folder.Progress) error {
 }
 
 // Begin is that of folder.Writer.
-func (c *Client) Begin(_ context.Context, q folder.Request) error {
+func (c *Client) Begin(_ context.Context, q folder.Request, progress folder.Progress) error {
 	if q.Keep != nil && q.Keep.Minutely > 0 && c.status.Release == 0 {
 		return ErrOldReceiver // It would follow the rest of the rule.
 	}
 	if err := q.CheckAttachments(); err != nil {
 		return err
 	}
-	return c.call(call{Method: "Begin", Request: &q}, waiter{}, nil)
+	return c.call(call{Method: "Begin", Request: &q}, waiter{progress: progress}, nil)
 }
 
 // BeginVolume is that of folder.Writer.

@@ -194,7 +194,7 @@ func (s *server) write(ctx context.Context, c call) (any, error) {
 	case c.Method == "Verify":
 		return nil, s.writer.Verify(ctx, s.progress)
 	case c.Method == "Begin" && c.Request != nil:
-		return nil, s.writer.Begin(ctx, *c.Request)
+		return nil, s.writer.Begin(ctx, *c.Request, s.progress)
 	case c.Method == "BeginVolume":
 		return s.writer.BeginVolume()
 	case c.Method == "Commit":

@@ -1,0 +1,224 @@
+package folder
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/qcow2"
+)
+
+// Nobody asks for a check here. The backup after the damage finds it, and the next one is whole.
+func TestDamageIsFoundAndHealed(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage func(*lab)
+		found  []int64
+		blocks int64 // So many blocks does the healing store.
+	}{
+		"a block of the base":         {func(l *lab) { l.rot(1, 3) }, []int64{-1, -2, -3}, 1},
+		"a block of the second layer": {func(l *lab) { l.rot(2, 50) }, []int64{1, -2, -3}, 1},
+		"a block that is hidden":      {func(l *lab) { l.rot(1, 9) }, []int64{-1, 2, 3}, 0},
+		"a hash": {func(l *lab) {
+			in, at := l.placeOf(2, 50)
+			l.flip(hashesPath(in.Hashes), hashOffset(at), 1)
+		}, []int64{1, -2, -3}, 51},
+		"a table": {func(l *lab) {
+			in, _ := l.placeOf(2, 50)
+			l.flip(imagePath(in.Name), 67*qcow2.ClusterSize+16+15, 1)
+		}, []int64{1, -2, -3}, 51},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, Keep{Last: 9})
+			l.backUp(1, 0, 10)
+			l.backUp(2, 9, 42)
+			c.damage(l)
+			l.hide()
+			l.backUp(3, 0, 1)
+			l.expect(c.found...)
+			l.backUp(3, 0, 1)
+			l.expect(append(c.found, 4)...)
+			if whole := l.do(Order{}).LastWhole(); whole.Number != 4 || whole.Changed != c.blocks*block.Size {
+				t.Errorf("the last whole state is %+v", whole)
+			}
+			l.must(qemuCompares(l.path+"/"+l.nameOf(4)+"/volume0.qcow2", l.volume))
+			l.keep = Keep{Last: 1}
+			l.backUp(4, 1, 1)
+			if l.expect(5); len(l.catalog().Layers) != 1 {
+				t.Errorf("these layers are left: %v", l.catalog().Layers)
+			}
+		})
+	}
+}
+
+// The pass has not come to the block, and the state is due to go.
+func TestLastWholeStateOutlivesTheRule(t *testing.T) {
+	l := newLab(t, Keep{Last: 2})
+	l.backUp(1, 0, 4)
+	l.backUp(2, 4, 4)
+	l.rot(2, 5)
+	l.do(Order{Task: Tend, Care: Care{Keep: &Keep{Last: 1}}})
+	l.expect(1, -2)
+	if whole := l.do(Order{}).LastWhole(); whole.Number != 1 || l.catalog().Format != guardedFormat {
+		t.Errorf("the last whole state is %+v, and 0.4 must not prune it", whole)
+	}
+	l.keep = Keep{Last: 1}
+	l.backUp(3, 0, 1)
+	if l.expect(3); l.catalog().Format != plainFormat {
+		t.Error("0.4 is still kept out")
+	}
+}
+
+func TestFailedCheckLeavesItsMark(t *testing.T) {
+	l := newLab(t, Keep{Last: 9})
+	l.backUp(1, 0, 4)
+	l.backUp(2, 4, 4)
+	l.rot(1, 1)
+	w := l.writer()
+	if listing := l.do(Order{Task: Suspect, State: "1"}); listing.LastWhole() != nil {
+		t.Errorf("a state counts as whole: %+v", listing)
+	}
+	l.must(w.Close())
+	l.backUp(3, 9, 1)
+	l.expect(-1, -2, 3)
+
+	l.do(Order{Task: Suspect}) // This check has failed for a reason that has passed.
+	l.backUp(4, 9, 1)
+	l.expect(-1, -2, 3, 4)
+}
+
+// Merges and new states do not set the pass back, and each step reads little.
+func TestReadBackIsBounded(t *testing.T) {
+	l := newLab(t, Keep{Last: 1})
+	for i := range int64(4) {
+		l.volume = l.volume.with(1, i*4096, 2)
+	}
+	l.backUp(1, 0, 1)
+	l.rot(1, 3*4096)
+	for step := range 4 {
+		l.do(Order{Task: Tend, Care: Care{ReadBack: 1}})
+		if at := l.catalog().ReadBack.Block; step < 3 && at != int64(step+1)*4096 {
+			t.Fatalf("step %d has come to block %d", step, at)
+		}
+	}
+	l.expect(-1)
+}
+
+// as04 takes from a folder all that 0.4 does not write.
+func (l *lab) as04() {
+	c := l.catalog()
+	c.ReadBack, c.IsTrusted = readBack{}, false
+	for i := range c.States {
+		c.States[i] = State{Number: c.States[i].Number, Source: c.States[i].Source, Changed: c.States[i].Changed}
+		l.must(l.dir.Remove(c.States[i].Name() + "/" + recordFile))
+	}
+	text, err := catalogKind.Encode(c)
+	l.must(err)
+	_, text, _ = bytes.Cut(text, []byte(","))
+	l.must(os.WriteFile(l.path+"/"+catalogFile, append([]byte("{"), text...), 0o600))
+}
+
+// copy returns a lab with a copy of the folder, made by replaying what was written.
+func (l *lab) copy(disk *inode) *lab {
+	other := newLab(l.T, l.keep)
+	other.dir.Close()
+	l.must(errors.Join(os.Remove(other.path), disk.build(other.path, nil)))
+	other.dir, other.volume, other.now, other.made = openDir(other.path), l.volume, l.now, l.made
+	other.hide()
+	return other
+}
+
+// One byte of one file changes. No state gives wrong data, none is lost that was still whole, and the backups go on.
+func TestOneChangedByte(t *testing.T) {
+	origin, disk := newLab(t, Keep{Last: 9}), newDir()
+	origin.dir.Observe = func(c confined.Change) {
+		c.Data = bytes.Clone(c.Data)
+		disk.apply(c)
+	}
+	origin.backUp(1, 0, 3)
+	origin.backUp(2, 2, 2)
+	origin.backUp(0, 1, 1)
+	var files []string
+	origin.must(filepath.WalkDir(origin.path, func(path string, entry fs.DirEntry, err error) error {
+		if info, _ := entry.Info(); info.Mode().IsRegular() && info.Size() > 0 {
+			files = append(files, strings.TrimPrefix(path, origin.path+"/"))
+		}
+		return err
+	}))
+	luck := rand.New(rand.NewPCG(*seed, 0))
+	t.Logf("again: go test ./internal/backup/folder -run OneChangedByte -seed %d -bytes %d", *seed, *changedBytes)
+	for _, name := range files {
+		var places []int64 // Nearly all of an image is zeroes that nobody reads.
+		for _, c := range disk.find(name).changes {
+			for i, b := range c.data {
+				if b != 0 || i%16 == 15 && i < 512 {
+					places = append(places, c.offset+int64(i))
+				}
+			}
+		}
+		tries := *changedBytes
+		if name == catalogFile {
+			tries *= 10
+		}
+		for try := 0; try < tries && len(places) > 0; try++ {
+			l, at, bits := origin.copy(disk), places[luck.IntN(len(places))], byte(1)<<luck.IntN(8)
+			if name == catalogFile {
+				if try%2 == 1 {
+					l.as04()
+				}
+				info, err := l.dir.Stat(name)
+				l.must(err)
+				at %= info.Size()
+			}
+			t.Logf("%s, try %d: byte %d changes by %#x", name, try, at, bits)
+			states := l.do(Order{}).States
+			if l.flip(name, at, bits); name != catalogFile && luck.IntN(2) == 0 {
+				l.hide()
+			}
+			l.survives(states, name == catalogFile)
+			l.must(os.RemoveAll(l.path))
+		}
+	}
+}
+
+func (l *lab) survives(states []State, isCatalog bool) {
+	var whole []State
+	for _, s := range states {
+		if l.restore(s) == nil || isCatalog {
+			whole = append(whole, s)
+		}
+	}
+	err := l.try(5, 7, 1)
+	if isCatalog && err != nil {
+		for _, s := range states {
+			if got, err := readVisible(l.dir, s.Name()); err != nil || len(got.blocks) != len(l.made[s.Time].blocks) {
+				l.Fatalf("%s is lost: %v", s.Name(), err)
+			}
+		}
+		// What a catalog of 0.4 says may also be wrong in a way that only refuses the volume.
+		if _, err := Do(l.Context(), "", l.path, Order{Task: Repair, Resource: "r0"}, noProgress); err != nil {
+			return
+		}
+	}
+	l.backUp(6, 8, 1)
+	listing := l.do(Order{})
+	if last := listing.LastWhole(); last == nil || !last.Time.Equal(l.now) {
+		l.Fatalf("the backup has not become whole: %+v", listing)
+	}
+	for _, s := range listing.States {
+		if s.Damage == "" {
+			l.must(l.restore(s))
+		}
+	}
+	for _, s := range whole {
+		if got, err := readVisible(l.dir, s.Name()); err != nil || len(got.blocks) != len(l.made[s.Time].blocks) {
+			l.Fatalf("%s is lost: %v", s.Name(), err)
+		}
+	}
+}
