@@ -28,3 +28,28 @@ func TestLook(t *testing.T) {
 		expect(1, false)
 	})
 }
+
+func TestListShowsFilesThatWereTouched(t *testing.T) {
+	for pattern, touch := range map[string]func(string) error{
+		"layers/*.qcow2":  os.Remove,
+		"layers/*.hashes": func(path string) error { return os.Truncate(path, 0) },
+		"*Z-*":            os.RemoveAll,
+	} {
+		p, n := Place{Path: t.TempDir()}, newNode(mib)
+		expect := func(want bool) {
+			t.Helper()
+			if l, err := p.List(t.Context(), nil); err != nil || l.IsTouched != want {
+				t.Fatalf("%s: %+v, %v", pattern, l, err)
+			}
+		}
+		n.write(0, 0, 8)
+		n.backUp(t, p)
+		expect(false)
+		paths, _ := filepath.Glob(filepath.Join(p.Path, pattern))
+		must(t, touch(paths[0]))
+		expect(true)
+		_, _ = n.try(p) // It may only report the damage.
+		n.backUp(t, p)
+		expect(false)
+	}
+}

@@ -1,8 +1,8 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
 )
@@ -43,16 +43,25 @@ func (j *judge) backup() {
 }
 
 func (j *judge) ageOfBackup(b *farcopy.Backup) {
+	const tolerance = 5 * time.Second // The status may have been written after Now.
 	s := b.Status
-	text := fmt.Sprintf("No state of the backup in %s is known yet.", b.Folder)
-	if !s.Newest.IsZero() {
+	if b.Unreadable != nil {
+		return
+	}
+	if s.Damaged > 0 {
+		j.note("Some states of the backup are damaged. 'urbdadm backup %s --list' names them.", j.r.Name)
+	}
+	// A unit of 0.4 hands on any date.
+	hasState := !s.Newest.IsZero() && s.Newest.Sub(j.Now) < tolerance
+	text := fmt.Sprintf("No state of this resource that can be restored is known in %s.", b.Folder)
+	if hasState {
 		j.report.Backup.Newest = s.Newest.Unix()
 		text = fmt.Sprintf("The newest state of the backup in %s is %s old. %s has sent it.", b.Folder, span(j.Now.Sub(s.Newest)), s.Sender)
 	}
 	if s.IsSending && b.IsAtWork {
 		text += " This node is sending one."
 	}
-	if since := cmp.Or(s.Newest, s.Since); since.IsZero() || j.Now.Sub(since) < b.Patience() {
+	if hasState && j.Now.Sub(s.Newest) < b.Patience() {
 		j.note("%s", text)
 		return
 	}

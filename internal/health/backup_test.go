@@ -18,13 +18,14 @@ func TestBackupIsJudged(t *testing.T) {
 		says   string
 	}{
 		"fresh":         {func(*farcopy.Backup) {}, nil, "in far:/b is 20 s old. beta has sent it."},
-		"wrong clock":   {func(b *farcopy.Backup) { b.Status.Newest = now.Add(time.Minute) }, nil, "is 1 s old"},
+		"wrong clock":   {func(b *farcopy.Backup) { b.Status.Newest = now.Add(time.Minute) }, []Kind{BackupOld}, "No state"},
 		"old":           {func(b *farcopy.Backup) { b.Status.Newest = now.Add(-6 * time.Minute) }, []Kind{BackupOld}, "One is due every 30s"},
 		"daily":         {func(b *farcopy.Backup) { b.Seconds, b.Status.Newest = 86400, now.Add(-30*time.Hour) }, nil, "beta has sent it"},
-		"first":         {func(b *farcopy.Backup) { b.Status = farcopy.Status{Since: now, IsSending: true} }, nil, "is known yet. This node is sending one."},
-		"never":         {func(b *farcopy.Backup) { b.Status.Newest = time.Time{} }, []Kind{BackupOld}, "is known yet"},
+		"first":         {func(b *farcopy.Backup) { b.Status = farcopy.Status{Since: now, IsSending: true} }, []Kind{BackupOld}, "is known in far:/b. This node is sending one."},
+		"never":         {func(b *farcopy.Backup) { b.Status.Newest = time.Time{} }, []Kind{BackupOld}, "No state"},
+		"damaged":       {func(b *farcopy.Backup) { b.Status.Damaged = 2 }, nil, "are damaged"},
 		"error":         {func(b *farcopy.Backup) { b.Status.Error = "ssh has failed" }, []Kind{BackupFails}, "ssh has failed."},
-		"no unit":       {func(b *farcopy.Backup) { b.IsAtWork, b.Status = false, farcopy.Status{} }, []Kind{BackupFails}, "does not run"},
+		"no unit":       {func(b *farcopy.Backup) { b.IsAtWork, b.Status = false, farcopy.Status{} }, []Kind{BackupFails, BackupOld}, "does not run"},
 		"broken file":   {func(b *farcopy.Backup) { *b = farcopy.Backup{Unreadable: errors.New("bad JSON")} }, []Kind{BackupFails}, "bad JSON"},
 		"error and old": {func(b *farcopy.Backup) { b.Status.Error, b.Status.Newest = "full", now.Add(-time.Hour) }, []Kind{BackupFails, BackupOld}, "full."},
 	} {

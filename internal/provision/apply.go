@@ -98,9 +98,9 @@ func (c *change) checkPlanHolds() error {
 func (c *change) carryOut() error {
 	fmt.Fprintln(c.out)
 	for i, stage := range c.stages {
-		// Like a copy, a node that can take the service over is added before one is taken away.
+		// Like a copy, a node that can take the service and the backup over is added before one is taken away.
 		if stage.Change >= reshape.ReplaceDisk && c.stages[i-1].Change < reshape.ReplaceDisk {
-			if err := c.spreadService(c.stages[i-1].Layout); err != nil {
+			if err := c.spreadDuties(c.stages[i-1].Layout); err != nil {
 				return err
 			}
 		}
@@ -116,10 +116,9 @@ func (c *change) carryOut() error {
 			fmt.Fprintln(c.out, done)
 		}
 	}
-	if err := c.spreadService(c.stages[len(c.stages)-1].Layout); err != nil {
+	if err := c.spreadDuties(c.stages[len(c.stages)-1].Layout); err != nil {
 		return err
 	}
-	c.remindOfBackup()
 	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)
 	return nil
 }

@@ -1,19 +1,45 @@
 package provision
 
 import (
-	"fmt"
 	"slices"
+
+	"github.com/urbd/urbd/internal/backup/repeater"
+	"github.com/urbd/urbd/internal/provision/reshape"
 )
 
-// remindOfBackup names the nodes with disks that lack the repeated backup which others have. apply does not set it up there,
-// because a new node seldom has the far side's key yet. A node that leaves loses the backup in stepDown.
-func (c *change) remindOfBackup() {
-	if !slices.ContainsFunc(c.all, func(p *participant) bool { return p.isKnown && p.HasBackup }) {
-		return
+// This file is what apply does for a resource whose backup is repeated. A node that leaves loses the schedule in stepDown.
+
+func (c *change) hasBackup() bool {
+	return slices.ContainsFunc(c.all, func(p *participant) bool { return p.isKnown && p.HasBackup })
+}
+
+// spreadBackup gives the schedule to those nodes of a layout that stay and lack it. It may come from one that is to leave.
+func (c *change) spreadBackup(layout reshape.Layout) error {
+	if !c.hasBackup() {
+		return nil
 	}
-	for _, m := range c.stages[len(c.stages)-1].Layout {
-		if m.Disk != "" && !c.find(m.Name).HasBackup {
-			fmt.Fprintf(c.out, "Warning: %s takes no part in the repeated backup. Repeat 'urbdadm backup %s' with --every and all its other options.\n", m.Name, c.resource)
+	j := &repeater.Job{Resource: c.resource, Out: c.out, Err: c.stderr}
+	var staying []string
+	for _, m := range layout {
+		p := c.find(m.Name)
+		if !slices.Contains(c.reached(), p) {
+			continue
+		}
+		j.Hosts = append(j.Hosts, p.session.Host)
+		if m.Disk == "" {
+			j.Witnesses = append(j.Witnesses, p.session.Host)
+		}
+		if c.targets[m.Name].wanted != nil {
+			staying = append(staying, p.session.Host)
 		}
 	}
+	return j.Spread(staying)
+}
+
+// spreadDuties gives the service and the repeated backup to the nodes of a layout.
+func (c *change) spreadDuties(layout reshape.Layout) error {
+	if err := c.spreadService(layout); err != nil {
+		return err
+	}
+	return c.spreadBackup(layout)
 }

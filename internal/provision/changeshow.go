@@ -34,6 +34,9 @@ func (c *change) show() {
 	if c.byFile() {
 		c.showFiles()
 	}
+	if c.hasBackup() {
+		fmt.Fprintln(c.out, "Nodes that lack the repeated backup get it before a node is removed, and need to reach its folder if they have a disk.")
+	}
 	if c.hasService() {
 		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
 	}

@@ -104,6 +104,9 @@ func (s *Session) lost() error {
 	return fmt.Errorf("%s: urbdadm has ended there without an answer (%v). Install the same release of urbd on every node", s.Host, err)
 }
 
+// Kill ends a session that hangs, so that Ask returns. Close is still needed.
+func (s *Session) Kill() { _ = s.process.Process.Kill() } // It may have ended just now.
+
 // Close ends the agent.
 func (s *Session) Close() error {
 	s.in.Close() // The agent ends when its input does.

@@ -32,10 +32,10 @@ func Unattended(connect time.Duration) Manner {
 func SSH(ctx context.Context, host string, manner Manner, args ...string) Command {
 	script := `PATH="$PATH:/usr/local/sbin:/usr/sbin" exec urbdadm`
 	for _, arg := range args {
-		script += " " + quote(arg)
+		script += " " + Quote(arg)
 	}
 	// The login shell may be of any kind, so all that it does is to start sh.
-	words := append(append([]string{"-T"}, manner.options...), "--", host, "sh -c "+quote(script))
+	words := append(append([]string{"-T"}, manner.options...), "--", host, "sh -c "+Quote(script))
 	ssh := exec.CommandContext(ctx, "ssh", words...)
 	ssh.WaitDelay = time.Second // A master of shared connections outlives ssh, and may keep its output open.
 	return Command{ssh}
@@ -43,7 +43,8 @@ func SSH(ctx context.Context, host string, manner Manner, args ...string) Comman
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.:/=-]+$`)
 
-func quote(word string) string {
+// Quote returns what a shell takes for one word.
+func Quote(word string) string {
 	if plainWord.MatchString(word) {
 		return word
 	}

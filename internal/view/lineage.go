@@ -13,11 +13,17 @@ type Lineage struct {
 	Disk      uint64   `json:"disk,string"` // Its device UUID, which create-md clears. It is 0 if that is not known.
 }
 
-// lineageOf leaves out the values that name no generation: an unused entry, an unused slot, and new meta data.
 func lineageOf(v protocol.Volume) Lineage {
+	l := LineageOf(v.Current, v.Ancestors)
+	l.Disk = v.Disk
+	return l
+}
+
+// LineageOf leaves out the values that name no generation: an unused entry, an unused slot, and new meta data.
+func LineageOf(current uint64, ancestors []uint64) Lineage {
 	const roleBit, justCreated, noSlot = 1, 4, ^uint64(1)
-	l := Lineage{Current: v.Current &^ roleBit, Disk: v.Disk}
-	for _, uuid := range v.Ancestors {
+	l := Lineage{Current: current &^ roleBit}
+	for _, uuid := range ancestors {
 		if uuid &^= roleBit; !slices.Contains([]uint64{0, justCreated, noSlot, l.Current}, uuid) && !slices.Contains(l.Ancestors, uuid) {
 			l.Ancestors = append(l.Ancestors, uuid)
 		}

@@ -1,6 +1,6 @@
 // Package farcopy has the files of a backup that is repeated, which "urbdadm backup --every" sets up.
 //
-//	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes with disks have the same one.
+//	/etc/urbd.d/NAME.backup.json   Schedule: where the backup goes, and how often. All nodes have it.
 //	/run/urbd/backup/NAME.json     Status: what this node knows of the folder, for health and the metrics.
 package farcopy
 
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
 )
@@ -34,7 +35,7 @@ func statusPath(resource string) string { return filepath.Join(RunDir, resource+
 
 var (
 	scheduleFile = stored.Kind{IsIndented: true, Next: "Repeat 'urbdadm backup' with --every and all its other options"}
-	statusFile   = stored.Kind{IsIndented: true, Next: "Remove it. The unit writes it again"}
+	statusFile   = stored.Kind{IsIndented: true, IsVolatile: true, Next: "Remove it. The unit writes it again"}
 )
 
 // Unit returns the name of the unit that repeats the backup of a resource.
@@ -45,6 +46,10 @@ type Schedule struct {
 	Folder  string            `json:"folder"` // As on the command line: [HOST:]FOLDER.
 	Seconds int64             `json:"every-seconds"`
 	Options map[string]string `json:"options,omitempty"` // The other options of the command, by their names.
+
+	// FolderID is that of the folder which this node has found there at first. Nodes that do not share a folder have
+	// different ones. It is empty in a schedule of 0.4, until the unit has seen a state.
+	FolderID string `json:"folder-id,omitempty"`
 }
 
 // optionNames are the keys of Schedule.Options. To pass over another one would be to act on a part of a rule.
@@ -84,7 +89,16 @@ func (s *Schedule) Period() time.Duration { return time.Duration(s.Seconds) * ti
 // next one is complete only some time after the period.
 func (s *Schedule) Patience() time.Duration { return s.Period() + max(s.Period()/2, 5*time.Minute) }
 
-// Equal reports whether the two are the same in everything.
+// Command returns the command that sets the schedule up, for a shell.
+func (s *Schedule) Command(resource string) string {
+	words := []string{"urbdadm backup", resource, remote.Quote(s.Folder), "--every", s.PeriodText()}
+	for _, name := range slices.Sorted(maps.Keys(s.Options)) {
+		words = append(words, "--"+name, remote.Quote(s.Options[name]))
+	}
+	return strings.Join(words, " ")
+}
+
+// Equal reports whether the two come from the same command.
 func (s *Schedule) Equal(other *Schedule) bool {
 	return s.Folder == other.Folder && s.Seconds == other.Seconds && maps.Equal(s.Options, other.Options)
 }
@@ -102,16 +116,38 @@ func (s *Schedule) Check() error {
 	return nil
 }
 
-// Status is what the unit of a node says.
+// Status is what the unit of a node says. Its dates are by this node's clock.
 type Status struct {
-	At     time.Duration `json:"at"`     // When it was written, by servicefile.Now.
-	Folder string        `json:"folder"` // That of the schedule.
-	Since  time.Time     `json:"since"`  // When this node has begun to keep the schedule, in this boot.
+	At      time.Duration `json:"at"`               // When it was written, by servicefile.Now.
+	Written time.Time     `json:"written,omitzero"` // The date of that instant. 0.4 does not write it.
+	Folder  string        `json:"folder"`           // That of the schedule.
+	Since   time.Time     `json:"since"`            // When this node has begun to keep the schedule, in this boot.
+	Looked  time.Time     `json:"looked,omitzero"`  // When the look at the folder began from which the rest is known.
 
-	Newest    time.Time `json:"newest,omitzero"`  // The instant of the folder's newest state. It is zero if none is known.
-	Sender    string    `json:"sender,omitempty"` // The node that has sent that state.
-	IsSending bool      `json:"sending,omitempty"`
-	Error     string    `json:"error,omitempty"` // Why this node's last backup, or its last look at the folder, has failed.
+	// State is the number of the newest state that is of this resource's data and was seen whole. It has all that was written
+	// until Newest. Both are zero if no such state is known.
+	State  int64     `json:"state,omitempty"`
+	Newest time.Time `json:"newest,omitzero"`
+	Sender string    `json:"sender,omitempty"` // The node that has sent last.
+
+	Owed    int64 `json:"owed,omitempty"`    // The number of the first state by a new schedule, until that is stored.
+	Damaged int   `json:"damaged,omitempty"` // So many states of the folder cannot be restored.
+	IsBusy  bool  `json:"busy,omitempty"`    // Some node has the folder.
+
+	IsUnfit   bool   `json:"unfit,omitempty"`   // This node lacks good disks or quorum.
+	IsSending bool   `json:"sending,omitempty"` // This node is making a backup.
+	IsCopying bool   `json:"copying,omitempty"` // The folder has accepted that backup.
+	Error     string `json:"error,omitempty"`   // Why this node's last backup or look has failed, or what is wrong with the folder.
+}
+
+// Shifted returns the status for a clock that has been set forward by some time.
+func (s Status) Shifted(by time.Duration) Status {
+	for _, date := range []*time.Time{&s.Since, &s.Looked, &s.Newest} {
+		if !date.IsZero() {
+			*date = date.Add(by)
+		}
+	}
+	return s
 }
 
 // The unit writes its status once in each StatusPeriod. It counts as dead after statusLifetime.
@@ -138,7 +174,11 @@ func Look(resource string) *Backup {
 	}
 	var status Status
 	if statusFile.Read(statusPath(resource), &status) == nil && status.Folder == b.Folder {
-		b.Status, b.IsAtWork = status, servicefile.Now()-status.At < statusLifetime
+		age := servicefile.Now() - status.At
+		if !status.Written.IsZero() { // The clock may have been set since.
+			status = status.Shifted((time.Since(status.Written) - age).Truncate(time.Second))
+		}
+		b.Status, b.IsAtWork = status, age < statusLifetime
 	}
 	return b
 }
@@ -153,7 +193,7 @@ func Write(resource string, s *Schedule) error { return scheduleFile.Write(Path(
 
 // WriteStatus replaces the status of a resource's unit.
 func WriteStatus(resource string, s Status) error {
-	s.At = servicefile.Now()
+	s.At, s.Written = servicefile.Now(), time.Now()
 	return statusFile.Write(statusPath(resource), s)
 }
 

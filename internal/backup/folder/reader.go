@@ -26,6 +26,9 @@ type Listing struct {
 
 	ReadsBack bool      `json:"readsBack"`         // The states are read back, which 0.4 does not do.
 	ReadBack  time.Time `json:"readBack,omitzero"` // When the last pass over all stored blocks has ended.
+
+	// IsTouched says that files of the newest state are not as they were left. The next backup reads them, and heals.
+	IsTouched bool `json:"touched,omitempty"`
 }
 
 // List reads what a folder holds.
@@ -36,7 +39,7 @@ func List(dir *confined.Dir) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	l := Listing{c.ID, c.Keep, c.States, isBusy, c.ReadBack.IsOn, c.ReadBack.Ended}
+	l := Listing{c.ID, c.Keep, c.States, isBusy, c.ReadBack.IsOn, c.ReadBack.Ended, !isBusy && isTouched(dir, c)}
 	// States share their blocks, so one failed check puts all in doubt until the next backup has read them.
 	for i := range l.States {
 		if s := &l.States[i]; len(c.suspects) > 0 {

@@ -6,18 +6,24 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/service"
+	"github.com/urbd/urbd/internal/service/promoter"
 )
 
-// protocolVersion changes when a node of another release would misread a request.
-const protocolVersion = 1
+const (
+	agentVerb = "repeater-node"
+	// protocolVersion changes when a node of another release would misread a request.
+	protocolVersion = 1
+)
 
 // step is what a node is asked to do.
 type step string
@@ -25,6 +31,7 @@ type step string
 const (
 	stepLook    step = "look"
 	stepCheck   step = "check" // Try whether the unit could keep Schedule.
+	stepMake    step = "make"  // Make the folder of Schedule, unless it is there.
 	stepInstall step = "install"
 	stepRemove  step = "remove"
 )
@@ -34,12 +41,21 @@ type request struct {
 	Step     step
 	Resource string
 	Schedule *farcopy.Schedule
+
+	Anew bool // A folder that has vanished may be begun again.
+	// IsCarried says that other nodes keep Schedule already. The node then neither makes the folder nor owes a state.
+	IsCarried bool
 }
 
-// reply has what a node has after a step.
+// reply has what a node has after a step. A node of 0.4 gives only the first two fields.
 type reply struct {
 	Error    string
 	Schedule *farcopy.Schedule // It is nil if the node has none.
+
+	CanWatch   bool            // The node's release makes folders, reports its status, and can be a witness.
+	Unreadable string          // Why Schedule cannot be used.
+	Report     *peerReport     // It is nil unless the unit runs.
+	Listing    *folder.Listing // That of stepCheck and stepMake. It is nil if the folder has not been made.
 }
 
 // Serve answers the requests of this package until in ends.
@@ -50,16 +66,30 @@ func Serve(in io.Reader, out io.Writer) error {
 		return err
 	}
 	return remote.Serve(in, out, func(q *request) (r reply) {
-		if err := q.do(context.Background()); err != nil {
+		r.CanWatch = true
+		if err := q.do(context.Background(), &r); err != nil {
 			r.Error = err.Error()
-		} else if b := farcopy.Look(q.Resource); b != nil {
-			r.Schedule = &b.Schedule
+		}
+		if service.CheckName(q.Resource) == nil {
+			r.describe(farcopy.Look(q.Resource))
 		}
 		return r
 	})
 }
 
-func (q *request) do(ctx context.Context) error {
+func (r *reply) describe(b *farcopy.Backup) {
+	switch {
+	case b == nil:
+	case b.Unreadable != nil:
+		r.Schedule, r.Unreadable = &farcopy.Schedule{}, b.Unreadable.Error()
+	case b.IsAtWork:
+		r.Schedule, r.Report = &b.Schedule, &peerReport{Status: b.Status, Date: time.Now()}
+	default:
+		r.Schedule = &b.Schedule
+	}
+}
+
+func (q *request) do(ctx context.Context, r *reply) (err error) {
 	switch {
 	case q.Version != protocolVersion:
 		return errors.New("this node has another release of urbd: install the same one on all nodes")
@@ -72,38 +102,91 @@ func (q *request) do(ctx context.Context) error {
 	case q.Step == stepLook:
 		return nil
 	case q.Step == stepCheck && q.Schedule != nil:
-		return check(ctx, q.Resource, q.Schedule)
+		r.Listing, err = q.check(ctx)
+		return err
+	case q.Step == stepMake && q.Schedule != nil:
+		r.Listing, err = q.makeFolder(ctx)
+		return err
 	case q.Step == stepInstall && q.Schedule != nil:
-		return install(ctx, q.Resource, q.Schedule)
+		return q.install(ctx)
 	case q.Step == stepRemove:
 		return RemoveHere(q.Resource)
 	}
 	return fmt.Errorf("the step %q is unknown", q.Step)
 }
 
-func check(ctx context.Context, resource string, s *farcopy.Schedule) error {
-	if err := program.Systemctl(ctx, "cat", farcopy.Unit(resource)); err != nil {
-		return fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
+// check returns nil for a folder that is yet to be made.
+func (q *request) check(ctx context.Context) (*folder.Listing, error) {
+	if err := program.Systemctl(ctx, "cat", farcopy.Unit(q.Resource)); err != nil {
+		return nil, fmt.Errorf("%w. --every needs systemd, and the units of urbd's package. Install that, or repeat the backup with cron", err)
 	}
-	place, err := backup.ParsePlace(s.Folder)
+	place, err := backup.ParsePlace(q.Schedule.Folder)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if _, err = look(ctx, resource, place); errors.Is(err, remote.ErrNoSSH) {
-		return fmt.Errorf("%w. Root of each node has to reach the folder without a password and without an ssh agent", err)
+	l, err := within(ctx, make(chan struct{}, 1), func(ctx context.Context) (folder.Listing, error) { return list(ctx, place) })
+	old := farcopy.Look(q.Resource)
+	if old != nil && old.Folder == q.Schedule.Folder && !q.Anew && (old.FolderID != "" || !old.Status.Newest.IsZero()) {
+		if errors.Is(err, errVanished) || err == nil && checkIsBound(&old.Schedule, &l) != nil {
+			return nil, fmt.Errorf("%s: %w", place, vanished(q.Resource, q.Schedule))
+		}
 	}
-	return err
+	switch {
+	case errors.Is(err, errVanished):
+		return nil, nil
+	case errors.Is(err, remote.ErrNoSSH):
+		return nil, fmt.Errorf("%w. Root of each node has to reach the folder without a password and without an ssh agent", err)
+	case err != nil:
+		return nil, err
+	}
+	if err := checkIsOwn(q.Resource, &l); err != nil {
+		return nil, fmt.Errorf("%s: %w", place, err)
+	}
+	return &l, nil
 }
 
-// install does not interrupt a backup that is under way, unless the schedule changes.
-func install(ctx context.Context, resource string, s *farcopy.Schedule) error {
-	unit := farcopy.Unit(resource)
-	if old := farcopy.Look(resource); old == nil || !old.Equal(s) {
+// checkIsOwn leaves the generations to the nodes that have good disks.
+func checkIsOwn(resource string, l *folder.Listing) error {
+	if len(l.States) == 0 {
+		return nil
+	}
+	newest, own := &l.States[len(l.States)-1], kin{resource: resource}
+	r, _ := promoter.Look(resource) // The unit of a node that is down sends nothing.
+	if own.learn(r, time.Now()); !standingOf(r).isFit {
+		own.nodes = []string{newest.Node}
+	}
+	return own.claims(newest)
+}
+
+func (q *request) makeFolder(ctx context.Context) (*folder.Listing, error) {
+	if l, err := q.check(ctx); l != nil || err != nil {
+		return l, err
+	}
+	place, _ := backup.ParsePlace(q.Schedule.Folder) // check has done the same.
+	var ssh lastWords
+	id, err := place.Create(ctx, &ssh)
+	return &folder.Listing{ID: id, Keep: folder.DefaultKeep}, ssh.explain(err)
+}
+
+// install does not interrupt a backup that is under way, unless the schedule changes or the unit has an error.
+func (q *request) install(ctx context.Context) error {
+	s, unit := q.Schedule, farcopy.Unit(q.Resource)
+	status := farcopy.Status{Folder: s.Folder, Since: time.Now()}
+	if !q.IsCarried {
+		l, err := q.makeFolder(ctx)
+		if err != nil {
+			return err
+		}
+		if s.FolderID, status.Owed = l.ID, 1; len(l.States) > 0 {
+			status.Owed += l.States[len(l.States)-1].Number
+		}
+	}
+	if old := farcopy.Look(q.Resource); old == nil || old.Unreadable != nil || !old.Equal(s) || old.FolderID != s.FolderID || old.Status.Error != "" {
 		// The stop comes first, so that no unit runs with the old schedule if this command is interrupted.
 		if err := program.Systemctl(ctx, "stop", unit); err != nil {
 			return err
 		}
-		if err := farcopy.Write(resource, s); err != nil {
+		if err := errors.Join(farcopy.Write(q.Resource, s), farcopy.WriteStatus(q.Resource, status)); err != nil {
 			return err
 		}
 	}

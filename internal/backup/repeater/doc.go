@@ -1,9 +1,11 @@
 // Package repeater is "urbdadm backup --every".
 //
-//	Set, Remove --package remote--> Serve, one agent on each node --writes--> the schedule, and enables the unit
+//	Set, Spread, Remove --package remote--> Serve, one agent on each node --writes--> the schedule, and enables the unit
 //	the unit: Run --looks at, and sends to--> the folder
 //
-// The units of the nodes never talk to each other. Each looks at the folder, which says when its newest state was taken,
-// who has sent it, and whether somebody is sending. turn.go decides from that whose turn it is. A wrong decision costs
-// only time, because the folder takes one sender at a time, and no state that is older than its newest.
+// The units of the nodes with disks never talk to each other. Each looks at the folder. watch.go decides which state there counts as
+// the backup, and how old it is, and turn.go decides from that whose turn it is. A wrong turn costs only time, because the
+// folder takes one sender at a time, and no state of an earlier generation than its newest.
+//
+// A node without a disk is a witness. It never sends, and asks its peers if it cannot see the folder itself.
 package repeater

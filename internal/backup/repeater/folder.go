@@ -8,37 +8,84 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
 )
 
 // This file reaches the folder through package backup.
 
-// lookPatience bounds a look, because nothing else does while ssh logs in.
+// lookPatience bounds a look, because nothing else does while ssh logs in, or while a share does not answer.
 const lookPatience = time.Minute
 
-func look(ctx context.Context, resource string, place backup.Place) (sight, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, lookPatience, errors.New("it has not answered within a minute. Check the network"))
+var (
+	errSilent = errors.New("the folder has not answered within a minute. Check the network and the folder's disk")
+	// errVanished says that there is no backup at a place, though its parent folder is there.
+	errVanished = errors.New("the folder holds no backup. Check its name")
+)
+
+// within gives up on a look that does not end, and begins no other one until it has. slot has room for one element.
+func within(ctx context.Context, slot chan struct{}, look func(context.Context) (folder.Listing, error)) (folder.Listing, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, lookPatience, errSilent)
 	defer cancel()
-	var ssh lastWords
-	l, err := place.Look(ctx, &ssh)
-	if err != nil || len(l.States) == 0 {
-		return sight{isBusy: l.IsBusy}, ssh.explain(err)
+	select {
+	case slot <- struct{}{}:
+	case <-ctx.Done():
+		return folder.Listing{}, context.Cause(ctx)
 	}
-	newest := l.States[len(l.States)-1]
-	if newest.Resource != resource {
-		return sight{}, fmt.Errorf("%s has the backup of %q. Choose another folder", place, newest.Resource)
+	var l folder.Listing
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		l, err = look(ctx)
+		<-slot
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return l, err
+	case <-ctx.Done():
+		return folder.Listing{}, context.Cause(ctx)
 	}
-	return sight{newest: newest.Time, sender: newest.Node, isBusy: l.IsBusy}, nil
 }
 
-// send makes a backup, unless another node has been quicker since the last look.
-func send(ctx context.Context, o backup.Options, period time.Duration) (backup.Result, error) {
+func list(ctx context.Context, place backup.Place) (folder.Listing, error) {
 	var ssh lastWords
-	o.MinAge, o.Stderr = period/2, &ssh
-	r, err := backup.Run(ctx, o)
-	if errors.Is(err, backup.ErrBusy) {
-		return r, nil
+	l, err := place.List(ctx, &ssh)
+	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
+		return l, errVanished
 	}
+	return l, ssh.explain(err)
+}
+
+// checkIsBound refuses an empty folder that stands in the place of the schedule's.
+func checkIsBound(s *farcopy.Schedule, l *folder.Listing) error {
+	if s.FolderID != "" && l.ID != "" && l.ID != s.FolderID && len(l.States) == 0 {
+		return errVanished
+	}
+	return nil
+}
+
+func vanished(resource string, s *farcopy.Schedule) error {
+	return fmt.Errorf("the folder has vanished with all its states. Check that its disk is mounted. If it is lost, run this to begin a new one: %s --anew", s.Command(resource))
+}
+
+func replaced(resource string, s *farcopy.Schedule) error {
+	return fmt.Errorf("the folder is not the one that the schedule began with, and lacks the states of that one. Check that the right disk is mounted. To go on with this folder, run %s", s.Command(resource))
+}
+
+func send(ctx context.Context, o backup.Options) (backup.Result, error) {
+	var ssh lastWords
+	o.Stderr = &ssh
+	r, err := backup.Run(ctx, o)
 	return r, ssh.explain(err)
+}
+
+// tend reads back what is a mebibyte for each second of tendPeriod.
+func tend(ctx context.Context, place backup.Place) error {
+	var ssh lastWords
+	_, err := place.Tend(ctx, backup.Care{ReadBack: int64(tendPeriod/time.Second) << 20}, &ssh)
+	return ssh.explain(err)
 }
 
 // lastWords keeps the end of what ssh says, because only that tells a wrong key from a dead link.

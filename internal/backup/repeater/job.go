@@ -15,10 +15,13 @@ import (
 
 // A Job is one run of the command.
 type Job struct {
-	Resource string
-	Hosts    []string // The nodes that take part, as ssh knows them.
-	Yes      bool     // The plan needs no confirmation.
-	DryRun   bool     // The plan is only shown.
+	Resource  string
+	Hosts     []string     // The nodes that take part, as ssh knows them.
+	Witnesses []string     // Those of them that have no disk.
+	Keep      *backup.Keep // The rule that the schedule's options give, or nil.
+	Anew      bool         // A folder that has vanished may be begun again.
+	Yes       bool         // The plan needs no confirmation.
+	DryRun    bool         // The plan is only shown.
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -30,21 +33,35 @@ type Job struct {
 type node struct {
 	*remote.Session
 	reply
+	isWitness bool
 }
 
-func (j *Job) ask(n *node, s step, schedule *farcopy.Schedule) error {
+func (j *Job) ask(n *node, q request) error {
 	n.reply = reply{}
-	return n.Ask(request{Version: protocolVersion, Step: s, Resource: j.Resource, Schedule: schedule}, &n.reply)
+	q.Version, q.Resource, q.Anew = protocolVersion, j.Resource, j.Anew
+	return n.Ask(q, &n.reply)
 }
 
-// reachAll starts the agents one after the other, because ssh may ask for a password, and has each do a first step.
-func (j *Job) reachAll(first step, schedule *farcopy.Schedule) error {
+// senders returns the nodes with disks.
+func (j *Job) senders() []*node {
+	return slices.DeleteFunc(slices.Clone(j.nodes), func(n *node) bool { return n.isWitness })
+}
+
+// reach starts the agent of a host, and asks for its schedule.
+func (j *Job) reach(host string) error {
+	session, err := remote.Open(host, agentVerb, j.Err)
+	if err != nil {
+		return err
+	}
+	n := &node{Session: session, isWitness: slices.Contains(j.Witnesses, host)}
+	j.nodes = append(j.nodes, n)
+	return j.ask(n, request{Step: stepLook})
+}
+
+// reachAll starts the agents one after the other, because ssh may ask for a password.
+func (j *Job) reachAll() error {
 	for _, host := range j.Hosts {
-		session, err := remote.Open(host, "repeater-node", j.Err)
-		if err == nil {
-			j.nodes = append(j.nodes, &node{Session: session})
-			err = j.ask(j.nodes[len(j.nodes)-1], first, schedule)
-		}
+		err := j.reach(host)
 		if errors.Is(err, remote.ErrNoSSH) {
 			err = fmt.Errorf("%w. If that node is down, add --without %s, and repeat the command when it is back", err, host)
 		}
@@ -63,24 +80,22 @@ func (j *Job) close() {
 
 func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
 
-// carryOut asks whether the plan that has been shown is wanted, has all nodes do a step, and prints the result.
-func (j *Job) carryOut(s step, schedule *farcopy.Schedule, result string) error {
-	if j.DryRun {
-		return nil
-	}
+func (j *Job) unfinished(err error) error {
+	return fmt.Errorf("%w\nThe backup of %s is not as you want it on all nodes yet. Remove the cause and repeat the same command", err, j.Resource)
+}
+
+// confirm asks whether the plan that has been shown is wanted.
+func (j *Job) confirm() error {
 	if !j.Yes && !terminal.Confirmed(j.In, j.Out) {
 		return unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
 	}
-	for _, n := range j.nodes {
-		if err := j.ask(n, s, schedule); err != nil {
-			return fmt.Errorf("%w\nThe backup of %s is not as you want it on all nodes yet. Remove the cause and repeat the same command", err, j.Resource)
-		}
-	}
-	fmt.Fprintf(j.Out, "\n%s\n", result)
 	return nil
 }
 
 func describe(s *farcopy.Schedule) string {
+	if s.Check() != nil {
+		return "of a schedule that cannot be read"
+	}
 	text := fmt.Sprintf("to %s every %s", s.Folder, s.PeriodText())
 	for _, name := range slices.Sorted(maps.Keys(s.Options)) {
 		text += fmt.Sprintf(", with --%s %s", name, s.Options[name])
@@ -88,31 +103,101 @@ func describe(s *farcopy.Schedule) string {
 	return text
 }
 
-// Set has the nodes keep a schedule, after showing the plan.
+// Set has the nodes keep a schedule, after showing the plan. It returns when a backup is under way.
 func (j *Job) Set(want *farcopy.Schedule) error {
 	defer j.close()
-	if err := j.reachAll(stepCheck, want); err != nil {
+	if err := j.reachAll(); err != nil {
 		return err
 	}
+	for _, n := range j.senders() {
+		if err := j.ask(n, request{Step: stepCheck, Schedule: want}); err != nil {
+			return unchanged(err)
+		}
+	}
+	if j.Keep != nil && j.Keep.Minutely > 0 && !j.knowsMinutes() {
+		return unchanged(errors.New("a node or the folder's host has a release that does not know --keep-minutely. Leave it out, or install this release there"))
+	}
+	want, rule := j.chooseRule(want)
+	j.showPlan(want, j.describeRule(rule))
+	if j.DryRun {
+		return nil
+	}
+	if err := j.confirm(); err != nil {
+		return err
+	}
+	if err := j.install(want); err != nil {
+		return err
+	}
+	result, err := j.awaitFirst(want)
+	if err != nil {
+		return fmt.Errorf("%w\nThe nodes have the schedule and go on trying. Remove the cause and repeat the same command, or run 'urbdadm backup %s --every off'", err, j.Resource)
+	}
+	fmt.Fprintf(j.Out, "\nThe backup of %s is set up, and %s. 'urbdadm health %[1]s' shows the age of its newest state.\n", j.Resource, result)
+	return nil
+}
+
+func (j *Job) showPlan(want *farcopy.Schedule, rule string) {
 	fmt.Fprintf(j.Out, "Plan to back %s up %s:\n", j.Resource, describe(want))
 	for _, n := range j.nodes {
 		fmt.Fprintf(j.Out, "\n%s\n", n.Host)
+		if n.isWitness && !n.CanWatch {
+			fmt.Fprintln(j.Out, "  Nothing. It has no disk, and its release cannot watch a backup.")
+			continue
+		}
 		if n.Schedule != nil && !n.Schedule.Equal(want) {
-			fmt.Fprintf(j.Out, "  End the backup %s. Its states stay.\n", describe(n.Schedule))
+			fmt.Fprintf(j.Out, "  End the backup %s.\n", describe(n.Schedule))
 		}
 		fmt.Fprintf(j.Out, "  Write %s, and enable and start %s.\n", farcopy.Path(j.Resource), farcopy.Unit(j.Resource))
+		if n.isWitness {
+			fmt.Fprintln(j.Out, "  It has no disk, and only watches that the backups happen.")
+		}
 	}
 	fmt.Fprintln(j.Out, "\nOne node sends, at first a Secondary. Another one takes over when that node cannot.")
-	if place, _ := backup.ParsePlace(want.Folder); place.Host == "" && len(j.nodes) > 1 {
+	if isLocal(want) && len(j.senders()) > 1 {
 		fmt.Fprintf(j.Out, "Unless the nodes share %s, each of them keeps a backup of its own there.\n", want.Folder)
 	}
-	return j.carryOut(stepInstall, want, fmt.Sprintf("The backup of %s is set up. 'urbdadm health %[1]s' shows the age of its newest state.", j.Resource))
+	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.CanWatch && n.Listing == nil }) {
+		fmt.Fprintf(j.Out, "%s holds no backup yet, and is begun.\n", want.Folder)
+	}
+	fmt.Fprint(j.Out, rule)
+}
+
+func isLocal(s *farcopy.Schedule) bool {
+	place, _ := backup.ParsePlace(s.Folder) // No node takes a schedule for which that fails.
+	return place.Host == ""
+}
+
+// install makes all folders first, so that one which cannot be made ends no backup that works.
+func (j *Job) install(want *farcopy.Schedule) error {
+	watched := *want
+	for _, n := range j.senders() {
+		if !n.CanWatch {
+			continue
+		}
+		if err := j.ask(n, request{Step: stepMake, Schedule: want}); err != nil {
+			return fmt.Errorf("%w.\nNo schedule was changed", err)
+		}
+		watched.FolderID = n.Listing.ID
+	}
+	for _, n := range j.senders() {
+		if err := j.ask(n, request{Step: stepInstall, Schedule: want}); err != nil {
+			return j.unfinished(err)
+		}
+	}
+	for _, n := range j.nodes {
+		if n.isWitness && n.CanWatch {
+			if err := j.ask(n, request{Step: stepInstall, Schedule: &watched, IsCarried: true}); err != nil {
+				return j.unfinished(err)
+			}
+		}
+	}
+	return nil
 }
 
 // Remove ends the repeated backup on all nodes, after showing the plan.
 func (j *Job) Remove() error {
 	defer j.close()
-	if err := j.reachAll(stepLook, nil); err != nil {
+	if err := j.reachAll(); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(j.nodes, func(n *node) bool { return n.Schedule != nil }) {
@@ -126,5 +211,17 @@ func (j *Job) Remove() error {
 			fmt.Fprintf(j.Out, "  Stop and disable %s, and remove %s.\n", farcopy.Unit(j.Resource), farcopy.Path(j.Resource))
 		}
 	}
-	return j.carryOut(stepRemove, nil, fmt.Sprintf("The backup of %s is no longer repeated.", j.Resource))
+	if j.DryRun {
+		return nil
+	}
+	if err := j.confirm(); err != nil {
+		return err
+	}
+	for _, n := range j.nodes {
+		if err := j.ask(n, request{Step: stepRemove}); err != nil {
+			return j.unfinished(err)
+		}
+	}
+	fmt.Fprintf(j.Out, "\nThe backup of %s is no longer repeated.\n", j.Resource)
+	return nil
 }

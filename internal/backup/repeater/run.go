@@ -1,99 +1,216 @@
 package repeater
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // This file is what the unit of a node runs.
 
+const (
+	// lookPeriod bounds the time for which health does not know that the folder is gone.
+	lookPeriod = 30 * time.Second
+	// tendPeriod is the time between two read-backs, if backups are rarer. Each backup reads back too.
+	tendPeriod = time.Hour
+)
+
+// surroundings is all that a unit asks of the world. Tests have their own.
+type surroundings struct {
+	now      func() moment
+	resource func() *control.Resource // It is nil if the resource is not up.
+	list     func(context.Context) (folder.Listing, error)
+	askPeers func(context.Context, *control.Resource) (peerReport, error)
+	send     func(ctx context.Context, folderID string, progress func(backup.Step, int64, int64)) (backup.Result, error)
+	tend     func(context.Context) error
+	tell     func(farcopy.Status) error
+}
+
 // runner keeps the schedule of one resource.
 type runner struct {
-	options backup.Options
-	log     zerolog.Logger
-	turn    turn
+	surroundings
+	name     string
+	schedule farcopy.Schedule
+	log      zerolog.Logger
+	turn     turn
+	watch    watch
 
-	lookErr, sendErr error // Those of the last look, and of this node's last backup unless another node has sent one since.
+	isLooking  chan struct{} // It has an element while a look is under way, which may hang in a file system.
+	asksPeers  bool          // This witness has last learned of the backup from a peer.
+	seen       sight         // What the last look has shown that has reached the folder.
+	looked     time.Time     // When the last look began, or that of the peer who has told of it.
+	lookErr    error
+	sendErr    error // That of this node's last backup, unless another node has sent one since.
+	round      *round
+	restsUntil time.Time
+	tended     time.Time
 
 	mu     sync.Mutex
-	status farcopy.Status
+	status farcopy.Status // Its times are by the steady clock.
 }
 
 // Run repeats the backup of a resource whenever it is this node's turn, until ctx ends. o has the options of b's schedule.
 func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.Logger) {
-	r := &runner{options: o, log: log, turn: turn{node: o.Node, period: b.Period()}, status: b.Status}
-	r.publish(func(s *farcopy.Status) {
-		s.Folder, s.IsSending, s.Error = b.Folder, false, ""
-		if s.Since.IsZero() {
-			s.Since = time.Now()
-		}
-	})
+	date, boot := time.Now().Round(0), servicefile.Now()
+	world := surroundings{
+		now: func() moment {
+			steady := date.Add(servicefile.Now() - boot)
+			return moment{steady, time.Now().Sub(steady).Round(time.Second)}
+		},
+		resource: func() *control.Resource {
+			r, _ := promoter.Look(o.Resource) // health says why a resource is not there.
+			return r
+		},
+		list:     func(ctx context.Context) (folder.Listing, error) { return list(ctx, o.Place) },
+		askPeers: func(ctx context.Context, r *control.Resource) (peerReport, error) { return askPeers(ctx, r, b.Folder) },
+		send: func(ctx context.Context, folderID string, progress func(backup.Step, int64, int64)) (backup.Result, error) {
+			o := o
+			// The look has just found the folder. A receiver of 0.4 does not tell its ID.
+			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, folderID == "", true, progress
+			return send(ctx, o)
+		},
+		tend: func(ctx context.Context) error { return tend(ctx, o.Place) },
+		tell: func(s farcopy.Status) error { return farcopy.WriteStatus(o.Resource, s) },
+	}
+	newRunner(world, o.Resource, o.Node, b, log).run(ctx)
+}
+
+func newRunner(world surroundings, resource, node string, b *farcopy.Backup, log zerolog.Logger) *runner {
+	r := &runner{surroundings: world, name: resource, schedule: b.Schedule, log: log, turn: turn{node: node, period: b.Period()},
+		watch: watch{state: b.Status.State, taken: b.Status.Newest, own: kin{resource: resource, nodes: []string{node}}},
+		seen:  sight{state: b.Status.State, newest: b.Status.Newest, sender: b.Status.Sender}, isLooking: make(chan struct{}, 1), status: b.Status}
+	r.tended = r.now().steady
+	r.status.Folder, r.status.Since = b.Folder, cmp.Or(b.Status.Since, r.tended)
+	r.status.IsSending, r.status.IsCopying = false, false
+	return r
+}
+
+func (r *runner) run(ctx context.Context) {
 	var pulse sync.WaitGroup
 	defer pulse.Wait()
 	pulse.Go(func() {
-		for pause.For(ctx, farcopy.StatusPeriod) == nil {
+		for ctx.Err() == nil {
 			r.publish(func(*farcopy.Status) {})
+			_ = pause.For(ctx, farcopy.StatusPeriod) // The loop looks at ctx.
 		}
 	})
-	for pause.For(ctx, r.step(ctx)) == nil {
+	for ctx.Err() == nil {
+		next := time.After(min(r.step(ctx), lookPeriod))
+		select {
+		case <-ctx.Done():
+		case <-next:
+		case <-r.round.ended():
+			r.finishRound()
+		}
+	}
+	if r.round != nil {
+		<-r.round.ended() // A first backup notes how far it has come.
 	}
 }
 
-// step looks at the folder, and sends a state if it is our turn. It returns how long to wait then.
+// step looks at the folder, and begins a backup if it is our turn. It returns how long to wait then.
 func (r *runner) step(ctx context.Context) time.Duration {
-	folder, err := look(ctx, r.options.Resource, r.options.Place)
-	r.lookErr = err
-	if err != nil {
+	resource := r.resource()
+	self := standingOf(resource)
+	r.look(ctx, resource)
+	if ctx.Err() != nil { // The unit is being stopped, which is no error.
+		return 0
+	}
+	defer r.publishSight(self)
+	now := r.now().steady
+	if r.round != nil && r.round.hasStalled() {
+		r.sendErr = errStalled
+	}
+	if r.lookErr != nil || r.round != nil || now.Before(r.restsUntil) {
 		r.turn.forget()
-		r.publishError(ctx)
-		return r.turn.pause()
-	}
-	r.publish(func(s *farcopy.Status) {
-		if !isSameHost(folder.sender, r.turn.node) && !folder.newest.Equal(s.Newest) {
-			r.sendErr = nil
+		if rest := r.restsUntil.Sub(now); rest > 0 {
+			return min(rest, r.turn.pause())
 		}
-		s.Newest, s.Sender = folder.newest, folder.sender
-	})
-	r.publishError(ctx)
-	resource, _ := promoter.Look(r.options.Resource) // health says why a resource is not there.
-	if pause := r.turn.decide(time.Now(), folder, standingOf(resource)); pause > 0 {
-		return pause
+		return r.turn.pauseAfter(r.seen)
 	}
-	r.publish(func(s *farcopy.Status) { s.IsSending = true })
-	result, err := send(ctx, r.options, r.turn.period)
-	r.sendErr = err
-	r.publish(func(s *farcopy.Status) { s.IsSending = false })
-	r.publishError(ctx)
-	if result.IsNew {
-		r.log.Info().Str("state", result.Name).Bool("read_all", result.HasReadAll).Int64("changed_bytes", result.Changed).
-			Int64("sent_bytes", result.Sent).Msg("a state is stored")
+	wait := r.turn.decide(now, r.seen, self)
+	switch {
+	case wait == 0:
+		r.round, r.tended = r.startBackup(ctx, self), now
+		return r.turn.pause()
+	case wait > lookPeriod && now.Sub(r.tended) >= tendPeriod && isSameHost(r.seen.sender, r.turn.node):
+		r.round, r.tended = r.startReadBack(ctx), now
 	}
-	return r.turn.ended(result.IsNew)
+	return wait
 }
 
-// publishError puts the present error into the status, and logs it if it is new.
-func (r *runner) publishError(ctx context.Context) {
-	var text string
+// look sets seen and lookErr. It looks again after a backup of this node, so nothing counts but what the folder shows.
+func (r *runner) look(ctx context.Context, resource *control.Resource) {
+	before := r.seen
+	if isWitness(resource) {
+		r.lookErr = r.witness(ctx, resource)
+	} else {
+		r.lookErr = r.lookAtFolder(ctx, resource)
+	}
+	if r.seen.state != before.state && r.seen.state != 0 && !isSameHost(r.seen.sender, r.turn.node) {
+		r.sendErr, r.turn.failures, r.restsUntil = nil, 0, time.Time{}
+	}
+}
+
+func (r *runner) lookAtFolder(ctx context.Context, resource *control.Resource) error {
+	began := r.now().steady
+	r.looked = began
+	l, err := within(ctx, r.isLooking, r.list)
+	if err == nil {
+		err = checkIsBound(&r.schedule, &l)
+	}
+	if errors.Is(err, errVanished) {
+		r.seen = sight{}
+		return vanished(r.name, &r.schedule)
+	} else if err != nil {
+		return err
+	}
+	now := r.now()
+	r.watch.own.learn(resource, now.steady)
+	r.seen = r.watch.see(&l, began, now)
+	r.seen.isOwed = r.seen.isOwed || r.seen.state < r.status.Owed
 	switch {
-	case ctx.Err() != nil: // The unit is being stopped.
-	case r.lookErr != nil:
-		text = r.lookErr.Error()
-	case r.sendErr != nil:
-		text = r.sendErr.Error()
+	case r.schedule.FolderID == "" && l.ID != "" && r.seen.state != 0: // The schedule is of 0.4.
+		r.schedule.FolderID = l.ID
+		if err := farcopy.Write(r.name, &r.schedule); err != nil {
+			r.log.Warn().Err(err).Msg("the schedule could not be bound to its folder")
+		}
+	case r.seen.fault == nil && l.ID != "" && r.schedule.FolderID != "" && l.ID != r.schedule.FolderID:
+		r.seen.fault = replaced(r.name, &r.schedule)
+	}
+	return nil
+}
+
+// publishSight puts what the runner knows into the status, and logs an error if it is new.
+func (r *runner) publishSight(self standing) {
+	var text string
+	if err := cmp.Or(r.lookErr, r.sendErr, r.seen.fault); err != nil {
+		text = err.Error()
 	}
 	r.publish(func(s *farcopy.Status) {
 		if text != "" && text != s.Error {
 			r.log.Warn().Str("error", text).Msg("the backup has failed, and is tried again")
 		}
-		s.Error = text
+		s.Error, s.IsUnfit, s.IsBusy, s.Damaged = text, !self.isFit, r.seen.isBusy, r.seen.damaged
+		s.Looked, s.State, s.Newest, s.Sender = r.looked, r.seen.state, r.seen.newest, r.seen.sender
+		if s.State >= s.Owed {
+			s.Owed = 0
+		}
+		if s.IsSending = r.round != nil && r.round.isBackup; !s.IsSending {
+			s.IsCopying = false
+		}
 	})
 }
 
@@ -101,7 +218,7 @@ func (r *runner) publish(change func(*farcopy.Status)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.status)
-	if err := farcopy.WriteStatus(r.options.Resource, r.status); err != nil {
+	if err := r.tell(r.status.Shifted(r.now().shift)); err != nil {
 		r.log.Warn().Err(err).Msg("the status could not be written, so health and the metrics do not know of the backup")
 	}
 }

@@ -11,13 +11,6 @@ import (
 
 // This file decides when this node sends a state. It has no I/O and no clock.
 
-// sight is what a look at the folder shows.
-type sight struct {
-	newest time.Time // It is zero if the folder has no state.
-	sender string
-	isBusy bool // Somebody is sending.
-}
-
 // standing is how fit this node is to send, beside its peers.
 type standing struct {
 	isFit    bool
@@ -57,7 +50,7 @@ const (
 	standBack = senderGrace + 3*rankStep
 )
 
-const shortestPause, longestPause = 2 * time.Second, 5 * time.Minute
+const shortestPause, urgentPause, longestPause = 2 * time.Second, 5 * time.Second, 5 * time.Minute
 
 // turn is what one node remembers from look to look.
 type turn struct {
@@ -65,25 +58,35 @@ type turn struct {
 	period time.Duration
 
 	newest    time.Time // As the last look has shown it.
-	idleSince time.Time // Since when a state has been due and nobody has sent one. It is zero otherwise.
+	idleSince time.Time // Since when a state has been due and none has been stored. It is zero otherwise.
 	failures  int       // So many backups of this node have failed in a row.
 }
 
 // pause is the time between two looks of a node that is not the sender, and between two attempts that fail.
 func (t *turn) pause() time.Duration { return min(max(t.period/3, shortestPause), longestPause) }
 
+// pauseAfter is shorter while the folder lacks a state that is needed now.
+func (t *turn) pauseAfter(folder sight) time.Duration {
+	if folder.isOwed || folder.newest.IsZero() {
+		return min(t.pause(), urgentPause)
+	}
+	return t.pause()
+}
+
 // forget is for a look that has failed. The sender could probably not reach the folder either.
 func (t *turn) forget() { t.idleSince = time.Time{} }
 
-// ended takes the result of a backup, and returns how long to wait before the next look.
-func (t *turn) ended(isStored bool) time.Duration {
+// succeeded returns how long after the beginning of a stored state the next one may begin, whatever the folder shows.
+func (t *turn) succeeded() time.Duration {
+	t.failures = 0
+	return min(t.period, t.pause())
+}
+
+// failed returns how long to wait after a backup has failed. A node that knows of a better one makes room at once.
+func (t *turn) failed(othersAreBetter bool) time.Duration {
 	const attempts = 3
-	if isStored {
-		t.failures = 0
-		return 0
-	}
 	t.failures++
-	if t.failures%attempts == 0 {
+	if othersAreBetter || t.failures%attempts == 0 {
 		return standBack * t.pause()
 	}
 	return t.pause()
@@ -92,26 +95,29 @@ func (t *turn) ended(isStored bool) time.Duration {
 // decide returns how long to wait before the next look, or 0 if this node is to send now.
 func (t *turn) decide(now time.Time, folder sight, self standing) time.Duration {
 	isSender := isSameHost(folder.sender, t.node)
-	// A state from the future comes from a wrong clock, and must not put backups off for years.
-	age := now.Sub(folder.newest).Abs()
-	if isDue := age >= t.period; !isDue || folder.isBusy || !self.isFit {
+	age, pause := now.Sub(folder.newest), t.pauseAfter(folder)
+	if isDue := age >= t.period || folder.isOwed; !isDue || !self.isFit {
 		t.forget()
 		if isSender && !isDue {
 			return min(t.period-age, longestPause)
 		}
-		return t.pause()
+		return pause
 	}
 	if t.idleSince.IsZero() || !folder.newest.Equal(t.newest) {
 		t.idleSince, t.newest = now, folder.newest
 	}
-	pauses := self.rank * rankStep
+	if folder.isBusy { // The time of a backup that then fails counts against its sender.
+		return pause
+	}
+	// The preferred node gets time to start its unit, also when a state is urgent.
+	unit, pauses := min(t.pause(), 2*pause), self.rank*rankStep
 	if slices.ContainsFunc(self.fitPeers, func(peer string) bool { return isSameHost(peer, folder.sender) }) {
 		pauses += senderGrace
 	}
-	if isSender || now.Sub(t.idleSince) >= time.Duration(pauses)*t.pause() {
+	if isSender || now.Sub(t.idleSince) >= time.Duration(pauses)*unit {
 		return 0
 	}
-	return t.pause()
+	return pause
 }
 
 // isSameHost compares two names, of which one may lack the domain.

@@ -74,7 +74,11 @@ func (p *play) expect(t *testing.T, what string, lasts time.Duration, sender str
 					p.next, senders = sight{newest: p.now, sender: m.node}, append(senders, m.node)
 				}
 				p.folder.isBusy, p.ends = true, p.now.Add(p.takes)
-				m.wakes = p.ends.Add(m.ended(!m.fails))
+				if m.fails {
+					m.wakes = p.ends.Add(m.failed(false))
+				} else {
+					m.wakes = p.now.Add(max(m.succeeded(), p.takes))
+				}
 			}
 		}
 	}

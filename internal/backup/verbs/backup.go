@@ -128,7 +128,11 @@ func (c command) backupOptions(mode string) (o backup.Options, err error) {
 	if o.Resource == "all" || o.Resource != verb.ResourceOf(o.Resource) {
 		return o, fmt.Errorf("a folder has all volumes of one resource: name that resource in place of '%s'", o.Resource)
 	}
-	if o.Place, err = backup.ParsePlace(words[len(words)-1]); err != nil {
+	parse := backup.ParsePlace
+	if len(words) == 1 {
+		parse = placeOf
+	}
+	if o.Place, err = parse(words[len(words)-1]); err != nil {
 		return o, err
 	}
 	if o.Keep, err = c.keepOptions(); err != nil {

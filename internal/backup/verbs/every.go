@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/backup/repeater"
 	"github.com/urbd/urbd/internal/service"
@@ -37,11 +39,13 @@ func (c command) repeatBackup() int {
 	if err := service.CheckName(t.Res.Name); err != nil {
 		return c.UsageError(err)
 	}
-	isLeftOut := map[string]bool{}
+	var witnesses []string
 	for _, h := range t.Res.Hosts {
-		// A node that has given its disks up may still have a schedule to remove.
-		isLeftOut[h.Name] = want != nil && !slices.ContainsFunc(h.Volumes, func(v *config.Volume) bool { return !v.Diskless() })
+		if !slices.ContainsFunc(h.Volumes, func(v *config.Volume) bool { return !v.Diskless() }) {
+			witnesses = append(witnesses, h.Name)
+		}
 	}
+	isLeftOut := map[string]bool{}
 	for _, p := range c.Options {
 		if p.Name == "without" {
 			host, err := verb.HostAmong(t.Res.Name, hosts, p.Value)
@@ -52,9 +56,10 @@ func (c command) repeatBackup() int {
 		}
 	}
 	j := &repeater.Job{Resource: t.Res.Name, Hosts: slices.DeleteFunc(hosts, func(host string) bool { return isLeftOut[host] }),
-		Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
+		Witnesses: witnesses, Anew: c.Has("anew"), Yes: c.Has("yes"), DryRun: c.DryRun, In: c.In, Out: c.Out, Err: c.Err}
+	j.Keep, _ = c.keepOptions() // wantedSchedule has read them.
 	switch {
-	case len(j.Hosts) == 0:
+	case !slices.ContainsFunc(j.Hosts, func(host string) bool { return want == nil || !slices.Contains(witnesses, host) }):
 		return c.UsageError(errors.New("--without names all nodes with disks: leave it out for those that are up"))
 	case want == nil:
 		return c.Report(j.Remove())
@@ -89,6 +94,22 @@ func (c command) wantedSchedule() (*farcopy.Schedule, error) {
 	}
 	s.Seconds, err = farcopy.ParsePeriod(c.First("every"))
 	return s, err
+}
+
+// placeOf reads [HOST:]FOLDER. The name of a resource whose backup is repeated stands for the folder of that backup, unless a
+// folder here has that name too.
+func placeOf(word string) (backup.Place, error) {
+	if _, err := os.Stat(filepath.Join(word, "catalog.json")); err == nil || service.CheckName(word) != nil {
+		return backup.ParsePlace(word)
+	}
+	b := farcopy.Look(word)
+	switch {
+	case b == nil:
+		return backup.ParsePlace(word)
+	case b.Unreadable != nil:
+		return backup.Place{}, b.Unreadable
+	}
+	return backup.ParsePlace(b.Folder)
 }
 
 func (c command) repeaterNode() int {

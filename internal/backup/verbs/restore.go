@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/urbd/urbd/control/client"
-	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/getopt"
@@ -101,7 +100,7 @@ func (c *restoreCall) readWords(mode string) (err error) {
 		j.Volume = &number
 	}
 	if j.Node, err = c.Node(); err == nil && mode != "give-up" {
-		j.Place, err = backup.ParsePlace(words[0])
+		j.Place, err = placeOf(words[0])
 	}
 	return err
 }

@@ -28,7 +28,7 @@ type world struct {
 	states          map[int]prefix // The steps that each state of the folder has shown, by its number.
 }
 
-// TestEveryImageIsAPrefix meets each trouble once. "make long JOB=backup-storm" has it go on for longer.
+// TestEveryImageIsAPrefix meets each trouble once. "make long JOB=view-storm" has it go on for longer.
 func TestEveryImageIsAPrefix(t *testing.T) {
 	seed := lab.Seed()
 	t.Logf("again: URBD_SEED=%d", seed)

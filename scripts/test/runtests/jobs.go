@@ -25,7 +25,12 @@ var jobs = []job{
 		commands:  []string{storm + endlessTest + "-run ^TestApplyStorm$ ./internal/provision/e2e"},
 	},
 	{
-		name: "backup-storm", about: "views and backups of a real cluster under load while things break",
+		name: "backup-storm", about: "a repeated backup under load while things break, judged by restores; ONLY is a part of a trouble's name",
+		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}, {"ONLY", ""}},
+		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
+	},
+	{
+		name: "view-storm", about: "views and single backups of a real cluster under load while things break",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
 		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},
 	},

@@ -45,6 +45,7 @@ func TestEvery(t *testing.T) {
 		"far:/srv/backup --every 999d":                   "is no period",
 		"backups --every 30s":                            "whole path",
 		"far:/absent/backup --every 30s":                 "/absent",
+		"far:/proc/backup --every 30s":                   "No schedule was changed",
 		"far:/srv/backup --every 30s --force":            "does not go with",
 		"far:/srv/backup --every off":                    "only the resource",
 		"--every 30s":                                    "folder",
@@ -62,13 +63,18 @@ func TestEvery(t *testing.T) {
 	commands, _ := manual(t, "Keep a far copy", 3)
 	asPrinted := strings.Replace(commands[0], "vault:/var/backups/demo", "far:/srv/backup", 1)
 	setUp, health, remove := strings.Replace(asPrinted, "30s", "2s --keep-last 5", 1), commands[1], commands[2]
-	alpha.Sh(asPrinted)
+	expect(t, alpha.Sh(asPrinted), "kept by the rule --keep-last 12 --keep-minutely 30 --keep-hourly 24 --keep-daily 7 ", "only watches")
 	expect(t, gamma.Sh(setUp), "End the backup to far:/srv/backup every 30s", "is set up")
 	expectState(alpha, fill(alpha, "8M"), "beta")
 	expect(t, alpha.Sh(health+" || test $? = 1"), "The newest state of the backup in far:/srv/backup is") // The votes of a lab are in memory.
 	expect(t, beta.Sh("urbdadm health --json || :"), `"newest": `, `"sender": "beta"`)
-	expect(t, far.Sh("urbdadm backup --list /srv/backup"), "rule is --keep-last 5 ")
-	gamma.Sh("test ! -e /etc/urbd.d/demo.backup.json")
+	expect(t, alpha.Sh("urbdadm backup demo --list"), "rule is --keep-last 5 ")
+	alpha.Sh("urbdadm backup demo --check; urbdadm restore demo /srv/own.img; rm /srv/own.img")
+
+	t.Log("The node without a disk knows of it too, and asks its peers if it cannot reach the folder.")
+	gamma.Sh("printf 'Host far\\nPort 1\\n' >>/etc/ssh/ssh_config")
+	awaitState(t, gamma)
+	awaitHealth(t, gamma, "ok: backup:")
 
 	t.Log("The command can be repeated, and completes what is missing.")
 	const invocation = "systemctl show -p InvocationID urbd-backup@demo"
@@ -82,6 +88,9 @@ func TestEvery(t *testing.T) {
 	far.Sh("systemctl start ssh")
 	expectState(beta, fill(alpha, "1M"), "beta")
 	awaitHealth(t, beta, "ok: backup:")
+
+	t.Log("Whenever health calls the backup good, it restores.")
+	brieflyStorm(t, s, alpha, setUp)
 
 	t.Log("The Primary takes over from a dead sender, and keeps the job.")
 	beta.CutPower()
@@ -109,16 +118,23 @@ func TestEvery(t *testing.T) {
 	expect(t, alpha.Sh(remove), "No backup of demo is repeated")
 	s.expectNoSchedule()
 
-	t.Log("A folder's name is text, apply names a new disk that takes no part, and destroy ends the backup.")
-	alpha.Sh(`urbdadm backup demo 'far:/srv/a "%n$(b); c' --every 1h --without beta`)
+	t.Log("A folder's name is text, apply carries the schedule along, and destroy ends the backup.")
+	gamma.Sh("sed -i '/^Host far/,$d' /etc/ssh/ssh_config")
+	alpha.Sh(`urbdadm backup demo 'far:/srv/a "%n$(b); c' --every 1h --without beta --without gamma`)
 	lab.Eventually(t, patience, "a state in that folder", func() error {
 		if text, code := far.TrySh(`urbdadm backup --check '/srv/a "%n$(b); c'`); code != 0 {
 			return errors.New(text)
 		}
 		return nil
 	})
-	expect(t, alpha.Sh("urbdadm apply demo alpha:/dev/sdb beta:none gamma:/dev/sdb"), "gamma takes no part in the repeated backup")
+	expect(t, alpha.Sh("urbdadm apply demo alpha:/dev/sdb beta:none gamma:/dev/sdb"), "gamma has got the repeated backup")
+	awaitHealth(t, gamma, "ok: backup:")
+	awaitHealth(t, beta, "ok: backup:")
 	expect(t, alpha.Sh("urbdadm destroy demo --yes"), "End the repeated backup")
 	s.expectNoSchedule()
 	s.restoreNewest()
+
+	t.Log("A new start with the old names does not pass the old states off as its own.")
+	alpha.Sh("urbdadm init demo alpha:/dev/sdb gamma:/dev/sdb --overwrite alpha --overwrite gamma; urbdadm wait-sync demo")
+	refused(t, alpha, asPrinted, "not of this cluster's data", "Nothing was changed")
 }

@@ -98,15 +98,19 @@ func statusOn(m *servicelab.Machine) (s farcopy.Status) {
 // awaitState waits until a machine knows of a state that is taken from now on, and returns its sender.
 func awaitState(t testing.TB, m *servicelab.Machine) (sender string) {
 	t.Helper()
+	return awaitStatus(t, m).Sender
+}
+
+func awaitStatus(t testing.TB, m *servicelab.Machine) (s farcopy.Status) {
+	t.Helper()
 	from := time.Now()
 	lab.Eventually(t, patience, m.Name+": a new state", func() error {
-		s := statusOn(m)
-		if sender = s.Sender; !s.Newest.After(from) {
+		if s = statusOn(m); !s.Newest.After(from) {
 			return fmt.Errorf("its status is %+v", s)
 		}
 		return nil
 	})
-	return sender
+	return s
 }
 
 // restoreNewest writes the newest state to /srv/restored.img on far.

@@ -1,0 +1,51 @@
+package folder
+
+import (
+	"reflect"
+
+	"github.com/urbd/urbd/internal/backup/confined"
+)
+
+// isTouched reports whether a file that the newest state needs is missing, or has been written to by somebody else. It reads
+// no data. A sender changes these files itself, so nothing can be told while one is at work.
+func isTouched(dir *confined.Dir, c *catalog) bool {
+	newest := c.newest()
+	if newest == nil || c.Merging != "" || hasFilesAsLeft(dir, c, newest) || hasSender(dir) {
+		return false
+	}
+	again, err := readCatalog(dir)
+	return err == nil && reflect.DeepEqual(c.Layers, again.Layers) && again.Merging == ""
+}
+
+func hasFilesAsLeft(dir *confined.Dir, c *catalog, s *State) bool {
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		head, err := dir.Open(headPath(dirOf(dir, s), v))
+		if err == nil {
+			err = checkHead(head, v)
+			head.Close()
+		}
+		if err != nil {
+			return false
+		}
+		for _, l := range c.chainOf(v.Layer) {
+			if !hasStamp(dir, l) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func hasStamp(dir *confined.Dir, l *layer) bool {
+	// A client of NFS asks the server for a file's times when it opens the file, and otherwise uses old ones.
+	for _, path := range []string{imagePath(l.Name), hashesPath(l.Hashes)} {
+		file, err := dir.Open(path)
+		if err != nil {
+			return false
+		}
+		file.Close()
+	}
+	stamp, err := stampOf(dir, l)
+	return err == nil && (stamp == l.Stamp || l.Stamp == "")
+}

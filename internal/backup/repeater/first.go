@@ -1,0 +1,84 @@
+package repeater
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/farcopy"
+)
+
+// This file waits for the first backup of a schedule.
+
+const (
+	// firstPatience leaves time for a node to stand in for one that hangs.
+	firstPatience = stallLimit + time.Minute
+	// lingering lets the first backup of a small volume end, and all nodes see it.
+	lingering  = 15 * time.Second
+	pollPeriod = 200 * time.Millisecond
+)
+
+// A beginning is what the nodes say of the first backup.
+type beginning struct {
+	success   string   // It is empty unless a backup is stored or under way.
+	obstacles []string // It has a line for each node with a disk that cannot send.
+	isFinal   bool     // Waiting would change nothing.
+}
+
+// awaitFirst returns the end of a sentence that says how far the backup is.
+func (j *Job) awaitFirst(s *farcopy.Schedule) (string, error) {
+	if !slices.ContainsFunc(j.senders(), func(n *node) bool { return n.CanWatch }) {
+		return "the release on the nodes with disks does not tell whether it has begun", nil
+	}
+	for began := time.Now(); ; time.Sleep(pollPeriod) {
+		for _, n := range j.nodes {
+			if err := j.ask(n, request{Step: stepLook}); err != nil {
+				return "", err
+			}
+		}
+		b, waited := beginningOf(j.nodes, s), time.Since(began)
+		switch {
+		case b.success != "" && (b.isFinal || waited >= lingering):
+			for _, n := range j.nodes {
+				if n.Report != nil && n.Report.Status.Error != "" {
+					fmt.Fprintf(j.Out, "\nWarning: %s: %s.\n", n.Host, n.Report.Status.Error)
+				}
+			}
+			return b.success, nil
+		case b.success == "" && (b.isFinal || waited >= firstPatience):
+			return "", fmt.Errorf("no backup of %s has begun. 'urbdadm health --all-nodes %[1]s' says more.%s", j.Resource, strings.Join(b.obstacles, ""))
+		}
+	}
+}
+
+func beginningOf(nodes []*node, schedule *farcopy.Schedule) (b beginning) {
+	hasOldSender := slices.ContainsFunc(nodes, func(n *node) bool { return !n.isWitness && !n.CanWatch })
+	senders, unaware := 0, 0
+	for _, n := range nodes {
+		if !n.isWitness {
+			senders++
+		}
+		if n.Report == nil {
+			continue
+		}
+		s := n.Report.Status
+		hasState := s.Owed == 0 && !s.Newest.IsZero() && n.Report.Date.Sub(s.Newest) < schedule.Patience()
+		if !hasState && s.Error == "" {
+			unaware++
+		}
+		switch {
+		case n.isWitness:
+		case s.Error != "" && !s.IsSending:
+			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: %s", n.Host, s.Error))
+		case hasState && s.Error == "":
+			b.success = "the folder has a state of it"
+		case b.success == "" && (s.IsCopying || s.IsBusy && hasOldSender):
+			b.success = "its first state is on the way"
+		case s.IsUnfit:
+			b.obstacles = append(b.obstacles, fmt.Sprintf("\n%s: the resource is not up there, or has no good disks or no quorum", n.Host))
+		}
+	}
+	b.isFinal = len(b.obstacles) == senders || b.success != "" && unaware == 0
+	return b
+}

@@ -1,0 +1,78 @@
+package repeater
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+func nodeThatSays(r reply) *node { return &node{Session: &remote.Session{Host: "beta"}, reply: r} }
+
+func TestRuleOfASchedule(t *testing.T) {
+	folderWith := func(k folder.Keep) reply { return reply{CanWatch: true, Listing: &folder.Listing{ID: "F", Keep: k}} }
+	const often = "--keep-daily 7, with --keep-hourly 24, with --keep-last 12, with --keep-minutely 30"
+	for name, c := range map[string]struct {
+		seconds int64
+		reply   reply
+		options string
+	}{
+		"a new folder":                 {30, reply{CanWatch: true}, often},
+		"a folder of single backups":   {30, folderWith(folder.DefaultKeep), often},
+		"the command is repeated":      {30, folderWith(defaultRule(time.Second, true)), often},
+		"a node of 0.4":                {30, reply{}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 60"},
+		"a receiver of 0.4":            {30, reply{CanWatch: true, Listing: &folder.Listing{Keep: folder.DefaultKeep}}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 60"},
+		"hourly":                       {3600, reply{CanWatch: true}, "--keep-daily 7, with --keep-hourly 24, with --keep-last 3"},
+		"daily":                        {86400, reply{CanWatch: true}, "--keep-daily 7, with --keep-last 3"},
+		"a rule that somebody has set": {30, folderWith(folder.Keep{Monthly: 12}), ""},
+	} {
+		j := &Job{nodes: []*node{nodeThatSays(c.reply)}}
+		s, rule := j.chooseRule(&farcopy.Schedule{Folder: "far:/b", Seconds: c.seconds, Options: map[string]string{}})
+		if _, options, _ := strings.Cut(describe(s), ", with "); options != c.options || !strings.Contains(j.describeRule(rule), "--keep-") {
+			t.Errorf("%s: %s. %s", name, describe(s), j.describeRule(rule))
+		}
+	}
+}
+
+func TestPlanNamesTheStatesThatARuleRemoves(t *testing.T) {
+	l := &folder.Listing{ID: "F", Keep: folder.DefaultKeep}
+	for i := range 5 {
+		l.States = append(l.States, folder.State{Number: int64(i + 1), Whole: time.Now(), Source: folder.Source{Time: time.Now().AddDate(0, 0, i-5)}})
+	}
+	j := &Job{nodes: []*node{nodeThatSays(reply{Listing: l}), nodeThatSays(reply{Listing: l})}}
+	plan := j.describeRule(&folder.Keep{Last: 3})
+	for i, times := range []int{1, 1, 1, 0, 0} { // The state that is to come counts too.
+		if name := l.States[i].Name(); strings.Count(plan, name) != times {
+			t.Errorf("%s should be %d times in:\n%s", name, times, plan)
+		}
+	}
+}
+
+func TestBeginning(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		statuses           [2]farcopy.Status
+		isSuccess, isFinal bool
+	}{
+		"nobody has looked":            {},
+		"the folder is being opened":   {statuses: [2]farcopy.Status{{IsSending: true}}},
+		"somebody else has the folder": {statuses: [2]farcopy.Status{{IsBusy: true}, {IsBusy: true}}},
+		"a state of the former rule":   {statuses: [2]farcopy.Status{{Owed: 2, State: 1, Newest: now}}},
+		"an old state":                 {statuses: [2]farcopy.Status{{State: 1, Newest: now.Add(-time.Hour)}}},
+		"one fails":                    {statuses: [2]farcopy.Status{{Error: "full"}}},
+		"none can":                     {statuses: [2]farcopy.Status{{Error: "full"}, {IsUnfit: true}}, isFinal: true},
+		"blocks are on the way":        {statuses: [2]farcopy.Status{{IsSending: true, IsCopying: true}}, isSuccess: true},
+		"all know of a state":          {[2]farcopy.Status{{Newest: now}, {Newest: now}}, true, true},
+	} {
+		var nodes []*node
+		for _, s := range c.statuses {
+			nodes = append(nodes, nodeThatSays(reply{CanWatch: true, Report: &peerReport{Status: s, Date: now}}))
+		}
+		if b := beginningOf(nodes, &farcopy.Schedule{Seconds: 30}); (b.success != "") != c.isSuccess || b.isFinal != c.isFinal {
+			t.Errorf("%s: %+v", name, b)
+		}
+	}
+}

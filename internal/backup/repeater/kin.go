@@ -1,0 +1,105 @@
+package repeater
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// kin is what this node knows of the generations of its resource's data. They tell its states from those of another
+// cluster with the same names, and from those of the time before a new start.
+type kin struct {
+	resource string
+	nodes    []string // All nodes that the resource has been seen with.
+	volumes  map[int]generations
+}
+
+type generations struct {
+	view.Lineage
+	since time.Time // The present generation had begun by then.
+	// isSure says that a good disk has told the generations. Any other device knows the present one at best.
+	isSure bool
+}
+
+// mostAncestors bounds the generations that are remembered. A disk reports only a few, and may go through more between two states.
+const mostAncestors = 128
+
+// learn takes nil for a resource that is not up.
+func (k *kin) learn(r *control.Resource, now time.Time) {
+	if r == nil {
+		return
+	}
+	for _, c := range r.Connections {
+		if !slices.Contains(k.nodes, c.Net.Name) {
+			k.nodes = append(k.nodes, c.Net.Name)
+		}
+	}
+	volumes := map[int]generations{}
+	for i := range r.Devices {
+		d := &r.Devices[i]
+		g, before := generations{lineageOf(r, d), now, d.Info.DiskState == genl.UpToDate}, k.volumes[int(d.Volume)]
+		if !g.isSure || g.To(before.Lineage) == view.Follows {
+			for _, uuid := range append([]uint64{before.Current}, before.Ancestors...) {
+				if uuid != 0 && uuid != g.Current && !slices.Contains(g.Ancestors, uuid) && len(g.Ancestors) < mostAncestors {
+					g.Ancestors = append(g.Ancestors, uuid)
+				}
+			}
+		}
+		if g.Current == before.Current {
+			g.since = before.since
+		}
+		volumes[int(d.Volume)] = g
+	}
+	k.volumes = volumes
+}
+
+func lineageOf(r *control.Resource, d *control.Device) view.Lineage {
+	if d.Info.DiskState == genl.Diskless {
+		return view.LineageOf(d.Stats.ExposedDataUUID, nil)
+	}
+	var ancestors []uint64
+	for _, c := range r.Connections {
+		for _, p := range c.PeerDevices {
+			if p.Volume == d.Volume {
+				ancestors = append(ancestors, p.Stats.BitmapUUID)
+			}
+		}
+	}
+	return view.LineageOf(d.Stats.CurrentUUID, append(ancestors, d.Stats.HistoryUUIDs[:]...))
+}
+
+// claims returns nil if a state is of this resource's data.
+func (k *kin) claims(s *folder.State) error {
+	if s.Resource != k.resource {
+		return fmt.Errorf("%w: it has the backup of %q. Choose another folder", backup.ErrForeign, s.Resource)
+	}
+	isRelated, isRefuted := false, false
+	for _, v := range s.Volumes {
+		if g, ok := k.volumes[v.Number]; ok {
+			kinship := g.To(v.Lineage)
+			fits := kinship == view.Follows || kinship == view.Precedes
+			isRelated, isRefuted = isRelated || fits, isRefuted || !fits && g.isSure
+		}
+	}
+	isOfMember := slices.ContainsFunc(k.nodes, func(node string) bool { return isSameHost(node, s.Node) })
+	if isRefuted || !isRelated && !isOfMember {
+		return fmt.Errorf("%w: %s has sent its state %s, which is not of this cluster's data. Choose another folder", backup.ErrForeign, s.Node, s.Name())
+	}
+	return nil
+}
+
+// leftBehind returns since when this node has a later generation than a state, if it has.
+func (k *kin) leftBehind(s *folder.State) (since time.Time, ok bool) {
+	for _, v := range s.Volumes {
+		if g := k.volumes[v.Number]; g.isSure && slices.Contains(g.Ancestors, v.Lineage.Current) && (!ok || g.since.Before(since)) {
+			since, ok = g.since, true
+		}
+	}
+	return since, ok
+}

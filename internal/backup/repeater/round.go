@@ -1,0 +1,104 @@
+package repeater
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+)
+
+// stallLimit is longer than the time after which the folder is taken from a sender that makes no progress.
+const stallLimit = 3 * time.Minute
+
+var errStalled = errors.New("the backup has made no progress for three minutes, and was given up. Check this node's disks, the link and the folder's disk")
+
+// A round is one backup or read-back of this node. The unit goes on looking at the folder meanwhile.
+type round struct {
+	isBackup bool
+	began    time.Time
+	hasHelp  bool // Another node was fit when the round began.
+	ctx      context.Context
+
+	done   chan struct{} // It is closed when result and err are set.
+	result backup.Result
+	err    error
+}
+
+// ended never becomes ready for a nil round.
+func (r *round) ended() <-chan struct{} {
+	if r == nil {
+		return nil
+	}
+	return r.done
+}
+
+// hasStalled is true also before the round has ended, which it cannot while it hangs in the kernel.
+func (r *round) hasStalled() bool { return errors.Is(context.Cause(r.ctx), errStalled) }
+
+func (r *runner) startBackup(ctx context.Context, self standing) *round {
+	ctx, cancel := context.WithCancelCause(ctx)
+	next := &round{isBackup: true, began: r.now().steady, hasHelp: len(self.fitPeers) > 0, ctx: ctx, done: make(chan struct{})}
+	watchdog := time.AfterFunc(stallLimit, func() { cancel(errStalled) })
+	var (
+		mu       sync.Mutex
+		lastStep backup.Step
+		lastDone int64
+	)
+	progress := func(step backup.Step, done, _ int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if step == backup.Copying && lastStep != step {
+			r.publish(func(s *farcopy.Status) { s.IsCopying = true })
+		}
+		if step != lastStep || done != lastDone { // A receiver that hangs repeats its last numbers.
+			watchdog.Reset(stallLimit)
+		}
+		lastStep, lastDone = step, done
+	}
+	folderID := r.watch.folderID
+	go func() {
+		defer close(next.done)
+		defer cancel(nil)
+		defer watchdog.Stop()
+		next.result, next.err = r.send(ctx, folderID, progress)
+	}()
+	return next
+}
+
+func (r *runner) startReadBack(ctx context.Context) *round {
+	ctx, cancel := context.WithTimeout(ctx, tendPeriod/4)
+	next := &round{ctx: ctx, done: make(chan struct{})}
+	go func() {
+		defer close(next.done)
+		defer cancel()
+		next.err = r.tend(ctx)
+	}()
+	return next
+}
+
+func (r *runner) finishRound() {
+	last, now := r.round, r.now().steady
+	r.round = nil
+	switch {
+	case errors.Is(last.err, backup.ErrBusy): // Another node has been quicker since the last look.
+		r.restsUntil = now.Add(shortestPause)
+	case !last.isBackup:
+		if last.err != nil { // The next look shows any damage, and whether the folder can be reached.
+			r.log.Warn().Err(last.err).Msg("the stored states could not be read back")
+		}
+	case last.result.IsNew:
+		r.log.Info().Str("state", last.result.Name).Bool("read_all", last.result.HasReadAll).Int64("changed_bytes", last.result.Changed).
+			Int64("sent_bytes", last.result.Sent).Bool("healed", last.result.Healed).Msg("a state is stored")
+		r.publish(func(s *farcopy.Status) { s.Owed = 0 })
+		r.sendErr, r.restsUntil = last.err, last.began.Add(r.turn.succeeded())
+	default:
+		if r.sendErr = last.err; last.hasStalled() {
+			r.sendErr = errStalled
+		}
+		isOurFault := last.hasStalled() || errors.Is(last.err, backup.ErrNotFit)
+		r.restsUntil = now.Add(r.turn.failed(isOurFault && last.hasHelp))
+	}
+}

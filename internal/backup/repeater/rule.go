@@ -1,0 +1,88 @@
+package repeater
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// This file chooses the rule by which a repeated backup keeps its states.
+
+// defaultRule thins out over those of minutes, hours and days that are longer than the period. Nodes and receivers of 0.4
+// know no minutes.
+func defaultRule(period time.Duration, knowsMinutes bool) folder.Keep {
+	k := folder.DefaultKeep
+	if period < 24*time.Hour {
+		k.Hourly = 24
+	}
+	switch {
+	case period >= time.Hour:
+	case !knowsMinutes:
+		k.Last = 60
+	default:
+		k.Last, k.Minutely = 12, 30
+	}
+	return k
+}
+
+// isDefault reports whether nobody needs to have chosen a rule.
+func isDefault(k folder.Keep) bool {
+	return slices.Contains([]folder.Keep{folder.DefaultKeep, defaultRule(time.Hour, true), defaultRule(time.Minute, true), defaultRule(time.Minute, false)}, k)
+}
+
+// withRule returns a schedule whose options give a rule.
+func withRule(s farcopy.Schedule, k folder.Keep) *farcopy.Schedule {
+	s.Options = maps.Clone(s.Options)
+	for name, count := range map[string]int{"last": k.Last, "minutely": k.Minutely, "hourly": k.Hourly, "daily": k.Daily} {
+		if count > 0 {
+			s.Options["keep-"+name] = strconv.Itoa(count)
+		}
+	}
+	return &s
+}
+
+// chooseRule completes a schedule that has no rule, unless a folder has a rule that somebody has chosen. It returns nil then.
+func (j *Job) chooseRule(want *farcopy.Schedule) (*farcopy.Schedule, *folder.Keep) {
+	if j.Keep != nil {
+		return want, j.Keep
+	}
+	if slices.ContainsFunc(j.senders(), func(n *node) bool { return n.Listing != nil && !isDefault(n.Listing.Keep) }) {
+		return want, nil
+	}
+	k := defaultRule(want.Period(), j.knowsMinutes())
+	return withRule(*want, k), &k
+}
+
+func (j *Job) knowsMinutes() bool {
+	return !slices.ContainsFunc(j.senders(), func(n *node) bool { return !n.CanWatch || n.Listing != nil && n.Listing.ID == "" })
+}
+
+// describeRule names the rule, and the states that it removes from each folder.
+func (j *Job) describeRule(k *folder.Keep) string {
+	var text strings.Builder
+	if k != nil {
+		text.WriteString("States are kept by the rule " + k.String() + ".\n")
+	}
+	isShown := map[string]bool{}
+	for _, n := range j.senders() {
+		l := n.Listing
+		if l == nil || isShown[l.ID] {
+			continue
+		}
+		isShown[l.ID] = true
+		if k == nil {
+			text.WriteString("States are kept by the folder's rule, " + l.Keep.String() + ".\n")
+		} else if removed := l.Removes(*k, time.Now()); len(removed) > 0 {
+			text.WriteString("The folder that " + n.Host + " sees has the rule " + l.Keep.String() + ". The change REMOVES these states for good:\n")
+			for i := range removed {
+				text.WriteString("  " + removed[i].Name() + "\n")
+			}
+		}
+	}
+	return text.String()
+}

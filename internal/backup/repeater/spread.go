@@ -1,0 +1,50 @@
+package repeater
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Spread gives the schedule that one of Hosts has to those of staying that lack it. It asks nothing.
+func (j *Job) Spread(staying []string) error {
+	defer j.close()
+	for _, host := range j.Hosts {
+		if err := j.reach(host); err != nil {
+			return err
+		}
+	}
+	hasSchedule := func(n *node) bool { return n.Schedule != nil && n.Unreadable == "" }
+	all := append(j.senders(), j.nodes...) // A node with a disk knows its folder best.
+	i := slices.IndexFunc(all, hasSchedule)
+	if i < 0 {
+		if i = slices.IndexFunc(all, func(n *node) bool { return n.Unreadable != "" }); i >= 0 {
+			return fmt.Errorf("%s: %s. Repeat 'urbdadm backup' with --every first", all[i].Host, all[i].Unreadable)
+		}
+		return nil
+	}
+	s := all[i].Schedule
+	hasOwnFolders := isLocal(s) && slices.ContainsFunc(j.senders(), func(n *node) bool {
+		return hasSchedule(n) && n.Schedule.FolderID != "" && n.Schedule.FolderID != s.FolderID
+	})
+	for _, n := range j.nodes {
+		if hasSchedule(n) || !slices.Contains(staying, n.Host) {
+			continue
+		}
+		if hasOwnFolders && !n.isWitness && j.ask(n, request{Step: stepInstall, Schedule: s}) == nil {
+			fmt.Fprintf(j.Out, "%s has got the repeated backup, and begins a folder %s of its own, as the other nodes have.\n", n.Host, s.Folder)
+			continue
+		}
+		// The node gets the schedule also if it lacks the folder's key, so that its health says so until that is mended.
+		if err := j.ask(n, request{Step: stepInstall, Schedule: s, IsCarried: true}); err != nil {
+			return fmt.Errorf("the repeated backup cannot be carried along: %w", err)
+		}
+		fmt.Fprintf(j.Out, "%s has got the repeated backup.\n", n.Host)
+		if n.isWitness {
+			continue
+		}
+		if err := j.ask(n, request{Step: stepCheck, Schedule: s}); err != nil {
+			fmt.Fprintf(j.Out, "Warning: that node cannot send it yet. %v.\n", err)
+		}
+	}
+	return nil
+}

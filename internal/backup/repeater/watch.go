@@ -1,0 +1,124 @@
+package repeater
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+)
+
+// This file decides which state of the folder counts as the backup, and how old its data are. It has no I/O and no clock.
+
+// A moment is a reading of this node's two clocks. Every time in this package is by the steady one, unless it is called a date.
+type moment struct {
+	steady time.Time     // Nobody sets this clock. It showed the date when the unit started.
+	shift  time.Duration // The date is so far ahead of it, because it has been set since.
+}
+
+// sight is what a look at the folder shows.
+type sight struct {
+	state   int64     // The number of the state that counts, or 0.
+	newest  time.Time // That state has all that was written until then. It is zero if no state counts.
+	sender  string
+	isBusy  bool  // Somebody is sending.
+	isOwed  bool  // A state is due at once, however young the newest is.
+	damaged int   // So many states cannot be restored.
+	fault   error // What is wrong with the folder, or nil.
+}
+
+// watch is what one node has seen of the folder.
+//
+// The date of a state is by its sender's clock, which may be wrong, as may ours. But a state is taken between the last look that
+// does not show its backup begun and the first look that lists it. A date counts only if it lies between these two.
+type watch struct {
+	folderID string
+	last     int64               // The number of the newest state at the last look.
+	notBegun map[int64]time.Time // Until then the backup of the state with this number had not begun.
+
+	isTouched bool
+
+	state int64     // The state that has been dated last.
+	taken time.Time // Its instant. It is zero if that cannot be known.
+
+	own kin
+}
+
+// see takes a listing that was made between began and now.
+func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
+	s.isBusy = l.IsBusy
+	var newest folder.State
+	if len(l.States) > 0 {
+		newest = l.States[len(l.States)-1]
+	}
+	if w.notBegun != nil && (l.ID != w.folderID || newest.Number < w.last) { // Another folder, or an older copy, has taken its place.
+		w.notBegun, w.state = nil, 0
+	}
+	if w.notBegun == nil {
+		w.notBegun = map[int64]time.Time{}
+	}
+	isSameNewest := newest.Number == w.last
+	w.folderID, w.last = l.ID, newest.Number
+	w.notBegun[newest.Number+2] = began
+	if !l.IsBusy {
+		w.notBegun[newest.Number+1] = began
+	}
+	if newest.Number == 0 {
+		return s
+	}
+	if s.fault = w.own.claims(&newest); s.fault != nil {
+		return s
+	}
+	s.sender = newest.Node
+	for i := range l.States {
+		if l.States[i].Damage != "" {
+			s.damaged++
+		}
+	}
+	if newest.Damage != "" {
+		s.isOwed, s.fault = true, fmt.Errorf("its newest state cannot be restored: %s. Wait for the next backup, which heals that", newest.Damage)
+	}
+	// The folder cannot tell of its files while a sender has it.
+	if w.isTouched = l.IsTouched || w.isTouched && l.IsBusy && isSameNewest; w.isTouched {
+		s.fault = errors.New("files of its newest state are missing or have been changed. Wait for the next backup, which reads them and heals")
+		return s
+	}
+	whole := l.LastWhole()
+	if whole == nil || w.own.claims(whole) != nil {
+		return s
+	}
+	if whole.Number != w.state {
+		w.state, w.taken = whole.Number, w.instantOf(whole, now)
+		maps.DeleteFunc(w.notBegun, func(number int64, _ time.Time) bool { return number < whole.Number })
+	}
+	if w.taken.IsZero() {
+		s.fault = errors.Join(s.fault, fmt.Errorf("its state %s is dated in the future, so its age is not known. Check the clocks here and on %s", whole.Name(), whole.Node))
+		return s
+	}
+	s.state, s.newest = w.state, w.taken
+	// A sender that was cut off has nothing that was written since, however late it has stored its data.
+	if left, ok := w.own.leftBehind(whole); ok && left.Before(s.newest) {
+		s.newest = left
+	}
+	return s
+}
+
+// instantOf returns when a state was taken at the earliest, or zero.
+func (w *watch) instantOf(s *folder.State, now moment) time.Time {
+	const tolerance = 2 * time.Second // Clocks that are kept in step differ by less.
+	var earliest time.Time
+	for number, at := range w.notBegun {
+		if number <= s.Number && at.After(earliest) {
+			earliest = at
+		}
+	}
+	switch dated := s.Time.Add(-now.shift); {
+	case dated.Before(earliest), dated.After(now.steady) && !earliest.IsZero(), dated.After(now.steady.Add(tolerance)):
+		return earliest
+	case dated.After(now.steady):
+		return now.steady.Add(-tolerance)
+	default:
+		return dated
+	}
+}

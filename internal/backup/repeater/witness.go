@@ -1,0 +1,106 @@
+package repeater
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/remote"
+)
+
+// This file is how a node without a disk learns of the backup. It often has no key for the folder's host, and it does not
+// have a folder that lies on the other nodes.
+
+func isWitness(r *control.Resource) bool {
+	return r != nil && !slices.ContainsFunc(r.Devices, func(d control.Device) bool { return !d.Info.IntentionalDiskless })
+}
+
+// witness begins with the way that has worked last, because a host may ban a node whose logins keep failing.
+func (r *runner) witness(ctx context.Context, resource *control.Resource) error {
+	var folderErr, peersErr error
+	for _, asksPeers := range []bool{r.asksPeers, !r.asksPeers} {
+		var err error
+		if asksPeers {
+			peersErr = r.lookThroughPeers(ctx, resource)
+			err = peersErr
+		} else {
+			folderErr = r.lookAtFolder(ctx, resource)
+			err = folderErr
+		}
+		if err == nil && (asksPeers || r.seen.fault == nil) {
+			r.asksPeers = asksPeers
+			return nil
+		}
+	}
+	switch {
+	case folderErr == nil:
+		return nil // The folder has a fault, and no peer knows better.
+	case isLocal(&r.schedule):
+		return fmt.Errorf("this node has neither a disk nor the folder, and cannot ask its peers: %w", peersErr)
+	}
+	return fmt.Errorf("%w. This node has no disk, and may ask its peers instead, but: %w", folderErr, peersErr)
+}
+
+func (r *runner) lookThroughPeers(ctx context.Context, resource *control.Resource) error {
+	began := r.now().steady
+	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	defer cancel()
+	p, err := r.askPeers(ctx, resource)
+	if err != nil {
+		return err
+	}
+	s := p.Status.Shifted(began.Sub(p.Date))
+	r.looked, r.seen = s.Looked, sight{state: s.State, newest: s.Newest, sender: s.Sender, isBusy: s.IsBusy, damaged: s.Damaged}
+	if s.Error != "" {
+		r.seen.fault = fmt.Errorf("%s says: %s. Check that node", p.node, s.Error)
+	}
+	return nil
+}
+
+// peerReport is what the unit of a node knows.
+type peerReport struct {
+	Status farcopy.Status
+	Date   time.Time // It is what the node's clock shows.
+	node   string
+}
+
+// askPeers returns the report of a peer with disks whose unit runs. It prefers one that has no error.
+func askPeers(ctx context.Context, r *control.Resource, folder string) (found peerReport, err error) {
+	err = errors.New("no peer with a disk is connected. Bring one back")
+	for _, name := range standingOf(r).fitPeers {
+		p, askErr := askPeer(ctx, name, r.Name, folder)
+		if askErr != nil {
+			err = askErr
+		} else if found = p; p.Status.Error == "" {
+			break
+		}
+	}
+	if found.node == "" {
+		return found, err
+	}
+	return found, nil
+}
+
+func askPeer(ctx context.Context, host, resource, folder string) (peerReport, error) {
+	var ssh lastWords
+	session, err := remote.Open(host, agentVerb, &ssh)
+	if err != nil {
+		return peerReport{}, err
+	}
+	defer context.AfterFunc(ctx, session.Kill)()
+	var r reply
+	err = session.Ask(request{Version: protocolVersion, Step: stepLook, Resource: resource}, &r)
+	_ = session.Close() // Ask has told of any failure.
+	switch {
+	case err != nil:
+		return peerReport{}, ssh.explain(err)
+	case r.Report == nil || r.Report.Status.Folder != folder:
+		return peerReport{}, fmt.Errorf("%s does not keep this schedule, or has an earlier release. Run 'urbdadm health' there", host)
+	}
+	r.Report.node = host
+	return *r.Report, nil
+}
