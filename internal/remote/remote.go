@@ -47,7 +47,7 @@ func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 		if err != nil {
 			return nil, err
 		}
-		s.process = Command{exec.Command(self, verb)}
+		s.process = Command{Cmd: exec.Command(self, verb)}
 	} else {
 		s.process = SSH(context.Background(), host, Lasting, verb)
 	}
@@ -61,7 +61,7 @@ func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 	}
 	s.out = bufio.NewReader(out)
 	if err := s.process.Start(); err != nil {
-		return nil, fmt.Errorf("%s: %w; this command needs the program ssh: install it", host, err)
+		return nil, fmt.Errorf("%s: %w", host, err)
 	}
 	return s, nil
 }
@@ -97,7 +97,7 @@ func (s *Session) lost() error {
 	err := s.Close()
 	switch {
 	case errors.Is(err, ErrNoSSH):
-		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.Host, ErrNoSSH)
+		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.Host, err)
 	case errors.Is(err, ErrNoUrbdadm):
 		return fmt.Errorf("%s: %w", s.Host, ErrNoUrbdadm)
 	}

@@ -38,7 +38,7 @@ func SSH(ctx context.Context, host string, manner Manner, args ...string) Comman
 	words := append(append([]string{"-T"}, manner.options...), "--", host, "sh -c "+Quote(script))
 	ssh := exec.CommandContext(ctx, "ssh", words...)
 	ssh.WaitDelay = time.Second // A master of shared connections outlives ssh, and may keep its output open.
-	return Command{ssh}
+	return Command{ssh, &lastWords{}}
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.:/=-]+$`)
@@ -51,9 +51,25 @@ func Quote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// A Command is a run of urbdadm on a node. The errors of Wait and Run keep their texts, and errors.Is finds ErrNoSSH
-// or ErrNoUrbdadm in them.
-type Command struct{ *exec.Cmd }
+// A Command is a run of urbdadm on a node. The errors of Wait and Run have the reason that ssh or the node has given,
+// and errors.Is finds ErrNoSSH or ErrNoUrbdadm in them. Stdout and Stderr must not be the same writer.
+type Command struct {
+	*exec.Cmd
+	said *lastWords // It is nil for a command that runs without ssh.
+}
+
+// Start starts the command. Stderr still gets all that it says.
+func (c Command) Start() error {
+	if c.said == nil {
+		return c.Cmd.Start()
+	}
+	c.said.next, c.Stderr = c.Stderr, c.said
+	err := c.Cmd.Start()
+	if errors.Is(err, exec.ErrNotFound) {
+		return errors.New("the program ssh was not found here. Install it")
+	}
+	return err
+}
 
 // Run starts the command and waits for its end.
 func (c Command) Run() error {
@@ -70,12 +86,26 @@ func (c Command) Wait() error {
 		return nil
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return exitError{exit}
+		return exitError{exit, c.said.reason()}
 	}
 	return err
 }
 
-type exitError struct{ *exec.ExitError }
+type exitError struct {
+	*exec.ExitError
+	reason string
+}
+
+func (e exitError) Error() string {
+	what := e.ExitError.Error()
+	switch {
+	case e.Is(ErrNoUrbdadm):
+		return ErrNoUrbdadm.Error()
+	case e.Is(ErrNoSSH):
+		what = ErrNoSSH.Error()
+	}
+	return strings.TrimSuffix(what+": "+e.reason, ": ")
+}
 
 func (e exitError) Is(cause error) bool {
 	const sshFailed, notFound = 255, 127

@@ -32,7 +32,7 @@ func Dial(ctx context.Context, host string, stderr io.Writer) (*Client, error) {
 	if err := ssh.Start(); err != nil {
 		ourIn.Close()
 		ourOut.Close()
-		return nil, fmt.Errorf("%w; a folder on another host needs the program ssh: install it", err)
+		return nil, err
 	}
 	return NewClient(ctx, ourIn, ourOut, Patience, func(isSilent bool) error { return awaitEnd(ssh, host, isSilent) }), nil
 }
@@ -49,7 +49,7 @@ func awaitEnd(ssh remote.Command, host string, isSilent bool) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, remote.ErrNoSSH):
-		return fmt.Errorf("%w. 'ssh %s true' has to work from here", remote.ErrNoSSH, host)
+		return fmt.Errorf("%w. 'ssh %s true' has to work from here", err, host)
 	case errors.Is(err, remote.ErrNoUrbdadm):
 		return fmt.Errorf("urbdadm was not found on %s: install it there", host)
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os/exec"
 	"strings"
 	"time"
 
@@ -24,25 +23,23 @@ func AskThroughSSH(ctx context.Context, node string, resources []string, salt st
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	ssh := remote.SSH(ctx, node, remote.Unattended(10*time.Second), append([]string{"health", "--json", "--settings=" + salt}, resources...)...)
-	var out, errs bytes.Buffer
-	ssh.Stdout, ssh.Stderr = &out, &errs
+	var out bytes.Buffer
+	ssh.Stdout = &out
 	err := ssh.Run() // The exit code of health is its level, so only a missing report is a failure.
 	if report := findReport(out.String()); report != nil {
 		return report, nil
 	}
-	said, _, _ := strings.Cut(strings.TrimSpace(errs.String()), "\n")
-	said = strings.TrimRight(said, ".\r")
 	switch {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("it has not answered within %v. Check that it is running", patience)
-	case errors.Is(err, exec.ErrNotFound):
-		return nil, errors.New("the program ssh was not found here. Install it")
+	case ssh.Process == nil: // ssh could not be started.
+		return nil, err
 	case errors.Is(err, remote.ErrNoSSH):
-		return nil, fmt.Errorf("%s. Check that it is running. 'ssh %s true' has to work from here, as root and without a password", cmp.Or(said, "ssh has failed"), node)
+		return nil, fmt.Errorf("%w. Check that it is running. 'ssh %s true' has to work from here, as root and without a password", err, node)
 	case errors.Is(err, remote.ErrNoUrbdadm):
 		return nil, errors.New("urbdadm was not found there. Install urbd on every node")
 	}
-	return nil, fmt.Errorf("urbdadm has given no report there (%s). Install the same release of urbd on every node", cmp.Or(said, fmt.Sprint(err)))
+	return nil, fmt.Errorf("urbdadm has given no report there (%v). Install the same release of urbd on every node", cmp.Or[any](err, "it has printed none"))
 }
 
 // findReport skips what a node's login scripts have printed. It returns nil if no report follows.
