@@ -106,6 +106,8 @@ type ScrubBlocks struct {
 type ScrubSaved struct {
 	ID    uint64 `json:"id"`    // The scrub that has saved them.
 	Nodes uint32 `json:"nodes"` // The nodes that have files of them.
+	// Blocks is the Repaired of that scrub, in the scrubs that follow it. 0.4 leaves it out.
+	Blocks uint64 `json:"blocks,omitempty"`
 }
 
 // ListsAllLeft reports whether Blocks has every block that is left.

@@ -77,7 +77,8 @@ func (j *judge) overdueScrub() {
 	if s := j.scrubbed.Complete; s != nil {
 		since, reason = s.Ended, "The last complete scrub of %s ended at %s."
 	}
-	if !j.wantsScrubs() || j.Now.Sub(time.Unix(since, 0)) < ScrubPatience {
+	// A date far in the future comes from a wrong clock or a damaged record, and must not keep this finding away for years.
+	if !j.wantsScrubs() || j.Now.IsZero() || j.Now.Sub(time.Unix(since, 0)).Abs() < ScrubPatience {
 		return
 	}
 	f := Finding{Kind: ScrubOverdue, Level: Warning, Reason: fmt.Sprintf("A scrub is overdue. "+reason, j.r.Name, prose.Date(uint64(since))),

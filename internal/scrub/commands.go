@@ -62,9 +62,18 @@ func newScrub(last *control.Scrub, o control.ScrubOptions, node uint8) *control.
 	now := time.Now().Unix()
 	s := &control.Scrub{ScrubVersion: control.ScrubVersion{ID: uint64(now), Node: node}, Options: o, State: control.ScrubRunning, Begun: now}
 	if last != nil {
-		s.ID, s.Saved = max(s.ID, last.ID+1), last.Saved
+		s.ID, s.Saved = max(s.ID, last.ID+1), savedBy(last)
 	}
 	return s
+}
+
+// savedBy returns what the scrubs that follow s have to know of the saved blocks.
+func savedBy(s *control.Scrub) control.ScrubSaved {
+	saved := s.Saved
+	if saved.ID == s.ID {
+		saved.Blocks = s.Repaired
+	}
+	return saved
 }
 
 func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOptions) error {
@@ -82,7 +91,7 @@ func (k *Keeper) beginErrand(view *View, all control.Scrubs, o control.ScrubOpti
 	}
 	k.known.Errand = newScrub(all.Errand, o, primary)
 	if all.Latest != nil {
-		k.known.Errand.Saved = all.Latest.Saved
+		k.known.Errand.Saved = savedBy(all.Latest)
 	}
 	return nil
 }

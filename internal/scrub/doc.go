@@ -15,6 +15,7 @@
 //  3. The position moves only over ranges that all configured disks have answered for.
 //  4. A repair overwrites nothing until a first pass has counted all differences.
 //  5. A node knows the record only as long as it has the same disks or a peer. So the record ends with the data.
+//  6. No complete scrub is later than the latest one. So the result of the next scrub replaces whatever a record has.
 //
 // Safety rests on package mend alone. If two nodes run a scrub for a moment, they only do some work twice.
 package scrub

@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -135,21 +137,26 @@ func (j *job) undoBlock(ctx context.Context, b scrubbed.Block) error {
 func (j *job) checkAllSaved(saved savedBlocks) error {
 	self, id := j.view.name(j.view.Self), j.s.Options.Undo
 	if missing := j.s.Saved.Nodes &^ saved.nodes; j.s.Saved.ID == id && missing != 0 && missing != nodeSet(j.view.Self) {
-		return fmt.Errorf("%s has saved blocks that %s lacks. Make %[1]s Primary, or copy its files %[3]s/%[4]d.*.blocks into the same folder on %[2]s",
+		return fmt.Errorf("%s has saved blocks that %s lacks. Make %[1]s Primary, or copy its files %[3]s/%[4]d.* into the same folder on %[2]s",
 			j.view.name(first(missing&^nodeSet(j.view.Self))), self, j.view.Dir, id)
 	}
 	if len(saved.files) == 0 {
 		return fmt.Errorf("the Primary %s has no files %s/%d.*.blocks. --list-saved shows what a node has saved", self, j.view.Dir, id)
+	}
+	if saved.damage == nil && j.s.Saved.ID == id && saved.records < j.s.Saved.Blocks {
+		return fmt.Errorf("the repair has overwritten %d blocks, and the files %s/%d.*.blocks on %s have only %d. Put whole copies of all its files there, if you have them",
+			j.s.Saved.Blocks, j.view.Dir, id, self, saved.records)
 	}
 	return saved.damage
 }
 
 // savedBlocks are the blocks that one scrub has saved, as far as this node has their files.
 type savedBlocks struct {
-	files  []scrubbed.File
-	nodes  uint32
-	last   map[control.ScrubPlace]int // Which record is the last one of each block. The repair of an earlier one came to nothing.
-	damage error
+	files   []scrubbed.File
+	nodes   uint32
+	last    map[control.ScrubPlace]int // Which record is the last one of each block. The repair of an earlier one came to nothing.
+	records uint64
+	damage  error
 }
 
 func indexSaved(dir string, id uint64) (saved savedBlocks, err error) {
@@ -163,6 +170,7 @@ func indexSaved(dir string, id uint64) (saved savedBlocks, err error) {
 	saved.last = map[control.ScrubPlace]int{}
 	saved.damage, err = saved.each(func(b scrubbed.Block, record int) error {
 		saved.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] = record
+		saved.records++
 		return nil
 	})
 	return saved, err
@@ -176,8 +184,8 @@ func (s savedBlocks) each(f func(b scrubbed.Block, record int) error) (damage, e
 			record++
 			return f(b, record)
 		})
-		if errors.Is(err, scrubbed.ErrDamaged) {
-			damage = fmt.Errorf("%w, so some of its blocks could not be written back", err)
+		if stored.IsRefused(err) {
+			damage = err
 		} else if err != nil {
 			return damage, err
 		}
@@ -186,7 +194,7 @@ func (s savedBlocks) each(f func(b scrubbed.Block, record int) error) (damage, e
 }
 
 func (s savedBlocks) send(ctx context.Context, out chan<- scrubbed.Block) error {
-	_, err := s.each(func(b scrubbed.Block, record int) error {
+	damage, err := s.each(func(b scrubbed.Block, record int) error {
 		if s.last[control.ScrubPlace{Volume: b.Volume, Offset: b.Offset}] != record {
 			return nil
 		}
@@ -197,5 +205,8 @@ func (s savedBlocks) send(ctx context.Context, out chan<- scrubbed.Block) error 
 			return ctx.Err()
 		}
 	})
+	if s.damage == nil { // Otherwise checkAllSaved reports it.
+		err = cmp.Or(err, damage)
+	}
 	return err
 }

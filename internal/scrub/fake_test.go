@@ -33,6 +33,8 @@ type cluster struct {
 	keepers [nodes]*Keeper
 	stops   [nodes]func()
 
+	readFile func(string) ([]byte, error) // The next boots read their records with it.
+
 	mu        sync.Mutex
 	dirs      [nodes]string
 	bytes     uint64
@@ -81,6 +83,9 @@ func (c *cluster) change(do func()) {
 func (c *cluster) boot(i uint8) {
 	k := NewKeeper(member{c, i}, zerolog.Nop())
 	k.many = 10
+	if c.readFile != nil {
+		k.store.read = c.readFile
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })

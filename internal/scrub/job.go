@@ -41,6 +41,7 @@ type job struct {
 	view       View
 	reportedAt time.Time
 	file       scrubbed.File
+	appended   uint64 // The blocks in file.
 	// suspects are the extents in which the first pass has left blocks, from suspectsFrom on. Those before were compared by
 	// another job, so the second pass reads them all again.
 	suspects     []control.ScrubPlace
@@ -84,6 +85,7 @@ func (j *job) run(ctx context.Context) {
 	default:
 		err = j.scrub(ctx)
 	}
+	j.noteCount(ctx)
 	switch {
 	case err == nil:
 		j.s.State = control.ScrubFinished
@@ -220,6 +222,7 @@ func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
 	if _, err := aside(ctx, func() (any, error) { return nil, file.Append(scrubbed.Block{Volume: volume, Change: c}) }); err != nil {
 		return err
 	}
+	j.appended++
 	if saved := &j.s.Saved; saved.ID != j.s.ID || saved.Nodes&nodeSet(file.Node) == 0 {
 		if saved.ID != j.s.ID {
 			*saved = control.ScrubSaved{ID: j.s.ID}
@@ -228,6 +231,19 @@ func (j *job) save(ctx context.Context, volume uint32, c mend.Change) error {
 		j.report()
 	}
 	return nil
+}
+
+// noteCount stores how many blocks the job has saved, so that an undo misses those that the file loses.
+func (j *job) noteCount(ctx context.Context) {
+	if j.appended == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
+	defer cancel()
+	file, count := j.file, j.appended
+	if _, err := aside(ctx, func() (any, error) { return nil, file.NoteCount(count) }); err != nil {
+		j.k.log.Info().Err(err).Msg("the number of the saved blocks is not noted beside them")
+	}
 }
 
 // filePatience is for how long a job waits for the file system of the saved blocks.

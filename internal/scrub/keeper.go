@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -32,21 +33,22 @@ type Keeper struct {
 	job       *job
 	storedAt  time.Time
 	storedDir string
-	storedAs  stored
+	storedAs  fileRecord
 
 	mu       sync.Mutex // It is held only for moments, because an engine's thread takes it.
 	view     View
 	known    control.Scrubs
 	stamps   map[uint32]uint64         // The disks that known belongs to.
-	shelved  stored                    // A record that counts again when one of its disks is attached.
+	shelved  fileRecord                // A record that counts again when one of its disks is attached.
 	isLoaded bool                      // The file has been read.
 	peers    map[uint8]*control.Scrubs // What each peer that we have greeted is known to have.
+	early    map[uint8]*control.Scrub  // The complete scrub that a peer has told, while it is ahead of the latest one.
 }
 
 // NewKeeper returns a keeper that does nothing until Run is called.
 func NewKeeper(res Resource, log zerolog.Logger) *Keeper {
-	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log}, many: manyBlocks, mendingAside: make(chan struct{}, 1),
-		stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}}
+	return &Keeper{res: res, log: log, due: make(chan struct{}, 1), store: store{log: log, read: recordKind.ReadBytes}, many: manyBlocks, mendingAside: make(chan struct{}, 1),
+		stamps: map[uint32]uint64{}, peers: map[uint8]*control.Scrubs{}, early: map[uint8]*control.Scrub{}}
 }
 
 // Wake says that a role, a disk or the configuration has changed.
@@ -68,7 +70,14 @@ func (k *Keeper) Regreet() {
 // Take takes a peer's note. It does not block.
 func (k *Keeper) Take(from uint8, n Note) {
 	k.mu.Lock()
-	merge(&k.known, n.Scrubs)
+	n.Scrubs = withoutAbsurd(n.Scrubs)
+	merge(&k.known, control.Scrubs{Since: n.Since, Latest: n.Latest, Errand: n.Errand})
+	// A complete scrub comes in a note of its own, and waits until a latest one is known that is not older.
+	theirs := control.Scrubs{Complete: cmp.Or(n.Complete, k.early[from]), Latest: k.known.Latest}
+	if delete(k.early, from); isStray(theirs.Complete, theirs.Latest) {
+		k.early[from] = theirs.Complete
+	}
+	merge(&k.known, withoutStrayComplete(theirs))
 	if has := k.peers[from]; has != nil {
 		if n.IsHello {
 			*has = control.Scrubs{}
@@ -151,7 +160,7 @@ func (k *Keeper) Run(ctx context.Context) {
 func (k *Keeper) load(dir string) {
 	record := k.store.load(dir)
 	k.mu.Lock()
-	k.shelved, k.isLoaded = stored{Stamps: record.Stamps}, true
+	k.shelved, k.isLoaded = fileRecord{Stamps: record.Stamps}, true
 	merge(&k.shelved.Scrubs, record.Scrubs)
 	k.mu.Unlock()
 	k.Wake()
@@ -165,7 +174,7 @@ func (k *Keeper) followData(view View) {
 	stamps := view.stamps()
 	if len(stamps) == 0 && view.Connected == 0 {
 		if k.known.Since != 0 {
-			k.shelved = stored{Stamps: k.stamps, Scrubs: k.known}
+			k.shelved = fileRecord{Stamps: k.stamps, Scrubs: k.known}
 			k.known, k.stamps = control.Scrubs{}, map[uint32]uint64{}
 		}
 		return
@@ -173,7 +182,7 @@ func (k *Keeper) followData(view View) {
 	if k.shelved.isOf(stamps) {
 		merge(&k.known, k.shelved.Scrubs)
 		maps.Copy(k.stamps, k.shelved.Stamps)
-		k.shelved = stored{}
+		k.shelved = fileRecord{}
 	}
 	maps.Copy(k.stamps, stamps)
 	if len(stamps) > 0 && k.known.Since == 0 {
@@ -184,7 +193,7 @@ func (k *Keeper) followData(view View) {
 // storeRecord writes the record if it has changed. Mere progress waits for storeEvery, unless isLast.
 func (k *Keeper) storeRecord(isLast bool) {
 	k.mu.Lock()
-	dir, record := k.view.Dir, stored{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
+	dir, record := k.view.Dir, fileRecord{Stamps: maps.Clone(k.stamps), Scrubs: k.known}
 	// A file that has not been held against our disks yet must stay.
 	mayStore := k.isLoaded && record.Since != 0 && !k.shelved.isOf(k.stamps) && (len(k.stamps) > 0 || len(k.shelved.Stamps) == 0 || record.Latest != nil)
 	k.mu.Unlock()

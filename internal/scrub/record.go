@@ -53,6 +53,41 @@ func isSameRun(a, b *control.Scrub) bool {
 	return a != nil && b != nil && a.ID == b.ID && a.Order == b.Order && a.Turn == b.Turn && a.Node == b.Node
 }
 
+// highestID is a date in the year 36812. A scrub gets a higher ID than the one before, so there has to be room above it.
+const highestID = 1 << 40
+
+// withoutAbsurd drops the scrubs that no daemon can have made. A file of 0.4 has no checksum, and 0.4 passes on whatever it
+// has read. A scrub that is merely wrong is harmless once the next one has ended, because that gets a higher ID.
+func withoutAbsurd(all control.Scrubs) control.Scrubs {
+	states := []control.ScrubState{control.ScrubRunning, control.ScrubWaiting, control.ScrubStopped, control.ScrubAsking, control.ScrubFinished}
+	for slot := range slots {
+		s := *slot.in(&all)
+		if s == nil {
+			continue
+		}
+		fitsSlot := isErrand(s.Options) == (slot == slotErrand) && (slot != slotComplete || s.State == control.ScrubFinished)
+		if !fitsSlot || s.ID > highestID || s.Node >= 32 || !slices.Contains(states, s.State) {
+			*slot.in(&all) = nil
+		}
+	}
+	return all
+}
+
+// isStray reports whether a complete scrub claims to be later than the latest one. No result would ever replace it.
+func isStray(complete, latest *control.Scrub) bool {
+	return complete != nil && (latest == nil || complete.ID > latest.ID)
+}
+
+// withoutStrayComplete mends a whole record. The latest scrub is the complete one if it has finished.
+func withoutStrayComplete(all control.Scrubs) control.Scrubs {
+	if isStray(all.Complete, all.Latest) {
+		if all.Complete = nil; all.Latest != nil && all.Latest.State == control.ScrubFinished {
+			all.Complete = all.Latest
+		}
+	}
+	return all
+}
+
 // merge takes what is newer in from.
 func merge(into *control.Scrubs, from control.Scrubs) {
 	if from.Since > 0 && (into.Since == 0 || from.Since < into.Since) {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -216,20 +215,17 @@ func TestRecordAndSavedBlocksFollowARename(t *testing.T) {
 }
 
 func TestFileThatHangs(t *testing.T) {
-	c := newCluster(t, mib, mib)
-	c.shutDown(0)
-	c.dirs[0] = t.TempDir()
-	file := filepath.Join(c.dirs[0], recordFile)
-	if err := syscall.Mkfifo(file, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.boot(0)
-	c.begin(0, control.ScrubOptions{})
-	c.await(1, slotComplete, control.ScrubFinished)
-	c.shutDown(0)
-	if err := os.WriteFile(file, nil, 0o600); err != nil { // That ends the read.
-		t.Fatal(err)
-	}
+	inCluster(t, mib, mib, func(t *testing.T, c *cluster) {
+		c.shutDown(0)
+		c.readFile = func(string) ([]byte, error) {
+			<-t.Context().Done()
+			return nil, os.ErrNotExist
+		}
+		c.boot(0)
+		c.begin(0, control.ScrubOptions{})
+		c.await(1, slotComplete, control.ScrubFinished)
+		c.shutDown(0)
+	})
 }
 
 func TestEachScrubFitsIntoANote(t *testing.T) {

@@ -2,7 +2,6 @@ package scrub
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,8 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/scrub/scrubbed"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // This file keeps the record of a resource's scrubs in a file. Its file system may hang, so only goroutines touch it that
@@ -27,15 +27,17 @@ const (
 	closePatience = time.Second
 )
 
-// stored is the content of the file.
-type stored struct {
+var recordKind = stored.Kind{}
+
+// fileRecord is the content of the file.
+type fileRecord struct {
 	Version int               `json:"version"`
 	Stamps  map[uint32]uint64 `json:"stamps,omitempty"` // Those of the node's disks, by volume.
 	control.Scrubs
 }
 
 // isOf reports whether the record was made for one of these disks.
-func (s *stored) isOf(stamps map[uint32]uint64) bool {
+func (s *fileRecord) isOf(stamps map[uint32]uint64) bool {
 	for volume, stamp := range stamps {
 		if s.Stamps[volume] == stamp {
 			return true
@@ -46,7 +48,8 @@ func (s *stored) isOf(stamps map[uint32]uint64) bool {
 
 // store writes one record after the other, and skips those that are outdated before it gets to them.
 type store struct {
-	log zerolog.Logger
+	log  zerolog.Logger
+	read func(path string) ([]byte, error) // It is recordKind.ReadBytes, except in tests.
 
 	mu      sync.Mutex
 	next    func()        // The write that waits.
@@ -58,30 +61,38 @@ type store struct {
 	hasWarned bool // The last write has failed, and the log says so.
 }
 
-// load returns what the file has. A file that cannot be used counts as empty, because the peers know the same.
-func (s *store) load(dir string) (record stored) {
+// load returns what the file has. What cannot be used counts as missing, because the peers know the same.
+func (s *store) load(dir string) (record fileRecord) {
 	s.dir = dir
-	text, err := os.ReadFile(filepath.Join(dir, recordFile))
+	path := filepath.Join(dir, recordFile)
+	text, err := s.read(path)
 	if err == nil {
-		err = json.Unmarshal(text, &record)
+		err = recordKind.Decode(path, text, &record)
 	}
 	if err == nil && record.Version != recordVersion {
-		err = fmt.Errorf("it has format version %d, and this urbd knows only version %d", record.Version, recordVersion)
+		why := fmt.Errorf("it has format version %d, and this urbd knows only version %d", record.Version, recordVersion)
+		record, err = fileRecord{}, recordKind.Refuse(path, why)
 	}
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			s.log.Info().Err(err).Str("folder", dir).Msg("the record of the scrubs cannot be read, so this node knows only what its peers tell")
-		}
-		return stored{}
+	if possible := withoutStrayComplete(withoutAbsurd(record.Scrubs)); possible != record.Scrubs {
+		record.Scrubs, err = possible, recordKind.Refuse(path, errors.New("it has a scrub that cannot have been, which is left out"))
+	}
+	if stored.IsRefused(err) {
+		s.log.Warn().EmbedObject(logbook.Finding.About(logbook.DamagedFile).Then("Run a scrub, if no peer knows the last one.")).Err(err).
+			Msg("the record of the scrubs is replaced by what the peers tell")
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.log.Info().Err(err).Msg("the record of the scrubs cannot be read, so this node knows only what its peers tell")
 	}
 	s.text = text
 	return record
 }
 
 // put has a record written. It must not be called before load has returned.
-func (s *store) put(dir string, record stored) {
+func (s *store) put(dir string, record fileRecord) {
 	record.Version = recordVersion
-	text := encode(record)
+	text, err := recordKind.Encode(record)
+	if err != nil {
+		panic("scrub: " + err.Error()) // Each scrub fits into a note.
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next = func() {
@@ -121,7 +132,7 @@ func (s *store) write(dir string, text []byte) error {
 		return err
 	}
 	s.text = nil // After a failure the file may have either text.
-	if err := atomicfile.Write(filepath.Join(dir, recordFile), text, 0o644); err != nil {
+	if err := recordKind.WriteBytes(filepath.Join(dir, recordFile), text); err != nil {
 		return err
 	}
 	s.text = text

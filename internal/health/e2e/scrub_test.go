@@ -112,7 +112,7 @@ func TestOverdueScrubAndTheTimer(t *testing.T) {
 		c.Each(func(n *native.Node) {
 			const record = "/var/lib/urbd/scrub/r0/record.json"
 			n.Run("urbdadm", "down", r0)
-			n.Run("sed", "-Ei", fmt.Sprintf(`s/"(since|begun|ended)": ?[0-9]+/"\1":%d/g`, time.Now().AddDate(0, 0, -46).Unix()), record)
+			n.Run("sed", "-Ei", fmt.Sprintf(`s/"checksum":"[0-9a-f]+",//; s/"(since|begun|ended)": ?[0-9]+/"\1":%d/g`, time.Now().AddDate(0, 0, -46).Unix()), record)
 		})
 		c.Each(func(n *native.Node) { n.Shell("urbdadm up r0; urbdadm wait-sync r0") })
 	}

@@ -7,10 +7,11 @@ type Topic string
 
 // The topics.
 const (
-	DiskError Topic = "disk-error" // A lower disk has failed a request.
-	Stranger  Topic = "stranger"   // A listener has turned away an address that no path has.
-	Handler   Topic = "handler"    // A handler could not be run, or has not fenced.
-	StateFile Topic = "state-file" // A file in /var/lib/urbd could not be written.
+	DiskError   Topic = "disk-error"   // A lower disk has failed a request.
+	Stranger    Topic = "stranger"     // A listener has turned away an address that no path has.
+	Handler     Topic = "handler"      // A handler could not be run, or has not fenced.
+	StateFile   Topic = "state-file"   // A file in /var/lib/urbd could not be written.
+	DamagedFile Topic = "damaged-file" // A stored file was refused, and the daemon has gone on without it.
 )
 
 // A Mark says what a warning or an error means for health. The call that logs the line adds it:

@@ -1,9 +1,11 @@
 // Package scrubbed keeps the blocks that a scrub has overwritten, so that its repairs can be undone.
 //
 //	/var/lib/urbd/scrub/RESOURCE/SCRUB-ID.NANOSECONDS.NODE-ID.blocks
+//	/var/lib/urbd/scrub/RESOURCE/SCRUB-ID.NANOSECONDS.NODE-ID.count
 //
-// A daemon begins a new file whenever it takes a scrub up, and only ever appends to it. So a torn record can only be the
-// last one of its file, and its repair was never made. Files of several nodes may be copied into one folder.
+// A daemon begins a new file whenever it takes a scrub up, and only ever appends to it. When it puts the scrub down, it
+// notes the number of records in the second file, which 0.4 neither writes nor reads. A record that a power cut has torn
+// counts as damage, because it cannot be told from a file that was cut later. Files of several nodes may be copied into one folder.
 //
 // A file begins with "urbdscrb" and the version of the format, 1, in two bytes. Records follow. All numbers are big-endian.
 //
@@ -29,20 +31,29 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 const (
-	magic       = "urbdscrb"
-	version     = 1
-	fileName    = "%d.%d.%d.blocks"
-	headBytes   = 24
-	largestSize = 1 << 20 // Of a block.
+	magic        = "urbdscrb"
+	version      = 1
+	blocksSuffix = ".blocks"
+	countSuffix  = ".count"
+	fileName     = "%d.%d.%d" + blocksSuffix
+	headBytes    = 24
+	largestSize  = 1 << 20 // Of a block.
+)
+
+var (
+	blocksFile = stored.Kind{Next: "Some of its blocks cannot be written back. Put a whole copy in its place, if you have one"}
+	countFile  = stored.Kind{Next: "It is not known whether all saved blocks are there. Remove the file to do without that check"}
 )
 
 // Block is a change to one volume.
@@ -82,8 +93,13 @@ func Files(dir string) (all []File, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		f, ns := File{Path: filepath.Join(dir, e.Name())}, int64(0)
-		if _, err := fmt.Sscanf(e.Name(), fileName, &f.Scrub, &ns, &f.Node); err == nil && filepath.Ext(e.Name()) == ".blocks" {
+		name := e.Name()
+		if base, isCount := strings.CutSuffix(name, countSuffix); isCount { // It stands for its blocks, which may be gone.
+			name = base + blocksSuffix
+		}
+		f, ns := File{Path: filepath.Join(dir, name)}, int64(0)
+		isListed := len(all) > 0 && all[len(all)-1].Path == f.Path
+		if _, err := fmt.Sscanf(name, fileName, &f.Scrub, &ns, &f.Node); err == nil && filepath.Ext(name) == blocksSuffix && !isListed {
 			f.Begun = time.Unix(0, ns)
 			all = append(all, f)
 		}
@@ -107,7 +123,7 @@ func (f File) Append(b Block) error {
 	if err := checkRoom(dir); err != nil {
 		return err
 	}
-	out, err := os.OpenFile(f.Path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_DSYNC, 0o600)
+	out, err := blocksFile.Open(f.Path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_DSYNC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -150,50 +166,75 @@ func (b Block) encode() []byte {
 	return record
 }
 
-// ErrDamaged says that a file has a bad record which is not its last one.
-var ErrDamaged = errors.New("is damaged")
+type count struct {
+	Blocks uint64 `json:"blocks"`
+}
 
-// Read calls each for the blocks of the file, until each returns an error. A torn end is no error. Read goes on behind a
-// record whose checksum is wrong, and then returns ErrDamaged.
+func (f File) countPath() string { return strings.TrimSuffix(f.Path, blocksSuffix) + countSuffix }
+
+// NoteCount stores that the file has at least so many blocks.
+func (f File) NoteCount(blocks uint64) error { return countFile.Write(f.countPath(), count{blocks}) }
+
+// Read calls each for the blocks of the file, until each returns an error. It returns a *stored.Error if a block may be
+// missing, and has called each for all those that it could find.
 func (f File) Read(each func(Block) error) error {
-	file, err := os.Open(f.Path)
-	if err != nil {
+	file, err := blocksFile.Open(f.Path, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return blocksFile.Refuse(f.Path, errors.New("it is gone"))
+	} else if err != nil {
 		return err
 	}
 	defer file.Close()
 	in := bufio.NewReader(file)
 	head, err := in.Peek(len(magic) + 2)
 	switch {
-	case err != nil:
-		return unlessEnd(err)
-	case string(head[:len(magic)]) != magic:
-		return f.judgeRest(in, nil)
+	case err != nil || string(head[:len(magic)]) != magic:
+		return f.damage(err)
 	case binary.BigEndian.Uint16(head[len(magic):]) != version:
-		return fmt.Errorf("%s has format version %d, and this urbd knows only version %d", f.Path, binary.BigEndian.Uint16(head[len(magic):]), version)
+		return blocksFile.Refuse(f.Path, fmt.Errorf("it has format version %d, and this urbd knows only version %d", binary.BigEndian.Uint16(head[len(magic):]), version))
 	}
 	_, _ = in.Discard(len(head)) // Peek has buffered those bytes.
-	return f.readRecords(in, each)
+	var found uint64
+	if err := f.readRecords(in, func(b Block) error { found++; return each(b) }); err != nil {
+		return err
+	}
+	noted := count{1} // A file is made for its first block.
+	if err := countFile.Read(f.countPath(), &noted); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if found < noted.Blocks {
+		return blocksFile.Refuse(f.Path, fmt.Errorf("it is cut short, and has only %d of %d blocks", found, noted.Blocks))
+	}
+	return nil
+}
+
+// damage returns the error for bytes that are no record. err is that of the last read, or nil.
+func (f File) damage(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New("it is cut short or damaged")
+	}
+	return blocksFile.Refuse(f.Path, cmp.Or(err, errors.New("it is damaged")))
 }
 
 func (f File) readRecords(in *bufio.Reader, each func(Block) error) (damage error) {
 	be := binary.BigEndian
 	for {
 		head, err := in.Peek(headBytes)
-		if err != nil {
-			return cmp.Or(unlessEnd(err), damage)
+		if len(head) == 0 && errors.Is(err, io.EOF) {
+			return damage
+		} else if err != nil {
+			return f.damage(err)
 		}
 		size, losers := int(be.Uint32(head[16:])), be.Uint32(head[20:])
 		if size <= 0 || size > largestSize {
-			return f.judgeRest(in, damage)
+			return f.damage(nil)
 		}
 		record := make([]byte, headBytes+size*(1+bits.OnesCount32(losers)))
 		if _, err := io.ReadFull(in, record); err != nil {
-			return cmp.Or(unlessEnd(err), damage)
+			return f.damage(err)
 		}
 		if be.Uint32(record) != checksum(record[4:]) {
-			if _, err := in.Peek(1); err == nil {
-				damage = fmt.Errorf("%s %w", f.Path, ErrDamaged)
-			}
+			damage = f.damage(nil)
 			continue
 		}
 		data := record[headBytes:]
@@ -206,22 +247,4 @@ func (f File) readRecords(in *bufio.Reader, each func(Block) error) (damage erro
 			return err
 		}
 	}
-}
-
-// judgeRest decides about bytes that begin no record. A power cut may leave zeroes at the end of a file.
-func (f File) judgeRest(in *bufio.Reader, damage error) error {
-	for {
-		if b, err := in.ReadByte(); err != nil {
-			return cmp.Or(unlessEnd(err), damage)
-		} else if b != 0 {
-			return fmt.Errorf("%s %w", f.Path, ErrDamaged)
-		}
-	}
-}
-
-func unlessEnd(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil
-	}
-	return err
 }

@@ -2,7 +2,6 @@ package scrubbed
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -10,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/urbd/urbd/internal/scrub/mend"
+	"github.com/urbd/urbd/internal/stored"
+	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
 var blocks = []Block{
@@ -62,18 +63,33 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// A power cut leaves a part of the last record, or zeroes in its place.
-func TestTornEnd(t *testing.T) {
+// A power cut leaves a part of the last record, or zeroes in its place. A copy may end anywhere.
+func TestCutFile(t *testing.T) {
 	f, text := saved(t)
-	for cut := len(text) - len(blocks[2].encode()); cut < len(text); cut++ {
+	if err := f.NoteCount(uint64(len(blocks))); err != nil {
+		t.Fatal(err)
+	}
+	for cut := range text {
 		for _, zeroes := range []int{0, len(text) - cut} {
 			got, err := readAs(t, f, append(text[:cut:cut], make([]byte, zeroes)...))
-			// A record whose length is lost and whose checksum is not cannot be told from damage.
-			if !reflect.DeepEqual(got, blocks[:2]) || err != nil && zeroes == 0 {
+			if isInLast := cut >= len(text)-len(blocks[2].encode()); !stored.IsRefused(err) || isInLast && !reflect.DeepEqual(got, blocks[:2]) {
 				t.Errorf("cut at %d, with %d zeroes: %v, %v", cut, zeroes, got, err)
 			}
 		}
 	}
+}
+
+func TestDamagedFiles(t *testing.T) {
+	f, _ := saved(t)
+	read := func() (all []Block, err error) {
+		err = f.Read(func(b Block) error { all = append(all, b); return nil })
+		return all, err
+	}
+	storedtest.Damage(t, f.Path, read) // So far it is a file as 0.4 leaves it.
+	if err := f.NoteCount(uint64(len(blocks))); err != nil {
+		t.Fatal(err)
+	}
+	storedtest.Damage(t, f.countPath(), read)
 }
 
 func TestDamageIsNeverTakenForABlock(t *testing.T) {
@@ -86,7 +102,7 @@ func TestDamageIsNeverTakenForABlock(t *testing.T) {
 		if len(got) > 0 && !reflect.DeepEqual(got, blocks[1:]) {
 			t.Errorf("byte %d: %v", at, got)
 		}
-		if at >= firstEnd-8 && (len(got) != 2 || !errors.Is(err, ErrDamaged)) {
+		if at >= firstEnd-8 && (len(got) != 2 || !stored.IsRefused(err)) {
 			t.Errorf("byte %d of the data: %v, %v", at, got, err)
 		}
 	}
