@@ -2,11 +2,14 @@ package main
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 
 	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // reportCrashes has the runtime leave a report in the run directory if it ends this
@@ -15,7 +18,7 @@ import (
 // is to blame for it.
 func reportCrashes(runDir string, log zerolog.Logger) (crashed bool) {
 	path := filepath.Join(runDir, "crash")
-	if text, err := os.ReadFile(path); err == nil && len(text) > 0 {
+	if text := beginningOf(path); len(text) > 0 {
 		why, _, _ := bytes.Cut(text, []byte("\n"))
 		last := path + ".last"
 		log.Error().Bytes("why", why).Str("report", last).Msg("the last daemon crashed")
@@ -34,8 +37,21 @@ func reportCrashes(runDir string, log zerolog.Logger) (crashed bool) {
 	return crashed
 }
 
+var crashFile = stored.Kind{Next: "Remove it"}
+
+// beginningOf returns the first bytes of a report, which may be very long.
+func beginningOf(path string) []byte {
+	f, err := crashFile.Open(path, os.O_RDONLY, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // A part is as good.
+	return text
+}
+
 func crashOutput(path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := crashFile.Open(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -282,7 +283,7 @@ func (c *call) adviseDown() string {
 	if os.Getenv("URBD_DAEMON_REFUSED") != "" {
 		return "The volume is up, so the answer of the daemon counts. It follows below."
 	}
-	name, err := os.ReadFile(c.minorFile())
+	name, err := stored.Kind{}.ReadBytes(c.minorFile())
 	if resource := strings.TrimSpace(string(name)); err == nil && resource != "" {
 		return fmt.Sprintf("%s is up: take it down first, with 'urbdadm down %[1]s'.", resource)
 	}

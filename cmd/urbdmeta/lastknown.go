@@ -6,6 +6,7 @@ import (
 
 	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -16,6 +17,9 @@ func (c *call) note(f *mdfile.File) {
 	n, ok := lastknown.Of(f, c.device)
 	if !ok || !c.notes() || c.opt.dryRun {
 		return
+	}
+	if _, err := lastknown.Read(c.minor, c.varLib[0]); stored.IsRefused(err) {
+		fmt.Fprintf(c.stderr, "%s is written anew, because it cannot be used: %v\n", lastknown.File(c.varLib[0], c.minor), errors.Unwrap(err))
 	}
 	if err := n.Write(c.varLib[0], c.minor); err != nil {
 		fmt.Fprintf(c.stderr, "the size of %s could not be noted: %v\n", c.device, err)
@@ -33,9 +37,9 @@ func (c *call) find() (*mdfile.File, error) {
 	if err == nil || !c.notes() {
 		return f, err
 	}
-	n, ok := lastknown.Read(c.minor, c.varLib...)
-	if !ok || c.minor < 0 && n.Device != c.device {
-		return nil, err
+	n, noNote := lastknown.Read(c.minor, c.varLib...)
+	if noNote != nil || c.minor < 0 && n.Device != c.device {
+		return nil, lastknown.WithoutNote(err, noNote)
 	}
 	return n.Find(c.place(), c.device, err)
 }

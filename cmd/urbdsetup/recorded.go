@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/urbd/urbd/control/netlink"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/proc/procfs"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Without DRBD's module no resource exists, so drbdsetup reports "down" and its kin as done. urbd's
@@ -47,11 +47,7 @@ func checkNotRecorded(c *call) error {
 			continue
 		}
 		var r resourceRecord
-		text, err := os.ReadFile(filepath.Join(dir, file.Name()))
-		if err == nil {
-			err = json.Unmarshal(text, &r)
-		}
-		if err != nil {
+		if err := (stored.Kind{Limit: stored.LargeLimit}).ReadPart(filepath.Join(dir, file.Name()), &r); err != nil {
 			return fmt.Errorf("the record of %s in %s: %w", name, dir, err)
 		}
 		if boot != "" && r.BootID != boot {

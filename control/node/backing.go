@@ -14,6 +14,7 @@ import (
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/knowndisks"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/md"
@@ -135,7 +136,7 @@ func (r *resource) attachOpened(ctx context.Context, v *volume, o *openedDisk) c
 	r.setClient(v, false)
 	r.noteSize(v, b)
 	r.rememberDisk(v, admission)
-	if err := os.WriteFile(r.n.minorFile(v.minor), []byte(r.name()), 0o644); err != nil {
+	if err := (stored.Kind{IsVolatile: true}).WriteBytes(r.n.minorFile(v.minor), []byte(r.name())); err != nil {
 		r.log.Warn().Err(err).Msg("urbdmeta can't see that the minor is in use")
 	}
 	return res

@@ -56,6 +56,9 @@ func (r *resource) startEngine() error {
 		Options: resOpts(&r.opts), Depth: uint32(r.n.cfg.Depth), AskSize: true, AskAccess: true, AskOpeners: true, Report: true,
 		KeepsVotes: r.n.keepsVotes(), LocalFlush: r.n.cfg.LocalFlush,
 	})
+	if info, err := os.Lstat(r.notebookFile()); err == nil && !info.Mode().IsRegular() {
+		_ = os.Remove(r.notebookFile()) // It has no notes. If it stays, the next call says so.
+	}
 	notebook, err := engine.OpenNotebook(r.notebookFile(), notedVolumes, int(r.n.cfg.Depth), !r.noCrashSuspected)
 	if err != nil {
 		return err

@@ -14,7 +14,6 @@ import (
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/node/internal/journal"
-	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
 
@@ -28,8 +27,8 @@ func TestJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := strings.Replace(strings.Replace(string(good), procfs.BootID(), "another", 1), `"Name": "r"`, `"Name": "old"`, 1)
-	for name, text := range map[string]string{"bad.json": string(good[:len(good)/2]), "wrong.json": string(good), "old.json": old, "x.json.new": "{", ".x.json123": "{"} {
+	noError(t, journal.Write(res("old.json"), journal.Record{Name: "old", BootID: "another"}))
+	for name, text := range map[string]string{"bad.json": string(good[:len(good)/2]), "wrong.json": string(good), "x.json.new": "{", ".x.json123": "{"} {
 		if err := os.WriteFile(res(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +46,7 @@ func TestJournal(t *testing.T) {
 	if tree := n.Snapshot(); len(tree) != 1 || tree[0].Name != "r" || tree[0].Devices[0].Info.DiskState != genl.UpToDate {
 		t.Errorf("%+v", tree)
 	}
-	for _, gone := range []string{"res/bad.json", "res/old.json", "res/x.json.new", "res/.x.json123", "dev/ublkb7", "minors/7", "notes/old"} {
+	for _, gone := range []string{"res/bad.json", "res/old.json", "res/old.garbled", "res/x.json.new", "res/.x.json123", "dev/ublkb7", "minors/7", "notes/old"} {
 		if n.exists(gone) {
 			t.Errorf("%s is left", gone)
 		}

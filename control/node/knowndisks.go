@@ -98,6 +98,13 @@ func refuseWrongDisk(why *knowndisks.Refusal) control.Result {
 	if why.Kind == knowndisks.Written || why.Kind == knowndisks.MaybeWritten {
 		return refuseWrittenDisk(why)
 	}
+	if why.Kind == knowndisks.DamagedNote {
+		return control.Result{Code: genl.ErrInvalidRequest, Info: []string{
+			why.Why + ".",
+			fmt.Sprintf("Check 'disk' and 'meta-disk' in the configuration. If the disk has the data of %[1]v as this node left them, run 'urbdadm accept-disk %[1]v'.", why.Volume),
+			fmt.Sprintf("To use it as a blank disk, run 'urbdadm create-md %v': a peer then fills it.", why.Volume),
+		}}
+	}
 	erases := "a peer then fills it"
 	if why.Kind == knowndisks.Anothers {
 		erases = "that gives up the other volume's data on it, and " + erases

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/bind"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -21,6 +23,10 @@ func (r *resource) noteSize(v *volume, b *bind.Backing) {
 	if dir == "" || !ok {
 		return
 	}
+	if _, err := lastknown.Read(int(v.minor), dir); stored.IsRefused(err) {
+		r.log.Warn().EmbedObject(markOfDamage(err)).Err(errors.Unwrap(err)).Uint32("volume", v.number).
+			Msgf("the note of the disk's size, %s, is written anew", lastknown.File(dir, int(v.minor)))
+	}
 	if err := n.Write(dir, int(v.minor)); err != nil {
 		r.log.Warn().Err(err).Uint32("volume", v.number).Msg("the size of the backing device could not be noted")
 	}
@@ -32,9 +38,9 @@ func (r *resource) findMeta(v *volume, c *control.DiskConf, at mdfile.Place, why
 	if c.MetaDev != c.BackingDev {
 		return nil, internalInstead(c, why)
 	}
-	n, ok := lastknown.Read(int(v.minor), r.n.cfg.VarLib)
-	if !ok {
-		return nil, why
+	n, err := lastknown.Read(int(v.minor), r.n.cfg.VarLib)
+	if err != nil {
+		return nil, lastknown.WithoutNote(why, err)
 	}
 	f, err := n.Find(at, c.BackingDev, why)
 	if err != nil {

@@ -1,15 +1,13 @@
 package node
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -22,6 +20,8 @@ type readiness struct {
 	awaited []connectionID // The connections that were up under the last daemon, and are not back yet.
 	written []connectionID // The contents of connected.json.
 }
+
+var connectedFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVolatile: true}
 
 // connectionID names a connection.
 type connectionID struct {
@@ -40,8 +40,9 @@ func (n *Node) Ready() error {
 	defer s.mu.Unlock()
 	file := n.runPath("connected.json")
 	if !s.loaded {
-		if text, err := os.ReadFile(file); err == nil {
-			_ = json.Unmarshal(text, &s.awaited) // Without the list no connection is waited for.
+		if err := connectedFile.Read(file, &s.awaited); stored.IsRefused(err) {
+			n.cfg.Log.Warn().Err(err).Msg("the connections of the last daemon are not waited for")
+			_ = connectedFile.Write(file, s.awaited) // The next change of a connection tries again.
 		}
 		s.loaded, s.written = true, slices.Clone(s.awaited)
 	}
@@ -67,7 +68,7 @@ func (n *Node) Ready() error {
 	}
 	s.awaited = awaited
 	if !slices.Equal(up, s.written) {
-		if err := journal.WriteJSON(file, up); err != nil {
+		if err := connectedFile.Write(file, up); err != nil {
 			n.cfg.Log.Warn().Err(err).Msg("the next daemon may call itself ready too early")
 		} else {
 			s.written = up

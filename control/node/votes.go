@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
 )
@@ -76,10 +77,18 @@ func (r *resource) loadSightings(volume uint32) []byte {
 	defer r.sightingsMu.Unlock()
 	sightings, err := votes.LoadSightings(votes.SightingsFile(r.voteFile(volume)))
 	if err != nil {
-		r.log.Warn().Err(err).Uint32("volume", volume).
+		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Uint32("volume", volume).
 			Msg("what this node had seen of its peers cannot be read. It learns that again when it is connected to them")
 	}
 	return sightings
+}
+
+// markOfDamage makes a warning about a refused file a finding. The daemon replaces that file, so health would not see it.
+func markOfDamage(err error) logbook.Mark {
+	if stored.IsRefused(err) {
+		return logbook.Finding.About(logbook.DamagedFile)
+	}
+	return logbook.Note
 }
 
 // storeSightings is storeVote for sightings.

@@ -61,7 +61,7 @@ var checkRules = []checkRule{
 	{name: "speed", text: "No disk and no link has been slow in the last minute.", isBlind: lacksFacts,
 		kinds: []Kind{SlowDisk, SlowPeer, BadNetwork}},
 	{name: "errors", text: "No disk, no link and no part of the daemon has had errors in the last 15 minutes.", isBlind: lacksFacts,
-		kinds: []Kind{DiskErrors, UnstableLink, LoggedError}},
+		kinds: []Kind{DiskErrors, UnstableLink, LoggedError, DamagedFile}},
 }
 
 func (j *judge) checks() (all []Check) {

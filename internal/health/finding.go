@@ -53,6 +53,7 @@ const (
 	SettingsDiffer  Kind = "settings-differ"
 	NotChecked      Kind = "not-checked"
 	BadSector       Kind = "bad-sector"
+	DamagedFile     Kind = "damaged-file"
 	ScrubOverdue    Kind = "scrub-overdue"
 
 	ServiceDown   Kind = "service-down"

@@ -99,6 +99,8 @@ type Context struct {
 	IsPromiseConfigured func(resource string) bool
 	// File holds the configuration against the resource. It is nil if the node has none, or the caller reads none.
 	File *Comparison
+	// DamagedFiles are the refusals of the files that this node stores for the resource.
+	DamagedFiles []error
 	// Service is nil if the resource has none on this node.
 	Service *Service
 	// Backup is nil if this node repeats none of the resource.
@@ -149,6 +151,7 @@ func Judge(r *control.Resource, in Context) Report {
 	j.configuration()
 	j.promoter()
 	j.backup()
+	j.damagedFiles()
 	j.logged()
 	j.report.Findings = append([]Finding{}, onlyCauses(j.report.Findings)...)
 	slices.SortStableFunc(j.report.Findings, func(a, b Finding) int { return cmp.Compare(b.Level, a.Level) })

@@ -120,6 +120,8 @@ func (j *judge) logged() {
 		case logbook.Handler:
 			f.Kind, f.Risk = BadHandler, "A handler that has failed has not agreed: no peer is fenced, and no resync that waits for it begins."
 			f.causes = []cause{func(other *Finding) bool { return other.Kind == BadHandler && !other.Lately }}
+		case logbook.DamagedFile:
+			f.Kind, f.Risk = DamagedFile, riskOfDamagedFile
 		case logbook.StateFile:
 			f.causes = []cause{ofKind(VotesUnwritable)}
 		}

@@ -166,7 +166,7 @@ func (a *agent) eraseVolume(h *host, v volume, wipe bool) (whyNot string, err er
 		Disk: disks.data, MetaData: f, HasDisk: func(knowndisks.Volume) bool { return false }})
 	refusal, isRefused := errors.AsType[*knowndisks.Refusal](err)
 	switch {
-	case isRefused && (refusal.Kind == knowndisks.Anothers || wipe):
+	case isRefused && (refusal.Kind == knowndisks.Anothers || refusal.Kind == knowndisks.DamagedNote || wipe):
 		return refusal.Why, nil
 	case err != nil && !isRefused:
 		return "", err

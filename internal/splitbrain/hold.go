@@ -1,15 +1,16 @@
 package splitbrain
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/ondisk/nohandler"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // A repair keeps a file in the run directory, and locks it while it runs. For each volume whose
@@ -27,6 +28,8 @@ type hold struct {
 	lock *os.File
 }
 
+var lockFile = stored.Kind{IsPrivate: true, IsVolatile: true, Next: "Remove it, and repeat the command"}
+
 // lockPath returns the file of the lock. While it exists, the daemon runs urbdadm before each resync.
 func lockPath(runDir, resource string) string { return nohandler.RepairLock(runDir, resource) }
 
@@ -35,8 +38,10 @@ func heldPath(lock string, volume int) string { return fmt.Sprintf("%s.held-%d",
 func wholeFile() *unix.Flock_t { return &unix.Flock_t{Type: unix.F_WRLCK} }
 
 func takeHold(runDir, resource string) (*hold, error) {
-	f, err := os.OpenFile(lockPath(runDir, resource), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
+	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDWR|os.O_CREATE, 0o600)
+	if stored.IsRefused(err) {
+		return nil, err
+	} else if err != nil {
 		return nil, fmt.Errorf("%w; a repair needs root", err)
 	}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, wholeFile()); err != nil {
@@ -48,12 +53,14 @@ func takeHold(runDir, resource string) (*hold, error) {
 
 // earlier returns what an interrupted repair has noted; nothing if there was none.
 func (h *hold) earlier() (p progress) {
-	_ = json.NewDecoder(io.NewSectionReader(h.lock, 0, 1<<20)).Decode(&p)
+	if text, err := lockFile.ReadAll(h.lock.Name(), io.NewSectionReader(h.lock, 0, math.MaxInt64)); err == nil {
+		_ = lockFile.Decode(h.lock.Name(), text, &p) // Without the note, the repair is checked as a new one.
+	}
 	return p
 }
 
 func (h *hold) note(p progress) error {
-	text, err := json.Marshal(p)
+	text, err := lockFile.Encode(p)
 	if err == nil {
 		_, err = h.lock.WriteAt(text, 0)
 	}
@@ -62,12 +69,12 @@ func (h *hold) note(p progress) error {
 
 // holdBack has the handler refuse the resync of a volume.
 func (h *hold) holdBack(volume int) error {
-	return os.WriteFile(heldPath(h.lock.Name(), volume), nil, 0o600)
+	return lockFile.WriteBytes(heldPath(h.lock.Name(), volume), nil)
 }
 
 // refused reports whether the handler has done so.
 func (h *hold) refused(volume int) bool {
-	text, _ := os.ReadFile(heldPath(h.lock.Name(), volume))
+	text, _ := lockFile.ReadBytes(heldPath(h.lock.Name(), volume))
 	return len(text) > 0
 }
 
@@ -82,7 +89,7 @@ func (h *hold) release(volume int) error {
 // Holds reports whether a running repair has yet to save blocks of a volume, and tells the
 // repair that the resync was about to begin. It is for the handler before-resync-target.
 func Holds(runDir, resource string, volume int) bool {
-	f, err := os.Open(lockPath(runDir, resource))
+	f, err := lockFile.Open(lockPath(runDir, resource), os.O_RDONLY, 0)
 	if err != nil {
 		return false
 	}
@@ -91,7 +98,7 @@ func Holds(runDir, resource string, volume int) bool {
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, lock); err != nil || lock.Type == unix.F_UNLCK {
 		return false
 	}
-	held, err := os.OpenFile(heldPath(f.Name(), volume), os.O_WRONLY, 0)
+	held, err := lockFile.Open(heldPath(f.Name(), volume), os.O_WRONLY, 0)
 	if err != nil {
 		return false
 	}

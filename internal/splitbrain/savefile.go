@@ -3,16 +3,18 @@ package splitbrain
 import (
 	"bufio"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"os"
 	"strings"
 	"time"
+
+	"github.com/urbd/urbd/internal/stored"
 )
 
-// A file of saved blocks begins with the line fileMagic and a line with the Header as JSON.
+// A file of saved blocks begins with the line fileMagic and a line with the Header as package stored writes it.
 // Records follow: a byte offset (64 bits), a length (32 bits), the CRC-32C of these two and the
 // data (32 bits), all big-endian, and the data. A record without data ends a part of the file,
 // and its offset says which one.
@@ -48,11 +50,17 @@ type Header struct {
 }
 
 func writeHeader(w io.Writer, h Header) error {
-	if _, err := io.WriteString(w, fileMagic); err != nil {
-		return err
+	line, err := savedFile.Encode(h)
+	if err == nil {
+		_, err = io.WriteString(w, fileMagic+string(line))
 	}
-	return json.NewEncoder(w).Encode(h)
+	return err
 }
+
+var savedFile = stored.Kind{Limit: 4096} // The limit is that of the header.
+
+// OpenSaved opens a file for ReadSaved.
+func OpenSaved(path string) (*os.File, error) { return savedFile.Open(path, os.O_RDONLY, 0) }
 
 func checksum(head, data []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head[:12], castagnoli()), castagnoli(), data)
@@ -82,7 +90,7 @@ func ReadSaved(r io.Reader) (*Saved, error) {
 	}
 	line, err := s.in.ReadSlice('\n')
 	if err == nil {
-		err = json.Unmarshal(line, &s.Header)
+		err = savedFile.Decode("its second line", line, &s.Header)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("its header is damaged: %w", err)

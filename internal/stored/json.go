@@ -62,6 +62,23 @@ func (k Kind) Decode(path string, file []byte, into any) error {
 	return &Error{Path: path, Why: err, Next: k.Next, IsOfLaterRelease: isChecked && hasUnknownKey}
 }
 
+// ReadPart is Read for a struct that has only some of the file's keys. It passes over the others, so its caller must not
+// write the file again.
+func (k Kind) ReadPart(path string, into any) error {
+	file, err := k.ReadBytes(path)
+	if err != nil {
+		return err
+	}
+	text, _, err := unwrap(file, into)
+	if err == nil {
+		err = strictjson.UnmarshalCaseSensitivePreserveInts(text, into)
+	}
+	if err != nil {
+		return k.Refuse(path, err)
+	}
+	return nil
+}
+
 // unwrap returns the JSON in a file. isChecked says that the file had a checksum.
 func unwrap(file []byte, into any) (text []byte, isChecked bool, _ error) {
 	file = textfile.Decode(file) // An editor may have saved a file of 0.4 with a byte-order mark.

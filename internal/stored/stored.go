@@ -26,6 +26,9 @@ type Kind struct {
 	IsVolatile bool // The file means nothing after a reboot, so Write flushes nothing.
 }
 
+// LargeLimit is for a file that grows with the number of resources or volumes.
+const LargeLimit = 16 << 20
+
 func (k Kind) limit() int64 { return cmp.Or(k.Limit, 1<<20) }
 
 // An Error says that a file is there, and that nothing may be done on its word.

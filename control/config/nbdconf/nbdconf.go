@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -31,9 +33,17 @@ func UsualRights() Rights {
 	return r
 }
 
+// Read returns the bytes of a file. A link to /dev/null stands for an empty one.
+func Read(file string) ([]byte, error) {
+	if target, _ := filepath.EvalSymlinks(file); target == os.DevNull {
+		return nil, nil
+	}
+	return stored.Kind{Limit: stored.LargeLimit, Next: "Correct it"}.ReadBytes(file)
+}
+
 // Problems returns a message for each mistake in a file. A file that does not exist has none.
 func Problems(file string) (all []string) {
-	text, err := os.ReadFile(file)
+	text, err := Read(file)
 	if err != nil && !os.IsNotExist(err) && !os.IsPermission(err) {
 		return []string{err.Error()}
 	}

@@ -51,12 +51,13 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 		answer.Summary = "The daemon does not answer."
 		return answer
 	}
-	compare := j.comparer(resources, confErr)
+	compare, damaged := j.comparer(resources, confErr), damagedFiles(resources)
 	for i := range resources {
 		r, t := &resources[i], j.conf.Local(resources[i].Name)
 		in := health.Context{Node: j.conf.Node, Now: time.Now(), File: compare(r.Name), Service: serviceOf(r.Name), Backup: farcopy.Look(r.Name),
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
+		in.DamagedFiles = damaged[r.Name]
 		report := health.Judge(r, in)
 		if len(names) > 0 || j.IsVerbose {
 			report.Notes = append([]string{}, slices.Concat(holderNotes(r), report.Notes, j.configNotes(t))...) // JSON has a list, never null.

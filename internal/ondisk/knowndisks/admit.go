@@ -1,6 +1,7 @@
 package knowndisks
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
@@ -63,6 +64,7 @@ const (
 	Anothers                 // The disk belongs to another volume, whose data a resync would destroy.
 	Written                  // Something else has written to the volume's disk.
 	MaybeWritten             // The volume's disk has probably been mounted directly.
+	DamagedNote              // It is not known which disk the volume had, or whose disk this is.
 )
 
 func (r *Refusal) Error() string { return r.Why }
@@ -89,16 +91,24 @@ func (b *Book) Admit(c *Candidate) (*Admission, error) {
 	own := b.read(c.Volume)
 	j := judge{Candidate: c, now: &now, hasNote: own != nil}
 	wasAccepted := now.Stamp>>48 == acceptedMark // That has overwritten the stamp, and may have been meant for another disk.
-	if own != nil && (own.Stamp == now.Stamp || wasAccepted && own.Meta.compare(now.Meta) == same) {
+	if own != nil && own.damage == nil && (own.Stamp == now.Stamp || wasAccepted && own.Meta.compare(now.Meta) == same) {
 		j.previous = own
 	}
 	if !j.isAsBefore() {
-		j.others = b.find(func(n *note) bool { return n.volume != c.Volume && (n.Stamp == now.Stamp || j.sharesDisk(n)) })
+		for _, n := range b.find(func(n *note) bool {
+			return n.volume != c.Volume && (n.damage != nil || n.Stamp == now.Stamp || j.sharesDisk(n))
+		}) {
+			if n.damage == nil {
+				j.others = append(j.others, n)
+			} else if !c.HasDisk(n.volume) {
+				j.damaged = n
+			}
+		}
 		j.findPreviousName()
 	}
 	isAccepted := now.Stamp == AcceptedStamp(c.Volume.Resource, c.Volume.Number, c.Path)
 	if !isAccepted && !c.isNew() {
-		if err := j.check(); err != nil {
+		if err := cmp.Or(j.check(), j.checkDamage(own)); err != nil {
 			return nil, err
 		}
 	}
@@ -170,6 +180,20 @@ type judge struct {
 	hasNote  bool    // The volume has had a disk before, this one or another.
 	previous *note   // The volume's note, also under an earlier name, if it is about the candidate's meta data.
 	others   []*note // The notes of other volumes that have the candidate's stamp or one of its disks.
+	damaged  *note   // The damaged note of another volume, whose disk the candidate may be.
+}
+
+// checkDamage refuses meta data that have been used, if a damaged note may have refused them. own is the volume's note.
+func (j *judge) checkDamage(own *note) error {
+	doubt := fmt.Sprint("whether it is the disk of ", j.Volume)
+	if own == nil || own.damage == nil {
+		if own = j.damaged; own == nil || j.previous != nil {
+			return nil
+		}
+		doubt = fmt.Sprint("whether it belongs to ", own.volume)
+	}
+	return &Refusal{j.Volume, fmt.Sprintf("%s is not attached, because it is not known %s. The note %s cannot be used: %v",
+		j.Path, doubt, own.damage.Path, own.damage.Why), DamagedNote}
 }
 
 // isAsBefore reports whether the volume's note describes the candidate, so that no other note matters.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/internal/stored/storedtest"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -168,7 +169,22 @@ func TestNotesAreLostOrDamaged(t *testing.T) {
 	n.book = Open(filepath.Dir(n.book.dir))
 	n.refuses("r0", b, b, "disk of r1/0")
 	must(t, os.WriteFile(n.book.file(Volume{Resource: "r1"}), []byte("{"), 0o600))
-	n.admits("r0", b, b)
+	n.refuses("r0", b, b, "whether it belongs to r1/0")
+	n.admits("r0", a, a)
+	must(t, errors.Join(n.book.NoteSectors(Volume{Resource: "r1"}, 8), n.book.NoteMounted(MountTable{"", "b"}), n.book.Rename("r1", "r2")))
+	n.refuses("r2", b, b, "r2.0.0 cannot be used")
+	f, err := mdfile.Open(placeOf(b, b))
+	must(t, err)
+	f.Super.DeviceUUID = AcceptedStamp("r2", 0, "b")
+	must(t, f.Store())
+	n.admits("r2", b, b)
+	storedtest.Damage(t, n.book.file(Volume{Resource: "r2"}), func() (any, error) {
+		if err := n.book.Check(Volume{Resource: "r2"}); err != nil {
+			n.refuses("r2", b, b, "r2.0.0 cannot be used")
+			return nil, err
+		}
+		return n.book.read(Volume{Resource: "r2"}), nil
+	})
 	must(t, os.RemoveAll(n.book.dir))
 	n.admits("r1", b, b)
 }

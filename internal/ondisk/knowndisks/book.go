@@ -1,8 +1,6 @@
 package knowndisks
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
@@ -28,9 +27,10 @@ type Volume struct {
 // String returns the volume as an argument of urbdadm.
 func (v Volume) String() string { return fmt.Sprintf("%s/%d", v.Resource, v.Number) }
 
-// note is what is remembered of a volume. A later release may add fields.
+// note is what is remembered of a volume.
 type note struct {
-	volume Volume // It is stored as the name of the file.
+	volume Volume        // It is stored as the name of the file.
+	damage *stored.Error // Why the file cannot be used. All other fields are zero then, and the file is never rewritten from them.
 
 	Minor    uint32
 	Stamp    uint64
@@ -70,13 +70,26 @@ func (b *Book) file(v Volume) string {
 
 var fileName = regexp.MustCompile(`(?s)^(.+)\.(\d{1,9})\.(\d{1,9})$`)
 
-// read returns the note of a volume, or nil if there is none or it is damaged.
+var noteFile = stored.Kind{IsPrivate: true, Next: "If the volume has its right disk attached, remove the file. Otherwise the next attach is refused"}
+
+// read returns the note of a volume, or nil if there is none in sight.
 func (b *Book) read(v Volume) *note {
 	n := &note{volume: v}
-	if text, err := os.ReadFile(b.file(v)); err != nil || json.Unmarshal(text, n) != nil {
+	err := noteFile.Read(b.file(v), n)
+	if damage, isRefused := errors.AsType[*stored.Error](err); isRefused {
+		return &note{volume: v, damage: damage}
+	} else if err != nil {
 		return nil
 	}
 	return n
+}
+
+// Check returns the error of a volume's note if that cannot be used.
+func (b *Book) Check(v Volume) error {
+	if n := b.read(v); n != nil && n.damage != nil {
+		return n.damage
+	}
+	return nil
 }
 
 // find returns the notes that fit, as their files have them now.
@@ -110,18 +123,18 @@ func (b *Book) readAll() {
 
 // write puts a note on stable storage, whole or not at all. It writes nothing if the note is unchanged, as it is at most attaches.
 func (b *Book) write(n note) error {
-	text, err := json.Marshal(n)
+	text, err := noteFile.Encode(n)
 	if err != nil {
 		return err
 	}
 	file := b.file(n.volume)
-	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, text) {
+	if noteFile.Has(file, text) {
 		return nil
 	}
 	if err := b.makeDir(); err != nil {
 		return err
 	}
-	if err := atomicfile.Write(file, text, 0o600); err != nil {
+	if err := noteFile.WriteBytes(file, text); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -132,6 +145,7 @@ func (b *Book) write(n note) error {
 	return nil
 }
 
+// makeDir lets everybody see which notes there are, which noteFile would not.
 func (b *Book) makeDir() error {
 	if _, err := os.Stat(b.dir); err == nil {
 		return nil
@@ -159,7 +173,11 @@ func (b *Book) Rename(from, to string) error {
 	for _, n := range b.find(func(n *note) bool { return n.volume.Resource == from }) {
 		renamed := *n
 		renamed.volume.Resource = to
-		errs = append(errs, b.remove(n.volume), b.write(renamed))
+		if n.damage != nil {
+			errs = append(errs, os.Rename(b.file(n.volume), b.file(renamed.volume)))
+		} else {
+			errs = append(errs, b.remove(n.volume), b.write(renamed))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -192,7 +210,7 @@ func (b *Book) Slots(v Volume) uint32 {
 // NoteSectors remembers the size of a volume that has a note.
 func (b *Book) NoteSectors(v Volume, sectors uint64) error {
 	n := b.read(v)
-	if n == nil || sectors == 0 {
+	if n == nil || n.damage != nil || sectors == 0 {
 		return nil
 	}
 	n.Sectors = sectors
@@ -206,7 +224,7 @@ func (b *Book) NoteSectors(v Volume, sectors uint64) error {
 func (b *Book) Sample(v Volume, data io.ReaderAt, meta mdfile.Place, written []uint64) (store func() error, err error) {
 	f, err := mdfile.Open(meta)
 	n := b.read(v)
-	if err != nil || n == nil || n.Stamp != f.Super.DeviceUUID {
+	if err != nil || n == nil || n.damage != nil || n.Stamp != f.Super.DeviceUUID {
 		return nil, err
 	}
 	n.Written = latestPlaces(written, n.Written)

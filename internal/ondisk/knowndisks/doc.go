@@ -12,8 +12,9 @@
 //   - Samples are checksums of a few blocks, taken when a data disk is let go. They tell a clone of that disk from an
 //     empty disk and from an earlier copy, and they show that the disk has been mounted directly.
 //
-// A note can only lead to a refusal if the node knows the stamp or the disk. So lost notes refuse nothing, and an
-// administrator overrules a note by a new stamp (AcceptedStamp), without writing to the folder.
+// A whole note can only lead to a refusal if the node knows the stamp or the disk. So lost notes refuse nothing. A damaged
+// note refuses each used disk that it may have been about. An administrator overrules a note by a new stamp
+// (AcceptedStamp), without writing to the folder.
 //
 // DRBD keeps the device UUID and does not use it. Since accept-disk writes only that field, it works also where
 // /var/lib/urbd is read-only or out of sight.

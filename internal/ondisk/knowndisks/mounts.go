@@ -60,7 +60,9 @@ func deviceNumber(path string) uint64 {
 // NoteMounted remembers which of the known disks are mounted now, so that they are still refused after the unmount.
 func (b *Book) NoteMounted(mounted MountTable) error {
 	var errs []error
-	for _, n := range b.find(func(n *note) bool { return mounted.Names(n.Path) && n.Data.compare(IdentityOf(n.Path)) != different }) {
+	for _, n := range b.find(func(n *note) bool {
+		return n.damage == nil && mounted.Names(n.Path) && n.Data.compare(IdentityOf(n.Path)) != different
+	}) {
 		n.WasMounted = true
 		errs = append(errs, b.write(*n))
 	}

@@ -6,14 +6,12 @@
 package lasthandlers
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -37,27 +35,29 @@ func fileOf(runDir, resource string) string {
 	return filepath.Join(runDir, "handlers", resource+".json")
 }
 
-// Read returns the note of a resource, or nil if there is none.
+// noteFile is private, because a handler's command line may hold a password.
+var noteFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVolatile: true, Next: "Run 'urbdadm adjust' for the resource, which writes the file again"}
+
+// Read returns the note of a resource, or nil if there is none that can be used.
 func Read(runDir, resource string) *Note {
 	var n Note
-	text, err := os.ReadFile(fileOf(runDir, resource))
-	if err != nil || json.Unmarshal(text, &n) != nil {
+	if noteFile.Read(fileOf(runDir, resource), &n) != nil {
 		return nil
 	}
 	return &n
 }
 
+// Check returns the error of reading the note of a resource.
+func Check(runDir, resource string) error { return noteFile.Read(fileOf(runDir, resource), &Note{}) }
+
 // Write replaces the note of a resource. If that fails it removes the old note, which is out of date.
 func (n *Note) Write(runDir, resource string) error {
 	file := fileOf(runDir, resource)
-	text, err := json.Marshal(n)
+	text, err := noteFile.Encode(n)
+	if err == nil && !noteFile.Has(file, text) {
+		err = noteFile.WriteBytes(file, text)
+	}
 	if err != nil {
-		return err
-	}
-	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, text) {
-		return nil
-	}
-	if err := replace(file, text); err != nil {
 		return errors.Join(err, os.Remove(file))
 	}
 	return nil
@@ -66,14 +66,6 @@ func (n *Note) Write(runDir, resource string) error {
 // Remove deletes the note of a resource that has been taken down. A note that is left does no harm, because the next
 // "up" replaces it.
 func Remove(runDir, resource string) { _ = os.Remove(fileOf(runDir, resource)) }
-
-// replace writes a file that only its owner can read, because a handler's command line may hold a password.
-func replace(file string, text []byte) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.WriteVolatile(file, text, 0o600)
-}
 
 // CountMentions returns how often a file of the configuration names each of the handlers outside its comments.
 // The file need not be valid.

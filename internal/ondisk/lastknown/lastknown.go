@@ -7,19 +7,24 @@
 package lastknown
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
 
-	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
 
 // Note is what is remembered of the device of a minor. On disk it has DRBD's
-// format (drbd-minor-N.lkbd).
+// format (drbd-minor-N.lkbd), and then a line with a checksum, which DRBD does not read.
 type Note struct {
 	Size   uint64 // bytes
 	Device string
@@ -32,7 +37,8 @@ func Of(f *mdfile.File, device string) (n Note, ok bool) {
 	return Note{f.Capacity, device, f.Super.DeviceUUID}, f.Placement == md.Internal || f.Placement == md.FlexInternal
 }
 
-func name(dir string, minor int) string {
+// File returns the path of the note of minor in dir.
+func File(dir string, minor int) string {
 	return filepath.Join(dir, fmt.Sprintf("drbd-minor-%d.lkbd", minor))
 }
 
@@ -43,27 +49,51 @@ func (n Note) Write(dir string, minor int) error {
 	if n.UUID != 0 {
 		text += fmt.Sprintf("uuid:\t%016X\n", n.UUID)
 	}
-	if old, err := os.ReadFile(name(dir, minor)); err == nil && string(old) == text {
+	file := stored.WithLine([]byte(text))
+	if noteFile.Has(File(dir, minor), file) {
 		return nil
 	}
-	if err := atomicfile.MakeDir(dir); err != nil {
-		return err
-	}
-	return atomicfile.Write(name(dir, minor), []byte(text), 0o644)
+	return noteFile.WriteBytes(File(dir, minor), file)
 }
 
-// Read returns the note of minor in the first of dirs that has one.
-func Read(minor int, dirs ...string) (n Note, ok bool) {
+var noteFile = stored.Kind{Limit: 8 << 10, Next: "Remove it. If the disk has grown since its last attach, make it as small again for one attach"}
+
+// noteLines is built at its first use, so that no command pays for it at its start.
+var noteLines = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([0-9]{1,19})\t([^\n\t]+)\n(?:uuid:\t([0-9A-Fa-f]{1,16})\n)?$`)
+})
+
+// Read returns the note of minor in the first of dirs that has one. The error is fs.ErrNotExist or a *stored.Error.
+func Read(minor int, dirs ...string) (n Note, _ error) {
 	for _, dir := range dirs {
-		text, err := os.ReadFile(name(dir, minor))
-		if err != nil {
+		text, err := noteFile.ReadLines(File(dir, minor))
+		if stored.IsRefused(err) {
+			return n, err
+		} else if err != nil {
 			continue
 		}
-		if fields, _ := fmt.Sscanf(string(text), "%d\t%s\nuuid:\t%X", &n.Size, &n.Device, &n.UUID); fields >= 2 {
-			return n, true
+		fields := noteLines().FindStringSubmatch(string(text))
+		if fields == nil {
+			return n, noteFile.Refuse(File(dir, minor), errors.New("it does not have just a size, a device and a UUID"))
 		}
+		n.Device = fields[2]
+		n.Size, _ = strconv.ParseUint(fields[1], 10, 64) // The pattern admits only numbers that fit.
+		n.UUID, _ = strconv.ParseUint(cmp.Or(fields[3], "0"), 16, 64)
+		return n, nil
 	}
-	return n, false
+	return n, fs.ErrNotExist
+}
+
+// WithoutNote returns why, which says that a device has no meta data at its end, after Read has failed with noNote.
+// It adds a note that was refused, so that nobody takes a device that has grown for a blank one.
+func WithoutNote(why, noNote error) error {
+	bad, ok := errors.AsType[*md.Error](why)
+	if !ok || !stored.IsRefused(noNote) {
+		return why
+	}
+	withNote := *bad
+	withNote.Detail = strings.TrimPrefix(fmt.Sprintf("%s; the disk may have grown, and the note of its last size is of no help. %v", bad.Detail, noNote), "; ")
+	return &withNote
 }
 
 // UUIDError: the meta data at the noted place are of another device.

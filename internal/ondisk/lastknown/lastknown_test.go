@@ -11,7 +11,7 @@ func TestOnlyAChangedNoteIsWritten(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "lib", "urbd")
 	write := func(size uint64) os.FileInfo {
 		err := Note{Size: size, Device: "disk"}.Write(dir, 7)
-		info, missing := os.Stat(name(dir, 7))
+		info, missing := os.Stat(File(dir, 7))
 		if n, _ := Read(7, dir); err != nil || missing != nil || n.Size != size {
 			t.Fatalf("size %d: read %+v: %v, %v", size, n, err, missing)
 		}

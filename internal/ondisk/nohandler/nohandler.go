@@ -7,7 +7,6 @@
 package nohandler
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"maps"
@@ -16,6 +15,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Handlers are those that a note may name. They run whenever a connection ends and comes back.
@@ -73,24 +74,22 @@ func (n *Note) Depend(path string) {
 
 func fileIn(runDir string) string { return filepath.Join(runDir, "absent-handlers.json") }
 
+// A file that is refused only makes the daemon run urbdadm, which leaves a new one.
+var noteFile = stored.Kind{Limit: stored.LargeLimit, IsVolatile: true}
+
 // Leave stores the note in the run directory, unless a change of its sources could go unnoticed.
 func (n *Note) Leave(runDir string) error {
 	if n.unsure {
 		return nil
 	}
-	text, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(fileIn(runDir), text, 0o644) // A reader takes half a note for none.
+	return noteFile.Write(fileIn(runDir), n)
 }
 
 // saysAbsent returns the note if it is about the configuration of a resource and says that a handler is absent, or
 // else nil. It goes by urbdadm's link from the resource to its configuration.
 func saysAbsent(runDir, resource, handler string) *Note {
 	var n Note
-	text, err := os.ReadFile(fileIn(runDir))
-	if err != nil || json.Unmarshal(text, &n) != nil || !slices.Contains(n.Absent, handler) {
+	if noteFile.Read(fileIn(runDir), &n) != nil || !slices.Contains(n.Absent, handler) {
 		return nil
 	}
 	if config, err := os.Readlink(filepath.Join(runDir, "drbd-resource-"+resource+".conf")); err != nil || config != n.Config {

@@ -3,14 +3,12 @@
 package verifies
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // A Verify compares one volume with one peer.
@@ -23,19 +21,14 @@ type Verify struct {
 // File returns the path of a resource's notes below a folder such as /var/lib/urbd.
 func File(folder, resource string) string { return filepath.Join(folder, "verifies", resource+".json") }
 
+var listFile = stored.Kind{Next: "Remove it, and repeat each 'urbdadm verify' that may not have reached its end"}
+
 // Load returns the verifies in a file. A file that does not exist has none.
 func Load(file string) (all []Verify, err error) {
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	if err := listFile.Read(file, &all); !errors.Is(err, fs.ErrNotExist) {
+		return all, err
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &all)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", file, err)
-	}
-	return all, nil
+	return nil, nil
 }
 
 // Store replaces the verifies in a file. Without any, it removes the file.
@@ -46,12 +39,5 @@ func Store(file string, all []Verify) error {
 		}
 		return nil
 	}
-	text, err := json.Marshal(all)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.MakeDir(filepath.Dir(file)); err != nil {
-		return err
-	}
-	return atomicfile.Write(file, text, 0o644)
+	return listFile.Write(file, all)
 }

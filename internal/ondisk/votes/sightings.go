@@ -29,7 +29,7 @@ const (
 )
 
 // SightingsFile returns the name of the file with the sightings that belong to the vote in the given file.
-func SightingsFile(voteFile string) string { return voteFile + sightingsSuffix }
+func SightingsFile(vote string) string { return vote + sightingsSuffix }
 
 // IsSightings reports whether a file in the directory of a resource has sightings, and no vote.
 func IsSightings(name string) bool { return strings.Contains(name, sightingsSuffix) }
@@ -41,9 +41,9 @@ func decodeSightings(b []byte) ([]byte, error) {
 	be, end := binary.BigEndian, len(b)-crc32.Size
 	switch {
 	case len(b) < size || string(b[:len(sightingsMagic)]) != sightingsMagic || be.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli()):
-		return nil, errors.New("is damaged: its checksum is wrong")
+		return nil, errors.New("it is damaged: its checksum is wrong")
 	case be.Uint16(b[8:]) != version || dataAt+int(be.Uint16(b[10:])) > end:
-		return nil, errors.New("has a format that this urbd does not know")
+		return nil, errors.New("it has a format that this urbd does not know")
 	}
 	return b[dataAt:][:be.Uint16(b[10:])], nil
 }
@@ -59,7 +59,7 @@ func StoreSightings(ctx context.Context, file string, sightings []byte) error {
 	binary.BigEndian.PutUint32(b[end:], crc32.Checksum(b[:end], castagnoli()))
 
 	return whileLocked(ctx, file, func() error {
-		if info, err := os.Stat(file); err == nil && info.Size() == size && len(b) == size {
+		if info, err := os.Stat(file); err == nil && isSector(info) && len(b) == size {
 			return write(file, 0, b)
 		}
 		return create(file, b)

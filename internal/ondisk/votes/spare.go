@@ -30,7 +30,7 @@ func sparesOf(file string) []string { return []string{file + ".spare1", file + "
 
 func isWholeBlock(file string) bool {
 	info, err := os.Stat(file)
-	return err == nil && info.Size() == spareSize
+	return err == nil && info.Mode().IsRegular() && info.Size() == spareSize
 }
 
 // withoutPadding returns the sector of a spare that was not cut. It returns all other contents as they are.
@@ -56,7 +56,7 @@ func keepSpares(file string) {
 }
 
 func makeSpare(spare string) error {
-	f, err := os.OpenFile(spare, os.O_WRONLY|unix.O_DSYNC|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := voteFile.Open(spare, os.O_WRONLY|unix.O_DSYNC|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -31,6 +30,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 const (
@@ -59,8 +59,24 @@ func File(varLib, resource string, nodeID, volume uint32) string {
 // Load returns the vote in a file, or nil if there is no such file. The vote is on stable storage when
 // Load returns, even if the daemon that wrote it died before its flush. Load waits for a store that is under way,
 // also in another process, because that store would otherwise overwrite a later vote.
-func Load(file string) ([]byte, error) {
-	return load(file, func(b []byte) ([]byte, error) { return decode(withoutPadding(b)) })
+func Load(file string) ([]byte, error) { return load(file, decodeVote) }
+
+var voteFile = stored.Kind{Limit: spareSize, Next: "A starting resource counts it as lost, and writes a new one when it meets its peers. While they are connected and UpToDate, 'urbdadm down' and 'up' here do that"}
+
+// Check returns the errors of a vote's file and of its sightings. Unlike Load it changes nothing, and waits for no store.
+// So it reads a file again before it calls it damaged.
+func Check(file string) []error {
+	check := func(file string, decode func([]byte) ([]byte, error)) error {
+		b, err := voteFile.ReadBytes(file)
+		if err != nil {
+			return err
+		}
+		if _, err := decode(b); err != nil && voteFile.Has(file, b) {
+			return voteFile.Refuse(file, err)
+		}
+		return nil
+	}
+	return []error{check(file, decodeVote), check(SightingsFile(file), decodeSightings)}
 }
 
 func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
@@ -74,7 +90,7 @@ func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 		keepSpares(file) // A vote that 0.3 has stored has none.
 	}
 	unlock()
-	f, err := os.Open(file)
+	f, err := voteFile.Open(file, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
@@ -85,29 +101,30 @@ func load(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	if err := errors.Join(f.Sync(), syncParents(file), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)); err != nil {
 		return nil, err
 	}
-	b, err := io.ReadAll(io.LimitReader(f, spareSize+1))
+	b, err := voteFile.ReadAll(file, f)
 	if err != nil {
 		return nil, err
 	}
 	vote, err := decode(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s %w", file, err)
+		return nil, voteFile.Refuse(file, err)
 	}
 	return vote, nil
 }
 
-func decode(b []byte) ([]byte, error) {
+func decodeVote(b []byte) ([]byte, error) {
+	b = withoutPadding(b)
 	switch {
 	case len(b) >= dataAt && string(b[:len(magic)]) == magic && binary.BigEndian.Uint16(b[8:]) > version:
-		return nil, fmt.Errorf("has format version %d, and this urbd knows only version %d", binary.BigEndian.Uint16(b[8:]), version)
+		return nil, fmt.Errorf("it has format version %d, and this urbd knows only version %d", binary.BigEndian.Uint16(b[8:]), version)
 	case len(b) != size:
-		return nil, fmt.Errorf("is torn: it does not have %d bytes", size)
+		return nil, fmt.Errorf("it is torn: it does not have %d bytes", size)
 	case string(b[:len(magic)]) != magic || binary.BigEndian.Uint32(b[sumAt:]) != crc32.Checksum(b[:sumAt], castagnoli()):
-		return nil, errors.New("is damaged: its checksum is wrong")
+		return nil, errors.New("it is damaged: its checksum is wrong")
 	}
 	end := dataAt + int(binary.BigEndian.Uint16(b[10:]))
 	if end > annexAt {
-		return nil, errors.New("is damaged: its vote is longer than the file")
+		return nil, errors.New("it is damaged: its vote is longer than the file")
 	}
 	if annex := b[annexAt:sumAt]; [annexSize]byte(annex) != [annexSize]byte{} {
 		return slices.Concat(b[dataAt:end], annex), nil
@@ -139,7 +156,7 @@ func Store(ctx context.Context, file string, vote []byte) error {
 // put stores the sector of a vote.
 func put(file string, b []byte) error {
 	info, err := os.Stat(file)
-	if err != nil || info.Size() != size {
+	if err != nil || !isSector(info) {
 		err = create(file, b)
 	} else {
 		err = write(file, 0, b)
@@ -153,11 +170,13 @@ func put(file string, b []byte) error {
 	return err
 }
 
+func isSector(info fs.FileInfo) bool { return info.Mode().IsRegular() && info.Size() == size }
+
 // Probe finds out whether Store would succeed, and leaves the vote as it is. No Store of the same file may run
 // meanwhile. It treats ctx as Store does.
 func Probe(ctx context.Context, file string) error {
 	return whileLocked(ctx, file, func() error {
-		b, err := os.ReadFile(file)
+		b, err := voteFile.ReadBytes(file)
 		if b = withoutPadding(b); err == nil && len(b) == size {
 			return put(file, b)
 		}
@@ -190,7 +209,7 @@ func whileLocked(ctx context.Context, file string, change func() error) error {
 
 // lock waits for a lock on the directory of a vote. The file itself may not exist yet, or be replaced.
 func lock(file string, how int) (unlock func(), err error) {
-	dir, err := os.Open(filepath.Dir(file))
+	dir, err := os.OpenFile(filepath.Dir(file), os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -216,6 +235,7 @@ func create(file string, b []byte) error {
 
 // replace puts a stable file in the place of a vote.
 func replace(file, with string) error {
+	_ = unix.Rmdir(file) // An empty folder in the file's place would make the rename fail.
 	if err := os.Rename(with, file); err != nil {
 		return err
 	}
@@ -226,7 +246,10 @@ func replace(file, with string) error {
 }
 
 func write(file string, flags int, b []byte) error {
-	f, err := os.OpenFile(file, os.O_WRONLY|unix.O_DSYNC|flags, 0o644)
+	if flags&os.O_TRUNC != 0 {
+		_ = os.Remove(file) // It is a draft, and may be anything.
+	}
+	f, err := voteFile.Open(file, os.O_WRONLY|unix.O_DSYNC|flags, 0o644)
 	if err != nil {
 		return err
 	}

@@ -12,9 +12,11 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
-func stored(t *testing.T, varLib string, votes ...string) string {
+func storedVote(t *testing.T, varLib string, votes ...string) string {
 	t.Helper()
 	file := File(varLib, "r0", 2, 0)
 	for _, vote := range votes {
@@ -33,13 +35,13 @@ func expect(t *testing.T, file, want string) {
 }
 
 func TestLastVoteIsLoaded(t *testing.T) {
-	expect(t, stored(t, t.TempDir()), "")
-	expect(t, stored(t, t.TempDir(), "a long first vote", "the second"), "the second")
+	expect(t, storedVote(t, t.TempDir()), "")
+	expect(t, storedVote(t, t.TempDir(), "a long first vote", "the second"), "the second")
 }
 
 // No change of a byte and no cut lets a file pass for a vote, and the next vote replaces such a file.
 func TestDamageIsNamed(t *testing.T) {
-	file := stored(t, t.TempDir(), "a vote")
+	file := storedVote(t, t.TempDir(), "a vote")
 	good, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -51,10 +53,10 @@ func TestDamageIsNamed(t *testing.T) {
 		if i == 8 || i == 9 {
 			want = "has format version"
 		}
-		if vote, err := decode(flipped); vote != nil || err == nil || !strings.Contains(err.Error(), want) {
+		if vote, err := decodeVote(flipped); vote != nil || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with byte %d changed the vote is %q and the error %v, want %q", i, vote, err, want)
 		}
-		if vote, err := decode(good[:i]); vote != nil || err == nil || !strings.Contains(err.Error(), "is torn") {
+		if vote, err := decodeVote(good[:i]); vote != nil || err == nil || !strings.Contains(err.Error(), "is torn") {
 			t.Errorf("cut at byte %d the vote is %q and the error %v", i, vote, err)
 		}
 	}
@@ -70,9 +72,28 @@ func TestDamageIsNamed(t *testing.T) {
 	expect(t, file, "anew")
 }
 
+func TestDamagedFiles(t *testing.T) {
+	file := storedVote(t, t.TempDir(), "a vote")
+	if err := StoreSightings(t.Context(), SightingsFile(file), []byte("seen")); err != nil {
+		t.Fatal(err)
+	}
+	storedtest.Intruders(t, file, func() ([]byte, error) { return Load(file) })
+	storedtest.Intruders(t, SightingsFile(file), func() ([]byte, error) { return LoadSightings(SightingsFile(file)) })
+	for _, path := range []string{file, SightingsFile(file)} {
+		storedtest.Damage(t, path, func() (any, error) { return nil, errors.Join(Check(file)...) })
+	}
+	for _, put := range []func(string, uint32) error{unix.Mkfifo, unix.Mkdir} {
+		if err := errors.Join(os.Remove(file), put(file, 0o700), put(file+".new", 0o700), Probe(t.Context(), file), put(file+".new", 0o700),
+			Store(t.Context(), file, []byte("anew"))); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, file, "anew")
+	}
+}
+
 func TestRenameDropsTheVotesOfAnEarlierResource(t *testing.T) {
 	varLib := t.TempDir()
-	file := stored(t, varLib, "ours")
+	file := storedVote(t, varLib, "ours")
 	for volume := range uint32(2) {
 		if err := Store(t.Context(), File(varLib, "r1", 2, volume), []byte("earlier")); err != nil {
 			t.Fatal(err)
@@ -97,7 +118,7 @@ func blocksRead(t *testing.T) int64 {
 
 // After a failed write, the page cache has a vote that the disk lacks. So Load has to read the disk.
 func TestVoteIsNotLoadedFromThePageCache(t *testing.T) {
-	file := stored(t, t.TempDir(), "a vote")
+	file := storedVote(t, t.TempDir(), "a vote")
 	var fs unix.Statfs_t
 	if err := unix.Statfs(file, &fs); err != nil {
 		t.Fatal(err)
@@ -136,7 +157,7 @@ func hasWaiter(t *testing.T, file string) bool {
 
 func TestLoadWaitsForAStoreThatHangs(t *testing.T) {
 	for _, earlier := range [][]string{nil, {"the old vote"}} {
-		file := stored(t, t.TempDir(), earlier...)
+		file := storedVote(t, t.TempDir(), earlier...)
 		loaded := make(chan bool, 1)
 		beginsLoad := func() {
 			go func() {
@@ -154,7 +175,7 @@ func TestLoadWaitsForAStoreThatHangs(t *testing.T) {
 }
 
 func TestNothingIsStoredAfterTheEnd(t *testing.T) {
-	file := stored(t, t.TempDir(), "the successor's vote")
+	file := storedVote(t, t.TempDir(), "the successor's vote")
 	ctx, end := context.WithCancel(t.Context())
 	if err := Store(stalling{ctx, end}, file, []byte("the late vote")); !errors.Is(err, context.Canceled) {
 		t.Errorf("Store returned %v, want %v", err, context.Canceled)
@@ -183,7 +204,7 @@ func TestRenameRefusesNamesOfOtherFolders(t *testing.T) {
 func TestAnnexLiesBeyondTheStatedLength(t *testing.T) {
 	for _, length := range []int{193, 195} {
 		vote := strings.Repeat("v", length) + "sixteen of annex"
-		file := stored(t, t.TempDir(), vote)
+		file := storedVote(t, t.TempDir(), vote)
 		expect(t, file, vote)
 		b, err := os.ReadFile(file)
 		if err != nil {
@@ -197,7 +218,7 @@ func TestAnnexLiesBeyondTheStatedLength(t *testing.T) {
 
 func TestProbeLeavesTheVote(t *testing.T) {
 	for _, want := range [][]string{nil, {"a vote"}} {
-		file := stored(t, t.TempDir(), want...)
+		file := storedVote(t, t.TempDir(), want...)
 		if err := Probe(t.Context(), file); err != nil {
 			t.Fatal(err)
 		}

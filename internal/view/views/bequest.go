@@ -2,10 +2,14 @@ package views
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
+	"hash/crc32"
+	"io"
 	"os"
 	"time"
 
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/replication/engine/grains"
 )
@@ -15,6 +19,8 @@ import (
 // bequestLasts is how long the file holds. The disk is not claimed between two daemons, so anybody could write to it.
 const bequestLasts = 30 * time.Second
 
+var bequestFile = stored.Kind{}
+
 // Handing names a disk at a moment.
 type Handing struct {
 	Disk uint64 // Its device UUID.
@@ -22,7 +28,8 @@ type Handing struct {
 	At   time.Duration // The time since the boot.
 }
 
-// bequest is the first line of the file. The engine's set follows, and then the sets of the followers.
+// bequest is the first line of the file. The engine's set follows, then the sets of the followers, and then the
+// CRC-32 of all that, which 0.4 neither writes nor reads.
 type bequest struct {
 	Version int
 	Handing
@@ -41,15 +48,20 @@ func (fs *Followers) Bequeath(path string, h Handing, recent *grains.Set) error 
 		head.Followers = append(head.Followers, storedFollower{*f, f.between != nil, f.after != nil})
 		sets = append(sets, f.between, f.after)
 	}
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := bequestFile.Open(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	err = protocol.Send(file, head)
+	sum := crc32.NewIEEE()
+	out := io.MultiWriter(file, sum)
+	err = protocol.Send(out, head)
 	for _, s := range sets {
 		if err == nil && s != nil {
-			err = s.Write(file)
+			err = s.Write(out)
 		}
+	}
+	if err == nil {
+		_, err = file.Write(sum.Sum(nil))
 	}
 	return errors.Join(err, file.Close()) // A file that is cut short cannot be inherited.
 }
@@ -59,7 +71,7 @@ type Bequest struct{ file *os.File }
 
 // Claim takes the file at path. It has to be called before anything is written to the disk.
 func Claim(path string) (*Bequest, error) {
-	file, err := os.Open(path)
+	file, err := bequestFile.Open(path, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +106,28 @@ func (b *Bequest) Inherit(now Handing) (fs Followers, recent *grains.Set, err er
 		f.after = read(f.HasAfter)
 		fs.all = append(fs.all, &f.follower)
 	}
+	if err == nil {
+		err = b.checkSum(r)
+	}
 	if err != nil {
 		return Followers{}, nil, err
 	}
 	return fs, recent, nil
+}
+
+// checkSum holds what is left behind the sets against all that came before. A lost bit would keep a changed block out of backups.
+func (b *Bequest) checkSum(rest io.Reader) error {
+	want, err := io.ReadAll(io.LimitReader(rest, crc32.Size+1))
+	if err != nil || len(want) == 0 {
+		return err
+	}
+	sum := crc32.NewIEEE()
+	end, err := b.file.Seek(0, io.SeekEnd)
+	if err == nil && len(want) == crc32.Size {
+		_, err = io.Copy(sum, io.NewSectionReader(b.file, 0, end-crc32.Size))
+	}
+	if err == nil && !bytes.Equal(sum.Sum(nil), want) {
+		err = bequestFile.Refuse(b.file.Name(), errors.New("its checksum is wrong"))
+	}
+	return err
 }

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -80,7 +81,12 @@ func TestDoubtfulBequestIsRefused(t *testing.T) {
 		"another size": func(h *Handing) error { h.Size /= 2; return nil },
 		"too old":      func(h *Handing) error { h.At += time.Minute; return nil },
 		"cut short":    func(*Handing) error { return os.Truncate(path, 9000) },
-		"used before":  func(h *Handing) error { _, _, err := inherit(path, *h); return err },
+		"a changed bit": func(*Handing) error {
+			file, err := os.ReadFile(path)
+			file[9000] ^= 1
+			return errors.Join(err, os.WriteFile(path, file, 0o600))
+		},
+		"used before": func(h *Handing) error { _, _, err := inherit(path, *h); return err },
 	} {
 		now := good
 		if err := new(Followers).Bequeath(path, good, grains.New(good.Size)); err != nil {

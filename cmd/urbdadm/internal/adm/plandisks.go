@@ -12,6 +12,7 @@ import (
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/ondisk/lastknown"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/uuid"
 )
@@ -68,9 +69,9 @@ func mayHaveGrown(v *config.Volume) bool {
 	if _, err := os.Stat(folders.VarLib); err != nil {
 		return true // We may run in a container that does not see the daemon's notes.
 	}
-	note, ok := lastknown.Read(v.Minor, folders.VarLib, folders.DRBDVarLib)
-	if !ok {
-		return false
+	note, err := lastknown.Read(v.Minor, folders.VarLib, folders.DRBDVarLib)
+	if err != nil {
+		return stored.IsRefused(err)
 	}
 	size, err := sizeOfDisk(v.Disk)
 	return err != nil || size != note.Size

@@ -247,14 +247,7 @@ func (n *repairNode) ConnectKept(ctx context.Context) error {
 			return failure("the name %q is not passed to a shell", word)
 		}
 	}
-	var out strings.Builder
-	ssh := remote.SSH(ctx, n.kept, remote.Unattended(5*time.Second), "connect", n.t.res.Name+":"+n.t.host.Name)
-	ssh.Stdout, ssh.Stderr = &out, &out
-	err := ssh.Run()
-	if first, _, _ := strings.Cut(strings.TrimSpace(out.String()), "\n"); err != nil && first != "" {
-		return failure("%s", strings.TrimSpace(first))
-	}
-	return err
+	return remote.SSH(ctx, n.kept, remote.Unattended(5*time.Second), "connect", n.t.res.Name+":"+n.t.host.Name).Run()
 }
 
 func (a *app) splitBrainImage([]target) int {
@@ -265,7 +258,7 @@ func (a *app) splitBrainImage([]target) int {
 }
 
 func (a *app) buildImage(blocks, image string) error {
-	file, err := os.Open(blocks)
+	file, err := splitbrain.OpenSaved(blocks)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // file names it. The first line that fits counts, and only the options of that line are read, so
 // that a mistake in another line does not keep this volume from coming up.
 func (s *Sockets) rights(id int) (r nbdconf.Rights, listed bool, err error) {
-	text, err := os.ReadFile(s.confFile)
+	text, err := nbdconf.Read(s.confFile)
 	if err != nil && !os.IsNotExist(err) {
 		return r, false, fmt.Errorf("which volumes are NBD sockets: %w", err)
 	}

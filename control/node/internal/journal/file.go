@@ -1,35 +1,23 @@
 package journal
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/proc/procfs"
+	"github.com/urbd/urbd/internal/stored"
 )
+
+var recordFile = stored.Kind{Limit: stored.LargeLimit, IsIndented: true, IsPrivate: true, IsVolatile: true}
 
 // Write replaces the file of a record atomically. It does not sync the file: the run directory is in
 // memory, and a crash of the machine ends the devices too.
 func Write(file string, k Record) error {
 	k.keepRaw()
-	text, err := json.MarshalIndent(k, "", "\t")
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteVolatile(file, text, 0o600)
-}
-
-// WriteJSON replaces a file of the run directory in one step.
-func WriteJSON(file string, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteVolatile(file, text, 0o600)
+	return recordFile.Write(file, k)
 }
 
 // ReadAll reads the records that an earlier daemon of this boot has left. A file that cannot be read
@@ -57,11 +45,13 @@ func ReadAll(dir string) (out []Record, err error) {
 
 // Read reads one record. It fails if the record is not of the resource after which the file is named.
 func Read(file string) (k Record, err error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return k, err
+	err = recordFile.Read(file, &k)
+	// To refuse the record of a later release would end its block devices. That release knows it, and adds only such
+	// keys as an earlier one may pass over.
+	if refusal, ok := errors.AsType[*stored.Error](err); ok && refusal.IsOfLaterRelease {
+		err = recordFile.ReadPart(file, &k)
 	}
-	if err := json.Unmarshal(b, &k); err != nil {
+	if err != nil {
 		return k, err
 	}
 	k.restoreRaw()
@@ -69,7 +59,7 @@ func Read(file string) (k Record, err error) {
 		k.Name = k.Becomes
 	}
 	if k.Name+".json" != filepath.Base(file) {
-		return k, fmt.Errorf("it is the record of %q", k.Name)
+		return k, recordFile.Refuse(file, fmt.Errorf("it is the record of %q", k.Name))
 	}
 	return k, nil
 }
@@ -90,5 +80,5 @@ func RemoveDrafts(dir string) {
 // setAside renames an unreadable record, so that the next daemon does not try it again.
 func setAside(file string, why error) error {
 	to := strings.TrimSuffix(file, ".json") + garbled
-	return errors.Join(fmt.Errorf("journal %s: %w: it is kept as %s, the resource is not recovered", file, why, to), os.Rename(file, to))
+	return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is not recovered: bring it up with 'urbdadm up'", why, to), os.Rename(file, to))
 }

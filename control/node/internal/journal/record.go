@@ -2,7 +2,8 @@
 // resource in the run directory.
 //
 // Older and newer daemons read these files during an upgrade or a downgrade, and so does urbdsetup.
-// Fields may therefore be added, but never renamed or given another meaning.
+// Fields may therefore be added, but never renamed or given another meaning. A record with a right checksum is used
+// even if it has keys of a later release, so a new field must be safe to pass over.
 package journal
 
 import (

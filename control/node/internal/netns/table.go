@@ -1,14 +1,12 @@
 package netns
 
 import (
-	"encoding/json"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"sync"
 
-	"github.com/urbd/urbd/control/node/internal/journal"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/transport/route"
 )
 
@@ -50,14 +48,16 @@ func (t *Table) IDs() (ids []ID) {
 	return ids
 }
 
+var tableFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVolatile: true}
+
 // all returns the table; mu is held. The file is read at the first use, because during an upgrade this
 // daemon starts while the previous one may still add paths.
 func (t *Table) all() map[netip.AddrPort]ID {
 	if t.byLocal == nil {
+		_ = tableFile.Read(t.File, &t.byLocal) // A path without its entry fails to listen, and says so.
+	}
+	if t.byLocal == nil {
 		t.byLocal = map[netip.AddrPort]ID{}
-		if text, err := os.ReadFile(t.File); err == nil {
-			_ = json.Unmarshal(text, &t.byLocal) // A path without its entry fails to listen, and says so.
-		}
 	}
 	return t.byLocal
 }
@@ -88,7 +88,7 @@ func (t *Table) Forget(id ID) error {
 
 // store replaces the table; mu is held.
 func (t *Table) store(next map[netip.AddrPort]ID) error {
-	if err := journal.WriteJSON(t.File, next); err != nil {
+	if err := tableFile.Write(t.File, next); err != nil {
 		return err
 	}
 	t.byLocal = next

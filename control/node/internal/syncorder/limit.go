@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -21,11 +22,12 @@ const limitFile = "max_parallel_resyncs"
 func (o *Order) Limit() int {
 	cfg := &o.cfg
 	path := filepath.Join(cfg.RunDir, limitFile)
-	text, err := textfile.Read(path)
-	if err != nil || len(text) == 0 {
+	text, err := stored.Kind{}.ReadBytes(path)
+	if len(text) == 0 && !stored.IsRefused(err) {
 		return cfg.MaxResyncs
 	}
-	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 31)
+	n, errNumber := strconv.ParseUint(strings.TrimSpace(string(textfile.Decode(text))), 10, 31)
+	err = cmp.Or(err, errNumber)
 	if warned := o.warnedOfLimit.Swap(err != nil); err == nil {
 		return int(n)
 	} else if !warned {

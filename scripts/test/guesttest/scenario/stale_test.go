@@ -37,7 +37,7 @@ func TestKill_StaleDevices(t *testing.T) {
 	// The record is of another device: this one stays as it is.
 	journal := c.a.Root("/run/urbd/res/r0.json")
 	c.a.daemon.Kill()
-	record := readFile(t, journal)
+	record := regexp.MustCompile(`"checksum":"\w+",`).ReplaceAllString(readFile(t, journal), "") // Without it, the file may be edited.
 	writeFile(t, journal, regexp.MustCompile(`"Tag": \d+`).ReplaceAllString(record, `"Tag": 12345`))
 	c.a.start()
 	c.a.logged(0, "is not the one that we made: it is left alone")

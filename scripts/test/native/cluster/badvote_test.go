@@ -16,8 +16,8 @@ func TestRecord_BadVoteAllowsNoPromotion(t *testing.T) {
 	const vote = "/var/lib/urbd/votes/r0/2.0"
 	for _, fault := range []struct{ name, command, log string }{
 		{"missing", "rm " + vote, "this node has lost its vote"},
-		{"torn", "truncate -s 100 " + vote, vote + " is torn"},
-		{"from the future", `printf '\002' | dd bs=1 seek=9 conv=notrunc of=` + vote, vote + " has format version 2"},
+		{"torn", "truncate -s 100 " + vote, vote + " cannot be used: it is torn"},
+		{"from the future", `printf '\002' | dd bs=1 seek=9 conv=notrunc of=` + vote, vote + " cannot be used: it has format version 2"},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
 			c, a, b, tieBreaker := leaveBetaBehind(t)

@@ -55,7 +55,7 @@ func TestRecord_DamagedVote(t *testing.T) {
 	tieBreaker.Run("urbdadm", "down", r0)
 	tieBreaker.Run("sh", "-c", "printf damage | dd of=/var/lib/urbd/votes/r0/2.0 bs=1 seek=20 conv=notrunc")
 	tieBreaker.Run("urbdadm", "up", r0)
-	tieBreaker.Daemon().AwaitLog("2.0 is damaged")
+	tieBreaker.Daemon().AwaitLog("2.0 cannot be used: it is damaged")
 	lab.Eventually(t, time.Minute, "the tie-breaker's vote counts", func() error {
 		if text, _ := b.Try("urbdadm", "health", r0); !strings.Contains(strings.Join(strings.Fields(text), " "), "keeps it if any one peer is lost") {
 			return fmt.Errorf("health says %s", text)
