@@ -123,6 +123,9 @@ func New(cfg Config) (*Node, error) {
 	}
 	n.openWatcher.closeExpected = make(chan struct{}, 1)
 	n.namespaces.File = n.runPath("namespaces.json")
+	n.namespaces.OnRefusal = func(err error) {
+		cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the network namespaces of the paths are not known")
+	}
 	n.syncOrder = syncorder.Start(syncorder.Config{RunDir: cfg.RunDir, MaxResyncs: cfg.MaxResyncs, Log: cfg.Log, Tell: n.orderResync})
 	if cfg.VarLib != "" {
 		n.knownDisks = knowndisks.Open(cfg.VarLib)

@@ -41,7 +41,7 @@ func (n *Node) Ready() error {
 	file := n.runPath("connected.json")
 	if !s.loaded {
 		if err := connectedFile.Read(file, &s.awaited); stored.IsRefused(err) {
-			n.cfg.Log.Warn().Err(err).Msg("the connections of the last daemon are not waited for")
+			n.cfg.Log.Warn().EmbedObject(markOfDamage(err)).Err(err).Msg("the connections of the last daemon are not waited for")
 			_ = connectedFile.Write(file, s.awaited) // The next change of a connection tries again.
 		}
 		s.loaded, s.written = true, slices.Clone(s.awaited)

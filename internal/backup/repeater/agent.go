@@ -163,9 +163,8 @@ func (q *request) makeFolder(ctx context.Context) (*folder.Listing, error) {
 		return l, err
 	}
 	place, _ := backup.ParsePlace(q.Schedule.Folder) // check has done the same.
-	var ssh lastWords
-	id, err := place.Create(ctx, &ssh)
-	return &folder.Listing{ID: id, Keep: folder.DefaultKeep}, ssh.explain(err)
+	id, err := place.Create(ctx, io.Discard)
+	return &folder.Listing{ID: id, Keep: folder.DefaultKeep}, err
 }
 
 // install does not interrupt a backup that is under way, unless the schedule changes or the unit has an error.

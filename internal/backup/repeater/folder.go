@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"io"
 	"time"
 
 	"github.com/urbd/urbd/internal/backup"
@@ -50,12 +50,11 @@ func within(ctx context.Context, slot chan struct{}, look func(context.Context) 
 }
 
 func list(ctx context.Context, place backup.Place) (folder.Listing, error) {
-	var ssh lastWords
-	l, err := place.List(ctx, &ssh)
+	l, err := place.List(ctx, io.Discard)
 	if errors.Is(err, confined.ErrNotMade) || errors.Is(err, folder.ErrNoCatalog) {
 		return l, errVanished
 	}
-	return l, ssh.explain(err)
+	return l, err
 }
 
 // checkIsBound refuses an empty folder that stands in the place of the schedule's.
@@ -75,32 +74,12 @@ func replaced(resource string, s *farcopy.Schedule) error {
 }
 
 func send(ctx context.Context, o backup.Options) (backup.Result, error) {
-	var ssh lastWords
-	o.Stderr = &ssh
-	r, err := backup.Run(ctx, o)
-	return r, ssh.explain(err)
+	o.Stderr = io.Discard
+	return backup.Run(ctx, o)
 }
 
 // tend reads back what is a mebibyte for each second of tendPeriod.
 func tend(ctx context.Context, place backup.Place) error {
-	var ssh lastWords
-	_, err := place.Tend(ctx, backup.Care{ReadBack: int64(tendPeriod/time.Second) << 20}, &ssh)
-	return ssh.explain(err)
-}
-
-// lastWords keeps the end of what ssh says, because only that tells a wrong key from a dead link.
-type lastWords struct{ text []byte }
-
-func (w *lastWords) Write(b []byte) (int, error) {
-	const most = 300
-	w.text = append(w.text, b...)
-	w.text = w.text[max(len(w.text)-most, 0):]
-	return len(b), nil
-}
-
-func (w *lastWords) explain(err error) error {
-	if err == nil || len(w.text) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w. ssh has said %q", err, strings.Join(strings.Fields(string(w.text)), " "))
+	_, err := place.Tend(ctx, backup.Care{ReadBack: int64(tendPeriod/time.Second) << 20}, io.Discard)
+	return err
 }

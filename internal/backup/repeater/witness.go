@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -86,8 +87,7 @@ func askPeers(ctx context.Context, r *control.Resource, folder string) (found pe
 }
 
 func askPeer(ctx context.Context, host, resource, folder string) (peerReport, error) {
-	var ssh lastWords
-	session, err := remote.Open(host, agentVerb, &ssh)
+	session, err := remote.Open(host, agentVerb, io.Discard)
 	if err != nil {
 		return peerReport{}, err
 	}
@@ -97,7 +97,7 @@ func askPeer(ctx context.Context, host, resource, folder string) (peerReport, er
 	_ = session.Close() // Ask has told of any failure.
 	switch {
 	case err != nil:
-		return peerReport{}, ssh.explain(err)
+		return peerReport{}, err
 	case r.Report == nil || r.Report.Status.Folder != folder:
 		return peerReport{}, fmt.Errorf("%s does not keep this schedule, or has an earlier release. Run 'urbdadm health' there", host)
 	}

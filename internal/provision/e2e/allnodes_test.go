@@ -68,4 +68,9 @@ func TestHealthOfAllNodes(t *testing.T) {
 	watch.AwaitLog("Run on gamma: urbdadm up demo")
 	watch.Signal(syscall.SIGTERM)
 	watch.Wait(time.Minute)
+
+	alpha.Shell(`ssh-keygen -q -t ed25519 -N "" -f /run/other; echo "* $(cat /run/other.pub)" >/etc/ssh/ssh_known_hosts`)
+	for _, command := range []string{"health --all-nodes", "backup demo beta:/srv/far"} {
+		expectText(t, strings.Join(strings.Fields(alpha.Shell("urbdadm "+command+" 2>&1 || true")), " "), "checking; Host key verification failed")
+	}
 }

@@ -14,6 +14,8 @@ import (
 // keeps them in File for the next daemon.
 type Table struct {
 	File string
+	// OnRefusal is told of a file that cannot be used. The table is empty then.
+	OnRefusal func(error)
 
 	mu      sync.Mutex // No other mutex is taken while this one is held.
 	byLocal map[netip.AddrPort]ID
@@ -48,13 +50,16 @@ func (t *Table) IDs() (ids []ID) {
 	return ids
 }
 
-var tableFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVolatile: true}
+var tableFile = stored.Kind{Limit: stored.LargeLimit, IsPrivate: true, IsVolatile: true,
+	Next: "Run 'urbdadm down' and 'up' for each resource that has its addresses in another network namespace"}
 
 // all returns the table; mu is held. The file is read at the first use, because during an upgrade this
 // daemon starts while the previous one may still add paths.
 func (t *Table) all() map[netip.AddrPort]ID {
 	if t.byLocal == nil {
-		_ = tableFile.Read(t.File, &t.byLocal) // A path without its entry fails to listen, and says so.
+		if err := tableFile.Read(t.File, &t.byLocal); stored.IsRefused(err) {
+			t.OnRefusal(err)
+		}
 	}
 	if t.byLocal == nil {
 		t.byLocal = map[netip.AddrPort]ID{}
