@@ -1,6 +1,9 @@
 package node
 
 import (
+	"errors"
+	"os"
+
 	"github.com/urbd/urbd/internal/health/logbook"
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/stored"
@@ -29,11 +32,20 @@ func (r *resource) loadVote(volume uint32) []byte {
 	defer r.voteMu.Unlock()
 	vote, err := votes.Load(r.voteFile(volume))
 	r.hasVoteFile = r.hasVoteFile || vote != nil
+	dropIfRefused(err)
 	if err != nil {
 		r.log.Error().EmbedObject(logbook.Note).Err(err).Uint32("volume", volume).
 			Msg("the stored vote cannot be used. This node votes again as soon as most of the other voters have admitted it; connect it to them")
 	}
 	return vote
+}
+
+// dropIfRefused removes a vote or sightings that now count as lost. The node may have nothing to store in their place
+// for a long time, and health would go on telling of a damaged file.
+func dropIfRefused(err error) {
+	if refusal, ok := errors.AsType[*stored.Error](err); ok {
+		_ = os.Remove(refusal.Path) // The next store replaces a file that stays.
+	}
 }
 
 // hasStoredVotes reports whether the resource has taken part in a record.
@@ -76,6 +88,7 @@ func (r *resource) loadSightings(volume uint32) []byte {
 	r.sightingsMu.Lock()
 	defer r.sightingsMu.Unlock()
 	sightings, err := votes.LoadSightings(votes.SightingsFile(r.voteFile(volume)))
+	dropIfRefused(err)
 	if err != nil {
 		r.log.Warn().EmbedObject(markOfDamage(err)).Err(err).Uint32("volume", volume).
 			Msg("what this node had seen of its peers cannot be read. It learns that again when it is connected to them")
