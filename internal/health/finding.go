@@ -56,11 +56,12 @@ const (
 	DamagedFile     Kind = "damaged-file"
 	ScrubOverdue    Kind = "scrub-overdue"
 
-	ServiceDown   Kind = "service-down"
-	ServiceFailed Kind = "service-failed"
-	ServiceStuck  Kind = "service-stuck"
-	ServiceHeld   Kind = "service-held"
-	NoPromoter    Kind = "no-promoter"
+	ServiceDown     Kind = "service-down"
+	ServiceFailed   Kind = "service-failed"
+	ServiceUnfenced Kind = "service-unfenced"
+	ServiceStuck    Kind = "service-stuck"
+	ServiceHeld     Kind = "service-held"
+	NoPromoter      Kind = "no-promoter"
 
 	BackupFails Kind = "backup-fails"
 	BackupOld   Kind = "backup-old"

@@ -69,6 +69,12 @@ func (j *judge) promoter() {
 		f.Advise(fmt.Sprintf("When your work is done, run 'urbdadm service %s resume'.", name))
 		j.add(f)
 	}
+	if s.Status != nil && s.Status.Unfenced != "" {
+		f := Finding{Kind: ServiceUnfenced, Level: Warning, Reason: sentence("Not all of the service is kept to one node: " + s.Status.Unfenced),
+			Doing: "The service runs and moves as before.", Risk: "A program may run on several nodes, also without the volume."}
+		f.Advise(fmt.Sprintf("Do that on each node. 'urbdadm service %s' shows the present options.", name))
+		j.add(f)
+	}
 	if s.Status != nil {
 		j.serviceStatus(s, Command{j.Node, []string{"journalctl", "-u", unit}})
 	}
@@ -91,6 +97,13 @@ func (j *judge) serviceStatus(s *Service, journal Command) {
 		f = Finding{Kind: ServiceStuck, Level: Critical, Reason: sentence("The service does not stop on this node: " + status.Stuck),
 			Doing: "The promoter has given up the addresses, demotes by force, and keeps trying.", Risk: "This node cannot run the service until the stop has ended."}
 		f.Advise("End what holds the stop up, or reboot this node.", journal)
+	case status.FailsEverywhere:
+		f = Finding{Kind: ServiceFailed, Level: Critical, Reason: "The service fails on every node that could run it, so it has stopped moving." + failure, Risk: notServed,
+			Doing: "It stays on this node, and is tried again here, with pauses of up to two minutes."}
+		if status.Phase == servicefile.Running {
+			f.Level, f.Doing, f.Risk = Warning, "It has been started again on this node. It counts as mended when it has worked for a minute.", "It may fail again."
+		}
+		f.Advise(fmt.Sprintf("Remove the cause. 'urbdadm service %s resume' then tries it at once, on all nodes in turn.", j.r.Name), journal)
 	case status.LacksAddress:
 		f.Reason, f.Doing = "The service runs here without its addresses, because no majority has confirmed this Primary lately.", "The promoter takes them again when one does."
 		f.Advise("Ask again in a moment.", j.askOn(j.Node))

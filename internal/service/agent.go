@@ -43,6 +43,8 @@ type request struct {
 	Resource string
 	Service  *servicefile.Service
 	Mode     servicefile.Mode
+
+	KnowsChecks bool // It is false in release 0.4, which would drop the check of a service.
 }
 
 // state is what a node has.
@@ -62,12 +64,18 @@ type state struct {
 	Connected    []string // The names of its connected peers.
 
 	Refusals, Plan []string // for stepCheck
+
+	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
+	Doubts []string
+	// HasFences is true if the node keeps all members of a service to one node, and runs its check. Release 0.4 does neither.
+	HasFences bool
+	Unnamed   []string // The members that were not named.
 }
 
 // Serve answers the requests of this package until in ends. setup is the path of urbdsetup.
 func Serve(in io.Reader, out io.Writer, setup string) error {
 	return remote.Serve(in, out, func(q *request) *state {
-		s := &state{}
+		s := &state{HasFences: true}
 		if err := s.do(q, setup); err != nil {
 			s.Error = err.Error()
 		}
@@ -86,6 +94,8 @@ func (s *state) do(q *request, setup string) (err error) {
 		return CheckName(name)
 	case q.Service != nil && q.Service.Check() != nil:
 		return q.Service.Check()
+	case q.Service != nil && !q.KnowsChecks && hasCheck(name):
+		return errors.New("the service has a check, which your release of urbd would drop. Run the command on this node")
 	}
 	switch q.Step {
 	case stepLook:
@@ -108,6 +118,11 @@ func (s *state) do(q *request, setup string) (err error) {
 	}
 	s.look(name)
 	return err
+}
+
+func hasCheck(name string) bool {
+	s, _ := servicefile.Read(name) // A file that cannot be read may be replaced.
+	return s != nil && s.CheckCommand != ""
 }
 
 func (s *state) look(name string) {
@@ -146,14 +161,15 @@ func install(ctx context.Context, name string, s *servicefile.Service) error {
 			return err
 		}
 	}
-	if err := promoter.WriteUnitFiles(name, forSystemd); err != nil {
+	members, err := promoter.Fence(ctx, name, forSystemd)
+	if err != nil {
 		return err
 	}
 	if err := program.Systemctl(ctx, "enable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
-	if forSystemd != nil && !promoter.IsHere(name) {
-		if err := program.Systemctl(ctx, "stop", s.Units...); err != nil {
+	if !promoter.IsHere(name) {
+		if err := promoter.StopMembers(ctx, &members); err != nil {
 			return err
 		}
 	}
@@ -187,7 +203,7 @@ func RemoveHere(name string) error {
 	if promoter.IsHere(name) {
 		return fmt.Errorf("the service has not stopped: 'journalctl -u %s' there says why", promoter.Unit(name))
 	}
-	if err := promoter.WriteUnitFiles(name, nil); err != nil {
+	if _, err := promoter.Fence(ctx, name, nil); err != nil {
 		return err
 	}
 	if err := program.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.

@@ -21,6 +21,9 @@ func (j *Job) Set(want *servicefile.Service) error {
 	if err := check(j.nodes, want); err != nil {
 		return unchanged(err)
 	}
+	if err := j.doubts(want); err != nil {
+		return unchanged(err)
+	}
 	restarts := j.find(func(n *node) bool { return n.IsHere && (n.Service == nil || !n.Service.HasSameParts(want)) }) != nil
 	j.showPlan(want, restarts)
 	if goOn, err := j.confirm(); !goOn {
@@ -45,6 +48,9 @@ func check(nodes []*node, want *servicefile.Service) error {
 		if err := n.ask(request{Step: stepCheck, Service: want}); err != nil {
 			return err
 		}
+		if want.CheckCommand != "" && !n.HasFences {
+			n.refuse("its release of urbd does not know --check. Install this release there first")
+		}
 		for _, text := range n.Refusals {
 			refusals = append(refusals, fmt.Errorf("%s: %s", n.name, text))
 		}
@@ -61,6 +67,9 @@ func describe(out io.Writer, s *servicefile.Service) {
 	}
 	for _, u := range s.Units {
 		fmt.Fprintf(out, "  starts %s\n", u)
+	}
+	if s.CheckCommand != "" {
+		fmt.Fprintf(out, "  checks the service with: %s\n", s.CheckCommand)
 	}
 	if s.RebootIfStuck {
 		fmt.Fprintf(out, "  is reset if the service has not stopped after %v\n", s.StopTimeout())
@@ -101,7 +110,7 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 	for i, n := range order {
 		failedBefore[n] = n.failures()
 		err := n.ask(request{Step: stepInstall, Service: s})
-		if err == nil && i == 0 && favoursFirst {
+		if err == nil && (i == 0 && favoursFirst || n.failsEverywhere()) {
 			err = n.attract()
 		}
 		if err != nil {
@@ -119,7 +128,7 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 			fmt.Fprintf(j.Out, "The service of %s runs on %s.\n", j.Resource, running.name)
 			return nil
 		case failed != nil:
-			return fmt.Errorf("the service is set up, and has failed on %s: %s.\nThe nodes keep trying. Remove the cause, or run 'urbdadm service %s stop'",
+			return fmt.Errorf("the service is set up, and has failed on %s: %s.\nIt is tried again. Remove the cause, or run 'urbdadm service %s stop'",
 				failed.name, failed.failure(), j.Resource)
 		case isIdle:
 			return fmt.Errorf("the service is set up, and no node has started it:\n%s'urbdadm health %s' says what to do", j.summaries(), j.Resource)
@@ -129,7 +138,7 @@ func (j *Job) start(s *servicefile.Service, order []*node, favoursFirst bool) er
 
 // attract gives a node some seconds to take the service, without the pause that its earlier failures have earned it.
 func (n *node) attract() error {
-	for end := time.Now().Add(moveLifetime / 2); !n.IsHere && time.Now().Before(end); time.Sleep(lookPeriod) {
+	for end := time.Now().Add(moveLifetime / 2); (!n.IsHere || n.failsEverywhere()) && time.Now().Before(end); time.Sleep(lookPeriod) {
 		if err := n.do(stepAttract); err != nil {
 			return err
 		}
@@ -275,6 +284,8 @@ func (j *Job) Show() error {
 	state := map[servicefile.Mode]string{servicefile.Run: "does not run", servicefile.Paused: "is paused", servicefile.Stopped: "is stopped"}[s.Mode]
 	if n := j.find((*node).isRunning); n != nil && s.Mode == servicefile.Run {
 		state = "runs on " + n.name
+	} else if n := j.find((*node).failsEverywhere); n != nil {
+		state = "fails on every node, and stays on " + n.name
 	}
 	fmt.Fprintf(j.Out, "The service of %s %s.\n%s\nThe node that is Primary\n", j.Resource, state, j.summaries())
 	describe(j.Out, s)

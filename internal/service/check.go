@@ -64,7 +64,7 @@ func (s *state) check(ctx context.Context, name string, want *servicefile.Servic
 			s.plan("%v goes on the interface %s.", a.Prefix, found.Interface())
 		}
 	}
-	return s.checkUnits(ctx, name, want.Units)
+	return s.checkUnits(ctx, name, want)
 }
 
 func (s *state) checkOtherServices(name string, want *servicefile.Service) {
@@ -130,17 +130,4 @@ func (s *state) checkUnused(name string) {
 	if err == nil && len(t.Resources) == 1 && slices.ContainsFunc(t.Resources[0].Devices, func(d control.Device) bool { return d.Info.IsOpen }) {
 		s.refuse("%s is in use. Stop its users and unmount it: 'urbdadm health %[1]s' there names them", name)
 	}
-}
-
-func (s *state) checkUnits(ctx context.Context, name string, units []string) error {
-	states, err := promoter.States(ctx, units...)
-	for _, u := range states {
-		switch {
-		case u.LoadState != "loaded":
-			s.refuse("the unit %s is %s. Install it on each node that may run the service", u.Name, u.LoadState)
-		case !promoter.HasEnded(u) && !promoter.IsHere(name):
-			s.plan("Stop %s, which runs here now.", u.Name)
-		}
-	}
-	return err
 }

@@ -36,7 +36,7 @@ type node struct {
 }
 
 func (n *node) ask(q request) error {
-	q.Version, q.Resource = protocolVersion, n.resource
+	q.Version, q.Resource, q.KnowsChecks = protocolVersion, n.resource, true
 	var now state
 	err := n.session.Ask(q, &now)
 	if err == nil {
@@ -189,6 +189,8 @@ func (p *progress) note(isRunning, isBusy bool) (hasSettled, isIdle bool) {
 
 func (n *node) isRunning() bool { return n.phase() == servicefile.Running }
 
+func (n *node) failsEverywhere() bool { return n.Status != nil && n.Status.FailsEverywhere }
+
 func (n *node) isBusy() bool {
 	return n.phase() == servicefile.Starting || n.phase() == servicefile.Stopping && n.Status.Stuck == ""
 }
@@ -212,6 +214,9 @@ func (n *node) summary() string {
 	}
 	if n.Status.Obstacle != "" {
 		words = append(words, n.Status.Obstacle)
+	}
+	if n.Status.FailsEverywhere {
+		words = append(words, "it has failed on every node, and stays here")
 	}
 	if n.failures() > 0 {
 		words = append(words, "last failure: "+n.failure())

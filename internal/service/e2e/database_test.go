@@ -37,5 +37,5 @@ func TestDatabase(t *testing.T) {
 	all[0].Sh("systemctl start volume")
 	all[0].MakeDatabase("/dev/drbd1")
 	all[0].Sh("systemctl stop volume")
-	servicelab.BreakDatabase(all, servicelab.FaultNames(*faults))
+	servicelab.BreakDatabase(all, servicelab.FaultNames(*faults), true)
 }

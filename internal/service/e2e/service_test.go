@@ -144,10 +144,9 @@ func TestLifeOfAService(t *testing.T) {
 	refused(t, gamma, "urbdadm move db beta", "app.service has failed", "The licence is missing", "runs on alpha again")
 	refused(t, beta, "urbdadm health", "The service has gone to alpha", "The licence is missing")
 
-	t.Log("A service that fails everywhere is tried on and on.")
+	t.Log("A service that fails everywhere stops moving.")
 	alpha.Sh("touch /run/broken; systemctl kill -s KILL app")
-	beta.Await(db, "a second failure", func(s servicefile.Status) bool { return s.Failures >= 2 })
-	refused(t, alpha, "urbdadm health", "app.service has failed")
+	refused(t, all.AwaitLastTurn(db), "urbdadm health", "fails on every node", "app.service has failed")
 	alpha.Sh("urbdadm service db stop; rm /run/broken")
 	beta.Sh("rm /run/broken")
 	expect(t, alpha.Sh("urbdadm service db resume"), "runs on alpha")

@@ -3,14 +3,15 @@
 //
 //	daemon --tree.ConfirmPrimary--+                     +--> urbdsetup primary, secondary
 //	the service's file, a move ---+--> rules.Machine ---+--> systemctl start, stop
-//	systemd: are the units active?+                     +--> the addresses, by package floating
+//	watch: does the service work? +                     +--> the addresses, by package floating
 //
 // The loop in promoter.go never waits for the daemon's commands or for systemd, because it has to renew the addresses.
 // Jobs run beside it.
 //
 // systemd starts, orders and watches the mounts and units, by the files of unitfiles.go. Those let a unit start only
 // while the promoter's permit exists, so neither a boot nor the upgrade of a package starts it on a Secondary. The permit
-// also tells the next promoter that the service is here.
+// also tells the next promoter that the service is here. Package members finds the units that need such a file, and fence.go
+// keeps the files up to date. Package evict frees the volumes at a stop.
 //
 // An address lives on the Primary's lease. The promoter has an idle Primary ask for the lease of a read, and gives the
 // address a lifetime in the kernel that ends before a successor takes it. Promoters never talk to each other, because

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"slices"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
-	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/promoter/evict"
 	"github.com/urbd/urbd/internal/service/promoter/rules"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -34,9 +34,9 @@ func (w worker) do(ctx context.Context, job rules.Job) error {
 	case rules.Mount:
 		return w.mount(ctx)
 	case rules.StartUnits:
-		return start(ctx, w.service.Units)
+		return w.startUnits(ctx)
 	case rules.StopUnits:
-		return stop(ctx, w.service.Units)
+		return w.stopUnits(ctx)
 	case rules.Unmount:
 		return w.unmount(ctx)
 	case rules.Demote:
@@ -49,7 +49,7 @@ func (w worker) do(ctx context.Context, job rules.Job) error {
 func Device(d *control.Device) string { return fmt.Sprint("/dev/drbd", d.Minor) }
 
 func (w worker) mount(ctx context.Context) error {
-	if err := atomicfile.Publish(permitPath(w.resource), nil); err != nil {
+	if err := givePermit(w.resource); err != nil {
 		return err
 	}
 	for _, m := range w.service.Mounts {
@@ -65,32 +65,52 @@ func (w worker) mount(ctx context.Context) error {
 	return start(ctx, mountUnits(w.service))
 }
 
-// unmount kills the programs that keep a file system busy although the units have stopped, such as a shell.
-func (w worker) unmount(ctx context.Context) error {
-	units := mountUnits(w.service)
-	if stop(ctx, units) == nil {
-		return nil
-	}
-	for _, m := range w.service.Mounts {
-		if states, _ := States(ctx, MountUnit(m.Dir)); len(states) == 0 || HasEnded(states[0]) {
-			continue // Who uses that folder now does not use the volume.
+// unmount frees the volumes from all that uses them although the units have stopped, such as a shell or a container.
+func (w worker) unmount(ctx context.Context) (err error) {
+	var mounted []*evict.FileSystem
+	for _, m := range slices.Backward(w.service.Mounts) {
+		f, failed := evict.Open(volumeLink(w.resource, m.Volume), m.Dir)
+		if failed != nil {
+			w.log.Warn().Err(failed).Msg("the holders of a file system cannot be found")
+		} else if f != nil {
+			defer f.Close()
+			mounted = append(mounted, f)
 		}
-		for _, pid := range holdersOf(m.Dir) {
-			name, _ := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "comm"))
-			w.log.Warn().Int("pid", pid).Str("program", program.OneLine(string(name))).Str("dir", m.Dir).Msg("killing a program that keeps a file system busy")
-			_ = unix.Kill(pid, unix.SIGKILL) // It may have ended.
+	}
+	// systemd goes first, because it stops the units that require a mount in good order.
+	units := mountUnits(w.service)
+	_ = program.Systemctl(ctx, "stop", units...) // It fails if there is a holder.
+	for _, f := range mounted {
+		failed := f.Free(ctx, func(pid int, name string) {
+			w.log.Warn().Int("pid", pid).Str("program", program.OneLine(name)).Msg("killing a program that keeps a file system busy")
+		})
+		if failed != nil { // The demotion shows whether that matters.
+			w.log.Warn().Err(failed).Msg("a file system may still be in use")
 		}
 	}
 	return stop(ctx, units)
 }
 
 func (w worker) demote(ctx context.Context) error {
-	if err := program.Run(ctx, w.setup, "secondary", w.resource); err != nil {
+	err := program.Run(ctx, w.setup, "secondary", w.resource)
+	if err != nil {
 		if _, gone := Look(w.resource); !errors.Is(gone, errNotUp) {
 			return err
 		}
 	}
-	return removeIfThere(permitPath(w.resource))
+	if err == nil && w.hasOpenVolume() {
+		// After a forced demotion the kernel may still have the file system, and the next mount would get that stale one.
+		return fmt.Errorf("a file system of %s is still in use, although it is unmounted. Look for a loop device, a swap file or an NFS export on it", w.resource)
+	}
+	return errors.Join(removeIfThere(permitPath(w.resource)), removeIfThere(leavingPath(w.resource)))
+}
+
+func (w worker) hasOpenVolume() bool {
+	t, err := client.Examine(w.resource)
+	return err == nil && len(t.Resources) == 1 && slices.ContainsFunc(w.service.Mounts, func(m servicefile.Mount) bool {
+		d := t.Resources[0].Device(m.Volume)
+		return d != nil && d.Info.IsOpen
+	})
 }
 
 func removeIfThere(path string) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,9 +36,9 @@ type promoter struct {
 	cancelJob context.CancelFunc
 	lastError string
 
-	watched   chan string // It is nil unless the service runs.
-	stopWatch context.CancelFunc
-	ended     string
+	watch       *watch // It is nil unless the service runs.
+	isInherited bool   // An earlier promoter has started the service that runs.
+	unfenced    string // The doubts of the last round over the fences.
 
 	status servicefile.Status // As it was last written.
 	phase  rules.Phase        // As it was last logged.
@@ -62,6 +61,10 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	defer lock.Close()
 	p := &promoter{resource: resource, setup: setup, log: log, service: s}
 	p.resume()
+	doubts := make(chan string)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go keepFences(ctx, resource, log, doubts)
 	restarts := make(chan bool, 1)
 	context.AfterFunc(quit, func() { restarts <- isRestarting(resource) })
 	for ticks := time.Tick(period); ; {
@@ -71,7 +74,7 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 		}
 		select {
 		case <-ticks:
-		case p.ended = <-p.watched:
+		case p.unfenced = <-doubts:
 		case err := <-p.done:
 			p.finish(err)
 		case isRestart := <-restarts:
@@ -105,16 +108,19 @@ func (p *promoter) resume() {
 	phase := rules.Standby
 	switch {
 	case !IsHere(p.resource):
-	case last.Phase == servicefile.Running:
-		phase = rules.Running
-	case last.Phase == servicefile.Stopping:
+	case last.Phase == servicefile.Stopping || !exists(permitPath(p.resource)):
 		phase = rules.Halting
+	case last.Phase == servicefile.Running:
+		phase, p.isInherited = rules.Running, true
 	default:
 		phase = rules.Mounting
 	}
 	p.machine = rules.Resume(servicefile.Now(), phase, phase != rules.Standby && stillHasAddresses(p.service))
 	if last.Failures > 0 {
 		p.machine.Failures, p.machine.Failure = last.Failures, last.Failure+"\n"+last.Log
+	}
+	if last.FailsEverywhere {
+		p.machine.KeepStaying()
 	}
 }
 
@@ -124,7 +130,8 @@ func (p *promoter) step() {
 	r, err := p.daemon.look(p.resource)
 	obstacle := p.obstacle(r, err)
 	s := p.service
-	f := rules.Facts{Wish: p.wish(), HasAddresses: len(s.Addresses) > 0, StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Ended: p.ended}
+	f := rules.Facts{Wish: p.wish(), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
+		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: p.watch.condition()}
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
 		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s)
@@ -135,7 +142,10 @@ func (p *promoter) step() {
 		p.machine.Fail(f.Now, err.Error())
 	}
 	p.act(&d, r)
-	p.watchUnits()
+	p.keepWatch()
+	if r == nil || !f.Resource.HasQuorum || f.HasAddresses && !p.machine.HasAddress(f.Now) {
+		p.watch.excuse()
+	}
 	p.report(obstacle)
 }
 
@@ -188,6 +198,10 @@ func (p *promoter) act(d *rules.Decision, r *control.Resource) {
 		// An orderly reboot would wait for the same things as the stop.
 		p.log.Error().Err(unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)).Msg("the reset has failed")
 	}
+	if d.Kill {
+		p.log.Warn().Msg("killing the programs of the service")
+		go worker{resource: p.resource, service: p.service, log: p.log}.kill(context.Background())
+	}
 	if d.Force {
 		p.log.Warn().Msg("demoting by force")
 		go func() {
@@ -219,29 +233,30 @@ func (p *promoter) finish(err error) {
 	p.machine.Done(servicefile.Now(), err)
 }
 
-// watchUnits has systemd asked about the service for as long as it runs.
-func (p *promoter) watchUnits() {
+// keepWatch has the service watched for as long as it runs.
+func (p *promoter) keepWatch() {
 	// The units of a paused service may be stopped and started. What was seen of them then must not count after the pause.
-	switch isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused; {
-	case isRunning && p.watched == nil:
-		ctx, cancel := context.WithCancel(context.Background())
-		p.watched, p.stopWatch = make(chan string), cancel
-		go watch(ctx, slices.Concat(mountUnits(p.service), p.service.Units), p.watched)
-	case !isRunning && p.watched != nil:
-		p.stopWatch()
-		p.watched, p.ended = nil, ""
+	isRunning := p.machine.Phase == rules.Running && p.service.Mode != servicefile.Paused
+	if p.watch != nil && (!isRunning || p.watch.service.CheckCommand != p.service.CheckCommand) {
+		p.watch.stop()
+		p.watch = nil
 	}
+	if isRunning && p.watch == nil {
+		p.watch = startWatch(p.resource, p.service, p.isInherited)
+	}
+	p.isInherited = p.isInherited && p.machine.Phase == rules.Running
 }
 
 // report logs what has changed, and writes the status.
 func (p *promoter) report(obstacle string) {
 	m, now := &p.machine, servicefile.Now()
 	s := servicefile.Status{At: p.status.At, Mode: p.service.Mode, Obstacle: obstacle, Stuck: m.Stuck, Failures: m.Failures}
+	s.Unfenced, s.FailsEverywhere = p.unfenced, m.FailsEverywhere()
 	s.Failure, s.Log, _ = strings.Cut(m.Failure, "\n")
 	switch {
 	case m.Phase == rules.Standby:
 		s.Phase = servicefile.Standby
-	case m.Phase < rules.Running:
+	case m.Phase < rules.Running, m.AwaitsRetry(), m.Phase == rules.Running && p.watch.awaitsCheck():
 		s.Phase = servicefile.Starting
 	case m.Phase == rules.Running:
 		s.Phase, s.LacksAddress = servicefile.Running, len(p.service.Addresses) > 0 && !m.HasAddress(now)
@@ -255,6 +270,9 @@ func (p *promoter) report(obstacle string) {
 		}
 		e.Msg("service")
 		p.phase = m.Phase
+	}
+	if s.FailsEverywhere && s.Failures != p.status.Failures {
+		p.log.Error().Str("why", s.Failure).Msg("the service fails on every node, and stays here")
 	}
 	if s.Stuck != "" && s.Stuck != p.status.Stuck {
 		p.log.Error().Str("why", s.Stuck).Msg("the service does not stop")

@@ -120,6 +120,9 @@ func factsOf(r *control.Resource, askedAt time.Duration) *rules.Resource {
 		f.PrimaryIsLost = f.PrimaryIsLost || !isConnected && c.Facts.LastRole == genl.RolePrimary
 		f.PrimaryReturns = f.PrimaryReturns || c.Facts.PrimaryReturns
 		lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
+		if isConnected && !lacksDisk {
+			f.FitPeers++
+		}
 		if isConnected && !lacksDisk && c.PeerNodeID < r.Opts.NodeID {
 			f.Rank++
 		}

@@ -61,31 +61,35 @@ func HasEnded(u dbus.UnitStatus) bool {
 func firstEnded(ctx context.Context, units []string) (why string, isInactive bool) {
 	states, _ := States(ctx, units...) // While systemd does not answer, nothing is known to have ended.
 	for _, u := range states {
-		switch {
-		case !HasEnded(u):
-		case u.LoadState != "loaded":
-			return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState), false
-		case u.ActiveState == "inactive":
-			return u.Name + " has ended, or was stopped", true
-		default:
-			return explainFailure(ctx, u.Name), false
+		if HasEnded(u) {
+			return explainEnd(ctx, u), u.LoadState == "loaded" && u.ActiveState == "inactive"
 		}
 	}
 	return "", false
 }
 
-func explainFailure(ctx context.Context, unit string) string {
-	text := unit + " has failed"
-	if all, err := Properties(ctx, unit); err == nil && all["Result"] != nil {
+func explainEnd(ctx context.Context, u dbus.UnitStatus) string {
+	switch {
+	case u.LoadState != "loaded":
+		return fmt.Sprintf("%s cannot be started: it is %s", u.Name, u.LoadState)
+	case u.ActiveState == "inactive":
+		return u.Name + " has ended, or was stopped"
+	}
+	text := u.Name + " has failed"
+	if all, err := Properties(ctx, u.Name); err == nil && all["Result"] != nil {
 		text += fmt.Sprint(" with the result ", all["Result"])
 		if status, _ := all["ExecMainStatus"].(int32); status != 0 {
 			text += fmt.Sprint(" ", status)
 		}
 	}
+	return text + "\n" + lastWords(ctx, u.Name)
+}
+
+func lastWords(ctx context.Context, unit string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // The service is down meanwhile.
 	defer cancel()
 	log, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=3", "--output=cat", "_SYSTEMD_UNIT="+unit).Output()
-	return text + "\n" + program.OneLine(string(log))
+	return program.OneLine(string(log))
 }
 
 // start starts units in the order that their files give, and checks that they all stay.
@@ -114,22 +118,6 @@ func stop(ctx context.Context, units []string) error {
 		}
 	}
 	return err
-}
-
-// watchPeriod is how often systemd is asked whether the service still runs.
-const watchPeriod = time.Second
-
-// watch sends the result of firstEnded until ctx ends.
-func watch(ctx context.Context, units []string, to chan<- string) {
-	for {
-		why, _ := firstEnded(ctx, units)
-		select {
-		case to <- why:
-		case <-ctx.Done():
-			return
-		}
-		time.Sleep(watchPeriod)
-	}
 }
 
 // isRestarting reports whether systemd is going to start the promoter again as soon as it has ended.

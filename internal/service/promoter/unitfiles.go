@@ -1,16 +1,16 @@
 package promoter
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/unit"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -30,14 +30,6 @@ func mountUnits(s *servicefile.Service) (names []string) {
 	return names
 }
 
-func permitPath(resource string) string { return servicefile.RunPath(resource, "permit") }
-
-// IsHere reports whether the promoter has begun to start the service on this node, and has not stopped it since.
-func IsHere(resource string) bool {
-	_, err := os.Stat(permitPath(resource))
-	return err == nil
-}
-
 // volumeLink is the name under which a volume is mounted. It is not below /dev, because systemd would then wait for udev
 // at each fail-over.
 func volumeLink(resource string, volume uint32) string {
@@ -51,12 +43,20 @@ func heading(resource string) string {
 
 func dropInName(resource string) string { return "urbd-service-" + resource + ".conf" }
 
-// unitFiles returns the texts of systemd's files for a service, by their paths.
-func unitFiles(resource string, s *servicefile.Service) map[string]string {
+var dropInPattern = regexp.MustCompile(`^urbd-service-(.+)\.conf$`)
+
+// unitFiles returns the texts of systemd's files for a service and some members, by their paths. s may be nil. Release
+// 0.4 runs a service only if the files of its mounts and named units are exactly these.
+func unitFiles(resource string, s *servicefile.Service, found []members.Member) map[string]string {
+	if s == nil {
+		return nil
+	}
 	files := map[string]string{}
 	literal := strings.NewReplacer("%", "%%").Replace
+	fence := heading(resource) + "[Unit]\nConditionPathExists=" + permitPath(resource) + "\n"
+	dropIn := func(name string) string { return filepath.Join(unitDir, name+".d", dropInName(resource)) }
 	// A shutdown stops what comes after the promoter first, so the promoter is left to give the role up.
-	common := heading(resource) + "[Unit]\nConditionPathExists=" + permitPath(resource) + "\nAfter=" + Unit(resource) + "\n"
+	common := fence + "After=" + Unit(resource) + "\n"
 	for _, m := range s.Mounts {
 		files[filepath.Join(unitDir, MountUnit(m.Dir))] = common + fmt.Sprintf(
 			"Description=Volume %d of %s\nDefaultDependencies=no\nConflicts=umount.target\nBefore=umount.target\n"+
@@ -68,8 +68,18 @@ func unitFiles(resource string, s *servicefile.Service) map[string]string {
 		for _, other := range earlier {
 			text += "After=" + other + "\n"
 		}
-		files[filepath.Join(unitDir, name+".d", dropInName(resource))] = text
+		files[dropIn(name)] = text
 		earlier = append(earlier, name)
+	}
+	for _, m := range found {
+		switch {
+		case m.IsNamed: // Under an alias, perhaps.
+			files[dropIn(m.Name)] = files[dropIn(s.Units[m.Root])]
+		case filepath.Ext(m.Name) != ".service": // A boot starts sockets before any service, so an order would be a cycle.
+			files[dropIn(m.Name)] = fence
+		default:
+			files[dropIn(m.Name)] = fence + "After=" + strings.Join(append(mountUnits(s), Unit(resource)), " ") + "\n"
+		}
 	}
 	return files
 }
@@ -80,9 +90,13 @@ func OwnsFile(resource, path string) bool {
 	return strings.HasPrefix(string(text), heading(resource))
 }
 
-// HasUnitFiles reports whether this node has systemd's files for a service.
+// HasUnitFiles reports whether this node has systemd's files for the mounts and the named units of a service.
 func HasUnitFiles(resource string, s *servicefile.Service) bool {
-	for path, want := range unitFiles(resource, s) {
+	return hasFiles(unitFiles(resource, s, nil))
+}
+
+func hasFiles(wanted map[string]string) bool {
+	for path, want := range wanted {
 		if text, _ := os.ReadFile(path); string(text) != want {
 			return false
 		}
@@ -90,29 +104,42 @@ func HasUnitFiles(resource string, s *servicefile.Service) bool {
 	return true
 }
 
-// WriteUnitFiles makes systemd's files of a resource those of a service. With nil it removes them all.
-func WriteUnitFiles(resource string, s *servicefile.Service) error {
-	var wanted map[string]string
-	if s != nil {
-		wanted = unitFiles(resource, s)
-	}
-	entries, err := os.ReadDir(unitDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
+// ownFiles returns the paths of systemd's files that were written for a resource.
+func ownFiles(resource string) (paths []string) {
+	entries, _ := os.ReadDir(unitDir) // Without the folder there are none.
 	for _, e := range entries {
 		path := filepath.Join(unitDir, e.Name())
 		if e.IsDir() {
 			path = filepath.Join(path, dropInName(resource))
 		}
-		if wanted[path] != "" || !OwnsFile(resource, path) {
+		if (e.IsDir() || filepath.Ext(path) == ".mount") && OwnsFile(resource, path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// fencedUnits returns the units that have a drop-in of a resource.
+func fencedUnits(resource string) (names []string) {
+	for _, path := range ownFiles(resource) {
+		if dir := filepath.Dir(path); dir != unitDir {
+			names = append(names, strings.TrimSuffix(filepath.Base(dir), ".d"))
+		}
+	}
+	return names
+}
+
+// writeUnitFiles makes the wanted files the only ones of a resource.
+func writeUnitFiles(resource string, wanted map[string]string) error {
+	for _, path := range ownFiles(resource) {
+		if wanted[path] != "" {
 			continue
 		}
 		if err := os.Remove(path); err != nil {
 			return err
 		}
-		if e.IsDir() {
-			_ = os.Remove(filepath.Dir(path)) // The folder stays if it has other files.
+		if dir := filepath.Dir(path); dir != unitDir {
+			_ = os.Remove(dir) // The folder stays if it has other files.
 		}
 	}
 	for path, text := range wanted {

@@ -1,7 +1,9 @@
 package servicefile
 
 import (
+	"encoding/json"
 	"net/netip"
+	"os"
 	"reflect"
 	"testing"
 )
@@ -18,5 +20,23 @@ func TestStoredBy04(t *testing.T) {
 	}
 	if s := ReadStatus("demo"); s == nil || s.Mode != Run || s.Phase != Running || s.At == 0 {
 		t.Errorf("the status is read as %+v", s)
+	}
+}
+
+// Release 0.4 ignores the key of the check, and refuses every mode but its three.
+func TestCheckKeeps04Away(t *testing.T) {
+	Dir = t.TempDir()
+	want := example()
+	want.CheckCommand = "pg_isready"
+	if err := Write("db", want); err != nil {
+		t.Fatal(err)
+	}
+	var old Service
+	text, _ := os.ReadFile(Path("db"))
+	if err := json.Unmarshal(text, &old); err != nil || old.Check() == nil {
+		t.Errorf("0.4 would run %+v (%v)", old, err)
+	}
+	if s, err := Read("db"); err != nil || !s.Equal(want) {
+		t.Errorf("the service is read as %+v, %v", s, err)
 	}
 }

@@ -24,6 +24,8 @@ type Service struct {
 	Addresses []Address `json:"addresses,omitempty"`
 	Units     []string  `json:"units,omitempty"` // Their full names, such as nginx.service.
 
+	CheckCommand string `json:"check,omitempty"` // A line for the shell that succeeds while the service works.
+
 	OnDiskless    bool `json:"on-diskless,omitempty"`     // Nodes that are meant to have no disk may run it too.
 	StopSeconds   int  `json:"stop-timeout,omitempty"`    // A stop that takes longer hangs. 0 stands for DefaultStopTimeout.
 	RebootIfStuck bool `json:"reboot-if-stuck,omitempty"` // A node on which the stop hangs is reset.
@@ -83,7 +85,7 @@ func (s Service) InMode(m Mode) *Service {
 }
 
 var (
-	unitName      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|target)$`)
+	unitName      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|target|socket|timer|path)$`)
 	interfaceName = regexp.MustCompile(`^[!-.0-9;-~]{1,15}$`)
 	mountOptions  = regexp.MustCompile(`^[A-Za-z0-9_=,.:/+-]*$`)
 )
@@ -100,6 +102,8 @@ func (s *Service) Check() error {
 		return errors.New("the service is empty: give it a --mount, an --address or a --unit")
 	case max(len(s.Mounts), len(s.Addresses), len(s.Units)) > MaxParts:
 		return fmt.Errorf("the service has too many parts: give at most %d of each kind", MaxParts)
+	case len(s.CheckCommand) > 4096 || !utf8.ValidString(s.CheckCommand) || strings.ContainsFunc(s.CheckCommand, unicode.IsControl):
+		return errors.New("the check is not one line of text: write it into a script, and give the path of that")
 	case s.StopSeconds < 0 || s.StopSeconds > 86400:
 		return errors.New("the stop time-out is out of range: give 1 to 86400 seconds")
 	}
@@ -124,7 +128,7 @@ func (s *Service) Check() error {
 	for i, u := range s.Units {
 		switch {
 		case len(u) > 250 || !unitName.MatchString(u):
-			return fmt.Errorf("%q is no name of a service or target: give one such as nginx or postgresql@15-main", u)
+			return fmt.Errorf("%q is no name of a service, target, socket, timer or path: give one such as nginx or postgresql@15-main", u)
 		case strings.HasPrefix(u, "urbd@") || strings.HasPrefix(u, "urbd-promoter@") || u == "urbd.service":
 			return fmt.Errorf("%s has to run on all nodes: leave it out", u)
 		case slices.Contains(s.Units[:i], u):

@@ -49,10 +49,18 @@ func Resources() (names []string) {
 var serviceFile = stored.Kind{IsIndented: true,
 	Next: "Repeat 'urbdadm service' with all its options. If you have edited the file on purpose, correct it and remove its key \"checksum\""}
 
+// checkMark ends the mode in the file of a service that has a check. Release 0.4 would ignore the key "check", and drop it.
+// It refuses such a mode.
+const checkMark = "-with-check"
+
 // Read returns the service of a resource, or nil if it has none.
 func Read(resource string) (*Service, error) {
 	s, err := read[Service](serviceFile, Path(resource))
 	if s != nil {
+		mode, isMarked := strings.CutSuffix(string(s.Mode), checkMark)
+		if s.Mode = Mode(mode); isMarked && s.CheckCommand == "" {
+			return nil, serviceFile.Refuse(Path(resource), errors.New("its mode speaks of a check, and it has none: add the key \"check\", or shorten the mode"))
+		}
 		if err := s.Check(); err != nil {
 			return nil, serviceFile.Refuse(Path(resource), err)
 		}
@@ -61,7 +69,12 @@ func Read(resource string) (*Service, error) {
 }
 
 // Write replaces the service of a resource, and makes the new file stable.
-func Write(resource string, s *Service) error { return serviceFile.Write(Path(resource), s) }
+func Write(resource string, s *Service) error {
+	if s.CheckCommand != "" {
+		s = s.InMode(s.Mode + checkMark)
+	}
+	return serviceFile.Write(Path(resource), s)
+}
 
 // read returns nil if there is no such file.
 func read[T any](kind stored.Kind, path string) (*T, error) {

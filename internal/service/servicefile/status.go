@@ -44,6 +44,9 @@ type Status struct {
 	Obstacle     string `json:"obstacle,omitempty"`      // Why this node would not start the service.
 	Stuck        string `json:"stuck,omitempty"`         // Why the stop does not end, once it has taken too long.
 
+	Unfenced        string `json:"unfenced,omitempty"`         // Which units may run on several nodes, and what to do.
+	FailsEverywhere bool   `json:"fails-everywhere,omitempty"` // The service has stopped moving, and is tried again on this node.
+
 	Failures int    `json:"failures,omitempty"` // How often in a row the service has failed on this node.
 	Failure  string `json:"failure,omitempty"`  // The last of these errors.
 	// Log is what the unit has said last before that failure. Only root can read it, as only root can read the journal.

@@ -26,6 +26,7 @@ var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "
 		{Name: "mount", Arg: getopt.Required, Help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
 		{Name: "address", Arg: getopt.Required, Help: "Move this IP address with the service: ADDRESS/LENGTH[@INTERFACE]."},
 		{Name: "unit", Arg: getopt.Required, Help: "Start this unit of systemd. Several units start in the order in which they are given."},
+		{Name: "check", Arg: getopt.Required, Help: "Run this COMMAND every few seconds, and move the service when it fails or hangs three times in a row."},
 		{Name: "on-diskless", Arg: getopt.None, Help: "Let a node without a disk run the service when no node with a disk does."},
 		{Name: "stop-timeout", Arg: getopt.Required, Help: "Demote by force when a stop has taken so many seconds. The default is 120."},
 		{Name: "reboot-if-stuck", Arg: getopt.None, Help: "Reset a node at once, without a shutdown, if the forced demotion does not end the stop either."},
@@ -98,6 +99,11 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 			err = service.AddAddress(s, p.Value)
 		case "unit":
 			service.AddUnit(s, p.Value)
+		case "check":
+			if s.CheckCommand != "" || strings.TrimSpace(p.Value) == "" {
+				err = errors.New("it takes one command: give one such as 'pg_isready', or join several with &&")
+			}
+			s.CheckCommand = p.Value
 		case "on-diskless":
 			s.OnDiskless = true
 		case "reboot-if-stuck":

@@ -46,7 +46,18 @@ var faults = []fault{
 	{"move", moves, func(m *Machine) { m.Sh("urbdadm move " + Database) }, nil},
 	{"daemon", mayMove, func(m *Machine) { m.Sh("systemctl kill --kill-whom=main -s KILL urbd") }, nil},
 	{"shutdown", moves, (*Machine).Shutdown, (*Machine).Boot},
+	{"crash loop", moves, (*Machine).BreakShop, (*Machine).MendShop},
+	{"file system", moves, func(m *Machine) { m.ShutDownFileSystem("/srv/db") }, nil},
+	{"hang", moves, func(m *Machine) { m.Sh("systemctl kill -s STOP " + PostgresUnit(m.t)) }, nil},
+	{"holders", moves, func(m *Machine) {
+		check := m.Occupy("/srv/db")
+		m.Sh("urbdadm move " + Database)
+		check()
+	}, nil},
 }
+
+// withoutQuorum names the faults that take the quorum from a machine whose programs still run.
+var withoutQuorum = []string{"late daemon", "power", "cable", "daemon"}
 
 // killDaemonForLong keeps the next daemon from starting until /run/held is removed, so that it finds a successor.
 func killDaemonForLong(m *Machine) {
@@ -87,18 +98,29 @@ func FaultNames(n int) (names []string) {
 
 // BreakDatabase runs PostgreSQL as the service of the resource Database under clients, and lets the named faults happen
 // one after the other. The resource has to be up, with the database on its volume. The first two machines have disks.
-func BreakDatabase(all Machines, names []string) {
+//
+// With withShop the database is one of the units that shop.target wants, and the service has a check. Some faults need that.
+func BreakDatabase(all Machines, names []string, withShop bool) {
 	t := all[0].t
 	t.Helper()
 	all[0].must(all[0].Lab().AddAddress("10.77.0.200"))
 	all.WatchAddress(Address)
-	t.Log(all[0].Sh("urbdadm service db --mount /srv/db --address " + Address + "/24 --unit " + PostgresUnit(t)))
+	units := "--unit " + PostgresUnit(t)
+	if withShop {
+		all.Each(func(m *Machine) { m.InstallShop(PostgresUnit(t) + ".service") })
+		units = "--unit shop.target --check '" + postgresDir(t) + "/bin/pg_isready -t 0 -h /run/postgresql'"
+	}
+	t.Log(all[0].Sh("urbdadm service db --mount /srv/db --address " + Address + "/24 " + units))
+	leaveOut := all.WatchShop()
 	clients := StartClients(all, Address)
 	for i, name := range names {
 		f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == name })]
 		all.AwaitWhole(Database)
 		holder, before := all.AwaitService(Database), clients.AwaitCommit()
 		begun := time.Now()
+		if slices.Contains(withoutQuorum, name) {
+			leaveOut(holder)
+		}
 		f.cause(holder)
 		after := clients.AwaitCommit()
 		for f.outcome == moves && after == before && time.Since(begun) < lab.Scale(patience) {
@@ -109,6 +131,10 @@ func BreakDatabase(all Machines, names []string) {
 			f.mend(holder)
 		}
 		all.AwaitWhole(Database)
+		if now := all.AwaitService(Database); now != holder {
+			holder.AwaitPhase(Database, servicefile.Standby)
+		}
+		leaveOut(nil)
 		switch last := clients.AwaitCommit(); {
 		case f.outcome == stays && after != before, f.outcome == moves && strings.HasPrefix(after, holder.Name):
 			t.Fatalf("%s: the server was %q, and is %q", name, before, after)

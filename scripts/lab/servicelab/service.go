@@ -61,6 +61,20 @@ func (all Machines) AwaitService(resource string) (holder *Machine) {
 	return holder
 }
 
+// AwaitLastTurn returns the machine on which a service stays that fails everywhere.
+func (all Machines) AwaitLastTurn(resource string) (holder *Machine) {
+	all[0].t.Helper()
+	lab.Eventually(all[0].t, 2*patience, "the end of the moves", func() error {
+		for _, holder = range all {
+			if holder.Status(resource).FailsEverywhere {
+				return nil
+			}
+		}
+		return errors.New("no machine keeps the service")
+	})
+	return holder
+}
+
 // AwaitWhole waits until all machines are connected, and all disks are UpToDate.
 func (all Machines) AwaitWhole(resource string) {
 	for _, m := range all {

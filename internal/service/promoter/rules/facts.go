@@ -8,11 +8,12 @@ type Facts struct {
 	Wish Wish
 
 	HasAddresses  bool
+	HasMounts     bool
 	StopTimeout   time.Duration
 	RebootIfStuck bool
 
-	Resource *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
-	Ended    string    // It names a mount or unit that is not active, and says why. It is empty if all are active.
+	Resource  *Resource // It is nil while the daemon does not answer, does not have the resource, or is taking it over.
+	Condition Condition
 }
 
 // Wish is what the administrator wants of this node.
@@ -37,7 +38,8 @@ type Resource struct {
 	IsFit      bool // The service may begin here: the promise holds, there is only one Primary, and this node is a candidate.
 	MayPromote bool
 	HasDisk    bool // All volumes have an UpToDate disk here.
-	Rank       int  // How many connected nodes with such disks have a lower node-id.
+	FitPeers   int  // How many connected nodes have such disks.
+	Rank       int  // How many of those have a lower node-id.
 
 	Primary        string // The connected peer that is Primary, or "".
 	PrimaryIsLost  bool   // A peer that is not connected was Primary when it was last heard.
@@ -62,6 +64,7 @@ const (
 type Decision struct {
 	Begin  Job
 	Cancel bool // The job that is under way is of no use any more. Done still has to be called for it.
+	Kill   bool // Kill the programs of the service, beside the job that stops its units.
 	Force  bool // Demote by force, beside the job. That fails the I/O for which the job may be waiting.
 	Reboot bool
 

@@ -34,6 +34,14 @@ const (
 	// confirmPatience is longer than the 20 seconds for which the peers wait for a daemon that is being upgraded.
 	confirmPatience = 30 * time.Second
 
+	// blockedPatience is how long a volume may stay open after its file system has been written out and unmounted. What has
+	// it open then is out of the promoter's reach, and a forced demotion loses nothing of the service.
+	blockedPatience = 10 * time.Second
+
+	// hungPatience is how long programs may take to stop after their check or their file system has failed.
+	hungPatience = 10 * time.Second
+	killPause    = 5 * time.Second
+
 	stopRetryPause = time.Second
 	restPause      = time.Second     // After a stop. A move that has failed here is taken back meanwhile.
 	rebootPause    = 5 * time.Second // The forced demotion gets this long to end a stop that hangs.
@@ -47,10 +55,12 @@ type Machine struct {
 	Failures int    // How often in a row the service has failed here.
 	Failure  string // The last of these errors.
 
-	job      Job           // It is under way.
-	jobError string        // The last error of a job of this stop.
-	retryAt  time.Duration // No job of a stop begins before then.
-	forceAt  time.Duration // No forced demotion is asked for before then.
+	job       Job           // It is under way.
+	jobError  string        // The last error of a job of this stop.
+	blockedAt time.Duration // When the demotion of this stop was first refused, or 0.
+	retryAt   time.Duration // No job of a stop begins before then.
+	killAt    time.Duration // The programs are not killed again before then.
+	forceAt   time.Duration // No forced demotion is asked for before then.
 
 	lastStep    time.Duration
 	since       time.Duration // When the start, the run or the stop began.
@@ -58,6 +68,7 @@ type Machine struct {
 	confirmedAt time.Duration
 
 	standby standby
+	turns   turns
 	address address
 }
 
@@ -77,6 +88,7 @@ func (m *Machine) HasAddress(now time.Duration) bool { return m.address.isValid(
 // Step decides what is due. It has to be called several times a second, and after each Done.
 func (m *Machine) Step(f *Facts) (d Decision) {
 	m.observe(f)
+	m.observeTurns(f)
 	if m.Phase == Standby {
 		m.standBy(f, &d)
 	}
@@ -123,18 +135,23 @@ func (m *Machine) serve(f *Facts, d *Decision) {
 		return
 	}
 	if why := m.reasonToLeave(f); why != "" {
-		m.Why = why
+		m.Why, m.turns.retryAt = why, 0
 		m.enter(Halting, f)
+		return
+	}
+	if m.AwaitsRetry() {
+		m.retry(f)
 		return
 	}
 	if m.Phase == Addressing && (!f.HasAddresses || m.address.isValid(f.Now)) {
 		m.enter(Launching, f)
 	}
 	switch {
-	case m.Phase == Running && f.Ended != "" && f.Resource != nil:
-		m.Fail(f.Now, f.Ended)
-	case m.Phase == Running && f.Now-m.since >= provenHere:
-		m.Failures, m.Failure = 0, ""
+	case m.Phase == Running && f.Condition.Failure != "" && f.Resource != nil:
+		m.Fail(f.Now, f.Condition.Failure)
+		m.turns.failed = f.Condition
+	case m.Phase == Running && f.Now-m.turns.wellSince >= provenHere:
+		m.forgetFailures()
 	case m.job == NoJob && f.Resource != nil:
 		m.begin(jobOf[m.Phase], d)
 	}
@@ -167,7 +184,16 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 		}
 	}
 	d.Reboot = f.RebootIfStuck && took >= f.StopTimeout+rebootPause
-	cannotEndInOrder := m.Stuck != "" || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumPatience
+	if m.Stuck != "" || !m.FailsEverywhere() || m.reasonToLeave(f) != "" {
+		m.turns.isRestart = false
+	}
+	isBlocked := f.HasMounts && m.blockedAt != 0 && f.Now-m.blockedAt >= blockedPatience
+	cannotEndInOrder := m.Stuck != "" || isBlocked || r != nil && r.IsReplaced || f.Now-m.quorumAt >= quorumPatience
+	// No program may outlast the role, because the next node starts its own. One that hangs would sit out the whole time-out.
+	mustEnd := cannotEndInOrder || r != nil && !r.IsPrimary || m.turns.failed.NeedsRestart && took >= hungPatience
+	if m.job == StopUnits && mustEnd && f.Now >= m.killAt {
+		d.Kill, m.killAt = true, f.Now+killPause
+	}
 	mayBePrimary := r == nil || r.IsPrimary // A daemon that cannot finish its take-over shows nothing, and holds all I/O.
 	if cannotEndInOrder && mayBePrimary && f.Now >= m.forceAt {
 		d.Force, m.forceAt = true, f.Now+stopRetryPause
@@ -183,14 +209,6 @@ func (m *Machine) letGo(f *Facts, d *Decision) {
 func (m *Machine) begin(job Job, d *Decision) { m.job, d.Begin = job, job }
 
 func (m *Machine) enter(p Phase, f *Facts) { m.Phase, m.since = p, f.Now }
-
-// Fail stops the service because one of its parts has failed.
-func (m *Machine) Fail(now time.Duration, why string) {
-	if m.Phase > Standby && m.Phase < Halting {
-		m.Failures++
-		m.Failure, m.Why, m.Phase, m.since = why, why, Halting, now
-	}
-}
 
 // Done takes the result of the job that was under way.
 func (m *Machine) Done(now time.Duration, err error) {
@@ -208,12 +226,17 @@ func (m *Machine) Done(now time.Duration, err error) {
 		m.Fail(now, err.Error())
 	case err != nil:
 		m.jobError, m.retryAt = err.Error(), now+stopRetryPause
+		if job == Demote && m.blockedAt == 0 {
+			m.blockedAt = now
+		}
+	case m.Phase == Unmounting && m.turns.isRestart:
+		m.Phase, m.since, m.jobError, m.turns.isRestart = Mounting, now, "", false
 	case m.Phase == Demoting:
-		m.Phase, m.Stuck, m.jobError = Standby, "", ""
+		m.Phase, m.Stuck, m.jobError, m.blockedAt = Standby, "", "", 0
 		m.standby = standby{since: now, retryAt: now + restPause}
 	case m.Phase == Launching:
 		m.Phase, m.since = Running, now
 	default:
-		m.Phase, m.jobError = m.Phase+1, ""
+		m.Phase, m.jobError, m.turns.failed = m.Phase+1, "", Condition{}
 	}
 }

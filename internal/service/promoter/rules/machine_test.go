@@ -21,11 +21,11 @@ type node struct {
 	fails                   Job // This job fails.
 	hangs                   Job // This job ends only when it is cancelled.
 
-	pending      Job
-	jobs         []Job
-	forced       bool
-	rebooted     bool
-	addressUntil time.Duration // When the kernel removes the address, if it is on time.
+	pending        Job
+	jobs           []Job
+	forced, killed bool
+	rebooted       bool
+	addressUntil   time.Duration // When the kernel removes the address, if it is on time.
 }
 
 func newNode() *node {
@@ -49,7 +49,7 @@ func (n *node) step() {
 		case job == n.fails:
 			err = errors.New("it has failed")
 		case job == Promote || job == Demote:
-			n.resource.IsPrimary, n.resource.IsReplaced, n.facts.Ended = job == Promote, false, ""
+			n.resource.IsPrimary, n.resource.IsReplaced, n.facts.Condition = job == Promote, false, Condition{}
 		}
 		n.Done(n.facts.Now, err)
 	}
@@ -69,6 +69,7 @@ func (n *node) step() {
 	if d.Cancel {
 		n.hangs = NoJob
 	}
+	n.killed = n.killed || d.Kill
 	if d.Force {
 		n.forced, n.resource.IsPrimary = true, false
 	}
@@ -124,7 +125,7 @@ func TestStartAndStopInOrder(t *testing.T) {
 	}
 	n.run(time.Minute)
 	n.expectJobs(t, Promote, Mount, StartUnits, StopUnits, Unmount, Demote)
-	if n.forced || n.Failures != 0 {
+	if n.forced || n.killed || n.Failures != 0 {
 		t.Fatalf("the stop was not in order: %+v", n)
 	}
 }
@@ -168,19 +169,13 @@ func TestFitterNodeTriesFirst(t *testing.T) {
 	}
 }
 
-func TestFailuresMakePausesGrow(t *testing.T) {
+func TestOldFailuresDoNotDelayAFailOver(t *testing.T) {
 	n := newNode()
 	n.fails = StartUnits
-	var pauses []time.Duration
-	for range 70 {
+	for range lastTurn - 1 {
 		n.until(t, Halting)
 		n.until(t, Standby)
-		pauses = append(pauses, n.until(t, Mounting).Truncate(time.Second)/time.Second)
 	}
-	if want := []time.Duration{2, 4, 8, 16, 32, 64, 128, 128}; !slices.Equal(pauses[:8], want) || pauses[69] != 128 || n.Failure == "" {
-		t.Fatalf("the pauses are %d seconds, and the failure is %q", pauses, n.Failure)
-	}
-	n.until(t, Standby)
 	n.resource.Primary, n.resource.MayPromote = "beta", false
 	n.run(time.Second)
 	n.resource.Primary, n.resource.MayPromote, n.resource.PrimaryIsLost, n.fails = "", true, true, NoJob
@@ -210,7 +205,7 @@ func TestNothingMovesWithoutNeed(t *testing.T) {
 		"short outage": func(n *node) { n.resource.HasQuorum = false; n.run(4 * time.Second); n.resource.HasQuorum = true },
 		"new promoter": func(n *node) { n.Machine = Resume(n.facts.Now, Running, true) },
 		"stood still":  func(n *node) { n.facts.Now += time.Minute },
-		"paused":       func(n *node) { n.facts.Wish, n.facts.Ended = Freeze, "stopped"; n.run(time.Minute) },
+		"paused":       func(n *node) { n.facts.Wish, n.facts.Condition.Failure = Freeze, "stopped"; n.run(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := running(t)
@@ -227,7 +222,7 @@ func TestReasonsToLeave(t *testing.T) {
 	for name, cause := range map[string]func(*node){
 		"replaced":    func(n *node) { n.resource.IsReplaced = true },
 		"demoted":     func(n *node) { n.resource.IsPrimary = false },
-		"unit failed": func(n *node) { n.facts.Ended = "it has failed" },
+		"unit failed": func(n *node) { n.facts.Condition.Failure = "it has failed" },
 		"unconfirmed": func(n *node) { n.isUnconfirmed = true },
 		"no daemon":   func(n *node) { n.isSilent = true },
 	} {
@@ -255,7 +250,7 @@ func TestStartThatHangsIsCancelled(t *testing.T) {
 func TestEarlierFailureDoesNotDelayTheNextNode(t *testing.T) {
 	failed := func() *node {
 		n := running(t)
-		n.facts.Ended = "it has crashed"
+		n.facts.Condition.Failure = "it has crashed"
 		n.until(t, Standby)
 		return n
 	}
@@ -275,7 +270,7 @@ func TestStopThatHangs(t *testing.T) {
 		if n.run(n.facts.StopTimeout); n.forced || n.Stuck != "" || !n.hasAddress() {
 			t.Fatalf("before the time-out: %+v", n)
 		}
-		if n.run(time.Second); !n.forced || n.Stuck == "" || n.hasAddress() || n.rebooted {
+		if n.run(time.Second); !n.forced || !n.killed || n.Stuck == "" || n.hasAddress() || n.rebooted {
 			t.Fatalf("after the time-out: %+v", n)
 		}
 		if n.run(rebootPause); n.rebooted != mayReboot {

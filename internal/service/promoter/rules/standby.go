@@ -60,7 +60,7 @@ func (m *Machine) watchPrimary(f *Facts) {
 	case r.Primary != s.primary:
 		s.primary, s.primarySince = r.Primary, f.Now
 	case f.Now-s.primarySince >= provenElsewhere:
-		m.Failures, m.Failure = 0, ""
+		m.forgetFailures()
 	}
 }
 
@@ -83,5 +83,5 @@ func (m *Machine) pausesUntil(f *Facts) time.Duration {
 	if m.Failures == 0 || isFailOver || f.Wish == Take {
 		return 0
 	}
-	return m.standby.since + precedence(f) + min(firstFailurePause<<min(m.Failures-1, 16), lastFailurePause)
+	return m.standby.since + precedence(f) + m.failurePause()
 }

@@ -23,7 +23,9 @@ const databaseConfig = `resource db {
 // PostgreSQL runs as a service on ublk devices, under three systemds. URBD_FAULTS says how many faults happen to it.
 func TestService_Database(t *testing.T) {
 	faults := []string{"upgrade", "power", "cable"}
-	if n, err := strconv.Atoi(os.Getenv("URBD_FAULTS")); err == nil {
+	n, err := strconv.Atoi(os.Getenv("URBD_FAULTS"))
+	isLong := err == nil
+	if isLong {
 		faults = servicelab.FaultNames(n)
 	}
 	l := lab.New(t, lab.Options{Nodes: []string{"alpha", "beta", "gamma"}, DiskMB: 96, Flakey: true, Modules: []string{"ublk_drv", "ext4"}})
@@ -41,5 +43,5 @@ func TestService_Database(t *testing.T) {
 	all.AwaitWhole(servicelab.Database)
 	all[0].Sh("urbdadm primary db")
 	all[0].MakeDatabase("/dev/drbd10")
-	servicelab.BreakDatabase(all, faults)
+	servicelab.BreakDatabase(all, faults, isLong)
 }

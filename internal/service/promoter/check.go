@@ -1,0 +1,72 @@
+package promoter
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/promoter/rules"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file runs the command of --check.
+
+func (w *watch) runChecks(ctx context.Context) {
+	checks := rules.Checks{Since: servicefile.Now()}
+	for {
+		begun := servicefile.Now()
+		failure := runCheck(ctx, w.service.CheckCommand, rules.CheckPatience)
+		w.mu.Lock()
+		if failure == "" || w.excusedAt < begun {
+			w.check = checks.Note(servicefile.Now(), failure)
+		}
+		w.isChecked = w.isChecked || failure == ""
+		w.mu.Unlock()
+		if pause.For(ctx, checks.Pause()) != nil {
+			return
+		}
+	}
+}
+
+// runCheck returns why a command has failed, with its output in a second line, or "". It leaves no process of the command
+// behind, and does not wait for one that hangs in the kernel.
+func runCheck(ctx context.Context, command string, patience time.Duration) string {
+	from, to, err := os.Pipe()
+	if err != nil {
+		return fmt.Sprint("the check cannot be started: ", err)
+	}
+	defer from.Close()
+	c := exec.Command("/bin/sh", "-c", command)
+	c.Dir, c.Stdout, c.Stderr, c.SysProcAttr = "/", to, to, &syscall.SysProcAttr{Setpgid: true}
+	err = c.Start()
+	to.Close()
+	if err != nil {
+		return fmt.Sprint("the check cannot be started: ", err)
+	}
+	ended, output := make(chan error, 1), make(chan []byte, 1)
+	go func() { ended <- c.Wait() }()
+	go func() {
+		text, _ := io.ReadAll(io.LimitReader(from, 4096)) // The text is only for the administrator.
+		_, _ = io.Copy(io.Discard, from)
+		output <- text
+	}()
+	select {
+	case err = <-ended:
+	case <-time.After(patience):
+		err = fmt.Errorf("no answer in %v", patience)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL) // Most often nothing is left.
+	if err == nil {
+		return ""
+	}
+	_ = from.SetReadDeadline(time.Now().Add(time.Second)) // A pipe always takes one.
+	return fmt.Sprintf("the check has failed (%v)\n%s", err, program.OneLine(string(<-output)))
+}

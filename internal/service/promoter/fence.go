@@ -1,0 +1,157 @@
+package promoter
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/promoter/members"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file keeps the members of a service from running on a node that does not have it. Each member has a fence, which
+// is a drop-in that lets it start only while the permit exists.
+
+func permitPath(resource string) string { return servicefile.RunPath(resource, "permit") }
+
+// leavingPath is the name that the permit has from the beginning of a stop until its end.
+func leavingPath(resource string) string { return servicefile.RunPath(resource, "leaving") }
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// IsHere reports whether the promoter has begun to start the service on this node, and has not stopped it since.
+func IsHere(resource string) bool {
+	return exists(permitPath(resource)) || exists(leavingPath(resource))
+}
+
+func givePermit(resource string) error {
+	return withFenceLock(resource, func() error {
+		if err := atomicfile.Publish(permitPath(resource), nil); err != nil {
+			return err
+		}
+		return removeIfThere(leavingPath(resource))
+	})
+}
+
+// withdrawPermit comes before the stop of the units, so that nothing can start them again.
+func withdrawPermit(resource string) error {
+	if err := os.Rename(permitPath(resource), leavingPath(resource)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// withFenceLock keeps the promoter's round over the fences apart from a start of the service, and from 'urbdadm service'.
+func withFenceLock(resource string, do func() error) error {
+	if err := os.MkdirAll(servicefile.RunPath(resource, ""), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(servicefile.RunPath(resource, "fence.lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
+		return err
+	}
+	return do()
+}
+
+// Fence writes systemd's files for a service and all its members. With nil it removes them.
+func Fence(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
+	if s != nil {
+		if set, err = Survey(ctx, resource, s); err != nil {
+			return set, err
+		}
+	}
+	return set, withFenceLock(resource, func() error { return writeUnitFiles(resource, unitFiles(resource, s, set.Members)) })
+}
+
+// fencePeriod is how soon a unit is noticed that a package or an administrator has tied to the service.
+const fencePeriod = 5 * time.Second
+
+// keepFences renews the fences until ctx ends, and sends what it cannot see to after each round.
+func keepFences(ctx context.Context, resource string, log zerolog.Logger, doubts chan<- string) {
+	for {
+		found, err := renewFences(ctx, resource, log)
+		if err != nil {
+			log.Warn().Err(err).Msg("the units of the service could not be checked")
+			found = append(found, "its units could not be checked: "+err.Error())
+		}
+		select {
+		case doubts <- strings.Join(found, ". "):
+		case <-ctx.Done():
+		}
+		if pause.For(ctx, fencePeriod) != nil {
+			return
+		}
+	}
+}
+
+func renewFences(ctx context.Context, resource string, log zerolog.Logger) (doubts []string, err error) {
+	s, _ := servicefile.Read(resource) // The loop reports a file that cannot be read.
+	if s == nil || !HasUnitFiles(resource, s) {
+		return nil, nil // This node does not run the service, or the loop reports that as well.
+	}
+	set, err := Survey(ctx, resource, s)
+	if err != nil {
+		return nil, err
+	}
+	return set.Doubts, withFenceLock(resource, func() error {
+		if now, _ := servicefile.Read(resource); !s.Equal(now) {
+			return nil
+		}
+		if files := unitFiles(resource, s, set.Members); !hasFiles(files) || len(ownFiles(resource)) != len(files) {
+			log.Info().Strs("units", set.Patterns()).Msg("the units of the service have changed")
+			if err := errors.Join(writeUnitFiles(resource, files), program.Run(ctx, "systemctl", "daemon-reload")); err != nil {
+				return err
+			}
+		}
+		if IsHere(resource) || s.Mode == servicefile.Paused {
+			return nil
+		}
+		strays, err := Alive(ctx, &set)
+		if len(strays) == 0 {
+			return err
+		}
+		log.Warn().Strs("units", strays).Msg("stopping units of the service, which this node does not have")
+		return program.Run(ctx, "systemctl", append([]string{"stop", "--no-block", "--"}, strays...)...)
+	})
+}
+
+// Alive returns the members that have not ended, and such instances of those that are templates.
+func Alive(ctx context.Context, set *members.Set) (names []string, err error) {
+	states, err := statesOfMembers(ctx, set)
+	for _, u := range states {
+		if !HasEnded(u) {
+			names = append(names, u.Name)
+		}
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// statesOfMembers leaves out the units that systemd has forgotten, which have ended.
+func statesOfMembers(ctx context.Context, set *members.Set) (states []dbus.UnitStatus, err error) {
+	if len(set.Members) == 0 {
+		return nil, nil // No pattern at all would match every unit.
+	}
+	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+		states, err = conn.ListUnitsByPatternsContext(ctx, nil, set.Patterns())
+		return err
+	})
+	return states, err
+}

@@ -1,0 +1,107 @@
+package promoter
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+
+	"github.com/urbd/urbd/internal/service/promoter/members"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// Survey asks this node's systemd which units belong to a service.
+func Survey(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
+	if len(s.Units) == 0 {
+		return set, nil
+	}
+	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (failed error) {
+		known := map[string]*members.Unit{}
+		look := func(name string) *members.Unit {
+			if known[name] == nil {
+				known[name] = &members.Unit{Name: name}
+				if failed == nil && !strings.Contains(name, "@.") { // systemd knows only the instances of a template.
+					failed = readUnit(ctx, conn, resource, known[name])
+				}
+			}
+			return known[name]
+		}
+		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Earlier: fencedUnits(resource), Look: look})
+		return failed
+	})
+	return set, err
+}
+
+// properties are those of a unit, by their names in org.freedesktop.systemd1(5).
+type properties map[string]any
+
+func (p properties) text(key string) string {
+	text, _ := p[key].(string)
+	return text
+}
+
+// list returns the sorted values of several lists. systemd's own order changes with each reload.
+func (p properties) list(keys ...string) (all []string) {
+	for _, key := range keys {
+		values, _ := p[key].([]string)
+		all = append(all, values...)
+	}
+	slices.Sort(all)
+	return all
+}
+
+func readUnit(ctx context.Context, conn *dbus.Conn, resource string, u *members.Unit) (err error) {
+	var p properties
+	if p, err = conn.GetUnitPropertiesContext(ctx, u.Name); err != nil {
+		return err
+	}
+	if u.IsLoaded = p.text("LoadState") == "loaded"; !u.IsLoaded {
+		return nil
+	}
+	u.Name = p.text("Id")
+	u.Pulls, u.PulledBy = p.list("Wants", "Requires", "BindsTo", "Upholds"), p.list("WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "RequisiteOf")
+	u.Follows, u.Leads = p.list("PartOf", "BindsTo"), p.list("ConsistsOf", "BoundBy")
+	u.Triggers, u.TriggeredBy = p.list("Triggers"), p.list("TriggeredBy")
+	u.IsSpecial = slices.Contains(p.list("Documentation"), "man:systemd.special(7)")
+	u.Unfenceable = whyUnfenceable(resource, p)
+	for _, path := range p.list("DropInPaths") {
+		if other := dropInPattern.FindStringSubmatch(filepath.Base(path)); other != nil && other[1] != resource {
+			u.OtherService = other[1]
+		}
+	}
+	switch filepath.Ext(u.Name) {
+	case ".service":
+		p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Service")
+		u.IsOneshot, u.IsOnBus = p.text("Type") == "oneshot" && p["RemainAfterExit"] != true, p.text("Type") == "dbus"
+	case ".socket":
+		if p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Socket"); p["Accept"] == true {
+			u.Accepts, u.Triggers = true, nil // Those are the instances of the moment.
+		}
+	}
+	return err
+}
+
+// resetOfConditions matches a line that makes systemd forget all conditions of the files that it has read before.
+var resetOfConditions = regexp.MustCompile(`(?m)^\s*Condition\w+\s*=[ \t\r]*$`)
+
+func whyUnfenceable(resource string, p properties) string {
+	if p["Transient"] == true {
+		return "is transient, so no node could start it again. Write a unit file for it"
+	}
+	if p["RefuseManualStop"] == true && len(p.list("PartOf", "BindsTo")) == 0 {
+		return "has RefuseManualStop=yes, so it would stay behind at a move. Remove that setting"
+	}
+	for _, path := range p.list("DropInPaths") {
+		if filepath.Base(path) <= dropInName(resource) {
+			continue
+		}
+		if text, _ := os.ReadFile(path); resetOfConditions.Match(text) {
+			return "has its conditions reset by " + path + ", so it could start on any node. Rename that file to override.conf"
+		}
+	}
+	return ""
+}

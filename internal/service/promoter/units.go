@@ -1,0 +1,137 @@
+package promoter
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/proc/program"
+	"github.com/urbd/urbd/internal/service/promoter/members"
+)
+
+// This file starts and stops all members of a service.
+
+// startUnits starts the named units one after the other, and with them the members that a boot would have started.
+func (w worker) startUnits(ctx context.Context) error {
+	set, err := Survey(ctx, w.resource, w.service)
+	if err != nil {
+		return err
+	}
+	resetFailed(ctx, &set)
+	startEnabled := func(fits func(members.Member) bool) {
+		for _, m := range set.Members {
+			if m.IsEnabled && !m.IsNamed && fits(m) {
+				if err := program.Run(ctx, "systemctl", "start", "--no-block", "--", m.Name); err != nil {
+					w.log.Warn().Err(err).Msg("an enabled unit of the service does not start")
+				}
+			}
+		}
+	}
+	for i, name := range w.service.Units {
+		// systemd does not open a socket whose service runs already.
+		startEnabled(func(m members.Member) bool { return m.Root == i && filepath.Ext(m.Name) == ".socket" })
+		if err := start(ctx, []string{name}); err != nil {
+			return err
+		}
+	}
+	startEnabled(func(m members.Member) bool { return filepath.Ext(m.Name) != ".socket" })
+	return nil
+}
+
+// resetFailed lets members start that have hit their limit of starts, and clears their earlier failures.
+func resetFailed(ctx context.Context, set *members.Set) {
+	states, _ := statesOfMembers(ctx, set) // The start says what is wrong with systemd.
+	for _, u := range states {
+		if u.ActiveState == "failed" {
+			_ = program.Systemctl(ctx, "reset-failed", u.Name) // The start says what is wrong.
+		}
+	}
+}
+
+func (w worker) stopUnits(ctx context.Context) error {
+	if err := withdrawPermit(w.resource); err != nil {
+		return err
+	}
+	set, err := Survey(ctx, w.resource, w.service)
+	if err != nil {
+		return err
+	}
+	return StopMembers(ctx, &set)
+}
+
+// StopMembers returns nil when no program of a service is left on this node.
+func StopMembers(ctx context.Context, set *members.Set) error {
+	alive, err := Alive(ctx, set)
+	if err != nil {
+		return err
+	}
+	// The triggers go first, because each start that they ask for would cancel a stop.
+	triggers := slices.DeleteFunc(slices.Clone(alive), func(name string) bool { return !members.IsTrigger(name) })
+	_ = program.Systemctl(ctx, "stop", triggers...) // They are tried again with the rest.
+	failed := program.Systemctl(ctx, "stop", alive...)
+	if alive, err = Alive(ctx, set); len(alive) > 0 {
+		return fmt.Errorf("%s has not stopped: %v", strings.Join(alive, ", "), failed)
+	}
+	if err != nil {
+		return err
+	}
+	return killPrograms(ctx, set) // A unit with KillMode=process or none leaves some behind.
+}
+
+// kill ends the programs of a service whose stop is under way, and cannot be waited for.
+func (w worker) kill(ctx context.Context) {
+	set, err := Survey(ctx, w.resource, w.service)
+	if err == nil {
+		err = killPrograms(ctx, &set)
+	}
+	if err != nil {
+		w.log.Warn().Err(err).Msg("the programs of the service could not be killed")
+	}
+}
+
+// killPrograms kills all processes of the members but the commands that stop them. Those may have more to undo, such as
+// the exports of the kernel's NFS server.
+func killPrograms(ctx context.Context, set *members.Set) error {
+	states, err := statesOfMembers(ctx, set)
+	if err != nil || len(states) == 0 {
+		return err
+	}
+	return askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+		for _, u := range states {
+			if filepath.Ext(u.Name) != ".service" {
+				continue
+			}
+			var p properties
+			if p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Service"); err != nil {
+				return err
+			}
+			if group := p.text("ControlGroup"); len(group) > 1 { // systemd keeps it only for as long as it has processes.
+				command, _ := p["ControlPID"].(uint32)
+				killGroup(group, int(command))
+			}
+		}
+		return nil
+	})
+}
+
+// killGroup kills the processes of a control group, but for those of one session. systemd gives each command a session.
+func killGroup(group string, spared int) {
+	all, _ := filepath.Glob("/proc/[0-9]*") // The pattern is valid.
+	for _, dir := range all {
+		pid, _ := strconv.Atoi(filepath.Base(dir))
+		text, _ := os.ReadFile(dir + "/cgroup")
+		if pid <= 1 || !strings.Contains(string(text), ":"+group+"\n") && !strings.Contains(string(text), ":"+group+"/") {
+			continue
+		}
+		if session, _ := unix.Getsid(pid); spared == 0 || pid != spared && session != spared {
+			_ = unix.Kill(pid, unix.SIGKILL) // It may have ended.
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package promoter
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/service/promoter/members"
+	"github.com/urbd/urbd/internal/service/promoter/rules"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// watchPeriod is how often the units and the file systems are looked at.
+const watchPeriod = time.Second
+
+// A watch finds out whether a service that has been started works. The units, the file systems and the check each have a
+// goroutine, because each of them may hang.
+type watch struct {
+	resource string
+	service  *servicefile.Service
+	stop     context.CancelFunc
+
+	mu                  sync.Mutex
+	units, files, check rules.Condition
+	isChecked           bool          // The check has passed once, or there is none.
+	excusedAt           time.Duration // When urbd itself has last kept the service from answering.
+}
+
+// startWatch begins to watch a service. isInherited is true if an earlier promoter has started it.
+func startWatch(resource string, s *servicefile.Service, isInherited bool) *watch {
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &watch{resource: resource, service: s, stop: cancel, isChecked: s.CheckCommand == ""}
+	go w.watchUnits(ctx, isInherited)
+	go w.watchFileSystems(ctx)
+	if s.CheckCommand != "" {
+		go w.runChecks(ctx)
+	}
+	return w
+}
+
+func (w *watch) set(part *rules.Condition, to rules.Condition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*part = to
+}
+
+// condition returns the gravest of what is known. w may be nil.
+func (w *watch) condition() (c rules.Condition) {
+	if w == nil {
+		return c
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, part := range []rules.Condition{w.files, w.units, w.check} {
+		if part.Failure != "" {
+			return part
+		}
+		c.IsAiling = c.IsAiling || part.IsAiling
+	}
+	return c
+}
+
+// awaitsCheck reports whether the check has yet to pass for the first time. w may be nil.
+func (w *watch) awaitsCheck() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.isChecked
+}
+
+// excuse says that the service cannot answer at the moment, through no fault of its own. w may be nil.
+func (w *watch) excuse() {
+	if w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.excusedAt = servicefile.Now()
+	}
+}
+
+func (w *watch) watchFileSystems(ctx context.Context) {
+	for ; ctx.Err() == nil; _ = pause.For(ctx, watchPeriod) {
+		var c rules.Condition
+		for _, m := range w.service.Mounts {
+			if why := whyUnusable(m); why != "" {
+				c = rules.Condition{Failure: why, NeedsRestart: true}
+			}
+		}
+		w.set(&w.files, c)
+	}
+}
+
+func (w *watch) watchUnits(ctx context.Context, isInherited bool) {
+	var vital []*vitalUnit
+	for {
+		set, err := Survey(ctx, w.resource, w.service)
+		if err == nil {
+			vital = vitalUnits(ctx, &set, isInherited)
+			break
+		}
+		if pause.For(ctx, watchPeriod) != nil {
+			return
+		}
+	}
+	for ; ctx.Err() == nil; _ = pause.For(ctx, watchPeriod) {
+		if why, _ := firstEnded(ctx, mountUnits(w.service)); why != "" {
+			w.set(&w.units, rules.Condition{Failure: why, NeedsRestart: true})
+		} else if lookAtUnits(ctx, vital) == nil { // While systemd does not answer, nothing new is known.
+			w.set(&w.units, judgeUnits(ctx, vital))
+		}
+	}
+}
+
+// A vitalUnit is a member without which the service does not work.
+type vitalUnit struct {
+	members.Member
+	state     dbus.UnitStatus
+	wasActive bool
+	isJob     bool // It is of a type that may end when its work is done, and has done so.
+	restarts  rules.Restarts
+}
+
+// vitalUnits leaves out the wanted units that an inherited service has been doing without.
+func vitalUnits(ctx context.Context, set *members.Set, isInherited bool) (vital []*vitalUnit) {
+	var alive []string
+	if isInherited {
+		alive, _ = Alive(ctx, set) // The named units are watched in any case.
+	}
+	for _, m := range set.Members {
+		if m.IsNamed || m.IsVital && (!isInherited || m.IsOnCall || slices.Contains(alive, m.Name)) {
+			vital = append(vital, &vitalUnit{Member: m})
+		}
+	}
+	return vital
+}
+
+func lookAtUnits(ctx context.Context, vital []*vitalUnit) error {
+	if len(vital) == 0 {
+		return nil
+	}
+	return askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		for _, u := range vital {
+			states, err := conn.ListUnitsByNamesContext(ctx, []string{u.Name})
+			if err != nil || len(states) != 1 {
+				return fmt.Errorf("no state of %s: %w", u.Name, err)
+			}
+			u.state = states[0]
+			u.wasActive = u.wasActive || u.state.ActiveState == "active"
+			if filepath.Ext(u.Name) == ".service" {
+				if err := u.lookAtService(ctx, conn); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (u *vitalUnit) lookAtService(ctx context.Context, conn *dbus.Conn) (err error) {
+	if HasEnded(u.state) {
+		const exited = int32(1) // CLD_EXITED
+		var p properties
+		p, err = conn.GetUnitTypePropertiesContext(ctx, u.Name, "Service")
+		u.isJob = slices.Contains([]string{"simple", "exec", "idle"}, p.text("Type")) && p.text("Restart") != "always" && p["ExecMainCode"] == exited
+		return err
+	}
+	count, err := conn.GetServicePropertyContext(ctx, u.Name, "NRestarts")
+	if err == nil {
+		n, _ := count.Value.Value().(uint32)
+		u.restarts.Note(servicefile.Now(), n, u.state.ActiveState == "active", u.state.SubState == "auto-restart")
+	}
+	return err
+}
+
+func judgeUnits(ctx context.Context, vital []*vitalUnit) (c rules.Condition) {
+	for _, u := range vital {
+		hasStopped := u.IsNamed || u.wasActive && !u.IsOnCall && !u.isJob
+		switch {
+		case HasEnded(u.state) && (hasStopped || u.state.ActiveState == "failed" || isAllOver(vital, u)):
+			return rules.Condition{Failure: explainEnd(ctx, u.state)}
+		case u.restarts.IsLoop():
+			return rules.Condition{Failure: u.Name + " keeps ending, although systemd restarts it\n" + lastWords(ctx, u.Name)}
+		}
+		c.IsAiling = c.IsAiling || u.restarts.IsRecent()
+	}
+	return c
+}
+
+// isAllOver reports whether u is wanted by a named target of which nothing runs any more.
+func isAllOver(vital []*vitalUnit, u *vitalUnit) bool {
+	isAlive := func(other *vitalUnit) bool {
+		isTarget := filepath.Ext(other.Name) == ".target"
+		return other.Root == u.Root && !isTarget && !HasEnded(other.state)
+	}
+	return !u.IsOnCall && !slices.ContainsFunc(vital, isAlive)
+}

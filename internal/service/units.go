@@ -1,0 +1,90 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/service/promoter"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file finds out before a set-up whether all units of a service can be kept to one node.
+
+func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.Service) error {
+	states, err := promoter.States(ctx, want.Units...)
+	if err != nil {
+		return err
+	}
+	for _, u := range states {
+		if u.LoadState != "loaded" {
+			s.refuse("the unit %s is %s. Install it on each node that may run the service", u.Name, u.LoadState)
+		}
+	}
+	set, err := promoter.Survey(ctx, name, want)
+	if err != nil {
+		return err
+	}
+	s.Doubts = set.Doubts
+	for _, m := range set.Members {
+		if !m.IsNamed {
+			s.Unnamed = append(s.Unnamed, m.Name)
+		}
+	}
+	if len(s.Unnamed) > 0 {
+		s.plan("These units belong to the service too: %s.", strings.Join(s.Unnamed, ", "))
+	}
+	if len(set.Shared) > 0 {
+		s.plan("These stay on all nodes, because others use them too: %s. Name each with --unit that is to move.", strings.Join(set.Shared, ", "))
+	}
+	if !promoter.IsHere(name) {
+		alive, err := promoter.Alive(ctx, &set)
+		if err != nil {
+			return err
+		}
+		for _, unit := range alive {
+			s.plan("Stop %s, which runs here now.", unit)
+		}
+	}
+	return s.checkOrder(ctx, name, want.Units)
+}
+
+// checkOrder finds named units whose own files ask for the reverse order. systemd would take that for a cycle.
+func (s *state) checkOrder(ctx context.Context, name string, units []string) error {
+	var present []string // The order of these comes from our own files.
+	if old, _ := servicefile.Read(name); old != nil {
+		present = old.Units
+	}
+	for i, unit := range units[:max(len(units)-1, 0)] {
+		all, err := promoter.Properties(ctx, unit)
+		if err != nil {
+			return err
+		}
+		after, _ := all["After"].([]string)
+		for _, later := range units[i+1:] {
+			at := slices.Index(present, later)
+			isOurs := at >= 0 && at < slices.Index(present, unit)
+			if slices.Contains(after, later) && !isOurs && !strings.HasSuffix(unit, ".target") { // A target gives way.
+				s.Doubts = append(s.Doubts, fmt.Sprintf("%s starts after %s by its own files. Give '--unit %[2]s' first", unit, later))
+			}
+		}
+	}
+	return nil
+}
+
+// doubts returns why a service that has passed check is not to be set up all the same.
+func (j *Job) doubts(want *servicefile.Service) error {
+	var all []error
+	for _, n := range j.nodes {
+		for _, text := range n.Doubts {
+			all = append(all, fmt.Errorf("%s: %s", n.name, text))
+		}
+	}
+	old := j.find(func(n *node) bool { return !n.HasFences && (!n.IsClient || want.OnDiskless) })
+	if n := j.find(func(n *node) bool { return len(n.Unnamed) > 0 }); n != nil && old != nil {
+		all = append(all, fmt.Errorf("%s has a release of urbd that would let %s run on several nodes. Install this release there first", old.name, strings.Join(n.Unnamed, ", ")))
+	}
+	return errors.Join(all...)
+}
