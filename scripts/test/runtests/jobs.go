@@ -30,6 +30,10 @@ var jobs = []job{
 		commands:  []string{storm + "URBD_STORM_ONLY=$ONLY " + endlessTest + "-run ^TestBackupStorm$ ./internal/backup/farcopy/e2e"},
 	},
 	{
+		name: "backup-life", about: "a repeated backup through an upgrade from 0.4, and through the renewal of all nodes",
+		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule ./internal/backup/farcopy/e2e"},
+	},
+	{
 		name: "view-storm", about: "views and single backups of a real cluster under load while things break",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
 		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},

@@ -46,7 +46,7 @@ func TestBackupStorm(t *testing.T) {
 	s.alpha.Sh(setUp)
 	w := newStorm(t, s, s.alpha, setUp)
 	defer w.load.stop()
-	troubles := append(w.troublesOfFolder(), w.troublesOfSender()...)
+	troubles := append(w.troublesOfFolder(), w.slowTroubles()...)
 	only := regexp.MustCompile(os.Getenv("URBD_STORM_ONLY"))
 	if troubles = slices.DeleteFunc(troubles, func(tr trouble) bool { return !only.MatchString(tr.name) }); len(troubles) == 0 {
 		t.Fatalf("no trouble has %q in its name", only)
@@ -95,6 +95,8 @@ func (w *storm) round(tr trouble) {
 		w.judgeUntil("health warns on all nodes", w.cluster, func(v verdict) bool { return !v.isGood })
 	case isOvercome:
 		w.judgeUntil("a new state in spite of it", servicelab.Machines{w.primary}, w.isGoodAgain)
+	case isBorne:
+		w.judgeUntil("some time has passed", w.cluster, func(verdict) bool { return time.Since(w.changed) > 20*time.Second })
 	}
 	mend()
 	w.changed = time.Now()

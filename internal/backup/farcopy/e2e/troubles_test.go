@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -20,6 +19,7 @@ type effect int
 const (
 	isFound    effect = iota // No node calls the backup good.
 	isOvercome               // New states are stored, and restore.
+	isBorne                  // Either may happen.
 )
 
 // A trouble is something that goes wrong in the storm. cause returns what ends it.
@@ -134,10 +134,11 @@ func (w *storm) spoilLayer(isSilent bool) func() {
 	return func() {}
 }
 
-// troublesOfSender may take minutes each.
-func (w *storm) troublesOfSender() []trouble {
+// slowTroubles may take minutes each.
+func (w *storm) slowTroubles() []trouble {
 	const unit = " urbd-backup@demo"
 	return []trouble{
+		{"the folder's disk is full", isBorne, w.onFar("mount -o remount,size=96M /srv; cat /dev/zero >/srv/filler || :", "rm /srv/filler")},
 		{"the far side refuses ssh", isFound, w.onFar("systemctl stop ssh", "systemctl start ssh")},
 		{"the sender's unit is killed", isOvercome, w.onSender("systemctl kill -s KILL"+unit, ":")},
 		{"the sender is stopped in a backup", isOvercome, func() func() { return w.stopInBackup("$(pidof urbdadm)") }},
@@ -184,8 +185,8 @@ func (w *storm) onSender(cause, mend string) func() func() {
 func (w *storm) stopInBackup(processes string) func() {
 	m := w.secondarySender()
 	lab.Eventually(w.t, patience, "a stop in a backup", func() error {
-		m.TrySh(`until grep -q '"copying"' /run/urbd/backup/demo.json; do :; done; kill -STOP ` + processes)
-		if text, _ := w.far.TrySh("sleep 1; urbdadm backup --list --json /srv/backup"); statusOn(m).IsSending && strings.Contains(text, `"busy": true`) {
+		m.TrySh(`timeout 10 sh -c 'until grep -q copying /run/urbd/backup/demo.json; do :; done'; kill -STOP ` + processes)
+		if _, code := w.far.TrySh("lease=$(ls /srv/backup/sender-*); sleep 1; ls $lease"); code == 0 && statusOn(m).IsSending {
 			return nil
 		}
 		m.TrySh("kill -CONT " + processes)
