@@ -37,6 +37,16 @@ func TestRuleOfASchedule(t *testing.T) {
 	}
 }
 
+func TestDefaultRuleGivesWayToAChosenOne(t *testing.T) {
+	usual, chosen := defaultRule(time.Second, true), folder.Keep{Monthly: 12}
+	if ruleOfRound(&usual, chosen, false) != nil {
+		t.Error("a default replaces a rule that was chosen later")
+	}
+	if ruleOfRound(&usual, chosen, true) == nil || ruleOfRound(&usual, folder.DefaultKeep, false) == nil || ruleOfRound(&chosen, folder.Keep{Last: 1}, false) == nil {
+		t.Error("a rule that the plan has shown is not set")
+	}
+}
+
 func TestPlanNamesTheStatesThatARuleRemoves(t *testing.T) {
 	l := &folder.Listing{ID: "F", Keep: folder.DefaultKeep}
 	for i := range 5 {

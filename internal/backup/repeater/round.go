@@ -58,12 +58,12 @@ func (r *runner) startBackup(ctx context.Context, self standing) *round {
 		}
 		lastStep, lastDone = step, done
 	}
-	folderID := r.watch.folderID
+	folderID, rule := r.watch.folderID, ruleOfRound(r.rule, r.seen.rule, r.status.Owed != 0)
 	go func() {
 		defer close(next.done)
 		defer cancel(nil)
 		defer watchdog.Stop()
-		next.result, next.err = r.send(ctx, folderID, progress)
+		next.result, next.err = r.send(ctx, folderID, rule, progress)
 	}()
 	return next
 }

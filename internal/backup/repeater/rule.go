@@ -35,6 +35,15 @@ func isDefault(k folder.Keep) bool {
 	return slices.Contains([]folder.Keep{folder.DefaultKeep, defaultRule(time.Hour, true), defaultRule(time.Minute, true), defaultRule(time.Minute, false)}, k)
 }
 
+// ruleOfRound returns the rule that a round sets, or nil. A schedule that has only a default sets it with its first state, and
+// then gives way to any rule that somebody chooses for the folder.
+func ruleOfRound(ofSchedule *folder.Keep, ofFolder folder.Keep, isFirst bool) *folder.Keep {
+	if ofSchedule != nil && isDefault(*ofSchedule) && !isDefault(ofFolder) && !isFirst {
+		return nil
+	}
+	return ofSchedule
+}
+
 // withRule returns a schedule whose options give a rule.
 func withRule(s farcopy.Schedule, k folder.Keep) *farcopy.Schedule {
 	s.Options = maps.Clone(s.Options)

@@ -33,7 +33,7 @@ type surroundings struct {
 	resource func() *control.Resource // It is nil if the resource is not up.
 	list     func(context.Context) (folder.Listing, error)
 	askPeers func(context.Context, *control.Resource) (peerReport, error)
-	send     func(ctx context.Context, folderID string, progress func(backup.Step, int64, int64)) (backup.Result, error)
+	send     func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error)
 	tend     func(context.Context) error
 	tell     func(farcopy.Status) error
 }
@@ -43,6 +43,7 @@ type runner struct {
 	surroundings
 	name     string
 	schedule farcopy.Schedule
+	rule     *folder.Keep // It is what the options of the schedule give, or nil.
 	log      zerolog.Logger
 	turn     turn
 	watch    watch
@@ -75,8 +76,9 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.L
 		},
 		list:     func(ctx context.Context) (folder.Listing, error) { return list(ctx, o.Place) },
 		askPeers: func(ctx context.Context, r *control.Resource) (peerReport, error) { return askPeers(ctx, r, b.Folder) },
-		send: func(ctx context.Context, folderID string, progress func(backup.Step, int64, int64)) (backup.Result, error) {
+		send: func(ctx context.Context, folderID string, rule *folder.Keep, progress func(backup.Step, int64, int64)) (backup.Result, error) {
 			o := o
+			o.Keep = rule
 			// The look has just found the folder. A receiver of 0.4 does not tell its ID.
 			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, folderID == "", true, progress
 			return send(ctx, o)
@@ -84,7 +86,9 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.L
 		tend: func(ctx context.Context) error { return tend(ctx, o.Place) },
 		tell: func(s farcopy.Status) error { return farcopy.WriteStatus(o.Resource, s) },
 	}
-	newRunner(world, o.Resource, o.Node, b, log).run(ctx)
+	r := newRunner(world, o.Resource, o.Node, b, log)
+	r.rule = o.Keep
+	r.run(ctx)
 }
 
 func newRunner(world surroundings, resource, node string, b *farcopy.Backup, log zerolog.Logger) *runner {

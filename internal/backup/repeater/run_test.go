@@ -91,7 +91,7 @@ func (s *stage) surroundingsOf(a *actor) surroundings {
 			s.change(func() { p = peerReport{s.alpha.status, time.Now().Add(s.alpha.clockError), "alpha"} })
 			return p, nil
 		},
-		send: func(ctx context.Context, _ string, _ func(backup.Step, int64, int64)) (backup.Result, error) {
+		send: func(ctx context.Context, _ string, _ *folder.Keep, _ func(backup.Step, int64, int64)) (backup.Result, error) {
 			return s.send(ctx, a)
 		},
 		tend: func(context.Context) error { s.change(func() { s.tends++ }); return nil },

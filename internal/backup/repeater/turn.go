@@ -46,7 +46,7 @@ const (
 	senderGrace = 6
 	// rankStep is the head start of each node that is to be preferred.
 	rankStep = 2
-	// standBack is how long a node whose backups keep failing leaves the folder to the others, which wait while it is busy.
+	// standBack is how long a node whose backups keep failing leaves the folder to the others, which cannot take it while it is busy.
 	standBack = senderGrace + 3*rankStep
 )
 
@@ -87,7 +87,7 @@ func (t *turn) failed(othersAreBetter bool) time.Duration {
 	const attempts = 3
 	t.failures++
 	if othersAreBetter || t.failures%attempts == 0 {
-		return standBack * t.pause()
+		return min(standBack*t.pause(), longestPause)
 	}
 	return t.pause()
 }

@@ -22,9 +22,10 @@ type sight struct {
 	state   int64     // The number of the state that counts, or 0.
 	newest  time.Time // That state has all that was written until then. It is zero if no state counts.
 	sender  string
-	isBusy  bool  // Somebody is sending.
-	isOwed  bool  // A state is due at once, however young the newest is.
-	damaged int   // So many states cannot be restored.
+	isBusy  bool // Somebody is sending.
+	isOwed  bool // A state is due at once, however young the newest is.
+	damaged int  // So many states cannot be restored.
+	rule    folder.Keep
 	fault   error // What is wrong with the folder, or nil.
 }
 
@@ -47,7 +48,7 @@ type watch struct {
 
 // see takes a listing that was made between began and now.
 func (w *watch) see(l *folder.Listing, began time.Time, now moment) (s sight) {
-	s.isBusy = l.IsBusy
+	s.isBusy, s.rule = l.IsBusy, l.Keep
 	var newest folder.State
 	if len(l.States) > 0 {
 		newest = l.States[len(l.States)-1]

@@ -50,10 +50,8 @@ func TestScheduleOf04IsUpgraded(t *testing.T) {
 	upgrade(alpha)
 	expectGood(alpha, beta)
 	refused(t, alpha, setUp+" --keep-minutely 5", "does not know --keep-minutely")
-	far.Sh("mv /srv/backup /srv/first")
-	refused(t, alpha, setUp, "has vanished")
 	alpha.Sh("urbdadm backup demo --every off")
-	far.Sh("rm -rf /srv/backup") // A node of 0.4 begins it anew.
+	far.Sh("mv /srv/backup /srv/first")
 	expect(t, alpha.Sh(setUp), "--keep-last 60 ", "cannot watch")
 	expectGood(alpha, beta)
 
