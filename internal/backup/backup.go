@@ -45,10 +45,9 @@ type Options struct {
 	Node     string // The name of this node, which is stored with the state.
 	Place    Place
 
-	Keep    *Keep         // If it is not nil, it is the folder's rule from now on.
-	MinAge  time.Duration // Nothing is done while the newest state is younger.
-	Force   bool          // The folder takes the state though that is older than its newest, or of another volume.
-	AnyDate bool          // The folder takes the state though its newest has a later date.
+	Keep    *Keep // If it is not nil, it is the folder's rule from now on.
+	Force   bool  // The folder takes the state though that is older than its newest, or of another volume.
+	AnyDate bool  // The folder takes the state though its newest has a later date.
 
 	// No folder is begun where an earlier backup has had one, unless Anew is true.
 	FolderID string // If it is not empty, it is the ID that the folder had.
@@ -160,10 +159,6 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	o.remember(status.ID)
 	if newest := status.Newest; newest != nil && newest.Resource == o.Resource {
 		r.Newest, r.Name = newest.Time, newest.Name()
-		// A date far in the future comes from a wrong clock, and must be refused aloud.
-		if time.Since(newest.Time).Abs() < o.MinAge && newest.Damage == "" {
-			return nil
-		}
 	}
 	if err := w.Verify(ctx, o.progressOf(Checking)); err != nil {
 		return err

@@ -209,18 +209,6 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-func TestYoungStateIsLeftAlone(t *testing.T) {
-	n, p := newNode(mib), Place{Path: t.TempDir()}
-	n.now = time.Now().Add(-time.Hour)
-	first := n.backUp(t, p)
-	if r := n.backUp(t, p, func(o *Options) { o.MinAge, o.OpenView = 2*time.Hour, nil }); r.IsNew || !r.Newest.Equal(first.Newest) {
-		t.Errorf("beside a young state: %+v", r)
-	}
-	if r := n.backUp(t, p, func(o *Options) { o.MinAge = time.Minute }); !r.IsNew || !r.Newest.Equal(n.now) {
-		t.Errorf("beside an old state: %+v", r)
-	}
-}
-
 func TestChangedFolderIsRefused(t *testing.T) {
 	// flip changes a byte a distance behind the last place where a file has some others.
 	flip := func(file string, behind []byte, distance int) func(Place, string) {
