@@ -228,6 +228,6 @@ func (s *storm) failOver() {
 	s.node(old).Run("sh", "-c", "rm -rf /run/urbd/*")
 	s.node(1-old).Await("loss of the peer", (*native.Status).Alone)
 	s.step("%s takes over", s.node(1-old).Name)
-	s.promote(1 - old)
+	s.promote(1-old, "--force") // Only the administrator knows that the old Primary is off.
 	s.startLoad()
 }

@@ -203,8 +203,8 @@ func (s *storm) stopLoad() {
 	}
 }
 
-func (s *storm) promote(i int) {
+func (s *storm) promote(i int, options ...string) {
 	s.t.Helper()
-	s.node(i).Run("urbdadm", "primary", native.Resource)
+	s.node(i).Run(append([]string{"urbdadm", "primary", native.Resource}, options...)...)
 	s.primary = i
 }
