@@ -98,6 +98,8 @@ func (d *Dir) open(name string, flags int) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The client of a share may still know the size of a file that another client has replaced. Without statx it keeps that.
+	_ = unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, new(unix.Statx_t))
 	info, err := file.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is %w", file.Name(), ErrIrregular)
@@ -109,8 +111,15 @@ func (d *Dir) open(name string, flags int) (*File, error) {
 	return &File{file, d, name}, nil
 }
 
-// Stat describes a file.
-func (d *Dir) Stat(name string) (fs.FileInfo, error) { return d.root.Stat(name) }
+// Stat describes a plain file. It opens the file, so that a share does not answer from its cache.
+func (d *Dir) Stat(name string) (fs.FileInfo, error) {
+	f, err := d.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.Stat()
+}
 
 // Lacks reports whether it is certain that there is no file of a name.
 func (d *Dir) Lacks(name string) bool {

@@ -76,7 +76,9 @@ func (c *catalog) readNotes(dir *confined.Dir) error {
 // noteRenamed finds the states that the images in a folder stand on. It goes by their text, because QEMU may have written to them.
 func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 	files, err := dir.List(name)
-	if info, statErr := dir.Stat(name); statErr != nil || !info.IsDir() || isGone(err) || errors.Is(err, fs.ErrPermission) {
+	if _, isErrno := errors.AsType[syscall.Errno](err); err != nil && !isErrno { // It is a link that leads out of the folder.
+		return nil
+	} else if isGone(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) {
 		return nil
 	}
 	for _, file := range slices.DeleteFunc(files, func(file string) bool { return !strings.HasSuffix(file, ".qcow2") }) {
