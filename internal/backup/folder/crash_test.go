@@ -239,7 +239,11 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 	var promised time.Time
 	dir.Observe = func(c confined.Change) {
 		c.Data = bytes.Clone(c.Data)
-		steps = append(steps, step{c, promised})
+		// No state depends on a lease, and a folder that was just synced has nothing to lose.
+		isRepeated := len(steps) > 0 && c.Op == confined.Sync && steps[len(steps)-1].Op == c.Op && steps[len(steps)-1].Name == c.Name
+		if !isRepeated && !leaseName.MatchString(c.Name) {
+			steps = append(steps, step{c, promised})
+		}
 	}
 	last := start.Add(time.Hour)
 	made := map[time.Time]content{last: first.with(6, 32, 1).with(0, 33, 1).with(6, 700, 1)}

@@ -25,6 +25,9 @@ func (w *Writer) recover() error {
 			return err
 		}
 	}
+	if err := w.adoptNext(); err != nil {
+		return err
+	}
 	if err := w.sweep(); err != nil {
 		return err
 	}
@@ -46,6 +49,50 @@ func (w *Writer) recover() error {
 	return nil
 }
 
+func (c *catalog) nextNumber() int64 {
+	if newest := c.newest(); newest != nil {
+		return newest.Number + 1
+	}
+	return 1
+}
+
+// unlistedNext returns the name of the state that follows the newest one, or nil if there is no such folder.
+func (c *catalog) unlistedNext(dir *confined.Dir) (*string, error) {
+	names, err := dir.List(".")
+	return find(names, func(name string) bool { return stateName.MatchString(name) && numberOf(name) == c.nextNumber() }), err
+}
+
+// adoptNext lists a state that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
+// catalog, but somebody may as well have put an earlier catalog back.
+func (w *Writer) adoptNext() error {
+	c := w.catalog
+	name, err := c.unlistedNext(w.dir)
+	if name == nil {
+		return err
+	}
+	if c.Merging != "" || slices.ContainsFunc(c.Layers, func(l layer) bool { return w.dir.Lacks(imagePath(l.Name)) }) {
+		return refuseCatalog(fmt.Errorf("it does not list %s", *name))
+	}
+	var r record
+	if err = readStored(w.dir, recordKind, *name+"/"+recordFile, &r); err == nil && r.Folder == c.ID && r.State.Name() == *name {
+		err = c.adopt(w.dir, r.State, false)
+	}
+	if isGone(err) || isDamage(err) { // It is of 0.4, or of no use.
+		return nil
+	} else if err != nil {
+		return err
+	}
+	c.Unfinished = nil
+	if err := c.check(); err != nil {
+		return refuseCatalog(err)
+	}
+	// A Writer that was killed may not have made the name durable.
+	if err := w.dir.Sync("."); err != nil {
+		return err
+	}
+	return c.write(w.dir)
+}
+
 // numberOf returns the number in the name of a state's folder.
 func numberOf(name string) int64 {
 	number, _ := strconv.ParseInt(name[strings.LastIndexByte(name, '-')+1:], 10, 64) // One that is too large gives the largest number.
@@ -59,13 +106,9 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 	if err != nil {
 		return err
 	}
-	next := int64(1)
-	if newest := c.newest(); newest != nil {
-		next = newest.Number + 1
-	}
 	for _, name := range names {
 		isRenamed := slices.ContainsFunc(c.States, func(s State) bool { return s.Renamed == name })
-		if stateName.MatchString(name) && (numberOf(name) > next && !isRenamed || isRenamed && !c.IsTrusted) {
+		if stateName.MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
 			return refuseCatalog(fmt.Errorf("it does not list %s", name))
 		}
 	}

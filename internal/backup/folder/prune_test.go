@@ -201,3 +201,21 @@ func TestCatalogIsMadeAgain(t *testing.T) {
 		}
 	}
 }
+
+// Somebody puts the catalog of the last backup but one back.
+func TestEarlierCatalogCostsNoState(t *testing.T) {
+	for _, last := range []int{1, 9} {
+		l := newLab(t, Keep{Last: last})
+		l.backUp(1, 0, 3)
+		early, err := os.ReadFile(l.path + "/" + catalogFile)
+		l.backUp(2, 2, 3)
+		l.must(errors.Join(err, os.WriteFile(l.path+"/"+catalogFile, early, 0)))
+		if err := l.try(3, 0, 1); last == 1 && errors.Is(err, ErrDamaged) {
+			l.do(Order{Task: Repair})
+			l.expect(2)
+		} else {
+			l.must(err)
+			l.expect(1, 2, 3)
+		}
+	}
+}

@@ -33,6 +33,9 @@ func repair(dir *confined.Dir, resource string) error {
 	c, err := readCatalog(dir)
 	if err == nil {
 		err = c.checkAgainst(dir)
+		if next, _ := c.unlistedNext(dir); next != nil {
+			err = ErrDamaged
+		}
 	}
 	if err == nil {
 		return errors.New(catalogFile + " is whole, and needs no repair. Damaged blocks are healed by the next backup")

@@ -1,7 +1,6 @@
 package folder
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -63,17 +62,6 @@ func lastWhole(states []State) *State {
 		if !s.Whole.IsZero() && s.Damage == "" {
 			return &states[i]
 		}
-	}
-	return nil
-}
-
-// IsOf returns ErrForeign unless the state has the data of these volumes, in this generation, an earlier or a later one.
-func (s *State) IsOf(resource string, volumes []Volume) error {
-	if s.Resource != resource {
-		return fmt.Errorf("%w: it has the resource %q. Choose another folder", ErrForeign, s.Resource)
-	}
-	if err := (&Source{Time: s.Time, Volumes: volumes}).follows(s); errors.Is(err, ErrForeign) {
-		return err
 	}
 	return nil
 }

@@ -332,10 +332,7 @@ func (w *Writer) Commit() (s State, err error) {
 			return errOutOfOrder
 		}
 		c := w.catalog
-		s = State{Number: 1, Source: w.request.Source}
-		if newest := c.newest(); newest != nil {
-			s.Number = newest.Number + 1
-		}
+		s = State{Number: c.nextNumber(), Source: w.request.Source}
 		for _, v := range w.finished {
 			s.Changed += v.changed * block.Size
 			if err := v.listLayers(); err != nil {

@@ -178,6 +178,23 @@ func TestVanishedSenderLosesTheFolder(t *testing.T) {
 	}
 }
 
+// The signs of life of a sender that hangs do not keep the folder for it.
+func TestOnlyProgressKeepsTheFolder(t *testing.T) {
+	base := t.TempDir()
+	s := &server{base: base}
+	must(s.open(t.Context(), call{Method: "NewWriter", Folder: []byte("r0")}))
+	defer s.close()
+	if err := errors.Join(s.noteSteps([]byte{1}), os.Remove(must(filepath.Glob(base + "/r0/sender-*"))[0])); err != nil {
+		t.Fatal(err)
+	}
+	for s.writer.Alive() == nil { // From then on, each try to renew the lease shows as an error.
+		time.Sleep(10 * time.Millisecond)
+	}
+	if same, next, of04 := s.noteSteps([]byte{1}), s.noteSteps([]byte{2}), s.noteSteps(nil); same != nil || next == nil || of04 == nil {
+		t.Errorf("without a step: %v; with one: %v; from 0.4: %v", same, next, of04)
+	}
+}
+
 func TestVanishedServerIsGivenUp(t *testing.T) {
 	_, clientOut := pipe(t)
 	clientIn, serverOut := pipe(t)

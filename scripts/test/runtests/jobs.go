@@ -34,6 +34,11 @@ var jobs = []job{
 		commands: []string{"URBD_LIFE=1 " + endlessTest + "-run ^TestSchedule ./internal/backup/farcopy/e2e"},
 	},
 	{
+		name: "backup-folder", about: "power cuts after each step of a backup's folder, and changed bytes in each of its files",
+		variables: []variable{{"SEED", "1"}},
+		commands:  []string{endlessTest + "-run PowerCut|OneChangedByte ./internal/backup/folder -cuts 8 -bytes 100 -seed $SEED"},
+	},
+	{
 		name: "view-storm", about: "views and single backups of a real cluster under load while things break",
 		variables: []variable{{"SECONDS", "600"}, {"SEED", ""}},
 		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},
