@@ -8,6 +8,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -19,8 +20,7 @@ import (
 func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
 	if d.disk > state.Failed && !d.cache.failed {
 		if d.bad.Fail(s, d.c.now) {
-			d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
-				Why: fmt.Sprintf("the disk cannot read the %d bytes at offset %d", (s.End - s.From).Bytes(), s.From.Bytes())})
+			d.traceBadSector(s)
 		}
 		if d.upToDatePeer() == nil || !isTest && d.peersAnswerLooks() && d.bad.Count(d.c.now) < badblocks.Budget {
 			return true
@@ -28,6 +28,25 @@ func (d *Device) readFailed(s look.Span, isTest bool) (isBadSector bool) {
 	}
 	d.ioError(false)
 	return false
+}
+
+func (d *Device) traceBadSector(s look.Span) {
+	d.c.out.Trace = append(d.c.out.Trace, Transition{Kind: StBadSector, Vol: int(d.vol), Conn: -1,
+		Why: fmt.Sprintf("the disk cannot read the %d bytes at offset %d", (s.End - s.From).Bytes(), s.From.Bytes())})
+}
+
+// onSlowReadError lists a range that the disk was slow to fail. A drive may serve nothing else while it retries, so each
+// such read can have the disk left behind. The mend still ends, because its looks do not repeat a read that is listed.
+func (c *Core) onSlowReadError(ev *Event) {
+	d, s := c.device(ev.Vol), look.Span{From: ev.Sector, End: ev.Sector + unit.SectorsOf(uint64(ev.Bytes))}
+	if d != nil && d.disk > state.Failed && s.End <= d.size && d.bad.FailSlowly(s, c.now) {
+		d.traceBadSector(s)
+	}
+}
+
+// knowsUnreadable reports whether our disk answers a look without a read, because that would only be slow to fail again.
+func (d *Device) knowsUnreadable(kind look.Kind, s look.Span, mustRead bool) bool {
+	return kind == look.Sums && !mustRead && d.disk == state.UpToDate && d.bad.WouldFailSlowly(s)
 }
 
 // peersAnswerLooks reports whether every node in reach could take part in a mend.

@@ -6,18 +6,23 @@ import (
 	"github.com/urbd/urbd/replication/internal/cluster"
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/look"
 	"github.com/urbd/urbd/replication/state"
 )
 
 // This file leaves a disk behind that hangs (rule 40). Each node with a record watches its own disk, and says in its
 // standing when that has completed nothing for a while. Only the Primary acts on that, so two disks that hang together
 // cannot both be given up.
+//
+// The invariant: a disk is left behind after hangPatience only if something has waited for it all that time, and it has
+// done no part of any work. Nothing waits for the read of a look, which may be busy with a bad sector.
 
 // These times are in ns.
 const (
-	hangPatience = 5e9   // A disk hangs when it has had work and has completed nothing for so long.
-	workingPause = 1e9   // A disk that is to replace it has done its work, or has completed some within this time.
-	hangReview   = 250e6 // While a disk hangs and stays, the Primary looks so often whether it can go on without it.
+	hangPatience     = 5e9   // A disk hangs when it has had work and has completed nothing for so long.
+	lookHangPatience = 60e9  // That time holds instead while all its work are the reads of looks.
+	workingPause     = 1e9   // A disk that is to replace it has done its work, or has completed some within this time.
+	hangReview       = 250e6 // While a disk hangs and stays, the Primary looks so often whether it can go on without it.
 
 	firstRest   = 10e9   // A peer whose disk has hung for the second time is kept away for so long.
 	longestRest = 320e9  // That time doubles with each further hang, up to this one.
@@ -28,6 +33,8 @@ const (
 type diskWatch struct {
 	completions, seen uint32 // How many I/Os have ended, now and when we last looked.
 	since             int64  // Since then the disk has had work and has completed nothing. It is 0 while the disk is idle.
+	lookReads         int    // How many of the I/Os in flight are reads of looks.
+	onlyLooks         bool   // The disk has had no other work from since on.
 	hangs             bool
 	isGivenUp         bool  // The shell has been asked to give the disk up.
 	reviewAt          int64 // When leaveHungDisks is to run again, or 0.
@@ -36,21 +43,59 @@ type diskWatch struct {
 // watchDisk notes the progress of our disk. It runs at the end of each Ready, when all new I/O has been issued.
 func (d *Device) watchDisk() {
 	w, now := &d.watch, d.c.now
-	if w.completions != w.seen || w.since == 0 {
+	if w.completions != w.seen || w.since == 0 || w.onlyLooks && !w.hangs && !d.servesOnlyLooks() {
 		w.seen, w.since = w.completions, 0
 		if d.local > 0 || d.store.IsWriting() {
-			w.since = now
+			w.since, w.onlyLooks = now, d.servesOnlyLooks()
 		}
 	}
 	if w.since != 0 && !w.hangs {
-		d.c.wake(max(w.since+hangPatience, now+1))
+		d.c.wake(max(w.hangsAt(), now+1))
+	}
+}
+
+// servesOnlyLooks reports whether the disk has work for which nothing waits. A fail-over and the next connection do wait
+// for the looks of a peer that is lost.
+func (d *Device) servesOnlyLooks() bool {
+	return d.watch.lookReads > 0 && d.watch.lookReads == int(d.local) && !d.store.IsWriting() && d.c.orphansDone()
+}
+
+// countLook counts the begin or the end of a look's I/O. A look for holes reads no sector, so it is ordinary work.
+func (w *diskWatch) countLook(kind look.Kind, n int) {
+	if kind != look.Holes {
+		w.lookReads += n
+	}
+}
+
+// watchEndOfLook comes before the localDone of a look's I/O. A failed look is no progress for other work that waits. Otherwise
+// a drive that retries one bad sector after the other could keep applications waiting without a limit.
+func (d *Device) watchEndOfLook(kind look.Kind, errno int32) {
+	w := &d.watch
+	if errno != 0 && kind != look.Holes && (int(d.local) > w.lookReads || d.store.IsWriting()) {
+		w.completions--
+	}
+	w.countLook(kind, -1)
+}
+
+// hangsAt returns from when a disk that has work counts as hung, unless it completes some.
+func (w *diskWatch) hangsAt() int64 {
+	if w.onlyLooks {
+		return w.since + lookHangPatience
+	}
+	return w.since + hangPatience
+}
+
+// onDiskProgress counts a part of a long operation like a completion.
+func (c *Core) onDiskProgress(ev *Event) {
+	if d := c.device(ev.Vol); d != nil {
+		d.watch.completions++
 	}
 }
 
 // hangTimer has the rules run when our disk begins or ceases to hang. It returns the next deadline, or 0.
 func (d *Device) hangTimer() int64 {
 	w, now := &d.watch, d.c.now
-	hangs := d.recorded() && w.since != 0 && w.completions == w.seen && now >= w.since+hangPatience
+	hangs := d.recorded() && w.since != 0 && w.completions == w.seen && now >= w.hangsAt()
 	if hangs != w.hangs || w.reviewAt != 0 && now >= w.reviewAt {
 		w.hangs, w.reviewAt = hangs, 0
 		d.c.markRulesDue()

@@ -13,18 +13,23 @@ type EventKind uint8
 
 // The comment on each kind of event begins with the fields of Event that it uses.
 const (
-	EvNone        EventKind = iota
-	EvTick                  // The time that NextTimer returned has come.
-	EvRequest               // Vol, Tag, Op, Sector, Bytes, FUA, MayUnmap. A request has come from ublk.
-	EvDiskDone              // ID, Errno, Buf. A DiskIO has ended. Buf is set only if the effect asked for BufAlloc.
-	EvMetaDone              // ID, Errno. A MetaIO has ended.
-	EvPacket                // Conn, Stream, Packet, Buf. A packet has arrived. Its bulk payload, if any, is in Buf.
-	EvSent                  // ID. TCP has taken an Outbound that has an ID, so its buffer is free again.
-	EvConnUp                // Conn, Version, Features, Resolve. Both streams are up, the features are agreed, and the peer is authenticated.
-	EvConnDown              // Conn, Down, Cause, Why. Both streams are closed, and have no I/O in flight.
-	EvCommand               // Cmd. A command has been given.
-	EvHandlerDone           // ID, Errno (the exit code). A Handler has ended.
+	EvNone          EventKind = iota
+	EvTick                    // The time that NextTimer returned has come.
+	EvRequest                 // Vol, Tag, Op, Sector, Bytes, FUA, MayUnmap. A request has come from ublk.
+	EvDiskDone                // ID, Errno, Buf. A DiskIO has ended. Buf is set only if the effect asked for BufAlloc.
+	EvMetaDone                // ID, Errno. A MetaIO has ended.
+	EvPacket                  // Conn, Stream, Packet, Buf. A packet has arrived. Its bulk payload, if any, is in Buf.
+	EvSent                    // ID. TCP has taken an Outbound that has an ID, so its buffer is free again.
+	EvConnUp                  // Conn, Version, Features, Resolve. Both streams are up, the features are agreed, and the peer is authenticated.
+	EvConnDown                // Conn, Down, Cause, Why. Both streams are closed, and have no I/O in flight.
+	EvCommand                 // Cmd. A command has been given.
+	EvHandlerDone             // ID, Errno (the exit code). A Handler has ended.
+	EvDiskProgress            // Vol. The disk has done a part of an operation that has been under way for a while.
+	EvSlowReadError           // Vol, Sector, Bytes. The disk took SlowError or longer to fail a read, perhaps before its last attach.
 )
+
+// SlowError is the time in ns from which a failed read counts as slow. Drives retry a bad sector for 7 seconds and more.
+const SlowError = 1e9
 
 // Op is an operation on data, as ublk requests it or as the backing device performs it.
 type Op uint8

@@ -185,10 +185,19 @@ func (l *looking) ask() {
 			if nodes.Set(l.Tested)&p.conn.node() != 0 {
 				k.Flags |= lookIsTest
 			}
+			if l.MustRead {
+				k.Flags |= lookMustRead
+			}
 		}
 	}
-	if l.awaited&c.self() != 0 {
+	switch {
+	case l.awaited&c.self() == 0:
+	case d.knowsUnreadable(l.Kind, l.span(), l.MustRead || nodes.Set(l.Tested)&c.self() != 0):
+		l.take(look.Copy{Node: c.cfg.NodeID, IsUnreadable: true}, nil)
+		c.mayProceed = true
+	default:
 		d.local++
+		d.watch.countLook(l.Kind, 1)
 		io := DiskIO{Vol: d.vol, Op: OpRead, Sector: l.Sector, Bytes: l.Bytes, ID: makeID(idLook, 0, l.serial, 0)}
 		io.readFor(l.Kind)
 		c.out.Disk = append(c.out.Disk, io)
@@ -230,6 +239,7 @@ func (c *Core) lookDiskDone(ev *Event) {
 
 // copyOf turns the end of a look's read into our disk's answer.
 func (d *Device) copyOf(kind look.Kind, s look.Span, isTest bool, ev *Event) look.Copy {
+	d.watchEndOfLook(kind, ev.Errno)
 	ours := look.Copy{Node: d.c.cfg.NodeID}
 	switch {
 	case kind == look.Holes:

@@ -15,6 +15,7 @@ import (
 const (
 	lookKindMask = 0xff
 	lookIsTest   = 1 << 8 // The disk is given up if it cannot read the range.
+	lookMustRead = 1 << 9 // See look.Request.MustRead.
 )
 
 // These are the flags of a P_LOOK_REPLY. The data of a look come as a P_DATA_REPLY instead.

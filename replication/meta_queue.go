@@ -76,7 +76,9 @@ func (d *Device) carryOut(todo *store.Todo) {
 // onMetaDone handles the completion of a meta-data write.
 func (c *Core) onMetaDone(ev *Event) {
 	d := c.device(uint16(ev.ID.index()))
-	d.watch.completions++
+	if !d.store.IsApart() || int(d.local) == d.watch.lookReads { // A meta disk that works says nothing of the data disk.
+		d.watch.completions++
+	}
 	flushedData := d.store.IsWritingDurably() && d.conf.MDFlushes && !d.store.IsApart()
 	if ev.Errno != 0 && ev.Errno != errNoSpace && flushedData { // A want of space stops the write, and not its flush.
 		d.flushResult(ev.Errno)

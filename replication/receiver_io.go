@@ -129,7 +129,14 @@ func (c *Core) startPeerRead(r *peerReq) {
 	case r.kind == prRSRead && d.bad.HasJustFailed(look.Span(r.span()), c.now) && r.goesPastBadSectors():
 		c.goPastBadSector(r)
 		return
+	case r.kind == prCSum && d.bad.MayFailSlowly(look.Span(r.span())):
+		c.peerReqFailed(r) // The resync then copies the range, whatever its checksum.
+		return
+	case r.kind == prLook && d.knowsUnreadable(r.lookKind(), look.Span(r.span()), r.flags&(lookIsTest|lookMustRead) != 0):
+		c.answerLook(r, lookUnreadable, look.Sum{})
+		return
 	case r.kind == prLook:
+		d.watch.countLook(r.lookKind(), 1)
 		io.readFor(r.lookKind())
 	case !r.mapFirst:
 		io.Buf = BufRef{Kind: BufAlloc}

@@ -39,6 +39,10 @@ func (c *Core) Step(ev *Event) {
 		c.onDiskDone(ev)
 	case EvMetaDone:
 		c.onMetaDone(ev)
+	case EvDiskProgress:
+		c.onDiskProgress(ev)
+	case EvSlowReadError:
+		c.onSlowReadError(ev)
 	case EvPacket:
 		c.onPacket(ev)
 	case EvSent:

@@ -55,7 +55,8 @@ func (r *resource) noteForMends(t replication.Transition) {
 	if isNewlyBad {
 		r.startMendLoop()
 	}
-	if isNewlyBad || t.Kind == replication.StRole || t.Kind == replication.StPeerRole || t.Kind == replication.StPeerDisk {
+	if isNewlyBad || t.Kind == replication.StRole || t.Kind == replication.StPeerRole || t.Kind == replication.StDisk ||
+		t.Kind == replication.StPeerDisk {
 		select {
 		case r.mends.due <- struct{}{}:
 		default:

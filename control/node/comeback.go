@@ -82,6 +82,13 @@ func (r *resource) hasComeBack(v *volume) bool {
 	return v.disk != nil && v.comeback.hangs > 0
 }
 
+// awaitsComeback reports whether the disk of a volume is to be attached again.
+func (r *resource) awaitsComeback(v *volume) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return v.comeback.disk != nil
+}
+
 // unbarComeback is called when a detach has been refused.
 func (r *resource) unbarComeback(v *volume) {
 	r.mu.Lock()

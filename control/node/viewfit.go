@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/internal/view/protocol"
 	"github.com/urbd/urbd/internal/view/views"
@@ -99,36 +100,64 @@ func (r *resource) mendForView(p protocol.Place) error {
 	}
 	first, end := unit.Outward(unit.SectorsOf(uint64(p.Offset)), unit.SectorsOf(uint64(min(p.Length, 8*mend.ExtentBytes)+unit.SectorSize-1)))
 	span := look.Span{From: first.Sector(), End: min(end.Sector(), s.Devices[i].Size)}
-	report, err := r.copiesOf(p.Volume).Compare(ctx, mend.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
-	switch {
-	case err != nil && !errors.Is(err, mend.ErrInterrupted):
-		return err
-	case slices.ContainsFunc(report.Blocks, mend.Block.IsLost):
-		return fmt.Errorf("no disk in reach can read it. See 'urbdadm health %s'", r.name())
-	case slices.ContainsFunc(report.Blocks, mend.Block.Differs):
-		return fmt.Errorf("the other copies differ there. Run 'urbdadm scrub %s'", r.name())
-	}
-	return r.awaitReadable(ctx, p.Volume, span)
-}
-
-func (r *resource) awaitReadable(ctx context.Context, volume int, span look.Span) error {
-	overlaps := func(bad look.Span) bool { return bad.From < span.End && span.From < bad.End }
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	isCompared := false
+	for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
 		s := r.status()
-		isBad := slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
-			return d.Vol == volume && slices.ContainsFunc(d.Unreadable, overlaps)
-		})
-		hasPrimary := s.Role == state.Primary || slices.ContainsFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary })
+		isInUse, err := r.diskIsInUse(ctx, s, p.Volume)
 		switch {
-		case !isBad:
+		case err != nil:
+			return err
+		case !isInUse: // A drive that is busy with a bad sector can be left behind for a while.
+			isCompared = false
+		case !isCompared:
+			if isCompared, err = r.compareForView(ctx, p.Volume, span); err != nil {
+				return err
+			}
+		case !listsUnreadable(s, p.Volume, span):
 			return nil
-		case !hasPrimary:
+		case s.Role != state.Primary && !slices.ContainsFunc(s.Conns, func(c replication.ConnStatus) bool { return c.Role == state.Primary }):
 			return errors.New("it is mended as soon as a node is Primary. Until then, use another node")
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return fmt.Errorf("it is not mended yet: %w. See 'urbdadm health %s'", ctx.Err(), r.name())
+		if err := pause.For(ctx, delay); err != nil {
+			return fmt.Errorf("it is not mended yet: %w. See 'urbdadm health %s'", err, r.name())
 		}
 	}
+}
+
+// diskIsInUse reports whether our disk takes part in looks. It returns an error if the disk is not going to come back.
+func (r *resource) diskIsInUse(ctx context.Context, s *replication.Status, volume int) (bool, error) {
+	i := slices.IndexFunc(s.Devices, func(d replication.DeviceStatus) bool { return d.Vol == volume })
+	if i < 0 {
+		return false, errors.New("the volume has changed meanwhile")
+	}
+	if disk := s.Devices[i].Disk; disk > state.Failed || disk == state.Attaching {
+		return disk == state.UpToDate, nil
+	}
+	v := r.volumeByNumber(volume)
+	wasLeftBehind, err := r.currentEngine().DiskWasLeftBehind(ctx, uint16(volume))
+	if err == nil && !wasLeftBehind && (v == nil || !r.awaitsComeback(v)) {
+		err = fmt.Errorf("the disk was given up. See 'urbdadm health %s'", r.name())
+	}
+	return false, err
+}
+
+// compareForView has the core meet the bad sectors of a range. It returns an error if one of them cannot be mended.
+func (r *resource) compareForView(ctx context.Context, volume int, span look.Span) (isCompared bool, _ error) {
+	report, err := r.copiesOf(volume).Compare(ctx, mend.Range{Offset: span.From.Bytes(), Bytes: uint32((span.End - span.From).Bytes())})
+	switch {
+	case err != nil && !errors.Is(err, mend.ErrInterrupted):
+		return false, err
+	case slices.ContainsFunc(report.Blocks, mend.Block.IsLost):
+		return false, fmt.Errorf("no disk in reach can read it. See 'urbdadm health %s'", r.name())
+	case slices.ContainsFunc(report.Blocks, mend.Block.Differs):
+		return false, fmt.Errorf("the other copies differ there. Run 'urbdadm scrub %s'", r.name())
+	}
+	return err == nil, nil
+}
+
+func listsUnreadable(s *replication.Status, volume int, span look.Span) bool {
+	overlaps := func(bad look.Span) bool { return bad.From < span.End && span.From < bad.End }
+	return slices.ContainsFunc(s.Devices, func(d replication.DeviceStatus) bool {
+		return d.Vol == volume && slices.ContainsFunc(d.Unreadable, overlaps)
+	})
 }

@@ -25,6 +25,9 @@ var (
 // diskPatience is how long the disk may take for one request.
 const diskPatience = 30 * time.Second
 
+// slowRequest is the time from which a request may be one that the drive retries.
+const slowRequest = time.Second
+
 // ask runs a system call on the disk. No signal ends such a call while the disk hangs, so it is left behind if the view
 // fails or the patience ends. It may write to its buffer later, when no read of this view succeeds any more.
 func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
@@ -35,7 +38,7 @@ func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	ended := make(chan error, 1)
+	ended, begun := make(chan error, 1), time.Now()
 	go func() {
 		var err error
 		if closed := raw.Control(func(fd uintptr) { err = call(int(fd)) }); closed != nil {
@@ -49,6 +52,9 @@ func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
 	case err := <-ended:
 		return err
 	case <-v.view.broken:
+		if time.Since(begun) >= slowRequest { // The drive may have been left behind over a bad sector, which is then to be mended.
+			_ = tell(v.view.resource, at, time.Second)
+		}
 		return v.view.err
 	case <-patience.C:
 		_ = tell(v.view.resource, at, time.Second) // The daemon then waits for the disk too, and gives it up.

@@ -29,8 +29,21 @@ func (d *Device) Complete(t uring.Token, res int32, _ uint32) {
 		} else {
 			d.ended(o)
 		}
+	} else {
+		d.tellProgress(o)
 	}
 	d.pump()
+}
+
+// tellProgress follows a part of an operation that may take many seconds as a whole. A survey is no proof of progress,
+// because it need not touch the disk.
+func (d *Device) tellProgress(o *op) {
+	if o.errno != 0 || o.code == opWrite || o.code == opSurvey || o.code == opNop {
+		return
+	}
+	if w, ok := d.events.(Watcher); ok {
+		w.DiskProgress(o.id)
+	}
 }
 
 // again tells whether the part is not through: then it was submitted again.
@@ -47,7 +60,7 @@ func (d *Device) again(l *lane, res int32) bool {
 				return d.failed(l, errno)
 			}
 		}
-		return false
+		return d.zeroNextPart(l)
 	case res == 0 && l.n > 0:
 		o.fail(int32(unix.EIO)) // the device is shorter than it was
 		return false
@@ -87,16 +100,26 @@ func (d *Device) failed(l *lane, errno unix.Errno) bool {
 		}
 	case unix.EOPNOTSUPP, unix.ENOSYS, unix.ENOTTY:
 		if o.phase == mainPart && o.errno == 0 && d.otherWay(o) {
+			d.endZeroersTurn(o)
 			o.begin(mainPart)
-			d.queue(o)
+			d.queueZeroing(o)
 			return false
 		}
 	}
+	d.endZeroersTurn(o)
 	if d.flushesPageCache(o) || o.file == d.data && o.phase == postflush {
 		d.writeBackFailed = true
 	}
+	if w, ok := d.events.(Watcher); ok && o.code == opRead && o.stage == noStage && isMediumError(errno) {
+		w.ReadFailed(o.id, o.off, o.n)
+	}
 	o.fail(int32(errno))
 	return false
+}
+
+// isMediumError reports whether a bad sector can be the cause of a failed read.
+func isMediumError(errno unix.Errno) bool {
+	return errno == unix.EIO || errno == unix.ENODATA || errno == unix.EILSEQ || errno == unix.EBADMSG || errno == unix.ETIMEDOUT
 }
 
 // otherWay changes how o discards or zeroes: for the file that way is closed from now on.

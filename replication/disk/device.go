@@ -15,6 +15,14 @@ type Events interface {
 	DiskDone(id uint64, errno int32)
 }
 
+// Watcher is an Events that wants to tell a slow disk from a dead one. It is called like DiskDone, and before it.
+type Watcher interface {
+	// DiskProgress says that an operation of several parts or stages, other than a write, has done one of them.
+	DiskProgress(id uint64)
+	// ReadFailed says that the data device itself has failed a read, also if that was after GiveUp.
+	ReadFailed(id uint64, off, n uint64)
+}
+
 // Options of a Device.
 type Options struct {
 	Lanes int // operations in the kernel at a time; 0: what the device takes, at most 256
@@ -57,6 +65,9 @@ type Device struct {
 
 	flusher  *op  // The one operation that may flush the page cache now.
 	flushers fifo // The operations that wait for it.
+
+	zeroer  *op  // The one operation that zeroes in parts now.
+	zeroers fifo // The operations that wait for it.
 
 	flushes []*op // With direct I/O: the flushes of the data device that are under way, oldest first.
 }
@@ -128,7 +139,13 @@ func (d *Device) WriteZeroes(id uint64, off, n uint64, mayUnmap, fua bool) {
 	if mayUnmap {
 		o.code = opPunch
 	}
-	d.submit(d.possible(o))
+	if d.possible(o); o.errno != 0 || !o.zeroesInParts() {
+		d.submit(o)
+		return
+	}
+	d.busy++
+	d.queueZeroing(o)
+	d.pump()
 }
 
 // WriteMeta writes mem at byte off of the meta-data device; nil is only a

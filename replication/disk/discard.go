@@ -82,6 +82,7 @@ func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 
 // nextStage goes on with a discard. It returns false when it has ended.
 func (d *Device) nextStage(o *op) bool {
+	d.tellProgress(o)
 	if o.stage >= findingHole {
 		return d.nextClearStage(o)
 	}
@@ -129,7 +130,7 @@ func (d *Device) zero(o *op, s stage, r span) bool {
 	}
 	o.code, o.mem, o.off, o.n = opPunch, nil, r.from, r.end-r.from
 	d.possible(o).begin(mainPart)
-	d.queue(o)
+	d.queueZeroing(o)
 	return true
 }
 

@@ -174,3 +174,44 @@ func TestDiscard_SeveralAreRefusedAtOnce(t *testing.T) {
 		t.Error("a discard that the ioctl has refused is tried again")
 	}
 }
+
+// watcher counts what a Device tells beside the ends of its operations.
+type watcher struct {
+	*bench
+	parts int
+}
+
+func (w *watcher) DiskProgress(uint64) { w.parts++ }
+
+func (w *watcher) ReadFailed(_, _, _ uint64) {}
+
+func TestLongOperationsShowTheirProgress(t *testing.T) {
+	const size = 4 * zeroingPart
+	for name, c := range map[string]struct {
+		discards bool
+		do       func(*Device)
+		least    int
+	}{
+		"a discard that is read back":    {true, func(d *Device) { d.Discard(1, 0, size, false) }, size / scratchSize},
+		"a discard on a disk without":    {false, func(d *Device) { d.Discard(1, 0, size, false) }, 3},
+		"two such discards":              {false, func(d *Device) { d.Discard(4, 0, size/2, true); d.Discard(1, size/2, size/2, false) }, 2},
+		"a zeroing that keeps its space": {true, func(d *Device) { d.WriteZeroes(1, 0, size, false, false) }, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFile(t, quickDir(t), size)
+			f.block, f.limits.Discard = true, c.discards
+			w := &watcher{bench: newBench(t, f, f, Options{})}
+			w.dev.events, w.dev.trim = w, (&moody{t: t, f: f}).trim
+			last := w.mem.Bytes()[:4096]
+			w.dev.Write(2, size-4096, fill(last, 1), false)
+			w.run()
+			c.do(w.dev)
+			w.run()
+			w.dev.Read(3, size-4096, last)
+			w.run()
+			if w.done[1] != 0 || w.parts < c.least || !bytes.Equal(last, make([]byte, 4096)) {
+				t.Errorf("it ended with %d after %d signs of progress, and left %x", w.done[1], w.parts, last[:4])
+			}
+		})
+	}
+}

@@ -16,7 +16,7 @@ func (d *Device) GiveUp(refers func(id uint64, mem []byte)) {
 		}
 	}
 	d.giveUpHeldFlushes()
-	for _, q := range []*fifo{&d.flushers, &d.waiting, &d.lookers, &d.surveys.served, &d.surveys.waiting} {
+	for _, q := range []*fifo{&d.flushers, &d.waiting, &d.lookers, &d.zeroers, &d.surveys.served, &d.surveys.waiting} {
 		for q.head != nil {
 			o := q.head
 			q.pop()

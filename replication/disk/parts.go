@@ -138,9 +138,9 @@ func (d *Device) send(l *lane) {
 	case o.code == opDiscard:
 		d.trim(s, fd, o.off, o.n)
 	case o.code == opPunch:
-		s.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, int64(l.n))
+		s.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, int64(d.zeroedAtOnce(l)))
 	case o.code == opZeroRange:
-		s.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, at, int64(l.n))
+		s.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, at, int64(d.zeroedAtOnce(l)))
 	case o.code == opNop:
 		s.Nop()
 	default:

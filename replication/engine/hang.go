@@ -165,6 +165,7 @@ func (e *Engine) clearDiskLimits(cmd *replication.Command) {
 		}
 		if cmd.Kind == replication.CmdAttach && int(v.vol) == cmd.Vol && v.hang.isReturning {
 			v.hang.awaited, v.hang.isReturning = 0, false
+			v.tellKeptErrors()
 		}
 	}
 }

@@ -19,6 +19,7 @@ func (e *Engine) leaveDisksBehind(trace []replication.Transition) {
 		e.box.self(func() { // giveUp steps the core, whose effects are still being carried out now.
 			if hung != nil && v.disk == hung && !v.lost() {
 				v.hang.wasLeftBehind = true
+				v.keepListedErrors()
 				v.giveUp()
 			}
 		})

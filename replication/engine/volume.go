@@ -31,6 +31,8 @@ type volume struct {
 	progress map[uint8]progress // The progress of resyncs, by node-id.
 	degraded uint64             // A bit for each node-id; see noteDegraded.
 	changes  *grains.Set        // If it is not nil, each write to the disk is added to it. It ends with the disk.
+
+	keptErrors []look.Span // What the disk that was last left behind has failed to read.
 }
 
 // volume finds a volume by its number. There are so few that a linear search is enough.

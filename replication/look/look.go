@@ -55,6 +55,9 @@ type Request struct {
 	Keeps bool
 	// Tested has a bit for a node whose disk is given up if it cannot read the range, unless it is the last good one.
 	Tested uint32
+	// MustRead has every disk read the range. Otherwise a disk that was slow to fail a read within the range says at once
+	// that it cannot read it, although an application may have written there since.
+	MustRead bool
 	// Expected makes this a look with a replacement. It has the Copies of an earlier look at the Sums of the same range.
 	Expected []Copy
 }

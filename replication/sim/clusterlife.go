@@ -81,7 +81,7 @@ func LiveCluster(o Options) (l Life) {
 	if o.Aimed {
 		s.takeAim(o.Seed, o.calm)
 	}
-	if s.hasRot = o.Rot; o.Rot {
+	if s.hasRot = o.Rot; o.Rot || o.Sick {
 		s.answerLooks()
 		defer s.endJobs()
 	}

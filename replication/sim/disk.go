@@ -33,6 +33,9 @@ type Disk struct {
 	full                   bool                   // Writes of data fail for lack of space.
 	stuck                  int64                  // No new I/O completes before this time.
 
+	retries     int64 // A read of a bad sector takes this long to fail.
+	retryBlocks bool  // No new I/O completes meanwhile.
+
 	metaLingers int64 // A write of meta data is reported this long after it has reached the disk.
 
 	// If delay is set, it returns extra latency for a single operation on data, so later operations may overtake it.
@@ -111,6 +114,17 @@ func (d *Disk) latencyOf(op replication.Op) int64 {
 		return d.latency()
 	}
 	return d.latency() + d.delay(op)
+}
+
+// retryOf returns for how long the disk retries an operation that begins now.
+func (d *Disk) retryOf(io *replication.DiskIO) int64 {
+	if d.retries == 0 || io.Op != replication.OpRead || io.MapOnly || !hits(d.unreadable, io.Sector, int(io.Bytes/unit.SectorSize)) {
+		return 0
+	}
+	if d.retryBlocks {
+		d.stuck = max(d.stuck, d.w.now) + d.retries
+	}
+	return d.retries
 }
 
 // errno draws the result of an operation on data: 0 for success, or an error number.

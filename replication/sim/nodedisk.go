@@ -66,7 +66,9 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	v.ios = append(v.ios, io)
 	v.inflight++
 	life := n.life
-	n.w.after(d.latencyOf(io.Op), func() {
+	latency := d.latencyOf(io.Op)
+	retry := d.retryOf(&io)
+	n.w.after(latency+retry, func() {
 		if n.life != life {
 			return
 		}
@@ -75,6 +77,13 @@ func (n *Node) startDisk(io replication.DiskIO) {
 		v.forget(io.ID)
 		if io.MapOnly {
 			n.step(&replication.Event{Kind: replication.EvDiskDone, ID: io.ID, Zero: hole})
+			return
+		}
+		if retry >= replication.SlowError && hits(d.unreadable, io.Sector, sectors) {
+			n.w.Cover["a read error comes late"]++
+			n.step(&replication.Event{Kind: replication.EvSlowReadError, Vol: io.Vol, Sector: io.Sector, Bytes: io.Bytes})
+		}
+		if n.life != life {
 			return
 		}
 		n.finishDisk(v, &io, x, sectors)

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"github.com/urbd/urbd/internal/scrub/mend"
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/unit"
 )
@@ -47,6 +48,10 @@ func equipForSickness(conf *PairConfig) {
 
 // sickChapter begins with a whole cluster, and ends with one.
 func (s *saga) sickChapter() {
+	if s.dice.Chance(0.25) {
+		s.lateErrorChapter()
+		return
+	}
 	p, x, k := s.writesSoon(s.Nodes, "a whole cluster"), s.anyNode(), &sicknesses[s.dice.Intn(len(sicknesses))]
 	for x == p && !k.mayHitPrimary {
 		x = s.anyNode()
@@ -76,6 +81,43 @@ func (s *saga) sickChapter() {
 	s.resumePromise()
 }
 
+// lateErrorChapter gives one disk a bad sector that takes long to fail. Applications have to go on, and the sector has to be
+// mended. The shell of the simulator cannot give a disk up, so only a Secondary's disk blocks while it retries.
+func (s *saga) lateErrorChapter() {
+	const around, mendedWithin = 256, 30 * 60 * Second // A peer that was dropped often rests for minutes.
+	p, x := s.writesSoon(s.Nodes, "a whole cluster"), s.anyNode()
+	healthy := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n == x })
+	if s.client(x) || !slices.ContainsFunc(healthy, func(n *Node) bool { return !s.client(n) }) {
+		return
+	}
+	vol, at := s.dice.Intn(len(x.vols)), unit.Sector(s.dice.Between(unit.SectorsPerBit, int64(s.Conf.Sectors)-1))
+	d, from := x.vols[vol].disk, at/around*around
+	d.unreadable, d.retries = append(d.unreadable, sectorRange{at, at + 1}), s.dice.Between(2*Second, 30*Second)
+	d.retryBlocks = x != p && s.areMajority(healthy) && s.dice.Chance(0.5)
+	s.tracef("sickness: sector %d of n%d fails after %d ms, and blocks the disk: %v", at, x.ID, d.retries/1e6, d.retryBlocks)
+	limit := int64(longestStall)
+	if d.retryBlocks { // The disk makes progress between two retries, and a write has up to three steps on it for each volume.
+		limit *= 3 * int64(len(x.vols))
+	}
+	scrub, isBusy := &job{isDone: true}, s.dice.Chance(0.7)
+	for end := s.now + mendedWithin; len(d.unreadable) > 0 || !scrub.isDone; s.Run(s.dice.Between(Second, 5*Second)) {
+		if s.now > end {
+			s.failf("a sector of node %d that is slow to fail is not mended\n%s", x.ID, s.Dump())
+		}
+		if scrub.isDone {
+			scrub = p.vols[vol].scrub(mend.Range{Offset: from.Bytes(), Bytes: uint32(min(around, s.Conf.Sectors-from).Bytes())}, onlyUnreadable)
+		}
+		if isBusy {
+			s.writesWithin(limit, []*Node{p}, "a bad sector is slow to fail")
+		}
+	}
+	s.Cover["a sector that is slow to fail is mended"]++
+	s.Run(max(d.stuck-s.now, 0) + d.retries)
+	d.retries = 0
+	s.repair()
+	s.resumePromise()
+}
+
 // areMajority reports whether some nodes have most of the disks, or half of them and all tie-breakers.
 func (s *saga) areMajority(some []*Node) bool {
 	disks, clients := 0, 0
@@ -97,13 +139,17 @@ func (s *saga) areMajority(some []*Node) bool {
 // writesSoon fails the life unless one of the nodes has written to each volume within longestStall, and returns that
 // node. If none of them is Primary, one of them tries to be promoted again and again.
 func (s *saga) writesSoon(among []*Node, while string) *Node {
-	n, end := among[s.dice.Intn(len(among))], s.now+longestStall
+	return s.writesWithin(longestStall, among, while)
+}
+
+func (s *saga) writesWithin(limit int64, among []*Node, while string) *Node {
+	n, end := among[s.dice.Intn(len(among))], s.now+limit
 	if i := slices.IndexFunc(among, func(n *Node) bool { return n.Core.Primary() }); i >= 0 {
 		n = among[i]
 	}
 	for left := n.vols; len(left) > 0; s.Run(Second / 20) {
 		if s.now > end {
-			s.failf("node %d has not written within %d s: %s\n%s", n.ID, longestStall/Second, while, s.Dump())
+			s.failf("node %d has not written within %d s: %s\n%s", n.ID, limit/Second, while, s.Dump())
 		}
 		if !n.open() {
 			s.promote(n)

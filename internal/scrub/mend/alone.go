@@ -21,7 +21,8 @@ const allPlaces = math.MaxInt32
 // NewTurns returns the Turns of a resource.
 func NewTurns() Turns { return Turns{semaphore.NewWeighted(allPlaces)} }
 
-// Of returns v, but a look at a sector that no disk could read is repeated while no other look is under way.
+// Of returns v, but a look at a sector that no disk could read is repeated while no other look is under way, and
+// without regard to what the disks remember of that sector.
 func (t Turns) Of(v Volume) Volume {
 	return func(ctx context.Context, r look.Request, data []byte) (look.Result, error) {
 		taking := func(places int64) (look.Result, error) {
@@ -36,6 +37,7 @@ func (t Turns) Of(v Volume) Volume {
 		if err != nil || seen.Outcome != look.Seen || !isSector || !(Block{Copies: seen.Copies}).IsLost() {
 			return seen, err
 		}
+		r.MustRead = true
 		return taking(allPlaces)
 	}
 }

@@ -117,11 +117,13 @@ var ErrNotTaken = errors.New("the block was written, but not every disk reads it
 // replace writes a block if its copies have not changed, and reads it back.
 func (v Volume) replace(ctx context.Context, b Block, data []byte) error {
 	request := b.request(look.Sums)
-	request.Expected = b.Copies
+	request.Expected, request.MustRead = b.Copies, b.IsLost() // Zeroes replace only what no disk can read now.
 	if _, err := v.look(ctx, request, data); err != nil {
 		return err
 	}
-	seen, err := v.look(ctx, b.request(look.Sums), nil)
+	request = b.request(look.Sums)
+	request.MustRead = true
+	seen, err := v.look(ctx, request, nil)
 	after := Block{b.Range, seen.Copies, seen.Disks}
 	switch {
 	case err != nil || after.isSound():

@@ -7,6 +7,7 @@
 //  2. A place counts once toward the budget, however often it fails while it is open. A single block goes on
 //     counting for a day. A larger range does not, because the kernel fails all requests that it has merged with a bad one.
 //  3. The list has at most Budget entries.
+//  4. An open entry remembers the narrowest read of it that was slow to fail, so that a look need not repeat that read.
 //
 // A List lives as long as its disk is attached. The package is pure. Times are nanoseconds on the caller's clock.
 package badblocks
@@ -34,11 +35,15 @@ type entry struct {
 	failedAt int64
 	isOpen   bool
 	isBlock  bool // A read of one block at most has failed here.
+
+	slow look.Span // The read that took long to fail here. It is empty if there was none.
 }
 
 func (e entry) overlaps(s look.Span) bool { return e.isOpen && e.From < s.End && e.End > s.From }
 
 func (e entry) isWithin(s look.Span) bool { return e.isOpen && e.From >= s.From && e.End <= s.End }
+
+func (e entry) isSlow() bool { return e.isOpen && e.slow != look.Span{} }
 
 func (e entry) counts(now int64) bool { return e.isOpen || e.isBlock && now-e.failedAt < day }
 
@@ -52,6 +57,9 @@ func (l *List) Fail(s look.Span, now int64) (isNew bool) {
 	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.overlaps(s) }); i >= 0 {
 		e := &l.entries[i]
 		if failed.isWithin(e.Span) {
+			if e.slow == s {
+				failed.slow = s
+			}
 			*e = failed
 		}
 		e.failedAt = now
@@ -63,6 +71,25 @@ func (l *List) Fail(s look.Span, now int64) (isNew bool) {
 	}
 	l.entries = append(l.entries, failed)
 	return true
+}
+
+// FailSlowly is Fail for a read that the disk took long to fail.
+func (l *List) FailSlowly(s look.Span, now int64) (isNew bool) {
+	isNew = l.Fail(s, now)
+	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.isOpen && e.Span == s }); i >= 0 {
+		l.entries[i].slow = s
+	}
+	return isNew
+}
+
+// WouldFailSlowly reports whether the range has all of a read that was slow to fail, and has not been read since.
+func (l *List) WouldFailSlowly(s look.Span) bool {
+	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && s.From <= e.slow.From && e.slow.End <= s.End })
+}
+
+// MayFailSlowly reports whether the range has a part of such a read.
+func (l *List) MayFailSlowly(s look.Span) bool {
+	return slices.ContainsFunc(l.entries, func(e entry) bool { return e.isSlow() && e.overlaps(s) })
 }
 
 // Read notes a read that has succeeded, and reports whether that has closed an entry. An entry that is read in parts,

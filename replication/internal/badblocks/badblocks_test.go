@@ -68,3 +68,18 @@ func TestOnlyASingleBlockRests(t *testing.T) {
 		t.Error("the bad block does not rest by itself, and for a while")
 	}
 }
+
+func TestSlowFailureIsRememberedUntilItsRangeIsRead(t *testing.T) {
+	var l List
+	l.FailSlowly(span(0, 128), 1)
+	l.Fail(span(0, 128), 2)
+	if !l.WouldFailSlowly(span(0, 2048)) || l.WouldFailSlowly(span(0, 8)) || !l.MayFailSlowly(span(0, 8)) {
+		t.Error("only a range that has the whole failed read is known to fail")
+	}
+	if l.Read(span(0, 120)); l.WouldFailSlowly(span(120, 128)) {
+		t.Error("the last block counts as unreadable, although no read of it has failed")
+	}
+	if l.Read(span(120, 128)); l.WouldFailSlowly(span(0, 2048)) {
+		t.Error("the range was read, and still counts as unreadable")
+	}
+}

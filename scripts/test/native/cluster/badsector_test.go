@@ -62,8 +62,7 @@ func (v patterned) reads(offset int64) {
 	}
 }
 
-// isMended waits until no disk has a bad sector, and checks that all disks have the pattern, and that none was given up.
-func (v patterned) isMended() {
+func (v patterned) awaitNoBadSector() {
 	v.Helper()
 	for _, n := range v.c.WithDisk() {
 		lab.Eventually(v, time.Minute, "no bad sector on "+n.Name, func() error {
@@ -73,6 +72,12 @@ func (v patterned) isMended() {
 			return nil
 		})
 	}
+}
+
+// isMended waits until no disk has a bad sector, and checks that all disks have the pattern, and that none was given up.
+func (v patterned) isMended() {
+	v.Helper()
+	v.awaitNoBadSector()
 	v.c.InSync()
 	for _, n := range v.c.WithDisk() {
 		lab.SameData(v, v.c.Nodes[0].Disk(0), n.Disk(0), patternBlocks*4096)

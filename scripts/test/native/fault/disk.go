@@ -18,6 +18,8 @@ import (
 type disk struct {
 	store *os.File // what the disk holds, cache included
 
+	retrying sync.RWMutex // A retry that blocks the disk holds it.
+
 	mu      sync.Mutex
 	fault   DiskFault
 	changed chan struct{}    // closed when fault changes
@@ -35,6 +37,8 @@ type DiskFault struct {
 	MiBPerSecond       int           // the most that reads and writes transfer together; 0 is no limit
 	Hang               bool          // requests wait until the fault changes
 	HangFlush          bool          // only flushes wait like that
+	Retry              time.Duration // how long a read of a bad sector takes to fail
+	RetryBlocks        bool          // all other requests wait meanwhile, as on most drives
 }
 
 // cacheBlock is what is written as a whole, or not at all, when the power fails.
@@ -75,6 +79,18 @@ func (d *disk) hasBadSector(at, n int64) bool {
 	return false
 }
 
+// retry takes the time that the disk needs to give up on a bad sector.
+func (d *disk) retry() {
+	d.mu.Lock()
+	f := d.fault
+	d.mu.Unlock()
+	if f.RetryBlocks {
+		d.retrying.Lock()
+		defer d.retrying.Unlock()
+	}
+	time.Sleep(f.Retry)
+}
+
 // remap ends the bad sectors that a write covers. The caller holds mu.
 func (d *disk) remap(at, n int64) {
 	maps.DeleteFunc(d.bad, func(sector int64, _ bool) bool { return sector*sectorSize >= at && (sector+1)*sectorSize <= at+n })
@@ -105,6 +121,8 @@ func (d *disk) cutPower(r *rand.Rand) (lost int, err error) {
 
 // admit waits as long as the disk makes a request wait, and returns what it gets.
 func (d *disk) admit(which func(*DiskFault) syscall.Errno, from, n int64) (errno syscall.Errno, drop bool) {
+	d.retrying.RLock()
+	defer d.retrying.RUnlock()
 	for waited := false; ; {
 		d.mu.Lock()
 		f, changed := d.fault, d.changed
@@ -146,6 +164,7 @@ func (d *disk) read(b []byte, at int64) syscall.Errno {
 		return errno
 	}
 	if d.hasBadSector(at, int64(len(b))) {
+		d.retry()
 		return unix.EIO
 	}
 	d.transfer(len(b))

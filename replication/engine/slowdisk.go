@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/look"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file tells the core what distinguishes a slow disk from a dead one: progress within a long operation, and read errors
+// that come late. The core forgets a disk's bad sectors at the detach, so the volume keeps them for a disk that comes back.
+
+const (
+	// progressMattersAfter is the age in ns from which the parts of an operation are told to the core.
+	progressMattersAfter = 100e6
+	// mostKeptErrors keeps a disk whose whole queue has timed out from using up its budget of errors.
+	mostKeptErrors = 32
+)
+
+// DiskProgress implements disk.Watcher.
+func (v *volume) DiskProgress(id uint64) {
+	e := v.e
+	if x := &e.ios.all[id]; x.lost == nil && e.now-x.begun >= progressMattersAfter {
+		e.event(replication.EvDiskProgress).Vol = v.vol
+		e.step()
+	}
+}
+
+// ReadFailed implements disk.Watcher.
+func (v *volume) ReadFailed(id uint64, off, n uint64) {
+	s := look.Span{From: unit.SectorsOf(off), End: unit.SectorsOf(off + n)}
+	switch x := &v.e.ios.all[id]; {
+	case x.lost != nil:
+		v.keepError(s)
+	case v.e.now-x.begun >= replication.SlowError:
+		v.tellSlowError(s)
+	}
+}
+
+func (v *volume) keepError(s look.Span) {
+	if len(v.keptErrors) < mostKeptErrors && !slices.Contains(v.keptErrors, s) {
+		v.keptErrors = append(v.keptErrors, s)
+	}
+}
+
+// keepListedErrors keeps what the core has listed of a disk that is about to be left behind. It leaves room for the errors
+// that are yet to come.
+func (v *volume) keepListedErrors() {
+	v.keptErrors = nil
+	for _, d := range v.e.status().Devices {
+		if d.Vol == int(v.vol) {
+			v.keptErrors = slices.Clone(d.Unreadable[:min(len(d.Unreadable), mostKeptErrors/2)])
+		}
+	}
+}
+
+// tellKeptErrors follows the attach of a disk that has come back. If that attach has failed, the core ignores them.
+func (v *volume) tellKeptErrors() {
+	for _, s := range v.keptErrors {
+		v.tellSlowError(s)
+	}
+}
+
+func (v *volume) tellSlowError(s look.Span) {
+	ev := v.e.event(replication.EvSlowReadError)
+	ev.Vol, ev.Sector, ev.Bytes = v.vol, s.From, uint32((s.End - s.From).Bytes())
+	v.e.step()
+}
