@@ -258,7 +258,7 @@ func (d *Device) refuseAttach(a *Attach) string {
 		return fmt.Sprintf("Can only attach to data with current UUID=%016X", exposed)
 	}
 	if shown := d.blockInUse(); shown != 0 && a.Limits.LogicalBlock > shown {
-		return fmt.Sprintf("the backing device has logical blocks of %d bytes, the volume in use has smaller ones", a.Limits.LogicalBlock)
+		return fmt.Sprintf("the backing device has logical blocks of %d bytes, the volume in use has smaller ones (see the option block-size)", a.Limits.LogicalBlock)
 	}
 	return ""
 }
