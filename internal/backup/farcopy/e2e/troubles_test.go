@@ -71,7 +71,7 @@ func (w *storm) deleteLayers() func() {
 	const scratch = "/var/tmp"
 	senders := servicelab.Machines{w.alpha, w.beta}
 	w.whileNobodySends(func() {
-		senders.Each(func(m *servicelab.Machine) { m.Sh("mount -o remount,ro " + scratch) })
+		senders.Each(func(m *servicelab.Machine) { m.Sh("until mount -o remount,ro " + scratch + "; do sleep 0.05; done") })
 		w.far.Sh("rm /srv/backup/layers/*.qcow2")
 	})
 	return func() { senders.Each(func(m *servicelab.Machine) { m.Sh("mount -o remount,rw " + scratch) }) }
