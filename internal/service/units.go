@@ -66,7 +66,7 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 		for _, later := range units[i+1:] {
 			at := slices.Index(present, later)
 			isOurs := at >= 0 && at < slices.Index(present, unit)
-			if slices.Contains(after, later) && !isOurs && !strings.HasSuffix(unit, ".target") { // A target gives way.
+			if slices.Contains(after, later) && !isOurs {
 				s.Doubts = append(s.Doubts, fmt.Sprintf("%s starts after %s by its own files. Give '--unit %[2]s' first", unit, later))
 			}
 		}

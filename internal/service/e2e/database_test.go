@@ -34,8 +34,9 @@ func TestDatabase(t *testing.T) {
 		t.Skip("the guests play this story in make test; here it needs -faults")
 	}
 	all := machines(t, lab.Options{DiskMB: 128, Flakey: true}, func(m *servicelab.Machine) { m.ConfigurePostgres(servicelab.Address) })
-	all[0].Sh("systemctl start volume")
-	all[0].MakeDatabase("/dev/drbd1")
-	all[0].Sh("systemctl stop volume")
+	// mkfs makes thousands of small writes, which take minutes through the stand-in for ublk on a busy machine.
+	all[0].Sh("truncate -s 127M /run/image")
+	all[0].MakeDatabase("/run/image")
+	all[0].Sh("systemctl start volume; dd if=/run/image of=/dev/drbd1 bs=1M conv=sparse,notrunc,fsync; rm /run/image; systemctl stop volume")
 	servicelab.BreakDatabase(all, servicelab.FaultNames(*faults), true)
 }

@@ -32,10 +32,11 @@ func TestServiceOfManyUnits(t *testing.T) {
 		m.Sh("systemctl start web.socket shop.target")
 	})
 	refused(t, alpha, "urbdadm service db --unit both.target", "audit.service comes with both.target", "--unit audit.service")
+	refused(t, alpha, "urbdadm service db --unit both.target --unit audit", "Give '--unit audit.service' first")
 	logs := func() string { return beta.Sh("systemctl show -p InvocationID -p ActiveState log audit") }
 	before := logs()
 	expect(t, alpha.Sh("urbdadm service db --mount /srv/db --unit shop.target --check 'test ! -e /run/sick'"),
-		"Stop web.socket", "stay on all nodes, because others use them too: log.service", "runs on alpha")
+		"Stop web.socket", "stay on all nodes, because others use them too: log.service, spool.service", "runs on alpha")
 	awaitOutput(t, alpha, "systemctl is-active "+shopMembers+" | uniq", "active")
 
 	t.Log("The promoter fences what has no fence, as after release 0.4, and stops it on a standby.")
@@ -62,10 +63,12 @@ func TestServiceOfManyUnits(t *testing.T) {
 	beta.AwaitPhase(db, servicefile.Running)
 	expect(t, alpha.Status(db).Failure, "has shut down")
 
-	t.Log("So does a check that fails.")
+	t.Log("So does a check that fails, and a file system that has become read-only.")
 	beta.Sh("touch /run/sick")
 	alpha.AwaitPhase(db, servicefile.Running)
 	expect(t, beta.Status(db).Failure, "the check has failed")
+	alpha.Sh("mount -o remount,ro /srv/db")
+	alpha.Await(db, "a failure", func(s servicefile.Status) bool { return strings.Contains(s.Failure, "read-only") })
 	if now := logs(); now != before {
 		t.Errorf("the units that others need were %q, and are %q", before, now)
 	}

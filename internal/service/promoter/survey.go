@@ -2,11 +2,14 @@ package promoter
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
@@ -30,10 +33,38 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 			}
 			return known[name]
 		}
-		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Earlier: fencedUnits(resource), Look: look})
+		mentions := sync.OnceValue(func() map[string][]string {
+			path, _ := conn.GetManagerProperty("UnitPath") // It is printed as a list of JSON.
+			var dirs []string
+			failed = errors.Join(failed, json.Unmarshal([]byte(path), &dirs))
+			return pullsInFiles(dirs)
+		})
+		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Earlier: fencedUnits(resource), Look: look,
+			Mentioning: func(name string) []string { return mentions()[name] }})
 		return failed
 	})
 	return set, err
+}
+
+var pullingLine = regexp.MustCompile(`(?m)^(?:Wants|Requires|BindsTo|Upholds)\s*=(.*)$`)
+
+// pullsInFiles returns, for each unit, the services whose files in some folders seem to want it.
+func pullsInFiles(dirs []string) map[string][]string {
+	by := map[string][]string{}
+	for _, dir := range dirs {
+		own, _ := filepath.Glob(dir + "/*.service") // The patterns are valid.
+		dropIns, _ := filepath.Glob(dir + "/*.service.d/*.conf")
+		for _, path := range slices.Concat(own, dropIns) {
+			unit, _, _ := strings.Cut(strings.TrimPrefix(path, dir+"/"), ".d/")
+			text, _ := os.ReadFile(path) // systemd cannot read it either.
+			for _, line := range pullingLine.FindAllStringSubmatch(string(text), -1) {
+				for name := range strings.FieldsSeq(line[1]) {
+					by[name] = append(by[name], unit)
+				}
+			}
+		}
+	}
+	return by
 }
 
 // properties are those of a unit, by their names in org.freedesktop.systemd1(5).

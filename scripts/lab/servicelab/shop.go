@@ -10,11 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shopUnits are a service of many units, which systemd would start in many ways. Only log.service is needed by others.
+// shopUnits are a service of many units, which systemd would start in many ways. Others need log.service, and
+// spool.service, although systemd has not loaded the unit that does.
 var shopUnits = map[string]string{
 	"shop.target": "[Unit]\nWants=web.service worker@1.service\n",
 	"web.service": `[Unit]
-Wants=cache.service log.service
+Wants=cache.service log.service spool.service
 [Service]
 ExecStart=/bin/sh -c 'if [ -e /run/broken ]; then echo The licence is missing; exit 3; fi; exec sleep infinity'
 Restart=always
@@ -27,6 +28,8 @@ StartLimitInterval=0
 	"worker@.service": "[Unit]\nPartOf=shop.target\n[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n",
 	"cache.service":   "[Service]\nKillMode=process\nExecStart=/bin/sh -c 'sleep infinity & exec sleep infinity'\n",
 	"log.service":     "[Service]\nExecStart=/bin/sleep infinity\n",
+	"spool.service":   "[Service]\nExecStart=/bin/sleep infinity\n",
+	"report.service":  "[Unit]\nRequires=spool.service\n[Service]\nExecStart=/bin/true\n",
 	"audit.service":   "[Unit]\nRequires=log.service\n[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n",
 }
 

@@ -65,6 +65,8 @@ type Query struct {
 	// Earlier are the members that were found last. They stay members when somebody enables them.
 	Earlier []string
 	Look    func(name string) *Unit
+	// Mentioning returns the units in whose files a name stands. systemd knows nothing of those that it has not loaded.
+	Mentioning func(name string) []string
 }
 
 // nodesOwn are units without which a node does not work, or cannot be reached.
@@ -181,7 +183,7 @@ func (s *search) leaveOneOut() bool {
 			continue
 		case m.isCore:
 			s.Doubts = append(s.Doubts, fmt.Sprintf("%s comes with %s, and %s uses it too, so it would run on several nodes. "+
-				"If it belongs to the service, add '--unit %[1]s' to the options of 'urbdadm service'. Otherwise take it out of %[2]s", m.Name, m.parent, user))
+				"If it belongs to the service, give '--unit %[1]s' before the other units in 'urbdadm service'. Otherwise take it out of %[2]s", m.Name, m.parent, user))
 		case isService(m.Name):
 			s.Shared = append(s.Shared, m.Name)
 		}
@@ -205,7 +207,13 @@ func (s *search) otherUser(m Member) string {
 	case u.IsOnBus && !m.isCore:
 		return "D-Bus"
 	}
-	users := s.outside(u.PulledBy, u.TriggeredBy, u.Follows)
+	users := s.outside(u.PulledBy, u.TriggeredBy)
+	if !m.isCore { // A part of something else, such as rpc-statd, is started by whoever needs it.
+		users = append(users, s.outside(u.Follows)...)
+	}
+	if len(users) == 0 && !m.isCore {
+		users = slices.DeleteFunc(s.outside(s.Mentioning(u.Name)), func(name string) bool { return !slices.Contains(s.Look(name).Pulls, u.Name) })
+	}
 	if isEarlier {
 		users = slices.DeleteFunc(users, func(name string) bool { return !isService(name) })
 	}

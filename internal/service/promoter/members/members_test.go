@@ -31,6 +31,8 @@ func system(text string) func(string) *Unit {
 				u.Triggers, other.TriggeredBy = append(u.Triggers, name), append(other.TriggeredBy, u.Name)
 			case "would-trigger": // systemd has not loaded u.
 				u.Triggers = append(u.Triggers, name)
+			case "would-want":
+				u.Pulls = append(u.Pulls, name)
 			case "is-alias-of":
 				units[u.Name] = other
 			case "is-of":
@@ -94,10 +96,12 @@ func TestFind(t *testing.T) {
 			want: "a.target*", doubt: "--unit x.timer"},
 		"a helper of a shared unit": {units: "a.service wants b.service\nb.service wants c.service\nother.service wants b.service", named: "a.service",
 			earlier: "b.service c.service", want: "a.service*", shared: "b.service"},
-		"on the bus":         {units: "a.service wants b.service\nb.service is-on-bus", named: "a.service", want: "a.service*", shared: "b.service"},
-		"of another service": {units: "a.target wants b.service\nb.service is-of web", named: "a.target", want: "a.target*", doubt: "the service of web"},
+		"needed by an idle unit": {units: "a.service wants b.service\nidle.service would-want b.service", named: "a.service", want: "a.service*", shared: "b.service"},
+		"on the bus":             {units: "a.service wants b.service\nb.service is-on-bus", named: "a.service", want: "a.service*", shared: "b.service"},
+		"of another service":     {units: "a.target wants b.service\nb.service is-of web", named: "a.target", want: "a.target*", doubt: "the service of web"},
 	} {
-		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Earlier: strings.Fields(c.earlier), Look: system(c.units)})
+		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Earlier: strings.Fields(c.earlier), Look: system(c.units),
+			Mentioning: func(string) []string { return []string{"idle.service", "missing.service"} }})
 		var got []string
 		for _, m := range set.Members {
 			got = append(got, m.Name+map[bool]string{true: "*"}[m.IsVital]+map[bool]string{true: "+"}[m.IsEnabled])
