@@ -143,7 +143,8 @@ func (q *request) run(h handler) (Result, error) {
 			name = owner
 		}
 	}
-	if q.m.Command.Kind() == genl.KindChange {
+	// The note of a promoter needs the rights of a change, and must neither wait for one nor hold one up.
+	if q.m.Command.Kind() == genl.KindChange && q.m.Command != genl.CmdTellService {
 		defer q.lock(name)()
 	}
 	if r := q.find(name); !r.Succeeded() {

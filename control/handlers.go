@@ -24,6 +24,7 @@ var handlers = map[genl.Command]handler{
 	genl.CmdSecondary:      {(*request).secondary, false},
 	genl.CmdDown:           {(*request).down, false},
 	genl.CmdForgetPeer:     {(*request).forgetPeer, false},
+	genl.CmdTellService:    {(*request).tellService, false},
 	genl.CmdScrub:          {(*request).scrub, false},
 	genl.CmdGetScrubs:      {(*request).scrub, false},
 	genl.CmdRestore:        {(*request).restore, false},

@@ -78,12 +78,12 @@ func TestMetrics(t *testing.T) {
 	if err := errors.Join(farcopy.Write("r0", &farcopy.Schedule{Folder: "far:/b", Seconds: 30}),
 		farcopy.WriteStatus("r0", farcopy.Status{Folder: "far:/b", Newest: time.Unix(2000, 0), Error: "full"}),
 		servicefile.Write("r0", &servicefile.Service{Mode: servicefile.Run, Units: []string{"app.service"}}),
-		servicefile.WriteStatus("r0", &servicefile.Status{At: servicefile.Now() + time.Hour, Phase: servicefile.Running, Failures: 2})); err != nil {
+		servicefile.WriteStatus("r0", &servicefile.Status{At: servicefile.Now() + time.Hour, Phase: servicefile.Running, Failures: 2, Moves: 7})); err != nil {
 		t.Fatal(err)
 	}
 	text := printed(t)
 	for _, line := range []string{
-		`urbd_service_running{name="r0"} 1`, `urbd_service_failures{name="r0"} 2`,
+		`urbd_service_running{name="r0"} 1`, `urbd_service_moves_total{name="r0"} 7`, `urbd_service_failures{name="r0"} 2`,
 		`urbd_backup_newest_timestamp_seconds{name="r0"} 2000`, `urbd_backup_overdue{name="r0"} 1`, `urbd_backup_failing{name="r0"} 1`,
 		`urbd_up 1`, `drbd_resource_resources 1`, // values and units as in drbd-reactor
 		`drbd_version{kmod="9.2.0",utils="9.34.0"} 1`,

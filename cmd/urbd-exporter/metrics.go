@@ -100,6 +100,7 @@ var (
 	promoterUp      = gauge("urbd_service_promoter_up", "Whether this node's promoter of the resource's service is at work", ofResource)
 	serviceRuns     = gauge("urbd_service_running", "Whether the service runs on this node, with its addresses", ofResource)
 	serviceWanted   = gauge("urbd_service_wanted", "Whether the service is neither paused nor stopped", ofResource)
+	serviceMoves    = counter("urbd_service_moves_total", "How often the service has changed its node; all nodes count the same", ofResource)
 	serviceFailures = gauge("urbd_service_failures", "How often in a row the service has failed on this node", ofResource)
 
 	scrubEnd      = gauge("urbd_scrub_last_end_timestamp_seconds", "When the last scrub ended that has compared every block on all disks", ofResource)
@@ -196,6 +197,9 @@ func (s sender) service(name string, service *health.Service) {
 	s.flag(serviceRuns, status.Phase == servicefile.Running && !status.LacksAddress, name)
 	s.flag(serviceWanted, service.Mode == servicefile.Run, name)
 	s.put(serviceFailures, float64(status.Failures), name)
+	if service.Status != nil { // A counter must not fall to 0 while the promoter is away.
+		s.put(serviceMoves, float64(status.Moves), name)
+	}
 }
 
 func (s sender) health(report health.Report) {

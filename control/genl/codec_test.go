@@ -21,7 +21,7 @@ func allSets() []Set {
 		new(PeerDeviceStatistics), new(NotificationHeader), new(HelperInfo), new(InvalidateParms),
 		new(ForgetPeerParms), new(PeerDeviceConf), new(PathParms), new(ConnectParms), new(PathInfo),
 		new(RenameResourceParms), new(RenameResourceInfo), new(InvalPeerParms), new(SuspendIOParms),
-		new(DeviceLatency), new(PeerDeviceLatency),
+		new(DeviceLatency), new(PeerDeviceLatency), new(ServiceParms),
 		new(ResourceFacts), new(DeviceFacts), new(ConnectionFacts), new(PeerDeviceFacts), new(ScrubParms), new(RestoreParms),
 	}
 }

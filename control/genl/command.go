@@ -60,6 +60,8 @@ const (
 
 	CmdConfirmPrimary Command = 132 // urbd's own: CmdGetFacts for a promoter, after a Primary has asked for its leases
 	CmdRestore        Command = 133 // urbd's own: notes that a restore begins or is over
+
+	CmdTellService Command = 134 // urbd's own: sends the note of a promoter to the peers
 )
 
 // Need says what the context of a request must name.
@@ -140,6 +142,7 @@ var commands = [...]commandInfo{
 	CmdGetPaths:          {"GET_PATHS", KindDump, NeedNothing},
 	CmdGetLatencies:      {"GET_LATENCIES", KindDump, NeedNothing},
 	CmdGetFacts:          {"GET_FACTS", KindDump, NeedNothing},
+	CmdTellService:       {"TELL_SERVICE", KindChange, NeedResource},
 	CmdScrub:             {"SCRUB", KindChange, NeedResource},
 	CmdGetScrubs:         {"GET_SCRUBS", KindQuery, NeedResource},
 	CmdConfirmPrimary:    {"CONFIRM_PRIMARY", KindDump, NeedNothing},

@@ -33,6 +33,9 @@ type ResourceFacts struct {
 	// Scrubs is what the node knows of the resource's scrubs, in JSON. control.Resource.Scrubs decodes it.
 	Scrubs string `nla:"11,scrubs,max=16384"`
 
+	// CannotGrowInUse says that the kernel cannot resize a block device, so that a Primary's volume grows only while it is closed.
+	CannotGrowInUse bool `nla:"42,cannot_grow_in_use"`
+
 	// Encrypts says that the daemon encrypts without certificates, and knows the option require-encryption.
 	Encrypts bool `nla:"32,encrypts"`
 	// LocalFlush says that the daemon answers a flush without its peers, and so keeps no record.
@@ -129,6 +132,10 @@ type ConnectionFacts struct {
 
 	// Cause is what Reason says, for programs. A daemon of 0.4 sends only Reason.
 	Cause state.Cause `nla:"40,cause"`
+
+	// ServiceNote is what the promoter of a connected peer has said last, in JSON. It is "{}" if no promoter is heard from
+	// there, and empty if the peer's release does not tell.
+	ServiceNote string `nla:"41,service_note,max=3900"`
 }
 
 // PeerDeviceFacts explain the state of a volume on a peer.

@@ -50,6 +50,7 @@ const (
 	NestPeerDeviceFacts   Nest = 69
 	NestScrubParms        Nest = 70
 	NestRestoreParms      Nest = 71
+	NestServiceParms      Nest = 72
 )
 
 var nestNames = [...]string{
@@ -94,6 +95,7 @@ var nestNames = [...]string{
 	NestPeerDeviceFacts:      "peer_device_facts",
 	NestScrubParms:           "scrub_parms",
 	NestRestoreParms:         "restore_parms",
+	NestServiceParms:         "service_parms",
 }
 
 func (n Nest) known() bool { return int(n) < len(nestNames) && nestNames[n] != "" }

@@ -68,6 +68,13 @@ func (n *Node) canResize() bool {
 	return n.driver != nil && n.driver.CanResize()
 }
 
+// hasFixedSizes reports whether the driver is known, and cannot resize a live device.
+func (n *Node) hasFixedSizes() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.driver != nil && !n.driver.CanResize()
+}
+
 // tracker returns the Tracker that follows who has the block devices open, or nil on a node without block devices.
 func (n *Node) tracker() *openers.Tracker {
 	n.mu.Lock()

@@ -51,6 +51,7 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 	out := r.snapshotOf(s, used, r.socketPaths())
 	out.Facts = genl.ResourceFacts{Examined: true, Unresponsive: x == nil, KeepsHistory: true, Encrypts: true, MayPromote: x != nil && s.MayWrite.OK()}
 	out.Facts.LocalFlush = r.n.cfg.LocalFlush
+	out.Facts.CannotGrowInUse = r.n.hasFixedSizes()
 	addSecretFacts(&out)
 	out.Facts.Scrubs = r.scrubFacts()
 	out.Facts.Restore = r.restoreFacts(s)
@@ -88,6 +89,9 @@ func (r *resource) examine(used map[uint32]bool) control.Resource {
 		c.Facts.Reason = fitNetlink(c.Facts.Reason + bothValues(c.Facts.Cause, &c.Net, &said.Protocol))
 		addLinkFacts(&c.Facts, x.Links[uint8(c.PeerNodeID)])
 		c.Facts.SecretIsUntried = c.Info.State == genl.Connected && r.hasNewSecret(c)
+		if c.Info.State == genl.Connected {
+			c.Facts.ServiceNote = r.serviceNotes.of(c.PeerNodeID, time.Now())
+		}
 		r.explainSmallDisk(&out, c, said)
 		for j := range c.PeerDevices {
 			c.PeerDevices[j].Facts.PeerChanged = uint64(said.Changed[uint16(c.PeerDevices[j].Volume)])

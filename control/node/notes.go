@@ -21,6 +21,7 @@ const (
 	topicBadSector topic = 1 // A volumeRange that the Primary is asked to mend.
 	topicScrub     topic = 2 // A scrub.Note.
 	topicRestore   topic = 3 // An unfinished.Note.
+	topicService   topic = 4 // The note of a promoter.
 )
 
 // sendNote sends a note to a peer.
@@ -40,6 +41,8 @@ func (r *resource) onNote(from uint8, note []byte) {
 		if json.Unmarshal(text, &bad) == nil {
 			r.mendSoon(bad)
 		}
+	case topicService:
+		r.onServiceNote(from, text)
 	case topicScrub:
 		var n scrub.Note
 		if json.Unmarshal(text, &n) == nil {

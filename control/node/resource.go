@@ -52,7 +52,8 @@ type resource struct {
 
 	journalMu sync.Mutex // It is held while the record is written, renamed or removed.
 
-	published published
+	published    published
+	serviceNotes serviceNotes
 
 	mends        mends
 	mendLoopOnce sync.Once

@@ -59,6 +59,7 @@ func (r *resource) noteConnection(t replication.Transition) {
 	if !ok {
 		return
 	}
+	r.serviceNotes.follow(uint32(peer), state.Conn(t.From), state.Conn(t.To), time.Now())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.troubles[peer%maxNodes].note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())

@@ -54,7 +54,7 @@ var checkRules = []checkRule{
 		kinds: []Kind{NoQuorum, NoFailOver, BadHandler}},
 	{name: "promoter", text: "The service runs on one node, and this node is ready for its part in a fail-over.",
 		isMoot: func(j *judge) bool { return j.Service == nil },
-		kinds:  []Kind{ServiceDown, ServiceFailed, ServiceStuck, ServiceUnfenced, ServiceHeld, NoPromoter}},
+		kinds:  []Kind{ServiceDown, ServiceFailed, ServiceStuck, ServiceUnfenced, ServiceHeld, NoPromoter, NoStandby}},
 	{name: "backup", text: "The repeated backup has a recent state, and this node's part in it has no error.",
 		isMoot: func(j *judge) bool { return j.Backup == nil },
 		kinds:  []Kind{BackupFails, BackupOld}},

@@ -62,6 +62,7 @@ const (
 	ServiceStuck    Kind = "service-stuck"
 	ServiceHeld     Kind = "service-held"
 	NoPromoter      Kind = "no-promoter"
+	NoStandby       Kind = "no-standby"
 
 	BackupFails Kind = "backup-fails"
 	BackupOld   Kind = "backup-old"

@@ -2,10 +2,11 @@ package health
 
 import (
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
@@ -15,6 +16,7 @@ import (
 type Service struct {
 	Mode       servicefile.Mode
 	OnDiskless bool
+	IsStarting bool                // systemd has not finished starting the promoter.
 	Unreadable error               // Why its file cannot be used, or nil.
 	Status     *servicefile.Status // It is nil if no promoter is at work.
 }
@@ -36,7 +38,7 @@ func (s *Service) IsHere() bool {
 }
 
 func (s *Service) movesByItself() bool {
-	return s != nil && s.Mode == servicefile.Run && s.Status != nil && s.Status.Obstacle == ""
+	return s != nil && s.Mode == servicefile.Run && s.Status != nil && s.Status.Obstacle == "" && s.Status.Objection == ""
 }
 
 func (j *judge) promoter() {
@@ -57,13 +59,23 @@ func (j *judge) promoter() {
 			f.Level, f.Risk = Critical, "This node is Primary, so no other node takes the service, and its addresses are not renewed."
 		}
 		f.Advise("Start it.", Command{j.Node, []string{"systemctl", "restart", unit}})
+		if s.IsStarting {
+			f.Doing, f.Mending = "systemd starts it.", true
+			f.Advise("Ask again in a moment.", j.askOn(j.Node))
+		}
 		j.add(f)
 	case s.Status.Obstacle != "":
 		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("The promoter would not start the service: " + s.Status.Obstacle), Doing: doingNothing, Risk: noFailOver,
 			causes: []cause{ofKind(NoPromise, Unresponsive, RestoreUnfinished)}}
 		f.Advise("Remove that cause.")
 		j.add(f)
+	case s.Status.Objection != "":
+		f := Finding{Kind: NoPromoter, Level: Warning, Reason: sentence("This node is not fit for the service: " + s.Status.Objection), Doing: "The promoter looks again every few seconds.",
+			Risk: "The service may not start on this node, so the other nodes do not count on it."}
+		f.Advise("Remove that cause.")
+		j.add(f)
 	}
+	j.standby(s)
 	if s.Mode == servicefile.Paused || s.Mode == servicefile.Stopped {
 		f := Finding{Kind: ServiceHeld, Level: Warning, Reason: fmt.Sprintf("An administrator has %s the service.", s.Mode), Doing: doingNothing, Risk: "No node starts it, or takes it over."}
 		f.Advise(fmt.Sprintf("When your work is done, run 'urbdadm service %s resume'.", name))
@@ -138,18 +150,18 @@ func (s *Service) MayStop(r *control.Resource) (harms []Harm, notes []string) {
 	harm := func(reason, until string) ([]Harm, []string) {
 		return []Harm{{Resource: r.Name, Reason: fmt.Sprintf("The service of %s %s", r.Name, reason), Until: until}}, nil
 	}
-	switch {
-	case s == nil || s.Mode == servicefile.Stopped || r.Info.Role != genl.RolePrimary:
+	if s == nil || s.Mode == servicefile.Stopped || r.Info.Role != genl.RolePrimary {
 		return nil, nil
+	}
+	switch others := s.standbysOf(r); {
 	case s.Mode == servicefile.Paused:
 		return harm("is on this node and is paused, so no other node would take it over.", "That lasts until: urbdadm service "+r.Name+" resume")
-	case !slices.ContainsFunc(r.Connections, s.couldRunOn):
+	case len(others.ready) == 0 && len(others.reasons) > 0:
+		return harm("is on this node, and no connected node could take it over. "+strings.Join(others.reasons, " "), "That lasts until one of them is ready: 'urbdadm health "+r.Name+"' there says more.")
+	case len(others.ready) == 0:
 		return harm("is on this node, and no connected node could take it over.", "That lasts until another node has an UpToDate disk.")
+	case len(others.failed) == len(others.ready):
+		notes = append(notes, fmt.Sprintf("The service of %s has lately failed on %s, and may do so again.", r.Name, prose.List(others.failed, "and")))
 	}
-	return nil, []string{fmt.Sprintf("The service of %s is on this node. A shutdown hands it on, and 'urbdadm move %[1]s' does so now and checks the result.", r.Name)}
-}
-
-func (s *Service) couldRunOn(c control.Connection) bool {
-	lacksDisk := slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return p.Info.DiskState != genl.UpToDate })
-	return c.Info.State == genl.Connected && (!lacksDisk || s.OnDiskless)
+	return nil, append(notes, fmt.Sprintf("The service of %s is on this node. A shutdown hands it on, and 'urbdadm move %[1]s' does so now and checks the result.", r.Name))
 }

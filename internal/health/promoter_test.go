@@ -32,7 +32,13 @@ func TestServiceIsJudged(t *testing.T) {
 		"no address":       {changes{runHere, func(_ scene, v *Service) { v.Status.LacksAddress = true }}, Critical, ServiceDown, "without its addresses"},
 		"stuck":            {changes{func(_ scene, v *Service) { v.Status.Stuck = "target is busy" }}, Critical, ServiceStuck, "target is busy"},
 		"stopped":          {changes{func(_ scene, v *Service) { v.Mode = servicefile.Stopped }}, Warning, ServiceHeld, "has stopped"},
-		"broken file":      {changes{func(_ scene, v *Service) { v.Mode, v.Unreadable = "", errors.New("bad JSON") }}, Warning, NoPromoter, "bad JSON"},
+		"unit is gone":     {changes{runOnBeta, func(_ scene, v *Service) { v.Status.Objection = "app is not-found" }}, Warning, NoPromoter, "app is not-found"},
+		"no standby": {changes{runHere, func(s scene, _ *Service) {
+			for i := range s.Connections {
+				s.Connections[i].Facts.ServiceNote = `{"objection":"app is not-found"}`
+			}
+		}}, Warning, NoStandby, "On beta: app is not-found"},
+		"broken file": {changes{func(_ scene, v *Service) { v.Mode, v.Unreadable = "", errors.New("bad JSON") }}, Warning, NoPromoter, "bad JSON"},
 	} {
 		s, v := newScene(3), &Service{Mode: servicefile.Run, Status: &servicefile.Status{Phase: servicefile.Standby}}
 		s.disk.Stats.Promise = promiseOfRecord
@@ -53,6 +59,13 @@ func TestMayStopKnowsTheService(t *testing.T) {
 	if harms, notes := v.MayStop(s.Resource); len(harms) != 0 || len(notes) != 1 {
 		t.Errorf("beside a node that can take over: %v, %v", harms, notes)
 	}
+	for note, want := range map[string]int{`{"ready":true}`: 0, `{}`: 1, `{"objection":"app is masked"}`: 1, `[`: 1} {
+		s.beta.Facts.ServiceNote = note
+		if harms, _ := v.MayStop(s.Resource); len(harms) != want {
+			t.Errorf("beside a node that says %s: %v", note, harms)
+		}
+	}
+	s.beta.Facts.ServiceNote = ""
 	s.resync()
 	if harms, _ := v.MayStop(s.Resource); len(harms) != 1 {
 		t.Errorf("beside none: %v", harms)

@@ -30,6 +30,7 @@ const (
 	stepAttract   step = "attract" // For moveLifetime, the service is to run here.
 	stepRepel     step = "repel"   // For moveLifetime, it is to run elsewhere.
 	stepEndMove   step = "end-move"
+	stepHistory   step = "history"
 	stepPrimary   step = "primary"
 	stepSecondary step = "secondary"
 )
@@ -43,6 +44,7 @@ type request struct {
 	Resource string
 	Service  *servicefile.Service
 	Mode     servicefile.Mode
+	Why      string // for stepRepel, as in servicefile.Move
 
 	KnowsChecks bool // It is false in release 0.4, which would drop the check of a service.
 }
@@ -63,7 +65,8 @@ type state struct {
 	HasGoodDisks bool
 	Connected    []string // The names of its connected peers.
 
-	Refusals, Plan []string // for stepCheck
+	Refusals, Plan []string            // for stepCheck
+	History        servicefile.History // for stepHistory
 
 	// Doubts name the units that could not be kept to one node. They refuse a set-up, but a service that exists goes on.
 	Doubts []string
@@ -108,7 +111,9 @@ func (s *state) do(q *request, setup string) (err error) {
 	case stepRemove:
 		err = RemoveHere(name)
 	case stepAttract, stepRepel:
-		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepAttract, Until: servicefile.Now() + moveLifetime})
+		err = servicefile.WriteMove(name, &servicefile.Move{Here: q.Step == stepAttract, Until: servicefile.Now() + moveLifetime, Why: q.Why})
+	case stepHistory:
+		s.History, err = servicefile.ReadHistory(name)
 	case stepEndMove:
 		err = servicefile.WriteMove(name, nil)
 	case stepPrimary, stepSecondary:
@@ -209,5 +214,5 @@ func RemoveHere(name string) error {
 	if err := program.Systemctl(ctx, "disable", promoter.Unit(name)); err != nil { // This also has systemd read the files.
 		return err
 	}
-	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), os.Remove(servicefile.Path(name)))
+	return errors.Join(os.RemoveAll(servicefile.RunPath(name, "")), servicefile.RemoveHistory(name), os.Remove(servicefile.Path(name)))
 }

@@ -149,16 +149,21 @@ func (n *node) attract() error {
 // setMode returns when all promoters go by the mode. The holder comes last, so that no other node takes the service over.
 func (j *Job) setMode(mode servicefile.Mode) error {
 	for _, n := range slices.Backward(j.holderFirst()) {
-		err := n.ask(request{Step: stepMode, Mode: mode})
-		for err == nil && n.Status != nil && n.Service != nil && n.Status.Mode != n.Service.Mode {
-			time.Sleep(lookPeriod)
-			err = n.do(stepLook)
-		}
-		if err != nil {
+		if err := n.askAndAwaitMode(request{Step: stepMode, Mode: mode}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// askAndAwaitMode returns when the node's promoter goes by the file that the request has written.
+func (n *node) askAndAwaitMode(q request) error {
+	err := n.ask(q)
+	for err == nil && n.Status != nil && n.Service != nil && n.Status.Mode != n.Service.Mode {
+		time.Sleep(lookPeriod)
+		err = n.do(stepLook)
+	}
+	return err
 }
 
 // stop returns when no node has the service.
@@ -232,7 +237,7 @@ func (j *Job) Spread() error {
 	}
 	for _, n := range others {
 		isNew := !n.HasFile
-		if err := n.ask(request{Step: stepInstall, Service: s}); err != nil {
+		if err := n.askAndAwaitMode(request{Step: stepInstall, Service: s}); err != nil {
 			return err
 		}
 		if isNew {

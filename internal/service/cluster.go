@@ -215,6 +215,9 @@ func (n *node) summary() string {
 	if n.Status.Obstacle != "" {
 		words = append(words, n.Status.Obstacle)
 	}
+	if n.Status.Objection != "" {
+		words = append(words, n.Status.Objection)
+	}
 	if n.Status.FailsEverywhere {
 		words = append(words, "it has failed on every node, and stays here")
 	}

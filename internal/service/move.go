@@ -66,10 +66,7 @@ func (j *Job) chooseTarget(to string, s *servicefile.Service, from *node) (*node
 		return nil, fmt.Errorf("no node in reach is Primary, and one that is not connected may be. 'urbdadm health %s' says whether to take over", j.Resource)
 	}
 	if to == "" {
-		if n := j.find(func(n *node) bool { return n != from && n.HasGoodDisks && j.cannotTake(n, s) == nil }); n != nil {
-			return n, nil
-		}
-		return nil, fmt.Errorf("no other node with an UpToDate disk is ready for it. 'urbdadm health %s' says why", j.Resource)
+		return j.anyTarget(s, from)
 	}
 	n := j.find(func(n *node) bool { return n.name == to })
 	switch {
@@ -79,6 +76,21 @@ func (j *Job) chooseTarget(to string, s *servicefile.Service, from *node) (*node
 		return n, nil
 	}
 	return n, j.cannotTake(n, s)
+}
+
+func (j *Job) anyTarget(s *servicefile.Service, from *node) (*node, error) {
+	reasons := []error{fmt.Errorf("no other node with an UpToDate disk is ready for it. 'urbdadm health %s' says why", j.Resource)}
+	for _, n := range j.nodes {
+		if n == from || !n.HasGoodDisks {
+			continue
+		}
+		err := j.cannotTake(n, s)
+		if err == nil {
+			return n, nil
+		}
+		reasons = append(reasons, err)
+	}
+	return nil, errors.Join(reasons...)
 }
 
 // cannotTake says why a move to a node is not worth a try. s is nil if only the role moves.
@@ -92,12 +104,12 @@ func (j *Job) cannotTake(n *node, s *servicefile.Service) error {
 		return nil
 	case n.IsClient && !s.OnDiskless:
 		return fmt.Errorf("%s has no disk, and the service leaves it out. Choose another node, or set the service up with --on-diskless", n.name)
-	case n.Status == nil || n.Status.Mode != servicefile.Run:
+	case n.Status == nil || n.Service == nil || n.Service.Mode != servicefile.Run:
 		return fmt.Errorf("no promoter is ready on %s. Run 'urbdadm service %s resume' to start it", n.name, j.Resource)
 	case n.Status.Obstacle != "" || n.Status.Stuck != "":
 		return fmt.Errorf("%s: %s", n.name, n.summary())
 	}
-	return nil
+	return check([]*node{n}, s) // The promoter's own result may be some seconds old.
 }
 
 func (j *Job) moveRole(from, to *node) error {
@@ -118,11 +130,7 @@ func (j *Job) moveRole(from, to *node) error {
 }
 
 func (j *Job) moveService(from, to *node) error {
-	defer func() {
-		for _, n := range j.nodes {
-			_ = n.do(stepEndMove) // A move also ends by itself.
-		}
-	}()
+	defer j.endMove()
 	err := j.steer(to)
 	if err == nil || from == nil || from == to {
 		return err
@@ -131,6 +139,12 @@ func (j *Job) moveService(from, to *node) error {
 		return fmt.Errorf("%w\nIt could not be taken back either: %w", err, back)
 	}
 	return fmt.Errorf("%w\nThe service runs on %s again", err, from.name)
+}
+
+func (j *Job) endMove() {
+	for _, n := range j.nodes {
+		_ = n.do(stepEndMove) // A move also ends by itself.
+	}
 }
 
 // steer has the promoters bring the service to a node, and waits until it runs there.

@@ -1,9 +1,7 @@
 package service
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -68,14 +66,4 @@ func AddUnit(s *servicefile.Service, name string) {
 		name += ".service"
 	}
 	s.Units = append(s.Units, name)
-}
-
-// resolve follows the symbolic links in the path of a folder that need not exist yet.
-func resolve(dir string) (string, error) {
-	real, err := filepath.EvalSymlinks(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		real, err = resolve(filepath.Dir(dir))
-		real = filepath.Join(real, filepath.Base(dir))
-	}
-	return real, err
 }

@@ -14,15 +14,6 @@ import (
 // This file finds out before a set-up whether all units of a service can be kept to one node.
 
 func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.Service) error {
-	states, err := promoter.States(ctx, want.Units...)
-	if err != nil {
-		return err
-	}
-	for _, u := range states {
-		if u.LoadState != "loaded" {
-			s.refuse("the unit %s is %s. Install it on each node that may run the service", u.Name, u.LoadState)
-		}
-	}
 	set, err := promoter.Survey(ctx, name, want)
 	if err != nil {
 		return err

@@ -14,6 +14,6 @@
 // keeps the files up to date. Package evict frees the volumes at a stop.
 //
 // An address lives on the Primary's lease. The promoter has an idle Primary ask for the lease of a read, and gives the
-// address a lifetime in the kernel that ends before a successor takes it. Promoters never talk to each other, because
-// the record decides who wins.
+// address a lifetime in the kernel that ends before a successor takes it. Promoters agree on nothing with each other,
+// because the record decides who wins. They only tell whether they are ready, and the history (standing.go).
 package promoter

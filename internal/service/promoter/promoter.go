@@ -29,6 +29,7 @@ type promoter struct {
 	fileErr    error // Why the service's file could not be read last.
 	machine    rules.Machine
 	daemon     daemon
+	standing   *standing
 	addresses  []*floating.Address // They are known while this node has them.
 	isQuitting bool
 
@@ -61,6 +62,8 @@ func Run(quit context.Context, resource, setup string, log zerolog.Logger) error
 	defer lock.Close()
 	p := &promoter{resource: resource, setup: setup, log: log, service: s}
 	p.resume()
+	p.standing = newStanding(resource, p.machine.Phase != rules.Standby, log)
+	defer p.standing.close()
 	doubts := make(chan string)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -130,11 +133,12 @@ func (p *promoter) step() {
 	r, err := p.daemon.look(p.resource)
 	obstacle := p.obstacle(r, err)
 	s := p.service
+	p.standing.check(r, s, p.machine.Phase)
 	f := rules.Facts{Wish: p.wish(), HasAddresses: len(s.Addresses) > 0, HasMounts: len(s.Mounts) > 0,
 		StopTimeout: s.StopTimeout(), RebootIfStuck: s.RebootIfStuck, Condition: p.watch.condition()}
 	if r != nil {
 		f.Resource = factsOf(r, askedAt)
-		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s)
+		f.Resource.IsFit = obstacle == "" && IsCandidate(r, s) && !p.standing.barsStart()
 	}
 	f.Now = servicefile.Now()
 	d := p.machine.Step(&f)
@@ -146,6 +150,7 @@ func (p *promoter) step() {
 	if r == nil || !f.Resource.HasQuorum || f.HasAddresses && !p.machine.HasAddress(f.Now) {
 		p.watch.excuse()
 	}
+	p.keepStanding(r, obstacle)
 	p.report(obstacle)
 }
 
@@ -252,6 +257,7 @@ func (p *promoter) report(obstacle string) {
 	m, now := &p.machine, servicefile.Now()
 	s := servicefile.Status{At: p.status.At, Mode: p.service.Mode, Obstacle: obstacle, Stuck: m.Stuck, Failures: m.Failures}
 	s.Unfenced, s.FailsEverywhere = p.unfenced, m.FailsEverywhere()
+	s.Objection, s.Moves = p.standing.objection(), p.standing.chronicle.history.Last().Moves
 	s.Failure, s.Log, _ = strings.Cut(m.Failure, "\n")
 	switch {
 	case m.Phase == rules.Standby:

@@ -3,6 +3,7 @@
 //	/etc/urbd.d/NAME.service.json        Service: what runs on the Primary. It is the same on all nodes.
 //	/run/urbd/service/NAME/status.json   Status: what this node's promoter does, for health and the metrics.
 //	/run/urbd/service/NAME/move.json     Move: where "urbdadm move" wants the service, while that command runs.
+//	/var/lib/urbd/service-history/NAME.json   History: where the service has run, and why it has left.
 //
 // The service has a file of its own, so that DRBD's tools can still read the resource.
 package servicefile

@@ -42,10 +42,13 @@ type Status struct {
 
 	LacksAddress bool   `json:"lacks-address,omitempty"` // The service runs, and does not have its addresses at the moment.
 	Obstacle     string `json:"obstacle,omitempty"`      // Why this node would not start the service.
+	Objection    string `json:"objection,omitempty"`     // What a set-up of the service would be refused for on this node now.
 	Stuck        string `json:"stuck,omitempty"`         // Why the stop does not end, once it has taken too long.
 
 	Unfenced        string `json:"unfenced,omitempty"`         // Which units may run on several nodes, and what to do.
 	FailsEverywhere bool   `json:"fails-everywhere,omitempty"` // The service has stopped moving, and is tried again on this node.
+
+	Moves int `json:"moves,omitempty"` // How often the service has changed its node.
 
 	Failures int    `json:"failures,omitempty"` // How often in a row the service has failed on this node.
 	Failure  string `json:"failure,omitempty"`  // The last of these errors.
@@ -71,7 +74,8 @@ var runFile = stored.Kind{IsIndented: true, Next: "Remove it. It is written agai
 func CheckRunFiles(resource string) []error {
 	_, errStatus := read[Status](runFile, RunPath(resource, "status.json"))
 	_, errMove := read[Move](runFile, RunPath(resource, "move.json"))
-	return stored.Refusals(errStatus, errMove)
+	_, errHistory := ReadHistory(resource)
+	return stored.Refusals(errStatus, errMove, errHistory)
 }
 
 // ReadStatus returns the last status of a promoter, or nil if there is none that can be read.
@@ -110,6 +114,7 @@ func RemoveStatus(resource string) error { return os.Remove(RunPath(resource, "s
 type Move struct {
 	Here  bool          `json:"here"` // It is to run on this node, and otherwise on another one.
 	Until time.Duration `json:"until"`
+	Why   string        `json:"why,omitempty"` // The reason for the history, unless an administrator has asked for the move.
 }
 
 // ReadMove returns the move that is under way, or nil.

@@ -16,11 +16,11 @@ import (
 	"github.com/urbd/urbd/internal/verb"
 )
 
-var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "RESOURCE [pause|stop|resume|remove]",
+var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "RESOURCE [history|pause|stop|resume|remove]",
 	Help:    "set up mounts, addresses and units that move to another node when theirs fails, or show them",
 	Example: "service db --mount /srv/db --address 192.0.2.10/24 --unit postgresql@15-main",
 	Details: "With --mount, --address and --unit, each of which may be repeated, it shows its plan, asks, and sets up all nodes through ssh. " +
-		"With only the resource it shows the service. pause leaves the service as it is, whatever happens, so that you can work on its units. " +
+		"With only the resource it shows the service, and history shows when it has moved and why. pause leaves the service as it is, whatever happens, so that you can work on its units. " +
 		"stop stops it on all nodes, resume ends a pause or a stop, and remove takes it from all nodes. The resource needs three nodes and the promise.",
 	Options: []verb.Option{
 		{Name: "mount", Arg: getopt.Required, Help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
@@ -70,10 +70,12 @@ func (c command) service() int {
 		return c.Report(j.Set(want))
 	case action == "" || action == "show" && want == nil:
 		return c.Report(j.Show())
-	case !isMode && action != "remove":
-		err = fmt.Errorf("%q is no action: write pause, stop, resume or remove", action)
+	case !isMode && action != "remove" && action != "history":
+		err = fmt.Errorf("%q is no action: write history, pause, stop, resume or remove", action)
 	case want != nil:
 		err = fmt.Errorf("%s takes no parts of a service: leave them out", action)
+	case action == "history":
+		return c.Report(j.ShowHistory())
 	case isMode:
 		return c.Report(j.SetMode(mode))
 	default:

@@ -4,7 +4,7 @@ import "time"
 
 // This file decides what follows a failure of the service on this node.
 //
-// Promoters do not talk to each other. But a node pauses after a failure, so the others get their turn. If the service has
+// Promoters agree on nothing with each other. But a node pauses after a failure, so the others get their turn. If the service has
 // come back twice without having worked anywhere, they are no better, and each further move would only cost time.
 
 // lastTurn is the failure in a row at which a node keeps the service.

@@ -1,0 +1,30 @@
+package control
+
+import (
+	"encoding/json"
+
+	"github.com/urbd/urbd/control/genl"
+)
+
+// serviceTeller is a Backend that passes the notes of a promoter on to the peers.
+type serviceTeller interface {
+	TellService(resource string, note json.RawMessage) Result
+}
+
+// tellService answers CmdTellService.
+func (q *request) tellService() Result {
+	backend, ok := q.backend.(serviceTeller)
+	if !ok {
+		return Fail(genl.ErrInvalidRequest, "this daemon passes on no notes of a service")
+	}
+	var p genl.ServiceParms
+	_, err := q.m.Get(&p)
+	if r := q.decoded(err); !r.Succeeded() {
+		return r
+	}
+	note, err := json.Marshal(json.RawMessage(p.Note)) // That is what goes on the wire, and it escapes some characters.
+	if err != nil || len(note) > genl.MaxServiceNote {
+		return Fail(genl.ErrInvalidRequest, "the note of the service is no JSON, or has more than %d bytes", genl.MaxServiceNote)
+	}
+	return backend.TellService(q.res.Name, note)
+}

@@ -1,0 +1,255 @@
+package promoter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/service/floating"
+	"github.com/urbd/urbd/internal/service/servicefile"
+)
+
+// This file says whether a node could run a service. "urbdadm service" and "urbdadm move" ask that before they act, and
+// each promoter asks it every few seconds.
+
+// Fitness is the result of a look at a node.
+type Fitness struct {
+	Refusals []string // What speaks against the service here. Each says what to do.
+	// BarsStart says that a start would certainly fail, or do harm. Otherwise the promoter still tries, because a
+	// service that might run is better than none.
+	BarsStart bool
+	Remarks   []string // What the plan of a set-up tells.
+}
+
+func (f *Fitness) object(format string, args ...any) {
+	f.Refusals = append(f.Refusals, fmt.Sprintf(format, args...))
+}
+
+func (f *Fitness) bar(format string, args ...any) {
+	f.object(format, args...)
+	f.BarsStart = true
+}
+
+func (f *Fitness) remark(format string, args ...any) {
+	f.Remarks = append(f.Remarks, fmt.Sprintf(format, args...))
+}
+
+// CheckNode looks whether this node could run a service. hasService says that it is here now, so that its mounts are its
+// own. The error says that systemd has not answered.
+func CheckNode(ctx context.Context, r *control.Resource, s *servicefile.Service, hasService bool) (f Fitness, _ error) {
+	own, err := States(ctx, Unit(r.Name))
+	if err != nil {
+		return f, err
+	}
+	if own[0].LoadState != "loaded" {
+		f.object("the unit urbd-promoter@.service is %s. Install this release of urbd, and run 'systemctl daemon-reload'", own[0].LoadState)
+	}
+	if !IsCandidate(r, s) {
+		f.remark("It has no disk, and does not run the service.")
+		return f, nil
+	}
+	f.checkOtherServices(r.Name, s)
+	for _, m := range s.Mounts {
+		if err := f.checkMount(ctx, r, m, hasService); err != nil {
+			return f, err
+		}
+	}
+	for _, a := range s.Addresses {
+		if found, err := floating.Find(a.Prefix, a.Interface); err != nil {
+			f.bar("%v", err)
+		} else {
+			f.remark("%v goes on the interface %s.", a.Prefix, found.Interface())
+		}
+	}
+	for _, name := range s.Units {
+		if err := f.checkUnit(ctx, s, name); err != nil {
+			return f, err
+		}
+	}
+	return f, nil
+}
+
+func (f *Fitness) checkOtherServices(name string, want *servicefile.Service) {
+	for _, other := range servicefile.Resources() {
+		theirs, _ := servicefile.Read(other)
+		if other == name || theirs == nil {
+			continue
+		}
+		taken := partNames(theirs)
+		for _, part := range partNames(want) {
+			if slices.Contains(taken, part) {
+				f.bar("%s belongs to the service of %s. Choose another one, or give one resource several volumes", part, other)
+			}
+		}
+	}
+}
+
+func partNames(s *servicefile.Service) []string {
+	names := slices.Clone(s.Units)
+	for _, m := range s.Mounts {
+		names = append(names, m.Dir)
+	}
+	for _, a := range s.Addresses {
+		names = append(names, a.Prefix.Addr().String())
+	}
+	return names
+}
+
+func (f *Fitness) checkMount(ctx context.Context, r *control.Resource, m servicefile.Mount, hasService bool) error {
+	d := r.Device(m.Volume)
+	if d == nil {
+		f.bar("%s has no volume %d for %s. Name a volume that it has, as in --mount %d:%[3]s", r.Name, m.Volume, m.Dir, r.Devices[0].Volume)
+		return nil
+	}
+	if _, err := os.Lstat(Device(d)); err != nil && d.Stats.Socket != "" {
+		f.object("volume %d is an NBD socket, and --mount needs a block device. Use a kernel with ublk: 'urbdadm doctor' says more", m.Volume)
+	}
+	unit, err := Properties(ctx, MountUnit(m.Dir))
+	if err != nil {
+		return err
+	}
+	file, _ := unit["FragmentPath"].(string)
+	isMounted := unit["ActiveState"] == "active"
+	switch {
+	case file != "" && !OwnsFile(r.Name, file):
+		f.bar("%s is mounted by /etc/fstab or by a unit of its own (%s). Remove that entry, and run 'systemctl daemon-reload'", m.Dir, file)
+	case isMounted && (file == "" || !hasService):
+		f.bar("something is mounted on %s. Run 'umount %[1]s' there", m.Dir)
+	case isInFstab(m.Dir): // The service's own mount unit hides such an entry from systemd.
+		f.object("%s is in /etc/fstab. Remove that entry, and run 'systemctl daemon-reload'", m.Dir)
+	}
+	if isMounted { // A look at the folder would be one at the volume, and could hang or keep it busy.
+		return nil
+	}
+	if real, err := resolve(m.Dir); err != nil {
+		f.bar("%v. Choose another folder", err)
+	} else if real != m.Dir {
+		f.bar("%s has a symbolic link in it, which systemd does not mount on. Give %s instead", m.Dir, real)
+	} else if isUsed, err := hasEntries(m.Dir); errors.Is(err, unix.ENOTDIR) {
+		f.bar("%s is no folder. Remove it, or choose another one", m.Dir)
+	} else if isUsed {
+		f.remark("Warning: %s is not empty. The volume will hide those files, and they are not copied to it.", m.Dir)
+	}
+	return nil
+}
+
+// resolve follows the symbolic links in the path of a folder that need not exist yet.
+func resolve(dir string) (string, error) {
+	real, err := filepath.EvalSymlinks(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		real, err = resolve(filepath.Dir(dir))
+		real = filepath.Join(real, filepath.Base(dir))
+	}
+	return real, err
+}
+
+// hasEntries reads only the first name, because the folder may hold a large old copy of the data.
+func hasEntries(dir string) (bool, error) {
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(1) // The end of the folder is an error too.
+	return len(names) > 0, nil
+}
+
+func isInFstab(dir string) bool {
+	text, _ := os.ReadFile("/etc/fstab") // Without the file there is no entry.
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) > 1 && !strings.HasPrefix(fields[0], "#") && filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " ")) == dir {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *Fitness) checkUnit(ctx context.Context, s *servicefile.Service, name string) error {
+	const install = "Install it on each node that may run the service"
+	unit, err := Properties(ctx, name)
+	if err != nil {
+		return err
+	}
+	if unit["LoadState"] != "loaded" {
+		f.bar("the unit %s is %s. %s", name, unit["LoadState"], install)
+		return nil
+	}
+	if file, _ := unit["FragmentPath"].(string); file != "" && isMissing(file) { // systemd notices that at its next reload.
+		f.object("the file %s of the unit %s is gone. %s", file, name, install)
+	}
+	var needed []string
+	for _, key := range []string{"Requires", "Requisite", "BindsTo"} {
+		names, _ := unit[key].([]string)
+		needed = append(needed, names...)
+	}
+	if file, _ := unit["FragmentPath"].(string); strings.HasSuffix(name, ".target") && strings.HasPrefix(file, "/etc/") {
+		// A target is active also without what it wants. That of a package may want units that are optional.
+		wanted, _ := unit["Wants"].([]string)
+		needed = append(needed, slices.DeleteFunc(wanted, func(u string) bool { return !strings.HasSuffix(u, ".service") })...)
+	}
+	states, err := States(ctx, needed...)
+	for _, u := range states {
+		// A mount that is not found may be one of the service, whose unit is not written yet.
+		if u.LoadState != "loaded" && HasEnded(u) && !strings.HasSuffix(u.Name, ".mount") {
+			f.object("%s needs the unit %s, which is %s. %s", name, u.Name, u.LoadState, install)
+		}
+	}
+	if unit["RootDirectory"] == "" && unit["RootImage"] == "" {
+		f.checkProgram(ctx, s, name, unit)
+	}
+	return err
+}
+
+// checkProgram finds a unit that has outlived its package, as one in /etc does.
+func (f *Fitness) checkProgram(ctx context.Context, s *servicefile.Service, name string, unit map[string]any) {
+	commands, _ := unit["ExecStart"].([][]any)
+	binds, _ := unit["BindPaths"].([][]any)
+	readOnlyBinds, _ := unit["BindReadOnlyPaths"].([][]any)
+	for _, c := range commands {
+		path, _ := c[0].(string)
+		mayFail, _ := c[2].(bool)
+		if !mayFail && len(binds)+len(readOnlyBinds) == 0 && isOfAPackage(path, s) && isMissing(path) {
+			f.object("the program %s of %s is missing. Install it on each node that may run the service", path, name)
+		}
+	}
+	if account, _ := unit["User"].(string); account != "" && unit["DynamicUser"] != true && isUnknownUser(ctx, account) {
+		f.object("the user %s of %s does not exist. Add it, with the same id as on the other nodes", account, name)
+	}
+}
+
+// isOfAPackage reports whether a program has to be there also while the service is not.
+func isOfAPackage(path string, s *servicefile.Service) bool {
+	isBelow := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
+	return slices.ContainsFunc([]string{"/usr", "/bin", "/sbin", "/lib", "/opt"}, isBelow) &&
+		!slices.ContainsFunc(s.Mounts, func(m servicefile.Mount) bool { return isBelow(m.Dir) })
+}
+
+// isMissing does not follow a link, which may lead to the volume.
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func isUnknownUser(ctx context.Context, name string) bool {
+	if _, err := strconv.Atoi(name); err == nil {
+		return false
+	}
+	if _, err := user.Lookup(name); err == nil {
+		return false
+	}
+	const notFound = 2 // Package user reads only /etc/passwd, and getent also asks a directory.
+	failed, ok := errors.AsType[*exec.ExitError](exec.CommandContext(ctx, "getent", "passwd", "--", name).Run())
+	return ok && failed.ExitCode() == notFound
+}

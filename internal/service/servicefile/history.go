@@ -1,0 +1,133 @@
+package servicefile
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+// A Stay is one time that a node has had the service, from the start to the stop. Node and Began tell it from all others.
+type Stay struct {
+	Number int    `json:"number"` // It orders the stays, because the clocks of the nodes may differ.
+	Moves  int    `json:"moves"`  // How often the service has changed its node, up to this stay.
+	Node   string `json:"node"`
+	Began  int64  `json:"began"` // Seconds since 1970, as Ended.
+
+	Ended int64  `json:"ended,omitempty"` // It is 0 while the stay lasts.
+	Why   string `json:"why,omitempty"`   // Why it has ended.
+	// IsInferred says that the node could not tell of the end itself. Ended is then when the end was noticed.
+	IsInferred bool `json:"inferred,omitempty"`
+}
+
+// A History is the last stays of a service, with the oldest first. Every node keeps one, and adds what the others know.
+// No method changes its receiver, so goroutines may share a History.
+type History []Stay
+
+const (
+	maxStays = 200
+	maxWhy   = 300 // characters
+)
+
+func (s Stay) is(other Stay) bool { return s.Node == other.Node && s.Began == other.Began }
+
+// Last returns the newest stay, or the zero value.
+func (h History) Last() Stay {
+	if len(h) == 0 {
+		return Stay{}
+	}
+	return h[len(h)-1]
+}
+
+// Merge returns the history with what another node knows. Nodes that merge the same stays get the same, in any order.
+func (h History) Merge(stays ...Stay) History {
+	h = slices.Clone(h)
+	for _, s := range stays {
+		i := slices.IndexFunc(h, s.is)
+		if i < 0 {
+			h = append(h, s)
+			continue
+		}
+		best := slices.MinFunc([]Stay{h[i], s}, betterEndFirst)
+		best.Number, best.Moves = max(h[i].Number, s.Number), max(h[i].Moves, s.Moves)
+		h[i] = best
+	}
+	slices.SortFunc(h, func(a, b Stay) int {
+		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Began, b.Began), cmp.Compare(a.Node, b.Node))
+	})
+	return h[max(0, len(h)-maxStays):]
+}
+
+// betterEndFirst prefers the node's own account of the end of a stay, and then the one that was made first.
+func betterEndFirst(a, b Stay) int {
+	rank := func(s Stay) int {
+		switch {
+		case s.Ended == 0:
+			return 2
+		case s.IsInferred:
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Ended, b.Ended), cmp.Compare(a.Why, b.Why))
+}
+
+// Follow makes s the newest stay, unless it is that already.
+func (h History) Follow(s Stay) History {
+	last := h.Last()
+	if last.is(s) {
+		return h
+	}
+	s.Number, s.Moves = last.Number+1, last.Moves
+	if last.Node != "" && last.Node != s.Node {
+		s.Moves++
+	}
+	return h.Merge(s)
+}
+
+// End notes the end of a stay.
+func (h History) End(s Stay, at int64, why string, isInferred bool) History {
+	if text := []rune(why); len(text) > maxWhy {
+		why = string(text[:maxWhy]) + "..."
+	}
+	s.Ended, s.Why, s.IsInferred = at, why, isInferred
+	return h.Merge(s)
+}
+
+// HistoryDir has the histories. Only tests change it.
+var HistoryDir = folders.VarLib + "/service-history"
+
+var historyFile = stored.Kind{IsIndented: true, Next: "Remove it. The other nodes have the history too"}
+
+type storedHistory struct {
+	Stays History `json:"stays"`
+}
+
+func historyPath(resource string) string { return filepath.Join(HistoryDir, resource+".json") }
+
+// ReadHistory returns what this node knows of the history of a service.
+func ReadHistory(resource string) (History, error) {
+	file, err := read[storedHistory](historyFile, historyPath(resource))
+	if file == nil {
+		return nil, err
+	}
+	return file.Stays, nil
+}
+
+// WriteHistory replaces the history of a service, and makes the new file stable.
+func WriteHistory(resource string, h History) error {
+	return historyFile.Write(historyPath(resource), storedHistory{h})
+}
+
+// RemoveHistory forgets the history of a service.
+func RemoveHistory(resource string) error {
+	if err := os.Remove(historyPath(resource)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

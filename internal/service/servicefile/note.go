@@ -1,0 +1,45 @@
+package servicefile
+
+import "encoding/json"
+
+// A Note is what a promoter tells the other nodes, by way of the daemons. The zero value stands for a node on which no
+// promoter is at work.
+type Note struct {
+	IsReady bool `json:"ready,omitempty"` // The node would take the service over.
+	// Objection says why it is not ready, if an administrator has to see to that.
+	Objection string `json:"objection,omitempty"`
+	HasFailed bool   `json:"failed,omitempty"` // The service has failed there lately.
+	// Stays are the newest of its history.
+	Stays []Stay `json:"stays,omitempty"`
+}
+
+// ParseNote decodes genl.ConnectionFacts.ServiceNote. It returns nil for a peer whose release sends no notes.
+func ParseNote(text string) *Note {
+	if text == "" {
+		return nil
+	}
+	var n Note
+	if json.Unmarshal([]byte(text), &n) != nil {
+		return &Note{}
+	}
+	return &n
+}
+
+// Encode returns the note in at most limit bytes. It leaves out the oldest stays for that, and then the objection's end.
+func (n Note) Encode(limit int) string {
+	for {
+		text, err := json.Marshal(n)
+		switch {
+		case err != nil:
+			panic(err)
+		case len(text) <= limit:
+			return string(text)
+		case len(n.Stays) > 1:
+			n.Stays = n.Stays[1:]
+		case n.Objection != "":
+			n.Objection = n.Objection[:len(n.Objection)/2]
+		default:
+			n.Stays = nil
+		}
+	}
+}
