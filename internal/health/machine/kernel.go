@@ -59,18 +59,20 @@ func (m Machine) OffersUblk() bool {
 	return m.hasUblk() || strings.Contains(m.read("lib/modules/"+m.Release+"/modules.dep"), "/ublk_drv.ko")
 }
 
-// Ublk checks that so many volumes can be block devices.
-func (m Machine) Ublk(volumes int) Finding {
+// Ublk checks that so many volumes can be block devices. hasDaemon says that the daemon runs already.
+func (m Machine) Ublk(volumes int, hasDaemon bool) Finding {
 	const withoutIt = " Volumes are served as NBD sockets, not as block devices."
 	f := Finding{Check: "ublk"}
 	most, err := strconv.Atoi(m.read("sys/module/ublk_drv/parameters/ublks_max"))
 	switch {
-	case !m.hasUblk() && m.OffersUblk():
+	case !m.hasUblk() && m.OffersUblk() && !hasDaemon && m.has("run/systemd/system") && !m.olderThan(6, 8):
+		return Fine("ublk", "The kernel has the ublk driver, and urbd.service loads it.")
+	case !m.hasUblk() && m.OffersUblk() && !m.olderThan(6, 8):
 		f.Problem, f.Remedy = "The module ublk_drv is not loaded."+withoutIt, "Load it before the daemon starts: modprobe ublk_drv"
-	case !m.hasUblk():
+	case !m.OffersUblk():
 		f.Problem = "Linux " + m.Release + " has no ublk driver here." + withoutIt
 		f.Remedy = "For block devices, install a kernel of version 6.8 or later with CONFIG_BLK_DEV_UBLK. Debian 12 has one in its backports, and Ubuntu has the module in linux-modules-extra."
-	case !m.has("dev/ublk-control"):
+	case m.hasUblk() && !m.has("dev/ublk-control"):
 		f.Problem, f.Remedy = "The ublk driver is loaded, but /dev/ublk-control is missing."+withoutIt, "In a container, mount the host's /dev."
 	case m.olderThan(6, 8):
 		f.Problem, f.Remedy = "The ublk driver of Linux "+m.Release+" is older than urbd supports.", "Boot Linux 6.8 or later."

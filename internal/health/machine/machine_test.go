@@ -48,6 +48,9 @@ func TestIOUringAndMemory(t *testing.T) {
 	const sysctl = "proc/sys/kernel/io_uring_disabled"
 	want(t, "it works for root", with("6.12.1", sysctl, "1\n").ioUring(nil), "")
 	want(t, "switched off", with("5.14.0-570.el9", sysctl, "2\n").ioUring(unix.EPERM), "kernel.io_uring_disabled=1")
+	installed := []string{"lib/modules/6.12.1/modules.dep", "kernel/drivers/block/ublk_drv.ko.xz:", "run/systemd/system", ""}
+	want(t, "the unit will load it", with("6.12.1", installed...).Ublk(1, false), "")
+	want(t, "the unit has not loaded it", with("6.12.1", installed...).Ublk(1, true), "modprobe ublk_drv")
 	want(t, "a container", with("6.12.1", sysctl, "0\n").ioUring(unix.EPERM), "seccomp")
 	want(t, "an old kernel", with("5.10.0").ioUring(unix.EINVAL), "Boot Linux 6.8")
 	want(t, "no locked memory", lockedMemory(unix.ENOMEM), "IPC_LOCK")
@@ -55,12 +58,12 @@ func TestIOUringAndMemory(t *testing.T) {
 
 func TestUblkAndUdev(t *testing.T) {
 	loaded := []string{"sys/class/misc/ublk-control", "", "dev/ublk-control", "", "sys/module/ublk_drv/parameters/ublks_max", "64\n", "run/udev/control", ""}
-	want(t, "no driver", with("6.1.0").Ublk(1), "CONFIG_BLK_DEV_UBLK")
-	want(t, "not loaded", with("6.12.1", "lib/modules/6.12.1/modules.dep", "kernel/drivers/block/ublk_drv.ko.xz:").Ublk(1), "modprobe ublk_drv")
-	want(t, "a container", with("6.12.1", loaded[:2]...).Ublk(1), "/dev")
-	want(t, "enough devices", with("6.12.1", loaded...).Ublk(64), "")
-	want(t, "too few devices", with("6.12.1", loaded...).Ublk(65), "ublks_max=130")
-	want(t, "no limit for root", with("6.16.1", loaded...).Ublk(65), "")
+	want(t, "no driver", with("6.1.0").Ublk(1, false), "CONFIG_BLK_DEV_UBLK")
+	want(t, "not loaded", with("6.12.1", "lib/modules/6.12.1/modules.dep", "kernel/drivers/block/ublk_drv.ko.xz:").Ublk(1, false), "modprobe ublk_drv")
+	want(t, "a container", with("6.12.1", loaded[:2]...).Ublk(1, false), "/dev")
+	want(t, "enough devices", with("6.12.1", loaded...).Ublk(64, false), "")
+	want(t, "too few devices", with("6.12.1", loaded...).Ublk(65, false), "ublks_max=130")
+	want(t, "no limit for root", with("6.16.1", loaded...).Ublk(65, false), "")
 
 	rules := append(loaded, "usr/lib/udev/rules.d/59-urbd.rules", "rule", "usr/lib/udev/rules.d/65-urbd.rules", "rule")
 	want(t, "no rules", with("6.12.1", loaded...).Udev(), "udevadm")

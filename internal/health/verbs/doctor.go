@@ -49,7 +49,7 @@ func (c command) doctor() int {
 		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The daemon runs, but does not answer.", Remedy: "See: urbdadm health"})
 	}
 	disks, unreadable := lowerDisks(targets)
-	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes), m.Udev()}, configuration, socketFileFindings(), unreadable,
+	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes, err == nil), m.Udev()}, configuration, socketFileFindings(), unreadable,
 		[]machine.Finding{m.LVM(disks)}, voteFindings(daemon.VoteFolder(), running), portFindings(targets, running), certificateFindings(targets, running))
 
 	level := health.OK

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -16,12 +15,13 @@ import (
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/backup/farcopy"
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/internal/health/allnodes"
+	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/verb"
-	"github.com/urbd/urbd/ublk"
 )
 
 // This file gathers what package health needs to judge the resources of this node, and judges what concerns the node as a whole.
@@ -29,12 +29,13 @@ import (
 // judgement is one look at this node.
 type judgement struct {
 	*verb.Call
-	conf verb.Config
+	conf     verb.Config
+	starting map[string]bool // The units that systemd has not finished starting.
 }
 
 // judge makes the report of this node on some resources, or on all. With a salt it adds their settings.
 func (c command) judge(names []string, salt string) health.NodeReport {
-	j := judgement{Call: c.Call}
+	j := judgement{Call: c.Call, starting: program.Starting()}
 	var confErr error
 	var loading sync.WaitGroup
 	loading.Go(func() { j.conf, confErr = c.LoadConfig() }) // With many resources both take their time.
@@ -42,6 +43,11 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 	loading.Wait()
 	answer := health.NodeReport{Node: j.conf.Node, Problems: []string{}, Commands: []health.Command{}, Resources: []health.Report{}}
 	j.judgeConfiguration(&answer, confErr, len(resources))
+	if daemonErr != nil && j.starting["urbd.service"] {
+		answer.AddProblem(health.Critical, "systemd has not finished starting the daemon. Ask again in a moment. If it lasts, 'systemctl list-jobs' shows what systemd waits for, and 'journalctl -u urbd' what fails.")
+		answer.Summary = "The daemon does not answer."
+		return answer
+	}
 	if daemonErr != nil {
 		var start []health.Command
 		if !errors.Is(daemonErr, client.ErrSilent) {
@@ -58,7 +64,13 @@ func (c command) judge(names []string, salt string) health.NodeReport {
 			PeerDisk:            func(_, peer string, volume uint32) string { return peerDisk(t, peer, volume) },
 			IsPromiseConfigured: func(string) bool { return configuresPromise(t) }}
 		in.DamagedFiles = damaged[r.Name]
+		if in.Service != nil {
+			in.Service.IsStarting = j.starting["urbd-promoter@"+r.Name+".service"]
+		}
 		report := health.Judge(r, in)
+		if j.isBooting(r.Name) && r.Info.Role != genl.RolePrimary { // What a Primary's applications suffer has to be told.
+			report = health.Booting(j.conf.Node, r.Name)
+		}
 		if len(names) > 0 || j.IsVerbose {
 			report.Notes = append([]string{}, slices.Concat(holderNotes(r), report.Notes, j.configNotes(t))...) // JSON has a list, never null.
 		}
@@ -169,7 +181,12 @@ func (j judgement) notUp(names []string, resources []control.Resource) (reports 
 	return reports
 }
 
+func (j judgement) isBooting(name string) bool { return j.starting["urbd@"+name+".service"] }
+
 func (j judgement) down(name string, level health.Level) health.Report {
+	if j.isBooting(name) {
+		return health.Booting(j.conf.Node, name)
+	}
 	report := health.Down(j.conf.Node, name, level)
 	if j.conf.Resources == nil || j.conf.Local(name).Res != nil {
 		return report
@@ -222,47 +239,6 @@ func (j judgement) configNotes(t verb.Local) (notes []string) {
 		}
 	}
 	return notes
-}
-
-// holderPatience is how long the search for the users of a block device may take. It looks at the
-// files of all processes, and one of those may hang.
-const holderPatience = time.Second
-
-// holderNotes say who uses the volumes of a resource.
-func holderNotes(r *control.Resource) (notes []string) {
-	for i := range r.Devices {
-		d := &r.Devices[i]
-		if !d.Info.IsOpen {
-			continue
-		}
-		who := d.Facts.Clients
-		if d.Stats.Socket == "" {
-			who = blockDeviceHolders(d.Minor)
-		}
-		notes = append(notes, fmt.Sprintf("%s/%d is in use by %s.", r.Name, d.Volume, cmp.Or(who, "a program that cannot be named from here")))
-	}
-	return notes
-}
-
-func blockDeviceHolders(minor uint32) string {
-	found := make(chan string, 1)
-	go func() {
-		var names []string
-		path, _ := filepath.EvalSymlinks(fmt.Sprintf("/dev/drbd%d", minor))
-		holders, _ := ublk.Holders(path) // Without an answer the note says that nobody can be named.
-		for _, h := range holders {
-			if h.Comm != "urbd" {
-				names = append(names, fmt.Sprintf("%s (pid %d, %s)", h.Comm, h.PID, h.How))
-			}
-		}
-		found <- strings.Join(names, ", ")
-	}()
-	select {
-	case names := <-found:
-		return names
-	case <-time.After(holderPatience):
-		return ""
-	}
 }
 
 func serviceOf(resource string) *health.Service { return health.ServiceOf(servicefile.Look(resource)) }

@@ -74,6 +74,9 @@ func (a *app) do(c *call) int {
 	if a.opts.verbose > 0 {
 		fmt.Fprintln(a.stdout, a.text(c))
 	}
+	if c.tool == toolSetup && strings.HasPrefix(c.name, "wait-") {
+		a.awaitUnit(c)
+	}
 	code := a.exec(c)
 	answered := code < exitExecute
 	switch {
