@@ -25,6 +25,9 @@ type change struct {
 	volumes    []int // The volumes that have a good copy before the change.
 	addsQuorum bool  // A pair gets the options of a cluster.
 	addsDemand bool  // A file gets 'require-encryption yes'.
+
+	redundancyNote string       // What the plan says of quorum-minimum-redundancy.
+	blocker        *participant // By the plan, its kernel cannot grow the volume as it is used. It may be nil.
 }
 
 // byFile reports whether the wish is the file of this machine, and not the command line.
@@ -75,6 +78,7 @@ func (c *change) makePlan() (err error) {
 	if err := c.checkService(); err != nil {
 		return err
 	}
+	c.planGrowth()
 	return c.makeTexts()
 }
 
@@ -191,16 +195,4 @@ func (c *change) retire(p *participant) error {
 		}
 	}
 	return nil
-}
-
-// resize leaves a volume that has grown by itself, as it does when its last small disk is replaced.
-func (c *change) resize(p *participant) error {
-	if err := c.refresh([]*participant{p}); err != nil {
-		return err
-	}
-	if p.State != nil && len(p.State.Devices) == 1 && p.State.Devices[0].Stats.Size<<9+noticeableRoom > c.room() {
-		return nil
-	}
-	_, err := p.do(stepResize, changeRequest{})
-	return err
 }

@@ -86,6 +86,9 @@ func (a *agent) inspect(q *changeRequest) (*inspection, error) {
 	found := &inspection{survey: *s, Text: []byte(s.Existing), Named: q.Volume, HasService: servicefile.Exists(a.job.Resource),
 		HasBackup: farcopy.Look(a.job.Resource) != nil}
 	found.Existing = ""
+	if s, _ := servicefile.Read(a.job.Resource); s != nil { // The health of the node tells of a file that cannot be read.
+		found.ServiceMode = s.Mode
+	}
 	if found.Definition, err = a.definition(); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // changeVersion is the version of the requests of apply and destroy. A release that knows only init refuses them.
@@ -50,13 +51,14 @@ type changeReply struct {
 // inspection is what a node has of a resource.
 type inspection struct {
 	survey
-	Text       []byte            // of survey.File
-	Definition *definition       // It is nil if the configuration lacks the resource.
-	State      *control.Resource // It is nil if the resource is not up.
-	HasService bool
-	HasBackup  bool   // It repeats a backup of the resource.
-	Sector     uint32 // The largest sector of the disks that are attached.
-	Room       uint64 // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
+	Text        []byte            // of survey.File
+	Definition  *definition       // It is nil if the configuration lacks the resource.
+	State       *control.Resource // It is nil if the resource is not up.
+	HasService  bool
+	ServiceMode servicefile.Mode // It is empty without a service that can be read.
+	HasBackup   bool             // It repeats a backup of the resource.
+	Sector      uint32           // The largest sector of the disks that are attached.
+	Room        uint64           // The bytes that the disk of the only volume has for it. It is 0 if no disk is attached.
 
 	// Named has the disks of the request, under the names of the configuration where these are the same devices.
 	Named volume

@@ -43,13 +43,20 @@ func (c *change) show() {
 	if c.addsQuorum {
 		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
 	}
+	if c.redundancyNote != "" {
+		fmt.Fprintln(c.out, c.redundancyNote)
+	}
 	if c.addsDemand {
 		fmt.Fprintln(c.out, "The resource gets 'require-encryption yes', because all nodes encrypt. Write 'require-encryption no' to do without it.")
 	}
 	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && number > 0 {
 		fmt.Fprintln(c.out, "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk.")
 	}
-	fmt.Fprintln(c.out, "All nodes are adjusted, and each step waits until the disks are UpToDate. The volume stays in use.")
+	inUse := " The volume stays in use."
+	if c.blocker != nil {
+		inUse = ""
+	}
+	fmt.Fprintln(c.out, "All nodes are adjusted, and each step waits until the disks are UpToDate."+inUse)
 }
 
 func (c *change) stageText(s reshape.Stage) string {
@@ -97,7 +104,7 @@ func (c *change) details(s reshape.Stage) (lines []string) {
 	case reshape.Settle:
 		return lines
 	case reshape.Grow:
-		return []string{"Only the disk of " + s.Node + " counts as a good copy until the new space is synchronised."}
+		return append(c.growthDetails(), "Only the disk of "+s.Node+" counts as a good copy until the new space is synchronised.")
 	}
 	p, t := c.find(s.Node), c.targets[s.Node]
 	for _, d := range t.newDisks {

@@ -51,11 +51,13 @@ var (
 		"on-no-quorum suspend-io;"}
 )
 
+const writtenByInit = "# Written by urbdadm init."
+
 // configText is the file that all nodes get.
 func (p *plan) configText() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	line("# Written by urbdadm init. Keep this file the same on all nodes; urbd.conf(5) explains it.")
+	line("%s Keep this file the same on all nodes; urbd.conf(5) explains it.", writtenByInit)
 	line(`resource "%s" {`, p.spec.Resource)
 	line("\toptions {")
 	options := clusterOptions
@@ -66,7 +68,7 @@ func (p *plan) configText() string {
 		line("\t\t%s", text)
 	}
 	if p.spec.disks() >= 3 {
-		line("\t\tquorum-minimum-redundancy majority;")
+		line("\t\t%s", redundancyLine)
 	}
 	line("\t}")
 	line("\tnet {")

@@ -37,11 +37,15 @@ func (c *change) spreadService(layout reshape.Layout) error {
 	if !c.hasService() {
 		return nil
 	}
+	return c.serviceJob(layout).Spread()
+}
+
+func (c *change) serviceJob(layout reshape.Layout) *service.Job {
 	j := &service.Job{Resource: c.resource, Out: c.out, Err: c.stderr}
 	for _, m := range layout {
 		if c.targets[m.Name].wanted != nil {
 			j.Hosts = append(j.Hosts, c.find(m.Name).session.Host)
 		}
 	}
-	return j.Spread()
+	return j
 }

@@ -108,9 +108,12 @@ func (c *change) edit(p *participant, file confedit.File, layout reshape.Layout,
 	file, err := file.WithHosts(hosts)
 	if err == nil && len(origin.Hosts) <= 2 && !origin.SetsQuorum && len(hosts) > 2 && len(c.spec.Nodes) > 2 {
 		c.addsQuorum = true
-		return file.WithOptions(pairOptions, clusterOptions)
+		file, err = file.WithOptions(pairOptions, clusterOptions)
 	}
-	return file, err
+	if err != nil {
+		return file, err
+	}
+	return c.withRedundancy(file, origin, hosts)
 }
 
 // checkSameSettings refuses files that differ in their options. adjust would put one node's edit into effect there alone.

@@ -22,7 +22,7 @@ func TestApply_ManyChanges(t *testing.T) {
 	expectText(t, w.apply(alpha, ""), "beta gets the file of alpha", "+ disk { c-max-rate 200M; }", "gamma gets the file of alpha too")
 
 	expectOrder(t, w.apply(gamma, wanted), "1. Add delta, with node-id 3, the address 10.77.0.4:7789", "4 bitmap slots",
-		"2. Replace the disk /dev/sdb of beta by /dev/sdc", "3. Remove gamma", "delta has joined", "gamma is removed")
+		"2. Replace the disk /dev/sdb of beta by /dev/sdc", "3. Remove gamma", "gets 'quorum-minimum-redundancy majority'", "delta has joined", "gamma is removed")
 	w.endLoad()
 	w.expectNodes(wanted)
 	file := w.fileOf(alpha)
@@ -32,6 +32,11 @@ func TestApply_ManyChanges(t *testing.T) {
 	}
 	beta.Run("ln", "-s", "sdc", "/dev/same")
 	expectText(t, w.apply(delta, strings.Replace(wanted, "sdc", "same", 1)), "The nodes and disks stay as they are")
+	expectText(t, file, "quorum-minimum-redundancy majority;")
+	expectText(t, w.apply(alpha, "alpha:/dev/sdb beta:/dev/sdc delta:none"), "loses 'quorum-minimum-redundancy majority'")
+	if file := w.fileOf(beta); strings.Contains(file, "redundancy") {
+		t.Errorf("with two disks the file is:\n%s", file)
+	}
 }
 
 func TestApply_Refusals(t *testing.T) {

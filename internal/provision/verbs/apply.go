@@ -16,7 +16,7 @@ var applyVerb = verb.Verb{Name: "apply", Run: run(command.applyChange),
 	Help:    "give a resource exactly these nodes and disks, or this node's file, through ssh, after showing the plan and asking",
 	Example: "apply demo alpha:/dev/sdb beta:/dev/sdc gamma:none",
 	Details: "It adds, replaces and removes nodes and disks until the resource has exactly those that you name, and grows the volume if all disks have room. " +
-		"The volume stays in use. Without nodes, it takes this node's file of the resource to all other nodes. Repeat the command if it was interrupted.",
+		"The volume stays in use, unless the kernel cannot grow it then: the plan says so, and a service is stopped for that moment. Without nodes, it takes this node's file of the resource to all other nodes. Repeat the command if it was interrupted.",
 	Options: []verb.Option{
 		{Name: "overwrite", Arg: getopt.Required, Help: "Destroy the data on the new disk of this HOST."},
 		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},

@@ -98,6 +98,10 @@ var jobs = []job{
 		commands:  []string{deps, "env URBD_FAULTS=$N " + longGuestTest + "-v -run TestService_"},
 	},
 	{
+		name: "interrupted-growth", about: "apply is killed while it has stopped a service to grow the volume",
+		commands: []string{"go test -count=1 -timeout 10m ./internal/service/e2e -v -run TestInterruptedGrowth -interrupt"},
+	},
+	{
 		name: "upgrade-test", about: "daemons are replaced, by those of the commit OTHER if it is given",
 		variables: []variable{{"N", "50"}, {"OTHER", ""}, kernel},
 		commands:  []string{deps, "env URBD_UPGRADES=$N " + longGuestTest + "-v -other=$OTHER -run TestUpgrade_"},
