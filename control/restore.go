@@ -22,6 +22,8 @@ type Restore struct {
 	State  string `json:"state,omitempty"`   // The name of the state.
 	Holder string `json:"holder,omitempty"`  // The name under which the folder holds the state, if it does.
 	IsPart bool   `json:"is-part,omitempty"` // The command has named one volume of several.
+	// LeavesFolder says that the restore writes nothing into the folder, which belongs to another site.
+	LeavesFolder bool `json:"leaves-folder,omitempty"`
 
 	// Doubt says why this node does not know whether a restore is unfinished. It is neither stored nor taken from a peer.
 	Doubt string `json:"doubt,omitempty"`

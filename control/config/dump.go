@@ -366,6 +366,14 @@ func (d *dumper) setting(v Setting) {
 	d.line("%s %3s;", d.column(v.Option.Name), quote(v.Value))
 }
 
+// Statement returns the setting as a line of a configuration.
+func (s Setting) Statement() string {
+	if s.Option == stackedTimeouts {
+		return s.Option.Name + ";"
+	}
+	return s.Option.Name + " " + quote(s.Value) + ";"
+}
+
 func quoteAll(words []string) string {
 	out := make([]string, len(words))
 	for i, w := range words {

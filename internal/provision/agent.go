@@ -17,6 +17,7 @@ import (
 	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/netlink"
+	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/proc/program"
 	"github.com/urbd/urbd/internal/remote"
 )
@@ -36,6 +37,9 @@ type agent struct {
 	ports  []int // of the other resources in the configuration
 
 	lock *os.File // It keeps a second apply or destroy out until this process ends.
+
+	restored *restore.Resource // These two are for stepRestore.
+	targets  []restore.Target
 }
 
 // Serve answers the requests of Run until in ends.
@@ -74,8 +78,15 @@ func (a *agent) do(q *request, r *reply) (err error) {
 		if a.survey.Existing == "" || a.survey.Include != "" {
 			err = a.writeConfig([]byte(q.Config))
 		}
+	case q.Start != nil:
+		r.Start = &startReply{}
+		err = a.doStart(q.Step, q.Start, r.Start)
+	case q.Step == stepPrimary:
+		err = a.runSoon("primary")
+	case q.Step == stepMeta:
+		err = a.makeMeta(q.Stamp, q.Need)
 	case q.Step == stepStart:
-		if err = a.makeMeta(q.Stamp); err == nil {
+		if err = a.makeMeta(q.Stamp, q.Need); err == nil {
 			err = a.bringUp()
 		}
 	case q.Step == stepConnect:
@@ -90,7 +101,7 @@ func (a *agent) do(q *request, r *reply) (err error) {
 
 // makeMeta writes the meta data, unless an earlier run has. The disks have to be as the plan
 // has shown them.
-func (a *agent) makeMeta(stamp uint64) error {
+func (a *agent) makeMeta(stamp, need uint64) error {
 	s := a.survey
 	if s.Disk == nil || s.carrier().Stamp == stamp {
 		return nil
@@ -108,7 +119,7 @@ func (a *agent) makeMeta(stamp uint64) error {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
 	dev, shape := disks.carrier(a.job.Slots)
-	if err := createMeta(dev, shape, stamp); err != nil {
+	if err := createMeta(dev, fitted(shape, need), stamp); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

@@ -106,7 +106,7 @@ func (a *agent) prepareDisk(q *changeRequest) error {
 		return errors.New("a disk has changed or come into use since the plan was made, and was left as it is. Check it with 'lsblk'")
 	}
 	dev, shape := disks.carrier(q.Slots)
-	if err := createMeta(dev, shape, q.Stamp); err != nil {
+	if err := createMeta(dev, fitted(shape, q.Need), q.Stamp); err != nil {
 		return fmt.Errorf("making meta data on %s: %w", dev.Name(), err)
 	}
 	return nil

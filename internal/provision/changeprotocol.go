@@ -32,6 +32,7 @@ type changeRequest struct {
 
 	Volume   volume // stepInspect: the disks of the command line. stepExamine, stepPrepare: the new disks.
 	Slots    uint32 // stepExamine, stepPrepare
+	Need     uint64 // stepPrepare: the bytes that the meta data have to leave
 	Stamp    uint64 // stepPrepare: the device UUID of the meta data
 	Text     []byte // stepTry, stepWrite. Comments need not be UTF-8, which a string in JSON would be.
 	SkipDisk bool   // stepAdjust

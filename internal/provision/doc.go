@@ -14,6 +14,9 @@
 // Every step may be repeated. A later run takes secret, port and minor from the file that an
 // earlier run wrote, and recognises the earlier run's meta data by their device UUID.
 //
+// "init --from" also restores a backup. newstart.go has its steps, carry.go the options that it takes over, and farrestore.go
+// the way of the blocks to another node. room.go makes a volume fit disks of its old size, also for "urbdadm restore".
+//
 // "urbdadm apply" and "urbdadm destroy" use the same way to the nodes, with the steps of changeprotocol.go:
 //
 //	crew.go       finds, contacts and locks the machines of a resource

@@ -14,6 +14,7 @@ type newDisk struct {
 	volume
 	data, meta *diskFacts // meta is nil for internal meta data.
 	slots      uint32
+	need       uint64   // If it is not 0, the bitmap is made as coarse as it takes to leave so many bytes.
 	destroyed  []string // It has a sentence for each device with data that are given up.
 }
 
@@ -25,11 +26,7 @@ func (d *newDisk) room() uint64 {
 	if d.meta != nil {
 		shape = md.DefaultShape(md.FlexExternal, d.meta.Size, d.slots)
 	}
-	l, err := shape.Layout()
-	if err != nil {
-		return 0
-	}
-	return min(d.data.Size, l.MaxData.Bytes())
+	return min(d.data.Size, roomOf(fitted(shape, d.need)))
 }
 
 // stamp is the device UUID by which a later run knows meta data that this one has made.
@@ -137,6 +134,10 @@ func (c *change) chooseSlots(d *newDisk) error {
 	size := c.sizeOf(d.Number)
 	for d.slots = max(least, slices.Max(has)); d.slots > least && d.room() < size; {
 		d.slots--
+	}
+	// The other disks may have got a coarser bitmap for a backup. A node of 0.4 would not make one.
+	if d.room() < size && !slices.ContainsFunc(c.reached(), func(p *participant) bool { return !p.Encrypts }) {
+		d.need = size
 	}
 	switch {
 	case d.room() >= size:

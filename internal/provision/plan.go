@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 const (
@@ -23,6 +25,8 @@ type member struct {
 	*survey
 	address netip.Addr // for replication
 	ask     func(request) (*reply, error)
+	isLocal bool      // The command runs on this node.
+	further []*member // The same node with the disk of each further volume.
 }
 
 // plan is what a run will do.
@@ -30,11 +34,33 @@ type plan struct {
 	spec    *Spec
 	members []*member
 	choices
+
+	// The rest is for a new start.
+	start      *newStart
+	stored     folder.Volume // The volume of the state that the disks of members get.
+	mostSector uint32        // The largest sector on which its data can be used, or 0.
+	further    []*plan       // There is one for each further volume, with members of its own.
 }
 
+// parts returns a plan for each volume.
+func (p *plan) parts() []*plan { return append([]*plan{p}, p.further...) }
+
 // makePlan picks the addresses and choices. It does not judge the disks: checkDisks does.
-func makePlan(spec *Spec, members []*member) (*plan, error) {
-	p := &plan{spec: spec, members: members}
+// start may be nil.
+func makePlan(spec *Spec, members []*member, start *newStart) (*plan, error) {
+	p := &plan{spec: spec, members: members, start: start}
+	if start != nil {
+		p.stored = start.state.Volumes[0]
+	}
+	for i := range spec.further {
+		part := &plan{spec: spec, start: start, stored: start.state.Volumes[i+1]}
+		for _, m := range members {
+			if m.Disk != nil {
+				part.members = append(part.members, m.further[i])
+			}
+		}
+		p.further = append(p.further, part)
+	}
 	for i, m := range members {
 		if !nodeName.MatchString(m.Name) {
 			return nil, fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", m.node.Host, m.Name)
@@ -51,6 +77,9 @@ func makePlan(spec *Spec, members []*member) (*plan, error) {
 	}
 	if err := p.choose(); err != nil {
 		return nil, err
+	}
+	for i, part := range p.further {
+		part.choices = choices{secret: fmt.Sprint(p.secret, "/", part.stored.Number), minor: p.minor + 1 + i} // The secret only makes the stamps.
 	}
 	return p, nil
 }
@@ -119,10 +148,15 @@ func (p *plan) choose() error {
 		if p.port != 0 && slices.Contains(r.Ports, p.port) {
 			return fmt.Errorf("%s: the TCP port %d is taken. Free it, or name another one with --port", m.node.Host, p.port)
 		}
-		if slices.Contains(m.Minors, p.minor) {
-			return fmt.Errorf("%s: the minor %d is taken. Free it, or name another one with --minor", m.node.Host, p.minor)
+		for _, minor := range m.Minors {
+			for i := range p.parts() { // The volumes get minors that follow each other.
+				if p.minor >= 0 && p.minor+i == minor {
+					return fmt.Errorf("%s: the minor %d is taken. Free it, or name another one with --minor", m.node.Host, minor)
+				}
+				minors = append(minors, minor-i)
+			}
 		}
-		minors, ports = append(minors, m.Minors...), append(ports, r.Ports...)
+		ports = append(ports, r.Ports...)
 	}
 	if p.minor < 0 {
 		p.minor = firstFree(firstMinor, minors)
@@ -156,7 +190,7 @@ func (p *plan) source() (first *member) {
 		return nil
 	}
 	for _, m := range p.members {
-		if m.node.Keep || first == nil && m.Disk != nil {
+		if m.node.Keep || m.Disk != nil && (first == nil || p.start != nil && m.isLocal) {
 			first = m
 		}
 	}
@@ -166,6 +200,9 @@ func (p *plan) source() (first *member) {
 // show prints the plan for a person.
 func (p *plan) show(w io.Writer) {
 	fmt.Fprintf(w, "Plan for the resource %s: a volume of %s, /dev/drbd%d on each node, TCP port %d.\n", p.spec.Resource, prose.Size(p.volumeSize()), p.minor, p.port)
+	for _, part := range p.further {
+		fmt.Fprintf(w, "Volume %d has %s, and is /dev/drbd%d.\n", part.stored.Number, prose.Size(part.volumeSize()), part.minor)
+	}
 	for _, m := range p.members {
 		fmt.Fprintf(w, "\n%s (%v)\n", m.Name, m.address)
 		for _, step := range p.stepsOf(m) {
@@ -183,9 +220,13 @@ func (p *plan) show(w io.Writer) {
 	} else {
 		fmt.Fprintf(w, "After a failure, writes go on only where %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
 	}
+	if p.start != nil {
+		p.showStart(w)
+	}
 }
 
-func (p *plan) stepsOf(m *member) (steps []string) {
+// diskSteps says what becomes of the disks of one volume.
+func (p *plan) diskSteps(m *member) (steps []string) {
 	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
 	switch n := m.node; {
 	case m.Disk == nil:
@@ -202,15 +243,34 @@ func (p *plan) stepsOf(m *member) (steps []string) {
 	if m.MetaDisk != nil && m.MetaDisk.Content != "" && !p.prepared(m) {
 		add("%s holds %s, which WILL BE DESTROYED.", m.node.MetaDisk, m.MetaDisk.Content)
 	}
+	return steps
+}
+
+// metaSteps says which meta data the disk of one volume gets.
+func (p *plan) metaSteps(m *member) (steps []string) {
+	if m.Disk == nil || p.prepared(m) {
+		return nil
+	}
+	steps = append(steps, fmt.Sprintf("Make meta data with %d bitmap slots on %s.", p.spec.slots(), cmp.Or(m.node.MetaDisk, "the end of "+m.node.Disk)))
+	if bit := p.shapeAt(m.Disk.Size).BytesPerBit; m.MetaDisk == nil && bit > unit.BlockSize {
+		steps = append(steps, fmt.Sprintf("Their bitmap gets one bit for each %d KiB, so that the state fits.", bit>>10))
+	}
+	return steps
+}
+
+func (p *plan) stepsOf(m *member) (steps []string) {
+	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
+	steps, metaSteps := p.diskSteps(m), p.metaSteps(m)
+	for i, same := range m.further {
+		steps, metaSteps = append(steps, p.further[i].diskSteps(same)...), append(metaSteps, p.further[i].metaSteps(same)...)
+	}
 	if m.Existing == "" {
 		add("Write %s.", m.File)
 	}
 	if m.Include != "" {
 		add("Add to %s: %s", m.Main, m.Include)
 	}
-	if m.Disk != nil && !p.prepared(m) {
-		add("Make meta data with %d bitmap slots on %s.", p.spec.slots(), cmp.Or(m.node.MetaDisk, "the end of "+m.node.Disk))
-	}
+	steps = append(steps, metaSteps...)
 	switch {
 	case m.Systemd:
 		add("Enable and start the units urbd and urbd@%s, and the timer of the monthly scrub.", p.spec.Resource)

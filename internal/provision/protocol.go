@@ -1,6 +1,10 @@
 package provision
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/urbd/urbd/control"
+)
 
 // protocolVersion changes when a node of another release would misread a request.
 const protocolVersion = 1
@@ -13,6 +17,7 @@ const (
 	stepAddress   step = "address"
 	stepPorts     step = "ports"
 	stepConfigure step = "configure"
+	stepMeta      step = "meta" // It is the first half of stepStart, for a further volume.
 	stepStart     step = "start"
 	stepConnect   step = "connect"
 	stepPromote   step = "promote"
@@ -31,7 +36,9 @@ type request struct {
 	Port   int        // stepPorts: the first of portsTried
 	Config string     // stepConfigure: the text of the resource's file
 	Stamp  uint64     // stepStart: the device UUID of the meta data
+	Need   uint64     // stepStart: the bytes that the meta data have to leave for the volume
 
+	Start  *startRequest  `json:",omitempty"` // for the steps of a new start
 	Change *changeRequest `json:",omitempty"` // for the steps of apply and destroy
 }
 
@@ -45,6 +52,7 @@ type reply struct {
 	Ports   []int      // stepPorts: those that are taken
 	Socket  string     // stepPromote: the path of the volume, if it is an NBD socket
 
+	Start  *startReply  `json:",omitempty"`
 	Change *changeReply `json:",omitempty"`
 }
 
@@ -63,6 +71,8 @@ type survey struct {
 	Existing string // the text of File, if the resource is configured already
 	Main     string // the main configuration file
 	Include  string // a line that has to be added to Main, if any
+
+	Restore control.Restore // The last one, if the resource is up.
 
 	Disk, MetaDisk *diskFacts // nil where the node has none
 }

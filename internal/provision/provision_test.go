@@ -57,7 +57,7 @@ func planOf(t *testing.T, nodes int, address string) *plan {
 		members = append(members, &member{node: n, ask: func(request) (*reply, error) { return &reply{}, nil },
 			survey: &survey{Encrypts: true, Name: n.Host, Address: addr, Addresses: []netip.Addr{addr}, Disk: &diskFacts{Size: 1024 * mib}}})
 	}
-	p, err := makePlan(spec, members)
+	p, err := makePlan(spec, members, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,9 @@ func (p *plan) checkDisks() error {
 			all = append(all, fmt.Errorf("%s: %w", m.node.Host, err))
 		}
 	}
+	for _, part := range p.further {
+		all = append(all, part.checkDisks())
+	}
 	return errors.Join(all...)
 }
 
@@ -57,6 +60,8 @@ func (p *plan) checkContent(m *member) error {
 		return fmt.Errorf("the data on %s cannot stay, because %s has data already, which this disk would get. Make another resource for them", n.Disk, p.spec.Resource)
 	case n.Keep && m.Disk.Content == "":
 		return fmt.Errorf("%s looks empty, but --keep-data names this node. Check the names of node and disk", n.Disk)
+	case m.Disk.Content != "" && p.start != nil && !n.Overwrite:
+		return fmt.Errorf("%s holds %s. To destroy them, add --overwrite %s", n.Disk, m.Disk.Content, n.name())
 	case m.Disk.Content != "" && keeper == nil && !n.Overwrite:
 		return fmt.Errorf("%s holds %s.\nTo replicate these data to the other nodes, add --keep-data %s. To destroy them, add --overwrite %[3]s", n.Disk, m.Disk.Content, n.name())
 	}
@@ -74,6 +79,9 @@ func (p *plan) checkRoom(m *member) error {
 	usable := p.usable(m)
 	if usable == 0 {
 		return fmt.Errorf("%s has only %d KiB, which leaves no room for data beside the meta data. Make it larger, or choose another disk", n.Disk, m.Disk.Size>>10)
+	}
+	if p.start != nil {
+		return p.checkStoredRoom(m)
 	}
 	at := slices.IndexFunc(p.members, func(o *member) bool { return o.node.Keep })
 	if at < 0 {
@@ -124,11 +132,12 @@ func (p *plan) usableAt(m *member, size uint64) uint64 {
 	if m.MetaDisk != nil {
 		return size
 	}
-	l, err := md.DefaultShape(md.Internal, size, p.spec.slots()).Layout()
-	if err != nil {
-		return 0
-	}
-	return l.MaxData.Bytes()
+	return roomOf(p.shapeAt(size))
+}
+
+// shapeAt returns the shape of internal meta data on a disk of size bytes.
+func (p *plan) shapeAt(size uint64) md.Shape {
+	return fitted(md.DefaultShape(md.Internal, size, p.spec.slots()), uint64(p.stored.Size))
 }
 
 // growthFor returns by how many bytes the disk of m has to grow to hold need bytes of data.

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/urbd/urbd/control/config"
 )
 
 // choices are the values that init picks, and that a later run has to pick again.
@@ -57,49 +60,55 @@ const writtenByInit = "# Written by urbdadm init."
 func (p *plan) configText() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	var carried []config.Setting
+	if p.start != nil {
+		carried = p.start.carried
+	}
+	section := func(kind config.Section, own ...string) {
+		if lines := withCarried(own, kind, carried); len(lines) > 0 {
+			line("\t%v {\n\t\t%s\n\t}", kind, strings.Join(lines, "\n\t\t"))
+		}
+	}
 	line("%s Keep this file the same on all nodes; urbd.conf(5) explains it.", writtenByInit)
 	line(`resource "%s" {`, p.spec.Resource)
-	line("\toptions {")
 	options := clusterOptions
 	if len(p.members) == 2 {
 		options = pairOptions
 	}
-	for _, text := range options {
-		line("\t\t%s", text)
-	}
 	if p.spec.disks() >= 3 {
-		line("\t\t%s", redundancyLine)
+		options = append(slices.Clip(options), redundancyLine)
 	}
-	line("\t}")
-	line("\tnet {")
-	line("\t\tprotocol C;")
-	line("\t\tcram-hmac-alg sha256;")
-	line("\t\tshared-secret \"%s\";", p.secret)
-	line("\t\tverify-alg sha256;")
-	for _, text := range demandLines {
-		line("\t\t%s", text)
-	}
-	line("\t}")
+	section(config.SectionOptions, options...)
+	section(config.SectionNet, append([]string{"protocol C;", "cram-hmac-alg sha256;", `shared-secret "` + p.secret + `";`, "verify-alg sha256;"}, demandLines...)...)
 	var names []string
 	for id, m := range p.members {
 		names = append(names, `"`+m.Name+`"`)
 		line("\ton \"%s\" {", m.Name)
 		line("\t\tnode-id %d;", id)
 		line("\t\taddress %s;", addressText(m.address, p.port))
-		line("\t\tvolume 0 {")
-		line("\t\t\tdevice minor %d;", p.minor)
-		switch n := m.node; {
-		case n.Disk == "":
-			line("\t\t\tdisk none;")
-		case n.MetaDisk == "":
-			line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk internal;", n.Disk)
-		default:
-			line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk \"%s\";", n.Disk, n.MetaDisk)
+		for i, part := range p.parts() {
+			n := m.node
+			if i > 0 && n.Disk != "" {
+				n = m.further[i-1].node
+			}
+			line("\t\tvolume %d {", part.stored.Number)
+			line("\t\t\tdevice minor %d;", p.minor+i)
+			switch {
+			case n.Disk == "":
+				line("\t\t\tdisk none;")
+			case n.MetaDisk == "":
+				line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk internal;", n.Disk)
+			default:
+				line("\t\t\tdisk \"%s\";\n\t\t\tmeta-disk \"%s\";", n.Disk, n.MetaDisk)
+			}
+			line("\t\t}")
 		}
-		line("\t\t}")
 		line("\t}")
 	}
 	line("\tconnection-mesh { hosts %s; }", strings.Join(names, " "))
+	section(config.SectionDisk)
+	section(config.SectionStartup)
+	section(config.SectionHandlers)
 	line("}")
 	return b.String()
 }

@@ -33,28 +33,38 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 			_ = s.Close() // Every step has had its answer.
 		}
 	}()
-	var members []*member
-	for _, n := range spec.Nodes { // One after the other, because ssh may ask for a password.
-		if n.Keep && n.Overwrite && n.MetaDisk == "" {
-			return unchanged(fmt.Errorf("%s is named by both --keep-data and --overwrite: leave one of them out", n.Host))
-		}
+	join := func(n *Node) (*member, error) {
 		s, err := openSession(n, std.Err)
 		if err != nil {
-			return unchanged(err)
+			return nil, err
 		}
 		sessions = append(sessions, s)
 		r, err := s.ask(request{Step: stepSurvey, Resource: spec.Resource, Disk: n.Disk, MetaDisk: n.MetaDisk, Slots: spec.slots()})
 		if err != nil {
-			return unchanged(err)
+			return nil, err
 		}
 		if s.IsLocal { // SSH_CONNECTION is that of the administrator's own login.
 			r.Survey.Address = netip.Addr{}
 		}
-		members = append(members, &member{node: n, survey: r.Survey, ask: s.ask})
+		return &member{node: n, survey: r.Survey, ask: s.ask, isLocal: s.IsLocal}, nil
 	}
-	p, err := makePlan(spec, members)
+	members, err := surveyAll(spec, join)
 	if err != nil {
 		return unchanged(err)
+	}
+	var start *newStart
+	if spec.From != nil {
+		if start, err = openOrigin(spec, members, std.Err); err != nil {
+			return unchanged(err)
+		}
+		defer start.from.Close() // Until then the folder does not remove the state.
+	}
+	p, err := makePlan(spec, members, start)
+	if err != nil {
+		return unchanged(err)
+	}
+	if start != nil {
+		p.prepareStart(std.Err)
 	}
 	refusal := p.checkDisks()
 	if mode == Print {
@@ -74,10 +84,43 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 	if mode == Ask && !confirmed(std) {
 		return unchanged(errors.New("the plan was not confirmed. Answer 'yes', or add --yes in a script"))
 	}
-	if err := p.carryOut(std.Out); err != nil {
+	if err := p.checkState(); err != nil {
+		return unchanged(err)
+	}
+	if err := p.carryOut(std); err != nil {
 		return fmt.Errorf("%w\n%s is not complete yet. Remove the cause and repeat the same command: it goes on where it stopped", err, spec.Resource)
 	}
 	return nil
+}
+
+// surveyAll joins one node after the other, because ssh may ask for a password. Each disk of a node has a session of its own.
+func surveyAll(spec *Spec, join func(*Node) (*member, error)) (members []*member, _ error) {
+	for _, n := range spec.Nodes {
+		switch {
+		case n.Keep && n.Overwrite && n.MetaDisk == "":
+			return nil, fmt.Errorf("%s is named by both --keep-data and --overwrite: leave one of them out", n.Host)
+		case n.Keep && spec.From != nil:
+			return nil, errors.New("--from overwrites all disks, so --keep-data cannot keep one: leave one of them out")
+		case n.MetaDisk != "" && len(spec.further) > 0:
+			return nil, errors.New("--meta-disk takes the meta data of one volume, and this resource has several: leave it out")
+		}
+		m, err := join(n)
+		if err != nil {
+			return nil, err
+		}
+		for _, further := range spec.further {
+			if same, lacksDisk := further.node(n.Host); lacksDisk == nil {
+				same.Overwrite = n.Overwrite
+				other, err := join(same)
+				if err != nil {
+					return nil, err
+				}
+				m.further = append(m.further, other)
+			}
+		}
+		members = append(members, m)
+	}
+	return members, nil
 }
 
 func unchanged(err error) error { return fmt.Errorf("%w.\nNothing was changed", err) }
@@ -86,18 +129,29 @@ func confirmed(std Streams) bool { return terminal.Confirmed(std.In, std.Out) }
 
 // carryOut does each step on all nodes before the next one. So no disk is written before every
 // node has accepted the configuration, and no data are copied before all nodes are connected.
-func (p *plan) carryOut(out io.Writer) error {
+func (p *plan) carryOut(std Streams) error {
+	out := std.Out
 	fmt.Fprintln(out)
 	for _, stage := range []struct {
 		step step
 		done string
 	}{{stepConfigure, "is configured"}, {stepStart, "is up"}, {stepConnect, "is connected"}} {
 		for _, m := range p.members {
-			if _, err := m.ask(request{Step: stage.step, Config: p.configText(), Stamp: p.stamp(m.Name)}); err != nil {
+			for i := 0; stage.step == stepStart && i < len(m.further); i++ {
+				if _, err := m.further[i].ask(p.further[i].request(stepMeta, m)); err != nil {
+					return err
+				}
+			}
+			q := p.request(stage.step, m)
+			q.Config = p.configText()
+			if _, err := m.ask(q); err != nil {
 				return err
 			}
 			fmt.Fprintf(out, "%s %s.\n", m.Name, stage.done)
 		}
+	}
+	if p.start != nil {
+		return p.finishStart(std)
 	}
 	source := p.source()
 	if source == nil {
@@ -121,4 +175,8 @@ func (p *plan) carryOut(out io.Writer) error {
 	}
 	fmt.Fprintf(out, "The data are safe from the loss of that node when the first copy has ended: 'urbdadm wait-sync %s' waits for that.\n", p.spec.Resource)
 	return nil
+}
+
+func (p *plan) request(s step, m *member) request {
+	return request{Step: s, Stamp: p.stamp(m.Name), Need: uint64(p.stored.Size)}
 }

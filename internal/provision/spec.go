@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -20,6 +21,9 @@ type Spec struct {
 	Minor    int // -1: the first that is free on all nodes
 
 	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
+
+	From    *Origin // It is nil unless the resource starts from a backup.
+	further []*Spec // With From, one for each volume after the first. Each has the nodes that have disks.
 }
 
 // Node is one machine of a Spec.
@@ -64,6 +68,46 @@ func ParseSpec(args []string) (*Spec, error) {
 	case s.disks() < 2:
 		return nil, errors.New("at least two nodes need a disk, or nothing is replicated: name a second one, as in beta:/dev/sdb")
 	}
+	return s, nil
+}
+
+// ParseNewStart is ParseSpec for a backup, which may have several volumes. Each node with a disk is named once for each.
+func ParseNewStart(args []string, from *Origin) (*Spec, error) {
+	if len(args) == 0 {
+		return ParseSpec(args)
+	}
+	volumes, named := [][]string{args[:1:1]}, map[string]int{}
+	for _, arg := range args[1:] {
+		n, err := parseNode(arg)
+		if err != nil {
+			return nil, err
+		}
+		if named[n.Host] == len(volumes) {
+			volumes = append(volumes, args[:1:1])
+		}
+		volumes[named[n.Host]] = append(volumes[named[n.Host]], arg)
+		named[n.Host]++
+	}
+	s, err := ParseSpec(volumes[0])
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range s.Nodes {
+		if n.Disk != "" && named[n.Host] != len(volumes) || n.Disk == "" && named[n.Host] > 1 {
+			return nil, fmt.Errorf("the nodes differ in the number of their disks: name %s once for each volume, or once as %[1]s:none", n.Host)
+		}
+	}
+	for _, words := range volumes[1:] {
+		further, err := ParseSpec(words)
+		if err != nil {
+			return nil, err
+		}
+		if further.disks() != s.disks() || len(slices.Compact(slices.Sorted(slices.Values(args)))) < len(args) {
+			return nil, errors.New("each volume needs a disk of its own on each node that has disks: name them as in alpha:/dev/sdb alpha:/dev/sdc")
+		}
+		s.further = append(s.further, further)
+	}
+	s.From = from
 	return s, nil
 }
 

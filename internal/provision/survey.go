@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/client"
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health/machine"
 	"github.com/urbd/urbd/internal/proc/program"
@@ -29,6 +30,9 @@ func (a *agent) takeSurvey() (*survey, error) {
 	}
 	if isUp && s.Existing == "" {
 		return nil, fmt.Errorf("a resource %s is up already, and is not in %s: choose another name", a.job.Resource, s.Main)
+	}
+	if found, _ := client.ExamineNamed(a.job.Resource); len(found) > 0 { // A daemon that does not answer fails a later step.
+		s.Restore = found[0].Restore().Restore
 	}
 	disks, err := a.openDisks(os.O_RDONLY)
 	if err != nil {

@@ -73,14 +73,15 @@ func (l Listing) Removes(k Keep, next time.Time) []State {
 
 // A Reader reads one state, which is not removed meanwhile. It changes nothing in the folder.
 type Reader struct {
-	dir   *confined.Dir
-	state State
-	heads heads
+	dir    *confined.Dir
+	state  State
+	heads  heads
+	chains map[int]chain // ReadRange has opened and checked these, by volume.
 }
 
 // NewReader opens the state that word names, as for Choose.
 func NewReader(dir *confined.Dir, word string) (*Reader, error) {
-	r := &Reader{dir: dir}
+	r := &Reader{dir: dir, chains: map[int]chain{}}
 	err := whileUnsettled(dir, func(c *catalog) (err error) {
 		if r.state, err = Choose(c.States, word); err != nil {
 			return err
@@ -132,6 +133,9 @@ func (r *Reader) Attachments() (map[string][]byte, error) { return readAttachmen
 
 // Close lets the state go.
 func (r *Reader) Close() error {
+	for _, layers := range r.chains {
+		layers.close()
+	}
 	r.heads.close()
 	return nil
 }

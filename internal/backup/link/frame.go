@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
 )
@@ -60,6 +61,8 @@ type call struct {
 	// A receiver of 0.4 passes over these. So it takes each order for a List, whose answer gives it away.
 	Known string       `json:"known,omitempty"`
 	Order folder.Order `json:"order,omitzero"`
+
+	Run block.Run `json:"run,omitzero"` // It is for ReadRange, which a receiver of 0.4 refuses.
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.

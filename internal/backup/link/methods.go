@@ -151,3 +151,8 @@ func (c *Client) Check(_ context.Context, progress folder.Progress) error {
 func (c *Client) Read(_ context.Context, volume int, take func(*block.Batch) error) error {
 	return c.call(call{Method: "Read", Volume: volume}, waiter{take: take}, nil)
 }
+
+// ReadRange is that of folder.Reader.
+func (c *Client) ReadRange(_ context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
+	return c.call(call{Method: "ReadRange", Volume: volume, Run: run}, waiter{take: take}, nil)
+}

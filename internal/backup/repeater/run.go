@@ -62,8 +62,9 @@ type runner struct {
 	status farcopy.Status // Its times are by the steady clock.
 }
 
-// Run repeats the backup of a resource whenever it is this node's turn, until ctx ends. o has the options of b's schedule.
-func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.Logger) {
+// Run repeats the backup of a resource whenever it is this node's turn, until ctx ends. o has the options of b's schedule,
+// and attachments gives each round what its state holds beside the volumes.
+func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments func() map[string][]byte, log zerolog.Logger) {
 	date, boot := time.Now().Round(0), servicefile.Now()
 	world := surroundings{
 		now: func() moment {
@@ -81,6 +82,7 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, log zerolog.L
 			o.Keep = rule
 			// The look has just found the folder. A receiver of 0.4 does not tell its ID.
 			o.FolderID, o.Anew, o.AnyDate, o.Progress = folderID, folderID == "", true, progress
+			o.Attachments = attachments()
 			return send(ctx, o)
 		},
 		tend: func(ctx context.Context) error { return tend(ctx, o.Place) },

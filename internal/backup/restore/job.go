@@ -122,16 +122,30 @@ func closeAll(targets []Target) {
 	}
 }
 
+// beginning returns the record of this job, which follows the record before.
+func (j *Job) beginning(before control.Restore) control.Restore {
+	r := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Folder: absolute(j.Place), State: j.State.Name(), IsPart: j.Volume != nil, LeavesFolder: j.Holder == ""}
+	for _, v := range j.Volumes {
+		r.Volumes = append(r.Volumes, v.Number)
+	}
+	return r
+}
+
+// Announce has the restore count as unfinished before Open. It is for a resource that has no data yet.
+func (j *Job) Announce(ctx context.Context) error {
+	return j.To.Remember(ctx, j.beginning(j.To.Last()))
+}
+
 // Write holds the state, checks it before anything is overwritten in place, and writes it.
 func (j *Job) Write(ctx context.Context) error {
 	before := j.To.Last()
-	begun := control.Restore{Volumes: j.leftOf(before), Node: j.Node, Folder: absolute(j.Place), State: j.State.Name(), IsPart: j.Volume != nil}
-	left := begun
-	for _, v := range j.Volumes {
-		begun.Volumes = append(slices.Clone(begun.Volumes), v.Number)
+	if before.IsUnfinished() && before.State == j.State.Name() && before.LeavesFolder { // This job finishes a new start.
+		j.Holder = ""
 	}
+	begun := j.beginning(before)
 	begun.Holder = j.hold(ctx, before)
-	left.Holder = begun.Holder
+	left := begun
+	left.Volumes = j.leftOf(before)
 	if err := j.begin(ctx, begun); err != nil {
 		return j.withdraw(ctx, before, begun, err)
 	}

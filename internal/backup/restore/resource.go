@@ -97,6 +97,17 @@ func (r *Resource) CheckFree(volumes []folder.Volume) error {
 	return nil
 }
 
+// Lacks returns the sizes of those volumes that are smaller in the resource.
+func (r *Resource) Lacks(volumes []folder.Volume) map[int]uint64 {
+	needs := map[int]uint64{}
+	for _, v := range volumes {
+		if d := r.now.Device(uint32(v.Number)); d != nil && d.Stats.Size<<9 < uint64(v.Size) {
+			needs[v.Number] = uint64(v.Size)
+		}
+	}
+	return needs
+}
+
 // Open implements Destination.
 func (r *Resource) Open(ctx context.Context, volumes []folder.Volume) (targets []Target, err error) {
 	if err := r.CheckFree(volumes); err != nil {

@@ -194,6 +194,7 @@ func (c command) backUp(ctx context.Context, o backup.Options) error {
 		fmt.Fprintf(c.Out, "%s would be backed up to %s.\n", o.Resource, o.Place)
 		return nil
 	}
+	o.Attachments = c.attachments(o.Resource, func(text string) { terminal.Labelled(c.Err, "warning", text) })
 	bar := newCopyBar(c.Err, o.Resource)
 	o.Progress = func(step backup.Step, done, total int64) { bar.show(string(step), done, total) }
 	r, err := backup.Run(ctx, o)

@@ -144,6 +144,7 @@ func (c command) repeater() int {
 	}
 	ctx, stop := verb.Interruptible()
 	defer stop()
-	repeater.Run(ctx, b, o, c.JournalLog())
+	log := c.JournalLog()
+	repeater.Run(ctx, b, o, c.attachmentsOfRounds(name, log), log)
 	return 0
 }

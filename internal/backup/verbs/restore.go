@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,6 +18,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/provision"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -137,8 +140,16 @@ func (c *restoreCall) run(ctx context.Context) error {
 	if err := j.Choose(ctx); err != nil {
 		return err
 	}
-	if err := c.open(ctx); err != nil {
+	room, err := c.open(ctx)
+	if err != nil {
 		return fmt.Errorf("%w. Nothing was changed", err)
+	}
+	if room != nil {
+		defer room.Close()
+		fmt.Fprintf(c.Out, "%s is smaller than the state, and grows within its disks first.\n", j.Name)
+		for _, note := range room.Notes {
+			fmt.Fprintf(c.Out, "  %s\n", note)
+		}
 	}
 	if c.DryRun {
 		fmt.Fprintf(c.Out, "%s would get %s.\n", j.Name, j.What())
@@ -151,6 +162,11 @@ func (c *restoreCall) run(ctx context.Context) error {
 	if (c.resource != nil || c.path.Exists) && !c.confirm(ctx, warning) {
 		return fmt.Errorf("Nothing was changed. Add --yes to overwrite %s without this question", j.Name)
 	}
+	if room != nil {
+		if err := c.grow(ctx, room); err != nil {
+			return err
+		}
+	}
 	if err := j.Write(ctx); err != nil {
 		return err
 	}
@@ -162,11 +178,37 @@ func (c *restoreCall) run(ctx context.Context) error {
 	return nil
 }
 
-func (c *restoreCall) open(ctx context.Context) error {
+// open opens the destination, or returns the plan by which a resource has to grow first.
+func (c *restoreCall) open(ctx context.Context) (*provision.Room, error) {
 	j := &c.job
-	if c.path == nil {
-		return j.Open(ctx)
+	if c.path != nil {
+		return nil, c.openPath(ctx)
 	}
+	if err := c.resource.CheckFree(j.Volumes); err != nil {
+		return nil, err
+	}
+	needs := c.resource.Lacks(j.Volumes)
+	if len(needs) == 0 {
+		return nil, j.Open(ctx)
+	}
+	room, err := provision.PlanRoom(j.Name, needs, c.Err)
+	if err != nil {
+		number := slices.Min(slices.Collect(maps.Keys(needs)))
+		return nil, fmt.Errorf("volume %d of %s is smaller than the state's, which has %d bytes. Choose a larger target, or grow this one. It cannot grow within its disks: %w", number, j.Name, needs[number], err)
+	}
+	return room, nil
+}
+
+// grow opens a resource after it has made room.
+func (c *restoreCall) grow(ctx context.Context, room *provision.Room) error {
+	if err := room.Make(); err != nil {
+		return err
+	}
+	return c.job.Open(ctx)
+}
+
+func (c *restoreCall) openPath(ctx context.Context) error {
+	j := &c.job
 	if len(j.Volumes) > 1 {
 		return fmt.Errorf("the state %s has %d volumes, and %s takes one: choose it with --volume", j.State.Name(), len(j.Volumes), j.Name)
 	}

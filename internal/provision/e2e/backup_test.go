@@ -10,7 +10,7 @@ import (
 
 // The sections of the page on backups are typed one after the other. Those that need systemd or other programs have their own tests.
 func TestManual_Backup(t *testing.T) {
-	r := newReader(t, "alpha", "beta", "vault", "annex")
+	r := newReader(t, "alpha", "beta", "vault", "annex", "witness")
 	r.on("alpha", "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb && urbdadm wait-sync demo && mkdir files && echo hello >files/hello")
 	r.on("alpha", "mkfs.ext4 -q -E lazy_itable_init=0 -d files /dev/drbd1")
 	sections := sectionsOf(t, "backup.md")
@@ -24,10 +24,15 @@ func TestManual_Backup(t *testing.T) {
 	expectHello := func(node, image string) {
 		expectText(t, r.on(node, "debugfs -R 'cat hello' "+image), "hello\n")
 	}
+	page, err := os.ReadFile("../../../docs/backup.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, r.node("alpha"), "/etc/in-state", string(regexp.MustCompile("(?s)`/etc/in-state`.*?```sh\n(.*?)```").FindSubmatch(page)[1]), 0o644)
 	for _, heading := range []string{"Make a backup", "Keep earlier states", "Check a backup", "Get one file back"} {
 		follow(heading)
 	}
-	expectText(t, r.on("alpha", "cat hello"), "hello")
+	expectText(t, r.on("alpha", "cat hello hello.again"), "hello\nhello\n")
 
 	r.on("alpha", "dd if=/dev/urandom of=/dev/drbd1 bs=1M count=8 conv=notrunc,fsync")
 	follow("Restore a resource")
@@ -44,10 +49,6 @@ func TestManual_Backup(t *testing.T) {
 	beta.Run("urbdadm", "backup", "demo", "vault:"+odd)
 	vault.Run("test", "-f", odd+"/catalog.json", "-a", "!", "-e", "/run/home/x")
 
-	page, err := os.ReadFile("../../../docs/backup.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	options := strings.Replace(string(regexp.MustCompile(`(?m)^restrict,command="[^"]*" `).Find(page)), "/usr/sbin/", "", 1)
 	put(t, vault, "/etc/ssh/authorized", options+string(contentOf(t, vault, "/etc/ssh/authorized")), 0o600)
 	vault.Run("ln", "-s", "/run/home", "/var/backups/link")

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/provision"
 	"github.com/urbd/urbd/internal/verb"
 )
@@ -20,6 +22,9 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
 		{Name: "minor", Arg: getopt.Required, Help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
+		{Name: "from", Arg: getopt.Required, Help: "Restore the newest state of the backup in this [HOST:]FOLDER, and take over its options and its service, which stays off. Name a node once for each volume."},
+		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
+		{Name: "data-only", Arg: getopt.None, Help: "With --from, leave out the options, the handlers and the service that the state holds."},
 		{Name: "print", Arg: getopt.None, Help: "Print the configuration, and change nothing."},
 		{Name: "yes", Arg: getopt.None, Help: "Carry the plan out without asking."},
 	}}
@@ -58,11 +63,32 @@ func (c command) initSpec() (*provision.Spec, error) {
 	if c.ConfigFile != "" {
 		return nil, errors.New("init writes into the configuration of each node and takes no --config-file: leave it out. --print prints the resource for a file of your own")
 	}
-	spec, err := provision.ParseSpec(c.Words)
+	spec, err := c.parseInit()
 	if err != nil {
 		return nil, err
 	}
 	return spec, c.readNodeOptions(spec)
+}
+
+func (c command) parseInit() (*provision.Spec, error) {
+	if len(c.All("from")) == 0 {
+		if len(c.All("state")) > 0 || c.Has("data-only") {
+			return nil, errors.New("--state and --data-only need --from: add that, or leave them out")
+		}
+		return provision.ParseSpec(c.Words)
+	}
+	place, err := backup.ParsePlace(c.First("from"))
+	if err != nil {
+		return nil, fmt.Errorf("--from: %w", err)
+	}
+	line := terminal.NewLine(c.Err)
+	progress := func(step string, done, total int64) {
+		if total > 0 {
+			step = fmt.Sprintf("%s: %d %%", step, done/((total+99)/100))
+		}
+		line.Set(step)
+	}
+	return provision.ParseNewStart(c.Words, &provision.Origin{Place: place, State: c.First("state"), DataOnly: c.Has("data-only"), Progress: progress})
 }
 
 func (c command) readNodeOptions(spec *provision.Spec) (err error) {

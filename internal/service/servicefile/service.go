@@ -152,3 +152,14 @@ func (m Mount) check() error {
 	}
 	return nil
 }
+
+// SharesAPart reports whether two services have a unit, a folder or an address in common.
+func (s *Service) SharesAPart(other *Service) bool {
+	return slices.ContainsFunc(s.Units, func(u string) bool { return slices.Contains(other.Units, u) }) ||
+		slices.ContainsFunc(s.Mounts, func(m Mount) bool {
+			return slices.ContainsFunc(other.Mounts, func(o Mount) bool { return o.Dir == m.Dir })
+		}) ||
+		slices.ContainsFunc(s.Addresses, func(a Address) bool {
+			return slices.ContainsFunc(other.Addresses, func(o Address) bool { return o.Prefix.Addr() == a.Prefix.Addr() })
+		})
+}

@@ -1,18 +1,24 @@
 package verbs
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/cli/getopt"
 	"github.com/urbd/urbd/internal/verb"
 	"github.com/urbd/urbd/internal/view"
 	"github.com/urbd/urbd/internal/view/viewer"
 )
 
-var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "RESOURCE -- COMMAND...",
+var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "{RESOURCE|--from [HOST:]FOLDER} -- COMMAND...",
 	Help:    "run a command that reads all volumes as they were at one instant, through NBD",
 	Example: `view r0 -- sh -c 'nbdcopy "$URBD_VIEW" r0.img'`,
 	Details: "The volumes stay in use, and the command sees them as after a power cut. $URBD_VIEW is the NBD URI of the first volume, and $URBD_VIEW_1 " +
@@ -21,10 +27,19 @@ var viewVerb = verb.Verb{Name: "view", Run: run(command.view), Usage: "RESOURCE 
 		{Name: "scratch", Arg: getopt.Required, Help: "Keep the blocks that are overwritten meanwhile in this FOLDER. The default is " + view.DefaultScratch + "."},
 		{Name: "scratch-limit", Arg: getopt.Required, Help: "Let the view fail when those blocks take more than this SIZE, such as 10G."},
 		{Name: "force", Arg: getopt.None, Help: "Open the view although this node's data may be old, or a scrub has found wrong blocks in them."},
+		{Name: "from", Arg: getopt.Required, Help: "In place of a resource, read the newest state of the backup in this [HOST:]FOLDER. Only the blocks that the command reads are fetched, and each is held against its hash."},
+		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
 	}}
 
+var viewModes = verb.Modes{"": {"scratch", "scratch-limit", "force"}, "from": {"state"}}
+
 func (c command) view() int {
-	o, words, err := c.viewOptions()
+	mode, err := c.Mode(viewModes)
+	if err == nil && mode == "from" {
+		return c.viewState()
+	}
+	o, words, wrong := c.viewOptions()
+	err = cmp.Or(err, wrong)
 	if err != nil {
 		c.UsageError(err)
 		return viewer.ExitView
@@ -39,10 +54,37 @@ func (c command) view() int {
 		c.Advise(verb.NothingDone)
 		return viewer.ExitView
 	}
+	return c.serve(v, "/run", words)
+}
+
+// viewState runs the command on a state of a backup. That needs neither a daemon nor root.
+func (c command) viewState() int {
+	place, err := backup.ParsePlace(c.First("from"))
+	if err == nil && len(c.Words) == 0 {
+		err = errors.New(`give a command, as in: urbdadm view --from /srv/backup/r0 -- sh -c 'nbdinfo "$URBD_VIEW"'`)
+	}
+	if err != nil {
+		c.UsageError(err)
+		return viewer.ExitView
+	}
+	if c.DryRun {
+		fmt.Fprintf(c.Out, "A state of %s would be open while this command runs: %q\n", place, c.Words)
+		return 0
+	}
+	from, err := place.Open(context.Background(), c.First("state"), c.Err)
+	if err != nil {
+		c.Report(err)
+		return viewer.ExitView
+	}
+	return c.serve(restore.View(context.Background(), from), os.TempDir(), c.Words)
+}
+
+// serve runs a command, with the view's socket below dir, and closes the view.
+func (c command) serve(v view.View, dir string, words []string) int {
 	defer v.Close()
 	program := exec.Command(words[0], words[1:]...)
 	program.Stdin, program.Stdout, program.Stderr = c.In, c.Out, c.Err
-	code, err := viewer.Run(v, "/run", program)
+	code, err := viewer.Run(v, dir, program)
 	c.Report(err)
 	return code
 }

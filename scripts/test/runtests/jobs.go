@@ -44,6 +44,10 @@ var jobs = []job{
 		commands:  []string{storm + endlessTest + "-run ^TestEveryImageIsAPrefix$ ./internal/view/e2e"},
 	},
 	{
+		name: "new-start", about: "a PostgreSQL service is lost with all its nodes, and runs again on new ones by the manual's steps",
+		commands: []string{"go test -count=1 -v -timeout 20m -run ^TestManual_NewStartOfAService$ ./internal/provision/e2e -new-start"},
+	},
+	{
 		name: "scenarios", about: "lists the situations of DRBD 9 clusters that have no test yet",
 		commands: []string{"go run ./scripts/test/scenarios"},
 	},

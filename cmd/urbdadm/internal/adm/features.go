@@ -7,6 +7,7 @@ import (
 	backup "github.com/urbd/urbd/internal/backup/verbs"
 	"github.com/urbd/urbd/internal/health"
 	healthverbs "github.com/urbd/urbd/internal/health/verbs"
+	"github.com/urbd/urbd/internal/ondisk/nohandler"
 	provision "github.com/urbd/urbd/internal/provision/verbs"
 	scrub "github.com/urbd/urbd/internal/scrub/verbs"
 	service "github.com/urbd/urbd/internal/service/verbs"
@@ -88,6 +89,7 @@ func (t featureTool) Node() (string, error) {
 }
 
 func (t featureTool) LoadConfig() (verb.Config, error) {
+	t.a.sources = nohandler.Note{} // A unit reads the configuration again and again.
 	err := t.a.loadIfConfigured()
 	return t.a.configuration(), err
 }

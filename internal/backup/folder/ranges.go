@@ -1,0 +1,76 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/urbd/urbd/internal/backup/block"
+)
+
+// This file reads a state in any order.
+
+// ReadRange is Read for the blocks of a run. The first call for a volume holds all its stored hashes against the state's sum,
+// which reads a 128th of the volume's size. So a block that a layer has lost does not pass for zeroes or for older data.
+func (r *Reader) ReadRange(ctx context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
+	v := r.state.Volume(volume)
+	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {
+		return fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume)
+	}
+	g := &gatherer{data: make([]byte, min(run.Count, block.PerBatch)*block.Size), take: take, next: run.First}
+	gather := func() error {
+		layers, err := r.checkedChain(ctx, v)
+		if err == nil {
+			err = layers.walk(g.next, run.End(), g.add)
+		}
+		if err != nil {
+			return err
+		}
+		return g.flush()
+	}
+	err := gather()
+	if errors.Is(err, syscall.ESTALE) { // As in Read.
+		r.chains[volume].close()
+		delete(r.chains, volume)
+		g.batch = block.Batch{}
+		err = gather()
+	}
+	if errors.Is(err, ErrDamaged) {
+		return fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+	}
+	return err
+}
+
+// checkedChain returns the layers of a volume, which stay open until Close.
+func (r *Reader) checkedChain(ctx context.Context, v *Volume) (layers chain, err error) {
+	if layers, isOpen := r.chains[v.Number]; isOpen {
+		return layers, nil
+	}
+	err = whileUnsettled(r.dir, func(*catalog) (err error) {
+		layers, err = openChain(r.dir, v.Layer)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var sum block.Hash
+	var hashes [block.PerBatch]block.Hash
+	err = layers.walk(0, block.Count(v.Size), func(p piece) error {
+		if p.IsZero {
+			return nil
+		}
+		err := p.layer.readHashes(hashes[:p.Count], p.at)
+		sum.Toggle(hashes[:p.Count]...)
+		return errors.Join(err, ctx.Err())
+	})
+	if err == nil && sum != v.Sum {
+		err = damaged("the blocks are not those that were stored")
+	}
+	if err != nil {
+		layers.close()
+		return nil, err
+	}
+	r.chains[v.Number] = layers
+	return layers, nil
+}

@@ -1,0 +1,97 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"iter"
+	"sync"
+
+	"github.com/urbd/urbd/internal/backup"
+	"github.com/urbd/urbd/internal/backup/block"
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// View returns a state as a frozen view, which reads only the blocks that are asked for, and holds each against its hash.
+// The first read that fails breaks the view. Its Close closes from.
+func View(ctx context.Context, from backup.Reader) view.View {
+	return &stateView{ctx: ctx, from: from, broken: make(chan struct{})}
+}
+
+type stateView struct {
+	ctx    context.Context
+	broken chan struct{}
+
+	mu   sync.Mutex // A reader takes one call at a time.
+	from backup.Reader
+	err  error
+}
+
+func (s *stateView) Info() view.Info { return view.Info{Time: s.from.State().Time} }
+
+func (s *stateView) Volumes() (all []view.Volume) {
+	for _, v := range s.from.State().Volumes {
+		all = append(all, storedVolume{s, v})
+	}
+	return all
+}
+
+func (s *stateView) Close() error { return s.from.Close() }
+
+func (s *stateView) Broken() <-chan struct{} { return s.broken }
+
+func (s *stateView) Err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+type storedVolume struct {
+	of     *stateView
+	stored folder.Volume
+}
+
+func (v storedVolume) Number() int           { return v.stored.Number }
+func (v storedVolume) Size() int64           { return v.stored.Size }
+func (v storedVolume) Lineage() view.Lineage { return v.stored.Lineage }
+func (v storedVolume) Release(int64)         {}
+
+func (v storedVolume) Extent(offset, limit int64) (length int64, isHole bool, err error) {
+	return min(limit, v.Size()-offset), false, nil
+}
+
+func (v storedVolume) Changes() (_ iter.Seq[view.Range], isKnown bool) {
+	return func(yield func(view.Range) bool) { yield(view.Range{Length: v.Size()}) }, false
+}
+
+func (v storedVolume) ReadAt(p []byte, offset int64) (int, error) {
+	s, end := v.of, offset+int64(len(p))
+	if offset < 0 || end > v.Size() {
+		return 0, io.ErrUnexpectedEOF
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil || len(p) == 0 {
+		return 0, s.err
+	}
+	clear(p)
+	wanted := block.Run{First: offset / block.Size, Count: block.Count(end) - offset/block.Size}
+	err := s.from.ReadRange(s.ctx, v.Number(), wanted, func(b *block.Batch) error {
+		if err := block.CheckRuns(b.Runs, wanted.First, wanted.End()); err != nil { // They may come from another machine.
+			return fmt.Errorf("the blocks of volume %d are out of place: %w", v.Number(), err)
+		}
+		return b.Each(func(r block.Run, data []byte, _ []block.Hash) error {
+			if at := r.First*block.Size - offset; !r.IsZero {
+				copy(p[max(at, 0):], data[max(-at, 0):])
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		s.err = fmt.Errorf("%w: %w", view.ErrBroken, err)
+		close(s.broken)
+		return 0, s.err
+	}
+	return len(p), nil
+}
