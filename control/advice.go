@@ -36,6 +36,15 @@ func (q *request) advice(code genl.RetCode) string {
 		if c := q.res.primaryPeer(); c != nil {
 			return fmt.Sprintf("%s is Primary: unmount the device there and run 'urbdadm secondary %s' there first.", c.peerName(), res)
 		}
+	case genl.SSDeviceInUse:
+		if cmd == genl.CmdResize {
+			return q.adviseOnShrinking()
+		}
+	case genl.ErrImplicitShrink:
+		if cmd == genl.CmdAttach {
+			return fmt.Sprintf("Give the disk its former size again, and run 'urbdadm adjust %s'. Internal meta data lie at its end, so it cannot shrink "+
+				"in place, even after the volume has. A disk that is to stay smaller has to be filled anew from a peer, like one that replaces it.", res)
+		}
 	case genl.SSNoUpToDateDisk:
 		if cmd == genl.CmdPrimary {
 			return q.adviseOnPromotion()
@@ -77,6 +86,17 @@ func (q *request) advice(code genl.RetCode) string {
 		return q.adviseOnConnectionInUse()
 	}
 	return ""
+}
+
+// adviseOnShrinking names the Primary that keeps a volume from shrinking, whether anybody has the volume open or not.
+func (q *request) adviseOnShrinking() string {
+	where := "on the Primary"
+	if q.res.Info.Role == genl.RolePrimary {
+		where = "here"
+	} else if c := q.res.primaryPeer(); c != nil {
+		where = "on " + c.peerName()
+	}
+	return fmt.Sprintf("A volume shrinks only while no node is Primary. Run 'urbdadm secondary %s' %s, and repeat the command.", q.res.Name, where)
 }
 
 // adviseOnPeerWithoutData explains why a peer cannot take part in a verify or a resync.

@@ -152,7 +152,7 @@ func (q *parser) verify() error {
 	if q.digest == nil || !hasDigest(q.pkt.Code) || q.digest.Matches(q.pkt.Digest, q.payload) {
 		return nil
 	}
-	return &wire.Error{Code: q.pkt.Code, Reason: fmt.Sprintf("Digest integrity check FAILED: %ds +%d", q.pkt.Sector, q.pkt.DataLen)}
+	return &wire.Error{Code: q.pkt.Code, IsDamaged: true, Reason: fmt.Sprintf("Digest integrity check FAILED: %ds +%d", q.pkt.Sector, q.pkt.DataLen)}
 }
 
 // take hands out the payload's buffer of a ready packet, 0 if it has none.

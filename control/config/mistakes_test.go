@@ -124,3 +124,21 @@ func TestFileWithTwoNamesIsReadOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestTemplateNamesWhatItDropsOfCommon(t *testing.T) {
+	dir := t.TempDir()
+	template := writeFile(t, filepath.Join(dir, "template"), "common { net { ping-int 5; } }")
+	text := `common { net { fencing resource-only; ping-int 3; timeout 20; } handlers { fence-peer "x"; } }
+		resource r { template-file "` + template + `"; net { timeout 30; } ` + twoHosts + ` }`
+	tree, err := Load(Disk{}, writeFile(t, filepath.Join(dir, "main"), text), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := tree.Resolve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if said := fmt.Sprint(r.Warnings); !strings.Contains(said, "It lacks fencing, fence-peer:") {
+		t.Errorf("the warnings are %s", said)
+	}
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/netip"
 	"path/filepath"
 	"strconv"
 )
@@ -167,6 +168,12 @@ type Address struct {
 
 // IsZero reports whether a was never written.
 func (a Address) IsZero() bool { return a.Addr == "" }
+
+// LacksInterface reports whether a is a link-local IPv6 address without the interface that such an address needs.
+func (a Address) LacksInterface() bool {
+	ip, err := netip.ParseAddr(a.Addr)
+	return err == nil && ip.Is6() && ip.IsLinkLocalUnicast() && ip.Zone() == ""
+}
 
 // HostPort returns addr:port, with brackets around an IPv6 address.
 func (a Address) HostPort() string {

@@ -1,6 +1,11 @@
 package config
 
-import "github.com/urbd/urbd/control/internal/option"
+import (
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/control/internal/option"
+)
 
 // This file warns of statements that are valid and have no effect where they stand.
 
@@ -23,7 +28,15 @@ func (r *Resources) warnOfUnused(res *Resource) {
 			}
 		}
 	}
+	r.warnOfDroppedCommon(res)
 	for _, c := range res.Connections {
+		for _, p := range c.Paths {
+			for _, end := range p.Ends {
+				if a := end.Address; a.LacksInterface() {
+					r.warnOnce(res.Section.Pos, "the link-local address "+a.Addr+" cannot be used without %INTERFACE: write it as in ["+a.Addr+"%eth1]:"+itoa(a.Port))
+				}
+			}
+		}
 		for _, s := range c.Net {
 			if s.Option.Name == "shared-secret" && option.IsExampleSecret(s.Value) {
 				r.warnOnce(s.Pos, "this shared-secret is that of urbd's old example, and keeps nobody out: write one of your own, such as 'openssl rand -hex 24' prints")
@@ -33,6 +46,33 @@ func (r *Resources) warnOfUnused(res *Resource) {
 			}
 		}
 	}
+}
+
+// warnOfDroppedCommon names the options of the section common that a resource does not get because it has a template.
+func (r *Resources) warnOfDroppedCommon(res *Resource) {
+	s := res.Section
+	if s.Template == nil || r.Tree.Common == nil {
+		return
+	}
+	var dropped []string
+	for i, common := range r.Tree.Common.Sections {
+		if common == nil {
+			continue
+		}
+		for _, setting := range common.List {
+			if !s.Sections[i].has(setting.Option) && !s.Template.Sections[i].has(setting.Option) {
+				dropped = append(dropped, setting.Option.Name)
+			}
+		}
+	}
+	if len(dropped) > 0 {
+		r.warnOnce(s.Pos, "resource "+res.Name+" has a template-file, so as with DRBD it gets nothing of the section common. It lacks "+
+			strings.Join(dropped, ", ")+": set in "+s.TemplateFile+" what it should have")
+	}
+}
+
+func (s *Settings) has(o *Option) bool {
+	return s != nil && slices.ContainsFunc(s.List, func(x Setting) bool { return x.Option == o })
 }
 
 // warnOnce is warn for a statement that many resources or hosts may inherit.

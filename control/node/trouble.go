@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
@@ -61,8 +63,24 @@ func (r *resource) noteConnection(t replication.Transition) {
 	}
 	r.serviceNotes.follow(uint32(peer), state.Conn(t.From), state.Conn(t.To), time.Now())
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.troubles[peer%maxNodes].note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())
+	kept := &r.troubles[peer%maxNodes]
+	kept.note(state.Conn(t.From), state.Conn(t.To), t.Cause, t.Why, time.Now())
+	breaks := kept.breaks.count
+	r.mu.Unlock()
+	if t.Cause == state.CauseDamagedPacket && state.Conn(t.From) == state.Connected {
+		r.logDamagedPacket(uint32(peer), breaks)
+	}
+}
+
+// logDamagedPacket tells health of a packet that has broken the connection. It is a note until breaks have become frequent.
+func (r *resource) logDamagedPacket(peer, breaks uint32) {
+	const often = 3
+	mark, who := logbook.Note, r.peerFields(peer)
+	if breaks >= often {
+		mark = logbook.Finding
+	}
+	r.log.Warn().EmbedObject(mark.Then(health.AdviceOnDamagedPackets)).EmbedObject(who).
+		Msgf("packets from %s arrive damaged. None was written, and each has broken the connection", cmp.Or(who.name, fmt.Sprint("node ", peer)))
 }
 
 // note records one change of the connection's state.

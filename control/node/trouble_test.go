@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/urbd/urbd/control/controltest"
 	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 )
@@ -150,5 +153,17 @@ func leftOverRetry(t *testing.T, r *resource, peer uint8) {
 	}
 	if !r.standsAlone(peer) {
 		t.Fatal("a retry that was left over has connected after a split brain")
+	}
+}
+
+func TestDamagedPacketsAreToldToHealth(t *testing.T) {
+	var said strings.Builder
+	r := &resource{log: zerolog.New(&said), lastStatus: &replication.Status{Conns: []replication.ConnStatus{{Peer: 1}}}}
+	for _, weight := range []string{"note", "note", "finding"} {
+		said.Reset()
+		r.noteConnection(replication.Transition{From: uint8(state.Connected), To: uint8(state.ProtocolError), Cause: state.CauseDamagedPacket})
+		if !strings.Contains(said.String(), "packets from node 1 arrive damaged") || !strings.Contains(said.String(), `"weight":"`+weight) {
+			t.Errorf("a %s is due, and the log has %s", weight, &said)
+		}
 	}
 }

@@ -30,6 +30,12 @@ var (
 	largerPeerDisk = remedy{do: "Give PEER a disk as large as the volume.", commands: adjustBoth}
 )
 
+// AdviceOnDamagedPackets is the next step when a packet has failed its check.
+const AdviceOnDamagedPackets = "Check the cables, switches and interfaces on the way, and the memory of both nodes."
+
+// withoutInterface is the remedy for a path that cannot work, whatever error the kernel gives for it.
+var withoutInterface = remedy{do: "A link-local IPv6 address needs %INTERFACE behind it, as in [fe80::1%eth1]:7789. Add that on both nodes.", commands: adjustBoth}
+
 // remedies has the causes for which more is known than anyRemedy.
 var remedies = map[state.Cause]remedy{
 	state.CauseSplitBrain:          {"Choose whose changes are given up, and run on that node: urbdadm split-brain RESOURCE --keep NODE, where NODE is the other one. By hand, that is disconnect, secondary and connect --discard-my-data there, and connect on the other node", nil},
@@ -53,15 +59,24 @@ var remedies = map[state.Cause]remedy{
 	state.CauseOwnDiskTooSmall:     {"Grow the disk on this node, or replace it by a larger one.", adjustBoth},
 	state.CausePeerDiskTooSmall:    largerPeerDisk,
 	state.CausePeerDeviceSmaller:   largerPeerDisk,
+	state.CauseBlockSize:           {"The disk of PEER has larger sectors than the volume announces. If what is on the volume works with such sectors, write 'disk { block-size 4096; }' into the resource on all nodes, and take the volume out of use here for the following commands. Otherwise give PEER a disk with smaller sectors.", []string{"HERE urbdadm down RESOURCE", "HERE urbdadm up RESOURCE", "PEER urbdadm adjust RESOURCE"}},
+	state.CauseDamagedPacket:       {AdviceOnDamagedPackets, []string{"HERE ip -s link"}},
 	state.CauseNobodyListens:       {"Nobody listens there: the resource is down or StandAlone on PEER, or the port differs.", askPeer},
 	state.CauseNoRouteToHost:       {"Check that PEER is running, and check the network and the addresses.", askBoth},
 	state.CauseNoRouteToNetwork:    {"Check the network and the addresses in the configuration.", askDoctor},
 	state.CauseNoAnswer:            {"Nothing answers there: PEER may be off, or a firewall may be in between.", askBoth},
 	state.CausePortInUse:           {"Another program has the port.", []string{"HERE ss -ltnp"}},
-	state.CauseAddressNotHere:      {"This host does not have the address that the configuration gives it.", []string{"HERE ip address", "HERE urbdadm sh-ip RESOURCE"}},
+	state.CauseAddressNotHere:      {"This host does not have the address that the configuration gives it. If a gateway translates that address, it belongs behind 'via outside-address'.", []string{"HERE ip address", "HERE urbdadm sh-ip RESOURCE"}},
 }
 
 func remedyFor(c *control.Connection) (r remedy, found bool) {
+	lacksInterface := func(p control.PathState) bool {
+		ip := p.MyAddr.Addr()
+		return ip.Is6() && ip.IsLinkLocalUnicast() && ip.Zone() == ""
+	}
+	if c.Facts.Cause.IsFault() && slices.ContainsFunc(c.Paths, lacksInterface) {
+		return withoutInterface, true
+	}
 	if r, found = remedies[c.Facts.Cause]; found {
 		return r, true
 	}

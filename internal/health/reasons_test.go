@@ -1,11 +1,13 @@
 package health
 
 import (
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/replication/state"
 )
@@ -91,5 +93,19 @@ func TestLocalFlushIsNamedAsTheObstacle(t *testing.T) {
 	s.Facts.LocalFlush, s.disk.Stats.Promise, s.disk.Stats.NoRecord = true, "drbd", "of any words"
 	if findings := s.judge().Findings; len(findings) != 1 || !strings.Contains(findings[0].Next, "without URBD_LOCAL_FLUSH") {
 		t.Errorf("%+v", findings)
+	}
+}
+
+func TestRemediesNameWhatIsToBeWritten(t *testing.T) {
+	linkLocal := control.PathState{}
+	linkLocal.MyAddr.AddrPort = netip.MustParseAddrPort("[fe80::1]:7789")
+	for want, c := range map[string]control.Connection{
+		"block-size":          {Facts: genl.ConnectionFacts{Cause: state.CauseBlockSize}},
+		"via outside-address": {Facts: genl.ConnectionFacts{Cause: state.CauseAddressNotHere}},
+		"%INTERFACE":          {Facts: genl.ConnectionFacts{Cause: state.CauseNetwork}, Paths: []control.PathState{linkLocal}},
+	} {
+		if said := NextStepFor("r0", &c); !strings.Contains(said, want) {
+			t.Errorf("the next step lacks %q: %s", want, said)
+		}
 	}
 }

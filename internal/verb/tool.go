@@ -1,6 +1,8 @@
 package verb
 
 import (
+	"strconv"
+
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/health"
 )
@@ -61,6 +63,21 @@ func (c Config) Local(name string) Local {
 		}
 	}
 	return Local{}
+}
+
+// VolumeNames returns all volumes of this node as RESOURCE/VOLUME, stacked or not.
+func (c Config) VolumeNames() (names []string) {
+	if c.Resources == nil {
+		return nil
+	}
+	for _, res := range c.List {
+		if h := c.HostOf(res); h != nil {
+			for _, v := range h.Volumes {
+				names = append(names, res.Name+"/"+strconv.Itoa(v.VNR))
+			}
+		}
+	}
+	return names
 }
 
 // All returns the resources of this node that the command is about: the stacked ones, or else the others.

@@ -71,6 +71,7 @@ const (
 	CauseWrongBarrierAck  Cause = 80 // A barrier ack does not match the epoch that we sent.
 	CauseDiskError        Cause = 81 // Our disk has failed, and the peer must not count on what it has acknowledged.
 	CauseRequestTooLarge  Cause = 82 // The peer cannot take a request of our applications.
+	CauseDamagedPacket    Cause = 83 // A packet has failed the check of data-integrity-alg, or of TLS.
 )
 
 // A command was refused with a return code that stands for several things.
@@ -90,4 +91,4 @@ const (
 )
 
 // IsFault reports whether something has failed, as opposed to a decision or a refusal.
-func (c Cause) IsFault() bool { return c >= CauseNetwork && c <= CauseRequestTooLarge }
+func (c Cause) IsFault() bool { return c >= CauseNetwork && c <= CauseDamagedPacket }

@@ -14,6 +14,8 @@ var ErrShort = errors.New("wire: header incomplete")
 type Error struct {
 	Code   Code // 0xffff (CodeNone) if not even a header was found
 	Reason string
+
+	IsDamaged bool // The payload does not match its digest.
 }
 
 func (e *Error) Error() string {

@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,6 +60,49 @@ func Problems(file string) (all []string) {
 		}
 	}
 	return all
+}
+
+// Idle returns a message for each line that has no effect on any of the volumes, which are named RESOURCE/VOLUME. A line may be
+// meant for a resource that is yet to be made. So without all, a name that resembles none of the volumes is passed over.
+func Idle(file string, volumes []string, all bool) (messages []string) {
+	text, _ := Read(file) // Problems tells of a file that cannot be read.
+	var known []string
+	for _, name := range volumes {
+		resource, _, _ := strings.Cut(name, "/")
+		known = append(known, resource, name)
+	}
+	left := slices.Clone(volumes)
+	for i, words := range Lines(text) {
+		if len(words) == 0 || LineProblem(words) != "" {
+			continue
+		}
+		word, before, why := words[0], len(left), ""
+		left = slices.DeleteFunc(left, func(name string) bool { return Fits(word, name) })
+		resource, _, _ := strings.Cut(word, "/")
+		meant := slices.IndexFunc(known, func(name string) bool { return strings.EqualFold(name, word) })
+		switch {
+		case len(left) < before, word == "*":
+			continue
+		case slices.Contains(known, word):
+			why = "an earlier line fits " + word + ", and only the first one counts"
+		case meant >= 0:
+			why = fmt.Sprintf("%s fits no resource, and %s differs in upper and lower case", word, known[meant])
+		case slices.Contains(known, resource):
+			why = resource + " has no such volume"
+		case all && len(volumes) > 0:
+			why = word + " fits no resource of this node"
+		default:
+			continue
+		}
+		messages = append(messages, fmt.Sprintf("%s:%d: the line has no effect: %s", file, i+1, why))
+	}
+	return messages
+}
+
+// Fits reports whether a line that begins with word is about a volume, which is named RESOURCE/VOLUME.
+func Fits(word, volume string) bool {
+	resource, _, _ := strings.Cut(volume, "/")
+	return word == volume || word == resource || word == "*"
 }
 
 // Lines splits the file into lines of words, without comments. Editors of other systems end lines with CR or CR LF.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,6 +32,19 @@ func TestProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := Problems(file); len(got) != 2 || !strings.Contains(got[0], ":3: the line has no effect") || !strings.Contains(got[1], `:4: vm3 cannot come up: "ownr=0"`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestLinesThatFitNoVolume(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "urbd-nbd.conf")
+	if err := os.WriteFile(file, []byte("R0 mode=600\nr0/1\nr0/7\nr0\nr0/0\nlater\n*\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	volumes := []string{"r0/0", "r0/1"}
+	want := []string{":1: the line has no effect: R0 fits no resource", ":3: the line has no effect: r0 has no such", ":5: the line has no effect: an earlier", ":6: "}
+	got := Idle(file, volumes, true)
+	if !slices.EqualFunc(got, want, strings.Contains) || !slices.Equal(Idle(file, volumes, false), got[:3]) {
 		t.Errorf("got %q", got)
 	}
 }

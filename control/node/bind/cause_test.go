@@ -3,14 +3,19 @@ package bind
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport"
 	"github.com/urbd/urbd/transport/tcp"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // firstTrouble dials until the dialer has something to say.
@@ -47,5 +52,14 @@ func TestCausesOfTheDialer(t *testing.T) {
 		if got := CauseOf(err); got != want {
 			t.Errorf("%v: cause %d, want %d", err, got, want)
 		}
+	}
+}
+
+func TestCauseOfADamagedPacket(t *testing.T) {
+	_, ofDigest := downOf(transport.DownProtocol, fmt.Errorf("receive: %w", &wire.Error{IsDamaged: true}))
+	_, ofTLS := downOf(transport.DownNetwork, unix.EBADMSG)
+	_, other := downOf(transport.DownProtocol, &wire.Error{})
+	if ofDigest != state.CauseDamagedPacket || ofTLS != state.CauseDamagedPacket || other != state.CauseProtocolError {
+		t.Errorf("the causes are %d, %d and %d", ofDigest, ofTLS, other)
 	}
 }

@@ -99,6 +99,9 @@ func downOf(r transport.Down, err error) (replication.Down, state.Cause) {
 	case transport.DownNetwork:
 		return replication.DownNetwork, CauseOf(err)
 	case transport.DownProtocol:
+		if bad, ok := errors.AsType[*wire.Error](err); ok && bad.IsDamaged {
+			return replication.DownProtocol, state.CauseDamagedPacket
+		}
 		return replication.DownProtocol, state.CauseProtocolError
 	}
 	return replication.DownDropped, state.CauseNone // The core has named the cause itself.

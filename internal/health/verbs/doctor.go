@@ -49,7 +49,7 @@ func (c command) doctor() int {
 		findings = append(findings, machine.Finding{Check: "daemon", Fatal: true, Problem: "The daemon runs, but does not answer.", Remedy: "See: urbdadm health"})
 	}
 	disks, unreadable := lowerDisks(targets)
-	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes, err == nil), m.Udev()}, configuration, socketFileFindings(), unreadable,
+	findings = slices.Concat(findings, []machine.Finding{m.Ublk(volumes, err == nil), m.Udev()}, configuration, socketFileFindings(conf), unreadable,
 		[]machine.Finding{m.LVM(disks)}, voteFindings(daemon.VoteFolder(), running), portFindings(targets, running), certificateFindings(targets, running))
 
 	level := health.OK
@@ -112,8 +112,8 @@ func (c command) doctorTargets(conf verb.Config, err error) (targets []verb.Loca
 }
 
 // socketFileFindings are the mistakes in the file that says which volumes are NBD sockets.
-func socketFileFindings() (findings []machine.Finding) {
-	for _, problem := range nbdconf.Problems(nbdconf.File) {
+func socketFileFindings(conf verb.Config) (findings []machine.Finding) {
+	for _, problem := range slices.Concat(nbdconf.Problems(nbdconf.File), nbdconf.Idle(nbdconf.File, conf.VolumeNames(), true)) {
 		findings = append(findings, machine.Finding{Check: "configuration", Problem: problem + ".",
 			Remedy: "Correct the line. It has RESOURCE, RESOURCE/VOLUME or *, and then any of owner=USER, group=GROUP and mode=OCTAL."})
 	}
@@ -149,6 +149,12 @@ func portFindings(targets []verb.Local, running []control.Resource) (findings []
 				continue
 			}
 			for _, p := range k.Paths {
+				if a := p.Ends[k.Side].Address; a.LacksInterface() {
+					findings = append(findings, machine.Finding{Check: "configuration", Fatal: true,
+						Problem: fmt.Sprintf("The link-local address %s of %s lacks its %%INTERFACE.", a.Addr, t.Res.Name),
+						Remedy:  fmt.Sprintf("Write it as in [%s%%eth1]:%d on all nodes, and run: urbdadm adjust %s", a.Addr, a.Port, t.Res.Name)})
+					continue
+				}
 				own, peer := p.Ends[k.Side].Address.HostPort(), p.Remote(k.Side).HostPort()
 				if !checked[own] {
 					checked[own] = true

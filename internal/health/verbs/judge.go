@@ -160,15 +160,17 @@ func daemonProblem(err error) string {
 
 // notUp returns the reports of the named resources that are not up. Without names it goes by the configuration.
 func (j judgement) notUp(names []string, resources []control.Resource) (reports []health.Report) {
-	isUp := map[string]bool{}
+	isUp, isPrimary := map[string]bool{}, map[string]bool{}
 	for i := range resources {
-		isUp[resources[i].Name] = true
+		isUp[resources[i].Name], isPrimary[resources[i].Name] = true, resources[i].Info.Role == genl.RolePrimary
 	}
 	level := health.Critical
 	if len(names) == 0 && j.conf.Resources != nil {
 		level = health.Warning
 		for _, res := range j.conf.List {
-			if h := j.conf.HostOf(res); h != nil && (h.Lower != nil) == j.conf.IsStacked || h == nil && j.renamedFrom(res) != "" {
+			h := j.conf.HostOf(res)
+			isOnPrimary := h != nil && h.Lower != nil && isPrimary[h.Lower.Name] // Only there can a stacked resource be up.
+			if isOnPrimary || h != nil && (h.Lower != nil) == j.conf.IsStacked || h == nil && j.renamedFrom(res) != "" {
 				names = append(names, res.Name)
 			}
 		}
@@ -188,10 +190,14 @@ func (j judgement) down(name string, level health.Level) health.Report {
 		return health.Booting(j.conf.Node, name)
 	}
 	report := health.Down(j.conf.Node, name, level)
-	if j.conf.Resources == nil || j.conf.Local(name).Res != nil {
+	f, l := &report.Findings[0], j.conf.Local(name)
+	if l.Res != nil && l.Host.Lower != nil {
+		f.Reason = fmt.Sprintf("%s is stacked on %s, and is down on this node.", name, l.Host.Lower.Name)
+		f.Advise(fmt.Sprintf("Bring it up on the node that is Primary of %s.", l.Host.Lower.Name), health.Adm(j.conf.Node, "--stacked", "up", name))
+	}
+	if j.conf.Resources == nil || l.Res != nil {
 		return report
 	}
-	f := &report.Findings[0]
 	if res := j.conf.Find(name); res != nil && j.renamedFrom(res) != "" {
 		f.Reason = fmt.Sprintf("This host is named %s, and the configuration of %s gives its address to %s.", j.conf.Node, name, j.renamedFrom(res))
 		f.Advise("Give this host its name back, or correct 'on' in the configuration of all nodes.", health.Adm(j.conf.Node, "up", name))

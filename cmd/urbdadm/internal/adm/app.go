@@ -235,7 +235,7 @@ func (a *app) warn(cmd *command) {
 	}
 	switch cmd.name {
 	case "up", "adjust":
-		for _, problem := range nbdconf.Problems(nbdconf.File) {
+		for _, problem := range slices.Concat(nbdconf.Problems(nbdconf.File), nbdconf.Idle(nbdconf.File, a.configuration().VolumeNames(), false)) {
 			a.advise(problem)
 		}
 	}
@@ -323,7 +323,10 @@ func (a *app) checkAddresses(targets []target) (complaint string) {
 		}
 		complaint = fmt.Sprintf("%s: in resource %s, on %s:\n\tIP %s not found on this host.", t.res.Section.Body.File, t.res.Name, t.host.Name, t.host.Address.Addr)
 		if !a.underDRBDName() {
-			complaint += "\n\tBring its interface up, or correct 'address' on all nodes. 'ip address' lists the addresses of this host."
+			complaint += "\n\tBring its interface up, or correct 'address' on all nodes. 'ip address' lists the addresses of this host." +
+				"\n\tIf a gateway translates that address, write in a section 'connection': host " + t.host.Name +
+				" address OWN_ADDRESS:PORT via outside-address " + t.host.Address.Family + " " + t.host.Address.HostPort() + ";" +
+				"\n\tThen give the section 'on' the own address too."
 		}
 		return complaint
 	}

@@ -173,7 +173,7 @@ func TestAddressesHere(t *testing.T) {
 	}
 	for command, want := range map[string]int{"up r0": 10, "dump": 10, "dump all": 10, "dump r0": 0} {
 		_, stderr, code := run("urbdadm", append([]string{"-c", conf}, strings.Fields(command)...)...)
-		if code != want || !strings.Contains(stderr, "IP 192.0.2.77 not found on this host.") {
+		if code != want || !strings.Contains(stderr, "IP 192.0.2.77 not found on this host.") || !strings.Contains(stderr, "via outside-address ipv4 192.0.2.77:1;") {
 			t.Errorf("%s: exit code %d\n%s", command, code, stderr)
 		}
 	}

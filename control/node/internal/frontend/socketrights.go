@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/urbd/urbd/control/config/nbdconf"
@@ -23,8 +22,7 @@ func (s *Sockets) rights(id int) (r nbdconf.Rights, listed bool, err error) {
 			s.warnOfLine(fmt.Sprintf("%s:%d: %s", s.confFile, i+1, problem))
 		}
 		if len(words) == 0 || !slices.ContainsFunc(s.volumes.Names(id), func(name string) bool {
-			resource, _, _ := strings.Cut(name, "/")
-			return words[0] == name || words[0] == resource || words[0] == "*"
+			return nbdconf.Fits(words[0], name)
 		}) {
 			continue
 		}
