@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -56,7 +55,7 @@ func pullsInFiles(dirs []string) map[string][]string {
 		dropIns, _ := filepath.Glob(dir + "/*.service.d/*.conf")
 		for _, path := range slices.Concat(own, dropIns) {
 			unit, _, _ := strings.Cut(strings.TrimPrefix(path, dir+"/"), ".d/")
-			text, _ := os.ReadFile(path) // systemd cannot read it either.
+			text, _ := unitFile.ReadBytes(path) // systemd cannot read it either.
 			for _, line := range pullingLine.FindAllStringSubmatch(string(text), -1) {
 				for name := range strings.FieldsSeq(line[1]) {
 					by[name] = append(by[name], unit)
@@ -130,7 +129,7 @@ func whyUnfenceable(resource string, p properties) string {
 		if filepath.Base(path) <= dropInName(resource) {
 			continue
 		}
-		if text, _ := os.ReadFile(path); resetOfConditions.Match(text) {
+		if text, _ := unitFile.ReadBytes(path); resetOfConditions.Match(text) {
 			return "has its conditions reset by " + path + ", so it could start on any node. Rename that file to override.conf"
 		}
 	}

@@ -12,7 +12,11 @@ import (
 	"github.com/urbd/urbd/internal/atomicfile"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/stored"
 )
+
+// unitFile reads the files of systemd, which need not be regular or small.
+var unitFile stored.Kind
 
 // unitDir is where the administrator's own units are. Only tests change it.
 var unitDir = "/etc/systemd/system"
@@ -86,7 +90,7 @@ func unitFiles(resource string, s *servicefile.Service, found []members.Member) 
 
 // OwnsFile reports whether a file of systemd was written for a resource.
 func OwnsFile(resource, path string) bool {
-	text, _ := os.ReadFile(path)
+	text, _ := unitFile.ReadBytes(path)
 	return strings.HasPrefix(string(text), heading(resource))
 }
 
@@ -97,7 +101,7 @@ func HasUnitFiles(resource string, s *servicefile.Service) bool {
 
 func hasFiles(wanted map[string]string) bool {
 	for path, want := range wanted {
-		if text, _ := os.ReadFile(path); string(text) != want {
+		if text, _ := unitFile.ReadBytes(path); string(text) != want {
 			return false
 		}
 	}

@@ -47,7 +47,7 @@ func (m *Machine) Fail(now time.Duration, why string) {
 }
 
 func (m *Machine) failurePause() time.Duration {
-	return min(firstFailurePause<<min(m.Failures-1, 16), lastFailurePause)
+	return min(firstFailurePause<<min(m.turns.count-1, 16), lastFailurePause)
 }
 
 func (m *Machine) forgetFailures() { m.Failures, m.Failure, m.turns.count = 0, "", 0 }

@@ -133,3 +133,15 @@ func TestChecks(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise the node on which the service fails next would take it again, ahead of this one.
+func TestOldFailuresEarnNoPauseAfterAnOutage(t *testing.T) {
+	n := running(t)
+	n.Failures, n.turns.count, n.resource.HasQuorum = 5, 2, false
+	n.until(t, Standby)
+	n.resource.HasQuorum = true
+	n.resource.FitPeers++
+	if took := n.until(t, Mounting); took >= firstFailurePause {
+		t.Errorf("it tries after %v", took)
+	}
+}

@@ -155,9 +155,9 @@ func TestFitterNodeTriesFirst(t *testing.T) {
 	for i, handicap := range []func(*node){
 		func(*node) {},
 		func(n *node) { n.resource.Rank = 1 },
-		func(n *node) { n.Failures, n.standby.since = 1, n.facts.Now },
+		func(n *node) { n.turns.count, n.standby.since = 1, n.facts.Now },
 		func(n *node) { n.resource.HasDisk = false },
-		func(n *node) { n.Failures, n.standby.since = 2, n.facts.Now },
+		func(n *node) { n.turns.count, n.standby.since = 2, n.facts.Now },
 	} {
 		n := newNode()
 		handicap(n)

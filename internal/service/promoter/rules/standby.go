@@ -80,7 +80,7 @@ func precedence(f *Facts) time.Duration {
 // pausesUntil returns the end of the pause that this node's failures have earned it.
 func (m *Machine) pausesUntil(f *Facts) time.Duration {
 	isFailOver := f.Resource.PrimaryIsLost && m.standby.primary != "" // The service has not failed, so earlier failures do not delay it.
-	if m.Failures == 0 || isFailOver || f.Wish == Take {
+	if m.turns.count == 0 || isFailOver || f.Wish == Take {
 		return 0
 	}
 	return m.standby.since + precedence(f) + m.failurePause()
