@@ -100,30 +100,37 @@ func (w *storm) damageCatalog() func() {
 // anchor fills blocks that the load never writes, so that every state needs the layer that has them.
 var anchor = bytes.Repeat([]byte("anchor. "), cellSize/8)
 
-// spoilLayer changes the anchor in all layers. A mapped page of tmpfs that has been read is written without a new date
-// for its file, as when the disk rots.
+// spoilByte can leave the file's dates as they are, as when the disk rots. tmpfs does not notice a write to a mapped page
+// that has been read before.
+func (w *storm) spoilByte(path string, at int, isSilent bool) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	w.check(err)
+	defer file.Close()
+	if !isSilent {
+		_, err = file.WriteAt([]byte{0}, int64(at))
+		w.check(err)
+		return
+	}
+	content, err := unix.Mmap(int(file.Fd()), 0, at+1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	w.check(err)
+	if content[at] == anchor[0] {
+		content[at] = 0
+	}
+	w.check(unix.Munmap(content))
+}
+
+// spoilLayer changes the anchor in all layers.
 func (w *storm) spoilLayer(isSilent bool) func() {
 	w.whileNobodySends(func() {
 		layers, _ := filepath.Glob(w.far.Path("/srv/backup/layers/*.qcow2")) // The pattern is well formed.
 		spoiled := 0
 		for _, path := range layers {
-			file, err := os.OpenFile(path, os.O_RDWR, 0)
+			content, err := os.ReadFile(path) // To search a mapping would fill the file's holes.
 			w.check(err)
-			info, err := file.Stat()
-			w.check(err)
-			if info.Size() > 0 {
-				content, err := unix.Mmap(int(file.Fd()), 0, int(info.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-				w.check(err)
-				if at := bytes.Index(content, anchor); at >= 0 {
-					if spoiled++; isSilent {
-						content[at] ^= 1
-					} else {
-						_, err = file.WriteAt([]byte{0}, int64(at))
-					}
-				}
-				w.check(errors.Join(err, unix.Munmap(content)))
+			if at := bytes.Index(content, anchor); at >= 0 {
+				w.spoilByte(path, at, isSilent)
+				spoiled++
 			}
-			w.check(file.Close())
 		}
 		if spoiled == 0 {
 			w.t.Fatal("no layer has the anchor")
@@ -138,7 +145,7 @@ func (w *storm) spoilLayer(isSilent bool) func() {
 func (w *storm) slowTroubles() []trouble {
 	const unit = " urbd-backup@demo"
 	return []trouble{
-		{"the folder's disk is full", isBorne, w.onFar("mount -o remount,size=96M /srv; cat /dev/zero >/srv/filler || :", "rm /srv/filler")},
+		{"the folder's disk is full", isBorne, w.onFar("mount -o remount,size=96M /srv; cat /dev/zero >/srv/filler || :", "rm /srv/filler; mount -o remount,size=50% /srv")},
 		{"the far side refuses ssh", isFound, w.onFar("systemctl stop ssh", "systemctl start ssh")},
 		{"the sender's unit is killed", isOvercome, w.onSender("systemctl kill -s KILL"+unit, ":")},
 		{"the sender is stopped in a backup", isOvercome, func() func() { return w.stopInBackup("$(pidof urbdadm)") }},
