@@ -5,8 +5,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/urbd/urbd/replication/unit"
 	"pgregory.net/rapid"
+
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // drawLevel draws a level at which a packet with row r may be received.

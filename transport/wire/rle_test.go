@@ -5,8 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/urbd/urbd/replication/unit"
 	"pgregory.net/rapid"
+
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // runList is a bitmap as its runs, the first one clear, so that runs of any

@@ -55,8 +55,8 @@ func TestLimits(t *testing.T) {
 func TestWords(t *testing.T) {
 	for got, want := range map[string]string{
 		Data.String() + Control.String() + (Data | Control).String() + Stream(0).String(): "datacontrolbothnone",
-		(&Error{CodeNone, "why"}).Error():                                                 "wire: why",
-		(&Error{PData, "why"}).Error():                                                    "wire: P_DATA: why",
+		(&Error{Code: CodeNone, Reason: "why"}).Error():                                   "wire: why",
+		(&Error{Code: PData, Reason: "why"}).Error():                                      "wire: P_DATA: why",
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)

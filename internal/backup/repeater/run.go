@@ -69,7 +69,7 @@ func Run(ctx context.Context, b *farcopy.Backup, o backup.Options, attachments f
 	world := surroundings{
 		now: func() moment {
 			steady := date.Add(servicefile.Now() - boot)
-			return moment{steady, time.Now().Sub(steady).Round(time.Second)}
+			return moment{steady, time.Since(steady).Round(time.Second)}
 		},
 		resource: func() *control.Resource {
 			r, _ := promoter.Look(o.Resource) // health says why a resource is not there.

@@ -16,6 +16,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/restore"
 	"github.com/urbd/urbd/internal/backup/unfinished"
 	"github.com/urbd/urbd/internal/cli/getopt"
+	"github.com/urbd/urbd/internal/cli/refusal"
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/provision"
@@ -160,7 +161,7 @@ func (c *restoreCall) run(ctx context.Context) error {
 		warning = strings.TrimSuffix(warning, ".") + ", on all its nodes."
 	}
 	if (c.resource != nil || c.path.Exists) && !c.confirm(ctx, warning) {
-		return fmt.Errorf("Nothing was changed. Add --yes to overwrite %s without this question", j.Name)
+		return refusal.Because("Nothing was changed").Then("Add --yes to overwrite %s without this question.", j.Name)
 	}
 	if room != nil {
 		if err := c.grow(ctx, room); err != nil {
@@ -240,7 +241,7 @@ func (c *restoreCall) giveUp(ctx context.Context) error {
 		fmt.Fprintf(c.Out, "The restore to %s would be given up.\n", j.Name)
 		return nil
 	case j.To.IsInPlace() && !c.confirm(ctx, j.Name+" may have a mix of two states, which no file system survives. It will count as whole, also for backups and services."):
-		return errors.New("Nothing was changed. Add --yes to give the restore up without this question")
+		return refusal.Because("Nothing was changed").Then("Add --yes to give the restore up without this question.")
 	}
 	if err := j.GiveUp(ctx); err != nil {
 		return err
