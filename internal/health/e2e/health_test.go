@@ -107,7 +107,7 @@ func TestWhatAWriteWaitsFor(t *testing.T) {
 	a.Run("urbdadm", "net-options", "--ko-count=200", r0) // The peer is not to be given up.
 	write(t, a, 0, 1)
 	client := dial(t, a, 0)
-	says(t, a, "health r0", 1, "configured for: ko-count", "r0/0 is in use by health.test (pid ")
+	says(t, a, "health r0", 1, "configured for: ko-count", "r0/0 is in use by e2e.test (pid ")
 
 	b.Disk(0).Fault().Set(fault.DiskFault{Hang: true})
 	done := make(chan error, 1)

@@ -12,6 +12,7 @@ type Figures struct {
 	Suspended   string `json:"resync-suspended"`
 	Received    int64  `json:"received"`
 	OutOfSync   int64  `json:"out-of-sync"`
+	FromAll     int64  `json:"-"` // What it has received from all peers together.
 	Size        int64  `json:"-"`
 	Requests    int64  `json:"-"` // of applications, which the daemon has in its hands
 }
@@ -38,5 +39,10 @@ func (n *Node) Figures(volume int) Figures {
 	}
 	f := all[0].Connections[0].Volumes[volume]
 	f.Size, f.Requests = all[0].Devices[volume].Size, all[0].Devices[volume].Requests
+	for _, c := range all[0].Connections {
+		if volume < len(c.Volumes) {
+			f.FromAll += c.Volumes[volume].Received
+		}
+	}
 	return f
 }

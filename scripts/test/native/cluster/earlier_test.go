@@ -105,7 +105,7 @@ func metaDataOfCluster(t *testing.T, dir string) {
 
 	c.Each(func(n *native.Node) { n.Run("urbdadm", "up", r0) })
 	c.InSync()
-	if got := away.Figures(0).Received; got == 0 || got > 2*loadSpan>>10 { // Each of the two other disks may send them.
+	if got := away.Figures(0).FromAll; got == 0 || got > 2*loadSpan>>10 { // Each of the two other disks may send them.
 		t.Errorf("at most %d KiB were missed, and %d copied", loadSpan>>10, got)
 	}
 	(&rolling{Cluster: c, t: t}).promote(0)
