@@ -17,16 +17,19 @@ var harmless = regexp.MustCompile(`^(sh-.*|wait-.*|dump.*|show.*|status|health|d
 // handlers matches the verbs that only run a program of the administrator.
 var handlers = regexp.MustCompile(`^(pri-.*|.*-resync-.*|(un)?fence-peer|initial-split-brain|local-io-error|out-of-sync|quorum-lost|disconnected)$`)
 
+// features is the folder that has those of the features.
+const features = "../../../../internal/"
+
 // testedElsewhere names, for the verbs that need more than one resource of one node, the tests that refuse
 // and interrupt them: a file, and the functions in it.
 var testedElsewhere = map[string][]string{
 	"up":          {"refuse_test.go", "TestUpCanBeRepeated"},
-	"init":        {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
-	"init-node":   {"../firstuse/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
-	"split-brain": {"../firstuse/splitbrain_test.go", "TestSplitBrain_Pair", "TestSplitBrain_ThreeDisksWithoutSSH"},
-	"apply":       {"../firstuse/apply_test.go", "TestApply_Refusals", "TestApply_LostNodes"},
-	"destroy":     {"../firstuse/apply_test.go", "TestApply_Refusals", "TestDestroy"},
-	"scrub":       {"../scrub/scrub_test.go", "TestMistakes", "TestGoesOnWhereItWasInterrupted"},
+	"init":        {features + "provision/e2e/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
+	"init-node":   {features + "provision/e2e/init_test.go", "TestInit_ExistingData", "TestInit_RepeatedAfterFailure"},
+	"split-brain": {features + "provision/e2e/splitbrain_test.go", "TestSplitBrain_Pair", "TestSplitBrain_ThreeDisksWithoutSSH"},
+	"apply":       {features + "provision/e2e/apply_test.go", "TestApply_Refusals", "TestApply_LostNodes"},
+	"destroy":     {features + "provision/e2e/apply_test.go", "TestApply_Refusals", "TestDestroy"},
+	"scrub":       {features + "scrub/e2e/scrub_test.go", "TestMistakes", "TestGoesOnWhereItWasInterrupted"},
 
 	"service":      serviceTests,
 	"service-node": serviceTests,
@@ -35,15 +38,15 @@ var testedElsewhere = map[string][]string{
 
 	"backup":      backupTests,
 	"backup-node": backupTests,
-	"restore":     {"../backup/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
+	"restore":     {features + "backup/e2e/restore_test.go", "TestRestore_Refusals", "TestRestore_RepeatedAfterInterruption"},
 
-	"repeater":      {"../farcopy/every_test.go", "TestEvery"},
-	"repeater-node": {"../farcopy/every_test.go", "TestEvery"},
+	"repeater":      {features + "backup/farcopy/e2e/every_test.go", "TestEvery"},
+	"repeater-node": {features + "backup/farcopy/e2e/every_test.go", "TestEvery"},
 }
 
-var backupTests = []string{"../backup/backup_test.go", "TestBackup_Refusals", "TestBackup_RepeatedAfterKills"}
+var backupTests = []string{features + "backup/e2e/backup_test.go", "TestBackup_Refusals", "TestBackup_RepeatedAfterKills"}
 
-var serviceTests = []string{"../service/service_test.go", "TestRefusalsAndTheBareRole", "TestLifeOfAService"}
+var serviceTests = []string{features + "service/e2e/service_test.go", "TestRefusalsAndTheBareRole", "TestLifeOfAService"}
 
 // A verb that the help of a tool lists has to be refused by one test and interrupted by another, unless it
 // changes nothing. A verb of urbdsetup or urbdmeta is tested by the verb of urbdadm that has its name.
