@@ -16,12 +16,12 @@ import (
 const (
 	livesDigest    = "ed975566b3603d1c"
 	lives9Digest   = "87ed36ebc175df32"
-	clusterDigest  = "13b0c6d75c353417"
-	aimedDigest    = "ad94ffa22fe3179d"
-	v08Digest      = "908fdb20bbcd4405"
-	sickDigest     = "19a1df53505fdddc"
-	rotDigest      = "8e978215b8ad5f80"
-	kernelsDigest  = "b676ff52c3665e11"
+	clusterDigest  = "3db70a4b00b6775b"
+	aimedDigest    = "0b7290342edbf066"
+	v08Digest      = "6f6c8bb39e2fd0b3"
+	sickDigest     = "eac34e5d025c11e9"
+	rotDigest      = "3e0cd7341e216186"
+	kernelsDigest  = "b3217becb7ba0bc1"
 	defaultsDigest = "b8a7412591b2fc49"
 )
 
