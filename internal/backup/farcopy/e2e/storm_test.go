@@ -82,6 +82,14 @@ func newStorm(t *testing.T, s site, primary *servicelab.Machine, setUp string) *
 	})
 	w.changed = time.Now()
 	w.fromState = awaitStatus(t, primary).State
+	for _, m := range w.cluster { // The first trouble may keep a node from looking again.
+		lab.Eventually(t, patience, "the first state to be judged, on "+m.Name, func() error {
+			if s := statusOn(m); s.State < w.fromState {
+				return fmt.Errorf("its status is %+v", s)
+			}
+			return nil
+		})
+	}
 	return w
 }
 
