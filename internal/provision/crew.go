@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
@@ -191,6 +193,15 @@ func (c *crew) findLead() error {
 	return nil
 }
 
+// isKnownAs reports whether a name stands for an address. It only spares a second attempt at a machine that ssh has not
+// reached, so it takes what the file of hosts or a prompt name server says, and does not wait for a silent one.
+func isKnownAs(address, name string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	resolved, _ := net.DefaultResolver.LookupHost(ctx, name)
+	return slices.Contains(resolved, address)
+}
+
 // reach returns the machine that the resource has under a name, and whether this is the first question for it. It tries
 // the name and then the address of h, which may be nil. Another machine may have got either of them.
 func (c *crew) reach(name string, h *host) (p *participant, isNew bool, err error) {
@@ -200,11 +211,11 @@ func (c *crew) reach(name string, h *host) (p *participant, isNew bool, err erro
 	}
 	p = &participant{}
 	ways := []string{name}
-	if resolved, _ := net.LookupHost(name); h != nil && !slices.Contains(resolved, h.Address.Addr) {
+	if h != nil && h.Address.Addr != name {
 		ways = append(ways, h.Address.Addr)
 	}
 	for _, way := range ways {
-		if !sshHost.MatchString(way) || hasName(c.absent, name) {
+		if !sshHost().MatchString(way) || hasName(c.absent, name) || way != name && isKnownAs(way, name) {
 			continue
 		}
 		found, err := c.contact(way, nil)
