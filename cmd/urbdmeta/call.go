@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urbd/urbd/internal/cli/build"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -198,12 +198,12 @@ func (c *call) checkSurplus(cmd *command) error {
 }
 
 // volumeName matches RESOURCE/VOLUME, which orchestrators write in place of a minor.
-var volumeName = regexp.MustCompile(`^.+/[0-9]+$`)
+var volumeName = pattern.Lazy(`^.+/[0-9]+$`)
 
 // minorOf reads a minor number or /dev/drbdN. It returns -1 for "-" and for RESOURCE/VOLUME,
 // as drbdmeta 9.22 does. The exclusive open then keeps us from a disk that is attached.
 func minorOf(s string) (int, error) {
-	if s == "-" || volumeName.MatchString(s) {
+	if s == "-" || volumeName().MatchString(s) {
 		return -1, nil
 	}
 	digits := s

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/urbd/urbd/internal/backup/confined"
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/backup/link"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A Place is where a backup's folder is.
@@ -22,23 +22,22 @@ type Place struct {
 }
 
 var (
-	bracketed = regexp.MustCompile(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
-	hostName  = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@+-]*$`)
+	bracketed = pattern.Lazy(`(?s)^([^/:@\[]+@)?\[([^/\]]*)\]:(.*)$`)
+	hostName  = pattern.Lazy(`^[\pL\pN_:][\pL\pN_.:%@+-]*$`)
 )
 
-// maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile, and each
-// start of urbdadm would pay for that.
+// maxHostName is not a part of the pattern hostName. A counted repetition of all letters takes 10 MB to compile.
 const maxHostName = 255
 
 // ParsePlace reads [HOST:]FOLDER. As for scp, a colon behind a slash is a part of the path, and an IPv6 address has brackets.
 func ParsePlace(text string) (Place, error) {
 	p := Place{Path: text}
 	host, path, isFar := strings.Cut(text, ":")
-	if m := bracketed.FindStringSubmatch(text); m != nil {
+	if m := bracketed().FindStringSubmatch(text); m != nil {
 		host, path = m[1]+m[2], m[3]
 	}
 	if isFar && !strings.Contains(host, "/") {
-		if p = (Place{host, path}); !hostName.MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
+		if p = (Place{host, path}); !hostName().MatchString(host) || utf8.RuneCountInString(host) > maxHostName {
 			return Place{}, fmt.Errorf("%.64q is no name of a host. Write ./ before a folder on this machine whose name has a colon", host)
 		}
 		p.Path = strings.TrimPrefix(p.Path, "~/") // A relative path begins in the home folder anyway.

@@ -64,7 +64,7 @@ func (a *agent) do(q *request, r *reply) (err error) {
 		err = a.doChange(q.Step, q.Change, r.Change)
 	case q.Version != protocolVersion:
 		return errors.New("this node has another release of urbd: install the same one on all nodes")
-	case q.Step == stepSurvey && resourceName.MatchString(q.Resource):
+	case q.Step == stepSurvey && resourceName().MatchString(q.Resource):
 		a.job = *q
 		a.survey, err = a.takeSurvey()
 		r.Survey = a.survey

@@ -32,7 +32,7 @@ const (
 
 // doChange does a step of apply or destroy.
 func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
-	if s == stepInspect && resourceName.MatchString(q.Resource) {
+	if s == stepInspect && resourceName().MatchString(q.Resource) {
 		r.Inspection, err = a.inspect(q)
 		return err
 	}

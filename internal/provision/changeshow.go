@@ -2,11 +2,11 @@ package provision
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/provision/reshape"
 	"github.com/urbd/urbd/internal/textfile"
@@ -172,7 +172,7 @@ func (c *change) showFiles() {
 	}
 }
 
-var secretValue = regexp.MustCompile(`shared-secret\s+("(\\.|[^"])*"|[^\s;]+)`)
+var secretValue = pattern.Lazy(`shared-secret\s+("(\\.|[^"])*"|[^\s;]+)`)
 
 // differingLines lists the lines that only one of two files has, without the secret and without control characters.
 func differingLines(before, after string) string {
@@ -194,7 +194,7 @@ func differingLines(before, after string) string {
 			if i := slices.Index(others, line); i >= 0 {
 				others = slices.Delete(others, i, i+1)
 			} else if line != "" {
-				fmt.Fprintf(&b, "  %s %s\n", mark, strings.Map(printable, secretValue.ReplaceAllString(line, `shared-secret "..."`)))
+				fmt.Fprintf(&b, "  %s %s\n", mark, strings.Map(printable, secretValue().ReplaceAllString(line, `shared-secret "..."`)))
 			}
 		}
 	}

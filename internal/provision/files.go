@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/textfile"
 )
 
@@ -38,12 +38,12 @@ func loadConfig() (*config.Resources, error) {
 	return tree.Resolve()
 }
 
-var includeLine = regexp.MustCompile(`(?m)^\s*include\s+"([^"]+)"\s*;`)
+var includeLine = pattern.Lazy(`(?m)^\s*include\s+"([^"]+)"\s*;`)
 
 // placeFor returns the file for a new resource, and the line that the main file lacks in
 // order to include it. text is that of the main file, nil if there is none.
 func placeFor(resource, main string, text []byte) (file, include string) {
-	for _, m := range includeLine.FindAllSubmatch(text, -1) {
+	for _, m := range includeLine().FindAllSubmatch(text, -1) {
 		pattern := string(m[1])
 		if !filepath.IsAbs(pattern) {
 			pattern = filepath.Join(filepath.Dir(main), pattern)

@@ -62,7 +62,7 @@ func makePlan(spec *Spec, members []*member, start *newStart) (*plan, error) {
 		p.further = append(p.further, part)
 	}
 	for i, m := range members {
-		if !nodeName.MatchString(m.Name) {
+		if !nodeName().MatchString(m.Name) {
 			return nil, fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", m.node.Host, m.Name)
 		}
 		if at := slices.IndexFunc(members[:i], func(o *member) bool { return strings.EqualFold(o.Name, m.Name) }); at >= 0 {

@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // choices are the values that init picks, and that a later run has to pick again.
@@ -20,14 +20,14 @@ type choices struct {
 }
 
 var (
-	secretLine = regexp.MustCompile(`shared-secret "(\w+)";`)
-	minorLine  = regexp.MustCompile(`device minor (\d+);`)
-	portLine   = regexp.MustCompile(`address .*:(\d+);`)
+	secretLine = pattern.Lazy(`shared-secret "(\w+)";`)
+	minorLine  = pattern.Lazy(`device minor (\d+);`)
+	portLine   = pattern.Lazy(`address .*:(\d+);`)
 )
 
 // choicesIn reads the choices back from the file of an earlier run.
 func choicesIn(text string) (c choices, ok bool) {
-	secret, minor, port := secretLine.FindStringSubmatch(text), minorLine.FindStringSubmatch(text), portLine.FindStringSubmatch(text)
+	secret, minor, port := secretLine().FindStringSubmatch(text), minorLine().FindStringSubmatch(text), portLine().FindStringSubmatch(text)
 	if secret == nil || minor == nil || port == nil {
 		return c, false
 	}

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/replication/md"
 )
 
@@ -37,10 +37,10 @@ type Node struct {
 }
 
 var (
-	resourceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`)
+	resourceName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`)
 	// ssh may put user and host into the shell command of a ProxyCommand, so they are plain words.
-	sshHost  = regexp.MustCompile(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
-	nodeName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	sshHost  = pattern.Lazy(`^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A-Za-z0-9_.:-]*$`)
+	nodeName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 )
 
 // ParseSpec reads the arguments RESOURCE HOST:DISK HOST:DISK ...
@@ -123,7 +123,7 @@ func ParseChange(args []string) (*Spec, error) {
 }
 
 func checkResourceName(name string) error {
-	if !resourceName.MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
+	if !resourceName().MatchString(name) || name == "all" || strings.HasPrefix(name, "minor-") {
 		return fmt.Errorf("%q cannot be the name of a resource: use up to 64 letters, digits, '_', '.' and '-', and neither 'all' nor 'minor-N'", name)
 	}
 	return nil
@@ -136,7 +136,7 @@ func parseNode(arg string) (*Node, error) {
 	} else if n.Host, ok = strings.CutSuffix(arg, ":none"); !ok {
 		return nil, fmt.Errorf("%q is neither HOST:/dev/DISK nor HOST:none: write it as in alpha:/dev/sdb", arg)
 	}
-	if !sshHost.MatchString(n.Host) {
+	if !sshHost().MatchString(n.Host) {
 		return nil, fmt.Errorf("%q is no host name: use a name or an address that ssh knows, perhaps with 'root@' before it", n.Host)
 	}
 	return n, checkPath(n.Disk)

@@ -131,7 +131,7 @@ func addressOf(a config.Address) netip.Addr {
 
 // place gives a joining machine its node id, address and port, as far as it has none that fit.
 func (c *change) place(p *participant, h *host) error {
-	if !nodeName.MatchString(p.name) {
+	if !nodeName().MatchString(p.name) {
 		return fmt.Errorf("%s calls itself %q (uname -n): give it a plain host name", p.named.Host, p.name)
 	}
 	if h.ID < 0 {

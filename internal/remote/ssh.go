@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // These errors say why urbdadm has not run on a node. Each command has its own words for what to do then.
@@ -41,11 +42,11 @@ func SSH(ctx context.Context, host string, manner Manner, args ...string) Comman
 	return Command{ssh, &lastWords{}}
 }
 
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.:/=-]+$`)
+var plainWord = pattern.Lazy(`^[A-Za-z0-9_.:/=-]+$`)
 
 // Quote returns what a shell takes for one word.
 func Quote(word string) string {
-	if plainWord.MatchString(word) {
+	if plainWord().MatchString(word) {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

@@ -30,6 +30,7 @@ var rules = []rule{
 	{dir: "internal/proc/procfs"},
 	{dir: "internal/folders"},
 	{dir: "internal/pause"},
+	{dir: "internal/pattern"},
 	{dir: "ublk/uapi"},
 	{dir: "ublk/uring", allow: []string{unix}},
 	{dir: "transport/wire", allow: []string{"replication/unit"}, pure: true},
@@ -136,7 +137,7 @@ const (
 // chores are at the bottom of the table: each does one thing that many packages need, and every package that is
 // not pure may import them.
 var chores = []string{
-	"internal/atomicfile", "internal/folders", "internal/pause", "internal/proc/procfs", "internal/prose",
+	"internal/atomicfile", "internal/folders", "internal/pattern", "internal/pause", "internal/proc/procfs", "internal/prose",
 	"internal/stored", "internal/textfile", "internal/unixsock",
 }
 

@@ -7,11 +7,11 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/internal/textfile"
 )
@@ -115,11 +115,11 @@ func Lines(file []byte) (lines [][]string) {
 	return lines
 }
 
-var volumeWord = regexp.MustCompile(`^(\*|[A-Za-z0-9+._-]+(/[0-9]+)?)$`)
+var volumeWord = pattern.Lazy(`^(\*|[A-Za-z0-9+._-]+(/[0-9]+)?)$`)
 
 // LineProblem says why a line can fit no volume, or "" if it can fit one.
 func LineProblem(words []string) string {
-	if len(words) == 0 || volumeWord.MatchString(words[0]) {
+	if len(words) == 0 || volumeWord().MatchString(words[0]) {
 		return ""
 	}
 	if strings.Contains(words[0], "\x00") {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 )
 
@@ -37,8 +37,8 @@ const (
 )
 
 var (
-	layerName = regexp.MustCompile(`^[0-9]{1,19}-[0-9]{1,5}$`)
-	stateName = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
+	layerName = pattern.Lazy(`^[0-9]{1,19}-[0-9]{1,5}$`)
+	stateName = pattern.Lazy(`^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{6}Z-[0-9]+$`)
 )
 
 var catalogKind = stored.Kind{Limit: MaxCatalog, Next: "Nothing was removed. 'urbdadm backup --repair RESOURCE FOLDER' makes that file again from the states"}
@@ -208,7 +208,7 @@ func (c *catalog) check() error {
 	for _, l := range c.Layers {
 		_, isTaken := hasChild[l.Name]
 		parentHasChild, hasParent := hasChild[l.Parent]
-		if isTaken || !layerName.MatchString(l.Name) || !layerName.MatchString(l.Hashes) || l.Parent != "" && (!hasParent || parentHasChild) {
+		if isTaken || !layerName().MatchString(l.Name) || !layerName().MatchString(l.Hashes) || l.Parent != "" && (!hasParent || parentHasChild) {
 			return fmt.Errorf("the layer %.64q does not fit the others", l.Name)
 		}
 		if layerNumber(l.Name) > c.LastLayer {

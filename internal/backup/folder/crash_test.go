@@ -146,7 +146,7 @@ func checkWhole(path string, made map[time.Time]content, promised time.Time, wit
 	dir := openDir(path)
 	defer dir.Close()
 	names, err := dir.List(".")
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !stateName.MatchString(name) }) {
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !stateName().MatchString(name) }) {
 		at, _ := time.Parse("2006-01-02T150405Z", name[:18])
 		got, err := readVisible(dir, name)
 		if err != nil || got.size != made[at].size || !maps.Equal(got.blocks, made[at].blocks) {
@@ -241,7 +241,7 @@ func TestPowerCutAtEveryStep(t *testing.T) {
 		c.Data = bytes.Clone(c.Data)
 		// No state depends on a lease, and a folder that was just synced has nothing to lose.
 		isRepeated := len(steps) > 0 && c.Op == confined.Sync && steps[len(steps)-1].Op == c.Op && steps[len(steps)-1].Name == c.Name
-		if !isRepeated && !leaseName.MatchString(c.Name) {
+		if !isRepeated && !leaseName().MatchString(c.Name) {
 			steps = append(steps, step{c, promised})
 		}
 	}

@@ -69,7 +69,7 @@ func readLayer(dir *confined.Dir, name string) (_ *layerFiles, err error) {
 		return nil, l.explain(err)
 	}
 	l.Parent, l.Hashes = strings.TrimSuffix(l.image.Backing, ".qcow2"), strings.TrimSuffix(l.image.Hashes, ".hashes")
-	if l.image.Header != l.header(l.image.Size) || !layerName.MatchString(l.Hashes) || l.Parent != "" && !layerName.MatchString(l.Parent) {
+	if l.image.Header != l.header(l.image.Size) || !layerName().MatchString(l.Hashes) || l.Parent != "" && !layerName().MatchString(l.Parent) {
 		return nil, l.explain(qcow2.ErrMalformed)
 	}
 	if l.hashes, err = dir.Open(hashesPath(l.Hashes)); err != nil {

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	mathrand "math/rand/v2"
-	"regexp"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A lease gives one Writer the folder. A lock cannot: on a share it may stay on the client, and a process that hangs keeps it.
@@ -36,7 +36,7 @@ const (
 )
 
 // leaseName has the scope of the owner's locks.
-var leaseName = regexp.MustCompile(`^sender-([0-9a-z]+)-[0-9A-Z]+$`)
+var leaseName = pattern.Lazy(`^sender-([0-9a-z]+)-[0-9A-Z]+$`)
 
 var (
 	errTaken   = fmt.Errorf("%w. Wait until that backup has ended", ErrBusy)
@@ -137,7 +137,7 @@ func findRivals(dir *confined.Dir, scope, own string, now time.Time) (rivals []r
 		return nil, err
 	}
 	for _, name := range names {
-		match := leaseName.FindStringSubmatch(name)
+		match := leaseName().FindStringSubmatch(name)
 		if match == nil || name == own {
 			continue
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A note is an empty file beside the catalog, whose name says something of a state. So it takes no room, cannot be damaged,
@@ -22,9 +22,9 @@ import (
 const Pin = "pin"
 
 var (
-	holderName = regexp.MustCompile(`^[A-Za-z0-9_.@-]{1,128}$`)
-	noteName   = regexp.MustCompile(`^(hold|suspect)-([0-9]{1,18})(?:-([A-Za-z0-9_.@-]{1,128}))?$`)
-	backedBy   = regexp.MustCompile(`\.\./` + layersDir + `/([0-9]+-[0-9]+)\.qcow2`)
+	holderName = pattern.Lazy(`^[A-Za-z0-9_.@-]{1,128}$`)
+	noteName   = pattern.Lazy(`^(hold|suspect)-([0-9]{1,18})(?:-([A-Za-z0-9_.@-]{1,128}))?$`)
+	backedBy   = pattern.Lazy(`\.\./` + layersDir + `/([0-9]+-[0-9]+)\.qcow2`)
 )
 
 func holdName(s *State, holder string) string { return fmt.Sprintf("hold-%d-%s", s.Number, holder) }
@@ -32,7 +32,7 @@ func suspectName(s *State) string             { return fmt.Sprintf("suspect-%d",
 
 // noted returns the number of the state that a note is about.
 func noted(name string) (number int64, holder string, isNote bool) {
-	match := noteName.FindStringSubmatch(name)
+	match := noteName().FindStringSubmatch(name)
 	if match == nil || (match[1] == "hold") != (match[3] != "") {
 		return 0, "", false
 	}
@@ -93,7 +93,7 @@ func (c *catalog) noteRenamed(dir *confined.Dir, name string) error {
 		if head.Close(); err != nil && err != io.EOF && !errors.Is(err, syscall.ESTALE) {
 			return err
 		}
-		match := backedBy.FindSubmatch(start)
+		match := backedBy().FindSubmatch(start)
 		for i := 0; match != nil && i < len(c.States); i++ {
 			if s := &c.States[i]; slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Layer == string(match[1]) }) {
 				s.Renamed = name
@@ -127,7 +127,7 @@ func chooseIn(dir *confined.Dir, word string) (State, error) {
 // hold looks at the catalog after it has made its note, and dropStates at the notes after it has written the catalog. So one of
 // them sees the other.
 func hold(dir *confined.Dir, s State, holder string) error {
-	if !holderName.MatchString(holder) {
+	if !holderName().MatchString(holder) {
 		return fmt.Errorf("%.64q cannot hold a state: a name has up to 128 letters, digits and signs of _.@-", holder)
 	}
 	err := makeNote(dir, holdName(&s, holder))

@@ -59,7 +59,7 @@ func (c *catalog) nextNumber() int64 {
 // unlistedNext returns the name of the state that follows the newest one, or nil if there is no such folder.
 func (c *catalog) unlistedNext(dir *confined.Dir) (*string, error) {
 	names, err := dir.List(".")
-	return find(names, func(name string) bool { return stateName.MatchString(name) && numberOf(name) == c.nextNumber() }), err
+	return find(names, func(name string) bool { return stateName().MatchString(name) && numberOf(name) == c.nextNumber() }), err
 }
 
 // adoptNext lists a state that has its folder and follows the newest one. Its Writer may have been killed before it wrote the
@@ -108,7 +108,7 @@ func (c *catalog) checkAgainst(dir *confined.Dir) error {
 	}
 	for _, name := range names {
 		isRenamed := slices.ContainsFunc(c.States, func(s State) bool { return s.Renamed == name })
-		if stateName.MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
+		if stateName().MatchString(name) && (numberOf(name) > c.nextNumber() && !isRenamed || isRenamed && !c.IsTrusted) {
 			return refuseCatalog(fmt.Errorf("it does not list %s", name))
 		}
 	}
@@ -172,7 +172,7 @@ func (w *Writer) sweep() error {
 		return err
 	}
 	for _, path := range unlisted {
-		if stateName.MatchString(path) {
+		if stateName().MatchString(path) {
 			if path, err = withdraw(w.dir, path); err != nil {
 				return err
 			}
@@ -202,7 +202,7 @@ func (c *catalog) unlisted(dir *confined.Dir) ([]string, error) {
 		if number, _, isNote := noted(name); isNote {
 			return c.state(number) != nil
 		}
-		return isListed[name] || !stateName.MatchString(name) && !strings.HasPrefix(name, nextCatalog)
+		return isListed[name] || !stateName().MatchString(name) && !strings.HasPrefix(name, nextCatalog)
 	})
 	names, err := dir.List(layersDir)
 	for _, name := range names {

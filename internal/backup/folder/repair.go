@@ -6,19 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/block"
 	"github.com/urbd/urbd/internal/backup/confined"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A folder whose name begins with asideDir gets what a repair cannot list, and the damaged catalog. So a repair removes nothing.
 const asideDir = "unlisted"
 
-var headName = regexp.MustCompile(`^volume([0-9]{1,5})\.qcow2$`)
+var headName = pattern.Lazy(`^volume([0-9]{1,5})\.qcow2$`)
 
 // repair makes the catalog again from the folders of the states.
 func repair(dir *confined.Dir, resource string) error {
@@ -100,14 +100,14 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	if err != nil {
 		files = nil // It is no folder of a state.
 	}
-	files = slices.DeleteFunc(files, func(file string) bool { return !headName.MatchString(file) })
+	files = slices.DeleteFunc(files, func(file string) bool { return !headName().MatchString(file) })
 	if len(files) == 0 {
 		return r, damaged("%s has no heads", name)
 	}
 	if err := readStored(dir, recordKind, name+"/"+recordFile, &r); err == nil || !errors.Is(err, ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
 		return r, err
 	}
-	if !stateName.MatchString(name) {
+	if !stateName().MatchString(name) {
 		return r, fmt.Errorf("nothing tells which state %q is. Give that folder its first name again, or move it elsewhere", name)
 	}
 	s := &r.State
@@ -117,11 +117,11 @@ func recordOf(dir *confined.Dir, name, resource string) (r record, _ error) {
 	}
 	for _, file := range files {
 		h, err := readHeader(dir, name+"/"+file)
-		match := backedBy.FindStringSubmatch(h.Backing)
+		match := backedBy().FindStringSubmatch(h.Backing)
 		if err != nil || match == nil {
 			return r, cmp.Or(asDamage(file, err), damaged("%s stands on no layer", file))
 		}
-		number, _ := strconv.Atoi(headName.FindStringSubmatch(file)[1]) // It has only digits.
+		number, _ := strconv.Atoi(headName().FindStringSubmatch(file)[1]) // It has only digits.
 		s.Volumes = append(s.Volumes, Volume{Number: number, Size: h.Size, Layer: match[1]})
 	}
 	slices.SortFunc(s.Volumes, func(a, b Volume) int { return cmp.Compare(a.Number, b.Number) })

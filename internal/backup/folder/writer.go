@@ -136,7 +136,7 @@ func checkIsOurs(dir *confined.Dir) error {
 		return refuseCatalog(errors.New("it is missing"))
 	}
 	for _, name := range names {
-		if name != lockFile && name != "lost+found" && !strings.HasPrefix(name, nextCatalog) && !leaseName.MatchString(name) && !isHidden(name) {
+		if name != lockFile && name != "lost+found" && !strings.HasPrefix(name, nextCatalog) && !leaseName().MatchString(name) && !isHidden(name) {
 			return fmt.Errorf("the folder holds %q, and no backup. Choose a folder that is new or empty", name)
 		}
 	}

@@ -2,9 +2,10 @@
 package build
 
 import (
-	"regexp"
 	"runtime/debug"
 	"strings"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // Current is the name of the release that this tree is, or is going to be. The Makefile reads this line.
@@ -27,7 +28,7 @@ func Version(given string) string {
 }
 
 func versionOf(info *debug.BuildInfo) string {
-	if v := info.Main.Version; strings.HasPrefix(v, "v") && !pseudo.MatchString(v) {
+	if v := info.Main.Version; strings.HasPrefix(v, "v") && !pseudo().MatchString(v) {
 		return v[1:]
 	}
 	if revision, _ := revisionOf(info); revision != "" {
@@ -40,7 +41,7 @@ func versionOf(info *debug.BuildInfo) string {
 // commit. Any other version is returned as it is.
 func Name(version string) string {
 	commit := version
-	if m := pseudo.FindStringSubmatch(version); m != nil {
+	if m := pseudo().FindStringSubmatch(version); m != nil {
 		commit = m[2]
 	}
 	if name := earlier[commit[:min(len(commit), 7)]]; name != "" && !strings.HasSuffix(version, "dirty") {
@@ -50,16 +51,16 @@ func Name(version string) string {
 }
 
 // byCommit matches the versions that programs before 0.4 have without a tag: their commit, or "devel".
-var byCommit = regexp.MustCompile(`^([0-9a-f]{7,40}(-dirty)?|devel)$`)
+var byCommit = pattern.Lazy(`^([0-9a-f]{7,40}(-dirty)?|devel)$`)
 
 // before04 matches the names and tags of the releases before 0.4.
-var before04 = regexp.MustCompile(`^v?0\.[0-3]\b`)
+var before04 = pattern.Lazy(`^v?0\.[0-3]\b`)
 
 // IsBefore04 reports whether the version that another program has given is that of a build before release 0.4.
 // Later builds name their release, so a commit that is no release counts as older.
 func IsBefore04(version string) bool {
 	name := Name(version)
-	return before04.MatchString(name) || byCommit.MatchString(name)
+	return before04().MatchString(name) || byCommit().MatchString(name)
 }
 
 // Revision returns the commit, and when it was made; "" where nobody recorded it.
@@ -72,7 +73,7 @@ func Revision() (revision, at string) {
 }
 
 // pseudo matches the version of a commit without a tag.
-var pseudo = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+|$)`)
+var pseudo = pattern.Lazy(`[-.](\d{14})-([0-9a-f]{12})(\+|$)`)
 
 func revisionOf(info *debug.BuildInfo) (revision, at string) {
 	for _, s := range info.Settings {
@@ -83,7 +84,7 @@ func revisionOf(info *debug.BuildInfo) (revision, at string) {
 			at = s.Value
 		}
 	}
-	if m := pseudo.FindStringSubmatch(info.Main.Version); revision == "" && m != nil {
+	if m := pseudo().FindStringSubmatch(info.Main.Version); revision == "" && m != nil {
 		return m[2], m[1]
 	}
 	if revision == "" && strings.HasPrefix(info.Main.Version, "v") {

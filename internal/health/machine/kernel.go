@@ -3,9 +3,10 @@ package machine
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // OverrideVariable, set to 1 in the daemon's environment, lets it add ublk devices on any kernel.
@@ -15,18 +16,18 @@ const OverrideVariable = "URBD_ALLOW_UNSAFE_KERNEL"
 // 011af85ccd87 ("ublk: reorder tag_set initialization before queue allocation") follow a nil pointer
 // in the first ADD_DEV. Linux 6.18.6 has both. For Ubuntu, see Launchpad bug 2154635.
 var (
-	crashing = regexp.MustCompile(`^6\.18\.[45]($|\D)|^6\.17\.0-(101[5-8]-azure|1017-aws)`)
-	suspect  = regexp.MustCompile(`^6\.17\.0-1\d\d\d-`) // Ubuntu's other cloud kernels of that series.
+	crashing = pattern.Lazy(`^6\.18\.[45]($|\D)|^6\.17\.0-(101[5-8]-azure|1017-aws)`)
+	suspect  = pattern.Lazy(`^6\.17\.0-1\d\d\d-`) // Ubuntu's other cloud kernels of that series.
 )
 
 const kernelRemedy = "Boot another kernel, such as 6.18.6 or later, or Ubuntu's 6.8. Or serve the volumes as NBD sockets, with a line '*' in /etc/urbd-nbd.conf."
 
 func (m Machine) kernel() Finding {
 	switch {
-	case crashing.MatchString(m.Release):
+	case crashing().MatchString(m.Release):
 		return Finding{Check: "kernel", Fatal: true, Problem: "Linux " + m.Release + " is known to crash when a ublk device is added, so the daemon adds none.",
 			Remedy: kernelRemedy + " If you know that this kernel has the fix, set " + OverrideVariable + "=1 in the daemon's environment (systemctl edit urbd)."}
-	case suspect.MatchString(m.Release):
+	case suspect().MatchString(m.Release):
 		return Finding{Check: "kernel", Problem: "Kernels of the same series as " + m.Release + " crash when a ublk device is added. Whether this one does is not known.",
 			Remedy: "Try it on a machine that may crash. " + kernelRemedy}
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A LowerDisk is a disk below a volume.
@@ -85,7 +87,7 @@ func (m Machine) LVM(disks []LowerDisk) Finding {
 	if !m.has("etc/lvm/lvm.conf") {
 		return Fine("lvm", "LVM is not installed.")
 	}
-	conf := lvmComment.ReplaceAllString(m.read("etc/lvm/lvm.conf")+"\n"+m.read("etc/lvm/lvmlocal.conf"), "")
+	conf := lvmComment().ReplaceAllString(m.read("etc/lvm/lvm.conf")+"\n"+m.read("etc/lvm/lvmlocal.conf"), "")
 	var seen, patterns []string
 	needsAliases := false
 	for _, d := range disks {
@@ -114,10 +116,10 @@ func (m Machine) LVM(disks []LowerDisk) Finding {
 }
 
 var (
-	lvmSpecial = regexp.MustCompile(`[^\w/:.,=@#-]`) // These characters would have a meaning in a pattern, or in the file.
-	lvmComment = regexp.MustCompile(`(?m)#[^"\n]*$|^\s*#.*$`)
-	lvmFilter  = regexp.MustCompile(`\b(global_filter|filter)\s*=\s*(\[(?:\s*"[^"]*"\s*,?)*\s*\]|"[^"]*")`)
-	lvmPattern = regexp.MustCompile(`"([ar])[^"]([^"]*)[^"]"`)
+	lvmSpecial = pattern.Lazy(`[^\w/:.,=@#-]`) // These characters would have a meaning in a pattern, or in the file.
+	lvmComment = pattern.Lazy(`(?m)#[^"\n]*$|^\s*#.*$`)
+	lvmFilter  = pattern.Lazy(`\b(global_filter|filter)\s*=\s*(\[(?:\s*"[^"]*"\s*,?)*\s*\]|"[^"]*")`)
+	lvmPattern = pattern.Lazy(`"([ar])[^"]([^"]*)[^"]"`)
 )
 
 const lvmDevicesFile = "etc/lvm/devices/system.devices"
@@ -128,7 +130,9 @@ func (m Machine) usesDevicesFile(conf string) bool {
 }
 
 // lvmRejection returns the pattern that rejects one name.
-func lvmRejection(name string) string { return `"r|^` + lvmSpecial.ReplaceAllString(name, ".") + `$|"` }
+func lvmRejection(name string) string {
+	return `"r|^` + lvmSpecial().ReplaceAllString(name, ".") + `$|"`
+}
 
 func (m Machine) lvmSees(conf string, d LowerDisk) bool {
 	sysfs := "sys/class/block/" + filepath.Base(d.Names[len(d.Names)-1]) + "/"
@@ -154,7 +158,7 @@ func (m Machine) lvmSees(conf string, d LowerDisk) bool {
 // lvmFilters returns the values of the settings filter and global_filter.
 func lvmFilters(conf string) map[string]string {
 	filters := map[string]string{}
-	for _, setting := range lvmFilter.FindAllStringSubmatch(conf, -1) {
+	for _, setting := range lvmFilter().FindAllStringSubmatch(conf, -1) {
 		filters[setting[1]] = setting[2]
 	}
 	return filters
@@ -171,7 +175,7 @@ func lvmAccepts(filter string, names []string) bool {
 
 // lvmVerdict returns the "a" or "r" of the first pattern that matches a name, or "" if none does.
 func lvmVerdict(filter, name string) string {
-	for _, pattern := range lvmPattern.FindAllStringSubmatch(filter, -1) {
+	for _, pattern := range lvmPattern().FindAllStringSubmatch(filter, -1) {
 		if matches, _ := regexp.MatchString(pattern[2], name); matches {
 			return pattern[1]
 		}

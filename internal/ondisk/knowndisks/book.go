@@ -8,12 +8,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md/mdfile"
 )
@@ -68,7 +68,7 @@ func (b *Book) file(v Volume) string {
 	return filepath.Join(b.dir, fmt.Sprintf("%s.%d.%d", v.Resource, v.NodeID, v.Number))
 }
 
-var fileName = regexp.MustCompile(`(?s)^(.+)\.(\d{1,9})\.(\d{1,9})$`)
+var fileName = pattern.Lazy(`(?s)^(.+)\.(\d{1,9})\.(\d{1,9})$`)
 
 var noteFile = stored.Kind{IsPrivate: true, Next: "If the volume has its right disk attached, remove the file. Otherwise the next attach is refused"}
 
@@ -111,7 +111,7 @@ func (b *Book) readAll() {
 	b.all = map[Volume]*note{}
 	entries, _ := os.ReadDir(b.dir) // What cannot be read is not known.
 	for _, e := range entries {
-		if parts := fileName.FindStringSubmatch(e.Name()); parts != nil {
+		if parts := fileName().FindStringSubmatch(e.Name()); parts != nil {
 			node, _ := strconv.Atoi(parts[2]) // Both are digits.
 			number, _ := strconv.Atoi(parts[3])
 			if n := b.read(Volume{parts[1], uint32(node), uint32(number)}); n != nil {

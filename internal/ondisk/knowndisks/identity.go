@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // Identity holds the lasting names of a disk by their kind, such as "wwid". It is empty if the disk has none.
@@ -83,7 +84,7 @@ func fileIdentity(path string, st *unix.Statx_t) Identity {
 var sysfsNames = []string{"dm/uuid", "md/uuid", "wwid", "device/wwid", "serial", "device/serial"}
 
 // cryptUUID matches the UUID of a dm-crypt device, which ends with the device's name. Only LUKS puts a lasting part before that.
-var cryptUUID = regexp.MustCompile(`^(CRYPT-LUKS\d-[0-9a-f]{32})-.*|^CRYPT-.*`)
+var cryptUUID = pattern.Lazy(`^(CRYPT-LUKS\d-[0-9a-f]{32})-.*|^CRYPT-.*`)
 
 // blockIdentity examines the block device with the folder dir in sysfs. The folder partitionLinks has udev's links by partition UUID.
 func blockIdentity(dir, partitionLinks string) Identity {
@@ -99,7 +100,7 @@ func blockIdentity(dir, partitionLinks string) Identity {
 	}
 	id := Identity{}
 	for _, kind := range sysfsNames {
-		if name := cryptUUID.ReplaceAllString(attribute(dir, kind), "$1"); name != "" {
+		if name := cryptUUID().ReplaceAllString(attribute(dir, kind), "$1"); name != "" {
 			id[kind] = strings.ToValidUTF8(name, "?") // JSON would not give other bytes back.
 		}
 	}

@@ -12,12 +12,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/stored"
 	"github.com/urbd/urbd/replication/md"
 	"github.com/urbd/urbd/replication/md/mdfile"
@@ -58,10 +57,7 @@ func (n Note) Write(dir string, minor int) error {
 
 var noteFile = stored.Kind{Limit: 8 << 10, Next: "Remove it. If the disk has grown since its last attach, make it as small again for one attach"}
 
-// noteLines is built at its first use, so that no command pays for it at its start.
-var noteLines = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^([0-9]{1,19})\t([^\n\t]+)\n(?:uuid:\t([0-9A-Fa-f]{1,16})\n)?$`)
-})
+var noteLines = pattern.Lazy(`^([0-9]{1,19})\t([^\n\t]+)\n(?:uuid:\t([0-9A-Fa-f]{1,16})\n)?$`)
 
 // Read returns the note of minor in the first of dirs that has one. The error is fs.ErrNotExist or a *stored.Error.
 func Read(minor int, dirs ...string) (n Note, _ error) {

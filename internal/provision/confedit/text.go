@@ -1,8 +1,9 @@
 package confedit
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // This file has the edits of a text. Each returns the new text, for which the old outline no longer holds.
@@ -75,11 +76,11 @@ var escaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
 func quoted(value string) string { return `"` + escaper.Replace(value) + `"` }
 
-var plainName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
+var plainName = pattern.Lazy(`^[A-Za-z0-9_.-]+$`)
 
 // spelledLike returns a name without quotes if the user has written another name so.
 func spelledLike(text string, model word, name string) string {
-	if text[model.start] != '"' && plainName.MatchString(name) {
+	if text[model.start] != '"' && plainName().MatchString(name) {
 		return name
 	}
 	return quoted(name)

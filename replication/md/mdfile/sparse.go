@@ -24,7 +24,7 @@ type Zeroer interface {
 	ZeroRange(offset, n int64) error
 }
 
-var zeroChunk = make([]byte, chunk)
+var zeroChunk [chunk]byte
 
 // skipHole returns the first offset in [at, end) that may hold data other than zeroes, or end if there is none. It
 // skips only whole blocks. Only a Device that is an io.Seeker on a sparse file has holes. Seek may return io.EOF to

@@ -2,12 +2,12 @@ package adm
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/cli/refusal"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/verb"
 )
 
@@ -94,7 +94,7 @@ func (a *app) checkOwnWords(cmd *command) int {
 }
 
 // sizeWord matches a size as people write it. Its groups are the number and the first letter of the unit.
-var sizeWord = regexp.MustCompile(`^(?:size=)?([0-9]+)([kKmMgGtTs]?)(?:i?[bB])?$`)
+var sizeWord = pattern.Lazy(`^(?:size=)?([0-9]+)([kKmMgGtTs]?)(?:i?[bB])?$`)
 
 // adviceOnSlip guesses what was meant by an argument that is no resource, and says what to type. It returns "" if it
 // has no guess.
@@ -116,7 +116,7 @@ func (a *app) adviceOnSlip(cmd *command, arg string) string {
 	_, peerErr := a.find(onPeer)
 	_, volumeErr := a.find(t.name + "/" + arg)
 	takesVolume := cmd.scope == scopeVolume || cmd.scope == scopePeerDevice || cmd.scope == scopeOneVolume
-	switch size := sizeWord.FindStringSubmatch(arg); {
+	switch size := sizeWord().FindStringSubmatch(arg); {
 	case t.host.Name == arg || t.host.Is(arg):
 		return fmt.Sprintf("%s is this node, and a command acts on the node where it is typed. Leave the name out: %s", arg, line(cmd.name, t.name))
 	case peerErr == nil && cmd.name == "invalidate":

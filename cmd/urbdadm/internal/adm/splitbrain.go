@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/urbd/urbd/internal/cli/terminal"
 	"github.com/urbd/urbd/internal/folders"
 	"github.com/urbd/urbd/internal/health/machine"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/prose"
 	"github.com/urbd/urbd/internal/remote"
 	"github.com/urbd/urbd/internal/splitbrain"
@@ -239,11 +239,11 @@ func (n *repairNode) Attach(volume int) error {
 }
 
 // plainWord matches what no shell and no ssh takes for anything but a word.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+var plainWord = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 func (n *repairNode) ConnectKept(ctx context.Context) error {
 	for _, word := range []string{n.kept, n.t.res.Name, n.t.host.Name} {
-		if !plainWord.MatchString(word) {
+		if !plainWord().MatchString(word) {
 			return failure("the name %q is not passed to a shell", word)
 		}
 	}
