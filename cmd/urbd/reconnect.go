@@ -55,6 +55,9 @@ func eachConnected(all []control.Resource, check func(*control.Resource, *contro
 // unmetDemands names the connections whose demand for encryption the program which said hello does not know.
 func unmetDemands(h *hello, all []control.Resource) error {
 	return eachConnected(all, func(r *control.Resource, c *control.Connection) error {
+		if c.Net.Witness != "" && !h.Encrypts { // Both came with the same release.
+			return fmt.Errorf("urbd %s knows no witness. Take the witness out of the resource with 'urbdadm apply %s'", h.Version, r.Name)
+		}
 		if c.Net.RequireEncryption && !c.Net.TLS && !h.Encrypts {
 			return fmt.Errorf("urbd %s does not know 'require-encryption yes'. Remove that line on all nodes, and run 'urbdadm adjust %s' on each", h.Version, r.Name)
 		}

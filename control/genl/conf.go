@@ -106,6 +106,8 @@ type NetConf struct {
 	TLSNoSet bool `nla:"100,tls_no_set,omitzero"`
 	// RequireEncryption is urbd's own. It turns away a peer that does not encrypt.
 	RequireEncryption bool `nla:"101,require_encryption,mandatory"`
+	// Witness is urbd's own. If it is not empty, the peer is a witness at that address, and SharedSecret is the key of the link.
+	Witness string `nla:"102,witness,mandatory,max=272"`
 }
 
 // Values of NetConf.WireProtocol, DRBD_PROT_*.

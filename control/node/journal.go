@@ -41,7 +41,7 @@ func (c *connection) record() journal.Connection {
 	k := journal.Connection{Peer: c.peer, Net: c.net, Paths: slices.Clone(c.paths), PDs: maps.Clone(c.peerDeviceConfs), Connect: c.wanted, Absent: c.absentAt, AnySecret: c.anySecret}
 	if c.net.TLS {
 		k.Paths, k.TLSPaths = nil, k.Paths
-	} else if c.net.RequireEncryption {
+	} else if c.net.RequireEncryption || c.net.Witness != "" {
 		k.Paths, k.EncryptedPaths = nil, k.Paths
 	}
 	return k

@@ -194,6 +194,8 @@ var netOptions = in(SectionNet, GroupNet,
 		says("If this option is left out, two nodes with urbd 0.5 or later encrypt their connection without certificates. With yes, they use the certificates that /etc/tlshd.conf names. With no, the data cross the network in clear."),
 	done(boolean("require-encryption", "no", nc(101, "require_encryption", 1))).
 		says("A peer that does not encrypt is turned away. Together with shared-secret, that keeps out somebody who poses as kernel DRBD or an older urbd. Those two do not know this option."),
+	done(text("witness", "", nc(102, "witness", 0))).
+		says("The peer is a witness at this HOST:PORT, or one that dials this node if the value is 'calls'. shared-secret is then the key of this link. urbdadm writes both when it is given --witness."),
 	done(text("tls-keyring", "", nc(41, "tls_keyring", 32))).
 		says("This names the kernel keyring that holds tls-privkey and tls-certificate."),
 	done(text("tls-privkey", "", nc(39, "tls_privkey", 32))).

@@ -72,7 +72,7 @@ type Connection struct {
 	Absent  time.Duration `json:",omitempty"` // When, since boot, the daemon ended as planned without this peer.
 
 	TLSPaths []control.Path `json:",omitempty"` // A connection with TLS has its paths here, and none in Paths.
-	// EncryptedPaths is the same for 'require-encryption yes' without certificates, which urbd 0.4 would ignore.
+	// EncryptedPaths is the same for a witness, and for 'require-encryption yes' without certificates. urbd 0.4 would ignore both.
 	EncryptedPaths []control.Path `json:",omitempty"`
 	AnySecret      bool           `json:",omitempty"` // The peer need not have the same secret, as it need not under urbd 0.4.
 }
