@@ -174,6 +174,7 @@ func (n *Node) PeerDeviceOpts(ctx context.Context, p control.PeerVolume, o contr
 		if res.Succeeded() {
 			r.mu.Lock()
 			c.peerDeviceConfs[p.Volume] = o
+			r.redial()
 			r.mu.Unlock()
 		}
 		return r.commitIfSucceeded(res)

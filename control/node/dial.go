@@ -31,12 +31,13 @@ type dialPlan struct {
 	paths       []route.Path
 	net         control.NetConf
 	anySecret   bool  // See connection.anySecret.
+	roams       bool  // See resource.mayRoam.
 	node        uint8 // This node's node-id.
 	connections int   // How many connections the resource has.
 }
 
 func (p *dialPlan) equal(o *dialPlan) bool {
-	return slices.Equal(p.paths, o.paths) && p.net == o.net && p.connections == o.connections
+	return slices.Equal(p.paths, o.paths) && p.net == o.net && p.connections == o.connections && p.roams == o.roams
 }
 
 // dialing is the latest attempt to reach a peer. The resource's mu guards it.
@@ -78,6 +79,7 @@ func (r *resource) planFor(peer uint8) *dialPlan {
 		list := &others
 		if c.peer == uint32(peer) {
 			list, p.net, p.anySecret = &p.paths, c.net, c.anySecret
+			p.roams = r.mayRoam(c)
 		}
 		for _, path := range c.paths {
 			*list = append(*list, route.Path{Local: path.MyAddr.AddrPort, Remote: path.PeerAddr.AddrPort,
@@ -196,7 +198,7 @@ func (r *resource) dialParams(peer uint8, p *dialPlan) tcp.Params {
 	return tcp.Params{
 		Paths:      p.paths,
 		ConnectInt: time.Duration(net.ConnectInt) * time.Second, PingTimeo: tenth(net.PingTimeo), SockCheckTimeo: tenth(net.SockCheckTimeo),
-		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, TLS: tls, Encryption: p.encryption(),
+		CramAlg: net.CRAMHMACAlg, Secret: net.SharedSecret, AnySecret: p.anySecret, Roams: p.roams, TLS: tls, Encryption: p.encryption(),
 		NodeID: p.node, PeerNodeID: peer, Connections: p.connections,
 		MinVersion: 100, MaxVersion: 124, Features: r.features(p),
 		Sndbuf: int(net.SndbufSize), Rcvbuf: int(net.RcvbufSize),

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/control/internal/option"
@@ -15,6 +17,16 @@ func (p *dialPlan) encryption() *tcp.Encryption {
 		return nil
 	}
 	return &tcp.Encryption{Demanded: p.net.RequireEncryption}
+}
+
+// mayRoam reports whether the peer of c may call from any address. That is so where one of the two nodes has no disk,
+// because such a node is often at another site. A secret from a manual proves nothing. r.mu is held.
+func (r *resource) mayRoam(c *connection) bool {
+	hasTwoDisks := func(v *volume) bool {
+		conf, isSet := c.peerDeviceConfs[v.number]
+		return !v.conf.IntentionalDiskless && (!isSet || conf.Bitmap)
+	}
+	return len(r.volumes) > 0 && !slices.ContainsFunc(r.volumes, hasTwoDisks) && (c.net.TLS || !option.IsExampleSecret(c.net.SharedSecret))
 }
 
 // checkDemand refuses to demand encryption of a connection that is up in clear.

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -33,6 +34,22 @@ type Derived struct {
 // The peer can be anybody until PeerKnows has said who it is. That is left to the caller, so that both ends finish the
 // handshake and both can say what is wrong.
 func Derive(c net.Conn, secret []byte, purpose string, server bool) (*Derived, error) {
+	return derive(c, secret, purpose, server, nil)
+}
+
+// DeriveAfterProof is Derive as the client, for a peer that may be a stranger. It shows our key only to a server that has
+// proved secret, because whoever has seen that key can try guesses of the secret at leisure.
+func DeriveAfterProof(c net.Conn, secret []byte, purpose string) (*Derived, error) {
+	expected := derivedKey(secret, purpose, true).Public().(ed25519.PublicKey)
+	return derive(c, secret, purpose, false, func(s tls.ConnectionState) error {
+		if !expected.Equal(s.PeerCertificates[0].PublicKey) { // crypto/tls checks the signature before it sends our certificate.
+			return errors.New("its key does not fit the shared-secret")
+		}
+		return nil
+	})
+}
+
+func derive(c net.Conn, secret []byte, purpose string, server bool, verify func(tls.ConnectionState) error) (*Derived, error) {
 	key := derivedKey(secret, purpose, server)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
@@ -44,6 +61,7 @@ func Derive(c net.Conn, secret []byte, purpose string, server bool) (*Derived, e
 		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
 		CurvePreferences:            []tls.CurveID{tls.X25519}, // Each flight then fits into one small packet.
 		DynamicRecordSizingDisabled: true,
+		VerifyConnection:            verify,
 	})
 	return d, err
 }

@@ -129,7 +129,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, error) {
 	p.Paths = []route.Path{path}
 	for ctx.Err() == nil {
-		a := &attempt{p: &p, path: path, w: c.listeners.join(&p), chunked: true, joins: true}
+		a := &attempt{p: &p, path: path, w: c.listeners.join(&p, nil), chunked: true, joins: true}
 		var res Result
 		err := a.sockets(ctx)
 		if err == nil && p.Encryption != nil {

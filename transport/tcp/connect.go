@@ -76,15 +76,9 @@ func (c *Connector) Retry(local netip.Addr) { c.listeners.retry(route.Plain(loca
 
 // once is one attempt. Mirrors conn_connect.
 func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
-	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p), challenges: &c.challenges, kernel: &c.kernel, chunked: p.balances()}
+	a, res, err := c.meet(ctx, p)
 	defer a.close()
-	if err := a.sockets(ctx); err != nil {
-		return nil, err
-	}
-	res, err := a.handshake(ctx)
 	if err != nil {
-		// Somebody else may answer there: he must not keep us from the other paths.
-		p.Paths = startingAt(p.Paths, slices.Index(p.Paths, a.path)+1)
 		return nil, err
 	}
 	if err := a.handOver(res); err != nil {
@@ -104,6 +98,44 @@ func (c *Connector) once(ctx context.Context, p *Params) (*Result, error) {
 		p.Took(a.path)
 	}
 	return res, nil
+}
+
+// meet returns the attempt that has got through the handshake: our own, or else that of a caller. With an error it
+// returns our own, which is yet to be closed.
+func (c *Connector) meet(ctx context.Context, p *Params) (*attempt, *Result, error) {
+	var callers *calls
+	if p.roams() {
+		callers = &calls{connector: c}
+		callers.ctx, callers.cancel = context.WithCancel(ctx)
+		ctx = callers.ctx
+	}
+	a := &attempt{p: p, path: p.Paths[0], w: c.listeners.join(p, callers), challenges: &c.challenges, kernel: &c.kernel, chunked: p.balances()}
+	res, err := a.run(ctx)
+	if callers == nil {
+		return a, res, err
+	}
+	proved, theirs := callers.end()
+	switch {
+	case proved != nil && err != nil:
+		a.close()
+		return proved, theirs, nil
+	case proved != nil:
+		proved.close()
+	}
+	return a, res, err
+}
+
+// run makes the sockets and does the handshake.
+func (a *attempt) run(ctx context.Context) (*Result, error) {
+	if err := a.sockets(ctx); err != nil {
+		return nil, err
+	}
+	res, err := a.handshake(ctx)
+	if p := a.p; err != nil {
+		// Somebody else may answer there: he must not keep us from the other paths.
+		p.Paths = startingAt(p.Paths, slices.Index(p.Paths, a.path)+1)
+	}
+	return res, err
 }
 
 // attempt is the two sockets on their way.
@@ -127,6 +159,9 @@ type attempt struct {
 	secret      []byte           // of the connection, once it is encrypted without certificates
 	relayed     [2]*ktls.Derived // data and control, if relays are to carry them
 	lacksSecret bool             // the peer has a shared-secret, and we have none
+
+	doubtsCaller bool // the peer has called from an address that no path names
+	isDoubted    bool // the peer says that of us
 
 	chunked bool // the sockets are a lane
 	joins   bool // of a connection that is up
@@ -174,6 +209,9 @@ func (a *attempt) establish(ctx context.Context) error {
 // usable returns the paths to try, in order. The error is that there is none.
 func (a *attempt) usable() ([]route.Path, error) {
 	paths, err := a.w.listen()
+	if a.p.dialsFromAnywhere(err) {
+		return a.p.Paths, nil
+	}
 	if len(paths) == 0 {
 		return nil, err
 	}
@@ -275,7 +313,7 @@ func (a *attempt) accept(ctx, turn context.Context) (again bool) {
 func (a *attempt) patience() time.Duration {
 	d := a.p.ConnectInt
 	switch {
-	case a.crossings == 0 && a.path.Shared && a.begun(): // the other stream may be ours to make
+	case a.crossings == 0 && a.namesItself() && a.begun(): // the other stream may be ours to make
 		d = min(d, a.p.SockCheckTimeo)
 	case a.crossings > 0 || a.hurry:
 		d = min(d, crossedWait)
@@ -349,7 +387,7 @@ func (a *attempt) take(slot **net.TCPConn, s socket, crossed string) bool {
 func (a *attempt) sendFirst(ctx context.Context, c *net.TCPConn, code wire.Code) error {
 	p := wire.Packet{Code: code}
 	b := p.Append(nil, wire.Level{})
-	if a.path.Shared {
+	if a.namesItself() {
 		nameSender(b, a.p.NodeID)
 	}
 	if a.chunked {

@@ -13,7 +13,8 @@
 // rules that sort this out are those of DRBD 8.4 (conn_connect). A listener is
 // open while somebody waits for a peer, and shared by all who wait at the same
 // address; who may connect is decided by source address, or by node-id where that
-// does not tell (shared.go). Of several paths the first that answers carries both
+// does not tell (shared.go). A peer behind address translation may call from anywhere,
+// if it proves the secret (caller.go). Of several paths the first that answers carries both
 // streams (paths.go).
 //
 // Everything here runs in ordinary goroutines: one per listener, one per connect,

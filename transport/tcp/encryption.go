@@ -87,7 +87,11 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 
 func (a *attempt) derive(ctx context.Context, c *net.TCPConn, secret []byte, purpose string) (d *ktls.Derived, err error) {
 	err = within(ctx, c, a.p.firstTimeout()+a.p.SockCheckTimeo, func() error { // The peer may still be checking its sockets.
-		d, err = ktls.Derive(c, secret, purpose, !a.dialed)
+		if a.doubtsCaller {
+			d, err = ktls.DeriveAfterProof(c, secret, purpose)
+		} else {
+			d, err = ktls.Derive(c, secret, purpose, !a.dialed || a.isDoubted)
+		}
 		return err
 	})
 	if err != nil {

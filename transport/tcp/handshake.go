@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -64,7 +65,11 @@ func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (
 		}
 		return theirs, nil
 	}
+	a.isDoubted = theirs.Flags&wire.FFDoubtsCaller != 0 && a.dialed && a.p.roams()
 	err := a.encrypt(ctx)
+	if err != nil && a.isDoubted && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.EOF) {
+		return nil, fail(ErrAuthentication, "authentication: we call from an address that the peer does not know, and it has not accepted our shared-secret: %w", err)
+	}
 	if err == nil {
 		theirs, err = a.features(ctx)
 	}
@@ -77,8 +82,12 @@ func (a *attempt) encryptIfOffered(ctx context.Context, theirs *wire.Features) (
 // features exchanges P_CONNECTION_FEATURES, and returns the peer's. Mirrors drbd_do_features.
 func (a *attempt) features(ctx context.Context) (*wire.Features, error) {
 	p := a.p
+	flags := p.Features | p.transportFlags()
+	if a.doubtsCaller {
+		flags |= wire.FFDoubtsCaller
+	}
 	err := a.send(ctx, wire.Level{}, &wire.Packet{Code: wire.PConnectionFeatures, Features: &wire.Features{
-		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: p.Features | p.transportFlags(),
+		ProtocolMin: p.MinVersion, ProtocolMax: p.MaxVersion, Flags: flags,
 		Sender: uint32(p.NodeID), Receiver: uint32(p.PeerNodeID)}})
 	if err != nil {
 		return nil, err

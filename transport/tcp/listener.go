@@ -38,7 +38,8 @@ type listener struct {
 	log     zerolog.Logger
 	noted   time.Time // when a stranger was last logged
 
-	unsorted int // connections that dispatchByName has
+	unsorted int       // connections that dispatchByName has
+	callers  []*caller // in the order they came
 }
 
 // listener returns one that listens at the local address of a path; the lock is held.
@@ -94,10 +95,19 @@ func (l *listener) run() {
 	}
 }
 
-// dispatch hands c to the first who waits for its source address.
+// dispatch finds out whose c is.
 func (l *listener) dispatch(c *net.TCPConn) {
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()
+	if l.mayBeCaller(c) {
+		l.admit(c)
+		return
+	}
+	l.dispatchByAddress(c)
+}
+
+// dispatchByAddress hands c to the first who waits for its source address; the lock is held.
+func (l *listener) dispatchByAddress(c *net.TCPConn) {
 	known := false
 	for w, path := range l.expecting(c) {
 		known = true
@@ -111,9 +121,16 @@ func (l *listener) dispatch(c *net.TCPConn) {
 		}
 	}
 	_ = c.Close() // it brought nothing yet
-	if !known && time.Since(l.noted) > time.Second {
+	if !known {
+		l.noteStranger(route.Plain(source(c).Addr()), nil)
+	}
+}
+
+// noteStranger logs a connection that was turned away, at most once a second; the lock is held. why may be nil.
+func (l *listener) noteStranger(from netip.Addr, why error) {
+	if time.Since(l.noted) > time.Second {
 		l.noted = time.Now()
-		l.log.Warn().EmbedObject(logbook.Note.About(logbook.Stranger)).Stringer("from", route.Plain(source(c).Addr())).Msg("Closing unexpected connection")
+		l.log.Warn().EmbedObject(logbook.Note.About(logbook.Stranger)).Stringer("from", from).Err(why).Msg("Closing unexpected connection")
 	}
 }
 

@@ -32,6 +32,10 @@ type Params struct {
 	Encryption *Encryption    // without certificates; nil: in clear, unless there is TLS
 	Balance    *lanes.Options // load-balance-paths; nil: one path at a time
 
+	// Roams says that one of the nodes may be behind address translation, or change its address. The peer may then call
+	// from anywhere, if the connection is encrypted and the peer proves Secret or has a certificate (caller.go).
+	Roams bool
+
 	// Renewal says that the sockets are for a connection that is up (transport.Renewal). They are
 	// made only with a peer that says the same, and no failure is final.
 	Renewal bool

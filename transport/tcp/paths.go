@@ -69,8 +69,25 @@ func (a *attempt) reach(ctx context.Context, paths []route.Path) (socket, error)
 	}
 }
 
-// dial is one connect from the configured address.
+// dialsFromAnywhere reports whether err says that this machine has lost the only address that it is configured with, and
+// the peer would take a call from another one.
+func (p *Params) dialsFromAnywhere(err error) bool {
+	return p.roams() && len(p.Paths) == 1 && errors.Is(err, syscall.EADDRNOTAVAIL)
+}
+
+// dial is one connect, from the configured address if the machine has it.
 func (p *Params) dial(ctx context.Context, path route.Path) (*net.TCPConn, error) {
+	c, err := p.dialFrom(ctx, path, path.Local.Addr())
+	if p.dialsFromAnywhere(err) {
+		if c, failed := p.dialFrom(ctx, path, netip.Addr{}); failed == nil {
+			return c, nil
+		}
+	}
+	return c, err
+}
+
+// dialFrom is one connect. The kernel chooses our address if local is zero.
+func (p *Params) dialFrom(ctx context.Context, path route.Path, local netip.Addr) (*net.TCPConn, error) {
 	leave, err := path.Enter()
 	if err != nil {
 		return nil, err
@@ -78,7 +95,7 @@ func (p *Params) dial(ctx context.Context, path route.Path) (*net.TCPConn, error
 	defer leave()
 	d := net.Dialer{
 		Timeout:   p.ConnectInt,
-		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(path.Local.Addr(), 0)),
+		LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(local, 0)),
 		KeepAlive: -1,
 		Control: func(network, address string, c syscall.RawConn) error {
 			leave() // The socket is made, and the wait for the peer needs no thread of its own.

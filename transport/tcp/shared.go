@@ -22,6 +22,9 @@ import (
 // named is the length of a first packet that names node 0.
 const named = 0x100
 
+// namesItself reports whether the peer may be unable to tell us by our address.
+func (a *attempt) namesItself() bool { return a.path.Shared || a.p.roams() }
+
 // nameSender puts a node-id into a first packet.
 func nameSender(first []byte, node uint8) {
 	binary.BigEndian.PutUint16(first[wire.FirstHeaderLen-2:], named+uint16(node))

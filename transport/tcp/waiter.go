@@ -18,6 +18,7 @@ type waiter struct {
 	at    []*listener // that accept for it
 	conns chan socket
 	again context.CancelFunc // ends its turn
+	calls *calls             // nil: the peer comes only from the addresses of its paths
 }
 
 // socket is a TCP connection that is no stream yet.
@@ -29,11 +30,11 @@ type socket struct {
 // backlog is how many connections wait for a Dial that is busy (8.4 has 5).
 const backlog = 5
 
-// join makes a waiter, which listens nowhere yet.
-func (ls *listeners) join(p *Params) *waiter {
+// join makes a waiter, which listens nowhere yet. callers may be nil.
+func (ls *listeners) join(p *Params, callers *calls) *waiter {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	w := &waiter{all: ls, p: *p, conns: make(chan socket, backlog), again: func() {}}
+	w := &waiter{all: ls, p: *p, conns: make(chan socket, backlog), again: func() {}, calls: callers}
 	ls.waiters = append(ls.waiters, w)
 	return w
 }

@@ -21,6 +21,10 @@ const (
 	FFBMBlockShift             = 0x100 // bitmap granularity in P_SIZES
 	FFReconcileReconnect       = 0x200 // P_PEER_DAGTAG during the connect handshake
 
+	// FFDoubtsCaller is urbd's own, at any level: the receiver has called from an address that the sender does not know. It
+	// is the server of the TLS handshakes that follow, so that it has to prove the secret first.
+	FFDoubtsCaller = 1 << 14
+
 	// FFStanding is urbd's own, far from DRBD's: P_STANDING, P_ABSENCE. A kernel ignores it.
 	FFStanding = 1 << 30
 
