@@ -39,6 +39,8 @@ type options struct {
 	subjects string // regexp of subjects
 	rounds   int
 	time     time.Duration // of one measurement
+	slowTime time.Duration // of one measurement on slow disks and links
+	unit     time.Duration // of a wait that is counted there
 	sizeMB   int           // of each lower disk
 	out      string
 	cpus     int
@@ -62,10 +64,12 @@ func init() { runtime.LockOSThread() }
 
 func main() {
 	var o options
-	flag.StringVar(&o.run, "run", ".", "only what matches this `regexp` of MEDIUM/PROTOCOL/WORKLOAD, as ram/C/randwrite-4k-QD32")
+	flag.StringVar(&o.run, "run", ".", "only what matches this `regexp` of MEDIUM/PROTOCOL/WORKLOAD, as ram/C/randwrite-4k-QD32, or of slow/COLUMN/ROW, as slow/ssd/commit")
 	flag.StringVar(&o.subjects, "subjects", ".", "only subjects that match this `regexp`: drbd, urbd, raw, ublk-null, ublk-null-c, ublk-disk, ublk-pair-c")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often everything is measured")
 	flag.DurationVar(&o.time, "time", 700*time.Millisecond, "length of one measurement")
+	flag.DurationVar(&o.slowTime, "slow-time", 1500*time.Millisecond, "length of one measurement on slow disks and links")
+	flag.DurationVar(&o.unit, "unit", 20*time.Millisecond, "length of a wait that is counted there; a busy machine needs more")
 	flag.IntVar(&o.sizeMB, "size", 192, "lower disks in MiB")
 	flag.StringVar(&o.out, "out", "out/bench", "`directory` for tables, plot and logs")
 	flag.IntVar(&o.cpus, "cpus", 0, "virtual CPUs; 0: 2, or 1 under -accel icount")

@@ -31,8 +31,15 @@ func natively(ctx context.Context, o options) error {
 	if _, err := gotool.Run(ctx, "test", "-c", "-trimpath", "-o", program, "./scripts/bench"); err != nil {
 		return err
 	}
-	c := exec.CommandContext(ctx, program, "-test.v", "-test.run=^TestNative$", "-load="+o.run, fmt.Sprintf("-rounds=%d", o.rounds),
-		fmt.Sprintf("-time=%v", o.time), fmt.Sprintf("-size=%d", o.sizeMB), "-dir="+o.dir, "-out="+out)
+	if !strings.HasPrefix(o.run, slowPrefix) {
+		c := exec.CommandContext(ctx, program, "-test.v", "-test.run=^TestNative$", "-load="+o.run, fmt.Sprintf("-rounds=%d", o.rounds),
+			fmt.Sprintf("-time=%v", o.time), fmt.Sprintf("-size=%d", o.sizeMB), "-dir="+o.dir, "-out="+out)
+		if err := runAloud(c); err != nil || o.run != "." {
+			return err
+		}
+	}
+	c := exec.CommandContext(ctx, program, "-test.run=^TestSlow$", "-slow="+o.run, fmt.Sprintf("-time=%v", o.slowTime),
+		fmt.Sprintf("-unit=%v", o.unit), "-out="+out)
 	if err := runAloud(c); err != nil || o.run != "." {
 		return err
 	}

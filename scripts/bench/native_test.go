@@ -26,6 +26,8 @@ var bench struct {
 	run    string
 	dir    string
 	out    string
+	slow   string
+	unit   time.Duration
 }
 
 func TestMain(m *testing.M) {
@@ -35,6 +37,8 @@ func TestMain(m *testing.M) {
 	flag.StringVar(&bench.run, "load", "QD1$", "native bench: only workloads that match this `regexp`")
 	flag.StringVar(&bench.dir, "dir", "", "native bench: `directory` for the disks, on the medium that counts")
 	flag.StringVar(&bench.out, "out", "", "native bench: `directory` for tables")
+	flag.StringVar(&bench.slow, "slow", "ssd/commit$", "slow disks and links: only cells that match this `regexp`")
+	flag.DurationVar(&bench.unit, "unit", 20*time.Millisecond, "slow disks and links: length of a wait that is counted")
 	native.Main(m)
 }
 

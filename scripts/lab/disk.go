@@ -63,31 +63,39 @@ func (n *Node) makeDisks() {
 // loop makes the disk's file, and a loop device of it.
 func (d *Disk) loop(file string) string {
 	l := d.lab
-	err := os.WriteFile(file, nil, 0o600)
 	if l.opt.Flakey && !InGuest() {
-		if d.bad, err = fault.NewDisk(file, d.sectors<<9); err == nil {
-			l.t.Cleanup(func() {
-				if err := d.bad.Close(); err != nil {
-					l.t.Errorf("lab: clean up: %v", err)
-				}
-			})
-		}
-	} else if err == nil {
-		err = os.Truncate(file, d.sectors<<9)
+		return d.played(file)
 	}
+	err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, d.sectors<<9))
 	if err != nil {
 		l.t.Fatalf("lab: %v", err)
 	}
-	held, err := attachLoop(file)
+	held, err := AttachLoop(file)
 	if err != nil {
 		l.t.Fatalf("lab: loop device: %v", err)
 	}
 	l.t.Cleanup(func() {
-		if err := detachLoop(held); err != nil {
+		if err := DetachLoop(held); err != nil {
 			l.t.Errorf("lab: clean up: %v", err)
 		}
 	})
 	return held.Name()
+}
+
+// played makes a disk that a process answers for.
+func (d *Disk) played(file string) string {
+	l := d.lab
+	disk, err := NewPlayedDisk(file, d.sectors<<9, l.opt.Profile.NoCache)
+	if err != nil {
+		l.t.Fatalf("lab: %v", err)
+	}
+	l.t.Cleanup(func() {
+		if err := disk.Close(); err != nil {
+			l.t.Errorf("lab: clean up: %v", err)
+		}
+	})
+	d.bad = disk.Disk
+	return disk.Path()
 }
 
 // ramDisk returns ram disk number i. brd gets its sizes when it is loaded, so the

@@ -19,6 +19,7 @@ type Options struct {
 	Kind    DiskKind // what they are made of
 	Flakey  bool     // Disk.Fail works: by dm on top or, in a cell, by a file below that can fail
 	Wire    bool     // in a cell: the switch is a program, so that Node.Degrade works on any kernel
+	Profile Profile  // in a cell, if it has a name: the hardware that disks and links play; implies Flakey and Wire
 	Config  string   // text of /etc/urbd.conf on every node, expanded by Lab.Expand
 	Logs    string   // in a cell: folder for logs that are to be kept
 	Modules []string // kernel modules to load beside those of the lab
@@ -49,6 +50,9 @@ func New(t TB, o Options) *Lab {
 	}
 	if o.DiskMB == 0 {
 		o.DiskMB = 64
+	}
+	if o.Profile.Name != "" {
+		o.Flakey, o.Wire = true, true
 	}
 	name := strings.ReplaceAll(t.Name(), "/", "-")
 	files, logs := place()
@@ -83,6 +87,9 @@ func New(t TB, o Options) *Lab {
 	}
 	for _, n := range l.nodes[:len(o.Nodes)] {
 		n.WriteFile("/etc/urbd.conf", l.Expand(o.Config))
+	}
+	if o.Profile.Name != "" {
+		l.Play(o.Profile)
 	}
 	return l
 }

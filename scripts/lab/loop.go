@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attachLoop gives file a loop device that goes around the page cache. The device goes
+// AttachLoop gives file a loop device that goes around the page cache. The device goes
 // when nobody has it open any more: at the latest with this process.
-func attachLoop(file string) (dev *os.File, err error) {
+func AttachLoop(file string) (dev *os.File, err error) {
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -28,6 +28,7 @@ func attachLoop(file string) (dev *os.File, err error) {
 		config.Info.Flags = unix.LO_FLAGS_DIRECT_IO | unix.LO_FLAGS_AUTOCLEAR
 		copy(config.Info.File_name[:len(config.Info.File_name)-1], file)
 		if err = unix.IoctlLoopConfigure(int(dev.Fd()), &config); err == nil {
+			_ = setWriteCache(dev.Name(), "write back") // Only a lab that was killed has left anything else, and it could write there.
 			return dev, nil
 		}
 		dev.Close()
@@ -95,10 +96,10 @@ func backing(dev string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// detachLoop lets go of a loop device. One that is still held goes with its last user:
+// DetachLoop lets go of a loop device. One that is still held goes with its last user:
 // here that is a leak, unless somebody is just looking at it, or the kernel has not yet
 // closed the io_uring of a process that was killed.
-func detachLoop(dev *os.File) error {
+func DetachLoop(dev *os.File) error {
 	file := backing(dev.Name())
 	if err := dev.Close(); err != nil {
 		return err

@@ -122,6 +122,13 @@ func (c *Client) greet(name string) error {
 // Do carries out a command and waits for its end. b is what is written, or where to read;
 // of Trim and Zeroes its length counts. An error of the volume is a syscall.Errno.
 func (c *Client) Do(command, flags uint16, at int64, b []byte) error {
+	return c.do(command, flags, at, len(b), b)
+}
+
+// Discard is Do for a Trim that is too long for a buffer.
+func (c *Client) Discard(at int64, length int) error { return c.do(Trim, 0, at, length, nil) }
+
+func (c *Client) do(command, flags uint16, at int64, length int, b []byte) error {
 	r := &request{done: make(chan error, 1)}
 	if command == Read {
 		r.read = b
@@ -142,7 +149,7 @@ func (c *Client) Do(command, flags uint16, at int64, b []byte) error {
 	binary.BigEndian.PutUint16(head[6:], command)
 	binary.BigEndian.PutUint64(head[8:], id)
 	binary.BigEndian.PutUint64(head[16:], uint64(at))
-	binary.BigEndian.PutUint32(head[24:], uint32(len(b)))
+	binary.BigEndian.PutUint32(head[24:], uint32(length))
 	message := net.Buffers{head}
 	if command == Write {
 		message = append(message, b)

@@ -31,6 +31,8 @@ type Options struct {
 	Logs     string   // folder for logs that are to be kept
 	Faults   bool     // disks and network can fail: Disk.Fault and Node.Wire
 
+	Profile lab.Profile // The hardware that disks and links play, such as lab.SSD. Lab.Play changes it.
+
 	NoTimeouts   bool // The configuration names no time-outs, so the daemons use their own.
 	LastingVotes bool // /var/lib/urbd is on the machine's disk, and not in memory.
 
@@ -61,7 +63,8 @@ func New(t testing.TB, o Options) *Cluster {
 	if o.LastingVotes { // The folder is made before the lab, so that it is removed after the daemons have ended.
 		lasting = lastingDir(t)
 	}
-	c := &Cluster{t: t, o: o, Lab: lab.New(t, lab.Options{Nodes: o.Nodes, Disks: o.Volumes + o.Spare, DiskMB: o.DiskMB, Flakey: o.Faults, Wire: o.Faults, Logs: o.Logs, Config: o.config()})}
+	c := &Cluster{t: t, o: o, Lab: lab.New(t, lab.Options{Nodes: o.Nodes, Disks: o.Volumes + o.Spare, DiskMB: o.DiskMB, Flakey: o.Faults, Wire: o.Faults,
+		Profile: o.Profile, Logs: o.Logs, Config: o.config()})}
 	for _, n := range c.Lab.Nodes() {
 		c.Nodes = append(c.Nodes, &Node{Node: n, Program: o.Program, t: t, news: make(chan struct{}), heard: objects{}})
 	}

@@ -18,14 +18,14 @@ import (
 type disk struct {
 	store *os.File // what the disk holds, cache included
 
+	schedule schedule
 	retrying sync.RWMutex // A retry that blocks the disk holds it.
 
 	mu      sync.Mutex
 	fault   DiskFault
 	changed chan struct{}    // closed when fault changes
-	cached  map[int64][]byte // what blocks held before they were written, since the last flush
+	cached  map[int64][]byte // what blocks held before they were written, since the last flush; nil after play
 	bad     map[int64]bool   // The sectors that fail reads until they are written.
-	freeAt  time.Time        // when a disk with a limited rate has done the transfers that it has accepted
 }
 
 // DiskFault is how a disk misbehaves; the zero value is a good disk.
@@ -34,7 +34,6 @@ type DiskFault struct {
 	From, To           int64         // reads and writes that touch these bytes; all if To is 0
 	Drop               bool          // writes succeed and are lost
 	Delay              time.Duration // of each request
-	MiBPerSecond       int           // the most that reads and writes transfer together; 0 is no limit
 	Hang               bool          // requests wait until the fault changes
 	HangFlush          bool          // only flushes wait like that
 	Retry              time.Duration // how long a read of a bad sector takes to fail
@@ -141,22 +140,17 @@ func (d *disk) admit(which func(*DiskFault) syscall.Errno, from, n int64) (errno
 	}
 }
 
-// transfer waits until n bytes have had their turn on a disk with a limited rate.
-func (d *disk) transfer(n int) {
+// take waits as long as the disk's speed says.
+func (d *disk) take(kind requestKind, at, n int64) {
+	sleepUntil(d.schedule.book(time.Now(), kind, at, n))
+}
+
+// play gives the disk a speed. From then on it keeps no old blocks for a loss of power, which would take more time than a write.
+func (d *disk) play(s Speed) {
 	d.mu.Lock()
-	rate := d.fault.MiBPerSecond
-	if rate == 0 {
-		d.mu.Unlock()
-		return
-	}
-	// A disk that was idle may catch up on a little time, because a sleep always lasts longer than asked.
-	if earliest := time.Now().Add(-5 * time.Millisecond); d.freeAt.Before(earliest) {
-		d.freeAt = earliest
-	}
-	d.freeAt = d.freeAt.Add(time.Duration(n) * time.Second / time.Duration(rate<<20))
-	done := d.freeAt
+	d.cached = nil
 	d.mu.Unlock()
-	time.Sleep(time.Until(done))
+	d.schedule.set(s)
 }
 
 func (d *disk) read(b []byte, at int64) syscall.Errno {
@@ -167,7 +161,7 @@ func (d *disk) read(b []byte, at int64) syscall.Errno {
 		d.retry()
 		return unix.EIO
 	}
-	d.transfer(len(b))
+	d.take(reading, at, int64(len(b)))
 	_, err := d.store.ReadAt(b, at)
 	return toErrno(err)
 }
@@ -177,7 +171,7 @@ func (d *disk) write(b []byte, at int64) syscall.Errno {
 	if errno != 0 || drop {
 		return errno
 	}
-	d.transfer(len(b))
+	d.take(writing, at, int64(len(b)))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.remember(at, int64(len(b))); err != nil {
@@ -194,6 +188,7 @@ func (d *disk) zero(at, n int64) syscall.Errno {
 	if errno != 0 || drop {
 		return errno
 	}
+	d.take(zeroing, at, n)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.remap(at, n)
@@ -208,7 +203,7 @@ func (d *disk) zero(at, n int64) syscall.Errno {
 
 // remember keeps what a range holds before it changes in the cache.
 func (d *disk) remember(at, n int64) error {
-	for b := at / cacheBlock * cacheBlock; b < at+n; b += cacheBlock {
+	for b := at / cacheBlock * cacheBlock; d.cached != nil && b < at+n; b += cacheBlock {
 		if d.cached[b] != nil {
 			continue
 		}
@@ -224,6 +219,7 @@ func (d *disk) remember(at, n int64) error {
 func (d *disk) flush() syscall.Errno {
 	errno, _ := d.admit(func(f *DiskFault) syscall.Errno { return f.Flush }, 0, 0)
 	if errno == 0 {
+		d.take(flushing, 0, 0)
 		d.mu.Lock()
 		clear(d.cached)
 		d.mu.Unlock()

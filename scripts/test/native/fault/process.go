@@ -8,6 +8,7 @@ import (
 	"net/rpc"
 	"os"
 	"os/exec"
+	"runtime"
 
 	"golang.org/x/sys/unix"
 
@@ -75,6 +76,15 @@ func (d *Disk) Store() string { return d.path + store }
 // Set makes the disk fail, or work again. What hangs goes on by the new fault.
 func (d *Disk) Set(f DiskFault) error { return d.calls.Call("Calls.Set", f, new(bool)) }
 
+// Play says how long the disk takes from now on. CutPower takes nothing away from a disk that has been given a speed.
+func (d *Disk) Play(s Speed) error { return d.calls.Call("Calls.Play", s, new(bool)) }
+
+// Counts returns what the disk has been asked for since it was made.
+func (d *Disk) Counts() (c Counts, err error) {
+	err = d.calls.Call("Calls.Counts", true, &c)
+	return c, err
+}
+
 // Spoil makes the sectors at these offsets fail reads until they are written, as bad sectors do.
 func (d *Disk) Spoil(offsets ...int64) error { return d.calls.Call("Calls.Spoil", offsets, new(bool)) }
 
@@ -113,7 +123,8 @@ func answerFor(path string) error {
 		return err
 	}
 	d := &disk{store: file, changed: make(chan struct{}), cached: map[int64][]byte{}}
-	stall.Limit() // Otherwise a read from /dev/fuse now and then makes the disk hang for a minute.
+	runtime.GOMAXPROCS(max(2, runtime.GOMAXPROCS(0))) // The read from /dev/fuse holds one.
+	stall.Limit()                                     // Otherwise a read from /dev/fuse now and then makes the disk hang for a minute.
 	go serve(fd, d)
 	s := rpc.NewServer()
 	if err := s.Register(&Calls{d}); err != nil {
@@ -129,6 +140,18 @@ type Calls struct{ disk *disk }
 // Set is Disk.Set.
 func (c *Calls) Set(f DiskFault, _ *bool) error {
 	c.disk.set(f)
+	return nil
+}
+
+// Play is Disk.Play.
+func (c *Calls) Play(s Speed, _ *bool) error {
+	c.disk.play(s)
+	return nil
+}
+
+// Counts is Disk.Counts.
+func (c *Calls) Counts(_ bool, counts *Counts) error {
+	*counts = c.disk.schedule.counted()
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -21,6 +22,7 @@ type Wire struct {
 type Port struct {
 	wire *Wire
 	tap  *os.File
+	due  chan duePacket // What the node has sent over a line with InOrder.
 
 	mu       sync.Mutex
 	from, to direction
@@ -37,6 +39,7 @@ type Line struct {
 	MBit            int           // per second, 0 for unlimited
 	MTU             int           // larger packets are lost without a word, 0 for no limit
 	Twin            bool          // IPv6 has as many of its own, as over a second cable
+	InOrder         bool          // what a node sends is on time, in order, never dropped from a queue, and goes by no other line
 }
 
 // direction is a line as it is used.
@@ -65,12 +68,13 @@ func (w *Wire) Plug(name string, seed uint64) (*Port, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("make the network device %s: %w", name, err)
 	}
-	p := &Port{wire: w, tap: os.NewFile(uintptr(fd), "/dev/net/tun")}
+	p := &Port{wire: w, tap: os.NewFile(uintptr(fd), "/dev/net/tun"), due: make(chan duePacket, mostUnderWay)}
 	p.from.rand, p.to.rand = rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
 	w.mu.Lock()
 	w.ports = append(w.ports, p)
 	w.mu.Unlock()
 	go p.forward()
+	go p.deliverInOrder()
 	return p, nil
 }
 
@@ -104,6 +108,7 @@ func (p *Port) Close() error { return p.tap.Close() }
 
 // forward hands what the node sends to all others: their devices know what is theirs.
 func (p *Port) forward() {
+	defer close(p.due)
 	b := make([]byte, 1<<16)
 	for {
 		n, err := p.tap.Read(b)
@@ -117,15 +122,49 @@ func (p *Port) forward() {
 		if p.inspect != nil {
 			p.inspect(b[:n])
 		}
+		inOrder := p.from.InOrder
 		p.mu.Unlock()
-		p.wire.mu.Lock()
-		ports := p.wire.ports
-		p.wire.mu.Unlock()
-		for _, other := range ports {
-			if other != p {
-				p.carry(other, b[:n])
-			}
+		if inOrder {
+			p.enqueue(b[:n])
+		} else {
+			p.eachOther(func(other *Port) { p.carry(other, b[:n]) })
 		}
+	}
+}
+
+func (p *Port) eachOther(do func(*Port)) {
+	p.wire.mu.Lock()
+	ports := p.wire.ports
+	p.wire.mu.Unlock()
+	for _, other := range ports {
+		if other != p {
+			do(other)
+		}
+	}
+}
+
+// mostUnderWay is how many packets a line with InOrder holds.
+const mostUnderWay = 4096
+
+type duePacket struct {
+	at   time.Time
+	data []byte
+}
+
+// enqueue puts a packet on a line with InOrder. b is the caller's.
+func (p *Port) enqueue(b []byte) {
+	p.mu.Lock()
+	copies, delay := p.from.pass(b)
+	p.mu.Unlock()
+	for range copies {
+		p.due <- duePacket{time.Now().Add(delay), bytes.Clone(b)}
+	}
+}
+
+func (p *Port) deliverInOrder() {
+	for packet := range p.due {
+		sleepUntil(packet.at)
+		p.eachOther(func(other *Port) { other.deliver(packet.data) })
 	}
 }
 
@@ -173,7 +212,7 @@ func (d *direction) pass(b []byte) (copies int, delay time.Duration) {
 		if free.Before(now) {
 			*free = now
 		}
-		if free.Sub(now) > longestQueue {
+		if free.Sub(now) > longestQueue && !d.InOrder {
 			return 0, 0
 		}
 		*free = free.Add(time.Duration(len(b)) * 8 * time.Microsecond / time.Duration(d.MBit))

@@ -130,7 +130,7 @@ func BenchmarkSlowDisk(b *testing.B) {
 	} {
 		b.Run(x.name, func(b *testing.B) {
 			c := filled(b, 128, x.line, "")
-			if err := c.Nodes[x.node].Disk(0).Fault().Set(fault.DiskFault{MiBPerSecond: diskRate}); err != nil {
+			if err := c.Nodes[x.node].Disk(0).Fault().Play(fault.Speed{MBps: diskRate << 20 / 1e6}); err != nil {
 				b.Fatal(err)
 			}
 			rate := firstResync(b, c)

@@ -1,0 +1,112 @@
+package slow
+
+import (
+	"errors"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+)
+
+// A row is a load.
+type row struct {
+	name, title string
+	op          func(*player) error
+	bytes       int64 // If it is not 0, an op moves so many, and the rate is in MB/s.
+	depth       int   // How many ops are under way at once; 0 is 1.
+	beside      int   // How many others write meanwhile, and never flush.
+	cluster     bool  // It has three nodes, not two.
+	protocolA   bool
+	outside     bool // It writes outside the activity log.
+	counted     bool // Its sequential waits are counted, too.
+	slowdown    int  // The least, because the lab cannot carry the full rate of a stream.
+
+	// run takes the place of op. It calls measured around what counts, which returns the number of ops.
+	run func(p *player, measured func(func() (ops float64, err error)) error) error
+	// perTiB says that an op is a TiB, and that the table has its time.
+	perTiB bool
+}
+
+var rows = []row{
+	{name: "read", title: "4 KiB read", op: (*player).read},
+	{name: "write", title: "4 KiB write", op: (*player).write, counted: true},
+	{name: "commit", title: "write and flush", op: (*player).commit, counted: true},
+	{name: "commit-beside-1", title: "write and flush, beside a writer", op: (*player).commit, beside: 1, counted: true},
+	{name: "commit-beside-12", title: "write and flush, beside 12 writers", op: (*player).commit, beside: 12, counted: true},
+	{name: "fsync", title: "ext4's fsync: write, write, flush, FUA", op: (*player).fsync, counted: true},
+	{name: "protocol-a", title: "4 KiB write under protocol A", op: (*player).write, protocolA: true},
+	{name: "miss", title: "write that misses the activity log", op: (*player).miss, outside: true, counted: true},
+	{name: "miss-cluster", title: "the same with three nodes", op: (*player).miss, outside: true, cluster: true, counted: true},
+	{name: "scatter", title: "32 random writes at once, outside the log", op: (*player).miss, outside: true, depth: 32},
+	{name: "stream", title: "sequential stream", op: (*player).stream, outside: true, bytes: streamBytes, depth: 4, slowdown: 10},
+	{name: "pgbench", title: "`pgbench` on ext4, 4 clients", run: (*player).pgbench},
+	{name: "discard", title: "discard of 1 TiB, as by `mkfs` or `fstrim`", run: (*player).discard, perTiB: true},
+}
+
+// The rows keep to parts of the volume, which are given in extents of the activity log.
+const (
+	extentBytes = 4 << 20
+	blockBytes  = 4 << 10
+	streamBytes = 1 << 20
+
+	hotExtents   = 4 // The first ones. They are in the log.
+	firstCold    = 256
+	coldExtents  = 8191 // A prime, so that any stride visits all of them.
+	coldStride   = 1999
+	firstStream  = 8704
+	totalExtents = 16384
+)
+
+// player puts loads on one subject.
+type player struct {
+	*Subject
+	run      *run
+	data     []byte // Random bytes to write.
+	room     []byte // Where reads go.
+	blocks   atomic.Int64
+	misses   atomic.Int64
+	streamed atomic.Int64
+	lastEnd  time.Time // When the last op ended.
+	ownRate  float64   // If it is not 0, the program behind the row has measured its ops a second by itself.
+}
+
+// hotBlock returns another block each time, so that no two writes overlap.
+func (p *player) hotBlock() int64 {
+	const oddStride = 1237
+	return p.blocks.Add(oddStride) * blockBytes % (hotExtents * extentBytes)
+}
+
+func (p *player) read() error { return p.Volume.Read(p.hotBlock(), p.room) }
+
+func (p *player) write() error { return p.Volume.Write(p.hotBlock(), p.data[:blockBytes], false) }
+
+func (p *player) commit() error { return errors.Join(p.write(), p.Volume.Flush()) }
+
+// fsync is what ext4 does: it writes the data and then the journal, flushes, and writes the commit block with FUA.
+func (p *player) fsync() error {
+	return errors.Join(p.write(), p.commit(), p.Volume.Write(p.hotBlock(), p.data[:blockBytes], true))
+}
+
+// miss writes to an extent that has not been written to for as long as can be.
+func (p *player) miss() error {
+	extent := firstCold + p.misses.Add(coldStride)%coldExtents
+	return p.Volume.Write(extent*extentBytes+rand.Int64N(extentBytes/blockBytes)*blockBytes, p.data[:blockBytes], false)
+}
+
+func (p *player) stream() error {
+	at := (p.streamed.Add(streamBytes) - streamBytes) % ((totalExtents - firstStream) * extentBytes)
+	return p.Volume.Write(firstStream*extentBytes+at, p.data, false)
+}
+
+// discard asks for ever larger pieces until its time is over, because reading a whole volume back would take hours.
+func (p *player) discard(measured func(func() (float64, error)) error) error {
+	return measured(func() (float64, error) {
+		at, goOn := int64(0), p.run.timer()
+		for length := 16 << 20; goOn() && at+int64(length) <= totalExtents*extentBytes; length = min(2*length, 1<<30) {
+			if err := p.Volume.Discard(at, length); err != nil {
+				return 0, err
+			}
+			at += int64(length)
+		}
+		return float64(at) / (1 << 40), nil
+	})
+}
