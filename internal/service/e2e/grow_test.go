@@ -4,6 +4,7 @@ import (
 	"flag"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
@@ -57,6 +58,7 @@ func growBelowTheService(t *testing.T, all servicelab.Machines, holder *servicel
 	holder.AwaitPhase(db, servicefile.Running)
 	expect(t, holder.Sh("urbdadm status db"), "Inconsistent")
 	all.Each(func(m *servicelab.Machine) { m.Sh("urbdadm resume-sync db") })
-	growth.AwaitLog("The volume has grown")
+	growth.Done(time.Minute) // It holds the lock of the service until its end.
+	expect(t, growth.Log(), "The volume has grown")
 	gamma.Sh("rm /etc/bin/ssh")
 }

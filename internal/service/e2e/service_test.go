@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,18 @@ func refused(t *testing.T, m *servicelab.Machine, script string, wanted ...strin
 		t.Fatalf("%s has succeeded:\n%s", script, text)
 	}
 	expect(t, text, wanted...)
+}
+
+// awaitRefusal is refused for a question whose answer follows the state of other nodes.
+func awaitRefusal(t *testing.T, m *servicelab.Machine, script string, wanted ...string) {
+	t.Helper()
+	lab.Eventually(t, time.Minute, m.Name+"# "+script, func() error {
+		text, status := m.TrySh(script)
+		if status == 0 || slices.ContainsFunc(wanted, func(want string) bool { return !strings.Contains(text, want) }) {
+			return fmt.Errorf("exit status %d; want a failure with %q in:\n%s", status, wanted, text)
+		}
+		return nil
+	})
 }
 
 // invocation changes when the unit is started again.
@@ -107,8 +120,9 @@ func TestLifeOfAService(t *testing.T) {
 	write := fmt.Sprintf("echo hello >'%s/hello'; sync '%[1]s/hello'", dir)
 	alpha.Sh("grep noatime /proc/mounts | grep -q /srv/a")
 	expect(t, beta.Sh("systemctl start app; systemctl show -p ActiveState app"), "inactive")
-	expect(t, gamma.Sh("systemctl is-active app; urbdadm health db || :"), "The service is on alpha")
-	expect(t, alpha.Sh("urbdadm may-stop"), "A shutdown hands it on")
+	gamma.Sh("systemctl is-active app")
+	awaitMatch(t, gamma, "urbdadm health db", "The service is on alpha")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes.*A shutdown hands it on")
 	refused(t, alpha, "urbdadm move db gamma", "--on-diskless")
 
 	t.Log("Nothing moves without need.")
@@ -140,13 +154,14 @@ func TestLifeOfAService(t *testing.T) {
 	}
 
 	t.Log("A move that fails is taken back.")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 	beta.Sh("touch /run/broken")
 	refused(t, gamma, "urbdadm move db beta", "app.service has failed", "The licence is missing", "runs on alpha again")
-	refused(t, beta, "urbdadm health", "The service has gone to alpha", "The licence is missing")
+	awaitRefusal(t, beta, "urbdadm health", "The service has gone to alpha", "The licence is missing")
 
 	t.Log("A service that fails everywhere stops moving.")
 	alpha.Sh("touch /run/broken; systemctl kill -s KILL app")
-	refused(t, all.AwaitLastTurn(db), "urbdadm health", "fails on every node", "app.service has failed")
+	awaitRefusal(t, all.AwaitLastTurn(db), "urbdadm health", "fails on every node", "app.service has failed")
 	alpha.Sh("urbdadm service db stop; rm /run/broken")
 	beta.Sh("rm /run/broken")
 	expect(t, alpha.Sh("urbdadm service db resume"), "runs on alpha")
@@ -161,18 +176,19 @@ func TestLifeOfAService(t *testing.T) {
 	t.Log("A shell in the folder does not hold a move up, and the neighbours learn of it.")
 	shell := alpha.Start("shell", alpha.Enter("sh", "-c", `cd "$0" && echo here && exec sleep infinity`, dir)...)
 	shell.AwaitLog("here")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 	expect(t, alpha.Sh("urbdadm move db"), "is on beta now")
 	shell.Wait(time.Minute)
 	expect(t, beta.Sh(fmt.Sprintf("cat '%s/hello'", dir)), "hello")
 	hardware := strings.TrimSpace(strings.Fields(beta.Run("ip", "-br", "link", "show", "eth0"))[2])
 	for _, ip := range []string{servicelab.Address, address6} {
-		expect(t, gamma.Run("ip", "neighbour", "show", ip), hardware)
+		awaitMatch(t, gamma, "ip neighbour show "+ip, hardware)
 	}
 
 	t.Log("A stop that hangs is reported, and resets the node.")
 	beta.Sh("touch /run/hangs; systemctl --no-block stop urbd-promoter@db")
 	beta.Await(db, "a stop that hangs", func(s servicefile.Status) bool { return s.Stuck != "" })
-	refused(t, beta, "urbdadm health", "does not stop on this node")
+	awaitRefusal(t, beta, "urbdadm health", "does not stop on this node")
 	beta.AwaitReset()
 	beta.Boot()
 	alpha.AwaitPhase(db, servicefile.Running)
@@ -226,6 +242,7 @@ func TestApplyAndDestroy(t *testing.T) {
 		t.Fatalf("the unit was %q, and is %q", before, now)
 	}
 	refused(t, alpha, "urbdadm destroy db --yes", "urbdadm service db remove")
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 	alpha.CutPower()
 	delta.AwaitPhase(db, servicefile.Running)
 	refused(t, delta, "urbdadm service db --without alpha --unit nothing", "not-found")
@@ -243,7 +260,9 @@ func TestShortCut(t *testing.T) {
 	all.WatchAddress(servicelab.Address)
 	alpha.Sh("urbdadm service db --mount /srv/db --address " + servicelab.Address + "/24 --unit app")
 	alpha.Cut()
-	beta.AwaitPhase(db, servicefile.Starting)
+	beta.Await(db, "the start of the service", func(s servicefile.Status) bool {
+		return s.Phase == servicefile.Starting || s.Phase == servicefile.Running
+	})
 	alpha.Mend()
 	alpha.AwaitPhase(db, servicefile.Standby)
 	all.AwaitWhole(db)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 )
@@ -21,6 +22,11 @@ func awaitMatch(t *testing.T, m *servicelab.Machine, script, pattern string) {
 		}
 		return nil
 	})
+}
+
+// awaitFailure waits until a machine names a reason for the last failure of the service.
+func awaitFailure(m *servicelab.Machine, reason string) {
+	m.Await(db, "the failure '"+reason+"'", func(s servicefile.Status) bool { return strings.Contains(s.Failure, reason) })
 }
 
 func TestStandbyAndHistory(t *testing.T) {
@@ -51,15 +57,19 @@ func TestStandbyAndHistory(t *testing.T) {
 	growBelowTheService(t, all, alpha)
 
 	t.Log("The history outlives the nodes that had the service.")
+	all.AwaitWhole(db)
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 	gamma.Sh("urbdadm move db beta")
 	beta.Sh("systemctl kill -s KILL app")
 	const story = `has moved 3 times.*to grow the volume\nalpha [^\n]*has moved it\nbeta [^\n]*app.service[^\n]*\nalpha [^\n]*(lost its power)[^\n]*\nbeta [-0-9]+ [:0-9]+\n$`
 	awaitMatch(t, gamma, "urbdadm service db history", "has moved 2 times")
 	awaitMatch(t, gamma, "cat /var/lib/urbd/service-history/db.json", `"moves": 2`)
+	alpha.AwaitPhase(db, servicefile.Running)
+	all.AwaitWhole(db)
 	alpha.CutPower()
 	awaitMatch(t, gamma, "urbdadm service db history --without alpha --without beta", story)
 	awaitMatch(t, beta, "cat /run/urbd/service/db/status.json", `"moves": 3`)
-	expect(t, beta.Sh("urbdadm health db || :"), "in use by the service")
+	awaitMatch(t, beta, "urbdadm health db", "in use by the service")
 
 	t.Log("A node whose boot has not ended is waited for.")
 	alpha.Boot()

@@ -45,6 +45,7 @@ func TestServiceOfManyUnits(t *testing.T) {
 	awaitOutput(t, beta, "systemctl is-active "+shopMembers+" | uniq", "inactive")
 	beta.Sh("systemctl start multi-user.target " + shopMembers)
 	all.WatchShop()
+	awaitMatch(t, alpha, "urbdadm may-stop", "^Yes")
 
 	t.Log("Holders are killed, copies of the mount are not in the way, and nothing stays behind.")
 	check := alpha.Occupy("/srv/db")
@@ -57,18 +58,18 @@ func TestServiceOfManyUnits(t *testing.T) {
 	t.Log("A crash loop moves the service, and so does a file system that has shut down.")
 	beta.BreakShop()
 	alpha.AwaitPhase(db, servicefile.Running)
-	expect(t, beta.Status(db).Failure, "web.service keeps ending")
+	awaitFailure(beta, "web.service keeps ending")
 	beta.MendShop()
 	alpha.ShutDownFileSystem("/srv/db")
 	beta.AwaitPhase(db, servicefile.Running)
-	expect(t, alpha.Status(db).Failure, "has shut down")
+	awaitFailure(alpha, "has shut down")
 
 	t.Log("So does a check that fails, and a file system that has become read-only.")
 	beta.Sh("touch /run/sick")
 	alpha.AwaitPhase(db, servicefile.Running)
-	expect(t, beta.Status(db).Failure, "the check has failed")
+	awaitFailure(beta, "the check has failed")
 	alpha.Sh("mount -o remount,ro /srv/db")
-	alpha.Await(db, "a failure", func(s servicefile.Status) bool { return strings.Contains(s.Failure, "read-only") })
+	awaitFailure(alpha, "read-only")
 	if now := logs(); now != before {
 		t.Errorf("the units that others need were %q, and are %q", before, now)
 	}
