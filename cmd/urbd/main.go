@@ -39,6 +39,7 @@ const usage = `Usage: urbd [options]
        urbd copy-tools DIR
        urbd scrub-timer [--repair]
        urbd nbd-device SOCKET /dev/nbdN
+       urbd witness [options]
 
 The daemon of urbd: replicated block devices, DRBD's in user space. It is
 configured by urbdadm and urbdsetup. A running one hands over to another
@@ -50,7 +51,8 @@ it again after a crash, and stays through upgrades. Process 1 does that by
 itself. "urbd probe" asks whether the daemon answers, and whether it is ready.
 "urbd copy-tools" copies the tools into DIR, also under DRBD's names.
 "urbd scrub-timer" stays, and has each resource scrubbed once a month, as
-urbd-scrub.timer does under systemd.
+urbd-scrub.timer does under systemd. "urbd witness" is no daemon of volumes, but
+the third vote for pairs of servers (urbd witness --help).
 
 Example:
   urbd --log-format console &
@@ -135,6 +137,8 @@ func main() {
 		exit(fmt.Errorf("copy-tools takes one folder, and %q is another word. Nothing was done", args[2]))
 	case command == "scrub-timer":
 		exit(scrubTimer(args[1:], os.Stdout))
+	case command == "witness":
+		exit(runWitness(args[1:]))
 	case command == "probe":
 		exit(probe(args[1:], os.Stdout, os.Stderr))
 	case command == takeOver, command == "supervise":
@@ -224,7 +228,7 @@ func adviseOnWords(words []string) string {
 	if words[0] == "version" {
 		return "You probably mean: urbd --version"
 	}
-	if meant := spelling.Nearest(words[0], []string{"upgrade", "supervise", "probe", "copy-tools", "nbd-device"}); meant != "" {
+	if meant := spelling.Nearest(words[0], []string{"upgrade", "supervise", "probe", "copy-tools", "nbd-device", "witness"}); meant != "" {
 		return fmt.Sprintf("You probably mean 'urbd %s'. %s", meant, seeHelp)
 	}
 	return "You probably mean urbdadm, which has the commands for resources: urbdadm " + strings.Join(words, " ")

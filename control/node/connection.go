@@ -18,6 +18,9 @@ func (n *Node) NewPeer(ctx context.Context, p control.Peer, c control.NetConf) c
 		if res := checkTLS(&c); !res.Succeeded() {
 			return res
 		}
+		if res := r.checkWitness(&c); !res.Succeeded() {
+			return res
+		}
 		res := r.command(ctx, &replication.Command{Kind: replication.CmdNewPeer, Peer: uint8(p.NodeID), Net: netConf(&c)})
 		if !res.Succeeded() {
 			return res
@@ -148,6 +151,9 @@ func (n *Node) Disconnect(ctx context.Context, p control.Peer, force bool) contr
 // NetOpts implements control.Backend.
 func (n *Node) NetOpts(ctx context.Context, p control.Peer, o control.NetConf) control.Result {
 	return n.changePeer(ctx, p, func(r *resource, c *connection) control.Result {
+		if res := r.switchWitness(c, &o); !res.Succeeded() {
+			return res
+		}
 		if res := r.switchTLS(c, &o); !res.Succeeded() {
 			return res
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urbd/urbd/control"
 	"github.com/urbd/urbd/control/node/bind"
+	"github.com/urbd/urbd/internal/witness/link"
 	"github.com/urbd/urbd/replication/engine"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/transport"
@@ -47,6 +48,7 @@ type dialing struct {
 	takenPath   route.Path    // The path that was taken; zero until the attempt has succeeded.
 	lanes       *lanes.Bundle // It is nil unless the connection uses several paths at once.
 	keys        *keyKeeper    // It is nil unless the connection is encrypted, and uses one path.
+	witness     *link.Link    // It is nil unless the peer is a witness.
 	isEncrypted bool
 }
 
@@ -144,7 +146,13 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		keys = r.newKeyKeeper(peer, took, res)
 		return keys.renewal
 	}
-	s, err = dialer.Dial(ctx, peer)
+	if d.plan.net.Witness != "" {
+		if s, err = r.dialWitness(ctx, peer, d); err == nil {
+			took = d.plan.paths[0]
+		}
+	} else {
+		s, err = dialer.Dial(ctx, peer)
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -153,7 +161,7 @@ func (r *resource) dialOnce(ctx context.Context, peer uint8) (s *engine.Streams,
 		if s != nil {
 			d.lanes, _ = s.Owner.(*lanes.Bundle)
 		}
-		d.isEncrypted = keys != nil || d.lanes != nil && d.lanes.KeyBytes != 0
+		d.isEncrypted = keys != nil || d.witness != nil || d.lanes != nil && d.lanes.KeyBytes != 0
 		if keys != nil && !r.stopping {
 			d.keys = keys
 			r.tasks.Go(keys.run)

@@ -267,6 +267,7 @@ func (r *resource) commitChange() control.Result {
 	r.n.publisher.kick()
 	r.scrubs.Wake()
 	r.restores.Wake()
+	r.tellWitnesses()
 	return control.OK()
 }
 

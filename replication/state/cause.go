@@ -54,6 +54,8 @@ const (
 	CausePeerInClear         Cause = 51 // The peer does not encrypt, and this node demands that.
 	CauseTLSHandshake        Cause = 52
 	CauseAuthentication      Cause = 53
+	CauseWitnessRefuses      Cause = 54 // The witness does not know the token, or has no room.
+	CauseWitnessSilent       Cause = 55 // A witness that this node cannot dial has not called.
 )
 
 // Something has failed. IsFault knows the first and the last of these.

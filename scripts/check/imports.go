@@ -109,6 +109,8 @@ var rules = []rule{
 	{dir: "internal/view/verbs", allow: toolParts},
 	{dir: "internal/view/viewer", allow: toolParts},
 	{dir: "internal/view/views", allow: []string{"internal/view/...", "replication/engine/...", unix, zerolog}},
+	{dir: "internal/witness", allow: []string{"internal/ondisk/votes", "internal/witness/link", "replication", "replication/state", "replication/uuid", "transport/wire", unix, zerolog}},
+	{dir: "internal/witness/link", allow: []string{"transport/ktls", "transport/route", "transport/tcpstate", unix}},
 
 	// The daemon, which wires all this together.
 	{dir: "control/node/bind", allow: []string{"internal/proc/memory", "replication/...", "transport/...", "ublk/...", unix, zerolog}},

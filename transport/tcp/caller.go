@@ -85,7 +85,9 @@ func (cs *calls) answer(ctx context.Context, p Params, path route.Path, data, co
 // another one. The lock is held.
 func (l *listener) mayBeCaller(c *net.TCPConn) bool {
 	came := route.Path{Local: l.addr, Remote: source(c)}
-	return slices.ContainsFunc(l.waiters, func(w *waiter) bool { return w.calls != nil && !slices.ContainsFunc(w.p.Paths, came.Alike) })
+	return slices.ContainsFunc(l.waiters, func(w *waiter) bool {
+		return w.isForeign() || w.calls != nil && !slices.ContainsFunc(w.p.Paths, came.Alike)
+	})
 }
 
 // admit makes c a caller; the lock is held. If there are too many, the address that has the most loses its oldest one, so
@@ -125,6 +127,9 @@ func (l *listener) dismiss(k *caller) {
 func (l *listener) serve(ctx context.Context, k *caller, c *net.TCPConn, p *Params) error {
 	var first [wire.FirstHeaderLen]byte
 	n := peek(ctx, c, first[:], p.firstTimeout())
+	if l.handToForeign(k, first) {
+		return nil
+	}
 	h, _ := wire.DecodeHeader(first[:n], wire.Level{}, wire.Data) // What is no header names nobody.
 	w := l.called(k, h)
 	if w == nil {

@@ -139,7 +139,7 @@ func (l *listener) expecting(c *net.TCPConn) iter.Seq2[*waiter, route.Path] {
 	came := route.Path{Local: l.addr, Remote: source(c)}
 	return func(yield func(*waiter, route.Path) bool) {
 		for _, w := range l.waiters {
-			if i := slices.IndexFunc(w.p.Paths, came.Alike); i >= 0 && !yield(w, w.p.Paths[i]) {
+			if i := slices.IndexFunc(w.p.Paths, came.Alike); i >= 0 && !w.isForeign() && !yield(w, w.p.Paths[i]) {
 				return
 			}
 		}

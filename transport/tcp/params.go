@@ -55,6 +55,8 @@ type Params struct {
 
 	Rand *rand.Rand // tosses the coins; nil: the process's. For one Dial at a time
 	Log  zerolog.Logger
+
+	opening [wire.FirstHeaderLen]byte // Only Await sets it.
 }
 
 // Result is a connection that is ready for a transport.Link. The descriptors

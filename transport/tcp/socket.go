@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/transport/tcpstate"
 )
 
 // beforeConnect sets the sizes of a socket's buffers, which has to precede
@@ -43,17 +44,6 @@ const (
 // Keepalive of the data stream, as DRBD 9 sets it.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 23 * time.Second, Interval: 23 * time.Second, Count: 9}
 
-// repeatSteadily has TCP repeat a lost packet of the control stream about every 0.2 seconds, six times, while few packets are
-// under way. With pauses that double, a ping would end an outage of one second only just before its deadline. Linux does
-// that only for a stream that has left its first slow start, which under BBR a stream with so little traffic never does. If
-// the kernel refuses an option, the stream works as usual.
-func repeatSteadily(fd int) {
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS, 1)
-	if name, _ := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION); strings.HasPrefix(name, "bbr") {
-		_ = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") // Every kernel has Reno.
-	}
-}
-
 // detach makes a plain descriptor of c, which is closed.
 func detach(c *net.TCPConn, prio int) (fd int, err error) {
 	defer c.Close() // the duplicate stays
@@ -67,7 +57,7 @@ func detach(c *net.TCPConn, prio int) (fd int, err error) {
 			unix.SetsockoptInt(int(s), unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
 			unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_PRIORITY, prio))
 		if prio == prioInteractive {
-			repeatSteadily(int(s))
+			tcpstate.RepeatSteadily(int(s))
 		}
 		fd, dup = unix.FcntlInt(s, unix.F_DUPFD_CLOEXEC, 3)
 	})

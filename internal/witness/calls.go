@@ -1,0 +1,79 @@
+package witness
+
+import (
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/internal/witness/link"
+)
+
+// This file dials servers that have no link, because they may be unable to dial the witness. It dials only what the
+// operator has named, and addresses from which a server has come. So a site cannot aim the witness at other machines.
+
+// A call is the state of one address. The site's lock guards it.
+type call struct {
+	isBusy bool
+	due    time.Time
+	pause  time.Duration
+	linked *link.ID // The link that the last call has brought.
+}
+
+// These are the first and the longest pause between two calls.
+const firstPause, longestPause = time.Second, 8 * time.Second
+
+func (s *site) setCalls(addresses []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.given = addresses
+}
+
+// callServers starts the calls that are due.
+func (s *site) callServers() {
+	var wanted []string
+	isUp := map[link.ID]bool{}
+	for _, r := range s.allResources() {
+		if seen := r.outlook.Load(); seen != nil {
+			wanted = append(wanted, seen.absent...)
+			for _, node := range seen.linked {
+				isUp[link.ID{Site: s.number, Resource: r.number, Node: node}] = true
+			}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wanted = append(wanted, s.given...)
+	slices.Sort(wanted)
+	maps.DeleteFunc(s.calls, func(address string, c *call) bool {
+		_, isWanted := slices.BinarySearch(wanted, address)
+		return !isWanted && !c.isBusy
+	})
+	now := time.Now()
+	for _, address := range wanted {
+		switch c := s.calls[address]; {
+		case c == nil: // The server gets a moment to dial by itself.
+			s.calls[address] = &call{pause: firstPause, due: now.Add(firstPause / 2)}
+		case !c.isBusy && now.After(c.due) && (c.linked == nil || !isUp[*c.linked]):
+			c.isBusy = true
+			s.w.tasks.Go(func() { s.call(address, c) })
+		}
+	}
+}
+
+func (s *site) call(address string, c *call) {
+	var linked *link.ID
+	conn, err := (&net.Dialer{Timeout: 4 * time.Second, KeepAlive: -1}).DialContext(s.w.life, "tcp", address)
+	if err == nil {
+		_, err = conn.Write([]byte(link.CallMagic)) // After an error, answer fails too, and closes the connection.
+		s.w.answer(s.w.lobby.enter(conn), func(id link.ID) { linked = &id })
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if linked != nil {
+		c.linked, c.pause = linked, firstPause/2
+	} else if c.pause == longestPause/2 && slices.Contains(s.given, address) {
+		s.log.Warn().Str("address", address).AnErr("error", err).Msg("no server waits for its witness there. The witness goes on dialing")
+	}
+	c.isBusy, c.due, c.pause = false, time.Now().Add(c.pause/2), min(2*c.pause, longestPause)
+}

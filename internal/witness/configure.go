@@ -1,0 +1,192 @@
+package witness
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/witness/link"
+	"github.com/urbd/urbd/replication"
+	"github.com/urbd/urbd/replication/uuid"
+)
+
+// This file gives a voter's core the commands that "urbdadm adjust" would give on a tie-breaker, and keeps its votes.
+
+// A volume is one that the core has.
+type volume struct {
+	said       link.Volume // As it was last described.
+	isLeaving  bool        // The core has been told to remove it.
+	storeFails bool
+}
+
+func optionsOf(said *link.Resource) replication.ResOpts {
+	o := &said.Options
+	return replication.ResOpts{TwoPCTimeout: o.TwoPCTimeout, TwoPCRetry: o.TwoPCRetry,
+		Quorum: replication.QuorumOpts{Nodes: o.Quorum, Redundancy: o.Redundancy, IsDefault: o.IsDefaultQuorum}}
+}
+
+// netOf returns the options that fit those of a server.
+func netOf(said *link.Resource) *replication.NetConf {
+	theirs, ours := &said.Net, replication.DefaultNetConf()
+	mirror := func(primaries int) uint32 { return uint32(uuid.Policy(theirs.AfterSB[primaries]).Mirror()) }
+	ours.Protocol, ours.TwoPrimaries = replication.Protocol(theirs.Protocol), theirs.TwoPrimaries
+	ours.AfterSB0P, ours.AfterSB1P, ours.AfterSB2P = mirror(0), mirror(1), mirror(2)
+	ours.IntegrityAlg, ours.VerifyAlg, ours.CsumsAlg = theirs.IntegrityAlg, theirs.VerifyAlg, theirs.CsumsAlg
+	ours.Timeout, ours.PingInt, ours.PingTimeo, ours.KoCount = theirs.Timeout, theirs.PingInt, theirs.PingTimeout, theirs.KoCount
+	return &ours
+}
+
+// serversNamedWithout returns the servers that are named by those with a link, except for one of them.
+func (v *voter) serversNamedWithout(node uint8) (servers uint32) {
+	for other, p := range v.peers {
+		if other != node && p.session != nil {
+			servers |= p.session.said.Servers
+		}
+	}
+	return servers
+}
+
+// configure has the core follow a description and the registration. before has the volumes of the last registration.
+func (v *voter) configure(said *link.Resource, servers uint32, before []uint16) {
+	if options := optionsOf(said); options != v.options {
+		v.options = options
+		v.command(replication.Command{Kind: replication.CmdResOpts, Res: &options}, nil)
+	}
+	wanted := v.r.stored.volumes()
+	for _, number := range wanted {
+		v.addVolume(number)
+	}
+	for node := range uint8(replication.MaxPeers + 1) {
+		if isNamed := servers&(1<<node) != 0; isNamed && v.peers[node] == nil {
+			v.addPeer(node, said)
+		} else if !isNamed && v.peers[node] != nil {
+			v.removePeer(node)
+		}
+	}
+	for _, now := range said.Volumes {
+		d := v.volumes[now.Number]
+		changed := d.said.Clients ^ now.Clients | d.said.BreakNoTies ^ now.BreakNoTies
+		d.said = now
+		v.tellOfClients(d, changed&said.Servers)
+	}
+	for _, number := range before {
+		if !slices.Contains(wanted, number) {
+			v.removeVolume(number)
+		}
+	}
+}
+
+func (v *voter) addPeer(node uint8, said *link.Resource) {
+	v.step(replication.Event{Kind: replication.EvCommand, Cmd: &replication.Command{Kind: replication.CmdNewPeer, Peer: node, Net: netOf(said)}})
+	index, ok := v.core.ConnOf(node)
+	if !ok {
+		panic("witness: the core has refused a peer")
+	}
+	v.peers[node] = &peer{index: index}
+	for _, d := range v.volumes {
+		v.tellOfClients(d, 1<<node)
+	}
+	v.command(replication.Command{Kind: replication.CmdConnect, Peer: node}, nil)
+}
+
+// removePeer removes a server that has no link. If the core is not through with it, the next description tries again.
+func (v *voter) removePeer(node uint8) {
+	v.command(replication.Command{Kind: replication.CmdDisconnect, Peer: node, Force: true}, nil)
+	v.command(replication.Command{Kind: replication.CmdDelPeer, Peer: node}, nil)
+	if _, stays := v.core.ConnOf(node); !stays {
+		delete(v.peers, node)
+		v.command(replication.Command{Kind: replication.CmdForgetPeer, Peer: node, KeepRecord: true}, nil)
+	}
+}
+
+// tellOfClients tells the core, for some of the servers, whether they are meant to have a disk.
+func (v *voter) tellOfClients(d *volume, servers uint32) {
+	for node := range v.peers {
+		if bit := uint32(1) << node; servers&bit != 0 {
+			conf := replication.DefaultPeerDeviceConf()
+			conf.Client, conf.NoTiebreaker = d.said.Clients&bit != 0, d.said.BreakNoTies&bit != 0
+			v.command(replication.Command{Kind: replication.CmdPeerDeviceOpts, Peer: node, Vol: int(d.said.Number), PeerDev: &conf}, nil)
+		}
+	}
+}
+
+// addVolume adds a volume that the core lacks. What cannot be read of its vote counts as lost.
+func (v *voter) addVolume(number uint16) {
+	if v.volumes[number] != nil {
+		return
+	}
+	file := v.r.voteFile(number)
+	vote, err := votes.Load(file)
+	sightings, err2 := votes.LoadSightings(votes.SightingsFile(file))
+	if err := errors.Join(err, err2); err != nil {
+		v.r.log.Warn().Err(err).Uint16("volume", number).Msg("a stored vote cannot be used. The witness votes again when both servers have admitted it")
+	}
+	v.volumes[number] = &volume{said: link.Volume{Number: number}}
+	v.command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: true, Vote: vote, Sightings: sightings}, nil)
+}
+
+// removeVolume removes a volume that no server has, with its vote.
+func (v *voter) removeVolume(number uint16) {
+	d := v.volumes[number]
+	if d == nil {
+		v.removeVote(number)
+		return
+	}
+	if d.isLeaving {
+		return
+	}
+	d.isLeaving = true
+	v.command(replication.Command{Kind: replication.CmdDelVolume, Vol: int(number)}, func(reply replication.Reply) {
+		if d.isLeaving = false; !reply.Code.OK() {
+			return
+		}
+		delete(v.volumes, number)
+		v.removeVote(number)
+		if slices.Contains(v.r.stored.volumes(), number) { // It has come back meanwhile.
+			v.addVolume(number)
+			v.volumes[number].said = d.said
+			v.tellOfClients(v.volumes[number], d.said.Clients)
+		}
+	})
+}
+
+func (v *voter) removeVote(number uint16) {
+	vote := v.r.voteFile(number)
+	files, _ := os.ReadDir(filepath.Dir(vote)) // A file that stays goes with its resource.
+	for _, file := range files {
+		if strings.HasPrefix(file.Name()+".", filepath.Base(vote)+".") {
+			_ = os.Remove(filepath.Join(filepath.Dir(vote), file.Name()))
+		}
+	}
+}
+
+// store writes a vote or sightings, and then tells the core.
+func (v *voter) store(x replication.StoreVote) {
+	file, write := v.r.voteFile(uint16(x.Vol)), votes.Store
+	if x.OfSightings {
+		file, write = votes.SightingsFile(file), votes.StoreSightings
+	}
+	v.stores.Add(1)
+	go func() {
+		turns, err := v.r.site.stores, error(nil)
+		select {
+		case turns <- struct{}{}:
+			err = write(v.life, file, x.Data)
+			<-turns
+		case <-v.life.Done():
+			err = v.life.Err()
+		}
+		v.stores.Done()
+		v.resume(func() {
+			if d := v.volumes[uint16(x.Vol)]; d != nil && !x.OfSightings && d.storeFails != (err != nil) {
+				if d.storeFails = err != nil; d.storeFails {
+					v.r.log.Error().Err(err).Int("volume", x.Vol).Msg("the vote cannot be stored, so the witness does not count. Make its folder writable")
+				}
+			}
+			v.command(replication.Command{Kind: replication.CmdVoteStored, Vol: x.Vol, OfSightings: x.OfSightings, Unstored: err != nil}, nil)
+		})
+	}()
+}

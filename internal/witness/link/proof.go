@@ -1,0 +1,153 @@
+package link
+
+import (
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/tcpstate"
+)
+
+// This file has both ends of the exchange in which a server and a witness prove their key. The callers set the deadlines.
+
+const (
+	magic = "urbdwit1"
+
+	// CallMagic is all that a witness sends first when it dials a server.
+	CallMagic = "urbdcall"
+
+	purpose = "witness link"
+)
+
+// Patience is how long a connection may take from its start to the Welcome. TCP can repeat several packets in that time.
+const Patience = 10 * time.Second
+
+// These are the values of the witness's first byte.
+const (
+	siteIsKnown   = 'y'
+	siteIsUnknown = 'n'
+)
+
+// ErrNoWitness says that another kind of program has answered.
+var ErrNoWitness = errors.New("the program at that address is no witness")
+
+var (
+	errStranger  = errors.New("the caller is no server of urbd")
+	errOtherKey  = errors.New("the caller does not have the key of the link that it names")
+	errTalkative = errors.New("the other end has sent too much before it has proved anything")
+)
+
+// mostUnproved is how many bytes the other end may send for its proof, which needs less than 1 KiB. crypto/tls alone
+// would collect hundreds of KiB.
+const mostUnproved = 4 << 10
+
+// unproved is a connection whose other end may be anybody.
+type unproved struct {
+	net.Conn
+	left          int // The bytes that may still be read.
+	isProved      bool
+	awaitsVerdict bool // The witness's first byte has not been read.
+}
+
+func (c *unproved) Read(b []byte) (int, error) {
+	if c.isProved {
+		return c.Conn.Read(b)
+	}
+	if c.awaitsVerdict {
+		c.awaitsVerdict = false
+		if err := readVerdict(c.Conn); err != nil {
+			return 0, err
+		}
+	}
+	if c.left == 0 {
+		return 0, errTalkative
+	}
+	n, err := c.Conn.Read(b[:min(len(b), c.left)])
+	c.left -= n
+	return n, err
+}
+
+func readVerdict(from io.Reader) error {
+	var verdict [1]byte
+	switch _, err := io.ReadFull(from, verdict[:]); {
+	case err != nil:
+		return err
+	case verdict[0] == siteIsUnknown:
+		return ErrUnknownToken
+	case verdict[0] != siteIsKnown:
+		return ErrNoWitness
+	}
+	return nil
+}
+
+// prove does the handshake, and returns the encrypted connection. wrongKey is the error if the other end has another key.
+func (c *unproved) prove(k Key, isWitness bool, wrongKey error) (net.Conn, error) {
+	c.left = mostUnproved
+	secure, err := ktls.Derive(c, k.secret[:], purpose, isWitness)
+	if err != nil {
+		return nil, err
+	}
+	if !secure.PeerKnows(k.secret[:]) {
+		return nil, wrongKey
+	}
+	c.isProved = true
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		if raw, err := tcp.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { tcpstate.RepeatSteadily(int(fd)) }) // It fails only for a closed socket.
+		}
+	}
+	return secure.Conn, nil
+}
+
+// Introduce is the server's end. It returns the encrypted connection to a witness that has the key.
+func Introduce(c net.Conn, k Key) (net.Conn, error) {
+	if _, err := c.Write(append([]byte(magic), k.bytes()...)); err != nil {
+		return nil, err
+	}
+	return (&unproved{Conn: c, awaitsVerdict: true}).prove(k, false, ErrUnknownToken)
+}
+
+// ReadID begins the witness's end: it reads which link a caller claims. Admit or TurnAway follows.
+func ReadID(c io.Reader) (ID, error) {
+	var b [idLen]byte
+	if _, err := io.ReadFull(c, b[:len(magic)]); err != nil {
+		return ID{}, err
+	}
+	if string(b[:len(magic)]) != magic {
+		return ID{}, errStranger
+	}
+	_, err := io.ReadFull(c, b[:])
+	return idFrom(b[:]), err
+}
+
+// Admit returns the encrypted connection to a caller that has the key.
+func Admit(c net.Conn, k Key) (net.Conn, error) {
+	if _, err := c.Write([]byte{siteIsKnown}); err != nil {
+		return nil, err
+	}
+	return (&unproved{Conn: c}).prove(k, true, errOtherKey)
+}
+
+// TurnAway tells a caller that its site is unknown. It waits for the caller to close, because TCP would otherwise reset
+// the connection, and the answer could be lost.
+func TurnAway(c net.Conn) {
+	if _, err := c.Write([]byte{siteIsUnknown}); err == nil {
+		_, _ = io.CopyN(io.Discard, c, mostUnproved) // However it ends, the caller is gone afterwards.
+	}
+}
+
+// greet sends a Hello, and returns the answer unless that is a refusal.
+func greet(secure net.Conn, hello Hello) (w Welcome, err error) {
+	if _, err := secure.Write(MessageFrame(hello)); err != nil {
+		return w, err
+	}
+	if err := ReadMessage(secure, &w); err != nil {
+		return w, err
+	}
+	if w.Refusal != "" {
+		return w, w.Refusal
+	}
+	return w, nil
+}

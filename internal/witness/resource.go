@@ -1,0 +1,275 @@
+package witness
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/bits"
+	"net/netip"
+	"os"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/internal/ondisk/votes"
+	"github.com/urbd/urbd/internal/witness/link"
+)
+
+// A resource is one resource of one site.
+type resource struct {
+	site    *site
+	number  link.Number
+	outlook atomic.Pointer[outlook]
+
+	mu       sync.Mutex
+	log      zerolog.Logger
+	stored   registration // It has no servers until it is on the disk.
+	weight   int          // What it counts against the limit of its site.
+	voter    *voter       // It is nil until a server comes, and after a crash.
+	isClosed bool
+}
+
+// outlook is what calls.go may know of a resource without its lock, which may be held while the disk is slow.
+type outlook struct {
+	linked []uint8  // By node-id.
+	absent []string // The addresses of the other servers.
+}
+
+var errClosed = errors.New("the resource has been closed")
+
+func (s *site) newResource(n link.Number) *resource {
+	r := &resource{site: s, number: n}
+	r.adopt(registration{})
+	return r
+}
+
+func (r *resource) path() string { return r.site.w.Folder.registrationPath(r.site.number, r.number) }
+
+func (r *resource) voteFile(volume uint16) string {
+	return votes.File(r.site.w.Folder.ofSite(r.site.number), r.number.String(), uint32(r.stored.Node), uint32(volume))
+}
+
+// load reads the registration, before anybody else knows the resource.
+func (r *resource) load() {
+	var found registration
+	if err := registrationFile.Read(r.path(), &found); err != nil {
+		r.log.Warn().Err(err).Msg("a registration cannot be read")
+	}
+	r.adopt(found)
+	r.weight = weightOf(&found, 0)
+}
+
+func (r *resource) adopt(stored registration) {
+	r.stored = stored
+	r.log = r.site.log.With().Str("resource", stored.Name).Stringer("id", r.number).Logger()
+	r.publish()
+}
+
+func (r *resource) publish() {
+	var seen outlook
+	for node, s := range r.stored.Servers {
+		if r.voter != nil && r.voter.sessionOf(node) != nil {
+			seen.linked = append(seen.linked, node)
+		} else if s.Address.IsValid() {
+			seen.absent = append(seen.absent, s.Address.String())
+		}
+	}
+	r.outlook.Store(&seen)
+}
+
+// weightOf counts each volume once for every two servers.
+func weightOf(r *registration, servers uint32) int {
+	return max(1, len(r.volumes())) * max(1, (max(bits.OnesCount32(servers), len(r.Servers))+1)/2)
+}
+
+// do runs f under the lock, and then carries out what the core wants. A site's packets reach the core, so a panic ends
+// only the links of this resource. The next link starts a new core from the stored votes, as a restart would.
+func (r *resource) do(f func() error) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isClosed {
+		return errClosed
+	}
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v", cause)
+			r.log.Error().Err(err).Bytes("stack", debug.Stack()).Msg("the resource has crashed, and starts again when its servers connect. Please report this")
+			r.stopVoter()
+		}
+	}()
+	err = f()
+	if r.voter != nil {
+		r.voter.settle()
+	}
+	return err
+}
+
+func (r *resource) stopVoter() {
+	if r.voter != nil {
+		r.voter.stop()
+		r.voter = nil
+		r.publish()
+	}
+}
+
+func (r *resource) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isClosed = true
+	r.stopVoter()
+}
+
+// remove deletes the resource. The registration goes last, so that no votes are left which no limit counts.
+func (r *resource) remove() error {
+	err := r.do(func() error {
+		r.stopVoter()
+		err := os.RemoveAll(votes.Dir(r.site.w.Folder.ofSite(r.site.number), r.number.String()))
+		if err == nil {
+			err = os.Remove(r.path())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%w: %w", link.ErrCannotStore, err)
+		}
+		r.log.Info().Msg("the resource is removed")
+		r.retire()
+		return nil
+	})
+	if err == errClosed {
+		return nil
+	}
+	return err
+}
+
+func (r *resource) retire() {
+	r.isClosed = true
+	r.site.forget(r)
+}
+
+// admit gives a server its link, in place of one that it may have had.
+func (r *resource) admit(c *session, hello *link.Hello) error {
+	return r.do(func() error {
+		err := c.agree(hello)
+		if err == nil {
+			err = r.follow(c, hello.Resource)
+		}
+		if err != nil {
+			if r.weight == 0 {
+				r.retire() // A caller who is turned away leaves nothing behind.
+			}
+			return err
+		}
+		r.voter.connect(c)
+		return nil
+	})
+}
+
+// follow takes a server's description. The resource has the servers that this server or another one with a link names,
+// and the volumes that any of them has named last. So a change takes full effect when all servers have made it.
+func (r *resource) follow(c *session, said *link.Resource) error {
+	if err := said.Check(c.id.Node); err != nil {
+		return err
+	}
+	if len(r.stored.Servers) > 0 && said.Witness != r.stored.Node {
+		return fmt.Errorf("it gives the witness the node-id %d, and the resource is registered with %d", said.Witness, r.stored.Node)
+	}
+	servers := said.Servers
+	if r.voter != nil {
+		servers |= r.voter.serversNamedWithout(c.id.Node)
+	}
+	next := registration{Name: said.Name, Node: said.Witness, Servers: map[uint8]server{}}
+	maps.Copy(next.Servers, r.stored.Servers)
+	maps.DeleteFunc(next.Servers, func(node uint8, _ server) bool { return servers&(1<<node) == 0 })
+	next.Servers[c.id.Node] = serverOf(c, said)
+	before := r.stored.volumes()
+	if err := r.store(next, servers); err != nil {
+		return err
+	}
+	c.said = said
+	if r.voter == nil {
+		r.voter = newVoter(r, said)
+	}
+	r.voter.configure(said, servers, before)
+	return nil
+}
+
+func serverOf(c *session, said *link.Resource) (s server) {
+	for _, v := range said.Volumes {
+		s.Volumes = append(s.Volumes, v.Number)
+	}
+	if source := sourceOf(c.tcp); source.IsValid() && source == said.Address.Addr().Unmap() {
+		s.Address = netip.AddrPortFrom(source, said.Address.Port())
+	}
+	return s
+}
+
+// store writes a registration if it is new, and if the site has room for it.
+func (r *resource) store(next registration, servers uint32) error {
+	more := weightOf(&next, servers) - r.weight
+	if !r.site.reserve(more) {
+		return link.ErrFull
+	}
+	old, _ := registrationFile.Encode(r.stored) // Whatever was read or written can be encoded.
+	text, err := registrationFile.Encode(next)
+	if err == nil && !bytes.Equal(text, old) {
+		r.site.stores <- struct{}{}
+		err = registrationFile.WriteBytes(r.path(), text)
+		<-r.site.stores
+	}
+	if err != nil && (more > 0 || !slices.Equal(next.volumes(), r.stored.volumes())) { // A full disk still takes the votes that it has.
+		r.site.reserve(-more)
+		return fmt.Errorf("%w: %w", link.ErrCannotStore, err)
+	}
+	r.weight += more
+	r.adopt(next)
+	return nil
+}
+
+// serve passes on what a server sends, until its link ends.
+func (r *resource) serve(c *session) {
+	var err error
+	for err == nil {
+		var frame link.Channel
+		if frame, c.room, err = link.ReadFrame(c.secure, c.room); err != nil {
+			break
+		}
+		cost := 0
+		err = r.do(func() (err error) {
+			cost, err = r.take(c, frame, c.room)
+			return err
+		})
+		r.site.pay(cost)
+	}
+	_ = r.do(func() error { // A resource that is closed has ended its links.
+		if r.voter != nil {
+			r.voter.lose(c, err)
+		}
+		return nil
+	})
+	c.awaitSender()
+}
+
+// take handles a frame, and returns what it has cost, in packets.
+func (r *resource) take(c *session, frame link.Channel, body []byte) (cost int, err error) {
+	if r.voter == nil || r.voter.sessionOf(c.id.Node) != c {
+		return 1, nil // The link has been ended, and the server has yet to notice.
+	}
+	if frame != link.Message {
+		return r.voter.receive(c, frame, body)
+	}
+	var said link.Resource
+	if err := json.Unmarshal(body, &said); err != nil {
+		return messageCost, err
+	}
+	err = r.follow(c, &said)
+	if _, lacksRoom := errors.AsType[link.Refusal](err); lacksRoom { // The volumes that the resource has keep their vote.
+		r.log.Warn().Err(err).Msg("the witness cannot follow a change of the resource")
+		return messageCost, nil
+	}
+	return messageCost, err
+}

@@ -1,0 +1,173 @@
+package witness
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/urbd/urbd/internal/witness/link"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// features are those that a witness offers. Without wire.FFLooks it is sent no notes, which may tell of a site's affairs.
+const features = wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind |
+	wire.FFFindings | wire.FFRecord | wire.FFCounters
+
+// neededFeatures are those without which there is no vote to give.
+const neededFeatures = wire.FFStanding | wire.FFRecord
+
+const (
+	// mostUnsent is how many bytes may wait for a server that takes nothing, beyond what TCP holds.
+	mostUnsent = 128 << 10
+
+	// linger is how long a server gets to take the last packets of a link that has been ended, and to close.
+	linger = time.Second
+)
+
+// A session is the witness's end of one link. The lock of its resource guards it, except for the sender's part.
+type session struct {
+	id          link.ID
+	tcp, secure net.Conn
+	level       wire.Level
+	said        *link.Resource // The server's last description.
+
+	room     []byte    // For a frame. It belongs to the goroutine that reads.
+	received [2][]byte // The beginning of the next packet, by link.Channel.
+
+	mu        sync.Mutex
+	unsent    []byte
+	isSending bool
+	isEnded   bool
+	sender    sync.WaitGroup
+}
+
+func newSession(id link.ID, tcp, secure net.Conn) *session {
+	return &session{id: id, tcp: tcp, secure: secure}
+}
+
+// agree finds the level that both ends speak.
+func (c *session) agree(hello *link.Hello) error {
+	c.level = wire.Level{Version: link.Version, Features: hello.Features & features}
+	if hello.Version < link.Version || c.level.Features&neededFeatures != neededFeatures {
+		return errors.New("its daemon keeps no votes")
+	}
+	return nil
+}
+
+// welcome tells the server that its link is up. From then on the core's pings find out whether the server is there.
+func (c *session) welcome() {
+	_ = c.tcp.SetDeadline(time.Time{}) // It fails only for a closed socket.
+	c.queue(link.MessageFrame(link.Welcome{Version: c.level.Version, Features: c.level.Features}))
+}
+
+var streams = [...]wire.Stream{link.Data: wire.Data, link.Control: wire.Control}
+
+// errBulkData ends a link before the witness has stored a byte of a volume.
+var errBulkData = errors.New("a packet with data of a volume has come, and a witness takes none")
+
+// parse adds a frame's body to its stream, and gives take each packet that is whole. take must not keep the packet.
+func (c *session) parse(frame link.Channel, body []byte, take func(wire.Stream, *wire.Packet) error) error {
+	rest := body
+	if len(c.received[frame]) > 0 {
+		rest = append(c.received[frame], body...)
+	}
+	var p wire.Packet
+	for {
+		n, err := c.decode(rest, streams[frame], &p)
+		if err == wire.ErrShort {
+			c.received[frame] = slices.Clone(rest)
+			return nil
+		}
+		if err == nil {
+			err = take(streams[frame], &p)
+		}
+		if err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+}
+
+// decode reads the packet at the start of b, and returns its length.
+func (c *session) decode(b []byte, s wire.Stream, p *wire.Packet) (int, error) {
+	h, err := wire.DecodeHeader(b, c.level, s)
+	if err != nil {
+		return 0, err
+	}
+	n, err := c.level.FixedLen(h)
+	end := int(h.Len) + n
+	switch {
+	case err != nil:
+		return 0, err
+	case uint32(n) != h.Length:
+		return 0, errBulkData
+	case len(b) < end:
+		return 0, wire.ErrShort
+	}
+	return end, wire.DecodeFixed(h, b[h.Len:end], n, c.level, p)
+}
+
+// send queues a packet. It never waits.
+func (c *session) send(s wire.Stream, p *wire.Packet) {
+	if p.DataLen != 0 {
+		panic(fmt.Sprintf("witness: packet %v has data", p.Code))
+	}
+	var packet, frame [256]byte
+	c.queue(link.AppendFrame(frame[:0], link.Channel(slices.Index(streams[:], s)), p.Append(packet[:0], c.level)))
+}
+
+func (c *session) queue(frame []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.unsent) > mostUnsent {
+		_ = c.tcp.Close() // The goroutine that reads then ends the link.
+		return
+	}
+	c.unsent = append(c.unsent, frame...)
+}
+
+// flush has what is queued sent. The sender lives only while it has work, so an idle link has one goroutine.
+func (c *session) flush() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.isSending && (len(c.unsent) > 0 || c.isEnded) {
+		c.isSending = true
+		c.sender.Go(c.sendAll)
+	}
+}
+
+func (c *session) sendAll() {
+	for {
+		c.mu.Lock()
+		batch, isEnded := c.unsent, c.isEnded
+		c.unsent, c.isSending = nil, len(batch) > 0 || isEnded
+		c.mu.Unlock()
+		if len(batch) == 0 {
+			if half, ok := c.secure.(interface{ CloseWrite() error }); ok && isEnded {
+				_ = half.CloseWrite() // The deadline ends the connection anyway.
+			}
+			return
+		}
+		if _, err := c.secure.Write(batch); err != nil {
+			_ = c.tcp.Close()
+		}
+	}
+}
+
+// end sends what is queued, and then the end of the link. It never waits.
+func (c *session) end() {
+	c.mu.Lock()
+	c.isEnded = true
+	c.mu.Unlock()
+	_ = c.tcp.SetDeadline(time.Now().Add(linger)) // It fails only for a closed socket.
+	c.flush()
+}
+
+// abort ends the link at once.
+func (c *session) abort() { _ = c.tcp.Close() }
+
+// awaitSender may be called when the resource has let go of the session.
+func (c *session) awaitSender() { c.sender.Wait() }

@@ -1,0 +1,207 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/internal/witness/link"
+)
+
+// DefaultSiteLimit is how many volumes a site may have unless the operator says otherwise.
+const DefaultSiteLimit = 1000
+
+// Config is what a witness needs.
+type Config struct {
+	Folder    Folder
+	SiteLimit int // Zero stands for DefaultSiteLimit.
+	Log       zerolog.Logger
+}
+
+// A Witness serves the sites of one folder.
+type Witness struct {
+	Config
+	lock     *os.File
+	lobby    lobby
+	tasks    sync.WaitGroup
+	strayLog zerolog.Logger // For what anybody can cause.
+
+	life context.Context
+	end  context.CancelFunc
+
+	reloading sync.Mutex
+	loaded    fs.FileInfo // Of the file of the sites, when it was last read.
+
+	mu    sync.Mutex
+	sites map[link.Number]*site
+}
+
+// Open takes the folder, which no other witness may use meanwhile, and reads it.
+func Open(c Config) (*Witness, error) {
+	c.SiteLimit = cmp.Or(c.SiteLimit, DefaultSiteLimit)
+	lock, err := c.Folder.lock("witness.lock", unix.LOCK_EX|unix.LOCK_NB)
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		return nil, fmt.Errorf("another witness runs with the folder %s. One witness serves all sites, and 'urbd witness token SITE' adds one", c.Folder)
+	} else if err != nil {
+		return nil, err
+	}
+	w := &Witness{Config: c, lock: lock, sites: map[link.Number]*site{}, lobby: lobby{seats: lobbySeats(), parties: map[partyKey]*party{}},
+		strayLog: c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})}
+	w.life, w.end = context.WithCancel(context.Background())
+	if err := w.reload(); err != nil {
+		w.Close()
+		return nil, err
+	}
+	return w, nil
+}
+
+// lobbySeats leaves most descriptors to the links.
+func lobbySeats() int {
+	limit := unix.Rlimit{Cur: 1024}
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // Without an answer, the usual limit is assumed.
+	return int(min(1024, limit.Cur/4+1))
+}
+
+// Close ends all links, and gives the folder up. Serve must have returned.
+func (w *Witness) Close() {
+	w.end()
+	w.tasks.Wait()
+	for _, s := range w.allSites() {
+		s.stop()
+	}
+	_ = w.lock.Close() // Nothing was written.
+}
+
+// Serve answers callers until ctx ends, and then closes the listener.
+func (w *Witness) Serve(ctx context.Context, ln net.Listener) {
+	context.AfterFunc(ctx, func() { _ = ln.Close() })
+	w.tasks.Go(w.watch)
+	for ctx.Err() == nil {
+		c, err := ln.Accept()
+		if err == nil {
+			seat := w.lobby.enter(c)
+			w.tasks.Go(func() { w.answer(seat, nil) })
+		} else if ctx.Err() == nil {
+			w.strayLog.Error().Err(err).Msg("a caller cannot be accepted. Raise the limit on open files, of which each resource needs two")
+			_ = pause.For(ctx, 100*time.Millisecond)
+		}
+	}
+}
+
+// watch follows the commands that change the sites, and has the sites dial their servers.
+func (w *Witness) watch() {
+	for pause.For(w.life, time.Second) == nil {
+		w.reloadOrComplain()
+		for _, s := range w.allSites() {
+			s.callServers()
+		}
+	}
+}
+
+func (w *Witness) allSites() []*site {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Values(w.sites))
+}
+
+func (w *Witness) site(n link.Number) *site {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.sites[n]
+}
+
+func (w *Witness) reloadOrComplain() {
+	if err := w.reload(); err != nil {
+		w.strayLog.Error().Err(err).Msg("the witness goes on with the sites that it knows, and could not start again")
+	}
+}
+
+// reload reads the file of the sites if that has changed.
+func (w *Witness) reload() error {
+	w.reloading.Lock()
+	defer w.reloading.Unlock()
+	info, _ := os.Stat(w.Folder.sitesPath()) // Reading the file reports the error.
+	if old := w.loaded; info != nil && old != nil && os.SameFile(info, old) && info.ModTime().Equal(old.ModTime()) && info.Size() == old.Size() {
+		return nil
+	}
+	entries, err := w.Folder.sites()
+	isLost := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isLost {
+		return err
+	}
+	sites := map[link.Number]*site{}
+	for _, e := range entries {
+		s := w.site(e.token.Site())
+		if s == nil {
+			if s, err = w.openSite(e); err != nil {
+				return err
+			}
+		}
+		s.setCalls(e.Calls)
+		sites[s.number] = s
+	}
+	before := w.allSites()
+	w.mu.Lock()
+	w.sites, w.loaded = sites, info
+	w.mu.Unlock()
+	for _, s := range before {
+		if sites[s.number] == nil {
+			w.drop(s, isLost)
+		}
+	}
+	return nil
+}
+
+// drop stops a site that is no longer in the folder. After the loss of the folder the witness could go on until its next
+// start. It does not, so that the servers tell of the loss while they are both well.
+func (w *Witness) drop(s *site, isLost bool) {
+	s.stop()
+	if isLost {
+		s.log.Error().Msg("the folder has lost the site. Make a new token with 'urbd witness token SITE', and give it to 'urbdadm apply --witness' there")
+		return
+	}
+	s.log.Info().AnErr("error", os.RemoveAll(w.Folder.ofSite(s.number))).Msg("the token is revoked")
+}
+
+// answer serves a connection until it ends, whichever end has dialed. linked is nil, or is told when a link is up.
+func (w *Witness) answer(c *caller, linked func(link.ID)) {
+	defer c.conn.Close()
+	defer w.lobby.leave(c)
+	defer context.AfterFunc(w.life, func() { _ = c.conn.Close() })()
+	_ = c.conn.SetDeadline(time.Now().Add(link.Patience)) // It fails only for a closed socket.
+	id, err := link.ReadID(c.conn)
+	if err != nil {
+		return
+	}
+	s := w.site(id.Site)
+	if s == nil {
+		w.reloadOrComplain() // The token may have been made a moment ago.
+		s = w.site(id.Site)
+	}
+	if s == nil {
+		w.strayLog.Warn().Stringer("from", sourceOf(c.conn)).Msg("a caller has a token that this witness does not know")
+		link.TurnAway(c.conn)
+		return
+	}
+	w.lobby.promote(c)
+	if secure, err := link.Admit(c.conn, s.token.Key(id.Resource, id.Node)); err == nil {
+		s.serve(newSession(id, c.conn, secure), func() {
+			w.lobby.leave(c)
+			if linked != nil {
+				linked(id)
+			}
+		})
+	}
+}
