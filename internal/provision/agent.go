@@ -31,8 +31,9 @@ const (
 
 // agent does the steps of one run on one node.
 type agent struct {
-	self   string  // the path of urbdadm
-	job    request // of the survey
+	self   string       // the path of urbdadm
+	only   *Confinement // It is nil for an administrator's run.
+	job    request      // of the survey
 	survey *survey
 	ports  []int // of the other resources in the configuration
 
@@ -42,13 +43,13 @@ type agent struct {
 	targets  []restore.Target
 }
 
-// Serve answers the requests of Run until in ends.
-func Serve(in io.Reader, out io.Writer) error {
+// Serve answers the requests of Run until in ends. only may be nil.
+func Serve(in io.Reader, out io.Writer, only *Confinement) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	a := &agent{self: self}
+	a := &agent{self: self, only: only}
 	return remote.Serve(in, out, func(q *request) (r reply) {
 		if err := a.do(q, &r); err != nil {
 			r.Error = err.Error()
@@ -58,6 +59,9 @@ func Serve(in io.Reader, out io.Writer) error {
 }
 
 func (a *agent) do(q *request, r *reply) (err error) {
+	if err := a.only.check(q); err != nil {
+		return err
+	}
 	switch {
 	case q.Version == changeVersion && q.Change != nil:
 		r.Change = &changeReply{}
@@ -153,6 +157,9 @@ func (a *agent) bringUp() error {
 
 // startDaemon starts the urbd that lies beside urbdadm, in a session of its own.
 func (a *agent) startDaemon() error {
+	if a.only != nil { // It would live and end with the container of whoever has started this agent.
+		return errors.New("urbd does not run on this node. Run it there first")
+	}
 	log, err := os.OpenFile(daemonLog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
 	if err != nil {
 		return err

@@ -64,7 +64,7 @@ func commonTo(lists []config.List) config.List {
 func withCarried(own []string, section config.Section, carried []config.Setting) []string {
 	lines := slices.Clone(own)
 	for _, s := range carried {
-		if s.Option.Section != section || slices.Contains(own, s.Statement()) {
+		if s.Option.Section != section || slices.Contains(lines, s.Statement()) {
 			continue
 		}
 		if i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, s.Option.Name+" ") }); i > 0 && lines[i-1][0] == '#' {

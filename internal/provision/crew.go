@@ -165,7 +165,7 @@ func (c *crew) findLead() error {
 	if err != nil {
 		return err
 	}
-	if c.find(here) == nil && (os.Geteuid() == 0 || len(c.all) == 0) {
+	if c.find(here) == nil && !remote.HasRelay() && (os.Geteuid() == 0 || len(c.all) == 0) {
 		p, err := c.contact(here, nil)
 		switch {
 		case err != nil:

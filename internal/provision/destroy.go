@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/urbd/urbd/control"
+	"github.com/urbd/urbd/control/genl"
 	"github.com/urbd/urbd/internal/cli/terminal"
 )
 
@@ -14,13 +16,18 @@ type Destruction struct {
 	Resource string
 	Wipe     bool     // The data are overwritten.
 	Without  []string // These nodes are gone for good.
+	OnlyHere bool     // No other node is asked or changed.
 }
 
 // Destroy undoes init on all nodes of a resource. The error says whether anything was changed.
 func Destroy(what Destruction, mode Mode, std Streams) error {
 	c := &crew{resource: what.Resource, stderr: std.Err, absent: what.Without}
 	defer c.close()
-	nodes, err := c.nodesToDestroy()
+	find := c.nodesToDestroy
+	if what.OnlyHere {
+		find = c.thisNodeToDestroy
+	}
+	nodes, err := find()
 	if err != nil {
 		return unchanged(err)
 	}
@@ -66,6 +73,21 @@ func (c *crew) nodesToDestroy() (nodes []*participant, err error) {
 	}
 	nodes = append(nodes, c.lead)
 	return nodes, c.checkUnused(nodes)
+}
+
+// thisNodeToDestroy returns this machine alone, unless a Primary relies on it.
+func (c *crew) thisNodeToDestroy() ([]*participant, error) {
+	if err := c.findLead(); err != nil {
+		return nil, err
+	}
+	if err := c.lock(); err != nil {
+		return nil, err
+	}
+	isPrimary := func(k *control.Connection) bool { return isConnected(k) && k.Info.Role == genl.RolePrimary }
+	if names := c.lead.peerNames(isPrimary); len(names) > 0 {
+		return nil, fmt.Errorf("%s is Primary, and replicates to this node. Run 'urbdadm apply %s' with the nodes that shall stay", names[0], c.resource)
+	}
+	return c.all, c.checkUnused(c.all)
 }
 
 func (c *crew) checkUnused(nodes []*participant) error {

@@ -22,15 +22,16 @@ type blockDevice struct {
 	busy   bool // Somebody else has claimed it, and it is open for reading only.
 }
 
-// openDisk claims a block device. If somebody else has, it is opened for reading.
-func openDisk(path string, mode int) (*blockDevice, error) {
+// openDisk claims a block device. If somebody else has, it is opened for reading. A regular file will do only
+// with mayBeFile: nobody claims one, and a mistyped name below /dev may be one.
+func openDisk(path string, mode int, mayBeFile bool) (*blockDevice, error) {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, fmt.Errorf("%s does not exist; 'lsblk' lists the disks", path)
 	case err != nil:
 		return nil, err
-	case info.Mode().Type() != os.ModeDevice:
+	case info.Mode().Type() != os.ModeDevice && !(mayBeFile && info.Mode().IsRegular()):
 		return nil, fmt.Errorf("%s is no block device; 'lsblk' lists the disks", path)
 	}
 	d := &blockDevice{}
@@ -42,7 +43,7 @@ func openDisk(path string, mode int) (*blockDevice, error) {
 		return nil, err
 	}
 	end, err := d.Seek(0, io.SeekEnd)
-	if err == nil {
+	if err == nil && !info.Mode().IsRegular() {
 		d.sector, err = unix.IoctlGetInt(int(d.Fd()), unix.BLKSSZGET)
 	}
 	if err == nil { // The daemon writes past the page cache.

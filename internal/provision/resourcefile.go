@@ -64,6 +64,7 @@ func (p *plan) configText() string {
 	if p.start != nil {
 		carried = p.start.carried
 	}
+	carried = slices.Concat(carried, p.spec.Options)
 	section := func(kind config.Section, own ...string) {
 		if lines := withCarried(own, kind, carried); len(lines) > 0 {
 			line("\t%v {\n\t\t%s\n\t}", kind, strings.Join(lines, "\n\t\t"))

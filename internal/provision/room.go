@@ -133,7 +133,7 @@ func coarsen(v volume, need uint64, isTrial bool) (uint32, error) {
 	if isTrial {
 		mode = os.O_RDONLY
 	}
-	dev, err := openDisk(v.Disk, mode)
+	dev, err := openDisk(v.Disk, mode, false)
 	if err != nil {
 		return 0, err
 	}

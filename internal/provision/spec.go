@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/replication/md"
 )
@@ -19,6 +20,8 @@ type Spec struct {
 	Nodes    []*Node
 	Port     int // 0: the first that is free on all nodes
 	Minor    int // -1: the first that is free on all nodes
+
+	Options []config.Setting // For init. They win over its own, and over those of a backup.
 
 	Overwritten []string // For apply without Nodes: the hosts of the file whose new disks may hold data.
 
@@ -241,4 +244,24 @@ func (s *Spec) SetAddress(arg string) error {
 		}
 	}
 	return fmt.Errorf("%q is not HOST:ADDRESS: write a node of the command line and an IP address, as in alpha:192.0.2.1", arg)
+}
+
+var optionValue = pattern.Lazy(`^[A-Za-z0-9_.-]+$`)
+
+// SetOption takes NAME=VALUE for an option of the sections options, net and disk.
+func (s *Spec) SetOption(arg string) error {
+	name, value, _ := strings.Cut(arg, "=")
+	for _, section := range []config.Section{config.SectionOptions, config.SectionNet, config.SectionDisk} {
+		o := config.Find(section, name)
+		if o == nil || o.Name == "shared-secret" || !optionValue().MatchString(value) {
+			continue
+		}
+		setting := config.Setting{Option: o, Value: value}
+		if _, err := config.Parse(arg, fmt.Appendf(nil, "common { %v { %s } }", section, setting.Statement())); err != nil {
+			return err
+		}
+		s.Options = append(s.Options, setting)
+		return nil
+	}
+	return fmt.Errorf("%q is not NAME=VALUE: name an option of the sections options, net or disk other than shared-secret, as in auto-promote=no", arg)
 }

@@ -221,10 +221,10 @@ func (a *agent) openDisks(mode int) (d nodeDisks, err error) {
 		return d, fmt.Errorf("%s and %s are the same device: choose another meta disk", a.job.Disk, a.job.MetaDisk)
 	}
 	if a.job.Disk != "" {
-		d.data, err = openDisk(a.job.Disk, mode)
+		d.data, err = openDisk(a.job.Disk, mode, a.only != nil)
 	}
 	if err == nil && a.job.MetaDisk != "" {
-		if d.meta, err = openDisk(a.job.MetaDisk, mode); err != nil {
+		if d.meta, err = openDisk(a.job.MetaDisk, mode, false); err != nil {
 			d.close()
 		}
 	}

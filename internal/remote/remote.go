@@ -41,7 +41,7 @@ func isThisMachine(host string) bool {
 // Open starts "urbdadm verb" on a host, which may be written as user@host.
 func Open(host, verb string, stderr io.Writer) (s *Session, err error) {
 	name := host[strings.LastIndexByte(host, '@')+1:]
-	s = &Session{Host: host, IsLocal: isThisMachine(name) && os.Geteuid() == 0}
+	s = &Session{Host: host, IsLocal: isThisMachine(name) && os.Geteuid() == 0 && !HasRelay()}
 	if s.IsLocal {
 		self, err := os.Executable()
 		if err != nil {
@@ -96,6 +96,8 @@ func (s *Session) Ask(request, reply any) error {
 func (s *Session) lost() error {
 	err := s.Close()
 	switch {
+	case errors.Is(err, ErrNoSSH) && HasRelay():
+		return fmt.Errorf("%s: %w. Bring that node back", s.Host, err)
 	case errors.Is(err, ErrNoSSH):
 		return fmt.Errorf("%s: %w. 'ssh %[1]s true' has to work from here, as root", s.Host, err)
 	case errors.Is(err, ErrNoUrbdadm):

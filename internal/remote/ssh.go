@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +30,13 @@ func Unattended(connect time.Duration) Manner {
 	return Manner{[]string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%d", connect/time.Second)}}
 }
 
+// RelayEnv names a program, with its first arguments, that takes the place of ssh. It gets the host and the arguments of
+// urbdadm as further ones, and exits with 255 if it does not reach the host.
+const RelayEnv = "URBD_RELAY"
+
+// HasRelay reports whether a relay leads to the nodes. Only it knows their names then, and this machine is none of them.
+func HasRelay() bool { return strings.TrimSpace(os.Getenv(RelayEnv)) != "" }
+
 // SSH returns the command that runs urbdadm with args on a host, which may be written as user@host. No shell takes an
 // argument for anything but one word. The end of ctx kills ssh.
 func SSH(ctx context.Context, host string, manner Manner, args ...string) Command {
@@ -38,6 +47,9 @@ func SSH(ctx context.Context, host string, manner Manner, args ...string) Comman
 	// The login shell may be of any kind, so all that it does is to start sh.
 	words := append(append([]string{"-T"}, manner.options...), "--", host, "sh -c "+Quote(script))
 	ssh := exec.CommandContext(ctx, "ssh", words...)
+	if relay := strings.Fields(os.Getenv(RelayEnv)); len(relay) > 0 {
+		ssh = exec.CommandContext(ctx, relay[0], slices.Concat(relay[1:], []string{host}, args)...)
+	}
 	ssh.WaitDelay = time.Second // A master of shared connections outlives ssh, and may keep its output open.
 	return Command{ssh, &lastWords{}}
 }
@@ -66,7 +78,7 @@ func (c Command) Start() error {
 	}
 	c.said.next, c.Stderr = c.Stderr, c.said
 	err := c.Cmd.Start()
-	if errors.Is(err, exec.ErrNotFound) {
+	if errors.Is(err, exec.ErrNotFound) && !HasRelay() {
 		return errors.New("the program ssh was not found here. Install it")
 	}
 	return err
@@ -102,7 +114,7 @@ func (e exitError) Error() string {
 	switch {
 	case e.Is(ErrNoUrbdadm):
 		return ErrNoUrbdadm.Error()
-	case e.Is(ErrNoSSH):
+	case e.Is(ErrNoSSH) && !HasRelay():
 		what = ErrNoSSH.Error()
 	}
 	return strings.TrimSuffix(what+": "+e.reason, ": ")

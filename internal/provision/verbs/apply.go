@@ -33,6 +33,7 @@ var destroyVerb = verb.Verb{Name: "destroy", Run: run(command.destroyResource),
 	Options: []verb.Option{
 		{Name: "wipe", Arg: getopt.None, Help: "Overwrite the data on all disks with zeroes."},
 		{Name: "without", Arg: getopt.Required, Help: "Leave out this HOST, which is gone for good."},
+		{Name: "only-here", Arg: getopt.None, Help: "Clean only this node, and ask no other. It is for a node that the others have dropped, or that is cleaned in turn with them."},
 		yes,
 	}}
 
@@ -72,7 +73,7 @@ func (c command) destroyResource() int {
 	if err != nil {
 		return c.UsageError(err)
 	}
-	what := provision.Destruction{Resource: spec.Resource, Wipe: c.Has("wipe"), Without: c.All("without")}
+	what := provision.Destruction{Resource: spec.Resource, Wipe: c.Has("wipe"), Without: c.All("without"), OnlyHere: c.Has("only-here")}
 	if err := provision.Destroy(what, c.planMode(), c.streams()); err != nil {
 		return c.Report(err)
 	}

@@ -3,6 +3,7 @@ package verbs
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/urbd/urbd/internal/backup"
 	"github.com/urbd/urbd/internal/cli/getopt"
@@ -22,6 +23,7 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to replicate over that IP address, and not over the one that ssh uses."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
 		{Name: "minor", Arg: getopt.Required, Help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
+		{Name: "option", Arg: getopt.Required, Help: "Give NAME=VALUE to write an option of the sections options, net or disk into the file."},
 		{Name: "from", Arg: getopt.Required, Help: "Restore the newest state of the backup in this [HOST:]FOLDER, and take over its options and its service, which stays off. Name a node once for each volume."},
 		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
 		{Name: "data-only", Arg: getopt.None, Help: "With --from, leave out the options, the handlers and the service that the state holds."},
@@ -30,7 +32,10 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 	}}
 
 var initNodeVerb = verb.Verb{Name: "init-node", IsExpert: true, Run: run(command.initNode),
-	Help: "do one node's part of init, apply or destroy, which run this command through ssh", Example: "init-node"}
+	Help: "do one node's part of init, apply or destroy, which run this command through ssh", Example: "init-node",
+	Options: []verb.Option{
+		{Name: "only", Arg: getopt.Required, Help: "Give RESOURCE:DISK to refuse every other resource and disk, and all handlers. The disk may be a file, and no daemon is started."},
+	}}
 
 func (c command) initResource() int {
 	spec, err := c.initSpec()
@@ -102,6 +107,8 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 			err = spec.SetMetaDisk(p.Value)
 		case "address":
 			err = spec.SetAddress(p.Value)
+		case "option":
+			err = spec.SetOption(p.Value)
 		case "port":
 			spec.Port, err = verb.NumberWithin(p.Value, 1, 65535)
 		case "minor":
@@ -115,7 +122,12 @@ func (c command) readNodeOptions(spec *provision.Spec) (err error) {
 }
 
 func (c command) initNode() int {
-	if err := provision.Serve(c.In, c.Out); err != nil {
+	var only *provision.Confinement
+	if c.Has("only") {
+		resource, disk, _ := strings.Cut(c.Last("only"), ":")
+		only = &provision.Confinement{Resource: resource, Disk: disk}
+	}
+	if err := provision.Serve(c.In, c.Out, only); err != nil {
 		return c.Refuse(verb.ExitExecute, err, "Run 'urbdadm init' instead.")
 	}
 	return 0
