@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/urbd/urbd/ublk/ublktest"
@@ -30,6 +31,9 @@ type play struct {
 
 // inside measures everything that was asked for.
 func inside(ctx context.Context, o options) error {
+	if strings.HasPrefix(o.run, slowPrefix) {
+		return slowInside(ctx, o)
+	}
 	m := &play{ctx: ctx, o: o, results: &results{Rounds: o.rounds, Time: o.time, SizeMB: o.sizeMB, Nine: o.nine, Release: o.release}}
 	if err := try(ctx, "modprobe", "-a", "ublk_drv", "loop"); err != nil {
 		return err
@@ -86,12 +90,12 @@ func (m *play) setup(medium string) error {
 		}
 	}
 	if m.wants("drbd") {
-		if m.drbd, err = newKernelPair(m.ctx, "/tmp/drbd", m.o.mask, disks[1:3]); err != nil {
+		if m.drbd, err = newKernelPair(m.ctx, pairConfig{disks: disks[1:3], mask: m.o.mask}); err != nil {
 			return err
 		}
 	}
 	if m.wants("urbd") {
-		if m.urbd, err = newURBDPair(m.ctx, m.o.play, "/tmp/urbd", m.o.mask, disks[3:5]); err != nil {
+		if m.urbd, err = newURBDPair(m.ctx, m.o.play, pairConfig{disks: disks[3:5], mask: m.o.mask}); err != nil {
 			return err
 		}
 	}

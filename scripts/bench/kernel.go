@@ -16,8 +16,9 @@ const setup84 = "/usr/lib/drbd/drbdsetup-84"
 
 // newKernelPair brings both nodes up, UpToDate, the first one Primary. Its disks have
 // to hold the same data.
-func newKernelPair(ctx context.Context, path, mask string, disks []string) (*kernelPair, error) {
-	p := &kernelPair{pairConfig{path: path, res: "drbd", port: 7701, minor: 1, disks: disks, mask: mask}}
+func newKernelPair(ctx context.Context, c pairConfig) (*kernelPair, error) {
+	c.path, c.res, c.port, c.minor = "/tmp/drbd", "drbd", 7701, 1
+	p := &kernelPair{c}
 	if err := p.write("C"); err != nil {
 		return nil, err
 	}

@@ -30,12 +30,12 @@ func (m *play) setupLarge() (err error) {
 		m.loops = append(m.loops, device)
 	}
 	if m.wants("drbd") {
-		if m.drbd, err = newKernelPair(m.ctx, "/tmp/drbd", m.o.mask, m.loops[:2]); err != nil {
+		if m.drbd, err = newKernelPair(m.ctx, pairConfig{disks: m.loops[:2], mask: m.o.mask}); err != nil {
 			return err
 		}
 	}
 	if m.wants("urbd") {
-		m.urbd, err = newURBDPair(m.ctx, m.o.play, "/tmp/urbd", m.o.mask, m.loops[2:])
+		m.urbd, err = newURBDPair(m.ctx, m.o.play, pairConfig{disks: m.loops[2:], mask: m.o.mask})
 	}
 	return err
 }

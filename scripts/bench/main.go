@@ -13,6 +13,10 @@
 // Figures are medians over the rounds. Those of different runs can't be compared,
 // ratios within a run can.
 //
+// Both on the slow disks and links of package slow, in a guest of their own:
+//
+//	go run ./scripts/bench -run slow/
+//
 // What a real clock says, beside QEMU's replication in user space, is TestNative's:
 //
 //	go run ./scripts/bench -native
@@ -24,12 +28,15 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/urbd/urbd/scripts/test/native/fault"
 	"github.com/urbd/urbd/ublk/uring"
 )
 
@@ -63,6 +70,7 @@ type options struct {
 func init() { runtime.LockOSThread() }
 
 func main() {
+	fault.Main()
 	var o options
 	flag.StringVar(&o.run, "run", ".", "only what matches this `regexp` of MEDIUM/PROTOCOL/WORKLOAD, as ram/C/randwrite-4k-QD32, or of slow/COLUMN/ROW, as slow/ssd/commit")
 	flag.StringVar(&o.subjects, "subjects", ".", "only subjects that match this `regexp`: drbd, urbd, raw, ublk-null, ublk-null-c, ublk-disk, ublk-pair-c")
@@ -85,6 +93,14 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "`directory` for the disks of -native, on the medium that counts")
 	flag.StringVar(&o.play, "play", "", "internal: measure, with the programs in this `directory`")
 	flag.Parse()
+	if _, err := regexp.Compile(o.run); err != nil {
+		fmt.Fprintln(os.Stderr, "bench: -run:", err)
+		os.Exit(2)
+	}
+	if wanted := o.slow(); strings.HasPrefix(o.run, slowPrefix) && !wanted.WantsAny() {
+		fmt.Fprintf(os.Stderr, "bench: -run %s matches no cell; docs/internals/performance.md lists the columns and rows\n", o.run)
+		os.Exit(2)
+	}
 	if o.release != "" {
 		o.nine, o.subjects = true, "urbd"
 	}

@@ -20,8 +20,25 @@ const disksOf = 5
 // releaseDir is the folder, beside this tree's programs, that has those of -release.
 const releaseDir = "release"
 
-// outside builds the programs, has a guest measure and writes what came of it.
+var guestPrograms = []string{"./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta", "./scripts/bench"}
+
+// outside has guests measure what -run asks for. If that is everything, the slow disks and links come first.
 func outside(ctx context.Context, o options) error {
+	if strings.HasPrefix(o.run, slowPrefix) {
+		return slowOutside(ctx, o)
+	}
+	if o.run == "." && !o.nine {
+		all := o
+		all.run = slowPrefix
+		if err := slowOutside(ctx, all); err != nil {
+			return err
+		}
+	}
+	return fastOutside(ctx, o)
+}
+
+// fastOutside builds the programs, has a guest measure on disks without delays, and writes what came of it.
+func fastOutside(ctx context.Context, o options) error {
 	var shares []string
 	if o.nine && o.release == "" {
 		if shares = []string{os.Getenv(modules9Env)}; shares[0] == "" {
@@ -37,7 +54,7 @@ func outside(ctx context.Context, o options) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	if err := gotool.Build(ctx, work, "./cmd/urbd", "./cmd/urbdadm", "./cmd/urbdsetup", "./cmd/urbdmeta", "./scripts/bench"); err != nil {
+	if err := gotool.Build(ctx, work, guestPrograms...); err != nil {
 		return err
 	}
 	if err := buildC(ctx, work); err != nil {
@@ -50,16 +67,8 @@ func outside(ctx context.Context, o options) error {
 	}
 	var host busyness
 	host.begin()
-	r, err := vm.Run(ctx, vm.Config{
-		Args: []string{"sh", "-c", "mkdir /tmp/bench && cp -r /result/* /tmp/bench/ 2>/dev/null; exec " + guestCommand(o)},
-		CPUs: o.cpus, MemMB: o.mem, Accel: o.accel, Timeout: o.timeout, Result: work, Disks: virtioDisks(o), Shares: shares,
-		Stdout: os.Stdout, Stderr: os.Stderr, Say: func(f string, a ...any) { fmt.Fprintf(os.Stderr, f+"\n", a...) },
-	})
-	if err != nil {
+	if err := runGuest(ctx, o, vm.Config{CPUs: o.cpus, Accel: o.accel, Result: work, Disks: virtioDisks(o), Shares: shares}); err != nil {
 		return err
-	}
-	if r.Status != 0 {
-		return fmt.Errorf("the guest's part ended with status %d", r.Status)
 	}
 	res, err := loadResults(filepath.Join(work, resultsFile))
 	if err != nil {
@@ -70,10 +79,22 @@ func outside(ctx context.Context, o options) error {
 	return errors.Join(res.write(out), reportProfiles(work, out))
 }
 
+// runGuest has a guest run this program, with the files that c.Result has.
+func runGuest(ctx context.Context, o options, c vm.Config) error {
+	c.Args = []string{"sh", "-c", "mkdir /tmp/bench && cp -r /result/* /tmp/bench/ 2>/dev/null; exec " + guestCommand(o)}
+	c.MemMB, c.Timeout, c.Stdout, c.Stderr = o.mem, o.timeout, os.Stdout, os.Stderr
+	c.Say = func(f string, a ...any) { fmt.Fprintf(os.Stderr, f+"\n", a...) }
+	r, err := vm.Run(ctx, c)
+	if err == nil && r.Status != 0 {
+		err = fmt.Errorf("the guest's part ended with status %d", r.Status)
+	}
+	return err
+}
+
 // guestCommand is what the guest runs: this program, from memory.
 func guestCommand(o options) string {
-	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -size %d -v=%v -profile=%v -drbd9=%v -release %s -cpu-mask %s",
-		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.release), vm.Quote(o.mask))
+	return fmt.Sprintf("/tmp/bench/bench -play /tmp/bench -run %s -subjects %s -rounds %d -time %v -slow-time %v -unit %v -size %d -v=%v -profile=%v -drbd9=%v -release %s -cpu-mask %s",
+		vm.Quote(o.run), vm.Quote(o.subjects), o.rounds, o.time, o.slowTime, o.unit, o.sizeMB, o.verbose, o.profile, o.nine, vm.Quote(o.release), vm.Quote(o.mask))
 }
 
 func virtioDisks(o options) []vm.Disk {

@@ -99,6 +99,7 @@ type pairConfig struct {
 	disks []string
 	ids   bool   // say node-ids
 	net   string // more of the net section
+	disk  string // more of the disk section
 	mask  string // cpu-mask, "": none
 }
 
@@ -120,8 +121,8 @@ func (p *pairConfig) text(i int, protocol string) string {
 	if p.mask != "" {
 		options = "\toptions { cpu-mask " + p.mask + "; }\n"
 	}
-	return fmt.Sprintf("global { usage-count no; }\nresource %s {\n%s\tnet { protocol %s; %s}\n\tdisk { c-max-rate 4G; }\n%s%s}\n",
-		p.resource(i), options, protocol, p.net, p.host(i, host), p.host(1-i, "peer"))
+	return fmt.Sprintf("global { usage-count no; }\nresource %s {\n%s\tnet { protocol %s; %s}\n\tdisk { c-max-rate 4G; %s}\n%s%s}\n",
+		p.resource(i), options, protocol, p.net, p.disk, p.host(i, host), p.host(1-i, "peer"))
 }
 
 func (p *pairConfig) host(i int, name string) string {

@@ -27,10 +27,10 @@ type urbdPair struct {
 
 // newURBDPair brings both nodes up, UpToDate, the first one Primary. Its disks have
 // to hold the same data.
-func newURBDPair(ctx context.Context, dir, path, mask string, disks []string) (*urbdPair, error) {
-	p := &urbdPair{dir: dir, state: map[string]string{},
-		pairConfig: pairConfig{path: path, res: "urbd", port: 7711, minor: 21, disks: disks, ids: true, mask: mask,
-			net: "tls no; "}} // The kernel that it is compared with sends in clear.
+func newURBDPair(ctx context.Context, dir string, c pairConfig) (*urbdPair, error) {
+	c.path, c.res, c.port, c.minor, c.ids = "/tmp/urbd", "urbd", 7711, 21, true
+	c.net = "tls no; " // The kernel that it is compared with sends in clear.
+	p := &urbdPair{dir: dir, state: map[string]string{}, pairConfig: c}
 	if err := p.write("C"); err != nil {
 		return nil, err
 	}

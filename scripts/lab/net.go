@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -131,6 +132,13 @@ func root(link netlink.Link) netlink.QdiscAttrs {
 func (e Netem) replace(link netlink.Link) error {
 	return netlink.QdiscReplace(netlink.NewNetem(root(link), netlink.NetemQdiscAttrs{
 		Loss: float32(e.Loss), Latency: uint32(e.Delay.Microseconds()), Rate64: uint64(e.MBit) * 1e6 / 8}))
+}
+
+// ApplyTo makes a device of the calling thread's network namespace such a line. Another call changes it, and loses no packet.
+func (e Netem) ApplyTo(device string) error {
+	const unlimited = 1_000_000 // Without a rate, the kernel would keep the one before.
+	e.MBit = cmp.Or(e.MBit, unlimited)
+	return onLink(device, e.replace)
 }
 
 // mend undoes replace.

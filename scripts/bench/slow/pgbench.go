@@ -65,6 +65,7 @@ func MakeDatabase(ctx context.Context, image string) error {
 			pgbench -i -I vp postgres
 			psql -c checkpoint
 			pgbench --show-script tpcb-like 2>&1 | sed -e 1d -e "s/100000 \* :scale/%[4]d/" >root/script'
+		rm -r root/db/base/[14] # Nobody needs the templates.
 		mkfs.ext4 -q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0 -d root %[2]q 256M`, asPostgres, image, branches, accounts)
 	return err
 }

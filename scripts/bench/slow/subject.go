@@ -36,7 +36,7 @@ type Subject struct {
 
 	Play     func(lab.Profile) error
 	Protocol func(string) error                      // It is nil without replication, as is Sent.
-	Sent     func() (int64, error)                   // The bytes that the Primary has sent so far.
+	Sent     func() (int64, error)                   // The bytes that the Primary has sent so far; in a guest, with the peer's answers.
 	OnDevice func(use func(path string) error) error // It lends the volume as a block device.
 }
 

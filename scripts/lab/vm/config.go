@@ -21,7 +21,7 @@ type Config struct {
 
 	CPUs   int           // virtual CPUs, 0 for 2
 	MemMB  int           // memory, 0 for 3072 MiB; three quarters of it hold written files
-	Accel  string        // "tcg" (default), "kvm", or "icount": emulated, each instruction takes 2 ns whatever else this machine does
+	Accel  string        // "tcg" (default), "kvm", or "icount": emulated, each instruction takes 2 ns whatever else this machine does; "icount-warp" also skips idle time
 	Disks  []Disk        // /dev/vda, /dev/vdb ...
 	Shares []string      // directories of the host, writable in the guest under the same path
 	Hung   time.Duration // panic when a task sleeps uninterruptibly for longer, 0 for never

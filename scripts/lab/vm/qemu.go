@@ -55,6 +55,8 @@ func accel(kind string) []string {
 		return []string{"-accel", "kvm", "-cpu", "host"}
 	case "icount":
 		return []string{"-accel", "tcg,thread=single", "-icount", "shift=1", "-cpu", cpu}
+	case "icount-warp":
+		return []string{"-accel", "tcg,thread=single", "-icount", "shift=1,sleep=off", "-cpu", cpu}
 	}
 	return []string{"-accel", "tcg,thread=multi", "-cpu", cpu + ",cx16=off"}
 }
