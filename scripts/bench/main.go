@@ -97,7 +97,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bench: -run:", err)
 		os.Exit(2)
 	}
-	if wanted := o.slow(); strings.HasPrefix(o.run, slowPrefix) && !wanted.WantsAny() {
+	if wanted := o.slow(); strings.HasPrefix(o.run, slowPrefix) && !wanted.WantsAny() && !(o.native && wanted.Run.MatchString(encryptionCell)) {
 		fmt.Fprintf(os.Stderr, "bench: -run %s matches no cell; docs/internals/performance.md lists the columns and rows\n", o.run)
 		os.Exit(2)
 	}

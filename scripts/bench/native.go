@@ -39,7 +39,7 @@ func natively(ctx context.Context, o options) error {
 		}
 	}
 	c := exec.CommandContext(ctx, program, "-test.run=^TestSlow$", "-slow="+o.run, fmt.Sprintf("-time=%v", o.slowTime),
-		fmt.Sprintf("-unit=%v", o.unit), "-out="+out)
+		fmt.Sprintf("-unit=%v", o.unit), fmt.Sprintf("-rounds=%d", o.rounds), "-out="+out)
 	if err := runAloud(c); err != nil || o.run != "." {
 		return err
 	}

@@ -15,17 +15,20 @@ import (
 // slowPrefix begins a -run that asks only for the lab of slow disks and links.
 const slowPrefix = "slow/"
 
+// encryptionCell is what -run has to match for the table of encryption, which only the native bench has.
+const encryptionCell = slowPrefix + "encryption"
+
 // databaseFile is the image with pgbench's tables.
 const databaseFile = "database.img"
 
 // writeSlow prints the tables. It leaves them in dir, beside a file with all figures of each cell.
-func writeSlow(dir, name string, cells slow.Cells) error {
+func writeSlow(dir, name, tables string, cells slow.Cells) error {
 	var all strings.Builder
 	for _, c := range cells {
 		fmt.Fprintln(&all, c)
 	}
-	fmt.Print("\n", cells.Markdown())
-	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name+".md"), []byte(cells.Markdown()), 0o644),
+	fmt.Print("\n", tables)
+	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name+".md"), []byte(tables), 0o644),
 		os.WriteFile(filepath.Join(dir, name+".txt"), []byte(all.String()), 0o644))
 }
 

@@ -22,6 +22,9 @@ const (
 	cellsFile       = "cells.json"
 )
 
+// guestOps is enough for a guest, in which every op of a kind takes the same time, and much of the emulator's.
+const guestOps = 12
+
 func (o options) slow() slow.Options {
 	return slow.Options{Run: regexp.MustCompile(o.run), Time: o.slowTime, Unit: o.unit, Say: say}
 }
@@ -57,7 +60,7 @@ func slowOutside(ctx context.Context, o options) error {
 	if err := json.Unmarshal(text, &cells); err != nil {
 		return err
 	}
-	return writeSlow(o.out, "slow", cells)
+	return writeSlow(o.out, "slow", cells.Markdown(), cells)
 }
 
 // slowInside is the guest's part.
@@ -66,6 +69,7 @@ func slowInside(ctx context.Context, o options) error {
 		return err
 	}
 	wanted := o.slow()
+	wanted.MostOps = guestOps
 	if wanted.NeedsDatabase() {
 		wanted.Database = filepath.Join(o.play, databaseFile)
 		if err := try(ctx, "tar", "-C", o.play, "-xf", filepath.Join(o.play, databaseArchive)); err != nil {

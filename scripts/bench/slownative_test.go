@@ -51,8 +51,12 @@ func TestSlow(t *testing.T) {
 			t.Errorf("each commit has to wait for a flush of every disk: %v", c)
 		}
 	}
+	tables := cells.Markdown()
+	if o.Run.MatchString(encryptionCell) {
+		t.Run("encryption", func(t *testing.T) { tables += measureEncryption(t) })
+	}
 	if bench.out != "" {
-		if err := writeSlow(bench.out, "slow-native", cells); err != nil {
+		if err := writeSlow(bench.out, "slow-native", tables, cells); err != nil {
 			t.Error(err)
 		}
 	}

@@ -16,6 +16,7 @@ type row struct {
 	beside      int   // How many others write meanwhile, and never flush.
 	cluster     bool  // It has three nodes, not two.
 	protocolA   bool
+	flushes     bool
 	outside     bool // It writes outside the activity log.
 	counted     bool // Its sequential waits are counted, too.
 	slowdown    int  // The least, because the lab cannot carry the full rate of a stream.
@@ -29,10 +30,10 @@ type row struct {
 var rows = []row{
 	{name: "read", title: "4 KiB read", op: (*player).read},
 	{name: "write", title: "4 KiB write", op: (*player).write, counted: true},
-	{name: "commit", title: "write and flush", op: (*player).commit, counted: true},
-	{name: "commit-beside-1", title: "write and flush, beside a writer", op: (*player).commit, beside: 1, counted: true},
-	{name: "commit-beside-12", title: "write and flush, beside 12 writers", op: (*player).commit, beside: 12, counted: true},
-	{name: "fsync", title: "ext4's fsync: write, write, flush, FUA", op: (*player).fsync, counted: true},
+	{name: "commit", title: "write and flush", op: (*player).commit, flushes: true, counted: true},
+	{name: "commit-beside-1", title: "write and flush, beside a writer", op: (*player).commit, flushes: true, beside: 1, counted: true},
+	{name: "commit-beside-12", title: "write and flush, beside 12 writers", op: (*player).commit, flushes: true, beside: 12, counted: true},
+	{name: "fsync", title: "ext4's fsync: write, write, flush, FUA", op: (*player).fsync, flushes: true, counted: true},
 	{name: "protocol-a", title: "4 KiB write under protocol A", op: (*player).write, protocolA: true},
 	{name: "miss", title: "write that misses the activity log", op: (*player).miss, outside: true, counted: true},
 	{name: "miss-cluster", title: "the same with three nodes", op: (*player).miss, outside: true, cluster: true, counted: true},

@@ -23,6 +23,7 @@ import (
 type Options struct {
 	Run      *regexp.Regexp // Only cells whose slow/COLUMN/ROW matches are measured.
 	Time     time.Duration  // How long a rate is measured.
+	MostOps  int            // If it is not 0, that ends earlier: after so many ops for each that is under way at once.
 	Unit     time.Duration  // How long a wait takes that is counted.
 	Database string         // What MakeDatabase has written, if NeedsDatabase.
 	Say      func(format string, args ...any)
@@ -150,15 +151,35 @@ func (p *player) measure(t task, cell *Cell) (err error) {
 	if t.row.run != nil {
 		return t.row.run(p, measured)
 	}
+	if err := p.warmUp(t); err != nil {
+		return err
+	}
 	return measured(func() (float64, error) {
 		goOn := p.run.timer()
-		times, err := p.repeat(t.row, func(done int) bool { return done == 0 || goOn() })
+		times, err := p.repeat(t.row, func(done int) bool {
+			return done == 0 || goOn() && (p.run.MostOps == 0 || done < p.run.MostOps*max(t.row.depth, 1))
+		})
 		if err != nil {
 			return 0, err
 		}
 		cell.Longest = slices.Max(times) / time.Duration(t.slowdown())
 		return float64(len(times)), nil
 	})
+}
+
+// habitOps is how many ops a subject gets to find its habits, before any is measured.
+const habitOps = 6
+
+// warmUp does those for a row that commits. The others are the same from their first op on.
+func (p *player) warmUp(t task) error {
+	if !t.row.flushes {
+		return nil
+	}
+	if err := p.Play(t.column.Profile); err != nil {
+		return err
+	}
+	_, err := p.repeat(t.row, func(done int) bool { return done < habitOps })
+	return err
 }
 
 func (t task) slowdown() int { return max(t.column.Slowdown, t.row.slowdown, 1) }
@@ -254,8 +275,11 @@ func (p *player) traffic() (t Traffic, err error) {
 
 // countWaits measures an op in units, where only disks take time, where only links do, and where both do.
 func (p *player) countWaits(t task, cell *Cell) error {
-	// The first ops let a subject find its habits. Of the others, the third fastest is neither lucky nor held up by the machine.
-	const first, counted, taken = 6, 9, 2
+	const counted, taken = 7, 2 // The third fastest op is neither lucky nor held up by the machine.
+	first := 0
+	if t.row.flushes {
+		first = habitOps
+	}
 	unit := p.run.Unit
 	disk := fault.Speed{Access: unit, Flush: unit}
 	cell.Waits = new(Waits)

@@ -21,7 +21,7 @@ const (
 // What a Stand gives to every subject.
 const (
 	DiskMB     = 65 << 10 // The size of a lower disk.
-	LogExtents = 1236     // al-extents. DRBD's default is 1237, which urbd takes for a wish to choose by itself.
+	LogExtents = 400      // al-extents. It is small, so that the log is soon full.
 )
 
 // A Stand sets up its subjects with that many nodes, on disks that have the profile's kind of cache, has use measure
