@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/urbd/urbd/transport/ktls"
-	"github.com/urbd/urbd/transport/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -70,6 +69,7 @@ var lives atomic.Uint32
 type reader struct {
 	parser
 	fd      int
+	opener  *opener // of fd
 	index   uint32
 	flying  bool // a RECV is in the ring
 	drained bool // the last one left nothing in the socket
@@ -129,7 +129,7 @@ func New(r *uring.Ring, b Buffers, ev Events, o Options) *Link {
 // Sockets returns the TCP sockets on which the streams are sent, for questions to the kernel. They stay the Link's,
 // and are good until the ring's thread does anything else. ok is false unless both streams run.
 func (l *Link) Sockets() (data, control int, ok bool) {
-	return relay.Socket(l.send[0].fd), relay.Socket(l.send[1].fd), l.phase == up
+	return l.send[0].fd, l.send[1].fd, l.phase == up
 }
 
 // index returns where a stream has its place in the arrays.
@@ -182,6 +182,15 @@ func (l *Link) setup(s wire.Stream, fd int, level wire.Level, recv int) {
 	r := &l.read[i]
 	r.fd, r.index, r.both = fd, uint32(i), uring.NewMessage(l.mem, 2)
 	r.stream, r.level, r.buf = s, level, l.mem.Carve(recv, 4096)
+	r.opener = new(opener)
+	if l.o.maySeal() {
+		cipher := l.o.firstCiphers()[i]
+		l.send[i].sealer.carve(l.mem, i)
+		l.send[i].sealer.cipher = cipher
+		if l.o.Lanes == nil { // Each lane has its own.
+			*r.opener = opener{cipher: cipher, room: l.mem.Carve(recordsBytes[i], 4096)}
+		}
+	}
 }
 
 // Send queues a packet behind those of its stream; it never blocks. p is copied
@@ -212,7 +221,7 @@ func (l *Link) Idle() (n uint32) {
 	taken := l.ring.Stats().SQEs
 	for i := range l.send {
 		q := &l.send[i]
-		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !(i == index(wire.Control) && l.quiet.busy) {
+		if q.flying && taken < q.ticket && q.batch == q.n && !q.eager && q.bytes <= idleBytes && !q.sealer.isFull && !(i == index(wire.Control) && l.quiet.busy) {
 			n++
 		}
 	}
@@ -253,6 +262,7 @@ func (l *Link) put(s wire.Stream, p *wire.Packet, payload []byte, cookie uint64,
 	unseen := q.batch == q.n-1 && l.ring.Stats().SQEs < q.ticket // by the kernel
 	switch {
 	case unseen && q.cut == nil && (!quiet || !l.quiet.timed && cookie == 0) && q.extend():
+		q.sealer.seal()
 	case quiet:
 		l.hasten()
 	}
@@ -329,7 +339,7 @@ func (l *Link) Complete(t uring.Token, res int32, flags uint32) {
 	case opHasten:
 		l.hastened()
 	case opHeader:
-		l.headerReceived(&l.spread.places[i/2], int(i%2), res)
+		l.headerReceived(&l.spread.places[i/2], int(i%2), res, flags)
 	case opBell:
 		l.rung()
 	case opGather:

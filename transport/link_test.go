@@ -87,11 +87,12 @@ func same(t *testing.T, have, want []got) {
 // of them is paused, or out of buffers, now and then.
 func TestTraffic(t *testing.T) {
 	for _, alg := range []string{"", "crc32c", "sha256"} {
-		t.Run("integrity "+alg, func(t *testing.T) { trafficTest(t, alg) })
+		t.Run("integrity "+alg, func(t *testing.T) { trafficTest(t, alg, streams) })
 	}
+	t.Run("sealed", func(t *testing.T) { trafficTest(t, "", sealedStreams) })
 }
 
-func trafficTest(t *testing.T, alg string) {
+func trafficTest(t *testing.T, alg string, streams connect) {
 	r := newRing(t)
 	fa, fb := streams(t)
 	a, b := start(t, r, fa, 4, Options{RecvBatch: 7}), start(t, r, fb, 1, Options{})

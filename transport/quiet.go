@@ -92,7 +92,7 @@ func (l *Link) SendAfter(wait time.Duration, p *wire.Packet) {
 // whisper submits the chain that sends what is queued.
 func (l *Link) whisper(q *sendQueue, timed bool) {
 	k := &l.quiet
-	q.fill()
+	message := q.message()
 	q.flying, k.busy, k.timed = true, true, timed
 	k.mark.Clear()
 	tok := l.token(opQuiet, uint32(index(q.stream)))
@@ -101,10 +101,13 @@ func (l *Link) whisper(q *sendQueue, timed bool) {
 	if timed {
 		step(l.ring.SQE().Await(k.timer)).Link()
 	}
-	send := l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, l.sendFlags).SetToken(tok)
+	send := l.ring.SQE().SendMsg(q.fd, message, l.sendFlags).SetToken(tok)
 	q.ticket = l.ring.Stats().SQEs + uint64(l.ring.Pending())
 	if l.sendFlags&unix.MSG_WAITALL == 0 {
 		return // a short send would pass for a success: the chain ends here, and completes like one that broke
+	}
+	if q.sealer.cipher != nil {
+		return // So does this one: a cancellation behind the send would have its records sent twice.
 	}
 	step(send).Link()
 	if timed {

@@ -38,7 +38,9 @@ func TestQuiet_OneWakePerPacket(t *testing.T) {
 }
 
 // What there is to send does not wait for the ping's time, and follows it.
-func TestQuiet_PingGoesWithTheNext(t *testing.T) {
+func TestQuiet_PingGoesWithTheNext(t *testing.T) { inClearAndSealed(t, pingGoesWithTheNext) }
+
+func pingGoesWithTheNext(t *testing.T, streams connect) {
 	r := newRing(t)
 	fa, fb := streams(t)
 	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
@@ -62,11 +64,12 @@ func TestQuiet_PingGoesWithTheNext(t *testing.T) {
 
 // Pings, answers and others in any order and at any time arrive in that order.
 func TestQuiet_KeepsOrder(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { keepsOrder(t, 0) })
-	t.Run("as with TLS", func(t *testing.T) { keepsOrder(t, unix.MSG_WAITALL) })
+	t.Run("plain", func(t *testing.T) { keepsOrder(t, 0, streams) })
+	t.Run("as with TLS", func(t *testing.T) { keepsOrder(t, unix.MSG_WAITALL, streams) })
+	t.Run("sealed", func(t *testing.T) { keepsOrder(t, 0, sealedStreams) })
 }
 
-func keepsOrder(t *testing.T, without int) {
+func keepsOrder(t *testing.T, without int, streams connect) {
 	r := newRing(t)
 	rng := rand.New(rand.NewPCG(3, 5))
 	fa, fb := streams(t)

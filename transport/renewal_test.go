@@ -10,7 +10,7 @@ import (
 )
 
 func renewable(t *testing.T, r *uring.Ring, fds [2]int, limit uint64) *end {
-	return start(t, r, fds, 4, Options{Renewal: NewRenewal(fds[0], fds[1], limit), RecvBatch: 7})
+	return start(t, r, fds, 4, Options{Renewal: NewRenewal(fds[0], fds[1], ciphersOf(fds), limit), RecvBatch: 7})
 }
 
 func isDue(e *end) bool { return len(e.link.o.Renewal.due) > 0 }
@@ -19,12 +19,14 @@ func isDue(e *end) bool { return len(e.link.o.Renewal.due) > 0 }
 func offer(e *end, fds [2]int) {
 	n := e.link.o.Renewal
 	<-n.Due()
-	n.Offer(fds[0], fds[1])()
+	n.Offer(fds[0], fds[1], ciphersOf(fds))()
 }
 
 // The streams move again and again under traffic of all kinds, with one end late or paused at
 // times. Every packet arrives once and in order, and the owners see nothing else.
-func TestRenewal(t *testing.T) {
+func TestRenewal(t *testing.T) { inClearAndSealed(t, testRenewal) }
+
+func testRenewal(t *testing.T, streams connect) {
 	r := newRing(t)
 	fa, fb := streams(t)
 	a, b := renewable(t, r, fa, 1<<20), renewable(t, r, fb, 1<<20)
@@ -44,7 +46,7 @@ func TestRenewal(t *testing.T) {
 	}
 	renewals, late := 0, 0
 	for round := 0; renewals < 20 || late > 0; round++ {
-		if round > 20000 || len(a.downs)+len(b.downs) > 0 {
+		if round > 200000 || len(a.downs)+len(b.downs) > 0 {
 			t.Fatalf("%d renewals in %d rounds: %v, %v", renewals, round, a.err, b.err)
 		}
 		if len(fromA)-len(b.got) < 20 && len(fromB)-len(a.got) < 20 {

@@ -6,6 +6,7 @@ import (
 	"github.com/urbd/urbd/transport/digest"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
+	"golang.org/x/sys/unix"
 )
 
 // maxIovecs is UIO_MAXIOV, the most that one sendmsg takes.
@@ -51,7 +52,8 @@ type sendQueue struct {
 	ticket     uint64 // count of SQEs that the kernel took once it took this one
 	carried    uint64 // bytes of the packets that fd has taken
 
-	cut *cutter // nil without lanes
+	cut    *cutter // nil without lanes
+	sealer sealer
 }
 
 func (s *sendQueue) init(stream wire.Stream, fd int, l wire.Level, o *Options, mem *uring.Mem) {
@@ -165,6 +167,24 @@ func (s *sendQueue) makeRoom() bool {
 	return false
 }
 
+// message returns what the next SENDMSG is to send.
+func (s *sendQueue) message() *unix.Msghdr {
+	if s.sealer.plain == 0 { // Otherwise the records of the last one go first.
+		s.fill()
+	}
+	if s.sealer.cipher == nil {
+		return s.msg.Hdr
+	}
+	s.sealer.seal()
+	return s.sealer.msg.Hdr
+}
+
+// add is uring.Message.Add.
+func (s *sendQueue) add(b []byte, skip uint64) uint64 {
+	s.sealer.note(b, skip)
+	return s.msg.Add(b, skip)
+}
+
 // fill makes a new message of what is at the front of the queue.
 func (s *sendQueue) fill() {
 	s.msg.Reset()
@@ -188,8 +208,8 @@ func (s *sendQueue) extend() bool {
 		skip = s.skip
 	}
 	s.bytes += q.bytes() - skip
-	skip = s.msg.Add(s.arena[q.off:q.off+q.size], skip)
-	s.msg.Add(q.payload, skip)
+	skip = s.add(s.arena[q.off:q.off+q.size], skip)
+	s.add(q.payload, skip)
 	s.eager = s.eager || q.eager
 	s.batch++
 	return true

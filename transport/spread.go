@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/urbd/urbd/transport/lanes"
-	"github.com/urbd/urbd/transport/relay"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
 )
@@ -26,7 +25,6 @@ const spreadBytes = (2*lanes.Most + 2 + 1) * lanes.HeaderLen
 type lane struct {
 	*lanes.Lane
 	place   int
-	tcp     int     // the TCP socket of its data stream, which a relay may be in front of
 	flows   [2]flow // data, control
 	leaving bool    // it gets no more chunks
 	shut    bool    // and the peer was told
@@ -42,6 +40,9 @@ func (l *Link) startSpread() {
 		l.read[i].order = &order{}
 		for place := range s.places {
 			s.places[place].flows[i].header = word()
+			if l.o.maySeal() {
+				s.places[place].flows[i].opener.room = l.mem.Carve(recordsBytes[i], 4096)
+			}
 		}
 	}
 	l.send[0].cut.number, l.read[0].order.number = s.bundle.Sent, s.bundle.Received
@@ -58,7 +59,10 @@ func (l *Link) rung() {
 	}
 	for place, come := range s.bundle.Lanes() {
 		if n := &s.places[place]; come != nil && n.Lane == nil {
-			*n = lane{Lane: come, place: place, tcp: relay.Socket(come.Sockets[0]), flows: [2]flow{{header: n.flows[0].header}, {header: n.flows[1].header}}}
+			*n = lane{Lane: come, place: place, flows: n.flows}
+			for i, f := range n.flows { // Only their memory stays.
+				n.flows[i] = flow{header: f.header, opener: opener{cipher: come.Ciphers[i], room: f.opener.room}}
+			}
 			s.lanes = append(s.lanes, n)
 			l.receiveHeader(n, 0)
 			l.receiveHeader(n, 1)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
+	"github.com/urbd/urbd/transport/sealed"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -32,16 +33,16 @@ func newSpreader(t *testing.T, r *uring.Ring, fds [2]int) *spreader {
 	for n := range testPaths {
 		s.joins[path(n)] = make(chan lanes.Sockets)
 	}
-	join := func(ctx context.Context, p route.Path) (lanes.Sockets, error) {
+	join := func(ctx context.Context, p route.Path) (lanes.Sockets, sealed.Pair, error) {
 		select {
 		case fds := <-s.joins[p]:
-			return fds, nil
+			return fds, ciphersOf(fds), nil
 		case <-ctx.Done():
-			return lanes.Sockets{}, ctx.Err()
+			return lanes.Sockets{}, sealed.Pair{}, ctx.Err()
 		}
 	}
 	var err error
-	if s.Bundle, err = lanes.New(lanes.Config{Path: path(0), Sockets: fds, Join: join, Changed: func() {}}); err != nil {
+	if s.Bundle, err = lanes.New(lanes.Config{Path: path(0), Sockets: fds, Ciphers: ciphersOf(fds), Join: join, Changed: func() {}}); err != nil {
 		t.Fatal(err)
 	}
 	s.end = start(t, r, fds, 2, Options{Lanes: s.Bundle, StopTimeout: time.Minute})
@@ -59,7 +60,9 @@ func (s *spreader) join(t *testing.T, r *uring.Ring, n int, fds [2]int) {
 func (s *spreader) width() int { return len(s.link.spread.lanes) }
 
 // Packets keep their order while lanes come and go under them, and Stop loses none.
-func TestSpread(t *testing.T) {
+func TestSpread(t *testing.T) { inClearAndSealed(t, testSpread) }
+
+func testSpread(t *testing.T, streams connect) {
 	r, tr := newRing(t), newTraffic(t, 1)
 	x, y := streams(t)
 	ends := [2]*spreader{newSpreader(t, r, x), newSpreader(t, r, y)}
@@ -99,7 +102,9 @@ func TestSpread(t *testing.T) {
 }
 
 // A ping that waits for its time keeps no lane.
-func TestSpreadQuiet(t *testing.T) {
+func TestSpreadQuiet(t *testing.T) { inClearAndSealed(t, testSpreadQuiet) }
+
+func testSpreadQuiet(t *testing.T, streams connect) {
 	r := newRing(t)
 	x, y := streams(t)
 	a, b := newSpreader(t, r, x), newSpreader(t, r, y)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/urbd/urbd/transport/lanes"
-	"github.com/urbd/urbd/transport/relay"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,6 +14,7 @@ type flow struct {
 	got    int         // bytes of it
 	chunk  lanes.Chunk // Bytes: those that are left; 0: a header is awaited
 	ended  bool
+	opener opener
 }
 
 // order is where a reader is among the chunks.
@@ -26,13 +26,20 @@ type order struct {
 
 func (l *Link) receiveHeader(n *lane, stream int) {
 	f := &n.flows[stream]
-	l.ring.SQE().Recv(n.Sockets[stream], f.header[f.got:], unix.MSG_NOSIGNAL).SetToken(l.headerToken(n, stream))
+	s := l.ring.SQE()
+	if f.opener.cipher != nil {
+		f.opener.receive(s, n.Sockets[stream], f.header[f.got:], nil)
+	} else {
+		s.Recv(n.Sockets[stream], f.header[f.got:], unix.MSG_NOSIGNAL)
+	}
+	s.SetToken(l.headerToken(n, stream))
 	l.inflight++
 }
 
 // headerReceived takes the completion of that.
-func (l *Link) headerReceived(n *lane, stream int, res int32) {
+func (l *Link) headerReceived(n *lane, stream int, res int32, flags uint32) {
 	f, r := &n.flows[stream], &l.read[stream]
+	res, _ = f.opener.received(res, flags)
 	f.got += int(max(res, 0))
 	switch {
 	case l.phase == closing:
@@ -46,9 +53,9 @@ func (l *Link) headerReceived(n *lane, stream int, res int32) {
 	case res < 0:
 		f.ended = true
 		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, unix.Errno(-res)))
-	case relay.Failure(n.Sockets[stream]) != nil:
+	case f.opener.failure() != nil:
 		f.ended = true
-		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, relay.Failure(n.Sockets[stream])))
+		l.endSoon(DownNetwork, fmt.Errorf("receive on a path of the %v stream: %w", r.stream, f.opener.failure()))
 	case f.got > 0:
 		f.ended = true
 		l.endSoon(DownEOF, fmt.Errorf("peer closed a path of the %v stream within a chunk", r.stream))
@@ -70,7 +77,7 @@ func (l *Link) nextChunk(r *reader) int {
 		f := &n.flows[r.index]
 		if f.chunk.Bytes > 0 && f.chunk.Number == o.number+1 && (o.lane == nil || o.lane == n) {
 			r.drained = r.drained && o.lane == n
-			o.lane, r.fd = n, n.Sockets[r.index]
+			o.lane, r.fd, r.opener = n, n.Sockets[r.index], &f.opener
 			return int(f.chunk.Bytes)
 		}
 		open = open || !f.ended

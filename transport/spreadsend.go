@@ -25,7 +25,7 @@ type cutter struct {
 // fillChunk is fill: the message is a new chunk, or what is left of one.
 func (s *sendQueue) fillChunk() {
 	c := s.cut
-	done := s.msg.Add(c.header, c.taken)
+	done := s.add(c.header, c.taken)
 	if c.lane != nil {
 		for s.bytes < c.bytes-done && s.extend() {
 		}
@@ -36,7 +36,7 @@ func (s *sendQueue) fillChunk() {
 	c.number++
 	c.lane, c.bytes = c.choose(s.stream), s.bytes
 	lanes.Chunk{Number: c.number, Bytes: uint32(c.bytes)}.Append(c.header[:0])
-	s.fd = c.lane.Sockets[index(s.stream)]
+	s.fd, s.sealer.cipher = c.lane.Sockets[index(s.stream)], c.lane.Ciphers[index(s.stream)]
 }
 
 // choose returns the lane with the fewest bytes on their way; for control, as DRBD, the first.
@@ -58,11 +58,7 @@ func (c *cutter) choose(stream wire.Stream) (best *lane) {
 
 // queued returns about how many bytes of the data stream are on their way.
 func (n *lane) queued() int {
-	bytes, _ := unix.IoctlGetUint32(n.tcp, unix.SIOCOUTQ) // an error shows in the send
-	if n.tcp != n.Sockets[0] {
-		beforeRelay, _ := unix.IoctlGetUint32(n.Sockets[0], unix.SIOCOUTQ)
-		bytes += beforeRelay
-	}
+	bytes, _ := unix.IoctlGetUint32(n.Sockets[0], unix.SIOCOUTQ) // an error shows in the send
 	return int(bytes)
 }
 

@@ -3,7 +3,6 @@ package transport
 import (
 	"fmt"
 
-	"github.com/urbd/urbd/transport/relay"
 	"github.com/urbd/urbd/transport/wire"
 	"github.com/urbd/urbd/ublk/uring"
 	"golang.org/x/sys/unix"
@@ -27,15 +26,22 @@ func (l *Link) receive(r *reader) {
 		}
 	}
 	s := l.ring.SQE()
+	var beyond []byte
 	if l.phase == up && r.into && r.behind && !r.drained && r.order == nil {
+		beyond = r.beyond()
+	}
+	switch {
+	case r.opener.cipher != nil:
+		r.opener.receive(s, r.fd, b, beyond)
+	case beyond != nil:
 		r.both.Reset()
 		r.both.Add(b, 0)
-		r.both.Add(r.beyond(), 0)
+		r.both.Add(beyond, 0)
 		s.RecvMsg(r.fd, r.both.Hdr, unix.MSG_NOSIGNAL) // no waiting for all: there may be no next header
-	} else {
+	default:
 		s.Recv(r.fd, b, flags)
 	}
-	if s.SetToken(l.token(opRecv, r.index)); r.drained {
+	if s.SetToken(l.token(opRecv, r.index)); r.drained && r.opener.cipher == nil {
 		s.PollFirst()
 	}
 	l.inflight++
@@ -44,6 +50,7 @@ func (l *Link) receive(r *reader) {
 
 // received takes the completion of a RECV.
 func (l *Link) received(r *reader, res int32, flags uint32) {
+	res, flags = r.opener.received(res, flags)
 	r.flying, r.drained = false, flags&uring.CQESockNonempty == 0
 	r.lateAcks()
 	if r.order != nil && res > 0 && l.phase != closing {
@@ -55,8 +62,8 @@ func (l *Link) received(r *reader, res int32, flags uint32) {
 		l.receive(r)
 	case res < 0:
 		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, unix.Errno(-res)))
-	case res == 0 && relay.Failure(r.fd) != nil:
-		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, relay.Failure(r.fd)))
+	case res == 0 && r.opener.failure() != nil:
+		l.endOf(r, DownNetwork, fmt.Errorf("receive on the %v stream: %w", r.stream, r.opener.failure()))
 	case res == 0:
 		l.endOf(r, DownEOF, fmt.Errorf("peer closed the %v stream", r.stream))
 	case l.phase != up:
@@ -150,8 +157,8 @@ func (l *Link) deliver(r *reader) {
 
 // transmit submits a SENDMSG of what is queued.
 func (l *Link) transmit(q *sendQueue) {
-	q.fill()
-	l.ring.SQE().SendMsg(q.fd, q.msg.Hdr, l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))
+	message := q.message() // With lanes it chooses the socket.
+	l.ring.SQE().SendMsg(q.fd, message, l.sendFlags).SetToken(l.token(opSend, uint32(index(q.stream))))
 	st := l.ring.Stats()
 	q.ticket = st.SQEs + uint64(l.ring.Pending())
 	q.flying = true
@@ -160,7 +167,7 @@ func (l *Link) transmit(q *sendQueue) {
 
 // sent takes the completion of a SENDMSG.
 func (l *Link) sent(q *sendQueue, res int32) {
-	if res > 0 {
+	if res = q.sealer.sent(res); res > 0 {
 		l.taken(q, uint64(res))
 	}
 	q.flying = false

@@ -50,7 +50,7 @@ func (r *resource) newKeyKeeper(peer uint8, path route.Path, s *tcp.Result) *key
 		limit *= 2
 	}
 	return &keyKeeper{r: r, engine: r.currentEngine(), peer: peer, path: path, secret: s.Secret, peerCanRenew: s.Renewable,
-		renewal: transport.NewRenewal(s.Data, s.Control, limit), done: make(chan struct{})}
+		renewal: transport.NewRenewal(s.Data, s.Control, s.Ciphers, limit), done: make(chan struct{})}
 }
 
 // awaitKeyKeeper waits until the keyKeeper of the previous connection to a peer has ended. If that keeper
@@ -115,7 +115,7 @@ func (k *keyKeeper) renew(ctx context.Context) {
 		sockets, err := k.r.n.connector.Dial(try, params)
 		if err == nil {
 			cancel()
-			k.engine.Post(k.renewal.Offer(sockets.Data, sockets.Control))
+			k.engine.Post(k.renewal.Offer(sockets.Data, sockets.Control, sockets.Ciphers))
 			k.warn("")
 			k.r.log.Info().EmbedObject(k.r.peerFields(uint32(k.peer))).Msg("TLS: the connection goes on with new keys")
 			return

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/transport/route"
+	"github.com/urbd/urbd/transport/sealed"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,6 +26,7 @@ func (s Sockets) close() error { return errors.Join(unix.Close(s[0]), unix.Close
 // Lane is a path that is connected.
 type Lane struct {
 	Sockets Sockets
+	Ciphers sealed.Pair
 
 	path    route.Path
 	wanted  context.Context
@@ -64,12 +66,13 @@ type Options struct {
 type Config struct {
 	Path           route.Path // of the handshake
 	Sockets        Sockets
+	Ciphers        sealed.Pair   // All lanes have some, or none has.
 	Sent, Received uint32        // chunks of the data stream so far
 	Settle         time.Duration // until a lane is Settled
 	KeyBytes       uint64        // after which a lane is replaced by one with new keys; 0: never
 
 	// Join connects one more path. It fails only with the end of ctx.
-	Join func(context.Context, route.Path) (Sockets, error)
+	Join func(context.Context, route.Path) (Sockets, sealed.Pair, error)
 	// Changed is called after a lane came or went, and may block.
 	Changed func()
 }
@@ -93,7 +96,7 @@ func New(c Config) (*Bundle, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &Bundle{Config: c, Bell: bell, keepers: map[route.Path]context.CancelFunc{c.Path: cancel}}
-	go b.keep(ctx, c.Path, b.add(ctx, c.Path, c.Sockets))
+	go b.keep(ctx, c.Path, b.add(ctx, c.Path, c.Sockets, c.Ciphers))
 	return b, nil
 }
 
@@ -131,14 +134,14 @@ func (b *Bundle) keep(ctx context.Context, path route.Path, l *Lane) {
 			case <-l.worn:
 			}
 		}
-		s, err := b.Join(ctx, path)
+		s, ciphers, err := b.Join(ctx, path)
 		if err != nil {
 			return
 		}
 		if old := l; old != nil { // It may be the only lane, so it stays until the peer has the new one too.
 			time.AfterFunc(b.Settle, func() { b.dismiss(old) })
 		}
-		l = b.add(ctx, path, s)
+		l = b.add(ctx, path, s, ciphers)
 	}
 }
 
@@ -151,7 +154,7 @@ func (b *Bundle) dismiss(l *Lane) {
 }
 
 // add returns nil for sockets that are of no use any more.
-func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets) *Lane {
+func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets, ciphers sealed.Pair) *Lane {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.Index(b.lanes[:], nil)
@@ -159,7 +162,7 @@ func (b *Bundle) add(wanted context.Context, path route.Path, s Sockets) *Lane {
 		_ = s.close() // the peer sees that
 		return nil
 	}
-	l := &Lane{Sockets: s, path: path, gone: make(chan struct{}), bytesLeft: b.KeyBytes, worn: make(chan struct{})}
+	l := &Lane{Sockets: s, Ciphers: ciphers, path: path, gone: make(chan struct{}), bytesLeft: b.KeyBytes, worn: make(chan struct{})}
 	l.wanted, l.dismiss = context.WithCancel(wanted)
 	time.AfterFunc(b.Settle, func() { l.settled.Store(true) })
 	b.lanes[i] = l

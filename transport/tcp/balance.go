@@ -13,6 +13,7 @@ import (
 	"github.com/urbd/urbd/internal/pause"
 	"github.com/urbd/urbd/transport/lanes"
 	"github.com/urbd/urbd/transport/route"
+	"github.com/urbd/urbd/transport/sealed"
 	"github.com/urbd/urbd/transport/wire"
 )
 
@@ -86,8 +87,8 @@ func (c *chunks) Read(b []byte) (int, error) {
 // stream is what the handshake reads and writes.
 func (a *attempt) stream() io.ReadWriter {
 	var data io.ReadWriter = a.data
-	if a.relayed[0] != nil {
-		data = a.relayed[0]
+	if a.ownTLS[0] != nil {
+		data = a.ownTLS[0]
 	}
 	if !a.chunked {
 		return data
@@ -115,8 +116,10 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 		p.Encryption, keyBytes = &Encryption{Joins: res.Secret}, p.Balance.KeyBytes
 	}
 	res.Lanes, err = lanes.New(lanes.Config{
-		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Sent: a.chunks.sent, Received: a.chunks.received,
-		Join:     func(ctx context.Context, path route.Path) (lanes.Sockets, error) { return c.join(ctx, p, path) },
+		Path: a.path, Sockets: lanes.Sockets{res.Data, res.Control}, Ciphers: res.Ciphers, Sent: a.chunks.sent, Received: a.chunks.received,
+		Join: func(ctx context.Context, path route.Path) (lanes.Sockets, sealed.Pair, error) {
+			return c.join(ctx, p, path)
+		},
 		KeyBytes: keyBytes, Changed: p.Balance.Changed, Settle: 3 * p.SockCheckTimeo, // DRBD waits one for each socket
 	})
 	if err == nil {
@@ -126,7 +129,7 @@ func (c *Connector) bundle(a *attempt, res *Result) (err error) {
 }
 
 // join connects a path of a connection that is up.
-func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, error) {
+func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.Sockets, sealed.Pair, error) {
 	p.Paths = []route.Path{path}
 	for ctx.Err() == nil {
 		a := &attempt{p: &p, path: path, w: c.listeners.join(&p, nil), chunked: true, joins: true}
@@ -140,10 +143,10 @@ func (c *Connector) join(ctx context.Context, p Params, path route.Path) (lanes.
 		}
 		if a.close(); err == nil {
 			p.Log.Info().Stringer("from", path.Local).Stringer("to", path.Remote).Msg("path joined")
-			return lanes.Sockets{res.Data, res.Control}, nil
+			return lanes.Sockets{res.Data, res.Control}, res.Ciphers, nil
 		}
 		p.Log.Debug().Err(err).Stringer("to", path.Remote).Msg("path not joined")
 		_ = pause.For(ctx, min(retryAfter, p.ConnectInt))
 	}
-	return lanes.Sockets{}, ctx.Err()
+	return lanes.Sockets{}, sealed.Pair{}, ctx.Err()
 }

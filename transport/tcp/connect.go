@@ -157,7 +157,7 @@ type attempt struct {
 
 	kernel      *kernelTLS
 	secret      []byte           // of the connection, once it is encrypted without certificates
-	relayed     [2]*ktls.Derived // data and control, if relays are to carry them
+	ownTLS      [2]*ktls.Derived // data and control, if the Link is to encrypt them
 	lacksSecret bool             // the peer has a shared-secret, and we have none
 
 	doubtsCaller bool // the peer has called from an address that no path names
@@ -440,5 +440,6 @@ func (a *attempt) handOver(res *Result) (err error) {
 		_ = unix.Close(res.Data)
 		return err
 	}
-	return a.startRelays(res)
+	res.Ciphers = a.ciphers()
+	return nil
 }

@@ -8,9 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/sealed"
 )
 
 // This file encrypts a connection for which there are no certificates. The nodes begin as DRBD does, so that a kernel or
@@ -31,7 +30,7 @@ type Encryption struct {
 
 var errOtherSecret = refuse(ErrAuthentication, "Authentication of peer failed: its answer does not fit the shared-secret that we have")
 
-// kernelTLS knows whether the kernel can carry an encrypted stream. That takes less time than a relay does.
+// kernelTLS knows whether the kernel can carry an encrypted stream.
 type kernelTLS struct {
 	asked    sync.Once
 	isUsable atomic.Bool
@@ -75,7 +74,7 @@ func (a *attempt) encrypt(ctx context.Context) (err error) {
 	}
 	// A path that leaves a connection is shut down behind its last chunk, of which the kernel's TLS may drop the end.
 	if a.chunked || !a.kernel.usable() {
-		a.relayed = [2]*ktls.Derived{data, control}
+		a.ownTLS = [2]*ktls.Derived{data, control}
 		return nil
 	}
 	if err := errors.Join(data.Install(a.data), control.Install(a.control)); err != nil {
@@ -100,16 +99,10 @@ func (a *attempt) derive(ctx context.Context, c *net.TCPConn, secret []byte, pur
 	return d, nil
 }
 
-// startRelays puts the sockets of relays in the place of those of TCP, unless the kernel encrypts or nobody does.
-func (a *attempt) startRelays(res *Result) (err error) {
-	if a.relayed[0] == nil {
-		return nil
+// ciphers returns what encrypts the sockets, unless the kernel does or nobody.
+func (a *attempt) ciphers() sealed.Pair {
+	if a.ownTLS[0] == nil {
+		return sealed.Pair{}
 	}
-	if res.Data, err = a.relayed[0].Relay(res.Data); err != nil {
-		return errors.Join(err, unix.Close(res.Control))
-	}
-	if res.Control, err = a.relayed[1].Relay(res.Control); err != nil {
-		return errors.Join(err, unix.Close(res.Data))
-	}
-	return nil
+	return sealed.Pair{a.ownTLS[0].Sealed(), a.ownTLS[1].Sealed()}
 }

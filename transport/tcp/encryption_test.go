@@ -90,8 +90,8 @@ func TestEncryptionTurnsAway(t *testing.T) {
 	}
 }
 
-// The kernel of one node and the relay of the other understand each other.
-func TestKernelTLSBesideRelay(t *testing.T) {
+// The kernel of one node and the daemon of the other understand each other.
+func TestKernelTLSBesideOurs(t *testing.T) {
 	if os.Getenv("URBD_GUEST") == "1" {
 		if out, err := exec.Command("modprobe", "-a", "tls", "gcm", "aesni-intel").CombinedOutput(); err != nil {
 			t.Fatalf("modprobe: %v: %s", err, out)
@@ -100,11 +100,11 @@ func TestKernelTLSBesideRelay(t *testing.T) {
 		t.Skip(err)
 	}
 	a, b := encrypting(t)
-	var withKernel, withRelay Connector
-	withRelay.kernel.asked.Do(func() {})
+	var withKernel, withOurs Connector
+	withOurs.kernel.asked.Do(func() {})
 	ctx, mine, theirs := testContext(t), make(chan node, 1), make(chan node, 1)
 	go side(ctx, &withKernel, a, mine)
-	go side(ctx, &withRelay, b, theirs)
+	go side(ctx, &withOurs, b, theirs)
 	na, nb := <-mine, <-theirs
 	if na.err != nil || nb.err != nil {
 		t.Fatal(na.err, nb.err)
@@ -116,6 +116,6 @@ func TestKernelTLSBesideRelay(t *testing.T) {
 	nb.res.close()
 	readable(na.res.Data)
 	if n, err := unix.Read(na.res.Data, make([]byte, 1)); n != 0 || err != nil {
-		t.Errorf("the kernel takes the end of a relayed stream for %d bytes, %v", n, err)
+		t.Errorf("the kernel takes the end of our stream for %d bytes, %v", n, err)
 	}
 }

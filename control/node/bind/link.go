@@ -3,6 +3,7 @@ package bind
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/urbd/urbd/replication"
 	"github.com/urbd/urbd/replication/engine"
@@ -44,11 +45,13 @@ func (t *TCP) Dial(ctx context.Context, node uint8) (*engine.Streams, error) {
 		return nil, err
 	}
 	s := &engine.Streams{Data: r.Data, Control: r.Control, Version: r.Version, Features: r.Features, Resolve: r.Resolve}
-	if r.Lanes != nil {
+	switch { // The owner brings the ciphers to the link.
+	case r.Lanes != nil: // Lanes renew their own keys.
 		s.Owner = r.Lanes
-	}
-	if r.Encrypted && r.Lanes == nil && t.Encrypted != nil { // Lanes renew their own keys.
+	case r.Encrypted && t.Encrypted != nil:
 		s.Owner = t.Encrypted(r)
+	case r.Encrypted:
+		s.Owner = transport.NewRenewal(r.Data, r.Control, r.Ciphers, math.MaxUint64)
 	}
 	return s, nil
 }

@@ -1,0 +1,109 @@
+package transport
+
+import (
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/urbd/urbd/transport/ktls"
+	"github.com/urbd/urbd/transport/sealed"
+	"github.com/urbd/urbd/transport/wire"
+	"golang.org/x/sys/unix"
+)
+
+// connect is streams or sealedStreams.
+type connect func(testing.TB) (a, b [2]int)
+
+// cipherOf has the ciphers of the sockets that sealedStreams has made for the test that runs.
+var cipherOf = map[int]*sealed.Stream{}
+
+func ciphersOf(fds [2]int) sealed.Pair { return sealed.Pair{cipherOf[fds[0]], cipherOf[fds[1]]} }
+
+// sealedStreams is streams for Links that encrypt them. The sockets take little, so that sends are often cut short.
+func sealedStreams(t testing.TB) (a, b [2]int) {
+	a, b = streams(t)
+	for i := range a {
+		here, there := net.Pipe()
+		var client *ktls.Derived
+		failed := make(chan error)
+		go func() {
+			var err error
+			client, err = ktls.Derive(there, nil, "test", false)
+			failed <- err
+		}()
+		server, err := ktls.Derive(here, nil, "test", true)
+		if err := errors.Join(err, <-failed, unix.SetsockoptInt(a[i], unix.SOL_SOCKET, unix.SO_SNDBUF, 10_000)); err != nil {
+			t.Fatal(err)
+		}
+		cipherOf[a[i]], cipherOf[b[i]] = server.Sealed(), client.Sealed()
+	}
+	t.Cleanup(func() { clear(cipherOf) })
+	return a, b
+}
+
+func inClearAndSealed(t *testing.T, test func(*testing.T, connect)) {
+	t.Run("in clear", func(t *testing.T) { test(t, streams) })
+	t.Run("sealed", func(t *testing.T) { test(t, sealedStreams) })
+}
+
+// The peer uses crypto/tls alone. What has passed the check arrives, however it is cut, and the end says why it came.
+func TestWhyASealedStreamEnds(t *testing.T) {
+	barrier := wire.Packet{Code: wire.PBarrier, Volume: wire.VolumeNone, Barrier: 7}
+	for name, c := range map[string]struct {
+		change func(record []byte) []byte
+		down   Down
+		why    string
+	}{
+		"closed":          {func([]byte) []byte { return nil }, DownEOF, "peer closed"},
+		"within a record": {func(r []byte) []byte { return r[:len(r)-1] }, DownEOF, "peer closed"},
+		"changed":         {func(r []byte) []byte { r[7] ^= 1; return r }, DownNetwork, "changed on their way"},
+		"in clear":        {func([]byte) []byte { return barrier.Append(nil, level101) }, DownNetwork, "changed on their way"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRing(t)
+			fa, fb := sealedStreams(t)
+			defer closeAll(fb[:])
+			a := start(t, r, fa, 1, Options{})
+			record := func() []byte {
+				b, _ := cipherOf[fb[0]].Seal(make([]byte, 0, sealed.RecordRoom), [][]byte{barrier.Append(nil, level101)})
+				return b
+			}
+			good := record()
+			for _, b := range append(good, c.change(record())...) {
+				if _, err := unix.Write(fb[0], []byte{b}); err != nil {
+					t.Fatal(err)
+				}
+				if len(a.got) == 0 {
+					if err := r.SubmitAndWait(0, 0); err != nil {
+						t.Fatal(err)
+					}
+					r.Dispatch()
+				}
+			}
+			_ = unix.Shutdown(fb[0], unix.SHUT_WR)
+			run(t, r, func() bool { return a.link.ending || len(a.downs) > 0 })
+			_ = unix.Shutdown(fb[1], unix.SHUT_WR)
+			run(t, r, func() bool { return len(a.downs) > 0 })
+			same(t, a.got, []got{{stream: wire.Data, packet: barrier}})
+			expectDown(t, a, c.down, c.why)
+			finish(t, r, a)
+		})
+	}
+}
+
+// A small write is one record on the socket, and one completion on each side.
+func TestSealedWriteCostsNoFurtherCompletion(t *testing.T) {
+	r := newRing(t)
+	fa, fb := sealedStreams(t)
+	a, b := start(t, r, fa, 1, Options{}), start(t, r, fb, 1, Options{})
+	payload := newMem(t, 4096).Bytes()[:4096]
+	const writes = 10
+	for n := range writes {
+		b.link.Send(wire.Data, &wire.Packet{Code: wire.PData, DataLen: 4096}, payload, 1)
+		run(t, r, func() bool { return len(a.got) > n && len(b.sent) > n })
+	}
+	if n := r.Stats().CQEs; n != 2*writes {
+		t.Errorf("%d completions for %d writes", n, writes)
+	}
+	finish(t, r, a, b)
+}
