@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/transport/sealed"
 	"github.com/urbd/urbd/transport/tcp/tcptest"
 	"github.com/urbd/urbd/transport/wire"
 )
@@ -77,12 +78,33 @@ func (r *Result) close() {
 
 // greet exchanges a byte on both streams.
 func greet(r *Result) bool {
-	for fd, b := range map[int]byte{r.Data: 'd', r.Control: 'c'} {
-		if n, err := unix.Write(fd, []byte{b}); n != 1 || err != nil {
+	fds := [2]int{r.Data, r.Control}
+	const words = "dc"
+	for i, fd := range fds {
+		b := []byte{words[i]}
+		if cipher := r.Ciphers[i]; cipher != nil {
+			b, _ = cipher.Seal(make([]byte, 0, sealed.RecordRoom), [][]byte{b})
+		}
+		if n, err := unix.Write(fd, b); n != len(b) || err != nil {
 			return false
 		}
 	}
-	return hear(r.Data) == 'd' && hear(r.Control) == 'c'
+	return hearThrough(r.Ciphers[0], fds[0]) == words[0] && hearThrough(r.Ciphers[1], fds[1]) == words[1]
+}
+
+// hearThrough is hear for a socket that may have a cipher.
+func hearThrough(cipher *sealed.Stream, fd int) byte {
+	if cipher == nil {
+		return hear(fd)
+	}
+	var b, received [1]byte
+	for cipher.Open(b[:]) == 0 && cipher.Failure() == nil && readable(fd) {
+		if n, _ := unix.Read(fd, received[:]); n != 1 {
+			return 0
+		}
+		cipher.Feed(received[:])
+	}
+	return b[0]
 }
 
 func hear(fd int) byte {
