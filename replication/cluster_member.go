@@ -21,6 +21,9 @@ func (c *Core) onStanding(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("it was not agreed on, or is of no volume")
 	}
 	s, err := standing.Decode(ev.Packet.Bytes)
+	if n.net.Witness {
+		s = standingOfWitness(&s)
+	}
 	if err == nil {
 		p.exchange().next = &s
 		c.becomeCluster()

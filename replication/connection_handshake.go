@@ -24,7 +24,7 @@ func (c *Core) onConnUp(ev *Event) {
 	n.session = session.Begin(c.now)
 	n.in.reset()
 	n.eachPeerDevice(func(p *PeerDevice) { p.connected() })
-	if n.refusesThirdNode84() {
+	if n.refusesWitnessWithoutVote() || n.refusesThirdNode84() {
 		return
 	}
 	if !n.allowsCluster() && !c.becomePair() {

@@ -49,10 +49,10 @@ func (d *Device) knowsUnreadable(kind look.Kind, s look.Span, mustRead bool) boo
 	return kind == look.Sums && !mustRead && d.disk == state.UpToDate && d.bad.WouldFailSlowly(s)
 }
 
-// peersAnswerLooks reports whether every node in reach could take part in a mend.
+// peersAnswerLooks reports whether every node in reach could take part in a mend. A witness has no part in one.
 func (d *Device) peersAnswerLooks() bool {
 	for _, p := range d.peerDevices() {
-		if p != nil && p.established() && !p.conn.answersLooks() {
+		if p != nil && p.established() && !p.conn.answersLooks() && !p.conn.net.Witness {
 			return false
 		}
 	}

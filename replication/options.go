@@ -108,6 +108,7 @@ type NetConf struct {
 	Tentative     bool // dry run
 	NoRemoteRead  bool // allow-remote-read no
 	UseRLE        bool
+	Witness       bool // The peer may only vote; see connection_witness.go.
 }
 
 // DefaultNetConf has DRBD's defaults.

@@ -117,6 +117,9 @@ func (c *Core) handlePacket(ev *Event) {
 	} else {
 		n.session.HeardOnData(c.now)
 	}
+	if n.net.Witness && !n.screenWitness(ev.Packet) {
+		return
+	}
 	code := ev.Packet.Code
 	if c.onPacket9(n, ev) {
 		c.mayProceed = c.mayProceed || len(c.waiters) > 0 // A waiter may be able to go on now, for example with the next transaction.

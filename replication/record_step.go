@@ -45,6 +45,8 @@ type reports struct {
 	sends    bool   // We have sent a report on the data stream, so later reports may use the control stream.
 	received uint64 // The serial number of the last report that we have accepted from the peer.
 	ticks    uint32 // Report.Ticks of that report.
+
+	held *record.Report // The last report of a witness, until the rules may hear it: see hearHeldReport.
 }
 
 // plainGen is a current UUID without the bit that tells the role.
@@ -236,6 +238,11 @@ func (d *Device) stepRecord() {
 		return
 	}
 	d.forgetLostReports()
+	for _, p := range d.peerDevices() {
+		if p != nil && p.conn.net.Witness {
+			p.hearHeldReport()
+		}
+	}
 	d.traceLostVote()
 	// A new daemon may count as replaced only for a moment, by a promotion that is then withdrawn (rule 18).
 	l.added = l.added && c.inUse() && !l.rules.Elected() && (c.resuming || !c.isReplaced())
@@ -366,23 +373,33 @@ func (c *Core) onVote(n *Connection, p *PeerDevice, ev *Event) error {
 		return errors.New("it was not agreed on, or is of no volume")
 	}
 	report, serial, err := record.DecodeReport(ev.Packet.Bytes)
-	if r := &p.exchange().reports; err == nil && serial > r.received {
-		d := p.dev
-		d.forgetLostReports()
-		r.received = serial
-		seen := d.ledger.rules.Seen(int(n.peer))
-		d.ledger.rules.Hear(int(n.peer), &report)
-		if d.ledger.rules.Seen(int(n.peer)) != seen {
-			d.storeSightingsAt(c.now + gatherTime)
-		}
-		if report.Ticks != r.ticks {
-			r.ticks = report.Ticks
-			d.tickSoon(0)
-		}
-		c.becomeCluster()
-		if report.Ask != 0 {
-			n.session.LeaseAsked(c.now)
-		}
+	r := &p.exchange().reports
+	if err != nil || serial <= r.received {
+		return err
 	}
-	return err
+	p.dev.forgetLostReports()
+	r.received = serial
+	if n.net.Witness {
+		return p.takeWitnessReport(report)
+	}
+	p.hearReport(&report)
+	return nil
+}
+
+// hearReport gives a peer's report to the rules.
+func (p *PeerDevice) hearReport(report *record.Report) {
+	d, n, r := p.dev, p.conn, &p.exchange().reports
+	seen := d.ledger.rules.Seen(int(n.peer))
+	d.ledger.rules.Hear(int(n.peer), report)
+	if d.ledger.rules.Seen(int(n.peer)) != seen {
+		d.storeSightingsAt(d.c.now + gatherTime)
+	}
+	if report.Ticks != r.ticks {
+		r.ticks = report.Ticks
+		d.tickSoon(0)
+	}
+	d.c.becomeCluster()
+	if report.Ask != 0 {
+		n.session.LeaseAsked(d.c.now)
+	}
 }

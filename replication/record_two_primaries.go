@@ -108,7 +108,8 @@ func (d *Device) leaveBlockedPartner() {
 
 // recordAllowsWrite reports whether the Primary may begin a write now.
 func (d *Device) recordAllowsWrite() bool {
-	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.lineage.Exposed()), d.memberSet())
+	receivers := d.memberSet() &^ d.c.witnesses() // A witness acknowledges no write, so none waits for its loyalty (rule 8).
+	return !d.anyMember((*PeerDevice).owesPartnersWrites) && d.ledger.rules.MayWrite(plainGen(d.lineage.Exposed()), receivers)
 }
 
 // owesPartnersWrites reports whether we have gone on without our partner, and the peer has yet to finish that partner's

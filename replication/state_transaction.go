@@ -224,6 +224,11 @@ func (c *Core) onTwoPC(n *Connection, _ *PeerDevice, ev *Event) error {
 	if m.Kind == twopc.Prepare && (m.Initiator < 0 || m.Initiator > MaxPeers) {
 		return fmt.Errorf("its initiator has node-id %d", m.Initiator)
 	}
+	if n.net.Witness {
+		if passes, err := n.screenWitnessMessage(&m); !passes {
+			return err
+		}
+	}
 	if m.Kind == twopc.Prepare && m.Change.Target == int(c.cfg.NodeID) && m.Change.Link == twopc.Connects {
 		n.link.joined = false // The peer starts the connect transaction again.
 		n.eachPeerDevice(func(p *PeerDevice) { p.exchange().connectState = 0 })

@@ -44,7 +44,7 @@ func netConf(c *control.NetConf) *replication.NetConf {
 		CongFill: unit.Sector(c.CongFill), CongExtents: c.CongExtents,
 		Timeout: c.Timeout, PingInt: c.PingInt, PingTimeo: c.PingTimeo, KoCount: c.KOCount,
 		MaxBuffers: c.MaxBuffers, MaxEpochSize: c.MaxEpochSize,
-		Fencing: replication.Fencing(c.FencingPolicy), UseRLE: c.UseRLE, NoRemoteRead: !c.AllowRemoteRead,
+		Fencing: replication.Fencing(c.FencingPolicy), UseRLE: c.UseRLE, NoRemoteRead: !c.AllowRemoteRead, Witness: c.Witness != "",
 	}
 }
 

@@ -23,6 +23,7 @@ type Core interface {
 	Shown(i int) (vol uint16, is replication.Shown, ok bool)
 	Status() *replication.Status
 	ConnOf(node uint8) (replication.ConnIndex, bool)
+	IsWitness(node uint8) bool
 }
 
 // Queue is the block device of a volume. The kernel puts each request under a tag. The methods are called on

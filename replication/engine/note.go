@@ -9,10 +9,10 @@ import (
 	"github.com/urbd/urbd/transport/wire"
 )
 
-// This file carries notes between the daemons of a resource. The core does not see them.
+// This file carries notes between the daemons of a resource. The core does not see them. A witness neither gets nor gives notes.
 
-// ErrNoNotes says that a node is not connected, or runs a program that takes no notes.
-var ErrNoNotes = errors.New("the node is not connected, or runs kernel DRBD or urbd before 0.4")
+// ErrNoNotes says that a node is not connected, is a witness, or runs a program that takes no notes.
+var ErrNoNotes = errors.New("the node is not connected, is a witness, or runs kernel DRBD or urbd before 0.4")
 
 // SendNote sends 1 to wire.MaxNote bytes to the Config.Note of a peer's engine. Notes arrive in order. Nobody tells the
 // sender if one is lost with its connection.
@@ -23,7 +23,7 @@ func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 	packet := &wire.Packet{Code: wire.PNote, Bytes: bytes.Clone(note)}
 	isSent, err := call(ctx, e, func(reply chan<- bool) {
 		for _, c := range e.peers {
-			if c.node == node && c.link != nil && c.streams.Features&wire.FFLooks != 0 {
+			if c.node == node && c.link != nil && c.streams.Features&wire.FFLooks != 0 && !e.core.IsWitness(node) {
 				c.link.Send(wire.Data, packet, nil, 0)
 				reply <- true
 				return
@@ -38,7 +38,7 @@ func (e *Engine) SendNote(ctx context.Context, node uint8, note []byte) error {
 }
 
 func (c *conn) takeNote(p *wire.Packet) {
-	if c.e.cfg.Note != nil {
+	if c.e.cfg.Note != nil && !c.e.core.IsWitness(c.node) {
 		c.e.cfg.Note(c.node, bytes.Clone(p.Bytes))
 	}
 }

@@ -15,10 +15,11 @@ type Cluster struct {
 	Conf  PairConfig
 	Apart map[[2]uint8]bool // These pairs of nodes have no configured connection. The lower id comes first.
 
-	clients  nodes.Set      // These nodes are meant to have no disk.
-	far      nodes.Set      // These nodes are at another site. Connections across sites have allow-remote-read no.
-	upper    *Node          // If set, this node uses the upper half of a volume, and the others the lower half.
-	resuming map[*Node]bool // The applications of these nodes wait for a new engine to become Primary.
+	clients   nodes.Set      // These nodes are meant to have no disk.
+	far       nodes.Set      // These nodes are at another site. Connections across sites have allow-remote-read no.
+	witnesses nodes.Set      // These clients are witnesses to the other nodes.
+	upper     *Node          // If set, this node uses the upper half of a volume, and the others the lower half.
+	resuming  map[*Node]bool // The applications of these nodes wait for a new engine to become Primary.
 
 	discards    bool // Applications also discard blocks.
 	usesOwnSize bool // The nodes may differ in size, and applications use all that their node has.

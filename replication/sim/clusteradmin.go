@@ -148,6 +148,7 @@ func (c *Cluster) idle() bool {
 func (c *Cluster) netBetween(n, o *Node) replication.NetConf {
 	conf := c.Conf.Net
 	conf.NoRemoteRead = conf.NoRemoteRead || c.far.Has(int(n.ID)) != c.far.Has(int(o.ID))
+	conf.Witness = c.witnesses.Has(int(o.ID))
 	return conf
 }
 

@@ -87,9 +87,10 @@ func playUnmended(t *testing.T, n int, story func(*stage), setups ...setup) {
 			set(s)
 		}
 		s.Conf.Disk.DiskSize = cmp.Or(s.Conf.Disk.DiskSize, s.Conf.Sectors)
-		diskless, far := s.clients, s.far
+		diskless, far, witnesses := s.clients, s.far, s.witnesses
 		s.Cluster = NewCluster(seed, n, s.Conf)
 		s.clients, s.far, s.Log, s.Conf.Sectors = diskless, far, s.cue, s.Conf.Disk.DiskSize
+		s.witnesses = witnesses
 		if *clusterSeed != 0 {
 			s.Log = func(line string) { t.Log(line); s.cue(line) }
 		}

@@ -97,6 +97,18 @@ func (n *Node) Hear(peer int, r *Report) {
 	}
 }
 
+// IsNews reports whether a report tells of a record or a term that we have not heard of, of the end of our record, or of
+// a count that our vote has lost.
+func (n *Node) IsNews(r *Report) bool {
+	theirs := &r.Newest
+	if !n.InForce() {
+		return theirs.Exists() && theirs.Lineage != n.vote.Ended
+	}
+	isLater := theirs.Lineage == n.newest.Lineage && n.newest.before(theirs.Position) || max(r.Promised, theirs.Term) > n.highest
+	isOurCount := r.HasCounters && r.Seen.Identity == n.vote.Identity
+	return isLater || r.Ended == n.newest.Lineage || isOurCount && n.countsOf(n.vote.Identity).lack(r.Seen.Count)
+}
+
 // learn takes over a higher record, and the end of a lineage (rules 1 and 15).
 func (n *Node) learn(r *Report) {
 	theirs := &r.Newest

@@ -63,6 +63,12 @@ func (n *Node) patience() int64 { return cmp.Or(n.Timeout, Patience) }
 // Busy reports whether a transaction is running on this node.
 func (n *Node) Busy() bool { return n.now != nil }
 
+// MayBeEndedBy reports whether a neighbour is entitled to commit or abort a transaction: it has asked us about it, or that
+// transaction is not the running one.
+func (n *Node) MayBeEndedBy(node int, id ID) bool {
+	return n.now == nil || n.now.ID != id || n.now.parents.Has(node)
+}
+
 func (n *Node) send(to int, m Message) { n.Out = append(n.Out, Out{To: to, Message: m}) }
 
 // Begin starts a transaction. The caller has checked the change itself, and own is its vote.

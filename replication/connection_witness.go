@@ -1,0 +1,177 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/urbd/urbd/replication/internal/nodes"
+	"github.com/urbd/urbd/replication/internal/record"
+	"github.com/urbd/urbd/replication/internal/standing"
+	"github.com/urbd/urbd/replication/internal/twopc"
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
+
+// A witness (NetConf.Witness) is a tie-breaker on a machine that the servers do not trust. This file is all that stands
+// between its packets and the core. It lets through what a Secondary without a disk needs in order to vote, and nothing else.
+//
+// A witness that has been taken over can still lie with its vote. While the servers are connected with each other, they
+// need no vote and take no news from it. While they are apart, nobody can check what it says of the other server.
+
+// IsWitness reports whether the peer with that node-id is a witness.
+func (c *Core) IsWitness(node uint8) bool {
+	n := c.connOf(node)
+	return n != nil && n.net.Witness
+}
+
+// witnesses returns the peers that are witnesses.
+func (c *Core) witnesses() (set nodes.Set) {
+	for _, n := range c.connections() {
+		if n != nil && n.net.Witness {
+			set |= n.node()
+		}
+	}
+	return set
+}
+
+// refusesWitnessWithoutVote gives up a new connection to a witness that offers less than this release does, and reports
+// whether it did. Such a peer would end the record, or be taken for a kernel and believed.
+func (n *Connection) refusesWitnessWithoutVote() bool {
+	if !n.net.Witness || n.speaksDRBD9() && n.sendsStandings() && n.has(wire.FFRecord) && n.storesSightings() {
+		return false
+	}
+	n.giveUp(state.CauseProtocolError, "the witness does not offer to store votes")
+	return true
+}
+
+// screenWitness reports whether a packet of a witness is to be handled, and blanks the fields that are not believed. It
+// breaks the connection if no honest witness would have sent the packet.
+func (n *Connection) screenWitness(k *wire.Packet) (passes bool) {
+	switch k.Code {
+	case wire.PPing, wire.PPingAck, wire.PDisconnect, wire.PAbsence:
+		return true
+	case wire.PStanding, wire.PVote, wire.PTwoPCPrepare, wire.PTwoPCPrepRsz, wire.PTwoPCCommit, wire.PTwoPCAbort,
+		wire.PTwoPCYes, wire.PTwoPCNo, wire.PTwoPCRetry:
+		return true // Their handlers decode them, and then call the functions below.
+	case wire.PProtocol:
+		k.Protocol.ConnFlags = 0
+		return true
+	case wire.PSizes:
+		*k.Sizes = wire.Sizes{MaxBioSize: wire.MaxBioSize}
+		return true
+	case wire.PState:
+		w := k.State
+		if state.Role(w.Role()) != state.Primary && w.Disk() == uint8(state.Diskless) && state.Repl(w.Conn()) <= state.Established {
+			k.State &^= wire.StateCacheInDoubt | wire.StateLeftBehind
+			return true
+		}
+	case wire.PTally, wire.PUUIDs110, wire.PCurrentUUID, wire.PSyncParam89, wire.PProtocolUpdate, wire.PDagtag, wire.PPeerDagtag,
+		wire.PPeersInSync, wire.PFlushForward, wire.PFlushRequestsAck, wire.PUnplugRemote:
+		return false // A tie-breaker may send these. They could change our disk or our options, and no vote needs them.
+	}
+	n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("packet %v: a witness only votes", k.Code))
+	return false
+}
+
+// standingOfWitness returns the part of a standing that a witness may say.
+func standingOfWitness(s *standing.Standing) standing.Standing {
+	return standing.Standing{Disk: state.Diskless, Flags: s.Flags & (standing.Firm | standing.Settled), Resync: standing.KnowsFlags,
+		Writers: s.Writers, Serial: s.Serial, Echo: s.Echo, Superseded: s.Superseded}
+}
+
+// screenWitnessMessage is screenWitness for a message of a transaction. The witness may connect and leave, and may pass on
+// the transactions of a server that does not reach us.
+func (n *Connection) screenWitnessMessage(m *twopc.Message) (passes bool, err error) {
+	c, t := n.c, n.c.transactions()
+	answer := func(k twopc.Kind) {
+		c.sendTransactionMessage(int(n.peer), &twopc.Message{Kind: k, ID: m.ID, Change: m.Change})
+	}
+	m.Size, m.Primaries = 0, m.Primaries&c.possiblePrimaries()
+	switch {
+	case m.Kind == twopc.Commit || m.Kind == twopc.Abort:
+		return t.MayBeEndedBy(int(n.peer), m.ID), nil
+	case m.Kind != twopc.Prepare:
+		return true, nil
+	case m.Change.Resize.Is:
+		answer(twopc.No) // The witness could name any size in the commit.
+		return false, nil
+	case m.Initiator == int(n.peer):
+		if !mayWitnessAsk(&m.Change) {
+			return false, errors.New("a witness may only connect and leave")
+		}
+		return true, nil
+	}
+	initiator := c.connOf(uint8(m.Initiator))
+	isForUs := m.Change.Target == int(c.cfg.NodeID) || m.Change.Target == twopc.NoNode && m.Change.Link != twopc.Keeps
+	if !isForUs && !c.connectedNodes().Has(m.Initiator) {
+		return true, nil // Nothing is applied but the news of who is Primary.
+	}
+	if initiator != nil {
+		initiator.checkAlive() // An honest witness passes this on only if that server has lost us.
+	}
+	answer(twopc.Retry)
+	return false, nil
+}
+
+// mayWitnessAsk reports whether a change concerns only the witness itself.
+func mayWitnessAsk(ch *twopc.Change) bool {
+	w := ch.Request()
+	if ch.Link != twopc.Keeps && ch.Target == twopc.NoNode {
+		return false
+	}
+	isHarmless := w.Want == twopc.WantNothing || w.Want == twopc.WantSecondary || w.Want == twopc.WantVolumeGone || w.Want == twopc.WantDisconnect
+	return isHarmless && !w.OutdatesPeer
+}
+
+// possiblePrimaries returns the nodes of which a witness is believed if it calls them Primary: this node, the servers
+// that are out of reach, and those that have told us so themselves.
+func (c *Core) possiblePrimaries() nodes.Set {
+	set, near := c.self(), c.connectedNodes()
+	for _, n := range c.connections() {
+		if n != nil && !n.net.Witness && (near&n.node() == 0 || n.role == state.Primary || n.link.mayBePrimary) {
+			set |= n.node()
+		}
+	}
+	return set
+}
+
+// lastTermOfWitness leaves half of all terms to the servers. Honest nodes would need 17 billion elections to get there.
+const lastTermOfWitness record.Term = 1 << 63
+
+// takeWitnessReport takes the latest report of a witness. The witness gets no term, so it neither leads nor proposes records.
+func (p *PeerDevice) takeWitnessReport(r record.Report) error {
+	if r.Serves || r.Stays || r.Joins || r.IsSecond || r.Ask != 0 {
+		return errors.New("a witness is never Primary")
+	}
+	if max(r.Promised, r.Newest.Term) >= lastTermOfWitness {
+		return errors.New("it tells of a term after which there might be no further one")
+	}
+	r.Claims, r.StartsOver, r.Ticks = 0, false, 0
+	r.Mesh &= p.dev.configuredNodes() // Beside a node that only a peer knows, the disks in sight would not decide (rule 26).
+	p.exchange().reports.held = &r
+	p.hearHeldReport()
+	return nil
+}
+
+// hearHeldReport lets the rules of the record hear the witness's report, unless it has news that the servers would know
+// themselves. To the rules such a report is merely late, and the witness is absent until then. An honest witness is ahead
+// only for as long as a server's own report is under way.
+func (p *PeerDevice) hearHeldReport() {
+	d, r := p.dev, &p.exchange().reports
+	switch {
+	case r.held == nil || !p.conn.usable():
+	case d.ledger.rules.IsNews(r.held) && d.serversAreTogether():
+		d.ledger.rules.Lose(int(p.conn.peer))
+	default:
+		p.hearReport(r.held)
+		r.held = nil
+	}
+}
+
+// serversAreTogether reports whether the connected servers know all that a witness could tell them.
+func (d *Device) serversAreTogether() bool {
+	if !d.recorded() {
+		return d.seesAll()
+	}
+	return d.ledger.rules.HasMajority(d.memberSet() &^ d.c.witnesses())
+}
