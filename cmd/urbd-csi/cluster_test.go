@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// memoryCluster stands for the API server.
+type memoryCluster struct {
+	mu       sync.Mutex
+	nodes    []decide.Node
+	secrets  map[int]volume.Volume
+	versions int
+	claims   map[string]controller.Claim
+	pods     []controller.Pod
+	reasons  []string // Those of the events.
+}
+
+// edit looks at the cluster or changes it, as an administrator would.
+func (c *memoryCluster) edit(do func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	do()
+}
+
+func (c *memoryCluster) Nodes() (all []decide.Node) {
+	c.edit(func() { all = slices.Clone(c.nodes) })
+	return all
+}
+
+func (c *memoryCluster) Volumes() (all []*volume.Volume) {
+	c.edit(func() {
+		for _, v := range c.secrets {
+			all = append(all, &v)
+		}
+	})
+	return all
+}
+
+func (c *memoryCluster) Claims() (all map[string]controller.Claim) {
+	c.edit(func() { all = maps.Clone(c.claims) })
+	return all
+}
+
+func (c *memoryCluster) Pods(claim string) (all []controller.Pod) {
+	c.edit(func() { all = slices.Clone(c.pods) })
+	return slices.DeleteFunc(all, func(p controller.Pod) bool { return !slices.Contains(p.Claims, claim) })
+}
+
+func (c *memoryCluster) ReadVolumes(_ context.Context, id string) ([]*volume.Volume, error) {
+	return slices.DeleteFunc(c.Volumes(), func(v *volume.Volume) bool { return id != "" && v.ID != id }), nil
+}
+
+var errConflict = errors.New("the Secret has another version")
+
+func (c *memoryCluster) Store(_ context.Context, v *volume.Volume) (err error) {
+	c.edit(func() {
+		if c.secrets[v.Number].Version != v.Version {
+			err = errConflict
+			return
+		}
+		c.versions++
+		v.Version = fmt.Sprint(c.versions)
+		c.secrets[v.Number] = *v
+	})
+	return err
+}
+
+func (c *memoryCluster) Forget(_ context.Context, v *volume.Volume) (err error) {
+	c.edit(func() {
+		if c.secrets[v.Number].Version != v.Version {
+			err = errConflict
+			return
+		}
+		delete(c.secrets, v.Number)
+	})
+	return err
+}
+
+func (c *memoryCluster) Label(_ context.Context, node, id string, isSet bool) error {
+	c.edit(func() {
+		n := &c.nodes[slices.IndexFunc(c.nodes, func(n decide.Node) bool { return n.Name == node })]
+		if n.Labels = slices.DeleteFunc(slices.Clone(n.Labels), func(other string) bool { return other == id }); isSet {
+			n.Labels = append(n.Labels, id)
+		}
+	})
+	return nil
+}
+
+func (c *memoryCluster) DeletePod(_ context.Context, p controller.Pod) error {
+	c.edit(func() {
+		c.pods = slices.DeleteFunc(c.pods, func(other controller.Pod) bool { return other.UID == p.UID })
+	})
+	return nil
+}
+
+func (c *memoryCluster) Tell(_ context.Context, _ controller.Claim, e controller.Event) error {
+	c.edit(func() { c.reasons = append(c.reasons, e.Reason) })
+	return nil
+}

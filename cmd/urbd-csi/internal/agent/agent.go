@@ -1,0 +1,77 @@
+// Package agent is the driver's part on each node. It has no token for the API server, and needs none.
+//
+//	kubelet ----CSI----> node.go, mounts.go   promotes, mounts and grows
+//	controller --link--> members.go           records, disks, the one mkfs, and removal
+//	                     report.go            what the node has
+//	by itself            upkeep.go            brings resources up after a boot
+//
+// pool.go has the files. The record of a volume is the first thing that a node gets and the last that it loses, so a disk
+// without one holds data whose record is lost, and is never formatted.
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+
+	"github.com/rs/zerolog"
+	mount "k8s.io/mount-utils"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/control/config"
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+const resourceDir = "/etc/urbd.d"
+
+// Options are an agent's command line.
+type Options struct {
+	Node           string
+	ReservePercent int64
+	// NBDHelper makes block devices of NBD sockets, for tests on a kernel without ublk.
+	NBDHelper string
+}
+
+// An Agent serves one node.
+type Agent struct {
+	Options
+	log     zerolog.Logger
+	mounter mount.Interface
+
+	locks volume.Locks
+	space sync.Mutex // It is held from the look at the free space until the disk has its share.
+
+	mu       sync.Mutex
+	sessions map[string]int // For each volume, how many runs of init or apply are at work.
+}
+
+// New prepares the node's folders.
+func New(o Options, log zerolog.Logger) (*Agent, error) {
+	if err := errors.Join(atomicfile.MakeDir(volume.Pool), os.Chmod(volume.Pool, 0o700), atomicfile.MakeDir(resourceDir), os.MkdirAll("/run/lock", 0o755)); err != nil {
+		return nil, err
+	}
+	main := config.DefaultFiles[0]
+	if _, err := os.Stat(main); errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Write(main, fmt.Appendf(nil, "# Written by urbd-csi.\ninclude %q;\n", resourceDir+"/*.res"), 0o644); err != nil {
+			return nil, err
+		}
+	}
+	return &Agent{Options: o, log: log, mounter: mount.NewWithoutSystemd(""), sessions: map[string]int{}}, nil
+}
+
+func adm(ctx context.Context, args ...string) error { return program.Run(ctx, "urbdadm", args...) }
+
+// Health returns what "urbdadm health" says of a volume.
+func (a *Agent) Health(ctx context.Context, id string) string {
+	text, err := exec.CommandContext(ctx, "urbdadm", "health", id).CombinedOutput()
+	if len(text) == 0 && err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(string(text))
+}

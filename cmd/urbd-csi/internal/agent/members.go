@@ -1,0 +1,194 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+// Do carries out a request of the controller. One that a later request has overtaken is refused.
+func (a *Agent) Do(ctx context.Context, verb link.Verb, v *volume.Volume) error {
+	do, isKnown := map[link.Verb]func(context.Context, *volume.Volume, *volume.Copy) error{
+		link.Keep: a.keep, link.Format: a.format, link.Trim: a.trim, link.Remove: a.remove}[verb]
+	if !isKnown {
+		return fmt.Errorf("this agent does not know the request %q. Wait for the end of the upgrade", verb)
+	}
+	unlock, err := a.locks.Lock(ctx, v.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c := held(v.ID)
+	if c != nil && c.Record != nil && v.Phase != volume.Deleting && (c.Record.IsNewer(v) || c.Record.Number != v.Number) {
+		return fmt.Errorf("this node has a later record of %s, or one with another number, and changes nothing", v.ID)
+	}
+	if c != nil && v.Phase == volume.Creating && (c.Record == nil || c.IsReady()) {
+		return fmt.Errorf("%s is not new on this node, which changes nothing", v.ID)
+	}
+	err = do(ctx, v, c)
+	a.log.Info().Str("volume", v.ID).Uint64("generation", v.Generation).Err(err).Msg(string(verb))
+	return err
+}
+
+func (a *Agent) keep(_ context.Context, v *volume.Volume, c *volume.Copy) error {
+	if v.Member(a.Node) == nil || v.Phase == volume.Deleting {
+		return fmt.Errorf("this node is no member of %s", v.ID)
+	}
+	if err := a.record(v, c); err != nil || !v.HasDisk(a.Node) {
+		return err
+	}
+	if c == nil {
+		return a.provide(v, 0)
+	}
+	return a.provide(v, c.DiskSize)
+}
+
+// record stores a record, unless another volume has its number.
+func (a *Agent) record(v *volume.Volume, c *volume.Copy) error {
+	if c == nil {
+		a.space.Lock()
+		defer a.space.Unlock()
+		ids, err := heldIDs()
+		if err != nil {
+			return err
+		}
+		for _, id := range ids {
+			if other := held(id); other != nil && other.Record != nil && other.Record.Number == v.Number {
+				return fmt.Errorf("the number %d belongs to %s on this node", v.Number, id)
+			}
+		}
+	}
+	return records.Write(recordOf(v.ID), v)
+}
+
+// format is the only place that runs mkfs. It leaves all disks equal, and no Primary.
+func (a *Agent) format(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
+	if c == nil || v.Phase != volume.Creating {
+		return fmt.Errorf("%s is not being created on this node, and is not formatted", v.ID)
+	}
+	err := retry(ctx, func() error { return promote(ctx, v.ID) })
+	if err == nil && v.FS != "" {
+		err = a.makeFileSystem(ctx, v)
+	}
+	if err == nil {
+		err = retry(ctx, func() error { return checkCopies(v) })
+	}
+	return errors.Join(err, a.release(context.WithoutCancel(ctx), v.ID))
+}
+
+func (a *Agent) makeFileSystem(ctx context.Context, v *volume.Volume) error {
+	device, err := a.device(ctx, v.ID)
+	if err != nil {
+		return err
+	}
+	if v.FS == "xfs" { // Discards would only take the disks' blocks away.
+		return program.Run(ctx, "mkfs.xfs", "-q", "-f", "-K", device)
+	}
+	return program.Run(ctx, "mkfs.ext4", "-q", "-F", "-b4096", "-m0", "-Enodiscard", device)
+}
+
+// checkCopies fails until the first copy has ended.
+func checkCopies(v *volume.Volume) error {
+	r, err := running(v.ID)
+	if err != nil {
+		return err
+	}
+	c := describe(&volume.Copy{}, r)
+	for _, m := range v.Members {
+		if peer, isPeer := c.Peers[m.Host]; !c.IsGood || isPeer && m.Disk && !peer.IsGood {
+			return fmt.Errorf("the first copy to %s has not ended yet", m.Node)
+		}
+	}
+	return nil
+}
+
+func (a *Agent) trim(_ context.Context, v *volume.Volume, _ *volume.Copy) error {
+	r, err := running(v.ID)
+	if err != nil {
+		return err
+	}
+	if v.HasDisk(a.Node) || !describe(&volume.Copy{}, r).IsTieBreaker {
+		return fmt.Errorf("%s has not given its disk up on this node", v.ID)
+	}
+	return removeFile(volume.DiskOf(v.ID))
+}
+
+func (a *Agent) remove(ctx context.Context, v *volume.Volume, c *volume.Copy) error {
+	if c == nil {
+		return nil
+	}
+	r, err := running(v.ID)
+	if err != nil {
+		return err
+	}
+	isPrimary := r != nil && r.Info.Role == genl.RolePrimary
+	switch {
+	case v.Phase == volume.Ready && v.Member(a.Node) != nil:
+		return fmt.Errorf("this node is a member of %s, which is not being deleted", v.ID)
+	case isPrimary && c.Record != nil && !c.IsReady():
+		err = a.release(ctx, v.ID)
+	case isPrimary && !r.Devices[0].Info.HasQuorum:
+		// No peer will ever tell this node that it is replaced, and the kubelet cannot unmount while I/O waits.
+		err = adm(ctx, "secondary", "--force", v.ID)
+	case isPrimary:
+		return fmt.Errorf("%s is still staged on this node. End its pods", v.ID)
+	}
+	if err == nil && c.IsConfigured {
+		err = adm(ctx, "destroy", v.ID, "--only-here", "--yes")
+	} else if err == nil && r != nil {
+		err = fmt.Errorf("%s is up without its file. Run 'urbdsetup down %[1]s' on this node", v.ID)
+	}
+	if err != nil {
+		return err
+	}
+	if err := removeFile(volume.DiskOf(v.ID)); err != nil {
+		return err
+	}
+	return removeFile(recordOf(v.ID))
+}
+
+// Plan lets a run of init or apply reach this node, for a volume that it has.
+func (a *Agent) Plan(ctx context.Context, id string, stream io.ReadWriter) {
+	unlock, err := a.locks.Lock(ctx, id)
+	if err != nil {
+		return
+	}
+	a.countSessions(id, 1)
+	defer a.countSessions(id, -1)
+	c := held(id)
+	if unlock(); c == nil {
+		return
+	}
+	// The end of the stream ends it between two steps.
+	node := exec.Command("urbdadm", "init-node", "--only", id+":"+volume.DiskOf(id))
+	node.Stdout, node.Stderr, node.WaitDelay = stream, os.Stderr, time.Second
+	in, err := node.StdinPipe()
+	if err == nil {
+		go func() {
+			_, _ = io.Copy(in, stream) // The caller closes the stream.
+			_ = in.Close()
+		}()
+		err = node.Run()
+	}
+	if err != nil {
+		a.log.Warn().Str("volume", id).Err(err).Msg("urbdadm init-node has failed")
+	}
+}
+
+func (a *Agent) countSessions(id string, more int) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.sessions[id] += more; a.sessions[id] == 0 {
+		delete(a.sessions, id)
+	}
+	return a.sessions[id]
+}

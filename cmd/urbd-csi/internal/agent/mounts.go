@@ -1,0 +1,140 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/control/genl"
+	"github.com/urbd/urbd/internal/ondisk/signature"
+	"github.com/urbd/urbd/internal/proc/program"
+)
+
+// promote makes this node Primary, if a majority lets it.
+func promote(ctx context.Context, id string) error {
+	r, err := running(id)
+	if err != nil {
+		return err
+	}
+	c := describe(&volume.Copy{}, r)
+	for host, p := range c.Peers {
+		if p.IsPrimary {
+			return fmt.Errorf("%s is in use on %s. It can be staged here when its pods there have ended", id, host)
+		}
+	}
+	switch {
+	case !c.IsUp:
+		return fmt.Errorf("%s is not up on this node yet. The log of its agent says why", id)
+	case !c.HasQuorum:
+		return fmt.Errorf("this node does not reach most of the nodes of %s. Bring them back", id)
+	case c.IsPrimary:
+		return nil
+	}
+	return adm(ctx, "primary", id)
+}
+
+// release demotes this node. Somebody may have the device open for a moment, as udev does.
+func (a *Agent) release(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	defer cancel()
+	return retry(ctx, func() error {
+		r, err := running(id)
+		if err != nil || r == nil {
+			return err
+		}
+		if socket := r.Devices[0].Stats.Socket; socket != "" && a.NBDHelper != "" {
+			err = program.Run(ctx, a.NBDHelper, "detach", socket)
+		}
+		if err != nil || r.Info.Role != genl.RolePrimary {
+			return err
+		}
+		return adm(context.WithoutCancel(ctx), "secondary", id)
+	})
+}
+
+// device returns the block device of a volume of which this node is Primary.
+func (a *Agent) device(ctx context.Context, id string) (string, error) {
+	r, err := running(id)
+	if err != nil {
+		return "", err
+	}
+	switch {
+	case r == nil || r.Info.Role != genl.RolePrimary:
+		return "", fmt.Errorf("%s is not staged on this node", id)
+	case r.Devices[0].Stats.Socket == "":
+		path := fmt.Sprintf("/dev/drbd%d", r.Devices[0].Minor)
+		if target, err := filepath.EvalSymlinks(path); err == nil && strings.HasPrefix(target, "/dev/ublkb") {
+			return target, nil
+		}
+		return "", fmt.Errorf("%s is no block device of urbd. Run 'modprobe ublk_drv' on this node, and let no kernel DRBD use that minor", path)
+	case a.NBDHelper == "":
+		return "", errors.New("this node has no ublk driver. Run 'modprobe ublk_drv' there, and restart its pod of urbd")
+	}
+	helper := exec.CommandContext(ctx, a.NBDHelper, "attach", r.Devices[0].Stats.Socket)
+	helper.Stderr = os.Stderr
+	path, err := helper.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s attach: %w", a.NBDHelper, err)
+	}
+	return strings.TrimSpace(string(path)), nil
+}
+
+// mountAt returns the mount at a path, or nil. It does not touch the path, whose file system may have shut down.
+func mountAt(path string) (*mountinfo.Info, error) {
+	path = filepath.Clean(path)
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	found, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(filepath.Join(dir, filepath.Base(path))))
+	if len(found) == 0 {
+		return nil, err
+	}
+	return found[0], nil
+}
+
+func (a *Agent) unmount(path string) error {
+	for {
+		if m, err := mountAt(path); m == nil {
+			return err
+		}
+		if err := a.mounter.Unmount(path); err != nil {
+			return err
+		}
+	}
+}
+
+// growFileSystem lets a mounted file system fill its device.
+func growFileSystem(ctx context.Context, m *mountinfo.Info) error {
+	if m.FSType == "xfs" {
+		return program.Run(ctx, "xfs_growfs", "-d", m.Mountpoint)
+	}
+	if fillsDevice(m.Source) { // resize2fs needs CAP_SYS_RESOURCE even if it has nothing to do.
+		return nil
+	}
+	return program.Run(ctx, "resize2fs", m.Source)
+}
+
+func fillsDevice(path string) bool {
+	device, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer device.Close()
+	size, err := device.Seek(0, io.SeekEnd)
+	if err != nil {
+		return false
+	}
+	found, _, err := signature.Read(device, uint64(size))
+	return err == nil && found.Bytes == uint64(size)
+}

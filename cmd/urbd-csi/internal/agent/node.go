@@ -1,0 +1,315 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// stagePatience is how long a call waits for the promotion. The kubelet's own retries slow down.
+const stagePatience = 30 * time.Second
+
+// NodeService is CSI's node service of an agent.
+type NodeService struct {
+	csi.UnimplementedNodeServer
+	*Agent
+}
+
+// NodeGetInfo names the node.
+func (a NodeService) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
+	const longestLabel = 63
+	topology := a.Node
+	if len(topology) > longestLabel {
+		topology = fmt.Sprintf("%x", sha256.Sum224([]byte(topology)))
+	}
+	return &csi.NodeGetInfoResponse{NodeId: a.Node, AccessibleTopology: &csi.Topology{Segments: map[string]string{volume.NodeLabel: topology}}}, nil
+}
+
+// NodeGetCapabilities lists what the service does.
+func (NodeService) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequest) (*csi.NodeGetCapabilitiesResponse, error) {
+	r := &csi.NodeGetCapabilitiesResponse{}
+	for _, kind := range []csi.NodeServiceCapability_RPC_Type{
+		csi.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME, csi.NodeServiceCapability_RPC_GET_VOLUME_STATS, csi.NodeServiceCapability_RPC_EXPAND_VOLUME,
+		csi.NodeServiceCapability_RPC_VOLUME_CONDITION, csi.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+	} {
+		r.Capabilities = append(r.Capabilities, &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: kind}}})
+	}
+	return r, nil
+}
+
+// readyRecord returns the record of a volume that a pod may have.
+func readyRecord(id string) (*volume.Volume, error) {
+	var c *volume.Copy
+	if volume.IsID(id) {
+		c = held(id)
+	}
+	switch {
+	case c == nil:
+		return nil, status.Errorf(codes.NotFound, "this node is no member of the volume %q. Let the scheduler choose the pod's node", id)
+	case !c.IsReady():
+		return nil, status.Errorf(codes.Unavailable, "this node has not recorded yet that %s is formatted. The controller will tell it", id)
+	}
+	return c.Record, nil
+}
+
+// locked does something under the lock of a volume, and gives its error a code.
+func (a *Agent) locked(ctx context.Context, id string, do func() error) error {
+	unlock, err := a.locks.Lock(ctx, id)
+	if err != nil {
+		return status.Error(codes.Aborted, err.Error())
+	}
+	defer unlock()
+	return request.Later(do())
+}
+
+// NodeStageVolume promotes the node, and mounts the recorded file system. It never formats.
+func (a NodeService) NodeStageVolume(ctx context.Context, q *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
+	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.StagingTargetPath), request.CheckCapability(q.VolumeCapability)); err != nil {
+		return nil, err
+	}
+	return &csi.NodeStageVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return nil })
+}
+
+// whenStaged stages a volume unless it is, and then does more under the same lock.
+func (a *Agent) whenStaged(ctx context.Context, id, path string, use *csi.VolumeCapability, then func() error) error {
+	v, err := readyRecord(id)
+	if err != nil {
+		return err
+	}
+	if err := request.CheckUse(v, use); err != nil {
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
+	waiting, cancel := context.WithTimeout(ctx, stagePatience)
+	defer cancel()
+	var result error
+	err = retry(waiting, func() error {
+		return a.locked(ctx, id, func() error { // The controller's requests get their turn between two tries.
+			if err := a.becomePrimary(ctx, v, path); err != nil {
+				return err
+			}
+			if result = a.mountStaging(context.WithoutCancel(ctx), v, path, use.GetMount()); result == nil {
+				result = then()
+			}
+			return nil
+		})
+	})
+	return cmp.Or(err, request.Later(result))
+}
+
+func (a *Agent) becomePrimary(ctx context.Context, v *volume.Volume, path string) error {
+	r, err := running(v.ID)
+	if err != nil {
+		return err
+	}
+	c := describe(&volume.Copy{}, r)
+	if c.IsPrimary {
+		return nil
+	}
+	// What is mounted here has seen data that another Primary has changed since.
+	if m, err := mountAt(path); err != nil {
+		return err
+	} else if m != nil {
+		if err := errors.Join(a.unmount(path), a.release(ctx, v.ID)); err != nil {
+			return err
+		}
+	}
+	if c.IsUp && r.Devices[0].Info.IsOpen && r.Info.FailIO {
+		return fmt.Errorf("a pod from before the fail-over still has %s open on this node. End it", v.ID)
+	}
+	if c.MayPromote && c.Size < v.Size { // A kernel before 6.16 can grow the volume only now.
+		if err := adm(ctx, "resize", v.ID); err != nil {
+			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the volume keeps its size for now")
+		}
+	}
+	return promote(context.WithoutCancel(ctx), v.ID)
+}
+
+// mountStaging mounts the file system of a Primary. If it fails, it lets other nodes have the volume. how is nil for a raw device.
+func (a *Agent) mountStaging(ctx context.Context, v *volume.Volume, path string, how *csi.VolumeCapability_MountVolume) error {
+	if m, err := mountAt(path); m != nil || err != nil || how == nil {
+		return err
+	}
+	device, err := a.device(ctx, v.ID)
+	if err == nil {
+		err = os.MkdirAll(path, 0o750)
+	}
+	if err == nil {
+		err = a.mounter.Mount(device, path, v.FS, how.MountFlags)
+	}
+	if err != nil {
+		return errors.Join(err, a.release(ctx, v.ID))
+	}
+	if m, _ := mountAt(path); m != nil && v.Size > v.FirstSize { // NodeExpandVolume tries again, and tells the claim.
+		if err := growFileSystem(ctx, m); err != nil {
+			a.log.Warn().Str("volume", v.ID).Err(err).Msg("the file system keeps its size for now")
+		}
+	}
+	return nil
+}
+
+// NodeUnstageVolume unmounts and demotes.
+func (a NodeService) NodeUnstageVolume(ctx context.Context, q *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
+	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.StagingTargetPath)); err != nil {
+		return nil, err
+	}
+	// An unmount waits while the node has no quorum, and the request that ends the wait needs the lock.
+	if err := a.unmount(q.StagingTargetPath); err != nil || !volume.IsID(q.VolumeId) {
+		return &csi.NodeUnstageVolumeResponse{}, request.Later(err)
+	}
+	return &csi.NodeUnstageVolumeResponse{}, a.locked(ctx, q.VolumeId, func() error {
+		if err := a.unmount(q.StagingTargetPath); err != nil || held(q.VolumeId) == nil {
+			return err
+		}
+		return a.release(ctx, q.VolumeId)
+	})
+}
+
+// NodePublishVolume binds the volume into a pod. It stages again if the node has lost the volume since, because the
+// kubelet does not know of that.
+func (a NodeService) NodePublishVolume(ctx context.Context, q *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
+	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath), request.CheckCapability(q.VolumeCapability), request.NeedsPath(q.StagingTargetPath)); err != nil {
+		return nil, err
+	}
+	return &csi.NodePublishVolumeResponse{}, a.whenStaged(ctx, q.VolumeId, q.StagingTargetPath, q.VolumeCapability, func() error { return a.publish(ctx, q) })
+}
+
+func (a *Agent) publish(ctx context.Context, q *csi.NodePublishVolumeRequest) error {
+	options := []string{"bind"}
+	isReadOnly := q.Readonly || q.VolumeCapability.AccessMode.Mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY
+	if isReadOnly {
+		options = append(options, "ro")
+	}
+	m, err := mountAt(q.TargetPath)
+	switch {
+	case err != nil:
+		return err
+	case m != nil && isReadOnly && !slices.Contains(strings.Split(m.Options, ","), "ro"):
+		if err := a.unmount(q.TargetPath); err != nil { // A bind is made read-only in a second step, which has not come.
+			return err
+		}
+	case m != nil:
+		return nil
+	}
+	source := q.StagingTargetPath
+	if q.VolumeCapability.GetBlock() == nil {
+		err = os.MkdirAll(q.TargetPath, 0o750)
+	} else if source, err = a.device(ctx, q.VolumeId); err == nil {
+		err = makeMountFile(q.TargetPath)
+	}
+	if err != nil {
+		return err
+	}
+	return a.mounter.Mount(source, q.TargetPath, "", options)
+}
+
+func makeMountFile(path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// NodeUnpublishVolume undoes NodePublishVolume.
+func (a NodeService) NodeUnpublishVolume(ctx context.Context, q *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
+	if err := cmp.Or(request.Needs("volume id", q.VolumeId), request.NeedsPath(q.TargetPath)); err != nil {
+		return nil, err
+	}
+	return &csi.NodeUnpublishVolumeResponse{}, a.locked(ctx, q.TargetPath, func() error {
+		if err := a.unmount(q.TargetPath); err != nil {
+			return err
+		}
+		if err := os.Remove(q.TargetPath); !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		return nil
+	})
+}
+
+// published returns what the node has of a volume, and its mount at a path.
+func published(id, path string) (*volume.Copy, *mountinfo.Info, error) {
+	if err := cmp.Or(request.Needs("volume id", id), request.Needs("volume path", path)); err != nil {
+		return nil, nil, err
+	}
+	v, err := readyRecord(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := mountAt(path)
+	if err != nil {
+		return nil, nil, request.Later(err)
+	} else if m == nil {
+		return nil, nil, status.Errorf(codes.NotFound, "%s is not mounted at %q", id, path)
+	}
+	r, _ := running(id) // Without a daemon the volume is not up.
+	return describe(&volume.Copy{Record: v}, r), m, nil
+}
+
+// isRaw reports whether a mount is that of a device's node.
+func isRaw(m *mountinfo.Info) bool {
+	info, err := os.Stat(m.Mountpoint)
+	return err == nil && !info.IsDir()
+}
+
+// NodeGetVolumeStats has the usage and the condition.
+func (a NodeService) NodeGetVolumeStats(_ context.Context, q *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
+	c, m, err := published(q.VolumeId, q.VolumePath)
+	if err != nil {
+		return nil, err
+	}
+	trouble := c.Condition()
+	usage := []*csi.VolumeUsage{{Unit: csi.VolumeUsage_BYTES, Total: cmp.Or(c.Size, c.Record.Size)}}
+	if !isRaw(m) {
+		if usage, err = usageOf(q.VolumePath); err != nil {
+			trouble = cmp.Or(trouble, fmt.Sprintf("Its file system fails: %v.", err))
+		}
+	}
+	return &csi.NodeGetVolumeStatsResponse{Usage: usage, VolumeCondition: &csi.VolumeCondition{Abnormal: trouble != "", Message: cmp.Or(trouble, "All its copies are current.")}}, nil
+}
+
+func usageOf(path string) ([]*csi.VolumeUsage, error) {
+	var fs unix.Statfs_t
+	err := unix.Statfs(path, &fs)
+	block := int64(fs.Frsize)
+	return []*csi.VolumeUsage{
+		{Unit: csi.VolumeUsage_BYTES, Total: int64(fs.Blocks) * block, Available: int64(fs.Bavail) * block, Used: int64(fs.Blocks-fs.Bfree) * block},
+		{Unit: csi.VolumeUsage_INODES, Total: int64(fs.Files), Available: int64(fs.Ffree), Used: int64(fs.Files - fs.Ffree)},
+	}, err
+}
+
+// NodeExpandVolume grows the file system.
+func (a NodeService) NodeExpandVolume(ctx context.Context, q *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
+	c, m, err := published(q.VolumeId, q.VolumePath)
+	if err != nil {
+		return nil, err
+	}
+	if c.Size < max(q.CapacityRange.GetRequiredBytes(), 1) {
+		return nil, status.Errorf(codes.Unavailable, "%s has not grown on this node yet", q.VolumeId)
+	}
+	if staged, _ := mountAt(q.StagingTargetPath); staged != nil && q.StagingTargetPath != "" { // The pod's own mount may be read-only.
+		m = staged
+	}
+	if !isRaw(m) {
+		err = a.locked(ctx, q.VolumeId, func() error { return growFileSystem(context.WithoutCancel(ctx), m) })
+	}
+	return &csi.NodeExpandVolumeResponse{CapacityBytes: c.Size}, err
+}

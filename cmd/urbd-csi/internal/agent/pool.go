@@ -1,0 +1,130 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/stored"
+)
+
+var records = stored.Kind{Next: "The controller writes it again while the other nodes have the volume", IsIndented: true, IsPrivate: true}
+
+func recordOf(id string) string { return volume.Pool + "/" + id + ".json" }
+func configOf(id string) string { return resourceDir + "/" + id + ".res" }
+
+// heldIDs returns the volumes that have a file in the pool.
+func heldIDs() (ids []string, err error) {
+	files, err := os.ReadDir(volume.Pool)
+	for _, f := range files {
+		if id := strings.TrimSuffix(f.Name(), filepath.Ext(f.Name())); volume.IsID(id) {
+			ids = append(ids, id)
+		}
+	}
+	return slices.Compact(ids), err
+}
+
+// held returns what the files say of a volume, or nil if the node has none of it. A file that cannot be looked at counts
+// as one that is there.
+func held(id string) *volume.Copy {
+	c := &volume.Copy{Record: &volume.Volume{}}
+	recordErr := records.Read(recordOf(id), c.Record)
+	if recordErr != nil || c.Record.ID != id || c.Record.Check() != nil {
+		c.Record = nil
+	}
+	disk, diskErr := os.Stat(volume.DiskOf(id))
+	if diskErr == nil {
+		c.DiskSize = disk.Size()
+	}
+	_, err := os.Stat(configOf(id))
+	c.IsConfigured = !errors.Is(err, fs.ErrNotExist)
+	if errors.Is(recordErr, fs.ErrNotExist) && errors.Is(diskErr, fs.ErrNotExist) && !c.IsConfigured {
+		return nil
+	}
+	return c
+}
+
+// free returns the bytes that further disks may take. Discards punch holes, which the disks will want back.
+func (a *Agent) free(ids []string) (int64, error) {
+	var pool unix.Statfs_t
+	if err := unix.Statfs(volume.Pool, &pool); err != nil {
+		return 0, fmt.Errorf("%s: %w", volume.Pool, err)
+	}
+	free := (int64(pool.Bavail) - int64(pool.Blocks)*a.ReservePercent/100) * int64(pool.Frsize)
+	for _, id := range ids {
+		free -= holesOf(id)
+	}
+	return free, nil
+}
+
+func holesOf(id string) int64 {
+	var disk unix.Stat_t
+	if unix.Stat(volume.DiskOf(id), &disk) != nil {
+		return 0
+	}
+	return max(0, disk.Size-disk.Blocks*512)
+}
+
+// provide makes a volume's disk, or enlarges it. New blocks read as zeroes, whatever has been in them.
+func (a *Agent) provide(v *volume.Volume, has int64) error {
+	size := volume.DiskSize(v.Size)
+	if has >= size {
+		return nil
+	}
+	a.space.Lock()
+	defer a.space.Unlock()
+	ids, err := heldIDs()
+	if err != nil {
+		return err
+	}
+	free, err := a.free(ids)
+	if err != nil {
+		return err
+	}
+	if free < size-has {
+		return fmt.Errorf("%s has %s left, and the disk needs %s. Free some space there", volume.Pool, prose.Size(uint64(max(free, 0))), prose.Size(uint64(size-has)))
+	}
+	f, err := os.OpenFile(volume.DiskOf(v.ID), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	// The size changes in one step, because the meta data lie at the end.
+	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil {
+		return fmt.Errorf("allocating %s: %w", f.Name(), err)
+	}
+	return errors.Join(f.Truncate(size), f.Sync(), atomicfile.SyncDir(volume.Pool))
+}
+
+// fillHoles allocates what discards have given back, so that no write finds the file system full.
+func fillHoles(id string) error {
+	if holesOf(id) == 0 {
+		return nil
+	}
+	f, err := os.OpenFile(volume.DiskOf(id), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, info.Size())
+}
+
+func removeFile(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(path))
+}

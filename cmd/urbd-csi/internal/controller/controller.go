@@ -1,0 +1,140 @@
+// Package controller is the driver's part that knows the whole cluster. Package decide has its judgements.
+//
+//	sidecars --CSI--> service.go, create.go   make, grow and delete volumes
+//	each second       watch.go                fail-over, by every controller; labels, events and repairs, by the leader
+//	                  steps.go                what both do to Secrets and agents; planner.go runs urbdadm
+//	                  survey.go               the agents' reports
+//
+// Nothing here remembers how far an operation has come. Each begins with the Secret and the nodes' word, and may be
+// ended at any point.
+package controller
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// Cluster is what the controller needs of Kubernetes. The methods without a context answer from a cache.
+type Cluster interface {
+	Nodes() []decide.Node
+	Volumes() []*volume.Volume
+	// Claims has the volumes that have a PersistentVolume, by their ids.
+	Claims() map[string]Claim
+	// Pods returns those that have not ended, and use the claim NAMESPACE/NAME.
+	Pods(claim string) []Pod
+
+	// ReadVolumes reads the Secret of one volume, or with "" those of all.
+	ReadVolumes(ctx context.Context, id string) ([]*volume.Volume, error)
+	// Store makes a Secret, or replaces the one with the volume's Version. It sets the new Version.
+	Store(ctx context.Context, v *volume.Volume) error
+	Forget(ctx context.Context, v *volume.Volume) error
+	Label(ctx context.Context, node, id string, isSet bool) error
+	DeletePod(ctx context.Context, p Pod) error
+	Tell(ctx context.Context, c Claim, e Event) error
+}
+
+// A Claim is a PersistentVolumeClaim. Its name is empty for a PersistentVolume that is not bound.
+type Claim struct{ Namespace, Name, UID string }
+
+func (c Claim) String() string { return c.Namespace + "/" + c.Name }
+
+// A Pod is one with claims.
+type Pod struct {
+	Namespace, Name, UID string
+	Node                 string
+	Claims               []string // NAMESPACE/NAME
+	MayMove              bool     // Its owner makes it anew, and it has not opted out.
+}
+
+// An Event is shown on a claim.
+type Event struct {
+	IsWarning       bool
+	Reason, Message string
+}
+
+// Options are a controller's command line.
+type Options struct {
+	TLSDir        string
+	AgentPort     uint16
+	FailOverAfter time.Duration
+	RebuildAfter  time.Duration
+}
+
+// plannersAtOnce bounds the processes that new volumes start on a node.
+const plannersAtOnce = 4
+
+// A Controller is one of the two in a cluster.
+type Controller struct {
+	Options
+	cluster Cluster
+	agents  *link.Client
+	log     zerolog.Logger
+
+	term      atomic.Pointer[context.Context] // It ends with the Lease.
+	locks     volume.Locks
+	placing   sync.Mutex // It is held from the look at numbers and space until the Secret has taken its share.
+	creations chan struct{}
+
+	mu    sync.Mutex
+	heard map[string]answer // By node.
+	busy  map[string]bool   // The keys of the jobs that run in the background.
+}
+
+// New returns a controller that does nothing yet.
+func New(o Options, cluster Cluster, log zerolog.Logger) *Controller {
+	return &Controller{Options: o, cluster: cluster, agents: link.NewClient(o.TLSDir), log: log, creations: make(chan struct{}, plannersAtOnce),
+		heard: map[string]answer{}, busy: map[string]bool{}}
+}
+
+// Lead lets this controller change volumes until term ends.
+func (c *Controller) Lead(term context.Context) { c.term.Store(&term) }
+
+// leading returns the current term, or nil.
+func (c *Controller) leading() context.Context {
+	if term := c.term.Load(); term != nil && (*term).Err() == nil {
+		return *term
+	}
+	return nil
+}
+
+// IsLeader reports whether this controller may change volumes.
+func (c *Controller) IsLeader() bool { return c.leading() != nil }
+
+// occupy takes all of the keys or none. It returns the function that gives them back, or nil.
+func (c *Controller) occupy(keys ...string) (release func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, key := range keys {
+		if c.busy[key] {
+			return nil
+		}
+	}
+	for _, key := range keys {
+		c.busy[key] = true
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, key := range keys {
+			delete(c.busy, key)
+		}
+	}
+}
+
+// start runs a job in the background, unless one with its key is running.
+func (c *Controller) start(key string, job func()) {
+	if release := c.occupy(key); release != nil {
+		go func() {
+			defer release()
+			job()
+		}()
+	}
+}

@@ -1,0 +1,161 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/request"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// CreateVolume makes a volume, formats it, and answers when most of its nodes have recorded that.
+func (s Service) CreateVolume(ctx context.Context, q *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
+	wanted, err := request.NewVolume(q)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case s.creations <- struct{}{}:
+		defer func() { <-s.creations }()
+	case <-ctx.Done():
+		return nil, status.Error(codes.Aborted, "other volumes are being created first")
+	}
+	r := &csi.CreateVolumeResponse{}
+	return r, s.change(ctx, wanted.ID, func(ctx context.Context, v *volume.Volume, w decide.World) (err error) {
+		if v != nil {
+			err = checkSame(v, w, wanted, q.CapacityRange)
+		}
+		if err == nil && (v == nil || needsOtherMembers(v, w)) {
+			v, w, err = s.place(ctx, wanted, v, w, wishesOf(q.AccessibilityRequirements))
+		}
+		if err == nil && v.Phase == volume.Creating {
+			v, err = s.make(ctx, v, w)
+		}
+		if err == nil {
+			err = s.offer(ctx, v, w)
+			r.Volume = describe(v)
+		}
+		return err
+	})
+}
+
+func checkSame(v *volume.Volume, w decide.World, wanted *volume.Volume, size *csi.CapacityRange) error {
+	switch dispute := w.Dispute(v); {
+	case v.Phase == volume.Deleting:
+		return errors.New("an earlier volume of this name is still being deleted")
+	case dispute != "":
+		return fmt.Errorf("%s: %s", v.ID, dispute)
+	case v.FS != wanted.FS || v.Copies != wanted.Copies || v.Size < size.GetRequiredBytes() || size.GetLimitBytes() > 0 && v.Size > size.GetLimitBytes():
+		return status.Errorf(codes.AlreadyExists, "%s exists with another size, file system or number of copies", v.ID)
+	}
+	return nil
+}
+
+// needsOtherMembers reports whether a volume that no pod has had waits for a node that is gone.
+func needsOtherMembers(v *volume.Volume, w decide.World) bool {
+	isGone := func(m volume.Member) bool { return !w.Answers(m.Node) && (w[m.Node] == nil || !w[m.Node].Refuses) }
+	return w.IsUnused(v) && (len(v.Members) == 0 || slices.ContainsFunc(v.Members, isGone))
+}
+
+func wishesOf(r *csi.TopologyRequirement) (wishes decide.Wishes) {
+	for _, t := range r.GetRequisite() {
+		wishes.Allowed = append(wishes.Allowed, t.GetSegments()[volume.NodeLabel])
+	}
+	if preferred := r.GetPreferred(); len(preferred) > 0 {
+		wishes.First = preferred[0].GetSegments()[volume.NodeLabel]
+	}
+	return wishes
+}
+
+// place stores the Secret of a volume with its number and members. begun is nil, or a volume whose creation starts over.
+func (c *Controller) place(ctx context.Context, v, begun *volume.Volume, w decide.World, wishes decide.Wishes) (_ *volume.Volume, _ decide.World, err error) {
+	if begun != nil {
+		if v, err = c.vacate(ctx, begun, w); err != nil {
+			return nil, nil, err
+		}
+		w = c.survey()
+	}
+	c.placing.Lock()
+	defer c.placing.Unlock()
+	all, err := c.cluster.ReadVolumes(ctx, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	if begun == nil {
+		v.Number, err = decide.FreeNumber(w, all)
+	}
+	if wishes.Siblings = c.siblings(v.Claim, all); err == nil {
+		v.Members, err = decide.Place(v, w, all, wishes)
+	}
+	if err != nil && begun == nil { // Nothing has been made, and the scheduler may try another node.
+		return nil, nil, status.Error(codes.ResourceExhausted, err.Error())
+	} else if err != nil {
+		return nil, nil, err
+	}
+	v.Former = slices.DeleteFunc(v.Former, func(m volume.Member) bool { return v.Member(m.Node) != nil })
+	return v, w, c.cluster.Store(ctx, v)
+}
+
+// vacate takes an unused volume off its nodes, and returns its next generation.
+func (c *Controller) vacate(ctx context.Context, v *volume.Volume, w decide.World) (*volume.Volume, error) {
+	if len(v.Members) > 0 {
+		v = v.Next().Next() // The node that is gone may have recorded the next generation as ready.
+		v.Members, v.Former = nil, append(v.Former, v.Members...)
+		if err := c.cluster.Store(ctx, v); err != nil {
+			return nil, err
+		}
+	}
+	holders := w.Holders(v.ID)
+	if i := slices.IndexFunc(holders, func(node string) bool { return w.Copy(node, v.ID).IsPrimary }); i > 0 {
+		holders[0], holders[i] = holders[i], holders[0] // Its peers do not leave a Primary.
+	}
+	for _, node := range holders {
+		if err := c.do(ctx, w, node, link.Remove, v); err != nil {
+			return nil, err
+		}
+	}
+	return v.Next(), nil
+}
+
+// make sets the resource up and formats it. Each member refuses the first step if it has recorded that this was done.
+func (c *Controller) make(ctx context.Context, v *volume.Volume, w decide.World) (*volume.Volume, error) {
+	if len(v.Members) == 0 {
+		return nil, fmt.Errorf("%s has no members, and a node has a record of it that is ready or damaged", v.ID)
+	}
+	if _, err := c.keep(ctx, v, w); err != nil {
+		return nil, err
+	}
+	if err := c.initialize(ctx, v, w); err != nil {
+		return nil, err
+	}
+	if err := c.do(ctx, w, v.Members[0].Node, link.Format, v); err != nil {
+		return nil, err
+	}
+	ready := v.Next()
+	ready.Phase = volume.Ready
+	return ready, c.cluster.Store(ctx, ready)
+}
+
+// offer has the nodes record that a volume is ready, and lets the scheduler find them.
+func (c *Controller) offer(ctx context.Context, v *volume.Volume, w decide.World) error {
+	if done, err := c.keep(ctx, v, w); done < v.Majority() {
+		return err
+	}
+	w = c.survey()
+	for _, m := range v.Members {
+		if m.Disk && w.Answers(m.Node) && decide.MayRun(v, w, m.Node, false) {
+			if err := c.cluster.Label(ctx, m.Node, v.ID, true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

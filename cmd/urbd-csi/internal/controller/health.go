@@ -1,0 +1,77 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// PrintHealth tells of all volumes and of the nodes that take none, and returns the worst level. It changes nothing.
+func (c *Controller) PrintHealth(ctx context.Context, out io.Writer) (worst health.Level) {
+	w, all, claims := c.survey(), c.cluster.Volumes(), c.cluster.Claims()
+	say := func(level health.Level, subject, text string) {
+		worst = max(worst, level)
+		fmt.Fprintf(out, "%-8v %s: %s\n", level, subject, text)
+	}
+	for _, n := range w.Sorted() {
+		if trouble := n.Trouble(); trouble != "" && n.Topology != "" {
+			say(health.Warning, "node "+n.Name, trouble)
+		}
+	}
+	all = slices.SortedFunc(slices.Values(all), func(a, b *volume.Volume) int { return a.Number - b.Number })
+	for _, v := range all {
+		level, text := decide.Condition(v, w)
+		say(level, titleOf(v, w, claims[v.ID]), text)
+		if i := slices.IndexFunc(v.Members, func(m volume.Member) bool { return w.Copy(m.Node, v.ID) != nil }); i >= 0 && level != health.OK && v.Phase == volume.Ready {
+			c.printDetails(ctx, out, w[v.Members[i].Node], v.ID)
+		}
+	}
+	for _, id := range w.Unowned(all) {
+		text := "It has no Secret, and nothing of it is deleted. A PersistentVolume with this volumeHandle adopts it."
+		if r := w.Recorded(id); r != nil && slices.ContainsFunc(all, func(v *volume.Volume) bool { return v.Number == r.Number }) {
+			text += fmt.Sprintf(" That has to wait while another volume has the Secret volume-%d.", r.Number)
+		}
+		say(health.Warning, id+" on "+prose.List(w.Holders(id), "and"), text)
+	}
+	if len(all) == 0 && worst == health.OK {
+		say(health.OK, "volumes", "There are none.")
+	}
+	return worst
+}
+
+func titleOf(v *volume.Volume, w decide.World, claim Claim) string {
+	facts := []string{"no claim", prose.Size(uint64(v.Size))}
+	if claim.Name != "" {
+		facts[0] = claim.String()
+	}
+	primary := w.Primary(v)
+	for _, m := range v.Members {
+		fact := m.Node
+		if !m.Disk {
+			fact += " without a disk"
+		}
+		if m.Node == primary {
+			fact += " in use"
+		}
+		facts = append(facts, fact)
+	}
+	return fmt.Sprintf("%s (%s)", cmp.Or(v.ID, fmt.Sprintf("volume-%d", v.Number)), strings.Join(facts, ", "))
+}
+
+func (c *Controller) printDetails(ctx context.Context, out io.Writer, n *decide.Node, id string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*apiLimit)
+	defer cancel()
+	text, err := c.agents.Health(ctx, c.target(n), id)
+	if err != nil {
+		text = err.Error()
+	}
+	fmt.Fprintf(out, "    %s says:\n      %s\n", n.Name, strings.ReplaceAll(text, "\n", "\n      "))
+}

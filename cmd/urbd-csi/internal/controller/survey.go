@@ -1,0 +1,72 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+const reportLimit = 3 * time.Second
+
+// answer is what an agent has said to a question, or why it has not.
+type answer struct {
+	asked  time.Time
+	report *volume.Report
+	err    error
+}
+
+func (c *Controller) target(n *decide.Node) link.Target {
+	return link.Target{Node: n.Name, Address: netip.AddrPortFrom(n.Address, c.AgentPort)}
+}
+
+// ask notes the answer of an agent, unless a later question has had one.
+func (c *Controller) ask(n *decide.Node) {
+	ctx, cancel := context.WithTimeout(context.Background(), reportLimit)
+	defer cancel()
+	a := answer{asked: time.Now()}
+	a.report, a.err = c.agents.Report(ctx, c.target(n))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.heard[n.Name]
+	if before.asked.After(a.asked) {
+		return
+	}
+	if c.heard[n.Name] = a; a.err != nil && before.err == nil {
+		c.log.Warn().Str("node", n.Name).Err(a.err).Msg("the agent does not answer")
+	}
+}
+
+// world returns the last word of each node.
+func (c *Controller) world() decide.World {
+	w := decide.World{}
+	nodes := c.cluster.Nodes()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range nodes {
+		a := c.heard[n.Name]
+		if n.Report, n.Refuses = a.report, errors.Is(a.err, syscall.ECONNREFUSED); a.err != nil {
+			n.Silence = a.err.Error()
+		}
+		w[n.Name] = &n
+	}
+	return w
+}
+
+// survey asks the agents anew. It does not wait for those that were silent the last time, which the rounds go on asking.
+func (c *Controller) survey() decide.World {
+	var all sync.WaitGroup
+	for _, n := range c.world() {
+		if n.Topology != "" && (n.Silence == "" || n.Refuses) {
+			all.Go(func() { c.ask(n) })
+		}
+	}
+	all.Wait()
+	return c.world()
+}

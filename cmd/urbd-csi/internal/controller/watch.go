@@ -1,0 +1,226 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/pause"
+)
+
+const (
+	roundPeriod = 500 * time.Millisecond
+	askPeriod   = time.Second
+	retryPeriod = 15 * time.Second // A repair that has failed waits so long.
+	apiLimit    = 10 * time.Second
+	// newsPatience keeps what passes quickly out of a claim's events.
+	newsPatience = 15 * time.Second
+	// newsPeriod repeats a warning before its event expires.
+	newsPeriod = 30 * time.Minute
+)
+
+// watch is the state of the rounds. Only their goroutine has it, and it never waits for anybody.
+type watch struct {
+	*Controller
+	timers decide.Timers
+	told   map[string]news // The last warning of each volume that is not well.
+}
+
+type news struct {
+	text string
+	at   time.Time
+}
+
+// Watch looks at all volumes again and again, until ctx ends.
+func (c *Controller) Watch(ctx context.Context) {
+	for r := (&watch{Controller: c, told: map[string]news{}}); ctx.Err() == nil; _ = pause.For(ctx, roundPeriod) {
+		r.round(ctx)
+	}
+}
+
+func (r *watch) round(ctx context.Context) {
+	r.timers.Begin(time.Now())
+	w, all, claims, term := r.world(), r.cluster.Volumes(), r.cluster.Claims(), r.leading()
+	for _, n := range w {
+		if n.Topology != "" {
+			r.start("ask "+n.Name, func() {
+				next := time.Now().Add(askPeriod - roundPeriod/2)
+				r.ask(n)
+				_ = pause.For(ctx, time.Until(next))
+			})
+		}
+	}
+	for _, v := range all {
+		if v.ID == "" {
+			continue
+		}
+		claim := claims[v.ID]
+		pods := r.cluster.Pods(claim.String())
+		for _, node := range decide.Lost(v, w, &r.timers, r.FailOverAfter) {
+			r.failOver(ctx, v.ID, node, claim, pods)
+		}
+		overdue := decide.OverdueOf(v, w, &r.timers, r.RebuildAfter)
+		if term == nil {
+			continue
+		}
+		r.label(term, v, w, pods)
+		r.tellCondition(term, v, w, claim)
+		if decide.Next(v, w, all, nil, overdue).Action != decide.Nothing {
+			r.repair(term, v.ID, claim, overdue)
+		}
+	}
+	if term != nil {
+		r.mindUnowned(term, w, all, claims)
+	}
+	maps.DeleteFunc(r.told, func(id string, _ news) bool { return claims[id].Name == "" })
+}
+
+// call makes requests to the API server in the background. The next round asks again for what has failed.
+func (c *Controller) call(ctx context.Context, key string, do func(context.Context) error) {
+	c.start(key, func() {
+		ctx, cancel := context.WithTimeout(ctx, apiLimit)
+		defer cancel()
+		if err := do(ctx); err != nil {
+			c.log.Warn().Str("job", key).Err(err).Msg("the API server has not done it")
+			_ = pause.For(ctx, askPeriod)
+		}
+	})
+}
+
+// failOver deletes the pods of a node that has lost their volume. The label goes first, or they could start there again.
+func (c *Controller) failOver(ctx context.Context, id, node string, claim Claim, pods []Pod) {
+	for _, p := range pods {
+		if p.Node != node || !p.MayMove {
+			continue
+		}
+		c.call(ctx, "move "+p.UID, func(ctx context.Context) error {
+			if err := c.cluster.Label(ctx, node, id, false); err != nil {
+				return err
+			}
+			if err := c.cluster.DeletePod(ctx, p); err != nil {
+				return err
+			}
+			c.tell(ctx, id, claim, Event{true, "FailOver", fmt.Sprintf("%s has lost the volume, so the pod %s was deleted, and starts on another node.", node, p.Name)})
+			return nil
+		})
+	}
+}
+
+func (c *Controller) tell(ctx context.Context, id string, claim Claim, e Event) {
+	c.log.Info().Str("volume", id).Str("reason", e.Reason).Msg(e.Message)
+	if claim.Name == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiLimit)
+	defer cancel()
+	if err := c.cluster.Tell(ctx, claim, e); err != nil {
+		c.log.Warn().Str("volume", id).Err(err).Msg("the claim has not got its event")
+	}
+}
+
+func (c *Controller) label(ctx context.Context, v *volume.Volume, w decide.World, pods []Pod) {
+	if v.Phase != volume.Ready && v.Phase != volume.Deleting || w.Overtaken(v) != nil || w.Dispute(v) != "" {
+		return
+	}
+	for _, n := range w {
+		hasPod := slices.ContainsFunc(pods, func(p Pod) bool { return p.Node == n.Name })
+		if mayRun := decide.MayRun(v, w, n.Name, hasPod); mayRun != slices.Contains(n.Labels, v.ID) {
+			c.setLabel(ctx, n.Name, v.ID, mayRun)
+		}
+	}
+}
+
+func (c *Controller) setLabel(ctx context.Context, node, id string, isSet bool) {
+	c.call(ctx, "label "+node+" "+id, func(ctx context.Context) error { return c.cluster.Label(ctx, node, id, isSet) })
+}
+
+func (r *watch) tellCondition(ctx context.Context, v *volume.Volume, w decide.World, claim Claim) {
+	level, text := decide.Condition(v, w)
+	last, wasUnwell := r.told[v.ID]
+	isNew := text != last.text || time.Since(last.at) > newsPeriod
+	if claim.Name == "" || v.Phase != volume.Ready || !r.timers.Lasts(v.ID, "", text, isNew && (level != health.OK || wasUnwell), newsPatience) {
+		return
+	}
+	if r.told[v.ID] = (news{text, time.Now()}); level == health.OK {
+		delete(r.told, v.ID)
+	}
+	reason := map[health.Level]string{health.OK: "VolumeHealthy", health.Warning: "VolumeDegraded", health.Critical: "VolumeUnavailable"}[level]
+	go r.tell(ctx, v.ID, claim, Event{level != health.OK, reason, text})
+}
+
+// mindUnowned adopts the volumes that have a PersistentVolume and no Secret, and removes the labels of volumes that are gone.
+func (c *Controller) mindUnowned(ctx context.Context, w decide.World, all []*volume.Volume, claims map[string]Claim) {
+	for _, id := range w.Unowned(all) {
+		if claim, isWanted := claims[id]; isWanted {
+			c.repair(ctx, id, claim, decide.Overdue{})
+		}
+	}
+	for _, n := range w {
+		for _, id := range n.Labels {
+			if n.Report != nil && n.Report.Copies[id] == nil && !slices.ContainsFunc(all, func(v *volume.Volume) bool { return v.ID == id }) {
+				c.setLabel(ctx, n.Name, id, false)
+			}
+		}
+	}
+}
+
+// repair takes the next step of a volume in the background. It decides again, on what the Secret and the nodes say now.
+func (c *Controller) repair(ctx context.Context, id string, claim Claim, overdue decide.Overdue) {
+	c.start("repair "+id, func() {
+		unlock, _ := c.locks.Try(id)
+		if unlock == nil {
+			return
+		}
+		err := c.takeNextStep(ctx, id, claim, overdue)
+		if unlock(); err != nil && ctx.Err() == nil {
+			c.tell(ctx, id, claim, Event{true, "RepairFailed", err.Error()})
+			_ = pause.For(ctx, retryPeriod)
+		}
+	})
+}
+
+func (c *Controller) takeNextStep(ctx context.Context, id string, claim Claim, overdue decide.Overdue) error {
+	v, w, err := c.load(ctx, id)
+	if v == nil {
+		return err
+	}
+	step, err := c.chooseStep(ctx, v, w, overdue)
+	switch {
+	case err != nil:
+		return err
+	case step.Action == decide.Replace:
+		c.tell(ctx, id, claim, Event{true, "Rebuilding", step.Why})
+		return nil
+	case step.Action == decide.Apply: // A node takes part in one rebuild at a time.
+		var keys []string
+		for _, m := range v.Members {
+			keys = append(keys, "rebuild on "+m.Node)
+		}
+		release := c.occupy(keys...)
+		if release == nil {
+			return pause.For(ctx, 2*askPeriod)
+		}
+		defer release()
+	}
+	return c.take(ctx, v, w, step)
+}
+
+// chooseStep decides, and stores other members at once, so that no other volume counts on the same space.
+func (c *Controller) chooseStep(ctx context.Context, v *volume.Volume, w decide.World, overdue decide.Overdue) (decide.Step, error) {
+	c.placing.Lock()
+	defer c.placing.Unlock()
+	all, err := c.cluster.ReadVolumes(ctx, "")
+	if err != nil {
+		return decide.Step{}, err
+	}
+	step := decide.Next(v, w, all, c.siblings(v.Claim, all), overdue)
+	if step.Action == decide.Replace {
+		err = c.take(ctx, v, w, step)
+	}
+	return step, err
+}

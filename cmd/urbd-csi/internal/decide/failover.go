@@ -1,0 +1,72 @@
+package decide
+
+import (
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// replacementPatience is how long the pod of a daemon may take to be replaced. Its mounts stay meanwhile.
+const replacementPatience = 2 * time.Minute
+
+// Timers say for how long something has held. They forget what is not asked in a round. The zero value is usable.
+type Timers struct {
+	now          time.Time
+	since, asked map[[3]string]time.Time
+}
+
+// Begin starts a round.
+func (t *Timers) Begin(now time.Time) {
+	t.now, t.since, t.asked = now, t.asked, map[[3]string]time.Time{}
+}
+
+// Lasts reports whether something holds, and has done so in all rounds for a time.
+func (t *Timers) Lasts(id, node, what string, holds bool, least time.Duration) bool {
+	if !holds {
+		return false
+	}
+	key := [3]string{id, node, what}
+	since, isKnown := t.since[key]
+	if !isKnown {
+		since = t.now
+	}
+	t.asked[key] = since
+	return t.now.Sub(since) >= least
+}
+
+// Lost returns the nodes whose pods have to move: they cannot serve the volume, and another member could.
+func Lost(v *volume.Volume, w World, t *Timers, patience time.Duration) (nodes []string) {
+	for _, m := range slices.Concat(v.Members, v.Former) {
+		mayTakeOver := func(other volume.Member) bool {
+			c := w.Copy(other.Node, v.ID)
+			return c.IsQuorate() && c.MayPromote
+		}
+		isLost := v.Phase == volume.Ready && w.IsAway(v, m) && slices.ContainsFunc(v.Members, mayTakeOver)
+		n := w[m.Node]
+		isReplaced := n != nil && (n.Refuses || n.Report != nil && n.Report.Daemon == volume.Absent)
+		// The short wait begins anew with the next daemon, which needs a moment to connect.
+		isDead := t.Lasts(v.ID, m.Node, "dead", isLost && !isReplaced, patience)
+		if t.Lasts(v.ID, m.Node, "lost", isLost, max(patience, replacementPatience)) || isDead {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+// MayRun reports whether a node should have the label that lets it run the pods of a volume. hasPod says that one is there.
+func MayRun(v *volume.Volume, w World, node string, hasPod bool) bool {
+	m, c := v.Member(node), w.Copy(node, v.ID)
+	switch {
+	case m == nil || v.Phase != volume.Ready || w.IsAway(v, *m):
+		return false
+	case !c.IsQuorate():
+		return slices.Contains(w[node].Labels, v.ID) // Nothing is known against it.
+	case m.Disk && c.IsGood, hasPod, c.IsPrimary: // The kubelet looks at the label again when it mounts.
+		return true
+	}
+	return !slices.ContainsFunc(v.Members, func(other volume.Member) bool {
+		c := w.Copy(other.Node, v.ID)
+		return other.Disk && c.IsQuorate() && c.IsGood && !w[other.Node].IsCordoned
+	})
+}

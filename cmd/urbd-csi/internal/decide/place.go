@@ -1,0 +1,176 @@
+package decide
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/prose"
+)
+
+// members is how many nodes a volume has.
+const members = 3
+
+// Wishes say where the disks of a volume should be.
+type Wishes struct {
+	Allowed []string // The first disks go to nodes with these topologies, and all disks if there are enough of them.
+	First   string   // The topology of the pod's node.
+	// Siblings are the volumes of the same pod. After a fail-over the pod needs a node that has all of them.
+	Siblings []*volume.Volume
+}
+
+// FreeNumber returns a number that no Secret and no node has.
+func FreeNumber(w World, all []*volume.Volume) (int, error) {
+	taken := map[int]bool{}
+	for _, v := range all {
+		taken[v.Number] = true
+	}
+	for _, id := range w.Unowned(nil) {
+		for _, name := range w.Holders(id) {
+			if r := w.Copy(name, id).Record; r != nil {
+				taken[r.Number] = true
+			}
+		}
+	}
+	for number := range volume.Numbers {
+		if !taken[number] {
+			return number, nil
+		}
+	}
+	return 0, fmt.Errorf("the cluster has %d volumes, which is the most. Delete some", volume.Numbers)
+}
+
+// Place chooses the members of a new volume. all are the volumes that have a Secret.
+func Place(v *volume.Volume, w World, all []*volume.Volume, wishes Wishes) ([]volume.Member, error) {
+	p := &placement{v: v, w: w, all: all, wishes: wishes}
+	for i := range members {
+		m, isFound := p.best(i < v.Copies)
+		if !isFound {
+			return nil, p.refusal(i < v.Copies)
+		}
+		p.chosen = append(p.chosen, m)
+	}
+	return p.chosen, nil
+}
+
+type placement struct {
+	v      *volume.Volume
+	w      World
+	all    []*volume.Volume
+	wishes Wishes
+	chosen []volume.Member
+}
+
+// Free returns the bytes that a node which answers has left, when the disks that the Secrets want have been made.
+func Free(n *Node, all []*volume.Volume) int64 {
+	free := n.Report.Free
+	for _, v := range all {
+		if v.HasDisk(n.Name) && v.Phase != volume.Deleting {
+			var has int64
+			if c := n.Report.Copies[v.ID]; c != nil {
+				has = c.DiskSize
+			}
+			free -= max(0, volume.DiskSize(v.Size)-has)
+		}
+	}
+	return free
+}
+
+// Lack says that a node has not so many bytes left, or returns "".
+func Lack(n *Node, all []*volume.Volume, bytes int64) string {
+	if free := Free(n, all); free < bytes {
+		return fmt.Sprintf("It has %s left in %s, and needs %s. Free some space there, or ask for less.", prose.Size(uint64(max(free, 0))), volume.Pool, prose.Size(uint64(bytes)))
+	}
+	return ""
+}
+
+// Trouble says why a node takes no volume at all, or returns "".
+func (n *Node) Trouble() string {
+	switch {
+	case n.Topology == "":
+		return "It has no agent. Let the chart's DaemonSets run there."
+	case n.Report == nil:
+		return "Its agent does not answer (" + n.Silence + "). Bring the node back."
+	case n.Report.Daemon != volume.Running:
+		return "Its daemon does not answer. Look at the pod of urbd there."
+	}
+	return n.Report.Unfit
+}
+
+// objection says why a node cannot become a member, or returns "".
+func (p *placement) objection(n *Node, withDisk bool) string {
+	switch {
+	case n.Trouble() != "":
+		return n.Trouble()
+	case n.Report.Copies[p.v.ID] != nil:
+		return "It has not been cleaned of this volume yet."
+	case slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return strings.EqualFold(m.Host, n.Report.Host) }):
+		return "Another node calls itself " + n.Report.Host + " too. Give it a host name of its own."
+	}
+	for _, c := range n.Report.Copies {
+		if c.Record != nil && c.Record.Number == p.v.Number {
+			return "It has " + c.Record.ID + " under the same number."
+		}
+	}
+	switch {
+	case !withDisk:
+		return ""
+	case len(p.chosen) < len(p.wishes.Allowed) && !slices.Contains(p.wishes.Allowed, n.Topology):
+		return "The class's allowedTopologies leave it out."
+	}
+	return Lack(n, p.all, volume.DiskSize(p.v.Size))
+}
+
+func (p *placement) isChosen(n *Node) bool {
+	return slices.ContainsFunc(p.chosen, func(m volume.Member) bool { return m.Node == n.Name })
+}
+
+// best returns the next member.
+func (p *placement) best(withDisk bool) (m volume.Member, isFound bool) {
+	nodes := slices.DeleteFunc(p.w.Sorted(), func(n *Node) bool { return p.isChosen(n) || p.objection(n, withDisk) != "" })
+	if len(nodes) == 0 {
+		return m, false
+	}
+	n := slices.MinFunc(nodes, func(a, b *Node) int { return slices.Compare(p.drawbacks(a, withDisk), p.drawbacks(b, withDisk)) })
+	return volume.Member{Node: n.Name, Host: n.Report.Host, Address: n.Address, Disk: withDisk}, true
+}
+
+// drawbacks returns what speaks against a node, the weightiest first.
+func (p *placement) drawbacks(n *Node, withDisk bool) []int64 {
+	var apart, sameZone int64
+	for _, s := range p.wishes.Siblings {
+		apart += count(s.Member(n.Name) == nil) + count(withDisk && !s.HasDisk(n.Name))
+	}
+	for _, m := range p.chosen {
+		sameZone += count(p.w[m.Node] != nil && p.w[m.Node].Zone == n.Zone)
+	}
+	load := int64(len(n.Report.Copies))
+	if withDisk {
+		load = -Free(n, p.all)
+	}
+	return []int64{apart, count(n.Topology != p.wishes.First), count(n.IsCordoned), sameZone, load}
+}
+
+func count(holds bool) int64 {
+	if holds {
+		return 1
+	}
+	return 0
+}
+
+// refusal names the first nodes that were no choice, because an event is short.
+func (p *placement) refusal(withDisk bool) error {
+	text := fmt.Sprintf("a volume needs %d nodes, %d of them with room for a disk, and only %d could be chosen.", members, p.v.Copies, len(p.chosen))
+	if len(p.w) < members {
+		text += fmt.Sprintf(" Add a node: the cluster has only %d.", len(p.w))
+	}
+	others := slices.DeleteFunc(p.w.Sorted(), p.isChosen)
+	slices.SortStableFunc(others, func(a, b *Node) int { return cmp.Compare(count(a.Topology == ""), count(b.Topology == "")) })
+	for _, n := range others[:min(len(others), members)] {
+		text += " " + n.Name + ": " + p.objection(n, withDisk)
+	}
+	return errors.New(text)
+}

@@ -1,0 +1,235 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+const (
+	// failurePatience lets a disk be attached after a boot, and a Node be registered again.
+	failurePatience = 30 * time.Second
+	// creationPatience ends a creation that does not succeed, or for which nobody asks any more.
+	creationPatience = 10 * time.Minute
+)
+
+// An Action is what a Step does.
+type Action uint8
+
+// The actions.
+const (
+	Nothing Action = iota
+	Store          // writes Volume into the Secret
+	Replace        // does the same, with other members
+	Tell           // gives the record to Node
+	Apply          // gives the record to all members, and runs apply
+	Remove         // takes all of the volume off Node
+	Trim           // takes the disk off Node, which stays a member
+	Forget         // removes the labels and the Secret
+)
+
+// A Step is the next thing to do for a volume.
+type Step struct {
+	Action Action
+	Node   string
+	Volume *volume.Volume
+	Why    string // A sentence for the event of a Replace.
+}
+
+// Overdue is what has lasted too long.
+type Overdue struct {
+	Members  []string
+	Creation bool
+}
+
+// OverdueOf finds the members that should be replaced. A cordoned node is away by somebody's will.
+func OverdueOf(v *volume.Volume, w World, t *Timers, patience time.Duration) (o Overdue) {
+	for _, m := range v.Members {
+		n, isAway := w[m.Node], w.IsAway(v, m)
+		hasFailed := t.Lasts(v.ID, m.Node, "failed", w.hasFailed(v, m) || isAway && n == nil, min(patience, failurePatience))
+		if t.Lasts(v.ID, m.Node, "away", isAway && (n == nil || !n.IsCordoned), patience) || hasFailed {
+			o.Members = append(o.Members, m.Node)
+		}
+	}
+	o.Creation = t.Lasts(v.ID, "", "creating", v.Phase == volume.Creating, creationPatience)
+	return o
+}
+
+func (w World) hasFailed(v *volume.Volume, m volume.Member) bool {
+	c := w.Copy(m.Node, v.ID)
+	return m.Disk && c != nil && c.HasFailed
+}
+
+// Next returns the next step for a volume. all are the volumes that have a Secret, and siblings those of the same pod.
+func Next(v *volume.Volume, w World, all, siblings []*volume.Volume, overdue Overdue) Step {
+	if newer := w.Overtaken(v); newer != nil {
+		return Step{Action: Store, Volume: newer}
+	}
+	switch {
+	case v.Phase == volume.Deleting:
+		return nextOfDeletion(v, w)
+	case w.Dispute(v) != "":
+		return Step{}
+	case v.Phase == volume.Creating:
+		isSilent := func(n *Node) bool { return n.Topology != "" && n.Report == nil }
+		if !overdue.Creation || !w.IsUnused(v) || slices.ContainsFunc(w.Sorted(), isSilent) {
+			return Step{}
+		}
+		next := v.Next()
+		next.Phase = volume.Deleting
+		return Step{Action: Store, Volume: next}
+	}
+	p := &placement{v: v, w: w, all: all, wishes: Wishes{Siblings: siblings}}
+	for _, decide := range []func(Overdue) Step{p.replace, p.converge, p.clean, p.complete} {
+		if step := decide(overdue); step.Action != Nothing {
+			return step
+		}
+	}
+	return Step{}
+}
+
+func nextOfDeletion(v *volume.Volume, w World) Step {
+	holders := w.Holders(v.ID)
+	if i := slices.IndexFunc(holders, func(name string) bool { return w.Copy(name, v.ID).IsPrimary }); i >= 0 {
+		return Step{Action: Remove, Node: holders[i]} // It refuses if a pod has the volume, and then the others stay too.
+	}
+	if i := slices.IndexFunc(holders, w.Serves); i >= 0 {
+		return Step{Action: Remove, Node: holders[i]}
+	}
+	isAwaited := func(m volume.Member) bool { return w[m.Node] != nil && !w.Answers(m.Node) }
+	if len(holders) > 0 || slices.ContainsFunc(slices.Concat(v.Members, v.Former), isAwaited) {
+		return Step{}
+	}
+	return Step{Action: Forget}
+}
+
+// hasSource reports whether a member that stays has the current data, and quorum.
+func (p *placement) hasSource() bool {
+	return slices.ContainsFunc(p.v.Members, func(m volume.Member) bool {
+		c := p.w.Copy(m.Node, p.v.ID)
+		return m.Disk && c.IsQuorate() && c.IsGood
+	})
+}
+
+// replace finds another node for what an overdue member had. Without a spare node, the tie-breaker gets the disk.
+func (p *placement) replace(overdue Overdue) Step {
+	v, w := p.v, p.w
+	for i, m := range v.Members {
+		isAway := w.IsAway(v, m)
+		if !slices.Contains(overdue.Members, m.Node) || !isAway && !w.hasFailed(v, m) || !p.hasSource() {
+			continue
+		}
+		rest := slices.Delete(slices.Clone(v.Members), i, i+1)
+		if slices.ContainsFunc(rest, func(o volume.Member) bool { return !w.Serves(o.Node) || w.IsAway(v, o) }) {
+			continue
+		}
+		why := "The disk on " + m.Node + " has failed"
+		if isAway {
+			why = m.Node + " stays away"
+		}
+		next := v.Next()
+		next.Changing, p.chosen = true, v.Members
+		// apply does not remove a Primary, so a node that may run the pod only loses its disk.
+		if spare, isFound := p.best(m.Disk); isFound && (isAway || w.Primary(v) != m.Node) {
+			next.Members = append(rest, spare)
+			next.Former = append(without(v.Former, spare.Node), m)
+			return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("%s, so %s takes its place.", why, spare.Node)}
+		}
+		heir := slices.IndexFunc(rest, func(o volume.Member) bool {
+			c := w.Copy(o.Node, v.ID)
+			return !o.Disk && c != nil && c.DiskSize == 0 && Lack(w[o.Node], p.all, volume.DiskSize(v.Size)) == ""
+		})
+		if !m.Disk || heir < 0 {
+			continue
+		}
+		rest[heir].Disk, m.Disk = true, false
+		if next.Members = rest; isAway {
+			next.Former = append(next.Former, m)
+		} else {
+			next.Members = append(rest, m)
+		}
+		return Step{Action: Replace, Volume: next, Why: fmt.Sprintf("%s, so its copy is rebuilt on %s.", why, rest[heir].Node)}
+	}
+	return Step{}
+}
+
+func without(all []volume.Member, node string) []volume.Member {
+	return slices.DeleteFunc(slices.Clone(all), func(m volume.Member) bool { return m.Node == node })
+}
+
+// converge gives the members what the Secret wants, also those that were installed anew.
+func (p *placement) converge(overdue Overdue) Step {
+	v, w := p.v, p.w
+	for _, m := range v.Members {
+		if c := w.Copy(m.Node, v.ID); c != nil && (c.Record == nil && p.hasSource() || c.Record != nil && v.IsNewer(c.Record)) {
+			return Step{Action: Tell, Node: m.Node}
+		}
+	}
+	isDue := v.Changing
+	for _, m := range v.Members {
+		if !w.Serves(m.Node) {
+			return Step{}
+		}
+		c := w.Copy(m.Node, v.ID)
+		isDue = isDue || c == nil || !c.IsConfigured || w.hasFailed(v, m) && slices.Contains(overdue.Members, m.Node)
+	}
+	if isDue && p.hasSource() {
+		return Step{Action: Apply}
+	}
+	return Step{}
+}
+
+// IsWhole reports whether the members say that they are as the Secret wants them, and know no other node.
+func (w World) IsWhole(v *volume.Volume) bool {
+	for _, m := range v.Members {
+		c := w.Copy(m.Node, v.ID)
+		if !c.IsQuorate() || c.IsGood != m.Disk || c.IsTieBreaker == m.Disk || len(c.Peers) != len(v.Members)-1 {
+			return false
+		}
+		if slices.ContainsFunc(v.Members, func(o volume.Member) bool { return o != m && !c.Peers[o.Host].IsConnected }) {
+			return false
+		}
+	}
+	return len(v.Members) > 0 && !v.Changing
+}
+
+// clean removes what a whole volume does not need any more.
+func (p *placement) clean(Overdue) Step {
+	v, w := p.v, p.w
+	if !w.IsWhole(v) {
+		return Step{}
+	}
+	for _, m := range v.Former {
+		if w[m.Node] == nil || w.Answers(m.Node) && w.Copy(m.Node, v.ID) == nil {
+			next := v.Next()
+			next.Former = without(v.Former, m.Node)
+			return Step{Action: Store, Volume: next}
+		}
+	}
+	for _, name := range w.Holders(v.ID) {
+		switch m := v.Member(name); {
+		case m == nil && w.Serves(name):
+			return Step{Action: Remove, Node: name}
+		case m != nil && !m.Disk && w.Copy(name, v.ID).DiskSize > 0:
+			return Step{Action: Trim, Node: name}
+		}
+	}
+	return Step{}
+}
+
+// complete gives a tie-breaker to a volume that has lost one.
+func (p *placement) complete(Overdue) Step {
+	if len(p.v.Members) >= members || !p.w.IsWhole(p.v) {
+		return Step{}
+	}
+	p.chosen = p.v.Members
+	m, isFound := p.best(false)
+	if !isFound {
+		return Step{}
+	}
+	next := p.v.Next()
+	next.Members, next.Former, next.Changing = append(next.Members, m), without(next.Former, m.Node), true
+	return Step{Action: Replace, Volume: next, Why: m.Node + " joins as the tie-breaker."}
+}

@@ -1,0 +1,168 @@
+// Package decide has the controller's decisions. They are functions of what the Secrets want and the agents report, with
+// no I/O and no clock of their own.
+//
+//	world.go      which record counts, and who is away
+//	place.go      the number and the members of a new volume
+//	failover.go   which nodes may run a pod, and which have lost their volume
+//	repair.go     what is rebuilt, cleaned and forgotten
+//	condition.go  what people are told
+//
+// No decision can cost a write: a majority elects the Primary, and apply refuses to take the last good copy. Only the
+// removal of a copy rests on this package, and needs DeleteVolume or a volume that is whole without that copy.
+package decide
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// A Node is one of Kubernetes, with the word of its agent.
+type Node struct {
+	Name       string
+	Topology   string // The value of volume.NodeLabel. It is empty if no agent has ever run there.
+	Address    netip.Addr
+	Zone       string
+	IsCordoned bool
+	Labels     []string // The ids of the volumes whose label it has.
+
+	Report *volume.Report // It is nil if the agent does not answer.
+	// Refuses says that the machine lives, and that no agent listens there. That is so while its pod is replaced.
+	Refuses bool
+	Silence string // Why Report is nil.
+}
+
+// World has the nodes by their names.
+type World map[string]*Node
+
+// Sorted returns the nodes in the order of their names.
+func (w World) Sorted() (all []*Node) {
+	for _, name := range slices.Sorted(maps.Keys(w)) {
+		all = append(all, w[name])
+	}
+	return all
+}
+
+// Answers reports whether the agent of a node does.
+func (w World) Answers(node string) bool { return w[node] != nil && w[node].Report != nil }
+
+// Serves reports whether both the agent and the daemon of a node answer.
+func (w World) Serves(node string) bool {
+	return w.Answers(node) && w[node].Report.Daemon == volume.Running
+}
+
+// Copy returns what a node is known to have of a volume, or nil.
+func (w World) Copy(node, id string) *volume.Copy {
+	if !w.Answers(node) {
+		return nil
+	}
+	return w[node].Report.Copies[id]
+}
+
+// Holders returns the nodes that have something of a volume.
+func (w World) Holders(id string) (names []string) {
+	for _, n := range w.Sorted() {
+		if w.Copy(n.Name, id) != nil {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// Recorded returns the newest record that a node has of a volume, or nil.
+func (w World) Recorded(id string) (newest *volume.Volume) {
+	for _, name := range w.Holders(id) {
+		if r := w.Copy(name, id).Record; r != nil && (newest == nil || r.IsNewer(newest)) {
+			newest = r
+		}
+	}
+	return newest
+}
+
+// Unowned returns the ids of the volumes that a node has and that are not among those with a Secret.
+func (w World) Unowned(known []*volume.Volume) []string {
+	ids := map[string]bool{}
+	for _, n := range w {
+		if n.Report != nil {
+			for id := range n.Report.Copies {
+				ids[id] = true
+			}
+		}
+	}
+	for _, v := range known {
+		delete(ids, v.ID)
+	}
+	return slices.Sorted(maps.Keys(ids))
+}
+
+// Overtaken returns the record that has to take the place of a Secret which is older than the nodes' word, or nil.
+func (w World) Overtaken(v *volume.Volume) *volume.Volume {
+	r := w.Recorded(v.ID)
+	if r == nil || r.Number != v.Number || !r.IsNewer(v) || v.Phase == volume.Deleting {
+		return nil
+	}
+	newer := *r
+	newer.Version = v.Version
+	return &newer
+}
+
+// Dispute says how a Secret disagrees with the nodes in a way that no generation settles, or returns "".
+func (w World) Dispute(v *volume.Volume) string {
+	if v.Check() != nil {
+		return "Its Secret is damaged, and no node has a record of it. Bring its nodes back, or delete the Secret."
+	}
+	for _, n := range w.Sorted() {
+		if c := w.Copy(n.Name, v.ID); c != nil && c.Record != nil && c.Record.Number != v.Number {
+			return "Its Secret has another number than the record on " + n.Name + ", so nothing is changed. Delete the Secret, which is then made anew from the nodes."
+		}
+	}
+	return ""
+}
+
+// Primary returns a node that is known to have a volume staged, or "".
+func (w World) Primary(v *volume.Volume) string {
+	for _, m := range v.Members {
+		for _, other := range v.Members {
+			c := w.Copy(other.Node, v.ID)
+			if c != nil && (other == m && c.IsPrimary || c.Peers[m.Host].IsPrimary) {
+				return m.Node
+			}
+		}
+	}
+	return ""
+}
+
+// IsAway reports whether the other members have quorum, and none of them reaches this one. A silent agent alone does not
+// make a member away.
+func (w World) IsAway(v *volume.Volume, m volume.Member) (isAway bool) {
+	for _, other := range v.Members {
+		if c := w.Copy(other.Node, v.ID); c.IsQuorate() {
+			if other.Node == m.Node || c.Peers[m.Host].IsConnected {
+				return false
+			}
+			isAway = true
+		}
+	}
+	return isAway
+}
+
+// IsUnused reports whether no pod can have had a volume. CreateVolume answers only when most members have recorded that
+// it is ready, so most members without such a record prove that it has not. But a Secret may be so old that its members
+// have been replaced since, so one of them has to know the volume, or else all other nodes have to answer.
+func (w World) IsUnused(v *volume.Volume) bool {
+	answers, isKnown, othersAnswer := 0, false, true
+	for _, n := range w {
+		c := w.Copy(n.Name, v.ID)
+		switch {
+		case c != nil && (c.Record == nil || c.IsReady()):
+			return false
+		case v.Member(n.Name) == nil:
+			othersAnswer = othersAnswer && (n.Report != nil || n.Topology == "")
+		case n.Report != nil:
+			answers, isKnown = answers+1, isKnown || c != nil
+		}
+	}
+	return v.Phase == volume.Creating && (len(v.Members) == 0 || answers >= v.Majority() && (isKnown || othersAnswer))
+}

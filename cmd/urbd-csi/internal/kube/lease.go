@@ -1,0 +1,75 @@
+package kube
+
+import (
+	"context"
+	"time"
+
+	coordination "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/urbd/urbd/internal/pause"
+)
+
+const (
+	leaseName = "urbd-csi"
+	// Another controller takes a Lease that has not changed for leaseDuration. Its holder gives up after leaseDeadline.
+	leaseDuration = 15 * time.Second
+	leaseDeadline = 10 * time.Second
+	leasePeriod   = 2 * time.Second
+)
+
+// Compete calls lead for each term in which this process holds the Lease, until ctx ends. lead must not wait.
+//
+// Two leaders would only be in each other's way: a Secret is replaced by its version, and a node refuses an old record.
+func (c *Cluster) Compete(ctx context.Context, self string, lead func(term context.Context)) {
+	l := &lease{Cluster: c, self: self}
+	for ; ctx.Err() == nil; _ = pause.For(ctx, leasePeriod) {
+		if asked := time.Now(); l.write(ctx, self) {
+			l.hold(ctx, asked, lead)
+		}
+	}
+}
+
+type lease struct {
+	*Cluster
+	self    string
+	version string // The Lease has had it since seen, by our own clock.
+	seen    time.Time
+}
+
+func (l *lease) hold(ctx context.Context, since time.Time, lead func(context.Context)) {
+	term, end := context.WithCancel(ctx)
+	defer end()
+	deadline := time.AfterFunc(time.Until(since.Add(leaseDeadline)), end)
+	defer deadline.Stop()
+	for lead(term); pause.For(term, leasePeriod) == nil; {
+		if asked := time.Now(); l.write(term, l.self) {
+			deadline.Reset(time.Until(asked.Add(leaseDeadline)))
+		}
+	}
+	if ctx.Err() != nil {
+		l.write(context.WithoutCancel(ctx), "") // The next leader need not wait.
+	}
+}
+
+// write gives the Lease a holder, unless it is another's, and reports whether it has.
+func (l *lease) write(ctx context.Context, holder string) bool {
+	ctx, cancel := context.WithTimeout(ctx, leaseDeadline/2)
+	defer cancel()
+	now := &coordination.Lease{}
+	q := l.leases.Put().Name(leaseName)
+	if err := l.leases.Get().Namespace(l.namespace).Resource("leases").Name(leaseName).Do(ctx).Into(now); apierrors.IsNotFound(err) {
+		now, q = &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: leaseName}}, l.leases.Post()
+	} else if err != nil {
+		return false
+	}
+	if now.ResourceVersion != l.version {
+		l.version, l.seen = now.ResourceVersion, time.Now()
+	}
+	if has := now.Spec.HolderIdentity; has != nil && *has != "" && *has != l.self && time.Since(l.seen) < leaseDuration {
+		return false
+	}
+	now.Spec = coordination.LeaseSpec{HolderIdentity: &holder, LeaseDurationSeconds: new(int32(leaseDuration / time.Second)), RenewTime: new(meta.NowMicro())}
+	return q.Namespace(l.namespace).Resource("leases").Body(now).Do(ctx).Error() == nil
+}

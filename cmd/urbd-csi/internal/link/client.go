@@ -1,0 +1,151 @@
+package link
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// A Target is the agent of a node.
+type Target struct {
+	Node    string
+	Address netip.AddrPort
+}
+
+// A Client asks agents.
+type Client struct{ http http.Client }
+
+// NewClient returns a client with the certificates of a folder.
+func NewClient(tlsDir string) *Client {
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		config, err := loadTLS(tlsDir, AgentName)
+		if err != nil {
+			return nil, err
+		}
+		dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: deadPeerLimit, Control: noticeDeadPeers}, Config: config}
+		return dialer.DialContext(ctx, network, address)
+	}
+	return &Client{http.Client{Transport: &http.Transport{DialTLSContext: dial, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}}
+}
+
+// send returns the body of a good answer.
+func (c *Client) send(ctx context.Context, to Target, method, path string, body []byte, upgrade string) (io.ReadCloser, error) {
+	q, err := http.NewRequestWithContext(ctx, method, "https://"+to.Address.String()+"/v1/"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	q.Header.Set(nodeHeader, to.Node)
+	if upgrade != "" {
+		q.Header.Set("Connection", "Upgrade")
+		q.Header.Set("Upgrade", upgrade)
+	}
+	r, err := c.http.Do(q)
+	if failure, hasURL := errors.AsType[*url.Error](err); hasURL {
+		return nil, failure.Err
+	} else if err != nil {
+		return nil, err
+	}
+	if r.StatusCode > http.StatusOK {
+		defer r.Body.Close()
+		text, _ := io.ReadAll(io.LimitReader(r.Body, bodyLimit)) // A part of the reason is better than none.
+		return nil, errors.New(strings.TrimSpace(string(text)))
+	}
+	return r.Body, nil
+}
+
+func (c *Client) get(ctx context.Context, from Target, path string, into any) error {
+	body, err := c.send(ctx, from, http.MethodGet, path, nil, "")
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	text, err := io.ReadAll(io.LimitReader(body, bodyLimit))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// Report asks an agent what its node has. A record that is impossible counts as lost.
+func (c *Client) Report(ctx context.Context, from Target) (*volume.Report, error) {
+	r := &volume.Report{}
+	if err := c.get(ctx, from, "report", r); err != nil {
+		return nil, err
+	}
+	for id, has := range r.Copies {
+		if has == nil || !volume.IsID(id) {
+			delete(r.Copies, id)
+		} else if has.Record != nil && (has.Record.ID != id || has.Record.Check() != nil) {
+			has.Record = nil
+		}
+	}
+	return r, nil
+}
+
+// Health returns what "urbdadm health" says of a volume on a node.
+func (c *Client) Health(ctx context.Context, from Target, id string) (text string, err error) {
+	err = c.get(ctx, from, "health/"+id, &text)
+	return text, err
+}
+
+// Do has an agent do something. The error names the node.
+func (c *Client) Do(ctx context.Context, to Target, verb Verb, v *volume.Volume) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	body, err := c.send(ctx, to, http.MethodPost, "do/"+string(verb), text, "")
+	if err != nil {
+		return fmt.Errorf("%s: %w", to.Node, err)
+	}
+	return body.Close()
+}
+
+// RoutesEnv is the variable in which the relay finds its Routes, as JSON.
+const RoutesEnv = "URBD_CSI_ROUTES"
+
+// Routes lead one run of urbdadm to the agents.
+type Routes struct {
+	TLSDir string
+	ID     string
+	Hosts  map[string]Target
+}
+
+// Relay joins in and out to "urbdadm init-node" on a host. It fails unless in is the first to end.
+func (r *Routes) Relay(ctx context.Context, host string, in io.Reader, out io.Writer) error {
+	to, isKnown := r.Hosts[host]
+	if !isKnown {
+		return errors.New("its agent does not answer, or it is no member any more")
+	}
+	body, err := NewClient(r.TLSDir).send(ctx, to, http.MethodPost, "plan/"+r.ID, nil, planStream)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	stream, isStream := body.(io.ReadWriter)
+	if !isStream {
+		return errors.New("its agent has not opened a stream")
+	}
+	ended := make(chan error, 2)
+	go func() {
+		_, err := io.Copy(stream, in)
+		ended <- err
+	}()
+	go func() {
+		_, err := io.Copy(out, stream)
+		ended <- errors.Join(err, errors.New("its agent has ended the stream"))
+	}()
+	return <-ended
+}

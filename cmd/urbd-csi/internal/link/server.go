@@ -1,0 +1,102 @@
+package link
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+)
+
+// A Verb is what an agent is asked to do with a volume. Each may be repeated.
+type Verb string
+
+// The verbs.
+const (
+	Keep   Verb = "keep"   // stores the record, and makes or enlarges the disk
+	Format Verb = "format" // makes the file system of a new volume
+	Trim   Verb = "trim"   // removes the disk of a tie-breaker
+	Remove Verb = "remove" // removes all of the volume
+)
+
+const (
+	nodeHeader = "Urbd-Node" // Another node may have got the address of the one that is meant.
+	planStream = "urbd-init-node"
+	bodyLimit  = 16 << 20
+)
+
+// An Agent answers the controller.
+type Agent interface {
+	Report() (*volume.Report, error)
+	Do(ctx context.Context, verb Verb, v *volume.Volume) error
+	// Health returns what "urbdadm health" says of a volume.
+	Health(ctx context.Context, id string) string
+	// Plan joins a stream to "urbdadm init-node", until either of them ends.
+	Plan(ctx context.Context, id string, stream io.ReadWriter)
+}
+
+// Serve answers for the agent of a node until ctx ends.
+func Serve(ctx context.Context, address, tlsDir, node string, a Agent) error {
+	if _, err := loadTLS(tlsDir, ControllerName); err != nil {
+		return err
+	}
+	listener, err := (&net.ListenConfig{Control: noticeDeadPeers}).Listen(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	server := &http.Server{Handler: handler(node, a), ReadHeaderTimeout: deadPeerLimit, IdleTimeout: time.Minute,
+		BaseContext: func(net.Listener) context.Context { return ctx }}
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // The process ends.
+	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return loadTLS(tlsDir, ControllerName) }
+	if err := server.Serve(tls.NewListener(listener, &tls.Config{GetConfigForClient: current})); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+func handler(node string, a Agent) http.Handler {
+	mux := http.NewServeMux()
+	route := func(pattern string, answer func(http.ResponseWriter, *http.Request) (any, error)) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if id := r.PathValue("id"); r.Header.Get(nodeHeader) != node || id != "" && !volume.IsID(id) {
+				http.Error(w, "this is the agent of "+node+", and the request is for another node or for no volume", http.StatusBadRequest)
+			} else if reply, err := answer(w, r); err != nil {
+				http.Error(w, err.Error(), http.StatusConflict)
+			} else if reply != nil {
+				_ = json.NewEncoder(w).Encode(reply) // The controller asks again.
+			}
+		})
+	}
+	route("GET /v1/report", func(http.ResponseWriter, *http.Request) (any, error) { return a.Report() })
+	route("GET /v1/health/{id}", func(_ http.ResponseWriter, r *http.Request) (any, error) {
+		return a.Health(r.Context(), r.PathValue("id")), nil
+	})
+	route("POST /v1/do/{verb}", func(w http.ResponseWriter, r *http.Request) (any, error) {
+		v := &volume.Volume{}
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodyLimit)).Decode(v); err != nil {
+			return nil, err
+		}
+		if err := v.Check(); err != nil {
+			return nil, err
+		}
+		return nil, a.Do(r.Context(), Verb(r.PathValue("verb")), v)
+	})
+	route("POST /v1/plan/{id}", func(w http.ResponseWriter, r *http.Request) (any, error) {
+		conn, _, err := http.NewResponseController(w).Hijack() // The relay sends nothing before the next line.
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", planStream); err == nil {
+			a.Plan(r.Context(), r.PathValue("id"), conn)
+		}
+		return nil, nil
+	})
+	return mux
+}

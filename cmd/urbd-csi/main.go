@@ -1,0 +1,211 @@
+// Command urbd-csi gives Kubernetes volumes of urbd. docs/kubernetes.md is its manual.
+//
+//	urbd-csi agent        on each node
+//	urbd-csi controller   twice in a cluster
+//	urbd-csi health       in a controller's pod
+//
+// It is a module of its own, so that nothing else depends on Kubernetes.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"k8s.io/client-go/rest"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/agent"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/kube"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/internal/cli/build"
+)
+
+var version = build.Current
+
+const (
+	defaultSocket = "/csi/csi.sock"
+	defaultTLSDir = "/tls"
+	defaultPort   = 9944
+
+	exitUsage = 2
+)
+
+// A command declares its flags, and returns what runs when they have been read.
+type command struct {
+	declare func(*flag.FlagSet) func(context.Context) error
+	words   int // How many follow the flags.
+	failure int // The exit code for an error.
+}
+
+var commands = map[string]command{
+	"agent":      {declare: agentCommand, failure: 1},
+	"controller": {declare: controllerCommand, failure: 1},
+	"health":     {declare: healthCommand, failure: 3},
+	"relay":      {declare: relayCommand, words: 2, failure: 255}, // urbdadm runs it in place of ssh.
+}
+
+// exitCode is an error that needs no words.
+type exitCode int
+
+func (c exitCode) Error() string { return fmt.Sprint("exit code ", int(c)) }
+
+func main() { os.Exit(run(os.Args[1:])) }
+
+func run(args []string) int {
+	if len(args) == 0 || commands[args[0]].declare == nil {
+		fmt.Fprintf(os.Stderr, "urbd-csi %s\nusage: urbd-csi {agent|controller|health} [--help]\n", version)
+		return exitUsage
+	}
+	c, flags := commands[args[0]], flag.NewFlagSet("urbd-csi "+args[0], flag.ExitOnError)
+	do := c.declare(flags)
+	if _ = flags.Parse(args[1:]); flags.NArg() != c.words { // Parse exits if it fails.
+		flags.Usage()
+		return exitUsage
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	err := do(ctx)
+	if code, isCode := errors.AsType[exitCode](err); isCode {
+		return int(code)
+	} else if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", flags.Name(), err)
+		return c.failure
+	}
+	return 0
+}
+
+func newLog() zerolog.Logger { return zerolog.New(os.Stderr).With().Timestamp().Logger() }
+
+func agentCommand(flags *flag.FlagSet) func(context.Context) error {
+	var o agent.Options
+	flags.StringVar(&o.Node, "node", "", "The name of this Node.")
+	flags.Int64Var(&o.ReservePercent, "reserve-percent", 20, "How much of the pool's file system stays free.")
+	flags.StringVar(&o.NBDHelper, "nbd-helper", "", "For tests without ublk, a program that takes 'attach SOCKET' and prints a block device, or takes 'detach SOCKET'.")
+	socket := flags.String("csi-socket", defaultSocket, "Where the kubelet calls.")
+	address := flags.String("listen", fmt.Sprint(":", defaultPort), "Where the controller calls.")
+	tlsDir := flags.String("tls-dir", defaultTLSDir, "The folder with ca.crt, tls.crt and tls.key.")
+	return func(ctx context.Context) error {
+		if o.Node == "" || o.ReservePercent < 0 || o.ReservePercent > 99 {
+			return errors.New("give --node, and a --reserve-percent from 0 to 99")
+		}
+		log := newLog()
+		a, err := agent.New(o, log)
+		if err != nil {
+			return err
+		}
+		all, ctx := errgroup.WithContext(ctx)
+		go a.Upkeep(ctx)
+		all.Go(func() error { return link.Serve(ctx, *address, *tlsDir, o.Node, a) })
+		all.Go(func() error {
+			return serveCSI(ctx, *socket, log, func() bool { return true }, func(s *grpc.Server) { csi.RegisterNodeServer(s, agent.NodeService{Agent: a}) })
+		})
+		return all.Wait()
+	}
+}
+
+// clusterFlags declares the flags for the way to the API server and the agents, and returns what goes that way.
+func clusterFlags(flags *flag.FlagSet, o *controller.Options) func(context.Context) (*kube.Cluster, error) {
+	own, _ := os.ReadFile("/var/run/secrets/kubernetes.io/serviceaccount/namespace") // Outside of a pod there is no token either.
+	namespace := flags.String("namespace", strings.TrimSpace(string(own)), "The namespace of the volumes' Secrets.")
+	port := flags.Uint("agent-port", defaultPort, "Where the agents listen.")
+	flags.StringVar(&o.TLSDir, "tls-dir", defaultTLSDir, "The folder with ca.crt, tls.crt and tls.key.")
+	return func(ctx context.Context) (*kube.Cluster, error) {
+		config, err := rest.InClusterConfig()
+		if err != nil {
+			return nil, fmt.Errorf("%w. Run this in the pod of a controller", err)
+		}
+		if o.AgentPort = uint16(*port); *namespace == "" || *port != uint(o.AgentPort) {
+			return nil, errors.New("give --namespace, and an --agent-port below 65536")
+		}
+		return kube.Connect(ctx, config, *namespace)
+	}
+}
+
+func controllerCommand(flags *flag.FlagSet) func(context.Context) error {
+	var o controller.Options
+	connect := clusterFlags(flags, &o)
+	flags.DurationVar(&o.FailOverAfter, "fail-over-after", 5*time.Second, "How long another node has to be able to take a volume over before its pods are deleted.")
+	flags.DurationVar(&o.RebuildAfter, "rebuild-after", 30*time.Minute, "How long a node may be away before it is replaced.")
+	socket := flags.String("csi-socket", defaultSocket, "Where the sidecars call.")
+	return func(ctx context.Context) error {
+		self, err := os.Hostname()
+		if err != nil {
+			return err
+		}
+		cluster, err := connect(ctx)
+		if err != nil {
+			return err
+		}
+		log := newLog()
+		return runController(ctx, controller.New(o, cluster, log), *socket, log, func(ctx context.Context, lead func(context.Context)) { cluster.Compete(ctx, self, lead) })
+	}
+}
+
+// runController serves the sidecars. They wait while Probe says that this controller does not lead, and start anew when
+// their connection ends with its term.
+func runController(ctx context.Context, c *controller.Controller, socket string, log zerolog.Logger, compete func(context.Context, func(context.Context))) error {
+	deposed := make(chan struct{}, 1)
+	all, ctx := errgroup.WithContext(ctx)
+	go c.Watch(ctx)
+	all.Go(func() error {
+		compete(ctx, func(term context.Context) {
+			log.Info().Msg("this controller leads")
+			c.Lead(term)
+			context.AfterFunc(term, func() { deposed <- struct{}{} })
+		})
+		return nil
+	})
+	all.Go(func() (err error) {
+		for err == nil && ctx.Err() == nil {
+			serving, stop := context.WithCancel(ctx)
+			go func() {
+				select {
+				case <-deposed:
+					log.Info().Msg("this controller does not lead any more")
+				case <-serving.Done():
+				}
+				stop()
+			}()
+			err = serveCSI(serving, socket, log, c.IsLeader, func(s *grpc.Server) { csi.RegisterControllerServer(s, controller.Service{Controller: c}) })
+			stop()
+		}
+		return err
+	})
+	return all.Wait()
+}
+
+func healthCommand(flags *flag.FlagSet) func(context.Context) error {
+	var o controller.Options
+	connect := clusterFlags(flags, &o)
+	return func(ctx context.Context) error {
+		listing, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+		cluster, err := connect(listing)
+		if err != nil {
+			return err
+		}
+		return exitCode(controller.New(o, cluster, zerolog.Nop()).PrintHealth(ctx, os.Stdout))
+	}
+}
+
+func relayCommand(flags *flag.FlagSet) func(context.Context) error {
+	return func(ctx context.Context) error {
+		var routes link.Routes
+		if err := json.Unmarshal([]byte(os.Getenv(link.RoutesEnv)), &routes); err != nil || flags.Arg(1) != "init-node" {
+			return errors.New("this command is for the controller's runs of init and apply")
+		}
+		return routes.Relay(ctx, flags.Arg(0), os.Stdin, os.Stdout)
+	}
+}

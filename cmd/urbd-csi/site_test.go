@@ -1,0 +1,217 @@
+package main
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/rs/zerolog"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/controller"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/decide"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/link"
+	"github.com/urbd/urbd/cmd/urbd-csi/internal/volume"
+	"github.com/urbd/urbd/internal/health"
+	"github.com/urbd/urbd/internal/pause"
+	"github.com/urbd/urbd/scripts/lab"
+	"github.com/urbd/urbd/scripts/test/native"
+)
+
+const (
+	helperPath = "cmd/urbd-csi/testdata/nbd-helper" // From the top of the tree.
+	patience   = 3 * time.Minute
+	mib        = 1 << 20
+)
+
+// The test program is also the agents and the relay, which spares a second link of all of Kubernetes.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && commands[os.Args[1]].declare != nil {
+		main()
+	}
+	if _, err := os.Stat(helperPath); err != nil { // The daemon is built in the module at the top.
+		if err := os.Chdir("../.."); err != nil {
+			panic(err)
+		}
+	}
+	native.Main(m)
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// certify makes a folder for each name below dir, with certificates of one authority.
+func certify(t testing.TB, dir string, names ...string) {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	end := time.Now().Add(24 * time.Hour)
+	authority := &x509.Certificate{Subject: pkix.Name{CommonName: "authority"}, NotAfter: end, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	for _, name := range names {
+		own := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+		check(t, os.MkdirAll(filepath.Join(dir, name), 0o700))
+		for file, block := range map[string]*pem.Block{
+			"ca.crt":  {Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, authority, authority, key.Public(), key))},
+			"tls.crt": {Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, &x509.Certificate{DNSNames: []string{name}, NotAfter: end}, authority, own.Public(), key))},
+			"tls.key": {Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(own))},
+		} {
+			check(t, os.WriteFile(filepath.Join(dir, name, file), pem.EncodeToMemory(block), 0o600))
+		}
+	}
+}
+
+// A site is real daemons and agents on three nodes, and a controller in this process.
+type site struct {
+	t       testing.TB
+	dir     string
+	nodes   []*siteNode
+	api     *memoryCluster
+	running *controller.Controller
+	csi.ControllerClient
+}
+
+type siteNode struct {
+	*native.Node
+	csi.NodeClient
+	site  *site
+	agent *lab.Proc
+}
+
+// kubeName differs from the host name, as it does in most clouds.
+func (n *siteNode) kubeName() string { return n.Name + ".example" }
+
+func newSite(t testing.TB, rebuildAfter time.Duration) *site {
+	names := []string{"alpha", "beta", "gamma"}
+	c := native.New(t, native.Options{Nodes: names, Diskless: names, Down: true, DiskMB: 1, LastingVotes: true})
+	check(t, c.AddAddress("10.77.0.200"))
+	s := &site{t: t, dir: must(os.MkdirTemp("/var/lib", "csi")), api: &memoryCluster{secrets: map[int]volume.Volume{}, claims: map[string]controller.Claim{}}}
+	certify(t, s.dir, link.AgentName, link.ControllerName)
+	for _, node := range c.Nodes {
+		node.Shell("mkdir /run/etc; cp -a /etc/alternatives /etc/mke2fs.conf /run/etc; mount --bind /run/etc /etc")
+		n := &siteNode{Node: node, NodeClient: csi.NewNodeClient(s.dial(node.Name)), site: s}
+		n.startAgent()
+		s.nodes = append(s.nodes, n)
+		s.api.nodes = append(s.api.nodes, decide.Node{Name: n.kubeName(), Topology: n.kubeName(), Address: netip.MustParseAddr(n.Addr)})
+	}
+	options := controller.Options{TLSDir: filepath.Join(s.dir, link.ControllerName), AgentPort: defaultPort, FailOverAfter: time.Second, RebuildAfter: rebuildAfter}
+	log := must(os.Create(filepath.Join(s.dir, "controller.log")))
+	s.running = controller.New(options, s.api, zerolog.New(log).With().Timestamp().Logger())
+	ctx, stop := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() {
+		ended <- runController(ctx, s.running, s.socket("controller"), zerolog.New(log), func(ctx context.Context, lead func(context.Context)) { lead(ctx) })
+	}()
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the controller:\n%s\nits health:\n%s", must(os.ReadFile(log.Name())), s.health())
+		}
+		stop()
+		check(t, <-ended)
+	})
+	s.ControllerClient = csi.NewControllerClient(s.dial("controller"))
+	s.awaitHealth(health.OK)
+	return s
+}
+
+func (s *site) socket(name string) string { return filepath.Join(s.dir, name+".sock") }
+
+func (s *site) dial(name string) *grpc.ClientConn {
+	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: patience}
+	conn := must(grpc.NewClient("unix://"+s.socket(name), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithConnectParams(soon),
+		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)), grpc.WithUnaryInterceptor(s.repeatWhileUnavailable)))
+	s.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// repeatWhileUnavailable does what the sidecars and the kubelet do. On a busy machine an agent may miss a question.
+func (s *site) repeatWhileUnavailable(ctx context.Context, method string, q, r any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		err := call(ctx, method, q, r, conn, options...)
+		if code := status.Code(err); code != codes.Unavailable && code != codes.ResourceExhausted || ctx.Value(onlyOnce{}) != nil {
+			return err
+		}
+		if s.t.Logf("%s is repeated: %v", method, err); pause.For(ctx, time.Second) != nil {
+			return err
+		}
+	}
+}
+
+// onlyOnce is the key of a context whose calls are not repeated.
+type onlyOnce struct{}
+
+func (n *siteNode) startAgent() {
+	n.agent = n.Start("agent", must(os.Executable()), "agent", "--node", n.kubeName(), "--csi-socket", n.site.socket(n.Name), "--reserve-percent", "0",
+		"--tls-dir", filepath.Join(n.site.dir, link.AgentName), "--nbd-helper", must(filepath.Abs(helperPath)))
+}
+
+func (s *site) health() string {
+	var text strings.Builder
+	level := s.running.PrintHealth(context.Background(), &text)
+	return fmt.Sprintln(level) + text.String()
+}
+
+func (s *site) await(what string, look func() error) {
+	s.t.Helper()
+	lab.Eventually(s.t, patience, what, func() error {
+		err := look()
+		if err != nil {
+			time.Sleep(200 * time.Millisecond) // A look may run programs on all nodes.
+		}
+		return err
+	})
+}
+
+func (s *site) awaitHealth(want health.Level, words ...string) {
+	s.t.Helper()
+	s.await("the health of all volumes", func() error {
+		text := s.health()
+		if !strings.HasPrefix(text, want.String()) || slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) }) {
+			return fmt.Errorf("it is not %v with %q, but %s", want, words, text)
+		}
+		return nil
+	})
+}
+
+// awaitNothingLeft waits until neither Kubernetes nor a node has anything of a volume.
+func (s *site) awaitNothingLeft() {
+	s.t.Helper()
+	s.await("the end of all volumes", func() error {
+		if all := s.api.Volumes(); len(all) > 0 {
+			return fmt.Errorf("there is the Secret %+v", all[0])
+		}
+		for i, n := range s.nodes {
+			if left := n.Shell(`find /var/lib/urbd /etc/urbd.d /run/urbd -name '*v-*'; grep -rls 'v-[0-9a-f]\{32\}' /var/lib/urbd || true`); left != "" || len(s.api.Nodes()[i].Labels) > 0 {
+				return fmt.Errorf("%s has the labels %q and the files %q", n.Name, s.api.Nodes()[i].Labels, left)
+			}
+		}
+		return nil
+	})
+}
