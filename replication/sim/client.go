@@ -16,6 +16,7 @@ func (v *Volume) Submit(op replication.Op, sector unit.Sector, n512 int, fua boo
 	o := &operation{vol: v.num, node: v.n.ID, op: op, fua: fua, sector: sector, n512: n512, changes: v.n.w.changes, then: then}
 	o.oneOfTwo = op == replication.OpFlush && v.n.isOneOfTwoPrimaries()
 	v.begun(o)
+	v.n.w.order.begin(o)
 	v.n.w.requests++
 	t := &v.tags[tag]
 	t.busy, t.op = true, o
@@ -98,6 +99,7 @@ func (n *Node) complete(c *replication.Completion) {
 		n.w.answering(v, o, t.mem)
 	}
 	v.ended(o, t.mem)
+	n.w.order.end(o, n.w.noDiskCaches())
 	for i := range min(o.n512, len(t.mem)) {
 		t.mem[i] = poison
 	}

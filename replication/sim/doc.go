@@ -30,7 +30,8 @@
 // # What the judges demand
 //
 // In every life the oracle checks each read, and after each repair all replicas, the bitmaps and the pools. No queue
-// may pile up.
+// may pile up. A Secondary's disk gets no write before those are stable there that the application knew to be stable
+// when it made the write (order.go).
 //
 // In a pair, each block in which the nodes differ must be found if both engines died now. At each flush under protocol
 // C the other disk must have the writes stable. Each handshake that does not end in a refusal is also judged by a

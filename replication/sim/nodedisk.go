@@ -57,6 +57,7 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	switch io.Op {
 	case replication.OpWrite:
 		x.data = n.memory(io.Buf, sectors)
+		v.checkOrder(io.Sector, x.data[0])
 	case replication.OpDiscard, replication.OpWriteZeroes:
 		x.data = make([]uint64, sectors)
 	}

@@ -75,6 +75,7 @@ type operation struct {
 	unsure  bool   // Oracle.end skips this read, as its node changed to other data or was replaced.
 	ousted  uint64 // For a flush, this is when its Primary was replaced, or 0 if it was not.
 	then    func(*operation)
+	order   placeInOrder
 
 	oneOfTwo bool // The flush began on one of the two Primaries of a migration.
 }

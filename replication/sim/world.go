@@ -20,6 +20,7 @@ type World struct {
 	losses *losses  // losses is nil unless the network loses segments.
 	jobs   []func() // Each of these ends the coroutine of a job.
 	oracle *Oracle
+	order  writeOrder
 	truths *truths // truths replaces oracle in pair lives in which each node has its own oracle.
 
 	mendsBadSectors   bool // The daemons have bad sectors mended.

@@ -9,6 +9,7 @@ var All = []Defect{
 	{"skip-epoch-flush", "an epoch is reported stable without a flush of the disk", ""},
 	{"early-barrier-ack", "an epoch is reported stable while writes of it are under way", ""},
 	{"epoch-reused", "the next epoch gets the number of the last one", ""},
+	{"fua-ends-no-epoch", "under protocol A or B a write may overtake an answered one with FUA", ""},
 	{"skip-app-flush", "a flush of applications does not reach the disk", ""},
 	{"flush-overtaken", "a flush counts on another one that has not ended", ""},
 	{"cold-write", "a write starts before its extent is in the activity log on disk", ""},
