@@ -98,6 +98,9 @@ func (n *Connection) echoesVerifyIDs() bool { return n.peerIsUrbd() }
 // takesUnorderedWrites reports whether the peer knows wire.DPUnordered.
 func (n *Connection) takesUnorderedWrites() bool { return n.peerIsUrbd() }
 
+// ordersOverlappingWrites reports whether the peer does two overlapping writes of one epoch in the order of their arrival.
+func (n *Connection) ordersOverlappingWrites() bool { return n.peerIsUrbd() }
+
 // storesPledges reports whether the peer stores the state Outdated durably before it agrees to disconnect with an
 // Outdated disk.
 func (n *Connection) storesPledges() bool { return n.peerIsUrbd() }

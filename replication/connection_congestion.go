@@ -4,6 +4,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/nodes"
 	"github.com/urbd/urbd/replication/internal/resource"
 	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/replication/unit"
 )
 
 // This file has what a Primary does when the network cannot keep up (on-congestion). Either it disconnects,
@@ -13,7 +14,13 @@ import (
 // maybePullAhead applies the congestion policy before a write is sent. Mirrors maybe_pull_ahead.
 func (p *PeerDevice) maybePullAhead() {
 	net, d, c := &p.conn.net, p.dev, p.dev.c
-	if net.OnCongestion == OCBlock || !p.conn.knowsAhead() || d.disk != state.UpToDate || !p.mayPullAhead() || !p.congested() {
+	if net.OnCongestion == OCBlock || !p.conn.knowsAhead() || d.disk != state.UpToDate || !p.mayPullAhead() {
+		return
+	}
+	if !p.congested() {
+		if net.Protocol != ProtocolC && p.isFilledTo(4) {
+			c.endEpochForRoom() // Writes count until their epoch is stable, so an open epoch would pass for congestion.
+		}
 		return
 	}
 	// Resync answers are still in flight. Their resync may have ended, if applications wrote its last blocks.
@@ -41,9 +48,12 @@ func (p *PeerDevice) mayPullAhead() bool {
 	return false
 }
 
-func (p *PeerDevice) congested() bool {
+func (p *PeerDevice) congested() bool { return p.isFilledTo(1) }
+
+// isFilledTo reports whether the unstable writes have reached one part in so many of a limit for congestion.
+func (p *PeerDevice) isFilledTo(parts int) bool {
 	net, s := &p.conn.net, p.dev.store
-	return net.CongFill != 0 && p.inFlight >= net.CongFill || s.IsOpen() && s.ExtentsHeld() >= int(net.CongExtents)
+	return net.CongFill != 0 && p.inFlight*unit.Sector(parts) >= net.CongFill || s.IsOpen() && s.ExtentsHeld()*parts >= int(net.CongExtents)
 }
 
 // servesNoResync reports whether the peer's resync requests have to wait. If a resync block were on its way

@@ -114,7 +114,23 @@ func (q *recvEpochs) flush(e *recvEpoch) bool {
 		d.c.out.Disk = append(d.c.out.Disk, DiskIO{Vol: d.vol, Op: OpFlush,
 			ID: makeID(idFlush, q.conn.idx, q.first, uint32(d.vol))})
 	}
+	if e.flushing > 0 {
+		q.shareFlush(e)
+	}
 	return e.flushing == 0
+}
+
+// shareFlush lets the flush that begins for the oldest epoch count for the later ones whose writes are done too. They
+// are acknowledged after the oldest, and so after that flush. Otherwise each of several applications that commit at the
+// same time would wait for the flushes of all the others.
+func (q *recvEpochs) shareFlush(oldest *recvEpoch) {
+	for s := q.first + 1; s != q.open(); s++ {
+		e := q.at(s)
+		if e.active > 0 || e.touchedVols&^oldest.touchedVols != 0 {
+			return
+		}
+		e.flushed = true
+	}
 }
 
 // mayWrite reports whether a write of the given epoch may be submitted. If a cache could reorder writes, the

@@ -1,6 +1,9 @@
 package replication
 
-import "github.com/urbd/urbd/transport/wire"
+import (
+	"github.com/urbd/urbd/replication/state"
+	"github.com/urbd/urbd/transport/wire"
+)
 
 // This file groups our own writes into epochs, and ends each epoch with a barrier. receiver_epoch.go has the
 // epochs that we receive.
@@ -119,18 +122,41 @@ func (c *Core) flushEpoch() {
 // kernel peer holds back the next writes while its disk flushes.
 const epochLife = 1e8
 
+// endEpochAtAnswer ends the epoch of a write that is being answered, if the application may count on the peers doing
+// its next writes only after this one. An epoch without a timer also ends, because nothing else would end it.
+func (c *Core) endEpochAtAnswer(r *Request) {
+	if r.epoch == c.epoch.number && (c.epoch.until == 0 || c.epochPerAnswer() || r.fua && !c.flushWaits()) {
+		c.nextEpoch()
+	}
+}
+
 // epochPerAnswer reports whether an epoch ends as soon as one of its writes is answered. That is DRBD's rule,
 // because an application's later writes may depend on the answered one.
 //
-// The rule is not needed under protocol C with one Primary. A disk with a volatile cache promises an order
-// only at a flush, and the peer has done a write before anything that depends on it is sent. There an epoch
-// ends with a flush instead, and the flush returns when the peers have the epoch on stable storage too.
+// With one Primary the rule is seldom needed, because a disk with a volatile cache promises an order only at a flush
+// and at FUA. Under protocol C the peer has done a write before anything that depends on it is sent. There an epoch
+// ends with a flush instead, and the flush returns when the peers have the epoch on stable storage too. Under A and B it
+// also ends with the answer to a write with FUA, and the peer begins no epoch before the last one is stable.
 func (c *Core) epochPerAnswer() bool {
 	if c.cfg.LocalFlush {
 		return true
 	}
 	for _, n := range c.connections() {
-		if n != nil && n.usable() && (n.net.Protocol != ProtocolC || n.net.TwoPrimaries) {
+		if n == nil || !n.usable() {
+			continue
+		}
+		if n.net.TwoPrimaries || n.net.Protocol != ProtocolC && (!n.ordersOverlappingWrites() || c.hasDiskWithoutCache()) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasDiskWithoutCache reports whether one of our disks makes each write stable at once. An administrator who knows that
+// may have turned off the flushes of a file system, which then counts on the order of all answered writes.
+func (c *Core) hasDiskWithoutCache() bool {
+	for _, d := range c.vols {
+		if d.disk >= state.Inconsistent && !d.caches() {
 			return true
 		}
 	}
@@ -138,9 +164,9 @@ func (c *Core) epochPerAnswer() bool {
 }
 
 // unordered reports whether the peer may do the next write before earlier epochs are stable. It may if it has
-// done every flush that we have answered to applications.
+// done every write and every flush that we have answered to applications.
 func (n *Connection) unordered() bool {
-	return n.c.epoch.until != 0 && !n.session.OwesFlush() && n.takesUnorderedWrites()
+	return n.c.epoch.until != 0 && n.net.Protocol == ProtocolC && !n.session.OwesFlush() && n.takesUnorderedWrites()
 }
 
 // endEpochForRoom ends the current epoch because its writes hold something that other requests wait for: extents

@@ -51,12 +51,17 @@ func (c *Core) flushWaits() bool {
 // mayWriteThrough reports whether giving a write FUA would leave no work for a following flush that would
 // otherwise wait for all disks.
 func (d *Device) mayWriteThrough() bool {
-	for _, n := range d.c.connections() {
-		if n != nil && n.usable() && !n.acksStable() {
+	anyCaches := d.mustFlush()
+	for _, p := range d.peerDevices() {
+		if p == nil || !p.conn.usable() {
+			continue
+		}
+		if !p.conn.acksStable() {
 			return false
 		}
+		anyCaches = anyCaches || p.hasCached
 	}
-	return d.mustFlush() && d.c.flushWaits()
+	return anyCaches && d.c.flushWaits()
 }
 
 // acksStable reports whether every answered write has had this peer's ack, and that ack says whether the
@@ -111,7 +116,7 @@ func (c *Core) flushRemote(r *Request) bool {
 	return waits
 }
 
-// This part tracks when a flush has nothing to do, and predicts when a flush is about to come.
+// This part tracks when a flush has nothing to do.
 
 // diskCache is what we know about the volatile cache of a backing device. The zero value assumes that the
 // cache is dirty.
@@ -140,30 +145,4 @@ func (c *diskCache) done(r *Request, ok bool) {
 	if !ok || r.isWrite() && !(r.op == OpWrite && r.fua) {
 		c.dirtied()
 	}
-}
-
-// flushHabit detects applications that flush after every write, as the log of a database does. If we give
-// such a write FUA, it is stable when it is answered, and the flush needs no second trip to the disks and the
-// peers. A wrong guess costs one write the time of a flush.
-type flushHabit struct {
-	writes uint8 // Writes without FUA since the last flush, counted up to 2.
-	streak uint8 // Consecutive flushes that followed exactly one such write, counted up to habitAfter.
-}
-
-// habitAfter is how many such flushes in a row establish the habit.
-const habitAfter = 4
-
-// predictsFlush records a new request, and reports whether it is a write that we expect a flush to follow.
-func (h *flushHabit) predictsFlush(r *Request) bool {
-	switch {
-	case r.op == OpFlush:
-		h.writes, h.streak = 0, min(h.streak+h.writes%2, habitAfter)
-	case r.op == OpRead || r.fua:
-	case r.op == OpWrite && h.writes == 0:
-		h.writes = 1
-		return h.streak == habitAfter
-	default:
-		h.writes, h.streak = 2, 0
-	}
-	return false
 }

@@ -238,9 +238,7 @@ func (c *Core) complete(r *Request) bool {
 			d.noteWriteWithoutPeer(r)
 		}
 		c.clearSynced(r)
-		if r.epoch == c.epoch.number && (c.epoch.until == 0 || c.epochPerAnswer()) { // An epoch without a timer ends with an answer.
-			c.nextEpoch()
-		}
+		c.endEpochAtAnswer(r)
 	}
 	c.answer(r)
 	return true
@@ -291,6 +289,7 @@ func (c *Core) answer(r *Request) {
 	r.done = true
 	r.dev.ublkRequests--
 	r.dev.pace.answered(c, r)
+	r.dev.habit.answered(r, c.now)
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	c.endInterval(r)
 	buf := BufRef{}

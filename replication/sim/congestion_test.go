@@ -90,7 +90,7 @@ func TestAheadBesideAnotherVolume(t *testing.T) {
 		p := featurePair(seed, func(c *PairConfig) {
 			c.speak([]uint32{101, 124}[seed%2])
 			c.Volumes, c.Sectors = 2, 16384
-			c.Net.Protocol, c.Net.OnCongestion, c.Net.CongFill = replication.ProtocolA, replication.OCPullAhead, 1024
+			c.Net.Protocol, c.Net.OnCongestion, c.Net.CongFill = replication.ProtocolA, replication.OCPullAhead, 512
 		})
 		run(t, p.World, func() {
 			p.bringUp()

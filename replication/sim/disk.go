@@ -40,6 +40,8 @@ type Disk struct {
 
 	// If delay is set, it returns extra latency for a single operation on data, so later operations may overtake it.
 	delay func(replication.Op) int64
+	// If takes is set, it returns the whole latency of each operation on data.
+	takes func(*replication.DiskIO) int64
 }
 
 type sectorRange struct{ from, end unit.Sector }
@@ -109,11 +111,14 @@ func (d *Disk) latency() int64 {
 }
 
 // latencyOf draws the duration of an operation on data that begins now, including any extra delay.
-func (d *Disk) latencyOf(op replication.Op) int64 {
+func (d *Disk) latencyOf(io *replication.DiskIO) int64 {
+	if d.takes != nil {
+		return d.takes(io)
+	}
 	if d.delay == nil {
 		return d.latency()
 	}
-	return d.latency() + d.delay(op)
+	return d.latency() + d.delay(io.Op)
 }
 
 // retryOf returns for how long the disk retries an operation that begins now.

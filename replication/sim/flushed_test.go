@@ -54,14 +54,17 @@ func TestFlushWithoutCachesSendsNothing(t *testing.T) {
 	}
 }
 
-// One peer with a cache is waited for, whatever the others have.
+// habitAfter is how many flushes it takes until writes get FUA.
+const habitAfter = 4
+
+// One peer with a cache is waited for, whatever the others have: by the flush at first, and then by the write.
 func TestFlushOfOneCache(t *testing.T) {
 	for _, diskless := range []setup{clients(), clients(nB)} {
 		play(t, 3, func(s *stage) {
 			s.primary(nB)
 			for b := range 10 {
 				s.ends(s.submit(nB, replication.OpWrite, b), 0)
-				s.expect(!s.flushes(nB), "flush %d did not wait", b)
+				s.expect(s.flushes(nB) == (b >= habitAfter), "flush %d", b)
 				s.stableEverywhere(b)
 			}
 		}, noCaches, diskless, func(s *stage) { s.prepare = func() { s.vol(nC).disk.Volatile = true } })
@@ -75,16 +78,16 @@ func TestFlushAfterEachWrite(t *testing.T) {
 			s.primary(nA)
 			for b := range 10 {
 				s.ends(s.submit(nA, replication.OpWrite, b), 0)
-				s.expect(s.flushes(nA) == (b >= 4), "flush %d", b)
+				s.expect(s.flushes(nA) == (b >= habitAfter), "flush %d", b)
 				s.stableEverywhere(b)
 			}
 			s.expect(s.flushes(nA), "a flush without a write waited")
-			for b := 10; b < 16; b += 2 {
+			for b := 10; b < 60; b++ {
 				s.ends(s.submit(nA, replication.OpWrite, b), 0)
-				s.ends(s.submit(nA, replication.OpWrite, b+1), 0)
-				s.expect(!s.flushes(nA), "the flush of two writes did not wait")
+			}
+			s.expect(!s.flushes(nA), "the flush of fifty writes did not wait")
+			for b := 10; b < 60; b++ {
 				s.stableEverywhere(b)
-				s.stableEverywhere(b + 1)
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func (n *Node) startDisk(io replication.DiskIO) {
 	v.ios = append(v.ios, io)
 	v.inflight++
 	life := n.life
-	latency := d.latencyOf(io.Op)
+	latency := d.latencyOf(&io)
 	retry := d.retryOf(&io)
 	n.w.after(latency+retry, func() {
 		if n.life != life {

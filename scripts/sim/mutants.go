@@ -89,6 +89,10 @@ func search(defect string) (where string, fail *sim.Failure) {
 		seed, fail := find(defect, *seeds, clusters)
 		return fmt.Sprint(seed), fail
 	}
+	if strings.HasPrefix(defect, "urbd-") {
+		seed, fail := find(defect, *seeds, urbdPairs)
+		return fmt.Sprint(seed), fail
+	}
 	if seed, fail := find(defect, *seeds, simulate); fail != nil {
 		return fmt.Sprint(seed), fail
 	}
@@ -111,6 +115,9 @@ var (
 	simulate = life{"life", func(seed uint64) *sim.Failure {
 		_, fail := sim.Simulate(seed, *chapters, nil)
 		return fail
+	}}
+	urbdPairs = life{"urbd", func(seed uint64) *sim.Failure {
+		return sim.Live(sim.Options{Seed: seed, Chapters: *chapters, Level: 124}).Fail
 	}}
 	fullLives = life{"full", func(seed uint64) *sim.Failure { return sim.Live(sim.Options{Seed: seed}).Fail }}
 	clusters  = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}

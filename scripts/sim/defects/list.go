@@ -47,6 +47,12 @@ var All = []Defect{
 	{"stale-data-shown", "a Primary without a disk connects to data older than it showed",
 		"a Primary that loses its only disk while it has no peer"},
 
+	// These are sought in pairs whose nodes know each other as urbd.
+	{"urbd-fua-ends-no-epoch", "an epoch that waits for a flush under protocol A or B does not end at FUA", ""},
+	{"urbd-async-unordered", "under protocol A or B a peer begins an epoch before the last one is stable", ""},
+	{"urbd-uncached-unordered", "under protocol A or B answered writes keep no order although no disk has a cache", ""},
+	{"urbd-flush-shared-early", "a flush counts for a later epoch whose writes are still under way", ""},
+
 	// These are sought in clusters: two-phase commit, quorum, generations, bits.
 	{"cluster-resync-skips-back", "a block that becomes dirty behind the position of a resync is left out", ""},
 	{"cluster-commit-unsent", "a commit is not sent to the highest node-id", ""},

@@ -1,0 +1,93 @@
+package replication
+
+// This file predicts when a flush is about to come, as it does after the writes to the log of a database.
+//
+// A flush waits for the peers, which costs a round trip that DRBD does not make. If the writes before it get FUA, they
+// are stable when they are answered, and the flush has nothing to do. But FUA makes each of those writes slower by about
+// a flush of the disk. So it pays where the link is slow or the disks flush quickly, and always for a single write. No
+// promise depends on the guess, because FUA only makes more data stable.
+
+// flushHabit decides whether writes get FUA, from how long requests have lately taken with and without it.
+type flushHabit struct {
+	writes uint8 // Writes without FUA since the last flush, counted up to 2.
+	streak uint8 // Consecutive flushes before which FUA would have paid, counted up to habitAfter.
+
+	// rounds counts the writes since the last flush that were made one after the other. Writes that are in flight
+	// together also wait for their FUA together, and are one round.
+	rounds     int64
+	roundBegan int64
+
+	// These are average times until the answer, in ns. They are 0 until they have been measured.
+	plain, withFUA, flush int64
+}
+
+const (
+	habitAfter = 4  // So many flushes in a row establish the habit.
+	mostRounds = 32 // An application that has stopped flushing gets FUA for no more rounds than these.
+
+	// Each flush lowers the averages by one part in habitForgets. The way that is not in use thus looks better and
+	// better, until it is tried and measured again.
+	habitForgets = 1024
+)
+
+// predictsFlush records a new request, and reports whether it is a write that should get FUA for the next flush.
+func (h *flushHabit) predictsFlush(r *Request) bool {
+	switch {
+	case r.op == OpFlush:
+		h.noteFlush()
+	case r.op == OpRead || r.fua:
+	case r.op == OpWrite:
+		h.writes = min(h.writes+1, 2)
+		return h.streak == habitAfter && h.pays(h.rounds+1)
+	default: // No ack says that a discard is stable, so the next flush has work in any case.
+		h.writes, h.rounds = 2, mostRounds+1
+	}
+	return false
+}
+
+func (h *flushHabit) noteFlush() {
+	switch {
+	case h.writes == 0:
+	case h.pays(max(h.rounds, 1)):
+		h.streak = min(h.streak+1, habitAfter)
+	default:
+		h.streak = 0
+	}
+	h.writes = 0
+	h.plain -= h.plain / habitForgets
+	h.withFUA -= h.withFUA / habitForgets
+	h.flush -= h.flush / habitForgets
+}
+
+// pays reports whether FUA for so many rounds costs clearly less than the flush that it spares.
+func (h *flushHabit) pays(rounds int64) bool {
+	return h.writes == 1 || rounds <= mostRounds && rounds*(h.withFUA-h.plain) <= h.flush*3/4
+}
+
+// answered measures a request. A write that has waited for the activity log tells nothing about FUA.
+func (h *flushHabit) answered(r *Request, now int64) {
+	took := now - r.start
+	switch {
+	case r.op == OpFlush:
+		h.flush = average(h.flush, took)
+		h.rounds, h.roundBegan = 0, now
+	case r.op == OpWrite:
+		if r.start >= h.roundBegan && h.writes > 0 {
+			h.rounds, h.roundBegan = h.rounds+1, now
+		}
+		if r.ticket == 0 && r.fua {
+			h.withFUA = average(h.withFUA, took)
+		} else if r.ticket == 0 {
+			h.plain = average(h.plain, took)
+		}
+	}
+}
+
+// average moves an average toward a sample. A request that has taken no time had nothing to do, and does not count.
+// One that was held up counts as if it had taken only a few times as long as usual.
+func average(mean, sample int64) int64 {
+	if mean == 0 || sample == 0 {
+		return max(mean, sample)
+	}
+	return mean + (min(sample, 4*mean)-mean)/8
+}
