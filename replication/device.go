@@ -88,6 +88,7 @@ type Device struct {
 	cache    diskCache
 	watch    diskWatch
 	habit    flushHabit
+	turns    rangeTurns
 
 	// cacheKept says that the data of our disk have lost no cache since a Primary last accepted them. It is false
 	// after a boot, and a resync passes it on. See disk_lost_cache.go.

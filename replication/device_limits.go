@@ -46,10 +46,9 @@ func (d *Device) blockInUse() uint32 {
 	return 0
 }
 
-// largestZeroes is the size of the largest write of zeroes, in bytes. It is what can be sent as data to a
-// peer that joins later and does not support P_ZEROES. DRBD's 128 MiB would also be too much for another
-// reason: a disk may really write the zeroes, for all tags at once, and a request that takes longer than
-// timeout times ko-count breaks the connection.
+// largestZeroes is the size of the largest write of zeroes that a block device announces, in bytes. The core takes more,
+// but urbd 0.4 does not, and may take the device over after a downgrade. The kernel submits the parts of a larger range
+// together, so they do not wait for each other.
 const largestZeroes = wire.MaxBioSize
 
 // shownRanges sets the limits for discards and writes of zeroes.
@@ -88,14 +87,18 @@ func (n *Connection) zeroesAsData() bool {
 	return n.net.IntegrityAlg != "" || !n.has(wire.FFWZeroes|wire.FFTrim)
 }
 
-// takes reports whether a request can be sent to the peer in one packet, and if not, why. The size of
-// requests follows from the peers that were known when the block device was started, and this peer may not
-// have been among them.
-func (n *Connection) takes(r *Request) (why string, ok bool) {
-	limit := uint32(wire.MaxBioSize)
-	if r.op == OpDiscard && n.has(wire.FFTrim) {
-		limit = n.maxDiscard()
+// largestRequest returns how many bytes of an operation the peer takes in one packet.
+func (n *Connection) largestRequest(op Op) uint32 {
+	if op == OpDiscard && n.has(wire.FFTrim) || op == OpWriteZeroes && !n.zeroesAsData() {
+		return n.maxDiscard()
 	}
+	return wire.MaxBioSize
+}
+
+// takes reports whether a request can be sent to the peer in one packet, and if not, why. A large range is cut for the
+// peers that are known when it is admitted, and this peer may have joined since.
+func (n *Connection) takes(r *Request) (why string, ok bool) {
+	limit := n.largestRequest(r.op)
 	if r.bytes <= limit {
 		return "", true
 	}

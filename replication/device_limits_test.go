@@ -60,22 +60,21 @@ func TestShownLimits(t *testing.T) {
 	}
 }
 
-// A peer that joined a disk in use and can't take a request is let go of: the
-// request ends as any that a peer did not answer, and the range is to be resynced.
-func TestWrite_PeerCannotTakeIt(t *testing.T) {
+// A range is cut into what a peer takes that has joined a device in use.
+func TestWrite_RangeIsCutForPeer(t *testing.T) {
+	const mib = 1 << 20
 	for name, c := range map[string]struct {
 		op       Op
-		bytes    uint32
 		features uint32
-		sent     wire.Code // PPing: none, the connection ends
+		sent     wire.Code
+		most     uint32
 	}{
-		"trim":             {OpDiscard, 32 << 20, wire.Features84, wire.PTrim},
-		"wide trim":        {OpDiscard, 32 << 20, wire.FFTrim | wire.FFWZeroes, wire.PPing},
-		"trim as data":     {OpDiscard, 1 << 20, wire.FFWSame, wire.PData},
-		"no trim":          {OpDiscard, 2 << 20, wire.FFWSame, wire.PPing},
-		"zeroes":           {OpWriteZeroes, largestZeroes, wire.Features84, wire.PZeroes},
-		"zeroes, no WSAME": {OpWriteZeroes, largestZeroes, wire.FFTrim | wire.FFWZeroes, wire.PZeroes},
-		"zeroes as data":   {OpWriteZeroes, 1 << 20, wire.FFTrim | wire.FFWSame, wire.PData},
+		"trim":             {OpDiscard, wire.Features84, wire.PTrim, 16 * mib},
+		"narrow trim":      {OpDiscard, wire.FFTrim | wire.FFWZeroes, wire.PTrim, 4 * mib},
+		"trim as data":     {OpDiscard, wire.FFWSame, wire.PData, mib},
+		"zeroes":           {OpWriteZeroes, wire.Features84, wire.PZeroes, 16 * mib},
+		"zeroes, no WSAME": {OpWriteZeroes, wire.FFTrim | wire.FFWZeroes, wire.PZeroes, 4 * mib},
+		"zeroes as data":   {OpWriteZeroes, wire.FFTrim | wire.FFWSame, wire.PData, mib},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -83,27 +82,30 @@ func TestWrite_PeerCannotTakeIt(t *testing.T) {
 			r.pair()
 			r.promote()
 			r.n().features = c.features
-			r.sent = nil
-			r.request(c.op, 3, 0, c.bytes)
-			if c.sent != wire.PPing {
+			r.request(c.op, 3, 0, 32*mib)
+			var at, most uint32
+			for len(r.done) == 0 {
 				k := r.last(c.sent)
-				if k == nil || len(r.done) != 0 {
-					t.Fatalf("sent %v, completed %v", r.sent, r.done)
+				if k == nil || k.Sector.Bytes() != uint64(at) || c.sent == wire.PData && k.Flags&(wire.DPDiscard|wire.DPZeroes) != 0 {
+					t.Fatalf("after %d bytes it has sent %+v", at, k)
 				}
-				if c.sent == wire.PData && (k.DataLen != c.bytes || k.Flags&(wire.DPDiscard|wire.DPZeroes) != 0) {
-					t.Errorf("sent %+v", k)
-				}
-				return
+				bytes := max(k.Size, k.DataLen)
+				at, most = at+bytes, max(most, bytes)
+				r.control(wire.Packet{Code: wire.PWriteAck, Sector: k.Sector, Size: bytes, BlockID: k.BlockID})
 			}
-			if r.last(wire.PTrim) != nil || r.last(wire.PZeroes) != nil || r.last(wire.PData) != nil {
-				t.Errorf("sent %v", r.sent)
-			}
-			if len(r.done) != 1 || r.done[0].Errno != 0 || r.n().usable() {
-				t.Errorf("completed %v, connection %v", r.done, r.n().state)
-			}
-			if dirty := r.bm.Weight(0); dirty*4096 != uint64(c.bytes) {
-				t.Errorf("%d bits are dirty", dirty)
+			if at != 32*mib || most != c.most || r.done[0].Errno != 0 || !r.n().usable() {
+				t.Errorf("completed %v after %d bytes in pieces of up to %d, connection %v", r.done, at, most, r.n().state)
 			}
 		})
+	}
+}
+
+// A peer that joins while a range waits for the activity log may be unable to take it, and is let go.
+func TestWrite_PeerCannotTakeIt(t *testing.T) {
+	n := &Connection{version: 101, features: wire.FFWSame}
+	for bytes, want := range map[uint32]bool{1 << 20: true, 2 << 20: false} {
+		if _, ok := n.takes(&Request{op: OpDiscard, bytes: bytes}); ok != want {
+			t.Errorf("a peer without P_TRIM takes %d bytes: %v", bytes, ok)
+		}
 	}
 }

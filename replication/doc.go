@@ -37,10 +37,10 @@
 // # Where to look
 //
 // Events enter at step.go and commands at command_dispatch.go. A request waits at request_door.go, starts in
-// request_write.go, request_read.go or request_flush.go, and ends in request_life.go. Overlapping writes are serialised
-// at that door, and against a resync in both directions, so the replicas are equal whatever the file system does. Where
-// a rule depends on the data, a DiskIO asks for their digest or whether they are all zero, and EvDiskDone brings the
-// answer.
+// request_write.go, request_read.go or request_flush.go, and ends in request_life.go. Large discards take turns
+// (request_range.go). Overlapping writes are serialised at that door, and against a resync in both directions, so the
+// replicas are equal whatever the file system does. Where a rule depends on the data, a DiskIO asks for their digest or
+// whether they are all zero, and EvDiskDone brings the answer.
 //
 // All states of a resource are one value (internal/resource). A change edits a copy, brings it into a form that can be,
 // and installs it (state_change.go). DRBD 9's two-phase commit is internal/twopc, which state_transaction.go runs.

@@ -37,6 +37,7 @@ type Request struct {
 	frozen      bool // The request was kept while I/O was suspended.
 	lacked      bool // A peer that has since been removed did not get the write.
 	wasRefused  bool // A peer has refused the write in favour of its own.
+	inTurn      bool // This is a large range that counts in the present turn; see request_range.go.
 	tries       uint8
 	mendWaits   uint8  // How often this read has waited for a mend.
 	refusedBy   uint32 // A bit for each node-id that could not serve this read.
@@ -46,6 +47,7 @@ type Request struct {
 
 	sector unit.Sector
 	bytes  uint32
+	rest   uint32 // The bytes behind these that were cut off a large range, and follow before the tag is answered.
 	epoch  uint32
 	dagtag uint64
 	ticket actlog.Ticket

@@ -31,20 +31,25 @@ func (c *Core) onRequest(ev *Event) {
 		r.fua = true
 	}
 	d.ublkRequests++
-	if r.op != OpRead && !d.door.empty() || !d.admit(r) {
+	if !r.needsTurn() {
+		d.turns.otherCameAt = c.now
+	}
+	if r.op != OpRead && !d.door.empty() {
+		d.door.push(c, r)
+		c.mayProceed = c.mayProceed || d.turns.holdsRanges()
+	} else if !d.admit(r) {
 		d.door.push(c, r)
 	}
 }
 
 // mustFit panics on a request that a block device with our limits never issues, because a peer would drop the
-// connection over it. A write of zeroes has the limit of a normal write, since it may have to be sent as
-// data.
+// connection over it.
 func mustFit(ev *Event) {
 	limit := uint32(wire.MaxBioSize)
 	switch ev.Op {
 	case OpFlush:
 		return
-	case OpDiscard:
+	case OpDiscard, OpWriteZeroes:
 		limit = wire.MaxTrimSize
 	}
 	if ev.Bytes == 0 || ev.Bytes > limit || ev.Bytes%unit.SectorSize != 0 {
@@ -88,6 +93,9 @@ func (d *Device) admit(r *Request) bool {
 		return false
 	}
 	if r.isWrite() {
+		if r.needsTurn() && !d.takeTurn(r) {
+			return false
+		}
 		if c.reqs.left() < len(c.vols)*int(c.cfg.Depth) {
 			c.endEpochForRoom()
 			return false
@@ -119,7 +127,7 @@ func (d *Device) roomForWrite(r *Request) bool {
 }
 
 // openDoor admits the waiting requests in the order of their arrival. Once one of them has to wait, the
-// writes and flushes behind it wait too. Reads may pass.
+// writes and flushes behind it wait too, unless it is a range that waits for its turn. Reads may pass.
 func (d *Device) openDoor() {
 	blocked := false
 	d.door.filter(d.c, func(r *Request) bool {
@@ -132,7 +140,7 @@ func (d *Device) openDoor() {
 		if d.admit(r) {
 			return false
 		}
-		blocked = true
+		blocked = blocked || !r.needsTurn()
 		return true
 	})
 }
@@ -156,6 +164,14 @@ func (q *queue) push(c *Core, r *Request) {
 		q.head = int32(r.idx)
 	}
 	q.tail = int32(r.idx)
+	q.n++
+}
+
+func (q *queue) pushFront(r *Request) {
+	r.link, q.head = q.head, int32(r.idx)
+	if q.tail < 0 {
+		q.tail = q.head
+	}
 	q.n++
 }
 

@@ -137,7 +137,7 @@ func TestAckTimerOfARequestFromTheDoor(t *testing.T) {
 // The core is told what no block device with our limits asks for.
 func TestRequestMustFit(t *testing.T) {
 	for _, ev := range []Event{
-		{Kind: EvRequest, Op: OpWriteZeroes, Bytes: wire.MaxBioSize + 512},
+		{Kind: EvRequest, Op: OpWriteZeroes, Bytes: wire.MaxTrimSize + 512},
 		{Kind: EvRequest, Op: OpDiscard, Bytes: wire.MaxTrimSize + 512},
 		{Kind: EvRequest, Op: OpWrite, Bytes: 100},
 		{Kind: EvRequest, Op: OpRead},

@@ -287,11 +287,14 @@ func (c *Core) tryStartAnew(r *Request) bool {
 // answer lists the request's completion for ublk.
 func (c *Core) answer(r *Request) {
 	r.done = true
-	r.dev.ublkRequests--
-	r.dev.pace.answered(c, r)
 	r.dev.habit.answered(r, c.now)
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	c.endInterval(r)
+	if r.inTurn && r.dev.endPiece(r) {
+		return
+	}
+	r.dev.ublkRequests--
+	r.dev.pace.answered(c, r)
 	buf := BufRef{}
 	if r.buf != 0 {
 		buf = BufRef{BufPeer, r.dev.vol, uint32(r.buf)}
@@ -399,6 +402,7 @@ func (c *Core) successor(r *Request) *Request {
 	again := c.reqs.take()
 	again.dev, again.tag, again.op, again.fua, again.mayUnmap = r.dev, r.tag, r.op, r.fua, r.mayUnmap
 	again.sector, again.bytes, again.start = r.sector, r.bytes, r.start
+	again.rest, again.inTurn = r.rest, r.inTurn
 	r.done = true
 	c.endInterval(r)
 	return again

@@ -267,6 +267,9 @@ func (c *Core) timers() {
 		if d.pace.held != 0 {
 			c.wake(d.paceTimer())
 		}
+		if d.turns.restUntil != 0 {
+			c.wake(d.turnTimer())
+		}
 		d.answerTimer()
 		c.wake(d.recordTimer())
 		if d.seen.needsTimer(d.written) {

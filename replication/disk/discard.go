@@ -15,7 +15,8 @@ import (
 //	                     have none, and many disks keep the space
 //	a hole in a file     zeroes
 //
-// So whole granules are discarded, and read: from the first byte that is not zero
+// So a device that is known to zero by unmapping is asked for zeroes, and nothing is read.
+// On all others whole granules are discarded, and read: from the first byte that is not zero
 // on, zeroes are written. The parts of granules at both ends are zeroed in any case.
 // A mirror with a member that cannot discard gets zeroes alone, because the read may go to another member.
 //
@@ -67,7 +68,8 @@ func (d *Device) Discard(id uint64, off, n uint64, fua bool) {
 	f := d.data
 	all := span{off, off + n}
 	whole := f.limits.granules(all)
-	if !f.block || !f.limits.Discard || f.noDiscard.Load() || whole.from == whole.end {
+	unmaps := f.limits.unmapsZeroes && !f.noPunch.Load()
+	if !f.block || unmaps || !f.limits.Discard || f.noDiscard.Load() || whole.from == whole.end {
 		d.WriteZeroes(id, off, n, true, fua)
 		return
 	}

@@ -39,6 +39,7 @@ func (m *moody) change(r *rand.Rand) {
 	l.DiscardAlignment = l.DiscardGranularity / 8 * uint32(r.IntN(8)) &^ 511
 	l.VolatileCache = r.IntN(2) == 0
 	l.MaxIO = 16384 << r.IntN(7)
+	l.unmapsZeroes = r.IntN(4) == 0
 	f.block = true
 	f.noDiscard.Store(false)
 	f.noPunch.Store(r.IntN(2) == 0)
@@ -125,6 +126,26 @@ func TestDiscard_DisksStayEqual(t *testing.T) {
 	}
 	if n := moods[0].trims + moods[1].trims; n < 40 {
 		t.Errorf("%d discards reached a disk", n)
+	}
+}
+
+// A device that zeroes by unmapping gets one request for a discard, and is not read.
+func TestDiscard_ByUnmapping(t *testing.T) {
+	const size = 128 << 20
+	f := newFile(t, quickDir(t), size)
+	f.block, f.limits.unmapsZeroes = true, true
+	b := newBench(t, f, f, Options{})
+	last := b.mem.Bytes()[:4096]
+	b.dev.Write(1, size-4096, fill(last, 1), false)
+	b.ok()
+	had := b.dev.Stats().Parts
+	b.dev.Discard(2, 0, size, false)
+	b.ok()
+	parts := b.dev.Stats().Parts - had
+	b.dev.Read(3, size-4096, last)
+	b.ok()
+	if parts != 1 || !bytes.Equal(last, make([]byte, 4096)) {
+		t.Errorf("the discard took %d requests, and left %x", parts, last[:4])
 	}
 }
 

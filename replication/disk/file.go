@@ -158,6 +158,7 @@ func (f *File) inspect() error {
 		}
 		if dir, err := sysfsDir(st.Rdev); err == nil && f.limits.Discard {
 			f.noDiscard.Store(stackOf(dir, askMapper).dropsDiscards)
+			f.limits.unmapsZeroes = f.limits.MaxWriteZeroes > 0 && unmapsZeroes(dir)
 		}
 	case unix.S_IFREG:
 		if err = unix.Flock(f.fd, unix.LOCK_EX|unix.LOCK_NB); err == unix.EWOULDBLOCK {

@@ -32,6 +32,8 @@ type Limits struct {
 	// one at any time, as by pvmove or hdparm, and our callers will not flush it. So every change to it is made
 	// durable. While there is no cache, the block layer drops the FUA flag of a write.
 	mayGainCache bool
+
+	unmapsZeroes bool // The block device zeroes a range by giving its space back.
 }
 
 const (

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file finds out whether a read tells what a discard has left on a device that lies on other devices.
+// This file finds out what the layers of a block device make of a discard, and of a write of zeroes.
 
 // stack is what the layers of a block device do to a discard.
 type stack struct {
@@ -64,6 +64,24 @@ func stackOf(dir string, ask func(dev uint64, table bool) (mapperTarget, error))
 		s.dropsDiscards = s.dropsDiscards || below.dropsDiscards || hasCopies && !canDiscard(member)
 	}
 	return s
+}
+
+// unmapsZeroes reports whether the device with the folder dir in sysfs gives the space back when it is asked for zeroes.
+// Linux says so from 6.17 on. Before that we know it of loop devices, of SCSI disks, and of what lies on those alone. A wrong
+// answer costs time or space and no data, because the kernel guarantees the zeroes.
+func unmapsZeroes(dir string) bool {
+	attributes := sysfs{dir: dir}
+	if attributes.text("partition") != "" {
+		return unmapsZeroes(filepath.Dir(dir))
+	}
+	if attributes.number("queue/write_zeroes_unmap_max_bytes") > 0 || attributes.text("loop/backing_file") != "" {
+		return true
+	}
+	if disks, _ := filepath.Glob(dir + "/device/scsi_disk/*"); len(disks) == 1 {
+		return strings.HasSuffix((&sysfs{dir: disks[0]}).text("zeroing_mode"), "_unmap")
+	}
+	members := membersOf(dir)
+	return len(members) > 0 && !slices.ContainsFunc(members, func(member string) bool { return !unmapsZeroes(member) })
 }
 
 // membersOf returns the folders of the devices that lie directly below a device.

@@ -30,6 +30,13 @@ func TestStackOf(t *testing.T) {
 		thin dm/name=thin dev=253:3 mixed
 		unzeroed dm/name=unzeroed dev=253:4 ssd
 		encrypted dm/name=encrypted dev=253:1 unzeroed
+		loop loop/backing_file=/image
+		loop/loop1 partition=1
+		nvme queue/write_zeroes_unmap_max_bytes=4096
+		lun device/scsi_disk/0:0:0:0/zeroing_mode=writesame_16_unmap
+		sas device/scsi_disk/0:0:1:0/zeroing_mode=writesame
+		unmapping dm/name=unmapping dev=253:1 lun loop/loop1
+		half dm/name=half dev=253:1 lun sas
 		bcache ssd mirror`) {
 		words := strings.Fields(line)
 		for _, word := range words[1:] {
@@ -61,6 +68,12 @@ func TestStackOf(t *testing.T) {
 		"mirror": hides, "unseen": hides, "encrypted": hides, "bcache": hides, "mixed": drops, "mixed/mixed1": drops, "above": drops, "lvmraid": drops} {
 		if got := stackOf(filepath.Join(sys, name), ask); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
+		}
+	}
+	for name, want := range map[string]bool{"loop": true, "loop/loop1": true, "nvme": true, "lun": true, "unmapping": true,
+		"ssd": false, "sas": false, "half": false, "thin": false} {
+		if unmapsZeroes(filepath.Join(sys, name)) != want {
+			t.Errorf("%s zeroes by unmapping: %v", name, !want)
 		}
 	}
 }

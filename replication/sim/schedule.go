@@ -139,6 +139,9 @@ func (p *Pair) randomRequest(v *Volume, rng *Rand) bool {
 	if op = v.logged(op, rng); op == replication.OpFlush {
 		n, s = 0, 0
 	}
+	if p.largeRanges && n > 48 && (op == replication.OpDiscard || op == replication.OpWriteZeroes) {
+		n = min(n*160, size-int(s), 3*int(unit.SectorsPerExtent))
+	}
 	return v.Submit(op, s, n, wantsFUA(op, s, rng), nil) != nil
 }
 

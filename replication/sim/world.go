@@ -53,6 +53,8 @@ type World struct {
 	Cover      Coverage
 	names      namer
 
+	largeRanges bool // Some discards and writes of zeroes in a pair are so large that they take turns.
+
 	reserve *tinyReserve // reserve, if set, supplies the memory of the bitmaps.
 
 	// As in the daemon, the memory of an event and of a packet is used again after the core has taken it.
@@ -64,7 +66,7 @@ type World struct {
 // New makes an empty world.
 func New(seed uint64) *World {
 	return &World{rng: Rand{seed}, now: 1e9, oracle: newOracle(), lines: make([]string, 400), Cover: Coverage{}, localFlush: localFlush(seed), journal: journal(seed),
-		reports: seed%4 == 0, names: namer{map[wire.Code]string{}, map[transitionKind]string{}}}
+		reports: seed%4 == 0, largeRanges: seed%23 == 17, names: namer{map[wire.Code]string{}, map[transitionKind]string{}}}
 }
 
 // Rand is a generator of pseudo-random numbers (splitmix64).

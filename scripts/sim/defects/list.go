@@ -43,6 +43,7 @@ var All = []Defect{
 	{"target-unmarked", "a target is written to before its meta data say Inconsistent", ""},
 	{"dirty-read", "a target serves reads of blocks that are not synchronised yet", ""},
 	{"discard-half", "the peer discards half of what it was told to", ""},
+	{"rest-of-range-misplaced", "what was cut off a large discard begins where the discard did", ""},
 	{"orphans-overtaken", "a connection is tried again while writes of the last one are under way", ""},
 	{"stale-data-shown", "a Primary without a disk connects to data older than it showed",
 		"a Primary that loses its only disk while it has no peer"},

@@ -174,6 +174,11 @@ func (s *Sockets) Info(_ context.Context, id int) (uapi.DevInfo, error) {
 	return d.info, nil
 }
 
+// largestZeroes is the most that the core takes in one write of zeroes. A socket does the parts of a client's range one
+// after the other, so it does not keep to the smaller limit of a block device. A daemon that takes the client over cuts
+// the range by its own limit.
+const largestZeroes = 128 << 20
+
 func (s *Sockets) SetParams(_ context.Context, id int, p uapi.Params) error {
 	d, err := s.find(id)
 	if err != nil {
@@ -185,7 +190,7 @@ func (s *Sockets) SetParams(_ context.Context, id int, p uapi.Params) error {
 	}
 	server := nbd.New(nbd.Config{Path: s.Path(id), Mode: may.Mode, UID: may.UID, GID: may.GID, Depth: int(d.info.QueueDepth)}, nbd.Export{
 		Size: p.Basic.DevSectors << 9, Block: 1 << p.Basic.LogicalBSShift, Preferred: max(uint32(1)<<p.Basic.IOMinShift, 4096),
-		MaxIO: d.info.MaxIOBufBytes, MaxDiscard: uint64(p.Discard.MaxSectors) << 9, MaxZeroes: uint64(p.Discard.MaxWriteZeroesSectors) << 9,
+		MaxIO: d.info.MaxIOBufBytes, MaxDiscard: uint64(p.Discard.MaxSectors) << 9, MaxZeroes: largestZeroes,
 		ReadOnly: p.Basic.Attrs&uapi.AttrReadOnly != 0, Names: s.volumes.Names(id),
 	}, s.volumes.Gate(id))
 	s.watchClients(id, server)
