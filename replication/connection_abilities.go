@@ -131,6 +131,9 @@ func (n *Connection) tellsOfDisksLeftBehind() bool { return n.has(wire.FFLeftBeh
 // keepsFindings reports whether the peer keeps what a verify finds out of its bitmap, and knows P_FOUND and P_RS_KEPT.
 func (n *Connection) keepsFindings() bool { return n.has(wire.FFFindings) }
 
+// verifiesRanges reports whether a request of a verify may cover several blocks; see verify_ranges.go.
+func (n *Connection) verifiesRanges() bool { return n.has(wire.FFRanges) }
+
 // toleratesStandIn reports whether the peer may be asked for another digest than the configured CRC; see resync_crc.go. urbd 0.4
 // takes such a request for an ordinary one. A kernel logs a failed assertion if a digest has another length.
 func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }

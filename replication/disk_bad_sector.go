@@ -97,7 +97,7 @@ func (c *Core) peerReadFailed(r *peerReq) {
 	case r.kind == prOVRead && !r.orphan && !r.isStale():
 		p.unacked--
 		p.sendAck(wire.PNegRSDReply, r.sector, r.bytes, r.id)
-		p.verified(r)
+		p.unverified(r)
 	default:
 		c.peerReqFailed(r)
 	}

@@ -71,7 +71,7 @@ type peerReq struct {
 	id        uint64 // The block_id to echo in the answer.
 	dagtag    uint64 // The dagtag of a write that other nodes get too, or 0.
 	epoch     uint32 // The serial number of its receive epoch.
-	askedAt   int64  // When we made this resync request, Event.Now.
+	askedAt   int64  // When we made this request of a resync or verify, Event.Now.
 	buf       BufID
 	ticket    actlog.Ticket
 	iv        int32

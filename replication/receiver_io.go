@@ -198,7 +198,7 @@ func (c *Core) peerReadDone(r *peerReq, ev *Event) {
 	}
 	switch {
 	case errno == 0:
-	case d.readFailed(look.Span(r.span()), false):
+	case r.isRangeOfRunningVerify(), d.readFailed(look.Span(r.span()), false):
 		c.peerReadFailed(r)
 		return
 	case r.kind != prOVRead && r.kind != prOVCompare: // A verify reports the failure by a digest of zeroes.

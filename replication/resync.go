@@ -80,7 +80,7 @@ func (p *PeerDevice) control() transfer.Control {
 // underWay returns how many sectors a resync or a verify has requested and not yet finished with. Answers
 // that have arrived count too, because each occupies a buffer while it waits for our disk.
 func (p *PeerDevice) underWay() int64 {
-	n := unit.Sector(p.ov.Open()) * unit.SectorsPerBit
+	n := p.ov.Open()
 	for _, idx := range p.traffic.Requests() {
 		n += p.dev.c.preqs.reqs[idx].sectors()
 	}
@@ -289,7 +289,7 @@ func (p *PeerDevice) takeEqualRange(sector, n unit.Sector) {
 // P_RS_CANCEL the block is requested again.
 func (c *Core) onNegRSDReply(n *Connection, p *PeerDevice, ev *Event) error {
 	k := ev.Packet
-	if r := p.verifyReq(k.Sector, prOVRequest); r != nil {
+	if r := p.verifyReq(k.Sector, k.Size, prOVRequest); r != nil {
 		p.verifyRefused(r)
 		return nil
 	}

@@ -80,7 +80,7 @@ func (c *Core) fetchBlock(r *peerReq) {
 // onFetched takes the peer's block, or its refusal to read it.
 func (c *Core) onFetched(p *PeerDevice, ev *Event) error {
 	k := ev.Packet
-	r := p.verifyReq(k.Sector, prOVRequest)
+	r := p.verifyReq(k.Sector, 0, prOVRequest)
 	switch {
 	case r == nil || r.proof != fetching: // That verify has ended.
 	case k.Code == wire.PNegDReply:

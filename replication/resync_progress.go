@@ -58,7 +58,7 @@ func (p *PeerDevice) verifyMoved(was, is state.Repl) {
 		return
 	}
 	p.reportDifference(p.ov.EndRun())
-	p.ov.End(d.bits())
+	p.ov.End(d.bits(), p.firstOpenVerified())
 	d.c.dropVerify(p)
 	if was == state.VerifyS && p.conn.usable() || p.announcesVerify() {
 		p.sendState() // The peer does not know our stop sector, and must be told of the end.

@@ -22,7 +22,7 @@ import (
 // The block is busy on both nodes from its request to its result: writes of
 // applications wait, so that both digests are of the same moment. A write of the
 // peer that was on its way is done before the block is read; the streams keep
-// the order that this needs.
+// the order that this needs. Two urbd nodes do this for ranges of blocks (verify_ranges.go).
 
 // startVerify starts an online verify. If one is running, it only changes the sector at which that one
 // stops. Mirrors drbd_adm_start_ov.
@@ -75,15 +75,14 @@ func (p *PeerDevice) verifyTimer() int64 {
 		return 0
 	}
 	if now >= o.NextTick() {
-		control := p.control()
-		o.Tick(now, &control)
+		p.tickVerify(now)
 	}
 	p.askForDigests()
 	p.verifyProgress()
 	if _, isHeld := o.Held(); isHeld || !o.IsActive() || !o.HasMore(p.dev.size) {
 		return 0
 	}
-	return o.NextTick()
+	return o.NextAsk(now)
 }
 
 // idOfVerify is the block id of our verify requests to an urbd. A refusal travels on the control stream, so it may
@@ -107,10 +106,13 @@ func (p *PeerDevice) askForDigests() {
 		return
 	}
 	o.Release()
-	for o.HasCredit() && o.HasMore(p.dev.size) && c.CanReceive(p.conn.idx) {
-		block := o.Ask(p.dev.size)
+	mayAsk := func() bool { return o.HasCredit() && o.HasMore(p.dev.size) && c.CanReceive(p.conn.idx) }
+	for room := p.verifyRoom(); room > 0 && mayAsk(); {
+		block := o.Ask(p.dev.size, min(room, p.longestRange()))
+		room -= min(room, block.End-block.From)
 		r := c.takePeerReq(p, prOVRequest)
 		r.life, r.op, r.sector, r.bytes, r.id = &o.Life, OpRead, block.From, uint32((block.End - block.From).Bytes()), p.conn.verifyID()
+		r.askedAt = c.now
 		r.take(interval.Verify)
 		p.traffic.Ask(r.sectors())
 		if !p.askForDigest(r) {
@@ -142,9 +144,9 @@ func (c *Core) onOVRequest(n *Connection, p *PeerDevice, ev *Event) error {
 		p.sendAck(wire.PNegRSDReply, k.Sector, k.Size, k.BlockID)
 		return nil
 	}
-	p.ov.PeerAsked(k.Sector, d.bits(), c.now)
 	r := c.takePeerReq(p, prOVRead)
 	r.life, r.op, r.sector, r.bytes, r.id = &p.ov.Life, OpRead, k.Sector, k.Size, k.BlockID
+	p.ov.PeerAsked(r.span(), d.bits(), c.now)
 	if isCRC(n.net.VerifyAlg) && k.BlockID != idOfStrongVerify {
 		r.proof = byCRC
 	}
@@ -168,7 +170,7 @@ func (c *Core) verifyRead(r *peerReq, sum []byte) {
 	}
 	if p.dev.hasUnrepeatedWrite(r.sector, r.end()) {
 		p.sendAck(wire.PNegRSDReply, r.sector, r.bytes, r.id)
-		p.verified(r)
+		p.unverified(r)
 		return
 	}
 	if r.buf != 0 {
@@ -179,11 +181,18 @@ func (c *Core) verifyRead(r *peerReq, sum []byte) {
 	r.kind = prOVResult
 	k := &p.sendOn(wire.Data, wire.POVReply).Packet
 	k.Sector, k.Size, k.BlockID, k.Digest = r.sector, r.bytes, r.id, c.preqs.sums[r.idx].bytes()
+	if p.conn.verifiesRanges() && !p.dev.idle() {
+		k.BlockID = idOfUsedNode
+	}
 }
 
-// verifyReq finds the request of a verify for a block.
-func (p *PeerDevice) verifyReq(sector unit.Sector, kind prKind) *peerReq {
-	idx, ok := p.dev.active.Owner(sector, interval.Verify, func(idx uint32) bool { return p.dev.c.preqs.reqs[idx].p == p })
+// verifyReq finds the request of a verify that begins at a sector. Where ranges are compared, the size in bytes has to fit
+// unless it is 0, because the request for a range's first block may overtake the result of that range.
+func (p *PeerDevice) verifyReq(sector unit.Sector, bytes uint32, kind prKind) *peerReq {
+	idx, ok := p.dev.active.Owner(sector, interval.Verify, func(idx uint32) bool {
+		r := p.dev.c.preqs.reqs[idx]
+		return r.p == p && (r.bytes == bytes || bytes == 0 || !p.conn.verifiesRanges())
+	})
 	if !ok {
 		return nil
 	}
@@ -197,7 +206,7 @@ func (p *PeerDevice) verifyReq(sector unit.Sector, kind prKind) *peerReq {
 // verifyAnswered finds the request that a packet of the peer is about. as is our replication state in the
 // verify. If we have left that state meanwhile, it returns nil and no error.
 func (p *PeerDevice) verifyAnswered(k *wire.Packet, kind prKind, as state.Repl) (*peerReq, error) {
-	r := p.verifyReq(k.Sector, kind)
+	r := p.verifyReq(k.Sector, k.Size, kind)
 	switch {
 	case r != nil && r.bytes == k.Size:
 		return r, nil
@@ -219,6 +228,7 @@ func (c *Core) onOVReply(n *Connection, p *PeerDevice, ev *Event) error {
 		return fmt.Errorf("a second digest of sector %d", k.Sector)
 	}
 	p.ov.Arrived(r.sectors())
+	p.ov.PeerAnswered(k.BlockID == idOfUsedNode)
 	r.id, r.proof = k.BlockID, proofIn(k)
 	c.compareWith(r, k.Digest)
 	return nil
@@ -240,7 +250,7 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 		c.putPeerReq(r)
 		return
 	}
-	if p.dev.hasUnrepeatedWrite(r.sector, r.end()) || !equal && (p.mayDiffer(r) || r.mayHaveFetchedLaterWrite()) {
+	if p.dev.hasUnrepeatedWrite(r.sector, r.end()) || !equal && (r.isRange() || p.mayDiffer(r) || r.mayHaveFetchedLaterWrite()) {
 		c.verifySkipped(r)
 		return
 	}
@@ -255,6 +265,9 @@ func (c *Core) verifyCompared(r *peerReq, equal bool) {
 	} else {
 		p.agrees(r)
 	}
+	if r.isRange() {
+		p.ov.RangeTook(c.now - r.askedAt)
+	}
 	p.sendVerified(r, result)
 	p.verified(r)
 }
@@ -267,20 +280,36 @@ func (c *Core) verifySkipped(r *peerReq) {
 		c.putPeerReq(r)
 		return
 	}
-	p.ov.Skip(r.span())
 	result := uint64(wire.IDInSync)
 	if p.conn.keepsFindings() {
 		result = wire.IDSkipped
 	}
 	p.sendVerified(r, result)
-	p.verified(r)
+	p.skip(r)
 }
 
 // verifyRefused takes the peer's answer that it cannot digest a block.
 func (p *PeerDevice) verifyRefused(r *peerReq) {
-	p.ov.Skip(r.span())
 	p.traffic.Answered(r.sectors())
-	p.verified(r)
+	p.skip(r)
+}
+
+// skip is unverified, and counts a single block as skipped.
+func (p *PeerDevice) skip(r *peerReq) {
+	if !r.isRange() {
+		p.ov.Skip(r.span())
+	}
+	p.unverified(r)
+}
+
+// unverified ends a request without a comparison. A single block is then done, and those of a range are asked for again.
+func (p *PeerDevice) unverified(r *peerReq) {
+	if !r.isRange() {
+		p.verified(r)
+		return
+	}
+	p.ov.Doubt(r.span())
+	p.dev.c.putPeerReq(r)
 }
 
 // verified counts a block that has its result.
@@ -301,7 +330,8 @@ func (c *Core) onOVResult(n *Connection, p *PeerDevice, ev *Event) error {
 	case wire.IDOutOfSync:
 		p.differs(r)
 	case wire.IDSkipped:
-		p.ov.Skip(r.span())
+		p.skip(r)
+		return nil
 	default:
 		p.agrees(r)
 	}
@@ -315,7 +345,7 @@ func (p *PeerDevice) agrees(r *peerReq) {
 	if p.repl == state.VerifyS || p.conn.keepsFindings() && r.proof != byCRC {
 		p.endFindings(r.sector, r.end())
 	}
-	p.reportDifference(p.ov.Agrees(r.sector))
+	p.reportDifference(p.ov.Agrees(r.span()))
 }
 
 // differs records a block that is not the same on both nodes.

@@ -229,3 +229,35 @@ func TestVerifySecondaries(t *testing.T) {
 		})
 	}
 }
+
+// An idle pair verifies as fast as its disks read. Applications go first, also those that only read on the other node.
+func TestVerifyIsFastAndGivesWay(t *testing.T) {
+	p := featurePair(1, func(c *PairConfig) { c.Sectors, c.PeerDev = 1<<17, replication.DefaultPeerDeviceConf() })
+	run(t, p.World, func() {
+		p.bringUp()
+		timed := func(do func()) int64 {
+			p.Run(Second)
+			began := p.now
+			do()
+			return int64(p.now - began)
+		}
+		verify := func() { p.verify(p.B, 0, replication.VerifyFrom) }
+		reads, goesOn := int64(0), true
+		var read func()
+		read = func() {
+			if goesOn {
+				reads++
+				p.A.vols[0].Submit(replication.OpRead, 0, 8, false, nil)
+				p.after(1e6, read)
+			}
+		}
+		idle := timed(verify)
+		read()
+		beside := timed(verify)
+		goesOn = false
+		t.Logf("64 MiB take %d ms alone, and %d ms beside %d reads", idle/1e6, beside/1e6, reads)
+		if idle > int64(Second)/4 || beside < 5*idle {
+			p.failf("64 MiB take %d ms alone, and %d ms beside reads", idle/1e6, beside/1e6)
+		}
+	})
+}

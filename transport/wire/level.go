@@ -60,6 +60,9 @@ const (
 	// P_FOUND and P_RS_KEPT.
 	FFFindings = 1 << 20
 
+	// FFRanges is urbd's own, at any level: a request of a verify may cover several blocks, and then counts only if they are equal.
+	FFRanges = 1 << 13
+
 	// FFLooks is urbd's own, at any level: the sender knows P_LOOK, P_LOOK_REPLY and P_NOTE.
 	FFLooks = 1 << 19
 

@@ -83,6 +83,20 @@ func (p *pace) control(c *Control) {
 	p.arrived, p.credit = 0, min(c.Room, p.controller.Next(&c.Options, in, int64(c.Asked), least))
 }
 
+// unlimited is the credit of a tick without a limit, in sectors.
+const unlimited = 1 << 60
+
+// allow gives the credit of a tick whose speed urbd chooses. limit is in KiB/s, or 0.
+func (p *pace) allow(limit uint32) {
+	p.controller.Want, p.arrived = p.arrived*10/2, 0
+	if limit == 0 {
+		p.credit = unlimited
+		return
+	}
+	p.controller.Want = uint64(limit)
+	p.credit = min(p.credit, 0) + max(syncrate.PerTick(limit), 1)
+}
+
 // HasCredit reports whether this tick allows another request.
 func (p *pace) HasCredit() bool { return p.credit > 0 }
 

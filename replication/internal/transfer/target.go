@@ -204,22 +204,13 @@ func (s *Resync) TickControlled(now int64, bits uint64, c *Control) {
 	s.control(c)
 }
 
-// unlimited is the credit of a tick without a limit, in sectors.
-const unlimited = 1 << 60
-
 // TickAutomatic begins a tick of any other target. A new request is then made whenever one ends, within a window of at
 // most so many requests that follows the link and the disks. limit is in KiB/s, or 0.
 func (s *Resync) TickAutomatic(now int64, bits uint64, mostRequests int, limit uint32) {
 	s.tick(now, bits)
 	s.target.isAutomatic = true
 	s.target.window.Tick(now, mostRequests)
-	s.controller.Want, s.arrived = s.arrived*10/2, 0
-	if limit == 0 {
-		s.credit = unlimited
-		return
-	}
-	s.controller.Want = uint64(limit)
-	s.credit = min(s.credit, 0) + max(syncrate.PerTick(limit), 1)
+	s.allow(limit)
 }
 
 // IsAutomatic reports whether this tick is such a one.

@@ -162,21 +162,21 @@ func TestStoppedVerifyIsContinuedByTheNext(t *testing.T) {
 	v := StartVerify(none, false, blocks, 1)
 	var runs []Span
 	for v.HasMore(size) {
-		r := v.Ask(size)
+		r := v.Ask(size, 8)
 		if v.IsComplete(size) {
 			t.Fatal("complete with an open block")
 		}
 		if r != block(3) {
 			runs = append(runs, v.Differs(r, false))
 		} else {
-			runs = append(runs, v.Agrees(r.From))
+			runs = append(runs, v.Agrees(r))
 		}
 		v.Done(r)
 	}
 	if want := []Span{{}, {}, {8, 24}}; !v.IsComplete(size) || !slices.Equal(runs, want) || v.Result(2).Found != 2 {
 		t.Errorf("runs %v, result %+v", runs, v.Result(2))
 	}
-	v.End(blocks)
+	v.End(blocks, 1<<40)
 	if next := StartVerify(v, false, blocks, 3).Result(3); next.Start != block(4).From || next.Found != 0 {
 		t.Errorf("the next one begins with %+v", next)
 	}
@@ -191,7 +191,7 @@ func TestBrokenInvariantsPanic(t *testing.T) {
 		"a request after the end":      func() { s := started(); s.End(); s.Asked(8) },
 		"a request before the state":   func() { s := started(); s.Enter(); s.Seek(dirty{}.nextSet, blocks) },
 		"a start before the state":     func() { s := started(); s.Enter(); s.Activate(1) },
-		"a digest after the end":       func() { v := verifying(); v.End(blocks); v.Ask(8) },
+		"a digest after the end":       func() { v := verifying(); v.End(blocks, 1<<40); v.Ask(8, 8) },
 		"a result without its request": func() { verifying().Done(block(0)) },
 		"an answer without a request":  func() { new(Traffic).Answered(8) },
 	} {

@@ -8,6 +8,7 @@ import "github.com/urbd/urbd/replication/unit"
 type Verify struct {
 	Life
 	pace
+	ranges
 	isTarget   bool
 	peerJoined bool // In a cluster, the peer has said since the start that it takes part.
 	// VerifyT: the first request has told where the verify begins. A P_STATE that arrives before that may be
@@ -19,6 +20,7 @@ type Verify struct {
 	pos         unit.Sector // VerifyS: the next block to ask for.
 	left        uint64      // Blocks up to the end of the volume that have no result yet.
 	open        int         // Requests that have no result yet.
+	openSectors unit.Sector // The sectors of those requests.
 	isHeld      bool        // The newest request, whose index is held, waits for a write.
 	held        uint32
 
@@ -61,12 +63,17 @@ func (v *Verify) countFrom(at unit.Sector, blocks unit.Bit, now int64) {
 	v.pace = newPace(v.left, now)
 }
 
-// End ends the verify, and notes where the next one would go on.
-func (v *Verify) End(blocks unit.Bit) {
-	v.Life, v.open, v.next = Life{hasEnded: true}, 0, Span{End: v.stop}
-	if left := unit.Bit(v.left); left > 0 && left <= blocks {
-		v.next.From = (blocks - left).Sector()
+// End ends the verify, and notes where the next one would go on. That is no later than firstOpen, the lowest sector that
+// waits for its result, because results do not come in order.
+func (v *Verify) End(blocks unit.Bit, firstOpen unit.Sector) {
+	v.Life, v.open, v.openSectors, v.next = Life{hasEnded: true}, 0, 0, Span{End: v.stop}
+	for _, r := range v.doubted {
+		firstOpen = min(firstOpen, r.From)
 	}
+	if left := unit.Bit(v.left); left > 0 && left <= blocks {
+		v.next.From = min((blocks - left).Sector(), firstOpen)
+	}
+	v.doubted = nil
 }
 
 // This part is VerifyS.
@@ -81,14 +88,23 @@ func (v *Verify) Tick(now int64, c *Control) {
 }
 
 // HasMore reports whether a block is left to ask for in a volume of that size.
-func (v *Verify) HasMore(size unit.Sector) bool { return v.pos < min(v.stop, size) }
+func (v *Verify) HasMore(size unit.Sector) bool {
+	return v.pos < min(v.stop, size) || len(v.doubted) > 0
+}
 
-// Ask returns the next block, and counts it as open.
-func (v *Verify) Ask(size unit.Sector) Span {
+// Ask returns the next blocks, and counts them as open. They are at most so many sectors, but at least one block.
+func (v *Verify) Ask(size, most unit.Sector) (r Span) {
 	v.mustBeActive()
-	r := Span{v.pos, min(v.pos+unit.SectorsPerBit, size)}
+	if len(v.doubted) > 0 {
+		r = v.askDoubted()
+	} else {
+		most = min(most, unit.Sector(max(v.credit, 0)), unit.BitsFor(min(v.stop, size)).Sector()-v.pos)
+		r.From = v.pos
+		v.pos += max(unit.BitOf(most), 1).Sector()
+		r.End = min(v.pos, size)
+	}
 	v.open++
-	v.pos += unit.SectorsPerBit
+	v.openSectors += r.End - r.From
 	v.credit -= int64(r.End - r.From)
 	return r
 }
@@ -105,14 +121,15 @@ func (v *Verify) Release() { v.isHeld = false }
 // This part is VerifyT.
 
 // PeerAsked counts a request of the peer as open. The first one tells where the verify begins.
-func (v *Verify) PeerAsked(at unit.Sector, blocks unit.Bit, now int64) {
+func (v *Verify) PeerAsked(r Span, blocks unit.Bit, now int64) {
 	v.mustBeActive()
 	if !v.hasBegun {
 		v.hasBegun = true
-		v.countFrom(at, blocks, now)
+		v.countFrom(r.From, blocks, now)
 	}
 	v.speed.Mark(now, v.left)
 	v.open++
+	v.openSectors += r.End - r.From
 }
 
 // HasBegun reports whether that first request has come.
@@ -120,16 +137,21 @@ func (v *Verify) HasBegun() bool { return v.hasBegun }
 
 // This part takes the results.
 
-// Open returns how many requests have no result.
-func (v *Verify) Open() int { return v.open }
+// Open returns how many sectors have been asked for, and have no result.
+func (v *Verify) Open() unit.Sector { return v.openSectors }
 
-// Done counts an open block that has its result.
+// Done counts the blocks of an open request that has its result.
 func (v *Verify) Done(r Span) {
+	v.close(r)
+	v.left -= min(v.left, r.blocks())
+}
+
+func (v *Verify) close(r Span) {
 	if v.open == 0 {
 		panic("transfer: a result for a block that is not open")
 	}
 	v.open--
-	v.left -= min(v.left, r.blocks())
+	v.openSectors -= r.End - r.From
 }
 
 // Skip counts a block that could not be compared.
@@ -148,9 +170,10 @@ func (v *Verify) Differs(r Span, isMarked bool) (ended Span) {
 	return ended
 }
 
-// Agrees returns the run of differences that ends at an equal block, or zero.
-func (v *Verify) Agrees(at unit.Sector) (ended Span) {
-	if at != v.run.End {
+// Agrees returns the run of differences that equal blocks end, or zero. A range ends any run, because the range behind the
+// run may have had its result first.
+func (v *Verify) Agrees(r Span) (ended Span) {
+	if r.From != v.run.End && r.blocks() == 1 {
 		return Span{}
 	}
 	return v.EndRun()

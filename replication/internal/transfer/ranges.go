@@ -1,0 +1,93 @@
+package transfer
+
+import (
+	"github.com/urbd/urbd/replication/internal/syncrate"
+	"github.com/urbd/urbd/replication/unit"
+)
+
+// This file has VerifyS beside a peer that compares ranges of blocks by one digest. A range counts only if it is equal.
+// After any other result its blocks are asked for one by one, so differences and skipped blocks stay exact.
+
+const (
+	// LongestRange is the most sectors of one request.
+	LongestRange = 1 << 20 / unit.SectorSize
+	// gentleRange is the most sectors that are under way beside applications.
+	gentleRange = 128 << 10 / unit.SectorSize
+	// Beside applications the verify rests so many times as long as its requests have taken, so that it has the disks for
+	// a fifth of the time. With longestRest, in ns, it still makes about the 250 KiB/s of the default c-min-rate.
+	restsPerWork = 4
+	longestRest  = 500e6
+)
+
+// ranges is the state of VerifyS that only a verify by ranges needs.
+type ranges struct {
+	doubted []Span // These ranges were not shown to be equal. Their blocks are asked for next.
+
+	window     syncrate.Window
+	peerIsUsed bool  // The peer's last answer has said that its applications are at work.
+	burstAt    int64 // When the requests began that are under way beside applications, or 0.
+	restsUntil int64
+}
+
+// Doubt takes back an open range that was not shown to be equal.
+func (v *Verify) Doubt(r Span) {
+	v.close(r)
+	if !v.isTarget {
+		v.doubted = append(v.doubted, r)
+	}
+}
+
+// askDoubted returns the next block of the doubted ranges.
+func (v *Verify) askDoubted() Span {
+	d := &v.doubted[0]
+	r := Span{d.From, min(d.From+unit.SectorsPerBit, d.End)}
+	if d.From = r.End; d.From == d.End {
+		v.doubted = v.doubted[1:]
+	}
+	return r
+}
+
+// TickAutomatic begins a tick of a verify whose configuration names no rate. limit is in KiB/s, or 0.
+func (v *Verify) TickAutomatic(now int64, mostRanges int, limit uint32) {
+	v.tick(now, v.left)
+	v.window.Tick(now, mostRanges)
+	v.allow(limit)
+}
+
+// RangeTook tells the window how long an equal range has taken.
+func (v *Verify) RangeTook(ns int64) {
+	if v.burstAt == 0 {
+		v.window.Done(ns)
+	}
+}
+
+// PeerAnswered notes whether the peer's applications were at work when it sent a digest.
+func (v *Verify) PeerAnswered(isUsed bool) { v.peerIsUsed = isUsed }
+
+// PeerIsUsed returns what the last such answer has said.
+func (v *Verify) PeerIsUsed() bool { return v.peerIsUsed }
+
+// Room returns how many sectors an automatic verify may ask for now, in ranges of at most longest sectors.
+func (v *Verify) Room(now int64, longest unit.Sector, givesWay bool) unit.Sector {
+	if v.burstAt != 0 && v.open == 0 {
+		v.burstAt, v.restsUntil = 0, now+min(restsPerWork*(now-v.burstAt), longestRest)
+	}
+	switch {
+	case !givesWay:
+		v.burstAt = 0
+		all := unit.Sector(v.window.Size()) * longest
+		return (all - min(all, v.openSectors)) / longest * longest
+	case v.open > 0 || now < v.restsUntil || !v.HasCredit():
+		return 0
+	}
+	v.burstAt = now
+	return min(gentleRange, longest)
+}
+
+// NextAsk returns the time of the next tick, or the end of a rest if that comes earlier.
+func (v *Verify) NextAsk(now int64) int64 {
+	if now < v.restsUntil {
+		return min(v.restsUntil, v.nextTick)
+	}
+	return v.nextTick
+}
