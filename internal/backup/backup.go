@@ -58,7 +58,7 @@ type Options struct {
 
 	Scratch      string // This and ScratchLimit are as in view.Options.
 	ScratchLimit int64
-	OpenView     func(view.Options) (view.View, error)
+	OpenView     func(view.Options) (view.Source, error)
 
 	Progress func(step Step, done, total int64) // It may be nil. The numbers are bytes of the volumes.
 	Stderr   io.Writer                          // It gets the messages of ssh, and may be nil.
@@ -69,9 +69,10 @@ type Step string
 
 // The steps come in this order.
 const (
-	Checking Step = "checking the folder"
-	Copying  Step = "copying"
-	Pruning  Step = "reading back and pruning"
+	Checking   Step = "checking the folder"
+	Copying    Step = "copying"
+	CatchingUp Step = "copying what has changed meanwhile"
+	Pruning    Step = "reading back and pruning"
 )
 
 // Result is what a backup has done. Newest and Name are also set after an error, if the folder was reached and is the resource's.
@@ -91,8 +92,11 @@ type Result struct {
 	Damaged  []string // These states of the folder are damaged.
 }
 
-// mostMends is how often a backup begins again because a bad sector that it has met was mended.
+// mostMends is how often a backup begins again because a bad sector that it has met was mended, or because of errOvertaken.
 const mostMends = 8
+
+// errOvertaken says that the first pass of a backup cannot be built on.
+var errOvertaken = errors.New("a volume was added, removed or resized during the backup, or a scrub has found a difference. Repeat the command")
 
 // metDamage is damage that has come to light only while a state was stored or read back. The folder has noted it.
 type metDamage struct{ error }
@@ -106,7 +110,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		switch {
 		case errors.As(err, new(metDamage)) && mayHeal && ctx.Err() == nil:
 			mayHeal = false
-		case errors.Is(err, view.ErrMended) && mends < mostMends && ctx.Err() == nil:
+		case (errors.Is(err, view.ErrMended) || errors.Is(err, errOvertaken)) && mends < mostMends && ctx.Err() == nil:
 		case errors.Is(err, view.ErrMended), errors.Is(err, view.ErrUnreadable):
 			return r, fmt.Errorf("%w: %w", ErrNotFit, err)
 		default:
@@ -181,60 +185,4 @@ func (o *Options) run(ctx context.Context, w writer, known string, r *Result) er
 	r.Kept, r.Damaged = left.Kept, left.Damaged
 	r.Healed = status.Newest != nil && (status.Newest.Damage != "" || slices.Contains(left.Damaged, status.Newest.Name()))
 	return nil
-}
-
-// send has the view open no longer than it reads from it.
-func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *Result) error {
-	v, err := o.openView(status)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrNotFit, err)
-	}
-	defer v.Close()
-	info := v.Info()
-	if !info.HasQuorum {
-		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
-	}
-	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Attachments: o.Attachments,
-		Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
-	s := &sender{w: w, progress: o.progressOf(Copying), result: r, doubted: info.Doubted}
-	for _, volume := range v.Volumes() {
-		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
-		s.total += volume.Size()
-	}
-	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
-		return err
-	}
-	for _, volume := range v.Volumes() {
-		if err := s.sendVolume(ctx, volume); errors.Is(err, ErrDamaged) {
-			return metDamage{err}
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// openView opens a view whose changes are all that the folder lacks.
-func (o *Options) openView(status folder.Status) (view.View, error) {
-	options := view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Once: true, Force: o.Force}
-	if status.Newest != nil && !o.Force {
-		options.Since = status.Newest.Mark
-	}
-	// Changes mean nothing for a volume that the folder lacks, and are in doubt for one that has another size there.
-	isInDoubt := func(volume view.Volume) bool {
-		stored := status.Newest.Volume(volume.Number())
-		_, isKnown := volume.Changes()
-		return isKnown && (options.Since == "" || stored == nil || stored.Size != volume.Size())
-	}
-	for {
-		v, err := o.OpenView(options)
-		if err != nil || !slices.ContainsFunc(v.Volumes(), isInDoubt) {
-			return v, err
-		}
-		v.Close()
-		if options.Since == "" {
-			panic("backup: a view knows the changes since no earlier view")
-		}
-		options.Since = ""
-	}
 }

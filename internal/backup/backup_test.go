@@ -71,7 +71,7 @@ func lifeOfAFolder(t *testing.T, r *rapid.T, p Place) {
 	sizes := rapid.SampledFrom([]int64{block.Size, mib, 3*mib + block.Size, 40 * mib, 2*gib + mib})
 	n := newNode(2*gib+mib, 3*mib+512)
 	made, rule := map[string]map[int]content{}, Keep{Last: 2, Hourly: 3}
-	for range 12 {
+	n.meanwhile = func() {
 		for range rapid.IntRange(2, 8).Draw(r, "changes") {
 			volume := rapid.SampledFrom(slices.Sorted(maps.Keys(n.volumes))).Draw(r, "volume")
 			near := rapid.SampledFrom([]int64{0, 32 * mib / block.Size, gib / block.Size, block.Count(n.volumes[volume].size)}).Draw(r, "near")
@@ -79,6 +79,9 @@ func lifeOfAFolder(t *testing.T, r *rapid.T, p Place) {
 			change := rapid.SampledFrom([]func(int, int64, int64){n.write, n.write, n.zero, n.discard}).Draw(r, "change")
 			change(volume, first, rapid.SampledFrom([]int64{1, 3, 32, 70, 300}).Draw(r, "count"))
 		}
+	}
+	for range 12 {
+		n.meanwhile()
 		switch rapid.IntRange(0, 7).Draw(r, "event") {
 		case 1:
 			n.crash()
@@ -172,7 +175,7 @@ func TestRefusals(t *testing.T) {
 			want   error
 		}{
 			"no quorum":          {func(n *node, o *Options) { n.hasQuorum, o.Force = false, true }, ErrNotFit},
-			"no view":            {func(_ *node, o *Options) { o.OpenView = func(view.Options) (view.View, error) { return nil, io.EOF } }, ErrNotFit},
+			"no view":            {func(_ *node, o *Options) { o.OpenView = func(view.Options) (view.Source, error) { return nil, io.EOF } }, ErrNotFit},
 			"earlier generation": {func(n *node, _ *Options) { n.lineage = view.Lineage{Current: 8} }, ErrNotFit},
 			"earlier time":       {func(n *node, _ *Options) { n.now = first.Newest.Add(-time.Second) }, ErrNotFit},
 			"split brain":        {func(n *node, _ *Options) { n.lineage = view.Lineage{Current: 12, Ancestors: []uint64{8}} }, ErrForeign},

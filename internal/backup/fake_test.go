@@ -52,6 +52,8 @@ type node struct {
 	seed      uint64
 	hasQuorum bool
 	breakAt   int64 // If it is not 0, reads from this offset on fail.
+
+	meanwhile func() // If it is not nil, it changes the node when a view is thawed, and again when that view is closed.
 }
 
 func newNode(sizes ...int64) *node {
@@ -106,10 +108,10 @@ func (n *node) snapshot() map[int]content {
 	return all
 }
 
-func (n *node) open(o view.Options) (view.View, error) {
+func (n *node) open(o view.Options) (view.Source, error) {
 	isKnown := o.Since == fmt.Sprint(o.Follower, n.views)
 	n.views++
-	v := &fakeView{info: view.Info{Time: n.now, Mark: fmt.Sprint(o.Follower, n.views), HasQuorum: n.hasQuorum}}
+	v := &fakeView{n: n, info: view.Info{Time: n.now, Mark: fmt.Sprint(o.Follower, n.views), HasQuorum: n.hasQuorum}}
 	for _, number := range slices.Sorted(maps.Keys(n.volumes)) {
 		c := *n.volumes[number]
 		v.volumes = append(v.volumes, &fakeVolume{content: c, n: n, number: number, used: slices.Sorted(maps.Keys(c.seeds)),
@@ -120,15 +122,40 @@ func (n *node) open(o view.Options) (view.View, error) {
 }
 
 type fakeView struct {
-	info    view.Info
-	volumes []view.Volume
+	n        *node
+	isThawed bool
+	info     view.Info
+	volumes  []view.Volume
 }
 
 func (v *fakeView) Info() view.Info         { return v.info }
 func (v *fakeView) Volumes() []view.Volume  { return v.volumes }
-func (v *fakeView) Close() error            { return nil }
 func (v *fakeView) Broken() <-chan struct{} { return nil }
 func (v *fakeView) Err() error              { return nil }
+
+func (v *fakeView) Thaw() {
+	if v.isThawed = true; v.n.meanwhile != nil {
+		v.n.meanwhile()
+	}
+}
+
+func (v *fakeView) Close() error {
+	if v.isThawed && v.n.meanwhile != nil {
+		v.n.meanwhile()
+	}
+	return nil
+}
+
+func (v *fakeView) Gather(number int, p []byte, ranges []view.Range) error {
+	volume := v.volumes[slices.IndexFunc(v.volumes, func(v view.Volume) bool { return v.Number() == number })]
+	for _, r := range ranges {
+		if _, err := volume.ReadAt(p[:r.Length], r.Offset); err != nil {
+			return err
+		}
+		p = p[r.Length:]
+	}
+	return nil
+}
 
 // A fakeVolume holds its reader to the promise of view.Options.Once.
 type fakeVolume struct {

@@ -18,12 +18,12 @@ const window = 16
 // A sender sends volumes to a folder. Each batch is read, hashed and compared in a goroutine of its own, and is put in its turn.
 type sender struct {
 	w           writer
+	from        view.Source
 	progress    folder.Progress
 	done, total int64 // done has the bytes of the volumes that are behind.
 	result      *Result
 	spare       []*job
-	doubted     map[int][]view.Range // It is that of the view.
-	stored      int64                // The folder has only zeroes of the present volume from this block on.
+	stored      int64 // The folder has only zeroes of the present volume from this block on.
 }
 
 // A job is one batch on its way.
@@ -81,7 +81,7 @@ func (s *sender) sendVolume(ctx context.Context, v view.Volume) (err error) {
 		}
 		j := s.newJob(wanted)
 		queue = append(queue, j)
-		go func() { j.ended <- j.prepare(v, s.w, stored) }()
+		go func() { j.ended <- j.prepare(s.from, v, s.w, stored) }()
 	}
 	err = putUntil(0)
 	s.done += v.Size()
@@ -109,7 +109,7 @@ func (s *sender) put(v view.Volume, j *job) error {
 // checkUndoubted refuses to replace a stored block by one of two copies that differ. The folder is the third vote then, and a
 // node whose copy it has is fit.
 func (s *sender) checkUndoubted(v view.Volume, changed []block.Run) error {
-	for _, d := range s.doubted[v.Number()] {
+	for _, d := range s.from.Info().Doubted[v.Number()] {
 		for _, r := range changed {
 			if from := max(r.First*block.Size, d.Offset); from < min(min(r.End(), s.stored)*block.Size, d.End()) {
 				return fmt.Errorf("%w: a scrub has found that the disks differ at offset %d of volume %d, and this one also differs from the folder. "+
@@ -172,21 +172,21 @@ func extentAt(v view.Volume, first, end int64) (block.Run, error) {
 }
 
 // prepare reads the wanted blocks, and makes a batch of those that differ. The folder has only zeroes from the block stored on.
-func (j *job) prepare(v view.Volume, w writer, stored int64) error {
+func (j *job) prepare(from view.Source, v view.Volume, w writer, stored int64) error {
 	b := &j.batch
 	b.Runs, b.Data = j.wanted, j.buffer[:block.WithData(j.wanted)*block.Size]
-	rest := b.Data
+	var ranges []view.Range
+	length := int64(0)
 	for _, r := range j.wanted {
-		if r.IsZero {
-			continue
+		if !r.IsZero {
+			inVolume := min(r.Count*block.Size, v.Size()-r.First*block.Size)
+			ranges, length = append(ranges, view.Range{Offset: r.First * block.Size, Length: inVolume}), length+inVolume
 		}
-		inVolume := min(r.Count*block.Size, v.Size()-r.First*block.Size)
-		if n, err := v.ReadAt(rest[:inVolume], r.First*block.Size); int64(n) < inVolume {
-			return fmt.Errorf("read volume %d at byte %d: %w", v.Number(), r.First*block.Size, err)
-		}
-		clear(rest[inVolume : r.Count*block.Size])
-		rest = rest[r.Count*block.Size:]
 	}
+	if err := from.Gather(v.Number(), b.Data[:length], ranges); err != nil {
+		return fmt.Errorf("read volume %d from byte %d on: %w", v.Number(), ranges[0].Offset, err)
+	}
+	clear(b.Data[length:]) // The volume may end within its last block.
 	b.Hash()
 	theirs := make([]block.Hash, len(b.Hashes))
 	if len(b.Hashes) > 0 && j.wanted[0].First < stored {

@@ -1,6 +1,8 @@
 package view
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,47 +12,118 @@ import (
 const (
 	// A reader that gives way works for one turn, and then pauses.
 	turn = 10 * time.Millisecond
-	// mostPause is by how many times the pause exceeds the work at full load. That is reached when the resource keeps its
-	// disk busy for the share fullLoad of the time, because a writer that waits for each answer gets no further.
-	mostPause = 15
-	fullLoad  = 0.25
+	// cpuPause is by how many times the pause exceeds the reader's time on a CPU at full load. That is reached when the
+	// resource keeps its disk busy for the share cpuLoad of the time, because a writer on a fast disk gets no further.
+	cpuPause, cpuLoad = 15, 0.25
+	// diskPause and diskLoad are the same for the time of the reads. A reader that has to keep up pauses for no longer than
+	// it has read, because each write adds to the work of the next such reader.
+	diskPause, diskLoad = 4, 2.0 / 3
 	// longestPause keeps one slow read from stopping a backup for long.
 	longestPause = time.Second
+
+	// The disks count as in use for usedFor after a request of the resource, and for unknownFor after the view's instant.
+	usedFor, unknownFor = 5 * time.Second, 250 * time.Millisecond
+
+	// A disk that takes slowRead for a request has to seek. It passes over bytesPerSecond in the time that a request saves.
+	slowRead       = 2 * time.Millisecond
+	bytesPerSecond = 100 << 20
 )
 
-// courtesy has a reader pause in proportion to how busy the resource keeps its disks. The reader's work is the time of its
-// reads, or its process's time on a CPU if that is more. Time in which it waits for a slow link costs nobody anything.
+// courtesy has a reader give way to the resource. While that uses its disks, there is one read at a time, so that an
+// application waits behind no more than one. The reader also pauses in proportion to how busy the disks are. Time in which
+// it waits for a slow link costs nobody anything.
 type courtesy struct {
-	pausing sync.Mutex // All readers wait during a pause.
-	began   time.Time  // When the turn began, and what the two sums were then.
+	keepsUp bool
+	cpuTime func() time.Duration // It returns what the process has used so far.
+
+	pausing chan struct{} // It has an element during a pause. All readers wait for that.
+	began   time.Time     // When the turn began, and what the two sums were then.
 	cpu     time.Duration
 	wasBusy time.Duration
 	paused  time.Duration // The pause with which the turn began.
 
-	mu      sync.Mutex
-	busy    time.Duration // The sum of the times that the resource's own operations have taken.
-	reading time.Duration // The time of our reads in this turn.
+	mu        sync.Mutex
+	busy      time.Duration // The sum of the times that the resource's own operations have taken.
+	usedUntil time.Time
+	reading   time.Duration // The time of our reads in this turn.
+	usualRead time.Duration // The moving mean of the reads that had the disk to themselves.
+	isTaken   bool          // Such a read is under way.
+	waiting   []waitingRead // They are sorted by offset.
 }
 
-func (c *courtesy) begin() { c.began, c.cpu = time.Now(), cpuTime() }
+type waitingRead struct {
+	offset int64
+	admit  chan struct{}
+}
+
+func (c *courtesy) begin() {
+	c.began, c.cpu = time.Now(), c.cpuTime()
+	c.usedUntil, c.pausing = c.began.Add(unknownFor), make(chan struct{}, 1)
+}
 
 func (c *courtesy) noteBusy(sum time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.busy = sum
+	if sum != c.busy {
+		c.busy, c.usedUntil = sum, time.Now().Add(usedFor)
+	}
 }
 
-func (c *courtesy) noteRead(began time.Time) {
+// read calls do, which reads the disk at an offset, when its turn has come. It does not pause if stop is closed.
+func (c *courtesy) read(offset int64, stop <-chan struct{}, do func() error) error {
+	isAlone := c.enter(offset)
+	c.giveWay(stop)
+	began := time.Now()
+	err := do()
+	c.leave(time.Since(began), isAlone)
+	return err
+}
+
+// enter waits for the reads before this one, if the disks are in use. The lowest offset goes first, so that a disk seeks
+// little, and the view can be released early.
+func (c *courtesy) enter(offset int64) (isAlone bool) {
+	admit := make(chan struct{})
+	c.mu.Lock()
+	switch isAlone = time.Now().Before(c.usedUntil); {
+	case isAlone && c.isTaken:
+		at, _ := slices.BinarySearchFunc(c.waiting, offset, func(w waitingRead, offset int64) int { return cmp.Compare(w.offset, offset) })
+		c.waiting = slices.Insert(c.waiting, at, waitingRead{offset, admit})
+	default:
+		c.isTaken = c.isTaken || isAlone
+		close(admit)
+	}
+	c.mu.Unlock()
+	<-admit
+	return isAlone
+}
+
+func (c *courtesy) leave(took time.Duration, wasAlone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reading += time.Since(began)
+	if c.reading += took; !wasAlone {
+		return
+	}
+	c.usualRead += (took - c.usualRead) / 8
+	if c.isTaken = len(c.waiting) > 0; c.isTaken {
+		close(c.waiting[0].admit)
+		c.waiting = c.waiting[1:]
+	}
 }
 
-// giveWay is called before each read. It returns early if stop is closed.
+// cheapGap returns how many unwanted bytes cost less than another request.
+func (c *courtesy) cheapGap() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.usualRead < slowRead {
+		return 0
+	}
+	return int64(c.usualRead.Seconds() * bytesPerSecond)
+}
+
 func (c *courtesy) giveWay(stop <-chan struct{}) {
-	c.pausing.Lock()
-	defer c.pausing.Unlock()
-	if pause := c.endTurn(time.Now(), cpuTime); pause > 0 {
+	c.pausing <- struct{}{}
+	defer func() { <-c.pausing }()
+	if pause := c.endTurn(time.Now()); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-stop:
@@ -59,17 +132,22 @@ func (c *courtesy) giveWay(stop <-chan struct{}) {
 }
 
 // endTurn returns the pause that is due now.
-func (c *courtesy) endTurn(now time.Time, cpu func() time.Duration) (pause time.Duration) {
+func (c *courtesy) endTurn(now time.Time) (pause time.Duration) {
 	worked := now.Sub(c.began) - c.paused
 	if worked < turn {
 		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	usedCPU := cpu()
-	load := min(float64(c.busy-c.wasBusy)/float64(now.Sub(c.began))/fullLoad, 1)
-	work := min(max(c.reading, usedCPU-c.cpu), 2*worked)
-	c.paused = min(time.Duration(mostPause*load*float64(work)), longestPause)
+	usedCPU := c.cpuTime()
+	load := float64(c.busy-c.wasBusy) / float64(now.Sub(c.began))
+	perRead := diskPause * min(load/diskLoad, 1)
+	if c.keepsUp {
+		perRead = min(perRead, 1)
+	}
+	forDisk := perRead * float64(min(c.reading, worked))
+	forCPU := cpuPause * min(load/cpuLoad, 1) * float64(min(usedCPU-c.cpu, 2*worked))
+	c.paused = min(time.Duration(max(forDisk, forCPU)), longestPause)
 	c.began, c.cpu, c.wasBusy, c.reading = now, usedCPU, c.busy, 0
 	return c.paused
 }

@@ -63,7 +63,6 @@ func (v *volume) ask(at protocol.Place, call func(fd int) error) error {
 }
 
 func (v *volume) readDisk(p []byte, offset int64) error {
-	defer v.view.courtesy.noteRead(time.Now())
 	whole, skip := p, offset%alignment
 	isDirect := skip == 0 && isAligned(p)
 	if !isDirect {

@@ -19,6 +19,7 @@ type frozen struct {
 	info      Info
 	volumes   []*volume
 	readsOnce bool
+	isThawed  bool
 	courtesy  courtesy
 	received  chan struct{} // It is closed when receive has ended.
 

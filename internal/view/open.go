@@ -26,7 +26,7 @@ const DefaultScratch = "/var/tmp"
 const answerPatience = 90 * time.Second
 
 // Open asks the daemon of this machine for a view. URBD_RUN_DIR names its run directory, if that is not /run/urbd.
-func Open(o Options) (View, error) {
+func Open(o Options) (Source, error) {
 	v, err := open(o)
 	if err != nil {
 		return nil, fmt.Errorf("open a view of %s: %w", o.Resource, err)
@@ -48,6 +48,7 @@ func open(o Options) (*frozen, error) {
 	if err != nil {
 		return nil, errors.Join(err, conn.Close(), f.closeFiles())
 	}
+	f.courtesy.keepsUp, f.courtesy.cpuTime = o.KeepsUp, cpuTime
 	f.courtesy.begin()
 	go f.receive(in)
 	return f, nil

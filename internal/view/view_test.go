@@ -2,7 +2,10 @@ package view
 
 import (
 	"bytes"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/urbd/urbd/replication/engine/grains"
@@ -38,17 +41,76 @@ func TestScratchSpansItsFiles(t *testing.T) {
 func TestPauseFollowsTheLoad(t *testing.T) {
 	for _, c := range []struct {
 		what                     string
+		keepsUp                  bool
 		busy, reading, cpu, want time.Duration // In a turn of 20 ms.
 	}{
-		{"an idle volume", 0, 20, 20, 0},
-		{"a disk that is always busy", 500, 20, 5, 20 * mostPause},
-		{"a fifth of the full load", 1, 4, 10, 2 * mostPause},
-		{"a reader that waits for its link", 20, 1, 1, mostPause},
+		{"an idle volume", false, 0, 20, 20, 0},
+		{"a slow disk that is always busy", false, 500, 20, 1, 20 * diskPause},
+		{"the same for a reader that keeps up", true, 500, 20, 1, 20},
+		{"a fast disk that is always busy", true, 500, 5, 20, 20 * cpuPause},
+		{"a fifth of the full load", false, 1, 4, 10, 2 * cpuPause},
+		{"a reader that waits for its link", false, 20, 1, 1, cpuPause},
 	} {
 		const ms = time.Millisecond
-		pace := courtesy{began: time.Unix(1, 0), busy: c.busy * ms, reading: c.reading * ms}
-		if got := pace.endTurn(pace.began.Add(20*ms), func() time.Duration { return c.cpu * ms }); got != c.want*ms {
+		pace := courtesy{keepsUp: c.keepsUp, began: time.Unix(1, 0), busy: c.busy * ms, reading: c.reading * ms}
+		pace.cpuTime = func() time.Duration { return c.cpu * ms }
+		if got := pace.endTurn(pace.began.Add(20 * ms)); got != c.want*ms {
 			t.Errorf("%s: a pause of %v, want %v", c.what, got, c.want*ms)
+		}
+	}
+}
+
+// besideWrites has 16 readers and one writer share a disk that takes 20 ms for a request, one at a time, for a minute.
+func besideWrites(t *testing.T, keepsUp bool, think time.Duration) (reads, writes int64) {
+	synctest.Test(t, func(t *testing.T) {
+		var read, busy atomic.Int64
+		var all sync.WaitGroup
+		c, disk, end := &courtesy{keepsUp: keepsUp, cpuTime: func() time.Duration { return 0 }}, make(chan struct{}, 1), time.Now().Add(time.Minute)
+		request := func() error {
+			disk <- struct{}{}
+			time.Sleep(20 * time.Millisecond)
+			<-disk
+			return nil
+		}
+		c.begin()
+		for range 16 {
+			all.Go(func() {
+				for time.Now().Before(end) {
+					_ = c.read(read.Add(1), nil, request)
+					c.noteBusy(time.Duration(busy.Load()))
+				}
+			})
+		}
+		for ; time.Now().Before(end); writes++ {
+			began := time.Now()
+			_ = request()
+			busy.Add(int64(time.Since(began)))
+			time.Sleep(think)
+		}
+		reads = read.Load()
+		all.Wait()
+	})
+	return reads, writes
+}
+
+func TestReadersShareASlowDisk(t *testing.T) {
+	for _, think := range []time.Duration{0, 5, 20, 100} {
+		alone := int64(time.Minute / ((20 + think) * time.Millisecond))
+		reads, writes := besideWrites(t, false, think*time.Millisecond)
+		if t.Logf("pauses of %d ms: %d of %d writes, %d reads", think, writes, alone, reads); writes < alone*8/10 || reads < 250 {
+			t.Error("the writer or a first backup gets too little")
+		}
+	}
+	if reads, writes := besideWrites(t, true, 100*time.Millisecond); reads < 2*writes {
+		t.Errorf("an incremental backup makes %d reads beside %d writes", reads, writes)
+	}
+}
+
+func TestNeighboursShareARequest(t *testing.T) {
+	ranges := []Range{{0, 4096}, {64 << 10, 8192}, {512 << 10, 4096}, {1 << 20, 4096}}
+	for gap, want := range map[int64][2]int64{0: {1, 4096}, 100 << 10: {2, 12288}, 2 << 20: {3, 16384}} {
+		if count, length := neighbours(ranges, gap); int64(count) != want[0] || length != want[1] {
+			t.Errorf("with gaps of %d: %d ranges of %d bytes, want %v", gap, count, length, want)
 		}
 	}
 }

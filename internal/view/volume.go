@@ -39,17 +39,8 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 	if p = p[:min(int64(wanted), v.size-offset)]; len(p) == 0 {
 		return 0, nil
 	}
-	if v.view.readsOnce {
-		v.view.courtesy.giveWay(v.view.broken)
-	}
-	if err := v.readDisk(p, offset); err != nil {
+	if err := v.readUnchecked(p, offset); err != nil {
 		return 0, err
-	}
-	if err := v.view.sync(); err != nil {
-		return 0, err
-	}
-	if err := v.scratch.overlay(p, offset); err != nil {
-		return 0, v.view.fail(err)
 	}
 	if err := v.checkKept(offset, offset+int64(len(p))); err != nil {
 		return 0, err
@@ -58,6 +49,25 @@ func (v *volume) ReadAt(p []byte, offset int64) (int, error) {
 		return len(p), io.EOF
 	}
 	return len(p), nil
+}
+
+// readUnchecked makes the three steps of a read. What it returns is of the instant only where checkKept says so.
+func (v *volume) readUnchecked(p []byte, offset int64) (err error) {
+	if read := func() error { return v.readDisk(p, offset) }; v.view.readsOnce {
+		err = v.view.courtesy.read(offset, v.view.broken, read)
+	} else {
+		err = read()
+	}
+	if err == nil {
+		err = v.view.sync()
+	}
+	if err != nil {
+		return err
+	}
+	if err := v.scratch.overlay(p, offset); err != nil {
+		return v.view.fail(err)
+	}
+	return nil
 }
 
 // checkKept refuses a range whose old blocks the caller has done without. It comes after the read, because another
@@ -120,7 +130,7 @@ func (v *volume) Release(offset int64) {
 	v.view.sendMu.Lock()
 	defer v.view.sendMu.Unlock()
 	before := v.released.Load()
-	if offset = min(offset, v.size); offset <= before {
+	if offset = min(offset, v.size); offset <= before || v.view.isThawed {
 		return
 	}
 	v.released.Store(offset)

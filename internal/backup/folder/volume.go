@@ -16,7 +16,8 @@ var checkpointEvery = 10 * time.Second
 // A volumeWriter stores one volume of a new state. It never overwrites a block that the catalog vouches for.
 //
 // A first copy goes into a base, and any later one into an overlay. A first copy that goes on has both: what has changed in
-// the part that is there goes into an overlay, and the rest is added to the base.
+// the part that is there goes into an overlay, and the rest is added to the base. A second pass puts one more
+// overlay on top, if anything has changed.
 type volumeWriter struct {
 	w *Writer
 	*Volume
@@ -30,6 +31,8 @@ type volumeWriter struct {
 	overlaySum, baseSum block.Hash  // The exclusive or of the two is the volume's sum.
 	changed             int64       // It is in blocks.
 	checkpointed        time.Time
+
+	firstPass []*layerFiles // In a second pass: the layers that the first has written, the lowest first. They are closed.
 }
 
 func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
@@ -64,6 +67,38 @@ func (w *Writer) openVolume(volume *Volume) (_ *volumeWriter, err error) {
 		v.overlay, err = v.newLayer(v.old[0].Name, max(size, v.old[0].image.Size))
 	}
 	return v, err
+}
+
+// reopen returns the writer of a finished volume's second pass.
+func (v *volumeWriter) reopen(volume *Volume) (_ *volumeWriter, err error) {
+	next := &volumeWriter{w: v.w, Volume: volume, overlaySum: v.Sum, changed: v.changed, firstPass: v.layers()}
+	if next.old, err = openChain(v.w.dir, next.firstPass[len(next.firstPass)-1].Name); err != nil {
+		return nil, err
+	}
+	next.stored = next.old.blocks()
+	return next, nil
+}
+
+// layers returns those that the new state adds, the lowest first.
+func (v *volumeWriter) layers() []*layerFiles {
+	return slices.DeleteFunc(append(slices.Clone(v.firstPass), v.base, v.overlay), func(l *layerFiles) bool { return l == nil })
+}
+
+// beforeChange is called before blocks are put into the overlay. In a second pass it makes that layer, and sees to it that
+// no block counts as changed twice.
+func (v *volumeWriter) beforeChange(r block.Run) (err error) {
+	if v.firstPass == nil {
+		return nil
+	}
+	if v.overlay == nil {
+		if v.overlay, err = v.newLayer(v.old[0].Name, v.old[0].image.Size); err != nil {
+			return err
+		}
+	}
+	return v.old[:len(v.firstPass)].walk(r.First, r.End(), func(p piece) error {
+		v.changed -= p.Count
+		return nil
+	})
 }
 
 func (v *volumeWriter) resume(u unfinished, size int64) (err error) {
@@ -154,6 +189,9 @@ func (v *volumeWriter) put(b *block.Batch) error {
 }
 
 func (v *volumeWriter) write(r block.Run, data []byte, hashes []block.Hash) error {
+	if err := v.beforeChange(r); err != nil {
+		return err
+	}
 	v.changed += r.Count
 	inOverlay := r.Count
 	if v.base != nil {
@@ -182,6 +220,9 @@ func (v *volumeWriter) write(r block.Run, data []byte, hashes []block.Hash) erro
 // zero stores only those blocks that had data, so a hole costs nothing however large it is.
 func (v *volumeWriter) zero(from, to int64) error {
 	return v.walkStored(from, to, func(r block.Run, old []block.Hash) error {
+		if err := v.beforeChange(r); err != nil {
+			return err
+		}
 		v.changed += r.Count
 		v.overlaySum.Toggle(old...)
 		return v.overlay.zero(r.First, r.End())
@@ -234,10 +275,7 @@ func (v *volumeWriter) finish() error {
 
 // listLayers enters the layers of a finished volume in the catalog.
 func (v *volumeWriter) listLayers() (err error) {
-	for _, l := range []*layerFiles{v.base, v.overlay} {
-		if l == nil {
-			continue
-		}
+	for _, l := range v.layers() {
 		if l.Stamp, err = stampOf(v.w.dir, &l.layer); err != nil {
 			return err
 		}

@@ -22,12 +22,19 @@ type Status struct {
 	Release int    `json:"release"` // It is 0 from a receiver of 0.4, and 1 from later ones.
 }
 
+// TakesSecondPass reports whether the receiver knows Request.IsSecondPass.
+func (s *Status) TakesSecondPass() bool { return s.Release > 0 }
+
 // A Request asks for a new state.
 type Request struct {
 	Source
 	Keep    *Keep `json:"keep"`              // If it is not nil, it is the folder's rule from now on.
 	Force   bool  `json:"force"`             // The state is taken though it is older, or of another volume.
 	AnyDate bool  `json:"anyDate,omitempty"` // The state is taken though the newest one has a later date.
+
+	// IsSecondPass says that the blocks so far were of no single instant. The same volumes follow once more, with all that
+	// has changed since the first Request, whose place this one takes.
+	IsSecondPass bool `json:"secondPass,omitempty"`
 
 	Attachments map[string][]byte `json:"attachments,omitempty"` // These small files are stored with the state.
 }
@@ -55,6 +62,8 @@ type Pruned struct {
 //
 //	Verify, Begin, for each volume (BeginVolume, any number of Compare and Put), Commit, Prune
 //
+// Begin and the volumes may come a second time before Commit, as a second pass.
+//
 // Compare and Alive may be called from several goroutines, and beside Put. A call out of order or past a limit is an error, because it
 // may come from another machine. After an error only Close is of use.
 type Writer struct {
@@ -70,7 +79,8 @@ type Writer struct {
 	request    *Request
 	volume     *volumeWriter
 	finished   []*volumeWriter
-	isSpent    bool // The last step has been made, or a step has failed.
+	firstPass  []*volumeWriter // It is nil unless the request is a second pass.
+	isSpent    bool            // The last step has been made, or a step has failed.
 }
 
 var errOutOfOrder = errors.New("the sender's requests are out of order. Install the same release of urbd on both sides")
@@ -214,6 +224,9 @@ func (w *Writer) isNewestChanged() bool {
 // Begin decides whether the folder takes a state. A new rule holds at once, so that it makes room for that state.
 func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error {
 	return w.step(func() error {
+		if q.IsSecondPass {
+			return w.beginSecondPass(q)
+		}
 		if !w.isVerified || w.request != nil {
 			return errOutOfOrder
 		}
@@ -237,6 +250,22 @@ func (w *Writer) Begin(ctx context.Context, q Request, progress Progress) error 
 		w.request = &q
 		return fillReserve(w.dir)
 	})
+}
+
+func (w *Writer) beginSecondPass(q Request) error {
+	if err := w.finishVolume(); err != nil {
+		return err
+	}
+	isSame := func(v *volumeWriter, next Volume) bool { return v.Number == next.Number && v.Size == next.Size }
+	if w.request == nil || w.firstPass != nil || len(w.finished) < len(w.request.Volumes) || !slices.EqualFunc(w.finished, q.Volumes, isSame) {
+		return errOutOfOrder
+	}
+	if err := w.admit(&q); err != nil {
+		return err
+	}
+	q.Volumes = slices.Clone(q.Volumes)
+	w.request, w.firstPass, w.finished = &q, w.finished, nil
+	return nil
 }
 
 func (w *Writer) admit(q *Request) error {
@@ -275,7 +304,12 @@ func (w *Writer) BeginVolume() (stored int64, err error) {
 		if w.request == nil || len(w.finished) == len(w.request.Volumes) {
 			return errOutOfOrder
 		}
-		if w.volume, err = w.openVolume(&w.request.Volumes[len(w.finished)]); err != nil {
+		if next := len(w.finished); w.firstPass != nil {
+			w.volume, err = w.firstPass[next].reopen(&w.request.Volumes[next])
+		} else {
+			w.volume, err = w.openVolume(&w.request.Volumes[next])
+		}
+		if err != nil {
 			return err
 		}
 		stored = w.volume.stored
@@ -346,7 +380,7 @@ func (w *Writer) Commit() (s State, err error) {
 		if err := c.write(w.dir); err != nil {
 			return err
 		}
-		w.request, w.finished = nil, nil
+		w.request, w.finished, w.firstPass = nil, nil, nil
 		return nil
 	})
 	return s, err

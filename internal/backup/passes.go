@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urbd/urbd/internal/backup/folder"
+	"github.com/urbd/urbd/internal/view"
+)
+
+// While a view is frozen, each first write to a block that is still to be read waits for a read of the disk. That would halve
+// the applications' rate for as long as it takes to read a whole volume. Such a backup therefore makes two passes. The first
+// reads from a thawed view, which only notes the changes. The second reads those changes from a frozen one, and the state is
+// of that view's instant: any other block has not been written since before the first pass.
+
+// send gives the folder all blocks of a state. It has a view open no longer than it reads from it.
+func (o *Options) send(ctx context.Context, w writer, status folder.Status, r *Result) error {
+	first, err := o.openView(status)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotFit, err)
+	}
+	lacksChanges := func(v view.Volume) bool { _, isKnown := v.Changes(); return !isKnown }
+	hasSecondPass := slices.ContainsFunc(first.Volumes(), lacksChanges) && status.TakesSecondPass()
+	if hasSecondPass {
+		first.Thaw()
+	}
+	err = o.pass(ctx, w, first, Copying, r)
+	if first.Close(); err != nil || !hasSecondPass {
+		return err
+	}
+	second, err := o.OpenView(o.viewOptions(status, first.Info().Mark))
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotFit, err)
+	}
+	defer second.Close()
+	if !mayBuildOn(first, second) {
+		return errOvertaken
+	}
+	return o.pass(ctx, w, second, CatchingUp, r)
+}
+
+// mayBuildOn reports whether two views have the same volumes, and no block has come into doubt that the first pass has
+// taken without a question.
+func mayBuildOn(first, second view.View) bool {
+	for number, doubted := range second.Info().Doubted {
+		for _, d := range doubted {
+			covers := func(known view.Range) bool { return known.Offset <= d.Offset && d.End() <= known.End() }
+			if !slices.ContainsFunc(first.Info().Doubted[number], covers) {
+				return false
+			}
+		}
+	}
+	return slices.EqualFunc(first.Volumes(), second.Volumes(), func(a, b view.Volume) bool { return a.Number() == b.Number() && a.Size() == b.Size() })
+}
+
+// pass sends the changes of a view. step is Copying, or CatchingUp for a second pass.
+func (o *Options) pass(ctx context.Context, w writer, v view.Source, step Step, r *Result) error {
+	info := v.Info()
+	if !info.HasQuorum {
+		return fmt.Errorf("%w: it has no quorum, so its data may be old. Run the backup on a node that has quorum", ErrNotFit)
+	}
+	q := folder.Request{Keep: o.Keep, Force: o.Force, AnyDate: o.AnyDate, Attachments: o.Attachments, IsSecondPass: step == CatchingUp,
+		Source: folder.Source{Resource: o.Resource, Node: o.Node, Time: info.Time.UTC(), Mark: info.Mark}}
+	s := &sender{w: w, from: v, progress: o.progressOf(step), result: r}
+	for _, volume := range v.Volumes() {
+		q.Volumes = append(q.Volumes, folder.Volume{Number: volume.Number(), Size: volume.Size(), Lineage: volume.Lineage()})
+		s.total += volume.Size()
+	}
+	if err := w.Begin(ctx, q, o.progressOf(Checking)); err != nil {
+		return err
+	}
+	for _, volume := range v.Volumes() {
+		if err := s.sendVolume(ctx, volume); errors.Is(err, ErrDamaged) {
+			return metDamage{err}
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *Options) viewOptions(status folder.Status, since string) view.Options {
+	return view.Options{Resource: o.Resource, Scratch: o.Scratch, ScratchLimit: o.ScratchLimit, Follower: status.ID, Since: since, Once: true, Force: o.Force}
+}
+
+// openView opens a view whose changes are all that the folder lacks.
+func (o *Options) openView(status folder.Status) (view.Source, error) {
+	since := ""
+	if status.Newest != nil && !o.Force {
+		since = status.Newest.Mark
+	}
+	// Changes mean nothing for a volume that the folder lacks, and are in doubt for one that has another size there.
+	isInDoubt := func(volume view.Volume) bool {
+		stored := status.Newest.Volume(volume.Number())
+		_, isKnown := volume.Changes()
+		return isKnown && (since == "" || stored == nil || stored.Size != volume.Size())
+	}
+	for {
+		options := o.viewOptions(status, since)
+		options.KeepsUp = since != ""
+		v, err := o.OpenView(options)
+		if err != nil || !slices.ContainsFunc(v.Volumes(), isInDoubt) {
+			return v, err
+		}
+		v.Close()
+		if since == "" {
+			panic("backup: a view knows the changes since no earlier view")
+		}
+		since = ""
+	}
+}

@@ -1,0 +1,83 @@
+package view
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/urbd/urbd/internal/view/protocol"
+)
+
+// This file has what only a backup does with a view.
+
+// A Source is a View of a running resource.
+type Source interface {
+	View
+
+	// Thaw gives up the instant, so that no write waits for the view any more, and nothing is kept. A read then returns
+	// some mix of what a block has had since the instant. So it is right for each block that the next view of the same
+	// follower does not list among its changes. Thaw has to be called before the first read.
+	Thaw()
+
+	// Gather reads some ranges of the volume with a number, which are in ascending order, into p one behind the other. On a
+	// disk that has to seek, neighbours share a request.
+	Gather(volume int, p []byte, ranges []Range) error
+}
+
+func (f *frozen) Thaw() {
+	const beyondAll = 1 << 62 // The daemon rounds down to a grain, so the volume's size would not do.
+	f.sendMu.Lock()
+	defer f.sendMu.Unlock()
+	f.isThawed, f.courtesy.keepsUp = true, false
+	for _, v := range f.volumes {
+		_ = protocol.Frame{Kind: protocol.Release, Volume: v.index, Offset: beyondAll}.Write(f.conn) // receive notices a failure.
+	}
+}
+
+// longestShared is the most bytes of a request that several ranges share.
+const longestShared = 1 << 20
+
+var sharedBuffers = sync.Pool{New: func() any { return new(Buffer(longestShared)) }}
+
+func (f *frozen) Gather(number int, p []byte, ranges []Range) error {
+	v := f.volumes[slices.IndexFunc(f.volumes, func(v *volume) bool { return v.number == number })]
+	for len(ranges) > 0 {
+		count, length := neighbours(ranges, f.courtesy.cheapGap())
+		if err := v.gather(p[:length], ranges[:count]); err != nil {
+			return err
+		}
+		p, ranges = p[length:], ranges[count:]
+	}
+	return nil
+}
+
+// neighbours returns how many of the first ranges share a request, and the sum of their lengths.
+func neighbours(ranges []Range, gap int64) (count int, length int64) {
+	for i, r := range ranges {
+		if i > 0 && (r.Offset-ranges[i-1].End() > gap || r.End()-ranges[0].Offset > longestShared) {
+			break
+		}
+		count, length = count+1, length+r.Length
+	}
+	return count, length
+}
+
+func (v *volume) gather(p []byte, ranges []Range) error {
+	first := ranges[0].Offset
+	if len(ranges) == 1 {
+		_, err := v.ReadAt(p, first)
+		return err
+	}
+	buffer := sharedBuffers.Get().(*[]byte)
+	whole := (*buffer)[:ranges[len(ranges)-1].End()-first]
+	if err := v.readUnchecked(whole, first); err != nil {
+		return err // A disk that hangs may still write to the buffer, so it is not used again.
+	}
+	defer sharedBuffers.Put(buffer)
+	for _, r := range ranges {
+		if err := v.checkKept(r.Offset, r.End()); err != nil {
+			return err
+		}
+		p = p[copy(p, whole[r.Offset-first:][:r.Length]):]
+	}
+	return nil
+}
