@@ -26,7 +26,7 @@ type Image interface {
 
 const (
 	imageClients = 64   // Further connections are closed at once.
-	imageWorkers = 4    // So many requests of one client are under way, each with a buffer of its own.
+	imageWorkers = 32   // So many requests of one client are under way, each with a buffer of its own.
 	mostExtents  = 1024 // A client asks again for what a reply leaves out.
 )
 
