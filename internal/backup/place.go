@@ -88,6 +88,7 @@ type Reader interface {
 	Attachments() (map[string][]byte, error)
 	Check(context.Context, folder.Progress) error
 	Read(ctx context.Context, volume int, take func(*block.Batch) error) error
+	Extent(ctx context.Context, volume int, run block.Run) (block.Run, error)
 	ReadRange(ctx context.Context, volume int, run block.Run, take func(*block.Batch) error) error
 	Close() error
 }

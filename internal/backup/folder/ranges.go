@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"syscall"
 
 	"github.com/urbd/urbd/internal/backup/block"
@@ -11,30 +12,68 @@ import (
 
 // This file reads a state in any order.
 
+var rangeBuffers = sync.Pool{New: func() any { return new([block.PerBatch * block.Size]byte) }}
+
 // ReadRange is Read for the blocks of a run. The first call for a volume holds all its stored hashes against the state's sum,
 // which reads a 128th of the volume's size. So a block that a layer has lost does not pass for zeroes or for older data.
 func (r *Reader) ReadRange(ctx context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
+	buffer := rangeBuffers.Get().(*[block.PerBatch * block.Size]byte)
+	defer rangeBuffers.Put(buffer)
+	g := &gatherer{data: buffer[:], take: take, next: run.First}
+	return r.withChain(ctx, volume, run, func(layers chain) error {
+		g.batch = block.Batch{}
+		if err := layers.walk(g.next, run.End(), g.add); err != nil {
+			return err
+		}
+		return g.flush()
+	})
+}
+
+// Extent returns the first part of a run that is all zeroes, or that may hold data. Short holes count as data, because a
+// question for each would cost more than their zeroes.
+func (r *Reader) Extent(ctx context.Context, volume int, run block.Run) (part block.Run, err error) {
+	const shortestHole = block.PerBatch
+	errFound := errors.New("the extent has ended")
+	err = r.withChain(ctx, volume, run, func(layers chain) error {
+		part = block.Run{First: run.First, Count: run.Count, IsZero: true}
+		return layers.walk(run.First, run.End(), func(p piece) error {
+			switch {
+			case p.IsZero:
+			case part.IsZero && p.First > run.First:
+				part.Count = p.First - run.First
+				return errFound
+			case !part.IsZero && p.First-part.End() >= shortestHole:
+				return errFound
+			default:
+				part.Count, part.IsZero = p.End()-run.First, false
+			}
+			return nil
+		})
+	})
+	if errors.Is(err, errFound) {
+		return part, nil
+	}
+	return part, err
+}
+
+// withChain calls do with the layers of a volume that has the blocks of a run. It may do so twice.
+func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do func(chain) error) error {
 	v := r.state.Volume(volume)
 	if v == nil || run.First < 0 || run.Count <= 0 || run.Count > block.Count(v.Size)-run.First {
 		return fmt.Errorf("the state %s has no such blocks of volume %d", r.state.Name(), volume)
 	}
-	g := &gatherer{data: make([]byte, min(run.Count, block.PerBatch)*block.Size), take: take, next: run.First}
-	gather := func() error {
+	try := func() error {
 		layers, err := r.checkedChain(ctx, v)
-		if err == nil {
-			err = layers.walk(g.next, run.End(), g.add)
-		}
 		if err != nil {
 			return err
 		}
-		return g.flush()
+		return do(layers)
 	}
-	err := gather()
+	err := try()
 	if errors.Is(err, syscall.ESTALE) { // As in Read.
 		r.chains[volume].close()
 		delete(r.chains, volume)
-		g.batch = block.Batch{}
-		err = gather()
+		err = try()
 	}
 	if errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)

@@ -62,7 +62,7 @@ type call struct {
 	Known string       `json:"known,omitempty"`
 	Order folder.Order `json:"order,omitzero"`
 
-	Run block.Run `json:"run,omitzero"` // It is for ReadRange, which a receiver of 0.4 refuses.
+	Run block.Run `json:"run,omitzero"` // It is for ReadRange and Extent, which a receiver of 0.4 refuses.
 }
 
 // maxCall bounds the JSON of a call, which takes many times its length when it is decoded.

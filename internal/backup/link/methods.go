@@ -152,6 +152,17 @@ func (c *Client) Read(_ context.Context, volume int, take func(*block.Batch) err
 	return c.call(call{Method: "Read", Volume: volume}, waiter{take: take}, nil)
 }
 
+// Extent is that of folder.Reader.
+func (c *Client) Extent(_ context.Context, volume int, run block.Run) (part block.Run, err error) {
+	if err := c.call(call{Method: "Extent", Volume: volume, Run: run}, waiter{}, &part); err != nil {
+		return part, err
+	}
+	if part.First != run.First || part.Count <= 0 || part.Count > run.Count {
+		return part, malformed("%d blocks from block %d on are no part of those that were asked for", part.Count, part.First)
+	}
+	return part, nil
+}
+
 // ReadRange is that of folder.Reader.
 func (c *Client) ReadRange(_ context.Context, volume int, run block.Run, take func(*block.Batch) error) error {
 	return c.call(call{Method: "ReadRange", Volume: volume, Run: run}, waiter{take: take}, nil)

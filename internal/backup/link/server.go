@@ -214,6 +214,8 @@ func (s *server) read(ctx context.Context, c call) (any, error) {
 		return s.reader.Attachments()
 	case "Check":
 		return nil, s.reader.Check(ctx, s.progress)
+	case "Extent":
+		return s.reader.Extent(ctx, c.Volume, c.Run)
 	case "ReadRange":
 		return nil, s.reader.ReadRange(ctx, c.Volume, c.Run, func(b *block.Batch) error { return s.out.send(kindBlocks, s.packer.pack(b)) })
 	case "Read":

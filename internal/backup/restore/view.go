@@ -58,7 +58,34 @@ func (v storedVolume) Lineage() view.Lineage { return v.stored.Lineage }
 func (v storedVolume) Release(int64)         {}
 
 func (v storedVolume) Extent(offset, limit int64) (length int64, isHole bool, err error) {
-	return min(limit, v.Size()-offset), false, nil
+	end := offset + min(limit, v.Size()-offset)
+	if offset < 0 || end <= offset {
+		return 0, false, io.EOF
+	}
+	var part block.Run
+	err = v.of.ask(func() (err error) {
+		part, err = v.of.from.Extent(v.of.ctx, v.Number(), blocksOf(offset, end))
+		return err
+	})
+	return min(part.End()*block.Size, end) - offset, part.IsZero, err
+}
+
+func blocksOf(offset, end int64) block.Run {
+	return block.Run{First: offset / block.Size, Count: block.Count(end) - offset/block.Size}
+}
+
+// ask makes a call to the reader. The first one that fails breaks the view.
+func (s *stateView) ask(call func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
+		return s.err
+	}
+	if err := call(); err != nil {
+		s.err = fmt.Errorf("%w: %w", view.ErrBroken, err)
+		close(s.broken)
+	}
+	return s.err
 }
 
 func (v storedVolume) Changes() (_ iter.Seq[view.Range], isKnown bool) {
@@ -70,14 +97,12 @@ func (v storedVolume) ReadAt(p []byte, offset int64) (int, error) {
 	if offset < 0 || end > v.Size() {
 		return 0, io.ErrUnexpectedEOF
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err != nil || len(p) == 0 {
-		return 0, s.err
+	if len(p) == 0 {
+		return 0, s.Err()
 	}
 	clear(p)
-	wanted := block.Run{First: offset / block.Size, Count: block.Count(end) - offset/block.Size}
-	err := s.from.ReadRange(s.ctx, v.Number(), wanted, func(b *block.Batch) error {
+	wanted := blocksOf(offset, end)
+	take := func(b *block.Batch) error {
 		if err := block.CheckRuns(b.Runs, wanted.First, wanted.End()); err != nil { // They may come from another machine.
 			return fmt.Errorf("the blocks of volume %d are out of place: %w", v.Number(), err)
 		}
@@ -87,11 +112,9 @@ func (v storedVolume) ReadAt(p []byte, offset int64) (int, error) {
 			}
 			return nil
 		})
-	})
-	if err != nil {
-		s.err = fmt.Errorf("%w: %w", view.ErrBroken, err)
-		close(s.broken)
-		return 0, s.err
+	}
+	if err := s.ask(func() error { return s.from.ReadRange(s.ctx, v.Number(), wanted, take) }); err != nil {
+		return 0, err
 	}
 	return len(p), nil
 }
