@@ -21,7 +21,7 @@ const (
 	exitVerifyIncomplete = 2
 )
 
-// A verify is asked for its progress at growing intervals, so that a short one is answered at once.
+// A verify is asked for its progress at growing intervals, so that its end is noticed within a twentieth of its time.
 const (
 	firstVerifyPause   = 20 * time.Millisecond
 	longestVerifyPause = time.Second
@@ -94,7 +94,7 @@ func (a *app) awaitVerifies(name string, calls []*call) (*control.Resource, erro
 	}
 	progress := terminal.NewLine(a.stderr)
 	defer progress.Set("")
-	for pause := firstVerifyPause; ; pause = min(2*pause, longestVerifyPause) {
+	for began := time.Now(); ; {
 		running, err := client.ExamineNamed(name)
 		if err != nil {
 			return nil, err
@@ -113,7 +113,7 @@ func (a *app) awaitVerifies(name string, calls []*call) (*control.Resource, erro
 			return r, nil
 		}
 		progress.Set(fmt.Sprintf("The verify of %s has %s to go.", name, prose.Sectors(left)))
-		time.Sleep(pause)
+		time.Sleep(min(max(time.Since(began)/20, firstVerifyPause), longestVerifyPause))
 	}
 }
 
