@@ -27,7 +27,7 @@ const (
 
 // full returns a pair with the same random data on both disks. Its first node is Primary.
 func full(b *testing.B) *native.Cluster {
-	c := native.New(b, native.Options{DiskMB: benchMiB + 1, Dual: true})
+	c := native.New(b, native.Options{DiskMB: benchMiB + 1, Dual: true, Net: "verify-alg sha256;"})
 	data := make([]byte, 8*mib)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // It never fails.
 	for _, n := range c.Nodes {
@@ -88,20 +88,29 @@ func percentile(times []time.Duration, percent int) time.Duration {
 
 // BenchmarkScrubFull is a scrub of two full disks beside plain tools that read and hash the same disks.
 func BenchmarkScrubFull(b *testing.B) {
+	besideTools(b, "scrub", func(n *native.Node) { scrub(b, n, r0, 0) })
+}
+
+// BenchmarkVerifyFull is the same for a verify.
+func BenchmarkVerifyFull(b *testing.B) {
+	besideTools(b, "verify", func(n *native.Node) { n.RunFor(10*time.Minute, "urbdadm", "verify", "--wait", r0) })
+}
+
+func besideTools(b *testing.B, verb string, compare func(*native.Node)) {
 	c := full(b)
 	var tools, scrubs []time.Duration
 	var toolsCPU time.Duration
 	before := cpu(b, c)
 	for range rounds {
 		tools = append(tools, timeOf(func() { toolsCPU += readAndHash(b, c) }))
-		scrubs = append(scrubs, timeOf(func() { scrub(b, c.Nodes[0], r0, 0) }))
+		scrubs = append(scrubs, timeOf(func() { compare(c.Nodes[0]) }))
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(benchMiB/percentile(tools, 50).Seconds(), "MiB/s-tools")
-	b.ReportMetric(benchMiB/percentile(scrubs, 50).Seconds(), "MiB/s-scrub")
+	b.ReportMetric(benchMiB/percentile(scrubs, 50).Seconds(), "MiB/s-"+verb)
 	b.ReportMetric(percentile(tools, 50).Seconds()/percentile(scrubs, 50).Seconds(), "of-tools")
 	b.ReportMetric(toolsCPU.Seconds()/rounds, "cpu-s-tools")
-	b.ReportMetric((cpu(b, c)-before).Seconds()/rounds, "cpu-s-scrub")
+	b.ReportMetric((cpu(b, c)-before).Seconds()/rounds, "cpu-s-"+verb)
 }
 
 // BenchmarkScrubEmpty is a scrub of a thin volume of 1 TiB that has no data.

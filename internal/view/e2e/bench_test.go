@@ -13,6 +13,7 @@ import (
 
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/test/native"
+	"github.com/urbd/urbd/scripts/test/native/fault"
 )
 
 // Each benchmark measures a fixed amount of work, so run them with -benchtime 1x.
@@ -67,7 +68,7 @@ func after(d time.Duration) func() bool {
 }
 
 // BenchmarkViewBesideWrites is the rate of random writes on the Primary during a first backup of the Secondary, as a share
-// of their rate before and after it. Its first second is the worst, because nearly every write has to be kept then.
+// of their rate before and after it.
 func BenchmarkViewBesideWrites(b *testing.B) {
 	const mibs, rounds = 1024, 3
 	c := native.New(b, native.Options{DiskMB: mibs + 1, Dual: true})
@@ -98,4 +99,37 @@ func BenchmarkViewBesideWrites(b *testing.B) {
 		b.ReportMetric(median(first), fmt.Sprintf("share-at-first-QD%d", depth))
 		b.ReportMetric(median(seconds), fmt.Sprintf("s-QD%d", depth))
 	}
+}
+
+// BenchmarkViewOnASlowDisk has backups share a disk with one writer. The disk takes 20 ms for a request, one at a time.
+func BenchmarkViewOnASlowDisk(b *testing.B) {
+	const mibs = 128
+	slow := lab.Profile{Name: "slow", Disk: fault.Speed{Access: 20 * time.Millisecond, MBps: 125, Depth: 1}}
+	c := native.New(b, native.Options{DiskMB: mibs + 1, Dual: true, Profile: slow.Instant()})
+	volume, folder := promote(b, c, 0), b.TempDir()
+	for at := int64(0); at < mibs*mib; at += mib {
+		check(b, volume.Do(native.Write, 0, at, filled(1, mib)))
+	}
+	c.Play(slow)
+	alone := randomWrites(b, volume, 1, after(4*time.Second))
+	backup, began := startBackup(b, c.Nodes[1], folder), time.Now()
+	beside := randomWrites(b, volume, 1, func() bool { return !backup.Running() })
+	backup.Done(patience)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(beside/alone, "share-beside-first")
+	b.ReportMetric(time.Since(began).Seconds(), "s-first")
+
+	// A light writer takes a sixth of the disk. The backup keeps up if it takes less time than its changes took to come.
+	writeLightly := func(isOver func() bool) {
+		for ; !isOver(); time.Sleep(100 * time.Millisecond) {
+			check(b, volume.Do(native.Write, 0, rand.N(volume.Size/block)*block, filled(2, block)))
+		}
+	}
+	c.Nodes[1].Run("urbdadm", "backup", r0, folder)
+	const period = 20 * time.Second
+	writeLightly(after(period))
+	backup, began = c.Nodes[1].Start("backup", "urbdadm", "backup", r0, folder), time.Now()
+	writeLightly(func() bool { return !backup.Running() })
+	backup.Done(patience)
+	b.ReportMetric(period.Seconds()/time.Since(began).Seconds(), "read-per-changed")
 }
