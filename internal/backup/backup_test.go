@@ -348,7 +348,7 @@ func TestFewRoundTrips(t *testing.T) {
 		}
 	}
 	n.backUp(t, p)
-	if count := <-trips; count > 32 {
+	if count := <-trips; count > 32+2 { // The second pass makes two calls.
 		t.Errorf("the comparison of 64 batches has taken %d round trips", count)
 	}
 }
