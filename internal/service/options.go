@@ -4,31 +4,31 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
 
 // This file reads the parts of a service as the command line has them.
 
-var resourceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+var resourceName = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 // CheckName refuses a resource whose name cannot be a part of the name of a unit.
 func CheckName(resource string) error {
-	if !resourceName.MatchString(resource) {
+	if !resourceName().MatchString(resource) {
 		return fmt.Errorf("systemd cannot name a unit after %q. Give the resource a name of letters, digits, '_', '.' and '-'", resource)
 	}
 	return nil
 }
 
-var mountWord = regexp.MustCompile(`(?s)^(?:([0-9]{1,5}):)?(/.*?)(?::([^:/]*))?$`)
+var mountWord = pattern.Lazy(`(?s)^(?:([0-9]{1,5}):)?(/.*?)(?::([^:/]*))?$`)
 
 // AddMount adds [VOLUME:]DIR[:OPTIONS] to a service. Without a number it takes the first of volumes that has no mount yet.
 func AddMount(s *servicefile.Service, word string, volumes []uint32) error {
-	parts := mountWord.FindStringSubmatch(word)
+	parts := mountWord().FindStringSubmatch(word)
 	if parts == nil {
 		return fmt.Errorf("%q is no full path: give one such as /srv/db, 1:/srv/log or /srv/db:noatime", word)
 	}
@@ -58,11 +58,11 @@ func AddAddress(s *servicefile.Service, word string) error {
 	return nil
 }
 
-var unitSuffix = regexp.MustCompile(`\.(service|target|socket|timer|path|mount|automount|swap|device|slice|scope)$`)
+var unitSuffix = pattern.Lazy(`\.(service|target|socket|timer|path|mount|automount|swap|device|slice|scope)$`)
 
 // AddUnit adds a unit to a service. A name without a suffix is that of a service, as it is for systemctl.
 func AddUnit(s *servicefile.Service, name string) {
-	if !unitSuffix.MatchString(name) {
+	if !unitSuffix().MatchString(name) {
 		name += ".service"
 	}
 	s.Units = append(s.Units, name)

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 )
@@ -45,7 +45,7 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 	return set, err
 }
 
-var pullingLine = regexp.MustCompile(`(?m)^(?:Wants|Requires|BindsTo|Upholds)\s*=(.*)$`)
+var pullingLine = pattern.Lazy(`(?m)^(?:Wants|Requires|BindsTo|Upholds)\s*=(.*)$`)
 
 // pullsInFiles returns, for each unit, the services whose files in some folders seem to want it.
 func pullsInFiles(dirs []string) map[string][]string {
@@ -56,7 +56,7 @@ func pullsInFiles(dirs []string) map[string][]string {
 		for _, path := range slices.Concat(own, dropIns) {
 			unit, _, _ := strings.Cut(strings.TrimPrefix(path, dir+"/"), ".d/")
 			text, _ := unitFile.ReadBytes(path) // systemd cannot read it either.
-			for _, line := range pullingLine.FindAllStringSubmatch(string(text), -1) {
+			for _, line := range pullingLine().FindAllStringSubmatch(string(text), -1) {
 				for name := range strings.FieldsSeq(line[1]) {
 					by[name] = append(by[name], unit)
 				}
@@ -99,7 +99,7 @@ func readUnit(ctx context.Context, conn *dbus.Conn, resource string, u *members.
 	u.IsSpecial = slices.Contains(p.list("Documentation"), "man:systemd.special(7)")
 	u.Unfenceable = whyUnfenceable(resource, p)
 	for _, path := range p.list("DropInPaths") {
-		if other := dropInPattern.FindStringSubmatch(filepath.Base(path)); other != nil && other[1] != resource {
+		if other := dropInPattern().FindStringSubmatch(filepath.Base(path)); other != nil && other[1] != resource {
 			u.OtherService = other[1]
 		}
 	}
@@ -116,7 +116,7 @@ func readUnit(ctx context.Context, conn *dbus.Conn, resource string, u *members.
 }
 
 // resetOfConditions matches a line that makes systemd forget all conditions of the files that it has read before.
-var resetOfConditions = regexp.MustCompile(`(?m)^\s*Condition\w+\s*=[ \t\r]*$`)
+var resetOfConditions = pattern.Lazy(`(?m)^\s*Condition\w+\s*=[ \t\r]*$`)
 
 func whyUnfenceable(resource string, p properties) string {
 	if p["Transient"] == true {
@@ -129,7 +129,7 @@ func whyUnfenceable(resource string, p properties) string {
 		if filepath.Base(path) <= dropInName(resource) {
 			continue
 		}
-		if text, _ := unitFile.ReadBytes(path); resetOfConditions.Match(text) {
+		if text, _ := unitFile.ReadBytes(path); resetOfConditions().Match(text) {
 			return "has its conditions reset by " + path + ", so it could start on any node. Rename that file to override.conf"
 		}
 	}

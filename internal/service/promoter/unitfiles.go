@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/unit"
 
 	"github.com/urbd/urbd/internal/atomicfile"
+	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/internal/stored"
@@ -47,7 +47,7 @@ func heading(resource string) string {
 
 func dropInName(resource string) string { return "urbd-service-" + resource + ".conf" }
 
-var dropInPattern = regexp.MustCompile(`^urbd-service-(.+)\.conf$`)
+var dropInPattern = pattern.Lazy(`^urbd-service-(.+)\.conf$`)
 
 // unitFiles returns the texts of systemd's files for a service and some members, by their paths. s may be nil. Release
 // 0.4 runs a service only if the files of its mounts and named units are exactly these.

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/urbd/urbd/internal/folders"
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // A Service is what runs on the Primary of a resource. Its parts start in the order of the fields, and stop in reverse.
@@ -85,9 +85,9 @@ func (s Service) InMode(m Mode) *Service {
 }
 
 var (
-	unitName      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|target|socket|timer|path)$`)
-	interfaceName = regexp.MustCompile(`^[!-.0-9;-~]{1,15}$`)
-	mountOptions  = regexp.MustCompile(`^[A-Za-z0-9_=,.:/+-]*$`)
+	unitName      = pattern.Lazy(`^[A-Za-z0-9_][A-Za-z0-9:_.\\-]*(@[A-Za-z0-9:_.\\-]+)?\.(service|target|socket|timer|path)$`)
+	interfaceName = pattern.Lazy(`^[!-.0-9;-~]{1,15}$`)
+	mountOptions  = pattern.Lazy(`^[A-Za-z0-9_=,.:/+-]*$`)
 )
 
 // systemDirs would take the node down if a volume were mounted on them.
@@ -119,7 +119,7 @@ func (s *Service) Check() error {
 		switch ip := a.Prefix.Addr(); {
 		case !ip.IsGlobalUnicast() || ip.Is4In6() || a.Prefix.Bits() < 1:
 			return fmt.Errorf("%v cannot be the address of a service: give one such as 192.0.2.10/24", a.Prefix)
-		case a.Interface != "" && !interfaceName.MatchString(a.Interface):
+		case a.Interface != "" && !interfaceName().MatchString(a.Interface):
 			return fmt.Errorf("%q is no name of an interface: give one that 'ip link' lists", a.Interface)
 		case slices.ContainsFunc(s.Addresses[:i], func(o Address) bool { return o.Prefix.Addr() == ip }):
 			return fmt.Errorf("%v is named twice: give it once", ip)
@@ -127,7 +127,7 @@ func (s *Service) Check() error {
 	}
 	for i, u := range s.Units {
 		switch {
-		case len(u) > 250 || !unitName.MatchString(u):
+		case len(u) > 250 || !unitName().MatchString(u):
 			return fmt.Errorf("%q is no name of a service, target, socket, timer or path: give one such as nginx or postgresql@15-main", u)
 		case strings.HasPrefix(u, "urbd@") || strings.HasPrefix(u, "urbd-promoter@") || u == "urbd.service":
 			return fmt.Errorf("%s has to run on all nodes: leave it out", u)
@@ -147,7 +147,7 @@ func (m Mount) check() error {
 		return fmt.Errorf("systemd's files cannot hold the path %q: choose one without control characters, and without a space or backslash at its end", m.Dir)
 	case slices.Contains(systemDirs, m.Dir):
 		return fmt.Errorf("the node itself needs %s: choose another folder", m.Dir)
-	case !mountOptions.MatchString(m.Options):
+	case !mountOptions().MatchString(m.Options):
 		return fmt.Errorf("%q are no options of a mount: give some such as noatime,nodev", m.Options)
 	}
 	return nil
