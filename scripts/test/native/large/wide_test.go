@@ -126,7 +126,7 @@ const (
 
 func (s *survey) fullVolume(mibs int) {
 	alpha, beta := s.alpha, s.beta
-	alpha.Sh(fmt.Sprintf("openssl enc -aes-128-ctr -K 0 -iv 0 </dev/zero 2>/dev/null | head -c %dM >/srv/data", mibs))
+	s.time("(openssl makes the data)", alpha, fmt.Sprintf("openssl enc -aes-128-ctr -K 0 -iv 0 </dev/zero 2>/dev/null | head -c %dM >/srv/data", mibs))
 	s.time("init, wait-sync", alpha, "urbdadm init demo "+onThree+"; urbdadm wait-sync demo")
 	s.time("NBD: nbdcopy writes", alpha, "nbdcopy --flush /srv/data "+socketURI)
 	s.time("NBD: nbdcopy reads", alpha, "nbdcopy "+socketURI+" null:")
@@ -142,7 +142,7 @@ func (s *survey) fullVolume(mibs int) {
 	s.time("view --from: nbdcopy reads", beta, `urbdadm view --from /srv/backup -- sh -c 'nbdcopy "$URBD_VIEW" null:'`)
 	s.time("restore to a file", beta, "urbdadm restore /srv/backup /srv/image")
 	s.time("backup through ssh, first", beta, "urbdadm backup demo gamma:/srv/backup")
-	alpha.Sh("urbdadm secondary demo")
+	s.time("move, without a service", alpha, "urbdadm move demo beta")
 	s.time("restore to the resource", beta, "urbdadm restore /srv/backup demo --yes")
 	s.time("apply: a third disk", alpha, "urbdadm apply demo alpha:/dev/sdb beta:/dev/sdb gamma:/dev/sdb; ssh gamma urbdadm wait-sync demo")
 	s.destroy()
