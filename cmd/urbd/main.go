@@ -139,6 +139,8 @@ func main() {
 		exit(scrubTimer(args[1:], os.Stdout))
 	case command == "witness":
 		exit(runWitness(args[1:]))
+	case command == "supervise" && len(args) > 1 && args[1] == "witness": // The image's entry point comes before a user's words.
+		exit(runWitness(args[2:]))
 	case command == "probe":
 		exit(probe(args[1:], os.Stdout, os.Stderr))
 	case command == takeOver, command == "supervise":

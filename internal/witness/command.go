@@ -145,12 +145,15 @@ func (c *Command) actAsOwner() error {
 	if os.Geteuid() != 0 || unix.Stat(string(c.folder), &folder) != nil || folder.Uid == 0 {
 		return nil
 	}
+	if syscall.Setgroups(nil) != nil {
+		return nil // In a container, root may lack the right to become another user.
+	}
 	if err := os.Chdir(string(c.folder)); err != nil {
 		return err
 	}
 	// Under systemd's DynamicUser the owner cannot pass through the folders above.
 	c.folder = "."
-	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(int(folder.Gid)), syscall.Setuid(int(folder.Uid))); err != nil {
+	if err := cmp.Or(syscall.Setgid(int(folder.Gid)), syscall.Setuid(int(folder.Uid))); err != nil {
 		return fmt.Errorf("become user %d, who owns the folder: %w", folder.Uid, err)
 	}
 	return nil

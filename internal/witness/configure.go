@@ -2,10 +2,10 @@ package witness
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/urbd/urbd/internal/ondisk/votes"
 	"github.com/urbd/urbd/internal/witness/link"
@@ -49,8 +49,9 @@ func (v *voter) serversNamedWithout(node uint8) (servers uint32) {
 	return servers
 }
 
-// configure has the core follow a description and the registration. before has the volumes of the last registration.
-func (v *voter) configure(said *link.Resource, servers uint32, before []uint16) {
+// configure has the core follow a description and the registration.
+func (v *voter) configure(said *link.Resource, servers uint32) {
+	isNew := len(v.peers) == 0
 	if options := optionsOf(said); options != v.options {
 		v.options = options
 		v.command(replication.Command{Kind: replication.CmdResOpts, Res: &options}, nil)
@@ -72,10 +73,13 @@ func (v *voter) configure(said *link.Resource, servers uint32, before []uint16) 
 		d.said = now
 		v.tellOfClients(d, changed&said.Servers)
 	}
-	for _, number := range before {
-		if !slices.Contains(wanted, number) {
-			v.removeVolume(number)
+	for number, d := range v.volumes {
+		if !slices.Contains(wanted, number) && !d.isLeaving {
+			v.removeVolume(number, d)
 		}
+	}
+	if isNew {
+		v.sweepVotes()
 	}
 }
 
@@ -119,8 +123,12 @@ func (v *voter) addVolume(number uint16) {
 		return
 	}
 	file := v.r.voteFile(number)
-	vote, err := votes.Load(file)
-	sightings, err2 := votes.LoadSightings(votes.SightingsFile(file))
+	var vote, sightings []byte
+	var err, err2 error
+	v.r.site.useDisk(func() {
+		vote, err = votes.Load(file)
+		sightings, err2 = votes.LoadSightings(votes.SightingsFile(file))
+	})
 	if err := errors.Join(err, err2); err != nil {
 		v.r.log.Warn().Err(err).Uint16("volume", number).Msg("a stored vote cannot be used. The witness votes again when both servers have admitted it")
 	}
@@ -128,37 +136,31 @@ func (v *voter) addVolume(number uint16) {
 	v.command(replication.Command{Kind: replication.CmdNewVolume, Vol: int(number), Client: true, Vote: vote, Sightings: sightings}, nil)
 }
 
-// removeVolume removes a volume that no server has, with its vote.
-func (v *voter) removeVolume(number uint16) {
-	d := v.volumes[number]
-	if d == nil {
-		v.removeVote(number)
-		return
-	}
-	if d.isLeaving {
-		return
-	}
+// removeVolume removes a volume that no server has, with its vote. If the core refuses, the next description tries again.
+func (v *voter) removeVolume(number uint16, d *volume) {
 	d.isLeaving = true
 	v.command(replication.Command{Kind: replication.CmdDelVolume, Vol: int(number)}, func(reply replication.Reply) {
 		if d.isLeaving = false; !reply.Code.OK() {
 			return
 		}
 		delete(v.volumes, number)
-		v.removeVote(number)
 		if slices.Contains(v.r.stored.volumes(), number) { // It has come back meanwhile.
 			v.addVolume(number)
 			v.volumes[number].said = d.said
 			v.tellOfClients(v.volumes[number], d.said.Clients)
 		}
+		v.sweepVotes()
 	})
 }
 
-func (v *voter) removeVote(number uint16) {
-	vote := v.r.voteFile(number)
-	files, _ := os.ReadDir(filepath.Dir(vote)) // A file that stays goes with its resource.
+// sweepVotes deletes the files of the volumes that the core does not have.
+func (v *voter) sweepVotes() {
+	dir := filepath.Dir(v.r.voteFile(0))
+	files, _ := os.ReadDir(dir) // A file that stays goes with its resource.
 	for _, file := range files {
-		if strings.HasPrefix(file.Name()+".", filepath.Base(vote)+".") {
-			_ = os.Remove(filepath.Join(filepath.Dir(vote), file.Name()))
+		var node, number uint16
+		if _, err := fmt.Sscanf(file.Name(), "%d.%d", &node, &number); err == nil && v.volumes[number] == nil {
+			_ = os.Remove(filepath.Join(dir, file.Name()))
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (r *resource) load() {
 		r.log.Warn().Err(err).Msg("a registration cannot be read")
 	}
 	r.adopt(found)
-	r.weight = weightOf(&found, 0)
+	r.weight = r.weightOf(&found, 0)
 }
 
 func (r *resource) adopt(stored registration) {
@@ -83,9 +83,17 @@ func (r *resource) publish() {
 	r.outlook.Store(&seen)
 }
 
-// weightOf counts each volume once for every two servers.
-func weightOf(r *registration, servers uint32) int {
-	return max(1, len(r.volumes())) * max(1, (max(bits.OnesCount32(servers), len(r.Servers))+1)/2)
+// weightOf counts each volume once for every two servers. A volume that the core has yet to remove counts too.
+func (r *resource) weightOf(next *registration, servers uint32) int {
+	volumes := next.volumes()
+	if r.voter != nil {
+		for number, d := range r.voter.volumes {
+			if d.isLeaving && !slices.Contains(volumes, number) {
+				volumes = append(volumes, number)
+			}
+		}
+	}
+	return max(1, len(volumes)) * max(1, (max(bits.OnesCount32(servers), len(next.Servers))+1)/2)
 }
 
 // do runs f under the lock, and then carries out what the core wants. A site's packets reach the core, so a panic ends
@@ -186,7 +194,6 @@ func (r *resource) follow(c *session, said *link.Resource) error {
 	maps.Copy(next.Servers, r.stored.Servers)
 	maps.DeleteFunc(next.Servers, func(node uint8, _ server) bool { return servers&(1<<node) == 0 })
 	next.Servers[c.id.Node] = serverOf(c, said)
-	before := r.stored.volumes()
 	if err := r.store(next, servers); err != nil {
 		return err
 	}
@@ -194,7 +201,7 @@ func (r *resource) follow(c *session, said *link.Resource) error {
 	if r.voter == nil {
 		r.voter = newVoter(r, said)
 	}
-	r.voter.configure(said, servers, before)
+	r.voter.configure(said, servers)
 	return nil
 }
 
@@ -210,16 +217,14 @@ func serverOf(c *session, said *link.Resource) (s server) {
 
 // store writes a registration if it is new, and if the site has room for it.
 func (r *resource) store(next registration, servers uint32) error {
-	more := weightOf(&next, servers) - r.weight
+	more := r.weightOf(&next, servers) - r.weight
 	if !r.site.reserve(more) {
 		return link.ErrFull
 	}
 	old, _ := registrationFile.Encode(r.stored) // Whatever was read or written can be encoded.
 	text, err := registrationFile.Encode(next)
 	if err == nil && !bytes.Equal(text, old) {
-		r.site.stores <- struct{}{}
-		err = registrationFile.WriteBytes(r.path(), text)
-		<-r.site.stores
+		r.site.useDisk(func() { err = registrationFile.WriteBytes(r.path(), text) })
 	}
 	if err != nil && (more > 0 || !slices.Equal(next.volumes(), r.stored.volumes())) { // A full disk still takes the votes that it has.
 		r.site.reserve(-more)

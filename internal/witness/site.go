@@ -21,7 +21,7 @@ type site struct {
 	number link.Number
 	token  link.Token
 	log    zerolog.Logger
-	stores chan struct{} // Has an entry for each vote that is being stored.
+	stores chan struct{} // It has an element for each file that is being read or written.
 
 	mu        sync.Mutex // A resource's lock is taken first.
 	resources map[link.Number]*resource
@@ -127,11 +127,25 @@ func (s *site) pay(packets int) {
 	}
 }
 
+// isInDebt reports whether pay would wait. Callers must not wait, because nothing bounds their number.
+func (s *site) isInDebt() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Until(s.busyUntil) > packetBurst
+}
+
+// useDisk runs f when the site has a turn at the disk. Each call may hold a thread.
+func (s *site) useDisk(f func()) {
+	s.stores <- struct{}{}
+	defer func() { <-s.stores }()
+	f()
+}
+
 // serve does what a caller wishes who has proved its key. It calls linked if the caller has got a link, which it then
 // serves until its end.
 func (s *site) serve(c *session, linked func()) {
 	var hello link.Hello
-	if link.ReadMessage(c.secure, &hello) != nil {
+	if link.ReadMessage(c.secure, &hello) != nil || s.isInDebt() {
 		return
 	}
 	s.pay(messageCost)

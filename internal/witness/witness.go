@@ -41,8 +41,8 @@ type Witness struct {
 	life context.Context
 	end  context.CancelFunc
 
-	reloading sync.Mutex
-	loaded    fs.FileInfo // Of the file of the sites, when it was last read.
+	reloading chan struct{} // It holds an element while the sites are read.
+	loaded    fs.FileInfo   // Of the file of the sites, when it was last read.
 
 	mu    sync.Mutex
 	sites map[link.Number]*site
@@ -57,7 +57,7 @@ func Open(c Config) (*Witness, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	w := &Witness{Config: c, lock: lock, sites: map[link.Number]*site{}, lobby: lobby{seats: lobbySeats(), parties: map[partyKey]*party{}},
+	w := &Witness{Config: c, lock: lock, reloading: make(chan struct{}, 1), sites: map[link.Number]*site{}, lobby: lobby{seats: lobbySeats(), parties: map[partyKey]*party{}},
 		strayLog: c.Log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})}
 	w.life, w.end = context.WithCancel(context.Background())
 	if err := w.reload(); err != nil {
@@ -130,8 +130,12 @@ func (w *Witness) reloadOrComplain() {
 
 // reload reads the file of the sites if that has changed.
 func (w *Witness) reload() error {
-	w.reloading.Lock()
-	defer w.reloading.Unlock()
+	select {
+	case w.reloading <- struct{}{}:
+		defer func() { <-w.reloading }()
+	case <-time.After(time.Second): // Strangers get here, and must not pile up behind a slow disk.
+		return nil
+	}
 	info, _ := os.Stat(w.Folder.sitesPath()) // Reading the file reports the error.
 	if old := w.loaded; info != nil && old != nil && os.SameFile(info, old) && info.ModTime().Equal(old.ModTime()) && info.Size() == old.Size() {
 		return nil

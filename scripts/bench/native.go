@@ -48,7 +48,7 @@ func natively(ctx context.Context, o options) error {
 
 // largeNatively runs the benchmarks of large volumes, resyncs, scrubs, dead nodes and many resources. What follows
 // "large/" in -run chooses among Attach, RandomWrites/memory, RandomWrites/disk, NewVolume, Idle, SlowDisk,
-// BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault and Many.
+// BesideWrites, Backup, View, Scrub, DeadNode, FailOver, FarCopy, SingleFault, Many and Witness.
 func largeNatively(ctx context.Context, o options) error {
 	which := cmp.Or(strings.TrimPrefix(o.run, large+"/"), ".")
 	test := func(pkg string, args ...string) *exec.Cmd {
@@ -74,6 +74,9 @@ func largeNatively(ctx context.Context, o options) error {
 	}
 	if which == "." || which == "SingleFault" {
 		steps = append(steps, bench("scripts/test/native/cluster", "SingleFault"))
+	}
+	if which == "." || which == "Witness" {
+		steps = append(steps, bench("internal/witness/e2e", "FailOver"), bench("scripts/test/native/many", "Witness"))
 	}
 	if which == "." || which == "Many" {
 		many := test("scripts/test/native/many", "-run=^TestMany$")

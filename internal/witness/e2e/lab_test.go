@@ -21,15 +21,14 @@ func TestMain(m *testing.M) { native.Main(m) }
 
 const (
 	r0     = native.Resource
-	farIP  = "10.77.0.200"
 	nobody = 65534
 )
 
-// A pair is alpha and beta with a witness outside of both, which runs without root. The tests write its configuration.
+// A pair is alpha and beta with a witness on far, which runs without root. The tests write its configuration.
 type pair struct {
 	*native.Cluster
-	t           testing.TB
-	alpha, beta *native.Node
+	t                testing.TB
+	alpha, beta, far *native.Node
 
 	folder  string
 	witness *lab.Proc
@@ -38,14 +37,17 @@ type pair struct {
 }
 
 func newPair(t testing.TB, o native.Options) *pair {
-	o.Down, o.DiskMB, o.Diskless = true, 16, []string{"witness"}
+	o.Down, o.DiskMB = true, 16
+	o.Nodes, o.Diskless = []string{"alpha", "beta", "far"}, []string{"far", "witness"}
 	p := &pair{Cluster: native.New(t, o), t: t}
+	p.far, p.Nodes = p.Nodes[2], p.Nodes[:2]
+	p.far.Kill() // It needs no daemon.
 	p.alpha, p.beta = p.Nodes[0], p.Nodes[1]
 	var err error
-	if p.folder, err = os.MkdirTemp("/run", "witness"); err != nil {
+	if p.folder, err = os.MkdirTemp("/var/lib/urbd-cell", "witness"); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.Chown(p.folder, nobody, nobody), p.AddAddress(farIP)); err != nil {
+	if err := os.Chown(p.folder, nobody, nobody); err != nil {
 		t.Fatal(err)
 	}
 	p.startWitness()
@@ -58,12 +60,12 @@ func newPair(t testing.TB, o native.Options) *pair {
 		t.Fatal(err)
 	}
 	p.keys = token.NewKeys(0, 1)
-	p.Configure(p.withWitness(farIP, 1))
+	p.Configure(p.withWitness(p.far.Addr, 1))
 	return p
 }
 
 func (p *pair) startWitness() {
-	p.witness = p.StartRoot("witness", "urbd", "witness", "--state", p.folder)
+	p.witness = p.far.Start("witness", "urbd", "witness", "--state", p.folder)
 	p.starts++
 	lab.Eventually(p.t, time.Minute, "the start of the witness", func() error {
 		if log := p.witness.Log(); strings.Count(log, "the witness is ready") < p.starts { // All starts share the log.
@@ -86,7 +88,7 @@ func (p *pair) command(args ...string) string {
 // withWitness returns the change that gives the resource so many volumes, and the witness at an address.
 func (p *pair) withWitness(address string, volumes int) func(*native.Options) {
 	return func(o *native.Options) {
-		o.Volumes = volumes
+		o.Nodes, o.Volumes = o.Nodes[:2], volumes
 		o.More = "options { quorum majority; on-no-quorum suspend-io; }\non witness { node-id 2; address 0.0.0.0:7789;\n"
 		for v := range volumes {
 			o.More += fmt.Sprintf("volume %d { device minor %d; disk none; }\n", v, native.Minor(2, v))

@@ -22,7 +22,7 @@ func TestLifeOfAPair(t *testing.T) {
 	}
 
 	t.Log("a second volume, over the same links")
-	p.Configure(p.withWitness(farIP, 2))
+	p.Configure(p.withWitness(p.far.Addr, 2))
 	p.Each(func(n *native.Node) {
 		n.Run("urbdadm", "create-md", "--force", r0+"/1")
 		n.Run("urbdadm", "adjust", r0)
@@ -52,7 +52,7 @@ func TestLifeOfAPair(t *testing.T) {
 	p.awaitPromise(2)
 
 	t.Log("the second volume goes, with its vote")
-	p.Adjust(p.withWitness(farIP, 1))
+	p.Adjust(p.withWitness(p.far.Addr, 1))
 	p.awaitPromise(1)
 
 	t.Log("another site, whose servers cannot dial")

@@ -40,7 +40,7 @@ const (
 	retryAfterRefusal = 5 * time.Second
 
 	mostAddresses = 4  // Of one name.
-	mostCalls     = 16 // That have proved nothing yet. A further call ends the oldest.
+	mostCalls     = 16 // That have proved nothing yet.
 )
 
 // A dialer collects connections whose other end has proved the key. It says hello on one at a time, because a witness
@@ -125,20 +125,31 @@ func (d *dialer) offer(ctx context.Context, c net.Conn, isCall bool, outcome cha
 	return cmp.Or(err, ctx.Err())
 }
 
+// takeCalls keeps the latest calls. The address that has made most of them loses its oldest, so a stranger ends only his own.
 func (d *dialer) takeCalls(ctx context.Context) {
-	var ends []context.CancelFunc
+	type call struct {
+		from string
+		end  context.CancelFunc
+	}
+	var calls []call
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case c := <-d.Calls:
-			if len(ends) == mostCalls {
-				ends[0]()
-				ends = slices.Delete(ends, 0, 1)
+			from, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // Callers without an address count as one.
+			own, end := context.WithCancel(ctx)
+			if calls = append(calls, call{from, end}); len(calls) > mostCalls {
+				count, most := map[string]int{}, 0
+				for _, k := range calls {
+					count[k.from]++
+					most = max(most, count[k.from])
+				}
+				i := slices.IndexFunc(calls, func(k call) bool { return count[k.from] == most })
+				calls[i].end()
+				calls = slices.Delete(calls, i, i+1)
 			}
-			call, end := context.WithCancel(ctx)
-			ends = append(ends, end)
-			d.tasks.Go(func() { _ = d.offer(call, c, true, make(chan error, 1)) })
+			d.tasks.Go(func() { _ = d.offer(own, c, true, make(chan error, 1)) })
 		}
 	}
 }

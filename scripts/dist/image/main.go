@@ -112,6 +112,8 @@ func imageOf(tree, arch, version string, when time.Time) (v1.Image, error) {
 	return mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: when}, CreatedBy: "make image"}})
 }
 
+const nobody = 65534
+
 // archive returns a tree as a tar file in which nothing depends on who has built it.
 func archive(tree string, when time.Time) ([]byte, error) {
 	var b bytes.Buffer
@@ -129,6 +131,9 @@ func archive(tree string, when time.Time) ([]byte, error) {
 		switch {
 		case info.IsDir():
 			h.Typeflag, h.Name = tar.TypeDir, name+"/"
+			if name == "var/lib/urbd-witness" { // A new volume at this place takes the owner over, and the witness becomes that user.
+				h.Uid, h.Gid = nobody, nobody
+			}
 		case info.Mode()&fs.ModeSymlink != 0:
 			h.Typeflag = tar.TypeSymlink
 			h.Linkname, err = os.Readlink(filepath.Join(tree, name))
