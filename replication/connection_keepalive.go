@@ -163,7 +163,11 @@ func (k *NetConf) hasDefaultTimeouts() bool {
 
 // suspicionTimer pings a peer that is silent although it is needed. It returns when it wants to look again, or 0.
 func (n *Connection) suspicionTimer() int64 {
-	if due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary); due == 0 || n.c.now < due {
+	due := n.session.SuspicionDue(n.c.now, n.ackWaiters > 0, n.role == state.Primary)
+	if due != 0 && n.c.cfg.OnlyVotes {
+		due = session.Unhurried(due, n.pace())
+	}
+	if due == 0 || n.c.now < due {
 		return due
 	}
 	n.ping()

@@ -38,7 +38,11 @@ func (c *Core) newVolume(cmd *Command) {
 func newDevice(c *Core, vol uint16) *Device {
 	d := &Device{c: c, vol: vol, disk: state.Diskless, store: store.None(), genPeer: -1}
 	d.conf = DefaultDiskConf()
-	d.active.Init(1024)
+	if c.cfg.OnlyVotes {
+		d.active.Init(0)
+	} else {
+		d.active.Init(1024)
+	}
 	d.door.init()
 	d.alWait.init()
 	for _, n := range c.connections() {

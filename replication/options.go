@@ -216,6 +216,9 @@ type Config struct {
 	AskOpeners bool
 	// KeepsVotes says that the shell carries out Effects.Votes. Without it no volume has a record.
 	KeepsVotes bool
+	// OnlyVotes says that the node never has data, and is one of hundreds in its process. It keeps no room for requests,
+	// and pings a Primary that is in use less often.
+	OnlyVotes bool
 	// Report makes Effects.States list every state that the resource passes through.
 	Report bool
 

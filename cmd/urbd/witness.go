@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"runtime"
 
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
@@ -16,6 +17,9 @@ func runWitness(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()
 	signal.Ignore(unix.SIGHUP, unix.SIGPIPE) // A witness outlives the terminal, and the reader of its log.
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(1) // A packet is less work than waking a second thread for it.
+	}
 	c := witness.Command{Out: os.Stdout, Err: os.Stderr,
 		NewLog: func(format, level string) (zerolog.Logger, error) {
 			return newLog(options{logFormat: format, logLevel: level}, nil)

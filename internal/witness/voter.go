@@ -43,6 +43,9 @@ type peer struct {
 	pingAt    int64    // When a ping is to go out that the core has handed over early, or 0.
 }
 
+// pingGrid lets the pings of all idle links go out at a few moments, in ns. Each is early by less than the least ping-timeout.
+const pingGrid = 100e6
+
 var epoch = time.Now()
 
 // now is the clock of the cores. It stands still while the machine is suspended, so a promise that the witness has
@@ -54,7 +57,7 @@ func newVoter(r *resource, said *link.Resource) *voter {
 	_, _ = rand.Read(seed[:]) // It never fails.
 	v := &voter{r: r, options: optionsOf(said), peers: map[uint8]*peer{}, volumes: map[uint16]*volume{}, replies: map[uint64]func(replication.Reply){}}
 	v.core = replication.New(replication.Config{Name: said.Name, NodeID: said.Witness, Seed: binary.NativeEndian.Uint64(seed[:]),
-		Options: v.options, Depth: 1, KeepsVotes: true})
+		Options: v.options, Depth: 1, KeepsVotes: true, OnlyVotes: true})
 	v.life, v.end = context.WithCancel(context.Background())
 	v.timer = time.AfterFunc(time.Hour, func() {
 		v.resume(func() {
@@ -187,7 +190,7 @@ func (v *voter) send(o *replication.Outbound) {
 		p.sendHeldPing()
 	}
 	if o.At != 0 {
-		p.pingAt = o.At
+		p.pingAt = max(1, o.At-o.At%pingGrid)
 		return
 	}
 	p.session.send(o.Stream, &o.Packet)
