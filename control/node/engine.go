@@ -65,6 +65,12 @@ func (r *resource) startEngine() error {
 	}
 	r.takeRoleFromNotes(notebook)
 	shown, doubted, first := notebook.Shown(), notebook.DoubtedCaches(), core.Status()
+	if notebook.WasDamaged() {
+		r.log.Error().Str("file", r.notebookFile()).Msg("the notes of the last engine are damaged, so only the journal counts. Check this machine's memory")
+		for _, v := range r.volumeList() {
+			doubted = append(doubted, int(v.number))
+		}
+	}
 	e, err := engine.Start(engine.Config{
 		Name: r.name(), Core: core, Peers: r.peers(), Handlers: (*handlers)(r), Notebook: notebook,
 		Tracer: r.onTransitions, Reported: r.onStatesReported, Died: r.onEngineDied, Refused: r.onRefusedRequest, Digest: bind.Digest, Resize: r.onPeerResize, Knock: r.onKnock,

@@ -136,8 +136,8 @@ func (r *resource) journalWithoutTurn() {
 func (r *resource) removeRecord() {
 	r.journalMu.Lock()
 	defer r.journalMu.Unlock()
-	for _, f := range []string{r.journalFile(), r.notebookFile()} {
-		if err := os.Remove(f); err != nil && !errors.Is(err, os.ErrNotExist) {
+	for _, err := range []error{journal.Remove(r.journalFile()), os.Remove(r.notebookFile())} {
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			r.log.Warn().EmbedObject(failedJournal).Err(err).Msg("journal")
 		}
 	}

@@ -58,6 +58,14 @@ func TestJournal(t *testing.T) {
 	}
 	n.stop()
 	n.restart() // The bad records cause no error the second time.
+
+	n.stop()
+	noError(t, os.WriteFile(res("r.json"), good[:len(good)/2], 0o600))
+	n.start()
+	err = n.Recover(context.Background())
+	if tree := n.Snapshot(); err == nil || len(tree) != 1 || tree[0].Devices[0].Info.DiskState != genl.UpToDate {
+		t.Errorf("from its second copy the resource has become %+v: %v", tree, err)
+	}
 }
 
 // A connection for which an older version accepted the option tls, and ignored it, goes on in clear. Its

@@ -51,6 +51,7 @@ func (n *Node) sweepFiles(records []journal.Record) {
 	keep := map[string]bool{}
 	for _, k := range records {
 		keep[n.runPath("notes", k.Name)] = true
+		keep[journal.Spare(n.runPath("res", k.Name+".json"))] = true
 		for _, v := range k.Volumes {
 			if v.Tag != 0 {
 				keep[n.runPath("dev", fmt.Sprintf("ublkb%d", v.Minor))] = true

@@ -43,7 +43,7 @@ func (r *resource) rename(to string) error {
 	}
 	err := journal.Write(r.journalFile(), k)
 	if err == nil {
-		err = os.Rename(r.journalFile(), n.runPath("res", to+".json"))
+		err = journal.Rename(r.journalFile(), n.runPath("res", to+".json"))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(notes))

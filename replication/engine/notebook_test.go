@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"errors"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -203,5 +205,43 @@ func TestNotebookBystander(t *testing.T) {
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// No changed byte alters what the next engine learns of the volumes, and notes without a whole copy are not believed.
+func TestNotebookDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "requests")
+	want := map[int]replication.Shown{3: {UUID: 10, Unseen: 9, Unstable: 2, WroteAlone: true}}
+	n := openNotebook(t, path)
+	n.noteShown(0, 3, want[3])
+	n.noteCache(replication.CacheNote{Vol: 3})
+	whole, seals := slices.Clone(n.mem), len(n.seals.copies)
+	open := func(text []byte) {
+		t.Helper()
+		if err := errors.Join(n.Close(), os.WriteFile(path, text, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		n = openNotebook(t, path)
+	}
+	isRight := func() bool {
+		return maps.Equal(n.Shown(), want) && slices.Equal(n.DoubtedCaches(), []int{3}) && n.WasPrimary() && !n.WasDamaged()
+	}
+	for at := range whole {
+		text := slices.Clone(whole)
+		text[at] ^= 1 << (at % 8)
+		if open(text); !isRight() {
+			t.Fatalf("byte %d: the notes are %v and %v", at, n.Shown(), n.DoubtedCaches())
+		}
+	}
+	if open(whole[:len(whole)-seals]); !isRight() {
+		t.Errorf("the notes of 0.4 are %v and %v", n.Shown(), n.DoubtedCaches())
+	}
+	whole[len(whole)-1]++
+	whole[len(whole)-1-seals/2]++
+	if open(whole); !n.WasDamaged() || n.WasPrimary() {
+		t.Errorf("damaged notes are believed: %v", n.Shown())
+	}
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

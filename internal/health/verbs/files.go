@@ -24,7 +24,7 @@ const filePatience = 2 * time.Second
 
 // The daemon alone knows the keys of these two, so only their checksums are looked at.
 var (
-	journalFile = stored.Kind{Limit: stored.LargeLimit, Next: "After a crash the daemon would not bring the resource back. Run 'urbd upgrade', which has the file written anew"}
+	journalFile = stored.Kind{Limit: stored.LargeLimit, Next: "After a crash the daemon would have only the second copy to go by. Run 'urbd upgrade', which has the file written anew"}
 	scrubFile   = stored.Kind{Next: "Run 'urbdadm scrub' for the resource, which has the file written anew"}
 )
 

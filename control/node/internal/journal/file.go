@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -17,11 +18,48 @@ var recordFile = stored.Kind{Limit: stored.LargeLimit, IsIndented: true, IsPriva
 // memory, and a crash of the machine ends the devices too.
 func Write(file string, k Record) error {
 	k.keepRaw()
-	return recordFile.Write(file, k)
+	text, err := recordFile.Encode(k)
+	if err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	// A spare that is older than the record must never exist. It could make a Primary of a node that has been demoted.
+	if err := removeFile(Spare(file)); err != nil {
+		return err
+	}
+	if err := recordFile.WriteBytes(file, text); err != nil {
+		return err
+	}
+	_ = recordFile.WriteBytes(Spare(file), text) // The record is what counts.
+	return nil
+}
+
+// Spare returns where a record has its second copy, which takes its place if it is damaged. That is among the notebooks,
+// because release 0.4 removes what it does not know there, and so leaves no spare that is out of date.
+func Spare(file string) string {
+	return filepath.Join(filepath.Dir(file), "..", "notes", "."+filepath.Base(file))
+}
+
+func removeFile(file string) error {
+	if err := os.Remove(file); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Remove removes a record, which need not exist.
+func Remove(file string) error { return errors.Join(removeFile(Spare(file)), removeFile(file)) }
+
+// Rename gives a record whose Becomes is set its new file.
+func Rename(file, to string) error {
+	if err := cmp.Or(removeFile(Spare(to)), os.Rename(file, to)); err != nil {
+		return err
+	}
+	_ = os.Rename(Spare(file), Spare(to)) // There may be none.
+	return nil
 }
 
 // ReadAll reads the records that an earlier daemon of this boot has left. A file that cannot be read
-// is set aside and named in err. The other records are returned all the same.
+// is set aside and named in err, and its spare takes its place. The other records are returned all the same.
 func ReadAll(dir string) (out []Record, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if err != nil {
@@ -31,11 +69,14 @@ func ReadAll(dir string) (out []Record, err error) {
 	var errs []error
 	for _, f := range files {
 		k, err := Read(f)
+		if err != nil {
+			errs = append(errs, setAside(f, err))
+			k, err = Read(f)
+		}
 		switch {
 		case err != nil:
-			errs = append(errs, setAside(f, err))
 		case k.BootID != boot:
-			_ = os.Remove(f) // The record is from an earlier boot, and its devices ended with that boot.
+			_ = Remove(f) // The record is from an earlier boot, and its devices ended with that boot.
 		default:
 			out = append(out, k)
 		}
@@ -44,7 +85,10 @@ func ReadAll(dir string) (out []Record, err error) {
 }
 
 // Read reads one record. It fails if the record is not of the resource after which the file is named.
-func Read(file string) (k Record, err error) {
+func Read(file string) (Record, error) { return read(file, filepath.Base(file)) }
+
+// read is Read for a file that is to have the name base.
+func read(file, base string) (k Record, err error) {
 	err = recordFile.Read(file, &k)
 	// To refuse the record of a later release would end its block devices. That release knows it, and adds only such
 	// keys as an earlier one may pass over.
@@ -55,10 +99,10 @@ func Read(file string) (k Record, err error) {
 		return k, err
 	}
 	k.restoreRaw()
-	if k.Becomes != "" && k.Becomes+".json" == filepath.Base(file) {
+	if k.Becomes != "" && k.Becomes+".json" == base {
 		k.Name = k.Becomes
 	}
-	if k.Name+".json" != filepath.Base(file) {
+	if k.Name+".json" != base {
 		return k, recordFile.Refuse(file, fmt.Errorf("it is the record of %q", k.Name))
 	}
 	return k, nil
@@ -77,8 +121,12 @@ func RemoveDrafts(dir string) {
 	}
 }
 
-// setAside renames an unreadable record, so that the next daemon does not try it again.
+// setAside renames an unreadable record, so that the next daemon does not try it again, and puts a whole spare in its place.
 func setAside(file string, why error) error {
 	to := strings.TrimSuffix(file, ".json") + garbled
-	return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is not recovered: bring it up with 'urbdadm up'", why, to), os.Rename(file, to))
+	err := os.Rename(file, to)
+	if k, spareErr := read(Spare(file), filepath.Base(file)); spareErr == nil && Write(file, k) == nil {
+		return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is recovered from its second copy. Check this machine's memory", why, to), err)
+	}
+	return errors.Join(fmt.Errorf("%w. It is kept as %s, and the resource is not recovered: bring it up with 'urbdadm up'", why, to), err, removeFile(Spare(file)))
 }

@@ -1,10 +1,12 @@
 package journal
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/urbd/urbd/internal/proc/procfs"
 	"github.com/urbd/urbd/internal/stored/storedtest"
 )
 
@@ -43,5 +45,37 @@ func TestRecordOfLaterRelease(t *testing.T) {
 func TestEachKeyOf04IsKnown(t *testing.T) {
 	if err := recordFile.Read("testdata/0.4.json", &Record{}); err != nil {
 		t.Error(err)
+	}
+}
+
+// Whichever byte of a record is damaged, the next daemon finds what was written last, also under a new name.
+func TestDamagedRecordHasASpare(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "res")
+	old, file := filepath.Join(dir, "old.json"), filepath.Join(dir, "r.json")
+	k := Record{Name: "old", BootID: procfs.BootID(), Primary: true}
+	first := Write(old, k)
+	k.Primary, k.Becomes = false, "r"
+	if err := errors.Join(first, Write(old, k), Rename(old, file)); err != nil {
+		t.Fatal(err)
+	}
+	for at := 0; ; at += 7 {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		} else if at >= len(text) {
+			break
+		}
+		text[at] ^= 0x40
+		if err := os.WriteFile(file, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		RemoveDrafts(dir)
+		if found, err := ReadAll(dir); err == nil || len(found) != 1 || found[0].Name != "r" || found[0].Primary {
+			t.Fatalf("byte %d: %+v, %v", at, found, err)
+		}
+	}
+	err := Remove(file)
+	if left, _ := filepath.Glob(filepath.Dir(dir) + "/*/*"); err != nil || len(left) != 1 || filepath.Ext(left[0]) != garbled {
+		t.Errorf("%v are left: %v", left, err)
 	}
 }
