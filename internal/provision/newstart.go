@@ -114,6 +114,9 @@ func (p *plan) prepareStart(stderr io.Writer) {
 	if s.setup.Service == nil {
 		return
 	}
+	if s.setup.ServiceLacksSecret() {
+		s.whyNotAService = "a state holds no password. Put that in the place of " + setup.Blank
+	}
 	if len(p.members) < 3 {
 		s.whyNotAService = "it needs three nodes. Add one with 'urbdadm apply'"
 	}
@@ -169,6 +172,9 @@ func (p *plan) showStart(w io.Writer) {
 	}
 	list("These options are taken over:", s.carried, func(o config.Setting) bool { return !isHandler(o) })
 	list("These HANDLERS are taken over, and will run as root. Make sure that they do nothing to the old site; --data-only leaves them out:", s.carried, isHandler)
+	if slices.ContainsFunc(s.carried, func(o config.Setting) bool { return isHandler(o) && strings.Contains(o.Value, setup.Blank) }) {
+		fmt.Fprintf(w, "A state holds no password. Put those of the handlers in the place of %s on each node, and run 'urbdadm adjust %s'.\n", setup.Blank, p.spec.Resource)
+	}
 	list("These options belong to the old nodes, and are left out:", s.setup.Settings, func(o config.Setting) bool { return !hasSetting(s.carried, o) })
 	p.showWhatIsOff(w)
 }
