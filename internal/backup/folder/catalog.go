@@ -169,13 +169,24 @@ func refuseCatalog(why error) error {
 	return fmt.Errorf("%w: %w", ErrDamaged, catalogKind.Refuse(catalogFile, why))
 }
 
+// whileReplaced repeats the read of a file that a sender on another client of a share may be replacing. NFS then takes the open
+// file away. FUSE may give it the size and the cached pages of its successor, so that it looks damaged, or may miss it.
+func whileReplaced(read func() error) error {
+	const tries = 6
+	err := read()
+	for try := 1; try < tries && (isGone(err) || errors.Is(err, ErrDamaged)); try++ {
+		err = read()
+	}
+	return err
+}
+
 // readCatalog reads the catalog, and the notes beside it.
 func readCatalog(dir *confined.Dir) (*catalog, error) {
-	c := &catalog{}
-	err := readStored(dir, catalogKind, catalogFile, c)
-	if errors.Is(err, syscall.ESTALE) { // A sender on another client of NFS has just replaced it.
-		err = readStored(dir, catalogKind, catalogFile, c)
-	}
+	var c *catalog
+	err := whileReplaced(func() error {
+		c = &catalog{}
+		return readStored(dir, catalogKind, catalogFile, c)
+	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, ErrNoCatalog

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 
 	"github.com/urbd/urbd/internal/backup/block"
 )
@@ -70,15 +69,15 @@ func (r *Reader) withChain(ctx context.Context, volume int, run block.Run, do fu
 		return do(layers)
 	}
 	err := try()
-	if errors.Is(err, syscall.ESTALE) { // As in Read.
+	if mayBeMerged(err) {
 		r.chains[volume].close()
 		delete(r.chains, volume)
 		err = try()
 	}
 	if errors.Is(err, ErrDamaged) {
-		return fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
 	}
-	return err
+	return r.unlessRemoved(err)
 }
 
 // checkedChain returns the layers of a volume, which stay open until Close.

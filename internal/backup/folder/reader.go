@@ -168,15 +168,25 @@ func (r *Reader) Read(ctx context.Context, volume int, take func(*block.Batch) e
 	}
 	g := &gatherer{data: make([]byte, block.PerBatch*block.Size), take: func(b *block.Batch) error { return errors.Join(take(b), ctx.Err()) }}
 	err := r.gather(g, v)
-	// NFS takes an open file away when a sender on another client has merged it.
-	for before := int64(-1); errors.Is(err, syscall.ESTALE) && g.next > before; err = r.gather(g, v) {
+	for before := int64(-1); g.failed == nil && mayBeMerged(err) && g.next > before; err = r.gather(g, v) {
 		before, g.batch = g.next, block.Batch{}
 	}
 	if err == nil && g.sum != v.Sum {
 		err = damaged("the blocks are not those that were stored")
 	}
 	if errors.Is(err, ErrDamaged) {
-		return fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+		err = fmt.Errorf("%s, volume %d: %w", r.state.Name(), volume, err)
+	}
+	return r.unlessRemoved(err)
+}
+
+// unlessRemoved replaces the error of a read if the state has gone meanwhile. A sender on another client of a share may not see
+// our locks, and the layers then go on as those of a later state.
+func (r *Reader) unlessRemoved(err error) error {
+	if errors.Is(err, ErrDamaged) || isGone(err) {
+		if c, failed := readCatalog(r.dir); failed == nil && c.state(r.state.Number) == nil {
+			return fmt.Errorf("the state %s has been removed while it was read, because this share passes no locks on. Keep a state with 'urbdadm backup --pin' first", r.state.Name())
+		}
 	}
 	return err
 }
@@ -206,6 +216,13 @@ type gatherer struct {
 	stored [block.PerBatch]block.Hash
 	sum    block.Hash
 	next   int64 // The blocks below this one have been handed on.
+	failed error // It is that of take.
+}
+
+// mayBeMerged reports whether the layers are worth opening again. When a sender on another client has merged an open file, NFS takes
+// that away, and FUSE mixes it with its successor.
+func mayBeMerged(err error) bool {
+	return errors.Is(err, syscall.ESTALE) || errors.Is(err, ErrDamaged)
 }
 
 func (g *gatherer) add(p piece) error {
@@ -241,7 +258,7 @@ func (g *gatherer) flush() error {
 	}
 	g.sum.Toggle(g.batch.Hashes...)
 	g.next = g.batch.End()
-	err := g.take(&g.batch)
+	g.failed = g.take(&g.batch)
 	g.batch = block.Batch{Runs: g.batch.Runs[:0], Hashes: g.batch.Hashes[:0]}
-	return err
+	return g.failed
 }

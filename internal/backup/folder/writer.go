@@ -139,7 +139,7 @@ func NewWriter(dir *confined.Dir) (_ *Writer, err error) {
 // checkIsOurs refuses a folder that has other files and no catalog, because a Writer removes files.
 func checkIsOurs(dir *confined.Dir) error {
 	names, err := dir.List(".")
-	if err != nil || !dir.Lacks(catalogFile) {
+	if err != nil || slices.Contains(names, catalogFile) || !dir.Lacks(catalogFile) { // A share may remember that it was missing.
 		return err
 	}
 	if slices.Contains(names, layersDir) {

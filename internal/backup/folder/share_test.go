@@ -1,0 +1,38 @@
+package folder
+
+import (
+	"errors"
+	"io/fs"
+	"syscall"
+	"testing"
+)
+
+// These are what a client of a share sees of a catalog that another client replaces twice in a row.
+func TestShare_ReplacedFileIsReadAgain(t *testing.T) {
+	for _, seen := range []error{syscall.ESTALE, fs.ErrNotExist, refuseCatalog(errors.New("its checksum is wrong"))} {
+		reads := 0
+		err := whileReplaced(func() error {
+			if reads++; reads <= 2 {
+				return seen
+			}
+			return nil
+		})
+		if lasting := whileReplaced(func() error { return seen }); err != nil || lasting != seen {
+			t.Errorf("%v: it gives %v if it passes, and %v if it lasts", seen, err, lasting)
+		}
+	}
+}
+
+func TestShare_RemovedStateIsNoDamage(t *testing.T) {
+	l := newLab(t, Keep{Last: 1})
+	l.backUp(1, 0, 9)
+	r, err := NewReader(l.dir, "")
+	l.must(err)
+	defer r.Close()
+	r.heads.close() // The sender does not see these locks.
+	l.backUp(2, 3, 9)
+	if err := r.Check(t.Context(), noProgress); err == nil || errors.Is(err, ErrDamaged) {
+		t.Errorf("the check gives %v", err)
+	}
+	l.expect(2)
+}
