@@ -175,8 +175,8 @@ func Look(resource string) *Backup {
 	var status Status
 	if statusFile.Read(statusPath(resource), &status) == nil && status.Folder == b.Folder {
 		age := servicefile.Now() - status.At
-		if !status.Written.IsZero() { // The clock may have been set since.
-			status = status.Shifted((time.Since(status.Written) - age).Truncate(time.Second))
+		if shift := time.Since(status.Written) - age; !status.Written.IsZero() && shift.Abs() >= time.Second { // The clock has been set since.
+			status = status.Shifted(shift.Round(time.Second))
 		}
 		b.Status, b.IsAtWork = status, age < statusLifetime
 	}

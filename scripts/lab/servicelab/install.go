@@ -80,6 +80,7 @@ func Install(t testing.TB, l *lab.Lab, repo string) (all Machines) {
 			t.Fatal(err)
 		}
 		m.installUnits(repo)
+		m.SetClock(0)
 		if !lab.InGuest() {
 			m.makeDevices()
 		}

@@ -31,6 +31,8 @@ type Machine struct {
 	pid    int       // That of systemd.
 
 	isUnplugged bool // Its kernel is still there while it is off, and must not answer.
+
+	ahead time.Duration // It is what SetClock has set.
 }
 
 // Boot starts systemd as process 1 of namespaces of its own, and returns when all enabled units are up.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/urbd/urbd/internal/backup/farcopy"
+	"github.com/urbd/urbd/internal/service/servicefile"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -88,11 +89,14 @@ func manual(t testing.TB, heading string, count int) (commands []string, script 
 	return commands, script
 }
 
-// statusOn returns what the unit of a machine has said last, or the zero value.
+// statusOn returns what the unit of a machine has said last, or the zero value. Its dates are by the true clock.
 func statusOn(m *servicelab.Machine) (s farcopy.Status) {
 	text, _ := os.ReadFile(m.Path(farcopy.RunDir + "/demo.json"))
 	_ = json.Unmarshal(text, &s)
-	return s
+	if s.Written.IsZero() {
+		return s
+	}
+	return s.Shifted((time.Since(s.Written) - (servicefile.Now() - s.At)).Round(time.Minute))
 }
 
 // awaitState waits until a machine knows of a state that is taken from now on, and returns its sender.

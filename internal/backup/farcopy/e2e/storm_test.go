@@ -16,9 +16,10 @@ import (
 	"github.com/urbd/urbd/internal/health"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
+	"github.com/urbd/urbd/scripts/test/native"
 )
 
-// This file has the storm of the repeated backup, and its judge. troubles_test.go has what goes wrong in it.
+// This file has the storm of the repeated backup, and its judge. troubles_test.go and misleading_test.go have what goes wrong in it.
 
 // storm is a site that repeats its backup under load.
 type storm struct {
@@ -42,11 +43,14 @@ func TestBackupStorm(t *testing.T) {
 		t.Skip("run: make long JOB=backup-storm")
 	}
 	const setUp = "urbdadm backup demo far:/srv/backup --every 1s"
+	native.NeedCell(t)
+	servicelab.UseOwnClocks(t, "../../../..")
 	s := newSite(t, lab.Options{DiskMB: 16, Flakey: true})
+	fill(s.alpha, "12M") // So a restore has many writes between which it can be interrupted.
 	s.alpha.Sh(setUp)
 	w := newStorm(t, s, s.alpha, setUp)
 	defer w.load.stop()
-	troubles := append(w.troublesOfFolder(), w.slowTroubles()...)
+	troubles := slices.Concat(w.troublesOfFolder(), w.slowTroubles(), w.wrongClocks(), w.foreignStates(), w.interruptedRestores())
 	only := regexp.MustCompile(os.Getenv("URBD_STORM_ONLY"))
 	if troubles = slices.DeleteFunc(troubles, func(tr trouble) bool { return !only.MatchString(tr.name) }); len(troubles) == 0 {
 		t.Fatalf("no trouble has %q in its name", only)
@@ -148,7 +152,7 @@ func (w *storm) judge(m *servicelab.Machine) (v verdict) {
 		w.t.Fatalf("health says nothing of the backup on %s (%v): %s", m.Name, err, v.text)
 	}
 	report := said.Resources[0]
-	v.newest = time.Unix(report.Backup.Newest, 0)
+	v.newest = m.TrueTime(time.Unix(report.Backup.Newest, 0))
 	v.isGood = slices.ContainsFunc(report.Checks, func(c health.Check) bool { return c.Name == "backup" && c.Result == health.Passed })
 	if !v.isGood {
 		w.counts["warnings"]++

@@ -66,15 +66,21 @@ func (w *storm) loseFolder() func() {
 	}
 }
 
-// deleteLayers keeps the senders from healing, by leaving them no room for a view.
-func (w *storm) deleteLayers() func() {
+// withoutViews keeps the senders from making states, by leaving them no room for a view.
+func (w *storm) withoutViews() (mend func()) {
 	const scratch = "/var/tmp"
 	senders := servicelab.Machines{w.alpha, w.beta}
+	senders.Each(func(m *servicelab.Machine) { m.Sh("until mount -o remount,ro " + scratch + "; do sleep 0.05; done") })
+	return func() { senders.Each(func(m *servicelab.Machine) { m.Sh("mount -o remount,rw " + scratch) }) }
+}
+
+// deleteLayers keeps the senders from healing.
+func (w *storm) deleteLayers() (mend func()) {
 	w.whileNobodySends(func() {
-		senders.Each(func(m *servicelab.Machine) { m.Sh("until mount -o remount,ro " + scratch + "; do sleep 0.05; done") })
+		mend = w.withoutViews()
 		w.far.Sh("rm /srv/backup/layers/*.qcow2")
 	})
-	return func() { senders.Each(func(m *servicelab.Machine) { m.Sh("mount -o remount,rw " + scratch) }) }
+	return mend
 }
 
 // whileNobodySends is for damage that a sender would overwrite at once, or would not know of when it ends.
@@ -154,7 +160,7 @@ func (w *storm) slowTroubles() []trouble {
 		{"the sender loses power", isOvercome, func() func() {
 			m := w.secondarySender()
 			m.CutPower()
-			return func() { m.Boot(); w.cluster.AwaitWhole(demo) }
+			return func() { w.boot(m); w.cluster.AwaitWhole(demo) }
 		}},
 		{"the sender's disk hangs", isOvercome, func() func() {
 			disk := w.secondarySender().Disk(0).Fault()
@@ -162,6 +168,12 @@ func (w *storm) slowTroubles() []trouble {
 			return func() { w.check(disk.Set(fault.DiskFault{})); w.cluster.AwaitWhole(demo) }
 		}},
 	}
+}
+
+// boot also ends the sessions that a machine has left on far, for which whileNobodySends would wait.
+func (w *storm) boot(m *servicelab.Machine) {
+	w.far.Sh("systemctl restart ssh")
+	m.Boot()
 }
 
 // secondarySender returns the sender, after moving the role away from it if it is Primary.
