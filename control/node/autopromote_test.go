@@ -66,6 +66,24 @@ func TestDepartedOpener(t *testing.T) {
 	}
 }
 
+// Half of a restored volume promotes its node for no program, and is not read.
+func TestHalfRestoredDoesNotPromote(t *testing.T) {
+	t.Parallel()
+	n := loneNode(t)
+	must(t, "secondary", n.Secondary(t.Context(), "r", false))
+	must(t, "restore", n.SetRestore("r", control.Restore{Volumes: []int{0}, State: "1"}))
+	r, _ := n.findMinor(100)
+	for _, write := range []bool{true, false} {
+		if err := r.open(t.Context(), 100, write, "dd", 0); err == nil || r.isPrimary() {
+			t.Errorf("an open that writes (%v) gives %v", write, err)
+		}
+	}
+	must(t, "primary", n.Primary(t.Context(), "r", false))
+	must(t, "the end of the restore", n.SetRestore("r", control.Restore{Turn: r.lastRestore().Turn}))
+	must(t, "secondary", n.Secondary(t.Context(), "r", false))
+	noError(t, r.open(t.Context(), 100, true, "dd", 0))
+}
+
 // A command that comes right after the last close finds a Secondary, although the daemon has not yet heard
 // of that close.
 func TestCommandAfterLastClose(t *testing.T) {

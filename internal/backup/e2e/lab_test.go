@@ -106,7 +106,10 @@ func expectNewest(t testing.TB, n *native.Node, folder string, want []byte) {
 }
 
 // killedAt returns the words that run urbdadm until one of its threads makes a system call for the nth time.
-func killedAt(call, nth, line string) []string {
-	return append([]string{"strace", "-f", "-o", "/dev/null", "-e", "trace=" + call, "-e", "inject=" + call + ":signal=KILL:when=" + nth, "urbdadm"},
+func killedAt(call, nth, line string) []string { return signalledAt("KILL", call, nth, line) }
+
+// signalledAt is killedAt with any signal.
+func signalledAt(signal, call, nth, line string) []string {
+	return append([]string{"strace", "-f", "-e", "trace=" + call, "-e", "inject=" + call + ":signal=" + signal + ":when=" + nth, "urbdadm"},
 		strings.Fields(line)...)
 }

@@ -149,7 +149,19 @@ func TestRestore_RepeatedAfterInterruption(t *testing.T) {
 	adm(t, alpha, "", from+disk+" --volume 1 --yes", 0, "takes the same state")
 	expectStart(t, disk, want[1])
 
-	alpha.Fails(killedAt("writev", "2", from+"r0 --state 1 --yes")...)
+	// The daemon dies between two writes, and its successor knows of the restore.
+	restoring := alpha.Start("restore", signalledAt("STOP", "writev", "2", from+"r0 --state 1 --yes")...)
+	restoring.AwaitLog("stopped by SIGSTOP")
+	alpha.Kill()
+	alpha.Boot()
+	alpha.AwaitTakeOver()
+	for _, pid := range alpha.Processes("restore", folder) {
+		check(t, unix.Kill(pid, unix.SIGCONT))
+	}
+	if restoring.Wait(patience) == 0 {
+		t.Fatalf("the restore has succeeded without its daemon:\n%s", restoring.Log())
+	}
+	c.InSync()
 	expectUnfinished := func(n *native.Node) {
 		t.Helper()
 		adm(t, n, "", "health r0", 2, "has not ended", "--state "+statesIn(t, n, folder)[0].Name)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/urbd/urbd/scripts/gotool"
 	"github.com/urbd/urbd/scripts/lab"
 	"github.com/urbd/urbd/scripts/lab/servicelab"
 	"github.com/urbd/urbd/scripts/test/native"
@@ -91,6 +92,13 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	alpha.Run(strings.Fields("urbdadm apply demo alpha:/dev/sdb beta:/dev/sdc gamma:none delta:none --overwrite beta --yes")...)
 	expectEqual(t, "the new disk of beta", stored(t, beta.Disk(1), size), want[0])
 
+	// With --data-only no option of the state is taken over.
+	alpha.Run("urbdadm", "destroy", "demo", "--yes")
+	both := "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb alpha:/dev/sdc beta:/dev/sdc --overwrite alpha --overwrite beta --yes --from gamma:/var/backups/"
+	expectText(t, alpha.Run(strings.Fields(both+"old --data-only")...), "demo is set up, and has the state")
+	expectData(beta, 2)
+	beta.Fails("grep", "-e", "ko-count 9", "-e", "notify", resourceFile)
+
 	// A block that has rotted is never served.
 	for _, layer := range strings.Fields(gamma.Run("sh", "-c", "ls /var/backups/old/layers/*.qcow2")) {
 		if at := bytes.Index(contentOf(t, gamma, layer), want[0][:4096]); at >= 0 {
@@ -101,6 +109,23 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 	if expectText(t, out.Stderr, "does not fit its hash"); out.Status != 125 {
 		t.Errorf("the view of a rotten state ends with %d", out.Status)
 	}
+}
+
+func TestNewStart_FromAFolderOf04(t *testing.T) {
+	released := native.Release(t, gotool.Release04)
+	c := freshMachines(t, "alpha", "beta")
+	alpha, beta, want := c.Nodes[0], c.Nodes[1], noise(4, mib)
+	alpha.Shell("mount -t tmpfs own /var/backups; urbdadm init demo alpha:/dev/sdb beta:/dev/sdb --yes; urbdadm wait-sync demo")
+	write(t, alpha, 1, 0, want)
+	alpha.Run(released+"/urbdadm", "backup", "demo", "/var/backups/old")
+	const listFolder = "find /var/backups/old -printf '%p %s %T@ %C@\\n'"
+	before := alpha.Run("sh", "-c", listFolder)
+	expectText(t, beta.Run(strings.Fields("urbdadm init anew alpha:/dev/sdc beta:/dev/sdc --from alpha:/var/backups/old --yes")...), "holds no options", "anew is set up")
+	beta.Run("urbdadm", "wait-sync", "anew")
+	for _, n := range c.Nodes {
+		expectEqual(t, "the disk of "+n.Name, stored(t, n.Disk(1), mib), want)
+	}
+	expectEqual(t, "the old folder", []byte(alpha.Run("sh", "-c", listFolder)), []byte(before))
 }
 
 var newStart = flag.Bool("new-start", false, "run TestManual_NewStartOfAService")

@@ -81,4 +81,21 @@ func TestStandbyAndHistory(t *testing.T) {
 	waiter.AwaitLog("Waiting until systemd")
 	alpha.Sh("touch /run/go")
 	waiter.AwaitLog("in sync")
+
+	t.Log("No node starts the service on half of a restored volume.")
+	const restore = "urbdadm restore /srv/backup db --yes"
+	beta.Sh("urbdadm service db stop")
+	awaitMatch(t, beta, "urbdadm primary db; urbdadm backup db /srv/backup", "States in the folder")
+	refused(t, beta, "strace -f -o /dev/null -e trace=writev -e inject=writev:signal=KILL:when=1 "+restore)
+	refused(t, alpha, "urbdadm service db resume", "has only a part")
+	awaitMatch(t, beta, "urbdadm secondary db; echo demoted", "^demoted")
+	all[:2].Each(func(m *servicelab.Machine) { // So it is when a node was down while the service was stopped.
+		m.Sh(`sed -i 's/"checksum":"[0-9a-f]*",//; s/"stopped"/"run"/' ` + servicefile.Path(db))
+		m.Await(db, "a refusal", func(s servicefile.Status) bool {
+			return s.Mode == servicefile.Run && strings.Contains(s.Obstacle, "has only a part")
+		})
+		expect(t, m.Sh("urbdadm role db"), "Secondary")
+	})
+	beta.Sh("urbdadm primary db; " + restore)
+	all.AwaitService(db)
 }
