@@ -73,6 +73,7 @@ type state struct {
 	// HasFences is true if the node keeps all members of a service to one node, and runs its check. Release 0.4 does neither.
 	HasFences bool
 	Unnamed   []string // The members that were not named.
+	Unsure    []string // It is members.Set.Unsure.
 }
 
 // Serve answers the requests of this package until in ends. setup is the path of urbdsetup.

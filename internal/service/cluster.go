@@ -20,6 +20,7 @@ type Job struct {
 	Hosts    []string // The nodes that take part, as ssh knows them.
 	Yes      bool     // The plan needs no confirmation.
 	DryRun   bool     // The plan is only shown.
+	Shared   []string // Set lets these units stay on all nodes, although the service wants them.
 
 	In       io.Reader
 	Out, Err io.Writer

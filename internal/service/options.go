@@ -60,10 +60,10 @@ func AddAddress(s *servicefile.Service, word string) error {
 
 var unitSuffix = pattern.Lazy(`\.(service|target|socket|timer|path|mount|automount|swap|device|slice|scope)$`)
 
-// AddUnit adds a unit to a service. A name without a suffix is that of a service, as it is for systemctl.
-func AddUnit(s *servicefile.Service, name string) {
+// UnitName returns the full name of a unit. A name without a suffix is that of a service, as it is for systemctl.
+func UnitName(name string) string {
 	if !unitSuffix().MatchString(name) {
 		name += ".service"
 	}
-	s.Units = append(s.Units, name)
+	return name
 }

@@ -18,7 +18,7 @@ func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.S
 	if err != nil {
 		return err
 	}
-	s.Doubts = set.Doubts
+	s.Doubts, s.Unsure = set.Doubts, set.Unsure
 	for _, m := range set.Members {
 		if !m.IsNamed {
 			s.Unnamed = append(s.Unnamed, m.Name)
@@ -29,6 +29,9 @@ func (s *state) checkUnits(ctx context.Context, name string, want *servicefile.S
 	}
 	if len(set.Shared) > 0 {
 		s.plan("These stay on all nodes, because others use them too: %s. Name each with --unit that is to move.", strings.Join(set.Shared, ", "))
+	}
+	if len(set.Unsure) > 0 {
+		s.plan("These stay on all nodes, as --shared says: %s.", strings.Join(set.Unsure, ", "))
 	}
 	if !promoter.IsHere(name) {
 		alive, err := promoter.Alive(ctx, &set)
@@ -48,19 +51,22 @@ func (s *state) checkOrder(ctx context.Context, name string, units []string) err
 	if old, _ := servicefile.Read(name); old != nil {
 		present = old.Units
 	}
-	for i, unit := range units[:max(len(units)-1, 0)] {
-		all, err := promoter.Properties(ctx, unit)
+	var after [][]string // It has the units that each of the earlier ones follows.
+	for _, later := range units {
+		all, err := promoter.Properties(ctx, later)
 		if err != nil {
 			return err
 		}
-		after, _ := all["After"].([]string)
-		for _, later := range units[i+1:] {
+		id, _ := all["Id"].(string) // later may be an alias, as nmb.service is.
+		for i, unit := range units[:len(after)] {
 			at := slices.Index(present, later)
 			isOurs := at >= 0 && at < slices.Index(present, unit)
-			if slices.Contains(after, later) && !isOurs {
+			if slices.Contains(after[i], id) && !isOurs {
 				s.Doubts = append(s.Doubts, fmt.Sprintf("%s starts after %s by its own files. Give '--unit %[2]s' first", unit, later))
 			}
 		}
+		follows, _ := all["After"].([]string)
+		after = append(after, follows)
 	}
 	return nil
 }
@@ -71,6 +77,12 @@ func (j *Job) doubts(want *servicefile.Service) error {
 	for _, n := range j.nodes {
 		for _, text := range n.Doubts {
 			all = append(all, fmt.Errorf("%s: %s", n.name, text))
+		}
+		for _, unit := range n.Unsure {
+			if !slices.Contains(j.Shared, unit) {
+				all = append(all, fmt.Errorf("%s: the service wants %s, which is enabled, so it would run on all nodes. "+
+					"If it belongs to the service, give '--unit %[2]s' before the other units. If each node is to have its own, give '--shared %[2]s'", n.name, unit))
+			}
 		}
 	}
 	old := j.find(func(n *node) bool { return !n.HasFences && (!n.IsClient || want.OnDiskless) })

@@ -33,6 +33,13 @@ func TestServiceOfManyUnits(t *testing.T) {
 	})
 	refused(t, alpha, "urbdadm service db --unit both.target", "audit.service comes with both.target", "--unit audit.service")
 	refused(t, alpha, "urbdadm service db --unit both.target --unit audit", "Give '--unit audit.service' first")
+	beta.PutUnit("reader.service", "[Unit]\nRequiresMountsFor=/srv/db/files\n[Service]\nExecStart=/bin/sleep infinity\n")
+	beta.Sh("systemctl start reader")
+	refused(t, alpha, "urbdadm service db --mount /srv/db", "beta: reader.service requires the mount")
+	beta.Sh("systemctl stop reader")
+	all[:2].Each(func(m *servicelab.Machine) { m.PutUnit("till.service", "[Unit]\nWants=audit.service\n"+appUnit) })
+	refused(t, alpha, "urbdadm service db --unit till", "the service wants audit.service, which is enabled")
+	expect(t, alpha.Sh("urbdadm service db --unit till --shared audit --dry-run"), "as --shared says: audit.service")
 	logs := func() string { return beta.Sh("systemctl show -p InvocationID -p ActiveState log audit") }
 	before := logs()
 	expect(t, alpha.Sh("urbdadm service db --mount /srv/db --unit shop.target --check 'test ! -e /run/sick'"),

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,20 +16,22 @@ import (
 	"github.com/urbd/urbd/internal/pattern"
 	"github.com/urbd/urbd/internal/service/promoter/members"
 	"github.com/urbd/urbd/internal/service/servicefile"
+	"github.com/urbd/urbd/internal/stored"
 )
 
 // Survey asks this node's systemd which units belong to a service.
 func Survey(ctx context.Context, resource string, s *servicefile.Service) (set members.Set, err error) {
-	if len(s.Units) == 0 {
+	if len(s.Units)+len(s.Mounts) == 0 {
 		return set, nil
 	}
 	err = askSystemd(ctx, func(ctx context.Context, conn *dbus.Conn) (failed error) {
+		dependents, failed := dependentsOf(ctx, conn, s)
 		known := map[string]*members.Unit{}
 		look := func(name string) *members.Unit {
 			if known[name] == nil {
 				known[name] = &members.Unit{Name: name}
 				if failed == nil && !strings.Contains(name, "@.") { // systemd knows only the instances of a template.
-					failed = readUnit(ctx, conn, resource, known[name])
+					failed = readUnit(ctx, conn, resource, s, known[name])
 				}
 			}
 			return known[name]
@@ -38,11 +42,48 @@ func Survey(ctx context.Context, resource string, s *servicefile.Service) (set m
 			failed = errors.Join(failed, json.Unmarshal([]byte(path), &dirs))
 			return pullsInFiles(dirs)
 		})
-		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Earlier: fencedUnits(resource), Look: look,
+		set = members.Find(members.Query{Named: s.Units, Mounts: mountUnits(s), Dependents: dependents, Earlier: fencedUnits(resource), Look: look,
 			Mentioning: func(name string) []string { return mentions()[name] }})
 		return failed
 	})
 	return set, err
+}
+
+// mountsFor returns the mount units of a service on which some paths lie.
+func mountsFor(s *servicefile.Service, paths []string) (names []string) {
+	for _, m := range s.Mounts {
+		if slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path+"/", m.Dir+"/") }) {
+			names = append(names, MountUnit(m.Dir))
+		}
+	}
+	return names
+}
+
+// dependentsOf returns the loaded units that require a mount of a service. A mount knows them as soon as it has its file.
+// Before the set-up each unit has to be asked.
+func dependentsOf(ctx context.Context, conn *dbus.Conn, s *servicefile.Service) (names []string, err error) {
+	var asked []dbus.UnitStatus
+	for _, mount := range mountUnits(s) {
+		var p properties
+		if p, err = conn.GetUnitPropertiesContext(ctx, mount); err == nil && p.text("FragmentPath") == "" {
+			asked, err = conn.ListUnitsByPatternsContext(ctx, []string{"loaded"}, []string{"*.service", "*.socket", "*.timer", "*.path"})
+		}
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, p.list("RequiredBy", "BoundBy", "RequisiteOf")...)
+	}
+	for _, u := range asked {
+		property, err := conn.GetUnitPropertyContext(ctx, u.Name, "RequiresMountsFor")
+		if err != nil {
+			return nil, err
+		}
+		if paths, _ := property.Value.Value().([]string); len(mountsFor(s, paths)) > 0 {
+			names = append(names, u.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 var pullingLine = pattern.Lazy(`(?m)^(?:Wants|Requires|BindsTo|Upholds)\s*=(.*)$`)
@@ -84,7 +125,7 @@ func (p properties) list(keys ...string) (all []string) {
 	return all
 }
 
-func readUnit(ctx context.Context, conn *dbus.Conn, resource string, u *members.Unit) (err error) {
+func readUnit(ctx context.Context, conn *dbus.Conn, resource string, s *servicefile.Service, u *members.Unit) (err error) {
 	var p properties
 	if p, err = conn.GetUnitPropertiesContext(ctx, u.Name); err != nil {
 		return err
@@ -94,6 +135,7 @@ func readUnit(ctx context.Context, conn *dbus.Conn, resource string, u *members.
 	}
 	u.Name = p.text("Id")
 	u.Pulls, u.PulledBy = p.list("Wants", "Requires", "BindsTo", "Upholds"), p.list("WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "RequisiteOf")
+	u.Pulls = append(u.Pulls, mountsFor(s, p.list("RequiresMountsFor"))...) // systemd adds these only when their units exist.
 	u.Follows, u.Leads = p.list("PartOf", "BindsTo"), p.list("ConsistsOf", "BoundBy")
 	u.Triggers, u.TriggeredBy = p.list("Triggers"), p.list("TriggeredBy")
 	u.IsSpecial = slices.Contains(p.list("Documentation"), "man:systemd.special(7)")
@@ -129,7 +171,11 @@ func whyUnfenceable(resource string, p properties) string {
 		if filepath.Base(path) <= dropInName(resource) {
 			continue
 		}
-		if text, _ := unitFile.ReadBytes(path); resetOfConditions().Match(text) {
+		text, err := unitFile.ReadBytes(path)
+		if info, _ := os.Stat(path); stored.IsRefused(err) && info != nil && info.Mode().IsRegular() { // A link to /dev/null masks a file.
+			return fmt.Sprintf("may have its conditions reset, because %v. Rename that file to override.conf", err)
+		}
+		if resetOfConditions().Match(text) {
 			return "has its conditions reset by " + path + ", so it could start on any node. Rename that file to override.conf"
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/urbd/urbd/internal/stored"
 )
 
-// unitFile reads the files of systemd, which need not be regular or small.
+// unitFile reads the files of systemd. It refuses one that is no regular file, or that has more than 1 MiB.
 var unitFile stored.Kind
 
 // unitDir is where the administrator's own units are. Only tests change it.

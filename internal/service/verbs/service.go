@@ -26,6 +26,7 @@ var serviceVerb = verb.Verb{Name: "service", Run: run(command.service), Usage: "
 		{Name: "mount", Arg: getopt.Required, Help: "Mount a volume on this folder: [VOLUME:]DIR[:OPTIONS]. Without a number it is the next volume."},
 		{Name: "address", Arg: getopt.Required, Help: "Move this IP address with the service: ADDRESS/LENGTH[@INTERFACE]."},
 		{Name: "unit", Arg: getopt.Required, Help: "Start this unit of systemd. Several units start in the order in which they are given."},
+		{Name: "shared", Arg: getopt.Required, Help: "Leave this enabled UNIT on all nodes, although a unit of the service wants it."},
 		{Name: "check", Arg: getopt.Required, Help: "Run this COMMAND every few seconds, and move the service when it fails or hangs three times in a row."},
 		{Name: "on-diskless", Arg: getopt.None, Help: "Let a node without a disk run the service when no node with a disk does."},
 		{Name: "stop-timeout", Arg: getopt.Required, Help: "Demote by force when a stop has taken so many seconds. The default is 120."},
@@ -100,7 +101,9 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 		case "address":
 			err = service.AddAddress(s, p.Value)
 		case "unit":
-			service.AddUnit(s, p.Value)
+			s.Units = append(s.Units, service.UnitName(p.Value))
+		case "shared":
+			j.Shared = append(j.Shared, service.UnitName(p.Value))
 		case "check":
 			if s.CheckCommand != "" || strings.TrimSpace(p.Value) == "" {
 				err = errors.New("it takes one command: give one such as 'pg_isready', or join several with &&")
@@ -124,7 +127,7 @@ func (c command) serviceOptions(j *service.Job, t verb.Local) (want *servicefile
 	switch {
 	case len(j.Hosts) == 0:
 		return nil, errors.New("--without names all nodes: leave it out for those that are up")
-	case s.Equal(&servicefile.Service{Mode: servicefile.Run}):
+	case s.Equal(&servicefile.Service{Mode: servicefile.Run}) && len(j.Shared) == 0:
 		return nil, nil
 	}
 	return s, s.Check()

@@ -48,6 +48,10 @@ var jobs = []job{
 		commands: []string{"go test -count=1 -v -timeout 20m -run ^TestManual_NewStartOfAService$ ./internal/provision/e2e -new-start"},
 	},
 	{
+		name: "debian-units", about: "Debian's own units of nginx, Samba and the NFS server as a service; it downloads their packages",
+		commands: []string{"scripts/test/debian-units"},
+	},
+	{
 		name: "scenarios", about: "lists the situations of DRBD 9 clusters that have no test yet",
 		commands: []string{"go run ./scripts/test/scenarios"},
 	},

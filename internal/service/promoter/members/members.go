@@ -55,13 +55,18 @@ type Member struct {
 type Set struct {
 	Members []Member
 	Shared  []string // Services that a member wants, and that stay on all nodes because others need them too.
-	Doubts  []string // Each names a unit that may run on two nodes, and says what to do.
+	// Unsure are units that a member wants, and that stay on all nodes only because they are enabled. Nothing but the
+	// administrator can tell whether such a unit is a part of the service or of the node.
+	Unsure []string
+	Doubts []string // Each names a unit that may run on two nodes, or that a move would stop, and says what to do.
 }
 
 // A Query describes a service.
 type Query struct {
 	Named  []string
 	Mounts []string // Its mount units.
+	// Dependents require one of those mounts, so systemd stops them at each unmount.
+	Dependents []string
 	// Earlier are the members that were found last. They stay members when somebody enables them.
 	Earlier []string
 	Look    func(name string) *Unit
@@ -104,7 +109,40 @@ func Find(q Query) Set {
 	for i := range s.Members {
 		s.describe(&s.Members[i])
 	}
+	s.Unsure = slices.DeleteFunc(slices.Clone(s.leftOut), func(name string) bool { return !s.isOnlyEnabled(name) })
+	s.Shared = slices.DeleteFunc(s.Shared, func(name string) bool { return slices.Contains(s.Unsure, name) })
+	s.doubtDependents()
 	return s.Set
+}
+
+// isOnlyEnabled reports whether a helper that was left out has no other user than the boot.
+func (s *search) isOnlyEnabled(name string) bool {
+	u := s.Look(name)
+	isHelper := slices.ContainsFunc(s.Members, func(m Member) bool { return !isTarget(m.Name) && slices.Contains(s.Look(m.Name).Pulls, name) })
+	users := s.outside(u.PulledBy, u.TriggeredBy, u.Follows, s.unloadedUsers(name))
+	isOtherUser := func(user string) bool {
+		return !(isTarget(user) && s.Look(user).IsSpecial) && !slices.Contains(u.Triggers, user)
+	}
+	return isHelper && !u.IsOnBus && u.OtherService == "" && !slices.ContainsFunc(users, isOtherUser)
+}
+
+// unloadedUsers returns the units outside of the service whose files want a unit, also if systemd has not loaded them.
+func (s *search) unloadedUsers(name string) []string {
+	return slices.DeleteFunc(s.outside(s.Mentioning(name)), func(file string) bool {
+		user := s.Look(file) // The file may be an alias of a member, as nfs-kernel-server.service is.
+		return s.index(user.Name) >= 0 || !slices.Contains(user.Pulls, name)
+	})
+}
+
+// doubtDependents names the units that a move would stop, and that nothing would start again. A job that ends by itself
+// is started anew by whatever has started it.
+func (s *search) doubtDependents() {
+	for _, name := range s.outside(s.Dependents) {
+		if u := s.Look(name); IsTrigger(name) || isService(name) && !u.IsOneshot {
+			s.Doubts = append(s.Doubts, fmt.Sprintf("%s requires the mount of the volume and is no part of the service, so a move would stop it, and it would run without the volume on the other nodes. "+
+				"If it belongs to the service, give '--unit %[1]s' in 'urbdadm service'. Otherwise take the volume's folder out of that unit", name))
+		}
+	}
 }
 
 func (s *search) index(name string) int {
@@ -212,7 +250,7 @@ func (s *search) otherUser(m Member) string {
 		users = append(users, s.outside(u.Follows)...)
 	}
 	if len(users) == 0 && !m.isCore {
-		users = slices.DeleteFunc(s.outside(s.Mentioning(u.Name)), func(name string) bool { return !slices.Contains(s.Look(name).Pulls, u.Name) })
+		users = s.unloadedUsers(u.Name)
 	}
 	if isEarlier {
 		users = slices.DeleteFunc(users, func(name string) bool { return !isService(name) })

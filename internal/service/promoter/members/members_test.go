@@ -77,7 +77,7 @@ const (
 
 // Each member has a * if it is vital, and a + if the promoter starts it in place of a boot.
 func TestFind(t *testing.T) {
-	for name, c := range map[string]struct{ units, named, earlier, want, shared, doubt string }{
+	for name, c := range map[string]struct{ units, named, earlier, want, shared, unsure, dependents, doubt string }{
 		"one database":  {units: postgres, named: "postgresql@a.service", want: "postgresql@a.service* pg_dump@a.timer pg_dump@a.service"},
 		"all databases": {units: postgres, named: "postgresql.service", want: "postgresql.service*+ postgresql@a.service* postgresql@b.service* pg_dump@a.timer pg_dump@a.service"},
 		"NFS": {units: nfs, named: "nfs-kernel-server.service", want: "nfs-server.service*+ nfs-mountd.service* nfs-idmapd.service* nfsdcld.service",
@@ -97,19 +97,27 @@ func TestFind(t *testing.T) {
 		"a helper of a shared unit": {units: "a.service wants b.service\nb.service wants c.service\nother.service wants b.service", named: "a.service",
 			earlier: "b.service c.service", want: "a.service*", shared: "b.service"},
 		"needed by an idle unit": {units: "a.service wants b.service\nidle.service would-want b.service", named: "a.service", want: "a.service*", shared: "b.service"},
+		"an enabled helper": {units: "a.service wants b.service b.timer\nb.timer triggers job.service\nmulti-user.target wants b.service b.timer", named: "a.service",
+			want: "a.service*", unsure: "b.service b.timer"},
+		"an enabled helper that is named": {units: "a.service wants b.service\nmulti-user.target wants b.service", named: "b.service a.service", want: "b.service*+ a.service*"},
+		"an enabled helper of others too": {units: "a.service wants b.service\nmulti-user.target wants b.service\nidle.service would-want b.service", named: "a.service",
+			want: "a.service*", shared: "b.service"},
+		"another unit needs the volume": {units: "a.service wants srv.mount\nb.service wants srv.mount", named: "a.service", dependents: "a.service b.service",
+			want: "a.service*", doubt: "b.service requires the mount"},
+		"a job needs the volume": {units: "a.service wants srv.mount\nb.service is-oneshot", named: "a.service", dependents: "a.service b.service", want: "a.service*"},
 		"on the bus":             {units: "a.service wants b.service\nb.service is-on-bus", named: "a.service", want: "a.service*", shared: "b.service"},
 		"of another service":     {units: "a.target wants b.service\nb.service is-of web", named: "a.target", want: "a.target*", doubt: "the service of web"},
 	} {
-		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Earlier: strings.Fields(c.earlier), Look: system(c.units),
-			Mentioning: func(string) []string { return []string{"idle.service", "missing.service"} }})
+		set := Find(Query{Named: strings.Fields(c.named), Mounts: []string{"srv.mount"}, Dependents: strings.Fields(c.dependents), Earlier: strings.Fields(c.earlier), Look: system(c.units),
+			Mentioning: func(string) []string { return []string{"idle.service", "missing.service", "nfs-kernel-server.service"} }})
 		var got []string
 		for _, m := range set.Members {
 			got = append(got, m.Name+map[bool]string{true: "*"}[m.IsVital]+map[bool]string{true: "+"}[m.IsEnabled])
 		}
 		doubts := strings.Join(set.Doubts, "\n")
-		if !slices.Equal(got, strings.Fields(c.want)) || !slices.Equal(set.Shared, strings.Fields(c.shared)) ||
+		if !slices.Equal(got, strings.Fields(c.want)) || !slices.Equal(set.Shared, strings.Fields(c.shared)) || !slices.Equal(set.Unsure, strings.Fields(c.unsure)) ||
 			!strings.Contains(doubts, c.doubt) || c.doubt == "" && doubts != "" {
-			t.Errorf("%s: the members are %v, shared are %v, and the doubts are %q", name, got, set.Shared, doubts)
+			t.Errorf("%s: the members are %v, shared are %v, unsure are %v, and the doubts are %q", name, got, set.Shared, set.Unsure, doubts)
 		}
 	}
 }
