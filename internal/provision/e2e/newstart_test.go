@@ -94,6 +94,7 @@ func TestNewStart_OnEqualDisks(t *testing.T) {
 
 	// With --data-only no option of the state is taken over.
 	alpha.Run("urbdadm", "destroy", "demo", "--yes")
+	beta.Run("dd", "if=/dev/zero", "of=/dev/sdb", "bs=1M", "count=32", "conv=fsync") // The disk that was replaced has kept its meta data.
 	both := "urbdadm init demo alpha:/dev/sdb beta:/dev/sdb alpha:/dev/sdc beta:/dev/sdc --overwrite alpha --overwrite beta --yes --from gamma:/var/backups/"
 	expectText(t, alpha.Run(strings.Fields(both+"old --data-only")...), "demo is set up, and has the state")
 	expectData(beta, 2)
