@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/urbd/urbd/internal/pattern"
 )
 
 // This file takes passwords out of the commands that a state holds. It goes by their forms, and in doubt takes too much.
@@ -20,22 +23,24 @@ const (
 )
 
 // secretForms have the secret as their only group.
-var secretForms = []*regexp.Regexp{
-	regexp.MustCompile(`\w://[^\s/:'"]*:([^\s'"]+)@`),
-	regexp.MustCompile(`(?i)https?://([^\s/:'"]+)@`),
-	regexp.MustCompile(`(?i)https?://[^\s/'"]+/([^\s'"]*[\w-]{20}[^\s'"\\]*)`), // The address of a web hook is its password.
-	regexp.MustCompile(`(?i)(?:authorization|cookie): *([^'"\\]+)`),
-	regexp.MustCompile(secretName + `(?: *= *|\\?["']?: *)` + word),
-	regexp.MustCompile(`\s--?` + secretName + `\s+` + word),
-	optionOf(`curl`, `(?:-[a-zA-Z]*[uU]|--user|--proxy-user)[\s=]*`),
-	optionOf(`mysql\w*|mariadb[\w-]*`, `-p`),
-	optionOf(`sshpass|fence_\w+|mongo\w*|rabbitmq\w+`, `-p\s*`),
-	optionOf(`ipmitool|sqlcmd|mosquitto_\w+`, `-P\s*`),
-	optionOf(`redis-cli|valkey-cli`, `-a\s*`),
-	optionOf(`ldap\w+`, `-w\s*`),
-	optionOf(`snmp\w+`, `-c\s*`),
-	optionOf(`smbclient|rpcclient`, `(?:-U|--user)[\s=]*`),
-}
+var secretForms = sync.OnceValue(func() []*regexp.Regexp {
+	return []*regexp.Regexp{
+		regexp.MustCompile(`\w://[^\s/:'"]*:([^\s'"]+)@`),
+		regexp.MustCompile(`(?i)https?://([^\s/:'"]+)@`),
+		regexp.MustCompile(`(?i)https?://[^\s/'"]+/([^\s'"]*[\w-]{20}[^\s'"\\]*)`), // The address of a web hook is its password.
+		regexp.MustCompile(`(?i)(?:authorization|cookie): *([^'"\\]+)`),
+		regexp.MustCompile(secretName + `(?: *= *|\\?["']?: *)` + word),
+		regexp.MustCompile(`\s--?` + secretName + `\s+` + word),
+		optionOf(`curl`, `(?:-[a-zA-Z]*[uU]|--user|--proxy-user)[\s=]*`),
+		optionOf(`mysql\w*|mariadb[\w-]*`, `-p`),
+		optionOf(`sshpass|fence_\w+|mongo\w*|rabbitmq\w+`, `-p\s*`),
+		optionOf(`ipmitool|sqlcmd|mosquitto_\w+`, `-P\s*`),
+		optionOf(`redis-cli|valkey-cli`, `-a\s*`),
+		optionOf(`ldap\w+`, `-w\s*`),
+		optionOf(`snmp\w+`, `-c\s*`),
+		optionOf(`smbclient|rpcclient`, `(?:-U|--user)[\s=]*`),
+	}
+})
 
 // optionOf is the form of an option that has a password only for some programs. For others, -p is a port.
 func optionOf(programs, option string) *regexp.Regexp {
@@ -43,7 +48,7 @@ func optionOf(programs, option string) *regexp.Regexp {
 }
 
 // reference is a value that only says where the secret is.
-var reference = regexp.MustCompile(`^\\?"?(?:\$\(|\$\{?[A-Z_]+\}?\\?"?$|/(?:etc|root|run|var|usr)/)`)
+var reference = pattern.Lazy(`^\\?"?(?:\$\(|\$\{?[A-Z_]+\}?\\?"?$|/(?:etc|root|run|var|usr)/)`)
 
 // shortestKnownSecret is the length from which a part of a word is taken for a known secret, and not for chance.
 const shortestKnownSecret = 8
@@ -57,7 +62,7 @@ func withoutSecrets(command string, known []string) string {
 			command = blankOut(command, regexp.MustCompile(`[\s='":](`+regexp.QuoteMeta(strings.ToValidUTF8(secret, "?"))+`)(?:$|[\s'"\\;@])`))
 		}
 	}
-	for _, form := range secretForms {
+	for _, form := range secretForms() {
 		command = blankOut(command, form)
 	}
 	return command
@@ -65,7 +70,7 @@ func withoutSecrets(command string, known []string) string {
 
 func blankOut(command string, form *regexp.Regexp) string {
 	for _, at := range slices.Backward(form.FindAllStringSubmatchIndex(command, -1)) {
-		if from, to := at[2], at[3]; !reference.MatchString(command[from:to]) {
+		if from, to := at[2], at[3]; !reference().MatchString(command[from:to]) {
 			command = command[:from] + Blank + command[to:]
 		}
 	}
