@@ -129,6 +129,20 @@ func (c *Core) MayDiffer(vol uint16, peer uint8, at unit.Sector) bool {
 	})
 }
 
+// IsLogged reports whether an I/O in flight is a write that holds its extents in the activity log. It is for tests.
+func (c *Core) IsLogged(io *DiskIO) bool {
+	switch {
+	case io.Op == OpRead || io.Op == OpFlush:
+	case io.ID.kind() == idRequest:
+		r := c.reqs.find(io.ID.gen(), io.ID.index())
+		return r != nil && r.inAL
+	case io.ID.kind() == idPeerReq:
+		r := c.findPeerReq(io.ID)
+		return r != nil && r.inAL
+	}
+	return false
+}
+
 // DumpState describes the internal state that Status does not show. It is for tests.
 func (c *Core) DumpState() string {
 	var b strings.Builder

@@ -84,6 +84,7 @@ type MetaIO struct {
 	Off     uint64 // In bytes from the start of the meta-data device.
 	Mem     []byte // nil for a plain flush.
 	Durable bool   // Use preflush and FUA, so that this write and all earlier ones are stable when it completes.
+	NoFlush bool   // A durable write has only FUA, and makes no earlier write stable.
 	ID      IOID
 }
 

@@ -173,6 +173,7 @@ type write struct {
 	durable bool
 	covers  int // How many entries of the cache this operation makes stable if it flushes.
 
+	isLogged  bool // The write holds its extents in the activity log.
 	overtaken bool // The cache was lost while this operation was in flight. A flush then fails too.
 }
 

@@ -33,6 +33,8 @@
 // may pile up. A Secondary's disk gets no write before those are stable there that the application knew to be stable
 // when it made the write (order.go).
 //
+// The activity log on disk names the extents of a write from its start until it is stable (actlog.go).
+//
 // In a pair, each block in which the nodes differ must be found if both engines died now. At each flush under protocol
 // C the other disk must have the writes stable. Each handshake that does not end in a refusal is also judged by a
 // second copy of DRBD's UUID rules, which sees only what went over the wire (uuidtable.go, uuidtable9.go). That copy

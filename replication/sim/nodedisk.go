@@ -15,7 +15,15 @@ func (n *Node) startMeta(m replication.MetaIO) {
 		n.w.failf("node %d: meta-data I/O of volume %d without a disk", n.ID, m.Vol)
 	}
 	mem := m.Mem
+	logExtents, isTransaction := v.logAfter(&m)
+	if isTransaction {
+		v.judgeEvictions(&m, logExtents)
+	}
 	x := d.begin(&write{off: m.Off - d.base.Bytes(), meta: mem, durable: m.Durable})
+	if m.NoFlush {
+		x.covers = 0
+		n.w.Cover["a transaction begins without a flush"]++
+	}
 	life := n.life
 	v.inflight++
 	n.w.after(d.latency(), func() {
@@ -25,7 +33,7 @@ func (n *Node) startMeta(m replication.MetaIO) {
 		d.land(x)
 		v.inflight--
 		errno := int32(0)
-		if n.w.rng.Chance(d.MetaErrors) || m.Durable && x.overtaken {
+		if n.w.rng.Chance(d.MetaErrors) || m.Durable && !m.NoFlush && x.overtaken {
 			errno = errIO
 			n.w.Cover["error of meta data"]++
 			if m.Durable {
@@ -37,6 +45,9 @@ func (n *Node) startMeta(m replication.MetaIO) {
 			}
 			x.meta = append([]byte(nil), mem...)
 			d.complete(*x)
+			if isTransaction {
+				v.logExtents = logExtents
+			}
 		}
 		n.stepAfter(d.metaLingers, &replication.Event{Kind: replication.EvMetaDone, ID: m.ID, Errno: errno})
 	})
@@ -60,6 +71,9 @@ func (n *Node) startDisk(io replication.DiskIO) {
 		v.checkOrder(io.Sector, x.data[0])
 	case replication.OpDiscard, replication.OpWriteZeroes:
 		x.data = make([]uint64, sectors)
+	}
+	if x.isLogged = n.Core.IsLogged(&io); x.isLogged {
+		v.judgeLoggedWrite(x)
 	}
 	hole := io.MapOnly && n.findHole(v, &io)
 	v.checkOverlap(&io)

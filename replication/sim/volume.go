@@ -36,6 +36,7 @@ type Volume struct {
 	place       mdfile.Place
 	layout      md.Layout // The layout and the ring of the meta data that are attached.
 	ring        actlog.Ring
+	logExtents  []unit.Extent // The activity log on disk names these extents.
 	attached    bool
 	had         bool        // The disk was attached when the core died.
 	unmade      unit.Sector // This many sectors at the disk's end are hidden until it is enlarged.
@@ -91,7 +92,7 @@ func (v *Volume) Attach(conf replication.DiskConf) *Pending {
 	if v.Applied.Extents > 0 {
 		v.n.tracef("activity log of volume %d: %d extents, %d bits", v.num, v.Applied.Extents, v.Applied.Bits)
 	}
-	v.layout, v.ring = f.Layout, f.Super.Ring
+	v.layout, v.ring, v.logExtents = f.Layout, f.Super.Ring, nil
 	limits := v.Limits
 	limits.VolatileCache = v.disk.Volatile
 	v.attached, v.found = true, f.Super.CurrentUUID&^uuid.PrimaryBit

@@ -14,6 +14,8 @@ var All = []Defect{
 	{"flush-overtaken", "a flush counts on another one that has not ended", ""},
 	{"cold-write", "a write starts before its extent is in the activity log on disk", ""},
 	{"evict-unwritten", "an extent leaves the activity log before its bits are on disk", ""},
+	{"evict-unflushed", "an extent leaves the activity log without a flush, while writes to it are in the disk's cache", ""},
+	{"evict-unflushed-apart", "the same happens where the meta data have a device of their own", ""},
 	{"early-al-end", "an activity-log slot may be reused as soon as the write is answered, before the peer has it stable", ""},
 	{"uuid-not-awaited", "writes that only we have are answered before the new current UUID is on disk", ""},
 	{"bitmap-uuid-lost", "a new current UUID forgets the one that the bitmap counts from", ""},
