@@ -142,6 +142,12 @@ func (n *Connection) toleratesStandIn() bool { return n.keepsFindings() }
 // resync, such a peer also asks again for a block that we could not read.
 func (n *Connection) answersLooks() bool { return n.has(wire.FFLooks) }
 
+// takesWriteIntents reports whether the peer knows P_WRITE_INTENT, and has a use for it. The Secondary of a pair does not
+// put the writes of a Primary with a disk into its activity log.
+func (n *Connection) takesWriteIntents() bool {
+	return n.c.isCluster() && n.speaksDRBD9() && n.has(wire.FFWriteIntent)
+}
+
 // A kernel has these needs and habits.
 
 // decidesResyncsItself reports whether the peer compares generations at certain moments, and expects us to reach

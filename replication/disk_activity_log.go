@@ -5,6 +5,7 @@ import (
 	"github.com/urbd/urbd/replication/internal/store"
 	"github.com/urbd/urbd/replication/state"
 	"github.com/urbd/urbd/replication/unit"
+	"github.com/urbd/urbd/transport/wire"
 )
 
 // This file has the activity log's part in a write: which extents the write needs, when it waits for a
@@ -30,7 +31,7 @@ func (d *Device) beginAL(r *Request) bool {
 	first, last := unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1)
 	st, ticket := actlog.Full, actlog.Ticket(0)
 	if d.place.writers == 0 || d.leavesRoomForOtherPrimary(int(last-first)+1) {
-		st, ticket = d.store.BeginWrite(first, last)
+		st, ticket = d.takeExtents(r.sector, r.end())
 	}
 	switch st {
 	case actlog.Hot:
@@ -39,6 +40,7 @@ func (d *Device) beginAL(r *Request) bool {
 	case actlog.Cold:
 		r.inAL, r.ticket = true, ticket
 		d.alWait.push(d.c, r)
+		d.announceWrite(r)
 	case actlog.Full:
 		d.active.Remove(r.iv)
 		r.active = false
@@ -46,6 +48,37 @@ func (d *Device) beginAL(r *Request) bool {
 		return false
 	}
 	return true
+}
+
+// takeExtents takes references on the extents of a write of ours or of a peer, unless the log is full.
+func (d *Device) takeExtents(from, end unit.Sector) (actlog.State, actlog.Ticket) {
+	st, ticket := d.store.BeginWrite(unit.ExtentOf(from), unit.ExtentOf(end-1))
+	if st != actlog.Full {
+		d.store.FollowStream(from, end, extentsOf(d.size))
+	}
+	return st, ticket
+}
+
+// announceWrite tells the peers of a write that waits for our log. In a cluster they need its extents in their logs too,
+// and would otherwise begin their transactions only when ours has ended.
+func (d *Device) announceWrite(r *Request) {
+	for _, p := range d.peerDevices() {
+		if p != nil && p.conn.usable() && p.conn.takesWriteIntents() && p.wantsData() {
+			k := &p.sendOn(wire.Data, wire.PWriteIntent).Packet
+			k.Sector, k.Size = r.sector, r.bytes
+		}
+	}
+}
+
+// onWriteIntent begins the transaction for a write that the peer has announced. The packet is only a hint, and may have
+// crossed any change of state. The write takes its extents by peerAL all the same.
+func (c *Core) onWriteIntent(_ *Connection, p *PeerDevice, ev *Event) error {
+	k, d := ev.Packet, p.dev
+	logsPeersWrites := d.place.writers&p.conn.node() != 0 && d.needsAL() && !d.store.IsLogChanging()
+	if logsPeersWrites && d.inDevice(k.Sector, k.Size, wire.MaxTrimSize) == nil {
+		d.store.ExpectWrite(unit.ExtentOf(k.Sector), unit.ExtentOf(k.Sector+unit.SectorsOf(uint64(k.Size))-1))
+	}
+	return nil
 }
 
 // leavesRoomForOtherPrimary reports whether a write of ours may take the given number of further extents. Our writes
@@ -84,7 +117,7 @@ func (d *Device) peerAL(r *peerReq) bool {
 	if !d.conf.ALUpdates {
 		return true
 	}
-	st, ticket := d.store.BeginWrite(unit.ExtentOf(r.sector), unit.ExtentOf(r.end()-1))
+	st, ticket := d.takeExtents(r.sector, r.end())
 	if st == actlog.Full {
 		d.freeLog()
 		return false

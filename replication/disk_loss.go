@@ -28,9 +28,6 @@ func (c *Core) requestDiskDone(r *Request, errno int32) {
 	c.mayProceed = c.mayProceed || len(c.waiters) > 0
 	switch {
 	case errno == 0:
-		if r.isWrite() {
-			d.store.DataWritten()
-		}
 		c.modLocal(r, completedOK)
 	case r.op == OpRead:
 		c.modLocal(r, readCompletedWithError)

@@ -41,7 +41,8 @@ func (d *Device) startNextWork() bool {
 // backingDevice describes our disk to the store. A disk that is being given up has to be flushed too, because its
 // queued jobs still run.
 func (d *Device) backingDevice() store.Device {
-	return store.Device{IsUsable: d.disk > state.Failed, MustFlush: d.mustFlush() || d.failing && d.caches(), FlushFailed: d.cache.failed}
+	return store.Device{IsUsable: d.disk > state.Failed, MustFlush: d.mustFlush() || d.failing && d.caches(), FlushFailed: d.cache.failed,
+		SkipsFlushes: !d.conf.MDFlushes}
 }
 
 // carryOut issues the I/O that the store asks for, or draws the consequences of work that has ended.
@@ -49,7 +50,7 @@ func (d *Device) carryOut(todo *store.Todo) {
 	c := d.c
 	for _, w := range todo.Writes {
 		c.out.Meta = append(c.out.Meta, MetaIO{Vol: d.vol, Off: w.Off, Mem: w.Mem, Durable: w.Durable && d.conf.MDFlushes,
-			ID: makeID(idMeta, 0, uint32(w.Page), uint32(d.vol))})
+			NoFlush: w.NoFlush, ID: makeID(idMeta, 0, uint32(w.Page), uint32(d.vol))})
 	}
 	if todo.FlushData {
 		d.local++

@@ -90,10 +90,10 @@ func ofConnection(code wire.Code) bool {
 }
 
 // mayOutliveVolume reports whether a packet is ignored if we don't have its volume. Such a packet only describes the
-// volume, or belongs to a look, which the removal drops.
+// volume, is a hint, or belongs to a look, which the removal drops.
 func mayOutliveVolume(code wire.Code) bool {
 	switch code {
-	case wire.PSizes, wire.PUUIDs, wire.PState, wire.PSyncParam, wire.PSyncParam89, wire.PLook, wire.PLookReply:
+	case wire.PSizes, wire.PUUIDs, wire.PState, wire.PSyncParam, wire.PSyncParam89, wire.PLook, wire.PLookReply, wire.PWriteIntent:
 		return true
 	}
 	return false
@@ -138,6 +138,8 @@ func (c *Core) handlePacket(ev *Event) {
 		handler = (*Core).onLook
 	} else if code == wire.PLookReply && n.answersLooks() {
 		handler = (*Core).onLookReply
+	} else if code == wire.PWriteIntent && n.has(wire.FFWriteIntent) {
+		handler = (*Core).onWriteIntent
 	}
 	if handler == nil {
 		n.fail(state.ProtocolError, state.CauseProtocolError, fmt.Sprintf("unexpected packet %v", code))

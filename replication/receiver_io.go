@@ -170,7 +170,6 @@ func (c *Core) peerReqDone(r *peerReq, ev *Event) {
 	d := r.p.dev
 	d.localDone()
 	d.written += uint64(r.sectors()) // Failed I/O counts too, as in drbd_endio_{read,write}_sec_final.
-	d.store.DataWritten()
 	d.cache.dirtied()
 	if ev.Errno != 0 {
 		// If a Primary without a disk has written this, our disk has the only copy.

@@ -89,7 +89,8 @@ func (ev *Event) isPlainIO() bool {
 		return ev.Errno == 0 && (ev.ID.kind() == idRequest || ev.ID.kind() == idPeerReq)
 	case EvPacket:
 		switch ev.Packet.Code {
-		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply:
+		case wire.PData, wire.PWriteAck, wire.PRecvAck, wire.PBarrier, wire.PBarrierAck, wire.PPeerAck, wire.PDataRequest, wire.PDataReply,
+			wire.PWriteIntent:
 			return true
 		}
 	}

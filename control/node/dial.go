@@ -185,6 +185,7 @@ func (r *resource) peers() engine.Peers {
 // features returns the feature flags that this node offers a peer.
 func (r *resource) features(p *dialPlan) uint32 {
 	all := uint32(wire.Features84 | wire.FF2PCV2 | wire.FFStanding | wire.FFSplit | wire.FFTally | wire.FFLeftBehind | wire.FFFindings | wire.FFRanges | wire.FFLooks)
+	all |= wire.FFWriteIntent
 	if r.n.keepsVotes() {
 		all |= wire.FFRecord | wire.FFCounters
 	}

@@ -62,3 +62,52 @@ func TestUnusedExtentsAreEvictedFirst(t *testing.T) {
 		l.End(e, e)
 	}
 }
+
+// follow does one write, and all transactions that are due before and after it. It reports whether the write was cold.
+func follow(l *Log, from, n unit.Sector, limit unit.Extent) bool {
+	first, last := unit.ExtentOf(from), unit.ExtentOf(from+n-1)
+	state, _ := l.Begin(first, last)
+	l.FollowStream(from, from+n, limit)
+	if l.Pending() > 0 {
+		l.Prepare(make([]byte, BlockSize))
+		l.Committed()
+	}
+	l.End(first, last)
+	return state != Hot
+}
+
+func TestFollowStream(t *testing.T) {
+	const extent, piece = unit.SectorsPerExtent, unit.SectorsPerExtent / 32
+	for name, c := range map[string]struct {
+		writes               unit.Sector
+		at                   func(i unit.Sector) unit.Sector
+		misses, transactions int // The most that are allowed.
+	}{
+		"in order":                     {200 * 32, func(i unit.Sector) unit.Sector { return i * piece }, 2, 29},
+		"across the bounds of extents": {200 * 32, func(i unit.Sector) unit.Sector { return extent/4 + 7 + i*piece }, 2, 29},
+		"reversed in groups of eight":  {200 * 32, func(i unit.Sector) unit.Sector { return (i ^ 7) * piece }, 2, 29},
+		"four streams":                 {4 * 200 * 32, func(i unit.Sector) unit.Sector { return i%4*250*extent + i/4*piece }, 8, 116},
+		"twice over more than the log": {2 * 270 * 32, func(i unit.Sector) unit.Sector { return i % (270 * 32) * piece }, 4, 76},
+		"busy extents that lie apart":  {250 * 64, func(i unit.Sector) unit.Sector { return i%250*4*extent + i/250%32*piece }, 250, 250},
+	} {
+		l, misses := New(256, DefaultRing), 0
+		for i := range c.writes {
+			if follow(l, c.at(i), piece, 1000) {
+				misses++
+			}
+		}
+		if misses > c.misses || int(l.Durable()) > c.transactions {
+			t.Errorf("%s: %d misses and %d transactions, want at most %d and %d", name, misses, l.Durable(), c.misses, c.transactions)
+		}
+	}
+}
+
+func TestStreamEndsWithTheVolume(t *testing.T) {
+	l := New(256, DefaultRing)
+	for e := range unit.Extent(10) {
+		follow(l, e.Sector(), unit.SectorsPerExtent, 10)
+	}
+	if l.find(10) != none {
+		t.Error("the log has an extent beyond the volume")
+	}
+}

@@ -4,7 +4,7 @@
 //	Begin(first, last) ──► Hot:  write now
 //	                   ├─► Cold: write once Durable() >= ticket
 //	                   └─► Full: nothing taken; ask again after an End or Committed
-//	Prepare(block) ─ Evicted(): their bitmap pages first ─ then the block, FUA ─► Committed()
+//	Prepare(block) ─ Evicted(): their bitmap pages first ─ EvictsUnflushed(): a flush ─ the block, FUA ─► Committed()
 //	End(first, last) when the write is known to be done on all nodes
 //
 // Each extent in the log occupies a slot. An extent that no request uses any longer stays in the log, also on disk,

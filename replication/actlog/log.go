@@ -29,7 +29,9 @@ type slot struct {
 	extent     unit.Extent // The slot's extent in memory. It differs from disk while a change is under way.
 	refs       uint32      // The number of requests that use the slot.
 	ahead      bool        // MarkAhead has chosen the extent, and its transaction is not committed yet.
+	written    uint16      // How many sectors were written since the extent entered the log, up to halfExtent.
 	ticket     Ticket      // The transaction that makes extent durable.
+	released   Ticket      // The first transaction to be prepared after the slot's last write had ended, or 0.
 	chain      int32       // The next slot with the same hash.
 	prev, next int32       // The neighbours on the idle list.
 }
@@ -60,6 +62,7 @@ type Log struct {
 	number   uint32 // tr_number of the next transaction
 	window   int    // al_tr_cycle: first slot of the next context
 	durable  Ticket // transactions committed
+	flushed  Ticket // The writes that had ended before this transaction was prepared are stable.
 	tally    Tally
 }
 
@@ -191,7 +194,7 @@ func (l *Log) change(e unit.Extent) int32 {
 		l.unhash(i)
 	}
 	s := &l.slots[i]
-	s.extent, s.ticket = e, l.nextTicket()
+	s.extent, s.ticket, s.written = e, l.nextTicket(), 0
 	l.hash(i)
 	l.pending[l.npend] = uint16(i)
 	l.npend++
@@ -228,6 +231,7 @@ func (l *Log) put(e unit.Extent) {
 		return
 	}
 	l.used--
+	s.released = l.nextTicket()
 	if !s.changing() {
 		l.idle.pushFront(l.slots, i)
 	}

@@ -17,8 +17,8 @@ func (l *Log) InFlight() bool { return l.inFlight }
 // hold BlockSize bytes, and returns the block of the activity log area that dst
 // goes to.
 //
-// The caller first makes the bitmap pages of the Evicted extents stable. It then writes dst with flush and FUA, and
-// finally calls Committed.
+// The caller first makes the bitmap pages of the Evicted extents stable, and their data if EvictsUnflushed. It then
+// writes dst with FUA, and finally calls Committed.
 //
 // Without pending changes, the transaction only repeats unchanged slots (the context). To initialise a ring at
 // attach or after a move, the caller prepares and commits Ring.Blocks() such transactions (drbd_al_initialize).
@@ -48,6 +48,29 @@ func (l *Log) Evicted(yield func(unit.Extent) bool) {
 		}
 	}
 }
+
+// Extends reports whether the transaction in flight adds extents to a log that has some on disk already.
+func (l *Log) Extends() bool {
+	return l.nwrit > 0 && l.slots[len(l.slots)-1].disk != free // The last slot is the first to be handed out.
+}
+
+// EvictsUnflushed reports whether the transaction in flight removes an extent whose writes may still be in a volatile
+// cache. The data have to be flushed before that transaction.
+//
+// The slot that was released first is reused first. So one flush serves until all slots that were idle at that time are
+// used up, however many transactions that takes.
+func (l *Log) EvictsUnflushed() bool {
+	for n, i := range l.writing[:l.nwrit] {
+		if l.evicted[n] != free && l.slots[i].released > l.flushed {
+			return true
+		}
+	}
+	return false
+}
+
+// NoteFlush notes that a flush of the data begins for the transaction in flight. If the flush fails, the caller must
+// prepare no further transaction.
+func (l *Log) NoteFlush() { l.flushed = l.durable + 1 }
 
 // encode builds the block of the transaction in flight. It lists the newest update first. The context shows the
 // slots as they were before these updates.

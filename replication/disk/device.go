@@ -164,6 +164,14 @@ func (d *Device) WriteMeta(id uint64, off uint64, mem []byte, durable bool) {
 	d.submit(o)
 }
 
+// WriteMetaFUA writes mem at byte off of the meta-data device. It is stable when it is done, but earlier writes need not
+// be (REQ_FUA).
+func (d *Device) WriteMetaFUA(id uint64, off uint64, mem []byte) {
+	o := d.start(id, d.meta, opWrite, off, uint64(len(mem)))
+	o.mem, o.fua = mem, true
+	d.submit(o)
+}
+
 // flush of a device without a volatile cache has nothing to do.
 func (d *Device) flush(id uint64, f *File) {
 	o := d.start(id, f, opFlush, 0, 0)

@@ -78,6 +78,10 @@ func (e *Engine) startMeta(m *replication.MetaIO) {
 	v := e.attached(m.Vol)
 	id := e.ios.get(io{id: m.ID, vol: v, meta: true, begun: e.now})
 	e.watchForStranded()
+	if m.Durable && m.NoFlush {
+		v.disk.WriteMetaFUA(id, m.Off, m.Mem)
+		return
+	}
 	v.disk.WriteMeta(id, m.Off, m.Mem, m.Durable)
 }
 

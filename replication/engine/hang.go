@@ -87,11 +87,13 @@ func (l *lostDisk) closeIfIdle() {
 	})
 }
 
-func (l *lostDisk) Read(id uint64, _ uint64, _ []byte)              { l.v.DiskDone(id, errnoIO) }
-func (l *lostDisk) Write(id uint64, _ uint64, _ []byte, _ bool)     { l.v.DiskDone(id, errnoIO) }
-func (l *lostDisk) Flush(id uint64)                                 { l.v.DiskDone(id, errnoIO) }
-func (l *lostDisk) Discard(id uint64, _, _ uint64, _ bool)          { l.v.DiskDone(id, errnoIO) }
-func (l *lostDisk) WriteZeroes(id uint64, _, _ uint64, _, _ bool)   { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) Read(id uint64, _ uint64, _ []byte)            { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) Write(id uint64, _ uint64, _ []byte, _ bool)   { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) Flush(id uint64)                               { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) Discard(id uint64, _, _ uint64, _ bool)        { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) WriteZeroes(id uint64, _, _ uint64, _, _ bool) { l.v.DiskDone(id, errnoIO) }
+func (l *lostDisk) WriteMetaFUA(id uint64, _ uint64, _ []byte)    { l.v.DiskDone(id, errnoIO) }
+
 func (l *lostDisk) WriteMeta(id uint64, _ uint64, _ []byte, _ bool) { l.v.DiskDone(id, errnoIO) }
 
 // lost tells whether the disk was given up.

@@ -77,6 +77,7 @@ type Disk interface {
 	Discard(id uint64, off, n uint64, fua bool)
 	WriteZeroes(id uint64, off, n uint64, mayUnmap, fua bool)
 	WriteMeta(id uint64, off uint64, mem []byte, durable bool)
+	WriteMetaFUA(id uint64, off uint64, mem []byte)
 	InFlight() int
 	Close() error
 }

@@ -203,7 +203,7 @@ func newSaga(o Options) *saga {
 	s := &saga{dice: dice, mix: evenMix(), guarded: dice.Chance(0.55) || o.Far || o.Races || o.Sick, hasRaces: o.Races, isSick: o.Sick, hasStalls: o.Stalls, comparesDisks: true}
 	conf := DefaultPair()
 	conf.Sectors, conf.Volumes, conf.Volatile = 2048, 1+dice.Intn(5)/4, dice.Chance(0.7)
-	if n == 3 && dice.Chance(0.1) {
+	if n == 3 && dice.Chance(0.1) || o.Wide {
 		conf.Sectors, conf.Volumes, conf.Disk.ALExtents = 10*8192, 1, 7
 	} else if dice.Chance(0.3) {
 		conf.PeerDev.ResyncRate, conf.PeerDev.CPlanAhead = 1024, 0

@@ -68,7 +68,7 @@ func (d *digest) effects(now int64, node uint8, fx *replication.Effects) {
 	for i := range fx.Meta {
 		m := &fx.Meta[i]
 		begin(1)
-		d.add(uint64(m.Vol), m.Off, flags(m.Durable, m.ID != 0))
+		d.add(uint64(m.Vol), m.Off, flags(m.Durable, m.ID != 0, m.NoFlush))
 		d.bytes(m.Mem)
 	}
 	for i := range fx.Disk {

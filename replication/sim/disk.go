@@ -42,6 +42,8 @@ type Disk struct {
 	delay func(replication.Op) int64
 	// If takes is set, it returns the whole latency of each operation on data.
 	takes func(*replication.DiskIO) int64
+	// If metaDelay is set, it returns extra latency for a write of meta data.
+	metaDelay func(*replication.MetaIO) int64
 }
 
 type sectorRange struct{ from, end unit.Sector }

@@ -43,6 +43,9 @@ type Options struct {
 	// Stalls has single streams of a cluster's connections held up for as long as five seconds.
 	Stalls bool
 
+	// Wide gives a cluster's volume more extents than its activity log has slots, whatever the seed.
+	Wide bool
+
 	// Races gives a cluster with a record only short troubles, which fall between the arrivals of a write on its disks.
 	Races bool
 

@@ -26,7 +26,11 @@ func (n *Node) startMeta(m replication.MetaIO) {
 	}
 	life := n.life
 	v.inflight++
-	n.w.after(d.latency(), func() {
+	latency := d.latency()
+	if d.metaDelay != nil {
+		latency += d.metaDelay(&m)
+	}
+	n.w.after(latency, func() {
 		if n.life != life {
 			return
 		}

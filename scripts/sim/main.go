@@ -40,6 +40,7 @@ var (
 	v08      = flag.Bool("v08", false, "with -cluster: two disks have v08 meta data, and all other nodes are clients")
 	far      = flag.Bool("far", false, "with -cluster: all connections of one disk have allow-remote-read no")
 	lossy    = flag.Bool("lossy", false, "the network loses segments, so any packet may hold up its stream for up to 200 ms")
+	wide     = flag.Bool("wide", false, "with -cluster: the volume has more extents than the activity log has slots")
 	races    = flag.Bool("races", false, "with -cluster: short troubles happen while a write has reached only some disks")
 	rot      = flag.Bool("rot", false, "with -cluster: disks get bad sectors and silent rot, and scrubs meet all other troubles")
 	sick     = flag.Bool("sick", false, "with -cluster: one node has a fault that stays, and the others have to write meanwhile")
@@ -96,7 +97,7 @@ func one(seed uint64) int {
 // options are those of the flags, for a seed.
 func options(seed uint64) sim.Options {
 	o := sim.Options{Seed: seed, Chapters: *chapters, Looks: *looks, Level: uint32(*level), Skewed: *skewed, Aimed: *aimed, V08: *v08, Kernels: *kernels, Far: *far, Stalls: *stalls, Races: *races, Sick: *sick, Rot: *rot,
-		Lossy: *lossy}
+		Lossy: *lossy, Wide: *wide}
 	if *full || *shrink {
 		o.Chapters = 0
 	}
@@ -235,6 +236,9 @@ func again(o sim.Options) string {
 	if *cluster {
 		if o.Skewed {
 			s += " -skewed"
+		}
+		if o.Wide {
+			s += " -wide"
 		}
 		if o.Far {
 			s += " -far"

@@ -85,6 +85,10 @@ func firstLine(s string) string {
 // search looks for a defect in short lives, then in full ones and in what power cuts leave behind: for
 // a tenth of the seeds, each of which takes as long as several.
 func search(defect string) (where string, fail *sim.Failure) {
+	if strings.HasPrefix(defect, "cluster-wide-") {
+		seed, fail := find(defect, *seeds, wideClusters)
+		return fmt.Sprintf("wide %d", seed), fail
+	}
 	if strings.HasPrefix(defect, "cluster-") {
 		seed, fail := find(defect, *seeds, clusters)
 		return fmt.Sprint(seed), fail
@@ -119,9 +123,10 @@ var (
 	urbdPairs = life{"urbd", func(seed uint64) *sim.Failure {
 		return sim.Live(sim.Options{Seed: seed, Chapters: *chapters, Level: 124}).Fail
 	}}
-	fullLives = life{"full", func(seed uint64) *sim.Failure { return sim.Live(sim.Options{Seed: seed}).Fail }}
-	clusters  = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}
-	powerCuts = life{"images", func(seed uint64) *sim.Failure {
+	fullLives    = life{"full", func(seed uint64) *sim.Failure { return sim.Live(sim.Options{Seed: seed}).Fail }}
+	clusters     = life{"cluster", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed}).Fail }}
+	wideClusters = life{"wide", func(seed uint64) *sim.Failure { return sim.LiveCluster(sim.Options{Seed: seed, Wide: true}).Fail }}
+	powerCuts    = life{"images", func(seed uint64) *sim.Failure {
 		_, fail := sim.CrashImages(seed, 300, nil)
 		return fail
 	}}

@@ -110,6 +110,8 @@ const (
 	PLookReply Code = 0x7514
 	// PNote is too. Packet.Bytes is a message from one daemon to another, which the core does not see.
 	PNote Code = 0x7515
+	// PWriteIntent is urbd's own, with FFWriteIntent: a write to the range waits for the sender's activity log.
+	PWriteIntent Code = 0x7520
 
 	PInitialMeta        Code = 0xfff1
 	PInitialData        Code = 0xfff2

@@ -66,6 +66,9 @@ const (
 	// FFLooks is urbd's own, at any level: the sender knows P_LOOK, P_LOOK_REPLY and P_NOTE.
 	FFLooks = 1 << 19
 
+	// FFWriteIntent is urbd's own: the sender knows P_WRITE_INTENT.
+	FFWriteIntent = 1 << 17
+
 	// Features84 is what the 8.4.11 kernel offers.
 	Features84 = FFTrim | FFThinResync | FFWSame | FFWZeroes
 )

@@ -265,6 +265,7 @@ var (
 	look      = Row{"P_LOOK", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
 	lookReply = Row{"P_LOOK_REPLY", Data, ScopeVolume, layoutLook, 0, 0, FFLooks, true}
 	note      = Row{"P_NOTE", Data, ScopeConnection, layoutNote, 0, 0, FFLooks, true}
+	intent    = Row{"P_WRITE_INTENT", Data, ScopeVolume, layoutBlockDesc, 118, 0, FFWriteIntent, true}
 	newSocket = Row{"P_NEW_SOCKET", Data | Control, ScopeConnection, layoutEmpty, 0, 0, FFRenewable, true}
 )
 
@@ -297,6 +298,8 @@ func rowOf(c Code) *Row {
 		return &lookReply
 	case PNote:
 		return &note
+	case PWriteIntent:
+		return &intent
 	case PNewSocket:
 		return &newSocket
 	case PInitialMeta:

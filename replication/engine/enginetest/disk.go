@@ -136,6 +136,9 @@ func (d *Disk) WriteMeta(id, off uint64, mem []byte, durable bool) {
 	}
 }
 
+// WriteMetaFUA is engine.Disk.
+func (d *Disk) WriteMetaFUA(id, off uint64, mem []byte) { d.WriteMeta(id, off, mem, true) }
+
 // InFlight is engine.Disk.
 func (d *Disk) InFlight() int { return d.n }
 

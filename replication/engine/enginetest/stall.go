@@ -102,6 +102,11 @@ func (s *Stall) WriteMeta(id, off uint64, mem []byte, durable bool) {
 	s.op(id, mem, func() { s.Disk.WriteMeta(id, off, mem, durable) })
 }
 
+// WriteMetaFUA is engine.Disk.
+func (s *Stall) WriteMetaFUA(id, off uint64, mem []byte) {
+	s.op(id, mem, func() { s.Disk.WriteMetaFUA(id, off, mem) })
+}
+
 // GiveUp is what the engine asks for when the disk hangs.
 func (s *Stall) GiveUp(refers func(id uint64, mem []byte)) {
 	for _, x := range s.held {

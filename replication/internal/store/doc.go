@@ -13,7 +13,8 @@
 //  1. One job runs at a time, in the order of the queue. A transaction of the activity log goes before all jobs, and
 //     interrupts a write of the bitmap.
 //  2. A transaction is written after the superblock that makes an attach read the log, and after the bitmap pages of
-//     the extents that it evicts. If the meta data have a device of their own, the data are flushed before that.
+//     the extents that it evicts. Those pages, all other meta data and the writes to those extents are stable by then.
+//     If they are known to be stable already, the transaction has no flush.
 //  3. A bitmap page is written after a flush of the blocks that a resync has brought.
 //  4. PRIMARY_IND is cleared only after a write of the bitmap during which nobody used the log.
 //  5. A slot that gets all bits has a flag in the superblock until those bits are written.

@@ -13,7 +13,17 @@ func (s *Store) BeginWrite(first, last unit.Extent) (actlog.State, actlog.Ticket
 	return s.log.Begin(first, last)
 }
 
-// EndWrite gives those references back. They have ended already if the Store is closed.
+// FollowStream notes the sectors of a write whose extents BeginWrite has taken. Ahead of a sequential stream a
+// transaction becomes due, for which no write waits. limit is the first extent beyond the volume.
+func (s *Store) FollowStream(from, end unit.Sector, limit unit.Extent) {
+	s.log.FollowStream(from, end, limit)
+}
+
+// ExpectWrite makes a transaction due for the cold extents of a write that is yet to come, if the log has room. It keeps
+// no reference, so nothing depends on whether the write does come.
+func (s *Store) ExpectWrite(first, last unit.Extent) { s.log.Expect(first, last) }
+
+// EndWrite gives the references of BeginWrite back. They have ended already if the Store is closed.
 func (s *Store) EndWrite(first, last unit.Extent) {
 	if s.log != nil {
 		s.log.End(first, last)

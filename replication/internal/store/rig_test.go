@@ -26,6 +26,7 @@ type rig struct {
 	todo   Todo            // The I/O in flight.
 	order  []string        // One word for each Todo with I/O, without repetitions.
 	supers []md.Superblock // The superblocks that were written.
+	bare   int             // How many transactions had no flush.
 	fail   string          // The kind of I/O that fails.
 }
 
@@ -68,6 +69,9 @@ func (r *rig) take(todo *Todo) {
 		if kind := r.inFlight(); len(r.order) == 0 || r.order[len(r.order)-1] != kind {
 			r.order = append(r.order, kind)
 		}
+	}
+	if len(todo.Writes) > 0 && todo.Writes[0].NoFlush {
+		r.bare++
 	}
 	if todo.Then != nil {
 		todo.Then(todo.OK)

@@ -153,6 +153,6 @@ func (s *Store) FillPlace(then func(ok bool)) {
 func (s *Store) eraseOldSuperblock() {
 	if old := s.move.oldSuper; old < s.layout.Superblock {
 		clear(s.queue.page(pageSuper))
-		s.queue.write(old, pageSuper, false)
+		s.write(old, pageSuper)
 	}
 }

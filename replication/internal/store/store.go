@@ -28,9 +28,9 @@ type Store struct {
 	spare          []uint64 // Memory for a larger bitmap.
 	savedShortages uint64   // What bm.Shortages returned at the last SaveMarks.
 
-	// The data device may have these in its volatile cache.
+	// A volatile cache may have these. The log knows which writes of applications it may have.
 	resyncCached bool // A block that a resync has written or found equal, since the last flush before bitmap pages.
-	writeCached  bool // A write of an application, since the last flush before a transaction.
+	metaCached   bool // A write of meta data without FUA, since the last one that began with a flush.
 
 	counts Counts
 }
@@ -97,9 +97,6 @@ func (s *Store) Layout() md.Layout { return s.layout }
 // could lose cached writes that the peer has reported stable, and the replicas would differ in extents that no node
 // remembers.
 func (s *Store) IsApart() bool { return s.layout.AL > s.layout.Superblock }
-
-// DataWritten notes that the data device has completed a write of an application, here or on a peer.
-func (s *Store) DataWritten() { s.writeCached = true }
 
 // BlockResynced notes that a resync has written a block, or has found it equal. Its bit is about to be cleared.
 func (s *Store) BlockResynced() { s.resyncCached = true }

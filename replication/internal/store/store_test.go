@@ -42,9 +42,42 @@ func TestEvictedExtentIsSavedFirst(t *testing.T) {
 		r := newRig(t, place)
 		r.fillLog()
 		r.Mark(0, 0, 1)
-		r.DataWritten()
 		r.BeginWrite(100, 100)
 		r.expect(order)
+	}
+}
+
+// Each case begins with a full log whose writes were all flushed, except for the one to extent 100.
+func TestTransactionFlushesOnlyWhatItForgets(t *testing.T) {
+	write := func(r *rig, extents ...unit.Extent) {
+		for _, e := range extents {
+			r.BeginWrite(e, e)
+			r.run()
+			r.EndWrite(e, e)
+		}
+	}
+	for name, c := range map[string]struct {
+		before  func(*rig)
+		flushes bool
+	}{
+		"nothing":                     {func(*rig) {}, false},
+		"writes to extents that stay": {func(r *rig) { write(r, 5, 6, 101) }, false},
+		"writes to all extents":       {func(r *rig) { write(r, 1, 2, 3, 4, 5, 6, 100) }, true},
+		"a bit in the evicted extent": {func(r *rig) { r.Mark(0, unit.BitsPerExtent, unit.BitsPerExtent+1) }, true},
+		"a written bitmap":            {func(r *rig) { r.Mark(0, 0, 1); r.WriteBitmap(nil) }, true},
+		"a bitmap and a superblock":   {func(r *rig) { r.Mark(0, 0, 1); r.WriteBitmap(nil); r.Sync(nil) }, false},
+		"a new log":                   {func(r *rig) { r.ReplaceLog(9) }, true},
+		"md-flushes no for a while":   {func(r *rig) { r.dev.SkipsFlushes = true; write(r, 101); r.dev.SkipsFlushes = false }, true},
+	} {
+		r := newRig(t, md.Internal)
+		r.fillLog()
+		write(r, 100)
+		c.before(r)
+		r.run()
+		r.bare = 0
+		if write(r, 200); (r.bare == 0) != c.flushes {
+			t.Errorf("after %s: a flush is %v, want %v", name, r.bare == 0, c.flushes)
+		}
 	}
 }
 

@@ -12,9 +12,10 @@ import (
 
 // Device describes the backing device at the moment of a call.
 type Device struct {
-	IsUsable    bool // The disk has not failed, and is not being detached. Only then does the log take transactions.
-	MustFlush   bool // Data may sit in a volatile cache, so meta data that vouch for them have to wait for a flush.
-	FlushFailed bool // A flush has failed since the attach, so the cache may have been lost.
+	IsUsable     bool // The disk has not failed, and is not being detached. Only then does the log take transactions.
+	MustFlush    bool // Data may sit in a volatile cache, so meta data that vouch for them have to wait for a flush.
+	SkipsFlushes bool // Durable writes of meta data get neither their flush nor FUA (md-flushes no).
+	FlushFailed  bool // A flush has failed since the attach, so the cache may have been lost.
 }
 
 // Work is a kind of work that the caller starts, or that has ended.
@@ -44,6 +45,7 @@ type Write struct {
 	Off     uint64 // In bytes from the start of that device.
 	Mem     []byte
 	Durable bool // The write begins with a flush, and is stable when it completes.
+	NoFlush bool // A durable write does without that flush.
 	Page    int  // The number by which WriteDone names the write.
 }
 
@@ -123,7 +125,7 @@ func (s *Store) StartSuperblock(dev Device, g *Generations) *Todo {
 	}
 	super.Encode(s.queue.page(pageSuper))
 	s.storing = snapshotOf(&super)
-	s.queue.write(s.layout.Superblock, pageSuper, true)
+	s.writeDurably(dev, s.layout.Superblock, pageSuper, true)
 	return &s.queue.todo
 }
 
@@ -147,10 +149,11 @@ func (s *Store) StartTransaction(dev Device, random uint64, aheadTo unit.Extent)
 	}
 	s.log.SetTally(s.tally.count(random))
 	q.block = uint64(s.log.Prepare(q.page(pageLog)))
-	evicts := false
-	s.log.Evicted(func(e unit.Extent) bool { evicts = true; s.listPagesOf(e); return true })
-	if evicts && s.writeCached && s.IsApart() && dev.MustFlush {
-		s.writeCached = false
+	for e := range s.log.Evicted {
+		s.listPagesOf(e)
+	}
+	if s.IsApart() && dev.MustFlush && s.log.EvictsUnflushed() {
+		s.log.NoteFlush()
 		q.flushData() // The bitmap pages are written after this flush.
 	} else {
 		s.writeEvicted(dev)
@@ -179,9 +182,36 @@ func (s *Store) StartJob(dev Device) *Todo {
 	return s.goOn(dev)
 }
 
-func (q *queue) write(off uint64, page int, durable bool) {
+// writeLogBlock writes the block of the running transaction. A flush costs a wait for the disk, and protects only what
+// the log is about to forget. So the block has one only if such data, or any meta data, may be in the cache. A
+// transaction that does not extend the log always has one: a new log relies on nothing that was written before it, and a
+// tally by itself stands for earlier writes.
+func (s *Store) writeLogBlock(dev Device) {
+	sharesCache := !s.IsApart()
+	flush := s.metaCached || !s.log.Extends() || sharesCache && s.log.EvictsUnflushed()
+	if flush && sharesCache && !dev.SkipsFlushes {
+		s.log.NoteFlush()
+	}
+	s.counts.Transactions++
+	s.writeDurably(dev, s.layout.AL+s.queue.block*pageSize, pageLog, flush)
+}
+
+// writeDurably writes a page with FUA, and after a flush if that is asked for.
+func (s *Store) writeDurably(dev Device, off uint64, page int, flush bool) {
+	s.metaCached = s.metaCached && !flush || dev.SkipsFlushes
+	s.queue.issue(Write{Off: off, Page: page, Durable: true, NoFlush: !flush})
+}
+
+// write writes a page that may stay in the cache.
+func (s *Store) write(off uint64, page int) {
+	s.metaCached = true
+	s.queue.issue(Write{Off: off, Page: page})
+}
+
+func (q *queue) issue(w Write) {
+	w.Mem = q.page(w.Page)
 	q.left++
-	q.todo.Writes = append(q.todo.Writes, Write{off, q.page(page), durable, page})
+	q.todo.Writes = append(q.todo.Writes, w)
 }
 
 func (q *queue) flushData() { q.left, q.todo.FlushData = 1, true }
@@ -190,7 +220,7 @@ func (q *queue) flushData() { q.left, q.todo.FlushData = 1, true }
 func (s *Store) writeFreshLog() {
 	q := &s.queue
 	for end := min(q.next+bitmapPagesInFlight, s.super.Ring.Blocks()); q.next < end; q.next++ {
-		q.write(s.layout.AL+uint64(q.next)*pageSize, pageLog, false)
+		s.write(s.layout.AL+uint64(q.next)*pageSize, pageLog)
 	}
 }
 
@@ -260,7 +290,7 @@ func (s *Store) writeStaged() {
 	for buffer, pg := range q.inUse[:q.staged] {
 		if pg >= 0 {
 			s.counts.BitmapPages++
-			q.write(s.layout.Bitmap+uint64(pg)*pageSize, pageBitmap+buffer, false)
+			s.write(s.layout.Bitmap+uint64(pg)*pageSize, pageBitmap+buffer)
 		}
 	}
 	q.staged = 0
@@ -283,7 +313,8 @@ func (s *Store) endPage(buffer int, ok bool) {
 
 // This part takes the completions.
 
-// IsWritingDurably reports whether the write in progress begins with a flush, and ends its job.
+// IsWritingDurably reports whether the write in progress is durable, and ends its job. Even without a flush of its own it
+// may flush the cache, because that is how a disk without FUA does it.
 func (s *Store) IsWritingDurably() bool {
 	return s.queue.phase == superblock || s.queue.phase == logBlock
 }
@@ -334,8 +365,7 @@ func (s *Store) nextPhase(dev Device) {
 	case q.phase == evictedPages:
 		if s.writeEvicted(dev); q.left == 0 {
 			q.phase = logBlock
-			s.counts.Transactions++
-			q.write(s.layout.AL+q.block*pageSize, pageLog, true)
+			s.writeLogBlock(dev)
 		}
 	case q.phase == freshLog:
 		s.writeFreshLog()

@@ -16,6 +16,8 @@ var All = []Defect{
 	{"evict-unwritten", "an extent leaves the activity log before its bits are on disk", ""},
 	{"evict-unflushed", "an extent leaves the activity log without a flush, while writes to it are in the disk's cache", ""},
 	{"evict-unflushed-apart", "the same happens where the meta data have a device of their own", ""},
+	{"evict-bits-unflushed", "an extent leaves the activity log while the page with its bits is in the disk's cache", ""},
+	{"evict-old-flush", "an eviction counts on a flush that began before the last write to the extent", ""},
 	{"early-al-end", "an activity-log slot may be reused as soon as the write is answered, before the peer has it stable", ""},
 	{"uuid-not-awaited", "writes that only we have are answered before the new current UUID is on disk", ""},
 	{"bitmap-uuid-lost", "a new current UUID forgets the one that the bitmap counts from", ""},
@@ -73,5 +75,6 @@ var All = []Defect{
 	{"cluster-older-chosen", "a Primary without a disk takes data of any generation", ""},
 	{"cluster-third-overwritten", "a resync overwrites what a third node has just written", ""},
 	{"cluster-cached-called-stable", "the ack of a write that is in the disk's cache says that it is stable", ""},
+	{"cluster-wide-intent-trusted", "an announced write starts before the transaction for its extent has ended", ""},
 	{"cluster-absent-unmarked", "writes are not marked for a peer that was removed", ""},
 }
