@@ -138,6 +138,8 @@ func (j *judge) remedy(c *control.Connection) remedy {
 	tracksWrites := j.allVolumes((*volume).good) && !slices.ContainsFunc(c.PeerDevices, func(p control.PeerDevice) bool { return !p.Conf.Bitmap })
 	bothWerePrimary := c.Facts.Cause == state.CauseTwoPrimaries
 	switch isAboutRoles := bothWerePrimary || c.Facts.Cause == state.CausePrimaryIsTarget; {
+	case c.Net.Witness != "" && !isStandAlone(c) && c.Facts.Cause != state.CauseWitnessRefuses && c.Facts.Cause != state.CauseWitnessSilent:
+		return remedy{do: "Check that the witness runs, and that it can be reached. If it is lost, start another one, and give that to 'urbdadm apply' with --witness."}
 	case isAboutRoles && !isPrimary:
 		return remedy{do: "This node is not Primary any more, so the nodes can connect.", commands: adjustBoth}
 	case bothWerePrimary && tracksWrites && !hasWritten:
@@ -212,6 +214,9 @@ func (j *judge) riskWithout(c *control.Connection) string {
 				worst = v
 			}
 		}
+	}
+	if worst == nil && c.Net.Witness != "" {
+		return "No copy is missing, and no write waits for the witness. But without its vote the pair could not survive the loss of a node now: the other one would stop too."
 	}
 	if worst == nil {
 		return c.Net.Name + " has no disk, so no copy is missing. It cannot use this node's data, nor break a tie for it."

@@ -22,6 +22,8 @@ type change struct {
 	stages  []reshape.Stage
 	texts   []map[string]string // For each stage, the files that it writes.
 
+	witnessChange *witnessChange // It is nil without --witness.
+
 	volumes    []int // The volumes that have a good copy before the change.
 	addsQuorum bool  // A pair gets the options of a cluster.
 	addsDemand bool  // A file gets 'require-encryption yes'.
@@ -31,10 +33,10 @@ type change struct {
 }
 
 // byFile reports whether the wish is the file of this machine, and not the command line.
-func (c *change) byFile() bool { return len(c.spec.Nodes) == 0 }
+func (c *change) byFile() bool { return len(c.spec.Nodes) == 0 && c.spec.Witness == nil }
 
-// Apply gives a resource the nodes and disks of spec. If spec has no nodes, all nodes get this machine's file. The error
-// says whether anything was changed.
+// Apply gives a resource the nodes and disks of spec. If spec has neither nodes nor a witness, all nodes get this machine's
+// file. The error says whether anything was changed.
 func Apply(spec *Spec, mode Mode, std Streams) error {
 	c := &change{crew: &crew{resource: spec.Resource, stderr: std.Err}, spec: spec, out: std.Out}
 	defer c.close()
@@ -66,7 +68,13 @@ func (c *change) makePlan() (err error) {
 	if c.leadIsFormerNode() {
 		return fmt.Errorf("%s has been removed from %s, and still has an old file. Run 'urbdadm destroy %[2]s' on %[1]s, which cleans only that node", c.lead.name, c.resource)
 	}
-	for _, step := range []func() error{c.lock, c.findTargets, c.findNewDisks} {
+	if err := c.lock(); err != nil {
+		return err
+	}
+	if c.onlyWitness() {
+		return c.planOnlyWitness()
+	}
+	for _, step := range []func() error{c.checkPair, c.findTargets, c.findNewDisks} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -84,6 +92,9 @@ func (c *change) makePlan() (err error) {
 
 // checkPlanHolds plans again, because the question may have waited for hours.
 func (c *change) checkPlanHolds() error {
+	if c.onlyWitness() {
+		return nil // changeWitness looks again.
+	}
 	if err := c.refresh(c.reached()); err != nil {
 		return err
 	}
@@ -120,8 +131,13 @@ func (c *change) carryOut() error {
 			fmt.Fprintln(c.out, done)
 		}
 	}
-	if err := c.spreadDuties(c.stages[len(c.stages)-1].Layout); err != nil {
+	if err := c.changeWitness(); err != nil {
 		return err
+	}
+	if len(c.stages) > 0 {
+		if err := c.spreadDuties(c.stages[len(c.stages)-1].Layout); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(c.out, "%s is as you have asked. 'urbdadm status %[1]s' shows its state.\n", c.resource)
 	return nil

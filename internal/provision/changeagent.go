@@ -54,6 +54,8 @@ func (a *agent) doChange(s step, q *changeRequest, r *changeReply) (err error) {
 		err = a.removeVotes()
 	case stepPrepare:
 		err = a.prepareDisk(q)
+	case stepPart:
+		err = a.partFromWitness()
 	case stepWrite:
 		err = a.writeText(q.Text)
 	case stepAdjust:

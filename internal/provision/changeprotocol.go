@@ -18,6 +18,7 @@ const (
 	stepEnrol   step = "enrol"   // enables the units of a node that is about to get its file
 	stepUnvote  step = "unvote"  // removes votes that are left over from an earlier membership
 	stepPrepare step = "prepare" // makes meta data on a new disk
+	stepPart    step = "part"    // ends the connection to the witness
 	stepWrite   step = "write"   // writes the file
 	stepAdjust  step = "adjust"  // brings the resource up as the file has it
 	stepForget  step = "forget"  // forgets the nodes that have left the file

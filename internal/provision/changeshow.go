@@ -13,8 +13,17 @@ import (
 	"github.com/urbd/urbd/replication/forecast"
 )
 
+const (
+	addsQuorumText     = "The resource gets 'quorum majority', as init sets it for three nodes."
+	twoUnderQuorumText = "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk."
+)
+
 // show prints the plan for a person.
 func (c *change) show() {
+	if c.onlyWitness() {
+		c.showOnlyWitness()
+		return
+	}
 	fmt.Fprintf(c.out, "Plan for the resource %s:\n\n", c.resource)
 	number := 0
 	for _, s := range c.stages {
@@ -40,8 +49,9 @@ func (c *change) show() {
 	if c.hasService() {
 		fmt.Fprintln(c.out, "The service stays where it is. New nodes get it before a node is removed, and need its units if they have a disk.")
 	}
+	c.showWitness()
 	if c.addsQuorum {
-		fmt.Fprintln(c.out, "The resource gets 'quorum majority', as init sets it for three nodes.")
+		fmt.Fprintln(c.out, addsQuorumText)
 	}
 	if c.redundancyNote != "" {
 		fmt.Fprintln(c.out, c.redundancyNote)
@@ -49,8 +59,8 @@ func (c *change) show() {
 	if c.addsDemand {
 		fmt.Fprintln(c.out, "The resource gets 'require-encryption yes', because all nodes encrypt. Write 'require-encryption no' to do without it.")
 	}
-	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && number > 0 {
-		fmt.Fprintln(c.out, "Warning: two nodes are left under 'quorum majority', so the crash of either one stops the other. A third node needs no disk.")
+	if wanted := c.stages[len(c.stages)-1].Layout; len(wanted) == 2 && c.lead.Definition.Quorum == forecast.Majority && (number > 0 || c.spec.Witness != nil) && !c.endsWithWitness() {
+		fmt.Fprintln(c.out, twoUnderQuorumText)
 	}
 	inUse := " The volume stays in use."
 	if c.blocker != nil {

@@ -64,11 +64,11 @@ func (p *participant) inspect(resource string) error {
 // own returns what the machine's file says of the machine itself, or nil.
 func (p *participant) own() *host { return p.Definition.host(p.name) }
 
-// peerNames returns the peers that the machine's daemon has.
+// peerNames returns the peers that the machine's daemon has, without a witness.
 func (p *participant) peerNames(fits func(*control.Connection) bool) (names []string) {
 	if p.State != nil {
 		for i := range p.State.Connections {
-			if c := &p.State.Connections[i]; fits(c) {
+			if c := &p.State.Connections[i]; c.Net.Witness == "" && fits(c) {
 				names = append(names, c.Net.Name)
 			}
 		}

@@ -14,7 +14,8 @@ import (
 
 // definition is what a node's configuration says of the resource, with all that it inherits.
 type definition struct {
-	Hosts      []host
+	Hosts      []host // The witness is none of them.
+	Witness    *confedit.Witness
 	DerivedIDs bool
 
 	Quorum, Redundancy forecast.Rule
@@ -77,8 +78,8 @@ func define(conf *config.Resources, name string) (*definition, error) {
 	if r == nil {
 		return nil, nil
 	}
-	d := &definition{DerivedIDs: r.DerivedIDs, Options: inheritedOptions(conf, name)}
-	for _, h := range r.Hosts {
+	d := &definition{Witness: confedit.WitnessOf(r), DerivedIDs: r.DerivedIDs, Options: inheritedOptions(conf, name)}
+	for _, h := range r.Machines() {
 		if h.Section.Kind != config.HostOn || len(h.Names) != 1 {
 			return nil, fmt.Errorf("%v: a host that is floating, is stacked or has several names is no machine that ssh could reach. Make the change in the file of each node, and run 'urbdadm adjust %s' there", h.Section.Pos, name)
 		}

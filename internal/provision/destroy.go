@@ -44,6 +44,9 @@ func Destroy(what Destruction, mode Mode, std Streams) error {
 	if err := destroy(std.Out, nodes, what.Wipe); err != nil {
 		return fmt.Errorf("%w\n%s is not removed completely yet. Remove the cause and repeat the same command here: it goes on where it stopped", err, c.resource)
 	}
+	if !what.OnlyHere && !c.leadIsFormerNode() {
+		dismiss(c.lead.Definition.Witness, std.Out)
+	}
 	return nil
 }
 

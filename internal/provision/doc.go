@@ -26,6 +26,8 @@
 //	apply.go      carries the plan out; await.go waits for a whole cluster, changeshow.go prints
 //	destroy.go    takes a resource down and off all its machines
 //
+// witness.go and changewitness.go give two nodes a witness.
+//
 // changeagent.go, changedisks.go and changefiles.go are the agent's side of them. confine.go limits an agent to one
 // resource, for a control plane that is not trusted with the whole node.
 package provision

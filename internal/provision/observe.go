@@ -57,8 +57,8 @@ func (c *change) hasQuorum(p *participant) bool {
 	return c.allVolumes(p, func(d *control.Device) bool { return d.Info.HasQuorum })
 }
 
-// witness returns the node whose view counts where the nodes are apart.
-func (c *change) witness() *participant {
+// viewpoint returns the node whose view counts where the nodes are apart.
+func (c *change) viewpoint() *participant {
 	rank := func(p *participant) (rank int) {
 		for _, counts := range []bool{c.hasQuorum(p), p.isPrimary(), c.isGood(p), c.targets[p.name].wanted != nil, p.State != nil} {
 			if rank *= 2; counts {
@@ -86,14 +86,14 @@ func (c *change) presentWith(first *participant) (present []*participant) {
 }
 
 func (c *change) observe() *reshape.Cluster {
-	witness := c.witness()
-	present := c.presentWith(witness)
+	viewpoint := c.viewpoint()
+	present := c.presentWith(viewpoint)
 	quorum := c.lead.Definition.Quorum
-	if !c.lead.Definition.SetsQuorum && witness.State != nil && witness.State.Quorum() == genl.QuorumMajority {
+	if !c.lead.Definition.SetsQuorum && viewpoint.State != nil && viewpoint.State.Quorum() == genl.QuorumMajority {
 		quorum = forecast.Majority
 	}
 	cluster := &reshape.Cluster{Resource: c.resource, Quorum: quorum, Redundancy: c.lead.Definition.Redundancy,
-		HasQuorum: c.hasQuorum(witness) || len(c.volumes) == 0, Grows: c.grows()}
+		HasQuorum: c.hasQuorum(viewpoint) || len(c.volumes) == 0, Grows: c.grows(), Witness: witnessVote(viewpoint)}
 	for _, p := range c.all {
 		t := c.targets[p.name]
 		n := reshape.Node{Name: p.name, Member: t.now != nil, Reachable: p.session != nil, Configured: t.now != nil && p.own() != nil,

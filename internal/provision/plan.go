@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/internal/backup/folder"
 	"github.com/urbd/urbd/internal/prose"
+	"github.com/urbd/urbd/internal/provision/confedit"
 	"github.com/urbd/urbd/replication/unit"
 )
 
@@ -34,6 +35,7 @@ type plan struct {
 	spec    *Spec
 	members []*member
 	choices
+	witness *confedit.Witness // It is nil for none.
 
 	// The rest is for a new start.
 	start      *newStart
@@ -74,6 +76,12 @@ func makePlan(spec *Spec, members []*member, start *newStart) (*plan, error) {
 	}
 	if err := p.findAddresses(); err != nil {
 		return nil, err
+	}
+	if w := spec.Witness; w != nil && w.Address != "" {
+		if len(members) != 2 {
+			return nil, errNoPair
+		}
+		p.planWitness()
 	}
 	if err := p.choose(); err != nil {
 		return nil, err
@@ -215,9 +223,13 @@ func (p *plan) show(w io.Writer) {
 	} else {
 		fmt.Fprintln(w, "The resource has data already. No node is promoted.")
 	}
-	if len(p.members) == 2 {
+	switch {
+	case p.witness != nil:
+		fmt.Fprintf(w, "The witness at %s is the third vote, and gets no data. After a failure, writes go on only where 2 of the 3 reach each other.\n", p.witness.Address)
+	case len(p.members) == 2:
 		fmt.Fprintln(w, "Two nodes have no quorum, so a node becomes Primary only by 'urbdadm primary'.")
-	} else {
+		fmt.Fprintln(w, "A witness is recommended, so that either node can take over by itself. Run 'urbd witness' on any third machine, also a far one, and add --witness HOST --token TOKEN.")
+	default:
 		fmt.Fprintf(w, "After a failure, writes go on only where %d of the %d nodes reach each other.\n", len(p.members)/2+1, len(p.members))
 	}
 	if p.start != nil {

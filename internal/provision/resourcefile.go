@@ -11,6 +11,7 @@ import (
 
 	"github.com/urbd/urbd/control/config"
 	"github.com/urbd/urbd/internal/pattern"
+	"github.com/urbd/urbd/internal/provision/confedit"
 )
 
 // choices are the values that init picks, and that a later run has to pick again.
@@ -73,7 +74,7 @@ func (p *plan) configText() string {
 	line("%s Keep this file the same on all nodes; urbd.conf(5) explains it.", writtenByInit)
 	line(`resource "%s" {`, p.spec.Resource)
 	options := clusterOptions
-	if len(p.members) == 2 {
+	if len(p.members) == 2 && p.witness == nil {
 		options = pairOptions
 	}
 	if p.spec.disks() >= 3 {
@@ -111,7 +112,12 @@ func (p *plan) configText() string {
 	section(config.SectionStartup)
 	section(config.SectionHandlers)
 	line("}")
-	return b.String()
+	if p.witness == nil {
+		return b.String()
+	}
+	// This fails only with the choices of a foreign file. The text then stays as it is, and differs from that file.
+	file, _ := confedit.File{Text: b.String(), Resource: p.spec.Resource}.WithWitness(p.witness)
+	return file.Text
 }
 
 func addressText(addr netip.Addr, port int) string {

@@ -74,6 +74,9 @@ func Run(spec *Spec, mode Mode, std Streams) error {
 		_, err := io.WriteString(std.Out, p.configText())
 		return err
 	}
+	if refusal == nil {
+		refusal = spec.Witness.check()
+	}
 	if refusal != nil {
 		return unchanged(refusal)
 	}

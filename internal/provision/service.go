@@ -14,13 +14,17 @@ func (c *change) hasService() bool {
 	return slices.ContainsFunc(c.all, func(p *participant) bool { return p.isKnown && p.HasService })
 }
 
+func errServiceNeedsThree(resource string) error {
+	return fmt.Errorf("the service of %s needs three nodes. Add a node without a disk or a witness, or run 'urbdadm service %[1]s remove' first", resource)
+}
+
 func (c *change) checkService() error {
 	staysWithIt := func(p *participant) bool { return p.HasService && c.targets[p.name].wanted != nil }
 	switch {
 	case !c.hasService():
 		return nil
-	case len(c.stages[len(c.stages)-1].Layout) < 3:
-		return fmt.Errorf("the service of %s needs three nodes. Add a node without a disk, or run 'urbdadm service %[1]s remove' first", c.resource)
+	case len(c.stages[len(c.stages)-1].Layout) < 3 && !c.endsWithWitness():
+		return errServiceNeedsThree(c.resource)
 	case !slices.ContainsFunc(c.all, staysWithIt):
 		return fmt.Errorf("no node that has the service of %s would stay. Add the new nodes first, and remove the old ones with a second command", c.resource)
 	}

@@ -178,6 +178,9 @@ func (c *change) unusedID() int {
 	}
 	lowest := -1
 	for id := range md.MaxNodes {
+		if w := c.lead.Definition.Witness; w != nil && w.ID == id {
+			continue
+		}
 		if used>>id == 0 {
 			return id
 		}

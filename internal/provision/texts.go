@@ -62,12 +62,21 @@ func (c *change) editFiles() (err error) {
 		}
 	}
 	var changed []string
+	var hosts []confedit.Host // As the lead has them in the last stage.
 	for i, stage := range c.stages {
 		changed = append(changed, stage.Node)
 		c.texts[i] = map[string]string{}
 		for _, p := range c.all {
 			if _, has := files[p]; has && (p == c.lead || slices.ContainsFunc(stage.Layout, func(m reshape.Member) bool { return m.Name == p.name })) {
-				if files[p], err = c.edit(p, files[p], stage.Layout, changed); err != nil {
+				theirs := c.hostsOf(p, stage.Layout, changed)
+				if p == c.lead {
+					hosts = theirs
+				}
+				witness, err := c.keptWitness(c.originOf(p).Witness, theirs)
+				if err != nil {
+					return err
+				}
+				if files[p], err = c.edit(p, files[p], theirs, witness); err != nil {
 					return fmt.Errorf("%s: %s cannot be edited safely: %w.\nMake these changes by hand in the file of one node that stays, and run 'urbdadm apply %s' there after each of them:\n%s",
 						p.name, p.File, err, c.resource, c.changeList())
 				}
@@ -81,16 +90,25 @@ func (c *change) editFiles() (err error) {
 			files[p] = confedit.File{Text: c.texts[i][p.name], Resource: c.resource}
 		}
 	}
+	if c.spec.Witness != nil {
+		if err := c.editWitness(files, hosts); err != nil {
+			return err
+		}
+	}
 	return c.checkSameSettings(files)
 }
 
-// edit gives a file of p the nodes of a layout. Those that are among changed have their wanted disks.
-func (c *change) edit(p *participant, file confedit.File, layout reshape.Layout, changed []string) (confedit.File, error) {
-	origin := p.Definition
+// originOf returns what the file of p, or the one that it is copied from, has said before the first stage.
+func (c *change) originOf(p *participant) *definition {
 	if c.joins(p) {
-		origin = c.lead.Definition
+		return c.lead.Definition
 	}
-	var hosts []confedit.Host
+	return p.Definition
+}
+
+// hostsOf returns the nodes of a layout for the file of p. Those that are among changed have their wanted disks.
+func (c *change) hostsOf(p *participant, layout reshape.Layout, changed []string) (hosts []confedit.Host) {
+	origin := c.originOf(p)
 	for _, m := range layout {
 		t := c.targets[m.Name]
 		h, isChanged := t.now, slices.Contains(changed, m.Name)
@@ -105,7 +123,13 @@ func (c *change) edit(p *participant, file confedit.File, layout reshape.Layout,
 		next.Disk, next.MetaDisk = v.Disk, v.MetaDisk
 		hosts = append(hosts, next)
 	}
-	file, err := file.WithHosts(hosts)
+	return hosts
+}
+
+// edit gives a file of p these hosts, and this witness, which may be nil.
+func (c *change) edit(p *participant, file confedit.File, hosts []confedit.Host, witness *confedit.Witness) (confedit.File, error) {
+	origin := c.originOf(p)
+	file, err := withHosts(file, hosts, witness)
 	if err == nil && len(origin.Hosts) <= 2 && !origin.SetsQuorum && len(hosts) > 2 && len(c.spec.Nodes) > 2 {
 		c.addsQuorum = true
 		file, err = file.WithOptions(pairOptions, clusterOptions)
@@ -134,6 +158,9 @@ func (c *change) checkSameSettings(files map[*participant]confedit.File) error {
 
 // finalText returns the file that a machine has in the end.
 func (c *change) finalText(p *participant) string {
+	if w := c.witnessChange; w != nil && w.texts[p.name] != "" {
+		return w.texts[p.name]
+	}
 	for _, texts := range slices.Backward(c.texts) {
 		if text, has := texts[p.name]; has {
 			return text

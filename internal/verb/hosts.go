@@ -20,7 +20,7 @@ func (c *Call) OnAllNodes() (l Local, hosts []string, code int) {
 		return l, nil, c.UsageError(fmt.Errorf("the configuration gives %s no resource %q. 'urbdadm sh-resources' lists the names", conf.Node, c.Words[0]))
 	}
 	hosts = []string{l.Host.Name}
-	for _, h := range l.Res.Hosts {
+	for _, h := range l.Res.Machines() {
 		if h != l.Host {
 			hosts = append(hosts, h.Name)
 		}

@@ -40,7 +40,7 @@ func (c command) repeatBackup() int {
 		return c.UsageError(err)
 	}
 	var witnesses []string
-	for _, h := range t.Res.Hosts {
+	for _, h := range t.Res.Machines() {
 		if !slices.ContainsFunc(h.Volumes, func(v *config.Volume) bool { return !v.Diskless() }) {
 			witnesses = append(witnesses, h.Name)
 		}

@@ -67,7 +67,7 @@ func (c command) nodesOfResources(names []string) (nodesOf map[string][]string, 
 	for _, t := range conf.All() {
 		if len(names) == 0 || slices.Contains(names, t.Res.Name) {
 			own = t.Host.Name
-			for _, h := range t.Res.Hosts {
+			for _, h := range t.Res.Machines() {
 				nodesOf[t.Res.Name] = append(nodesOf[t.Res.Name], h.Name)
 			}
 		}

@@ -148,6 +148,11 @@ func portFindings(targets []verb.Local, running []control.Resource) (findings []
 				working++
 				continue
 			}
+			if k.WitnessAddress() != "" { // Its path has only a placeholder.
+				findings = append(findings, machine.Finding{Check: "ports", Problem: "The witness of " + t.Res.Name + " is not connected.",
+					Remedy: "See why with: urbdadm health " + t.Res.Name})
+				continue
+			}
 			for _, p := range k.Paths {
 				if a := p.Ends[k.Side].Address; a.LacksInterface() {
 					findings = append(findings, machine.Finding{Check: "configuration", Fatal: true,

@@ -210,7 +210,7 @@ func (j judgement) down(name string, level health.Level) health.Report {
 
 // renamedFrom returns the name of a host of the resource that has an address of this machine, or "".
 func (j judgement) renamedFrom(res *config.Resource) string {
-	for _, h := range res.Hosts {
+	for _, h := range res.Machines() {
 		// Every machine has the loopback address, behind which a proxy may listen.
 		if ip := net.ParseIP(h.Address.Addr); ip != nil && !ip.IsLoopback() && j.conf.IsLocal(h.Address) {
 			return h.Name

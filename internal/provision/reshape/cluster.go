@@ -10,12 +10,23 @@ import (
 type Cluster struct {
 	Resource string
 	Nodes    []Node
+	Witness  Witness // No stage changes it.
 
 	Quorum, Redundancy forecast.Rule // The options quorum and quorum-minimum-redundancy.
 	HasQuorum          bool          // The nodes that are present have quorum, or need none.
 	HasRecord          bool          // The promise is "urbd".
 	Grows              bool          // All wanted disks have room for a larger volume.
 }
+
+// Witness says whether a resource has a witness, which votes like a node without a disk.
+type Witness uint8
+
+// The values of Witness.
+const (
+	NoWitness Witness = iota
+	AbsentWitness
+	PresentWitness
+)
 
 // Node is a machine that is part of the resource, or shall be.
 type Node struct {
@@ -92,7 +103,7 @@ func (n *Node) keepsDisk() bool { return n.Wanted && n.Disk == n.WantedDisk && !
 // keepsQuorum reports whether a Primary among the nodes that are present keeps its quorum. The node leaver, which may be
 // nil, has left in order.
 func (c *Cluster) keepsQuorum(leaver *Node) bool {
-	var votes []forecast.Node
+	votes := map[Witness][]forecast.Node{AbsentWitness: {forecast.AbsentClient}, PresentWitness: {forecast.Client}}[c.Witness]
 	for i := range c.Nodes {
 		switch n := &c.Nodes[i]; {
 		case !n.Member:

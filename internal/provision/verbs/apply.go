@@ -22,6 +22,9 @@ var applyVerb = verb.Verb{Name: "apply", Run: run(command.applyChange),
 		{Name: "meta-disk", Arg: getopt.Required, Help: "Give HOST:DEVICE to put the meta data of that node on a device of their own. A node keeps the meta disk that it has."},
 		{Name: "address", Arg: getopt.Required, Help: "Give HOST:ADDRESS to have a new node replicate over that IP address, and not over the one from which it reaches the others."},
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port on the new nodes. The default is the port of the other nodes."},
+		{Name: "witness", Arg: getopt.Required, Help: "Give two nodes the witness at this HOST[:PORT], also in the place of another one. Write 'calls' for one that they cannot dial, and 'none' to remove it. Without nodes, nothing else is changed."},
+		token, tokenFile,
+		{Name: "force", Arg: getopt.None, Help: "Replace the witness although the nodes are not connected with each other."},
 		yes,
 	}}
 
@@ -53,6 +56,9 @@ func (c command) changeSpec() (*provision.Spec, error) {
 		return nil, fmt.Errorf("%s works on the configuration of each node and takes no --config-file: leave it out", c.Verb.Name)
 	}
 	spec, err := provision.ParseChange(c.Words)
+	if err == nil {
+		spec.Witness, err = c.wantedWitness()
+	}
 	switch {
 	case err != nil:
 		return nil, err

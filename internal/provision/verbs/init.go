@@ -24,6 +24,8 @@ var initVerb = verb.Verb{Name: "init", Run: run(command.initResource),
 		{Name: "port", Arg: getopt.Required, Help: "Use this TCP port. The default is the first from 7789 on that is free on all nodes."},
 		{Name: "minor", Arg: getopt.Required, Help: "Use this N of /dev/drbdN. The default is the first from 1 on that is free on all nodes."},
 		{Name: "option", Arg: getopt.Required, Help: "Give NAME=VALUE to write an option of the sections options, net or disk into the file."},
+		{Name: "witness", Arg: getopt.Required, Help: "Give two nodes the witness at this HOST[:PORT] as their third vote. Write 'calls' for one that they cannot dial."},
+		token, tokenFile,
 		{Name: "from", Arg: getopt.Required, Help: "Restore the newest state of the backup in this [HOST:]FOLDER, and take over its options and its service, which stays off. Name a node once for each volume."},
 		{Name: "state", Arg: getopt.Required, Help: "With --from, take the state with this name or number."},
 		{Name: "data-only", Arg: getopt.None, Help: "With --from, leave out the options, the handlers and the service that the state holds."},
@@ -70,6 +72,9 @@ func (c command) initSpec() (*provision.Spec, error) {
 	}
 	spec, err := c.parseInit()
 	if err != nil {
+		return nil, err
+	}
+	if spec.Witness, err = c.wantedWitness(); err != nil {
 		return nil, err
 	}
 	return spec, c.readNodeOptions(spec)
