@@ -33,6 +33,8 @@ type Lab struct {
 	logs  string // result/TEST, logs that outlive the guest
 	nodes []*Node
 	wire  fault.Wire // with Options.Wire
+
+	translations []translation // see Node.Masquerade
 }
 
 // New builds the lab of one test and takes it down when the test ends. Only one may

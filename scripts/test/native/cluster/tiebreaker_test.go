@@ -166,3 +166,21 @@ func TestTieBreaker_StaleDiskIsNotAccepted(t *testing.T) {
 	a.Run("urbdadm", "adjust", r0)
 	bothDisksHold(t, c, 0x22)
 }
+
+// One disk is behind address translation as the tie-breaker sees it, and the tie-breaker is so for the other disk. The
+// routers then get other addresses.
+func TestTieBreaker_BehindAddressTranslation(t *testing.T) {
+	c := native.New(t, native.Options{Nodes: hosts[:3], Diskless: hosts[2:3], DiskMB: diskMB, More: majority, Faults: true, Down: true,
+		Net: `shared-secret "FWTSHMCDVW3QGZ5LXKBN7RJ2EA";`})
+	a, b, tieBreaker := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	for round, outside := range []string{"10.77.0.10", "10.77.0.11"} {
+		a.Masquerade(outside+"1", tieBreaker.Node)
+		tieBreaker.Masquerade(outside+"3", b.Node)
+		if round == 0 {
+			c.Up()
+		}
+		tieBreaker.Daemon().AwaitLog(outside+"1")
+		b.Daemon().AwaitLog(outside+"3")
+		c.InSync()
+	}
+}
