@@ -160,7 +160,7 @@ func (j *judge) noQuorum(v *volume) {
 	f.Doing = "The daemon lets nobody write here, because other nodes may have gone on without this one."
 	f.Risk = "The volume cannot be used on this node. Nothing that was written is lost."
 	var others []Command
-	for _, name := range v.names(func(p peer) bool { return p.connected() && p.Net.Witness == "" }) {
+	for _, name := range v.names(func(p peer) bool { return p.connected() && p.conn.Net.Witness == "" }) {
 		others = append(others, j.askOn(name))
 	}
 	f.Advise("See what the peers lack.", others...)

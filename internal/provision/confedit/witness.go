@@ -131,6 +131,12 @@ func (e *editor) addWitness(w *Witness) error {
 		lines = append(lines, braced("connection", e.indent(), []string{
 			"host " + quoted(h.Name) + "; host " + quoted(w.Name) + ";", "net { " + strings.Join(net, " ") + " }"})...)
 	}
-	e.Text = insertInto(e.Text, e.section(), lines...)
+	r := e.section()
+	if _, isFirst := indentOf(e.Text, r.body[len(r.body)-1].start); isFirst {
+		e.Text = insertInto(e.Text, r, lines...)
+	} else { // The parser tells connections without a name apart by their lines.
+		end := newline(e.Text)
+		e.Text = replace(e.Text, span{r.end - 1, r.end - 1}, end+strings.Join(lines, end)+end)
+	}
 	return nil
 }

@@ -179,8 +179,8 @@ func TestTieBreaker_BehindAddressTranslation(t *testing.T) {
 		if round == 0 {
 			c.Up()
 		}
-		tieBreaker.Daemon().AwaitLog(outside+"1")
-		b.Daemon().AwaitLog(outside+"3")
+		tieBreaker.Daemon().AwaitLog(outside + "1")
+		b.Daemon().AwaitLog(outside + "3")
 		c.InSync()
 	}
 }
